@@ -345,8 +345,14 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
     case IDEM_PROBLEM_STORE_UNAVAILABLE:
         return !conf->store_error_pass;
 
-    default:
+    case IDEM_PROBLEM_KEY_INVALID:
+    case IDEM_PROBLEM_KEY_REUSED:
+    case IDEM_PROBLEM_IN_PROGRESS:
+    case IDEM_PROBLEM_RESPONSE_NOT_KEPT:
         return 1;
+
+    default:
+        return 0;
     }
 }
 
