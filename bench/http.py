@@ -84,13 +84,13 @@ http {{
 """
 
 
-def free_port():
+def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
+        return int(listener.getsockname()[1])
 
 
 class Servers:
-    def __init__(self, build, store, size, gateways, workers, peer):
+    def __init__(self, build: str, store: str, size: str, gateways: int, workers: int, peer: str | None) -> None:
         self.dir = tempfile.mkdtemp(prefix="idem-bench.")
         names = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         values = {
@@ -101,27 +101,29 @@ class Servers:
             "temp": " ".join(f"{name}_temp_path {self.dir}/{name};" for name in names),
         }
         self.server = server_of(store, self.dir)
-        self.names, self.urls = ["backend"], []
+        self.names = ["backend"]
+        self.urls: list[str] = []
         self.start("backend", BACKEND, values)
         for n in range(gateways):
             port = free_port()
             self.names.insert(0, f"gateway{n}")
             self.urls.append(f"http://127.0.0.1:{port}")
             self.start(f"gateway{n}", GATEWAY, dict(values, gateway=port, name=f"gateway{n}"))
-        self.peer = self.peer_url = None
+        self.peer: subprocess.Popen[bytes] | None = None
+        self.peer_url = ""
         if peer:
             address = f"127.0.0.1:{free_port()}"
             self.peer = subprocess.Popen([peer, address, f"127.0.0.1:{values['backend']}"])
             self.peer_url = "http://" + address
             wait_for(peer, lambda: answers(address))
 
-    def start(self, name, text, values):
+    def start(self, name: str, text: str, values: dict[str, object]) -> None:
         path = os.path.join(self.dir, name + ".conf")
         with open(path, "w", encoding="utf-8") as out:
             out.write(text.format(**values))
         subprocess.run(["nginx", "-p", self.dir, "-c", path], check=True)
 
-    def stop(self):
+    def stop(self) -> None:
         for name in self.names:
             with open(os.path.join(self.dir, name + ".pid"), encoding="ascii") as pid:
                 os.kill(int(pid.read()), signal.SIGTERM)
@@ -134,18 +136,19 @@ class Servers:
         shutil.rmtree(self.dir, ignore_errors=True)
 
 
-def measure_one(url, prefix, few, seconds, connections, threads):
+def measure_one(url: str, prefix: str, few: int, seconds: int, connections: int, threads: int) -> float:
     out = subprocess.run(
         ["wrk", f"-t{threads}", f"-c{connections}", f"-d{seconds}s", "-s", os.path.join(HERE, "keys.lua"), url, "--",
          prefix, str(few)], capture_output=True, text=True, check=True).stdout
-    if "Non-2xx" in out:
+    rate = re.search(r"Requests/sec:\s+([\d.]+)", out)
+    if rate is None or "Non-2xx" in out:
         sys.exit(f"{url} answered with errors:\n{out}")
-    return float(re.search(r"Requests/sec:\s+([\d.]+)", out).group(1))
+    return float(rate.group(1))
 
 
-def measure(urls, path, prefix, few, seconds, connections):
+def measure(urls: list[str], path: str, prefix: str, few: int, seconds: int, connections: int) -> float:
     """All gateways at once; the sum of their rates."""
-    def load(n):
+    def load(n: int) -> float:
         return measure_one(urls[n] + path, prefix if few else f"{prefix}-{n}", few, seconds, connections // len(urls),
                            2 if len(urls) == 1 else 1)
 
@@ -153,7 +156,7 @@ def measure(urls, path, prefix, few, seconds, connections):
         return sum(pool.map(load, range(len(urls))))
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("build")
     parser.add_argument("--store", choices=STORES, default="memory")
@@ -168,7 +171,7 @@ def main():
     connections = options.connections or connections
     workers = 2 if options.gateways == 1 else 1
     servers = Servers(options.build, store, options.size, options.gateways, workers, options.peer)
-    rates = {"plain": [], "first": [], "return": [], "replay": []}
+    rates: dict[str, list[float]] = {"plain": [], "first": [], "return": [], "replay": []}
     paths = {"plain": "/plain", "first": "/guarded", "return": "/return", "replay": "/guarded"}
     urls = dict.fromkeys(rates, servers.urls)
     if options.peer:

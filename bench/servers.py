@@ -6,6 +6,8 @@ import socket
 import subprocess
 import sys
 import time
+from collections.abc import Callable
+from typing import Any
 
 SCHEMA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "src", "stores", "postgres", "schema.sql")
 
@@ -13,14 +15,14 @@ SCHEMA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "src", "
 PROGRAMS = (sorted(glob.glob("/usr/lib/postgresql/*/bin/")) or [""])[-1]
 
 
-def answers(address):
+def answers(address: str) -> bool:
     """The path of a socket, or HOST:PORT."""
     host, colon, port = address.partition(":")
     with socket.socket(socket.AF_INET if colon else socket.AF_UNIX) as client:
         return client.connect_ex((host, int(port)) if colon else address) == 0
 
 
-def wait_for(what, is_there):
+def wait_for(what: str, is_there: Callable[[], bool]) -> None:
     for _ in range(200):
         if is_there():
             return
@@ -31,13 +33,13 @@ def wait_for(what, is_there):
 class Redis:
     """Keeps nothing on the disk; on a socket in that directory."""
 
-    def __init__(self, directory):
+    def __init__(self, directory: str) -> None:
         path = os.path.join(directory, "redis.socket")
         self.process = subprocess.Popen(["redis-server", "--port", "0", "--dir", directory, "--unixsocket", path,
                                          "--unixsocketperm", "777", "--save", ""], stdout=subprocess.DEVNULL)
         wait_for("redis-server", lambda: answers(path))
 
-    def stop(self):
+    def stop(self) -> None:
         self.process.terminate()
         self.process.wait()
 
@@ -45,10 +47,10 @@ class Redis:
 class Postgres:
     """With PostgreSQL's own defaults: each commit waits for the disk. On a socket in that directory."""
 
-    def __init__(self, directory):
+    def __init__(self, directory: str) -> None:
         data = os.path.join(directory, "postgres")
         os.mkdir(data)
-        user = {}
+        user: dict[str, Any] = {}
         if os.geteuid() == 0: # it takes no orders from root
             owner = pwd.getpwnam("postgres")
             user = {"user": owner.pw_uid, "group": owner.pw_gid, "extra_groups": []}
@@ -66,15 +68,15 @@ class Postgres:
         subprocess.run([*psql, "-v", "gateway=gateway", "-f", SCHEMA, "postgres"], check=True,
                        stdout=subprocess.DEVNULL)
 
-    def stop(self):
+    def stop(self) -> None:
         self.process.terminate()
         self.process.wait()
 
 
-SERVERS = {"unix": Redis, "postgres": Postgres}
+SERVERS: dict[str, Callable[[str], Redis | Postgres]] = {"unix": Redis, "postgres": Postgres}
 
 
-def server_of(store, directory):
+def server_of(store: str, directory: str) -> Redis | Postgres | None:
     """The server that a store's URI needs; None: it needs none."""
     kind = SERVERS.get(store.split(":")[0])
     return kind(directory) if kind is not None else None
