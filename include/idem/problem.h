@@ -24,9 +24,11 @@ enum idem_problem_code {
 	IDEM_PROBLEM_OUTCOME_UNKNOWN,   /* 409 outcome-unknown */
 	IDEM_PROBLEM_RESPONSE_NOT_KEPT, /* 409 response-not-kept */
 	IDEM_PROBLEM_STORE_UNAVAILABLE, /* 503 store-unavailable */
+	IDEM_PROBLEM_TOKEN_INVALID,     /* 401 token-invalid; the host adds WWW-Authenticate */
+	IDEM_PROBLEM_TOKEN_KEY_UNKNOWN, /* 503 token-key-unknown */
 };
 
-#define IDEM_PROBLEM_COUNT 8      /* of the codes */
+#define IDEM_PROBLEM_COUNT 10     /* of the codes */
 #define IDEM_PROBLEM_URL_MAX 4096 /* bytes of docs_url */
 
 /* The Content-Type of the document. */

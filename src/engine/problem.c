@@ -38,6 +38,12 @@ static const struct {
 		{503, "store-unavailable", "Idempotency cannot be guaranteed at the moment",
                  "The request was not executed, because its key cannot be recorded. Retry later with the "
                  "same key."},
+	[IDEM_PROBLEM_TOKEN_INVALID] = {401, "token-invalid", "The bearer token is missing or invalid",
+                                        "Get a new token, and retry with the same key."},
+	[IDEM_PROBLEM_TOKEN_KEY_UNKNOWN] =
+		{503, "token-key-unknown", "The bearer token cannot be verified at the moment",
+                 "This service does not have the signing key that the token names. Retry later with the "
+                 "same Idempotency-Key."},
 };
 
 const char *
