@@ -1,4 +1,5 @@
 /* idem doctor: all stores of a configuration, as nginx itself reads it. */
+#define _GNU_SOURCE /* asprintf() */
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
@@ -84,6 +85,26 @@ next_word(char **at)
 	return word;
 }
 
+/* rest: the words behind the URI, of which "key_file=FILE" becomes a part of it. */
+static void
+take_store(struct findings *findings, const char *uri, char *rest, uint64_t timeout_ms)
+{
+	static const char option[] = "key_file=";
+	char *word, *whole;
+
+	do
+		word = next_word(&rest);
+	while (word != NULL && strncmp(word, option, strlen(option)) != 0);
+	if (word == NULL) {
+		doctor_store(findings, uri, timeout_ms);
+	} else if (asprintf(&whole, "%s%c%s", uri, strchr(uri, '?') != NULL ? '&' : '?', word) == -1) {
+		found_problem(findings, NULL, "out of memory");
+	} else {
+		doctor_store(findings, whole, timeout_ms);
+		free(whole);
+	}
+}
+
 /* "idempotency_store NAME URI ...;" */
 static bool
 take_line(struct findings *findings, char *line, uint64_t timeout_ms)
@@ -99,7 +120,7 @@ take_line(struct findings *findings, char *line, uint64_t timeout_ms)
 	if (uri == NULL)
 		return false;
 	findings->name = name;
-	doctor_store(findings, uri, timeout_ms);
+	take_store(findings, uri, at, timeout_ms);
 	findings->name = NULL;
 	return true;
 }

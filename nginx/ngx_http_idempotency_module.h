@@ -146,6 +146,10 @@ typedef struct {
     /* on a server: may hold a password, ends with a null byte */
     ngx_str_t                        uri;
 
+    /* "key_file", and what the master has read from it; or empty and NULL */
+    ngx_str_t                        key_file;
+    struct idem_keyring             *keyring;
+
     ngx_http_idempotency_row_t      *row;
 
     /* a worker's own */
