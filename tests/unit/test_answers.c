@@ -74,6 +74,8 @@ every_problem_has_type_title_status_detail_and_code(void **state)
 		{IDEM_PROBLEM_OUTCOME_UNKNOWN, 409, "outcome-unknown"},
 		{IDEM_PROBLEM_RESPONSE_NOT_KEPT, 409, "response-not-kept"},
 		{IDEM_PROBLEM_STORE_UNAVAILABLE, 503, "store-unavailable"},
+		{IDEM_PROBLEM_TOKEN_INVALID, 401, "token-invalid"},
+		{IDEM_PROBLEM_TOKEN_KEY_UNKNOWN, 503, "token-key-unknown"},
 	};
 
 	(void)state;
