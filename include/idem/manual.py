@@ -11,6 +11,7 @@ import os
 import pathlib
 import re
 import sys
+from collections.abc import Iterator
 
 HERE = pathlib.Path(__file__).resolve().parent
 HEADERS = sorted(HERE.glob("*.h"))
@@ -21,17 +22,17 @@ COMMENT = re.compile(r"/\*(.*?)\*/", re.S)
 PLUMBING = re.compile(r'^#(ifn?def|if|endif|include|define IDEM_(\w+_H$|API\b|MUST_CHECK\b)).*\n|^extern "C" \{\n|^\}\n(?=#endif)', re.M)
 
 
-def escaped(line):
+def escaped(line: str) -> str:
     line = line.replace("\\", "\\e").replace("-", "\\-")
     return "\\&" + line if line[:1] in (".", "'") else line
 
 
-def unstarred(comment):
+def unstarred(comment: str) -> list[str]:
     """The lines of a comment, without what makes it one."""
     return [re.sub(r"^\s*\* ?", "", line).rstrip() for line in comment.strip("\n").split("\n")]
 
 
-def paragraphs(lines):
+def paragraphs(lines: list[str]) -> Iterator[list[str]]:
     block = []
     for line in [*lines, ""]:
         if line.strip():
@@ -41,7 +42,7 @@ def paragraphs(lines):
             block = []
 
 
-def rendered(lines):
+def rendered(lines: list[str]) -> Iterator[str]:
     """Prose; what is indented stays as it is, and what begins with "- " is a list."""
     for block in paragraphs(lines):
         if re.match(r" *- ", block[0]):
@@ -56,12 +57,12 @@ def rendered(lines):
             yield from (".PP", *(escaped(line.strip()) for line in block))
 
 
-def pieces(text):
-    """(comment or None, code or None), in order. A comment inside of a declaration belongs to that."""
+def pieces(text: str) -> Iterator[tuple[str, str]]:
+    """(comment, code), in order; either may be empty. A comment inside of a declaration belongs to that."""
     text = re.sub(r"^#ifdef __cplusplus\n.*?^#endif\n", "", text, flags=re.M | re.S)
     text = PLUMBING.sub("", text)
     for block in re.split(r"\n(?=/\*)", text.strip()):
-        comment, code = None, block
+        comment, code = "", block
         if block.startswith("/*"):
             end = block.index("*/") + 2
             comment, code = block[2:end - 2], block[end:]
@@ -69,14 +70,14 @@ def pieces(text):
         yield comment, code.strip("\n")
 
 
-def functions(text):
+def functions(text: str) -> list[str]:
     """The names of what a header exports, in order."""
     found = re.findall(r"\bIDEM_API\b([^;]*?)(\w+)\s*(?=\(|;)", COMMENT.sub(" ", PLUMBING.sub("", text)))
     return [name for _, name in found]
 
 
 @functools.cache
-def title(header):
+def title(header: pathlib.Path) -> str:
     """A name that a function of another header has is that function's."""
     if header.name == "idem.h":
         return "libidem"
@@ -85,11 +86,14 @@ def title(header):
     return name + ".h" if taken else name
 
 
-def beginning(header, version, text):
+def beginning(header: pathlib.Path, version: str, text: str) -> tuple[list[str], list[str]]:
     """Up to the synopsis, and the rest of the first comment."""
-    first = unstarred(COMMENT.match(text).group(1))
+    first = unstarred(COMMENT.findall(text)[0])
     heading = " ".join(next(paragraphs(first))).split(" - ", 1)[1]
-    about, _, more = re.match(r"(.*?)(?:\.|(?<=\?))( +|$)(.*)", heading).groups()
+    sentence = re.match(r"(.*?)(?:\.|(?<=\?))( +|$)(.*)", heading)
+    if sentence is None:
+        sys.exit(f"{header}: its first comment must begin with a whole sentence")
+    about, _, more = sentence.groups()
     names = [title(header), *(name for name in functions(text) if name != title(header))]
     lines = [f'.TH {title(header).upper()} 3 "" "Idem {version}" "The library of Idem"', ".SH NAME",
              f"{', '.join(names)} \\- {escaped(about)}", ".SH SYNOPSIS", ".nf", f".B #include <idem/{header.name}>",
@@ -98,7 +102,7 @@ def beginning(header, version, text):
     return lines, [line for block in rest for line in [*block, ""]]
 
 
-def page(header, version):
+def page(header: pathlib.Path, version: str) -> str:
     text = header.read_text(encoding="utf-8")
     lines, idea = beginning(header, version, text)
     lines += [".SH DESCRIPTION", *rendered(idea)]
@@ -112,7 +116,7 @@ def page(header, version):
     return "\n".join(lines) + "\n"
 
 
-def main():
+def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
     directory = pathlib.Path(os.environ.get("MESON_INSTALL_DESTDIR_PREFIX", "."), sys.argv[2], "man3")

@@ -8,6 +8,7 @@ What is said stands before what it speaks of, and holds up to the next empty lin
 import pathlib
 import re
 import sys
+from collections.abc import Iterator
 
 import manual
 
@@ -15,11 +16,11 @@ DECLARATION = re.compile(r"\n*(?:#define (?:[^\n]*\\\n)*[^\n]*|[^#;{]*(?:\{.*?^\
 TOKEN = re.compile(r"/\*.*?\*/|\n[ \t]*\n|\n|[;,{}]|[^;,{}/\n]+|/", re.S)
 
 
-def escaped(line):
+def escaped(line: str) -> str:
     return re.sub(r"([\\@<>&#%])", r"\\\1", line)
 
 
-def told(comment, mark="/**"):
+def told(comment: str, mark: str = "/**") -> str:
     """Prose and lists as they are; what is indented, letter for letter."""
     lines = []
     for block in manual.paragraphs(manual.unstarred(comment)):
@@ -28,7 +29,7 @@ def told(comment, mark="/**"):
     return "\n".join([mark, *lines]) + "*/\n"
 
 
-def with_members(code):
+def with_members(code: str) -> Iterator[str]:
     """A declaration, and what is said of its members."""
     said, between, at_start = None, True, True  # before a member; after the last one; of a line
     depth = 0  # of parentheses
@@ -51,7 +52,7 @@ def with_members(code):
         yield token
 
 
-def documented(header):
+def documented(header: pathlib.Path) -> Iterator[str]:
     """Piece by piece."""
     for number, (comment, code) in enumerate(manual.pieces(header.read_text(encoding="utf-8"))):
         about = told(comment)
