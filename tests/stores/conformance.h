@@ -19,7 +19,10 @@ struct conformance {
 	/* One more handle on the same cells, for this process and thread; NULL if that failed. */
 	struct idem_store *(*open)(struct conformance *fixture, struct idem_loop *loop);
 	void (*advance)(struct conformance *fixture, uint64_t ms);
-	void *data; /* the fixture's own */
+	/* Optional: prints what the store has reported in this process and should not have; how much. */
+	int (*complaints)(struct conformance *fixture);
+	bool sleeps; /* advance() does: the slow tests then run side by side, each in a process of its own */
+	void *data;  /* the fixture's own */
 
 	uint64_t next_key; /* the suite's: no two tests share a key */
 };

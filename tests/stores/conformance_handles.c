@@ -69,5 +69,5 @@ of_many_processes_exactly_one_executes_each_key(void **state)
 const struct promise conformance_handles[] = {
 	PROMISE(what_is_stored_outlives_the_handle_that_stored_it),
 	PROMISE(of_many_processes_exactly_one_executes_each_key),
-	{NULL, NULL},
+	{0},
 };

@@ -163,5 +163,5 @@ const struct promise conformance_hints[] = {
 	PROMISE(another_process_is_heard),
 	PROMISE(a_renewal_is_no_change),
 	PROMISE(a_cell_that_was_watched_is_claimed_anew_when_its_time_is_over),
-	{NULL, NULL},
+	{0},
 };

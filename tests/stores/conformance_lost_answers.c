@@ -57,5 +57,5 @@ const struct promise conformance_lost_answers[] = {
 	PROMISE(a_claim_made_twice_with_one_tag_is_one_claim),
 	PROMISE(a_settlement_made_twice_with_one_tag_is_recorded_once),
 	PROMISE(an_owner_who_did_not_hear_of_its_own_renewal_is_still_the_owner),
-	{NULL, NULL},
+	{0},
 };

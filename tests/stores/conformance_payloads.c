@@ -135,5 +135,5 @@ const struct promise conformance_payloads[] = {
 	PROMISE(answers_of_every_size_come_back_byte_for_byte),
 	PROMISE(a_cell_has_a_payload_in_every_state),
 	PROMISE(only_who_wants_the_answer_and_brings_its_request_gets_it),
-	{NULL, NULL},
+	{0},
 };

@@ -262,9 +262,9 @@ const struct promise conformance_scans[] = {
 	PROMISE(each_cell_is_found_as_it_is),
 	PROMISE(the_beginning_of_its_payload_is_shown),
 	PROMISE(what_is_there_all_the_time_is_found_while_other_cells_come_and_go),
-	PROMISE(what_is_over_is_not_found),
+	SLOW_PROMISE(what_is_over_is_not_found),
 	PROMISE(a_cursor_can_be_kept_for_another_handle),
 	PROMISE(one_that_is_cancelled_is_heard_of_no_more),
 	PROMISE(one_may_be_cancelled_at_any_turn),
-	{NULL, NULL},
+	{0},
 };

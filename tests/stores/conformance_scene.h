@@ -10,11 +10,16 @@
 struct promise {
 	const char *name;
 	void (*test)(void **state); /* *state: the struct conformance */
+	bool slow; /* it lets a lease or more pass, and does not mind other tests in the same store */
 };
 
 #define PROMISE(name)                                                                                        \
 	{                                                                                                    \
-#name, name                                                                                  \
+#name, name, false                                                                           \
+	}
+#define SLOW_PROMISE(name)                                                                                   \
+	{                                                                                                    \
+#name, name, true                                                                            \
 	}
 
 extern const struct promise conformance_transitions[], conformance_lost_answers[], conformance_payloads[],

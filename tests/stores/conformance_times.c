@@ -116,11 +116,11 @@ a_lapsed_lease_can_be_renewed_while_nobody_took_over(void **state)
 }
 
 const struct promise conformance_times[] = {
-	PROMISE(an_answer_is_kept_for_its_time_and_then_as_if_it_had_never_been),
-	PROMISE(reading_neither_shortens_nor_lengthens_the_time_of_a_cell),
-	PROMISE(a_dead_owners_key_is_in_doubt_for_the_whole_time_after_its_lease),
-	PROMISE(doubt_is_over_after_its_time),
-	PROMISE(renewal_keeps_the_owner_and_starts_the_age_again),
-	PROMISE(a_lapsed_lease_can_be_renewed_while_nobody_took_over),
-	{NULL, NULL},
+	SLOW_PROMISE(an_answer_is_kept_for_its_time_and_then_as_if_it_had_never_been),
+	SLOW_PROMISE(reading_neither_shortens_nor_lengthens_the_time_of_a_cell),
+	SLOW_PROMISE(a_dead_owners_key_is_in_doubt_for_the_whole_time_after_its_lease),
+	SLOW_PROMISE(doubt_is_over_after_its_time),
+	SLOW_PROMISE(renewal_keeps_the_owner_and_starts_the_age_again),
+	SLOW_PROMISE(a_lapsed_lease_can_be_renewed_while_nobody_took_over),
+	{0},
 };

@@ -228,5 +228,5 @@ const struct promise conformance_transitions[] = {
 	PROMISE(a_lapsed_lease_is_doubt_and_its_owner_may_still_complete),
 	PROMISE(a_stale_owner_is_told_that_it_lost_and_changes_nothing),
 	PROMISE(what_was_never_claimed_cannot_be_settled),
-	{NULL, NULL},
+	{0},
 };

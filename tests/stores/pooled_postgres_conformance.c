@@ -5,10 +5,10 @@
 #include "server_world.h"
 
 #include <stdio.h>
+#include <string.h>
 
 /* Whether it answers in time is not asked here, and the machine may be busy. */
 #define TIMEOUT_MS 10000
-#include <string.h>
 
 struct pooled_world {
 	struct server_world world;
@@ -30,19 +30,26 @@ advance(struct conformance *fixture, uint64_t ms)
 	server_world_advance(ms);
 }
 
-/* Of what was never locked for a session, and of what it said. */
-static int
-complain(struct pooled_world *pooled)
+/* Behind a pooler nothing may be locked for a session. */
+static bool
+has_left_locks(struct pooled_world *pooled)
 {
-	static const char expected[] = "a pooler stands between";
 	const char *locks = postgres_server_say(&pooled->world.postgres,
 	                                        "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'");
+
+	if (locks != NULL && strcmp(locks, "0") == 0)
+		return false;
+	(void)fprintf(stderr, "advisory locks: %s\n", locks != NULL ? locks : "no answer");
+	return true;
+}
+
+static int
+complaints(struct conformance *fixture)
+{
+	static const char expected[] = "a pooler stands between";
+	struct pooled_world *pooled = fixture->data;
 	int failed = 0;
 
-	if (locks == NULL || strcmp(locks, "0") != 0) {
-		(void)fprintf(stderr, "advisory locks: %s\n", locks != NULL ? locks : "no answer");
-		failed++;
-	}
 	for (char *line = strtok(pooled->world.report, "\n"); line != NULL; line = strtok(NULL, "\n"))
 		if (strstr(line, expected) == NULL) {
 			(void)fprintf(stderr, "it complained: %s\n", line);
@@ -61,6 +68,8 @@ main(void)
 		.payload_max = (size_t)5 << 20,
 		.open = open_handle,
 		.advance = advance,
+		.complaints = complaints,
+		.sleeps = true,
 		.data = &pooled,
 	};
 	int failed;
@@ -75,7 +84,7 @@ main(void)
 		(void)fprintf(stderr, "it did not notice the pooler\n");
 		failed++;
 	}
-	failed += complain(&pooled);
+	failed += has_left_locks(&pooled);
 	pooler_free(&pooled.pooler);
 	server_world_free(&pooled.world);
 	return failed;

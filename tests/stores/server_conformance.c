@@ -21,6 +21,16 @@ advance(struct conformance *fixture, uint64_t ms)
 	server_world_advance(ms);
 }
 
+static int
+complaints(struct conformance *fixture)
+{
+	const struct server_world *world = fixture->data;
+
+	if (world->reports > 0)
+		(void)fprintf(stderr, "it complained:\n%s", world->report);
+	return world->reports > 0;
+}
+
 /* One of them, by its name. */
 int
 main(int argc, char **argv)
@@ -32,6 +42,8 @@ main(int argc, char **argv)
 		.payload_max = (size_t)5 << 20,
 		.open = open_handle,
 		.advance = advance,
+		.complaints = complaints,
+		.sleeps = true,
 		.data = &world,
 	};
 	int failed;
@@ -42,10 +54,6 @@ main(int argc, char **argv)
 		server_world_make_postgres(&world, NULL);
 	world.timeout_ms = TIMEOUT_MS;
 	failed = conformance_run(&fixture);
-	if (world.reports > 0) {
-		(void)fprintf(stderr, "it complained:\n%s", world.report);
-		failed++;
-	}
 	server_world_free(&world);
 	return failed;
 }
