@@ -5,15 +5,16 @@ PREFIX ?= /usr/local
 NEED   := scripts/need
 MESON  := $(if $(wildcard /usr/bin/meson),/usr/bin/meson,meson)
 
-.PHONY: all build demo test sweep lint bench deb reference install clean help
+.PHONY: all build demo check test sweep lint bench deb reference install clean help
 
 all: build
 
 help:
 	@echo 'make           build the library, the nginx module and the demo in $(BUILD)/'
 	@echo 'make demo      tell the story of a double charge, and of how it is prevented; STORE=redis: with a store that can be stopped'
-	@echo 'make test      run the tests'
-	@echo 'make sweep     run what takes too long for each change: every store, version and sanitizer; an hour'
+	@echo 'make check     run the core of the tests, before each commit; a minute'
+	@echo 'make test      run each test once, and try every store; some minutes'
+	@echo 'make sweep     run the rest: every story over every store, sanitizers, other versions; PARTS=...: only those'
 	@echo 'make lint      check layout, warnings and static analysis'
 	@echo 'make bench     measure requests per second, and memory'
 	@echo 'make deb       build Debian packages in $(BUILD)/packages/'
@@ -40,15 +41,10 @@ demo:
 	ninja -C $(BUILD) demo/payments cli/idem nginx/ngx_http_idempotency_module.so
 	@DEMO_STORE=$(or $(STORE),lmdb) demo/story $(BUILD)
 
-test:
-	@$(NEED) build test
+check test sweep:
+	@$(NEED) build test $@
 	@$(MAKE) --no-print-directory build
-	@/usr/bin/python3 scripts/test.py $(BUILD)
-
-sweep:
-	@$(NEED) build test
-	@$(MAKE) --no-print-directory build
-	@/usr/bin/python3 scripts/test.py $(BUILD) sweep
+	@set -f; scripts/test.py $(BUILD) $(or $(PARTS),$@)
 
 lint:
 	@$(NEED) build test lint

@@ -12,33 +12,40 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from harness.gateway import Gateway, version  # noqa: E402
 from harness.http3 import speaks_http3  # noqa: E402
-from harness.stores import DURABLE, NAMES, ON_DISK, ON_SERVER, STORE, line_to, own_server  # noqa: E402
+from harness.stores import NAMES, ON_SERVER, STORE, line_to, own_server  # noqa: E402
 from harness.tally import Tally  # noqa: E402
 
 
-def pytest_configure(config):
+# The marks that restrict a story to some stores. pytest.ini describes them.
+ONLY = {"memory_only": {"memory"}, "durable_only": {"lmdb", "redis", "postgres"}, "disk_only": {"lmdb"},
+        "sized_only": {"memory", "lmdb"}, "server_only": {"redis", "postgres"}, "redis_only": {"redis"},
+        "postgres_only": {"postgres"}}
+
+
+def pytest_configure():
     if STORE not in NAMES:
         raise pytest.UsageError(f'IDEM_STORE is "{STORE}"; it must be one of: {", ".join(NAMES)}')
-    config.addinivalue_line("markers", "memory_only(reason): a story of the memory store, not told over another")
-    config.addinivalue_line("markers", "durable_only: a story of stores whose records outlive nginx")
-    config.addinivalue_line("markers", "disk_only: a story of stores in files of ours")
-    config.addinivalue_line("markers", "sized_only: a story of stores that have a size and never exceed it")
-    config.addinivalue_line("markers", "server_only: a story of stores on servers")
-    config.addinivalue_line("markers", "postgres_only: a story of PostgreSQL, its poolers and its standbys")
-    config.addinivalue_line("markers", "redis_only: a story of Redis, its Sentinels and its cluster")
-    config.addinivalue_line("markers", "sweep: a story that takes too long for `make test`, and is told by `make sweep`")
-    config.addinivalue_line("markers", "http3_only: a story of an nginx and a curl that speak HTTP/3")
 
 
+def stores_of(item):
+    """The stores that a story is true of, the cheapest first."""
+    return [store for store in NAMES if all(store in ONLY.get(mark.name, NAMES) for mark in item.iter_markers())]
+
+
+@pytest.hookimpl(tryfirst=True)  # before -m selects by the marks
 def pytest_collection_modifyitems(config, items):
     """Leaves out what is no story of this store, or of this nginx: a skipped test would count as a failed one."""
-    told = {"memory_only": not DURABLE, "durable_only": DURABLE, "disk_only": ON_DISK, "server_only": ON_SERVER,
-            "redis_only": STORE == "redis", "postgres_only": STORE == "postgres", "sized_only": not ON_SERVER,
-            "http3_only": version() >= (1, 25) and speaks_http3()}
-    away = [item for item in items if any(item.get_closest_marker(name) for name in told if not told[name])]
-    items[:] = [item for item in items if item not in away]
-    if away:
-        config.hook.pytest_deselected(items=away)
+    http3 = version() >= (1, 25) and speaks_http3()
+    told, away = [], []
+    for item in items:
+        stores = stores_of(item)
+        if not stores:
+            raise pytest.UsageError(f"the marks of {item.nodeid} leave no store for it")
+        if STORE != stores[0] and not item.get_closest_marker("each_store"):
+            item.add_marker("retold")
+        (told if STORE in stores and (http3 or not item.get_closest_marker("http3_only")) else away).append(item)
+    items[:] = told
+    config.hook.pytest_deselected(items=away)
 
 
 @pytest.fixture

@@ -255,6 +255,7 @@ def test_only_what_nginx_looks_for_is_exported():
         ["ngx_module_names", "ngx_module_order", "ngx_modules"]
 
 
+@pytest.mark.sweep
 def test_nginx_own_build_makes_the_module_too(tmp_path, nginx, tally, key, monkeypatch):
     """./configure --add-dynamic-module, as a distribution does it."""
     source = "/usr/share/nginx/src"

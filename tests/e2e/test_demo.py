@@ -33,11 +33,13 @@ def test_without_idem_8000_are_left_and_behind_it_9000():
     assert "outcome-unknown" in run.stdout
 
 
+@pytest.mark.sweep
 def test_the_story_fails_without_its_hero():
     run = story(DEMO_GUARD="off")
     assert run.returncode == 1 and "not what they should be" in run.stderr
 
 
+@pytest.mark.sweep
 def test_over_redis_it_tells_the_same():
     run = story(DEMO_STORE="redis")
     assert run.returncode == 0 and "The account has 9000." in run.stdout, run.stdout + run.stderr
@@ -96,6 +98,7 @@ def run(line):
     return subprocess.run(shlex.split(line), capture_output=True, text=True, check=True, timeout=30).stdout
 
 
+@pytest.mark.sweep
 def test_what_it_tells_a_newcomer_to_try_works():
     with on_a_terminal() as said:
         charge, listed, got = (re.search(rf"^  ({what}.*)$", said, re.M).group(1) for what in
@@ -113,6 +116,7 @@ def test_what_it_tells_a_newcomer_to_try_works():
         assert [each["label"] for each in store["keys"]["list"]] == ["POST /charges"]
 
 
+@pytest.mark.sweep
 def test_a_newcomer_sees_an_outage_and_its_end(tmp_path):
     """From a fresh clone: of what was built here there is nothing."""
     clone = tmp_path / "idem"
@@ -140,6 +144,7 @@ def test_a_newcomer_sees_an_outage_and_its_end(tmp_path):
         browser.close()
 
 
+@pytest.mark.sweep
 def test_the_store_of_the_first_demo_cannot_be_stopped_and_that_is_said():
     with on_a_terminal() as said:
         assert 'nothing of it can be stopped: "make demo STORE=redis" has one to stop' in said

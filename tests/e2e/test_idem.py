@@ -519,6 +519,7 @@ def million(guarded):
 
 
 @WITH_A_STORE
+@pytest.mark.sweep
 def test_no_command_minds_a_million_keys(million, guarded, tmp_path):
     """Few copies of a page, and no list of all keys: in less memory than a tenth of what they take. What is written on
     stderr says how far it is, when the machine is busy."""

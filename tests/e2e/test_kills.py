@@ -67,6 +67,7 @@ def test_200_sigkills_under_load_change_no_answer_and_lose_no_block(guarded, tal
         assert len(keys) == len(set(keys)), "a key was executed twice"
 
 
+@pytest.mark.sweep
 def test_many_requests_leave_the_workers_as_they_were(guarded, tally, tmp_path):
     gateway = guarded("", server="location /r { idempotency keys; proxy_pass http://127.0.0.1:PORT2; }",
                       run=False, workers=2, http=store_line(size="128m", sync="process") + """
@@ -115,6 +116,7 @@ def test_many_requests_leave_the_workers_as_they_were(guarded, tally, tmp_path):
 
 
 @pytest.mark.memory_only("over the others the sanitizers look for the same")
+@pytest.mark.sweep
 def test_valgrind_finds_nothing(guarded, tally, tmp_path, key):
     """All kinds of requests, once under valgrind: no error, and no block that is lost at the end."""
     gateway = guarded("idempotency_max_response 10k; idempotency_wait 300ms; idempotency_lease 2s;"

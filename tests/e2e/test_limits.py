@@ -123,6 +123,7 @@ def test_an_event_stream_is_never_held(guarded, tally, key, buffering):
 
 @pytest.mark.memory_only("it is hashed before any store is asked")
 @pytest.mark.parametrize("chunked", [False, True])
+@pytest.mark.sweep
 def test_a_gigabyte_is_hashed_while_it_arrives(guarded, tally, key, chunked):
     size = 1 << 30
     gateway = guarded("client_max_body_size 2g; client_body_buffer_size 64k; proxy_read_timeout 300s;", workers=1)

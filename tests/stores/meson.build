@@ -1,5 +1,6 @@
 # Every store is held to one suite, conformance*.c; what is particular to a store has tests of its own.
 # The time limits only end what hangs: under the sanitizers, on a busy disk, some take minutes.
+# `make sweep` runs the suites 'redis' and 'postgres' over other versions of those servers, too.
 store_test_args = ['-Wshadow', '-Wconversion']
 schema_arg = '-DIDEM_POSTGRES_SCHEMA="@0@"'.format(meson.project_source_root() / 'src/stores/postgres/schema.sql')
 
@@ -43,7 +44,7 @@ foreach name : ['lmdb', 'memory']
     link_with: [conformance, store_tools],
     dependencies: [idem_dep, cmocka],
     c_args: store_test_args),
-    suite: 'stores', timeout: 300)
+    suite: 'conformance', timeout: 300)
 endforeach
 
 # A server's clock cannot be moved, so that most of its time is slept: these begin first.
@@ -52,14 +53,14 @@ server_conformance = executable('test_server_conformance', 'server_conformance.c
   dependencies: [idem_dep, cmocka],
   c_args: store_test_args)
 foreach name : ['postgres', 'redis']
-  test(name, server_conformance, args: name, suite: 'stores', timeout: 300, priority: 10)
+  test(name, server_conformance, args: name, suite: ['conformance', name], timeout: 300, priority: 10)
 endforeach
 
 test('pooled postgres', executable('test_pooled_postgres_conformance', 'pooled_postgres_conformance.c',
   link_with: [conformance, store_tools],
   dependencies: [idem_dep, cmocka],
   c_args: store_test_args),
-  suite: 'stores', timeout: 300, priority: 10)
+  suite: ['stores', 'postgres'], timeout: 300, priority: 10)
 
 # For a build with -Db_sanitize=thread.
 foreach name : ['lmdb', 'memory', 'postgres', 'redis']
@@ -121,7 +122,7 @@ foreach name, seconds : {'cuts': 180, 'outage': 120, 'cells': 60, 'masters': 60,
     link_with: store_tools,
     dependencies: [idem_dep, cmocka, hiredis],
     c_args: store_test_args),
-    suite: 'stores', timeout: seconds, priority: name == 'cuts' ? 10 : 0)
+    suite: ['stores', 'redis'], timeout: seconds, priority: name == 'cuts' ? 10 : 0)
 endforeach
 
 # The PostgreSQL store likewise.
@@ -131,7 +132,7 @@ foreach name, seconds : {'connections': 60, 'failover': 120, 'hosts': 120, 'outa
     link_with: store_tools,
     dependencies: [idem_dep, cmocka],
     c_args: store_test_args),
-    suite: name in ['failover', 'settings'] ? ['stores', 'sweep'] : ['stores'], timeout: seconds)
+    suite: ['stores', 'postgres'] + (name in ['failover', 'settings'] ? ['sweep'] : []), timeout: seconds)
 endforeach
 
 postgres_cuts = executable('test_postgres_cuts', 'test_postgres_cuts.c',
@@ -140,7 +141,7 @@ postgres_cuts = executable('test_postgres_cuts', 'test_postgres_cuts.c',
   c_args: store_test_args)
 foreach part : ['changes', 'answers', 'greeting', 'sweep']
   test('postgres cuts of ' + part, postgres_cuts, args: part,
-    suite: ['stores', 'cuts'], timeout: 900, priority: 10)
+    suite: ['stores', 'cuts', 'sweep'], timeout: 900, priority: 10)
 endforeach
 
 test('lmdb clock', executable('test_lmdb_clock', 'test_lmdb_clock.c',

@@ -111,16 +111,19 @@ postgres_give_directory(const char *path)
 		assert_int_equal(chown(path, entry->pw_uid, entry->pw_gid), 0);
 }
 
-/* Debian has a directory for each version, and none of them in PATH. */
+/* Debian has a directory for each version, and none of them in PATH.  IDEM_POSTGRES names another. */
 const char *
 postgres_programs(void)
 {
 	static char directory[256];
+	const char *given = getenv("IDEM_POSTGRES");
 	glob_t found;
 
 	if (directory[0] != '\0')
 		return directory;
-	if (glob("/usr/lib/postgresql/*/bin/postgres", 0, NULL, &found) == 0) {
+	if (given != NULL) {
+		(void)snprintf(directory, sizeof directory, "%s/", given);
+	} else if (glob("/usr/lib/postgresql/*/bin/postgres", 0, NULL, &found) == 0) {
 		(void)snprintf(directory, sizeof directory, "%s", found.gl_pathv[found.gl_pathc - 1]);
 		globfree(&found);
 		*(strrchr(directory, '/') + 1) = '\0';

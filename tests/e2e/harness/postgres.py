@@ -15,8 +15,8 @@ from .wait import wait_until
 SCHEMA = os.path.join(os.path.dirname(__file__), "..", "..", "..", "src", "stores", "postgres", "schema.sql")
 
 # Debian has a directory for each version, and none of them in PATH. What is there of psql begins with a search for the
-# right one, which takes longer than a statement.
-PROGRAMS = (sorted(glob.glob("/usr/lib/postgresql/*/bin/")) or [""])[-1]
+# right one, which takes longer than a statement. IDEM_POSTGRES names another directory.
+PROGRAMS = os.path.join(os.environ.get("IDEM_POSTGRES") or max(glob.glob("/usr/lib/postgresql/*/bin"), default=""), "")
 
 # Refuses new rows as a full disk does, when those that are there have so many bytes.
 FULL = """

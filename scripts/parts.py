@@ -1,0 +1,147 @@
+"""The parts of `make check`, `make test` and `make sweep`. test.py runs them."""
+import dataclasses
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Literal
+
+MESON = "/usr/bin/meson" if os.path.exists("/usr/bin/meson") else "meson"
+MODULE = "nginx/ngx_http_idempotency_module.so"
+# The module over a memory store that answers later, as a store behind a socket does.
+LATE_MODULE = "tests/e2e/tools/ngx_http_idempotency_module_late.so"
+SERVICE = "tests/microhttpd/mhd_service"
+
+Command = tuple[str, ...]
+
+
+@dataclasses.dataclass(frozen=True)
+class Setting:
+    """What a part runs with, and the commands that fetch or build it."""
+    environment: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    needs: Sequence[Command] = ()
+
+
+@dataclasses.dataclass(frozen=True)
+class Part:
+    name: str
+    # The arguments are pytest's; or a build directory and those of `meson test`; or a command that counts as one test.
+    kind: Literal["pytest", "meson", "command"]
+    arguments: Sequence[str]
+    setting: Setting = Setting()
+    store: str = "memory"
+
+
+def files(names: str) -> list[str]:
+    return [f"tests/e2e/test_{name}.py" for name in names.split()]
+
+
+def all_but(paths: Sequence[str]) -> list[str]:
+    return ["tests/e2e", *(f"--ignore={path}" for path in paths)]
+
+
+CORE = files("keys scope_and_fingerprint replay_identity outcomes races internal_redirects client_gone config")
+# These mostly wait, so they get a lane of their own.
+OUTAGES = files("outages redis_sentinel redis_cluster")
+# To fill the late store takes too long, and memory is measured elsewhere.
+LATE = [*files("filters outcomes client_gone replay_identity internal_redirects leases limits"),
+        "-k", "not full_store and not finds_no_room and not gigabyte and not bounded_memory"]
+# What takes a client's input apart.
+PARSERS = files("keys scope_and_fingerprint")
+# Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
+SANITIZED = [*files("upstreams limits reload status together microhttpd"),
+             "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
+# What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
+OF_NGINX = files("http3 client_gone outcomes replay_identity internal_redirects")
+# Keeps a server busy for a minute, so it does not share one with other stories.
+MILLION = "million_keys"
+
+# tests/pytest.ini describes the marks. Each story over each store is selected by exactly one of the two.
+ONCE = ["-m", "not (retold or sweep)"]
+THE_REST = ["-m", "retold or sweep"]
+
+
+def built(directory: str, options: Sequence[str], *targets: str) -> list[Command]:
+    setup = [] if os.path.exists(f"{directory}/build.ninja") else [(MESON, "setup", directory, "-Ddemo=false", *options)]
+    return [*setup, ("ninja", "--quiet", "-C", directory, *targets)]
+
+
+def asan(build: str, *targets: str, module: str = MODULE) -> Setting:
+    directory = f"{build}-asan"
+    return Setting({"IDEM_NGINX": os.path.abspath("scripts/nginx-asan"), "IDEM_MODULE": f"{directory}/{module}",
+                    "IDEM_SERVICE": f"{directory}/{SERVICE}"},
+                   built(directory, ["-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=1"], *targets))
+
+
+def server(build: str, name: str) -> Setting:
+    directory = f"{build}/servers/{name}"
+    environment = ({"IDEM_POSTGRES": f"{directory}/bin"} if name.startswith("postgres") else
+                   {"PATH": f"{directory}:{os.environ['PATH']}"})
+    return Setting(environment, [("scripts/server", name, directory)])
+
+
+def nginx(build: str, suite: str) -> Setting:
+    directory = f"{build}/servers/nginx-{suite}"
+    options = [f"-Dnginx_source={directory}/usr/share/nginx/src", "-Dtests=disabled"]
+    return Setting({"IDEM_NGINX": f"{directory}/nginx", "IDEM_CURL": f"{directory}/curl",
+                    "IDEM_MODULE": f"{directory}/build/{MODULE}"},
+                   [("scripts/nginx-newer", suite, directory), *built(f"{directory}/build", options, MODULE)])
+
+
+# The goals. Parts begin in this order, so the longest stand first.
+
+
+def check(build: str) -> Iterator[Part]:
+    yield Part("core", "pytest", [*CORE, *ONCE])
+    yield Part("conformance", "meson", [build, "--suite=conformance", "--no-suite=sweep"])
+    yield Part("engine", "meson", [build, "--suite=unit", "--suite=fuzz", "--suite=model", "--no-suite=sweep"])
+
+
+def test(build: str) -> Iterator[Part]:
+    yield Part("memory", "pytest", [*all_but(CORE), *ONCE])
+    yield Part("lmdb", "pytest", ["tests/e2e", *ONCE], store="lmdb")
+    yield Part("postgres", "pytest", ["tests/e2e", *ONCE], store="postgres")
+    yield Part("redis", "pytest", [*all_but(OUTAGES), *ONCE], store="redis")
+    yield Part("outages", "pytest", [*OUTAGES, *ONCE], store="redis")
+    yield Part("stores", "meson", [build, *(f"--no-suite={name}" for name in ("conformance", "unit", "fuzz", "model", "sweep"))])
+    yield from check(build)
+    yield Part("late", "pytest", [*LATE, *ONCE], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
+    yield Part("docs", "pytest", ["tests/docs", "tests/library", "tests/examples", *ONCE])
+    yield Part("parsers", "pytest", [*PARSERS, *ONCE], asan(build, MODULE))
+
+
+def sweep(build: str) -> Iterator[Part]:
+    for store in ("postgres", "redis", "lmdb", "memory"):
+        yield Part(f"more-{store}", "pytest", ["tests/e2e", *THE_REST, "-k", f"not {MILLION}"], store=store)
+    yield Part("packages", "pytest", ["tests/packages"])
+    # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
+    yield Part("more-c", "meson", [build, "--suite=sweep", "--no-suite=cuts"])
+    yield from sanitizers(build)
+    yield from versions(build)
+    yield Part("more-docs", "pytest", ["tests/docs", "tests/library", "tests/examples", *THE_REST])
+    for store in ("redis", "postgres", "lmdb"):
+        yield Part(f"million-{store}", "pytest", [*files("idem"), "-k", MILLION], store=store)
+
+
+def sanitizers(build: str) -> Iterator[Part]:
+    # The model takes ten times as long under them, and they find nothing there.
+    yield Part("asan-c", "meson", [f"{build}-asan", "--no-suite=model"], asan(build))
+    yield Part("asan-memory", "pytest", SANITIZED, asan(build))
+    yield Part("asan-late", "pytest", LATE, asan(build, module=LATE_MODULE))
+    for store in ("lmdb", "redis", "postgres"):
+        yield Part(f"asan-{store}", "pytest", files("durable races outcomes"), asan(build), store)
+    yield Part("tsan", "meson", [f"{build}-tsan", "--suite=threads"],
+               Setting(needs=built(f"{build}-tsan", ["-Db_sanitize=thread", "-Dnginx=disabled"])))
+
+
+def versions(build: str) -> Iterator[Part]:
+    """All other parts run Debian 12's servers, which are the oldest that Idem supports."""
+    for name, store in (("postgres-18", "postgres"), ("redis-8", "redis"), ("valkey-9", "redis"), ("valkey-8", "redis")):
+        yield Part(name, "pytest", ["tests/e2e", "-m", "not retold"], server(build, name), store)
+        yield Part(f"{name}-c", "meson", [build, f"--suite={store}"], server(build, name))
+    for suite in ("sid", "trixie"):
+        yield Part(f"nginx-{suite}", "pytest", OF_NGINX, nginx(build, suite))
+
+
+def goals(build: str) -> dict[str, list[Part]]:
+    """build: the absolute path of the build directory."""
+    return {"check": list(check(build)), "test": list(test(build)), "sweep": list(sweep(build)),
+            "lint": [Part("lint", "command", ["nice", "scripts/lint"])]}
