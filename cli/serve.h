@@ -27,6 +27,7 @@ struct serve {
 	bool below_home;    /* where the store is, because nobody said where */
 	char *scope;        /* see serve_read_scope(); NULL: it is among the sets */
 	bool default_scope; /* nobody said whose keys they are */
+	char *token;        /* "FILE [issuer=TEXT] [audience=TEXT]" */
 	char *observe;      /* "on", "off" */
 	char *tls_cert, *tls_key, *upstream_ca;
 	char *upstream_idle, *shutdown_timeout; /* times, as nginx has them */
@@ -50,6 +51,8 @@ extern const struct argp serve_argp;
 bool serve_set_once(struct serve *serve, const char *name, const char *text);
 /* Takes out of *said what *serve does not have.  False, said why: memory is short. */
 bool serve_join(struct serve *serve, struct serve *said);
+/* Whether bearer tokens are verified: by --token, or by --set. */
+bool serve_has_token(const struct serve *serve);
 /* Fills in what nobody asked for.  False, said why: something must be asked for, or contradicts itself. */
 bool serve_complete(struct serve *serve);
 

@@ -124,29 +124,11 @@ static bool
 is_bare(const char *name, size_t len)
 {
 	static const char *const names[] = {
-		"clean_close",
-		"conflict_status",
-		"docs_url",
-		"fingerprint",
-		"fingerprint_body",
-		"hide_header",
-		"in_doubt",
-		"key",
-		"key_format",
-		"key_length",
-		"key_syntax",
-		"label",
-		"lease",
-		"max_response",
-		"methods",
-		"required",
-		"retry_after",
-		"retryable",
-		"scope",
-		"store_error",
-		"trace_header",
-		"ttl",
-		"unknown",
+		"clean_close", "conflict_status", "docs_url",     "fingerprint",  "fingerprint_body",
+		"hide_header", "in_doubt",        "key",          "key_format",   "key_length",
+		"key_syntax",  "label",           "lease",        "max_response", "methods",
+		"required",    "retry_after",     "retryable",    "scope",        "store_error",
+		"token",       "token_claim",     "trace_header", "ttl",          "unknown",
 		"wait",
 	};
 
@@ -211,14 +193,14 @@ serve_is_directive(const char *text)
 bool
 serve_is_same_directive(const char *one, const char *other)
 {
-	static const char prefix[] = "idempotency_", many[] = "hide_header=";
+	static const char prefix[] = "idempotency_";
 	size_t len;
 
 	one += strncmp(one, prefix, sizeof prefix - 1) == 0 ? sizeof prefix - 1 : 0;
 	other += strncmp(other, prefix, sizeof prefix - 1) == 0 ? sizeof prefix - 1 : 0;
 	len = strcspn(one, "=");
 	return is_bare(one, len) && strncmp(one, other, len + 1) == 0 &&
-	       strncmp(one, many, sizeof many - 1) != 0;
+	       strncmp(one, "hide_header=", len + 1) != 0 && strncmp(one, "token_claim=", len + 1) != 0;
 }
 
 static void
@@ -352,6 +334,30 @@ put_scope(FILE *out, const char *text)
 	(void)fputs(scope.required ? " required;\n" : ";\n", out);
 }
 
+/* The path may have blanks in it: it ends before the first word of the form NAME=VALUE. */
+static void
+put_token(FILE *out, const char *text)
+{
+	const char *rest = text;
+
+	for (; *rest != '\0'; rest++) {
+		const char *word = rest + strspn(rest, " ");
+
+		if (word > rest && word[strspn(word, "abcdefghijklmnopqrstuvwxyz")] == '=')
+			break;
+	}
+	(void)fputs("            idempotency_token ", out);
+	put_quoted(out, text, (size_t)(rest - text));
+	for (rest += strspn(rest, " "); *rest != '\0'; rest += strspn(rest, " ")) {
+		size_t len = strcspn(rest, " ");
+
+		(void)fputc(' ', out);
+		put_quoted(out, rest, len);
+		rest += len;
+	}
+	(void)fputs(";\n", out);
+}
+
 static void
 put_location(FILE *out, const struct serve *serve, const struct serve_upstream *upstream, const char *prefix,
              bool guarded)
@@ -362,6 +368,8 @@ put_location(FILE *out, const struct serve *serve, const struct serve_upstream *
 	if (guarded) {
 		(void)fprintf(out, "            idempotency keys%s;\n",
 		              strcmp(serve->observe, "on") == 0 ? " observe" : "");
+		if (serve->token != NULL)
+			put_token(out, serve->token);
 		if (serve->scope != NULL)
 			put_scope(out, serve->scope);
 		put_sets(out, serve);
@@ -398,6 +406,9 @@ put_server(FILE *out, const struct serve *serve, const struct serve_upstream *up
 	(void)fputs("    server {\n", out);
 	put_listens(out, serve);
 	(void)fputs("        client_max_body_size 64m;\n", out);
+	/* nginx itself answers 400 to a field of more than 8k, and a token may have 16k. */
+	if (serve_has_token(serve))
+		(void)fputs("        large_client_header_buffers 4 32k;\n", out);
 	put_proxy(out, serve, upstream);
 	for (size_t i = 0; i < serve->guards.count; i++) {
 		put_location(out, serve, upstream, serve->guards.all[i], true);

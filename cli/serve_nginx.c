@@ -147,6 +147,7 @@ serve_make_absolute(struct serve *serve)
 
 	return make_absolute(&serve->tls_cert, 0) && make_absolute(&serve->tls_key, 0) &&
 	       make_absolute(&serve->upstream_ca, 0) && make_absolute(&serve->module, 0) &&
+	       make_absolute(&serve->token, 0) &&
 	       (strncmp(serve->store, lmdb, sizeof lmdb - 1) != 0 ||
 	        make_absolute(&serve->store, sizeof lmdb - 1));
 }

@@ -13,6 +13,7 @@ enum {
 	OPTION_GUARD,
 	OPTION_STORE,
 	OPTION_SCOPE,
+	OPTION_TOKEN,
 	OPTION_STATUS,
 	OPTION_POLICY,
 	OPTION_OBSERVE,
@@ -47,6 +48,10 @@ static const struct argp_option options[] = {
 	{"scope", OPTION_SCOPE, "EXPRESSION", 0,
          "Whose keys they are; with \" required\" behind it, who leaves it empty is refused "
          "($http_authorization required)",
+         1},
+	{"token", OPTION_TOKEN, "'FILE [issuer=TEXT] [audience=TEXT]'", 0,
+         "For bearer tokens that are renewed (JWTs): FILE is the issuer's JWK set, and keys belong to the "
+         "token's issuer and subject unless --scope is given",
          1},
 	{"set", OPTION_SET, "NAME=VALUE", 0,
          "Any other directive of the guarded locations: ttl=7d for idempotency_ttl, proxy_read_timeout=5m, "
@@ -209,6 +214,15 @@ is_scope(const char *name, const char *text)
 	return has_true_blanks(text) && serve_read_scope(text, &scope);
 }
 
+static bool
+is_token(const char *name, const char *text)
+{
+	if (text[0] != '\0' && strncmp(text, "http://", 7) != 0 && strncmp(text, "https://", 8) != 0)
+		return has_true_blanks(text);
+	say("--%s: \"%s\" does not begin with a file: download the issuer's JWK set into one", name, text);
+	return false;
+}
+
 /* In quotes any character may be meant. */
 static bool
 is_set(const char *name, const char *text)
@@ -241,6 +255,7 @@ static const struct place {
 	{OPTION_SET, true, offsetof(struct serve, sets), is_set},
 	{OPTION_STORE, false, offsetof(struct serve, store), is_store},
 	{OPTION_SCOPE, false, offsetof(struct serve, scope), is_scope},
+	{OPTION_TOKEN, false, offsetof(struct serve, token), is_token},
 	{OPTION_STATUS, false, offsetof(struct serve, status), is_status},
 	{OPTION_POLICY, false, offsetof(struct serve, policy), is_path},
 	{OPTION_OBSERVE, false, offsetof(struct serve, observe), is_switch},
@@ -374,11 +389,12 @@ serve_set_once(struct serve *serve, const char *name, const char *text)
 
 /* ---- the command line and the file ---- */
 
+/* name ends with "=". */
 static bool
-sets_scope(const struct words *sets)
+has_set(const struct words *sets, const char *name)
 {
 	for (size_t i = 0; i < sets->count; i++)
-		if (serve_is_same_directive(sets->all[i], "scope="))
+		if (serve_is_same_directive(sets->all[i], name))
 			return true;
 	return false;
 }
@@ -391,7 +407,8 @@ join_sets(struct serve *serve, const struct words *said)
 	size_t count = serve->sets.count;
 
 	for (size_t i = 0; i < said->count; i++) {
-		bool over = serve->scope != NULL && serve_is_same_directive(said->all[i], "scope=");
+		bool over = (serve->scope != NULL && serve_is_same_directive(said->all[i], "scope=")) ||
+		            (serve->token != NULL && serve_is_same_directive(said->all[i], "token="));
 
 		for (size_t n = 0; n < count && !over; n++)
 			over = serve_is_same_directive(said->all[i], serve->sets.all[n]);
@@ -424,9 +441,13 @@ serve_join(struct serve *serve, struct serve *said)
 {
 	bool good;
 
-	if (sets_scope(&serve->sets)) {
+	if (has_set(&serve->sets, "scope=")) {
 		free(said->scope);
 		said->scope = NULL;
+	}
+	if (has_set(&serve->sets, "token=")) {
+		free(said->token);
+		said->token = NULL;
 	}
 	good = join_sets(serve, &said->sets);
 	for (size_t i = 0; i < PLACES; i++)
@@ -445,11 +466,20 @@ set_default(char **place, const char *text)
 	return *place != NULL || set_text(place, text);
 }
 
+bool
+serve_has_token(const struct serve *serve)
+{
+	for (size_t i = 0; i < serve->sets.count; i++)
+		if (serve_is_same_directive(serve->sets.all[i], "token="))
+			return strcmp(strchr(serve->sets.all[i], '='), "=off") != 0;
+	return serve->token != NULL;
+}
+
 /* Callers who do not say who they are would share their keys: so they have to. */
 static bool
 set_default_scope(struct serve *serve)
 {
-	if (sets_scope(&serve->sets))
+	if (has_set(&serve->sets, "scope=") || serve_has_token(serve))
 		return true;
 	serve->default_scope = serve->scope == NULL;
 	return set_default(&serve->scope, "$http_authorization required");

@@ -309,10 +309,13 @@ run_nginx(struct service *service)
 		return EXIT_NO;
 	say("%s for %s, keys in %s; Ctrl-C ends", service->serve->listens.all[0],
 	    service->serve->upstreams.all[0], service->serve->store);
-	if (service->serve->default_scope)
+	if (service->serve->default_scope) {
 		say("who does not send Authorization is refused; --scope '$http_x_api_key required' tells "
 		    "callers apart by another field, --scope '$http_authorization' lets all without it "
 		    "share keys");
+		say("keys belong to the Authorization field, so a retry with a renewed token is executed "
+		    "again: if clients renew their tokens, give the issuer's keys with --token FILE");
+	}
 	return attend(service);
 }
 

@@ -199,7 +199,12 @@ ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
         }
     }
 
+    if (code == IDEM_PROBLEM_TOKEN_INVALID) {
+        return ngx_http_idempotency_challenge(r, ctx->result);
+    }
+
     if (code != IDEM_PROBLEM_IN_PROGRESS
+        && code != IDEM_PROBLEM_TOKEN_KEY_UNKNOWN
         && code != IDEM_PROBLEM_STORE_UNAVAILABLE)
     {
         return NGX_OK;

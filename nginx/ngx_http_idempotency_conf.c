@@ -94,6 +94,7 @@ ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
     conf->required = NGX_CONF_UNSET;
     conf->methods = NGX_CONF_UNSET_PTR;
     conf->scope = NGX_CONF_UNSET_PTR;
+    conf->verifier = NGX_CONF_UNSET_PTR;
     conf->fingerprint = NGX_CONF_UNSET_PTR;
     conf->label = NGX_CONF_UNSET_PTR;
     conf->body_rules = NGX_CONF_UNSET_PTR;
@@ -166,6 +167,11 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
     ngx_conf_merge_str_value(conf->docs_url, prev->docs_url, "");
 
     rv = ngx_http_idempotency_merge_expressions(cf, prev, conf);
+    if (rv != NGX_CONF_OK) {
+        return rv;
+    }
+
+    rv = ngx_http_idempotency_merge_token(cf, prev, conf);
     if (rv != NGX_CONF_OK) {
         return rv;
     }

@@ -15,8 +15,6 @@ static void ngx_http_idempotency_check_names(ngx_conf_t *cf,
     ngx_command_t *cmd, ngx_str_t *text);
 static void ngx_http_idempotency_warn_of_name(ngx_conf_t *cf,
     ngx_command_t *cmd, ngx_str_t *name, ngx_str_t *rest);
-static struct idem_pointer *ngx_http_idempotency_pointer(ngx_conf_t *cf,
-    ngx_command_t *cmd, ngx_str_t *text);
 static void ngx_http_idempotency_pointer_cleanup(void *data);
 static char *ngx_http_idempotency_add_pointer(ngx_conf_t *cf,
     ngx_command_t *cmd, struct idem_body_rules *rules, ngx_str_t *value);
@@ -106,6 +104,24 @@ ngx_http_idempotency_compile_key(ngx_conf_t *cf, ngx_str_t *text)
     }
 
     return key;
+}
+
+
+/* ngx_http_compile_complex_value() lists all variables in "flushes". */
+
+ngx_uint_t
+ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
+    ngx_int_t index)
+{
+    ngx_uint_t  *p;
+
+    for (p = expression->value.flushes; p && *p != (ngx_uint_t) -1; p++) {
+        if (*p == (ngx_uint_t) index) {
+            return 1;
+        }
+    }
+
+    return 0;
 }
 
 
@@ -412,7 +428,7 @@ ngx_http_idempotency_compile(ngx_conf_t *cf, ngx_str_t *text)
 }
 
 
-static struct idem_pointer *
+struct idem_pointer *
 ngx_http_idempotency_pointer(ngx_conf_t *cf, ngx_command_t *cmd,
     ngx_str_t *text)
 {

@@ -167,9 +167,22 @@ static void
 ngx_http_idempotency_read(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_int_t  rc;
+    ngx_int_t                             rc;
+    ngx_http_idempotency_token_refusal_t  refusal;
 
     ctx->state = NGX_HTTP_IDEMPOTENCY_READING;
+
+    rc = ngx_http_idempotency_check_token(r, ctx->conf, &refusal);
+
+    if (rc != NGX_OK) {
+        rc = (rc == NGX_ERROR)
+             ? NGX_HTTP_INTERNAL_SERVER_ERROR
+             : ngx_http_idempotency_refuse(r, ctx, refusal.result,
+                                           refusal.code, refusal.detail);
+
+        ngx_http_idempotency_turn_go_on(ctx, rc);
+        return;
+    }
 
     if (ctx->conf->key && ctx->conf->key->early) {
 

@@ -53,7 +53,9 @@ ngx_module_t  ngx_http_idempotency_module = {
 static ngx_int_t
 ngx_http_idempotency_preconfiguration(ngx_conf_t *cf)
 {
-    if (ngx_http_idempotency_add_variables(cf) != NGX_OK) {
+    if (ngx_http_idempotency_add_variables(cf) != NGX_OK
+        || ngx_http_idempotency_add_caller(cf) != NGX_OK)
+    {
         return NGX_ERROR;
     }
 
@@ -81,6 +83,10 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
         if (ngx_http_idempotency_store_prepare(cf, store[i]) != NGX_OK) {
             return NGX_ERROR;
         }
+    }
+
+    if (ngx_http_idempotency_prepare_verifiers(cf, mcf) != NGX_OK) {
+        return NGX_ERROR;
     }
 
     ngx_http_idempotency_check_policies(cf, mcf);
@@ -168,7 +174,13 @@ ngx_http_idempotency_init_process(ngx_cycle_t *cycle)
     mcf = ngx_http_cycle_get_module_main_conf(cycle,
                                               ngx_http_idempotency_module);
 
-    if (mcf && mcf->stores.nelts) {
+    if (mcf == NULL) {
+        return NGX_OK;
+    }
+
+    ngx_http_idempotency_start_verifiers(cycle, mcf);
+
+    if (mcf->stores.nelts) {
         ngx_http_idempotency_keep_heap(cycle);
     }
 

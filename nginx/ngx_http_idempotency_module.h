@@ -16,6 +16,8 @@
  *     ngx_http_idempotency_handler.c     the request flow up to the verdict
  *     ngx_http_idempotency_turn.c        requests that arrive together
  *     ngx_http_idempotency_identify.c    whose key it is, and which
+ *     ngx_http_idempotency_token*.c      the caller that a bearer token names:
+ *                                        see ngx_http_idempotency_token.h
  *     ngx_http_idempotency_execute.c     what the backend is told, and how it is awaited
  *     ngx_http_idempotency_nested.c      an execution that meets its own claim
  *     ngx_http_idempotency_body.c        the request's body, hashed while it arrives
@@ -107,6 +109,7 @@ typedef struct ngx_http_idempotency_store_kind_s
     ngx_http_idempotency_store_kind_t;
 
 typedef struct ngx_http_idempotency_policy_s  ngx_http_idempotency_policy_t;
+typedef struct ngx_http_idempotency_verifier_s  ngx_http_idempotency_verifier_t;
 
 
 typedef struct ngx_http_idempotency_table_s  ngx_http_idempotency_table_t;
@@ -182,10 +185,15 @@ typedef struct {
     ngx_int_t                        passage;  /* index of a variable */
     ngx_array_t                      policies;
                                          /* ngx_http_idempotency_policy_t * */
+    ngx_array_t                      verifiers;
+                                       /* ngx_http_idempotency_verifier_t * */
+    ngx_array_t                      token_vars;
+                                        /* ngx_http_idempotency_token_var_t */
 
     /* the values of directives that were not given */
     ngx_http_idempotency_key_t      *key;
     ngx_http_idempotency_key_t      *scope;
+    ngx_http_idempotency_key_t      *caller;   /* the scope, with a token */
     ngx_http_complex_value_t        *fingerprint;
     ngx_array_t                     *methods;
     ngx_array_t                     *retryable;
@@ -218,6 +226,7 @@ typedef struct {
 
     ngx_http_idempotency_key_t      *scope;
     ngx_uint_t                       scope_required;
+    ngx_http_idempotency_verifier_t *verifier; /* NULL: no tokens */
 
     ngx_http_complex_value_t        *fingerprint;
     ngx_http_complex_value_t        *label;    /* NULL: none */
@@ -396,6 +405,10 @@ ngx_http_complex_value_t *ngx_http_idempotency_compile(ngx_conf_t *cf,
     ngx_str_t *text);
 ngx_http_idempotency_key_t *ngx_http_idempotency_compile_key(ngx_conf_t *cf,
     ngx_str_t *text);
+ngx_uint_t ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
+    ngx_int_t index);
+struct idem_pointer *ngx_http_idempotency_pointer(ngx_conf_t *cf,
+    ngx_command_t *cmd, ngx_str_t *text);
 
 /* check */
 
@@ -416,6 +429,13 @@ ngx_uint_t ngx_http_idempotency_store_log_level(
     ngx_http_idempotency_store_t *store, int status);
 ngx_int_t ngx_http_idempotency_store_usage(
     ngx_http_idempotency_store_t *store, uint64_t *used, uint64_t *limit);
+
+/* user: calls the handler with the rights that the workers will have */
+
+typedef ngx_int_t (*ngx_http_idempotency_as_pt)(ngx_conf_t *cf, void *data);
+
+ngx_int_t ngx_http_idempotency_as_worker(ngx_conf_t *cf,
+    ngx_http_idempotency_as_pt handler, void *data);
 
 /* loop */
 
@@ -496,6 +516,32 @@ ngx_int_t ngx_http_idempotency_label(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
 ngx_uint_t ngx_http_idempotency_is_field(ngx_table_elt_t *h, ngx_str_t *name);
+
+/* token: the caller that a bearer token names */
+
+typedef struct {
+    ngx_http_idempotency_result_e    result;
+    enum idem_problem_code           code;
+    const char                      *detail;
+} ngx_http_idempotency_token_refusal_t;
+
+ngx_int_t ngx_http_idempotency_add_caller(ngx_conf_t *cf);
+char *ngx_http_idempotency_set_token(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_token_claim(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_merge_token(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+ngx_int_t ngx_http_idempotency_prepare_verifiers(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf);
+void ngx_http_idempotency_start_verifiers(ngx_cycle_t *cycle,
+    ngx_http_idempotency_main_conf_t *mcf);
+ngx_int_t ngx_http_idempotency_check_token(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_token_refusal_t *refusal);
+ngx_int_t ngx_http_idempotency_challenge(ngx_http_request_t *r,
+    ngx_http_idempotency_result_e result);
 
 /* body */
 

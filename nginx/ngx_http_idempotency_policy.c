@@ -345,6 +345,10 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
     case IDEM_PROBLEM_STORE_UNAVAILABLE:
         return !conf->store_error_pass;
 
+    case IDEM_PROBLEM_TOKEN_INVALID:
+    case IDEM_PROBLEM_TOKEN_KEY_UNKNOWN:
+        return conf->verifier != NULL;
+
     case IDEM_PROBLEM_KEY_INVALID:
     case IDEM_PROBLEM_KEY_REUSED:
     case IDEM_PROBLEM_IN_PROGRESS:

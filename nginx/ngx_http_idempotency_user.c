@@ -1,7 +1,7 @@
 
 /*
- * With whose rights a store is tried while the configuration is read: those
- * of the workers, who will use it.
+ * While the configuration is read, stores and files are tried with the rights
+ * of the workers, which will use them.
  */
 
 
@@ -9,6 +9,18 @@
 #include "ngx_http_idempotency_store.h"
 
 #include <grp.h>
+
+
+typedef struct {
+    ngx_http_idempotency_store_t  *store;
+    ngx_int_t                    (*check)(ngx_conf_t *cf,
+                                      ngx_http_idempotency_store_t *store);
+} ngx_http_idempotency_store_check_t;
+
+
+static ngx_int_t ngx_http_idempotency_as(ngx_conf_t *cf, struct passwd *user,
+    ngx_http_idempotency_as_pt handler, void *data);
+static ngx_int_t ngx_http_idempotency_run_check(ngx_conf_t *cf, void *data);
 
 
 /* The default is known only after all was read. */
@@ -38,10 +50,9 @@ ngx_http_idempotency_worker_user(ngx_conf_t *cf)
 }
 
 
-ngx_int_t
-ngx_http_idempotency_check_as(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, struct passwd *user,
-    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store))
+static ngx_int_t
+ngx_http_idempotency_as(ngx_conf_t *cf, struct passwd *user,
+    ngx_http_idempotency_as_pt handler, void *data)
 {
     int         n;
     gid_t       gid;
@@ -53,8 +64,7 @@ ngx_http_idempotency_check_as(ngx_conf_t *cf,
     n = getgroups(NGROUPS_MAX, groups);
     if (n == -1) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
-                           "getgroups() for idempotency store \"%V\" failed",
-                           &store->name);
+                           "idempotency: getgroups() failed");
         return NGX_ERROR;
     }
 
@@ -65,18 +75,17 @@ ngx_http_idempotency_check_as(ngx_conf_t *cf,
         || seteuid(user->pw_uid) == -1)
     {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
-                           "cannot become user \"%s\" for idempotency store "
-                           "\"%V\"", user->pw_name, &store->name);
+                           "idempotency: cannot become user \"%s\"",
+                           user->pw_name);
 
     } else {
-        rc = check(cf, store);
+        rc = handler(cf, data);
     }
 
     if (seteuid(0) == -1 || setegid(gid) == -1 || setgroups(n, groups) == -1)
     {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
-                           "cannot become root again after idempotency store "
-                           "\"%V\"", &store->name);
+                           "idempotency: cannot become root again");
         return NGX_ERROR;
     }
 
@@ -85,14 +94,13 @@ ngx_http_idempotency_check_as(ngx_conf_t *cf,
 
 
 ngx_int_t
-ngx_http_idempotency_check_as_worker(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store,
-    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store))
+ngx_http_idempotency_as_worker(ngx_conf_t *cf,
+    ngx_http_idempotency_as_pt handler, void *data)
 {
     struct passwd  *user;
 
     if (geteuid() != 0) {
-        return check(cf, store);
+        return handler(cf, data);
     }
 
     user = ngx_http_idempotency_worker_user(cf);
@@ -101,8 +109,41 @@ ngx_http_idempotency_check_as_worker(ngx_conf_t *cf,
     }
 
     if (user->pw_uid == 0) {
-        return check(cf, store);
+        return handler(cf, data);
     }
 
-    return ngx_http_idempotency_check_as(cf, store, user, check);
+    return ngx_http_idempotency_as(cf, user, handler, data);
+}
+
+
+ngx_int_t
+ngx_http_idempotency_check_as(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, struct passwd *user,
+    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store))
+{
+    ngx_http_idempotency_store_check_t  sc = { store, check };
+
+    return ngx_http_idempotency_as(cf, user, ngx_http_idempotency_run_check,
+                                   &sc);
+}
+
+
+ngx_int_t
+ngx_http_idempotency_check_as_worker(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store,
+    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store))
+{
+    ngx_http_idempotency_store_check_t  sc = { store, check };
+
+    return ngx_http_idempotency_as_worker(cf, ngx_http_idempotency_run_check,
+                                          &sc);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_run_check(ngx_conf_t *cf, void *data)
+{
+    ngx_http_idempotency_store_check_t  *sc = data;
+
+    return sc->check(cf, sc->store);
 }

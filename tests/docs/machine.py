@@ -45,6 +45,10 @@ server {{
 def local(text, directory):
     """The places of a real machine, inside the test's directory."""
     text = text.replace("/var/log/nginx", str(directory)).replace("/var/backups", str(directory))
+    if "/etc/idem/jwks.json" in text:
+        keys = pathlib.Path(directory) / "jwks.json"
+        keys.write_text('{"keys": [{"kty": "oct", "k": "%s"}]}' % ("A" * 43), encoding="ascii")
+        text = text.replace("/etc/idem/jwks.json", str(keys))
     return text.replace("/var/lib/idem", f"{directory}/idem")
 
 

@@ -51,7 +51,8 @@ def metrics():
 
 
 def variables():
-    return set(re.findall(r'\{ ngx_string\("(idempotency_\w+)"\), NULL,', module_source()))
+    """Those in a table, and those that are added by their name."""
+    return set(re.findall(r'(?:\{|variable =) ngx_string\("(idempotency_\w+)"\)(?:, NULL,|;)', module_source()))
 
 
 def results():

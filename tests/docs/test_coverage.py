@@ -93,7 +93,7 @@ def test_every_result_is_documented_and_nothing_else():
 
 
 def test_every_code_is_documented_with_its_status():
-    assert len(sources.problems()) == 8
+    assert len(sources.problems()) == 10
     for status, code in sources.problems():
         assert re.search(rf"^\| `{code}` \| {status}\b", read(CONFIGURE), re.M), code
         assert f"\n### {code}\n" in read(TROUBLESHOOTING), code

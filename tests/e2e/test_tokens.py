@@ -1,0 +1,300 @@
+"""idempotency_token: a caller is who a verified token says."""
+import hmac
+import json
+import os
+import pathlib
+import ssl
+import tempfile
+import time
+import urllib.request
+
+import pytest
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+from harness.client import Http1, request
+from harness.gateway import NGINX, rss_bytes
+from harness.idem import idem
+from harness.ports import free_port
+from harness.served import Served
+from harness.status import LOCATION, store
+from harness.tokens import ISSUER, Signer, b64, bearer, publish
+from harness.wait import wait_until
+
+SIGNER = Signer()
+LARGE = "large_client_header_buffers 4 32k;"
+RELOADED = "new token keys were read"
+
+
+@pytest.fixture
+def keys(tmp_path):
+    return publish(tmp_path / "jwks.json", SIGNER.jwk)
+
+
+def pay(gateway, key, token, target="/a", **more):
+    return request(gateway, target, key, headers=bearer(token), **more)
+
+
+def refusal(response):
+    """The reason that a 401 gives."""
+    assert response.status == 401, response.body
+    assert response.all("WWW-Authenticate") == ['Bearer error="invalid_token"']
+    problem = json.loads(response.body)
+    assert problem["code"] == "token-invalid"
+    return problem["detail"]
+
+
+# Who the caller is
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_retry_after_a_401_and_a_new_token_is_a_replay(guarded, tally, keys, key, version):
+    gateway = guarded(f"idempotency_token {keys} issuer={ISSUER} audience=payments;")
+    first = pay(gateway, key, SIGNER.token(), version=version)
+    assert "expired" in refusal(pay(gateway, key, SIGNER.token(exp=1), version=version))
+    again = pay(gateway, key, SIGNER.token(aud=["other", "payments"], nbf=time.time() + 30), version=version)
+    assert again.replayed and again.body == first.body and tally.count() == 1
+
+
+def test_each_algorithm_verifies_what_was_signed_and_nothing_else(guarded, tally, keys, key):
+    signers = [Signer(family + bits, family + bits) for family in ("RS", "PS", "ES", "HS") for bits in ("256", "384", "512")]
+    publish(keys, {"kty": "OKP", "crv": "Ed25519", "x": "AA"}, *(signer.jwk for signer in signers))
+    gateway = guarded(f"idempotency_token {keys};", workers=1)
+    assert not pay(gateway, key, signers[0].token()).replayed
+    for signer in signers:
+        signed, signature = signer.token().rsplit(".", 1)
+        assert pay(gateway, key, f"{signed}.{signature}").replayed, signer.alg
+        for wrong in (signer.token().split(".")[2], signature[:4], signature + "AAAA", "A" * len(signature)):
+            assert "signature" in refusal(pay(gateway, key, f"{signed}.{wrong}")), signer.alg
+        signer.kid = None
+        assert pay(gateway, key, signer.token()).replayed, signer.alg
+    assert tally.count() == 1
+
+
+def test_a_caller_is_issuer_and_subject_together(guarded, tally, keys, key):
+    gateway = guarded(f"idempotency_token {keys}; proxy_set_header X-Caller $idempotency_caller;")
+    callers = {"a#alice": ("a", "alice"), "b#alice": ("b", "alice"), "a#bob": ("a", "bob"), "a#b#c": ("a", "b#c"),
+               "a%23b#c": ("a#b", "c"), "a%2523b#c": ("a%23b", "c"), "#alice": (None, "alice"), "a#42": ("a", 42)}
+    for iss, sub in callers.values():
+        assert not pay(gateway, key, SIGNER.token(iss=iss, sub=sub, exp=None)).replayed
+    assert [seen.header("X-Caller")[0] for seen in tally.seen("/a")] == list(callers)
+
+
+def test_another_claim_can_be_the_scope(guarded, tally, keys, key):
+    gateway = guarded(f"""idempotency_token {keys}; idempotency_token_claim $account /org/accountId;
+        idempotency_token_claim $name /https:~1~1example.com~1name; proxy_set_header X-Name $name;
+        idempotency_scope "$host $account" required;""", "idempotency_token_claim $account /org/accountId;")
+    name = "https://example.com/name"
+    assert not pay(gateway, key, SIGNER.token(org={"accountId": 7}, **{name: "Al"})).replayed
+    assert pay(gateway, key, SIGNER.token(sub=None, org={"accountId": 7})).replayed
+    assert not pay(gateway, key, SIGNER.token(org={"accountId": "8"}, **{name: "Al\r\nX-Admin: 1"})).replayed
+    for org in (None, {"accountId": ""}, {"accountId": [7]}):
+        assert "lacks the claim" in refusal(pay(gateway, key, SIGNER.token(org=org)))
+    assert [seen.header("X-Name") + seen.header("X-Admin") for seen in tally.seen("/a")] == [["Al"], []]
+
+
+def test_the_token_is_inherited_and_can_be_switched_off(guarded, tally, keys, key):
+    backend = f"proxy_pass http://127.0.0.1:{tally.port};"
+    gateway = guarded("", f"""idempotency_token {keys};
+        location /off {{ idempotency keys; idempotency_token off; {backend} }}
+        location /named {{ idempotency keys; idempotency_scope $http_authorization; {backend} }}""")
+    for target, replayed in (("/a", True), ("/off", False), ("/named", False)):
+        assert [pay(gateway, key, SIGNER.token(), target).replayed for _ in range(2)] == [False, replayed]
+    assert pay(gateway, key, "opaque", "/off").status < 300
+    assert refusal(pay(gateway, key, "opaque", "/named"))
+
+
+def test_the_caller_stays_through_an_internal_redirect(nginx, tally, keys, key):
+    gateway = nginx(f"""location / {{ idempotency keys; idempotency_token {keys}; try_files $uri @api; }}
+                        location @api {{ proxy_pass http://127.0.0.1:{tally.port}; }}""")
+    assert [pay(gateway, key, SIGNER.token(sub=sub)).replayed for sub in "aba"] == [False, False, True]
+
+
+def test_a_remembered_token_expires_but_not_within_a_request(guarded, keys, key):
+    gateway = guarded(f"idempotency_token {keys}; idempotency_key body=/id;", workers=1)
+    body = json.dumps({"id": key}).encode()
+    first = pay(gateway, None, SIGNER.token(), body=body)
+    token = SIGNER.token(exp=int(time.time()) + 4)
+    with Http1(gateway.port) as slow:
+        slow.send("/a", body=body[:1], length=len(body), headers=bearer(token))
+        assert pay(gateway, None, token, body=body).replayed
+        wait_until(lambda: pay(gateway, None, token, body=body).status == 401, what="the end of the token")
+        slow.send_raw(body[1:])
+        assert slow.read().body == first.body
+
+
+# What is refused
+
+def unsigned(header):
+    return b64(json.dumps(header).encode()) + "." + SIGNER.token().split(".")[1]
+
+
+def test_a_token_that_does_not_verify_gets_401_before_the_key_is_looked_at(guarded, tally, keys, key):
+    rsa = Signer("RS256", "rsa")
+    publish(keys, SIGNER.jwk, {**rsa.jwk, "alg": "RS256"}, {**rsa.jwk, "kid": "any"}, {**rsa.jwk, "kid": "enc", "use": "enc"},
+            {**rsa.jwk, "kid": "wrap", "key_ops": ["wrapKey"]})
+    gateway = guarded(f"idempotency_token {keys} issuer={ISSUER} audience=payments;", LARGE + LOCATION)
+    public = rsa.key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+    confused, stranger = unsigned({"alg": "HS256", "kid": "any"}), Signer()
+    bad = {
+        "expired": [SIGNER.token(exp=time.time() - 1), SIGNER.token(exp=-1e300), Signer(kid="retired").token(exp=1)],
+        "not valid yet": [SIGNER.token(nbf=time.time() + 500)],
+        "issuer": [SIGNER.token(iss=ISSUER + "x"), SIGNER.token(iss=None), Signer(kid="theirs").token(iss="x")],
+        "audience": [SIGNER.token(aud=aud) for aud in (None, "pay", [], ["x", 1], [["payments"]])],
+        "signature": [stranger.token(), stranger.token({"jwk": stranger.jwk})],
+        "algorithm": [unsigned({"alg": "none"}) + ".AAAA", unsigned({"alg": "none", "kid": "unknown"}) + ".AAAA",
+                      f"{confused}.{b64(hmac.digest(public, confused.encode(), 'sha256'))}", Signer("PS256", "rsa").token(),
+                      Signer("ES384").token(), Signer("RS256", "enc").token(), Signer("RS256", "wrap").token()],
+        "lacks the claim": [SIGNER.token(sub=sub) for sub in (None, "", ["a"], "a\nb")],
+        "16 kB": [SIGNER.token(pad="x" * 12300), "x" * 16385],
+        "well-formed": ["opaque", "x" * 16384, "..", "a.b.c", "AA.AA.AA", "\xe9\xe9.\xe9\xe9.\xe9\xe9", SIGNER.token() + ".AA",
+                        SIGNER.token() + " x", unsigned({"alg": "none"}) + ".", SIGNER.token({"crit": ["x"], "x": 1}),
+                        *(unsigned(header) + ".AAAA" for header in ([], {}, {"alg": 1}, {"alg": "nOnE"}, {"alg": "ES256", "kid": 1})),
+                        SIGNER.token(exp="1"), SIGNER.token(iss=[ISSUER]), SIGNER.token(sub="a\0b"), SIGNER.sign(b"[]"),
+                        SIGNER.sign(b'{"sub":"a","sub":"b"}'), SIGNER.sign(b"[" * 9000)],
+    }
+    for reason, tokens in bad.items():
+        for token in tokens:
+            for sent in (key, None, "not a key"):
+                assert reason in refusal(pay(gateway, sent, token)), token
+    assert tally.count() == 0 and sum(store(gateway)["operations"]["claim"]["outcomes"].values()) == 0
+    assert pay(gateway, key, SIGNER.token(pad="x" * 11900)).status < 300
+    assert "eyJ" not in gateway.log()
+
+
+def test_only_guarded_requests_need_a_token(guarded, keys, key):
+    gateway = guarded(f"idempotency_token {keys}; idempotency_required off;")
+    for headers in ([], [("Authorization", "Basic YTpi")], [("Authorization", "Bearer")]):
+        response = request(gateway, "/a", key, headers=headers)
+        assert (response.status, response.get("WWW-Authenticate")) == (401, "Bearer")
+    assert request(gateway, "/a", key, headers=[("Authorization", "bEARER  " + SIGNER.token())]).status < 300
+    assert pay(gateway, None, "bad").status < 300 and pay(gateway, key, "bad", method="GET", body=None).status < 300
+
+
+def test_observing_refuses_no_token(nginx, tally, keys, key):
+    gateway = nginx(f"location / {{ idempotency keys observe; idempotency_token {keys}; proxy_pass http://127.0.0.1:{tally.port}; }}")
+    response = pay(gateway, key, "bad")
+    assert response.status < 300 and not response.all("WWW-Authenticate") and tally.seen("/a")[0].body == b"{}"
+    assert 'would have answered "token-invalid"' in gateway.log()
+
+
+def test_the_policy_names_the_answers_for_tokens(guarded, keys):
+    gateway = guarded(f"idempotency_token {keys};", "location = /policy { idempotency_policy /; }")
+    told = request(gateway, "/policy", method="GET", body=None, headers=[("Accept", "application/json")]).body
+    assert b"token-invalid" in told and b"token-key-unknown" in told
+
+
+def test_a_wrong_signature_leaves_no_error_behind_for_tls(guarded, keys, certificate):
+    rsa, port = Signer("RS256"), free_port()
+    gateway = guarded(f"idempotency_token {publish(keys, rsa.jwk)};",
+                      f"listen 127.0.0.1:{port} ssl; ssl_certificate {certificate[0]}; ssl_certificate_key {certificate[1]};", workers=1)
+    assert "signature" in refusal(pay(gateway, "k", rsa.token()[:-8] + "A" * 8))
+    urllib.request.urlopen(f"https://127.0.0.1:{port}/a", context=ssl.create_default_context(cafile=certificate[0])).close()
+    assert "SSL error" not in gateway.log()
+
+
+# The file
+
+def test_an_unknown_kid_has_the_file_read_again_and_then_gets_503(guarded, tally, keys, key):
+    gateway = guarded(f"idempotency_token {keys}; idempotency_store_error pass;", workers=1)
+    new = Signer(kid="new\nline")
+    pay(gateway, key, SIGNER.token())
+    for _ in range(3):
+        response = pay(gateway, key, new.token())
+        assert (response.status, response.get("Retry-After"), json.loads(response.body)["code"]) == (503, "1", "token-key-unknown")
+    (line,) = [line for line in gateway.log().splitlines() if "[error]" in line and "a token names" in line]
+    assert f'the key "new%0Aline", which is not in "{keys}"' in line
+    publish(keys, SIGNER.jwk, new.jwk)
+    assert pay(gateway, key, new.token()).replayed and tally.count() == 1
+
+
+def test_a_key_that_is_replaced_takes_its_remembered_tokens_with_it(guarded, keys, key):
+    gateway = guarded(f"idempotency_token {keys};", workers=1)
+    token, new = SIGNER.token(), Signer()
+    pay(gateway, key, token)
+    publish(keys, new.jwk)
+    wait_until(lambda: RELOADED in gateway.log(), what="the new keys")
+    assert "signature" in refusal(pay(gateway, key, token))
+    gateway.kill_worker(gateway.workers()[0])  # its successor does not go back to the master's keys
+    wait_until(lambda: gateway.log().count(RELOADED) == 2, what="a new worker")
+    assert "signature" in refusal(pay(gateway, key, token)) and pay(gateway, key, new.token()).replayed
+
+
+def broken_files():
+    def of(*jwks):
+        return json.dumps({"keys": jwks})
+
+    return [("", "not JSON"), ('{"keys": [{"kty": "oct", "k": "hush', "not JSON"), ("-----BEGIN PUBLIC KEY-----", "JWK set"),
+            (json.dumps(SIGNER.jwk), "JWK set"), (of(), "no key"), (of(1), 'number 1 has no "kty"'),
+            (of(SIGNER.jwk, {"kty": "RSA", "e": "AQAB"}), "number 2 is incomplete"),
+            (of({**SIGNER.jwk, "x": SIGNER.jwk["y"]}), "malformed"), (of({"kty": "oct", "k": "hush!" * 12}), "malformed"),
+            (of({**SIGNER.jwk, "d": "AA"}), "private"), (of({"kty": "oct", "k": "hush"}), "too short"),
+            (of(Signer("RS256", bits=1024).jwk), "too short"), (of(SIGNER.jwk) + " " * 300000, "at most 256 kB")]
+
+
+def test_a_broken_file_leaves_the_old_keys_in_force(guarded, keys, key):
+    gateway = guarded(f"idempotency_token {keys};", workers=1)
+    new = Signer(kid="new")
+    pay(gateway, key, SIGNER.token())
+
+    def all_is_as_before():
+        return pay(gateway, key, new.token()).status == 503 and pay(gateway, key, SIGNER.token()).replayed
+
+    for text, _ in broken_files():
+        keys.write_text(text)
+        assert all_is_as_before()
+    keys.unlink()
+    assert all_is_as_before()
+    os.mkfifo(keys)
+    assert all_is_as_before() and gateway.log().count("the old token keys stay in force") == 1
+    keys.unlink()
+    keys.write_text(json.dumps({"keys": [new.jwk]}, indent=1) + "\n\n", encoding="utf-8-sig", newline="\r\n")
+    assert pay(gateway, key, new.token()).replayed
+
+
+def test_nginx_does_not_start_with_a_broken_file(guarded, keys):
+    gateway = guarded(f"idempotency_token {keys};", run=False)
+    for text, reason in broken_files():
+        keys.write_text(text)
+        code, said = gateway.test()
+        assert code == 1 and str(keys) in said and reason in said and "hush" not in said, text[:200]
+
+
+def test_workers_that_are_not_root_read_the_file(tally, key, monkeypatch):
+    with tempfile.TemporaryDirectory(prefix="with blank ") as name:
+        os.chmod(name, 0o755)
+        monkeypatch.chdir(name)
+        keys, new = publish(pathlib.Path("jwks.json"), SIGNER.jwk), Signer(kid="new")
+        words = ("-u", f"http://127.0.0.1:{tally.port}", "--store", "memory:", "--nginx", NGINX,
+                 "--token", f"jwks.json issuer={ISSUER}  audience=payments")
+        with Served(name, *words, scope=None, user="nobody") as served:
+            assert not pay(served, key, SIGNER.token()).replayed
+            publish(keys, new.jwk)
+            assert pay(served, key, new.token(pad="x" * 11000)).replayed
+            assert "audience" in refusal(pay(served, key, new.token(aud="x")))
+            assert "16 kB" in refusal(pay(served, key, new.token(pad="x" * 20000)))
+        keys.chmod(0)
+        refused = Served(name, *words, "--check", user="nobody")
+        assert refused.process.wait(30) == 2 and "cannot read it: Permission denied" in refused.said()
+
+
+def test_idem_serve_takes_tokens_and_claims_by_set(tmp_path):
+    conf = tmp_path / "idem.conf"
+    conf.write_text("token /old\nset token_claim=$a /a\n")
+    words = ("serve", "-u", "http://a", "-c", str(conf), "--print-config", "--set", "token_claim=$b /b", "--set")
+    text = idem(*words, "token=/new")
+    assert "idempotency_token /new;" in text and "/old" not in text and "idempotency_scope" not in text
+    assert text.count("idempotency_token_claim") == 2
+    assert '"$http_authorization" required' in idem(*words, "token=off")
+
+
+@pytest.mark.sweep
+def test_remembered_tokens_take_bounded_memory(guarded, keys):
+    signer = Signer("HS256")
+    gateway = guarded(f"idempotency_token {publish(keys, signer.jwk)};", workers=1)
+    sizes = []
+    with Http1(gateway.port) as client:
+        for _ in range(2):
+            for _ in range(3000):  # 15 MB of subjects
+                client.send("/a", headers=bearer(signer.token(sub="x" * 5000)))
+                assert b"key-missing" in client.read().body
+            sizes.append(rss_bytes(gateway.workers()[0]))
+    assert sizes[1] - sizes[0] < 1 << 20
