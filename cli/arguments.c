@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../src/stores/timeout.h"
+#include "../src/stores/options.h"
 #include "command.h"
 #include "say.h"
 
@@ -91,7 +91,9 @@ parse_store(int key, char *argument, struct argp_state *state)
 static const struct argp_option store_options[] = {
 	{NULL, 0, NULL, 0, "Which store:", 1},
 	{"store", 's', "URI", 0,
-         "The store, as nginx.conf has it; the environment variable IDEM_STORE_URI is the default", 1},
+         "The store, as nginx.conf has it, with ?key_file=FILE if it is encrypted; the environment variable "
+         "IDEM_STORE_URI is the default",
+         1},
 	{"timeout", OPTION_TIMEOUT, "TIME", 0, "How long to wait for a server (5s)", 1},
 	{0},
 };

@@ -25,6 +25,9 @@ core_sources = files(
   'engine/step.c',
   'engine/utf8.c',
   'loops/poll.c',
+  'stores/encryption/cipher.c',
+  'stores/encryption/keyring.c',
+  'stores/encryption/store.c',
   'stores/lmdb/apart.c',
   'stores/lmdb/batch.c',
   'stores/lmdb/boot.c',
@@ -52,7 +55,7 @@ core_sources = files(
   'stores/memory/verify.c',
   'stores/memory/sweep.c',
   'stores/open.c',
-  'stores/timeout.c',
+  'stores/options.c',
   'stores/shared_lock.c',
   'stores/wake.c',
 )

@@ -82,6 +82,10 @@ replay(struct exchange *exchange)
 		refuse(exchange->http, IDEM_PROBLEM_OUTCOME_UNKNOWN);
 		return;
 	}
+	if (!response.body_kept) {
+		refuse(exchange->http, IDEM_PROBLEM_RESPONSE_NOT_KEPT);
+		return;
+	}
 	(void)evhttp_add_header(evhttp_request_get_output_headers(exchange->http), "Idempotent-Replayed",
 	                        "true");
 	answer(exchange->http, response.status, "application/json", response.body);

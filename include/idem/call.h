@@ -67,9 +67,9 @@ struct idem_options {
 };
 
 /*
- * Opens a store (idem/open.h has the URIs; and "memory:[?size=SIZE]" is one of this handle alone, of 64 MB if
- * nothing is said) and starts its thread, in which all signals are blocked.  options may be NULL.  Waits
- * until the store is open; a server need not be there.
+ * Opens a store (idem/open.h has the URIs; and "memory:[?size=SIZE&key_file=FILE]" is one of this handle
+ * alone, of 64 MB if nothing is said) and starts its thread, in which all signals are blocked.  options may
+ * be NULL.  Waits until the store is open; a server need not be there.
  *
  * IDEM_OK; IDEM_E_INVALID (a URI that makes no sense), IDEM_E_NOMEM, IDEM_E_SYSTEM (no thread, no
  * descriptor), or what the store's own function returns.  why (cap bytes, NUL included) gets one sentence
@@ -169,7 +169,8 @@ IDEM_API int idem_abandon(struct idem_call *call) IDEM_MUST_CHECK;
  * IDEM_EXECUTE: the claim, for a service whose data are in the PostgreSQL database of the store.  It records
  * its response by that, in the transaction of its work (idem/postgres_transaction.h), and settles the call
  * after the COMMIT, whatever came of that, by idem_abandon(): IDEM_REPLAY says that it was committed.
- * IDEM_OK; IDEM_E_INVALID (another verdict), and *ret_claim is untouched.
+ * IDEM_OK; IDEM_E_INVALID (another verdict); IDEM_E_ENCRYPTED (the store has a key file, and the service
+ * would record its response in plain text).  *ret_claim is untouched on failure.
  */
 IDEM_API int idem_call_claimed(const struct idem_call *call, struct idem_claim *ret_claim) IDEM_MUST_CHECK;
 

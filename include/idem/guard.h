@@ -190,9 +190,17 @@ IDEM_API int idem_guard_resolve_retry(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 /*
  * With EXECUTE, until the guard is settled: the claim, for a service that finishes it in its own transaction
- * (idem/claim.h).  IDEM_OK; IDEM_E_INVALID: there is none, and *ret_claim is untouched.
+ * (idem/claim.h).  IDEM_OK; IDEM_E_INVALID: there is none; IDEM_E_ENCRYPTED: the store has a key file, and
+ * the service would record its response in plain text.  *ret_claim is untouched on failure.
  */
 IDEM_API int idem_guard_claimed(const struct idem_guard *guard, struct idem_claim *ret_claim) IDEM_MUST_CHECK;
+
+/*
+ * With EXECUTE, until the guard is settled: the beginning of this execution's tags, which is a secret.
+ * IDEM_OK; IDEM_E_INVALID: there is no execution.
+ */
+IDEM_API int idem_guard_owner(const struct idem_guard *guard,
+                              uint8_t ret_owner[IDEM_TAG_OWNER_LEN]) IDEM_MUST_CHECK;
 
 /* IN_PROGRESS: what the other owner's lease has left, at least 1 and at most lease_ms. */
 IDEM_API uint64_t idem_guard_lease_left_ms(const struct idem_guard *guard);

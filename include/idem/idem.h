@@ -13,6 +13,7 @@
 
 #include <idem/call.h>
 #include <idem/claim.h>
+#include <idem/encryption.h>
 #include <idem/fingerprint.h>
 #include <idem/guard.h>
 #include <idem/key.h>

@@ -99,7 +99,7 @@ IDEM_API const char *idem_mhd_id(const struct idem_mhd_reply *reply);
 /*
  * The claim, for a handler that records its response in the PostgreSQL transaction of its work
  * (idem/claim.h). What was recorded is what the client is sent, whatever the handler answers or returns.
- * IDEM_OK; IDEM_E_INVALID: the request is not guarded.
+ * IDEM_OK; IDEM_E_INVALID: the request is not guarded; IDEM_E_ENCRYPTED: the store has a key file.
  */
 IDEM_API int idem_mhd_claimed(const struct idem_mhd_reply *reply,
                               struct idem_claim *ret_claim) IDEM_MUST_CHECK;

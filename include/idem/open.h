@@ -9,6 +9,9 @@
  * timeout_ms. SIZE is a number of bytes, with k, m or g behind it for 2^10, 2^20 or 2^30 of them.  A memory
  * store has no URI here: it needs a region, which somebody must own (idem/memory.h), or idem_open()
  * (idem/call.h), which makes one.
+ *
+ * Each may also have key_file=FILE: its records are encrypted with the keys in that file (idem/encryption.h).
+ * The file is read once, when the store is opened.
  */
 #ifndef IDEM_OPEN_H
 #define IDEM_OPEN_H
@@ -35,15 +38,15 @@ struct idem_store_options {
 
 /*
  * Opens the store that the URI names.  IDEM_OK; IDEM_E_INVALID (no loop, no such kind of store, an option
- * that it does not have); else as the store's own function.  why (cap bytes, NUL included) gets one sentence
- * that names what is wrong and the cure, or "".
+ * that it does not have); else as idem_keyring_read() and the store's own function.  why (cap bytes, NUL
+ * included) gets one sentence that names what is wrong and the cure, or "".
  */
 IDEM_API int idem_store_open(const struct idem_store_options *options, struct idem_store **ret_store,
                              char *why, size_t cap) IDEM_MUST_CHECK;
 
 /*
- * Would idem_store_open() take the URI and the timeout?  A loop is not needed.  Opens, makes and connects to
- * nothing.  Errors as there.
+ * Would idem_store_open() take the URI and the timeout?  A loop is not needed.  Reads the key file, but
+ * opens, makes and connects to no store.  Errors as there.
  */
 IDEM_API int idem_store_check(const struct idem_store_options *options, char *why,
                               size_t cap) IDEM_MUST_CHECK;

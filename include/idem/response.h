@@ -41,7 +41,7 @@ struct idem_response {
 	struct idem_bytes label;  /* what people call the request by ("POST /v1/charges"), or empty; at most
 	                             IDEM_LABEL_MAX bytes, any of them */
 	uint8_t host_flags;       /* for the host alone; kept as it is */
-	bool body_kept;           /* false: it was too long, and body is empty */
+	bool body_kept;           /* false: it was too long or cannot be decrypted, and body is empty */
 	const struct idem_field *fields; /* the header's, in their order; repeated ones too */
 	size_t field_count; /* at most 65535; each name at most 255 bytes, each value below 2^24 */
 	const struct idem_field *trailers; /* those behind the body */

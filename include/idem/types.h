@@ -43,6 +43,7 @@ enum idem_status {
 	IDEM_E_SYSTEM = -9,      /* a system call failed; errno says why */
 	IDEM_E_LOST = -10,       /* a claim is its owner's no more; nothing was written */
 	IDEM_E_FORKED = -11,     /* it was opened before fork(), by the parent; nothing was done */
+	IDEM_E_ENCRYPTED = -12,  /* it is not possible with encrypted records; nothing was done */
 };
 
 /*

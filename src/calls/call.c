@@ -29,6 +29,7 @@ struct idem_call {
 	uint32_t attempt;
 	uint64_t lease_left_ms;
 	struct idem_claim claim;
+	int claim_status;        /* IDEM_OK: claim is set */
 	struct idem_bytes found; /* the guard's, as long as that lives */
 
 	size_t label_len;
@@ -73,8 +74,9 @@ decided(struct idem_guard *guard, void *host)
 		end(call, status, IDEM_UNDECIDED);
 		return;
 	}
-	if (idem_guard_claimed(guard, &call->claim) == IDEM_OK)
-		call->attempt = call->claim.attempt;
+	call->claim_status = idem_guard_claimed(guard, &call->claim);
+	if (idem_guard_verdict(guard) == IDEM_EXECUTE)
+		call->attempt = idem_guard_attempt(guard);
 	call->lease_left_ms = idem_guard_lease_left_ms(guard);
 	if (idem_guard_verdict(guard) == IDEM_REPLAY)
 		call->found = idem_guard_found(guard)->payload;
@@ -291,8 +293,9 @@ idem_call_claimed(const struct idem_call *call, struct idem_claim *ret_claim)
 {
 	if (call->verdict != IDEM_EXECUTE)
 		return IDEM_E_INVALID;
-	*ret_claim = call->claim;
-	return IDEM_OK;
+	if (call->claim_status == IDEM_OK)
+		*ret_claim = call->claim;
+	return call->claim_status;
 }
 
 /* Is it the time for what follows this verdict? */

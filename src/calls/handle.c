@@ -14,6 +14,8 @@
 #include <idem/memory.h>
 #include <idem/open.h>
 
+#include "../stores/options.h"
+
 #define MEMORY_DEFAULT_BYTES ((size_t)64 << 20)
 /* After which poll(2) is tried again when the system had no memory for it. */
 #define BREATH_NS 10000000
@@ -199,7 +201,7 @@ idem_close(struct idem *idem)
 /* ---- opening ---- */
 
 static int
-open_memory(struct idem *idem, const char *rest, char *why, size_t cap)
+open_region(struct idem *idem, const char *rest, char *why, size_t cap)
 {
 	struct idem_memory_options options = {.loop = idem->env.loop};
 	int rc;
@@ -207,8 +209,10 @@ open_memory(struct idem *idem, const char *rest, char *why, size_t cap)
 	idem->region_len = MEMORY_DEFAULT_BYTES;
 	if (*rest != '\0' && (strncmp(rest, "?size=", 6) != 0 ||
 	                      !idem_size_parse(rest + 6, strlen(rest + 6), &idem->region_len))) {
-		(void)snprintf(why, cap, "\"%.60s\": a memory store has one option: \"memory:?size=SIZE\"",
-		               rest);
+		(void)snprintf(
+			why, cap,
+			"\"%.60s\": a memory store has one option besides key_file: \"memory:?size=SIZE\"",
+			rest);
 		return IDEM_E_INVALID;
 	}
 	if (idem->region_len < IDEM_MEMORY_MIN_BYTES) {
@@ -228,6 +232,26 @@ open_memory(struct idem *idem, const char *rest, char *why, size_t cap)
 }
 
 static int
+open_memory(struct idem *idem, const char *rest, const struct idem_options *options, char *why, size_t cap)
+{
+	struct idem_keyring *keyring = NULL;
+	char *own = strdup(rest);
+	int rc = own != NULL ? idem_take_keyring(own, &keyring, why, cap) : IDEM_E_NOMEM;
+	const struct idem_encryption_options encryption = {.keyring = keyring,
+	                                                   .loop = idem->env.loop,
+	                                                   .report = options->report,
+	                                                   .report_data = options->report_data};
+
+	if (rc == IDEM_OK)
+		rc = open_region(idem, own, why, cap);
+	if (rc == IDEM_OK && keyring != NULL)
+		rc = idem_store_encrypt(&idem->env.store, &encryption);
+	idem_keyring_free(keyring);
+	free(own);
+	return rc;
+}
+
+static int
 open_store(struct idem *idem, const char *uri, const struct idem_options *options, char *why, size_t cap)
 {
 	const struct idem_store_options store = {.uri = uri,
@@ -237,7 +261,7 @@ open_store(struct idem *idem, const char *uri, const struct idem_options *option
 	                                         .report_data = options->report_data};
 
 	if (strncmp(uri, "memory:", 7) == 0)
-		return open_memory(idem, uri + 7, why, cap);
+		return open_memory(idem, uri + 7, options, why, cap);
 	return idem_store_open(&store, &idem->env.store, why, cap);
 }
 

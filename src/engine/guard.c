@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <idem/encryption.h>
+
 #include "guard_internal.h"
 
 static int
@@ -211,10 +213,21 @@ idem_guard_attempt(const struct idem_guard *guard)
 }
 
 int
+idem_guard_owner(const struct idem_guard *guard, uint8_t ret_owner[IDEM_TAG_OWNER_LEN])
+{
+	if (guard->phase != IDEM_GUARD_EXECUTING)
+		return IDEM_E_INVALID;
+	memcpy(ret_owner, guard->owner.b, IDEM_TAG_OWNER_LEN);
+	return IDEM_OK;
+}
+
+int
 idem_guard_claimed(const struct idem_guard *guard, struct idem_claim *ret_claim)
 {
 	if (guard->phase != IDEM_GUARD_EXECUTING)
 		return IDEM_E_INVALID;
+	if (idem_store_unwrap(guard->env->store) != guard->env->store)
+		return IDEM_E_ENCRYPTED;
 	ret_claim->id = guard->op.id;
 	memcpy(ret_claim->owner, guard->owner.b, sizeof ret_claim->owner);
 	ret_claim->attempt = guard->attempt;

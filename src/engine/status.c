@@ -31,6 +31,8 @@ idem_strerror(int status)
 		return "the claim is lost or finished";
 	case IDEM_E_FORKED:
 		return "it was opened before fork(): each process opens its own";
+	case IDEM_E_ENCRYPTED:
+		return "not possible with records that are encrypted by key_file";
 	default:
 		return "unknown status";
 	}

@@ -9,7 +9,7 @@
 #include <idem/postgres.h>
 #include <idem/redis.h>
 
-#include "timeout.h"
+#include "options.h"
 
 /* ---- LMDB ---- */
 
@@ -82,10 +82,11 @@ read_lmdb(const char *rest, struct idem_lmdb_options *lmdb, char *path, char *wh
 		size_t len = strcspn(option, "&");
 
 		if (!option_parse(option, len, lmdb)) {
-			(void)snprintf(why, cap,
-			               "\"%.*s\": no option of an LMDB store: \"size=SIZE\" and "
-			               "\"sync=full|completion|process\" are",
-			               (int)len, option);
+			(void)snprintf(
+				why, cap,
+				"\"%.*s\": no option of an LMDB store: \"size=SIZE\", \"key_file=FILE\" and "
+				"\"sync=full|completion|process\" are",
+				(int)len, option);
 			return IDEM_E_INVALID;
 		}
 		option += len + (option[len] == '&');
@@ -209,11 +210,31 @@ kind_of(const char *uri, const char **ret_rest, char *why, size_t cap)
 
 /* ---- any of them ---- */
 
+/* keyring: NULL if the store is not to be encrypted. */
+static int
+open_kind(const struct kind *kind, const struct idem_store_options *options, const char *rest,
+          const struct idem_keyring *keyring, struct idem_store **ret_store, char *why, size_t cap)
+{
+	const struct idem_encryption_options encryption = {.keyring = keyring,
+	                                                   .loop = options->loop,
+	                                                   .report = options->report,
+	                                                   .report_data = options->report_data};
+	struct idem_store *store;
+	int rc = kind->open(options, rest, &store, why, cap);
+
+	if (rc == IDEM_OK && keyring != NULL)
+		rc = idem_store_encrypt(&store, &encryption);
+	if (rc == IDEM_OK)
+		*ret_store = store;
+	return rc;
+}
+
 /* ret_store: NULL to check alone. */
 static int
 check_or_open(const struct idem_store_options *options, struct idem_store **ret_store, char *why, size_t cap)
 {
 	struct idem_store_options own = *options;
+	struct idem_keyring *keyring = NULL;
 	const struct kind *kind;
 	const char *rest;
 	char *uri = strdup(options->uri);
@@ -226,12 +247,11 @@ check_or_open(const struct idem_store_options *options, struct idem_store **ret_
 	own.uri = uri;
 	rc = idem_take_timeout(uri, &own.timeout_ms, why, cap);
 	kind = rc == IDEM_OK ? kind_of(uri, &rest, why, cap) : NULL;
-	if (kind == NULL)
-		rc = IDEM_E_INVALID;
-	else if (ret_store == NULL)
-		rc = kind->check(&own, rest, why, cap);
-	else
-		rc = kind->open(&own, rest, ret_store, why, cap);
+	rc = kind != NULL ? idem_take_keyring(uri, &keyring, why, cap) : IDEM_E_INVALID;
+	if (rc == IDEM_OK)
+		rc = ret_store == NULL ? kind->check(&own, rest, why, cap)
+		                       : open_kind(kind, &own, rest, keyring, ret_store, why, cap);
+	idem_keyring_free(keyring);
 	free(uri);
 	return rc;
 }

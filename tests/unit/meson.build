@@ -34,3 +34,11 @@ test('allocation', executable('test_allocation', 'test_allocation.c',
   include_directories: include_directories('../support'),
   link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc']),
   suite: 'unit')
+
+test('encryption', executable('test_encryption',
+  ['test_encryption.c', '../stores/memory_world.c', '../stores/shim.c'],
+  dependencies: [idem_dep, cmocka],
+  include_directories: include_directories('../support'),
+  c_args: ['-Wshadow', '-Wconversion'],
+  link_args: ['-Wl,--wrap=malloc']),
+  suite: 'unit')

@@ -1,0 +1,307 @@
+/*
+ * The encrypted form of a payload: the envelope.
+ *
+ * An envelope is an ordinary record (engine/response.c) of a response whose body was not kept.  Every version
+ * of Idem answers such a record with "response-not-kept", and PostgreSQL's view can read it.
+ *
+ *   status           the response's; 100 if the payload is no response
+ *   label            the payload's, or "encrypted"
+ *   header field     "encrypted with key": the key's name.  No HTTP field has a name with spaces
+ *   trailer fields   "gcm": salt (12 bytes), nonce (12), authentication tag (16)
+ *                    "enc": the whole payload under AES-256-GCM, in as many fields as its length needs
+ *
+ * The associated data are the cell's id, fingerprint and state (1 byte), and the envelope's status (2 bytes,
+ * little-endian) and label.
+ *
+ * GCM allows 2^32 random nonces for one key (NIST SP 800-38D, section 8.3), which a busy gateway uses up in a
+ * day.  So each payload has its own AES key: HMAC-SHA-256 of "idem record key" and the salt, under the key
+ * from the file.  Salt and nonce are 192 random bits together, and no process has to count anything.
+ */
+#include "cipher.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/core_names.h>
+#include <openssl/evp.h>
+
+#include <idem/guard.h>
+#include <idem/response.h>
+
+#define KEY_FIELD "encrypted with key"
+#define NO_RESPONSE 100
+#define PIECE_MAX ((size_t)8 << 20) /* the value of a field is shorter than 16 MB */
+#define PIECES_MAX (IDEM_PAYLOAD_MAX / PIECE_MAX)
+
+#define LITERAL(text) ((struct idem_bytes){text, sizeof(text) - 1})
+
+struct idem_cipher {
+	struct idem_keyring keyring;
+	EVP_MAC_CTX *hmac;
+	EVP_CIPHER_CTX *aes;
+};
+
+/* The value of the field "gcm". */
+struct gcm {
+	uint8_t salt[12], nonce[12], tag[16];
+};
+
+_Static_assert(sizeof(struct gcm) == 40, "it is stored as it is");
+
+/* As EVP_CipherInit_ex2() numbers them. */
+enum direction { DECRYPT = 0, ENCRYPT = 1 };
+
+/* ---- OpenSSL ---- */
+
+static bool
+make_contexts(struct idem_cipher *cipher)
+{
+	char digest[] = "SHA256";
+	const OSSL_PARAM params[] = {OSSL_PARAM_construct_utf8_string(OSSL_MAC_PARAM_DIGEST, digest, 0),
+	                             OSSL_PARAM_END};
+	EVP_MAC *hmac = EVP_MAC_fetch(NULL, "HMAC", NULL);
+
+	cipher->hmac = hmac != NULL ? EVP_MAC_CTX_new(hmac) : NULL;
+	EVP_MAC_free(hmac);
+	cipher->aes = EVP_CIPHER_CTX_new();
+	return cipher->hmac != NULL && EVP_MAC_CTX_set_params(cipher->hmac, params) == 1 &&
+	       cipher->aes != NULL &&
+	       EVP_CipherInit_ex2(cipher->aes, EVP_aes_256_gcm(), NULL, NULL, ENCRYPT, NULL) == 1;
+}
+
+int
+idem_cipher_new(const struct idem_keyring *keyring, struct idem_cipher **ret_cipher)
+{
+	struct idem_cipher *cipher = calloc(1, sizeof *cipher);
+
+	if (cipher == NULL)
+		return IDEM_E_NOMEM;
+	cipher->keyring = *keyring;
+	if (!make_contexts(cipher)) {
+		idem_cipher_free(cipher);
+		return IDEM_E_NOMEM;
+	}
+	*ret_cipher = cipher;
+	return IDEM_OK;
+}
+
+void
+idem_cipher_free(struct idem_cipher *cipher)
+{
+	if (cipher == NULL)
+		return;
+	EVP_MAC_CTX_free(cipher->hmac);
+	EVP_CIPHER_CTX_free(cipher->aes);
+	OPENSSL_cleanse(cipher, sizeof *cipher);
+	free(cipher);
+}
+
+/* Derives the AES key of one payload, and starts GCM with it. */
+static bool
+start(struct idem_cipher *cipher, const struct keyring_key *key, const struct gcm *gcm,
+      enum direction direction)
+{
+	static const unsigned char purpose[] = "idem record key";
+	EVP_MAC_CTX *hmac = cipher->hmac;
+	uint8_t derived[32];
+	size_t len;
+	bool ok = EVP_MAC_init(hmac, key->secret, sizeof key->secret, NULL) == 1 &&
+	          EVP_MAC_update(hmac, purpose, sizeof purpose - 1) == 1 &&
+	          EVP_MAC_update(hmac, gcm->salt, sizeof gcm->salt) == 1 &&
+	          EVP_MAC_final(hmac, derived, &len, sizeof derived) == 1 &&
+	          EVP_CipherInit_ex2(cipher->aes, NULL, derived, gcm->nonce, (int)direction, NULL) == 1;
+
+	OPENSSL_cleanse(derived, sizeof derived);
+	return ok;
+}
+
+/* out gets in.len bytes; NULL: they are associated data. */
+static bool
+update(struct idem_cipher *cipher, struct idem_bytes in, uint8_t *out)
+{
+	int len;
+
+	return in.len == 0 || EVP_CipherUpdate(cipher->aes, out, &len, in.data, (int)in.len) == 1;
+}
+
+static bool
+associate(struct idem_cipher *cipher, const struct idem_id *id, const struct idem_cell *cell,
+          const struct idem_response *envelope)
+{
+	const uint8_t numbers[] = {(uint8_t)cell->state, (uint8_t)envelope->status,
+	                           (uint8_t)(envelope->status >> 8)};
+
+	return update(cipher, (struct idem_bytes){id->b, IDEM_ID_LEN}, NULL) &&
+	       update(cipher, (struct idem_bytes){cell->fingerprint.b, IDEM_FINGERPRINT_LEN}, NULL) &&
+	       update(cipher, (struct idem_bytes){numbers, sizeof numbers}, NULL) &&
+	       update(cipher, envelope->label, NULL);
+}
+
+/* When it decrypts, false means that the tag is wrong. */
+static bool
+finish(struct idem_cipher *cipher)
+{
+	uint8_t none[EVP_MAX_BLOCK_LENGTH]; /* GCM has no last block */
+	int len;
+
+	return EVP_CipherFinal_ex(cipher->aes, none, &len) == 1;
+}
+
+/* ---- encrypting ---- */
+
+/* An envelope with what stays readable of a payload, which may be any bytes. */
+static struct idem_response
+envelope_for(struct idem_bytes payload, bool encrypt_label)
+{
+	struct idem_response response, envelope = {.status = NO_RESPONSE};
+
+	if (idem_response_decode(payload, &response) == IDEM_OK)
+		envelope.status = response.status;
+	if (idem_label_decode(payload, &envelope.label) == IDEM_OK && envelope.label.len > 0 && encrypt_label)
+		envelope.label = LITERAL(IDEM_LABEL_ENCRYPTED);
+	return envelope;
+}
+
+static int
+encode(struct idem_response envelope, const struct keyring_key *key, const struct gcm *gcm,
+       struct idem_bytes ciphertext, void **ret_payload, size_t *ret_len)
+{
+	const struct idem_field field = {LITERAL(KEY_FIELD), {key->name, IDEM_KEY_NAME_LEN}};
+	struct idem_field trailers[1 + PIECES_MAX];
+	void *payload;
+	size_t len;
+
+	envelope.fields = &field;
+	envelope.field_count = 1;
+	envelope.trailers = trailers;
+	trailers[envelope.trailer_count++] = (struct idem_field){LITERAL("gcm"), {gcm, sizeof *gcm}};
+	for (size_t at = 0; at < ciphertext.len; at += len) {
+		len = ciphertext.len - at < PIECE_MAX ? ciphertext.len - at : PIECE_MAX;
+		trailers[envelope.trailer_count++] =
+			(struct idem_field){LITERAL("enc"), {(const uint8_t *)ciphertext.data + at, len}};
+	}
+	len = idem_response_head_len(&envelope);
+	if (len == 0)
+		return IDEM_E_FULL;
+	payload = malloc(len);
+	if (payload == NULL)
+		return IDEM_E_NOMEM;
+	idem_response_encode_head(&envelope, payload);
+	*ret_payload = payload;
+	*ret_len = len;
+	return IDEM_OK;
+}
+
+int
+idem_cipher_encrypt(struct idem_cipher *cipher, const struct idem_id *id, const struct idem_cell *cell,
+                    void **ret_payload, size_t *ret_len)
+{
+	const struct keyring_key *key = &cipher->keyring.keys[0];
+	struct idem_response envelope;
+	struct gcm gcm;
+	uint8_t *ciphertext;
+	int rc = IDEM_E_NOMEM;
+
+	if (cell->payload.len > IDEM_PAYLOAD_MAX)
+		return IDEM_E_FULL;
+	if (idem_random(NULL, &gcm, offsetof(struct gcm, tag)) != IDEM_OK)
+		return IDEM_E_RANDOM;
+	envelope = envelope_for(cell->payload, cipher->keyring.encrypt_labels);
+	ciphertext = malloc(cell->payload.len + 1); /* it may be empty */
+	if (ciphertext != NULL && start(cipher, key, &gcm, ENCRYPT) &&
+	    associate(cipher, id, cell, &envelope) && update(cipher, cell->payload, ciphertext) &&
+	    finish(cipher) &&
+	    EVP_CIPHER_CTX_ctrl(cipher->aes, EVP_CTRL_AEAD_GET_TAG, sizeof gcm.tag, gcm.tag) == 1)
+		rc = encode(envelope, key, &gcm, (struct idem_bytes){ciphertext, cell->payload.len},
+		            ret_payload, ret_len);
+	free(ciphertext);
+	return rc;
+}
+
+/* ---- decrypting ---- */
+
+/* Names go into logs, so they must be what they should be. */
+static bool
+is_key_name(struct idem_bytes value)
+{
+	const char *p = value.data;
+
+	for (size_t i = 0; i < value.len; i++)
+		if ((p[i] < '0' || p[i] > '9') && (p[i] < 'a' || p[i] > 'f'))
+			return false;
+	return value.len == IDEM_KEY_NAME_LEN;
+}
+
+/* The name of its key; NULL: the payload is no envelope. */
+static const char *
+decode(struct idem_bytes payload, struct idem_response *envelope)
+{
+	struct idem_field field;
+
+	if (idem_response_decode(payload, envelope) != IDEM_OK || envelope->body.len > 0 ||
+	    envelope->field_count != 1 || !idem_response_next(&envelope->field_run, &field) ||
+	    field.name.len != strlen(KEY_FIELD) || memcmp(field.name.data, KEY_FIELD, field.name.len) != 0 ||
+	    !is_key_name(field.value))
+		return NULL;
+	return field.value.data;
+}
+
+const char *
+idem_payload_key_name(struct idem_bytes payload)
+{
+	struct idem_response envelope;
+
+	return decode(payload, &envelope);
+}
+
+/* out has room for the whole envelope.  After an error its contents are not authentic. */
+static int
+decrypt_trailers(struct idem_cipher *cipher, const struct keyring_key *key, const struct idem_id *id,
+                 const struct idem_cell *cell, const struct idem_response *envelope, uint8_t *out,
+                 size_t *ret_len)
+{
+	struct idem_bytes run = envelope->trailer_run;
+	struct idem_field field;
+	struct gcm gcm;
+	size_t len = 0;
+
+	if (!idem_response_next(&run, &field) || field.value.len != sizeof gcm)
+		return IDEM_E_CORRUPT;
+	memcpy(&gcm, field.value.data, sizeof gcm);
+	if (!start(cipher, key, &gcm, DECRYPT) || !associate(cipher, id, cell, envelope) ||
+	    EVP_CIPHER_CTX_ctrl(cipher->aes, EVP_CTRL_AEAD_SET_TAG, sizeof gcm.tag, gcm.tag) != 1)
+		return IDEM_E_NOMEM;
+	for (; idem_response_next(&run, &field); len += field.value.len)
+		if (!update(cipher, field.value, out + len))
+			return IDEM_E_NOMEM;
+	if (!finish(cipher))
+		return IDEM_E_CORRUPT;
+	*ret_len = len;
+	return IDEM_OK;
+}
+
+int
+idem_cipher_decrypt(struct idem_cipher *cipher, const struct idem_id *id, const struct idem_cell *cell,
+                    void **ret_payload, size_t *ret_len)
+{
+	struct idem_response envelope;
+	const char *name = decode(cell->payload, &envelope);
+	const struct keyring_key *key;
+	uint8_t *payload;
+	int rc;
+
+	if (name == NULL)
+		return IDEM_E_INVALID;
+	key = idem_keyring_find(&cipher->keyring, name);
+	if (key == NULL)
+		return IDEM_E_ENCRYPTED;
+	payload = malloc(cell->payload.len);
+	if (payload == NULL)
+		return IDEM_E_NOMEM;
+	rc = decrypt_trailers(cipher, key, id, cell, &envelope, payload, ret_len);
+	if (rc == IDEM_OK)
+		*ret_payload = payload;
+	else
+		free(payload);
+	return rc;
+}

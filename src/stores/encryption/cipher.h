@@ -1,0 +1,29 @@
+/* Encrypts and decrypts the payload of one cell. */
+#ifndef IDEM_STORES_ENCRYPTION_CIPHER_H
+#define IDEM_STORES_ENCRYPTION_CIPHER_H
+
+#include "keyring.h"
+
+/* A copy of a keyring, and OpenSSL's contexts for it.  It belongs to one thread. */
+struct idem_cipher;
+
+/* IDEM_OK or IDEM_E_NOMEM. */
+int idem_cipher_new(const struct idem_keyring *keyring, struct idem_cipher **ret_cipher) IDEM_MUST_CHECK;
+void idem_cipher_free(struct idem_cipher *cipher);
+
+/*
+ * The cell's payload, encrypted with the first key; the caller frees it.  IDEM_OK; IDEM_E_FULL: it would be
+ * longer than IDEM_PAYLOAD_MAX; IDEM_E_RANDOM; IDEM_E_NOMEM.
+ */
+int idem_cipher_encrypt(struct idem_cipher *cipher, const struct idem_id *id, const struct idem_cell *cell,
+                        void **ret_payload, size_t *ret_len) IDEM_MUST_CHECK;
+
+/*
+ * The cell's payload, decrypted; the caller frees it.  IDEM_OK; IDEM_E_INVALID: it is not encrypted;
+ * IDEM_E_ENCRYPTED: its key is not in the keyring; IDEM_E_CORRUPT: it was changed, or belongs to another
+ * cell; IDEM_E_NOMEM.
+ */
+int idem_cipher_decrypt(struct idem_cipher *cipher, const struct idem_id *id, const struct idem_cell *cell,
+                        void **ret_payload, size_t *ret_len) IDEM_MUST_CHECK;
+
+#endif
