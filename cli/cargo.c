@@ -137,6 +137,9 @@ after_read(struct crate *crate)
 static enum stage
 after_write(struct crate *crate)
 {
+	if (crate->to.applied && crate->carrier->to->keyring != NULL &&
+	    idem_payload_key_name(crate->from.seen.payload) != NULL)
+		crate->carrier->counts->undecrypted++;
 	if (crate->to.applied)
 		++*crate->success;
 	else if (is_same(&crate->to.seen.tag, &crate->cell.tag))

@@ -8,10 +8,12 @@
 
 struct cargo_counts {
 	uint64_t looked_at;
-	uint64_t copied;   /* it was not there */
-	uint64_t updated;  /* an older copy was there */
-	uint64_t replaced; /* another one was there, and that was wanted */
-	uint64_t present;  /* it was there already, or a newer one of the same owner */
+	uint64_t copied;      /* it was not there */
+	uint64_t updated;     /* an older copy was there */
+	uint64_t replaced;    /* another one was there, and that was wanted */
+	uint64_t present;     /* it was there already, or a newer one of the same owner */
+	uint64_t undecrypted; /* of those that were written: still under their old encryption key, despite a
+	                         key_file */
 
 	/* What is left to do. */
 	uint64_t running;    /* left out */

@@ -123,18 +123,21 @@ print(const struct cargo_counts *counts, bool dry_run)
 	print_rest(counts->changed, "changed meanwhile: run it again");
 	print_rest(counts->conflicts,
 	           "left out, for TO has another one: forget the wrong one, or say --replace");
+	print_rest(counts->undecrypted,
+	           "could not be decrypted, and were copied as they are: see idem verify");
 	print_rest(counts->unreadable, "cannot be read: see idem verify");
 }
 
 static bool
 print_json(const struct cargo_counts *counts, bool dry_run)
 {
-	return show_json(
-		json_pack("{s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "dry_run", dry_run, "copied",
-	                  (json_int_t)counts->copied, "updated", (json_int_t)counts->updated, "replaced",
-	                  (json_int_t)counts->replaced, "present", (json_int_t)counts->present, "running",
-	                  (json_int_t)counts->running, "changed", (json_int_t)counts->changed, "conflicts",
-	                  (json_int_t)counts->conflicts, "unreadable", (json_int_t)counts->unreadable));
+	return show_json(json_pack(
+		"{s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o*}", "dry_run", dry_run, "copied",
+		(json_int_t)counts->copied, "updated", (json_int_t)counts->updated, "replaced",
+		(json_int_t)counts->replaced, "present", (json_int_t)counts->present, "running",
+		(json_int_t)counts->running, "changed", (json_int_t)counts->changed, "conflicts",
+		(json_int_t)counts->conflicts, "unreadable", (json_int_t)counts->unreadable, "undecrypted",
+		counts->undecrypted > 0 ? json_integer((json_int_t)counts->undecrypted) : NULL));
 }
 
 static bool
@@ -167,6 +170,18 @@ copy(struct session *from, struct session *to, const struct arguments *arguments
 	return is_left(&counts) || !printed ? EXIT_NO : EXIT_DONE;
 }
 
+/* A forgotten option must not write responses in plain text. */
+static bool
+would_expose(const struct session *from, const struct session *to)
+{
+	if (from->keyring == NULL || to->keyring != NULL)
+		return false;
+	say("FROM has a key_file and TO has none: give TO one too (with the line decrypt-only for a copy in "
+	    "plain "
+	    "text), or give neither one, to copy the records as they are");
+	return true;
+}
+
 int
 command_copy(int argc, char **argv)
 {
@@ -179,7 +194,7 @@ command_copy(int argc, char **argv)
 	if (!session_open(&from, arguments.from, arguments.timeout_ms))
 		return EXIT_STORE;
 	if (session_open_beside(&to, &from, arguments.to, arguments.timeout_ms)) {
-		code = copy(&from, &to, &arguments);
+		code = would_expose(&from, &to) ? EXIT_USAGE : copy(&from, &to, &arguments);
 		session_close(&to);
 	}
 	session_close(&from);

@@ -50,7 +50,8 @@ static const struct argp argp = {
 	"KEY",
 	"Shows what a store knows of a key: whether its request is running, done or in doubt, and the "
 	"response that "
-	"is recorded.\vExits with 1 if there is no such key, and 3 if the store cannot be used.",
+	"is recorded.\vExits with 1 if there is no such key, and 3 if the store cannot be used or the "
+        "response cannot be decrypted.",
 	children,
 	NULL,
 	NULL,
@@ -93,6 +94,10 @@ show(struct session *session, const struct arguments *arguments, const struct id
 	}
 	if (io->seen.state != IDEM_STORED)
 		return print(arguments, id, &io->seen, NULL) ? EXIT_DONE : EXIT_STORE;
+	if (session_tell_encrypted(session, &io->seen)) {
+		(void)print(arguments, id, &io->seen, NULL); /* it fails either way */
+		return EXIT_STORE;
+	}
 	rc = idem_response_decode(io->seen.payload, &response);
 	if (rc == IDEM_OK)
 		return print(arguments, id, &io->seen, &response) ? EXIT_DONE : EXIT_STORE;

@@ -417,6 +417,16 @@ init_memory(const struct arguments *arguments)
 	return EXIT_DONE;
 }
 
+static bool
+key_file_is_good(const char *uri)
+{
+	struct idem_keyring *keyring = NULL;
+	bool good = session_read_keyring(uri, &keyring);
+
+	idem_keyring_free(keyring);
+	return good;
+}
+
 int
 command_init(int argc, char **argv)
 {
@@ -431,6 +441,8 @@ command_init(int argc, char **argv)
 
 	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0)
 		return EXIT_USAGE;
+	if (!key_file_is_good(arguments.store.uri))
+		return EXIT_STORE;
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
 		if (strncmp(arguments.store.uri, kinds[i].begins, strlen(kinds[i].begins)) == 0)
 			return kinds[i].init(&arguments);

@@ -171,6 +171,9 @@ resolve(struct session *session, const struct arguments *arguments, const struct
 		say("it is not in doubt: it is %s", show_state(cell));
 		return EXIT_NO;
 	}
+	/* Without the gateways' key file the response would be stored in plain text. */
+	if (arguments->done != NULL && session->keyring == NULL && session_tell_encrypted(session, cell))
+		return EXIT_STORE;
 	if (arguments->done != NULL)
 		return resolve_done(session, arguments, id, cell);
 	return agreed(arguments->yes, "Its request was not executed, and the next retry is to be?")

@@ -7,6 +7,7 @@
 #include <idem/lmdb.h>
 
 #include "command.h"
+#include "encryption.h"
 #include "filter.h"
 #include "flight.h"
 #include "progress.h"
@@ -26,6 +27,7 @@ struct found {
 
 struct check {
 	struct session *session;
+	struct key_census census;
 	void *found; /* each a struct found: the store is not to be called while it shows its cells */
 	size_t count, cap;
 	uint64_t keys, responses, faults;
@@ -54,7 +56,8 @@ static const struct argp argp = {
 	"[STORE]",
 	"Reads each record of a store, and says which cannot be read; of an LMDB store every invariant is "
 	"checked "
-	"too.\vExits with 1 if something is wrong, and 3 if the store cannot be used.",
+	"too. Encrypted responses are decrypted, and counted for each encryption key.\vExits with 1 if "
+        "something is wrong, and 3 if the store cannot be used.",
 	children,
 	NULL,
 	NULL,
@@ -110,14 +113,15 @@ ended(void *data, size_t number, const struct idem_io *io)
 {
 	struct check *check = data;
 	const struct found *found = (const struct found *)check->found + number;
-	struct idem_response response;
 	int rc = io->status;
 
 	if (rc == IDEM_OK && is_as_found(found, &io->seen)) {
 		check->responses++;
-		rc = idem_response_decode(io->seen.payload, &response);
+		rc = key_census_add(&check->census, &found->id, &io->seen);
 	}
-	if (rc == IDEM_E_CORRUPT || rc == IDEM_E_VERSION)
+	if (rc == IDEM_E_ENCRYPTED)
+		check->faults++; /* told once for each encryption key */
+	else if (rc == IDEM_E_CORRUPT || rc == IDEM_E_VERSION)
 		complain(check, &found->id, rc);
 	else if (rc != IDEM_OK && check->status == IDEM_OK)
 		check->status = rc;
@@ -128,7 +132,7 @@ ended(void *data, size_t number, const struct idem_io *io)
 static int
 check_all(struct check *check)
 {
-	const struct flight flight = {check->session, prepare, ended, check};
+	const struct flight flight = {&check->census.raw, prepare, ended, check};
 	struct session_walk walk = {.found = collect, .data = check};
 
 	while (check->status == IDEM_OK && !check->failed && !session_walk_is_over(&walk)) {
@@ -152,9 +156,9 @@ verify(struct check *check)
 	uint64_t total;
 	int rc;
 
-	if (strcmp(check->session->store->ops->name, "lmdb") == 0) {
+	if (strcmp(check->census.raw.store->ops->name, "lmdb") == 0) {
 		progress_begin(&check->progress, "checked", 0);
-		rc = idem_lmdb_verify(check->session->store, progress_told, &check->progress, why,
+		rc = idem_lmdb_verify(check->census.raw.store, progress_told, &check->progress, why,
 		                      sizeof why);
 		progress_end(&check->progress);
 		if (rc != IDEM_OK) {
@@ -172,6 +176,7 @@ verify(struct check *check)
 	progress_end(&check->progress);
 	if (rc != EXIT_DONE)
 		return rc;
+	key_census_print(&check->census);
 	check->faults += check->session->unreadable;
 	(void)printf("%" PRIu64 " keys, %" PRIu64 " responses, %" PRIu64 " cannot be read\n", check->keys,
 	             check->responses, check->faults);
@@ -190,7 +195,8 @@ command_verify(int argc, char **argv)
 		return EXIT_USAGE;
 	if (!session_open(&session, arguments.store.uri, arguments.store.timeout_ms))
 		return EXIT_STORE;
-	code = verify(&check);
+	code = key_census_begin(&check.census, &session) ? verify(&check) : EXIT_STORE;
+	key_census_end(&check.census);
 	free(check.found);
 	session_close(&session);
 	return code;

@@ -136,7 +136,8 @@ static void
 check_readers(struct findings *findings, struct session *session)
 {
 	MDB_envinfo info;
-	int rc = idem_lmdb_read((struct lmdb_store *)session->store, look_at_readers, &info);
+	int rc = idem_lmdb_read((struct lmdb_store *)idem_store_unwrap(session->store), look_at_readers,
+	                        &info);
 
 	if (rc != IDEM_OK)
 		found_problem(findings, NULL, "its readers cannot be counted: %s", idem_strerror(rc));
@@ -193,7 +194,7 @@ check_inside(struct findings *findings, struct session *session, const char *pat
 	struct idem_lmdb_usage usage;
 	struct progress progress;
 	char why[REASON_MAX] = "";
-	int rc = idem_lmdb_usage(session->store, &usage);
+	int rc = idem_lmdb_usage(idem_store_unwrap(session->store), &usage);
 
 	if (rc != IDEM_OK) {
 		found_problem(findings, NULL, "its size cannot be read: %s", idem_strerror(rc));
@@ -205,7 +206,7 @@ check_inside(struct findings *findings, struct session *session, const char *pat
 	if (usage.cells == 0)
 		check_emptiness(findings, path);
 	progress_begin(&progress, "checked", 0);
-	rc = idem_lmdb_verify(session->store, progress_told, &progress, why, sizeof why);
+	rc = idem_lmdb_verify(idem_store_unwrap(session->store), progress_told, &progress, why, sizeof why);
 	progress_end(&progress);
 	if (rc == IDEM_OK)
 		found_ok(findings, "%" PRIu64 " keys are kept, and every checksum is right", usage.cells);

@@ -6,6 +6,7 @@
 #include <idem/memory.h>
 
 #include "doctor.h"
+#include "encryption.h"
 
 /* "8m", as nginx has it.  False: it is no size. */
 static bool
@@ -22,6 +23,20 @@ read_size(const char *text, uint64_t *ret_bytes)
 	return true;
 }
 
+static void
+check_key_file(struct findings *findings, const char *uri)
+{
+	struct idem_keyring *keyring = NULL;
+
+	if (session_read_keyring(uri, &keyring)) {
+		doctor_keyring(findings, keyring);
+	} else {
+		findings->unusable++;
+		found_problem(findings, NULL, "key_file cannot be used, as was said");
+	}
+	idem_keyring_free(keyring);
+}
+
 void
 doctor_memory(struct findings *findings, const char *uri, uint64_t timeout_ms)
 {
@@ -31,6 +46,7 @@ doctor_memory(struct findings *findings, const char *uri, uint64_t timeout_ms)
 	uint64_t bytes = 0;
 
 	(void)timeout_ms;
+	check_key_file(findings, uri);
 	idem_memory_room(&room);
 	size_text(room.bytes_total, has);
 	if (size != NULL && !read_size(size + strlen("size="), &bytes)) {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "progress.h"
+#include "say.h"
 #include "show.h"
 
 enum { OPTION_STATE = 768, OPTION_OLDER, OPTION_PREFIX, OPTION_SCOPE_FILE, OPTION_LABEL };
@@ -93,15 +94,29 @@ static const struct argp_option options[] = {
 
 const struct argp filter_argp = {.options = options, .parser = parse};
 
+/* An encrypted label matches nothing, not even the word that stands in its place. */
+static bool
+label_has(const struct idem_cell *cell, const char *text)
+{
+	static bool told;
+	struct idem_bytes label = show_label(cell);
+
+	if (label.len != strlen(IDEM_LABEL_ENCRYPTED) ||
+	    memcmp(label.data, IDEM_LABEL_ENCRYPTED, label.len) != 0)
+		return memmem(label.data, label.len, text, strlen(text)) != NULL;
+	if (!told)
+		say("--label: keys whose labels are encrypted are left out; select them by --scope, --state "
+		    "or --older");
+	told = true;
+	return false;
+}
+
 bool
 filter_takes(const struct filter *filter, const struct idem_id *id, const struct idem_cell *cell)
 {
-	struct idem_bytes label = show_label(cell);
-
 	return memcmp(id->b, filter->prefix, filter->prefix_len) == 0 && cell->age_ms >= filter->older_ms &&
 	       (filter->state == NULL || strcmp(filter->state, show_state(cell)) == 0) &&
-	       (filter->label == NULL ||
-	        memmem(label.data, label.len, filter->label, strlen(filter->label)) != NULL);
+	       (filter->label == NULL || label_has(cell, filter->label));
 }
 
 struct total {

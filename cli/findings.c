@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "doctor.h"
+#include "encryption.h"
 
 static void
 print(const struct findings *findings, const char *grade, const char *cure, const char *format,
@@ -116,6 +117,7 @@ doctor_open(struct findings *findings, struct session *session, const char *uri,
 	rc = probe(session);
 	if (rc == IDEM_OK) {
 		found_ok(findings, "a key was written and removed");
+		doctor_encryption(findings, session);
 		return true;
 	}
 	findings->unusable++;

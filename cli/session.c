@@ -15,6 +15,8 @@
 #include "damage.h"
 #include "progress.h"
 #include "say.h"
+#include "stores/encryption/keyring.h"
+#include "stores/options.h"
 
 /* Longer than a store needs to say that something takes too long. */
 #define PATIENCE_MS 60000
@@ -93,26 +95,84 @@ can_be_looked_into(struct session *session, const struct idem_store_options *opt
 	return !begins(session->uri, "lmdb:") || lmdb_is_there(session->uri + strlen("lmdb:"));
 }
 
+/* With the rights of the user who ran the command, even if an earlier store made us its owner. */
 static bool
-open_on_loop(struct session *session, uint64_t timeout_ms)
+take_keyring(char *uri, struct idem_keyring **ret_keyring)
 {
-	const struct idem_store_options options = {.uri = session->uri,
+	char why[REASON_MAX];
+	uid_t acting = geteuid();
+	int rc;
+
+	if (seteuid(getuid()) == -1) {
+		say("cannot act as root again: %s", strerror(errno));
+		return false;
+	}
+	rc = idem_take_keyring(uri, ret_keyring, why, sizeof why);
+	if (rc != IDEM_OK)
+		say("%s", why);
+	if (seteuid(acting) == 0)
+		return rc == IDEM_OK;
+	say("cannot act as user %u again: %s", (unsigned)acting, strerror(errno));
+	return false;
+}
+
+/* A copy of the URI without its key_file, which is read.  NULL: it is said why not. */
+static char *
+split_uri(const char *uri, struct idem_keyring **ret_keyring)
+{
+	char *rest = strdup(uri);
+
+	if (rest == NULL)
+		say("out of memory");
+	else if (take_keyring(rest, ret_keyring))
+		return rest;
+	free(rest);
+	return NULL;
+}
+
+bool
+session_read_keyring(const char *uri, struct idem_keyring **ret_keyring)
+{
+	char *rest = split_uri(uri, ret_keyring);
+	bool read = rest != NULL;
+
+	free(rest);
+	return read;
+}
+
+static bool
+open_store(struct session *session, const char *uri, uint64_t timeout_ms)
+{
+	const struct idem_store_options options = {.uri = uri,
 	                                           .loop = session->loop,
 	                                           .timeout_ms = timeout_ms,
 	                                           .report = hear,
 	                                           .report_data = session};
+	const struct idem_encryption_options encryption = {.keyring = session->keyring,
+	                                                   .loop = session->loop};
 	int rc;
 
-	if (!can_be_looked_into(session, &options)) {
-		session_close(session);
+	if (!can_be_looked_into(session, &options))
 		return false;
-	}
 	rc = idem_store_open(&options, &session->store, session->reason, sizeof session->reason);
-	if (rc == IDEM_OK)
-		return true;
-	session_complain(session, rc);
-	session_close(session);
-	return false;
+	if (rc == IDEM_OK && session->keyring != NULL)
+		rc = idem_store_encrypt(&session->store, &encryption);
+	if (rc != IDEM_OK)
+		session_complain(session, rc);
+	return rc == IDEM_OK;
+}
+
+/* The key file is read first: the owner of an LMDB store may have no right to read it. */
+static bool
+open_on_loop(struct session *session, uint64_t timeout_ms)
+{
+	char *uri = split_uri(session->uri, &session->keyring);
+	bool opened = uri != NULL && open_store(session, uri, timeout_ms);
+
+	free(uri);
+	if (!opened)
+		session_close(session);
+	return opened;
 }
 
 bool
@@ -138,6 +198,8 @@ session_close(struct session *session)
 {
 	idem_store_close(session->store);
 	session->store = NULL;
+	idem_keyring_free(session->keyring);
+	session->keyring = NULL;
 	damage_forget();
 	if (!session->guest)
 		idem_poll_loop_free(session->loop);
@@ -165,6 +227,24 @@ session_complain(const struct session *session, int status)
 		say("%s", session->reason);
 	else
 		say_where(session, idem_strerror(status));
+}
+
+bool
+session_tell_encrypted(const struct session *session, const struct idem_cell *cell)
+{
+	const char *name = idem_payload_key_name(cell->payload);
+
+	if (name == NULL)
+		return false;
+	if (session->keyring == NULL)
+		say("its record is encrypted with key %.*s: add key_file=FILE to the store's URI",
+		    IDEM_KEY_NAME_LEN, name);
+	else if (idem_keyring_find(session->keyring, name) == NULL)
+		say("its record is encrypted with key %.*s, which is not in key_file", IDEM_KEY_NAME_LEN,
+		    name);
+	else
+		say("its record cannot be decrypted: it was changed or moved in the store");
+	return true;
 }
 
 /* ---- one cell ---- */

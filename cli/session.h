@@ -10,9 +10,10 @@ struct session {
 	const char *uri;
 	struct idem_loop *loop;
 	struct idem_store *store;
-	bool guest;              /* the loop is another one's */
-	char reason[REASON_MAX]; /* the last that the store had to say */
-	uint64_t unreadable;     /* cells that a scan found and nobody can read: it is said which */
+	struct idem_keyring *keyring; /* of the URI's key_file, or NULL */
+	bool guest;                   /* the loop is another one's */
+	char reason[REASON_MAX];      /* the last that the store had to say */
+	uint64_t unreadable;          /* cells that a scan found and nobody can read: it is said which */
 };
 
 /* False: said on stderr why not. */
@@ -21,6 +22,10 @@ bool session_open(struct session *session, const char *uri, uint64_t timeout_ms)
 bool session_open_beside(struct session *session, const struct session *host, const char *uri,
                          uint64_t timeout_ms);
 void session_close(struct session *session);
+
+/* Reads the key_file of a URI; *ret_keyring is left as it is if there is none.  False: said on stderr why
+ * not. */
+bool session_read_keyring(const char *uri, struct idem_keyring **ret_keyring);
 
 /*
  * What is in a cell.  want_payload: also its record, which ends with session_forget().  IDEM_OK, also if
@@ -58,6 +63,9 @@ bool session_walk_is_over(const struct session_walk *walk);
 
 /* Says on stderr how many cells nobody could read.  False: there are none. */
 bool session_tell_unreadable(const struct session *session);
+
+/* Says on stderr why the payload of a cell is still encrypted.  False: it is not. */
+bool session_tell_encrypted(const struct session *session, const struct idem_cell *cell);
 
 /* Says on stderr what a status means for this store. */
 void session_complain(const struct session *session, int status);

@@ -61,6 +61,7 @@ module_sources = files(
   'ngx_http_idempotency_status_requests.c',
   'ngx_http_idempotency_status_text.c',
   'ngx_http_idempotency_store.c',
+  'ngx_http_idempotency_store_encryption.c',
   'ngx_http_idempotency_store_lmdb.c',
   'ngx_http_idempotency_store_memory.c',
   'ngx_http_idempotency_store_postgres.c',

@@ -78,10 +78,10 @@ static ngx_int_t
 ngx_http_idempotency_set_execution(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_str_t          value;
-    struct idem_claim  claim;
+    u_char     owner[IDEM_TAG_OWNER_LEN];
+    ngx_str_t  value;
 
-    if (idem_guard_claimed(ctx->guard, &claim) != IDEM_OK) {
+    if (idem_guard_owner(ctx->guard, owner) != IDEM_OK) {
         return NGX_ERROR;
     }
 
@@ -92,7 +92,7 @@ ngx_http_idempotency_set_execution(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    if (ngx_http_idempotency_token(claim.owner, value.data) != NGX_OK) {
+    if (ngx_http_idempotency_token(owner, value.data) != NGX_OK) {
         return NGX_ERROR;
     }
 

@@ -9,6 +9,8 @@
 
 static ngx_int_t ngx_http_idempotency_not_kept(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
+static void ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_replay_length(ngx_http_request_t *r,
     struct idem_response *response);
 static ngx_int_t ngx_http_idempotency_replay_charset(ngx_http_request_t *r,
@@ -49,6 +51,8 @@ ngx_http_idempotency_replay(ngx_http_request_t *r,
         {
             return ngx_http_idempotency_ask(r, ctx);
         }
+
+        ngx_http_idempotency_log_encrypted(r, ctx);
 
         return ngx_http_idempotency_not_kept(r, ctx, &response);
     }
@@ -113,6 +117,31 @@ ngx_http_idempotency_not_kept(ngx_http_request_t *r,
 
     return ngx_http_idempotency_answer(r, ctx, NGX_HTTP_IDEMPOTENCY_NOT_KEPT,
                                        &problem);
+}
+
+
+/* A store with a key file reports by itself what it cannot decrypt. */
+
+static void
+ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_uint_t                     level;
+    ngx_http_idempotency_store_t  *store;
+
+    store = ctx->conf->store;
+
+    if (store->keyring
+        || idem_payload_key_name(idem_guard_found(ctx->guard)->payload) == NULL)
+    {
+        return;
+    }
+
+    level = ngx_http_idempotency_store_log_level(store, IDEM_E_ENCRYPTED);
+
+    ngx_log_error(level, r->connection->log, 0,
+                  "idempotency store \"%V\" has encrypted records, "
+                  "and no \"key_file\" to decrypt them", &store->name);
 }
 
 

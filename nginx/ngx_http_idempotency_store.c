@@ -281,6 +281,10 @@ ngx_http_idempotency_store_option(ngx_conf_t *cf,
         rc = ngx_http_idempotency_store_timeout(cf, store, option);
     }
 
+    if (rc == NGX_DECLINED) {
+        rc = ngx_http_idempotency_encryption_option(cf, store, option);
+    }
+
     if (rc == NGX_DECLINED && store->kind->option) {
         rc = store->kind->option(cf, store, option);
     }
@@ -400,6 +404,10 @@ ngx_int_t
 ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store)
 {
+    if (ngx_http_idempotency_encryption_prepare(cf, store) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
     return store->kind->prepare(cf, store);
 }
 
@@ -427,6 +435,10 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     ngx_http_idempotency_meter_init(store);
 
     status = store->kind->open(store, log);
+
+    if (status == IDEM_OK) {
+        status = ngx_http_idempotency_encryption_open(store);
+    }
 
     if (status != IDEM_OK) {
 

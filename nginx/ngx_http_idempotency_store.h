@@ -82,6 +82,13 @@ ngx_int_t ngx_http_idempotency_server_option(ngx_conf_t *cf,
 ngx_int_t ngx_http_idempotency_server_checked(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, int status, const char *why);
 
+/* "key_file": as option(), prepare() and open() of a kind, for every kind. */
+ngx_int_t ngx_http_idempotency_encryption_option(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, ngx_str_t *option);
+ngx_int_t ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store);
+int ngx_http_idempotency_encryption_open(ngx_http_idempotency_store_t *store);
+
 /* Logs what a store has to say at run time; data is the store. */
 void ngx_http_idempotency_store_report(void *data, const char *sentence);
 

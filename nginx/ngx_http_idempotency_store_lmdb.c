@@ -50,8 +50,8 @@ const ngx_http_idempotency_store_kind_t  ngx_http_idempotency_lmdb_store = {
     ngx_http_idempotency_lmdb_schemes,
     "\"lmdb:DIRECTORY\", or "
     "\"lmdb:DIRECTORY?size=SIZE&sync=full|completion|process\"",
-    "\"size=SIZE\", \"sync=full\", \"sync=completion\", \"sync=process\" and "
-    "\"timeout=TIME\"",
+    "\"size=SIZE\", \"sync=full\", \"sync=completion\", \"sync=process\", "
+    "\"timeout=TIME\" and \"key_file=FILE\"",
     "1m to 16t",
     (off_t) IDEM_LMDB_MIN_BYTES,
     (off_t) IDEM_LMDB_MAX_BYTES,
@@ -441,7 +441,9 @@ ngx_http_idempotency_lmdb_room(ngx_http_idempotency_store_t *store,
 {
     struct idem_lmdb_usage  usage;
 
-    if (idem_lmdb_usage(store->env.store, &usage) != IDEM_OK) {
+    if (idem_lmdb_usage(idem_store_unwrap(store->env.store), &usage)
+        != IDEM_OK)
+    {
         return NGX_DECLINED;
     }
 

@@ -43,7 +43,7 @@ static ngx_str_t  ngx_http_idempotency_memory_schemes[] = {
 const ngx_http_idempotency_store_kind_t  ngx_http_idempotency_memory_store = {
     ngx_http_idempotency_memory_schemes,
     "\"memory:\", or \"memory:?size=SIZE\"",
-    "\"size=SIZE\" and \"timeout=TIME\"",
+    "\"size=SIZE\", \"timeout=TIME\" and \"key_file=FILE\"",
     "1m to 256g",
     (off_t) IDEM_MEMORY_MIN_BYTES,
     (off_t) 1 << 38,
@@ -385,7 +385,9 @@ ngx_http_idempotency_memory_room(ngx_http_idempotency_store_t *store,
 {
     struct idem_memory_usage  usage;
 
-    if (idem_memory_usage(store->env.store, &usage) != IDEM_OK) {
+    if (idem_memory_usage(idem_store_unwrap(store->env.store), &usage)
+        != IDEM_OK)
+    {
         return NGX_DECLINED;
     }
 

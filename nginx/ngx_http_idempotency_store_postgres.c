@@ -121,7 +121,9 @@ ngx_http_idempotency_postgres_room(ngx_http_idempotency_store_t *store,
 {
     struct idem_postgres_usage  usage;
 
-    if (idem_postgres_usage(store->env.store, &usage) != IDEM_OK) {
+    if (idem_postgres_usage(idem_store_unwrap(store->env.store), &usage)
+        != IDEM_OK)
+    {
         return NGX_DECLINED;
     }
 

@@ -134,7 +134,9 @@ ngx_http_idempotency_redis_room(ngx_http_idempotency_store_t *store,
 {
     struct idem_redis_usage  usage;
 
-    if (idem_redis_usage(store->env.store, &usage) != IDEM_OK) {
+    if (idem_redis_usage(idem_store_unwrap(store->env.store), &usage)
+        != IDEM_OK)
+    {
         return NGX_DECLINED;
     }
 

@@ -178,6 +178,22 @@ ngx_http_idempotency_claim_variable(ngx_http_request_t *r,
 
     ctx = ngx_http_idempotency_get_ctx(r);
 
+    if (ctx && ctx->attempt && ctx->conf->store->keyring
+        && !ctx->conf->observe)
+    {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency store \"%V\" has \"key_file\", so "
+                      "$idempotency_claim is refused: idem.finish() "
+                      "would record responses in plain text",
+                      &ctx->conf->store->name);
+
+        /* not empty: a service would take the request for an unguarded one */
+
+        ngx_http_idempotency_set_variable(v, (u_char *) "refused-by-key_file",
+                                          sizeof("refused-by-key_file") - 1);
+        return NGX_OK;
+    }
+
     if (ctx && ctx->outer) {
         claim = *ctx->outer;
 
