@@ -7,7 +7,10 @@ All kinds alternate in one run on one machine, and what counts are the ratios:
     replay / return     a replay against nginx answering by itself
     first / peer        a guarded first request against the same by a program in Go (bench/peer)
 
-Usage: http.py BUILD [--store NAME] [--peer PROGRAM] [--gateways N] [--rounds N] [--seconds S] [--connections C]
+With --encrypted, first requests and replays with key_file are compared with the same without it.
+
+Usage: http.py BUILD [--store NAME] [--encrypted] [--peer PROGRAM] [--gateways N] [--rounds N] [--seconds S]
+                     [--connections C]
 
 With several gateways, each has the same store and its share of the connections, and rates are added up.
 """
@@ -15,6 +18,7 @@ import argparse
 import concurrent.futures
 import os
 import re
+import secrets
 import shutil
 import signal
 import socket
@@ -38,6 +42,9 @@ STORES = {
     "postgres": ("postgres://gateway@/postgres?host={dir}/postgres", 256, {"first/plain": 0.20}),
     "lmdb-process": ("lmdb:{dir}/keys?size={size}&sync=process", 256, {"first/plain": 0.50, "replay/return": 0.80}),
 }
+ENCRYPTED_TARGETS = {"first-encrypted/first": 0.85, "replay-encrypted/replay": 0.85}
+PATHS = {"plain": "/plain", "first": "/guarded", "return": "/return", "replay": "/guarded", "peer": "/",
+         "first-encrypted": "/encrypted", "replay-encrypted": "/encrypted"}
 
 BACKEND = """
 worker_processes 1;
@@ -70,6 +77,7 @@ http {{
     default_type application/json;
     {temp}
     idempotency_store keys {store};
+    idempotency_store encrypted memory: size={encrypted_size} key_file={dir}/records.keys;
     upstream backend {{ server 127.0.0.1:{backend}; keepalive 512; keepalive_requests 100000000; }}
     server {{
         listen 127.0.0.1:{gateway} backlog=1024 reuseport;
@@ -78,6 +86,7 @@ http {{
         proxy_set_header Connection "";
         location /plain {{ proxy_pass http://backend; }}
         location /guarded {{ idempotency keys; idempotency_wait 5s; proxy_pass http://backend; }}
+        location /encrypted {{ idempotency encrypted; idempotency_wait 5s; proxy_pass http://backend; }}
         location /return {{ return 201 '{body}'; }}
     }}
 }}
@@ -90,16 +99,19 @@ def free_port() -> int:
 
 
 class Servers:
-    def __init__(self, build: str, store: str, size: str, gateways: int, workers: int, peer: str | None) -> None:
+    def __init__(self, build: str, store: str, size: str, gateways: int, workers: int, peer: str | None,
+                 encrypted: bool) -> None:
         self.dir = tempfile.mkdtemp(prefix="idem-bench.")
         names = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         values = {
             "dir": self.dir, "backend": free_port(), "body": BODY, "workers": workers,
-            "store": store.format(dir=self.dir, size=size),
+            "store": store.format(dir=self.dir, size=size), "encrypted_size": size if encrypted else "1m",
             "module": os.path.join(os.path.abspath(build), "nginx", "ngx_http_idempotency_module.so"),
             "user": "user root;" if os.getuid() == 0 else "",
             "temp": " ".join(f"{name}_temp_path {self.dir}/{name};" for name in names),
         }
+        with open(os.path.join(self.dir, "records.keys"), "w", encoding="ascii") as keys:
+            keys.write(secrets.token_hex(32))
         self.server = server_of(store, self.dir)
         self.names = ["backend"]
         self.urls: list[str] = []
@@ -160,6 +172,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("build")
     parser.add_argument("--store", choices=STORES, default="memory")
+    parser.add_argument("--encrypted", action="store_true")
     parser.add_argument("--peer")
     parser.add_argument("--gateways", type=int, default=1)
     parser.add_argument("--rounds", type=int, default=25)
@@ -168,35 +181,41 @@ def main() -> None:
     parser.add_argument("--size", default="1500m")
     options = parser.parse_args()
     store, connections, targets = STORES[options.store]
+    kinds = ["plain", "first", "return", "replay"]
+    if options.encrypted:
+        if options.store != "memory":
+            parser.error("--encrypted is measured on the memory store, where it weighs most")
+        kinds, targets = ["first", "first-encrypted", "replay", "replay-encrypted"], ENCRYPTED_TARGETS
     connections = options.connections or connections
     workers = 2 if options.gateways == 1 else 1
-    servers = Servers(options.build, store, options.size, options.gateways, workers, options.peer)
-    rates: dict[str, list[float]] = {"plain": [], "first": [], "return": [], "replay": []}
-    paths = {"plain": "/plain", "first": "/guarded", "return": "/return", "replay": "/guarded"}
+    servers = Servers(options.build, store, options.size, options.gateways, workers, options.peer, options.encrypted)
+    rates: dict[str, list[float]] = {kind: [] for kind in kinds}
+    replays = {kind for kind in kinds if kind.startswith("replay")}
     urls = dict.fromkeys(rates, servers.urls)
     if options.peer:
-        rates["peer"], paths["peer"], urls["peer"] = [], "/", [servers.peer_url]
+        rates["peer"], urls["peer"] = [], [servers.peer_url]
     run = f"{os.getpid()}-{int(time.time())}"
     try:
-        for warm in set(rates) - {"replay"}:
-            measure(urls[warm], paths[warm], f"{run}-warm-{warm}", 0, 1, connections)
-        measure(servers.urls, "/guarded", run + "-few", 16, 1, connections)
+        for warm in set(rates) - replays:
+            measure(urls[warm], PATHS[warm], f"{run}-warm-{warm}", 0, 1, connections)
+        for warm in replays:
+            measure(servers.urls, PATHS[warm], run + "-few", 16, 1, connections)
         for n in range(options.rounds):
             # the order turns round, so that no kind is always measured first
             for kind in (list(rates) if n % 2 == 0 else list(reversed(rates))):
-                few = 16 if kind == "replay" else 0
+                few = 16 if kind in replays else 0
                 prefix = run + "-few" if few else f"{run}-{kind}-{n}"
-                rates[kind].append(measure(urls[kind], paths[kind], prefix, few, options.seconds, connections))
+                rates[kind].append(measure(urls[kind], PATHS[kind], prefix, few, options.seconds, connections))
     finally:
         servers.stop()
     for kind, values in rates.items():
-        print(f"{kind:8} {statistics.median(values):9.0f} requests/s (median of {len(values)} x {options.seconds} s)")
+        print(f"{kind:16} {statistics.median(values):9.0f} requests/s (median of {len(values)} x {options.seconds} s)")
     for name, target in targets.items():
         over, under = name.split("/")
         if under not in rates:
             continue
         ratios = [a / b for a, b in zip(rates[over], rates[under])]
-        print(f"{name:14} {statistics.median(ratios):.3f}  (from {min(ratios):.3f} to {max(ratios):.3f}; "
+        print(f"{name:23} {statistics.median(ratios):.3f}  (from {min(ratios):.3f} to {max(ratios):.3f}; "
               f"target {target:.2f})")
 
 
