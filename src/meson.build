@@ -14,6 +14,7 @@ core_sources = files(
   'engine/guard_resolve.c',
   'engine/guard_settle.c',
   'engine/guard_wait.c',
+  'engine/judge.c',
   'engine/key.c',
   'engine/outcome.c',
   'engine/pointer.c',

@@ -122,7 +122,7 @@ IDEM_API int idem_begin(struct idem *idem, const struct idem_request *request,
                         struct idem_call **ret_call) IDEM_MUST_CHECK;
 
 /*
- * What was decided: by idem_begin() or a resolution; or, after one of the three that settle, IDEM_RECORDED,
+ * What was decided: by idem_begin() or a resolution; or, after one of the four that settle, IDEM_RECORDED,
  * IDEM_LOST, or IDEM_REPLAY.
  */
 IDEM_API enum idem_verdict idem_call_verdict(const struct idem_call *call);
@@ -148,7 +148,7 @@ IDEM_API int idem_call_response(const struct idem_call *call,
 IDEM_API bool idem_call_is_lost(const struct idem_call *call);
 
 /*
- * The three that settle a call whose verdict is IDEM_EXECUTE: exactly one of them, once.  They wait for the
+ * The four that settle a call whose verdict is IDEM_EXECUTE: exactly one of them, once.  They wait for the
  * store.  IDEM_OK: look at the verdict.  IDEM_RECORDED: done.  IDEM_LOST: the key was somebody else's by
  * then, and nothing was written.  IDEM_REPLAY: it was finished by its claim (idem_call_claimed()), and
  * idem_call_response() is what was recorded, and what everybody is to be told.
@@ -160,8 +160,12 @@ IDEM_API bool idem_call_is_lost(const struct idem_call *call);
  *
  * idem_finish() copies the response, without the fields that every answer has anew
  * (idem_response_field_left_out()), and gives it the request's label if it has none.
+ *
+ * idem_refuse() is idem_finish() for a request that had no effect because it was wrong.  Retries get the
+ * response; a corrected request takes the key and is executed, unless this is a later attempt.
  */
 IDEM_API int idem_finish(struct idem_call *call, const struct idem_response *response) IDEM_MUST_CHECK;
+IDEM_API int idem_refuse(struct idem_call *call, const struct idem_response *response) IDEM_MUST_CHECK;
 IDEM_API int idem_release(struct idem_call *call) IDEM_MUST_CHECK;
 IDEM_API int idem_abandon(struct idem_call *call) IDEM_MUST_CHECK;
 
@@ -206,6 +210,8 @@ typedef void (*idem_told)(struct idem_call *call, int result, void *data);
 IDEM_API int idem_begin_async(struct idem *idem, const struct idem_request *request, idem_told told,
                               void *data, struct idem_call **ret_call) IDEM_MUST_CHECK;
 IDEM_API int idem_finish_async(struct idem_call *call, const struct idem_response *response, idem_told told,
+                               void *data) IDEM_MUST_CHECK;
+IDEM_API int idem_refuse_async(struct idem_call *call, const struct idem_response *response, idem_told told,
                                void *data) IDEM_MUST_CHECK;
 IDEM_API int idem_release_async(struct idem_call *call, idem_told told, void *data) IDEM_MUST_CHECK;
 IDEM_API int idem_abandon_async(struct idem_call *call, idem_told told, void *data) IDEM_MUST_CHECK;

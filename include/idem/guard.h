@@ -3,13 +3,13 @@
  *
  * The idea.  A host makes a guard for a request that carries a key, begins it,
  * and does as the verdict says.  After IDEM_EXECUTE it runs the request and
- * settles the guard with exactly one of complete, release or give up.  The guard does what has to go
+ * settles the guard with exactly one of complete, refuse, release or give up.  The guard does what has to go
  * on meanwhile: it renews the lease every third of it, holds a waiting duplicate
  * until the first one is done, repeats a store operation whose answer was
  * lost, and finishes a completion even if the HTTP request is gone by then.
  *
  *   guard = new(...)
- *   begin -> verdict EXECUTE ----> complete / release / give_up -> settled
+ *   begin -> verdict EXECUTE ----> complete / refuse / release / give_up -> settled
  *                    REPLAY, IN_PROGRESS, MISMATCH, IN_DOUBT: answer, free
  *                    IN_DOUBT, and somebody knows: resolve -> a verdict as after begin
  *
@@ -99,11 +99,11 @@ struct idem_guard;
 
 /* What a host is told of. */
 struct idem_guard_events {
-	/* After begin() or a resolution returned IDEM_PENDING: status and verdict are known now. */
+	/* After begin(), await() or a resolution returned IDEM_PENDING: status and verdict are known now. */
 	void (*decided)(struct idem_guard *guard, void *host);
 
 	/*
-	 * After complete(), release() or give_up() returned IDEM_PENDING: the store has answered, or
+	 * After a settlement returned IDEM_PENDING: the store has answered, or
 	 * its time is over.  Comes once.
 	 */
 	void (*settled)(struct idem_guard *guard, void *host);
@@ -143,6 +143,14 @@ IDEM_API int idem_guard_new(struct idem_guard_env *env, const struct idem_guard_
  * will not be called.  IDEM_PENDING: it will.  Nothing else is returned.
  */
 IDEM_API int idem_guard_begin(struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/*
+ * After the verdict IDEM_IN_PROGRESS: waits up to wait_ms for that execution.  A host that limits its waiting
+ * requests begins without a wait, and calls this for the requests that it has room for.  IDEM_PENDING:
+ * events->decided will be called, as after begin().  IDEM_OK: wait_ms is 0, and the verdict stays.
+ * IDEM_E_INVALID: the guard has another verdict, or waits already.
+ */
+IDEM_API int idem_guard_await(struct idem_guard *guard, uint64_t wait_ms) IDEM_MUST_CHECK;
 
 /*
  * The result of begin(), or of the resolution after it.  Status IDEM_OK: the verdict is one of EXECUTE,
@@ -217,11 +225,15 @@ IDEM_API uint64_t idem_guard_store_ms(const struct idem_guard *guard);
  *
  * complete() takes over record, a buffer from malloc(3) holding an encoded response, in every case.
  *
+ * refuse() is complete() for a request that had no effect because it was wrong.  Retries get the response; a
+ * request with another fingerprint takes the key and is executed, unless this is a later attempt.
+ *
  * If the store fails, the settled status is negative, and the guard goes on trying in the background, until
  * it succeeds or the lease that was last renewed is over.  After IDEM_E_FULL the host may settle once more,
  * with a shorter record or by giving up: that takes the place of what is being tried.
  */
 IDEM_API int idem_guard_complete(struct idem_guard *guard, void *record, size_t len) IDEM_MUST_CHECK;
+IDEM_API int idem_guard_refuse(struct idem_guard *guard, void *record, size_t len) IDEM_MUST_CHECK;
 IDEM_API int idem_guard_release(struct idem_guard *guard) IDEM_MUST_CHECK;
 IDEM_API int idem_guard_give_up(struct idem_guard *guard) IDEM_MUST_CHECK;
 

@@ -2,7 +2,7 @@
  * idem/idem.h - everything a program needs to guard requests.
  *
  * Read in this order: types.h (results), then call.h if your threads may wait, or guard.h (the life of a
- * request) if they have an event loop, key.h and fingerprint.h (what goes in), response.h, outcome.h and
+ * request) if they have an event loop, key.h and fingerprint.h (what goes in), response.h, judge.h and
  * problem.h (what comes out), then open.h and the header of a store: lmdb.h, memory.h, postgres.h or redis.h.
  * Those who write a store read store.h and step.h; those who bring their own event loop read loop.h.  A
  * service that records its responses in its own transactions reads claim.h and, by itself,
@@ -16,6 +16,7 @@
 #include <idem/encryption.h>
 #include <idem/fingerprint.h>
 #include <idem/guard.h>
+#include <idem/judge.h>
 #include <idem/key.h>
 #include <idem/lmdb.h>
 #include <idem/loop.h>

@@ -5,6 +5,7 @@ install_headers(
   'fingerprint.h',
   'guard.h',
   'idem.h',
+  'judge.h',
   'key.h',
   'lmdb.h',
   'loop.h',

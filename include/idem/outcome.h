@@ -1,7 +1,8 @@
 /*
  * idem/outcome.h - what becomes of a key once its request was executed, or not.
  *
- * Pure: what the host saw goes in, one of three outcomes comes out.
+ * Pure: what the host saw goes in, one of three outcomes comes out.  This is the interface of version 0.1,
+ * which knows statuses alone.  New programs use idem/judge.h.
  */
 #ifndef IDEM_OUTCOME_H
 #define IDEM_OUTCOME_H

@@ -19,8 +19,9 @@
  *
  * Rules that the store cannot know and this function keeps:
  *
- *  - A fingerprint that differs is a mismatch in every state, before anything
- *    else is looked at.
+ *  - A fingerprint that differs is a mismatch in every state, with one exception:
+ *    a refusal of the first attempt does not bind the key.  Another request
+ *    replaces it by its own lock, as attempt 1.
  *  - A lock whose lease is over stays as it is under the policy "reject": its
  *    owner, if it lives after all, may still complete it.  Everybody else is told
  *    IDEM_IN_DOUBT.
@@ -58,6 +59,9 @@ enum idem_verb {
 	/* After a claim was told IDEM_IN_DOUBT, and somebody who knows was asked: */
 	IDEM_RESOLVE_DONE,  /* it was executed; here is the response */
 	IDEM_RESOLVE_RETRY, /* it was not; may I execute it? */
+
+	/* As IDEM_COMPLETE, wherever that is named below: */
+	IDEM_REFUSE, /* I did nothing, because the request is wrong; here is the response */
 };
 
 /* What came of it.  A resolution has the verdicts of a claim. */
@@ -122,6 +126,12 @@ struct idem_op {
  */
 IDEM_API bool idem_step(struct idem_op *op, const struct idem_io *result,
                         struct idem_io *next) IDEM_MUST_CHECK;
+
+/*
+ * Is this a refusal that another request may replace?  It is a STORED cell with a mark in its tag, so stores
+ * and version 0.1 take it for any response.  Any thread.
+ */
+IDEM_API bool idem_cell_is_correctable(const struct idem_cell *cell) IDEM_MUST_CHECK;
 
 /* The name of a verdict, in lower case with underscores ("in_progress").  Static text. */
 IDEM_API const char *idem_verdict_name(enum idem_verdict verdict);

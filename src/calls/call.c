@@ -7,7 +7,7 @@
 
 #include "handle.h"
 
-enum settling { FINISH, RELEASE, ABANDON };
+enum settling { FINISH, REFUSE, RELEASE, ABANDON };
 
 struct idem_call {
 	struct errand errand; /* the one that is under way; first, see call_of() */
@@ -134,6 +134,10 @@ settle(struct errand *errand)
 	switch (call->settling) {
 	case FINISH:
 		rc = idem_guard_complete(call->guard, call->record, call->record_len);
+		call->record = NULL;
+		break;
+	case REFUSE:
+		rc = idem_guard_refuse(call->guard, call->record, call->record_len);
 		call->record = NULL;
 		break;
 	case RELEASE:
@@ -399,13 +403,14 @@ settle_by(struct idem_call *call, enum settling settling, idem_told told, void *
 }
 
 static int
-finish_by(struct idem_call *call, const struct idem_response *response, idem_told told, void *data)
+finish_by(struct idem_call *call, enum settling settling, const struct idem_response *response,
+          idem_told told, void *data)
 {
 	int rc = check(call, IDEM_EXECUTE);
 
 	if (rc == IDEM_OK)
 		rc = make_record(call, response);
-	return rc == IDEM_OK ? settle_by(call, FINISH, told, data) : rc;
+	return rc == IDEM_OK ? settle_by(call, settling, told, data) : rc;
 }
 
 /* response: NULL if it was not done. */
@@ -422,7 +427,13 @@ resolve_by(struct idem_call *call, const struct idem_response *response, idem_to
 int
 idem_finish(struct idem_call *call, const struct idem_response *response)
 {
-	return finish_by(call, response, NULL, NULL);
+	return finish_by(call, FINISH, response, NULL, NULL);
+}
+
+int
+idem_refuse(struct idem_call *call, const struct idem_response *response)
+{
+	return finish_by(call, REFUSE, response, NULL, NULL);
 }
 
 int
@@ -440,7 +451,13 @@ idem_abandon(struct idem_call *call)
 int
 idem_finish_async(struct idem_call *call, const struct idem_response *response, idem_told told, void *data)
 {
-	return finish_by(call, response, told, data);
+	return finish_by(call, FINISH, response, told, data);
+}
+
+int
+idem_refuse_async(struct idem_call *call, const struct idem_response *response, idem_told told, void *data)
+{
+	return finish_by(call, REFUSE, response, told, data);
 }
 
 int

@@ -182,8 +182,8 @@ settle(struct idem_guard *guard, enum idem_verb verb)
 	return IDEM_OK;
 }
 
-int
-idem_guard_complete(struct idem_guard *guard, void *record, size_t len)
+static int
+settle_with(struct idem_guard *guard, enum idem_verb verb, void *record, size_t len)
 {
 	if (!can_settle(guard)) {
 		free(record);
@@ -194,7 +194,19 @@ idem_guard_complete(struct idem_guard *guard, void *record, size_t len)
 	guard->record = record;
 	guard->op.payload.data = record;
 	guard->op.payload.len = len;
-	return settle(guard, IDEM_COMPLETE);
+	return settle(guard, verb);
+}
+
+int
+idem_guard_complete(struct idem_guard *guard, void *record, size_t len)
+{
+	return settle_with(guard, IDEM_COMPLETE, record, len);
+}
+
+int
+idem_guard_refuse(struct idem_guard *guard, void *record, size_t len)
+{
+	return settle_with(guard, IDEM_REFUSE, record, len);
 }
 
 int

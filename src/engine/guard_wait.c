@@ -55,16 +55,14 @@ pause_ms(const struct idem_guard *guard, uint64_t now)
 	return smaller(pause, guard->wait_until_ms - now);
 }
 
-int
-idem_guard_wait(struct idem_guard *guard)
+static int
+wait_at_most(struct idem_guard *guard, uint64_t wait_ms)
 {
 	uint64_t now = idem_guard_now(guard);
 
-	if (guard->wait_ms == 0)
-		return IDEM_OK;
-	if (guard->wait_until_ms == 0) {
+	if (guard->wait_until_ms == 0 && wait_ms > 0) {
 		guard->wait_since_ms = now;
-		guard->wait_until_ms = guard->wait_ms < UINT64_MAX - now ? now + guard->wait_ms : UINT64_MAX;
+		guard->wait_until_ms = wait_ms < UINT64_MAX - now ? now + wait_ms : UINT64_MAX;
 		start_watching(guard);
 		idem_guard_meter_wait_begins(guard);
 	}
@@ -73,6 +71,20 @@ idem_guard_wait(struct idem_guard *guard)
 	guard->phase = IDEM_GUARD_WAITING;
 	idem_guard_timer_start(guard, guard->hinted ? 0 : pause_ms(guard, now), ask_again);
 	return IDEM_PENDING;
+}
+
+int
+idem_guard_wait(struct idem_guard *guard)
+{
+	return wait_at_most(guard, guard->wait_ms);
+}
+
+int
+idem_guard_await(struct idem_guard *guard, uint64_t wait_ms)
+{
+	if (guard->phase != IDEM_GUARD_OVER || guard->verdict != IDEM_IN_PROGRESS)
+		return IDEM_E_INVALID;
+	return wait_at_most(guard, wait_ms);
 }
 
 void

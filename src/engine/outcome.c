@@ -1,4 +1,5 @@
-/* What becomes of a key after an execution: a table, read from top to bottom. */
+/* The three outcomes of version 0.1, as a view of idem_judge(). */
+#include <idem/judge.h>
 #include <idem/outcome.h>
 
 static const uint16_t default_retryable[] = {401, 408, 425, 429, 503};
@@ -11,27 +12,27 @@ const struct idem_outcome_rules idem_outcome_rules_default = {
 	sizeof default_unknown / sizeof default_unknown[0],
 };
 
-static bool
-among(unsigned status, const uint16_t *list, size_t count)
-{
-	for (size_t i = 0; i < count; i++)
-		if (list[i] == status)
-			return true;
-	return false;
-}
-
 enum idem_outcome
 idem_outcome_of(const struct idem_outcome_rules *rules, const struct idem_execution *execution)
 {
-	bool retryable = among(execution->status, rules->retryable, rules->retryable_count);
+	const struct idem_judge_rules lists = {
+		.unknown = {rules->unknown, rules->unknown_count},
+		.not_executed = {rules->retryable, rules->retryable_count},
+	};
+	const struct idem_evidence evidence = {
+		.earlier_doubt = execution->sent && execution->earlier_doubt,
+		.sent = execution->sent,
+		.answered = execution->from_backend,
+		.whole = execution->whole,
+		.status = execution->status,
+	};
 
-	if (!execution->sent)
+	switch (idem_judge(&lists, &evidence)) {
+	case IDEM_JUDGED_NOT_EXECUTED:
 		return IDEM_OUTCOME_RELEASE;
-	if (!execution->whole || !execution->from_backend)
+	case IDEM_JUDGED_UNKNOWN:
 		return IDEM_OUTCOME_DOUBT;
-	if (execution->earlier_doubt && retryable)
-		return IDEM_OUTCOME_DOUBT;
-	if (among(execution->status, rules->unknown, rules->unknown_count))
-		return IDEM_OUTCOME_DOUBT;
-	return retryable ? IDEM_OUTCOME_RELEASE : IDEM_OUTCOME_KEEP;
+	default:
+		return IDEM_OUTCOME_KEEP;
+	}
 }

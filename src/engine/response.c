@@ -21,6 +21,8 @@
 #include <idem/response.h>
 #include <idem/store.h>
 
+#include "ascii.h"
+
 #define VERSION 1
 #define BODY_KEPT 0x01
 #define LABELLED 0x02
@@ -263,25 +265,6 @@ idem_response_decode(struct idem_bytes record, struct idem_response *ret_respons
 
 /* ---- what no record has ---- */
 
-/* ASCII alone, whatever the locale: in some, strcasecmp(3) tells I from i. */
-static char
-lower(char c)
-{
-	return c >= 'A' && c <= 'Z' ? (char)(c + ('a' - 'A')) : c;
-}
-
-/* name is in lower case. */
-static bool
-is_named(struct idem_bytes field, const char *name)
-{
-	const char *p = field.data;
-	size_t i = 0;
-
-	while (i < field.len && name[i] != '\0' && lower(p[i]) == name[i])
-		i++;
-	return i == field.len && name[i] == '\0';
-}
-
 bool
 idem_response_field_left_out(struct idem_bytes name)
 {
@@ -302,7 +285,7 @@ idem_response_field_left_out(struct idem_bytes name)
 	};
 
 	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-		if (is_named(name, names[i]))
+		if (idem_ascii_is(name, names[i]))
 			return true;
 	return false;
 }

@@ -21,6 +21,20 @@ count_up(struct idem_tag *tag)
 		;
 }
 
+/*
+ * The end of the tag of a correctable refusal.  The mark cannot be in the record, which a store shows to no
+ * other request.  A random tag ends like this once in 2^64.
+ */
+static const uint8_t refusal_mark[] = {'r', 'e', 'f', 'u', 's', 'e', 'd', 0};
+#define REFUSAL_MARK_AT (IDEM_TAG_LEN - sizeof refusal_mark)
+
+bool
+idem_cell_is_correctable(const struct idem_cell *cell)
+{
+	return cell->state == IDEM_STORED &&
+	       memcmp(cell->tag.b + REFUSAL_MARK_AT, refusal_mark, sizeof refusal_mark) == 0;
+}
+
 static bool
 same_request(const struct idem_op *op, const struct idem_cell *cell)
 {
@@ -109,12 +123,12 @@ attempt_after(uint32_t attempt)
 }
 
 static bool
-take_over(struct idem_op *op, const struct idem_cell *cell, struct idem_io *next)
+take_over(struct idem_op *op, const struct idem_cell *cell, uint32_t attempt, struct idem_io *next)
 {
 	struct idem_tag expect = cell->tag;
 
 	count_up(&op->won);
-	return ask_for_lock(op, next, &expect, attempt_after(cell->attempt));
+	return ask_for_lock(op, next, &expect, attempt);
 }
 
 static bool
@@ -141,7 +155,7 @@ claim_found_lock(struct idem_op *op, const struct idem_cell *cell, struct idem_i
 		return finish(op, IDEM_IN_PROGRESS);
 	}
 	if (op->policy.retry_in_doubt)
-		return take_over(op, cell, next);
+		return take_over(op, cell, attempt_after(cell->attempt), next);
 	return finish(op, IDEM_IN_DOUBT);
 }
 
@@ -150,8 +164,17 @@ claim_found_doubt(struct idem_op *op, const struct idem_cell *cell, struct idem_
 {
 	op->found = *cell;
 	if (op->policy.retry_in_doubt)
-		return take_over(op, cell, next);
+		return take_over(op, cell, attempt_after(cell->attempt), next);
 	return finish(op, IDEM_IN_DOUBT);
+}
+
+static bool
+claim_found_another_request(struct idem_op *op, const struct idem_cell *cell, struct idem_io *next)
+{
+	memset(&op->found, 0, sizeof op->found);
+	if (wants_lock(op->verb) && idem_cell_is_correctable(cell))
+		return take_over(op, cell, 1, next);
+	return finish(op, IDEM_MISMATCH);
 }
 
 static bool
@@ -169,10 +192,8 @@ step_claim(struct idem_op *op, const struct idem_io *result, struct idem_io *nex
 		op->won = seen.tag;
 		return finish(op, IDEM_EXECUTE); /* this very claim, whose answer was lost */
 	}
-	if (!same_request(op, &seen)) {
-		memset(&op->found, 0, sizeof op->found);
-		return finish(op, IDEM_MISMATCH);
-	}
+	if (!same_request(op, &seen))
+		return claim_found_another_request(op, &seen, next);
 	switch (seen.state) {
 	case IDEM_LOCKED:
 		return claim_found_lock(op, &seen, next);
@@ -229,9 +250,20 @@ step_resolution(struct idem_op *op, const struct idem_io *result, struct idem_io
 
 /* What the first attempt did stays unknown, whatever is known of a later one. */
 static bool
-release_forgets(const struct idem_op *op)
+is_first_attempt(const struct idem_op *op)
 {
 	return op->attempt <= 1;
+}
+
+/* The tag of all that ends a lock. */
+static struct idem_tag
+final_tag(const struct idem_op *op)
+{
+	struct idem_tag tag = op->fresh;
+
+	if (op->verb == IDEM_REFUSE && is_first_attempt(op))
+		memcpy(tag.b + REFUSAL_MARK_AT, refusal_mark, sizeof refusal_mark);
+	return tag;
 }
 
 static bool
@@ -241,11 +273,13 @@ ask_to_settle(struct idem_op *op, struct idem_io *next, const struct idem_tag *e
 	next->write.retain_ms = op->policy.ttl_ms;
 	switch (op->verb) {
 	case IDEM_COMPLETE:
+	case IDEM_REFUSE:
+		next->write.tag = final_tag(op);
 		next->write.state = IDEM_STORED;
 		next->write.payload = op->payload;
 		return true;
 	case IDEM_RELEASE:
-		if (release_forgets(op))
+		if (is_first_attempt(op))
 			next->write.state = IDEM_ABSENT;
 		else
 			write_doubt(op, next);
@@ -275,7 +309,7 @@ static bool
 step_settling(struct idem_op *op, const struct idem_io *result, struct idem_io *next)
 {
 	static const struct idem_tag nothing;
-	struct idem_tag seen = result->seen.tag;
+	struct idem_tag seen = result->seen.tag, ours = final_tag(op);
 
 	if (result->applied)
 		return finish(op, IDEM_RECORDED);
@@ -287,11 +321,11 @@ step_settling(struct idem_op *op, const struct idem_io *result, struct idem_io *
 		op->owner = seen; /* a renewal of ours that was applied without our knowing */
 		return ask_to_settle(op, next, &seen);
 	}
-	if (op->verb == IDEM_RELEASE && release_forgets(op) && result->seen.state == IDEM_ABSENT)
+	if (op->verb == IDEM_RELEASE && is_first_attempt(op) && result->seen.state == IDEM_ABSENT)
 		return finish(op, IDEM_RECORDED);
 	if (result->seen.state == IDEM_ABSENT && op->held)
 		return ask_to_settle(op, next, &nothing);
-	if (op->verb != IDEM_RENEW && result->seen.state != IDEM_ABSENT && tags_equal(&seen, &op->fresh))
+	if (op->verb != IDEM_RENEW && result->seen.state != IDEM_ABSENT && tags_equal(&seen, &ours))
 		return finish(op, IDEM_RECORDED); /* done the first time, when the answer was lost */
 	return finish(op, IDEM_LOST);
 }

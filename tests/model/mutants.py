@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Plants a fault in the step function: mutants.py NAME STEP.C OUT.C
+"""Plants a fault in a file of the engine: mutants.py NAME SOURCE.C OUT.C
 
 Each fault is a piece of the source and what takes its place; a piece that is no
 longer there is an error, so that no mutant is ever the original.
@@ -18,15 +18,12 @@ FAULTS = {
     "lost_renewal_not_recognised":
         ("result->seen.state == IDEM_LOCKED && idem_tag_same_owner(&seen, &op->owner)", "false"),
     "attempt_not_counted": (": attempt + 1;", ": attempt;"),
-    "doubt_is_executed_again": ("	op->found = *cell;\n	if (op->policy.retry_in_doubt)\n		return take_over(op, "
-                                "cell, next);\n	return finish(op, IDEM_IN_DOUBT);\n}\n\nstatic bool\nstep_claim",
-                                "	op->found = *cell;\n	return take_over(op, cell, next);\n}\n\nstatic bool\n"
-                                "step_claim"),
+    "doubt_is_executed_again": ("	op->found = *cell;\n	if (op->policy.retry_in_doubt)", "	op->found = *cell;\n	if (true)"),
     "give_up_releases": ("	case IDEM_GIVE_UP:\n		write_doubt(op, next);",
                          "	case IDEM_GIVE_UP:\n		next->write.state = IDEM_ABSENT;"),
     "resolution_takes_any_cell": ("	if (op->verb == IDEM_RESOLVE_RETRY)\n		return step_claim(op, result, next);",
                                   "	if (op->verb == IDEM_RESOLVE_RETRY)\n		return result->applied ? finish(op, "
-                                  "IDEM_EXECUTE) : take_over(op, &result->seen, next);"),
+                                  "IDEM_EXECUTE) : take_over(op, &result->seen, result->seen.attempt + 1, next);"),
     "own_record_is_lost": ("if (is_recorded_for_us(op, &result->seen))", "if (false)"),
     "record_of_anybody_is_own": ("cell->state == IDEM_STORED && idem_tag_same_owner(&cell->tag, &op->owner)",
                                  "op != NULL && cell->state == IDEM_STORED"),
@@ -35,6 +32,16 @@ FAULTS = {
                              "IDEM_LOCKED"),
     "lost_cell_is_not_put_back": ("result->seen.state == IDEM_ABSENT && op->held", "false"),
     "lost_is_recorded": ("return finish(op, IDEM_LOST);", "return finish(op, IDEM_RECORDED);"),
+    "lease_is_not_renewed": ("	idem_guard_keep_alive(guard);\n", ""),
+    "refusal_after_a_try_is_correctable": ("evidence->earlier_doubt && judgement == IDEM_JUDGED_REFUSED", "false"),
+    "refusal_after_an_attempt_is_correctable": ("IDEM_REFUSE && is_first_attempt(op)", "IDEM_REFUSE"),
+    "repeated_refusal_not_recognised": ("ours = final_tag(op)", "ours = op->fresh"),
+    "any_response_is_correctable": ("&& idem_cell_is_correctable(cell)", "&& cell->state == IDEM_STORED"),
+    "scope_left_out": ("rc = scope_id(scope, id.b);", "rc = scope_id((struct idem_bytes){scope.data, 0}, id.b);"),
+    "settlement_ends_with_its_client": ("	case IDEM_GUARD_SETTLING:\n", ""),
+    "any_lock_is_settled": ("IDEM_LOCKED && idem_tag_same_owner(&seen, &op->owner)", "IDEM_LOCKED"),
+    "refusal_binds": ("&& idem_cell_is_correctable(cell)", "&& false"),
+    "correction_is_attempt_two": ("take_over(op, cell, 1, next)", "take_over(op, cell, 2, next)"),
 }
 
 

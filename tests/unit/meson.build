@@ -6,6 +6,7 @@ unit_tests = {
   'locale': ['test_locale.c'],
   'response': ['test_response.c'],
   'answers': ['test_answers.c'],
+  'judge': ['test_judge.c'],
   'step': ['test_step.c'],
   'guard': ['test_guard.c'],
   'guard lives': ['test_guard_lives.c'],

@@ -1,0 +1,25 @@
+/* Comparison without letter case, whatever the locale: in some, strcasecmp(3) tells I from i. */
+#ifndef IDEM_ASCII_H
+#define IDEM_ASCII_H
+
+#include <idem/types.h>
+
+static inline char
+idem_ascii_lower(char c)
+{
+	return c >= 'A' && c <= 'Z' ? (char)(c + ('a' - 'A')) : c;
+}
+
+/* name is in lower case. */
+static inline bool
+idem_ascii_is(struct idem_bytes text, const char *name)
+{
+	const char *p = text.data;
+	size_t i = 0;
+
+	while (i < text.len && name[i] != '\0' && idem_ascii_lower(p[i]) == name[i])
+		i++;
+	return i == text.len && name[i] == '\0';
+}
+
+#endif
