@@ -4,41 +4,8 @@
  */
 #include <string.h>
 
+#include "digest.h"
 #include "world.h"
-
-#define NAMES_MAX 64
-
-/* Names for numbers, in the order in which they are met. */
-struct names {
-	unsigned count, met[NAMES_MAX];
-};
-
-struct digest {
-	uint64_t hash;
-	struct names owners, responses;
-};
-
-static void
-add(struct digest *digest, uint64_t value)
-{
-	/* splitmix64's finish: every bit of the value reaches every bit of the hash */
-	value += digest->hash + 0x9e3779b97f4a7c15u;
-	value = (value ^ value >> 30) * 0xbf58476d1ce4e5b9u;
-	value = (value ^ value >> 27) * 0x94d049bb133111ebu;
-	digest->hash = value ^ value >> 31;
-}
-
-static void
-add_named(struct digest *digest, struct names *names, unsigned number)
-{
-	unsigned i = 0;
-
-	while (i < names->count && names->met[i] != number)
-		i++;
-	if (i == names->count && i < NAMES_MAX)
-		names->met[names->count++] = number;
-	add(digest, i);
-}
 
 static void
 add_tag(struct digest *digest, const struct idem_tag *tag)
@@ -146,8 +113,9 @@ add_promises(struct digest *digest)
 uint64_t
 world_hash(void)
 {
-	struct digest digest = {.owners = {.count = 1}, .responses = {.count = 1}}; /* 0 is called 0 */
+	struct digest digest;
 
+	digest_begin(&digest);
 	add_promises(&digest);
 	add_cell(&digest);
 	for (unsigned i = 0; i < world.actor_count; i++)

@@ -1,7 +1,8 @@
-model_sources = files('choice.c', 'explore.c', 'hash.c', 'model.c', 'world.c')
+model_sources = files('choice.c', 'explore.c', 'hash.c', 'model.c', 'seen.c', 'world.c')
 
 model = executable('model', model_sources, dependencies: idem_dep, c_args: strict_args)
-test('model', model, suite: 'model', timeout: 300)
+test('model by chance', model, args: ['random', '1', '100000'], suite: 'model', timeout: 300)
+test('model', model, suite: ['model', 'sweep'], timeout: 300)
 
 # A model that cannot fail proves nothing: each planted fault must be found, by chance and by trying everything.
 test('model finds a store that ignores tags', model, args: ['find', 'random', '1', '50000'],
@@ -38,5 +39,7 @@ foreach name : [
   test('model finds ' + name + ' by chance', planted, args: ['find', 'random', '1', '200000'],
     suite: ['model', 'planted'])
   test('model finds ' + name + ' by trying everything', planted, args: ['find', 'all', '2', '8'],
-    suite: ['model', 'planted'], timeout: 300)
+    suite: ['model', 'planted', 'sweep'], timeout: 300)
 endforeach
+
+subdir('interleave')

@@ -1,0 +1,50 @@
+engine_include = include_directories('../../../src/engine')
+guards_in_scene = ['-Wl,--wrap=malloc', '-Wl,--wrap=free']
+
+interleave = executable('interleave', 'rules.c', 'scene.c', 'search.c', 'state.c', '../seen.c',
+  dependencies: idem_dep, include_directories: engine_include, c_args: strict_args, link_args: guards_in_scene)
+
+foreach name, arguments : {
+  'a request and its retry or correction': ['-r1', 'aa', 'ab'],
+  'two callers': ['-f1', 'aA'],
+}
+  test('every interleaving of ' + name, interleave, args: arguments, suite: 'model', timeout: 300, verbose: true)
+endforeach
+
+foreach name, arguments : {
+  'three requests': ['aab'],
+  'three retries, or corrections': ['-r1', '-f1', 'aaa', 'abc'],
+  'calls that land late': ['-r1', '-s2', 'aa', 'ab'],
+}
+  test('every interleaving of ' + name, interleave, args: arguments, suite: ['model', 'sweep'], timeout: 3600,
+    verbose: true)
+endforeach
+
+# Each promise of docs/guarantees.md fails when its mechanism is taken out: promise, fault, file, cast.
+foreach each : [
+  ['1', 'doubt_is_executed_again', 'step', 'aa'],
+  ['1', 'lease_is_not_renewed', 'guard', 'a'],
+  ['1', 'refusal_after_a_try_is_correctable', 'judge', 'ab'],
+  ['2', 'lost_is_recorded', 'step', 'aa'],
+  ['2', 'repeated_refusal_not_recognised', 'step', 'a'],
+  ['3', 'fingerprint_ignored', 'step', 'ab'],
+  ['3', 'any_response_is_correctable', 'step', 'ab'],
+  ['4', 'scope_left_out', 'key', 'aA'],
+  ['5', 'settlement_ends_with_its_client', 'guard', 'a'],
+  ['6', 'any_lock_is_settled', 'step', 'aa'],
+  ['7', 'give_up_releases', 'step', 'a'],
+  ['7', 'refusal_after_an_attempt_is_correctable', 'step', 'aa'],
+  ['8', 'refusal_binds', 'step', 'ab'],
+  ['8', 'correction_is_attempt_two', 'step', 'ab'],
+]
+  mutant = custom_target('interleave_mutant_' + each[1],
+    input: ['../mutants.py', '../../../src/engine' / each[2] + '.c'],
+    output: each[1] + '.c',
+    command: [python, '@INPUT0@', each[1], '@INPUT1@', '@OUTPUT@'])
+  planted = executable('interleave_' + each[1], mutant,
+    objects: interleave.extract_all_objects(recursive: false),
+    dependencies: idem_dep, include_directories: engine_include, c_args: '-Wno-unused-function',
+    link_args: guards_in_scene)
+  test('promise @0@ fails with @1@'.format(each[0], each[1]), planted, args: ['-f1', '-b', each[0], each[3]],
+    suite: ['model', 'planted'], timeout: 300)
+endforeach
