@@ -97,6 +97,10 @@ idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct
 	}
 	mhd->idem = idem;
 	mhd->settings = *settings;
+	mhd->rules = (struct idem_judge_rules){
+		.unknown = {settings->outcomes.unknown, settings->outcomes.unknown_count},
+		.not_executed = {settings->outcomes.retryable, settings->outcomes.retryable_count},
+	};
 	mhd->options[0] =
 		(struct MHD_OptionItem){MHD_OPTION_URI_LOG_CALLBACK, (intptr_t)idem_mhd_arrived, mhd};
 	mhd->options[1] =
@@ -104,6 +108,12 @@ idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct
 	mhd->options[2] = (struct MHD_OptionItem){MHD_OPTION_END, 0, NULL};
 	*ret_mhd = mhd;
 	return IDEM_OK;
+}
+
+void
+idem_mhd_set_rules(struct idem_mhd *mhd, const struct idem_judge_rules *rules)
+{
+	mhd->rules = *rules;
 }
 
 struct MHD_OptionItem *

@@ -3,6 +3,7 @@
 #define IDEM_MICROHTTPD_ADAPTER_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include <idem/microhttpd.h>
 #include <idem/problem.h>
@@ -10,7 +11,9 @@
 struct idem_mhd {
 	struct idem *idem;
 	struct idem_mhd_settings settings;
+	struct idem_judge_rules rules;
 	struct MHD_OptionItem options[3];
+	atomic_bool odd_word_reported;
 
 	pthread_mutex_t lock;
 	pthread_cond_t left;
@@ -31,6 +34,9 @@ struct idem_mhd_reply {
 	char *body;
 	size_t len;
 	bool may_queue;
+	enum idem_judgement said; /* by IDEM_OUTCOME_FIELD */
+	bool odd_word;            /* that field had an unknown word */
+	bool retry_after;
 
 	/* Of a guarded request; otherwise "" and NULL. */
 	char id[IDEM_ID_TEXT_LEN];
@@ -71,8 +77,9 @@ struct request {
 	int result;             /* of what the store was asked for last */
 	bool not_kept;          /* there was no room for the body */
 
-	bool was_called; /* the handler */
-	void *req_cls;   /* its own */
+	enum idem_judgement judgement; /* of the execution */
+	bool was_called;               /* the handler */
+	void *req_cls;                 /* its own */
 	struct idem_mhd_reply reply;
 };
 
@@ -114,6 +121,9 @@ enum MHD_Result idem_mhd_send_code(struct request *request, enum idem_problem_co
 /* MHD_NO: no memory, or a field that libmicrohttpd refuses. */
 enum MHD_Result idem_mhd_add_field(struct MHD_Response *response, struct idem_bytes name,
                                    struct idem_bytes value) IDEM_MUST_CHECK;
+/* Adds IDEM_OUTCOME_FIELD if the client is another Idem.  MHD_NO: no memory. */
+enum MHD_Result idem_mhd_add_outcome(const struct request *request, struct MHD_Response *response,
+                                     enum idem_judgement judgement) IDEM_MUST_CHECK;
 
 /* replay.c */
 enum MHD_Result idem_mhd_replay(struct request *request) IDEM_MUST_CHECK;

@@ -24,16 +24,28 @@ idem_mhd_add_field(struct MHD_Response *response, struct idem_bytes name, struct
 }
 
 enum MHD_Result
+idem_mhd_add_outcome(const struct request *request, struct MHD_Response *response,
+                     enum idem_judgement judgement)
+{
+	if (judgement == IDEM_JUDGED_NONE ||
+	    MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Idempotency-Attempt") == NULL)
+		return MHD_YES;
+	return MHD_add_response_header(response, IDEM_OUTCOME_FIELD, idem_judgement_name(judgement));
+}
+
+enum MHD_Result
 idem_mhd_send_reply(struct request *request)
 {
 	struct idem_mhd_reply *reply = &request->reply;
 	struct MHD_Response *response =
 		MHD_create_response_from_buffer(reply->len, reply->body, MHD_RESPMEM_MUST_FREE);
-	enum MHD_Result result = MHD_YES;
+	enum MHD_Result result;
 
 	if (response == NULL)
 		return MHD_NO;
 	reply->body = NULL;
+	result = idem_mhd_add_outcome(request, response,
+	                              request->call != NULL ? request->judgement : reply->said);
 	for (size_t i = 0; result == MHD_YES && i < reply->count; i++)
 		result = idem_mhd_add_field(response, reply->fields[i].field.name,
 		                            reply->fields[i].field.value);
@@ -68,7 +80,8 @@ add_retry_after(struct MHD_Response *response, uint64_t ms)
 
 /* Takes json over. */
 static enum MHD_Result
-send_json(struct request *request, unsigned status, char *json, size_t len, bool come_again)
+send_json(struct request *request, unsigned status, char *json, size_t len, enum idem_judgement judgement,
+          bool come_again)
 {
 	const struct idem_mhd_settings *settings = &request->mhd->settings;
 	struct MHD_Response *response = MHD_create_response_from_buffer(len, json, MHD_RESPMEM_MUST_FREE);
@@ -83,6 +96,8 @@ send_json(struct request *request, unsigned status, char *json, size_t len, bool
 		result = MHD_add_response_header(response, "Content-Language", "en");
 	if (result == MHD_YES && settings->docs_url != NULL)
 		result = add_link(response, settings->docs_url);
+	if (result == MHD_YES)
+		result = idem_mhd_add_outcome(request, response, judgement);
 	if (result == MHD_YES && come_again)
 		result = add_retry_after(response, settings->retry_after_ms);
 	if (result == MHD_YES)
@@ -106,7 +121,7 @@ idem_mhd_send_problem(struct request *request, const struct idem_problem *proble
 		full.docs_url = (struct idem_bytes){settings->docs_url, strlen(settings->docs_url)};
 	if (idem_problem_render(&full, &json, &len) != IDEM_OK)
 		return MHD_NO;
-	return send_json(request, full.status, json, len,
+	return send_json(request, full.status, json, len, idem_judgement_of_problem(full.code),
 	                 full.code == IDEM_PROBLEM_IN_PROGRESS ||
 	                         full.code == IDEM_PROBLEM_STORE_UNAVAILABLE);
 }
@@ -132,7 +147,7 @@ send_blank(struct request *request, unsigned status, const char *title, const ch
 	len = snprintf(json, cap,
 	               "{\"type\":\"about:blank\",\"title\":\"%s\",\"status\":%u,\"detail\":\"%s\"}", title,
 	               status, detail);
-	return send_json(request, status, json, (size_t)len, false);
+	return send_json(request, status, json, (size_t)len, IDEM_JUDGED_NOT_EXECUTED, false);
 }
 
 enum MHD_Result

@@ -119,6 +119,9 @@ give(struct request *request, const struct idem_response *response)
 	if (request->stage == RESOLVING)
 		return request->must_not_wait ? idem_resolve_done_async(call, response, told, request)
 		                              : idem_resolve_done(call, response);
+	if (request->judgement == IDEM_JUDGED_REFUSED)
+		return request->must_not_wait ? idem_refuse_async(call, response, told, request)
+		                              : idem_refuse(call, response);
 	return request->must_not_wait ? idem_finish_async(call, response, told, request)
 	                              : idem_finish(call, response);
 }
@@ -159,30 +162,41 @@ can_keep_less(struct request *request)
 
 /* ---- settling ---- */
 
-static enum idem_outcome
-outcome_of(const struct request *request)
+static void
+judge(struct request *request)
 {
-	const struct idem_execution execution = {.sent = true,
-	                                         .whole = request->reply.status != 0,
-	                                         .from_backend = true,
-	                                         .status = request->reply.status};
+	const struct idem_mhd_reply *reply = &request->reply;
+	const struct idem_evidence evidence = {.earlier_doubt = idem_mhd_attempt(reply) > 1,
+	                                       .sent = true,
+	                                       .answered = reply->status != 0,
+	                                       .whole = true,
+	                                       .status = reply->status,
+	                                       .retry_after = reply->retry_after,
+	                                       .said = reply->said};
 
-	return idem_outcome_of(&request->mhd->settings.outcomes, &execution);
+	if (reply->odd_word && !atomic_exchange(&request->mhd->odd_word_reported, true))
+		idem_mhd_trouble(request->mhd,
+		                 "The handler's " IDEM_OUTCOME_FIELD
+		                 " is ignored: it must be executed, refused, not-executed or unknown.");
+	request->judgement = idem_judge(&request->mhd->rules, &evidence);
+}
+
+static bool
+is_kept(const struct request *request)
+{
+	return request->judgement == IDEM_JUDGED_EXECUTED || request->judgement == IDEM_JUDGED_REFUSED;
 }
 
 static int
 tell_store(struct request *request)
 {
-	switch (outcome_of(request)) {
-	case IDEM_OUTCOME_KEEP:
+	if (is_kept(request))
 		return keep(request);
-	case IDEM_OUTCOME_RELEASE:
+	if (request->judgement == IDEM_JUDGED_NOT_EXECUTED)
 		return request->must_not_wait ? idem_release_async(request->call, told, request)
 		                              : idem_release(request->call);
-	default:
-		return request->must_not_wait ? idem_abandon_async(request->call, told, request)
-		                              : idem_abandon(request->call);
-	}
+	return request->must_not_wait ? idem_abandon_async(request->call, told, request)
+	                              : idem_abandon(request->call);
 }
 
 static enum MHD_Result
@@ -211,7 +225,7 @@ settled(const struct turn *turn)
 {
 	struct request *request = turn->request;
 
-	if (outcome_of(request) == IDEM_OUTCOME_KEEP && can_keep_less(request))
+	if (is_kept(request) && can_keep_less(request))
 		return settle(turn);
 	if (request->result != IDEM_OK)
 		idem_mhd_trouble(request->mhd,
@@ -235,7 +249,10 @@ execute(const struct turn *turn)
 
 	if (!run_handler(turn))
 		idem_mhd_reply_reset(&request->reply);
-	return request->call != NULL ? settle(turn) : answer(request);
+	if (request->call == NULL)
+		return answer(request);
+	judge(request);
+	return settle(turn);
 }
 
 static enum MHD_Result

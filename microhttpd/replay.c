@@ -71,6 +71,8 @@ idem_mhd_replay(struct request *request)
 	if (response == NULL)
 		return MHD_NO;
 	result = add_fields(response, &kept);
+	if (result == MHD_YES)
+		result = idem_mhd_add_outcome(request, response, IDEM_JUDGED_EXECUTED);
 	if (result == MHD_YES && request->stage != SETTLING)
 		result = MHD_add_response_header(response, "Idempotent-Replayed", "true");
 	if (result == MHD_YES)

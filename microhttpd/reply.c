@@ -46,6 +46,14 @@ idem_mhd_header(struct idem_mhd_reply *reply, const char *name, const char *valu
 		return MHD_NO;
 	if (is(names, "Idempotent-Replayed"))
 		return MHD_YES; /* only a replay says that it is one */
+	if (is(names, IDEM_OUTCOME_FIELD)) {
+		enum idem_judgement word = idem_judgement_parse(values);
+
+		reply->odd_word |= word == IDEM_JUDGED_NONE;
+		reply->said = idem_judgement_join(reply->said, word);
+		return MHD_YES;
+	}
+	reply->retry_after |= is(names, "Retry-After");
 	fields = realloc(reply->fields, (reply->count + 1) * sizeof *fields);
 	if (fields == NULL)
 		return MHD_NO;
@@ -112,4 +120,6 @@ idem_mhd_reply_reset(struct idem_mhd_reply *reply)
 	reply->body = NULL;
 	reply->len = 0;
 	reply->status = 0;
+	reply->said = IDEM_JUDGED_NONE;
+	reply->retry_after = false;
 }

@@ -44,6 +44,7 @@
 
 #include <idem/call.h>
 #include <idem/fingerprint.h>
+#include <idem/judge.h>
 #include <idem/outcome.h>
 
 #ifdef __cplusplus
@@ -72,6 +73,8 @@ typedef enum MHD_Result (*idem_mhd_handler)(void *cls, struct MHD_Connection *co
  * Adds a field to the answer, before it is queued; fields of one name stay in their order.  Both are copied.
  * MHD_NO: no memory; or a field that libmicrohttpd does not send: no token for a name, an empty value, a
  * control character in it, Content-Length, Transfer-Encoding, Trailer.
+ *
+ * Idempotency-Outcome is not sent: it says what became of the request, whatever the status (idem/judge.h).
  */
 IDEM_API enum MHD_Result idem_mhd_header(struct idem_mhd_reply *reply, const char *name,
                                          const char *value) IDEM_MUST_CHECK;
@@ -106,7 +109,7 @@ IDEM_API int idem_mhd_claimed(const struct idem_mhd_reply *reply,
 
 /* ---- what a service uses ---- */
 
-/* Fill it by idem_mhd_settings_init(), and change what shall be otherwise.  The defaults are nginx's. */
+/* Fill it by idem_mhd_settings_init(), and change what shall be otherwise. */
 struct idem_mhd_settings {
 	/* The service.  handler must be set; completed may be NULL, and is called for requests that the
 	 * handler was called for, as MHD_OPTION_NOTIFY_COMPLETED says. */
@@ -143,7 +146,7 @@ struct idem_mhd_settings {
 	uint64_t retry_after_ms;  /* what it is told then; rounded up to seconds; default: 1 s */
 	unsigned conflict_status; /* 409 or 429; default: 409 */
 
-	/* What is kept, by its status.  Default: idem_outcome_rules_default. */
+	/* What is kept, by its status.  Default: idem_outcome_rules_default.  See idem_mhd_set_rules(). */
 	struct idem_outcome_rules outcomes;
 
 	/*
@@ -197,6 +200,13 @@ IDEM_API void idem_mhd_settings_init(struct idem_mhd_settings *settings);
  */
 IDEM_API int idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings,
                           struct idem_mhd **ret_mhd) IDEM_MUST_CHECK;
+
+/*
+ * Replaces settings.outcomes by rules that know classes of statuses, and refusals that may be corrected;
+ * &idem_judge_rules_default are those of the nginx module.  Call it before MHD_start_daemon().  rules are
+ * copied; their lists must outlive the adapter.
+ */
+IDEM_API void idem_mhd_set_rules(struct idem_mhd *mhd, const struct idem_judge_rules *rules);
 
 /* For MHD_start_daemon(): its handler, whose cls is the adapter, and MHD_OPTION_ARRAY with what this returns,
  * which is the adapter's.  They replace MHD_OPTION_URI_LOG_CALLBACK and MHD_OPTION_NOTIFY_COMPLETED. */

@@ -64,7 +64,7 @@ flags_of(const char *mode)
 
 bool
 daemon_start(struct daemon *daemon, const char *mode, uint16_t port, struct idem *idem,
-             struct idem_mhd_settings *settings)
+             struct idem_mhd_settings *settings, const struct idem_judge_rules *rules)
 {
 	const struct sockaddr_in address = {
 		.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -82,6 +82,8 @@ daemon_start(struct daemon *daemon, const char *mode, uint16_t port, struct idem
 	}
 	if (idem_mhd_new(idem, settings, &daemon->mhd) != IDEM_OK)
 		return false;
+	if (rules != NULL)
+		idem_mhd_set_rules(daemon->mhd, rules);
 	daemon->daemon = MHD_start_daemon(flags_of(mode), 0, NULL, NULL, idem_mhd_handle, daemon->mhd,
 	                                  MHD_OPTION_SOCK_ADDR, &address, MHD_OPTION_ARRAY,
 	                                  idem_mhd_options(daemon->mhd), MHD_OPTION_ARRAY, pool,

@@ -70,7 +70,7 @@ number(struct MHD_Connection *connection, const char *name, size_t otherwise)
 static enum MHD_Result
 answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const char *data, size_t len)
 {
-	const char *field = said(connection, "field");
+	const char *field = said(connection, "field"), *word = said(connection, "word");
 	unsigned status = (unsigned)number(connection, "status", 201);
 
 	if (idem_mhd_header(reply, "Content-Type", "text/plain") != MHD_YES ||
@@ -78,6 +78,8 @@ answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const ch
 	    idem_mhd_header(reply, "Set-Cookie", "b=2") != MHD_YES ||
 	    idem_mhd_header(reply, "Location", "/things/1") != MHD_YES ||
 	    idem_mhd_header(reply, "Idempotent-Replayed", "true") != MHD_YES)
+		return MHD_NO;
+	if (word != NULL && idem_mhd_header(reply, IDEM_OUTCOME_FIELD, word) != MHD_YES)
 		return MHD_NO;
 	if (field != NULL && idem_mhd_header(reply, "X-Field", field) != MHD_YES)
 		return MHD_NO;

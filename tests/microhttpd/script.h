@@ -13,6 +13,7 @@
  *          &piece=N       takes at most N bytes of it at once
  *          &gate=1        waits until there was a GET /open
  *          &field=VALUE   X-Field
+ *          &word=WORD     Idempotency-Outcome
  * GET /count              how many executions there were, as text; GET /questions: how many questions
  * GET /open               lets them through
  */

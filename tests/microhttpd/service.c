@@ -31,6 +31,8 @@ scope(void *cls, struct MHD_Connection *connection, struct idem_bytes *ret_scope
 	return account == NULL || strcmp(account, "nobody-knows") != 0;
 }
 
+static const struct idem_judge_rules *rules;
+
 static bool
 set(struct idem_options *options, struct idem_mhd_settings *settings, const char *name, const char *value)
 {
@@ -64,6 +66,8 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 		settings->docs_url = value;
 	else if (strcmp(name, "label") == 0)
 		settings->label = n != 0;
+	else if (strcmp(name, "rules") == 0)
+		rules = &idem_judge_rules_default;
 	else if (strcmp(name, "hide") == 0)
 		hidden[0] = value, settings->hide_fields = hidden;
 	else if (strcmp(name, "ask") == 0)
@@ -99,7 +103,7 @@ main(int argc, char **argv)
 	}
 	if (argc < 4 || idem_open(argv[3], &options, &idem, why, sizeof why) != IDEM_OK)
 		return 2;
-	if (!daemon_start(&daemon, argv[1], (uint16_t)atoi(argv[2]), idem, &settings))
+	if (!daemon_start(&daemon, argv[1], (uint16_t)atoi(argv[2]), idem, &settings, rules))
 		return 1;
 	printf("ready\n");
 	(void)fflush(stdout);

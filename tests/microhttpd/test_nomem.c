@@ -110,7 +110,7 @@ start(struct scene *scene, const char *mode, char *truth)
 	settings.label = true;
 	settings.ask = truth != NULL ? script_ask : NULL;
 	settings.ask_cls = truth;
-	assert_true(daemon_start(&scene->daemon, mode, 0, idem, &settings));
+	assert_true(daemon_start(&scene->daemon, mode, 0, idem, &settings, NULL));
 }
 
 static void

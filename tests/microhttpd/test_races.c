@@ -73,7 +73,7 @@ race_in(const char *mode, const char *uri)
 	settings.handler = script_handle;
 	settings.completed = script_completed;
 	settings.wait_ms = 60000;
-	assert_true(daemon_start(&daemon, mode, 0, idem, &settings));
+	assert_true(daemon_start(&daemon, mode, 0, idem, &settings, NULL));
 	for (int round = 0; round < ROUNDS; round++)
 		race(daemon.port, round);
 	assert_true(daemon_stop(&daemon));

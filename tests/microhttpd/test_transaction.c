@@ -65,7 +65,7 @@ tell_in(const char *mode, struct postgres_server *server, PGconn *conn)
 	idem_mhd_settings_init(&settings);
 	settings.handler = handle;
 	settings.handler_cls = conn;
-	assert_true(daemon_start(&daemon, mode, 0, idem, &settings));
+	assert_true(daemon_start(&daemon, mode, 0, idem, &settings, NULL));
 	for (size_t i = 0; i < sizeof urls / sizeof *urls; i++) {
 		assert_gets_the_record(daemon.port, urls[i], false);
 		assert_gets_the_record(daemon.port, urls[i], true);
