@@ -124,12 +124,20 @@ static bool
 is_bare(const char *name, size_t len)
 {
 	static const char *const names[] = {
-		"clean_close", "conflict_status", "docs_url",     "fingerprint",  "fingerprint_body",
-		"hide_header", "in_doubt",        "key",          "key_format",   "key_length",
-		"key_syntax",  "label",           "lease",        "max_response", "methods",
-		"required",    "retry_after",     "retryable",    "scope",        "store_error",
-		"token",       "token_claim",     "trace_header", "ttl",          "unknown",
-		"wait",
+		"clean_close",  "conflict_status",
+		"correctable",  "docs_url",
+		"fingerprint",  "fingerprint_body",
+		"hide_header",  "in_doubt",
+		"key",          "key_format",
+		"key_length",   "key_syntax",
+		"label",        "lease",
+		"max_response", "methods",
+		"outcome",      "required",
+		"retry_after",  "retryable",
+		"scope",        "store_error",
+		"token",        "token_claim",
+		"trace_header", "ttl",
+		"unknown",      "wait",
 	};
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)

@@ -9,6 +9,9 @@
 
 static void ngx_http_idempotency_log_answer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem);
+static ngx_int_t ngx_http_idempotency_document(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
+    ngx_chain_t **out);
 static ngx_int_t ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code,
     ngx_str_t *docs_url);
@@ -94,10 +97,37 @@ ngx_http_idempotency_log_answer(ngx_http_request_t *r,
 }
 
 
-/* Fills r->headers_out; the document is in *out. */
+/* Fills r->headers_out; the body is in *out. */
 
 ngx_int_t
 ngx_http_idempotency_problem(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
+    ngx_chain_t **out)
+{
+    enum idem_judgement  judgement;
+
+    judgement = idem_judgement_of_problem(problem->code);
+
+    if (judgement == IDEM_JUDGED_NOT_EXECUTED && (ctx->lost || ctx->ask)) {
+        judgement = IDEM_JUDGED_UNKNOWN;
+    }
+
+    if (ngx_http_idempotency_tell_outcome(r, ctx, judgement) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    if (!ngx_http_idempotency_is_grpc(r)) {
+        return ngx_http_idempotency_document(r, ctx, problem, out);
+    }
+
+    *out = ngx_http_idempotency_chain(r, NULL, 0);
+
+    return *out ? ngx_http_idempotency_grpc_problem(r, problem) : NGX_ERROR;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_document(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
     ngx_chain_t **out)
 {
@@ -171,11 +201,7 @@ ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
     conf = ctx->conf;
     headers = &r->headers_out.headers;
 
-    if (ngx_http_idempotency_push(r, headers, (u_char *) "Content-Language",
-                                  sizeof("Content-Language") - 1,
-                                  (u_char *) "en", sizeof("en") - 1)
-        == NULL)
-    {
+    if (ngx_http_idempotency_add_field(r, "Content-Language", "en") != NGX_OK) {
         return NGX_ERROR;
     }
 
@@ -310,25 +336,58 @@ ngx_http_idempotency_chain(ngx_http_request_t *r, u_char *data, size_t len)
 }
 
 
-/* Only a replay says that it is one. */
+/* To the response; both texts are the caller's and live as long as it. */
+
+ngx_int_t
+ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
+    const char *value)
+{
+    return ngx_http_idempotency_push(r, &r->headers_out.headers,
+                                     (u_char *) name, ngx_strlen(name),
+                                     (u_char *) value, ngx_strlen(value))
+           ? NGX_OK : NGX_ERROR;
+}
+
+
+/* To an Idem in front of this one, we are the backend. */
+
+ngx_int_t
+ngx_http_idempotency_tell_outcome(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_judgement judgement)
+{
+    if (!ctx->relayed) {
+        return NGX_OK;
+    }
+
+    return ngx_http_idempotency_add_field(r, IDEM_OUTCOME_FIELD,
+                                          idem_judgement_name(judgement));
+}
+
+
+/*
+ * Only a replay says that it is one.  The backend's word goes no further than
+ * to the Idem that guards the request.
+ */
 
 void
-ngx_http_idempotency_discard_marker(ngx_http_request_t *r)
+ngx_http_idempotency_discard_own(ngx_list_t *fields,
+    ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_uint_t        i;
+    ngx_uint_t        i, pass_word;
     ngx_list_part_t  *part;
     ngx_table_elt_t  *h;
 
-    for (part = &r->headers_out.headers.part; part; part = part->next) {
+    pass_word = ctx->outer
+                || (ctx->relayed && (ctx->attempt == 0 || ctx->conf->observe));
+
+    for (part = &fields->part; part; part = part->next) {
         h = part->elts;
 
         for (i = 0; i < part->nelts; i++) {
 
-            if (h[i].key.len == sizeof("Idempotent-Replayed") - 1
-                && ngx_strncasecmp(h[i].key.data,
-                                   (u_char *) "Idempotent-Replayed",
-                                   sizeof("Idempotent-Replayed") - 1)
-                   == 0)
+            if (ngx_http_idempotency_key_is(h[i].key, "Idempotent-Replayed")
+                || (ngx_http_idempotency_key_is(h[i].key, IDEM_OUTCOME_FIELD)
+                    && !pass_word))
             {
                 h[i].hash = 0;
             }

@@ -38,11 +38,6 @@ static ngx_int_t ngx_http_idempotency_ask_status(
     ngx_http_idempotency_ctx_t *ask);
 
 
-#define ngx_http_idempotency_key_is(k, text)                                  \
-    ((k).len == sizeof(text) - 1                                              \
-     && ngx_strncasecmp((k).data, (u_char *) text, sizeof(text) - 1) == 0)
-
-
 /* Of a request with a body, or of an exchange that is not this one. */
 
 static ngx_str_t  ngx_http_idempotency_ask_omitted[] = {
@@ -443,7 +438,7 @@ ngx_http_idempotency_ask_header(ngx_http_request_t *r)
         return NGX_OK;
     }
 
-    ngx_http_idempotency_discard_marker(r);
+    ngx_http_idempotency_discard_own(&r->headers_out.headers, ask);
 
     /* a second header replaces a response that has begun */
 
@@ -659,7 +654,11 @@ ngx_http_idempotency_ask_understand(ngx_http_idempotency_ctx_t *ask)
 #endif
 
     if (r->headers_out.status == NGX_HTTP_NOT_FOUND) {
-        return ngx_http_idempotency_ask_redirected(r)
+        ngx_http_idempotency_note_answer(r, ask, NGX_HTTP_NOT_FOUND);
+
+        return (ngx_http_idempotency_ask_redirected(r)
+                || ask->evidence.said == IDEM_JUDGED_EXECUTED
+                || ask->evidence.said == IDEM_JUDGED_UNKNOWN)
                ? NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN
                : NGX_HTTP_IDEMPOTENCY_ASK_NEVER;
     }
@@ -676,10 +675,14 @@ ngx_http_idempotency_ask_understand(ngx_http_idempotency_ctx_t *ask)
 
     /* the response is the execution's, and the same rules are for it */
 
-    switch (ngx_http_idempotency_outcome_of(ask->conf, r->headers_out.status))
-    {
+    ask->status = r->headers_out.status;
 
-    case IDEM_OUTCOME_KEEP:
+    ngx_http_idempotency_note_answer(r, ask, ask->status);
+
+    switch (idem_judge(&ask->conf->outcomes, &ask->evidence)) {
+
+    case IDEM_JUDGED_EXECUTED:
+    case IDEM_JUDGED_REFUSED:
 
         if (!ask->not_kept && !ngx_http_idempotency_proven(r, ask)) {
             ask->not_kept = 1;
@@ -688,10 +691,10 @@ ngx_http_idempotency_ask_understand(ngx_http_idempotency_ctx_t *ask)
 
         return NGX_HTTP_IDEMPOTENCY_ASK_DONE;
 
-    case IDEM_OUTCOME_RELEASE:
+    case IDEM_JUDGED_NOT_EXECUTED:
         return NGX_HTTP_IDEMPOTENCY_ASK_NEVER;
 
-    default: /* IDEM_OUTCOME_DOUBT */
+    default: /* IDEM_JUDGED_UNKNOWN */
         return NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN;
     }
 }

@@ -63,7 +63,11 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
         return ngx_http_idempotency_next_header_filter(r);
     }
 
-    ngx_http_idempotency_discard_marker(r);
+    if (ctx->state == NGX_HTTP_IDEMPOTENCY_EXECUTING && r->upstream == NULL) {
+        ngx_http_idempotency_note_answer(r, ctx, r->headers_out.status);
+    }
+
+    ngx_http_idempotency_discard_own(&r->headers_out.headers, ctx);
 
     if (ctx->state != NGX_HTTP_IDEMPOTENCY_EXECUTING) {
         return ngx_http_idempotency_next_header_filter(r);
@@ -198,6 +202,8 @@ ngx_http_idempotency_body_filter(ngx_http_request_t *r, ngx_chain_t *in)
     if (ctx == NULL) {
         return ngx_http_idempotency_next_body_filter(r, in);
     }
+
+    ngx_http_idempotency_discard_own(&r->headers_out.trailers, ctx);
 
     switch (ctx->state) {
 

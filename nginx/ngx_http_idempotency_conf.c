@@ -18,10 +18,6 @@ static char *ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
 static ngx_array_t *ngx_http_idempotency_default_methods(ngx_conf_t *cf);
-static ngx_array_t *ngx_http_idempotency_default_statuses(ngx_conf_t *cf,
-    const uint16_t *statuses, size_t n);
-static char *ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf);
 
 
 void *
@@ -105,6 +101,8 @@ ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
     conf->conflict_status = NGX_CONF_UNSET_UINT;
     conf->retryable = NGX_CONF_UNSET_PTR;
     conf->unknown = NGX_CONF_UNSET_PTR;
+    conf->correctable = NGX_CONF_UNSET_PTR;
+    conf->outcome = NGX_CONF_UNSET_PTR;
     conf->in_doubt = NGX_CONF_UNSET_UINT;
     conf->store_error_pass = NGX_CONF_UNSET_UINT;
     conf->max_response = NGX_CONF_UNSET_SIZE;
@@ -145,7 +143,7 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
     ngx_conf_merge_value(conf->required, prev->required, 1);
     ngx_conf_merge_msec_value(conf->ttl, prev->ttl, 24 * 3600 * 1000);
     ngx_conf_merge_msec_value(conf->lease, prev->lease, 60000);
-    ngx_conf_merge_msec_value(conf->wait, prev->wait, 1000);
+    ngx_conf_merge_msec_value(conf->wait, prev->wait, 20000);
     ngx_conf_merge_msec_value(conf->retry_after, prev->retry_after, 1000);
     ngx_conf_merge_uint_value(conf->conflict_status, prev->conflict_status,
                               409);
@@ -358,39 +356,21 @@ ngx_http_idempotency_merge_lists(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    const struct idem_outcome_rules   *rules;
     ngx_http_idempotency_main_conf_t  *mcf;
 
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
 
     if (mcf->methods == NULL) {
-        rules = &idem_outcome_rules_default;
-
         mcf->methods = ngx_http_idempotency_default_methods(cf);
-        mcf->retryable = ngx_http_idempotency_default_statuses(cf,
-                                    rules->retryable, rules->retryable_count);
-        mcf->unknown = ngx_http_idempotency_default_statuses(cf,
-                                    rules->unknown, rules->unknown_count);
-
-        if (mcf->methods == NULL || mcf->retryable == NULL
-            || mcf->unknown == NULL)
-        {
+        if (mcf->methods == NULL) {
             return NGX_CONF_ERROR;
         }
     }
 
     ngx_conf_merge_ptr_value(conf->methods, prev->methods, mcf->methods);
-    ngx_conf_merge_ptr_value(conf->retryable, prev->retryable,
-                             mcf->retryable);
-    ngx_conf_merge_ptr_value(conf->unknown, prev->unknown, mcf->unknown);
     ngx_conf_merge_ptr_value(conf->hide_headers, prev->hide_headers, NULL);
 
-    conf->outcomes.retryable = conf->retryable->elts;
-    conf->outcomes.retryable_count = conf->retryable->nelts;
-    conf->outcomes.unknown = conf->unknown->elts;
-    conf->outcomes.unknown_count = conf->unknown->nelts;
-
-    return ngx_http_idempotency_check_statuses(cf, conf);
+    return ngx_http_idempotency_merge_statuses(cf, prev, conf);
 }
 
 
@@ -414,57 +394,4 @@ ngx_http_idempotency_default_methods(ngx_conf_t *cf)
     ngx_str_set(&method[1], "PATCH");
 
     return methods;
-}
-
-
-static ngx_array_t *
-ngx_http_idempotency_default_statuses(ngx_conf_t *cf,
-    const uint16_t *statuses, size_t n)
-{
-    uint16_t     *status;
-    ngx_array_t  *list;
-
-    list = ngx_array_create(cf->pool, n, sizeof(uint16_t));
-    if (list == NULL) {
-        return NULL;
-    }
-
-    status = ngx_array_push_n(list, n);
-    if (status == NULL) {
-        return NULL;
-    }
-
-    ngx_memcpy(status, statuses, n * sizeof(uint16_t));
-
-    return list;
-}
-
-
-static char *
-ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf)
-{
-    uint16_t    *retryable, *unknown;
-    ngx_uint_t   i, n;
-
-    retryable = conf->retryable->elts;
-    unknown = conf->unknown->elts;
-
-    for (i = 0; i < conf->retryable->nelts; i++) {
-
-        for (n = 0; n < conf->unknown->nelts; n++) {
-
-            if (retryable[i] == unknown[n]) {
-                ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                                   "status \"%ui\" stands both in "
-                                   "\"idempotency_retryable\" and in "
-                                   "\"idempotency_unknown\" (by default 502 "
-                                   "504), it must be left out of one of them",
-                                   (ngx_uint_t) unknown[n]);
-                return NGX_CONF_ERROR;
-            }
-        }
-    }
-
-    return NGX_CONF_OK;
 }

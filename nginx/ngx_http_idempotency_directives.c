@@ -28,8 +28,6 @@ static char *ngx_http_idempotency_set_time(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 static char *ngx_http_idempotency_set_methods(ngx_conf_t *cf,
     ngx_command_t *cmd, void *conf);
-static char *ngx_http_idempotency_set_statuses(ngx_conf_t *cf,
-    ngx_command_t *cmd, void *conf);
 static char *ngx_http_idempotency_set_in_doubt(ngx_conf_t *cf,
     ngx_command_t *cmd, void *conf);
 static char *ngx_http_idempotency_set_ask(ngx_conf_t *cf,
@@ -248,6 +246,20 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       ngx_http_idempotency_set_statuses,
       NGX_HTTP_LOC_CONF_OFFSET,
       offsetof(ngx_http_idempotency_loc_conf_t, unknown),
+      NULL },
+
+    { ngx_string("idempotency_correctable"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
+      ngx_http_idempotency_set_statuses,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, correctable),
+      NULL },
+
+    { ngx_string("idempotency_outcome"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_outcome,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, outcome),
       NULL },
 
     { ngx_string("idempotency_in_doubt"),
@@ -505,59 +517,6 @@ ngx_http_idempotency_set_methods(ngx_conf_t *cf, ngx_command_t *cmd,
         }
 
         *method = value[i];
-    }
-
-    return NGX_CONF_OK;
-}
-
-
-static char *
-ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
-    void *conf)
-{
-    char  *p = conf;
-
-    uint16_t     *status;
-    ngx_int_t     n;
-    ngx_str_t    *value;
-    ngx_uint_t    i;
-    ngx_array_t **list;
-
-    list = (ngx_array_t **) (p + cmd->offset);
-
-    if (*list != NGX_CONF_UNSET_PTR) {
-        return "is duplicate";
-    }
-
-    *list = ngx_array_create(cf->pool, 8, sizeof(uint16_t));
-    if (*list == NULL) {
-        return NGX_CONF_ERROR;
-    }
-
-    value = cf->args->elts;
-
-    if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "none") == 0) {
-        return NGX_CONF_OK;
-    }
-
-    for (i = 1; i < cf->args->nelts; i++) {
-
-        n = ngx_atoi(value[i].data, value[i].len);
-
-        if (n < 200 || n > 599) {
-            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                               "invalid value \"%V\" in \"%V\" directive, "
-                               "it must be a status from 200 to 599, or "
-                               "\"none\" alone", &value[i], &cmd->name);
-            return NGX_CONF_ERROR;
-        }
-
-        status = ngx_array_push(*list);
-        if (status == NULL) {
-            return NGX_CONF_ERROR;
-        }
-
-        *status = (uint16_t) n;
     }
 
     return NGX_CONF_OK;

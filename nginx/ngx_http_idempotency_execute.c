@@ -44,6 +44,7 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     ctx->attempt = idem_guard_attempt(ctx->guard);
+    ctx->evidence.earlier_doubt = (ctx->attempt > 1);
     ctx->result = NGX_HTTP_IDEMPOTENCY_EXECUTED;
     ctx->state = NGX_HTTP_IDEMPOTENCY_EXECUTING;
 
@@ -59,7 +60,9 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
         return NGX_DECLINED;
     }
 
-    if (ngx_http_idempotency_set_attempt(r, ctx->attempt) != NGX_OK) {
+    if (ngx_http_idempotency_set_attempt(r, ctx->attempt) != NGX_OK
+        || ngx_http_idempotency_drop_deadline(r) != NGX_OK)
+    {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
 
@@ -229,9 +232,13 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
 
     u = r->upstream;
 
-    if (rc != NGX_DONE || ctx->conf->observe
-        || u == NULL || u->cleanup == NULL || u->header_sent)
-    {
+    if (rc != NGX_DONE || u == NULL || u->cleanup == NULL || u->header_sent) {
+        return rc;
+    }
+
+    ngx_http_idempotency_watch_tries(u, ctx);
+
+    if (ctx->conf->observe) {
         return rc;
     }
 

@@ -261,6 +261,8 @@ ngx_http_idempotency_create_ctx(ngx_http_request_t *r,
     ngx_http_cleanup_t          *cln;
     ngx_http_idempotency_ctx_t  *ctx;
 
+    static ngx_str_t  attempt = ngx_string("idempotency_attempt");
+
     pcln = ngx_pool_cleanup_add(r->pool, sizeof(ngx_http_idempotency_ctx_t));
     if (pcln == NULL) {
         return NULL;
@@ -282,6 +284,7 @@ ngx_http_idempotency_create_ctx(ngx_http_request_t *r,
     ctx->request = r;
     ctx->conf = conf;
     ctx->last_held = &ctx->held;
+    ctx->relayed = (ngx_http_idempotency_count_fields(r, &attempt) > 0);
 
     pcln->handler = ngx_http_idempotency_cleanup_ctx;
 
@@ -328,6 +331,7 @@ ngx_http_idempotency_cleanup_request(void *data)
 
     ngx_http_idempotency_turn_leave(ctx);
     ngx_http_idempotency_nested_end(ctx);
+    ngx_http_idempotency_waiter_remove(ctx);
     ngx_http_idempotency_heed_client(ctx);
 
     if (ctx->guard
@@ -339,7 +343,10 @@ ngx_http_idempotency_cleanup_request(void *data)
         ngx_http_idempotency_abandon(ctx);
 
     } else if (ctx->state == NGX_HTTP_IDEMPOTENCY_COMMITTING && !ctx->told) {
-        ngx_http_idempotency_settle_ended(ctx);
+
+        /* the request ends before its turn came */
+
+        (void) ngx_http_idempotency_settle(ctx->request, ctx);
     }
 
     ngx_http_idempotency_ask_restore(ctx);
@@ -351,7 +358,8 @@ ngx_http_idempotency_cleanup_request(void *data)
     ctx->request->buffered &= ~NGX_HTTP_IDEMPOTENCY_BUFFERED;
 
     if (ctx->guard
-        && (ctx->recorded || idem_guard_verdict(ctx->guard) == IDEM_REPLAY))
+        && (ctx->evidence.recorded
+            || idem_guard_verdict(ctx->guard) == IDEM_REPLAY))
     {
         /* the response is made of its record, and may still be looked at */
 
@@ -381,12 +389,14 @@ ngx_http_idempotency_reenter(ngx_http_request_t *r,
 
     case NGX_HTTP_IDEMPOTENCY_EXECUTING:
 
-        if (r->upstream_states && ctx->own_states == 0
+        ngx_http_idempotency_note_upstream(r, ctx);
+
+        if (r->upstream_states
             && !ngx_http_idempotency_method_guarded(r, ctx->conf))
         {
             /* "X-Accel-Redirect" and "error_page" ask with GET */
 
-            ctx->own_states = r->upstream_states->nelts;
+            ctx->page = 1;
         }
 
         ngx_http_idempotency_wrap(r, ctx);
@@ -566,7 +576,7 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
     request.policy.ttl_ms = conf->ttl;
     request.policy.retry_in_doubt =
                               (conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY);
-    request.wait_ms = conf->observe ? 0 : conf->wait;
+    request.wait_ms = 0;
     request.label.data = ctx->label.data;
     request.label.len = ctx->label.len;
 
@@ -704,7 +714,11 @@ static ngx_int_t
 ngx_http_idempotency_decide(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    int  status;
+    int         status;
+    ngx_uint_t  waited;
+
+    waited = ctx->waiting;
+    ngx_http_idempotency_waiter_remove(ctx);
 
     ctx->wait_time = (ngx_msec_t) idem_guard_waited_ms(ctx->guard);
     ctx->store_time = (ngx_msec_t) idem_guard_store_ms(ctx->guard);
@@ -733,6 +747,14 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
         return ngx_http_idempotency_replay(r, ctx);
 
     case IDEM_IN_PROGRESS:
+
+        if (!waited && ctx->conf->wait && !ctx->conf->observe
+            && ngx_http_idempotency_waiter_add(ctx) == NGX_OK)
+        {
+            return ngx_http_idempotency_resolved(r, ctx,
+                               idem_guard_await(ctx->guard, ctx->conf->wait));
+        }
+
         return ngx_http_idempotency_refuse(r, ctx,
                                            NGX_HTTP_IDEMPOTENCY_IN_PROGRESS,
                                            IDEM_PROBLEM_IN_PROGRESS, NULL);
@@ -760,7 +782,7 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
 }
 
 
-/* A doubt was resolved, or is about to be. */
+/* The guard decides once more: after a wait, or when a doubt is resolved. */
 
 ngx_int_t
 ngx_http_idempotency_resolved(ngx_http_request_t *r,
@@ -769,7 +791,8 @@ ngx_http_idempotency_resolved(ngx_http_request_t *r,
     ctx->state = NGX_HTTP_IDEMPOTENCY_CLAIMING;
 
     if (rc == IDEM_PENDING) {
-        return ngx_http_idempotency_park(r);
+        return (ngx_http_idempotency_park(r) == NGX_AGAIN) ? NGX_AGAIN
+                                                           : NGX_ERROR;
     }
 
     return ngx_http_idempotency_decide(r, ctx);

@@ -16,8 +16,6 @@ static ngx_int_t ngx_http_idempotency_evaluate(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *expression, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_set_apart(ngx_http_request_t *r,
     ngx_str_t *scope);
-static ngx_uint_t ngx_http_idempotency_count_fields(ngx_http_request_t *r,
-    ngx_str_t *name);
 static ngx_int_t ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_key_invalid(ngx_http_request_t *r,
@@ -273,7 +271,7 @@ ngx_http_idempotency_set_apart(ngx_http_request_t *r, ngx_str_t *scope)
 }
 
 
-static ngx_uint_t
+ngx_uint_t
 ngx_http_idempotency_count_fields(ngx_http_request_t *r, ngx_str_t *name)
 {
     ngx_uint_t        i, n;

@@ -8,6 +8,7 @@
  *     ngx_http_idempotency_directives.c  the directives, and what they accept
  *     ngx_http_idempotency_expressions.c those that take expressions and pointers
  *     ngx_http_idempotency_conf.c        defaults and inheritance
+ *     ngx_http_idempotency_statuses.c    the directives that say what an answer means
  *     ngx_http_idempotency_check.c       what a location is refused or warned for
  *     ngx_http_idempotency_store.c       "idempotency_store", and a worker's handle
  *     ngx_http_idempotency_store_*.c     one kind of store each
@@ -15,6 +16,8 @@
  *     ngx_http_idempotency_variables.c   $idempotency_...
  *     ngx_http_idempotency_handler.c     the request flow up to the verdict
  *     ngx_http_idempotency_turn.c        requests that arrive together
+ *     ngx_http_idempotency_waiters.c     how many duplicates may wait
+ *     ngx_http_idempotency_grpc.c        where a gRPC call differs
  *     ngx_http_idempotency_identify.c    whose key it is, and which
  *     ngx_http_idempotency_token*.c      the caller that a bearer token names:
  *                                        see ngx_http_idempotency_token.h
@@ -25,6 +28,7 @@
  *     ngx_http_idempotency_hold.c        what is held of it until then
  *     ngx_http_idempotency_send.c        what is sent then
  *     ngx_http_idempotency_output.c      a body that came before its header
+ *     ngx_http_idempotency_evidence.c    what the backend answered to each try
  *     ngx_http_idempotency_outcome.c     what became of the request
  *     ngx_http_idempotency_whole.c       is its response whole
  *     ngx_http_idempotency_ask.c         what the backend knows of a doubt
@@ -70,6 +74,14 @@
 
 /* In r->buffered: SSI has 1, SUB 2, COPY 4, and the field has four bits. */
 #define NGX_HTTP_IDEMPOTENCY_BUFFERED  0x08
+
+
+#define ngx_http_idempotency_key_is(k, text)                                  \
+    ((k).len == sizeof(text) - 1                                              \
+     && ngx_strncasecmp((k).data, (u_char *) text, sizeof(text) - 1) == 0)
+
+#define ngx_http_idempotency_is_kept(judgement)                               \
+    ((judgement) == IDEM_JUDGED_EXECUTED || (judgement) == IDEM_JUDGED_REFUSED)
 
 
 typedef enum {
@@ -196,8 +208,6 @@ typedef struct {
     ngx_http_idempotency_key_t      *caller;   /* the scope, with a token */
     ngx_http_complex_value_t        *fingerprint;
     ngx_array_t                     *methods;
-    ngx_array_t                     *retryable;
-    ngx_array_t                     *unknown;
 } ngx_http_idempotency_main_conf_t;
 
 
@@ -239,9 +249,12 @@ typedef struct {
 
     ngx_msec_t                       retry_after;
     ngx_uint_t                       conflict_status;
-    ngx_array_t                     *retryable;   /* uint16_t */
-    ngx_array_t                     *unknown;     /* uint16_t */
-    struct idem_outcome_rules        outcomes;
+    ngx_array_t                     *retryable;   /* uint16_t; NULL: not set */
+    ngx_array_t                     *unknown;
+    ngx_array_t                     *correctable;
+    struct idem_judge_rules          outcomes;
+    ngx_http_complex_value_t        *outcome;     /* NULL: none */
+    ngx_uint_t                       word_logged;  /* a worker's own */
     ngx_uint_t                       in_doubt;
     ngx_str_t                        ask;      /* the URI of "ask=" */
     ngx_str_t                        ask_uri;  /* its parts */
@@ -295,6 +308,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_http_idempotency_result_e    result;
 
     ngx_queue_t                      queue;    /* if queued: of this turn */
+    ngx_queue_t                      waiter;   /* if waiting */
     ngx_int_t                        rc;       /* for go_on() */
 
     /* the connection's, while the client is not heeded */
@@ -311,11 +325,13 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        key;      /* if it may be asked about */
 
     uint32_t                         attempt;
-    ngx_uint_t                       status;   /* of the response */
+    ngx_uint_t                       status;   /* for the record */
 
-    /* how many of r->upstream_states are of the execution, if others follow
-       that ask for a page */
-    ngx_uint_t                       own_states;
+    /* of the execution: see ..._evidence.c */
+    struct idem_evidence             evidence;
+    ngx_uint_t                       tries;    /* r->upstream_states noted */
+    ngx_http_handler_pt              reinit_request;  /* the upstream's own */
+    enum idem_judgement              outcome;
 
     ngx_msec_t                       wait_time;
     ngx_msec_t                       store_time;
@@ -357,12 +373,13 @@ struct ngx_http_idempotency_ctx_s {
     unsigned                         cut:1;           /* it ended before its end */
     unsigned                         lost:1;          /* another owner's by now */
     unsigned                         told:1;          /* the store, of the end */
-    unsigned                         recorded:1;      /* by the backend itself */
     unsigned                         late:1;          /* its header waits */
     unsigned                         sent:1;          /* its header went on */
     unsigned                         ranged:1;        /* skip and rest say of what */
     unsigned                         discard:1;       /* nobody wants the rest */
-    unsigned                         outcome:2;       /* enum idem_outcome */
+    unsigned                         page:1;          /* more tries only fetch one */
+    unsigned                         waiting:1;       /* for another execution */
+    unsigned                         relayed:1;       /* its client is an Idem */
     unsigned                         asked:1;         /* the backend was */
     unsigned                         refused:1;       /* by access control */
 };
@@ -409,6 +426,18 @@ ngx_uint_t ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
     ngx_int_t index);
 struct idem_pointer *ngx_http_idempotency_pointer(ngx_conf_t *cf,
     ngx_command_t *cmd, ngx_str_t *text);
+
+/* statuses */
+
+char *ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+enum idem_judgement ngx_http_idempotency_status_means(
+    ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t status);
 
 /* check */
 
@@ -475,6 +504,18 @@ void ngx_http_idempotency_turn_commit(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_turn_send(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_turn_leave(ngx_http_idempotency_ctx_t *ctx);
 
+/* waiters */
+
+ngx_int_t ngx_http_idempotency_waiter_add(ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_waiter_remove(ngx_http_idempotency_ctx_t *ctx);
+
+/* grpc */
+
+ngx_uint_t ngx_http_idempotency_is_grpc(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_drop_deadline(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_grpc_problem(ngx_http_request_t *r,
+    const struct idem_problem *problem);
+
 /* execute */
 
 ngx_int_t ngx_http_idempotency_execute(ngx_http_request_t *r,
@@ -515,6 +556,8 @@ ngx_uint_t ngx_http_idempotency_keyless(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_label(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
+ngx_uint_t ngx_http_idempotency_count_fields(ngx_http_request_t *r,
+    ngx_str_t *name);
 ngx_uint_t ngx_http_idempotency_is_field(ngx_table_elt_t *h, ngx_str_t *name);
 
 /* token: the caller that a bearer token names */
@@ -592,15 +635,21 @@ ngx_int_t ngx_http_idempotency_output_header(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_output(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *in);
 
+/* evidence: what the backend answered to each try */
+
+void ngx_http_idempotency_watch_tries(ngx_http_upstream_t *u,
+    ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_note_upstream(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_note_answer(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_uint_t status);
+
 /* outcome: what becomes of the key */
 
-enum idem_outcome ngx_http_idempotency_outcome_of(
-    ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t status);
 void ngx_http_idempotency_judge(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_settle(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-void ngx_http_idempotency_settle_ended(ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_settled_late(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_abandon(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_settled(struct idem_guard *guard, void *host);
@@ -648,7 +697,12 @@ ngx_int_t ngx_http_idempotency_refuse(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_problem(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
     ngx_chain_t **out);
-void ngx_http_idempotency_discard_marker(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
+    const char *value);
+ngx_int_t ngx_http_idempotency_tell_outcome(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_judgement judgement);
+void ngx_http_idempotency_discard_own(ngx_list_t *fields,
+    ngx_http_idempotency_ctx_t *ctx);
 
 /* policy: what clients are told of the configuration */
 

@@ -1,17 +1,14 @@
 
 /*
- * What became of the request: was it sent, was it answered, and what is told
- * to the store.
+ * What became of the request, and what the store is told.
  */
 
 
 #include "ngx_http_idempotency_module.h"
 
 
-static void ngx_http_idempotency_examine(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_execution *execution);
-static off_t ngx_http_idempotency_bytes_sent(ngx_http_request_t *r,
-    ngx_http_upstream_state_t *state, ngx_uint_t last);
+static ngx_uint_t ngx_http_idempotency_page_failed(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_log_unproven(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_set_result(ngx_http_idempotency_ctx_t *ctx);
@@ -19,6 +16,7 @@ static void ngx_http_idempotency_settle_end(ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_recorded(ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_log_end(ngx_http_idempotency_ctx_t *ctx,
     int status);
+static char *ngx_http_idempotency_why_doubt(ngx_http_idempotency_ctx_t *ctx);
 static int ngx_http_idempotency_complete(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_uint_t ngx_http_idempotency_too_long(
@@ -34,32 +32,54 @@ void
 ngx_http_idempotency_judge(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    struct idem_execution  execution;
+    struct idem_evidence  *evidence;
 
-    ngx_http_idempotency_examine(r, ctx, &execution);
+    evidence = &ctx->evidence;
 
-    execution.whole = !ctx->cut && ngx_http_idempotency_whole(r, ctx);
+    ngx_http_idempotency_note_upstream(r, ctx);
 
-    if (!execution.whole && !ctx->not_kept) {
+    if (r->upstream == NULL) {
+
+        /*
+         * The location is its own backend.  An error of nginx before it was
+         * started is none of its answers.
+         */
+
+        evidence->sent = ctx->started
+                         || (!ctx->cut
+                             && r->err_status < NGX_HTTP_INTERNAL_SERVER_ERROR);
+    }
+
+    evidence->whole = !ctx->cut && ngx_http_idempotency_whole(r, ctx);
+
+    if (!evidence->whole && !ctx->not_kept) {
 
         /* nothing of it was sent yet: the client gets a clean error instead */
 
         ctx->cut = 1;
     }
 
-    ctx->outcome = idem_outcome_of(&ctx->conf->outcomes, &execution);
+    ctx->outcome = idem_judge(&ctx->conf->outcomes, evidence);
 
-    if (ctx->outcome == IDEM_OUTCOME_KEEP
-        && ctx->own_states && ctx->own_states < r->upstream_states->nelts
-        && ngx_http_idempotency_outcome_of(ctx->conf, r->headers_out.status)
-           != IDEM_OUTCOME_KEEP)
+    if (ngx_http_idempotency_is_kept(ctx->outcome)
+        && ngx_http_idempotency_page_failed(r, ctx))
     {
-        /* it was executed, and who had to bring the response could not */
-
-        ctx->outcome = IDEM_OUTCOME_DOUBT;
+        evidence->whole = 0;
+        ctx->outcome = idem_judge(&ctx->conf->outcomes, evidence);
     }
 
-    if (ctx->outcome == IDEM_OUTCOME_KEEP && !ctx->not_kept
+    ctx->status = r->headers_out.status;
+
+    if (ngx_http_idempotency_is_kept(ctx->outcome) && !evidence->whole) {
+
+        /* the backend's word holds, and its status is what is known */
+
+        ctx->not_kept = 1;
+        ctx->unproven = 1;
+        ctx->status = evidence->status;
+    }
+
+    if (ngx_http_idempotency_is_kept(ctx->outcome) && !ctx->not_kept
         && !ngx_http_idempotency_proven(r, ctx))
     {
         /* what may be half of it is never replayed as the whole */
@@ -71,11 +91,33 @@ ngx_http_idempotency_judge(ngx_http_request_t *r,
     }
 
     ctx->state = NGX_HTTP_IDEMPOTENCY_COMMITTING;
-    ctx->status = r->headers_out.status;
 
     /* a request that does not wait for the store is logged with this */
 
     ngx_http_idempotency_set_result(ctx);
+}
+
+
+/* Another server was to bring the response, and has failed. */
+
+static ngx_uint_t
+ngx_http_idempotency_page_failed(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_uint_t           status;
+    enum idem_judgement  judgement;
+
+    status = r->headers_out.status;
+
+    if (!ctx->page || ctx->tries == r->upstream_states->nelts
+        || status < NGX_HTTP_BAD_REQUEST || status == ctx->evidence.status)
+    {
+        return 0;
+    }
+
+    judgement = ngx_http_idempotency_status_means(ctx->conf, status);
+
+    return !ngx_http_idempotency_is_kept(judgement);
 }
 
 
@@ -116,15 +158,16 @@ ngx_http_idempotency_settle(ngx_http_request_t *r,
 
     switch (ctx->outcome) {
 
-    case IDEM_OUTCOME_KEEP:
+    case IDEM_JUDGED_EXECUTED:
+    case IDEM_JUDGED_REFUSED:
         rc = ngx_http_idempotency_complete(r, ctx);
         break;
 
-    case IDEM_OUTCOME_RELEASE:
+    case IDEM_JUDGED_NOT_EXECUTED:
         rc = idem_guard_release(ctx->guard);
         break;
 
-    default: /* IDEM_OUTCOME_DOUBT */
+    default: /* IDEM_JUDGED_UNKNOWN */
         rc = idem_guard_give_up(ctx->guard);
     }
 
@@ -143,16 +186,17 @@ ngx_http_idempotency_set_result(ngx_http_idempotency_ctx_t *ctx)
 {
     switch (ctx->outcome) {
 
-    case IDEM_OUTCOME_KEEP:
+    case IDEM_JUDGED_EXECUTED:
+    case IDEM_JUDGED_REFUSED:
         ctx->result = ctx->not_kept ? NGX_HTTP_IDEMPOTENCY_NOT_KEPT
                                     : NGX_HTTP_IDEMPOTENCY_EXECUTED;
         break;
 
-    case IDEM_OUTCOME_RELEASE:
+    case IDEM_JUDGED_NOT_EXECUTED:
         ctx->result = NGX_HTTP_IDEMPOTENCY_RELEASED;
         break;
 
-    default: /* IDEM_OUTCOME_DOUBT */
+    default: /* IDEM_JUDGED_UNKNOWN */
         ctx->result = NGX_HTTP_IDEMPOTENCY_IN_DOUBT;
     }
 }
@@ -183,7 +227,7 @@ ngx_http_idempotency_settle_end(ngx_http_idempotency_ctx_t *ctx)
         return;
     }
 
-    if (status != IDEM_OK || ctx->lost || ctx->outcome == IDEM_OUTCOME_DOUBT) {
+    if (status != IDEM_OK || ctx->lost || ctx->outcome == IDEM_JUDGED_UNKNOWN) {
         ngx_http_idempotency_log_end(ctx, status);
     }
 
@@ -202,12 +246,16 @@ ngx_http_idempotency_settle_end(ngx_http_idempotency_ctx_t *ctx)
 static void
 ngx_http_idempotency_recorded(ngx_http_idempotency_ctx_t *ctx)
 {
-    char  id[IDEM_ID_TEXT_LEN];
+    char        id[IDEM_ID_TEXT_LEN];
+    ngx_uint_t  expected;
 
-    ctx->recorded = 1;
+    expected = ngx_http_idempotency_is_kept(ctx->outcome);
+
+    ctx->evidence.recorded = 1;
+    ctx->outcome = idem_judge(&ctx->conf->outcomes, &ctx->evidence);
     ctx->result = NGX_HTTP_IDEMPOTENCY_EXECUTED;
 
-    if (ctx->outcome == IDEM_OUTCOME_KEEP) {
+    if (expected) {
         return;
     }
 
@@ -232,10 +280,10 @@ ngx_http_idempotency_log_end(ngx_http_idempotency_ctx_t *ctx, int status)
 
     idem_id_text(&ctx->id, id);
 
-    if (ctx->outcome == IDEM_OUTCOME_DOUBT) {
+    if (ctx->outcome == IDEM_JUDGED_UNKNOWN) {
         ngx_log_error(NGX_LOG_ERR, log, 0,
-                      "idempotency: key %s is in doubt: attempt %uD was sent "
-                      "and brought no whole answer", id, ctx->attempt);
+                      "idempotency: key %s is in doubt: attempt %uD %s",
+                      id, ctx->attempt, ngx_http_idempotency_why_doubt(ctx));
     }
 
     if (status != IDEM_OK) {
@@ -254,25 +302,21 @@ ngx_http_idempotency_log_end(ngx_http_idempotency_ctx_t *ctx, int status)
 }
 
 
-/*
- * The request ends before its turn came.  nginx has given it the status of a
- * client that left, which the log is to have, and not the record.
- */
-
-void
-ngx_http_idempotency_settle_ended(ngx_http_idempotency_ctx_t *ctx)
+static char *
+ngx_http_idempotency_why_doubt(ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_uint_t           status;
-    ngx_http_request_t  *r;
+    struct idem_evidence  alone;
 
-    r = ctx->request;
+    alone = ctx->evidence;
+    alone.earlier_doubt = 0;
 
-    status = r->headers_out.status;
-    r->headers_out.status = ctx->status;
+    if (idem_judge(&ctx->conf->outcomes, &alone) == IDEM_JUDGED_NOT_EXECUTED) {
+        return "was not executed, but an earlier try may have been";
+    }
 
-    (void) ngx_http_idempotency_settle(r, ctx);
-
-    r->headers_out.status = status;
+    return (alone.answered && alone.whole)
+           ? "got an answer that does not say whether it was executed"
+           : "was sent and brought no whole answer";
 }
 
 
@@ -290,124 +334,6 @@ ngx_http_idempotency_abandon(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-/*
- * One entry of r->upstream_states is one attempt of nginx; those without a peer
- * only separate internal redirects.  What a page was asked for by another method
- * says nothing of the execution.
- */
-
-static void
-ngx_http_idempotency_examine(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_execution *execution)
-{
-    ngx_uint_t                  i, n, sent, answered, tried;
-    ngx_http_upstream_state_t  *state;
-
-    ngx_memzero(execution, sizeof(struct idem_execution));
-
-    execution->status = r->headers_out.status;
-
-    tried = 0;
-    sent = 0;
-    answered = 0;
-
-    if (r->upstream_states) {
-
-        state = r->upstream_states->elts;
-        n = ctx->own_states ? ctx->own_states : r->upstream_states->nelts;
-
-        for (i = 0; i < n; i++) {
-
-            if (state[i].peer == NULL) {
-                continue;
-            }
-
-            execution->earlier_doubt |= sent
-                && (!answered
-                    || ngx_http_idempotency_outcome_of(ctx->conf,
-                                                       execution->status)
-                       != IDEM_OUTCOME_RELEASE);
-
-            sent = ngx_http_idempotency_bytes_sent(r, &state[i],
-                                       i + 1 == r->upstream_states->nelts)
-                   > 0;
-
-            answered = (state[i].header_time != (ngx_msec_t) -1);
-            sent |= answered;
-            tried = 1;
-
-            execution->sent |= sent;
-
-            if (answered) {
-                execution->status = state[i].status;
-            }
-        }
-    }
-
-    if (tried) {
-        execution->from_backend = answered;
-        return;
-    }
-
-    if (r->upstream) {
-
-        /* it ended before its first attempt: nothing was sent */
-
-        return;
-    }
-
-    /*
-     * No upstream takes part: the location is its own backend.  An error of
-     * nginx before it was started is none of its answers.
-     */
-
-    execution->sent = ctx->started
-                      || (!ctx->cut
-                          && r->err_status < NGX_HTTP_INTERNAL_SERVER_ERROR);
-    execution->from_backend = 1;
-}
-
-
-/* Of a whole answer of the backend, the only one there was. */
-
-enum idem_outcome
-ngx_http_idempotency_outcome_of(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_uint_t status)
-{
-    struct idem_execution  execution;
-
-    ngx_memzero(&execution, sizeof(struct idem_execution));
-
-    execution.sent = 1;
-    execution.whole = 1;
-    execution.from_backend = 1;
-    execution.status = status;
-
-    return idem_outcome_of(&conf->outcomes, &execution);
-}
-
-
-/*
- * What the kernel accepted.  nginx notes it when an attempt ends; until then
- * the connection has it.
- */
-
-static off_t
-ngx_http_idempotency_bytes_sent(ngx_http_request_t *r,
-    ngx_http_upstream_state_t *state, ngx_uint_t last)
-{
-    ngx_http_upstream_t  *u;
-
-    u = r->upstream;
-
-    if (last && u && u->peer.connection && state == u->state) {
-        return ngx_max(state->bytes_sent, u->peer.connection->sent);
-    }
-
-    return state->bytes_sent;
-}
-
-
 static int
 ngx_http_idempotency_complete(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
@@ -422,12 +348,14 @@ ngx_http_idempotency_complete(ngx_http_request_t *r,
 
         /* it was executed and cannot be recorded: nobody will know */
 
-        ctx->outcome = IDEM_OUTCOME_DOUBT;
+        ctx->outcome = IDEM_JUDGED_UNKNOWN;
 
         return idem_guard_give_up(ctx->guard);
     }
 
-    rc = idem_guard_complete(ctx->guard, record, len);
+    rc = (ctx->outcome == IDEM_JUDGED_REFUSED)
+         ? idem_guard_refuse(ctx->guard, record, len)
+         : idem_guard_complete(ctx->guard, record, len);
 
     if (rc == IDEM_OK && ngx_http_idempotency_too_long(ctx)) {
         return ngx_http_idempotency_complete(r, ctx);
@@ -472,7 +400,7 @@ ngx_http_idempotency_too_long(ngx_http_idempotency_ctx_t *ctx)
 ngx_int_t
 ngx_http_idempotency_settled_late(ngx_http_idempotency_ctx_t *ctx)
 {
-    if (ctx->outcome == IDEM_OUTCOME_KEEP
+    if (ngx_http_idempotency_is_kept(ctx->outcome)
         && ngx_http_idempotency_too_long(ctx)
         && ngx_http_idempotency_complete(ctx->request, ctx) == IDEM_PENDING)
     {

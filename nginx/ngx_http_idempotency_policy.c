@@ -368,3 +368,26 @@ ngx_http_idempotency_policy_status(ngx_http_idempotency_loc_conf_t *conf,
     return (code == IDEM_PROBLEM_IN_PROGRESS) ? conf->conflict_status
                                               : idem_problem_status(code);
 }
+
+
+/* The statuses with this meaning, or the text "none" if there are none. */
+
+void
+ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf, enum idem_judgement judgement,
+    char *none)
+{
+    ngx_uint_t  status, n;
+
+    n = 0;
+
+    for (status = 200; status <= 599; status++) {
+        if (ngx_http_idempotency_status_means(conf, status) == judgement) {
+            ngx_http_idempotency_print(text, "%s%ui", n++ ? ", " : "", status);
+        }
+    }
+
+    if (n == 0) {
+        ngx_http_idempotency_print(text, "%s", none);
+    }
+}

@@ -41,6 +41,9 @@ void ngx_http_idempotency_policy_field(ngx_str_t *variable, u_char *name);
 
 /* is this answer one that requests can get? */
 
+void ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf, enum idem_judgement judgement,
+    char *none);
 ngx_uint_t ngx_http_idempotency_policy_answers(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t code);
 ngx_uint_t ngx_http_idempotency_policy_status(

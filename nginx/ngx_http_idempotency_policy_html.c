@@ -11,8 +11,6 @@ static void ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf);
 static void ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf);
-static void ngx_http_idempotency_policy_list(ngx_http_idempotency_text_t *text,
-    const uint16_t *statuses, size_t n);
 static void ngx_http_idempotency_policy_time(ngx_http_idempotency_text_t *text,
     ngx_msec_t time);
 static void ngx_http_idempotency_policy_table(
@@ -131,12 +129,19 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_policy_time(text, conf->wait);
     ngx_http_idempotency_print(text, ".</p>\n<p>Not kept, so that a retry is "
                                "executed: responses with the status ");
-    ngx_http_idempotency_policy_list(text, conf->outcomes.retryable,
-                                     conf->outcomes.retryable_count);
-    ngx_http_idempotency_print(text, ". The outcome is not known after the "
-                               "status ");
-    ngx_http_idempotency_policy_list(text, conf->outcomes.unknown,
-                                     conf->outcomes.unknown_count);
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_NOT_EXECUTED,
+                                         "(none)");
+    ngx_http_idempotency_print(text, "%s. A corrected request may use the same "
+                               "key after the status ",
+                               conf->outcomes.trust_retry_after
+                               ? ", and 503 with <code>Retry-After</code>"
+                               : "");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED,
+                                         "(none)");
+    ngx_http_idempotency_print(text, ". Otherwise the outcome is not known "
+                               "after the status ");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_UNKNOWN,
+                                         "(none)");
     ngx_http_idempotency_print(text, ", and when a request brought no whole "
                                "response: a retry is then %s. Bodies of more "
                                "than %uz bytes are not kept.</p>\n",
@@ -147,23 +152,6 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
                                  "service knows of it"
                                : "refused until somebody has looked",
                                conf->max_response);
-}
-
-
-static void
-ngx_http_idempotency_policy_list(ngx_http_idempotency_text_t *text,
-    const uint16_t *statuses, size_t n)
-{
-    size_t  i;
-
-    if (n == 0) {
-        ngx_http_idempotency_print(text, "(none)");
-    }
-
-    for (i = 0; i < n; i++) {
-        ngx_http_idempotency_print(text, "%s%ui", i ? ", " : "",
-                                   (ngx_uint_t) statuses[i]);
-    }
 }
 
 

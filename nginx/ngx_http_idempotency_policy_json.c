@@ -9,9 +9,6 @@
 
 static void ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf);
-static void ngx_http_idempotency_policy_statuses(
-    ngx_http_idempotency_text_t *text, char *name, const uint16_t *statuses,
-    size_t n);
 static void ngx_http_idempotency_policy_problems(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_loc_conf_t *conf,
     ngx_str_t *docs_url);
@@ -60,12 +57,15 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
                                conf->wait / 1000, conf->wait % 1000,
                                (conf->retry_after + 999) / 1000);
 
-    ngx_http_idempotency_policy_statuses(text, "not_kept_statuses",
-                                         conf->outcomes.retryable,
-                                         conf->outcomes.retryable_count);
-    ngx_http_idempotency_policy_statuses(text, "unknown_statuses",
-                                         conf->outcomes.unknown,
-                                         conf->outcomes.unknown_count);
+    ngx_http_idempotency_print(text, "\"not_kept_statuses\":[");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_NOT_EXECUTED,
+                                         "");
+    ngx_http_idempotency_print(text, "],\"unknown_statuses\":[");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_UNKNOWN, "");
+    ngx_http_idempotency_print(text, "],\"correctable_statuses\":[");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED, "");
+    ngx_http_idempotency_print(text, "],\"not_kept_with_retry_after\":[%s],",
+                               conf->outcomes.trust_retry_after ? "503" : "");
 
     ngx_http_idempotency_print(text,
                                "\"in_doubt\":\"%s\",\"store_error\":\"%s\","
@@ -141,23 +141,6 @@ ngx_http_idempotency_policy_body(ngx_uint_t mode)
     default:
         return "raw";
     }
-}
-
-
-static void
-ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
-    char *name, const uint16_t *statuses, size_t n)
-{
-    size_t  i;
-
-    ngx_http_idempotency_print(text, "\"%s\":[", name);
-
-    for (i = 0; i < n; i++) {
-        ngx_http_idempotency_print(text, "%s%ui", i ? "," : "",
-                                   (ngx_uint_t) statuses[i]);
-    }
-
-    ngx_http_idempotency_print(text, "],");
 }
 
 

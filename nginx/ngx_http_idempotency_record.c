@@ -47,7 +47,7 @@ ngx_http_idempotency_record(ngx_http_request_t *r,
     r->headers_out.status_line.len = ngx_min(r->headers_out.status_line.len,
                                              NGX_HTTP_IDEMPOTENCY_REASON_MAX);
 
-    response.status = r->headers_out.status;
+    response.status = ctx->status;
     response.reason.data = r->headers_out.status_line.data;
     response.reason.len = r->headers_out.status_line.len;
     response.label.data = ctx->label.data;

@@ -72,12 +72,13 @@ ngx_http_idempotency_replay(ngx_http_request_t *r,
         return rc;
     }
 
+    ctx->outcome = idem_cell_is_correctable(idem_guard_found(ctx->guard))
+                   ? IDEM_JUDGED_REFUSED : IDEM_JUDGED_EXECUTED;
+
     if (ngx_http_idempotency_restore(r, &response) != NGX_OK
-        || ngx_http_idempotency_push(r, &r->headers_out.headers,
-                                     (u_char *) "Idempotent-Replayed",
-                                     sizeof("Idempotent-Replayed") - 1,
-                                     (u_char *) "true", sizeof("true") - 1)
-           == NULL)
+        || ngx_http_idempotency_tell_outcome(r, ctx, ctx->outcome) != NGX_OK
+        || ngx_http_idempotency_add_field(r, "Idempotent-Replayed", "true")
+           != NGX_OK)
     {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
@@ -252,6 +253,13 @@ ngx_http_idempotency_replay_field(ngx_http_request_t *r,
     struct idem_response *response, struct idem_field *field)
 {
     ngx_table_elt_t  *h;
+
+    if (ngx_http_idempotency_is(field, IDEM_OUTCOME_FIELD)) {
+
+        /* a service, or a gateway of version 0.1, has recorded it */
+
+        return NGX_OK;
+    }
 
     if (ngx_http_idempotency_is(field, "Content-Type")) {
         ngx_http_idempotency_content_type(r, (u_char *) field->value.data,

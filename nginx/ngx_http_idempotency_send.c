@@ -97,7 +97,7 @@ ngx_http_idempotency_send(ngx_http_request_t *r,
 
     ngx_http_idempotency_heed_client(ctx);
 
-    if (ctx->recorded) {
+    if (ctx->evidence.recorded) {
         return ngx_http_idempotency_send_recorded(r, ctx);
     }
 
@@ -107,8 +107,14 @@ ngx_http_idempotency_send(ngx_http_request_t *r,
                                                 NGX_HTTP_BAD_GATEWAY);
     }
 
-    if (ctx->lost && ctx->outcome == IDEM_OUTCOME_KEEP) {
+    if (ctx->lost && ngx_http_idempotency_is_kept(ctx->outcome)) {
         return ngx_http_idempotency_send_lost(r, ctx);
+    }
+
+    if (ctx->evidence.whole
+        && ngx_http_idempotency_tell_outcome(r, ctx, ctx->outcome) != NGX_OK)
+    {
+        return NGX_ERROR;
     }
 
     if (ctx->last_seen && !ctx->not_kept && !r->header_only
@@ -232,7 +238,9 @@ ngx_http_idempotency_send_recorded(ngx_http_request_t *r,
 
     ngx_http_idempotency_drop_held(r, ctx);
 
-    if (ngx_http_idempotency_restore(r, &response) != NGX_OK) {
+    if (ngx_http_idempotency_restore(r, &response) != NGX_OK
+        || ngx_http_idempotency_tell_outcome(r, ctx, ctx->outcome) != NGX_OK)
+    {
         return NGX_ERROR;
     }
 

@@ -38,11 +38,11 @@ def all_but(paths: Sequence[str]) -> list[str]:
     return ["tests/e2e", *(f"--ignore={path}" for path in paths)]
 
 
-CORE = files("keys scope_and_fingerprint replay_identity outcomes races internal_redirects client_gone config")
+CORE = files("keys scope_and_fingerprint replay_identity outcomes judgement corrections races waiters internal_redirects client_gone config")
 # These mostly wait, so they get a lane of their own.
 OUTAGES = files("outages redis_sentinel redis_cluster")
 # To fill the late store takes too long, and memory is measured elsewhere.
-LATE = [*files("filters outcomes client_gone replay_identity internal_redirects leases limits"),
+LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits"),
         "-k", "not full_store and not finds_no_room and not gigabyte and not bounded_memory"]
 # What takes a client's input apart.
 PARSERS = files("keys scope_and_fingerprint")
@@ -50,7 +50,7 @@ PARSERS = files("keys scope_and_fingerprint")
 SANITIZED = [*files("upstreams limits reload status together microhttpd"),
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
-OF_NGINX = files("http3 client_gone outcomes replay_identity internal_redirects")
+OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects")
 # Keeps a server busy for a minute, so it does not share one with other stories.
 MILLION = "million_keys"
 

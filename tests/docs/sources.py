@@ -66,7 +66,7 @@ def merged_defaults():
 
 
 def default_statuses(name):
-    return re.search(rf"default_{name}\[\] = {{(.*?)}}", engine_source("outcome.c"))[1].replace(",", "")
+    return " ".join(re.findall(r"\d+", re.search(rf"default_{name}\[\] = {{([^}}]*)", engine_source("judge.c"))[1]))
 
 
 def problems():

@@ -49,7 +49,7 @@ def test_a_default_is_taken(default, tmp_path):
     ("required", "1", "idempotency_required on;"),
     ("ttl", "24 * 3600 * 1000", "idempotency_ttl 24h;"),
     ("lease", "60000", "idempotency_lease 60s;"),
-    ("wait", "1000", "idempotency_wait 1s;"),
+    ("wait", "20000", "idempotency_wait 20s;"),
     ("retry_after", "1000", "idempotency_retry_after 1s;"),
     ("conflict_status", "409", "idempotency_conflict_status 409;"),
     ("key_syntax", "IDEM_KEY_LENIENT", "idempotency_key_syntax lenient;"),
@@ -63,9 +63,9 @@ def test_the_defaults_are_those_of_the_module(field, source, told):
     assert told in told_defaults().values()
 
 
-@pytest.mark.parametrize("name", ["retryable", "unknown"])
-def test_the_default_statuses_are_those_of_the_engine(name):
-    assert told_defaults()["idempotency_" + name] == f"idempotency_{name} {sources.default_statuses(name)};"
+@pytest.mark.parametrize("name,rule", [("retryable", "not_executed"), ("unknown", "unknown"), ("correctable", "refused")])
+def test_the_default_statuses_are_those_of_the_engine(name, rule):
+    assert told_defaults()["idempotency_" + name] == f"idempotency_{name} {sources.default_statuses(rule)};"
 
 
 @pytest.mark.parametrize("name,expression", [

@@ -92,7 +92,7 @@ def test_the_response_may_have_had_any_status(asking, key, version, told):
 
 
 def test_a_status_that_says_that_it_was_not_done_is_executed(asking, tally, key):
-    gateway = asking("h=Idempotency-Status:503")
+    gateway = asking("h=Idempotency-Status:429")
     doubt(gateway, key)
     assert request(gateway, "/a", key).status == 200
     assert tally.count("/a") == 2

@@ -20,6 +20,7 @@ from harness.embedded import Service
 from harness.gateway import alive, settle
 from harness.idem import idem, uri
 from harness.load import Load, code, key_of, target_of
+from harness.outcomes import insist
 from harness.stores import store_directory, store_line
 from harness.wait import wait_until
 from test_idem import AS_ROOT
@@ -76,7 +77,7 @@ def test_all_else_that_a_record_says_is_said_after_a_restart(guarded, tally, key
     request(gateway, "/a", key)
     request(gateway, "/a?rst=1", key + "-doubt")
     request(gateway, "/a?len=20000&status=201&h=Location:/o/9", key + "-large")
-    request(gateway, "/a?status=503", key + "-released")
+    request(gateway, "/a?status=429", key + "-released")
     for n in (1, 2):
         gateway.stop()
         gateway.start()
@@ -85,7 +86,7 @@ def test_all_else_that_a_record_says_is_said_after_a_restart(guarded, tally, key
         large = request(gateway, "/a?len=20000&status=201&h=Location:/o/9", key + "-large")
         assert code(large) == "response-not-kept" and json.loads(large.body)["original_status"] == 201
         assert tally.count("/a") == 3 + n
-        assert request(gateway, "/a?status=503", key + "-released").status == 503
+        assert request(gateway, "/a?status=429", key + "-released").status == 429
 
 
 def test_time_goes_on_while_nginx_is_stopped(guarded, tally, key):
@@ -283,7 +284,7 @@ def wake_up(one, other, tally, key):
 def test_200_clients_of_two_nginx_with_one_key_are_one_execution(pair, tally, key):
     both = pair("idempotency_wait 30s;")
     answers = []
-    threads = [threading.Thread(target=lambda n=n: answers.append(request(both[n % 2], "/a?sleep=0.2", key)), daemon=True)
+    threads = [threading.Thread(target=lambda n=n: answers.append(insist(both[n % 2], "/a?sleep=0.2", key)), daemon=True)
                for n in range(200)]
     for thread in threads:
         thread.start()

@@ -38,7 +38,7 @@ def test_an_intercepted_503_still_releases(nginx, tally, tmp_path, key):
                       proxy_pass http://127.0.0.1:{tally.port}; }}
         location = /err.html {{ internal; }}""")
     for n in (1, 2):
-        assert request(gateway, "/a?status=503", key).body == b"later\n"
+        assert request(gateway, "/a?status=503&h=Retry-After:1", key).body == b"later\n"
         assert tally.count("/a") == n
 
 
@@ -231,7 +231,7 @@ PAGES = {
     "an X-Accel-Redirect to one without it": ("h=X-Accel-Redirect:/page?status=404", "replayed"),
     "a 500 and a page": ("status=500&page=200", "replayed"),
     "a 500 and no page": ("status=500&page=503", "replayed"),
-    "a 503 and a page": ("status=503&page=200", "executed"),
+    "a 503 and a page": ("status=503&h=Retry-After:1&page=200", "executed"),
     "a reset and a page": ("rst=1&page=200", "outcome-unknown"),
 }
 
@@ -257,8 +257,8 @@ def test_a_second_backend_that_refuses_does_not_deny_the_first_one(nginx, tally,
     gateway = nginx(f"""
         location / {{ idempotency keys; proxy_intercept_errors on; error_page 404 = @b;
                       proxy_pass http://127.0.0.1:{tally.port}; }}
-        location @b {{ rewrite ^ /b?status=503 break; proxy_pass http://127.0.0.1:{tally.port}; }}""")
-    assert request(gateway, "/a?status=404", key).status == 503
+        location @b {{ rewrite ^ /b?status=429 break; proxy_pass http://127.0.0.1:{tally.port}; }}""")
+    assert request(gateway, "/a?status=404", key).status == 429
     assert json.loads(request(gateway, "/a?status=404", key).body)["code"] == "outcome-unknown"
     assert tally.count("/a") == tally.count("/b") == 1
 

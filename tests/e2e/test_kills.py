@@ -131,7 +131,7 @@ def test_valgrind_finds_nothing(guarded, tally, tmp_path, key):
          *gateway.command()], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         wait_until(lambda: answers(gateway), 60, "nginx under valgrind")
-        scripts = ["a", "a?status=503", "a?rst=1", "a?len=20000", "a?len=20000&chunked=1&pieces=100", "a?nobody=204",
+        scripts = ["a", "a?status=429", "a?rst=1", "a?len=20000", "a?len=20000&chunked=1&pieces=100", "a?nobody=204",
                    "a?len=9000&cut=10", "a?chunked=1&len=500&pieces=3", "a?sleep=0.2", "a?status=404"]
         for version in (1, 2):
             for n, script in enumerate(scripts * 4):

@@ -74,5 +74,5 @@ def test_what_is_nobody_s_business_does_not(stock, tally, key):
     assert request(gateway, "/a", key).same_as(first)
     for key_sent, body in (None, b"{}"), ("", b"{}"), (key, b"another"):
         assert request(gateway, "/a", key_sent, body=body).status in (400, 422)
-    assert request(gateway, "/a?status=503", key + "2").status == 503
+    assert request(gateway, "/a?status=429", key + "2").status == 429
     assert gateway.logged() == [] and tally.count() == 2

@@ -8,6 +8,7 @@ import pytest
 from harness.client import Http1, request
 from harness.gateway import settle
 from harness.load import code
+from harness.outcomes import insist
 from harness.stores import store_line
 from harness.wait import wait_until
 
@@ -53,7 +54,7 @@ def test_200_clients_spread_over_gateways_with_one_key_are_one_execution_and_one
     answers = []
 
     def ask(n):
-        answers.append(request(gateways[n % count], "/a?sleep=0.2", key))
+        answers.append(insist(gateways[n % count], "/a?sleep=0.2", key))
 
     in_threads([lambda n=n: ask(n) for n in range(200)])()
     assert tally.count("/a") == 1 and len(answers) == 200

@@ -7,6 +7,7 @@ import threading
 import pytest
 
 from harness.client import Http1, request
+from harness.outcomes import WORDS, outcome
 from harness.ports import free_port
 from harness.embedded import MODES, Service
 from harness.stores import STORE
@@ -43,6 +44,26 @@ def refused(answer, status, code):
 
 
 # what is kept
+
+
+@EACH_MODE
+def test_the_handler_has_the_last_word(serve, mode):
+    service = serve(mode)
+    assert [outcome(service, f"/a?word={word}") for word in WORDS] == WORDS
+
+
+def test_the_statuses_of_the_first_version_hold_until_rules_are_set(serve):
+    targets = [f"/a?status={status}" for status in (403, 422, 503)]
+    old, new = serve(), serve(rules=1)
+    assert [outcome(old, target) for target in targets] == ["executed", "executed", "not-executed"]
+    assert [outcome(new, target) for target in targets] == ["not-executed", "refused", "unknown"]
+
+
+def test_a_gateway_in_front_of_the_adapter_is_told_the_outcome(serve, nginx):
+    service = serve()
+    gateway = nginx(f"location / {{ idempotency keys; proxy_pass http://127.0.0.1:{service.port}; }}")
+    assert [outcome(gateway, f"/a?word={word}") for word in WORDS] == WORDS
+    assert request(service, "/a", headers=[("Idempotency-Attempt", "1")]).get("Idempotency-Outcome") == "not-executed"
 
 
 @EACH_MODE

@@ -84,16 +84,16 @@ def test_a_client_that_leaves_does_not_end_it(chain, tally, key):
 def test_no_client_passes_for_an_execution(chain, tally, key):
     """Neither with a word of its own, nor with what an earlier execution of the key was known by."""
     gateway = chain("", guard="idempotency keys; idempotency_wait 0;")
-    assert request(gateway, "/a?status=503", key).status == 503  # released
+    assert request(gateway, "/a?status=429", key).status == 429  # released
     (old,) = tally.requests[0].header("Idempotency-Execution")
     with Http1(gateway.port) as first:
-        first.send("/a?gate=g&status=503", key + "2")
+        first.send("/a?gate=g&status=429", key + "2")
         wait_until(lambda: tally.count() == 2)
         (other,) = tally.requests[1].header("Idempotency-Execution")
         for port in gateway.port, gateway.inner:
             for token in "0" * 32, "f" * 32, old, "", other[:-1], other + "0", "x" * 5000:
                 with Http1(port) as client:
-                    client.send("/a?gate=g&status=503", key + "2", headers=[("Idempotency-Execution", token)])
+                    client.send("/a?gate=g&status=429", key + "2", headers=[("Idempotency-Execution", token)])
                     assert code(client.read()) == "in-progress", token
         assert tally.count() == 2
         tally.open("g")

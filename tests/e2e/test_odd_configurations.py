@@ -121,8 +121,9 @@ def test_an_upgraded_connection_passes_and_its_key_is_told_so(nginx, key):
 def test_content_that_nginx_makes_itself_is_kept(nginx, tally, tmp_path, key, version):
     (tmp_path / "page.txt").write_text("static")
     gateway = nginx(f"root {tmp_path}; location / {{ idempotency keys; }}")
-    assert request(gateway, "/page.txt", key, version).status == 405
-    assert request(gateway, "/page.txt", key, version).replayed
+    assert request(gateway, "/page.txt", key, version).status == 405  # releases the key
+    assert request(gateway, "/none.txt", key, version).status == 404
+    assert request(gateway, "/none.txt", key, version).replayed
 
 
 ECHO = "load_module /usr/lib/nginx/modules/ngx_http_echo_module.so;"

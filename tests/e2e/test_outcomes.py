@@ -25,7 +25,7 @@ def code(response):
 
 @BOTH
 @BUFFERING
-@pytest.mark.parametrize("status", [200, 201, 202, 299, 301, 303, 307, 400, 403, 404, 409, 422, 500, 501])
+@pytest.mark.parametrize("status", [200, 201, 202, 299, 301, 303, 400, 402, 404, 406, 409, 422, 500, 501])
 def test_a_whole_answer_is_kept_and_replayed(guarded, tally, key, version, buffering, status):
     gateway = guarded(f"proxy_buffering {buffering};")
     first = request(gateway, f"/a?status={status}", key, version)
@@ -37,7 +37,7 @@ def test_a_whole_answer_is_kept_and_replayed(guarded, tally, key, version, buffe
 
 @BOTH
 @BUFFERING
-@pytest.mark.parametrize("status", [401, 408, 425, 429, 503])
+@pytest.mark.parametrize("status", [307, 401, 403, 425, 429])
 def test_a_backend_that_says_it_did_not_do_it_is_asked_again(guarded, tally, key, version, buffering, status):
     gateway = guarded(f"proxy_buffering {buffering};")
     for n in (1, 2):
@@ -166,7 +166,7 @@ def test_a_release_does_not_forget_an_earlier_attempt_in_doubt(guarded, tally, k
     """Attempt 1 is unknown, attempt 2 is refused by the backend: attempt 1 is still unknown."""
     gateway = guarded("idempotency_in_doubt retry; idempotency_fingerprint $uri;")
     request(gateway, "/a?rst=1", key)
-    assert request(gateway, "/a?status=503", key).status == 503
+    assert request(gateway, "/a?status=429", key).status == 429
     assert request(gateway, "/a", key).status == 200
     assert [r.header("Idempotency-Attempt") for r in tally.seen("/a")] == [["1"], ["2"], ["3"]]
 

@@ -29,8 +29,10 @@ def test_the_defaults_are_told(guarded):
         "prefix": "/", "guarded": True, "observed": False, "methods": ["POST", "PATCH"],
         "key": {"fields": ["Idempotency-Key"], "required": True, "syntax": "lenient", "format": "any", "min_length": 1,
                 "max_length": 255},
-        "scope_required": False, "fingerprint": {"body": "raw"}, "expires_after_seconds": 86400, "wait_seconds": 1,
-        "retry_after_seconds": 1, "not_kept_statuses": [401, 408, 425, 429, 503], "unknown_statuses": [502, 504],
+        "scope_required": False, "fingerprint": {"body": "raw"}, "expires_after_seconds": 86400, "wait_seconds": 20,
+        "retry_after_seconds": 1, "unknown_statuses": [408, 502, 503, 504], "correctable_statuses": [400, 422],
+        "not_kept_statuses": [307, 308, 401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425, 426, 428, 429, 431, 511],
+        "not_kept_with_retry_after": [503],
         "in_doubt": "reject", "store_error": "fail", "max_response_bytes": 1048576}
     assert {each["code"]: each["status"] for each in problems} == {
         "key-missing": 400, "key-invalid": 400, "key-reused": 422, "in-progress": 409, "outcome-unknown": 409,
@@ -57,6 +59,7 @@ def test_the_defaults_are_told(guarded):
     ("idempotency_retry_after 1500ms;", ["retry_after_seconds"], 2),
     ("idempotency_retryable 503;", ["not_kept_statuses"], [503]),
     ("idempotency_retryable none;", ["not_kept_statuses"], []),
+    ("idempotency_correctable 3xx;", ["correctable_statuses"], [*range(300, 307), *range(309, 400)]),
     ("idempotency_unknown 504;", ["unknown_statuses"], [504]),
     ("idempotency_in_doubt retry;", ["in_doubt"], "retry"),
     ("idempotency_in_doubt ask=/asked;", ["in_doubt"], "ask"),

@@ -35,7 +35,7 @@ def works(gateway, tally, key):
     """All that a gateway asks of a server: to execute, to replay, to release, to wait."""
     first = request(gateway, "/a", key)
     assert first.status == 200 and request(gateway, "/a", key).same_as(first)
-    assert request(gateway, "/a?status=503", key + "-b").body != request(gateway, "/a?status=503", key + "-b").body
+    assert request(gateway, "/a?status=429", key + "-b").body != request(gateway, "/a?status=429", key + "-b").body
     with Http1(gateway.port) as one, Http1(gateway.port) as other:
         one.send("/c?gate=" + key, key + "-c")
         wait_until(lambda: tally.count("/c"))

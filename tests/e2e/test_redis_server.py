@@ -47,7 +47,7 @@ def works(gateway, tally, key):
     for an answer that was there."""
     first = request(gateway, "/a", key)
     assert first.status == 200 and request(gateway, "/a", key).same_as(first)
-    assert request(gateway, "/a?status=503", key + "-b").body != request(gateway, "/a?status=503", key + "-b").body
+    assert request(gateway, "/a?status=429", key + "-b").body != request(gateway, "/a?status=429", key + "-b").body
     with Http1(gateway.port) as one, Http1(gateway.port) as other:
         one.send("/c?gate=" + key, key + "-c")
         wait_until(lambda: tally.count("/c"))
@@ -210,7 +210,7 @@ def test_without_a_right_that_is_needed_nothing_is_executed_twice_and_the_log_sa
     allow(server, [right for right in KEYS + SCRIPT + HINTS + ABOUT if right not in lacking])
     gateway = served(uri_of(server, "idem:s3cret@"))
     for _ in range(2):
-        request(gateway, "/a?status=503", key)
+        request(gateway, "/a?status=429", key)
     assert tally.count("/a") <= 1
     wait_until(lambda: "grant the user ~idem:* &idem:* +eval +evalsha +exists +getrange +set +del " in gateway.log(), 5)
 

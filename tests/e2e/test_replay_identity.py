@@ -27,7 +27,7 @@ def twice(gateway, target, key, version=1, **more):
     "chunked=1&len=5000&pieces=777", "chunked=1&len=0", "eof=1&len=100", "status=302&h=Location:/else",
     "status=500&reason=It+Broke", "h=Cache-Control:no-store&h=Cache-Control:private&h=Link:%3C/a%3E&h=Link:%3C/b%3E",
     "h=Content-Type:text/html;+charset=iso-8859-1", "h=Content-Type:application/json", "h=Last-Modified:Tue, 15 Nov"
-    " 1994 12:45:26 GMT".replace(" ", "+"), "gz=1&len=3000", "h=WWW-Authenticate:Basic&status=403",
+    " 1994 12:45:26 GMT".replace(" ", "+"), "gz=1&len=3000", "h=WWW-Authenticate:Basic&status=402",
     "reason=" + 300 * "x",
 ])
 def test_replays_are_identical(guarded, tally, key, version, buffering, script):

@@ -75,7 +75,7 @@ def in_doubt(gateway, tally, key):
 
 
 def released(gateway, tally, key):
-    request(gateway, "/a?status=503", key)
+    request(gateway, "/a?status=429", key)
 
 
 def not_kept(gateway, tally, key):

@@ -100,8 +100,8 @@ def test_what_becomes_of_a_key_is_as_behind_http(nginx, backend, key):
         return [request(gateway, target, key + target.replace("?", "-")) for _ in range(2)][1]
 
     assert second("/a?status=500").replayed
-    again = second("/a?status=503")
-    assert again.status == 503 and not again.replayed and b"attempt 1" in again.body
+    again = second("/a?status=429")
+    assert again.status == 429 and not again.replayed and b"attempt 1" in again.body
     for target, code in (("/a?status=504", "outcome-unknown"), ("/small", "response-not-kept"),
                          ("/a?die", "outcome-unknown")):
         assert json.loads(second(target).body)["code"] == code
@@ -218,7 +218,7 @@ def test_a_unary_grpc_call_is_replayed_with_its_trailers(nginx, key):
     refused, again = call(gateway, b"refuse", key + "2"), call(gateway, b"refuse", key + "2")
     assert refused[:2] == again[:2] == ("FAILED_PRECONDITION", "no money")
     assert server.attempts == ["1", "1"]
-    assert call(gateway, b"11", key)[0] == "UNKNOWN"  # 422, which gRPC has no code for
+    assert call(gateway, b"11", key)[0] == "INVALID_ARGUMENT"
     server.server.stop(0)
 
 

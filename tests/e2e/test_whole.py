@@ -75,10 +75,10 @@ def test_a_backend_that_closes_cleanly_has_its_responses_kept(nginx, key, kind):
 @BUFFERING
 def test_the_status_decides_whether_the_response_is_whole_or_not(guarded, tally, key, buffering):
     gateway = guarded(f"proxy_buffering {buffering};")
-    for status, again in ((503, 2), (502, 1), (500, 1)):
+    for status, again in ((429, 2), (502, 1), (500, 1)):
         retries = [request(gateway, f"/{status}?eof=1&status={status}", f"{key}{status}") for _ in range(2)]
         assert retries[0].status == status and tally.count(f"/{status}") == again
-        if status != 503:
+        if status != 429:
             assert code(retries[1]) == {500: "response-not-kept", 502: "outcome-unknown"}[status]
 
 

@@ -33,7 +33,7 @@ pid {dir}/nginx.pid;
 error_log {dir}/error.log info;
 worker_shutdown_timeout {shutdown};
 {main}
-events {{ worker_connections 2048; }}
+events {{ worker_connections {connections}; }}
 http {{
     client_body_temp_path {dir}/body;
     proxy_temp_path {dir}/proxy;
@@ -60,10 +60,10 @@ http {{
 class Gateway:
     """nginx with http{} and server{} as a test gives them."""
 
-    def __init__(self, directory, server, http=None, workers=2, main="", modules="", shutdown="30s"):
+    def __init__(self, directory, server, http=None, workers=2, main="", modules="", shutdown="30s", connections=2048):
         self.dir = str(directory)
         self.parts = {"server": server, "http": store_line() if http is None else http, "workers": workers, "main": main,
-                      "modules": modules, "shutdown": shutdown}
+                      "modules": modules, "shutdown": shutdown, "connections": connections}
         self.port, self.port2 = free_ports(2)
         self.allowed_alerts = []
         self.running = False

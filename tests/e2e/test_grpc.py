@@ -1,0 +1,115 @@
+"""gRPC calls, from a real client to a real server."""
+import json
+import threading
+from concurrent import futures
+
+import grpc
+import pytest
+
+from harness.wait import wait_until
+
+RETRY_POLICY = json.dumps({"methodConfig": [{"name": [{"service": "pay.Api"}], "retryPolicy": {
+    "maxAttempts": 5, "initialBackoff": "0.05s", "maxBackoff": "0.1s", "backoffMultiplier": 2,
+    "retryableStatusCodes": ["UNAVAILABLE", "RESOURCE_EXHAUSTED"]}}]})
+
+
+class Api:
+    """A message is the script of its call: the name of a status, and words that the handler looks for."""
+
+    def __init__(self):
+        self.deadlines = []
+        self.gate = threading.Event()
+        self.server = grpc.server(futures.ThreadPoolExecutor(4))
+        methods = {"Charge": grpc.unary_unary_rpc_method_handler(self.charge)}
+        self.server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler("pay.Api", methods),))
+        self.port = self.server.add_insecure_port("127.0.0.1:0")
+        self.server.start()
+
+    def charge(self, message, context):
+        status, *words = message.decode().split()
+        self.deadlines.append(context.time_remaining())
+        context.set_trailing_metadata([("idempotency-outcome", word[5:]) for word in words if word.startswith("says=")])
+        if "header" in words:
+            context.send_initial_metadata([("x-first", "1")])
+        if "slow" in words:
+            self.gate.wait(60)
+        if status != "OK" and not ("once" in words and len(self.deadlines) > 1):
+            context.abort(grpc.StatusCode[status], "backend")
+        return message
+
+
+@pytest.fixture
+def api():
+    server = Api()
+    yield server
+    server.gate.set()
+    server.server.stop(0)
+
+
+@pytest.fixture
+def connect(nginx, api):
+    channels = []
+
+    def start(extra="", retries=False):
+        gateway = nginx(f"location / {{ idempotency keys; {extra} grpc_pass grpc://127.0.0.1:{api.port}; }}")
+        channels.append(grpc.insecure_channel(f"127.0.0.1:{gateway.port2}",
+                                              [("grpc.service_config", RETRY_POLICY)] if retries else []))
+        method = channels[-1].unary_unary("/pay.Api/Charge")
+        return lambda script, key: method.future(script.encode(), 30, [("idempotency-key", key)] if key else [])
+
+    yield start
+    for channel in channels:
+        channel.close()
+
+
+def end(call):
+    """Its status, and the first word of its message."""
+    assert "idempotency-outcome" not in dict([*call.initial_metadata(), *call.trailing_metadata()])
+    return call.code().name, call.details().partition(":")[0]
+
+
+@pytest.mark.parametrize("form", ["", " header"], ids=["trailers only", "header and trailers"])
+def test_a_call_is_judged_by_its_word_and_its_grpc_status(connect, api, form):
+    call = connect()
+    released = ["UNAUTHENTICATED", "RESOURCE_EXHAUSTED", "UNAVAILABLE says=not-executed"]
+    doubted = ["UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "OK says=unknown"]
+    for number, script in enumerate({*grpc.StatusCode.__members__, *released, *doubted, "CANCELLED says=executed"}):
+        api.deadlines.clear()
+        first, retry = (end(call(script + form, f"k{number}")) for _ in range(2))
+        assert first[0] == script.split()[0]
+        assert retry == (("FAILED_PRECONDITION", "outcome-unknown") if script in doubted else first), script
+        assert len(api.deadlines) == (2 if script in released else 1), script
+
+
+def test_the_deadline_of_a_caller_is_not_the_deadline_of_the_execution(connect, api, key):
+    call = connect("idempotency_required off;")
+    impatient = call("OK slow", key)
+    wait_until(lambda: api.deadlines)
+    impatient.cancel()
+    api.gate.set()
+    assert call("OK slow", key).result() == b"OK slow"
+    assert call("OK", None).result() == b"OK"
+    guarded, unguarded = api.deadlines
+    assert (guarded is None or guarded > 3600) and unguarded < 60
+
+
+def test_own_refusals_are_grpc_statuses_with_a_message(connect, api):
+    call = connect("idempotency_wait 0; idempotency_max_response 100;")
+    running = call("OK slow", "running")
+    wait_until(lambda: api.deadlines)
+    large = "OK " + "x" * 200
+    call(large, "large").result()
+    assert end(call("OK", None)) == ("INVALID_ARGUMENT", "key-missing")
+    assert end(call("OK", "a b")) == ("INVALID_ARGUMENT", "key-invalid")
+    assert end(call("OK", "running")) == ("INVALID_ARGUMENT", "key-reused")
+    assert end(call("OK slow", "running")) == ("UNAVAILABLE", "in-progress")
+    assert end(call(large, "large")) == ("ALREADY_EXISTS", "response-not-kept")
+    assert end(connect("idempotency_scope $http_x_id required;")("OK", "k")) == ("UNAUTHENTICATED", "scope-missing")
+    assert not running.done()
+
+
+@pytest.mark.parametrize("status,wanted,calls", [("RESOURCE_EXHAUSTED", ("OK", ""), 2),
+                                                 ("UNAVAILABLE", ("FAILED_PRECONDITION", "outcome-unknown"), 1)])
+def test_a_retry_policy_repeats_only_what_was_not_executed(connect, api, key, status, wanted, calls):
+    assert end(connect(retries=True)(status + " once", key)) == wanted
+    assert len(api.deadlines) == calls
