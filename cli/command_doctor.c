@@ -46,10 +46,12 @@ static const struct argp_child children[] = {{&store_place_argp, 0, NULL, 0}, {0
 static const struct argp argp = {
 	options,
 	parse,
-	"[STORE|FILE]",
+	"[STORE|FILE|URL]",
 	"Looks for what is wrong with a store, or with each store of an nginx.conf, or could be: a line "
 	"each, with "
-	"the cure. A key is written to a store, and removed; nothing else is changed.\vExits with 0 if there "
+	"the cure. Given an nginx.conf, or the http:// URL of a status page, it reports the scopes that the "
+        "running nginx has warned of. A key is written to a store, and removed; nothing else is "
+        "changed.\vExits with 0 if there "
 	"is no "
 	"problem, 1 if there is one, and 3 if a store cannot be used.",
 	children,
@@ -89,6 +91,8 @@ command_doctor(int argc, char **argv)
 	what = arguments.store.uri;
 	if (what[0] == '/' || what[0] == '.' || strchr(what, ':') == NULL)
 		doctor_nginx(&findings, arguments.nginx, what, arguments.store.timeout_ms);
+	else if (strncmp(what, "http://", 7) == 0 || strncmp(what, "https://", 8) == 0)
+		doctor_scopes_of_page(&findings, what, arguments.store.timeout_ms);
 	else
 		doctor_store(&findings, what, arguments.store.timeout_ms);
 	if (findings.unusable > 0)

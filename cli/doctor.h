@@ -39,4 +39,8 @@ void doctor_redis(struct findings *findings, const char *uri, uint64_t timeout_m
 /* All stores of a configuration. */
 void doctor_nginx(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms);
 
+/* The scopes that a running nginx has warned of: asked of its master process, or of its status page. */
+void doctor_scopes_of_master(struct findings *findings, const char *pid_file);
+void doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeout_ms);
+
 #endif

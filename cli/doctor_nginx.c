@@ -140,6 +140,31 @@ take_dump(struct findings *findings, FILE *out, uint64_t timeout_ms)
 		found_problem(findings, "declare one: idempotency_store NAME URI;", "no store is declared");
 }
 
+/* "pid FILE;" leads to the nginx that runs with this configuration. */
+static void
+take_scopes(struct findings *findings, FILE *out)
+{
+	size_t cap = 0;
+	char *line = NULL;
+	const char *pid_file = NULL;
+
+	rewind(out);
+	while (pid_file == NULL && getline(&line, &cap, out) != -1) {
+		char *at = line;
+		const char *name = next_word(&at);
+
+		if (name != NULL && strcmp(name, "pid") == 0)
+			pid_file = next_word(&at);
+	}
+	if (pid_file != NULL && pid_file[0] == '/')
+		doctor_scopes_of_master(findings, pid_file);
+	else
+		found_warning(findings, "give the URL of its status page",
+		              "no line \"pid /PATH;\" leads to the running nginx, so its scopes were not "
+		              "looked at");
+	free(line);
+}
+
 /* ---- all ---- */
 
 static void
@@ -151,6 +176,7 @@ look(struct findings *findings, const char *nginx, const char *path, uint64_t ti
 	take_errors(findings, errors);
 	if (code == 0) {
 		found_ok(findings, "nginx takes %s", path);
+		take_scopes(findings, out);
 		take_dump(findings, out, timeout_ms);
 	} else {
 		findings->unusable++;

@@ -30,6 +30,7 @@ executable('idem', [
     'doctor_redis.c',
     'doctor_redis_cluster.c',
     'doctor_redis_sentinel.c',
+    'doctor_scopes.c',
     'encryption.c',
     'filter.c',
     'flight.c',

@@ -53,6 +53,8 @@ module_sources = files(
   'ngx_http_idempotency_policy_location.c',
   'ngx_http_idempotency_record.c',
   'ngx_http_idempotency_replay.c',
+  'ngx_http_idempotency_scope.c',
+  'ngx_http_idempotency_scope_warnings.c',
   'ngx_http_idempotency_send.c',
   'ngx_http_idempotency_status.c',
   'ngx_http_idempotency_status_counters.c',

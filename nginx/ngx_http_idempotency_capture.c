@@ -73,6 +73,8 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
         return ngx_http_idempotency_next_header_filter(r);
     }
 
+    ngx_http_idempotency_watch_scope(r, ctx);
+
     /* an error page or an X-Accel-Redirect comes after the upstream has ended */
 
     ctx->upstreamed = (r->upstream && r->upstream->cleanup);

@@ -221,6 +221,10 @@ ngx_http_idempotency_guard(ngx_conf_t *cf,
         return NGX_CONF_ERROR;
     }
 
+    if (ngx_http_idempotency_add_watch(cf, conf) != NGX_OK) {
+        return NGX_CONF_ERROR;
+    }
+
     return ngx_http_idempotency_check(cf, conf);
 }
 

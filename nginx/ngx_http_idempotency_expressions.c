@@ -11,10 +11,11 @@
 static ngx_int_t ngx_http_idempotency_find_headers(ngx_conf_t *cf,
     ngx_http_idempotency_key_t *key, ngx_str_t *text);
 static ngx_uint_t ngx_http_idempotency_is_name(u_char ch);
-static void ngx_http_idempotency_check_names(ngx_conf_t *cf,
+static ngx_uint_t ngx_http_idempotency_check_names(ngx_conf_t *cf,
     ngx_command_t *cmd, ngx_str_t *text);
 static void ngx_http_idempotency_warn_of_name(ngx_conf_t *cf,
     ngx_command_t *cmd, ngx_str_t *name, ngx_str_t *rest);
+static ngx_uint_t ngx_http_idempotency_names_cookie(ngx_str_t *text);
 static void ngx_http_idempotency_pointer_cleanup(void *data);
 static char *ngx_http_idempotency_add_pointer(ngx_conf_t *cf,
     ngx_command_t *cmd, struct idem_body_rules *rules, ngx_str_t *value);
@@ -54,7 +55,7 @@ ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         return NGX_CONF_ERROR;
     }
 
-    ngx_http_idempotency_check_names(cf, cmd, &value[1]);
+    (void) ngx_http_idempotency_check_names(cf, cmd, &value[1]);
 
     lcf->key = ngx_http_idempotency_compile_key(cf, &value[1]);
 
@@ -201,16 +202,18 @@ ngx_http_idempotency_is_name(u_char ch)
 /*
  * A variable's name ends at "-" and ".": "$http_x-id" and "$arg_x.id" are not
  * what they look like, but a text that all requests share.  Whoever means it
- * writes braces.
+ * writes braces.  Returns whether it has warned.
  */
 
-static void
+static ngx_uint_t
 ngx_http_idempotency_check_names(ngx_conf_t *cf, ngx_command_t *cmd,
     ngx_str_t *text)
 {
-    u_char     *p, *last;
-    ngx_str_t   name, rest;
+    u_char      *p, *last;
+    ngx_str_t    name, rest;
+    ngx_uint_t   warned;
 
+    warned = 0;
     last = text->data + text->len;
 
     for (p = text->data; p < last; p++) {
@@ -249,7 +252,10 @@ ngx_http_idempotency_check_names(ngx_conf_t *cf, ngx_command_t *cmd,
         rest.len = p + 1 - rest.data;
 
         ngx_http_idempotency_warn_of_name(cf, cmd, &name, &rest);
+        warned = 1;
     }
+
+    return warned;
 }
 
 
@@ -368,11 +374,31 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
                            &value[1]);
     }
 
-    ngx_http_idempotency_check_names(cf, cmd, &value[1]);
+    if (!ngx_http_idempotency_check_names(cf, cmd, &value[1])
+        && ngx_http_idempotency_names_cookie(&value[1]))
+    {
+        ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
+                           "a cookie in \"idempotency_scope\" directive: when "
+                           "the backend renews it, a retry is executed again; "
+                           "take the account from \"auth_request\" "
+                           "(docs/callers.md)");
+    }
 
     lcf->scope = ngx_http_idempotency_compile_key(cf, &value[1]);
 
     return lcf->scope ? NGX_CONF_OK : NGX_CONF_ERROR;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_names_cookie(ngx_str_t *text)
+{
+    char  *p;
+
+    p = (char *) text->data;
+
+    return strcasestr(p, "$cookie_") || strcasestr(p, "${cookie_")
+           || strcasestr(p, "$http_cookie") || strcasestr(p, "${http_cookie}");
 }
 
 
@@ -395,7 +421,7 @@ ngx_http_idempotency_set_expression(ngx_conf_t *cf, ngx_command_t *cmd,
 
     value = cf->args->elts;
 
-    ngx_http_idempotency_check_names(cf, cmd, &value[1]);
+    (void) ngx_http_idempotency_check_names(cf, cmd, &value[1]);
 
     *cv = ngx_http_idempotency_compile(cf, &value[1]);
 

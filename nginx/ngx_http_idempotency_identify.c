@@ -87,6 +87,7 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         ctx->key.len = key.len;
     }
 
+    ctx->scope = scope;
     ctx->has_id = 1;
 
     return NGX_OK;

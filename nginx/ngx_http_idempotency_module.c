@@ -97,7 +97,9 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
 
     ngx_http_idempotency_check_order(cf);
 
-    if (ngx_http_idempotency_add_zone(cf) != NGX_OK) {
+    if (ngx_http_idempotency_add_zone(cf) != NGX_OK
+        || ngx_http_idempotency_prepare_warnings(cf, mcf) != NGX_OK)
+    {
         return NGX_ERROR;
     }
 

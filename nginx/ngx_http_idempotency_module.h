@@ -21,6 +21,7 @@
  *     ngx_http_idempotency_identify.c    whose key it is, and which
  *     ngx_http_idempotency_token*.c      the caller that a bearer token names:
  *                                        see ngx_http_idempotency_token.h
+ *     ngx_http_idempotency_scope*.c      scopes that will not hold
  *     ngx_http_idempotency_execute.c     what the backend is told, and how it is awaited
  *     ngx_http_idempotency_nested.c      an execution that meets its own claim
  *     ngx_http_idempotency_body.c        the request's body, hashed while it arrives
@@ -178,6 +179,29 @@ typedef struct {
 } ngx_http_idempotency_store_t;
 
 
+typedef enum {
+    NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES = 0,
+    NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY,
+    NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED,
+    NGX_HTTP_IDEMPOTENCY_WARNINGS
+} ngx_http_idempotency_warning_e;
+
+
+/* What was seen of the scopes of one guarded location. */
+typedef struct ngx_http_idempotency_watch_s  ngx_http_idempotency_watch_t;
+
+struct ngx_http_idempotency_watch_s {
+    ngx_http_idempotency_watch_t    *next;
+    ngx_str_t                        server;
+    ngx_str_t                        location;
+    ngx_atomic_t                    *said;     /* shared: one for each warning */
+
+    /* a worker's own */
+    ngx_uint_t                       executions;
+    ngx_uint_t                       empty;    /* of those in this window */
+};
+
+
 /* An expression for the key, or for whose it is. */
 typedef struct {
     ngx_http_complex_value_t         value;
@@ -201,6 +225,13 @@ typedef struct {
                                        /* ngx_http_idempotency_verifier_t * */
     ngx_array_t                      token_vars;
                                         /* ngx_http_idempotency_token_var_t */
+
+    /* warnings about scopes */
+    ngx_http_idempotency_watch_t    *watches;
+    ngx_shm_t                        said;
+    ngx_fd_t                         doctor;
+    ngx_int_t                        host;     /* indices of variables */
+    ngx_int_t                        server_name;
 
     /* the values of directives that were not given */
     ngx_http_idempotency_key_t      *key;
@@ -237,6 +268,7 @@ typedef struct {
     ngx_http_idempotency_key_t      *scope;
     ngx_uint_t                       scope_required;
     ngx_http_idempotency_verifier_t *verifier; /* NULL: no tokens */
+    ngx_http_idempotency_watch_t    *watch;
 
     ngx_http_complex_value_t        *fingerprint;
     ngx_http_complex_value_t        *label;    /* NULL: none */
@@ -321,6 +353,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_http_idempotency_nested_t   *nested;   /* looks for one around it */
     struct idem_claim               *outer;    /* that claim */
     struct idem_id                   id;
+    ngx_str_t                        scope;
     ngx_str_t                        label;
     ngx_str_t                        key;      /* if it may be asked about */
 
@@ -585,6 +618,17 @@ ngx_int_t ngx_http_idempotency_check_token(ngx_http_request_t *r,
     ngx_http_idempotency_token_refusal_t *refusal);
 ngx_int_t ngx_http_idempotency_challenge(ngx_http_request_t *r,
     ngx_http_idempotency_result_e result);
+
+/* scope: one that will not hold */
+
+ngx_int_t ngx_http_idempotency_add_watch(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
+ngx_int_t ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf);
+void ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_warn(ngx_http_request_t *r,
+    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind);
 
 /* body */
 

@@ -202,6 +202,8 @@ void ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,
 
 void ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_main_conf_t *mcf);
+void ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_main_conf_t *mcf);
 void ngx_http_idempotency_metrics(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_main_conf_t *mcf, ngx_uint_t open);
 

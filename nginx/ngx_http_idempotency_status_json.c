@@ -67,6 +67,9 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
         }
     }
 
+    ngx_http_idempotency_print(text, "],\"scope_warnings\":[");
+    ngx_http_idempotency_json_warnings(text, mcf);
+
     ngx_http_idempotency_print(text, "]}\n");
 }
 
