@@ -9,6 +9,7 @@ The words after a fence say what an example is, and so how it is tested:
     console                               "$ " commands are run; what they print is compared, "…" is anything
     c program NAME                        a whole program: compiled with warnings as errors
     sql NAME, python program NAME         run by the test of its page, test_transaction.py
+    LANGUAGE recipe NAME                  run with real servers by tests/e2e/test_caller_recipes.py
     sh by-hand                            not run, because it changes the machine; its syntax is checked
     log                                   a line that the sources can write
     text                                  no example: a formula, a drawing, a syntax
@@ -19,7 +20,7 @@ import re
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 KINDS = re.compile(
     r"nginx (main|http|server|location)( gateway| refused| warned)?|console|c program \S+\.c|"
-    r"sql \S+\.sql|python program \S+\.py|sh by-hand|log|text")
+    r"sql \S+\.sql|python program \S+\.py|\w+ recipe \S+|sh by-hand|log|text")
 
 
 class Fence:

@@ -29,7 +29,7 @@ def test_every_example_says_what_it_is(page):
         assert KINDS.fullmatch(fence.info), f"{fence}: what is ```{fence.info}? See tests/docs/fences.py"
 
 
-@examples("nginx", lambda fence: fence.words[-1] not in ("refused", "warned"))
+@examples("nginx", lambda fence: fence.words[-1] not in ("refused", "warned") and fence.words[1] != "recipe")
 def test_a_configuration_is_taken_without_a_warning(fence, tmp_path):
     code, said = nginx_test(fence.words[1], fence.text, tmp_path)
     assert code == 0, said

@@ -1,0 +1,155 @@
+"""The recipes of docs/callers.md, as they stand there, with the real frameworks."""
+import base64
+import json
+import os
+import pathlib
+import re
+import shutil
+import socket
+import subprocess
+import sys
+import types
+import uuid
+
+import pytest
+
+from harness.client import request
+from harness.gateway import ROOT
+from harness.ports import free_port
+from harness.status import LOCATION, status, store
+from harness.stores import store_line
+from harness.tokens import Signer, bearer, publish
+from harness.wait import wait_until
+
+APPS = pathlib.Path(__file__).parent / "apps"
+RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/callers.md").read_text("utf-8"), re.M | re.S))
+
+
+@pytest.fixture
+def recipe(nginx):
+    """A gateway with the named recipe, in which each of changes is replaced."""
+
+    def start(name, backend, changes=None, server="", **parts):
+        text = RECIPES[name]
+        for old, new in {":9000": f":{backend.port}", **(changes or {})}.items():
+            assert old in text
+            text = text.replace(old, new)
+        http, inside = re.fullmatch(r"(.*)server \{\s*listen 8080;(.*)\}\n", text, re.S).groups()
+        return nginx(inside + server + LOCATION, http=store_line() + http, **parts)
+
+    return start
+
+
+@pytest.fixture
+def application(tmp_path):
+    """Runs a file of apps/, with the recipe that its line "RECIPE NAME" asks for."""
+    processes = []
+
+    def start(name):
+        path, port = tmp_path / name, free_port()
+        path.write_text(re.sub(r"^\S+ RECIPE (\S+)\n", lambda found: RECIPES[found[1]], (APPS / name).read_text(), flags=re.M))
+        if path.suffix == ".js":
+            for file in APPS.glob("package*.json"):
+                shutil.copy(file, tmp_path)
+            subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=tmp_path, check=True)
+        command = {".py": [sys.executable], ".rb": ["ruby"], ".js": ["node"], ".php": ["php", "-S", f"127.0.0.1:{port}"]}
+        process = subprocess.Popen([*command[path.suffix], path], cwd=tmp_path,
+                                   env=dict(os.environ, PORT=str(port), NODE_PATH="/usr/share/nodejs"))
+        processes.append(process)
+
+        def listens():
+            assert process.poll() is None
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", port)) == 0
+
+        wait_until(listens, 120, name)
+        return types.SimpleNamespace(port=port, process=process)
+
+    yield start
+    for process in processes:
+        process.kill()
+        process.wait()
+
+
+def cookies(response):
+    return [("Cookie", "; ".join(field.split(";")[0] for field in response.all("Set-Cookie")))]
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("name", ["rails_app.rb", "flask_app.py", "django_app.py", "express_app.js", "php_app.php", "laravel_app.php"])
+def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, application, key, name):
+    app = application(name)
+    gateway = recipe("sessions.conf", app, server=f"""location /by-cookie {{ idempotency keys; idempotency_scope $http_cookie;
+        proxy_set_header Host $host; proxy_pass http://127.0.0.1:{app.port}/charges; }}""")
+
+    def login(user):
+        return cookies(request(app, f"/login?user={user}", method="GET", body=None))
+
+    def two_tries(target):
+        session = login("alice")
+        first = request(gateway, target, key, headers=session)
+        assert first.status == 201 and first.all("Set-Cookie") and cookies(first) != session
+        return first, request(gateway, target, key, headers=cookies(first))
+
+    first, again = two_tries("/charges")
+    assert again.replayed and again.body == first.body and not again.all("Set-Cookie")
+    assert request(gateway, "/charges", key, headers=login("alice")).body == first.body
+    other = request(gateway, "/charges", key, headers=login("bob"))
+    assert other.status == 201 and other.body != first.body
+    assert request(gateway, "/charges", key, headers=[("X-Account", "alice")]).status == 401
+
+    first, again = two_tries("/by-cookie")  # what the recipe prevents
+    assert again.status == 201 and again.body != first.body
+    assert [(each["location"], each["code"]) for each in status(gateway)["scope_warnings"]] == [("/by-cookie", "cookie-renewed")]
+
+
+@pytest.mark.sweep
+def test_opaque_tokens_of_one_caller_have_one_scope(recipe, application, tally, key, tmp_path):
+    oauth = application("oauth_server.py")
+    (tmp_path / "introspect.js").write_text(RECIPES["introspect.js"])
+    gateway = recipe("introspection.conf", tally, {":9001": f":{oauth.port}", "/var/lib/nginx": str(tmp_path), "200 30s": "200 1h",
+                                                   "introspect.js": f"{tmp_path}/introspect.js"},
+                     modules="load_module /usr/lib/nginx/modules/ngx_http_js_module.so;")
+
+    def token(client, lifetime=600):
+        headers = [("Authorization", "Basic " + base64.b64encode(f"{client}:secret".encode()).decode()),
+                   ("Content-Type", "application/x-www-form-urlencoded")]
+        form = f"grant_type=client_credentials&lifetime={lifetime}".encode()
+        return json.loads(request(oauth, "/oauth/token", body=form, headers=headers).body)["access_token"]
+
+    def pay(token):
+        return request(gateway, "/charges", key, headers=bearer(token))
+
+    new, unseen, old = token("alice"), token("alice"), token("alice", 5)
+    first = pay(old)
+    assert first.status < 300 and tally.seen("/charges")[0].body == b"{}"
+    wait_until(lambda: pay(old).status == 401, what="the end of the token")
+    assert pay(new).replayed and pay(new).body == first.body
+    assert json.loads(request(oauth, "/asked", method="GET", body=None).body) == [old, new]
+    for bad in (old, "unknown", new + "&x=1"):
+        assert pay(bad).all("WWW-Authenticate") == ['Bearer error="invalid_token"']
+    assert request(gateway, "/charges", key).status == 401
+    assert not pay(token("bob")).replayed
+    cached = [file.read_bytes() for file in (tmp_path / "tokens").iterdir()]
+    assert cached and not any(new.encode() in text for text in cached)
+    oauth.process.kill()
+    oauth.process.wait()
+    assert pay(new).replayed and pay(unseen).status == 500 and tally.count() == 2
+
+
+@pytest.mark.parametrize("name", ["limit.conf", "limit_account.conf"])
+def test_one_caller_cannot_use_up_the_store(recipe, tally, tmp_path, name):
+    signer = Signer("HS256")
+    changes = {"10r/s": "1r/m"}
+    if name == "limit.conf":
+        changes["/etc/idem/jwks.json"] = str(publish(tmp_path / "jwks.json", signer.jwk))
+    gateway = recipe(name, tally, changes, f"""location = /whoami {{ proxy_pass_request_body off;
+        proxy_set_header Content-Length ""; proxy_pass http://127.0.0.1:{tally.port}/whoami?h=X-Account:$cookie_user; }}""")
+
+    def pay(user):
+        headers = [*bearer(signer.token(sub=user)), ("Cookie", f"user={user}")]
+        return request(gateway, "/charges?status=201", str(uuid.uuid4()), headers=headers).status
+
+    assert [pay("greedy") for _ in range(30)] == [201] * 21 + [429] * 9
+    assert sum(store(gateway)["operations"]["claim"]["outcomes"].values()) == 21
+    assert pay("alice") == 201
