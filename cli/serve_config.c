@@ -475,6 +475,8 @@ put_main(FILE *out, const struct serve *serve, const char *dir)
 	/* What it cuts off is in doubt: by default a reload, or an end, waits for all requests. */
 	if (serve->shutdown_timeout != NULL)
 		(void)fprintf(out, "worker_shutdown_timeout %s;\n", serve->shutdown_timeout);
+	/* A core dump would hold tokens, responses and keys. */
+	(void)fputs("worker_rlimit_core 0;\n", out);
 	(void)fputs("error_log stderr notice;\n", out);
 	if (dir != NULL)
 		(void)fprintf(out, "pid \"%s/nginx.pid\";\n", dir);
