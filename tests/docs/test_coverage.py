@@ -128,6 +128,14 @@ def test_links_lead_somewhere(page):
             assert anchor in anchors(str(target.resolve().relative_to(ROOT))), f"{page}: {link}"
 
 
+def test_each_threat_names_tests_that_exist():
+    rows = re.findall(r"^\| .*", read("docs/guarantees.md").split("\n## Threats\n")[1].split("\n## ")[0], re.M)[1:]
+    assert len(rows) > 10
+    for row in rows:
+        named = re.findall(r"`(test_\w+\.py)::(\w+)`", row)
+        assert named and all(f"def {test}(" in read("tests/e2e/" + name) for name, test in named), row
+
+
 @pytest.mark.parametrize("page", pages())
 def test_files_that_are_named_exist(page):
     for name in re.findall(r"`((?:tests|src|include|nginx|demo|docs|scripts)/[\w./-]+)`", prose(page)):
