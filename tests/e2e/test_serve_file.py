@@ -133,6 +133,7 @@ OPTIONS = {
     "upstream": ("http://one:1", "http://unix:/two", "server one:1;", "server unix:/two;"),
     "listen": ("81", "127.0.0.1:82", 'listen "81";', 'listen "127.0.0.1:82";'),
     "store": ("lmdb:/one", "memory:", 'idempotency_store keys "lmdb:/one";', 'idempotency_store keys "memory:";'),
+    "token": ("/one", "/two issuer=a", 'idempotency_token "/one";', 'idempotency_token "/two" "issuer=a";'),
     "guard": ("/one", "/two", 'location "/one" {', 'location "/two" {'),
     "scope": ("$http_one", "$http_two required", 'idempotency_scope "$http_one";', 'idempotency_scope "$http_two" required;'),
     "set": ("ttl=1h", "idempotency_ttl=2h", "idempotency_ttl 1h;", "idempotency_ttl 2h;"),
