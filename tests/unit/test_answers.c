@@ -136,7 +136,7 @@ static void
 every_status_has_words(void **state)
 {
 	(void)state;
-	for (int status = IDEM_E_FORKED; status <= IDEM_PENDING; status++)
+	for (int status = IDEM_E_ENCRYPTED; status <= IDEM_PENDING; status++)
 		assert_string_not_equal(idem_strerror(status), "unknown status");
 	assert_string_equal(idem_strerror(99), "unknown status");
 }
