@@ -12,9 +12,11 @@ import json
 import os
 import pathlib
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import textwrap
 import threading
 import time
@@ -61,13 +63,13 @@ def results_in(report: pathlib.Path) -> Iterator[Result]:
             yield test["name"], test["result"] in ("OK", "EXPECTEDFAIL")
 
 
-def run_tests(part: Part, environment: Mapping[str, str], log: pathlib.Path) -> list[Result]:
+def run_tests(part: Part, environment: Mapping[str, str], log: pathlib.Path, scratch: str) -> list[Result]:
     if part.kind == "command":
         trouble = call(part.arguments, environment, log)
         return [(trouble or part.name, trouble is None)]
     if part.kind == "pytest":
         report = log.with_suffix(".xml")
-        command = [sys.executable, "-m", "pytest", "-q", f"--junit-xml={report}", *part.arguments]
+        command = [sys.executable, "-m", "pytest", "-q", f"--junit-xml={report}", f"--basetemp={scratch}", *part.arguments]
     else:
         report = pathlib.Path(part.arguments[0], "meson-logs", f"{part.name}.json")
         # Several parts use one build, so none may change it.
@@ -104,7 +106,10 @@ class Run:
     def run(self, part: Part, ports: str, trouble: str | None) -> list[Result]:
         log, began = self.logs / f"{part.name}.log", time.monotonic()
         environment = {"IDEM_BUILD": str(self.build), "IDEM_STORE": part.store, "IDEM_PORTS": ports, **part.setting.environment}
-        results = [(trouble, False)] if trouble else run_tests(part, environment, log)
+        scratch = tempfile.mkdtemp(prefix="idem-test-")
+        results = [(trouble, False)] if trouble else run_tests(part, environment, log, scratch)
+        if all(passed for _, passed in results):  # else the servers' logs in it are wanted
+            shutil.rmtree(scratch, ignore_errors=True)
         print(f"==== {part.name} ({time.monotonic() - began:.0f} s)\n{log.read_text(errors='replace')}", flush=True)
         return [(f"{part.name} {name}", passed) for name, passed in results]
 
