@@ -4,6 +4,8 @@ import os
 import re
 import subprocess
 
+import pytest
+
 from fences import ROOT, read
 from machine import BUILD
 
@@ -39,6 +41,7 @@ def test_make_install_puts_everything_where_the_page_says(tmp_path):
     assert f"-L{tmp_path}{prefix}/{libdir}" in flags and f"-I{tmp_path}{prefix}/include" in flags
 
 
+@pytest.mark.sweep
 def test_a_prefix_counts_after_a_build_for_another_one(tmp_path):
     run("/usr/bin/meson", "setup", "--prefix=/usr/local", tmp_path / "build", cwd=ROOT)
     # all but the compiling

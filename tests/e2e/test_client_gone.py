@@ -2,7 +2,7 @@
 import pytest
 
 from harness.client import Http1, Http2, request
-from harness.gateway import owner_of_upstream, settle
+from harness.gateway import owner_of_upstream
 from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
 
@@ -100,7 +100,7 @@ def test_while_nginx_makes_a_response_of_the_answer(nginx, tally, tmp_path, key,
     leaver.send(uri, key)
     wait_until(lambda: tally.count(asked_for) == 1)
     leaver.leave()
-    settle(0.1)  # for nginx to hear of it
+    gateway.wait_until_idle()
     tally.open("g")
     retry = request(gateway, uri, key)
     assert retry.status == status and retry.replayed and tally.count(path) == 1
@@ -119,7 +119,7 @@ def test_during_the_commit(guarded, tally, key, how):
     tally.open("g")
     wait_until(lambda: not asks_backend(gateway, tally), what="the whole answer")
     leaver.leave()
-    settle(0.1)
+    gateway.wait_until_idle()
     server.thaw()
     response = request(gateway, "/a?gate=g&len=100000", key)
     assert response.replayed and len(response.body) == 100000 and tally.count("/a") == 1
@@ -156,9 +156,10 @@ def test_a_replay_that_is_cancelled_leaves_its_connection_whole(guarded, key):
     gateway.reload()  # a worker that has had no such piece of memory gives it back to the system at once
     with Http2(gateway.port2) as client:
         stream = client.send("/a?len=20000000", key)
-        settle(0.5)  # nobody reads: the socket is full
+        client.wait_for_response()
+        gateway.wait_until_idle()  # nobody reads: the socket is full
         client.reset_stream(stream)
-        settle(0.2)
+        gateway.wait_until_idle()
         later = client.read(client.send("/b", f"{key}-b"))
     assert later.status == 200 and b"/b" in later.body
 

@@ -16,11 +16,13 @@ import time
 import pytest
 
 from harness.client import Http1, request
+from harness.counts import counts
 from harness.embedded import Service
 from harness.gateway import alive, settle
 from harness.idem import idem, uri
 from harness.load import Load, code, key_of, target_of
 from harness.outcomes import insist
+from harness.status import LOCATION, wait_for_waiters
 from harness.stores import store_directory, store_line
 from harness.wait import wait_until
 from test_idem import AS_ROOT
@@ -61,6 +63,7 @@ def executions(tally):
 
 @BOTH
 @pytest.mark.parametrize("quick", [True, False])
+@pytest.mark.each_store
 def test_responses_are_replayed_byte_for_byte_after_a_restart(guarded, tally, key, version, quick):
     gateway = guarded()
     firsts = [request(gateway, "/a?" + script, f"{key}-{n}", version) for n, script in enumerate(SCRIPTS)]
@@ -72,6 +75,7 @@ def test_responses_are_replayed_byte_for_byte_after_a_restart(guarded, tally, ke
     assert tally.count("/a") == len(SCRIPTS)
 
 
+@pytest.mark.each_store
 def test_all_else_that_a_record_says_is_said_after_a_restart(guarded, tally, key):
     gateway = guarded("idempotency_max_response 10k;")
     request(gateway, "/a", key)
@@ -145,6 +149,7 @@ def killed_and_started(gateway, tally, keys):
     gateway.start()
 
 
+@pytest.mark.each_store
 def test_what_was_executing_is_in_progress_for_its_lease_and_then_unknown(guarded, tally, key):
     gateway = guarded("idempotency_lease 3s; idempotency_wait 0;")
     keys = [f"{key}-{n}" for n in range(8)]
@@ -175,10 +180,12 @@ def test_a_duplicate_that_comes_after_the_kill_waits_for_the_end_of_the_lease(gu
     assert answer_to(gateway, "/a?gate=g", key) == "outcome-unknown" and tally.count("/a") == 1
 
 
-def test_100_kills_of_all_of_nginx_under_load_lose_no_answer_and_execute_nothing_twice(guarded, tally):
+@pytest.mark.each_store
+@counts("kills", 20, 100)
+def test_kills_of_all_of_nginx_under_load_lose_no_answer_and_execute_nothing_twice(guarded, tally, kills):
     gateway = guarded("idempotency_lease 500ms; idempotency_wait 200ms;", http=store_line(size="128m"))
     load, chooser = Load([gateway]), random.Random(7)
-    for _ in range(100):
+    for _ in range(kills):
         settle(chooser.uniform(0, 0.2))
         gateway.kill()
         gateway.start()
@@ -219,11 +226,12 @@ def final(client, n):
 def pair(guarded, tmp_path):
     def start(extra=""):
         line = store_line(size="32m", directory=str(tmp_path))
-        return guarded(extra, http=line), guarded(extra, http=line)
+        return guarded(extra, LOCATION, http=line), guarded(extra, LOCATION, http=line)
 
     return start
 
 
+@pytest.mark.each_store
 def test_what_one_nginx_has_executed_the_other_replays(pair, tally, key):
     both = pair()
     for n in range(20):
@@ -271,7 +279,7 @@ def wake_up(one, other, tally, key):
     join_first = in_threads([lambda: ask(one)])
     wait_until(lambda: tally.count("/a") > before, what="the execution to begin")
     join_other = in_threads([lambda: ask(other)])
-    settle(0.1)
+    wait_for_waiters(other, 1)
     assert not answers
     tally.open(gate)
     join_first()
@@ -310,10 +318,11 @@ def test_when_one_nginx_is_killed_the_other_goes_on(pair, tally, key):
     assert tally.count("/a") == 1 and tally.count("/b") == 2
 
 
-def test_30_kills_of_one_nginx_under_load_are_not_noticed_at_the_other(pair, tally):
+@counts("times", 10, 30)
+def test_kills_of_one_nginx_under_load_are_not_noticed_at_the_other(pair, tally, times):
     one, other = pair("idempotency_lease 500ms; idempotency_wait 200ms;")
     load, chooser = Load([one, other]), random.Random(7)
-    for _ in range(30):
+    for _ in range(times):
         settle(chooser.uniform(0, 0.2))
         one.kill()
         one.start()
@@ -327,7 +336,8 @@ def test_30_kills_of_one_nginx_under_load_are_not_noticed_at_the_other(pair, tal
 
 
 @pytest.mark.disk_only
-def test_two_nginx_and_a_service_share_a_directory_whichever_is_killed(pair, tally, tmp_path):
+@counts("times", 10, 30)
+def test_two_nginx_and_a_service_share_a_directory_whichever_is_killed(pair, tally, tmp_path, times):
     one, other = pair("idempotency_lease 500ms; idempotency_wait 200ms;")
     service = Service(tmp_path, "pool", uri(one) + "&timeout=5s").start()
     load, chooser, over, answers = Load([one, other]), random.Random(7), threading.Event(), {}
@@ -338,7 +348,7 @@ def test_two_nginx_and_a_service_share_a_directory_whichever_is_killed(pair, tal
                 answers[n] = request(service, "/a", f"service-{n}")
 
     join = in_threads([ask_the_service])
-    for _ in range(30):
+    for _ in range(times):
         settle(chooser.uniform(0, 0.2))
         victim = chooser.choice([one, other, service])
         victim.kill()
@@ -351,7 +361,7 @@ def test_two_nginx_and_a_service_share_a_directory_whichever_is_killed(pair, tal
     assert not load.wrong, (load.wrong[:5], [line for each in (one, other) for line in each.log().splitlines() if "idempotency store" in line])
     for gateway in (one, other):
         ask_all_again(gateway, load, executions(tally))
-    assert len(answers) > 30
+    assert len(answers) > times
     for n, answer in answers.items():
         again = request(other, "/a", f"service-{n}")
         assert answer.status == 201 and again.replayed and again.body == answer.body, n
@@ -361,10 +371,11 @@ def test_two_nginx_and_a_service_share_a_directory_whichever_is_killed(pair, tal
 # Ended in the middle of work: gateway.stop() looks for workers that died of a signal
 
 
-def test_30_quick_stops_under_load_end_each_worker_in_order(guarded, tally):
+@counts("times", 10, 30)
+def test_quick_stops_under_load_end_each_worker_in_order(guarded, tally, times):
     gateway = guarded("idempotency_lease 500ms; idempotency_wait 200ms;")
     load, chooser = Load([gateway]), random.Random(7)
-    for _ in range(30):
+    for _ in range(times):
         settle(chooser.uniform(0.02, 0.1))
         gateway.stop()
         gateway.start()

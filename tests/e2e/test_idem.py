@@ -26,6 +26,7 @@ from harness.wait import wait_until
 
 CLI = os.path.join(ROOT, "cli")
 WITH_A_STORE = pytest.mark.durable_only
+WITHOUT_A_STORE = pytest.mark.memory_only("the command line alone")
 AS_ROOT = pytest.mark.parametrize("root", [True] if os.geteuid() == 0 else [])  # nobody else can make it wrong
 COMMANDS = ("copy", "doctor", "forget", "get", "init", "key", "list", "purge", "resolve", "serve", "stats", "verify")
 
@@ -34,17 +35,20 @@ COMMANDS = ("copy", "doctor", "forget", "get", "init", "key", "list", "purge", "
 
 
 @pytest.mark.parametrize("command", COMMANDS)
+@WITHOUT_A_STORE
 def test_each_command_says_what_it_takes(command):
     text = idem(command, "--help")
     assert f"Usage: idem {command}" in text and len(text.splitlines()) > 4
 
 
+@WITHOUT_A_STORE
 def test_the_help_lists_all_commands():
     assert {line.split()[0] for line in idem("--help").splitlines() if line.startswith("  ")} == set(COMMANDS)
     assert re.fullmatch(r"idem \d+\.\d+\.\d+\n", idem("--version"))
 
 
 @pytest.mark.parametrize("command", COMMANDS)
+@WITHOUT_A_STORE
 def test_help_may_be_asked_for_as_one_does_elsewhere(command):
     assert idem("help", command) == idem(command, "--help")
 
@@ -60,10 +64,12 @@ def completed(*words):
 
 
 @pytest.mark.parametrize("command", COMMANDS)
+@WITHOUT_A_STORE
 def test_the_completion_knows_each_option(command):
     assert set(completed(command, "--")) == options_of(command)
 
 
+@WITHOUT_A_STORE
 def test_the_completion_finds_the_directory_of_a_store(tmp_path):
     (tmp_path / "idem-keys").mkdir()
     assert completed("list", "--store", "lmdb", ":", f"{tmp_path}/id") == [f"{tmp_path}/idem-keys"]
@@ -100,15 +106,18 @@ def zsh():
 
 
 @pytest.mark.parametrize("command", COMMANDS)
+@WITHOUT_A_STORE
 def test_the_completion_of_zsh_knows_each_option(zsh, command):
     expected = options_of(command)
     assert zsh(f"idem {command} --", r"(?<![\w-])--[a-z0-9-]+", expected) == expected
 
 
+@WITHOUT_A_STORE
 def test_the_completion_of_zsh_knows_each_command(zsh):
     assert zsh("idem ", r"^(\w+) +-- ", {*COMMANDS, "help"}) == {*COMMANDS, "help"}
 
 
+@WITHOUT_A_STORE
 def test_the_man_page_knows_each_option_and_is_well_formed():
     run = subprocess.run(["man", "--warnings", "-l", f"{CLI}/idem.1"], capture_output=True, text=True, check=True,
                          env=dict(os.environ, MANWIDTH="200", MAN_KEEP_FORMATTING="", LC_ALL="C.UTF-8"))
@@ -151,6 +160,7 @@ def test_the_man_page_knows_each_option_and_is_well_formed():
     (("resolve", "-s", "lmdb:/nowhere", "key"), "Say --done FILE or --retry"),
     (("resolve", "-s", "lmdb:/nowhere", "--retry", "--done", "-", "key"), "Say --done FILE or --retry"),
 ])
+@WITHOUT_A_STORE
 def test_wrong_arguments_are_told_with_what_would_be_right(words, said):
     idem(*words, code=2, env={"IDEM_STORE_URI": ""})
     assert said in idem.said
@@ -158,6 +168,7 @@ def test_wrong_arguments_are_told_with_what_would_be_right(words, said):
 
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("words", [("--nonsense",), ("--timeout",), ("one", "two", "three", "four")])
+@WITHOUT_A_STORE
 def test_each_command_refuses_what_it_does_not_know(command, words):
     idem(command, *words, code=2, env={"IDEM_STORE_URI": "lmdb:/nowhere"})
     assert f"`idem {command} --help'" in idem.said or f"`idem {command} --usage'" in idem.said
@@ -174,17 +185,20 @@ def test_each_command_refuses_what_it_does_not_know(command, words):
 ])
 @pytest.mark.parametrize("command", [("get", "key"), ("list",), ("stats",), ("verify",), ("forget", "--yes", "key"),
                                      ("purge", "--older", "0", "--yes"), ("resolve", "--retry", "--yes", "key")])
+@WITHOUT_A_STORE
 def test_a_store_that_cannot_be_used_is_told_with_the_cure(command, where, said):
     idem(command[0], "--store", where, *command[1:], code=3)
     assert said in idem.said, idem.said
 
 
+@WITHOUT_A_STORE
 def test_nothing_is_made_where_no_store_is(tmp_path):
     idem("list", "--store", f"lmdb:{tmp_path}/keys", code=3)
     idem("list", "--store", f"lmdb:{tmp_path}", code=3)
     assert os.listdir(tmp_path) == []
 
 
+@WITHOUT_A_STORE
 def test_new_keys_are_uuids_and_differ():
     keys = {idem("key").strip() for _ in range(20)}
     assert len(keys) == 20
@@ -195,6 +209,7 @@ def test_new_keys_are_uuids_and_differ():
 
 
 @WITH_A_STORE
+@pytest.mark.each_store
 def test_what_is_recorded_is_shown(guarded, key):
     gateway = guarded()
     store = Store(gateway)
@@ -255,6 +270,7 @@ def test_who_gives_an_id_for_a_key_is_told(guarded, key):
 
 
 @WITH_A_STORE
+@pytest.mark.each_store
 def test_keys_are_listed_by_what_they_are(guarded, tally):
     gateway = guarded()
     store = Store(gateway)
@@ -602,6 +618,7 @@ def test_no_response_tells_the_terminal_what_to_do(guarded):
 
 
 @WITH_A_STORE
+@pytest.mark.each_store
 def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, tally, key):
     gateway = guarded()
     store = Store(gateway)
@@ -616,6 +633,7 @@ def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, 
 
 
 @WITH_A_STORE
+@pytest.mark.each_store
 def test_a_request_that_was_executed_gets_the_response_that_is_given(guarded, tally, key, tmp_path):
     gateway = guarded()
     store = Store(gateway)
@@ -689,6 +707,7 @@ def test_only_doubt_is_resolved(guarded, tally, key):
 
 
 @WITH_A_STORE
+@pytest.mark.each_store
 def test_what_is_forgotten_is_executed_again(guarded, tally, key):
     gateway = guarded()
     store = Store(gateway)
@@ -715,6 +734,7 @@ def test_what_runs_is_forgotten_only_by_who_says_so(guarded, tally, key):
 
 
 @WITH_A_STORE
+@pytest.mark.each_store
 def test_many_are_forgotten_at_once_but_none_that_runs(guarded, tally):
     gateway = guarded()
     store = Store(gateway)

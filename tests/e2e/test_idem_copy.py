@@ -35,6 +35,7 @@ def pair(guarded):
     return gateways + tuple(Store(gateway) for gateway in gateways)
 
 
+@pytest.mark.each_store
 def test_what_was_executed_before_is_replayed_after(pair, tally):
     before, after, old, new = pair
     first = [request(before, f"/a?status=201&h=X-One:{n}&len={n}", f"key-{n}") for n in range(20)]
@@ -204,6 +205,7 @@ def test_the_bar_is_of_those_that_are_asked_for(pair):
     assert totals <= {b"100"}, bar
 
 
+@pytest.mark.sweep
 def test_all_of_many_are_copied_while_more_come(pair, tally):
     before, after, old, new = pair
     for n in range(1500):

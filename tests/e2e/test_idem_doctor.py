@@ -33,6 +33,7 @@ def has(lines, text):
 
 
 @pytest.mark.durable_only
+@pytest.mark.each_store
 def test_a_store_that_works_has_no_problem_and_keeps_its_keys(guarded):
     gateway = guarded()
     store = Store(gateway)

@@ -10,6 +10,7 @@ import threading
 import pytest
 
 from harness.client import Http1, Http2, request
+from harness.counts import counts
 from harness.gateway import rss_bytes
 from harness.stores import ON_SERVER, store_line
 from harness.tools import verify
@@ -20,7 +21,8 @@ MANY = 30000 if ON_SERVER else 100000
 
 
 @pytest.mark.parametrize("policy", ["reject", "retry"])
-def test_200_sigkills_under_load_change_no_answer_and_lose_no_block(guarded, tally, policy):
+@counts("kills", 40, 200)
+def test_sigkills_under_load_change_no_answer_and_lose_no_block(guarded, tally, policy, kills):
     gateway = guarded(f"idempotency_lease 500ms; idempotency_wait 2s; idempotency_in_doubt {policy};", workers=4,
                       http=store_line(size="16m"))
     gateway.allowed_alerts.append(r"exited on signal 9")
@@ -48,16 +50,17 @@ def test_200_sigkills_under_load_change_no_answer_and_lose_no_block(guarded, tal
     for thread in threads:
         thread.start()
     chooser = random.Random(7)
-    for first in range(0, 200 * 50, 50):
+    for first in range(0, kills * 50, 50):
         victim = chooser.choice(gateway.workers())
         os.kill(victim, signal.SIGKILL)
         wait_until(lambda: victim not in (workers := gateway.workers()) and len(workers) == 4)
+    first += 500  # keys that no kill has left in doubt
     wait_until(lambda: len(answers) > 500, 60, "enough answers")
     stop.set()
     for thread in threads:
         thread.join(60)
     assert not changed and len(answers) > 500
-    assert gateway.log().count("exited on signal 9") == 200
+    assert gateway.log().count("exited on signal 9") == kills
     assert verify(gateway) > 500
     for key, body in random.Random(1).sample(sorted(answers.items()), 200):
         assert request(gateway, "/a", key).body == body

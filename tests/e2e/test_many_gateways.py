@@ -6,9 +6,9 @@ import time
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import settle
 from harness.load import code
 from harness.outcomes import insist
+from harness.status import LOCATION, wait_for_waiters
 from harness.stores import store_line
 from harness.wait import wait_until
 
@@ -21,7 +21,7 @@ HOW_MANY = pytest.mark.parametrize("count", [2, 4])
 def many(guarded, tmp_path):
     def start(count, extra=""):
         line = store_line(directory=str(tmp_path))
-        return [guarded(extra, http=line) for _ in range(count)]
+        return [guarded(extra, LOCATION, http=line) for _ in range(count)]
 
     return start
 
@@ -89,7 +89,8 @@ def test_waiters_at_all_other_gateways_are_woken(many, tally, key):
 
     client = executing(gateways[0], tally, key)
     join = in_threads([lambda g=g: wait(g) for g in gateways * 10])
-    settle(0.5)
+    for gateway in gateways:
+        wait_for_waiters(gateway, 10)
     assert not stamps
     opened = time.monotonic()
     tally.open("g")
@@ -125,7 +126,7 @@ def test_a_duplicate_that_waits_when_the_executing_gateway_is_killed_learns_that
     one, other = many(2, "idempotency_lease 1s; idempotency_wait 30s;")
     client, answers = executing(one, tally, key), []
     join = in_threads([lambda: answers.append(request(other, "/a?gate=g", key))] * 5)
-    settle(0.2)
+    wait_for_waiters(other, 5)
     one.kill()
     client.close()
     join()

@@ -8,6 +8,7 @@ import pytest
 from harness.client import Http1, request
 from harness.gateway import settle
 from harness.load import PatientLoad, code
+from harness.status import LOCATION, wait_for_waiters
 from harness.stores import line_to, own_server
 from harness.wait import wait_until
 from harness.wire import Island, Wire, islands_are_allowed
@@ -90,7 +91,7 @@ def served(guarded):
     """A gateway over the server. It has one worker, since each notices for itself that the server is back."""
 
     def start(server, extra="", **more):
-        return guarded(extra, FREE, http=line_to(server, **more), workers=1)
+        return guarded(extra, FREE + LOCATION, http=line_to(server, **more), workers=1)
 
     return start
 
@@ -149,6 +150,7 @@ def descriptors(gateway):
 # At each point of a request's life
 
 
+@pytest.mark.each_store
 def test_before_the_claim_a_request_is_refused_in_time_and_not_executed(served, tally, key, outage):
     gateway = served(outage.server)
     request(gateway, "/a", key + "-before")
@@ -178,6 +180,7 @@ def test_before_the_claim_a_request_passes_where_that_is_wanted(served, tally, k
     wait_until(lambda: request(gateway, "/a", key).replayed, 5)
 
 
+@pytest.mark.each_store
 def test_between_claim_and_completion_the_client_gets_its_answer_and_later_so_does_a_retry(served, tally, key, outage):
     gateway = served(outage.server, "idempotency_lease 20s; idempotency_wait 0;")
     client = executing(gateway, tally, key)
@@ -200,7 +203,7 @@ def test_an_outage_that_is_over_before_the_completion_is_not_noticed(served, tal
     gateway = served(outage.server, "idempotency_lease 20s; idempotency_wait 0;")
     client = executing(gateway, tally, key)
     outage.begin()
-    settle(0.6)
+    refused_in_time(gateway, "/b", key + "-b")
     outage.end()
     recovered(gateway, key)
     tally.open("g")
@@ -214,14 +217,14 @@ def test_while_a_duplicate_waits_it_is_refused_or_gets_the_first_ones_answer(ser
     one, other = served(outage.server, line), served(outage.server, line)
     client = executing(one, tally, key)
     join = in_thread(lambda: request(other, "/a?gate=g", key))
-    settle(0.2)
+    wait_for_waiters(other, 1)
     outage.begin()
-    settle(0.2)
+    other.wait_until_idle()
     tally.open("g")
     first = client.read()
     client.close()
     free(other)
-    settle(0.6)
+    refused_in_time(other, "/b", key + "-b")
     outage.end()
     answer = join()
     assert code(answer) == "store-unavailable" or (answer.replayed and answer.same_as(first))
@@ -244,7 +247,8 @@ def test_during_a_replay_it_is_refused_or_whole_and_never_half(served, tally, ke
 
     joins = [in_thread(replay) for _ in range(4)]
     for _ in range(2):
-        settle(0.1)
+        wait_until(lambda: 200 in others, what="a replay")
+        others.clear()
         outage.begin()
         wait_until(lambda: 503 in others, what="the outage to be noticed")
         outage.end()
@@ -290,11 +294,11 @@ def test_under_load_outages_lose_no_answer_and_execute_nothing_twice(served, tal
     load = PatientLoad([served(outage.server, "idempotency_lease 10s;") for _ in range(2)], clients=4)
     load.go_on()
     for _ in range(2):
+        refused = load.refused
         outage.begin()
-        settle(0.7)
+        wait_until(lambda: load.refused > refused, what="the outage to be noticed")
         outage.end()
         load.go_on()
-    assert load.refused, "nobody noticed the outages"
     load.end(tally)
     outage.server.stop()
 
@@ -338,6 +342,7 @@ def test_a_server_that_forgets_all_is_used_anew(served, tally, key):
     server.stop()
 
 
+@pytest.mark.each_store
 def test_a_full_server_takes_no_new_keys_and_keeps_what_it_has_promised(served, tally, key, server):
     gateway = served(server, "idempotency_wait 0;")
     done = request(gateway, "/b", key)
@@ -380,7 +385,7 @@ def test_over_a_wire_of_200_ms_all_is_as_it_was_but_for_the_time(served, tally, 
         assert request(other, f"/b?len={n}", f"{key}-{n}").replayed
     client = executing(one, tally, key)
     join = in_thread(lambda: request(other, "/a?gate=g", key))
-    settle(0.5)
+    wait_for_waiters(other, 1)
     tally.open("g")
     first = client.read()
     again, seconds = timed(join)

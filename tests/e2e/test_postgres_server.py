@@ -6,6 +6,7 @@ from harness.gateway import settle
 from harness.load import PatientLoad, code
 from harness.postgres import Pooler, Postgres, Standby
 from harness.ports import free_port
+from harness.status import LOCATION, wait_for_waiters
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
@@ -22,7 +23,7 @@ def server():
 @pytest.fixture
 def served(guarded):
     def start(uri, extra="", **more):
-        return guarded(extra, http=f'idempotency_store keys "{uri}";', **more)
+        return guarded(extra, LOCATION, http=f'idempotency_store keys "{uri}";', **more)
 
     return start
 
@@ -40,7 +41,7 @@ def works(gateway, tally, key):
         one.send("/c?gate=" + key, key + "-c")
         wait_until(lambda: tally.count("/c"))
         other.send("/c?gate=" + key, key + "-c")
-        settle(0.2)
+        wait_for_waiters(gateway, 1)
         tally.open(key)
         assert other.read().same_as(one.read())
     assert tally.count("/a") == 3 and tally.count("/c") == 1
@@ -189,7 +190,8 @@ def test_a_standby_that_takes_over_under_load_has_all_that_was_acknowledged(serv
     load.go_on()
     # what it still takes would be lost with it
     primary.lose_standbys()
-    settle(0.5)
+    wait_until(lambda: primary.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'") != "0",
+               what="a commit that no standby has")
     primary.kill()
     wait_until(lambda: load.refused, what="somebody to notice")
     standby.promote()

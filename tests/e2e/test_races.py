@@ -6,9 +6,11 @@ import time
 import pytest
 
 from harness.client import Http1, Http2, request
-from harness.gateway import settle
 from harness.outcomes import insist
+from harness.status import LOCATION, wait_for_waiters
 from harness.wait import wait_until
+
+pytestmark = pytest.mark.each_store
 
 
 def together(n, work):
@@ -28,7 +30,7 @@ def together(n, work):
     return results
 
 
-@pytest.mark.parametrize("round_", range(10))
+@pytest.mark.parametrize("round_", [0, *(pytest.param(n, marks=pytest.mark.sweep) for n in range(1, 10))])
 def test_200_clients_with_one_key_are_one_execution_and_one_body(guarded, tally, key, round_):
     gateway = guarded("idempotency_wait 30s;", workers=4)
     answers = together(200, lambda i: insist(gateway, "/race?sleep=0.2", key, 1 + (i % 10 == 0)))
@@ -64,7 +66,7 @@ def test_the_conflict_may_be_a_429(guarded, tally, key):
 @pytest.mark.parametrize("version", [1, 2])
 def test_a_waiting_duplicate_is_woken_on_every_worker(guarded, tally, key, version):
     """More waiters than workers, so that some of them wait on another worker than the first."""
-    gateway = guarded("idempotency_wait 30s;", workers=4)
+    gateway = guarded("idempotency_wait 30s;", LOCATION, workers=4)
     waiters, stamps = 16, []
     with Http1(gateway.port) as first:
         first.send("/a?gate=g", key)
@@ -78,7 +80,7 @@ def test_a_waiting_duplicate_is_woken_on_every_worker(guarded, tally, key, versi
         threads = [threading.Thread(target=wait, daemon=True) for _ in range(waiters)]
         for thread in threads:
             thread.start()
-        settle(0.5)
+        wait_for_waiters(gateway, waiters)
         assert not answers
         opened = time.monotonic()
         tally.open("g")
@@ -115,21 +117,21 @@ def test_waiters_that_leave_leave_nothing_behind(guarded, tally, key):
             client.reset()
         with Http2(gateway.port2) as client:
             client.reset_stream(client.send("/a?gate=g", key))
-        settle(0.2)
+        gateway.wait_until_idle()
         tally.open("g")
         assert first.read().status == 200
     assert request(gateway, "/a?gate=g", key).replayed and tally.count("/a") == 1
 
 
 def test_waiters_of_a_released_key_become_executions_one_after_another(guarded, tally, key):
-    gateway = guarded("idempotency_wait 30s;")
+    gateway = guarded("idempotency_wait 30s;", LOCATION)
     with Http1(gateway.port) as first:
         first.send("/a?gate=g&status=429", key)
         wait_until(lambda: tally.count("/a"))
         threads = [threading.Thread(target=request, args=(gateway, "/a?gate=g&status=429", key), daemon=True) for _ in range(3)]
         for thread in threads:
             thread.start()
-        settle(0.3)
+        wait_for_waiters(gateway, 3)
         assert tally.count("/a") == 1
         tally.open("g")
         assert first.read().status == 429

@@ -1,15 +1,15 @@
 """A Redis cluster: each key is where its slot is, also while slots move and masters change."""
 import re
-import threading
+import time
 
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import settle
+from harness.counts import counts
 from harness.idem import idem
 from harness.load import PatientLoad
 from harness.redis import Cluster, linked
-from harness.status import LOCATION, store
+from harness.status import LOCATION, store, wait_for_waiters
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.redis_only
@@ -58,32 +58,30 @@ def test_the_page_shows_the_server_that_will_be_full_first(guarded, cluster):
             master.cli("CONFIG", "SET", "maxmemory", "0")
 
 
-def asked_of(cluster):
-    return sum(times(master, "evalsha") for master in cluster.masters())
+def asked_of(masters):
+    return sum(times(master, "evalsha") for master in masters)
 
 
 def test_a_duplicate_that_waits_is_woken_wherever_the_key_is(guarded, tally, key, cluster):
-    one, other = (guarded("idempotency_wait 30s;", http=cluster.line(), workers=1) for _ in range(2))
-    answers, clients = [], []
+    """One after the other, so that each has just begun to wait: it would ask by itself only after a second."""
+    one, other = (guarded("idempotency_wait 30s;", LOCATION, http=cluster.line(), workers=1) for _ in range(2))
+    masters, asked, late = cluster.masters(), 0, []
     for n in range(20):
-        clients.append(Http1(one.port))
-        clients[-1].send("/a?gate=g", f"{key}-{n}")
-    wait_until(lambda: tally.count("/a") == 20)
-    threads = [threading.Thread(target=lambda n=n: answers.append(request(other, "/a?gate=g", f"{key}-{n}")), daemon=True)
-               for n in range(20)]
-    for thread in threads:
-        thread.start()
-    asked, before = asked_of(cluster), None
-    while asked != before:  # some are still on their way
-        settle(0.5)
-        asked, before = asked_of(cluster), asked
-    tally.open("g")
-    firsts = [client.read() for client in clients]
-    for thread in threads:
-        thread.join(30)
-    assert {a.body for a in answers} == {f.body for f in firsts} and len(answers) == 20 and tally.count("/a") == 20
+        with Http1(one.port) as first, Http1(other.port) as duplicate:
+            first.send(f"/a?gate={n}", f"{key}-{n}")
+            wait_until(lambda: tally.count("/a") == n + 1)
+            duplicate.send(f"/a?gate={n}", f"{key}-{n}")
+            wait_for_waiters(other, 1)
+            before = asked_of(masters)
+            tally.open(str(n))
+            answer, answered = first.read(), time.monotonic()
+            assert duplicate.read().same_as(answer)
+            late.append(time.monotonic() - answered)
+            asked += asked_of(masters) - before
+    # each master has a third of the keys
+    assert tally.count("/a") == 20 and sorted(late)[-3] < 0.4, late
     # a completion and an answer for each: nobody had to ask in vain
-    assert asked_of(cluster) - asked <= 2 * 20 + 5
+    assert asked <= 2 * 20 + 5
 
 
 def test_a_slot_that_is_on_its_way_is_found_at_both_ends(guarded, tally, key, cluster):
@@ -109,14 +107,13 @@ def test_a_slot_that_is_on_its_way_is_found_at_both_ends(guarded, tally, key, cl
     assert target.cli("EXISTS", name) == "1" and tally.count("/a") == 2
 
 
-def test_while_slots_move_under_load_no_answer_is_lost_and_nothing_executed_twice(guarded, tally, cluster):
+@counts("slots", 100, 1000)
+def test_while_slots_move_under_load_no_answer_is_lost_and_nothing_executed_twice(guarded, tally, cluster, slots):
     load = PatientLoad([guarded(http=cluster.line()) for _ in range(2)], clients=4)
     load.go_on()
     masters = cluster.masters()
     for source, target in zip(masters, masters[1:]):
-        cluster.settle()
-        cluster.manage("reshard", cluster.address(source), "--cluster-from", source.cli("CLUSTER", "MYID"),
-                       "--cluster-to", target.cli("CLUSTER", "MYID"), "--cluster-slots", "1000")
+        cluster.move(slots, source, target)
     load.go_on()
     load.end(tally)
 
@@ -138,14 +135,13 @@ def test_when_a_master_is_killed_under_load_its_replica_takes_over_and_nothing_i
     master = cluster.masters()[0]
     # what it still takes would be lost with it
     master.lose_replicas()
-    settle(0.5)
+    wait_until(lambda: load.refused, what="a write that no replica has")
     master.kill()
     wait_until(lambda: len(cluster.masters()) == 3, 30, "the replica to take over")
     # it comes back as the replica that the new master lacks
     master.start()
     load.go_on()
     load.end(tally)
-    assert load.refused, "nobody noticed"
 
 
 def test_what_wait_replicas_cannot_keep_is_told(guarded, key, cluster):

@@ -2,7 +2,6 @@
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import settle
 from harness.load import PatientLoad, code
 from harness.redis import Watched, caught_up, linked
 from harness.wait import wait_until
@@ -25,11 +24,10 @@ def test_when_the_master_is_killed_under_load_gateways_follow_and_no_acknowledge
     master = watched.master()
     # what it still takes would be lost with it
     master.lose_replicas()
-    settle(0.5)
+    wait_until(lambda: load.refused, what="a write that no replica has")
     master.kill()
     wait_until(lambda: watched.master() not in (None, master), 30, "another master")
     load.go_on()
-    assert load.refused, "nobody noticed"
     load.end(tally)
 
 

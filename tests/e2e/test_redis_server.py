@@ -7,7 +7,6 @@ import time
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import settle
 from harness.idem import idem
 from harness.load import code
 from harness.redis import Redis, linked
@@ -52,7 +51,7 @@ def works(gateway, tally, key):
         one.send("/c?gate=" + key, key + "-c")
         wait_until(lambda: tally.count("/c"))
         other.send("/c?gate=" + key, key + "-c")
-        settle(0.2)
+        gateway.wait_until_idle()
         tally.open(key)
         done = one.read()
         began = time.monotonic()

@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from harness.client import Http1, Http2, request
-from harness.gateway import alive, open_files, settle
+from harness.gateway import alive, freeze, open_files, settle, unread
 from harness.load import code
 from harness.wait import wait_until
 
@@ -45,7 +45,7 @@ def test_many_connections_in_one_turn(guarded, tally, key):
         for client in clients:  # so that each is accepted
             client.send("/warm", method="GET", body=None)
             assert client.read().status == 200
-        os.kill(worker, signal.SIGSTOP)
+        freeze(worker)
         for client, user in zip(clients, users):
             client.send(f"/a?sleep=0.1&h=X-User:{user}", key, headers=[("Authorization", user)])
         os.kill(worker, signal.SIGCONT)
@@ -92,7 +92,7 @@ def test_a_body_is_not_lost_by_what_comes_after_it(guarded, tally, key):
         client.held = True
         client.send("/a", key, body=b"x" * 100, length=False)
         client.socket.sendall(client.h2.data_to_send() + more)
-        settle(0.2)
+        gateway.wait_until_idle()
     response = request(gateway, "/a", key, body=b"x" * 100)
     assert response.status == 200 and tally.count("/a") == 1
     assert tally.seen("/a")[0].body == b"x" * 100
@@ -168,9 +168,10 @@ def test_responses_that_come_together_stay_apart(guarded, tally, key):
         for uri, client in clients.items():
             client.send(uri, keys[uri])
         wait_until(lambda: tally.count() == len(keys), what="the executions")
-        os.kill(worker, signal.SIGSTOP)
+        freeze(worker)
         tally.open("go")
-        settle(0.3)
+        wait_until(lambda: unread(worker, tally.port) == len(keys) and tally.ended >= len(keys) - 1,
+                   what="the answers; of the long one, its beginning")
         os.kill(worker, signal.SIGCONT)
         answers = {uri: client.read() for uri, client in clients.items()}
     again = {uri: request(gateway, uri, keys[uri]) for uri in keys}
@@ -191,9 +192,9 @@ def test_a_client_that_leaves_in_the_turn_of_its_response(guarded, tally, key, h
     with (Http2(gateway.port2) if second else Http1(gateway.port)) as client:
         stream = client.send("/a?gate=go&status=201&reason=Fine&len=9", key)
         wait_until(lambda: tally.count("/a") == 1, what="the execution")
-        os.kill(worker, signal.SIGSTOP)
+        freeze(worker)
         tally.open("go")
-        settle(0.2)
+        wait_until(lambda: tally.ended == 1, what="the answer")
         if how == "reset_stream":
             client.reset_stream(stream)
         elif how == "half-close":
@@ -202,7 +203,6 @@ def test_a_client_that_leaves_in_the_turn_of_its_response(guarded, tally, key, h
             client.reset()
         else:
             client.close()
-        settle(0.1)
         os.kill(worker, signal.SIGCONT)
         if how == "half-close":
             answer = client.read()
@@ -246,9 +246,9 @@ def test_a_long_response_to_nobody_leaves_no_connection(guarded, tally, key, buf
     with Http1(gateway.port) as client:
         client.send("/a?gate=go&len=400000", key)
         wait_until(lambda: tally.count("/a") == 1, what="the execution")
-        os.kill(worker, signal.SIGSTOP)
+        freeze(worker)
         tally.open("go")
-        settle(0.2)
+        wait_until(lambda: unread(worker, tally.port), what="the beginning of the answer")
         client.reset()
         os.kill(worker, signal.SIGCONT)
     wait_until(lambda: sockets() == before, what="the end of the connections")

@@ -11,6 +11,7 @@ import threading
 import pytest
 
 from harness.client import Http1, request
+from harness.counts import counts
 from harness.gateway import BUILD, settle
 from harness.load import code
 from harness.ports import free_ports
@@ -298,7 +299,8 @@ def charges_by_key():
     return dict(row.split("|") for row in rows.splitlines())
 
 
-def test_500_kills_at_every_step_and_as_many_charges_as_keys(till):
+@counts("kills", 100, 500)
+def test_kills_at_every_step_and_as_many_charges_as_keys(till, kills):
     gateway, charges = till()
     answers, lock, numbers, enough = {}, threading.Lock(), itertools.count(), threading.Event()
     worker_deaths = 0
@@ -314,7 +316,7 @@ def test_500_kills_at_every_step_and_as_many_charges_as_keys(till):
     for thread in threads:
         thread.start()
     chooser = random.Random(11)
-    while charges.deaths + worker_deaths < 500:
+    while charges.deaths + worker_deaths < kills:
         if worker_deaths * 3 < charges.deaths:
             try:
                 gateway.kill_worker(chooser.choice(wait_until(gateway.workers)))
@@ -327,7 +329,7 @@ def test_500_kills_at_every_step_and_as_many_charges_as_keys(till):
         thread.join(60)
         assert not thread.is_alive()
     by_key = charges_by_key()
-    assert charges.deaths + worker_deaths >= 500 and worker_deaths > 50
+    assert charges.deaths + worker_deaths >= kills and worker_deaths > kills // 10
     assert by_key.keys() == answers.keys()
     assert not {key: ids for key, ids in by_key.items() if "," in ids}, "charged more than once"
     for key, answer in answers.items():

@@ -110,7 +110,7 @@ class Http1:
         return response
 
     def _read_chunked(self):
-        body = b""
+        body = bytearray()
         while True:
             size = self.stream.readline()
             if not size:
@@ -124,7 +124,7 @@ class Http1:
         while True:
             line = self.stream.readline()
             if line in (b"\r\n", b""):
-                return body, trailers
+                return bytes(body), trailers
             key, _, value = line.decode("latin-1").rstrip("\r\n").partition(": ")
             trailers.append((key, value))
 
@@ -244,7 +244,7 @@ class Http2:
             self._receive()
 
     def read(self, stream):
-        response = Response(0, "", [], b"")
+        response, pieces = Response(0, "", [], b""), []
         while True:
             while not self.events:
                 self._receive()
@@ -257,10 +257,11 @@ class Http2:
             elif isinstance(event, h2.events.TrailersReceived):
                 response.trailers = list(event.headers)
             elif isinstance(event, h2.events.DataReceived):
-                response.body += event.data
+                pieces.append(event.data)
             elif isinstance(event, h2.events.StreamReset):
                 raise ConnectionError("the stream was reset")
             elif isinstance(event, h2.events.StreamEnded):
+                response.body = b"".join(pieces)
                 return response
 
     def read_all(self, streams):

@@ -164,6 +164,10 @@ class Gateway:
 
         return wait_until(done, 60, "the reload")
 
+    def wait_until_idle(self):
+        """Returns when the workers have dealt with all that has reached their sockets."""
+        wait_until(lambda: all(map(is_idle, self.workers())), what="the workers to be idle")
+
     # what it says
 
     def read(self, name):
@@ -190,6 +194,21 @@ def alive(pid):
             return stat.read().rpartition(")")[2].split()[0] != "Z"
     except (ProcessLookupError, FileNotFoundError):
         return False
+
+
+def sleeps_in(pid):
+    """The function of the kernel in which a process sleeps; "0" as soon as something wakes it."""
+    with open(f"/proc/{pid}/wchan", encoding="ascii") as text:
+        return text.read()
+
+
+def freeze(pid):
+    os.kill(pid, signal.SIGSTOP)
+    wait_until(lambda: "signal" in sleeps_in(pid), what="the process to stop")
+
+
+def is_idle(pid):
+    return "poll" in sleeps_in(pid)
 
 
 def children(pid):
@@ -224,6 +243,13 @@ def owner_of_upstream(gateway, port):
     raise AssertionError("nobody is connected to the backend")
 
 
+def unread(pid, port):
+    """How many connections to that port have data, or an end, that nobody has read yet."""
+    with open(f"/proc/{pid}/net/tcp", encoding="ascii") as table:
+        rows = [line.split() for line in table.readlines()[1:]]
+    return len({row[1] for row in rows if row[2].endswith(f":{port:04X}") and not row[4].endswith(":00000000")})
+
+
 def rss_bytes(pid):
     """Memory of the process alone. Pages of a store are shared, also those that only it has touched so far."""
     with open(f"/proc/{pid}/smaps_rollup", encoding="ascii") as text:
@@ -234,5 +260,5 @@ def rss_bytes(pid):
 
 
 def settle(seconds):
-    """For promises about what does not happen: there is nothing to wait for but time."""
+    """Only where time itself is the subject: a lease, a random instant, a promise that something does not happen."""
     time.sleep(seconds)

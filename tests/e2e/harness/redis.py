@@ -12,6 +12,7 @@ import tempfile
 import redis as client
 
 from .ports import free_port
+from .postgres import place
 from .wait import wait_until
 
 
@@ -23,7 +24,7 @@ class Redis:
         self.host = host
         self.run = run
         self.environment = environment
-        self.dir = tempfile.mkdtemp(prefix="idem-test-redis-")
+        self.dir = tempfile.mkdtemp(prefix="idem-test-redis-", dir=place())
         self.socket = os.path.join(self.dir, "socket")
         self.port = free_port()
         self.options = options
@@ -198,6 +199,13 @@ class Cluster:
         wait_until(lambda: subprocess.run(["redis-cli", "--cluster", "check", self.address(self.masters()[0])],
                                           capture_output=True, timeout=60, check=False).returncode == 0,
                    what="the nodes to agree")
+
+    def move(self, slots, source, target):
+        """A hundred at a time: the time limit of manage() is for a command that hangs, not for a slow server."""
+        for left in range(slots, 0, -100):
+            self.settle()
+            self.manage("reshard", self.address(source), "--cluster-from", source.cli("CLUSTER", "MYID"),
+                        "--cluster-to", target.cli("CLUSTER", "MYID"), "--cluster-slots", str(min(left, 100)))
 
     @staticmethod
     def manage(*words):

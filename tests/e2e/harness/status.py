@@ -42,6 +42,11 @@ def wait_for_counts(gateway, expected, kind="requests"):
     wait_until(lambda: counted(gateway, kind) == expected, 5, f"{expected}; it is {counted(gateway, kind)}")
 
 
+def wait_for_waiters(gateway, count):
+    """Until so many duplicates wait for the first request with their key."""
+    wait_until(lambda: store(gateway)["waiting"] == count, what=f"{count} waiting requests")
+
+
 def samples(gateway, accept=None):
     """{(name, labels as sorted pairs): value} of what Prometheus reads, by its own parsers."""
     text = get(gateway, "/idem/metrics", accept).body.decode()

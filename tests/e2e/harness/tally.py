@@ -57,7 +57,7 @@ class Tally:
         self.bodies = {}
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
         self.port = self.listener.getsockname()[1]
-        self.open_all = False
+        self.ended = 0  # connections that it has answered and closed
         threading.Thread(target=self._accept, daemon=True).start()
 
     # what a test asks
@@ -100,6 +100,7 @@ class Tally:
             threading.Thread(target=self._serve, args=(connection,), daemon=True).start()
 
     def _serve(self, connection):
+        stream = None
         try:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if self.tls:
@@ -117,7 +118,11 @@ class Tally:
         except OSError:
             pass
         finally:
+            if stream:
+                stream.close()
             connection.close()
+            with self.lock:
+                self.ended += 1
 
     def _answer(self, connection, request, number):
         arg = request.arg
@@ -186,7 +191,7 @@ def chunk(data):
 
 def read_request(stream):
     line = stream.readline()
-    if not line:
+    if not line.endswith(b"\n"):
         return None
     method, target, _ = line.decode("latin-1").split(" ", 2)
     headers = []

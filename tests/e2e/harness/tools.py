@@ -19,10 +19,11 @@ def tool(name):
 
 
 class Server:
-    """A program that listens on a port; ended by its own process id."""
+    """A program that listens on a port; it ends together with its children."""
 
     def __init__(self, command, port, **more):
-        self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, **more)
+        self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                                        start_new_session=True, **more)
         self.port = port
         wait_until(self._listens, what=" ".join(command))
 
@@ -35,12 +36,10 @@ class Server:
             return False
 
     def stop(self):
-        self.process.terminate()
-        try:
-            self.process.wait(10)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
+        """uWSGI would take a second for an orderly end."""
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
 
 
 def store_path(gateway, name="keys"):
