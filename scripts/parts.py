@@ -47,16 +47,18 @@ LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone 
 # What takes a client's input apart.
 PARSERS = files("keys scope_and_fingerprint")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
-SANITIZED = [*files("upstreams limits reload status together microhttpd"),
+SANITIZED = [*files("upstreams limits reload status together microhttpd tokens judgement corrections grpc waiters"),
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
-OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects")
+OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens")
 # Keeps a server busy for a minute, so it does not share one with other stories.
 MILLION = "million_keys"
 
 # tests/pytest.ini describes the marks. Each story over each store is selected by exactly one of the two.
 ONCE = ["-m", "not (retold or sweep)"]
 THE_REST = ["-m", "retold or sweep"]
+# For short_or_full() in tests/support/test.h.
+FULL = {"IDEM_FULL": "1"}
 
 
 def built(directory: str, options: Sequence[str], *targets: str) -> list[Command]:
@@ -67,7 +69,7 @@ def built(directory: str, options: Sequence[str], *targets: str) -> list[Command
 def asan(build: str, *targets: str, module: str = MODULE) -> Setting:
     directory = f"{build}-asan"
     return Setting({"IDEM_NGINX": os.path.abspath("scripts/nginx-asan"), "IDEM_MODULE": f"{directory}/{module}",
-                    "IDEM_SERVICE": f"{directory}/{SERVICE}"},
+                    "IDEM_SERVICE": f"{directory}/{SERVICE}", **FULL},
                    built(directory, ["-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=1"], *targets))
 
 
@@ -113,7 +115,7 @@ def sweep(build: str) -> Iterator[Part]:
         yield Part(f"more-{store}", "pytest", ["tests/e2e", *THE_REST, "-k", f"not {MILLION}"], store=store)
     yield Part("packages", "pytest", ["tests/packages"])
     # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
-    yield Part("more-c", "meson", [build, "--suite=sweep", "--no-suite=cuts"])
+    yield Part("more-c", "meson", [build, "--suite=sweep", "--suite=counts", "--no-suite=cuts"], Setting(FULL))
     yield from sanitizers(build)
     yield from versions(build)
     yield Part("more-docs", "pytest", ["tests/docs", "tests/library", "tests/examples", *THE_REST])
@@ -129,7 +131,7 @@ def sanitizers(build: str) -> Iterator[Part]:
     for store in ("lmdb", "redis", "postgres"):
         yield Part(f"asan-{store}", "pytest", files("durable races outcomes"), asan(build), store)
     yield Part("tsan", "meson", [f"{build}-tsan", "--suite=threads"],
-               Setting(needs=built(f"{build}-tsan", ["-Db_sanitize=thread", "-Dnginx=disabled"])))
+               Setting(FULL, built(f"{build}-tsan", ["-Db_sanitize=thread", "-Dnginx=disabled"])))
 
 
 def versions(build: str) -> Iterator[Part]:

@@ -38,7 +38,7 @@ actor_request(uint64_t number, uint64_t lease_ms, uint64_t ttl_ms)
 struct idem_tag
 actor_tag(void)
 {
-	struct idem_tag tag;
+	struct idem_tag tag = {0};
 
 	if (idem_random(NULL, tag.b, sizeof tag.b) != IDEM_OK)
 		abort();

@@ -16,9 +16,9 @@
 #include "actor.h"
 
 #define CHILDREN 3
-#define KILLS 200
+#define KILLS short_or_full(40, 200)
 #define KEYS_PER_KILL 20
-#define KILLS_MAX (10 * KILLS) /* on a busy machine few live long enough to record something */
+#define KILLS_MAX 2000 /* on a busy machine few live long enough to record something */
 #define KEYS ((KILLS_MAX + 1) * KEYS_PER_KILL)
 #define LEASE_MS 1
 #define TTL_MS 100000000

@@ -68,7 +68,7 @@ foreach name : ['lmdb', 'memory', 'postgres', 'redis']
     link_with: store_tools,
     dependencies: [idem_dep, cmocka, threads],
     c_args: store_test_args),
-    suite: 'threads', timeout: 300)
+    suite: ['threads', 'counts'], timeout: 300)
 endforeach
 
 # What blocks, on a thread of its own.
@@ -96,7 +96,7 @@ foreach name : ['lmdb', 'memory', 'postgres', 'redis']
     link_with: store_tools,
     dependencies: [idem_dep, cmocka, hiredis],
     c_args: store_test_args),
-    suite: 'stores', timeout: 300)
+    suite: ['stores', 'counts'], timeout: 300)
 endforeach
 
 foreach name : ['expiry', 'full', 'places', 'refused', 'room', 'scan', 'wake']
@@ -112,7 +112,7 @@ foreach name : ['full', 'index', 'refused', 'scan']
     link_with: store_tools,
     dependencies: [idem_dep, cmocka, threads],
     c_args: store_test_args),
-    suite: 'stores', timeout: 180)
+    suite: ['stores'] + (name == 'full' ? ['sweep'] : []), timeout: 180)
 endforeach
 
 # The Redis store, over a server of its own and the faults it can have.
@@ -122,7 +122,8 @@ foreach name, seconds : {'cuts': 180, 'outage': 120, 'cells': 60, 'masters': 60,
     link_with: store_tools,
     dependencies: [idem_dep, cmocka, hiredis],
     c_args: store_test_args),
-    suite: ['stores', 'redis'], timeout: seconds, priority: name == 'cuts' ? 10 : 0)
+    suite: ['stores', 'redis'] + {'cuts': ['sweep'], 'tls': ['counts']}.get(name, []), timeout: seconds,
+    priority: name == 'cuts' ? 10 : 0)
 endforeach
 
 # The PostgreSQL store likewise.
@@ -159,7 +160,7 @@ foreach name : ['disk', 'power']
     link_args: '-Wl,--export-dynamic',
     dependencies: [idem_dep, cmocka, threads, dl],
     c_args: store_test_args),
-    suite: 'stores', timeout: 300)
+    suite: ['stores', 'counts'], timeout: 300)
 endforeach
 
 # The store once more, with points at which it can be killed.
@@ -177,7 +178,7 @@ test('memory points', executable('test_memory_points', [
   link_with: store_tools,
   dependencies: [idem_dep, cmocka, threads],
   c_args: store_test_args + ['-DIDEM_MEMORY_POINTS']),
-  suite: 'stores', timeout: 300)
+  suite: ['stores', 'counts'], timeout: 300)
 
 # Every allocation fails once.
 foreach name, functions : {'lmdb': ['malloc', 'calloc', 'strdup'], 'memory': ['malloc', 'calloc', 'realloc'],
@@ -200,7 +201,7 @@ test('postgres nomem', executable('test_postgres_nomem', 'test_postgres_nomem.c'
   link_args: '-Wl,--export-dynamic',
   dependencies: [idem_dep, cmocka],
   c_args: store_test_args),
-  suite: 'stores', timeout: 300)
+  suite: ['stores', 'sweep'], timeout: 300)
 
 # The guard over a store that fails at every one of its calls.
 test('shim', executable('test_shim', ['test_shim.c', 'shim.c'],

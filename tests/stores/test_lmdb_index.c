@@ -200,7 +200,7 @@ put_cells_that_meet(const char *path, struct place *places, size_t count)
 static void
 a_bucket_that_is_full_when_it_is_made_anew(void **state)
 {
-	struct place places[200];
+	struct place places[200] = {0};
 	struct bench bench;
 	char run[128];
 

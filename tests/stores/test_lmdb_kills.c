@@ -295,7 +295,7 @@ who_opens_a_file_that_grows_does_not_take_it_for_damaged(void **state)
 		if (writers[i] == 0)
 			_exit(grow(&world));
 	}
-	for (int i = 0; i < 2000; i++)
+	for (unsigned i = 0; i < short_or_full(100, 2000); i++)
 		if (idem_lmdb_check(&options, world.why, sizeof world.why) != IDEM_OK)
 			fail_msg("%s", world.why);
 	for (int i = 0; i < 2; i++) {

@@ -16,7 +16,7 @@
 #include "disk.h"
 #include "lmdb_world.h"
 
-#define CUTS 120
+#define CUTS short_or_full(30, 120)
 #define EVERY 7 /* steps: all of a commit's have their turn */
 #define KEYS 1500
 

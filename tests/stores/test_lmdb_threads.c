@@ -4,7 +4,7 @@
 #include "race.h"
 
 #define THREADS 4
-#define KEYS 1500
+#define KEYS short_or_full(300, 1500)
 
 static struct idem_store *
 open_store(void *world, struct idem_loop *loop)

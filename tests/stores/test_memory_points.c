@@ -26,7 +26,7 @@
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define STRIDE 5
 #else
-#define STRIDE 1
+#define STRIDE short_or_full(5, 1)
 #endif
 
 /* Until the kill; 0: none. */

@@ -4,7 +4,7 @@
 #include "server_world.h"
 
 #define THREADS 4
-#define KEYS 1000
+#define KEYS short_or_full(200, 1000)
 #define TIMEOUT_MS 20000
 
 /* What a world notes is for one thread. */
@@ -67,7 +67,7 @@ a_handle_may_be_closed_while_it_connects(void **state)
 	(void)state;
 	server_world_make_postgres(&world, NULL);
 	assert_ok(idem_poll_loop_new(&loop));
-	for (int i = 0; i < 200; i++) {
+	for (unsigned i = 0; i < short_or_full(40, 200); i++) {
 		struct idem_store *store = open_store(&world, loop);
 
 		assert_non_null(store);

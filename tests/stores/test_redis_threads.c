@@ -4,7 +4,7 @@
 #include "server_world.h"
 
 #define THREADS 4
-#define KEYS 2000
+#define KEYS short_or_full(400, 2000)
 #define TIMEOUT_MS 20000
 
 /* What a world notes is for one thread. */

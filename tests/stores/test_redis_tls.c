@@ -284,7 +284,7 @@ a_handshake_that_was_cut_off_is_begun_anew(void **state)
 			proxy_spare(proxy);
 			assert_int_equal(claim_until_answered(&scene, &request), IDEM_IN_PROGRESS);
 			scene_close(&scene);
-			after += after < every_byte_of[way] ? 1 : step;
+			after += after < every_byte_of[way] ? short_or_full(37, 1) : step;
 		}
 		assert_true(after > 800);
 	}

@@ -20,6 +20,14 @@ bytes_of(const char *text)
 	return (struct idem_bytes){text, strlen(text)};
 }
 
+/* For tests that find more the longer they run.  They are in the suite "counts", which `make sweep` runs
+ * again. */
+static inline unsigned
+short_or_full(unsigned in_short, unsigned in_full)
+{
+	return getenv("IDEM_FULL") != NULL ? in_full : in_short;
+}
+
 #define assert_ok(call) assert_int_equal((call), IDEM_OK)
 
 #endif

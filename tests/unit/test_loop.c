@@ -24,7 +24,7 @@ static void
 timers_fire_in_order_and_once(void **state)
 {
 	struct idem_loop *loop;
-	int order[8], count = 0;
+	int order[8] = {0}, count = 0;
 	struct ticker tickers[4];
 	static const uint64_t after[] = {30, 10, 20, 20};
 
