@@ -49,9 +49,9 @@ static const struct argp_option options[] = {
          "Whose keys they are; with \" required\" behind it, who leaves it empty is refused "
          "($http_authorization required)",
          1},
-	{"token", OPTION_TOKEN, "'FILE [issuer=TEXT] [audience=TEXT]'", 0,
-         "For bearer tokens that are renewed (JWTs): FILE is the issuer's JWK set, and keys belong to the "
-         "token's issuer and subject unless --scope is given",
+	{"token", OPTION_TOKEN, "FILE", 0,
+         "For JWTs that are renewed: the issuer's JWK set, also as 'FILE issuer=TEXT audience=TEXT'. Keys "
+         "then belong to a token's issuer and subject, unless --scope is given",
          1},
 	{"set", OPTION_SET, "NAME=VALUE", 0,
          "Any other directive of the guarded locations: ttl=7d for idempotency_ttl, proxy_read_timeout=5m, "
