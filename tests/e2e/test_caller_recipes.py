@@ -21,6 +21,8 @@ from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.memory_only("the recipes do not depend on the store")
+
 APPS = pathlib.Path(__file__).parent / "apps"
 RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/callers.md").read_text("utf-8"), re.M | re.S))
 
@@ -45,14 +47,15 @@ def application(tmp_path):
     """Runs a file of apps/, with the recipe that its line "RECIPE NAME" asks for."""
     processes = []
 
-    def start(name):
+    def start(name, fastcgi=False):
         path, port = tmp_path / name, free_port()
         path.write_text(re.sub(r"^\S+ RECIPE (\S+)\n", lambda found: RECIPES[found[1]], (APPS / name).read_text(), flags=re.M))
         if path.suffix == ".js":
             for file in APPS.glob("package*.json"):
                 shutil.copy(file, tmp_path)
             subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=tmp_path, check=True)
-        command = {".py": [sys.executable], ".rb": ["ruby"], ".js": ["node"], ".php": ["php", "-S", f"127.0.0.1:{port}"]}
+        php = ["php-cgi", "-b"] if fastcgi else ["php", "-S"]
+        command = {".py": [sys.executable], ".rb": ["ruby"], ".js": ["node"], ".php": [*php, f"127.0.0.1:{port}"]}
         process = subprocess.Popen([*command[path.suffix], path], cwd=tmp_path,
                                    env=dict(os.environ, PORT=str(port), NODE_PATH="/usr/share/nodejs"))
         processes.append(process)
@@ -101,6 +104,20 @@ def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, applicat
     first, again = two_tries("/by-cookie")  # what the recipe prevents
     assert again.status == 201 and again.body != first.body
     assert [(each["location"], each["code"]) for each in status(gateway)["scope_warnings"]] == [("/by-cookie", "cookie-renewed")]
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("name", ["php_app.php", "laravel_app.php"])
+def test_a_session_is_one_caller_over_fastcgi_too(recipe, application, key, tmp_path, name):
+    app, script = application(name, fastcgi=True), str(tmp_path / name)
+    gateway = recipe("sessions_fastcgi.conf", app, {"/srv/app/public/index.php": script}, f"""location /login {{
+        include /etc/nginx/fastcgi_params; fastcgi_param SCRIPT_FILENAME {script}; fastcgi_pass 127.0.0.1:{app.port}; }}""")
+    alice, bob = (cookies(request(gateway, f"/login?user={user}", method="GET", body=None)) for user in ("alice", "bob"))
+    first = request(gateway, "/charges", key, headers=alice)
+    assert first.status == 201 and cookies(first) != alice
+    again, other = (request(gateway, "/charges", key, headers=session) for session in (cookies(first), bob))
+    assert again.replayed and again.body == first.body and other.status == 201 and not other.replayed
+    assert request(gateway, "/charges", key).status == 401
 
 
 @pytest.mark.sweep
