@@ -157,6 +157,20 @@ resolve_done(struct session *session, const struct arguments *arguments, const s
 	return code;
 }
 
+/*
+ * Without a key file the response would be stored in plain text.  A file that lacks the claim's encryption
+ * key may be the wrong one, or that key may have been removed since.
+ */
+static bool
+may_record(const struct session *session, const struct idem_cell *cell)
+{
+	if (!session_tell_encrypted(session, cell))
+		return true;
+	if (session->keyring != NULL)
+		say("gateways can replay the response only if they have the first key of this key_file");
+	return session->keyring != NULL;
+}
+
 static int
 resolve(struct session *session, const struct arguments *arguments, const struct idem_id *id,
         const struct idem_cell *cell)
@@ -171,11 +185,8 @@ resolve(struct session *session, const struct arguments *arguments, const struct
 		say("it is not in doubt: it is %s", show_state(cell));
 		return EXIT_NO;
 	}
-	/* Without the gateways' key file the response would be stored in plain text. */
-	if (arguments->done != NULL && session->keyring == NULL && session_tell_encrypted(session, cell))
-		return EXIT_STORE;
 	if (arguments->done != NULL)
-		return resolve_done(session, arguments, id, cell);
+		return may_record(session, cell) ? resolve_done(session, arguments, id, cell) : EXIT_STORE;
 	return agreed(arguments->yes, "Its request was not executed, and the next retry is to be?")
 	               ? swap(session, id, cell, &nothing)
 	               : EXIT_NO;

@@ -89,6 +89,7 @@ def test_duplicates_that_wait_get_the_same_response(guarded, tally, keys, key, s
     assert all(other.replayed and other.same_as(first) for other in others) and tally.count("/pay") == 1
 
 
+@pytest.mark.each_store
 def test_a_record_whose_key_is_gone_is_never_executed_again(guarded, tally, keys):
     gateway = guarded("idempotency_store_error pass; idempotency_in_doubt retry;")
     request(gateway, PAY, "plain")
@@ -181,6 +182,7 @@ def test_workers_and_the_owner_of_the_store_need_not_read_the_file(tally, keys):
 
 
 @pytest.mark.durable_only
+@pytest.mark.each_store
 def test_a_copy_of_the_store_reveals_no_response(guarded, keys, key, tmp_path):
     gateway = guarded(LABELLED, http=keys.line())
     request(gateway, PAY, key)
@@ -248,6 +250,11 @@ def test_resolve_writes_no_response_in_plain_text(guarded, keys, key):
     keys.store(gateway)(*words, input=response)
     assert request(gateway, "/lost?drop=1", key).body == b"secret-body"
     Store(gateway)("get", key, code=3)
+
+    request(gateway, "/lost?drop=1", "other")
+    keys.write(NEW)
+    assert keys.store(gateway)("resolve", "other", *words[2:], input=response, code=None) == "resolved\n"
+    assert "only if they have the first key" in idem.said
 
 
 @pytest.mark.durable_only
