@@ -27,7 +27,7 @@ struct encrypting_store {
 	struct idem_cipher *cipher;
 	bool decrypt_only;
 	struct reporter reporter;
-	LIST_HEAD(, swap) swaps;
+	LIST_HEAD(swap_list, swap) swaps;
 };
 
 static struct encrypting_store *
