@@ -21,8 +21,12 @@ static ngx_int_t ngx_http_idempotency_output_init(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_output_range(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_chain_t **in);
+static off_t ngx_http_idempotency_output_range_end(ngx_http_request_t *r);
 static void ngx_http_idempotency_output_cut(ngx_http_idempotency_ctx_t *ctx,
     ngx_buf_t *b);
+
+
+extern ngx_module_t  ngx_http_range_body_filter_module;
 
 
 /* The header goes on later: what is there now must be there still. */
@@ -73,7 +77,11 @@ ngx_http_idempotency_output_header(ngx_http_request_t *r,
     {
         ctx->ranged = 1;
         ctx->skip = r->headers_out.content_offset;
-        ctx->rest = r->headers_out.content_length_n;
+        ctx->rest = ngx_http_idempotency_output_range_end(r) - ctx->skip;
+
+        /* the range filter would cut what is still to come a second time */
+
+        ngx_http_set_ctx(r, NULL, ngx_http_range_body_filter_module);
     }
 
     if (r->main_filter_need_in_memory || r->filter_need_in_memory
@@ -183,6 +191,26 @@ ngx_http_idempotency_output(ngx_http_request_t *r,
     }
 
     return rc;
+}
+
+
+/*
+ * Read from the range filter's "bytes FIRST-LAST/LENGTH": the chunked filter
+ * clears the length of a response that has trailers.
+ */
+
+static off_t
+ngx_http_idempotency_output_range_end(ngx_http_request_t *r)
+{
+    u_char     *p, *last;
+    ngx_str_t  *value;
+
+    value = &r->headers_out.content_range->value;
+
+    last = ngx_strlchr(value->data, value->data + value->len, '/');
+    p = ngx_strlchr(value->data, last, '-') + 1;
+
+    return ngx_atoof(p, (size_t) (last - p)) + 1;
 }
 
 

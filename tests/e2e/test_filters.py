@@ -119,8 +119,6 @@ def test_a_filter_does_to_a_guarded_answer_what_it_does_to_any(nginx, tally, tmp
     wrong = []
     for number, name in enumerate(names):
         _, kind, content_type, headers = FILTERS[name]
-        if "range" in name and (source, size) == ("length", "large"):
-            continue  # nginx itself may stop in the middle of such an answer, with or without a guard
 
         def ask(place, headers=headers, kind=kind, content_type=content_type, number=number):
             script = f"h=Content-Type:{content_type}&" + (f"h=Content-Encoding:gzip&is={kind}{size}" if kind == "gz" else f"is={kind}{size}")
@@ -157,3 +155,19 @@ def test_a_replay_has_the_charset_that_the_backend_asked_nginx_for(nginx, tally,
     first, again = (request(gateway, "/a?is=text&h=X-Accel-Charset:koi8-x", key) for _ in range(2))
     assert first.get("Content-Type") == "text/plain; charset=koi8-x" and b"\xc1" in first.body
     assert again.replayed and again.same_as(first) and again.get("X-Accel-Charset") is None
+
+
+@pytest.mark.parametrize("first,last", [(70, 5010), (70, 1_199_999), (900_000, 900_100)])
+def test_a_range_of_an_answer_that_is_too_large_is_cut_once(guarded, tally, key, first, last):
+    """Without buffering, most of the body comes after the header has gone on."""
+    gateway = guarded(f"proxy_force_ranges on; proxy_buffering off; idempotency_max_response {LIMIT};")
+    body = tally.bodies["random"] = os.urandom(1_200_000)
+    part = request(gateway, "/a?is=random", key, headers=[("Range", f"bytes={first}-{last}"), ("Connection", "close")])
+    assert part.status == 206 and part.body == body[first:last + 1]
+
+
+def test_a_range_of_an_answer_with_a_trailer_is_sent(guarded, tally, key):
+    gateway = guarded("proxy_force_ranges on; add_trailer X-Sum 1;")
+    tally.bodies["digits"] = b"0123456789"
+    part = request(gateway, "/a?is=digits", key, headers=[("Range", "bytes=2-5")])
+    assert part.status == 206 and part.body == b"2345"
