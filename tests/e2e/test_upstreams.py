@@ -138,11 +138,16 @@ class Raw:
                 self.served += 1
                 connection.sendall(self.answer)
 
+    def close(self):
+        """Wakes the thread: an accept() that goes on would serve whoever gets the descriptor next."""
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
 
 def whole_or_in_doubt(gateway, backend, key, whole):
     request(gateway, "/a", key)
     retry = request(gateway, "/a", key)
-    backend.listener.close()
+    backend.close()
     assert retry.replayed == whole and backend.served == 1
     assert whole or json.loads(retry.body)["code"] == "outcome-unknown"
 

@@ -53,7 +53,7 @@ def test_a_response_without_a_length_is_kept_if_it_is_known_to_be_whole(nginx, k
     # An executed request is not executed again, though a doubt would be.
     gateway = nginx(location(kind, backend.port, f"{kind}_buffering {buffering}; idempotency_in_doubt retry;"))
     first, retry = request(gateway, "/a", key), request(gateway, "/a", key)
-    backend.listener.close()
+    backend.close()
     assert first.status in (200, 201) and first.body == body and backend.served == 1
     if by_record if kind == "fastcgi" else by_close:
         assert retry.replayed and retry.same_as(first)
@@ -68,7 +68,7 @@ def test_a_backend_that_closes_cleanly_has_its_responses_kept(nginx, key, kind):
     backend = backend_of(kind, "application/json", HALF)
     gateway = nginx(location(kind, backend.port, "idempotency_clean_close on;"))
     first, retry = request(gateway, "/a", key), request(gateway, "/a", key)
-    backend.listener.close()
+    backend.close()
     assert retry.replayed and retry.same_as(first) and first.body == HALF and backend.served == 1
 
 
