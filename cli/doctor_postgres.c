@@ -152,6 +152,11 @@ check_server(struct findings *findings, struct postgres_server *server)
 	              "a crash of the machine loses or damages everything: set it to on");
 	check_setting(findings, server, "full_page_writes",
 	              "a crash of the machine can damage pages: set it to on");
+	if (server->rival)
+		found_problem(
+			findings,
+			"stop it, or make it a standby: a gateway that reaches it alone executes keys again",
+			"%s", "another host of the URI is an old primary, and takes writes");
 	check_standbys(findings, server);
 	check_user(findings, server);
 	check_sweep(findings, server);

@@ -59,6 +59,7 @@ postgres_server_connect(struct postgres_server *server, const char *uri, uint64_
 	idem_postgres_reach(parsed.conninfo, timeout_ms, &reached);
 	idem_postgres_uri_free(&parsed);
 	server->connection = reached.conn;
+	server->rival = reached.rival;
 	return reached.conn != NULL ? true : fail(server, reached.why);
 }
 

@@ -13,6 +13,7 @@ extern const int postgres_schema_version;
 
 struct postgres_server {
 	PGconn *connection;
+	bool rival;                 /* another host of the URI is an older primary */
 	char schema[64];            /* as the URI says */
 	char why[POSTGRES_WHY_MAX]; /* the last that went wrong, as one line */
 };

@@ -95,6 +95,7 @@ postgres_sources = files(
   'stores/postgres/connect.c',
   'stores/postgres/hints.c',
   'stores/postgres/link.c',
+  'stores/postgres/lookout.c',
   'stores/postgres/scan.c',
   'stores/postgres/store.c',
   'stores/postgres/sweep.c',

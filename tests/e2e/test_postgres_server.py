@@ -3,6 +3,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.gateway import settle
+from harness.idem import idem
 from harness.load import PatientLoad, code
 from harness.postgres import Pooler, Postgres, Standby
 from harness.ports import free_port
@@ -250,3 +251,22 @@ def test_an_old_primary_that_comes_back_is_not_used_after_a_reload(served, tally
     gateway.reload()
     again = [request(gateway, "/a", f"{key}-{n}") for n in range(10)]
     assert all(one.status == 200 and other.same_as(one) for one, other in zip(first, again)) and tally.count("/a") == 10
+
+
+def test_a_worker_leaves_an_old_primary_when_the_newer_one_is_back(served, tally, key, server):
+    new = Standby(server)
+    server.kill()
+    new.promote()
+    gateway = served(uri_of(server, new), workers=1)
+    wait_until(lambda: request(gateway, "/a", key).replayed)
+    gateway.stop()
+    new.kill()  # all machines restart, and the old one is quicker
+    server.start()
+    gateway = served(uri_of(server, new), workers=1)
+    wait_until(lambda: request(gateway, "/b", key + "-old").status == 200)
+    new.start()
+    wait_until(lambda: "another server was promoted" in gateway.log())
+    wait_until(lambda: request(gateway, "/a", key).status == 200)
+    assert tally.count("/a") == 1
+    assert "is an old primary" in idem("doctor", "--store", uri_of(server, new), code=1)
+    new.stop()

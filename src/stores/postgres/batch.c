@@ -119,7 +119,9 @@ is_whole(const struct batch *batch)
  */
 #define PATIENCE                                                                                             \
 	"CASE WHEN pg_catalog.set_config('client_min_messages','warning',true) IS NOT NULL "                 \
-	"AND pg_catalog.set_config('synchronous_commit','on',true) IS NOT NULL THEN $14 END"
+	"AND pg_catalog.set_config('synchronous_commit',CASE WHEN pg_catalog.current_setting("               \
+	"'synchronous_commit') OPERATOR(pg_catalog.=) 'remote_apply' THEN 'remote_apply' ELSE 'on' END,"     \
+	"true) IS NOT NULL THEN $14 END"
 
 static int
 send(struct batch *batch)
@@ -396,9 +398,7 @@ is_up(struct link *link)
 	struct batch *batch = link->user_data;
 	struct postgres_store *store = batch->store;
 
-	for (size_t i = 0; i < store->open_count; i++)
-		idem_postgres_link_leave_older(&store->batches[i].link);
-	idem_postgres_link_leave_older(&store->hints.link);
+	idem_postgres_lookout_update(store, link->unheard);
 	idem_recovered(&link->hub->reporter, TROUBLE_SERVER, "%s: the store works again", link->server);
 	idem_postgres_calls_go_on(store);
 }

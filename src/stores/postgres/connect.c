@@ -249,6 +249,8 @@ reach(const struct host *host, struct reached *reached)
 	else
 		(void)snprintf(reached->why, sizeof reached->why, "%s:%s: no answer in time", PQhost(conn),
 		               PQport(conn));
+	/* libpq's words for a standby.  In another language it is asked again, which does no harm. */
+	reached->unheard = strstr(PQerrorMessage(conn), "session is read-only") == NULL;
 	PQfinish(conn);
 	reached->conn = NULL;
 }
@@ -399,8 +401,14 @@ take_best(struct race *race, struct reached *ret)
 	}
 	*ret = best->reached;
 	best->reached.conn = NULL;
-	for (size_t i = 0; i < race->count; i++)
-		PQfinish(race->hosts[i].reached.conn);
+	for (size_t i = 0; i < race->count; i++) {
+		const struct host *host = &race->hosts[i];
+
+		ret->unheard |= !host->answered || host->reached.unheard;
+		ret->rival |= host->reached.conn != NULL &&
+		              idem_postgres_is_older(&host->reached.lineage, &ret->lineage);
+		PQfinish(host->reached.conn);
+	}
 }
 
 /* ---- what the URI says ---- */

@@ -93,6 +93,8 @@ bool idem_postgres_is_older(const struct lineage *one, const struct lineage *oth
 struct reached {
 	PGconn *conn; /* NULL: there is none */
 	struct lineage lineage;
+	bool unheard;      /* a host has not told whether it is a primary */
+	bool rival;        /* another host is an older primary */
 	char why[WHY_MAX]; /* there is none: with the hosts' names */
 };
 
@@ -159,6 +161,7 @@ struct link {
 	struct attempt *attempt;
 	PGconn *conn;
 	struct lineage lineage; /* of the server */
+	bool unheard;           /* as struct reached said */
 	struct statement greeting;
 	struct statement *current; /* NULL: it has nothing to do */
 	PGresult *result;          /* of it, so far */
@@ -355,6 +358,17 @@ void idem_postgres_sweep_close(struct sweep *sweep);
 /* Sends it on that link, which has nothing to do, if it is due. */
 void idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch);
 
+/* ---- lookout ---- */
+
+struct lookout {
+	struct idem_timer timer;
+	struct attempt *attempt;
+};
+
+/* After the hosts were asked: leaves older primaries, and asks again later if a host was not heard. */
+void idem_postgres_lookout_update(struct postgres_store *store, bool unheard);
+void idem_postgres_lookout_close(struct postgres_store *store);
+
 /* ---- hints ---- */
 
 struct hints {
@@ -408,6 +422,7 @@ struct postgres_store {
 	struct batch batches[CONNECTIONS_MAX];
 	size_t open_count; /* of them; the others follow when something waits */
 	struct sweep sweep;
+	struct lookout lookout;
 	struct hints hints;
 	struct page *pages;
 };

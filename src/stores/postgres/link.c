@@ -440,6 +440,7 @@ connected(void *data, struct reached *reached)
 	link->attempt = NULL;
 	link->conn = made;
 	link->lineage = reached->lineage;
+	link->unheard = reached->unheard;
 	if (made == NULL) {
 		link->server[0] = '\0'; /* libpq says it */
 		fail_because(link, reached->why);

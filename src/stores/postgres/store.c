@@ -55,6 +55,7 @@ postgres_close(struct idem_store *base)
 	for (size_t i = 0; i < store->hub.uri.connections; i++)
 		idem_postgres_batch_close(&store->batches[i]);
 	idem_postgres_sweep_close(&store->sweep);
+	idem_postgres_lookout_close(store);
 	idem_postgres_hints_close(&store->hints);
 	idem_postgres_uri_free(&store->hub.uri);
 	free(store);

@@ -1,0 +1,53 @@
+/* Watches for a newer primary among the hosts that were down when the connections were made. */
+#include <stddef.h>
+
+#include "layout.h"
+
+#define LOOK_MS 3000
+
+static void
+looked(void *data, struct reached *reached)
+{
+	struct postgres_store *store = data;
+	bool unheard = reached->unheard || reached->conn == NULL;
+
+	store->lookout.attempt = NULL;
+	PQfinish(reached->conn);
+	if (idem_postgres_is_older(&store->hub.newest, &reached->lineage))
+		store->hub.newest = reached->lineage;
+	idem_postgres_lookout_update(store, unheard);
+}
+
+static void
+look(struct idem_timer *timer)
+{
+	struct postgres_store *store =
+		(struct postgres_store *)(void *)((char *)timer -
+	                                          offsetof(struct postgres_store, lookout.timer));
+
+	if (idem_postgres_connect(&store->lookout.attempt, &store->hub, NULL, looked, store) != IDEM_OK)
+		idem_postgres_lookout_update(store, true);
+}
+
+void
+idem_postgres_lookout_update(struct postgres_store *store, bool unheard)
+{
+	struct lookout *lookout = &store->lookout;
+
+	for (size_t i = 0; i < store->open_count; i++)
+		idem_postgres_link_leave_older(&store->batches[i].link);
+	idem_postgres_link_leave_older(&store->hints.link);
+	if (!unheard || lookout->attempt != NULL || lookout->timer.armed)
+		return;
+	lookout->timer.fire = look;
+	lookout->timer.background = true;
+	store->hub.loop->ops->timer_start(store->hub.loop, &lookout->timer, LOOK_MS);
+}
+
+void
+idem_postgres_lookout_close(struct postgres_store *store)
+{
+	store->hub.loop->ops->timer_stop(store->hub.loop, &store->lookout.timer);
+	if (store->lookout.attempt != NULL)
+		idem_postgres_connect_cancel(store->lookout.attempt);
+}
