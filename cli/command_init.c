@@ -231,7 +231,7 @@ print_acl(const struct arguments *arguments)
 	}
 	(void)printf(
 		"ACL SETUSER %s on >PASSWORD ~%s* &%s* -@all +eval +evalsha +exists +getrange +set +del "
-		"+pttl +pexpire "
+		"+pttl +pexpire +setrange "
 		"+time +publish +subscribe +unsubscribe +ping +wait +info +select +asking +cluster +scan\n",
 		arguments->role != NULL ? arguments->role : "gateway", access.uri.prefix, access.uri.prefix);
 	redis_access_free(&access);

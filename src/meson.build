@@ -75,6 +75,7 @@ redis_sources = files(
   'stores/redis/greeting.c',
   'stores/redis/hints.c',
   'stores/redis/link.c',
+  'stores/redis/mark.c',
   'stores/redis/node.c',
   'stores/redis/resolve.c',
   'stores/redis/route.c',

@@ -9,7 +9,7 @@ import pytest
 from harness.client import Http1, request
 from harness.idem import idem
 from harness.load import code
-from harness.redis import Redis, linked
+from harness.redis import QUICK, Redis, linked
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.redis_only
@@ -207,7 +207,7 @@ def test_a_user_with_the_least_rights_is_enough(served, redis, tally, key):
 def test_without_a_right_that_is_needed_nothing_is_executed_twice_and_the_log_says_which(served, redis, tally, key, lacking):
     server = redis()
     allow(server, [right for right in KEYS + SCRIPT + HINTS + ABOUT if right not in lacking])
-    gateway = served(uri_of(server, "idem:s3cret@"))
+    gateway = served(uri_of(server, "idem:s3cret@"), "idempotency_wait 0;")
     for _ in range(2):
         request(gateway, "/a?status=429", key)
     assert tally.count("/a") <= 1
@@ -297,7 +297,7 @@ def test_a_server_that_is_emptied_while_a_request_runs_gets_its_answer_all_the_s
     """It came back without its memory, or somebody flushed it: its gateway knows the execution, and its key is no new one,
     so that a full server takes it, too."""
     server = redis()
-    gateway = served(uri_of(server), "idempotency_lease 2s;")
+    gateway = served(uri_of(server), "idempotency_lease 2s; idempotency_wait 0;")
     with Http1(gateway.port) as client:
         client.send("/a?gate=" + key, key)
         wait_until(lambda: tally.count("/a"))
@@ -310,3 +310,24 @@ def test_a_server_that_is_emptied_while_a_request_runs_gets_its_answer_all_the_s
         tally.open(key)
         first = client.read()
     assert first.status == 200 and request(gateway, "/a?gate=" + key, key).same_as(first) and tally.count("/a") == 1
+
+
+@pytest.mark.parametrize("rights", [[], ["-pexpire", "-setrange"]], ids=["all rights", "those of the first version"])
+def test_a_replay_needs_no_replica_that_had_it_before(guarded, redis, tally, key, rights):
+    """Nor room, nor the master that recorded it."""
+    master = redis(*QUICK)
+    replica = redis(*QUICK, "--replicaof", master.host, str(master.port))
+    wait_until(lambda: linked(master) == 1, 60)
+    for server in (master, replica):
+        server.cli("ACL", "SETUSER", "idem", "on", ">s3cret", "~*", "&*", "+@all", *rights)
+    before, after = (guarded(http=f"idempotency_store keys {uri_of(server, 'idem:s3cret@')}?wait_replicas=1,{ms} timeout={ms * 3}ms;")
+                     for server, ms in ((master, 10000), (replica, 500)))
+    first = request(before, "/a", key)
+    wait_until(lambda: b"lease=000000000000001" in replica.cells("idem:")[0][1], what="the mark")
+    master.kill()
+    replica.cli("REPLICAOF", "NO", "ONE")
+    assert code(request(after, "/a", key + "-new")) == "store-unavailable"
+    replica.fill()
+    replica.cli("CONFIG", "SET", "min-replicas-to-write", "1")
+    wait_until(lambda: request(after, "/a", key).same_as(first), what="the replay")
+    assert tally.count() == 1

@@ -167,7 +167,7 @@ begins(const char *text, const char *with)
 
 /* What the script needs, and we. */
 #define RIGHTS                                                                                               \
-	"+eval +evalsha +exists +getrange +set +del +pttl +pexpire +time +publish "                          \
+	"+eval +evalsha +exists +getrange +set +del +pttl +pexpire +setrange +time +publish "                \
 	"+subscribe +unsubscribe +ping +wait +info +select +asking +cluster +scan"
 
 /* Of the script, or of what it does, which servers of different versions say in different words. */
@@ -322,7 +322,7 @@ conflict(struct call *call, const redisReply *reply)
 	}
 	if (io->seen.state == IDEM_LOCKED)
 		idem_redis_hints_promise(&call->store->hints, &io->id, call->heard);
-	if (must_last(io))
+	if (!idem_redis_take_mark(&io->seen) && must_last(io))
 		settle(call, CALL_HELD);
 	else
 		finish(call, IDEM_OK);
@@ -422,8 +422,9 @@ replied(struct command *command, const redisReply *reply)
 
 struct await {
 	struct command command;
-	struct redis_store *store;
+	struct node *node;
 	struct call *calls;
+	bool patient;
 };
 
 static void
@@ -434,6 +435,9 @@ conclude_all(struct call *calls, bool replicated)
 	for (; calls != NULL; calls = next) {
 		next = calls->next_unwaited;
 		calls->attached = false;
+		if (replicated && calls->end == CALL_HELD && calls->io != NULL)
+			idem_redis_mark(calls->sent_on, (struct idem_bytes){calls->name, calls->name_len},
+			                calls->io->applied ? &calls->io->write : &calls->io->seen);
 		conclude(calls, replicated);
 	}
 }
@@ -442,12 +446,16 @@ static void
 awaited(struct command *command, const redisReply *reply)
 {
 	struct await *await = (struct await *)(void *)((char *)command - offsetof(struct await, command));
-	struct redis_store *store = await->store;
+	struct redis_store *store = await->node->store;
 	struct hub *hub = &store->hub;
 	struct call *calls = await->calls;
 	bool enough = reply != NULL && reply->type == REDIS_REPLY_INTEGER &&
 	              reply->integer >= (long long)hub->uri.wait_replicas;
 
+	if (await->patient) {
+		await->node->patient_waits--;
+		await->node->lacks_replicas = reply != NULL && !enough;
+	}
 	free(await);
 	if (enough)
 		idem_recovered(&hub->reporter, TROUBLE_REPLICAS, "enough replicas have what is written");
@@ -471,22 +479,26 @@ idem_redis_calls_before_write(struct node *node, struct link *link)
 	const struct redis_uri *uri = &node->store->hub.uri;
 	char count[16], ms[24];
 	struct idem_bytes words[] = {{"WAIT", 4}, {count, 0}, {ms, 0}};
+	/* A WAIT holds up its connection.  While replicas are away, replays must get past most of them. */
+	bool patient = !node->lacks_replicas || node->patient_waits == 0;
 	struct await *await;
 
 	if (*unwaited == NULL)
 		return true;
 	words[1].len = (size_t)snprintf(count, sizeof count, "%u", uri->wait_replicas);
-	words[2].len = (size_t)snprintf(ms, sizeof ms, "%" PRIu64, uri->wait_ms);
+	words[2].len = (size_t)snprintf(ms, sizeof ms, "%" PRIu64, patient ? uri->wait_ms : 1);
 	await = calloc(1, sizeof *await);
 	if (await == NULL)
 		return false; /* there may be no other turn, and they are not to be held for ever */
-	await->store = node->store;
+	await->node = node;
+	await->patient = patient;
 	await->command.replied = awaited;
 	await->calls = *unwaited;
 	if (idem_redis_link_send(link, &await->command, 3, words) != IDEM_OK) {
 		free(await);
 		return false;
 	}
+	node->patient_waits += patient;
 	*unwaited = NULL;
 	return true;
 }

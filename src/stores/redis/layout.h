@@ -7,6 +7,7 @@
  *   greeting what a server says of itself
  *   script   the one step, in Lua
  *   cell     a cell as text
+ *   mark     a response that the replicas have
  *   node     a server, with its few links
  *   call     one compare-and-swap on its way
  *   route    which server: the one; the one that Sentinels name; the one that has the slot
@@ -283,6 +284,13 @@ enum { STEP_REFUSED = 0, STEP_APPLIED = 1, STEP_TOO_LATE = 2, STEP_FOREIGN = 3 }
 /* IDEM_OK, or IDEM_E_NOMEM. */
 int idem_redis_scripts_make(struct script scripts[SCRIPTS]) IDEM_MUST_CHECK;
 
+/* ---- mark ---- */
+
+/* The replicas have this cell: marks it if it is a response.  Nobody waits for that. */
+void idem_redis_mark(struct link *link, struct idem_bytes name, const struct idem_cell *cell);
+/* Of a cell that was read: removes the mark, and tells whether it was there. */
+bool idem_redis_take_mark(struct idem_cell *cell);
+
 /* ---- cell ---- */
 
 #define CELL_MAGIC "idem/1 "
@@ -319,9 +327,11 @@ struct node {
 	struct call *unwaited[CONNECTIONS_MAX]; /* sent on that link, and no WAIT behind them yet */
 	struct room room;
 	struct command ask_room;
-	bool asked_room; /* the answer is to come */
-	bool known;      /* it has an address */
-	bool wanted;     /* in the cluster's newest map */
+	bool asked_room;        /* the answer is to come */
+	bool known;             /* it has an address */
+	bool wanted;            /* in the cluster's newest map */
+	bool lacks_replicas;    /* its last patient WAIT fell short */
+	unsigned patient_waits; /* under way */
 };
 
 /* One that has no address yet: a closed one, or a new one in the store's list.  NULL: memory is short. */

@@ -21,7 +21,7 @@
  *
  * WAIT waits only for what its connection has written (Redis since 7.2, Valkey).  So what is found and must
  * last is written once more as it is: by its end, or as a whole for a user who may not use PEXPIRE.  What
- * must last is must_last()'s to say, in call.c.
+ * must last is must_last()'s to say, in call.c; what has the mark of mark.c has lasted.
  *
  * The answer is the serial, a number (layout.h), and what belongs to it: the cell that is there, its time to
  * live and its payload, or why nobody could be told of the change.
@@ -67,6 +67,7 @@
 	"if #there < 176 or string.sub(there, 1, 7) ~= 'idem/1 ' then return {serial, 3, there} end\n"       \
 	"local ttl = redis.call('PTTL', KEYS[1])\n"                                                          \
 	"local is_locked = string.sub(there, 41, 46) == 'locked'\n"                                          \
+	"if not is_locked and string.sub(there, 138, 152) == '000000000000001' then owner = '' end\n"        \
 	"if owner ~= '' and (not is_locked or string.sub(there, 8, 31) == owner) then\n"                     \
 	"  if ttl <= 0 or type(redis.pcall('PEXPIRE', KEYS[1], ttl)) ~= 'number' then\n"                     \
 	"    redis.call('SET', KEYS[1], redis.call('GETRANGE', KEYS[1], '0', '-1'), 'KEEPTTL')\n"            \
