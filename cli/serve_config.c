@@ -186,11 +186,6 @@ serve_is_directive(const char *text)
 {
 	size_t len = strcspn(text, "=");
 
-	if (strncmp(text, "proxy_http_version=", len + 1) == 0 && strstr(text, "1.0") != NULL) {
-		say("--set: \"%s\": half an answer of HTTP/1.0 ends like a whole one, and would be kept",
-		    text);
-		return false;
-	}
 	if (len > 0 && text[len] == '=' && text[len + 1] != '\0' &&
 	    strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789_") == len && is_one_directive(text + len + 1))
 		return true;

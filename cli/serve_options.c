@@ -178,6 +178,11 @@ is_status(const char *name, const char *text)
 static bool
 is_path(const char *name, const char *text)
 {
+	if (strpbrk(text, "#*{$") != NULL || strstr(text, ",/") != NULL || strstr(text, "//") != NULL ||
+	    strstr(text, "/:") != NULL)
+		say("--%s: \"%s\" is no pattern, list or comment: it guards only paths that begin with "
+		    "exactly these characters",
+		    name, text);
 	if (text[0] != '/')
 		say("--%s: \"%s\" does not begin with /", name, text);
 	else if (strstr(text, " /") != NULL || text[strlen(text) - 1] == ' ')

@@ -47,8 +47,6 @@ KEY_REQUIRED = 'idempotency_scope "$http_x_api_key" required;'
     ("guard\t/orders\t# the payments", 'location "/orders" {'),
     (" guard  /orders \t ", 'location "/orders" {'),
     ('guard "/orders"', 'location "/orders" {'),
-    ('guard "/a # b"', 'location "/a # b" {'),
-    ("guard /a#b", 'location "/a#b" {'),
     ("guard = /orders", 'location "/orders" {'),
     ("guard=/orders", 'location "/orders" {'),
     ("--guard /orders", 'location "/orders" {'),
@@ -108,7 +106,6 @@ def test_a_file_means_the_same_however_it_was_saved(told):
     ("store lmdb:/a\nstore lmdb:/b", '"store" is duplicate: it was "lmdb:/a" before'),
     ("upstream localhost", "begins with neither http:// nor https://"),
     ("set ttl=7d\\", "it is more than one directive"),
-    ("set proxy_http_version=1.0", "half an answer of HTTP/1.0 ends like a whole one"),
     ('set label=a"b;c"', "it is more than one directive"),
     ("; guard /orders", '";": there is no such option'),
 ])
@@ -269,3 +266,14 @@ def test_half_an_answer_is_no_answer(tmp_path, key, family, words):
     assert (first.status, retry.status, code(retry)) == (502, 409, "outcome-unknown")
     head, = api.heads
     assert head.startswith("POST /orders HTTP/1.1\r\n") and "\r\nConnection:" not in head and "\r\nHost: gateway\r\n" in head
+
+
+@pytest.mark.parametrize("path", ["/orders#payments", "/orders,/refunds", "/orders/*/pay", "/orders/{id}", "/orders/:id",
+                                  "/orders$", "//orders", '"/a # b"'])
+def test_a_path_that_looks_like_a_pattern_is_warned_of(told, path):
+    assert 'location "%s" {' % path.strip('"') in told(f"{API}guard {path}\n", exit_code=None)
+    assert idem.code == 0 and "is no pattern, list or comment" in idem.said
+
+
+def test_a_backend_may_be_spoken_to_in_http_1_0(told):
+    assert "proxy_http_version 1.0;" in told(API + "set proxy_http_version=1.0\n")
