@@ -11,6 +11,7 @@
 static ngx_int_t ngx_http_idempotency_find_headers(ngx_conf_t *cf,
     ngx_http_idempotency_key_t *key, ngx_str_t *text);
 static ngx_uint_t ngx_http_idempotency_is_name(u_char ch);
+static ngx_uint_t ngx_http_idempotency_has_text(ngx_str_t *expression);
 static ngx_uint_t ngx_http_idempotency_check_names(ngx_conf_t *cf,
     ngx_command_t *cmd, ngx_str_t *text);
 static void ngx_http_idempotency_warn_of_name(ngx_conf_t *cf,
@@ -339,6 +340,29 @@ ngx_http_idempotency_set_key_length(ngx_conf_t *cf, ngx_command_t *cmd,
 }
 
 
+/* Beside its variables. */
+
+static ngx_uint_t
+ngx_http_idempotency_has_text(ngx_str_t *expression)
+{
+    char  *p;
+
+    p = (char *) expression->data;
+
+    while (*p == '$') {
+        p += (p[1] == '{') ? 2 : 1;
+
+        while (ngx_http_idempotency_is_name(*p)) {
+            p++;
+        }
+
+        p += (*p == '}');
+    }
+
+    return *p != '\0';
+}
+
+
 char *
 ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
@@ -372,6 +396,14 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
                            "directive: all callers share their keys, and who "
                            "knows another's key can get its response",
                            &value[1]);
+
+    } else if ((lcf->scope_required || ngx_strstr(value[1].data, "required"))
+               && ngx_http_idempotency_has_text(&value[1]))
+    {
+        ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
+                           "scope \"%V\" is never empty, so \"required\" "
+                           "refuses nobody; write variables alone, and "
+                           "\"required\" as a second word", &value[1]);
     }
 
     if (!ngx_http_idempotency_check_names(cf, cmd, &value[1])
