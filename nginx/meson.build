@@ -23,6 +23,7 @@ endforeach
 nginx_args += ['-isystem', nginx_out / 'objs']
 
 nginx_dep = declare_dependency(
+  dependencies: dependency('zlib'),
   compile_args: nginx_args + cc.get_supported_arguments(['-Wno-unused-parameter', '-Wshadow']))
 
 module_sources = files(

@@ -359,6 +359,16 @@ ngx_http_idempotency_tell_outcome(ngx_http_request_t *r,
         return NGX_OK;
     }
 
+    /* our last chunk would make it look whole */
+
+    if (ctx->unproven && !ctx->discard
+        && ngx_http_idempotency_add_field(r, NGX_HTTP_IDEMPOTENCY_BODY_FIELD,
+                                          "unproven")
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     return ngx_http_idempotency_add_field(r, IDEM_OUTCOME_FIELD,
                                           idem_judgement_name(judgement));
 }
@@ -377,8 +387,7 @@ ngx_http_idempotency_discard_own(ngx_list_t *fields,
     ngx_list_part_t  *part;
     ngx_table_elt_t  *h;
 
-    pass_word = ctx->outer
-                || (ctx->relayed && (ctx->attempt == 0 || ctx->conf->observe));
+    pass_word = ctx->relayed && (ctx->attempt == 0 || ctx->conf->observe);
 
     for (part = &fields->part; part; part = part->next) {
         h = part->elts;
@@ -386,8 +395,11 @@ ngx_http_idempotency_discard_own(ngx_list_t *fields,
         for (i = 0; i < part->nelts; i++) {
 
             if (ngx_http_idempotency_key_is(h[i].key, "Idempotent-Replayed")
-                || (ngx_http_idempotency_key_is(h[i].key, IDEM_OUTCOME_FIELD)
-                    && !pass_word))
+                || (!pass_word
+                    && (ngx_http_idempotency_key_is(h[i].key,
+                                                    IDEM_OUTCOME_FIELD)
+                        || ngx_http_idempotency_key_is(h[i].key,
+                                            NGX_HTTP_IDEMPOTENCY_BODY_FIELD))))
             {
                 h[i].hash = 0;
             }

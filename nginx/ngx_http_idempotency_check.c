@@ -19,12 +19,16 @@ typedef struct {
 
 
 static void *ngx_http_idempotency_module_conf(ngx_conf_t *cf, char *name,
-    ngx_command_t **commands);
+    ngx_module_t **found);
 static char *ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf, ngx_http_core_loc_conf_t *clcf,
     ngx_http_idempotency_upstream_t *type);
-static ngx_uint_t ngx_http_idempotency_speaks_http_10(
-    ngx_http_upstream_conf_t *ucf, ngx_command_t *cmd);
+static char *ngx_http_idempotency_check_version(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf);
+static ngx_http_handler_pt ngx_http_idempotency_proxy_handler(ngx_conf_t *cf,
+    ngx_module_t *proxy, ngx_http_core_loc_conf_t *clcf);
+static ngx_command_t *ngx_http_idempotency_command(ngx_module_t *module,
+    char *name);
 static ngx_uint_t ngx_http_idempotency_resent_method(
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *method);
 static ngx_uint_t ngx_http_idempotency_may_pass(ngx_int_t status);
@@ -69,7 +73,8 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
 
     ngx_http_idempotency_check_error_pages(cf, clcf);
 
-    return NGX_CONF_OK;
+    return conf->clean_close ? NGX_CONF_OK
+                             : ngx_http_idempotency_check_version(cf, clcf);
 }
 
 
@@ -80,7 +85,7 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
 
 static void *
 ngx_http_idempotency_module_conf(ngx_conf_t *cf, char *name,
-    ngx_command_t **commands)
+    ngx_module_t **found)
 {
     ngx_uint_t            i;
     ngx_module_t         *module;
@@ -93,7 +98,7 @@ ngx_http_idempotency_module_conf(ngx_conf_t *cf, char *name,
             && ngx_strcmp(module->name, name) == 0)
         {
             ctx = cf->ctx;
-            *commands = module->commands;
+            *found = module;
 
             return ctx->loc_conf[module->ctx_index];
         }
@@ -109,10 +114,10 @@ ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
     ngx_http_idempotency_upstream_t *type)
 {
     ngx_str_t                  method;
-    ngx_command_t             *commands;
+    ngx_module_t              *module;
     ngx_http_upstream_conf_t  *ucf;
 
-    ucf = ngx_http_idempotency_module_conf(cf, type->module, &commands);
+    ucf = ngx_http_idempotency_module_conf(cf, type->module, &module);
 
     if (ucf == NULL || ucf->upstream == NULL) {
 
@@ -132,16 +137,6 @@ ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
     }
 
 #endif
-
-    if (!conf->clean_close
-        && ngx_http_idempotency_speaks_http_10(ucf, commands))
-    {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "\"proxy_pass\" speaks HTTP/1.0 in guarded location "
-                      "\"%V\", where a response that breaks off ends like a "
-                      "whole one, \"proxy_http_version 1.1\" has more of them "
-                      "kept", &clcf->name);
-    }
 
     if (ucf->next_upstream & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT) {
         ngx_log_error(NGX_LOG_WARN, cf->log, 0,
@@ -164,21 +159,110 @@ ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
 }
 
 
-/* Where the value lies in the module's private structure, its command says. */
-
-static ngx_uint_t
-ngx_http_idempotency_speaks_http_10(ngx_http_upstream_conf_t *ucf,
-    ngx_command_t *cmd)
+static char *
+ngx_http_idempotency_check_version(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf)
 {
-    for ( /* void */ ; cmd->name.len; cmd++) {
+    char           *plcf;
+    ngx_module_t   *proxy;
+    ngx_command_t  *cmd;
 
-        if (ngx_strcmp(cmd->name.data, "proxy_http_version") == 0) {
-            return *(ngx_uint_t *) ((char *) ucf + cmd->offset)
-                   == NGX_HTTP_VERSION_10;
+    static ngx_http_handler_pt  handler;
+
+    plcf = ngx_http_idempotency_module_conf(cf, "ngx_http_proxy_module",
+                                            &proxy);
+    if (plcf == NULL) {
+        return NGX_CONF_OK;
+    }
+
+    /* where the value lies in the private structure, its command says */
+
+    cmd = ngx_http_idempotency_command(proxy, "proxy_http_version");
+
+    if (*(ngx_uint_t *) (plcf + cmd->offset) != NGX_HTTP_VERSION_10) {
+        return NGX_CONF_OK;
+    }
+
+    if (handler == NULL) {
+        handler = ngx_http_idempotency_proxy_handler(cf, proxy, clcf);
+        if (handler == NULL) {
+            return NGX_CONF_ERROR;
         }
     }
 
-    return 0;
+    if (clcf->handler == handler) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "\"proxy_pass\" speaks HTTP/1.0 in guarded location "
+                      "\"%V\", where a response that breaks off ends like a "
+                      "whole one, \"proxy_http_version 1.1\" has more of them "
+                      "kept", &clcf->name);
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+/*
+ * A "proxy_pass" with variables leaves no trace but its content handler, which
+ * is private.  So the directive is run once on a scratch location.
+ */
+
+static ngx_http_handler_pt
+ngx_http_idempotency_proxy_handler(ngx_conf_t *cf, ngx_module_t *proxy,
+    ngx_http_core_loc_conf_t *clcf)
+{
+    void                      *plcf;
+    ngx_str_t                  words[2];
+    ngx_conf_t                 scratch;
+    ngx_array_t                args;
+    ngx_command_t             *cmd;
+    ngx_http_conf_ctx_t        ctx;
+    ngx_http_core_loc_conf_t   location;
+
+    ctx = *(ngx_http_conf_ctx_t *) cf->ctx;
+
+    ctx.loc_conf = ngx_pcalloc(cf->pool, ngx_http_max_module * sizeof(void *));
+    plcf = ((ngx_http_module_t *) proxy->ctx)->create_loc_conf(cf);
+
+    if (ctx.loc_conf == NULL || plcf == NULL) {
+        return NULL;
+    }
+
+    location = *clcf;
+
+    ctx.loc_conf[ngx_http_core_module.ctx_index] = &location;
+    ctx.loc_conf[proxy->ctx_index] = plcf;
+
+    cmd = ngx_http_idempotency_command(proxy, "proxy_pass");
+
+    words[0] = cmd->name;
+    ngx_str_set(&words[1], "$uri");
+
+    args = *cf->args;
+    args.elts = words;
+    args.nelts = 2;
+
+    scratch = *cf;
+    scratch.ctx = &ctx;
+    scratch.args = &args;
+
+    return (cmd->set(&scratch, cmd, plcf) == NGX_CONF_OK) ? location.handler
+                                                          : NULL;
+}
+
+
+/* One that the module is known to have. */
+
+static ngx_command_t *
+ngx_http_idempotency_command(ngx_module_t *module, char *name)
+{
+    ngx_command_t  *cmd;
+
+    for (cmd = module->commands; ngx_strcmp(cmd->name.data, name) != 0; cmd++) {
+        /* void */
+    }
+
+    return cmd;
 }
 
 

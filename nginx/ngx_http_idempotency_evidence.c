@@ -194,6 +194,11 @@ ngx_http_idempotency_note_fields(ngx_http_request_t *r,
                                                  IDEM_OUTCOME_FIELD);
                 e->said = idem_judgement_join(e->said, word);
 
+            } else if (ngx_http_idempotency_key_is(h[i].key,
+                                              NGX_HTTP_IDEMPOTENCY_BODY_FIELD))
+            {
+                ctx->said_unproven = 1;
+
             } else if (ngx_http_idempotency_key_is(h[i].key, "Retry-After")) {
                 e->retry_after = 1;
 

@@ -48,6 +48,10 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
     ctx->result = NGX_HTTP_IDEMPOTENCY_EXECUTED;
     ctx->state = NGX_HTTP_IDEMPOTENCY_EXECUTING;
 
+    if (ctx->outer) {
+        ctx->attempt += ctx->outer->attempt - 1;
+    }
+
     ngx_http_idempotency_count_execution(ctx);
 
     /* a failure from here on finds nothing sent, and releases the key */
@@ -65,6 +69,10 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
     {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
+
+    /* a 304 or 412 for a file of "X-Accel-Redirect" is no record of it */
+
+    r->disable_not_modified = 1;
 
     ngx_http_idempotency_ignore_client(ctx);
 
@@ -88,14 +96,7 @@ ngx_http_idempotency_set_execution(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    value.len = NGX_HTTP_IDEMPOTENCY_TOKEN_LEN;
-
-    value.data = ngx_pnalloc(r->pool, value.len);
-    if (value.data == NULL) {
-        return NGX_ERROR;
-    }
-
-    if (ngx_http_idempotency_token(owner, value.data) != NGX_OK) {
+    if (ngx_http_idempotency_tokens(r, owner, &value) != NGX_OK) {
         return NGX_ERROR;
     }
 

@@ -546,11 +546,6 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
         return ngx_http_idempotency_store_failed(r, ctx, rc);
     }
 
-    if (ctx->outer) {
-        ctx->attempt = ctx->outer->attempt;
-        return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
-    }
-
     if (ngx_http_complex_value(r, conf->fingerprint, &name) != NGX_OK) {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
@@ -573,7 +568,8 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
 
     request.id = ctx->id;
     request.policy.lease_ms = conf->lease;
-    request.policy.ttl_ms = conf->ttl;
+    request.policy.ttl_ms = ctx->outer ? NGX_HTTP_IDEMPOTENCY_NESTED_TTL
+                                       : conf->ttl;
     request.policy.retry_in_doubt =
                               (conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY);
     request.wait_ms = 0;

@@ -73,6 +73,9 @@
 #define NGX_HTTP_IDEMPOTENCY_CHARSET        0x04
 #define NGX_HTTP_IDEMPOTENCY_UNPROVEN       0x08
 
+/* An inner Idem tells an outer one that the body may be cut short. */
+#define NGX_HTTP_IDEMPOTENCY_BODY_FIELD  "Idempotency-Body"
+
 /* In r->buffered: SSI has 1, SUB 2, COPY 4, and the field has four bits. */
 #define NGX_HTTP_IDEMPOTENCY_BUFFERED  0x08
 
@@ -403,6 +406,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned                         last_seen:1;     /* the response's last buffer */
     unsigned                         not_kept:1;      /* its body is not recorded */
     unsigned                         unproven:1;      /* for it may be cut short */
+    unsigned                         said_unproven:1; /* by an inner Idem */
     unsigned                         cut:1;           /* it ended before its end */
     unsigned                         lost:1;          /* another owner's by now */
     unsigned                         told:1;          /* the store, of the end */
@@ -558,10 +562,11 @@ void ngx_http_idempotency_wrap(ngx_http_request_t *r,
 
 /* nested: a guard behind a guard */
 
-/* Characters of a token that an execution is known by. */
-#define NGX_HTTP_IDEMPOTENCY_TOKEN_LEN  32
+/* A derived key is of use only while the outer execution runs. */
+#define NGX_HTTP_IDEMPOTENCY_NESTED_TTL  (3600 * 1000)
 
-ngx_int_t ngx_http_idempotency_token(const uint8_t *owner, u_char *token);
+ngx_int_t ngx_http_idempotency_tokens(ngx_http_request_t *r,
+    const uint8_t *owner, ngx_str_t *value);
 int ngx_http_idempotency_nested(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_nested_end(ngx_http_idempotency_ctx_t *ctx);

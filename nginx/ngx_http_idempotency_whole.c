@@ -6,14 +6,20 @@
 
 #include "ngx_http_idempotency_module.h"
 
+#include <zlib.h>
+
 
 /* JSON that is nested more deeply is not followed. */
 #define NGX_HTTP_IDEMPOTENCY_JSON_DEPTH  512
+
+/* Nor is JSON that unpacks to more bytes. */
+#define NGX_HTTP_IDEMPOTENCY_UNPACKED_MAX  (16 * 1024 * 1024)
 
 
 /* What of a JSON text was read so far. */
 typedef struct {
     ngx_uint_t                       depth;
+    const char                      *rest;       /* of a literal, or NULL */
     unsigned                         begun:1;
     unsigned                         nested:1;   /* an object or an array */
     unsigned                         string:1;   /* within one */
@@ -27,6 +33,8 @@ typedef struct {
 static ngx_uint_t ngx_http_idempotency_is_fastcgi(ngx_http_upstream_t *u);
 static ngx_uint_t ngx_http_idempotency_is_json(ngx_http_request_t *r);
 static void ngx_http_idempotency_read_json(ngx_http_idempotency_json_t *json,
+    ngx_chain_t *in);
+static void ngx_http_idempotency_unpack_json(ngx_http_idempotency_json_t *json,
     ngx_chain_t *in);
 static void ngx_http_idempotency_json_byte(ngx_http_idempotency_json_t *json,
     u_char ch);
@@ -86,10 +94,15 @@ ngx_http_idempotency_proven(ngx_http_request_t *r,
 {
     off_t                        length;
     ngx_uint_t                   fastcgi;
+    ngx_table_elt_t             *coding;
     ngx_http_upstream_t         *u;
     ngx_http_idempotency_json_t  json;
 
     u = r->upstream;
+
+    if (ctx->said_unproven) {
+        return ctx->conf->clean_close;
+    }
 
     if (!ctx->upstreamed || ctx->conf->clean_close
         || u->headers_in.content_length_n != -1
@@ -119,12 +132,21 @@ ngx_http_idempotency_proven(ngx_http_request_t *r,
 
     ngx_memzero(&json, sizeof(ngx_http_idempotency_json_t));
 
-    ngx_http_idempotency_read_json(&json, ctx->held);
+    coding = r->headers_out.content_encoding;
+
+    if (coding == NULL || coding->value.len == 0
+        || ngx_http_idempotency_key_is(coding->value, "identity"))
+    {
+        ngx_http_idempotency_read_json(&json, ctx->held);
+
+    } else {
+        ngx_http_idempotency_unpack_json(&json, ctx->held);
+    }
 
     /* half of a number is a number */
 
     return !json.wrong && json.depth == 0 && !json.string && json.begun
-           && (json.nested || fastcgi);
+           && json.rest == NULL && (json.nested || fastcgi);
 }
 
 
@@ -136,7 +158,7 @@ ngx_http_idempotency_is_fastcgi(ngx_http_upstream_t *u)
 }
 
 
-/* "application/json" and "application/problem+json", as the client gets it */
+/* "application/json" and "application/problem+json" */
 
 static ngx_uint_t
 ngx_http_idempotency_is_json(ngx_http_request_t *r)
@@ -146,12 +168,6 @@ ngx_http_idempotency_is_json(ngx_http_request_t *r)
     ngx_str_t  *type;
 
     type = &r->headers_out.content_type;
-
-    if (r->headers_out.content_encoding
-        && r->headers_out.content_encoding->value.len)
-    {
-        return 0;
-    }
 
     for (len = 0; len < type->len; len++) {
         if (type->data[len] == ';' || type->data[len] == ' ') {
@@ -186,6 +202,46 @@ ngx_http_idempotency_read_json(ngx_http_idempotency_json_t *json,
 }
 
 
+/* PHP ends its gzip stream properly after an uncaught exception, too. */
+
+static void
+ngx_http_idempotency_unpack_json(ngx_http_idempotency_json_t *json,
+    ngx_chain_t *in)
+{
+    int        rc;
+    u_char    *p, text[4096];
+    z_stream   z;
+
+    ngx_memzero(&z, sizeof(z_stream));
+
+    /* 32: "gzip" or "deflate", as the header says; other codings are errors */
+
+    rc = inflateInit2(&z, MAX_WBITS + 32);
+
+    while (rc == Z_OK && !json->wrong
+           && z.total_out <= NGX_HTTP_IDEMPOTENCY_UNPACKED_MAX)
+    {
+        for ( /* void */ ; in && z.avail_in == 0; in = in->next) {
+            z.next_in = in->buf->pos;
+            z.avail_in = in->buf->last - in->buf->pos;
+        }
+
+        z.next_out = text;
+        z.avail_out = sizeof(text);
+
+        rc = inflate(&z, Z_NO_FLUSH);
+
+        for (p = text; p < z.next_out && !json->wrong; p++) {
+            ngx_http_idempotency_json_byte(json, *p);
+        }
+    }
+
+    json->wrong |= (rc != Z_STREAM_END || z.avail_in > 0);
+
+    (void) inflateEnd(&z);
+}
+
+
 /*
  * Enough of the grammar to tell a text that ends from one that is broken off,
  * or has something else behind it, as an error message.
@@ -194,6 +250,17 @@ ngx_http_idempotency_read_json(ngx_http_idempotency_json_t *json,
 static void
 ngx_http_idempotency_json_byte(ngx_http_idempotency_json_t *json, u_char ch)
 {
+    if (json->rest) {
+        json->wrong = (ch != (u_char) *json->rest);
+        json->rest = json->rest[1] ? json->rest + 1 : NULL;
+        return;
+    }
+
+    if (ch == 0xef && !json->begun) {
+        json->rest = "\xbb\xbf";  /* a byte order mark */
+        return;
+    }
+
     if (json->string) {
 
         if (json->escaped) {
@@ -254,11 +321,23 @@ ngx_http_idempotency_json_byte(ngx_http_idempotency_json_t *json, u_char ch)
         json->wrong = (json->depth == 0);
         break;
 
+    case 't':
+        json->rest = "rue";
+        break;
+
+    case 'f':
+        json->rest = "alse";
+        break;
+
+    case 'n':
+        json->rest = "ull";
+        break;
+
     default:
 
-        /* numbers, "true", "false" and "null" */
+        /* numbers */
 
-        json->wrong = !((ch >= '0' && ch <= '9') || (ch >= 'a' && ch <= 'z')
+        json->wrong = !((ch >= '0' && ch <= '9') || ch == 'e'
                         || ch == '-' || ch == '+' || ch == '.' || ch == 'E');
     }
 

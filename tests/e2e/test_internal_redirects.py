@@ -327,3 +327,11 @@ def test_whichever_way_leads_to_the_backend_a_key_is_the_same(nginx, tally, key,
         location @api {{ proxy_pass http://127.0.0.1:{tally.port}; }}""")
     first = request(gateway, "/a", key)
     assert request(gateway, "/direct", key).same_as(first) and tally.count() == 1
+
+
+@pytest.mark.parametrize("condition", [("If-None-Match", "*"), ("If-Match", '"other"')])
+def test_a_condition_of_the_first_request_does_not_replace_its_file(guarded, tmp_path, key, condition):
+    (tmp_path / "receipt").write_text("paid")
+    gateway = guarded(server=f"location = /receipt {{ internal; root {tmp_path}; }}")
+    for headers in ([condition], []):
+        assert request(gateway, "/a?h=X-Accel-Redirect:/receipt", key, headers=headers).body == b"paid"

@@ -17,7 +17,8 @@ def stock(guarded):
 
     def start(extra="", server="", **parts):
         gateway = guarded(extra, server, main="error_log stock.log;", **parts)
-        gateway.logged = lambda: re.findall(r"\[(\w+)\] .*?(idempotency.*?)(?:, client|$)", gateway.read("stock.log"), re.M)
+        gateway.logged = lambda: [line for line in re.findall(r"\[(\w+)\] .*?(idempotency.*?)(?:, client|$)", gateway.read("stock.log"), re.M)
+                                  if "there was no store" not in line[1]]
         return gateway
 
     return start

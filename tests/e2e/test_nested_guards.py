@@ -38,7 +38,7 @@ def once(gateway, tally, key, version=1, target="/a", **more):
 @BOTH
 @pytest.mark.parametrize("inner", [
     [""], ["", ""], ["rewrite ^/(.*) /other/$1 break;"], ["idempotency_in_doubt retry;"], ["proxy_set_body changed;", ""],
-    ["idempotency keys observe;"], ["idempotency_required off; proxy_buffering off;"]])
+    ["idempotency_scope middle;", ""], ["idempotency keys observe;"], ["idempotency_required off; proxy_buffering off;"]])
 def test_servers_of_one_nginx_in_a_row_execute_once(chain, tally, key, version, inner):
     once(chain(*inner), tally, key, version)
 
@@ -142,3 +142,33 @@ def test_an_inner_guard_whose_store_is_silent_refuses_and_a_retry_is_executed(ch
     finally:
         wire.close()
         server.stop()
+
+
+def test_a_service_that_forwards_its_fields_and_retries_is_guarded(guarded, tally, key):
+    gateway = guarded()
+    with Http1(gateway.port) as client:
+        client.send("/orders?gate=g", key)
+        fields = [("Idempotency-Execution", *wait_until(lambda: tally.seen("/orders"))[0].header("Idempotency-Execution"))]
+        assert [request(gateway, "/charges", key, headers=fields).replayed for _ in range(3)] == [False, True, True]
+    assert tally.count("/charges") == 1
+
+
+@pytest.mark.parametrize("inner", [[""], ["", ""], ["idempotency_scope inner;"]])
+def test_what_may_be_half_a_response_is_not_kept_behind_an_inner_guard(chain, key, inner):
+    gateway = chain(*inner)
+    first = request(gateway, "/a?eof=1", key)
+    assert first.status == 200 and not first.all("Idempotency-Body")
+    assert code(request(gateway, "/a?eof=1", key)) == "response-not-kept"
+
+
+def test_a_backend_that_is_down_behind_an_inner_guard_frees_the_key(chain, tally, key):
+    gateway = chain("")
+    tally.close()
+    assert [request(gateway, "/a", key).status for _ in range(2)] == [502, 502]
+
+
+def test_the_backend_hears_the_attempt_of_the_outer_guard(chain, tally, key):
+    gateway = chain("", guard="idempotency keys; idempotency_in_doubt retry;")
+    for _ in range(2):
+        request(gateway, "/a?rst=1", key)
+    assert [each.header("Idempotency-Attempt") for each in tally.requests] == [["1"], ["2"]]

@@ -1,4 +1,5 @@
 """Half a response is never replayed as the whole: only what is known to be whole is kept."""
+import gzip
 import json
 import struct
 
@@ -8,6 +9,7 @@ from harness.client import request
 from test_upstreams import PARAMS, Raw, fastcgi_record
 
 BUFFERING = pytest.mark.parametrize("buffering", ["on", "off"])
+PACKED = "application/json\r\nContent-Encoding: gzip"
 HALF = b'{"rows": [{"id": 1, "text": "}]"}, {"id": 2, "te'
 WHOLE = HALF + b'xt": "a \\" b"}]}\n'
 
@@ -41,6 +43,12 @@ def location(kind, port, extra=""):
     ("application/json", HALF, False, False),
     ("application/json", HALF + b"<b>Fatal error</b>: \"}]}\"", False, False),
     ("application/json", b'{"id": 1}\n{"id": 2}\n', False, False),
+    ("application/json", b"\xef\xbb\xbf[true, false, null, -1.5e3]", True, True),
+    ("application/json", b"[error]", False, False),
+    ("application/json", b"nul", False, False),
+    pytest.param(PACKED, gzip.compress(b"[" + b"1, " * 9000 + b"1]"), True, True, id="gzip"),
+    pytest.param(PACKED, gzip.compress(HALF), False, False, id="gzip of a half"),
+    pytest.param(PACKED, gzip.compress(WHOLE)[:-4], False, False, id="half a gzip"),
     ("application/json", b"123", False, True),
     ("application/json", b'"half a te', False, False),
     ("application/json", b"", False, True),
@@ -104,3 +112,9 @@ def test_nginx_warns_of_http_1_0(nginx, tally):
                                                       "proxy_http_version 1.0;")
         status, said = nginx(place_so, run=False).test()
         assert status == 0 and ('"proxy_pass" speaks HTTP/1.0 in guarded location "/"' in said) == warned, (extra, said)
+
+
+@pytest.mark.parametrize("kind,warned", [("proxy", True), ("fastcgi", False)])
+def test_nginx_warns_of_http_1_0_to_a_variable_too(nginx, kind, warned):
+    status, said = nginx(f"location / {{ idempotency keys; proxy_http_version 1.0; {kind}_pass $arg_to; }}", run=False).test()
+    assert status == 0 and ("speaks HTTP/1.0" in said) == warned
