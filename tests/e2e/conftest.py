@@ -10,6 +10,7 @@ import pytest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
+from harness import apps  # noqa: E402
 from harness.gateway import Gateway, version  # noqa: E402
 from harness.http3 import speaks_http3  # noqa: E402
 from harness.stores import NAMES, ON_SERVER, STORE, line_to, own_server  # noqa: E402
@@ -46,6 +47,9 @@ def pytest_collection_modifyitems(config, items):
         (told if STORE in stores and (http3 or not item.get_closest_marker("http3_only")) else away).append(item)
     items[:] = told
     config.hook.pytest_deselected(items=away)
+
+
+application = apps.application
 
 
 @pytest.fixture

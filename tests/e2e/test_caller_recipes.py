@@ -1,30 +1,17 @@
 """The recipes of docs/callers.md, as they stand there, with the real frameworks."""
 import base64
 import json
-import os
-import pathlib
 import re
-import shutil
-import socket
-import subprocess
-import sys
-import types
 import uuid
 
 import pytest
 
+from harness.apps import RECIPES, cookies
 from harness.client import request
-from harness.gateway import ROOT
-from harness.ports import free_port
 from harness.status import LOCATION, status, store
 from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
-
-pytestmark = pytest.mark.memory_only("the recipes do not depend on the store")
-
-APPS = pathlib.Path(__file__).parent / "apps"
-RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/callers.md").read_text("utf-8"), re.M | re.S))
 
 
 @pytest.fixture
@@ -40,42 +27,6 @@ def recipe(nginx):
         return nginx(inside + server + LOCATION, http=store_line() + http, **parts)
 
     return start
-
-
-@pytest.fixture
-def application(tmp_path):
-    """Runs a file of apps/, with the recipe that its line "RECIPE NAME" asks for."""
-    processes = []
-
-    def start(name, fastcgi=False):
-        path, port = tmp_path / name, free_port()
-        path.write_text(re.sub(r"^\S+ RECIPE (\S+)\n", lambda found: RECIPES[found[1]], (APPS / name).read_text(), flags=re.M))
-        if path.suffix == ".js":
-            for file in APPS.glob("package*.json"):
-                shutil.copy(file, tmp_path)
-            subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=tmp_path, check=True)
-        php = ["php-cgi", "-b"] if fastcgi else ["php", "-S"]
-        command = {".py": [sys.executable], ".rb": ["ruby"], ".js": ["node"], ".php": [*php, f"127.0.0.1:{port}"]}
-        process = subprocess.Popen([*command[path.suffix], path], cwd=tmp_path,
-                                   env=dict(os.environ, PORT=str(port), NODE_PATH="/usr/share/nodejs"))
-        processes.append(process)
-
-        def listens():
-            assert process.poll() is None
-            with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", port)) == 0
-
-        wait_until(listens, 120, name)
-        return types.SimpleNamespace(port=port, process=process)
-
-    yield start
-    for process in processes:
-        process.kill()
-        process.wait()
-
-
-def cookies(response):
-    return [("Cookie", "; ".join(field.split(";")[0] for field in response.all("Set-Cookie")))]
 
 
 @pytest.mark.sweep
