@@ -69,7 +69,7 @@ static void
 ngx_http_idempotency_note_tries(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_uint_t n)
 {
-    ngx_uint_t                  doubt;
+    ngx_uint_t                  doubt, status;
     struct idem_evidence       *e;
     ngx_http_upstream_state_t  *state;
 
@@ -106,12 +106,15 @@ ngx_http_idempotency_note_tries(ngx_http_request_t *r,
 
         e->sent = 1;
 
-        /* nginx before 1.29 takes an interim answer for the final one */
+        /*
+         * nginx before 1.29 takes an interim answer for the final one; later
+         * versions leave its status in the state.
+         */
 
-        if (state->status >= NGX_HTTP_OK
-            || state->status == NGX_HTTP_SWITCHING_PROTOCOLS)
-        {
-            ngx_http_idempotency_note_answer(r, ctx, state->status);
+        status = r->upstream->headers_in.status_n;
+
+        if (status >= NGX_HTTP_OK || status == NGX_HTTP_SWITCHING_PROTOCOLS) {
+            ngx_http_idempotency_note_answer(r, ctx, status);
         }
     }
 }
