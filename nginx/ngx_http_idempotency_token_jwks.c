@@ -344,15 +344,9 @@ ngx_http_idempotency_jwk_signed(cjose_jwk_t *key,
     expected = alg->signature_len ? alg->signature_len
                                   : cjose_jwk_get_keysize(key, &err) / 8;
 
-    if (signature_len == expected && cjose_jws_verify(jws, key, &err)) {
-        return 1;
-    }
+    /* to fill err, cjose empties OpenSSL's error queue; TLS relies on that */
 
-    /* nginx would log it as an alert on the next TLS connection */
-
-    ERR_clear_error();
-
-    return 0;
+    return signature_len == expected && cjose_jws_verify(jws, key, &err);
 }
 
 
