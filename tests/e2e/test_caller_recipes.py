@@ -13,6 +13,8 @@ from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.memory_only("the recipes do not depend on the store")
+
 
 @pytest.fixture
 def recipe(nginx):

@@ -23,14 +23,15 @@ def application(tmp_path):
     """Runs a file of apps/, with the recipe that its line "RECIPE NAME" asks for."""
     processes = []
 
-    def start(name):
+    def start(name, fastcgi=False):
         path, port = tmp_path / name, free_port()
         path.write_text(re.sub(r"^\S+ RECIPE (\S+)\n", lambda found: RECIPES[found[1]], (APPS / name).read_text(), flags=re.M))
         if path.suffix == ".js":
             for file in APPS.glob("package*.json"):
                 shutil.copy(file, tmp_path)
             subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=tmp_path, check=True)
-        command = {".py": [sys.executable], ".rb": ["ruby"], ".js": ["node"], ".php": ["php", "-S", f"127.0.0.1:{port}"]}
+        php = ["php-cgi", "-b"] if fastcgi else ["php", "-S"]
+        command = {".py": [sys.executable], ".rb": ["ruby"], ".js": ["node"], ".php": [*php, f"127.0.0.1:{port}"]}
         process = subprocess.Popen([*command[path.suffix], path], cwd=tmp_path,
                                    env=dict(os.environ, PORT=str(port), NODE_PATH="/usr/share/nodejs"))
         processes.append(process)
