@@ -13,7 +13,7 @@ from harness.gateway import NGINX
 from harness.idem import Store, idem
 from harness.ports import free_port
 from harness.postgres import Postgres, Standby, postgres
-from harness.redis import Cluster, Redis, Watched
+from harness.redis import Cluster, Redis, Watched, redis as shared_redis
 from harness.wait import wait_until
 from test_idem import AS_ROOT
 
@@ -25,6 +25,11 @@ def doctor(what, *words, code=0, **more):
         grade, text = line.split(maxsplit=1)
         found[grade].append(text)
     return found
+
+
+def its_version():
+    """What the doctor says of the redis-server in PATH."""
+    return "it is Redis " + shared_redis().info("redis_version")
 
 
 def has(lines, text):
@@ -276,7 +281,7 @@ def test_sentinels_and_each_server_that_they_watch_are_looked_at(watched):
         assert has(found["ok"], f"Sentinel {named(sentinel)}: enough Sentinels agree on it")
     assert has(of(found, "ok", master), "2 replicas are connected, and wait_replicas wants as many")
     for server in watched.servers:
-        for what in ("it is Redis 7", "maxmemory-policy is noeviction", "appendfsync always", "the server's clock"):
+        for what in (its_version(), "maxmemory-policy is noeviction", "appendfsync always", "the server's clock"):
             assert has(of(found, "ok", server), what)
     for server in (replica, other):
         assert has(of(found, "ok", server), "it follows its master")
@@ -333,7 +338,7 @@ def test_each_node_of_a_cluster_is_looked_at():
         masters = cluster.masters()
         for server in cluster.servers:
             assert has(of(found, "problem", server), "nothing is kept on a disk — a restart forgets every key")
-            assert has(of(found, "ok", server), "it is Redis 7") and has(of(found, "ok", server), "the server's clock")
+            assert has(of(found, "ok", server), its_version()) and has(of(found, "ok", server), "the server's clock")
             role = "1 replicas are connected" if server in masters else "it follows its master"
             assert has(of(found, "ok", server), role)
         # a replica of the second master, and the node that is asked first, are gone
@@ -349,7 +354,7 @@ def test_each_node_of_a_cluster_is_looked_at():
         seed.kill()
         found = doctor(uri, "--timeout", "2s", code=None)
         assert has(found["warning"], f"{named(seed)} cannot be asked: Connection refused")
-        assert has(sum((of(found, grade, cluster.servers[1]) for grade in found), []), "it is Redis 7")
+        assert has(sum((of(found, grade, cluster.servers[1]) for grade in found), []), its_version())
     finally:
         cluster.stop()
 
@@ -370,7 +375,7 @@ def test_a_server_with_tls_is_looked_at_and_so_is_its_certificate(tmp_path, days
                    "--maxmemory", "1gb", *make_certificate(tmp_path, days))
     uri = f"rediss://127.0.0.1:{port}?ca={tmp_path}/crt&cert={tmp_path}/crt&key={tmp_path}/key"
     found = doctor(uri)
-    assert has(found["ok"], "appendfsync always") and has(found["ok"], "it is Redis 7")
+    assert has(found["ok"], "appendfsync always") and has(found["ok"], its_version())
     if days < 14:
         assert has(found["warning"], "its certificate ends in ") and has(found["warning"], "days — give it a new one")
     else:
@@ -385,7 +390,7 @@ def test_a_password_is_used_and_never_shown():
     server = Redis()
     server.cli("CONFIG", "SET", "requirepass", "swordfish")
     found = doctor(f"redis://:swordfish@{server.host}:{server.port}", code=1)
-    assert has(found["ok"], "it is Redis 7")
+    assert has(found["ok"], its_version())
     found = doctor(f"redis://:wrongfish@{server.host}:{server.port}", code=3)
     assert has(found["problem"], "it does not take the user and password of the URI")
     assert "fish" not in str(found) + idem.said

@@ -137,6 +137,7 @@ static pid_t
 spawn(const char *directory, const char *program, const char *const *words, bool as_user)
 {
 	char path[384];
+	const char *argv[WORDS_MAX] = {path};
 	int log;
 	pid_t child = fork();
 
@@ -152,7 +153,10 @@ spawn(const char *directory, const char *program, const char *const *words, bool
 	log = open("log", O_WRONLY | O_CREAT | O_APPEND, 0666);
 	if (log < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
 		_exit(126);
-	(void)execvp(postgres_programs()[0] != '\0' ? path : program, (char *const *)words);
+	/* PostgreSQL's programs find each other by the first word. */
+	for (size_t i = 1; i + 1 < WORDS_MAX && words[i] != NULL; i++)
+		argv[i] = words[i];
+	(void)execvp(path, (char *const *)argv);
 	_exit(127);
 }
 

@@ -96,7 +96,7 @@ class Redis:
 
     def fill(self):
         """As if its memory were full."""
-        self.cli("CONFIG", "SET", "maxmemory", "1mb")
+        self.cli("CONFIG", "SET", "maxmemory", "1")
 
     def make_room(self):
         self.cli("CONFIG", "SET", "maxmemory", "0")
