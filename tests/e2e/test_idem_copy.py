@@ -103,7 +103,7 @@ def test_a_request_that_is_executed_is_left_out_until_it_has_ended(pair, tally):
 
 
 def test_a_lease_goes_on_at_the_other_store(guarded, tally):
-    before, after = guarded("idempotency_lease 3s;"), guarded()
+    before, after = guarded("idempotency_lease 3s;"), guarded("idempotency_wait 0;")
     old, new = Store(before), Store(after)
     running = threading.Thread(target=request, args=(before, "/a?gate=hold", "running"))
     running.start()
