@@ -217,6 +217,30 @@ what_was_never_claimed_cannot_be_settled(void **state)
 	scene_close(&scene);
 }
 
+/* A renewal changes only the end of a tag.  A takeover that saw the tag before it must fail. */
+static void
+each_byte_of_the_expected_tag_is_compared(void **state)
+{
+	struct scene scene = scene_open(state);
+	struct request request = new_key(&scene);
+	struct claim claim = win(&scene, &request);
+
+	for (size_t i = 0; i <= IDEM_TAG_LEN; i++) {
+		struct idem_io io = {
+			.id = request.id,
+			.expect = claim.owner,
+			.write = {.tag = actor_tag(), .state = IDEM_DOUBT, .attempt = 1, .retain_ms = 1000},
+		};
+
+		if (i < IDEM_TAG_LEN)
+			io.expect.b[i] ^= 1;
+		assert_ok(actor_cas(&scene.actor, &io));
+		assert_int_equal(io.applied, i == IDEM_TAG_LEN);
+		look_end(&scene, &io);
+	}
+	scene_close(&scene);
+}
+
 const struct promise conformance_transitions[] = {
 	PROMISE(a_new_key_is_executed_and_its_answer_replayed),
 	PROMISE(a_duplicate_of_a_running_request_is_told_how_long_its_lease_is),
@@ -228,5 +252,6 @@ const struct promise conformance_transitions[] = {
 	PROMISE(a_lapsed_lease_is_doubt_and_its_owner_may_still_complete),
 	PROMISE(a_stale_owner_is_told_that_it_lost_and_changes_nothing),
 	PROMISE(what_was_never_claimed_cannot_be_settled),
+	PROMISE(each_byte_of_the_expected_tag_is_compared),
 	{0},
 };
