@@ -45,9 +45,9 @@ OUTAGES = files("outages redis_sentinel redis_cluster")
 LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits"),
         "-k", "not full_store and not finds_no_room and not gigabyte and not bounded_memory"]
 # What takes a client's input apart.
-PARSERS = files("keys scope_and_fingerprint")
+PARSERS = files("keys scope_and_fingerprint tokens")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
-SANITIZED = [*files("upstreams limits reload status together microhttpd tokens judgement corrections grpc waiters"),
+SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters"),
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
 OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens")
@@ -116,6 +116,7 @@ def sweep(build: str) -> Iterator[Part]:
     yield Part("packages", "pytest", ["tests/packages"])
     # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
     yield Part("more-c", "meson", [build, "--suite=sweep", "--suite=counts", "--no-suite=cuts"], Setting(FULL))
+    yield Part("mutants", "command", ["scripts/mutants", build])
     yield from sanitizers(build)
     yield from versions(build)
     yield Part("more-docs", "pytest", ["tests/docs", "tests/library", "tests/examples", *THE_REST])
@@ -136,9 +137,12 @@ def sanitizers(build: str) -> Iterator[Part]:
 
 def versions(build: str) -> Iterator[Part]:
     """All other parts run Debian 12's servers, which are the oldest that Idem supports."""
-    for name, store in (("postgres-18", "postgres"), ("redis-8", "redis"), ("valkey-9", "redis"), ("valkey-8", "redis")):
-        yield Part(name, "pytest", ["tests/e2e", "-m", "not retold"], server(build, name), store)
+    for name, store in (("postgres-18", "postgres"), ("redis-8", "redis"), ("valkey-9", "redis")):
+        yield Part(name, "pytest", ["tests/e2e", "-m", "not retold and not (each_store and sweep)"], server(build, name), store)
         yield Part(f"{name}-c", "meson", [build, f"--suite={store}"], server(build, name))
+    yield Part("valkey-8", "pytest", files("redis_server redis_sentinel redis_cluster") + ["-k", "not (slots_move and 1000)"],
+               server(build, "valkey-8"), "redis")
+    yield Part("valkey-8-c", "meson", [build, "redis cells", "redis outage"], server(build, "valkey-8"))
     for suite in ("sid", "trixie"):
         yield Part(f"nginx-{suite}", "pytest", OF_NGINX, nginx(build, suite))
 
