@@ -69,4 +69,4 @@ install: build
 	DESTDIR=$(DESTDIR) $(MESON) install -C $(BUILD) --no-rebuild
 
 clean:
-	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan build-clang build-gcc-lint
+	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan build-clang build-werror build-mypy

@@ -138,9 +138,11 @@ take(struct MHD_Connection *connection, struct upload *upload, const char *data,
 	char *grown;
 
 	n = n < *len ? n : *len;
-	grown = realloc(upload->data, upload->len + n + 1);
-	if (grown == NULL || idem_mhd_queue(reply, 200, NULL, 0) != MHD_NO)
+	if (idem_mhd_queue(reply, 200, NULL, 0) != MHD_NO)
 		return MHD_NO; /* there is no answer while there is data */
+	grown = realloc(upload->data, upload->len + n + 1);
+	if (grown == NULL)
+		return MHD_NO;
 	memcpy(grown + upload->len, data, n);
 	upload->data = grown;
 	upload->len += n;

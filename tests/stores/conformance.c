@@ -9,7 +9,7 @@
 
 static const struct promise *const lists[] = {
 	conformance_transitions, conformance_lost_answers, conformance_payloads, conformance_times,
-	conformance_handles,     conformance_hints,        conformance_scans,
+	conformance_handles,     conformance_hints,        conformance_scans,    NULL,
 };
 
 static int
@@ -49,7 +49,7 @@ conformance_run(struct conformance *fixture)
 	size_t count = 0, forked = 0;
 	int failed;
 
-	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
+	for (size_t i = 0; lists[i] != NULL; i++)
 		for (const struct promise *promise = lists[i]; promise->test != NULL; promise++) {
 			const struct CMUnitTest test = {
 				.name = promise->name,

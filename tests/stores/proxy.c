@@ -251,8 +251,10 @@ proxy_make(struct idem_loop *loop, const char *path, const char *server_path, un
 void
 proxy_free(struct proxy *proxy)
 {
-	while (proxy->pairs != NULL)
-		end(proxy->pairs);
+	for (struct pair *pair = proxy->pairs, *next; pair != NULL; pair = next) {
+		next = pair->next;
+		end(pair);
+	}
 	assert_ok(proxy->loop->ops->fd_watch(proxy->loop, &proxy->listener, 0));
 	(void)close(proxy->listener.fd);
 	free(proxy);

@@ -233,8 +233,10 @@ shim_close(struct idem_store *base)
 {
 	struct shim *shim = (struct shim *)base;
 
-	while (shim->lates != NULL)
-		late_free(shim->lates);
+	for (struct late *late = shim->lates, *next; late != NULL; late = next) {
+		next = late->next;
+		late_free(late);
+	}
 	idem_store_close(shim->inner);
 	free(shim);
 }

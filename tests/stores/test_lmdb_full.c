@@ -209,8 +209,8 @@ run_steadily(struct bench *bench, unsigned keys)
 		lmdb_world_advance(&bench->world, TTL_MS / LIVE);
 	}
 	assert_ok(idem_lmdb_usage(bench->actor.store, &usage));
-	print_message("after %u records the file has %.0f%% of what the formula says\n",
-	              (unsigned)bench->next_key, 100.0 * (double)usage.bytes_file / (double)NEEDED);
+	print_message("after %u records the file has %u%% of what the formula says\n",
+	              (unsigned)bench->next_key, (unsigned)(100 * usage.bytes_file / NEEDED));
 	assert_true(usage.bytes_file <= NEEDED);
 }
 

@@ -182,7 +182,7 @@ a_missing_parent_and_a_file_are_no_directory(void **state)
 	(void)state;
 	set_up(&bench);
 	close_store(&bench);
-	(void)strcat(bench.world.path, "/no/more");
+	(void)strncat(bench.world.path, "/no/more", sizeof bench.world.path - strlen(bench.world.path) - 1);
 	assert_refused(&bench, IDEM_E_UNAVAILABLE, "make the directory above it");
 	(void)snprintf(bench.world.path, sizeof bench.world.path, "%s/store/data.mdb", bench.world.parent);
 	assert_refused(&bench, IDEM_E_UNAVAILABLE, "a file is where a directory should be");

@@ -14,6 +14,13 @@
 
 #include <idem/idem.h>
 
+/* cmocka does not declare that a failed assertion ends the test. */
+#ifdef __clang_analyzer__
+#define _assert_true(result, expression, file, line) ((result) ? (void)0 : abort())
+#define _assert_int_equal(a, b, file, line) ((a) == (b) ? (void)0 : abort())
+#define _fail(file, line) abort()
+#endif
+
 static inline struct idem_bytes
 bytes_of(const char *text)
 {
