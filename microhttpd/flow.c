@@ -10,6 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
+static enum MHD_Result decided(const struct turn *turn);
 static enum MHD_Result resolved(const struct turn *turn);
 static enum MHD_Result settled(const struct turn *turn);
 
@@ -340,9 +341,38 @@ store_failed(const struct turn *turn)
 	idem_call_free(request->call);
 	request->call = NULL;
 	request->reply.call = NULL;
-	if (request->mhd->settings.pass_store_errors)
+	if (request->mhd->settings.pass_store_errors && !request->key_used)
 		return execute(turn);
 	return idem_mhd_send_code(request, IDEM_PROBLEM_STORE_UNAVAILABLE);
+}
+
+static enum MHD_Result
+begin(const struct turn *turn)
+{
+	struct request *request = turn->request;
+	struct idem *idem = request->mhd->idem;
+
+	request->stage = CLAIMING;
+	if (request->must_not_wait) {
+		MHD_suspend_connection(request->connection);
+		return come_back(request,
+		                 idem_begin_async(idem, &request->claim, told, request, &request->call));
+	}
+	request->result = idem_begin(idem, &request->claim, &request->call);
+	return decided(turn);
+}
+
+/* The record may be one of version 0.1, with another kind of fingerprint. */
+static enum MHD_Result
+begin_with_former(const struct turn *turn)
+{
+	struct request *request = turn->request;
+
+	idem_call_free(request->call);
+	request->call = NULL;
+	request->key_used = true;
+	request->claim.fingerprint = request->former.each[--request->former.count];
+	return begin(turn);
 }
 
 static enum MHD_Result
@@ -352,6 +382,8 @@ decided(const struct turn *turn)
 
 	if (request->result != IDEM_OK)
 		return store_failed(turn);
+	if (idem_call_verdict(request->call) == IDEM_MISMATCH && request->former.count > 0)
+		return begin_with_former(turn);
 	request->reply.call = request->call;
 	idem_id_text(&request->claim.id, request->reply.id);
 	if (idem_call_verdict(request->call) == IDEM_IN_DOUBT && request->mhd->settings.ask != NULL)
@@ -366,21 +398,13 @@ claim(const struct turn *turn)
 	const struct idem_problem problem = {.code = IDEM_PROBLEM_STORE_UNAVAILABLE,
 	                                     .detail = {stopped, sizeof stopped - 1}};
 	struct request *request = turn->request;
-	struct idem *idem = request->mhd->idem;
 
 	if (idem_mhd_identify(request, turn->url, turn->method) != IDEM_OK)
 		return MHD_NO;
 	request->is_counted = idem_mhd_enter(request->mhd);
 	if (!request->is_counted)
 		return idem_mhd_send_problem(request, &problem);
-	request->stage = CLAIMING;
-	if (request->must_not_wait) {
-		MHD_suspend_connection(request->connection);
-		return come_back(request,
-		                 idem_begin_async(idem, &request->claim, told, request, &request->call));
-	}
-	request->result = idem_begin(idem, &request->claim, &request->call);
-	return decided(turn);
+	return begin(turn);
 }
 
 /* ---- what libmicrohttpd calls ---- */

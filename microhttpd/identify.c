@@ -169,6 +169,7 @@ idem_mhd_examine(struct request *request, const char *method)
 {
 	struct idem_bytes scope;
 	struct idem_key key;
+	const char *type = MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Content-Type");
 	bool has_key;
 
 	request->stage = UNGUARDED;
@@ -185,7 +186,9 @@ idem_mhd_examine(struct request *request, const char *method)
 	if (request->refusal != NOT_REFUSED)
 		return true;
 	look_at_daemon(request);
-	return idem_body_new(&request->mhd->settings.body_rules, &request->hashed) == IDEM_OK;
+	return idem_body_new(&request->mhd->settings.body_rules, &request->hashed) == IDEM_OK &&
+	       (type == NULL ||
+	        idem_body_set_type(request->hashed, (struct idem_bytes){type, strlen(type)}) == IDEM_OK);
 }
 
 /* ---- the whole ---- */
@@ -222,6 +225,9 @@ idem_mhd_identify(struct request *request, const char *url, const char *method)
 	if (rc == IDEM_OK)
 		rc = idem_fingerprint_make((struct idem_bytes){operation, len}, request->hashed,
 		                           &request->claim.fingerprint);
+	if (rc == IDEM_OK)
+		rc = idem_fingerprint_former((struct idem_bytes){operation, len}, request->hashed,
+		                             &request->former);
 	free(operation);
 	request->claim.wait_ms = request->mhd->settings.wait_ms;
 	if (request->mhd->settings.label)

@@ -35,11 +35,30 @@ ngx_int_t
 ngx_http_idempotency_body_start(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
+    struct idem_bytes  type;
+
     if (idem_body_new(&ctx->conf->body, &ctx->body) != IDEM_OK) {
         return NGX_ERROR;
     }
 
-    return NGX_OK;
+    if (r->headers_in.content_type == NULL) {
+        return NGX_OK;
+    }
+
+    type.data = r->headers_in.content_type->value.data;
+    type.len = r->headers_in.content_type->value.len;
+
+    return (idem_body_set_type(ctx->body, type) == IDEM_OK) ? NGX_OK
+                                                            : NGX_ERROR;
+}
+
+
+/* Too long to be read as JSON.  nginx has counted a chunked body, too. */
+
+ngx_uint_t
+ngx_http_idempotency_body_too_long(ngx_http_request_t *r)
+{
+    return r->headers_in.content_length_n > NGX_HTTP_IDEMPOTENCY_JSON_MAX;
 }
 
 

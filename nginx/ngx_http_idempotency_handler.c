@@ -25,6 +25,10 @@ static ngx_int_t ngx_http_idempotency_start(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_claim(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static int ngx_http_idempotency_new_guard(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_fingerprint *fingerprint);
+static ngx_int_t ngx_http_idempotency_mismatch(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_park(ngx_http_request_t *r);
 static void ngx_http_idempotency_parked(ngx_http_request_t *r);
 static void ngx_http_idempotency_decided(struct idem_guard *guard, void *host);
@@ -518,7 +522,7 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
     int                               rc;
     ngx_str_t                         name;
     struct idem_bytes                 bytes;
-    struct idem_guard_request         request;
+    struct idem_fingerprint           fingerprint;
     ngx_http_idempotency_loc_conf_t  *conf;
 
     conf = ctx->conf;
@@ -553,8 +557,9 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
     bytes.data = name.data;
     bytes.len = name.len;
 
-    rc = idem_fingerprint_make(bytes, ctx->body, &request.fingerprint);
-    if (rc != IDEM_OK) {
+    if (idem_fingerprint_make(bytes, ctx->body, &fingerprint) != IDEM_OK
+        || idem_fingerprint_former(bytes, ctx->body, &ctx->former) != IDEM_OK)
+    {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
 
@@ -566,18 +571,7 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
 
-    request.id = ctx->id;
-    request.policy.lease_ms = conf->lease;
-    request.policy.ttl_ms = ctx->outer ? NGX_HTTP_IDEMPOTENCY_NESTED_TTL
-                                       : conf->ttl;
-    request.policy.retry_in_doubt =
-                              (conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY);
-    request.wait_ms = 0;
-    request.label.data = ctx->label.data;
-    request.label.len = ctx->label.len;
-
-    rc = idem_guard_new(&conf->store->env, &request,
-                        &ngx_http_idempotency_events, ctx, &ctx->guard);
+    rc = ngx_http_idempotency_new_guard(ctx, &fingerprint);
     if (rc != IDEM_OK) {
         return ngx_http_idempotency_store_failed(r, ctx, rc);
     }
@@ -601,6 +595,34 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
     ctx->state = NGX_HTTP_IDEMPOTENCY_READING;
 
     return NGX_HTTP_INTERNAL_SERVER_ERROR;
+}
+
+
+static int
+ngx_http_idempotency_new_guard(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_fingerprint *fingerprint)
+{
+    struct idem_guard_request         request;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ctx->conf;
+
+    request.id = ctx->id;
+    request.fingerprint = *fingerprint;
+    request.policy.lease_ms = conf->lease;
+    request.policy.ttl_ms = ctx->outer ? NGX_HTTP_IDEMPOTENCY_NESTED_TTL
+                                       : conf->ttl;
+    request.policy.retry_in_doubt =
+                              (conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY);
+    request.wait_ms = 0;
+    request.label.data = ctx->label.data;
+    request.label.len = ctx->label.len;
+
+    idem_guard_free(ctx->guard);
+    ctx->guard = NULL;
+
+    return idem_guard_new(&conf->store->env, &request,
+                          &ngx_http_idempotency_events, ctx, &ctx->guard);
 }
 
 
@@ -756,9 +778,7 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
                                            IDEM_PROBLEM_IN_PROGRESS, NULL);
 
     case IDEM_MISMATCH:
-        return ngx_http_idempotency_refuse(r, ctx,
-                                           NGX_HTTP_IDEMPOTENCY_MISMATCH,
-                                           IDEM_PROBLEM_KEY_REUSED, NULL);
+        return ngx_http_idempotency_mismatch(r, ctx);
 
     case IDEM_IN_DOUBT:
 
@@ -778,7 +798,45 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
 }
 
 
-/* The guard decides once more: after a wait, or when a doubt is resolved. */
+/* The record may be one of version 0.1, with another kind of fingerprint. */
+
+static ngx_int_t
+ngx_http_idempotency_mismatch(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    int    rc;
+    char  *detail;
+
+    ctx->key_used = 1;
+
+    if (ctx->former.count) {
+
+        rc = ngx_http_idempotency_new_guard(ctx,
+                                       &ctx->former.each[--ctx->former.count]);
+        if (rc != IDEM_OK) {
+            return ngx_http_idempotency_store_failed(r, ctx, rc);
+        }
+
+        return ngx_http_idempotency_resolved(r, ctx,
+                                             idem_guard_begin(ctx->guard));
+    }
+
+    detail = NULL;
+
+    if (ctx->conf->body.mode == IDEM_BODY_JSON
+        && ngx_http_idempotency_body_too_long(r))
+    {
+        detail = "This key was used before for a different request. A body "
+                 "above 1 MB is not read as JSON: a retry must repeat it byte "
+                 "for byte.";
+    }
+
+    return ngx_http_idempotency_refuse(r, ctx, NGX_HTTP_IDEMPOTENCY_MISMATCH,
+                                       IDEM_PROBLEM_KEY_REUSED, detail);
+}
+
+
+/* A guard decides once more: after a wait, a mismatch, or a resolved doubt. */
 
 ngx_int_t
 ngx_http_idempotency_resolved(ngx_http_request_t *r,
@@ -811,7 +869,7 @@ ngx_http_idempotency_store_failed(ngx_http_request_t *r,
 
     /* what is known to be in doubt, or done, is not executed unguarded */
 
-    if (ctx->conf->store_error_pass && ctx->ask == NULL) {
+    if (ctx->conf->store_error_pass && ctx->ask == NULL && !ctx->key_used) {
         return ngx_http_idempotency_pass(ctx,
                                          NGX_HTTP_IDEMPOTENCY_STORE_ERROR);
     }

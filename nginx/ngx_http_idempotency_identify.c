@@ -18,6 +18,8 @@ static ngx_int_t ngx_http_idempotency_set_apart(ngx_http_request_t *r,
     ngx_str_t *scope);
 static ngx_int_t ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_key_unread(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_key_invalid(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, enum idem_key_fault fault);
 
@@ -207,7 +209,9 @@ ngx_http_idempotency_key_member(ngx_http_request_t *r,
                    "neither a string nor an integer.");
 
     default:
-        return ngx_http_idempotency_key_missing(r, ctx);
+        return ngx_http_idempotency_body_too_long(r)
+               ? ngx_http_idempotency_key_unread(r, ctx)
+               : ngx_http_idempotency_key_missing(r, ctx);
     }
 
     fault = idem_key_from_text(&ctx->conf->key_rules, text, key);
@@ -339,6 +343,29 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
 
     return ngx_http_idempotency_refuse(r, ctx, NGX_HTTP_IDEMPOTENCY_MISSING,
                                        IDEM_PROBLEM_KEY_MISSING, NULL);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_key_unread(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    if (ctx->conf->required) {
+        return ngx_http_idempotency_refuse(r, ctx,
+                   NGX_HTTP_IDEMPOTENCY_MISSING, IDEM_PROBLEM_KEY_MISSING,
+                   "The key is a member of the request body, and a body above "
+                   "1 MB is not read as JSON.");
+    }
+
+    if (ngx_time() - ctx->conf->unread_logged >= 60) {
+        ctx->conf->unread_logged = ngx_time();
+
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: a request passes unguarded, because no key "
+                      "is read from a body above 1 MB");
+    }
+
+    return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
 }
 
 

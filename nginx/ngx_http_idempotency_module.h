@@ -265,6 +265,8 @@ typedef struct {
     ngx_uint_t                       key_max;
     struct idem_key_rules            key_rules;
 
+    time_t                           unread_logged;  /* a worker's own */
+
     ngx_flag_t                       required;
     ngx_array_t                     *methods;  /* ngx_str_t */
 
@@ -352,6 +354,7 @@ struct ngx_http_idempotency_ctx_s {
 
     struct idem_body                *body;     /* until the claim */
     u_char                           body_sha256[IDEM_SHA256_LEN];
+    struct idem_former_fingerprints  former;   /* not yet tried */
     struct idem_guard               *guard;
     ngx_http_idempotency_nested_t   *nested;   /* looks for one around it */
     struct idem_claim               *outer;    /* that claim */
@@ -415,6 +418,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned                         ranged:1;        /* skip and rest say of what */
     unsigned                         discard:1;       /* nobody wants the rest */
     unsigned                         page:1;          /* more tries only fetch one */
+    unsigned                         key_used:1;      /* the store has said so */
     unsigned                         waiting:1;       /* for another execution */
     unsigned                         relayed:1;       /* its client is an Idem */
     unsigned                         asked:1;         /* the backend was */
@@ -642,6 +646,7 @@ ngx_int_t ngx_http_idempotency_body_start(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_body_finish(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+ngx_uint_t ngx_http_idempotency_body_too_long(ngx_http_request_t *r);
 void ngx_http_idempotency_body_end(ngx_http_idempotency_ctx_t *ctx);
 
 /* capture: the response, held until it is stored */

@@ -14,8 +14,11 @@ core_sources = files(
   'engine/guard_resolve.c',
   'engine/guard_settle.c',
   'engine/guard_wait.c',
+  'engine/json.c',
   'engine/judge.c',
   'engine/key.c',
+  'engine/members.c',
+  'engine/multipart.c',
   'engine/outcome.c',
   'engine/pointer.c',
   'engine/problem.c',
@@ -108,7 +111,7 @@ postgres_sources = files(
 # For who compiles all of it otherwise.
 idem_sources = core_sources + shared_sources + redis_sources + postgres_sources
 
-core_deps = [openssl, jansson, lmdb, threads]
+core_deps = [openssl, jansson, lmdb, threads, cc.find_library('m', required: false)]
 redis_deps = [openssl, ssl, hiredis, threads]
 postgres_deps = [libpq, threads]
 
@@ -156,7 +159,7 @@ import('pkgconfig').generate(libidem,
   name: 'libidem',
   description: 'At-most-once execution of HTTP requests that carry an idempotency key',
   url: 'https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/',
-  libraries_private: ['-lhiredis', '-lpq', '-lssl', '-lcrypto', '-ljansson', '-llmdb', '-pthread'])
+  libraries_private: ['-lhiredis', '-lpq', '-lssl', '-lcrypto', '-ljansson', '-llmdb', '-lm', '-pthread'])
 
 # For whoever makes the schema of the PostgreSQL store.
 install_data('stores/postgres/schema.sql', 'stores/postgres/postgres-2.sql',

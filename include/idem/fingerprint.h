@@ -14,9 +14,13 @@
  * form in the sense of RFC 8785: no white space, members sorted by UTF-16 code
  * units, one spelling of each string and number.  Two deliberate differences:
  * numbers keep all their digits (RFC 8785 would round them to a double, and two amounts could meet), and
- * a real number equal to an integer below 2^53 is that integer (1.0 is 1), while one beyond never is.  A body
- * that is not JSON, has a member twice, has a number out of range, is nested too deep, or is longer than
- * json_max is hashed as raw bytes instead, in a way that no JSON body can be hashed.
+ * a real number equal to an integer below 2^53 is that integer (1.0 is 1), while one beyond never is.  JSON
+ * is all that JavaScript's JSON.parse() takes, also behind a byte order mark.  Members with one name all
+ * count, in their order; so does the order of members deeper than 64 levels.  A body that is not JSON, or is
+ * longer than json_max, is hashed as raw bytes instead, in a way that no JSON body can be hashed.
+ *
+ * Uploads.  Of a multipart body (idem_body_set_type()) the boundary does not count, nor do the order and the
+ * spelling of a part's header fields.  One that breaks RFC 2046 counts byte by byte.
  */
 #ifndef IDEM_FINGERPRINT_H
 #define IDEM_FINGERPRINT_H
@@ -49,8 +53,8 @@ IDEM_API void idem_pointer_free(struct idem_pointer *pointer);
 /* How bodies count, for all requests that are to be compared. */
 struct idem_body_rules {
 	enum idem_body_mode mode; /* how this one counts */
-	/* IDEM_BODY_JSON: members left out, or (only_count > 0) the only ones taken.  Not both:
-	 * IDEM_E_INVALID. */
+	/* IDEM_BODY_JSON: members left out, or (only_count > 0) the only ones taken; a body with none of
+	 * these counts whole.  Not both: IDEM_E_INVALID. */
 	struct idem_pointer *const *ignore;
 	size_t ignore_count;
 	struct idem_pointer *const *only;
@@ -67,6 +71,9 @@ struct idem_body;
  */
 IDEM_API int idem_body_new(const struct idem_body_rules *rules, struct idem_body **ret_body) IDEM_MUST_CHECK;
 IDEM_API void idem_body_free(struct idem_body *body);
+
+/* The request's Content-Type, which is not kept.  Once, before the first bytes.  IDEM_OK or IDEM_E_NOMEM. */
+IDEM_API int idem_body_set_type(struct idem_body *body, struct idem_bytes content_type) IDEM_MUST_CHECK;
 
 /* The next bytes.  After an error (IDEM_E_NOMEM) the body is of no further use. */
 IDEM_API int idem_body_add(struct idem_body *body, const void *data, size_t len) IDEM_MUST_CHECK;
@@ -87,7 +94,7 @@ enum idem_member {
 
 /*
  * The member a pointer names: the characters of a string, or an integer in
- * decimal.  Needs keep_json.  *ret_text is valid as long as body.
+ * decimal; the last one, if it stands twice.  Needs keep_json.  *ret_text is valid as long as body.
  */
 IDEM_API enum idem_member idem_body_member(struct idem_body *body, const struct idem_pointer *pointer,
                                            struct idem_bytes *ret_text) IDEM_MUST_CHECK;
@@ -98,6 +105,20 @@ IDEM_API enum idem_member idem_body_member(struct idem_body *body, const struct 
  */
 IDEM_API int idem_fingerprint_make(struct idem_bytes request, const struct idem_body *body,
                                    struct idem_fingerprint *ret_fingerprint) IDEM_MUST_CHECK;
+
+/* Other fingerprints that version 0.1 may have recorded for a request. */
+struct idem_former_fingerprints {
+	size_t count;                    /* 0 for a body that counts byte by byte, or not at all */
+	struct idem_fingerprint each[2]; /* count of them */
+};
+
+/*
+ * Version 0.1 hashed uploads and some JSON byte by byte.  So that its records answer their retries, a host
+ * that is told IDEM_MISMATCH claims once more with each of these.  body is finished.  IDEM_OK or
+ * IDEM_E_NOMEM.
+ */
+IDEM_API int idem_fingerprint_former(struct idem_bytes request, const struct idem_body *body,
+                                     struct idem_former_fingerprints *ret_former) IDEM_MUST_CHECK;
 
 #ifdef __cplusplus
 }

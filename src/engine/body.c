@@ -1,12 +1,12 @@
 /* The body of a request: hashed as it arrives, and kept only if it must be read as JSON. */
-#include <locale.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "body.h"
 #include "canonical.h"
+#include "multipart.h"
 #include "pointer.h"
+#include "sha256.h"
 
 struct idem_body {
 	const struct idem_body_rules *rules;
@@ -19,8 +19,10 @@ struct idem_body {
 	char *text;
 	size_t len, cap;
 	bool too_long;
-	json_t *json;
-	char number[32];
+	struct idem_json json; /* without values if they are not */
+	bool selects_nothing;
+
+	struct idem_multipart *multipart; /* NULL: it has another type */
 };
 
 static bool
@@ -56,7 +58,8 @@ idem_body_free(struct idem_body *body)
 {
 	if (body == NULL)
 		return;
-	json_decref(body->json);
+	free(body->multipart);
+	free(body->json.values);
 	free(body->text);
 	free(body);
 }
@@ -65,7 +68,9 @@ static void
 drop_text(struct idem_body *body)
 {
 	free(body->text);
+	free(body->json.values);
 	body->text = NULL;
+	body->json.values = NULL;
 	body->len = 0;
 	body->cap = 0;
 }
@@ -85,7 +90,7 @@ keep_text(struct idem_body *body, const void *data, size_t len)
 		char *text;
 
 		cap += body->len > 0 ? cap / 2 : 0; /* the second piece is rarely the last */
-		text = realloc(body->text, cap);
+		text = realloc(body->text, cap + 1);
 		if (text == NULL)
 			return IDEM_E_NOMEM;
 		body->text = text;
@@ -93,7 +98,16 @@ keep_text(struct idem_body *body, const void *data, size_t len)
 	}
 	memcpy(body->text + body->len, data, len);
 	body->len += len;
+	body->text[body->len] = '\0';
 	return IDEM_OK;
+}
+
+int
+idem_body_set_type(struct idem_body *body, struct idem_bytes content_type)
+{
+	if (body->rules->mode == IDEM_BODY_OFF || body->multipart != NULL)
+		return IDEM_OK;
+	return idem_multipart_new(content_type, &body->multipart);
 }
 
 int
@@ -103,122 +117,38 @@ idem_body_add(struct idem_body *body, const void *data, size_t len)
 
 	if (len == 0)
 		return IDEM_OK;
+	if (body->multipart != NULL)
+		idem_multipart_add(body->multipart, data, len);
 	rc = idem_sha256_add(&body->sha, data, len);
 	if (rc == IDEM_OK && wants_text(body->rules))
 		rc = keep_text(body, data, len);
 	return rc;
 }
 
-static json_t *
-load(const struct idem_body *body, enum json_error_code *ret_code)
+enum idem_body_form
+idem_body_plain_form(const struct idem_body *body)
 {
-	json_error_t error = {0}; /* jansson may fail before it touches this */
-	json_t *json = json_loadb(body->text, body->len,
-	                          JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
-
-	*ret_code = json != NULL ? json_error_unknown : json_error_code(&error);
-	return json;
+	if (body->rules->mode == IDEM_BODY_JSON)
+		return IDEM_BODY_FORM_NOT_JSON;
+	return body->rules->mode == IDEM_BODY_OFF ? IDEM_BODY_FORM_OFF : IDEM_BODY_FORM_RAW;
 }
 
-/* IDEM_OK with body->json NULL: it is not JSON. */
+/* IDEM_E_INVALID: it has no canonical form. */
 static int
-parse(struct idem_body *body)
+canonicalize(struct idem_body *body)
 {
-	enum json_error_code code;
+	int rc = body->len > 0 ? idem_json_read(body->text, body->len, &body->json) : IDEM_E_INVALID;
 
-	if (body->too_long || body->len == 0)
-		return IDEM_OK;
-	/* No JSON has one; jansson (2.14) overlooks it after a number. */
-	if (memchr(body->text, '\0', body->len) != NULL)
-		return IDEM_OK;
-	body->json = load(body, &code);
-	/* jansson (2.14) takes a string it has no memory for as bad syntax: what is bad once is asked twice.
-	 */
-	if (body->json == NULL && code == json_error_invalid_syntax)
-		body->json = load(body, &code);
-	if (body->json != NULL)
-		return IDEM_OK;
-	return code == json_error_unknown || code == json_error_out_of_memory ? IDEM_E_NOMEM : IDEM_OK;
-}
-
-/* Each member that counts, with its place in the list of those; absent is not null. */
-static int
-hash_only(struct idem_body *body, const struct idem_canonical_rules *canonical, struct idem_sha256 *sha)
-{
-	const struct idem_body_rules *rules = body->rules;
-	int rc = IDEM_OK;
-
-	for (size_t i = 0; i < rules->only_count && rc == IDEM_OK; i++) {
-		json_t *value = idem_pointer_get(rules->only[i], body->json);
-
-		rc = idem_sha256_add(sha, value != NULL ? "+" : "-", 1);
-		if (rc == IDEM_OK && value != NULL)
-			rc = idem_canonical_hash(value, canonical, sha);
-	}
-	return rc;
-}
-
-static int
-hash_json(struct idem_body *body)
-{
-	const struct idem_body_rules *rules = body->rules;
-	struct idem_canonical_rules canonical = {.ignore = rules->ignore,
-	                                         .ignore_count = rules->ignore_count};
-	struct idem_decimal *decimals;
-	struct idem_sha256 sha;
-	int rc = idem_decimals_find(body->json, (struct idem_bytes){body->text, body->len}, &decimals,
-	                            &canonical.decimal_count);
-
-	if (rc != IDEM_OK)
+	if (rc == IDEM_E_NOMEM)
 		return rc;
-	canonical.decimals = decimals;
-	rc = idem_sha256_init(&sha);
-	if (rc == IDEM_OK)
-		rc = rules->only_count > 0 ? hash_only(body, &canonical, &sha)
-		                           : idem_canonical_hash(body->json, &canonical, &sha);
-	if (rc == IDEM_OK)
-		rc = idem_sha256_end(&sha, body->canonical);
-	free(decimals);
-	return rc;
-}
-
-static int
-choose_form(struct idem_body *body)
-{
-	int rc;
-
-	if (body->rules->mode != IDEM_BODY_JSON) {
-		body->form = body->rules->mode == IDEM_BODY_OFF ? IDEM_BODY_FORM_OFF : IDEM_BODY_FORM_RAW;
-		return IDEM_OK;
-	}
-	body->form = IDEM_BODY_FORM_NOT_JSON;
-	if (body->json == NULL)
-		return IDEM_OK;
-	rc = hash_json(body);
-	if (rc == IDEM_OK)
+	if (rc == IDEM_OK && body->rules->mode == IDEM_BODY_JSON) {
 		body->form = IDEM_BODY_FORM_JSON;
-	return rc == IDEM_E_INVALID ? IDEM_OK : rc;
-}
-
-/*
- * jansson, strtod() and printf() spell numbers as the thread's locale does; where the decimal point has two
- * bytes, jansson (2.14) even aborts.
- */
-static int
-read_text(struct idem_body *body)
-{
-	locale_t c = newlocale(LC_ALL_MASK, "C", (locale_t)0), hosts;
-	int rc;
-
-	if (c == (locale_t)0)
-		return IDEM_E_NOMEM;
-	hosts = uselocale(c);
-	rc = parse(body);
-	if (rc == IDEM_OK)
-		rc = choose_form(body);
-	(void)uselocale(hosts);
-	freelocale(c);
-	return rc;
+		body->selects_nothing = idem_canonical_selects_nothing(&body->json, body->rules);
+		return idem_canonical_hash(&body->json, body->rules, body->canonical);
+	}
+	body->form = IDEM_BODY_FORM_MULTIPART;
+	return body->multipart != NULL ? idem_multipart_end(body->multipart, body->canonical)
+	                               : IDEM_E_INVALID;
 }
 
 int
@@ -227,13 +157,13 @@ idem_body_finish(struct idem_body *body)
 	int rc = idem_sha256_end(&body->sha, body->raw);
 
 	if (rc == IDEM_OK)
-		rc = wants_text(body->rules) ? read_text(body) : choose_form(body);
-	drop_text(body);
-	if (!body->rules->keep_json) {
-		json_decref(body->json);
-		body->json = NULL;
-	}
-	return rc;
+		rc = canonicalize(body);
+	if (!body->rules->keep_json)
+		drop_text(body);
+	if (rc != IDEM_E_INVALID)
+		return rc;
+	body->form = idem_body_plain_form(body);
+	return IDEM_OK;
 }
 
 const uint8_t *
@@ -251,27 +181,27 @@ idem_body_form(const struct idem_body *body)
 const uint8_t *
 idem_body_digest(const struct idem_body *body)
 {
-	return body->form == IDEM_BODY_FORM_JSON ? body->canonical : body->raw;
+	return body->form != idem_body_plain_form(body) ? body->canonical : body->raw;
+}
+
+size_t
+idem_body_absent_members(const struct idem_body *body)
+{
+	return body->selects_nothing ? body->rules->only_count : 0;
 }
 
 enum idem_member
 idem_body_member(struct idem_body *body, const struct idem_pointer *pointer, struct idem_bytes *ret_text)
 {
-	json_t *value;
-	int n;
+	const struct idem_json_value *value;
 
-	if (body->json == NULL)
+	if (body->json.values == NULL)
 		return IDEM_MEMBER_NOT_JSON;
-	value = idem_pointer_get(pointer, body->json);
-	if (value == NULL || json_is_null(value))
+	value = idem_pointer_get(pointer, &body->json);
+	if (value == NULL || value->type == IDEM_JSON_NULL)
 		return IDEM_MEMBER_ABSENT;
-	if (json_is_string(value)) {
-		*ret_text = (struct idem_bytes){json_string_value(value), json_string_length(value)};
-		return IDEM_MEMBER_FOUND;
-	}
-	if (!json_is_integer(value))
+	if (value->type != IDEM_JSON_STRING && value->type != IDEM_JSON_INTEGER)
 		return IDEM_MEMBER_NOT_TEXT;
-	n = snprintf(body->number, sizeof body->number, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
-	*ret_text = (struct idem_bytes){body->number, (size_t)n};
+	*ret_text = idem_json_text(&body->json, value);
 	return IDEM_MEMBER_FOUND;
 }

@@ -9,10 +9,16 @@ enum idem_body_form {
 	IDEM_BODY_FORM_RAW = 'r',
 	IDEM_BODY_FORM_JSON = 'j',
 	IDEM_BODY_FORM_NOT_JSON = 'n', /* JSON was wanted, and raw bytes came */
+	IDEM_BODY_FORM_MULTIPART = 'm',
 	IDEM_BODY_FORM_OFF = 'o',
 };
 
 enum idem_body_form idem_body_form(const struct idem_body *body);
 const uint8_t *idem_body_digest(const struct idem_body *body);
+
+/* Its form if it counted byte by byte. */
+enum idem_body_form idem_body_plain_form(const struct idem_body *body);
+/* How many members alone were to count, if it has none of them; else 0. */
+size_t idem_body_absent_members(const struct idem_body *body);
 
 #endif

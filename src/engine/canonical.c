@@ -3,296 +3,306 @@
  * UTF-16 code units, no white space, the shortest number.  Numbers keep all
  * their digits; idem/fingerprint.h says why.
  */
-#include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "canonical.h"
+#include "decimal.h"
+#include "members.h"
 #include "pointer.h"
+#include "sha256.h"
+
+/* Members that lie deeper than this stay in their order, which takes no recursion. */
+#define DEPTH_MAX 64
 
 struct walk {
-	struct idem_sha256 *sha;
-	const struct idem_canonical_rules *rules;
-	size_t depth;
-	struct idem_bytes path[IDEM_CANONICAL_DEPTH];
+	const struct idem_json *json;
+	struct member *spare; /* room for twice the members that are not being walked */
+	struct idem_sha256 sha;
+	int status;
+	size_t len;
+	char out[2048];
 };
 
-static int add_value(struct walk *walk, json_t *value);
+static void put_value(struct walk *walk, struct idem_json_value *value, unsigned depth);
 
-static int
-add(struct walk *walk, const char *text)
+static void
+flush(struct walk *walk)
 {
-	return idem_sha256_add(walk->sha, text, strlen(text));
+	if (walk->status == IDEM_OK)
+		walk->status = idem_sha256_add(&walk->sha, walk->out, walk->len);
+	walk->len = 0;
+}
+
+static inline void
+put(struct walk *walk, char c)
+{
+	if (walk->len == sizeof walk->out)
+		flush(walk);
+	walk->out[walk->len++] = c;
+}
+
+static void
+put_bytes(struct walk *walk, const void *data, size_t len)
+{
+	if (len <= sizeof walk->out - walk->len) {
+		memcpy(walk->out + walk->len, data, len);
+		walk->len += len;
+		return;
+	}
+	for (size_t i = 0; i < len; i++)
+		put(walk, ((const char *)data)[i]);
+}
+
+/* As "%c%+d". */
+static void
+put_marked(struct walk *walk, char mark, int64_t number)
+{
+	char text[24], *p = text + sizeof text;
+	int64_t rest = number < 0 ? -number : number;
+
+	do {
+		*--p = (char)('0' + rest % 10);
+		rest /= 10;
+	} while (rest > 0);
+	*--p = number < 0 ? '-' : '+';
+	*--p = mark;
+	put_bytes(walk, p, (size_t)(text + sizeof text - p));
 }
 
 /* ---- strings: RFC 8785, section 3.2.2.2 ---- */
 
-static const char *
-short_escape(unsigned char c)
+static void
+put_string(struct walk *walk, struct idem_bytes string)
 {
-	switch (c) {
-	case '\b':
-		return "\\b";
-	case '\t':
-		return "\\t";
-	case '\n':
-		return "\\n";
-	case '\f':
-		return "\\f";
-	case '\r':
-		return "\\r";
-	case '"':
-		return "\\\"";
-	case '\\':
-		return "\\\\";
-	default:
-		return NULL;
+	static const char escapes[UINT8_MAX + 1] = {['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f',
+	                                            ['\r'] = 'r', ['"'] = '"',  ['\\'] = '\\'};
+	static const char hex[] = "0123456789abcdef";
+	const uint8_t *p = string.data;
+
+	put(walk, '"');
+	for (size_t i = 0; i < string.len; i++) {
+		if (escapes[p[i]] != '\0')
+			put_bytes(walk, (char[]){'\\', escapes[p[i]]}, 2);
+		else if (p[i] < ' ')
+			put_bytes(walk, (char[]){'\\', 'u', '0', '0', hex[p[i] >> 4], hex[p[i] & 15]}, 6);
+		else
+			put(walk, (char)p[i]);
 	}
-}
-
-static int
-add_string(struct walk *walk, const char *p, size_t len)
-{
-	size_t plain = 0; /* where the bytes that stand for themselves begin */
-	int rc = add(walk, "\"");
-
-	for (size_t i = 0; i < len && rc == IDEM_OK; i++) {
-		unsigned char c = (unsigned char)p[i];
-		const char *escape = short_escape(c);
-		char unicode[8];
-
-		if (escape == NULL && c >= 0x20)
-			continue;
-		if (escape == NULL) {
-			(void)snprintf(unicode, sizeof unicode, "\\u%04x", c);
-			escape = unicode;
-		}
-		rc = idem_sha256_add(walk->sha, p + plain, i - plain);
-		if (rc == IDEM_OK)
-			rc = add(walk, escape);
-		plain = i + 1;
-	}
-	if (rc == IDEM_OK)
-		rc = idem_sha256_add(walk->sha, p + plain, len - plain);
-	return rc == IDEM_OK ? add(walk, "\"") : rc;
+	put(walk, '"');
 }
 
 /* ---- numbers: RFC 8785, section 3.2.2.3, which is ECMA-262's Number::toString ---- */
 
-/* From here on a double may have been another integer before it was rounded. */
-#define INEXACT 9007199254740992.0 /* 2^53 */
-
+/* With a point behind so many of them, unless that is none or all. */
 static void
-lay_out(const char *digits, int n, int point, char *out, size_t cap)
-{
-	if (n <= point && point <= 21)
-		(void)snprintf(out, cap, "%s%.*s", digits, point - n, "000000000000000000000");
-	else if (0 < point && point <= 21)
-		(void)snprintf(out, cap, "%.*s.%s", point, digits, digits + point);
-	else if (-6 < point && point <= 0)
-		(void)snprintf(out, cap, "0.%.*s%s", -point, "000000", digits);
-	else if (n == 1)
-		(void)snprintf(out, cap, "%se%+d", digits, point - 1);
-	else
-		(void)snprintf(out, cap, "%.1s.%se%+d", digits, digits + 1, point - 1);
-}
-
-/* As no other number is spelled. */
-static int
-add_decimal(struct walk *walk, const struct idem_decimal *decimal, bool negative)
+put_digits(struct walk *walk, const struct idem_decimal *decimal, size_t before_point)
 {
 	const char *p = decimal->digits;
-	char exponent[32];
-	int rc = add(walk, negative ? "-" : "");
 
-	for (size_t left = decimal->count; left > 0 && rc == IDEM_OK;) {
-		const char *point = memchr(p, '.', left);
-		size_t n = point != NULL ? (size_t)(point - p) : left;
-
-		rc = idem_sha256_add(walk->sha, p, n);
-		p += n + 1;
-		left -= n;
+	for (size_t i = 0; i < decimal->count; i++) {
+		if (i > 0 && i == before_point)
+			put(walk, '.');
+		p += *p == '.';
+		put(walk, *p++);
 	}
-	(void)snprintf(exponent, sizeof exponent, "x%+ld", decimal->point);
-	return rc == IDEM_OK ? add(walk, exponent) : rc;
 }
 
-static int
-add_real(struct walk *walk, const json_t *real)
+/* From 2^53 on a double may have been another integer before it was rounded. */
+static bool
+is_inexact(const struct idem_decimal *decimal)
 {
-	const struct idem_decimal *decimal =
-		idem_decimals_get(walk->rules->decimals, walk->rules->decimal_count, real);
-	double value = json_real_value(real);
-	char digits[20], text[64];
-	int n, point, rc = IDEM_OK;
+	static const char limit[] = "9007199254740992";
+	const char *p = decimal->digits;
 
-	if (decimal != NULL)
-		return add_decimal(walk, decimal, signbit(value));
-	if (value == 0.0)
-		return add(walk, "0"); /* -0 too */
-	if (value < 0.0)
-		rc = add(walk, "-");
-	n = idem_decimal_of_double(fabs(value), digits, &point);
-	lay_out(digits, n, point, text, sizeof text);
-	if (rc == IDEM_OK)
-		rc = add(walk, text);
-	if (rc == IDEM_OK && fabs(value) >= INEXACT && strchr(text, 'e') == NULL)
-		rc = add(walk, "e+0"); /* no integer is spelled so */
-	return rc;
+	if (decimal->point != sizeof limit - 1)
+		return decimal->point > (int64_t)sizeof limit - 1;
+	for (size_t i = 0; i < decimal->count && limit[i] != '\0'; i++, p++) {
+		p += *p == '.';
+		if (*p != limit[i])
+			return *p > limit[i];
+	}
+	return decimal->count >= sizeof limit - 1;
 }
 
-static int
-add_integer(struct walk *walk, json_int_t value)
+static void
+put_double(struct walk *walk, const struct idem_decimal *decimal)
 {
-	char text[32];
+	int64_t point = decimal->point;
 
-	(void)snprintf(text, sizeof text, "%" JSON_INTEGER_FORMAT, value);
-	return add(walk, text);
+	if (point <= -6 || point > 21) {
+		put_digits(walk, decimal, 1);
+		put_marked(walk, 'e', point - 1);
+	} else if (point <= 0) {
+		put_bytes(walk, "0.00000", (size_t)(2 - point));
+		put_digits(walk, decimal, 0);
+	} else {
+		put_digits(walk, decimal, (size_t)point);
+		if ((size_t)point > decimal->count)
+			put_bytes(walk, "00000000000000000000", (size_t)point - decimal->count);
+		if (is_inexact(decimal))
+			put_bytes(walk, "e+0", 3); /* no integer is spelled so */
+	}
 }
 
-/* ---- objects: RFC 8785, section 3.2.3 ---- */
+static void
+put_real(struct walk *walk, struct idem_bytes text)
+{
+	const struct idem_decimal decimal = idem_decimal_read(text);
 
-struct member {
-	const char *name;
-	size_t len;
-	json_t *value;
+	if (decimal.count == 0) {
+		put(walk, '0'); /* -0 too */
+		return;
+	}
+	if (*(const char *)text.data == '-')
+		put(walk, '-');
+	if (idem_decimal_is_double(&decimal)) {
+		put_double(walk, &decimal);
+		return;
+	}
+	put_digits(walk, &decimal, 0);
+	put_marked(walk, 'x', decimal.point); /* no other number is spelled so */
+	if (decimal.cut && decimal.point > 0)
+		put_string(walk, text);
+}
+
+/* ---- objects and arrays ---- */
+
+static void
+put_object(struct walk *walk, struct idem_json_value *object, unsigned depth)
+{
+	struct member *members = walk->spare;
+	size_t count = 0;
+
+	for (struct idem_json_value *name = object + 1; name < idem_json_after(object);
+	     name = idem_json_after(name + 1))
+		if (!name[1].left_out)
+			members[count++].name = name;
+	walk->spare += count;
+	idem_members_sort(walk->json->text, members, count, walk->spare);
+	put(walk, '{');
+	for (size_t i = 0; i < count; i++) {
+		if (i > 0)
+			put(walk, ',');
+		put_string(walk, idem_json_text(walk->json, members[i].name));
+		put(walk, ':');
+		put_value(walk, members[i].name + 1, depth + 1);
+	}
+	put(walk, '}');
+	walk->spare = members;
+}
+
+static void
+put_array(struct walk *walk, struct idem_json_value *array, unsigned depth)
+{
+	bool first = true;
+
+	put(walk, '[');
+	for (struct idem_json_value *value = array + 1; value < idem_json_after(array);
+	     value = idem_json_after(value)) {
+		if (value->left_out)
+			continue;
+		if (!first)
+			put(walk, ',');
+		first = false;
+		put_value(walk, value, depth + 1);
+	}
+	put(walk, ']');
+}
+
+/* Each value in turn; an object or an array as a letter and the number of values within. */
+static void
+put_flat(struct walk *walk, struct idem_json_value *deep)
+{
+	for (struct idem_json_value *value = deep; value < idem_json_after(deep); value++) {
+		if (idem_json_is_scalar(value))
+			put_value(walk, value, 0);
+		else
+			put_marked(walk, value->type == IDEM_JSON_OBJECT ? 'o' : 'a', value->len);
+		put(walk, ';');
+	}
+}
+
+static void
+put_value(struct walk *walk, struct idem_json_value *value, unsigned depth)
+{
+	if (value->type == IDEM_JSON_STRING)
+		put_string(walk, idem_json_text(walk->json, value));
+	else if (value->type == IDEM_JSON_REAL)
+		put_real(walk, idem_json_text(walk->json, value));
+	else if (idem_json_is_scalar(value))
+		put_bytes(walk, walk->json->text + value->at, value->len);
+	else if (depth == DEPTH_MAX)
+		put_flat(walk, value);
+	else if (value->type == IDEM_JSON_OBJECT)
+		put_object(walk, value, depth);
+	else
+		put_array(walk, value, depth);
+}
+
+/* ---- the members that count ---- */
+
+static void
+leave_out(struct idem_json_value *value, void *unused)
+{
+	(void)unused;
+	value->left_out = true;
+}
+
+struct selection {
+	struct walk *walk;
+	bool found;
 };
 
-/*
- * UTF-8 sorts as code points; UTF-16 differs for those beyond U+FFFF (lead bytes
- * F0 and up), whose surrogates D800-DFFF come before E000-FFFF (lead bytes EE, EF).
- */
-static int
-utf16_rank(unsigned char c)
+static void
+put_selected(struct idem_json_value *value, void *data)
 {
-	if (c >= 0xf0)
-		return 0xee;
-	return c >= 0xee ? c + 0x10 : c;
+	struct selection *selection = data;
+
+	put(selection->walk, selection->found ? '&' : '+');
+	put_value(selection->walk, value, 0);
+	selection->found = true;
 }
 
-static int
-by_utf16(const void *a, const void *b)
+/* Each with its place in the list; absent is not null. */
+static void
+put_only(struct walk *walk, const struct idem_body_rules *rules)
 {
-	const struct member *x = a, *y = b;
-	size_t len = x->len < y->len ? x->len : y->len;
+	for (size_t i = 0; i < rules->only_count; i++) {
+		struct selection selection = {walk, false};
 
-	for (size_t i = 0; i < len; i++) {
-		unsigned char c = (unsigned char)x->name[i], d = (unsigned char)y->name[i];
-
-		if (c == d)
-			continue;
-		if (utf16_rank(c) != utf16_rank(d))
-			return utf16_rank(c) < utf16_rank(d) ? -1 : 1;
-		return c < d ? -1 : 1;
+		idem_pointer_visit(rules->only[i], walk->json, put_selected, &selection);
+		if (!selection.found)
+			put(walk, '-');
 	}
-	return x->len == y->len ? 0 : x->len < y->len ? -1 : 1;
 }
 
-static bool
-ignored(const struct walk *walk)
+bool
+idem_canonical_selects_nothing(const struct idem_json *json, const struct idem_body_rules *rules)
 {
-	for (size_t i = 0; i < walk->rules->ignore_count; i++)
-		if (idem_pointer_is(walk->rules->ignore[i], walk->path, walk->depth))
-			return true;
-	return false;
-}
-
-static int
-add_member(struct walk *walk, const struct member *member, bool *first)
-{
-	int rc;
-
-	walk->path[walk->depth++] = (struct idem_bytes){member->name, member->len};
-	if (ignored(walk)) {
-		walk->depth--;
-		return IDEM_OK;
-	}
-	rc = add(walk, *first ? "" : ",");
-	*first = false;
-	if (rc == IDEM_OK)
-		rc = add_string(walk, member->name, member->len);
-	if (rc == IDEM_OK)
-		rc = add(walk, ":");
-	if (rc == IDEM_OK)
-		rc = add_value(walk, member->value);
-	walk->depth--;
-	return rc;
-}
-
-static int
-add_object(struct walk *walk, json_t *object)
-{
-	size_t count = json_object_size(object), n = 0;
-	struct member *members;
-	const char *name;
-	json_t *value;
-	bool first = true;
-	int rc = add(walk, "{");
-
-	members = malloc((count + 1) * sizeof *members);
-	if (members == NULL)
-		return IDEM_E_NOMEM;
-	json_object_foreach(object, name, value) members[n++] = (struct member){name, strlen(name), value};
-	qsort(members, n, sizeof *members, by_utf16);
-	for (size_t i = 0; i < n && rc == IDEM_OK; i++)
-		rc = add_member(walk, &members[i], &first);
-	free(members);
-	return rc == IDEM_OK ? add(walk, "}") : rc;
-}
-
-static int
-add_array(struct walk *walk, json_t *array)
-{
-	bool first = true;
-	int rc = add(walk, "[");
-
-	for (size_t i = 0; i < json_array_size(array) && rc == IDEM_OK; i++) {
-		char index[24];
-
-		(void)snprintf(index, sizeof index, "%zu", i);
-		walk->path[walk->depth++] = (struct idem_bytes){index, strlen(index)};
-		if (!ignored(walk)) {
-			rc = add(walk, first ? "" : ",");
-			first = false;
-			if (rc == IDEM_OK)
-				rc = add_value(walk, json_array_get(array, i));
-		}
-		walk->path[--walk->depth] = (struct idem_bytes){NULL, 0};
-	}
-	return rc == IDEM_OK ? add(walk, "]") : rc;
-}
-
-static int
-add_value(struct walk *walk, json_t *value)
-{
-	if (walk->depth == IDEM_CANONICAL_DEPTH)
-		return IDEM_E_INVALID;
-	switch (json_typeof(value)) {
-	case JSON_OBJECT:
-		return add_object(walk, value);
-	case JSON_ARRAY:
-		return add_array(walk, value);
-	case JSON_STRING:
-		return add_string(walk, json_string_value(value), json_string_length(value));
-	case JSON_INTEGER:
-		return add_integer(walk, json_integer_value(value));
-	case JSON_REAL:
-		return add_real(walk, value);
-	case JSON_TRUE:
-		return add(walk, "true");
-	case JSON_FALSE:
-		return add(walk, "false");
-	case JSON_NULL:
-		return add(walk, "null");
-	}
-	return IDEM_E_INVALID;
+	for (size_t i = 0; i < rules->only_count; i++)
+		if (idem_pointer_get(rules->only[i], json) != NULL)
+			return false;
+	return rules->only_count > 0;
 }
 
 int
-idem_canonical_hash(json_t *value, const struct idem_canonical_rules *rules, struct idem_sha256 *sha)
+idem_canonical_hash(struct idem_json *json, const struct idem_body_rules *rules,
+                    uint8_t digest[IDEM_SHA256_LEN])
 {
-	struct walk walk = {.sha = sha, .rules = rules};
+	struct member *members = malloc((2 * json->members + 1) * sizeof *members);
+	struct walk walk = {.json = json, .spare = members};
 
-	return add_value(&walk, value);
+	if (members == NULL)
+		return IDEM_E_NOMEM;
+	walk.status = idem_sha256_init(&walk.sha);
+	for (size_t i = 0; i < rules->ignore_count; i++)
+		idem_pointer_visit(rules->ignore[i], json, leave_out, NULL);
+	if (rules->only_count == 0 || idem_canonical_selects_nothing(json, rules))
+		put_value(&walk, json->values, 0);
+	else
+		put_only(&walk, rules);
+	flush(&walk);
+	free(members);
+	return walk.status == IDEM_OK ? idem_sha256_end(&walk.sha, digest) : walk.status;
 }

@@ -1,45 +1,9 @@
-/* Which numbers of a JSON text no double holds. */
+/* Which decimal numbers are the shortest spelling of a double. */
 #include "decimal.h"
 
+#include <float.h>
 #include <math.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-/* So many digits, with an exponent that is not extreme, always come back from a double. */
-#define DIGITS_SAFE 15
-#define DIGITS_MAX 17
-#define POINT_SAFE 290
-/* Further than any double reaches; and nothing overflows. */
-#define EXPONENT_MAX 1000000000
-
-struct search {
-	const char *p, *end; /* of the text that is left */
-	struct idem_decimal *found;
-	size_t count, cap;
-};
-
-int
-idem_decimal_of_double(double value, char digits[20], int *ret_point)
-{
-	char text[40];
-	int n = 0;
-
-	for (int precision = 0; precision < DIGITS_MAX; precision++) {
-		(void)snprintf(text, sizeof text, "%.*e", precision, value);
-		if (strtod(text, NULL) == value)
-			break;
-	}
-	/* The decimal point is whatever the locale says: digits and exponent are all that is read. */
-	for (const char *p = text; *p != 'e'; p++)
-		if (*p >= '0' && *p <= '9')
-			digits[n++] = *p;
-	while (n > 1 && digits[n - 1] == '0')
-		n--;
-	digits[n] = '\0';
-	*ret_point = (int)strtol(strchr(text, 'e') + 1, NULL, 10) + 1;
-	return n;
-}
+#include <pthread.h>
 
 static bool
 is_digit(char c)
@@ -47,22 +11,25 @@ is_digit(char c)
 	return c >= '0' && c <= '9';
 }
 
-/* The text behind the "e", of a number that jansson has accepted. */
-static long
-read_exponent(const char *p, const char *end)
+/* p: behind the "e". */
+static void
+add_exponent(struct idem_decimal *decimal, const char *p, const char *end)
 {
-	bool negative = p < end && *p == '-';
-	long exponent = 0;
+	bool negative = *p == '-';
+	int64_t exponent = 0;
 
-	for (; p < end; p++)
-		if (is_digit(*p) && exponent < EXPONENT_MAX)
+	for (; p < end; p++) {
+		decimal->cut = exponent >= IDEM_DECIMAL_EXPONENT_MAX;
+		if (is_digit(*p) && !decimal->cut)
 			exponent = exponent * 10 + (*p - '0');
-	return negative ? -exponent : exponent;
+	}
+	decimal->point += negative ? -exponent : exponent;
 }
 
-static struct idem_decimal
-read_decimal(const char *p, const char *end)
+struct idem_decimal
+idem_decimal_read(struct idem_bytes number)
 {
+	const char *p = number.data, *end = p + number.len;
 	struct idem_decimal decimal = {.digits = p};
 	size_t zeros = 0; /* behind the last other digit */
 	bool behind_point = false;
@@ -84,131 +51,116 @@ read_decimal(const char *p, const char *end)
 	}
 	decimal.count -= zeros;
 	if (p < end)
-		decimal.point += read_exponent(p + 1, end);
+		add_exponent(&decimal, p + 1, end);
 	return decimal;
 }
 
-static bool
-same_digits(const struct idem_decimal *decimal, const char *digits)
-{
-	const char *p = decimal->digits;
+/*
+ * strtod() and printf() take microseconds a number, so this computes in sums of two doubles, some 100 bits.
+ * The answer only chooses between two exact spellings: a wrong one could never make two numbers equal.
+ */
 
-	for (size_t i = 0; i < decimal->count; p++)
-		if (*p != '.' && *p != digits[i++])
-			return false;
-	return true;
+#define POINT_MIN (-323) /* of the least double */
+#define POINT_MAX 309
+#define POWER_MIN (POINT_MIN - IDEM_DECIMAL_DIGITS)
+#define TIE 1e-12 /* distances that differ by less are equal */
+
+/* (high + low) * 2^exponent, where high is from 0.5 to 1 */
+struct wide {
+	double high, low;
+	int exponent;
+};
+
+static struct wide powers_of_ten[POINT_MAX - POWER_MIN];
+
+static struct wide
+times(struct wide a, double high, double low)
+{
+	double product = a.high * high;
+	double rest = fma(a.high, high, -product) + a.high * low + a.low * high, sum = product + rest;
+	int shift;
+	double fraction = frexp(sum, &shift);
+
+	return (struct wide){fraction, (rest - (sum - product)) * (fraction / sum), a.exponent + shift};
 }
 
-static bool
-is_held_by(const struct idem_decimal *decimal, double value)
-{
-	char digits[20];
-	int n, point;
-
-	if (decimal->count == 0 || (decimal->count <= DIGITS_SAFE && labs(decimal->point) <= POINT_SAFE))
-		return true;
-	if (decimal->count > DIGITS_MAX)
-		return false;
-	n = idem_decimal_of_double(fabs(value), digits, &point);
-	return (size_t)n == decimal->count && point == decimal->point && same_digits(decimal, digits);
-}
-
-static int
-keep(struct search *search, const struct idem_decimal *decimal)
-{
-	if (search->count == search->cap) {
-		size_t cap = 2 * search->cap + 4;
-		void *found = realloc(search->found, cap * sizeof *search->found);
-
-		if (found == NULL)
-			return IDEM_E_NOMEM;
-		search->found = found;
-		search->cap = cap;
-	}
-	search->found[search->count++] = *decimal;
-	return IDEM_OK;
-}
-
-/* Goes behind a string, from the byte behind its first quote. */
 static void
-skip_string(struct search *search)
+make_powers(void)
 {
-	for (; search->p < search->end && *search->p != '"'; search->p++)
-		if (*search->p == '\\')
-			search->p++;
-	search->p++;
+	struct wide *one = &powers_of_ten[-POWER_MIN];
+
+	*one = (struct wide){0.5, 0, 1};
+	for (int i = 1; i < POINT_MAX; i++)
+		one[i] = times(one[i - 1], 10, 0);
+	for (int i = -1; i >= POWER_MIN; i--)
+		one[i] = times(one[i + 1], 0.1, fma(-0.1, 10, 1) / 10);
 }
 
-/* The next number of the text: there is one for each that jansson has. */
-static struct idem_decimal
-next_number(struct search *search)
-{
-	const char *begin;
+/* A double near a decimal, in units of the decimal's last digit. */
+struct nearest {
+	double offset;       /* from the decimal to the double */
+	double below, above; /* how far from the double a number still reads as it */
+	bool even;           /* a number exactly so far does, too */
+};
 
-	while (search->p < search->end && !is_digit(*search->p))
-		if (*search->p++ == '"')
-			skip_string(search);
-	begin = search->p;
-	while (search->p < search->end && (is_digit(*search->p) || strchr("+-.eE", *search->p) != NULL))
-		search->p++;
-	return read_decimal(begin, search->p);
+static bool
+is_within(double distance, double limit, bool inclusive)
+{
+	return fabs(distance) < limit + (inclusive ? TIE : -TIE);
 }
 
-/* Members come in the order of the text: jansson keeps it. */
-static int
-look_at(struct search *search, json_t *value)
+/* Of digits * 10^power.  False: it is 0 or infinite. */
+static bool
+find_nearest(int64_t digits, int power, struct nearest *ret_nearest)
 {
-	struct idem_decimal decimal;
-	const char *name;
-	json_t *part;
-	size_t i;
-	int rc = IDEM_OK;
+	const struct wide unit = powers_of_ten[power - POWER_MIN];
+	const struct wide value = times(unit, (double)digits, (double)(digits - (int64_t)(double)digits));
+	int ulp = (value.exponent > DBL_MIN_EXP ? value.exponent : DBL_MIN_EXP) - DBL_MANT_DIG;
+	double scale = ldexp(1, value.exponent - ulp), gap = (double)digits / (value.high * scale);
+	int64_t mantissa = (int64_t)(value.high * scale);
+	double rest = value.high * scale - (double)mantissa + value.low * scale;
 
-	if (json_is_number(value)) {
-		decimal = next_number(search);
-		decimal.rounded = value;
-		if (json_is_real(value) && !is_held_by(&decimal, json_real_value(value)))
-			rc = keep(search, &decimal);
-	} else if (json_is_array(value)) {
-		json_array_foreach(value, i, part) if (rc == IDEM_OK) rc = look_at(search, part);
-	} else if (json_is_object(value)) {
-		json_object_foreach(value, name, part) if (rc == IDEM_OK) rc = look_at(search, part);
+	if (!is_within(rest, 0.5, mantissa % 2 == 0)) {
+		mantissa += rest > 0 ? 1 : -1;
+		rest -= rest > 0 ? 1 : -1;
 	}
-	return rc;
+	*ret_nearest = (struct nearest){-rest * gap, gap / 2, gap / 2, mantissa % 2 == 0};
+	if (mantissa == (int64_t)1 << (DBL_MANT_DIG - 1) && value.exponent > DBL_MIN_EXP)
+		ret_nearest->below /= 2;
+	return mantissa > 0 && value.exponent <= DBL_MAX_EXP;
 }
 
-/* Their order is of no meaning, and the same for who seeks. */
-static int
-by_value(const void *a, const void *b)
+/* Does the double read back if it is printed to a multiple of step? */
+static bool
+reads_back(const struct nearest *nearest, int64_t digits, int64_t step)
 {
-	uintptr_t x = (uintptr_t)((const struct idem_decimal *)a)->rounded;
-	uintptr_t y = (uintptr_t)((const struct idem_decimal *)b)->rounded;
+	double down = (double)(digits % step) + nearest->offset;
 
-	return x < y ? -1 : x > y;
+	if (digits < step)
+		return false;
+	if (is_within(down, (double)step / 2, digits / step % 2 == 0))
+		return is_within(down, nearest->below, nearest->even);
+	return is_within((double)step - down, nearest->above, nearest->even);
 }
 
-int
-idem_decimals_find(json_t *json, struct idem_bytes text, struct idem_decimal **ret_decimals,
-                   size_t *ret_count)
+bool
+idem_decimal_is_double(const struct idem_decimal *decimal)
 {
-	struct search search = {.p = text.data, .end = (const char *)text.data + text.len};
-	int rc = look_at(&search, json);
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	const char *p = decimal->digits;
+	struct nearest nearest;
+	int64_t digits = 0;
 
-	if (rc != IDEM_OK) {
-		free(search.found);
-		return rc;
+	if (decimal->count > IDEM_DECIMAL_DIGITS || decimal->point < POINT_MIN || decimal->point > POINT_MAX)
+		return false;
+	if (decimal->count <= DBL_DIG && decimal->point > DBL_MIN_10_EXP && decimal->point < POINT_MAX)
+		return true;
+	for (size_t i = 0; i < decimal->count; i++) {
+		p += *p == '.';
+		digits = 10 * digits + (*p++ - '0');
 	}
-	if (search.count > 0)
-		qsort(search.found, search.count, sizeof *search.found, by_value);
-	*ret_decimals = search.found;
-	*ret_count = search.count;
-	return IDEM_OK;
-}
-
-const struct idem_decimal *
-idem_decimals_get(const struct idem_decimal *decimals, size_t count, const json_t *rounded)
-{
-	const struct idem_decimal wanted = {.rounded = rounded};
-
-	return count > 0 ? bsearch(&wanted, decimals, count, sizeof *decimals, by_value) : NULL;
+	(void)pthread_once(&once, make_powers);
+	return find_nearest(digits, (int)decimal->point - (int)decimal->count, &nearest) &&
+	       is_within(nearest.offset, 0.5, digits % 2 == 0) && !reads_back(&nearest, digits, 10) &&
+	       !reads_back(&nearest, digits, 100);
 }

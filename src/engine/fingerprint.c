@@ -4,51 +4,66 @@
 
 #define VERSION 2
 
-/* SHA-256 of no bytes at all, for a request without a body. */
+/* Of so many dashes: none for a request without a body, or one for each absent member. */
 static int
-digest_of_nothing(uint8_t digest[IDEM_SHA256_LEN])
+digest_of_dashes(size_t count, uint8_t digest[IDEM_SHA256_LEN])
 {
 	struct idem_sha256 sha;
 	int rc = idem_sha256_init(&sha);
 
-	if (rc == IDEM_OK)
-		rc = idem_sha256_end(&sha, digest);
-	return rc;
+	for (size_t i = 0; i < count && rc == IDEM_OK; i++)
+		rc = idem_sha256_add(&sha, "-", 1);
+	return rc == IDEM_OK ? idem_sha256_end(&sha, digest) : rc;
 }
 
 /* What has a length of its own comes first, so that no two requests meet, and most are one block of SHA-256.
  */
 static int
-hash(struct idem_sha256 *sha, struct idem_bytes request, char form, const uint8_t *digest, uint8_t *out)
+hash(struct idem_bytes request, enum idem_body_form form, const uint8_t *digest, struct idem_fingerprint *ret)
 {
-	const char head[] = {VERSION, form};
-	int rc;
+	const char head[] = {VERSION, (char)form};
+	struct idem_sha256 sha;
+	int rc = idem_sha256_init(&sha);
 
-	rc = idem_sha256_add(sha, head, sizeof head);
-	if (rc == IDEM_OK && form != IDEM_BODY_FORM_OFF)
-		rc = idem_sha256_add(sha, digest, IDEM_SHA256_LEN);
 	if (rc == IDEM_OK)
-		rc = idem_sha256_add(sha, request.data, request.len);
-	return rc == IDEM_OK ? idem_sha256_end(sha, out) : rc;
+		rc = idem_sha256_add(&sha, head, sizeof head);
+	if (rc == IDEM_OK && form != IDEM_BODY_FORM_OFF)
+		rc = idem_sha256_add(&sha, digest, IDEM_SHA256_LEN);
+	if (rc == IDEM_OK)
+		rc = idem_sha256_add(&sha, request.data, request.len);
+	return rc == IDEM_OK ? idem_sha256_end(&sha, ret->b) : rc;
 }
 
 int
 idem_fingerprint_make(struct idem_bytes request, const struct idem_body *body,
                       struct idem_fingerprint *ret_fingerprint)
 {
-	struct idem_sha256 sha;
-	struct idem_fingerprint fingerprint = {{0}};
 	uint8_t nothing[IDEM_SHA256_LEN];
+	int rc;
+
+	if (body != NULL)
+		return hash(request, idem_body_form(body), idem_body_digest(body), ret_fingerprint);
+	rc = digest_of_dashes(0, nothing);
+	return rc == IDEM_OK ? hash(request, IDEM_BODY_FORM_RAW, nothing, ret_fingerprint) : rc;
+}
+
+int
+idem_fingerprint_former(struct idem_bytes request, const struct idem_body *body,
+                        struct idem_former_fingerprints *ret_former)
+{
+	struct idem_former_fingerprints former = {0};
+	uint8_t absent[IDEM_SHA256_LEN];
 	int rc = IDEM_OK;
 
-	if (body == NULL)
-		rc = digest_of_nothing(nothing);
+	if (idem_body_absent_members(body) > 0) {
+		rc = digest_of_dashes(idem_body_absent_members(body), absent);
+		if (rc == IDEM_OK)
+			rc = hash(request, IDEM_BODY_FORM_JSON, absent, &former.each[former.count++]);
+	}
+	if (rc == IDEM_OK && idem_body_form(body) != idem_body_plain_form(body))
+		rc = hash(request, idem_body_plain_form(body), idem_body_sha256(body),
+		          &former.each[former.count++]);
 	if (rc == IDEM_OK)
-		rc = idem_sha256_init(&sha);
-	if (rc == IDEM_OK)
-		rc = hash(&sha, request, body != NULL ? (char)idem_body_form(body) : (char)IDEM_BODY_FORM_RAW,
-		          body != NULL ? idem_body_digest(body) : nothing, fingerprint.b);
-	if (rc == IDEM_OK)
-		*ret_fingerprint = fingerprint;
+		*ret_former = former;
 	return rc;
 }

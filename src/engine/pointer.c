@@ -101,33 +101,47 @@ array_index(const struct idem_bytes *token, size_t *ret_index)
 	return true;
 }
 
-json_t *
-idem_pointer_get(const struct idem_pointer *pointer, json_t *root)
+static void
+visit(const struct idem_pointer *pointer, size_t depth, const struct idem_json *json,
+      struct idem_json_value *value, idem_pointer_visitor found, void *data)
 {
-	json_t *value = root;
+	const struct idem_bytes *token = &pointer->tokens[depth];
+	struct idem_json_value *part = value + 1, *end = idem_json_after(value);
+	size_t index;
 
-	for (size_t n = 0; n < pointer->count && value != NULL; n++) {
-		const struct idem_bytes *token = &pointer->tokens[n];
-		size_t index;
-
-		if (json_is_object(value))
-			value = json_object_get(value, token->data);
-		else if (json_is_array(value) && array_index(token, &index))
-			value = json_array_get(value, index);
-		else
-			value = NULL;
+	if (depth == pointer->count) {
+		found(value, data);
+	} else if (value->type == IDEM_JSON_OBJECT) {
+		for (; part < end; part = idem_json_after(part + 1))
+			if (part->len == token->len &&
+			    memcmp(json->text + part->at, token->data, token->len) == 0)
+				visit(pointer, depth + 1, json, part + 1, found, data);
+	} else if (array_index(token, &index)) {
+		for (; part < end && index > 0; index--)
+			part = idem_json_after(part);
+		if (part < end)
+			visit(pointer, depth + 1, json, part, found, data);
 	}
-	return value;
 }
 
-bool
-idem_pointer_is(const struct idem_pointer *pointer, const struct idem_bytes *path, size_t count)
+void
+idem_pointer_visit(const struct idem_pointer *pointer, const struct idem_json *json,
+                   idem_pointer_visitor found, void *data)
 {
-	if (pointer->count != count)
-		return false;
-	for (size_t n = 0; n < count; n++)
-		if (pointer->tokens[n].len != path[n].len ||
-		    memcmp(pointer->tokens[n].data, path[n].data, path[n].len) != 0)
-			return false;
-	return true;
+	visit(pointer, 0, json, json->values, found, data);
+}
+
+static void
+remember(struct idem_json_value *value, void *last)
+{
+	*(struct idem_json_value **)last = value;
+}
+
+struct idem_json_value *
+idem_pointer_get(const struct idem_pointer *pointer, const struct idem_json *json)
+{
+	struct idem_json_value *last = NULL;
+
+	idem_pointer_visit(pointer, json, remember, &last);
+	return last;
 }

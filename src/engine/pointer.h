@@ -2,9 +2,9 @@
 #ifndef IDEM_POINTER_H
 #define IDEM_POINTER_H
 
-#include <jansson.h>
-
 #include <idem/fingerprint.h>
+
+#include "json.h"
 
 struct idem_pointer {
 	size_t count;
@@ -12,10 +12,12 @@ struct idem_pointer {
 	char *text;
 };
 
-/* The value the pointer names, borrowed from root, or NULL. */
-json_t *idem_pointer_get(const struct idem_pointer *pointer, json_t *root);
+/* Shows each value that the pointer names: there are several where a member stands twice. */
+typedef void (*idem_pointer_visitor)(struct idem_json_value *value, void *data);
+void idem_pointer_visit(const struct idem_pointer *pointer, const struct idem_json *json,
+                        idem_pointer_visitor found, void *data);
 
-/* Does the pointer lead exactly to the place that path names (count tokens)? */
-bool idem_pointer_is(const struct idem_pointer *pointer, const struct idem_bytes *path, size_t count);
+/* The last of them, or NULL. */
+struct idem_json_value *idem_pointer_get(const struct idem_pointer *pointer, const struct idem_json *json);
 
 #endif

@@ -59,6 +59,19 @@ def test_the_statuses_of_the_first_version_hold_until_rules_are_set(serve):
     assert [outcome(new, target) for target in targets] == ["not-executed", "refused", "unknown"]
 
 
+@EACH_MODE
+def test_an_upload_is_known_with_a_new_boundary_and_by_its_bytes(serve, mode):
+    service = serve(mode)
+
+    def upload(key, boundary, kind="multipart/form-data"):
+        return request(service, "/a", key, body=f"--{boundary}\r\n\r\nfile\r\n--{boundary}--".encode(),
+                       headers=[("Content-Type", f"{kind}; boundary={boundary}")])
+
+    assert not upload("new", "a").replayed and upload("new", "b").replayed
+    assert not upload("old", "a", "text/plain").replayed and upload("old", "a").replayed
+    refused(upload("old", "b"), 422, "key-reused")
+
+
 def test_a_gateway_in_front_of_the_adapter_is_told_the_outcome(serve, nginx):
     service = serve()
     gateway = nginx(f"location / {{ idempotency keys; proxy_pass http://127.0.0.1:{service.port}; }}")

@@ -109,6 +109,22 @@ judge_reads(struct idem_bytes text, json_error_t *error)
 	                  error);
 }
 
+/* The judge also refuses what JavaScript takes: a byte order mark, half a surrogate pair, and more. */
+static bool
+is_no_json(struct idem_bytes text)
+{
+	json_error_t error;
+	json_t *value = judge_reads(text, &error);
+	enum json_error_code code = json_error_code(&error);
+
+	json_decref(value);
+	if (value != NULL || (text.len > 0 && *(const uint8_t *)text.data == 0xef) ||
+	    strstr(error.text, "invalid Unicode") != NULL)
+		return false;
+	return code == json_error_unknown || code == json_error_invalid_syntax ||
+	       code == json_error_premature_end_of_input || code == json_error_end_of_input_expected;
+}
+
 /* The value of a text that is not so deep that one of its spellings might be refused. */
 static json_t *
 value_of(struct idem_bytes text)
@@ -231,20 +247,20 @@ check_pair(const struct input *input)
 		; /* test_canonical.c speaks of those */
 	else if (a != NULL && b != NULL)
 		require(same_print(&rules, input->first, input->second, 1) == same_value(a, b));
-	else if ((a != NULL) != (b != NULL))
+	else if ((a != NULL && is_no_json(input->second)) || (b != NULL && is_no_json(input->first)))
 		require(!same_print(&rules, input->first, input->second, 1));
 	json_decref(a);
 	json_decref(b);
 }
 
-/* Is it JSON for both?  A NUL in a name is too much for the judge alone. */
+/* Is it JSON for both? */
 static void
 check_verdict(struct idem_bytes text, enum idem_member member)
 {
 	json_error_t error;
 	json_t *value = judge_reads(text, &error);
 
-	if (value == NULL && json_error_code(&error) != json_error_null_byte_in_key)
+	if (is_no_json(text))
 		require(member == IDEM_MEMBER_NOT_JSON);
 	if (value != NULL && depth_of(value) <= DEPTH_MAX)
 		require(member != IDEM_MEMBER_NOT_JSON);

@@ -1,6 +1,7 @@
 /* The canonical form itself, which is only ever hashed: each text here has the fingerprint of its form. */
 #include <openssl/evp.h>
 
+#include "../../src/engine/decimal.h"
 #include "test.h"
 
 /* What a fingerprint is, said a second time. */
@@ -146,6 +147,54 @@ members_are_sorted_by_utf16_code_units(void **state)
 	require_form("{\"z\":{\"b\":[1,2],\"a\":0},\"a\":\"\"}", "{\"a\":\"\",\"z\":{\"a\":0,\"b\":[1,2]}}");
 }
 
+/* Version 0.1 asked the C library; its records have fingerprints made so. */
+static void
+doubles_are_told_as_printf_and_strtod_tell_them(void **state)
+{
+	unsigned seed = 20261224;
+
+	(void)state;
+	for (unsigned n = 0; n < 30000; n++) {
+		uint64_t fraction =
+			((uint64_t)rand_r(&seed) << 21 ^ (uint64_t)rand_r(&seed)) >> rand_r(&seed) % 56;
+		uint64_t exponents[] = {0, 1070 + (unsigned)rand_r(&seed) % 12,
+		                        1 + (unsigned)rand_r(&seed) % 2045};
+		uint64_t bits = exponents[n % 3] << 52 | fraction | (n % 3 == 0);
+		struct idem_decimal decimal;
+		char text[40], shortest[40];
+		double value;
+
+		memcpy(&value, &bits, sizeof value);
+		(void)snprintf(text, sizeof text, "%.*e",
+		               n % 3 == 0 ? rand_r(&seed) % 17 : 15 + rand_r(&seed) % 2, value);
+		if (n % 5 == 0 || strchr(text, 'e')[-1] == '0')
+			strchr(text, 'e')[-1] = (char)('1' + rand_r(&seed) % 9);
+		value = strtod(text, NULL);
+		for (int precision = 0; precision == 0 || strtod(shortest, NULL) != value; precision++)
+			(void)snprintf(shortest, sizeof shortest, "%.*e", precision, value);
+		decimal = idem_decimal_read(bytes_of(text));
+		if (idem_decimal_is_double(&decimal) != (strcmp(text, shortest) == 0))
+			fail_msg("%s is %s", text, shortest);
+	}
+}
+
+static void
+many_members_are_sorted_as_few_are(void **state)
+{
+	char text[9000] = "", form[9000] = "";
+
+	(void)state;
+	for (size_t i = 0, len = 0; i < 300; i++) {
+		size_t n = i * 77 % 300;
+
+		(void)sprintf(text + len, "%c\"%02zu-common-%zu\":0}", i == 0 ? '{' : ',', n / 10, n % 10);
+		len += (size_t)sprintf(form + len, "%c\"%02zu-common-%zu\":0}", i == 0 ? '{' : ',', i / 10,
+		                       i % 10) -
+		       1;
+	}
+	require_form(text, form);
+}
+
 int
 main(void)
 {
@@ -154,6 +203,8 @@ main(void)
 		cmocka_unit_test(integers_keep_their_digits_and_large_reals_are_none),
 		cmocka_unit_test(no_two_decimals_meet_in_a_double),
 		cmocka_unit_test(a_decimal_is_told_from_what_stands_around_it),
+		cmocka_unit_test(doubles_are_told_as_printf_and_strtod_tell_them),
+		cmocka_unit_test(many_members_are_sorted_as_few_are),
 		cmocka_unit_test(strings_have_only_the_escapes_they_need),
 		cmocka_unit_test(members_are_sorted_by_utf16_code_units),
 	};

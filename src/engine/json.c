@@ -1,0 +1,257 @@
+/* Reads JSON (RFC 8259) in one pass and without recursion.  The NUL behind the text ends every scan. */
+#include "json.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define NONE UINT32_MAX
+
+struct reader {
+	struct idem_json json;
+	size_t cap;
+	char *p;
+	uint32_t open; /* the innermost object or array; its "at" is the one around it */
+	bool no_memory;
+};
+
+static bool
+push(struct reader *reader, enum idem_json_type type, size_t at, size_t len)
+{
+	struct idem_json *json = &reader->json;
+
+	if (json->count == reader->cap) {
+		void *grown = realloc(json->values, (2 * reader->cap + 32) * sizeof *json->values);
+
+		reader->no_memory = grown == NULL;
+		if (grown == NULL)
+			return false;
+		json->values = grown;
+		reader->cap = 2 * reader->cap + 32;
+	}
+	json->values[json->count++] =
+		(struct idem_json_value){(uint32_t)at, (uint32_t)len, (uint8_t)type, false};
+	return true;
+}
+
+static bool
+push_scalar(struct reader *reader, enum idem_json_type type, const char *begin, const char *end)
+{
+	return push(reader, type, (size_t)(begin - reader->json.text), (size_t)(end - begin));
+}
+
+/* The next character that is no white space. */
+static char
+peek(struct reader *reader)
+{
+	while (*reader->p == ' ' || *reader->p == '\n' || *reader->p == '\r' || *reader->p == '\t')
+		reader->p++;
+	return *reader->p;
+}
+
+static bool
+take(struct reader *reader, char c)
+{
+	if (*reader->p != c)
+		return false;
+	reader->p++;
+	return true;
+}
+
+/* ---- strings ---- */
+
+/* The code unit of "\uXXXX", or -1. */
+static long
+unit_at(const char *p)
+{
+	long unit = 0;
+
+	if (p[0] != '\\' || p[1] != 'u')
+		return -1;
+	for (size_t i = 2; i < 6; i++) {
+		int letter = p[i] | 0x20;
+
+		if (p[i] >= '0' && p[i] <= '9')
+			unit = 16 * unit + (p[i] - '0');
+		else if (letter >= 'a' && letter <= 'f')
+			unit = 16 * unit + (letter - 'a' + 10);
+		else
+			return -1;
+	}
+	return unit;
+}
+
+/* Half a surrogate pair is encoded as if it were a character. */
+static char *
+put_utf8(char *out, long code)
+{
+	static const uint8_t leads[] = {0, 0xc0, 0xe0, 0xf0};
+	int followers = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+
+	*out++ = (char)(leads[followers] | code >> 6 * followers);
+	while (followers-- > 0)
+		*out++ = (char)(0x80 | (code >> 6 * followers & 0x3f));
+	return out;
+}
+
+/* The place behind what was written, or NULL. */
+static char *
+unescape(struct reader *reader, char *out)
+{
+	static const char meanings[UINT8_MAX + 1] = {['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
+	                                             ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r', ['t'] = '\t'};
+	char meaning = meanings[(uint8_t)reader->p[1]];
+	long code = unit_at(reader->p), low;
+
+	if (meaning != '\0') {
+		reader->p += 2;
+		*out = meaning;
+		return out + 1;
+	}
+	if (code < 0)
+		return NULL;
+	reader->p += 6;
+	low = code >= 0xd800 && code < 0xdc00 ? unit_at(reader->p) : -1;
+	if (low >= 0xdc00 && low < 0xe000) {
+		reader->p += 6;
+		code = 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00);
+	}
+	return put_utf8(out, code);
+}
+
+/* Bytes that are no UTF-8 stay as they are: servers decode them leniently before they parse. */
+static bool
+read_string(struct reader *reader)
+{
+	char *begin = ++reader->p, *out = begin;
+
+	while (!take(reader, '"')) {
+		if ((uint8_t)*reader->p < ' ')
+			return false;
+		if (*reader->p != '\\')
+			*out++ = *reader->p++;
+		else if ((out = unescape(reader, out)) == NULL)
+			return false;
+	}
+	return push_scalar(reader, IDEM_JSON_STRING, begin, out);
+}
+
+/* ---- other scalars ---- */
+
+static bool
+take_digits(struct reader *reader)
+{
+	const char *begin = reader->p;
+
+	while (*reader->p >= '0' && *reader->p <= '9')
+		reader->p++;
+	return reader->p > begin;
+}
+
+static bool
+read_number(struct reader *reader)
+{
+	const char *begin = reader->p, *integer_end;
+	bool negative = take(reader, '-'), zero = take(reader, '0');
+
+	if (!zero && !take_digits(reader))
+		return false;
+	integer_end = reader->p;
+	if (take(reader, '.') && !take_digits(reader))
+		return false;
+	if (take(reader, 'e') || take(reader, 'E')) {
+		reader->p += *reader->p == '+' || *reader->p == '-';
+		if (!take_digits(reader))
+			return false;
+	}
+	if (reader->p != integer_end)
+		return push_scalar(reader, IDEM_JSON_REAL, begin, reader->p);
+	return push_scalar(reader, IDEM_JSON_INTEGER, begin + (negative && zero), reader->p);
+}
+
+static bool
+read_literal(struct reader *reader, enum idem_json_type type, const char *word)
+{
+	const char *begin = reader->p;
+
+	while (*word != '\0')
+		if (!take(reader, *word++))
+			return false;
+	return push_scalar(reader, type, begin, reader->p);
+}
+
+/* ---- the whole ---- */
+
+static bool
+enter(struct reader *reader, enum idem_json_type type)
+{
+	uint32_t around = reader->open;
+
+	reader->p++;
+	reader->open = (uint32_t)reader->json.count;
+	return push(reader, type, around, 0);
+}
+
+/* A scalar, or the beginning of an object or an array. */
+static bool
+read_value(struct reader *reader)
+{
+	switch (peek(reader)) {
+	case '{':
+		return enter(reader, IDEM_JSON_OBJECT);
+	case '[':
+		return enter(reader, IDEM_JSON_ARRAY);
+	case '"':
+		return read_string(reader);
+	case 't':
+		return read_literal(reader, IDEM_JSON_BOOLEAN, "true");
+	case 'f':
+		return read_literal(reader, IDEM_JSON_BOOLEAN, "false");
+	case 'n':
+		return read_literal(reader, IDEM_JSON_NULL, "null");
+	default:
+		return read_number(reader);
+	}
+}
+
+/* The next member or element of what is open, or its end. */
+static bool
+read_on(struct reader *reader)
+{
+	struct idem_json_value *open = &reader->json.values[reader->open];
+	bool is_object = open->type == IDEM_JSON_OBJECT;
+
+	open->len = (uint32_t)reader->json.count - reader->open - 1;
+	if (peek(reader) == (is_object ? '}' : ']')) {
+		reader->p++;
+		reader->open = open->at;
+		return true;
+	}
+	if (open->len > 0 && !take(reader, ','))
+		return false;
+	if (is_object) {
+		if (peek(reader) != '"' || !read_string(reader) || peek(reader) != ':')
+			return false;
+		reader->p++;
+		reader->json.members++;
+	}
+	return read_value(reader);
+}
+
+int
+idem_json_read(char *text, size_t len, struct idem_json *ret_json)
+{
+	struct reader reader = {.json.text = text, .p = text, .open = NONE};
+	bool ok;
+
+	if (strncmp(text, "\xef\xbb\xbf", 3) == 0)
+		reader.p += 3; /* a byte order mark */
+	ok = len < NONE && len < SIZE_MAX / 64 && read_value(&reader);
+	while (ok && reader.open != NONE)
+		ok = read_on(&reader);
+	if (ok && peek(&reader) == '\0' && reader.p == text + len) {
+		*ret_json = reader.json;
+		return IDEM_OK;
+	}
+	free(reader.json.values);
+	return reader.no_memory ? IDEM_E_NOMEM : IDEM_E_INVALID;
+}

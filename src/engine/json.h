@@ -1,0 +1,60 @@
+/*
+ * A reader for all that JavaScript's JSON.parse() takes.  jansson refuses some of it (half a surrogate pair,
+ * 1e400, long integers, deep nesting), rounds numbers, and allocates for each value.
+ */
+#ifndef IDEM_JSON_H
+#define IDEM_JSON_H
+
+#include <idem/types.h>
+
+enum idem_json_type {
+	IDEM_JSON_OBJECT,
+	IDEM_JSON_ARRAY,
+	IDEM_JSON_STRING,
+	IDEM_JSON_INTEGER,
+	IDEM_JSON_REAL,
+	IDEM_JSON_BOOLEAN,
+	IDEM_JSON_NULL
+};
+
+/* Values stand in the order of the text.  A member is its name, which is a string, and then its value. */
+struct idem_json_value {
+	uint32_t at;  /* a scalar: where its text begins; that of a string is unescaped */
+	uint32_t len; /* a scalar: bytes; an object or an array: all the values within it */
+	uint8_t type;
+	bool left_out; /* of the canonical form */
+};
+
+struct idem_json {
+	char *text; /* the caller's */
+	struct idem_json_value *values;
+	size_t count, members;
+};
+
+/*
+ * Unescapes the strings of text in place; text has a NUL behind its len bytes.  IDEM_OK: the caller frees
+ * ret_json->values.  IDEM_E_INVALID: it is no JSON.  IDEM_E_NOMEM.
+ */
+int idem_json_read(char *text, size_t len, struct idem_json *ret_json) IDEM_MUST_CHECK;
+
+static inline bool
+idem_json_is_scalar(const struct idem_json_value *value)
+{
+	return value->type > IDEM_JSON_ARRAY;
+}
+
+/* The place behind this value and all within it. */
+static inline struct idem_json_value *
+idem_json_after(struct idem_json_value *value)
+{
+	return value + 1 + (idem_json_is_scalar(value) ? 0 : value->len);
+}
+
+/* Of a scalar.  The integer -0 is 0. */
+static inline struct idem_bytes
+idem_json_text(const struct idem_json *json, const struct idem_json_value *value)
+{
+	return (struct idem_bytes){json->text + value->at, value->len};
+}
+
+#endif

@@ -1,0 +1,301 @@
+/* Multipart bodies: RFC 2046, section 5.1.1.  Each piece that counts is hashed with its length behind it. */
+#include "multipart.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "ascii.h"
+#include "sha256.h"
+
+#define BOUNDARY_MAX 200 /* the RFC allows 70; servers take more */
+#define HEAD_MAX 8192    /* bytes of a part's header */
+#define ITEMS_MAX 64     /* its fields and their parameters */
+
+struct idem_multipart {
+	enum { CONTENT, HEAD, EPILOGUE } in;
+	int status;
+	struct idem_sha256 sha;
+	uint64_t piece_len;
+	char delimiter[sizeof "\r\n--" + BOUNDARY_MAX];
+	size_t delimiter_len;
+	size_t matched; /* the content ends with so many bytes of the delimiter, which are not hashed yet */
+	size_t head_len;
+	char head[HEAD_MAX + 1]; /* from behind a delimiter to the empty line */
+};
+
+static void
+hash(struct idem_multipart *multipart, const void *data, size_t len)
+{
+	if (multipart->status == IDEM_OK)
+		multipart->status = idem_sha256_add(&multipart->sha, data, len);
+	multipart->piece_len += len;
+}
+
+static void
+end_piece(struct idem_multipart *multipart, char kind)
+{
+	uint8_t end[9] = {(uint8_t)kind};
+
+	for (size_t i = 0; i < 8; i++)
+		end[1 + i] = (uint8_t)(multipart->piece_len >> 8 * i);
+	hash(multipart, end, sizeof end);
+	multipart->piece_len = 0;
+}
+
+/* ---- header fields, taken apart in place ---- */
+
+struct item {
+	const char *field, *parameter, *value; /* parameter: "" for the field's own value */
+};
+
+struct items {
+	size_t count;
+	struct item each[ITEMS_MAX];
+};
+
+static char *
+trim(char *text)
+{
+	size_t len;
+
+	text += strspn(text, " \t");
+	for (len = strlen(text); len > 0 && (text[len - 1] == ' ' || text[len - 1] == '\t');)
+		text[--len] = '\0';
+	return text;
+}
+
+static char *
+lower(char *text)
+{
+	for (char *p = text; *p != '\0'; p++)
+		*p = idem_ascii_lower(*p);
+	return text;
+}
+
+/* Ends text at the first separator outside of quotes.  What follows it, or NULL. */
+static char *
+split(char *text, char separator)
+{
+	for (bool quoted = false; *text != '\0'; text++) {
+		if (*text == separator && !quoted) {
+			*text = '\0';
+			return text + 1;
+		}
+		quoted ^= *text == '"';
+		text += quoted && text[0] == '\\' && text[1] != '\0';
+	}
+	return NULL;
+}
+
+static char *
+unquote(char *text)
+{
+	size_t len = strlen(text);
+
+	if (len < 2 || text[0] != '"' || text[len - 1] != '"')
+		return text;
+	text[len - 1] = '\0';
+	return text + 1;
+}
+
+/* In order.  False: there is no room, or one of that name already. */
+static bool
+insert(struct items *items, struct item item)
+{
+	size_t at = items->count;
+
+	if (at == ITEMS_MAX)
+		return false;
+	for (; at > 0; at--) {
+		int order = strcmp(items->each[at - 1].field, item.field);
+
+		order = order != 0 ? order : strcmp(items->each[at - 1].parameter, item.parameter);
+		if (order == 0)
+			return false;
+		if (order < 0)
+			break;
+		items->each[at] = items->each[at - 1];
+	}
+	items->each[at] = item;
+	items->count++;
+	return true;
+}
+
+/* "form-data; name=a" */
+static bool
+read_parameters(struct items *items, const char *field, char *text)
+{
+	char *next = split(text, ';');
+	bool ok = insert(items, (struct item){field, "", lower(trim(text))});
+
+	while (ok && next != NULL) {
+		char *name = next, *value;
+
+		next = split(name, ';');
+		value = split(name, '=');
+		name = lower(trim(name));
+		if (value == NULL) {
+			ok = *name == '\0';
+			continue;
+		}
+		value = unquote(trim(value));
+		ok = insert(items,
+		            (struct item){field, name, strcmp(name, "charset") == 0 ? lower(value) : value});
+	}
+	return ok;
+}
+
+static bool
+read_field(struct items *items, char *line)
+{
+	char *value = split(line, ':');
+
+	if (value == NULL || strpbrk(lower(line), " \t\r\n") != NULL || strpbrk(value, "\r\n") != NULL)
+		return false;
+	if (strcmp(line, "content-disposition") == 0 || strcmp(line, "content-type") == 0)
+		return read_parameters(items, line, value);
+	if (strcmp(line, "content-transfer-encoding") == 0)
+		(void)lower(value);
+	return insert(items, (struct item){line, "", trim(value)});
+}
+
+/* False: it is malformed. */
+static bool
+hash_head(struct idem_multipart *multipart)
+{
+	char *line = multipart->head + strspn(multipart->head, " \t"), *end;
+	struct items items;
+
+	items.count = 0;
+	if (strncmp(line, "\r\n", 2) != 0)
+		return false;
+	for (line += 2; (end = strstr(line, "\r\n")) != line; line = end + 2) {
+		if (end == NULL)
+			return false; /* there is a NUL in it */
+		*end = '\0';
+		if (!read_field(&items, line))
+			return false;
+	}
+	for (const struct item *item = items.each; item < items.each + items.count; item++) {
+		hash(multipart, item->field, strlen(item->field) + 1);
+		hash(multipart, item->parameter, strlen(item->parameter) + 1);
+		hash(multipart, item->value, strlen(item->value) + 1);
+	}
+	end_piece(multipart, 'h');
+	return true;
+}
+
+/* ---- the body ---- */
+
+/* The line break before may belong to a delimiter: at the beginning, and in a part without content. */
+static void
+begin_content(struct idem_multipart *multipart)
+{
+	multipart->in = CONTENT;
+	multipart->matched = 2;
+}
+
+static void
+add_to_head(struct idem_multipart *multipart, char c)
+{
+	size_t len = ++multipart->head_len;
+
+	multipart->head[len - 1] = c;
+	multipart->head[len] = '\0';
+	if (len == 2 && strcmp(multipart->head, "--") == 0)
+		multipart->in = EPILOGUE;
+	else if (len < HEAD_MAX && (len < 4 || memcmp(multipart->head + len - 4, "\r\n\r\n", 4) != 0))
+		return;
+	else if (len < HEAD_MAX && hash_head(multipart))
+		begin_content(multipart);
+	else
+		multipart->status = IDEM_E_INVALID;
+}
+
+/* How many bytes it took.  A delimiter has no CR but its first byte, so a failed match hides no other. */
+static size_t
+add_to_content(struct idem_multipart *multipart, const char *data, size_t len)
+{
+	const char *cr;
+
+	if (*data == multipart->delimiter[multipart->matched]) {
+		if (++multipart->matched == multipart->delimiter_len) {
+			end_piece(multipart, 'c');
+			multipart->in = HEAD;
+			multipart->head_len = 0;
+		}
+		return 1;
+	}
+	hash(multipart, multipart->delimiter, multipart->matched);
+	multipart->matched = 0;
+	if (*data == '\r')
+		return 0;
+	cr = memchr(data, '\r', len);
+	len = cr != NULL ? (size_t)(cr - data) : len;
+	hash(multipart, data, len);
+	return len;
+}
+
+void
+idem_multipart_add(struct idem_multipart *multipart, const char *data, size_t len)
+{
+	for (const char *end = data + len; data < end && multipart->status == IDEM_OK;) {
+		if (multipart->in == CONTENT)
+			data += add_to_content(multipart, data, (size_t)(end - data));
+		else if (multipart->in == HEAD)
+			add_to_head(multipart, *data++);
+		else if (*data == '\r' || *data == '\n')
+			data++;
+		else
+			hash(multipart, data++, 1);
+	}
+}
+
+int
+idem_multipart_end(struct idem_multipart *multipart, uint8_t digest[IDEM_SHA256_LEN])
+{
+	end_piece(multipart, 'e');
+	if (multipart->status != IDEM_OK)
+		return multipart->status;
+	return multipart->in == EPILOGUE ? idem_sha256_end(&multipart->sha, digest) : IDEM_E_INVALID;
+}
+
+/* Of the Content-Type in head. */
+static bool
+read_boundary(struct idem_multipart *multipart)
+{
+	struct items items = {0};
+
+	if (!read_parameters(&items, "", multipart->head))
+		return false;
+	for (const struct item *item = items.each; item < items.each + items.count; item++) {
+		size_t len = strlen(item->value);
+
+		if (strcmp(item->parameter, "boundary") != 0 || len == 0 || len > BOUNDARY_MAX ||
+		    strchr(item->value, '\r') != NULL)
+			continue;
+		memcpy(multipart->delimiter, "\r\n--", 5);
+		memcpy(multipart->delimiter + 4, item->value, len + 1);
+		multipart->delimiter_len = 4 + len;
+	}
+	return multipart->delimiter_len > 0;
+}
+
+int
+idem_multipart_new(struct idem_bytes content_type, struct idem_multipart **ret_multipart)
+{
+	static const char type[] = "multipart/";
+	struct idem_multipart *multipart;
+
+	if (content_type.len < sizeof type || content_type.len > HEAD_MAX ||
+	    !idem_ascii_is((struct idem_bytes){content_type.data, sizeof type - 1}, type))
+		return IDEM_OK;
+	multipart = calloc(1, sizeof *multipart);
+	if (multipart == NULL)
+		return IDEM_E_NOMEM;
+	memcpy(multipart->head, content_type.data, content_type.len);
+	multipart->status = read_boundary(multipart) ? idem_sha256_init(&multipart->sha) : IDEM_E_INVALID;
+	begin_content(multipart);
+	*ret_multipart = multipart;
+	return IDEM_OK;
+}
