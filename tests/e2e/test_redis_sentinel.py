@@ -77,6 +77,7 @@ def test_an_ordered_switch_loses_nothing_while_writes_are_paused(guarded, tally,
     load.go_on()
     master = watched.master()
     master.cli("CLIENT", "PAUSE", "15000", "WRITE")
+    wait_until(lambda: caught_up(master) == 2, what="the replicas to have all")
     watched.sentinels[0].cli("SENTINEL", "FAILOVER", "main")
     wait_until(lambda: watched.master() not in (None, master), 30, "another master")
     load.go_on()

@@ -9,7 +9,7 @@ import types
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import ROOT, alive
+from harness.gateway import ROOT, alive, settle
 from harness.idem import Store, idem
 from harness.ports import free_ports
 from harness.stores import line_to, own_server, store_line
@@ -125,8 +125,10 @@ class Clock:
         self.set(0)
 
     def set(self, hours):
-        with open(self.path, "w", encoding="ascii") as file:
+        with open(self.path + ".new", "w", encoding="ascii") as file:
             file.write(f"{hours:+}h\n")
+        os.replace(self.path + ".new", self.path)  # the program may read it at any moment
+        settle(0.01)  # Valkey 9 can answer with the time of a moment ago
 
 
 @pytest.fixture

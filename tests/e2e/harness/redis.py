@@ -154,7 +154,7 @@ class Watched:
     def __init__(self, replicas=2, sentinels=3):
         master = Redis(*QUICK)
         self.servers = [master, *(Redis(*QUICK, "--replicaof", master.host, str(master.port)) for _ in range(replicas))]
-        wait_until(lambda: linked(master) == replicas, what="the replicas to be there")
+        wait_until(lambda: following(master, replicas), what="the replicas to be there")
         self.sentinels = [Sentinel(master, 1 + n, sentinels // 2 + 1) for n in range(sentinels)]
         for sentinel in self.sentinels:
             sentinel.knows(self.servers[1:], self.sentinels)
@@ -188,7 +188,7 @@ class Cluster:
                               "--enable-debug-command", "yes", "--cluster-port", str(free_port())) for _ in range(6)]
         self.manage("create", *(self.address(server) for server in self.servers), "--cluster-replicas", "1")
         wait_until(lambda: all("cluster_state:ok" in s.cli("CLUSTER", "INFO") for s in self.servers), what="the cluster")
-        wait_until(lambda: all(linked(master) == 1 for master in self.masters()), what="the replicas to be there")
+        wait_until(lambda: all(following(master, 1) for master in self.masters()), what="the replicas to be there")
 
     @staticmethod
     def address(server):
@@ -235,6 +235,11 @@ QUICK = ("--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1")
 
 def linked(master):
     return len(re.findall(r"slave\d+:.*state=online", master.cli("INFO", "replication")))
+
+
+def following(master, replicas):
+    """Whether so many replicas get what is written. One that is "online" gets nothing for up to a second more."""
+    return len(re.findall(r"state=online,offset=[1-9]", master.cli("INFO", "replication"))) == replicas
 
 
 def caught_up(master):
