@@ -36,8 +36,9 @@ def told(response):
     "proxy_hide_header X-B; proxy_cookie_path / /x; proxy_redirect http://b/ /z/;",
 ])
 def test_responses_of_all_kinds(nginx, tally, key, extra):
-    # The backend closes cleanly: some of its answers end so.
-    gateway = nginx("idempotency_clean_close on;" + "".join(f"location /{name}/ {{ {guard} {extra} proxy_pass http://127.0.0.1:{tally.port}/; }}"
+    # The backend closes cleanly: some of its answers end so. And every status is recorded, also a 307.
+    gateway = nginx("idempotency_clean_close on; idempotency_retryable none;" +
+                    "".join(f"location /{name}/ {{ {guard} {extra} proxy_pass http://127.0.0.1:{tally.port}/; }}"
                             for name, guard in (("with", "idempotency keys;"), ("without", ""))))
     chooser = random.Random(extra)
     for n in range(30):

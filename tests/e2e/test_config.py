@@ -199,7 +199,7 @@ def test_a_good_value_is_accepted_at_every_level_without_a_warning(nginx, where,
     ("idempotency_scope everybody;", ["idempotency_scope", "everybody", "share"]),
     ("idempotency_key $http_Idempotency-Key;", ['"idempotency_key"', '"$http_Idempotency"', 'write "$http_idempotency_key"']),
     ("idempotency_key $arg_data.id;", ['"idempotency_key"', '"$arg_data"', '".id"', '"map"', '"${arg_data}.id"']),
-    ("idempotency_scope '$host $cookie_session-id' required;", ['"idempotency_scope"', '"$cookie_session"', '"-id"']),
+    ("idempotency_scope '$host $cookie_session-id';", ['"idempotency_scope"', '"$cookie_session"', '"-id"']),
     ("idempotency_fingerprint $request_method$http_x-version;", ['"idempotency_fingerprint"', '"$http_x_version"']),
     ("idempotency_label $request-id;", ['"idempotency_label"', '"$request"', '"-id"']),
 ])

@@ -113,8 +113,8 @@ def test_without_the_replicas_that_are_wanted_keys_are_refused_and_not_executed(
     answer = request(gateway, "/a", key + "-new")
     assert code(answer) == "store-unavailable" and tally.count("/a") == 1
     assert "wait_replicas wants 2: keys are refused" in gateway.log()
-    # also what is there: who knows whether it stays
-    assert code(request(gateway, "/a", key)) == "store-unavailable"
+    # both replicas have acknowledged this one
+    assert request(gateway, "/a", key).same_as(first)
     replica.start()
     wait_until(lambda: linked(watched.master()) == 2, what="the replica to be there again")
     assert request(gateway, "/a", key).same_as(first)
