@@ -87,6 +87,8 @@ show_cell(const struct idem_id *id, const struct idem_cell *cell)
 		(void)putchar('\n');
 	}
 	(void)printf("state    %s\n", show_state(cell));
+	if (idem_cell_is_correctable(cell))
+		(void)puts("outcome  refused: a corrected request may take the key");
 	(void)printf("attempt  %" PRIu32 "\n", cell->attempt);
 	(void)printf("changed  %s ago\n", age);
 	(void)printf("expires  in %s\n", left);
@@ -192,9 +194,11 @@ show_cell_json(const struct idem_id *id, const struct idem_cell *cell)
 	json_t *whole;
 
 	idem_id_text(id, text);
-	whole = json_pack("{s:s, s:s, s:I, s:I, s:I, s:I}", "id", text, "state", show_state(cell), "attempt",
-	                  (json_int_t)cell->attempt, "age_ms", (json_int_t)cell->age_ms, "expires_in_ms",
-	                  (json_int_t)left_ms(cell), "lease_left_ms", (json_int_t)show_lease_left_ms(cell));
+	whole = json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:b}", "id", text, "state", show_state(cell),
+	                  "attempt", (json_int_t)cell->attempt, "age_ms", (json_int_t)cell->age_ms,
+	                  "expires_in_ms", (json_int_t)left_ms(cell), "lease_left_ms",
+	                  (json_int_t)show_lease_left_ms(cell), "correctable",
+	                  idem_cell_is_correctable(cell));
 	if (whole != NULL && show_label(cell).len > 0 &&
 	    json_object_set_new(whole, "label", json_text(show_label(cell))) != 0) {
 		json_decref(whole);

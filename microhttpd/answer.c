@@ -44,8 +44,9 @@ idem_mhd_send_reply(struct request *request)
 	if (response == NULL)
 		return MHD_NO;
 	reply->body = NULL;
+	/* A bare status is for an outer Idem to judge by its own lists. */
 	result = idem_mhd_add_outcome(request, response,
-	                              request->call != NULL ? request->judgement : reply->said);
+	                              idem_mhd_attempt(reply) > 1 ? request->judgement : reply->said);
 	for (size_t i = 0; result == MHD_YES && i < reply->count; i++)
 		result = idem_mhd_add_field(response, reply->fields[i].field.name,
 		                            reply->fields[i].field.value);

@@ -108,7 +108,11 @@ ngx_http_idempotency_problem(ngx_http_request_t *r,
 
     judgement = idem_judgement_of_problem(problem->code);
 
-    if (judgement == IDEM_JUDGED_NOT_EXECUTED && (ctx->lost || ctx->ask)) {
+    /* a derived key would not guard the outer guard's next execution */
+
+    if (judgement == IDEM_JUDGED_NOT_EXECUTED
+        && (ctx->lost || ctx->ask || ctx->outer))
+    {
         judgement = IDEM_JUDGED_UNKNOWN;
     }
 
@@ -367,6 +371,10 @@ ngx_http_idempotency_tell_outcome(ngx_http_request_t *r,
            != NGX_OK)
     {
         return NGX_ERROR;
+    }
+
+    if (judgement == IDEM_JUDGED_NONE) {
+        return NGX_OK;
     }
 
     return ngx_http_idempotency_add_field(r, IDEM_OUTCOME_FIELD,

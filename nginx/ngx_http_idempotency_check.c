@@ -72,6 +72,7 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
     }
 
     ngx_http_idempotency_check_error_pages(cf, clcf);
+    ngx_http_idempotency_check_statuses(cf, conf, &clcf->name);
 
     return conf->clean_close ? NGX_CONF_OK
                              : ngx_http_idempotency_check_version(cf, clcf);

@@ -231,6 +231,11 @@ ngx_http_idempotency_configured(ngx_http_request_t *r,
     ngx_uint_t                  err_status;
     ngx_http_variable_value_t  *variables, *copy;
     ngx_http_core_main_conf_t  *cmcf;
+#if (NGX_PCRE)
+    int                        *captures;
+    u_char                     *captures_data;
+    ngx_uint_t                  ncaptures, realloc_captures;
+#endif
 
     cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
 
@@ -249,7 +254,27 @@ ngx_http_idempotency_configured(ngx_http_request_t *r,
     r->variables = copy;
     r->err_status = ctx->evidence.status;
 
+#if (NGX_PCRE)
+
+    /* a "map" must leave $1 to the location that is about to use it */
+
+    captures = r->captures;
+    captures_data = r->captures_data;
+    ncaptures = r->ncaptures;
+    realloc_captures = r->realloc_captures;
+
+    r->realloc_captures = 1;
+
+#endif
+
     rc = ngx_http_complex_value(r, ctx->conf->outcome, &word);
+
+#if (NGX_PCRE)
+    r->captures = captures;
+    r->captures_data = captures_data;
+    r->ncaptures = ncaptures;
+    r->realloc_captures = realloc_captures;
+#endif
 
     r->variables = variables;
     r->err_status = err_status;

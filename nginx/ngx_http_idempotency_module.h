@@ -477,6 +477,8 @@ char *ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd,
 char *ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
+void ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location);
 enum idem_judgement ngx_http_idempotency_status_means(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t status);
 

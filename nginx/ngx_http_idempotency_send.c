@@ -10,6 +10,8 @@
 
 static void ngx_http_idempotency_send_now(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static enum idem_judgement ngx_http_idempotency_own_word(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_write_later(ngx_http_request_t *r);
 static void ngx_http_idempotency_write(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_send_recorded(ngx_http_request_t *r,
@@ -112,7 +114,9 @@ ngx_http_idempotency_send(ngx_http_request_t *r,
     }
 
     if (ctx->evidence.whole
-        && ngx_http_idempotency_tell_outcome(r, ctx, ctx->outcome) != NGX_OK)
+        && ngx_http_idempotency_tell_outcome(r, ctx,
+                                        ngx_http_idempotency_own_word(r, ctx))
+           != NGX_OK)
     {
         return NGX_ERROR;
     }
@@ -152,6 +156,28 @@ ngx_http_idempotency_send(ngx_http_request_t *r,
     }
 
     return rc;
+}
+
+
+/* What only our default lists say, an outer Idem judges by its own. */
+
+static enum idem_judgement
+ngx_http_idempotency_own_word(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    struct idem_evidence  *e;
+
+    e = &ctx->evidence;
+
+    if (e->answered && e->status == r->headers_out.status && !ctx->page
+        && e->said == IDEM_JUDGED_NONE && e->configured == IDEM_JUDGED_NONE
+        && !e->earlier_doubt
+        && idem_judge(&idem_judge_rules_default, e) == ctx->outcome)
+    {
+        return IDEM_JUDGED_NONE;
+    }
+
+    return ctx->outcome;
 }
 
 

@@ -167,6 +167,25 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
 }
 
 
+/* "idempotency_unknown 5xx" looks cautious, and has a bare 503 release. */
+
+void
+ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location)
+{
+    if (conf->retryable == NULL && conf->unknown
+        && ngx_http_idempotency_listed(conf->unknown, IDEM_STATUS_CLASS + 5)
+        && ngx_http_idempotency_status_means(conf, 503)
+           == IDEM_JUDGED_NOT_EXECUTED)
+    {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "status 503 releases its key in guarded location \"%V\" "
+                      "in spite of \"idempotency_unknown 5xx\", add 503 to "
+                      "that list or set \"idempotency_retryable\"", location);
+    }
+}
+
+
 /* The list that is set; else the default, less what is set as correctable. */
 
 static ngx_int_t

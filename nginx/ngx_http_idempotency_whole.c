@@ -139,8 +139,14 @@ ngx_http_idempotency_proven(ngx_http_request_t *r,
     {
         ngx_http_idempotency_read_json(&json, ctx->held);
 
-    } else {
+    } else if (ngx_http_idempotency_key_is(coding->value, "gzip")
+               || ngx_http_idempotency_key_is(coding->value, "x-gzip")
+               || ngx_http_idempotency_key_is(coding->value, "deflate"))
+    {
         ngx_http_idempotency_unpack_json(&json, ctx->held);
+
+    } else {
+        return fastcgi;
     }
 
     /* half of a number is a number */
@@ -214,7 +220,7 @@ ngx_http_idempotency_unpack_json(ngx_http_idempotency_json_t *json,
 
     ngx_memzero(&z, sizeof(z_stream));
 
-    /* 32: "gzip" or "deflate", as the header says; other codings are errors */
+    /* 32: "gzip" or "deflate", as the stream's header says */
 
     rc = inflateInit2(&z, MAX_WBITS + 32);
 

@@ -128,7 +128,7 @@ idem_judgement_join(enum idem_judgement a, enum idem_judgement b)
 	return b == IDEM_JUDGED_NONE || b == a ? a : IDEM_JUDGED_UNKNOWN;
 }
 
-/* The outer Idem may release its key after "in-progress": the inner one still guards the retry. */
+/* The outer Idem may release its key after "in-progress": an inner one with its own key guards the retry. */
 enum idem_judgement
 idem_judgement_of_problem(enum idem_problem_code code)
 {

@@ -195,6 +195,7 @@ def test_a_good_value_is_accepted_at_every_level_without_a_warning(nginx, where,
     ("proxy_next_upstream error non_idempotent;", ["proxy_next_upstream ... non_idempotent", "twice"]),
     ("idempotency_methods POST PUT;", ["PUT", "proxy_next_upstream off"]),
     ("idempotency_methods DELETE;", ["DELETE", "proxy_next_upstream off"]),
+    ("idempotency_unknown 5xx;", ["status 503 releases"]),
     ("error_page 502 = @other;", ["error_page 502", "@other", "second backend"]),
     ("idempotency_scope everybody;", ["idempotency_scope", "everybody", "share"]),
     ("idempotency_key $http_Idempotency-Key;", ['"idempotency_key"', '"$http_Idempotency"', 'write "$http_idempotency_key"']),
@@ -213,7 +214,7 @@ def test_what_would_undo_the_guard_is_warned_of(nginx, text, words):
 
 @pytest.mark.parametrize("text", ["idempotency_methods POST PUT; proxy_next_upstream off;",
                                   "idempotency off; proxy_next_upstream error non_idempotent;",
-                                  "error_page 404 = @other;", "error_page 502 /sorry.html;",
+                                  "error_page 404 = @other;", "error_page 502 /sorry.html;", "idempotency_unknown 5xx 503;",
                                   "idempotency_key ${http_x}-id;", "idempotency_label '$request_method-$uri $host. $uri-';",
                                   "idempotency_scope $remote_addr.$remote_port;"])
 def test_what_is_harmless_is_not_warned_of(nginx, text):

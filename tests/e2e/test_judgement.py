@@ -67,6 +67,13 @@ def test_a_map_speaks_for_a_backend_but_only_of_its_answers(guarded, tally):
     assert {script: outcome(gateway, "/a?" + script) for script in wanted} == wanted
 
 
+def test_a_map_leaves_the_captures_of_a_location_alone(guarded, tally, key):
+    gateway = guarded("idempotency_outcome $word;", f"location ~ ^/files/(.+)$ {{ proxy_pass http://127.0.0.1:{tally.port}/$1; }}",
+                      http=store_line() + "map $status $word { ~^(2) executed; }")
+    request(gateway, "/a?h=X-Accel-Redirect:/files/receipt", key)
+    assert tally.count("/receipt") == 1
+
+
 def test_an_unknown_word_counts_as_none_and_is_logged_once(guarded):
     gateway = guarded(workers=1)
     assert outcome(gateway, f"/a?status=429&{SAYS}do%1Bne") == "not-executed"

@@ -3,6 +3,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.load import code
+from harness.outcomes import outcome
 from harness.ports import free_ports
 from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
@@ -172,3 +173,21 @@ def test_the_backend_hears_the_attempt_of_the_outer_guard(chain, tally, key):
     for _ in range(2):
         request(gateway, "/a?rst=1", key)
     assert [each.header("Idempotency-Attempt") for each in tally.requests] == [["1"], ["2"]]
+
+
+def test_a_proxy_between_two_guards_that_sends_again_frees_no_key(nginx, tally, key):
+    inner = "proxy_pass http://127.0.0.1:$server_port/inner?gate=g;"
+    gateway = nginx(f"""
+        location / {{ idempotency keys; proxy_pass http://127.0.0.1:$server_port/between; }}
+        location /between {{ proxy_read_timeout 1s; error_page 504 = @again; {inner} }}
+        location @again {{ {inner} }}
+        location /inner {{ idempotency keys; idempotency_wait 0; proxy_pass http://127.0.0.1:{tally.port}; }}""")
+    request(gateway, "/a", key)
+    assert code(request(gateway, "/a", key)) == "outcome-unknown" and tally.count() == 1
+
+
+@pytest.mark.parametrize("lists,status,word", [
+    ("correctable none", 422, "executed"), ("retryable none", 429, "executed"), ("retryable 5xx", 500, "not-executed")])
+def test_a_list_that_either_guard_sets_wins_over_the_defaults_of_the_other(chain, lists, status, word):
+    for gateway in chain("", outer=f"idempotency_{lists};"), chain(f"idempotency_{lists};"):
+        assert outcome(gateway, f"/a?status={status}") == word

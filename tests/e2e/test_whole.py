@@ -47,6 +47,7 @@ def location(kind, port, extra=""):
     ("application/json", b"[error]", False, False),
     ("application/json", b"nul", False, False),
     pytest.param(PACKED, gzip.compress(b"[" + b"1, " * 9000 + b"1]"), True, True, id="gzip"),
+    pytest.param(PACKED.replace("gzip", "br"), b"\x8b\x00\x80{}\x03", False, True, id="brotli"),
     pytest.param(PACKED, gzip.compress(HALF), False, False, id="gzip of a half"),
     pytest.param(PACKED, gzip.compress(WHOLE)[:-4], False, False, id="half a gzip"),
     ("application/json", b"123", False, True),
