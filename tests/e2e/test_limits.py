@@ -196,7 +196,11 @@ def test_a_response_that_finds_no_room_is_recorded_without_its_body(guarded, tal
 
 def test_a_full_store_has_room_again_when_keys_are_over(guarded, tally):
     gateway = guarded("idempotency_ttl 8s; idempotency_lease 500ms;",
-                      http=store_line(size=SMALL, exact=True), workers=1)
+                      http=store_line(size=SMALL, exact=True, sync="process"), workers=1)
+    # It must be full before the first keys expire, also on a busy machine.
+    for n in range(1000):
+        if request(gateway, "/fill?len=30000", f"large-{n}").status == 503:
+            break
     fill(gateway)
     wait_until(lambda: request(gateway, "/again", "new").status == 200, 20)
 

@@ -203,7 +203,7 @@ def test_an_outage_that_is_over_before_the_completion_is_not_noticed(served, tal
     gateway = served(outage.server, "idempotency_lease 20s; idempotency_wait 0;")
     client = executing(gateway, tally, key)
     outage.begin()
-    refused_in_time(gateway, "/b", key + "-b")
+    settle(0.6)  # longer than the store's timeout; nothing asks the store meanwhile
     outage.end()
     recovered(gateway, key)
     tally.open("g")
