@@ -63,6 +63,13 @@ ngx_http_idempotency_check_token(ngx_http_request_t *r,
     ngx_http_idempotency_jwt_e      result;
     ngx_http_idempotency_bearer_t  *bearer;
 
+    if (conf->lacks_token && !conf->observe) {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: the scope is taken from a token, but the "
+                      "guarded location has no \"idempotency_token\"");
+        return NGX_ERROR;
+    }
+
     if (conf->verifier == NULL) {
         return NGX_OK;
     }

@@ -314,9 +314,7 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
         conf->scope = conf->verifier ? mcf->caller : mcf->scope;
     }
 
-    if (conf->verifier || !conf->enable || conf->status || conf->policy
-        || clcf->handler == NULL)
-    {
+    if (conf->verifier || !conf->enable || conf->status || conf->policy) {
         return NGX_CONF_OK;
     }
 
@@ -325,12 +323,18 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     for (i = 0; i < mcf->token_vars.nelts; i++) {
 
         if (ngx_http_idempotency_uses(conf->scope, var[i].index)) {
-            ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
-                          "the scope of guarded location \"%V\" is taken from "
-                          "a token, so it needs \"idempotency_token\"",
-                          &clcf->name);
-            return NGX_CONF_ERROR;
+            conf->lacks_token = 1;
         }
+    }
+
+    /* without a handler, only a request shows whether this level guards */
+
+    if (conf->lacks_token && clcf->handler) {
+        ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
+                      "the scope of guarded location \"%V\" is taken from "
+                      "a token, so it needs \"idempotency_token\"",
+                      &clcf->name);
+        return NGX_CONF_ERROR;
     }
 
     return NGX_CONF_OK;

@@ -108,6 +108,13 @@ def test_the_caller_stays_through_an_internal_redirect(nginx, tally, keys, key):
     assert [pay(gateway, key, SIGNER.token(sub=sub)).replayed for sub in "aba"] == [False, False, True]
 
 
+def test_a_scope_from_a_token_that_nobody_verifies_is_not_shared(nginx, tally, key):
+    gateway = nginx(f"""location / {{ idempotency keys; idempotency_scope $idempotency_caller; try_files $uri @api; }}
+                        location @api {{ proxy_pass http://127.0.0.1:{tally.port}; }}""")
+    assert [pay(gateway, key, SIGNER.token(sub=sub)).status for sub in "ab"] == [500, 500]
+    assert tally.count() == 0 and 'has no "idempotency_token"' in gateway.log()
+
+
 def test_a_remembered_token_expires_but_not_within_a_request(guarded, keys, key):
     gateway = guarded(f"idempotency_token {keys}; idempotency_key body=/id;", workers=1)
     body = json.dumps({"id": key}).encode()
