@@ -14,6 +14,8 @@ static ngx_http_idempotency_verifier_t *ngx_http_idempotency_add_verifier(
 static void ngx_http_idempotency_verifier_cleanup(void *data);
 static ngx_http_idempotency_token_var_t *ngx_http_idempotency_add_token_var(
     ngx_conf_t *cf, ngx_str_t *name);
+static ngx_uint_t ngx_http_idempotency_names_authorization(
+    ngx_http_idempotency_key_t *scope);
 static ngx_uint_t ngx_http_idempotency_equal(ngx_str_t *a, ngx_str_t *b);
 
 
@@ -314,6 +316,16 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
         conf->scope = conf->verifier ? mcf->caller : mcf->scope;
     }
 
+    if (conf->verifier && conf->enable && clcf->name.len && !clcf->noname
+        && ngx_http_idempotency_names_authorization(conf->scope))
+    {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "the scope of guarded location \"%V\" is the token "
+                      "itself, so a retry with a new token is executed again; "
+                      "use \"idempotency_scope $idempotency_caller;\"",
+                      &clcf->name);
+    }
+
     if (conf->verifier || !conf->enable || conf->status || conf->policy) {
         return NGX_CONF_OK;
     }
@@ -338,6 +350,27 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     }
 
     return NGX_CONF_OK;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_names_authorization(ngx_http_idempotency_key_t *scope)
+{
+    ngx_str_t   *name;
+    ngx_uint_t   i;
+
+    static ngx_str_t  authorization = ngx_string("authorization");
+
+    name = scope->headers.elts;
+
+    for (i = 0; i < scope->headers.nelts; i++) {
+
+        if (ngx_http_idempotency_equal(&name[i], &authorization)) {
+            return 1;
+        }
+    }
+
+    return 0;
 }
 
 

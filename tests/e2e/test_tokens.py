@@ -102,6 +102,12 @@ def test_the_token_is_inherited_and_can_be_switched_off(guarded, tally, keys, ke
     assert refusal(pay(gateway, key, "opaque", "/named"))
 
 
+def test_an_old_scope_that_overrides_the_token_is_warned_of(guarded, keys):
+    for scope, warnings in (("idempotency_scope $http_authorization required;", 1), ("", 0)):
+        code, said = guarded(f"idempotency_token {keys};", scope, run=False).test()
+        assert (code, said.count("is the token itself")) == (0, warnings)
+
+
 def test_the_caller_stays_through_an_internal_redirect(nginx, tally, keys, key):
     gateway = nginx(f"""location / {{ idempotency keys; idempotency_token {keys}; try_files $uri @api; }}
                         location @api {{ proxy_pass http://127.0.0.1:{tally.port}; }}""")
