@@ -24,7 +24,7 @@ typedef struct {
 
 struct ngx_http_idempotency_jwks_s {
     json_t                      *json;           /* the array "keys" */
-    cjose_jwk_t                 *keys[];         /* NULL: for another purpose */
+    cjose_jwk_t                 *keys[];         /* NULL: it is ignored */
 };
 
 
@@ -165,7 +165,8 @@ ngx_http_idempotency_jwks_import(ngx_http_idempotency_jwks_t *jwks,
     }
 
     if (usable == 0) {
-        ngx_sprintf(why, "it has no key for RS, PS, ES or HS signatures%Z");
+        ngx_sprintf(why, "it has no key for RS, PS, ES or HS signatures (an "
+                    "RSA key below 2048 bits is too short)%Z");
         return NGX_ERROR;
     }
 
@@ -213,9 +214,18 @@ ngx_http_idempotency_jwk_import(json_t *jwk, cjose_jwk_t **key)
         return "is malformed";
     }
 
-    if (cjose_jwk_get_keysize(*key, &err) < alg->min_bits) {
-        return "is too short, RSA needs 2048 bits and a secret 32 bytes";
+    if (cjose_jwk_get_keysize(*key, &err) >= alg->min_bits) {
+        return NULL;
     }
+
+    if (ngx_strcmp(alg->kty, "oct") == 0) {
+        return "is too short, a secret needs 32 bytes";
+    }
+
+    /* the operator cannot change what an issuer publishes */
+
+    (void) cjose_jwk_release(*key);
+    *key = NULL;
 
     return NULL;
 }
@@ -312,7 +322,7 @@ ngx_http_idempotency_jwks_verify(ngx_http_idempotency_jwks_t *jwks,
             known = 1;
         }
 
-        if (!ngx_http_idempotency_jwk_is_for(jwk, alg)) {
+        if (!jwks->keys[i] || !ngx_http_idempotency_jwk_is_for(jwk, alg)) {
             continue;
         }
 

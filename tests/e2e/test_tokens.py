@@ -231,6 +231,14 @@ def test_a_key_that_is_replaced_takes_its_remembered_tokens_with_it(guarded, key
     assert "signature" in refusal(pay(gateway, key, token)) and pay(gateway, key, new.token()).replayed
 
 
+def test_a_weak_key_of_the_issuer_does_not_block_its_other_keys(guarded, keys, key):
+    gateway = guarded(f"idempotency_token {keys};", workers=1)
+    weak, new = Signer("RS256", "legacy", 1024), Signer(kid="new")
+    publish(keys, weak.jwk, new.jwk)
+    assert pay(gateway, key, new.token()).status == 200
+    assert refusal(pay(gateway, key, weak.token()))
+
+
 def broken_files():
     def of(*jwks):
         return json.dumps({"keys": jwks})
