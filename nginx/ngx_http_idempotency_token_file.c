@@ -32,6 +32,12 @@ ngx_http_idempotency_prepare_verifiers(ngx_conf_t *cf,
     ngx_uint_t                         i;
     ngx_http_idempotency_verifier_t  **verifier;
 
+    /* "nginx -s stop" must not fail because of a key file */
+
+    if (ngx_process == NGX_PROCESS_SIGNALLER) {
+        return NGX_OK;
+    }
+
     verifier = mcf->verifiers.elts;
 
     for (i = 0; i < mcf->verifiers.nelts; i++) {

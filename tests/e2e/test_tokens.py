@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import ssl
+import subprocess
 import tempfile
 import time
 import urllib.request
@@ -269,6 +270,13 @@ def test_a_broken_file_leaves_the_old_keys_in_force(guarded, keys, key):
     keys.unlink()
     keys.write_text(json.dumps({"keys": [new.jwk]}, indent=1) + "\n\n", encoding="utf-8-sig", newline="\r\n")
     assert pay(gateway, key, new.token()).replayed
+
+
+def test_nginx_takes_signals_while_the_file_is_broken(guarded, keys):
+    gateway = guarded(f"idempotency_token {keys};")
+    keys.write_text("")
+    subprocess.run(gateway.command("-s", "reopen"), check=True)
+    wait_until(lambda: "reopening logs" in gateway.log(), what="the signal")
 
 
 def test_nginx_does_not_start_with_a_broken_file(guarded, keys):
