@@ -97,7 +97,8 @@ ngx_int_t
 ngx_http_idempotency_as_worker(ngx_conf_t *cf,
     ngx_http_idempotency_as_pt handler, void *data)
 {
-    struct passwd  *user;
+    struct passwd    *user, worker;
+    ngx_core_conf_t  *ccf;
 
     if (geteuid() != 0) {
         return handler(cf, data);
@@ -112,7 +113,15 @@ ngx_http_idempotency_as_worker(ngx_conf_t *cf,
         return handler(cf, data);
     }
 
-    return ngx_http_idempotency_as(cf, user, handler, data);
+    ccf = (ngx_core_conf_t *) ngx_get_conf(cf->cycle->conf_ctx,
+                                           ngx_core_module);
+    worker = *user;
+
+    if (ccf->group != (ngx_gid_t) NGX_CONF_UNSET_UINT) {
+        worker.pw_gid = ccf->group;
+    }
+
+    return ngx_http_idempotency_as(cf, &worker, handler, data);
 }
 
 

@@ -3,6 +3,7 @@ import hmac
 import json
 import os
 import pathlib
+import shutil
 import ssl
 import subprocess
 import tempfile
@@ -303,6 +304,23 @@ def test_workers_that_are_not_root_read_the_file(tally, key, monkeypatch):
         keys.chmod(0)
         refused = Served(name, *words, "--check", user="nobody")
         assert refused.process.wait(30) == 2 and "cannot read it: Permission denied" in refused.said()
+
+
+@pytest.mark.parametrize("root", [True] if os.geteuid() == 0 else [])
+def test_the_file_is_checked_with_the_group_of_the_workers(guarded, root):
+    with tempfile.TemporaryDirectory() as name:
+        os.chmod(name, 0o755)
+        keys = publish(pathlib.Path(name, "jwks.json"), SIGNER.jwk)
+        keys.chmod(0o640)
+        gateway = guarded(f"idempotency_token {keys};", http="idempotency_store keys memory:;", run=False)
+        gateway.write()
+        conf = pathlib.Path(gateway.path("nginx.conf"))
+        conf.write_text(conf.read_text().replace("user root;", "user nobody daemon;"))
+        codes = []
+        for group in ("daemon", "nogroup"):
+            shutil.chown(keys, group=group)
+            codes.append(subprocess.call(gateway.command("-t")))
+        assert codes == [0, 1]
 
 
 def test_idem_serve_takes_tokens_and_claims_by_set(tmp_path):
