@@ -193,8 +193,8 @@ ngx_http_idempotency_renews(ngx_http_request_t *r, ngx_str_t *set_cookie,
 
     old = ngx_http_get_variable(r, &name, ngx_hash_strlow(buf, buf, name.len));
 
-    if (old == NULL || old->not_found || old->len == 0 || old->len > scope->len
-        || old->len < ngx_min(scope->len, NGX_HTTP_IDEMPOTENCY_COOKIE_MIN))
+    if (old == NULL || old->not_found || old->len > scope->len
+        || old->len < NGX_HTTP_IDEMPOTENCY_COOKIE_MIN)
     {
         return 0;
     }

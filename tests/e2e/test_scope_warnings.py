@@ -70,6 +70,12 @@ def test_a_scope_that_holds_is_not_warned_of(guarded, scope, target, headers):
     assert warned(gateway) == []
 
 
+def test_a_counter_that_equals_an_account_number_is_not_warned_of(guarded):
+    gateway = guarded("idempotency_scope $http_x_account;", LOCATION)
+    send(gateway, "/a?h=Set-Cookie:cart=2", [("X-Account", "1"), ("Cookie", "cart=1")], 1)
+    assert warned(gateway) == []
+
+
 def test_a_rare_empty_scope_is_not_warned_of_but_a_late_token_is(guarded):
     gateway = guarded("", LOCATION, workers=1)
     send(gateway, times=9)
