@@ -32,6 +32,7 @@ static json_t *ngx_http_idempotency_jwks_array(ngx_str_t *text, u_char *why);
 static ngx_int_t ngx_http_idempotency_jwks_import(
     ngx_http_idempotency_jwks_t *jwks, u_char *why);
 static char *ngx_http_idempotency_jwk_import(json_t *jwk, cjose_jwk_t **key);
+static void ngx_http_idempotency_jwk_drop_unset(json_t *jwk);
 static ngx_uint_t ngx_http_idempotency_jwk_complete(json_t *jwk);
 static ngx_uint_t ngx_http_idempotency_jwk_is_for(json_t *jwk,
     ngx_http_idempotency_alg_t *alg);
@@ -182,6 +183,8 @@ ngx_http_idempotency_jwk_import(json_t *jwk, cjose_jwk_t **key)
     cjose_err                    err;
     ngx_http_idempotency_alg_t  *alg;
 
+    ngx_http_idempotency_jwk_drop_unset(jwk);
+
     if (!json_is_string(json_object_get(jwk, "kty"))) {
         return "has no \"kty\"";
     }
@@ -228,6 +231,26 @@ ngx_http_idempotency_jwk_import(json_t *jwk, cjose_jwk_t **key)
     *key = NULL;
 
     return NULL;
+}
+
+
+/* Serializers write members that were never set as null or []. */
+
+static void
+ngx_http_idempotency_jwk_drop_unset(json_t *jwk)
+{
+    void        *next;
+    json_t      *value;
+    const char  *name;
+
+    json_object_foreach_safe(jwk, next, name, value) {
+
+        if (json_is_null(value)
+            || (json_is_array(value) && json_array_size(value) == 0))
+        {
+            (void) json_object_del(jwk, name);
+        }
+    }
 }
 
 

@@ -221,6 +221,11 @@ def test_an_unknown_kid_has_the_file_read_again_and_then_gets_503(guarded, tally
     assert pay(gateway, key, new.token()).replayed and tally.count() == 1
 
 
+def test_members_that_are_null_or_empty_count_as_absent(guarded, keys, key):
+    publish(keys, {**SIGNER.jwk, "alg": None, "use": None, "d": None, "key_ops": [], "x5c": []})
+    assert pay(guarded(f"idempotency_token {keys};"), key, SIGNER.token()).status == 200
+
+
 def test_a_key_that_is_replaced_takes_its_remembered_tokens_with_it(guarded, keys, key):
     gateway = guarded(f"idempotency_token {keys};", workers=1)
     token, new = SIGNER.token(), Signer()
