@@ -167,6 +167,16 @@ ngx_http_idempotency_jwt_open(ngx_str_t *text, ngx_http_idempotency_jwt_t *jwt)
     {
         jwt->claims = json_loadb((char *) jwt->payload.data, jwt->payload.len,
                                  JSON_REJECT_DUPLICATES, NULL);
+
+        if (jwt->claims == NULL) {
+
+            /* an integer above 63 bits; a rounded "sub" names no caller */
+
+            jwt->claims = json_loadb((char *) jwt->payload.data,
+                                     jwt->payload.len,
+                                     JSON_REJECT_DUPLICATES
+                                     |JSON_DECODE_INT_AS_REAL, NULL);
+        }
     }
 
     if (!json_is_object(jwt->claims)) {

@@ -80,6 +80,12 @@ def test_a_caller_is_issuer_and_subject_together(guarded, tally, keys, key):
     assert [seen.header("X-Caller")[0] for seen in tally.seen("/a")] == list(callers)
 
 
+def test_a_claim_of_64_bits_does_not_spoil_a_token(guarded, keys, key):
+    gateway = guarded(f"idempotency_token {keys};")
+    assert pay(gateway, key, SIGNER.token(permissions=2**64 - 1)).status == 200
+    assert "lacks the claim" in refusal(pay(gateway, key, SIGNER.token(sub=2**64 - 1)))
+
+
 def test_another_claim_can_be_the_scope(guarded, tally, keys, key):
     gateway = guarded(f"""idempotency_token {keys}; idempotency_token_claim $account /org/accountId;
         idempotency_token_claim $name /https:~1~1example.com~1name; proxy_set_header X-Name $name;
