@@ -63,6 +63,14 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
                                            IDEM_PROBLEM_SCOPE_MISSING, NULL);
     }
 
+    /* a "map" or "set" hides from check_token() which claim is needed */
+
+    if (scope.len == 0 && conf->verifier) {
+        return ngx_http_idempotency_refuse(r, ctx,
+                   NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_TOKEN_INVALID,
+                   "The token names no caller: its scope is empty.");
+    }
+
     if (ctx->refused && ngx_http_idempotency_set_apart(r, &scope) != NGX_OK) {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }

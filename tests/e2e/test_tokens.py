@@ -99,6 +99,13 @@ def test_another_claim_can_be_the_scope(guarded, tally, keys, key):
     assert [seen.header("X-Name") + seen.header("X-Admin") for seen in tally.seen("/a")] == [["Al"], []]
 
 
+def test_tokens_whose_scope_is_empty_share_no_keys(guarded, tally, keys, key):
+    gateway = guarded(f"""idempotency_token {keys}; idempotency_token_claim $account /account;
+        set $tenant $account; idempotency_scope $tenant;""")
+    assert "names no caller" in refusal(pay(gateway, key, SIGNER.token()))
+    assert pay(gateway, key, SIGNER.token(account="a")).status == 200 and tally.count() == 1
+
+
 def test_the_token_is_inherited_and_can_be_switched_off(guarded, tally, keys, key):
     backend = f"proxy_pass http://127.0.0.1:{tally.port};"
     gateway = guarded("", f"""idempotency_token {keys};
