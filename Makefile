@@ -2,10 +2,11 @@
 
 BUILD  ?= build
 PREFIX ?= /usr/local
+INSTALLED := $(BUILD)/installed.txt
 NEED   := scripts/need
 MESON  := $(if $(wildcard /usr/bin/meson),/usr/bin/meson,meson)
 
-.PHONY: all build demo check test sweep lint bench deb reference install clean help
+.PHONY: all build demo check test sweep lint bench deb reference install uninstall clean help
 
 all: build
 
@@ -20,6 +21,7 @@ help:
 	@echo 'make deb       build Debian packages in $(BUILD)/packages/'
 	@echo 'make reference  the library, function by function, as HTML in $(BUILD)/reference/'
 	@echo 'make install   install below PREFIX ($(PREFIX)); DESTDIR is respected'
+	@echo 'make uninstall remove what the last "make install" installed'
 	@echo 'make clean     remove what was built'
 
 $(BUILD)/build.ninja:
@@ -67,6 +69,13 @@ reference:
 
 install: build
 	DESTDIR=$(DESTDIR) $(MESON) install -C $(BUILD) --no-rebuild
+	@cp $(BUILD)/meson-logs/install-log.txt $(INSTALLED)
+
+# From our copy of Meson's list: the tests install, too, and replace that.
+uninstall:
+	@test -f $(INSTALLED) || { echo 'Nothing was installed from $(BUILD)/: run "make install" with the same PREFIX first.' >&2; exit 1; }
+	@cp $(INSTALLED) $(BUILD)/meson-logs/install-log.txt
+	ninja -C $(BUILD) uninstall
 
 clean:
 	rm -rf $(BUILD) $(BUILD)-asan $(BUILD)-tsan build-clang build-werror build-mypy

@@ -38,6 +38,13 @@ microhttpd = dependency('libmicrohttpd', version: '>= 0.9.75')
 subdir('include/idem')
 subdir('src')
 subdir('microhttpd')
+install_data('LICENSE', install_dir: get_option('datadir') / 'doc/idem')
+
+# A project that embeds this one wants the libraries, and may have no nginx.
+if meson.is_subproject()
+  subdir_done()
+endif
+
 subdir('nginx')
 subdir('cli')
 install_data('contrib/prometheus-alerts.yml', 'contrib/grafana-dashboard.json', 'contrib/idem.logrotate',

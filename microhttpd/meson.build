@@ -32,6 +32,7 @@ idem_microhttpd_dep = declare_dependency(
   link_with: libidem_microhttpd_static,
   include_directories: public_include,
   dependencies: [idem_dep, microhttpd, threads])
+meson.override_dependency('libidem-microhttpd', idem_microhttpd_dep)
 
 import('pkgconfig').generate(libidem_microhttpd,
   name: 'libidem-microhttpd',

@@ -64,6 +64,17 @@ ngx_http_idempotency_add_multi(ngx_http_request_t *r,
 #endif
 
 
+/* In Angie, several locations may share one configuration. */
+
+#ifdef angie_version
+typedef ngx_http_core_loc_t       ngx_http_idempotency_location_t;
+#define ngx_http_idempotency_location_conf(location)  (location)->conf
+#else
+typedef ngx_http_core_loc_conf_t  ngx_http_idempotency_location_t;
+#define ngx_http_idempotency_location_conf(location)  (location)
+#endif
+
+
 /* HTTP/3 is there since 1.25.0. */
 
 static ngx_inline ngx_uint_t

@@ -11,10 +11,10 @@
 static ngx_uint_t ngx_http_idempotency_find_location(ngx_http_request_t *r,
     ngx_http_core_loc_conf_t *parent, ngx_str_t *uri,
     ngx_http_core_loc_conf_t **found);
-static ngx_http_core_loc_conf_t *ngx_http_idempotency_find_static(
+static ngx_http_idempotency_location_t *ngx_http_idempotency_find_static(
     ngx_http_core_loc_conf_t *parent, ngx_str_t *uri, ngx_uint_t *exact);
 #if (NGX_PCRE)
-static ngx_http_core_loc_conf_t *ngx_http_idempotency_find_regex(
+static ngx_http_idempotency_location_t *ngx_http_idempotency_find_regex(
     ngx_http_request_t *r, ngx_http_core_loc_conf_t *parent, ngx_str_t *uri);
 #endif
 
@@ -53,30 +53,31 @@ ngx_http_idempotency_find_location(ngx_http_request_t *r,
     ngx_http_core_loc_conf_t *parent, ngx_str_t *uri,
     ngx_http_core_loc_conf_t **found)
 {
-    ngx_uint_t                 exact;
-    ngx_http_core_loc_conf_t  *clcf;
+    ngx_uint_t                        exact;
+    ngx_http_idempotency_location_t  *loc;
 
-    clcf = ngx_http_idempotency_find_static(parent, uri, &exact);
+    loc = ngx_http_idempotency_find_static(parent, uri, &exact);
 
-    if (clcf) {
-        *found = clcf;
+    if (loc) {
+        *found = ngx_http_idempotency_location_conf(loc);
 
-        if (exact || ngx_http_idempotency_find_location(r, clcf, uri, found)) {
+        if (exact || ngx_http_idempotency_find_location(r, *found, uri, found))
+        {
             return 1;
         }
     }
 
 #if (NGX_PCRE)
 
-    if (r == NULL || (clcf && clcf->noregex)) {
+    if (r == NULL || (loc && loc->noregex)) {
         return 0;
     }
 
-    clcf = ngx_http_idempotency_find_regex(r, parent, uri);
+    loc = ngx_http_idempotency_find_regex(r, parent, uri);
 
-    if (clcf) {
-        *found = clcf;
-        (void) ngx_http_idempotency_find_location(r, clcf, uri, found);
+    if (loc) {
+        *found = ngx_http_idempotency_location_conf(loc);
+        (void) ngx_http_idempotency_find_location(r, *found, uri, found);
         return 1;
     }
 
@@ -88,14 +89,14 @@ ngx_http_idempotency_find_location(ngx_http_request_t *r,
 
 /* The longest prefix.  A node's name is what its parents' names lack. */
 
-static ngx_http_core_loc_conf_t *
+static ngx_http_idempotency_location_t *
 ngx_http_idempotency_find_static(ngx_http_core_loc_conf_t *parent,
     ngx_str_t *uri, ngx_uint_t *exact)
 {
     size_t                          len, n;
     u_char                         *p;
     ngx_int_t                       rc;
-    ngx_http_core_loc_conf_t       *longest;
+    ngx_http_idempotency_location_t *longest;
     ngx_http_location_tree_node_t  *node;
 
     *exact = 0;
@@ -147,19 +148,19 @@ ngx_http_idempotency_find_static(ngx_http_core_loc_conf_t *parent,
 
 #if (NGX_PCRE)
 
-static ngx_http_core_loc_conf_t *
+static ngx_http_idempotency_location_t *
 ngx_http_idempotency_find_regex(ngx_http_request_t *r,
     ngx_http_core_loc_conf_t *parent, ngx_str_t *uri)
 {
-    ngx_http_core_loc_conf_t  **clcfp;
+    ngx_http_idempotency_location_t  **locp;
 
     if (parent->regex_locations == NULL) {
         return NULL;
     }
 
-    for (clcfp = parent->regex_locations; *clcfp; clcfp++) {
-        if (ngx_http_regex_exec(r, (*clcfp)->regex, uri) == NGX_OK) {
-            return *clcfp;
+    for (locp = parent->regex_locations; *locp; locp++) {
+        if (ngx_http_regex_exec(r, (*locp)->regex, uri) == NGX_OK) {
+            return *locp;
         }
     }
 

@@ -152,6 +152,7 @@ idem_dep = declare_dependency(
   link_with: libidem_static,
   include_directories: public_include,
   dependencies: core_deps + redis_deps + postgres_deps)
+meson.override_dependency('libidem', idem_dep)
 
 # Names of libraries and no "Requires.private": a program that is linked to the shared library needs none of their
 # development packages, and pkg-config would insist on them.

@@ -8,9 +8,7 @@ import pytest
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parent / "e2e")]
 
-from installed import BUILD, Installed  # noqa: E402
-
-MESON = "/usr/bin/meson" if pathlib.Path("/usr/bin/meson").exists() else "meson"
+from installed import BUILD, MESON, Installed  # noqa: E402
 
 
 @pytest.fixture(scope="session")

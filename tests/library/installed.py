@@ -6,6 +6,7 @@ import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("IDEM_BUILD", ROOT / "build")).resolve()
+MESON = "/usr/bin/meson" if pathlib.Path("/usr/bin/meson").exists() else "meson"
 STRICT = ["-Wall", "-Wextra", "-Werror"]
 
 
