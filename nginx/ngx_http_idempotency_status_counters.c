@@ -8,9 +8,9 @@
  * is taken when a configuration first names them, and found again by the next
  * ones.
  *
- * A slot belongs to one process, and after its end to another; those that find
- * none share the last one.  What a slot has counted stays; its gauges are true
- * while its process lives.
+ * A slot belongs to the process that has its number in nginx's table, and takes
+ * memory only once it is used.  What a slot has counted stays; its gauges are
+ * true while its process lives.
  */
 
 
@@ -19,8 +19,6 @@
 #include "ngx_http_idempotency_store.h"
 
 
-#define NGX_HTTP_IDEMPOTENCY_SLOTS     32
-#define NGX_HTTP_IDEMPOTENCY_SHARED    (NGX_HTTP_IDEMPOTENCY_SLOTS - 1)
 #define NGX_HTTP_IDEMPOTENCY_ROWS      128
 #define NGX_HTTP_IDEMPOTENCY_STORES    32
 
@@ -51,7 +49,8 @@ typedef struct {
 struct ngx_http_idempotency_table_s {
     ngx_http_idempotency_name_t      rows[NGX_HTTP_IDEMPOTENCY_ROWS];
     ngx_http_idempotency_name_t      stores[NGX_HTTP_IDEMPOTENCY_STORES];
-    ngx_http_idempotency_slot_t      slots[NGX_HTTP_IDEMPOTENCY_SLOTS];
+    ngx_atomic_t                     used;  /* slots */
+    ngx_http_idempotency_slot_t      slots[NGX_MAX_PROCESSES];
 };
 
 
@@ -66,18 +65,12 @@ static ngx_uint_t ngx_http_idempotency_is_row(
     ngx_http_idempotency_name_t *name, ngx_http_idempotency_row_t *row);
 static ngx_http_idempotency_table_t *ngx_http_idempotency_find_table(
     ngx_cycle_t *cycle);
-static ngx_uint_t ngx_http_idempotency_take_slot(
-    ngx_http_idempotency_table_t *table);
 static void ngx_http_idempotency_reset_gauges(
     ngx_http_idempotency_slot_t *slot);
 static ngx_uint_t ngx_http_idempotency_slot_lives(
     ngx_http_idempotency_slot_t *slot);
 static ngx_atomic_t *ngx_http_idempotency_cells(
     ngx_http_idempotency_row_t *row, ngx_uint_t slot);
-
-
-/* This process's own. */
-static ngx_uint_t  ngx_http_idempotency_slot;
 
 
 /* While the configuration is read. */
@@ -228,7 +221,12 @@ ngx_http_idempotency_init_zone(ngx_shm_zone_t *zone, void *data)
         table = pool->data;
 
     } else {
+#if (NGX_DEBUG_MALLOC)
         table = ngx_slab_calloc(pool, sizeof(ngx_http_idempotency_table_t));
+#else
+        /* a new mapping is zeroed, and clearing it would touch each page */
+        table = ngx_slab_alloc(pool, sizeof(ngx_http_idempotency_table_t));
+#endif
         if (table == NULL) {
             return NGX_ERROR;
         }
@@ -308,6 +306,7 @@ ngx_http_idempotency_is_row(ngx_http_idempotency_name_t *name,
 void
 ngx_http_idempotency_counters_begin(ngx_cycle_t *cycle)
 {
+    ngx_atomic_uint_t              used;
     ngx_http_idempotency_slot_t   *slot;
     ngx_http_idempotency_table_t  *table;
 
@@ -316,40 +315,15 @@ ngx_http_idempotency_counters_begin(ngx_cycle_t *cycle)
         return;
     }
 
-    ngx_http_idempotency_slot = ngx_http_idempotency_take_slot(table);
-
-    slot = &table->slots[ngx_http_idempotency_slot];
-
-    if (ngx_http_idempotency_slot == NGX_HTTP_IDEMPOTENCY_SHARED
-        && ngx_http_idempotency_slot_lives(slot))
-    {
-        return;
-    }
+    slot = &table->slots[ngx_process_slot];
 
     ngx_http_idempotency_reset_gauges(slot);
     slot->pid = ngx_pid;
-}
 
-
-static ngx_uint_t
-ngx_http_idempotency_take_slot(ngx_http_idempotency_table_t *table)
-{
-    ngx_uint_t                    i;
-    ngx_atomic_uint_t             pid;
-    ngx_http_idempotency_slot_t  *slot;
-
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_SHARED; i++) {
-        slot = &table->slots[i];
-        pid = slot->pid;
-
-        if (!ngx_http_idempotency_slot_lives(slot)
-            && ngx_atomic_cmp_set(&slot->pid, pid, ngx_pid))
-        {
-            return i;
-        }
-    }
-
-    return NGX_HTTP_IDEMPOTENCY_SHARED;
+    do {
+        used = table->used;
+    } while (used <= (ngx_atomic_uint_t) ngx_process_slot
+             && !ngx_atomic_cmp_set(&table->used, used, ngx_process_slot + 1));
 }
 
 
@@ -364,7 +338,7 @@ ngx_http_idempotency_counters_end(ngx_cycle_t *cycle)
         return;
     }
 
-    slot = &table->slots[ngx_http_idempotency_slot];
+    slot = &table->slots[ngx_process_slot];
 
     (void) ngx_atomic_cmp_set(&slot->pid, ngx_pid, 0);
 }
@@ -438,12 +412,7 @@ ngx_http_idempotency_add(ngx_http_idempotency_row_t *row, ngx_uint_t cell,
         return;
     }
 
-    cells = ngx_http_idempotency_cells(row, ngx_http_idempotency_slot);
-
-    if (ngx_http_idempotency_slot == NGX_HTTP_IDEMPOTENCY_SHARED) {
-        (void) ngx_atomic_fetch_add(&cells[cell], n);
-        return;
-    }
+    cells = ngx_http_idempotency_cells(row, ngx_process_slot);
 
     /* nobody else writes here: a locked instruction would wait for the store */
 
@@ -458,7 +427,7 @@ ngx_http_idempotency_note_time(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell)
 {
     if (row->table) {
-        ngx_http_idempotency_cells(row, ngx_http_idempotency_slot)[cell] =
+        ngx_http_idempotency_cells(row, ngx_process_slot)[cell] =
                                                              ngx_current_msec;
     }
 }
@@ -471,7 +440,7 @@ ngx_http_idempotency_sum(ngx_http_idempotency_row_t *row, ngx_uint_t cell)
 
     sum = 0;
 
-    for (i = 0; row->table && i < NGX_HTTP_IDEMPOTENCY_SLOTS; i++) {
+    for (i = 0; row->table && i < row->table->used; i++) {
         sum += ngx_http_idempotency_cells(row, i)[cell];
     }
 
@@ -487,7 +456,7 @@ ngx_http_idempotency_gauge(ngx_http_idempotency_row_t *row, ngx_uint_t cell)
 
     sum = 0;
 
-    for (i = 0; row->table && i < NGX_HTTP_IDEMPOTENCY_SLOTS; i++) {
+    for (i = 0; row->table && i < row->table->used; i++) {
         n = (ngx_int_t) ngx_http_idempotency_cells(row, i)[cell];
 
         if (n != 0 && ngx_http_idempotency_slot_lives(&row->table->slots[i])) {
@@ -507,7 +476,7 @@ ngx_http_idempotency_latest(ngx_http_idempotency_row_t *row, ngx_uint_t cell)
 
     latest = 0;
 
-    for (i = 0; row->table && i < NGX_HTTP_IDEMPOTENCY_SLOTS; i++) {
+    for (i = 0; row->table && i < row->table->used; i++) {
         latest = ngx_max(latest, ngx_http_idempotency_cells(row, i)[cell]);
     }
 

@@ -11,6 +11,7 @@ import pytest
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from harness import apps  # noqa: E402
+from harness.browser import Browser  # noqa: E402
 from harness.gateway import Gateway, version  # noqa: E402
 from harness.http3 import speaks_http3  # noqa: E402
 from harness.stores import NAMES, ON_SERVER, STORE, line_to, own_server  # noqa: E402
@@ -57,6 +58,13 @@ def tally():
     backend = Tally()
     yield backend
     backend.close()
+
+
+@pytest.fixture
+def browser():
+    browser = Browser()
+    yield browser
+    browser.close()
 
 
 @pytest.fixture

@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import signal
 import socket
 import struct
 import subprocess
@@ -230,7 +231,7 @@ def test_every_worker_tells_the_same_and_a_reload_forgets_nothing(shown, tally, 
 
 
 @pytest.mark.memory_only("what is counted where says nothing of a store")
-def test_more_workers_than_there_are_places_to_count_in_are_all_counted(shown, tally, key):
+def test_many_workers_are_all_counted(shown, tally, key):
     gateway = shown(workers=40)
     with ThreadPoolExecutor(40) as clients:
         for _ in range(3):
@@ -240,6 +241,23 @@ def test_more_workers_than_there_are_places_to_count_in_are_all_counted(shown, t
     assert gateway.reload() == "reloaded"
     request(gateway, "/a", f"{key}-0")
     wait_for_counts(gateway, {"executed": 200, "replayed": 401})
+
+
+def test_the_end_of_a_worker_takes_no_gauge_of_another(shown, tally, key):
+    gateway = shown(workers=40)
+    old = gateway.workers()
+    for pid in old:
+        os.kill(pid, signal.SIGSTOP)
+    gateway.parts["workers"] = 1
+    gateway.write()
+    os.kill(gateway.pid(), signal.SIGHUP)
+    with Http1(gateway.port) as client:
+        client.send("/a?gate=g", key)
+        wait_until(tally.count)
+        for pid in old:
+            os.kill(pid, signal.SIGCONT)
+        wait_until(lambda: len(gateway.workers()) == 1, 30)
+        assert server(gateway)["in_flight"] == 1
 
 
 def test_a_server_that_comes_back_goes_on_counting(shown, tally, key):

@@ -3,20 +3,12 @@ import threading
 
 import pytest
 
-from harness.browser import Browser
 from harness.client import Http1, request
 from harness.status import LOCATION, status
 from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
 
 WIDE, PHONE = 1280, 360
-
-
-@pytest.fixture
-def browser():
-    browser = Browser()
-    yield browser
-    browser.close()
 
 
 @pytest.fixture
@@ -263,3 +255,9 @@ def test_it_is_one_answer_that_loads_nothing_from_elsewhere(page, browser):
     assert set(names) == {f"http://127.0.0.1:{gateway.port}/idem/"}
     browser.value("document.body.append(Object.assign(document.createElement('script'), {textContent: 'window.broke = 1'}))")
     assert browser.value("window.broke") is None
+
+
+def test_an_unknown_outcome_is_red_and_has_a_date(page, browser, key, own_store):
+    request(page(**own_store), "/a?rst=1", key)
+    browser.wait("document.querySelector('#state.bad')?.innerText.includes('is unknown')")
+    assert 0 <= browser.value(r"Date.now() - new Date(at('keys').innerText.match(/\d{4}-\S+ \S+/) + 'Z')") < 30000
