@@ -12,6 +12,8 @@ static void ngx_http_idempotency_log_answer(ngx_http_request_t *r,
 static ngx_int_t ngx_http_idempotency_document(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
     ngx_chain_t **out);
+static ngx_int_t ngx_http_idempotency_render(ngx_http_request_t *r,
+    const struct idem_problem *problem, ngx_str_t *body);
 static ngx_int_t ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code,
     ngx_str_t *docs_url);
@@ -58,6 +60,14 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
 
     ctx->result = result;
     ctx->state = NGX_HTTP_IDEMPOTENCY_ANSWERED;
+
+    if (r->headers_in.expect && !r->expect_tested && r->request_body == NULL) {
+
+        /* no "100 Continue"; so what follows may be a body or a request */
+
+        r->expect_tested = 1;
+        r->keepalive = 0;
+    }
 
     rc = ngx_http_discard_request_body(r);
     if (rc != NGX_OK) {
@@ -135,10 +145,8 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
     ngx_chain_t **out)
 {
-    char                             *json;
-    size_t                            len;
-    u_char                           *p;
-    ngx_str_t                         docs_url;
+    ngx_int_t                         rc;
+    ngx_str_t                         docs_url, body;
     struct idem_problem               full;
     ngx_http_idempotency_loc_conf_t  *conf;
 
@@ -153,18 +161,18 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
     full.status = (full.code == IDEM_PROBLEM_IN_PROGRESS)
                   ? conf->conflict_status : idem_problem_status(full.code);
 
-    if (idem_problem_render(&full, &json, &len) != IDEM_OK) {
-        return NGX_ERROR;
+    if (ngx_http_idempotency_wants_page(r)) {
+        ngx_str_set(&r->headers_out.content_type, "text/html");
+        rc = ngx_http_idempotency_problem_page(r, full.code, &body);
+
+    } else {
+        ngx_str_set(&r->headers_out.content_type, IDEM_PROBLEM_MEDIA_TYPE);
+        rc = ngx_http_idempotency_render(r, &full, &body);
     }
 
-    p = ngx_pnalloc(r->pool, len);
-    if (p == NULL) {
-        ngx_free(json);
+    if (rc != NGX_OK) {
         return NGX_ERROR;
     }
-
-    ngx_memcpy(p, json, len);
-    ngx_free(json);
 
     r->headers_out.status = full.status;
 
@@ -175,8 +183,7 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
         ngx_str_set(&r->headers_out.status_line, "422 Unprocessable Content");
     }
 
-    r->headers_out.content_length_n = len;
-    ngx_str_set(&r->headers_out.content_type, IDEM_PROBLEM_MEDIA_TYPE);
+    r->headers_out.content_length_n = body.len;
     r->headers_out.content_type_len = r->headers_out.content_type.len;
     r->headers_out.content_type_lowcase = NULL;
 
@@ -186,9 +193,28 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    *out = ngx_http_idempotency_chain(r, p, len);
+    *out = ngx_http_idempotency_chain(r, body.data, body.len);
 
     return *out ? NGX_OK : NGX_ERROR;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_render(ngx_http_request_t *r,
+    const struct idem_problem *problem, ngx_str_t *body)
+{
+    char  *json;
+
+    if (idem_problem_render(problem, &json, &body->len) != IDEM_OK) {
+        return NGX_ERROR;
+    }
+
+    body->data = (u_char *) json;
+    body->data = ngx_pstrdup(r->pool, body);
+
+    ngx_free(json);
+
+    return body->data ? NGX_OK : NGX_ERROR;
 }
 
 

@@ -74,6 +74,7 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
     }
 
     ngx_http_idempotency_watch_scope(r, ctx);
+    ngx_http_idempotency_watch_session(r, ctx->conf);
 
     /* an error page or an X-Accel-Redirect comes after the upstream has ended */
 
@@ -148,6 +149,10 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
         }
 
         return ngx_http_idempotency_send(r, ctx);
+    }
+
+    if (ctx->upstreamed) {
+        ngx_http_idempotency_watch_input(r->upstream, ctx);
     }
 
     ngx_http_idempotency_output_wait(r, ctx);

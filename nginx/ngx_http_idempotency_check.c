@@ -23,6 +23,9 @@ static void *ngx_http_idempotency_module_conf(ngx_conf_t *cf, char *name,
 static char *ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf, ngx_http_core_loc_conf_t *clcf,
     ngx_http_idempotency_upstream_t *type);
+static void ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf, ngx_module_t *module,
+    ngx_http_upstream_conf_t *ucf);
 static char *ngx_http_idempotency_check_version(ngx_conf_t *cf,
     ngx_http_core_loc_conf_t *clcf);
 static ngx_http_handler_pt ngx_http_idempotency_proxy_handler(ngx_conf_t *cf,
@@ -139,6 +142,8 @@ ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
 
 #endif
 
+    ngx_http_idempotency_check_keepalive(cf, clcf, module, ucf);
+
     if (ucf->next_upstream & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT) {
         ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                       "\"%s ... non_idempotent\" makes nginx itself send a "
@@ -157,6 +162,54 @@ ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
     }
 
     return NGX_CONF_OK;
+}
+
+
+/*
+ * The keepalive module has filled in its default by now, but only in upstreams
+ * that keep connections.
+ */
+
+static void
+ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf, ngx_module_t *module,
+    ngx_http_upstream_conf_t *ucf)
+{
+    char           *kcf;
+    ngx_module_t   *keepalive;
+    ngx_command_t  *cmd;
+
+    keepalive = NULL;
+
+    (void) ngx_http_idempotency_module_conf(cf,
+                             "ngx_http_upstream_keepalive_module", &keepalive);
+
+    if (keepalive == NULL || ucf->upstream->srv_conf == NULL
+        || ngx_strcmp(module->name, "ngx_http_uwsgi_module") == 0
+        || ngx_strcmp(module->name, "ngx_http_scgi_module") == 0)
+    {
+        return;
+    }
+
+    if (ngx_strcmp(module->name, "ngx_http_fastcgi_module") == 0) {
+        cmd = ngx_http_idempotency_command(module, "fastcgi_keep_conn");
+
+        if (*(ngx_flag_t *) ((char *) ucf + cmd->offset) == 0) {
+            return;
+        }
+    }
+
+    kcf = ucf->upstream->srv_conf[keepalive->ctx_index];
+    cmd = ngx_http_idempotency_command(keepalive, "keepalive_timeout");
+
+    if (*(ngx_msec_t *) (kcf + cmd->offset) == 60000) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "upstream \"%V\" of guarded location \"%V\" keeps idle "
+                      "connections for 60s, the default; set its "
+                      "\"keepalive_timeout\" below the backend's idle time, "
+                      "or keys will end in doubt",
+                      &ucf->upstream->host, &clcf->name);
+    }
 }
 
 

@@ -15,6 +15,9 @@ static void ngx_http_idempotency_client_writes(ngx_event_t *rev);
 static void ngx_http_idempotency_client_reads(ngx_event_t *wev);
 static ngx_http_idempotency_ctx_t *ngx_http_idempotency_client_event(
     ngx_connection_t *c);
+static void ngx_http_idempotency_await_shutdown(
+    ngx_http_idempotency_ctx_t *ctx);
+static void ngx_http_idempotency_look_for_shutdown(ngx_event_t *ev);
 static ngx_int_t ngx_http_idempotency_early_hints_filter(
     ngx_http_request_t *r);
 
@@ -67,6 +70,10 @@ ngx_http_idempotency_heed_client(ngx_http_idempotency_ctx_t *ctx)
     c->write->handler = ctx->write_handler;
 
     ctx->read_handler = NULL;
+
+    if (ctx->shutdown && ctx->shutdown->timer_set) {
+        ngx_del_timer(ctx->shutdown);
+    }
 
     c->error |= ctx->client_gone;
 }
@@ -141,9 +148,59 @@ ngx_http_idempotency_client_event(ngx_connection_t *c)
             c->close = 0;
             c->write->error = 0;
         }
+
+        ngx_http_idempotency_await_shutdown(ctx);
     }
 
     return ctx;
+}
+
+
+/*
+ * To a stream, "worker_shutdown_timeout" looks like a client that has left, and
+ * after that it hears nothing.  Only the upstream's connection is marked.
+ */
+
+static void
+ngx_http_idempotency_await_shutdown(ngx_http_idempotency_ctx_t *ctx)
+{
+    if (ctx->shutdown) {
+        return;
+    }
+
+    ctx->shutdown = ngx_pcalloc(ctx->request->pool, sizeof(ngx_event_t));
+    if (ctx->shutdown == NULL) {
+        return;
+    }
+
+    ctx->shutdown->handler = ngx_http_idempotency_look_for_shutdown;
+    ctx->shutdown->data = ctx;
+    ctx->shutdown->log = ctx->request->connection->log;
+    ctx->shutdown->cancelable = 1;
+
+    ngx_add_timer(ctx->shutdown, 1);
+}
+
+
+static void
+ngx_http_idempotency_look_for_shutdown(ngx_event_t *ev)
+{
+    ngx_http_idempotency_ctx_t  *ctx = ev->data;
+
+    ngx_connection_t     *c;
+    ngx_http_upstream_t  *u;
+
+    c = ctx->request->connection;
+    u = ctx->request->upstream;
+
+    if (u == NULL || u->peer.connection == NULL || !u->peer.connection->close) {
+        ngx_add_timer(ev, 500);
+        return;
+    }
+
+    c->close = 1;
+    c->error = 1;
+    c->read->handler(c->read);
 }
 
 

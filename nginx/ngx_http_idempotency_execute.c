@@ -23,6 +23,7 @@ static ngx_int_t ngx_http_idempotency_set_attempt(ngx_http_request_t *r,
 static ngx_int_t ngx_http_idempotency_set_field(ngx_http_request_t *r,
     ngx_http_idempotency_field_t *field, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_content_handler(ngx_http_request_t *r);
+static ngx_uint_t ngx_http_idempotency_has_error_page(ngx_http_request_t *r);
 
 
 static ngx_http_idempotency_field_t  ngx_http_idempotency_attempt = {
@@ -223,6 +224,7 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
     ctx = ngx_http_idempotency_get_ctx(r);
 
     ctx->started = 1;
+    ctx->error_page |= ngx_http_idempotency_has_error_page(r);
 
     rc = ctx->content_handler(r);
 
@@ -243,10 +245,39 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
         return rc;
     }
 
+    /* an address from a variable has no peer.init */
+
+    ngx_http_idempotency_watch_output(u);
+
     /* the state that "proxy_ignore_client_abort on" leaves */
 
     r->read_event_handler = ngx_http_block_reading;
     r->write_event_handler = ngx_http_request_empty_handler;
 
     return rc;
+}
+
+
+/* The operator has said what to send when the backend does not answer. */
+
+static ngx_uint_t
+ngx_http_idempotency_has_error_page(ngx_http_request_t *r)
+{
+    ngx_uint_t                 i;
+    ngx_http_err_page_t       *page;
+    ngx_http_core_loc_conf_t  *clcf;
+
+    clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
+
+    for (i = 0; clcf->error_pages && i < clcf->error_pages->nelts; i++) {
+        page = (ngx_http_err_page_t *) clcf->error_pages->elts + i;
+
+        if (page->status == NGX_HTTP_BAD_GATEWAY
+            || page->status == NGX_HTTP_GATEWAY_TIME_OUT)
+        {
+            return 1;
+        }
+    }
+
+    return 0;
 }

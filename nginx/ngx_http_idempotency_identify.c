@@ -86,16 +86,13 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         idem_store_prefetch(conf->store->env.store, &ctx->id);
     }
 
-    if (conf->in_doubt == NGX_HTTP_IDEMPOTENCY_ASK) {
-
-        ctx->key.data = ngx_pnalloc(r->pool, key.len);
-        if (ctx->key.data == NULL) {
-            return NGX_HTTP_INTERNAL_SERVER_ERROR;
-        }
-
-        ngx_memcpy(ctx->key.data, key.text, key.len);
-        ctx->key.len = key.len;
+    ctx->key.data = ngx_pnalloc(r->pool, key.len);
+    if (ctx->key.data == NULL) {
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
+
+    ngx_memcpy(ctx->key.data, key.text, key.len);
+    ctx->key.len = key.len;
 
     ctx->scope = scope;
     ctx->has_id = 1;

@@ -26,7 +26,7 @@ static ngx_http_module_t  ngx_http_idempotency_module_ctx = {
     ngx_http_idempotency_create_main_conf,     /* create main configuration */
     NULL,                                      /* init main configuration */
 
-    NULL,                                      /* create server configuration */
+    ngx_http_idempotency_create_srv_conf,      /* create server configuration */
     NULL,                                      /* merge server configuration */
 
     ngx_http_idempotency_create_loc_conf,      /* create location configuration */
@@ -110,6 +110,7 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
     }
 
     ngx_http_idempotency_client_init();
+    ngx_http_idempotency_watch_upstreams(cf);
 
     return ngx_http_idempotency_capture_init(cf);
 }

@@ -36,6 +36,9 @@
  *     ngx_http_idempotency_record.c      a response as the store keeps it
  *     ngx_http_idempotency_trace.c       the trace that a request belongs to
  *     ngx_http_idempotency_answer.c      problem documents
+ *     ngx_http_idempotency_page.c        a problem as a page for people
+ *     ngx_http_idempotency_upstream.c    answers that nginx would lose
+ *     ngx_http_idempotency_session.c     responses that sign a user in
  *     ngx_http_idempotency_replay.c      the response of an earlier execution
  *     ngx_http_idempotency_policy*.c     what clients are told of the
  *                                        configuration: see
@@ -303,6 +306,7 @@ typedef struct {
     ngx_flag_t                       clean_close;
     time_t                           unproven_logged;  /* a worker's own */
     ngx_array_t                     *hide_headers;      /* ngx_str_t */
+    ngx_uint_t                       session_logged;    /* a worker's own */
     ngx_str_t                        trace_header;      /* empty: none */
     ngx_str_t                        docs_url;
 } ngx_http_idempotency_loc_conf_t;
@@ -352,6 +356,7 @@ struct ngx_http_idempotency_ctx_s {
     /* the connection's, while the client is not heeded */
     ngx_event_handler_pt             read_handler;
     ngx_event_handler_pt             write_handler;
+    ngx_event_t                     *shutdown; /* a timer that looks for it */
 
     struct idem_body                *body;     /* until the claim */
     u_char                           body_sha256[IDEM_SHA256_LEN];
@@ -362,7 +367,7 @@ struct ngx_http_idempotency_ctx_s {
     struct idem_id                   id;
     ngx_str_t                        scope;
     ngx_str_t                        label;
-    ngx_str_t                        key;      /* if it may be asked about */
+    ngx_str_t                        key;
 
     uint32_t                         attempt;
     ngx_uint_t                       status;   /* for the record */
@@ -372,6 +377,14 @@ struct ngx_http_idempotency_ctx_s {
     ngx_uint_t                       tries;    /* r->upstream_states noted */
     ngx_http_handler_pt              reinit_request;  /* the upstream's own */
     enum idem_judgement              outcome;
+
+    /* the upstream's own filters: see ..._upstream.c */
+    struct {
+        ngx_int_t                  (*init)(void *data);
+        ngx_int_t                  (*filter)(void *data, ssize_t bytes);
+        ngx_event_pipe_input_filter_pt  pipe;
+        void                        *data;
+    } input;
 
     ngx_msec_t                       wait_time;
     ngx_msec_t                       store_time;
@@ -412,6 +425,8 @@ struct ngx_http_idempotency_ctx_s {
     unsigned                         unproven:1;      /* for it may be cut short */
     unsigned                         said_unproven:1; /* by an inner Idem */
     unsigned                         cut:1;           /* it ended before its end */
+    unsigned                         malformed:1;     /* its body is */
+    unsigned                         error_page:1;    /* for 502 or 504 */
     unsigned                         lost:1;          /* another owner's by now */
     unsigned                         told:1;          /* the store, of the end */
     unsigned                         late:1;          /* its header waits */
@@ -642,6 +657,11 @@ void ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
 void ngx_http_idempotency_warn(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind);
 
+/* session: a response that signs a user in */
+
+void ngx_http_idempotency_watch_session(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf);
+
 /* body */
 
 ngx_int_t ngx_http_idempotency_body_filter_init(ngx_conf_t *cf);
@@ -692,6 +712,20 @@ ngx_int_t ngx_http_idempotency_output_header(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_output(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *in);
 
+/* upstream: answers that nginx would lose */
+
+void *ngx_http_idempotency_create_srv_conf(ngx_conf_t *cf);
+void ngx_http_idempotency_watch_upstreams(ngx_conf_t *cf);
+void ngx_http_idempotency_watch_output(ngx_http_upstream_t *u);
+void ngx_http_idempotency_watch_input(ngx_http_upstream_t *u,
+    ngx_http_idempotency_ctx_t *ctx);
+
+/* page: a problem for a person */
+
+ngx_uint_t ngx_http_idempotency_wants_page(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_problem_page(ngx_http_request_t *r,
+    enum idem_problem_code code, ngx_str_t *page);
+
 /* evidence: what the backend answered to each try */
 
 void ngx_http_idempotency_watch_tries(ngx_http_upstream_t *u,
@@ -722,6 +756,8 @@ ngx_uint_t ngx_http_idempotency_proven(ngx_http_request_t *r,
 
 u_char *ngx_http_idempotency_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, size_t *len);
+ngx_uint_t ngx_http_idempotency_hidden(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_table_elt_t *h);
 
 /* trace: the id that "traceparent" has, or nothing */
 

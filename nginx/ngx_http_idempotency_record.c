@@ -20,8 +20,6 @@ static ngx_uint_t ngx_http_idempotency_count(ngx_list_t *list);
 static void ngx_http_idempotency_copy_list(ngx_list_t *list,
     ngx_http_idempotency_loc_conf_t *conf, struct idem_field *fields,
     size_t *n);
-static ngx_uint_t ngx_http_idempotency_hidden(
-    ngx_http_idempotency_loc_conf_t *conf, ngx_table_elt_t *h);
 static ngx_uint_t ngx_http_idempotency_is_named(ngx_table_elt_t *h,
     ngx_str_t *name);
 static void ngx_http_idempotency_set_field(struct idem_field *field,
@@ -260,7 +258,7 @@ ngx_http_idempotency_copy_list(ngx_list_t *list,
 }
 
 
-static ngx_uint_t
+ngx_uint_t
 ngx_http_idempotency_hidden(ngx_http_idempotency_loc_conf_t *conf,
     ngx_table_elt_t *h)
 {

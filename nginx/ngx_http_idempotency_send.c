@@ -10,6 +10,8 @@
 
 static void ngx_http_idempotency_send_now(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static ngx_uint_t ngx_http_idempotency_doubt_is_final(
+    ngx_http_idempotency_ctx_t *ctx);
 static enum idem_judgement ngx_http_idempotency_own_word(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_write_later(ngx_http_request_t *r);
@@ -103,6 +105,15 @@ ngx_http_idempotency_send(ngx_http_request_t *r,
         return ngx_http_idempotency_send_recorded(r, ctx);
     }
 
+    if (ngx_http_idempotency_doubt_is_final(ctx)
+        && !(ctx->evidence.answered && ctx->evidence.whole) && !ctx->error_page)
+    {
+        /* nginx's 502 or 504 would invite a retry that is only refused */
+
+        return ngx_http_idempotency_send_instead(r, ctx,
+                                              IDEM_PROBLEM_OUTCOME_UNKNOWN);
+    }
+
     if (ctx->cut) {
         return ngx_http_filter_finalize_request(r,
                                                 &ngx_http_idempotency_module,
@@ -156,6 +167,16 @@ ngx_http_idempotency_send(ngx_http_request_t *r,
     }
 
     return rc;
+}
+
+
+/* Neither a retry nor an outer guard will end it. */
+
+static ngx_uint_t
+ngx_http_idempotency_doubt_is_final(ngx_http_idempotency_ctx_t *ctx)
+{
+    return ctx->outcome == IDEM_JUDGED_UNKNOWN && !ctx->lost && !ctx->outer
+           && ctx->conf->in_doubt == NGX_HTTP_IDEMPOTENCY_REJECT;
 }
 
 
@@ -346,6 +367,10 @@ ngx_http_idempotency_drop_held(ngx_http_request_t *r,
     ctx->held = NULL;
     ctx->last_held = &ctx->held;
     ctx->discard = 1;
+
+    /* the access log would prefer it to the status that is sent */
+
+    r->err_status = 0;
 
     ngx_http_clean_header(r);
 }

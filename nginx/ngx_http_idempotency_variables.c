@@ -19,6 +19,8 @@ static ngx_int_t ngx_http_idempotency_time_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data);
 static ngx_int_t ngx_http_idempotency_sha256_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data);
+static ngx_int_t ngx_http_idempotency_text_variable(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data);
 static void ngx_http_idempotency_set_variable(ngx_http_variable_value_t *v,
     u_char *data, size_t len);
 
@@ -71,6 +73,18 @@ static ngx_http_variable_t  ngx_http_idempotency_vars[] = {
     { ngx_string("idempotency_body_sha256"), NULL,
       ngx_http_idempotency_sha256_variable, 0,
       NGX_HTTP_VAR_NOCACHEABLE, 0 },
+
+    /* a configuration may have its own variables of these names */
+
+    { ngx_string("idempotency_client_key"), NULL,
+      ngx_http_idempotency_text_variable,
+      offsetof(ngx_http_idempotency_ctx_t, key),
+      NGX_HTTP_VAR_NOCACHEABLE|NGX_HTTP_VAR_CHANGEABLE, 0 },
+
+    { ngx_string("idempotency_label"), NULL,
+      ngx_http_idempotency_text_variable,
+      offsetof(ngx_http_idempotency_ctx_t, label),
+      NGX_HTTP_VAR_NOCACHEABLE|NGX_HTTP_VAR_CHANGEABLE, 0 },
 
       ngx_http_null_variable
 };
@@ -132,6 +146,27 @@ ngx_http_idempotency_result_variable(ngx_http_request_t *r,
 
     name = &ngx_http_idempotency_results[ctx->result];
     ngx_http_idempotency_set_variable(v, name->data, name->len);
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_text_variable(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data)
+{
+    ngx_str_t                   *text;
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    ctx = ngx_http_idempotency_get_ctx(r);
+    text = ctx ? (ngx_str_t *) ((char *) ctx + data) : NULL;
+
+    if (text == NULL || text->len == 0) {
+        v->not_found = 1;
+        return NGX_OK;
+    }
+
+    ngx_http_idempotency_set_variable(v, text->data, text->len);
 
     return NGX_OK;
 }

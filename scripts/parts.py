@@ -42,15 +42,15 @@ CORE = files("keys scope_and_fingerprint replay_identity outcomes judgement corr
 # These mostly wait, so they get a lane of their own.
 OUTAGES = files("outages redis_sentinel redis_cluster")
 # To fill the late store takes too long, and memory is measured elsewhere.
-LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits"),
+LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits backends"),
         "-k", "not full_store and not finds_no_room and not gigabyte and not bounded_memory"]
 # What takes a client's input apart.
-PARSERS = files("keys scope_and_fingerprint tokens")
+PARSERS = files("keys scope_and_fingerprint tokens bodies")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
-SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters"),
+SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters backends"),
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
-OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens")
+OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends")
 # Keeps a server busy for a minute, so it does not share one with other stories.
 MILLION = "million_keys"
 

@@ -26,7 +26,7 @@ def stock(guarded):
 
 def test_a_doubt_and_each_refusal_for_it(stock, key):
     gateway = stock()
-    assert request(gateway, "/a?rst=1", key).status == 502
+    assert request(gateway, "/a?rst=1", key).status == 409
     assert code(request(gateway, "/a?rst=1", key)) == "outcome-unknown"
     (_, doubt), (_, refusal) = gateway.logged()
     assert "is in doubt: attempt 1 was sent" in doubt and 'answered "outcome-unknown" for key' in refusal

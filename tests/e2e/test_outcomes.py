@@ -50,8 +50,8 @@ def test_a_backend_that_says_it_did_not_do_it_is_asked_again(guarded, tally, key
 @BOTH
 @BUFFERING
 @pytest.mark.parametrize("script,status", [
-    ("status=502", 502), ("status=504", 504), ("rst=1", 502), ("drop=1", 502),
-    ("len=1000&cut=5", 502), ("len=1000&chunkcut=1", 502), ("len=9000&cut=8000", 502),
+    ("status=502", 502), ("status=504", 504), ("rst=1", 409), ("drop=1", 409),
+    ("len=1000&cut=5", 409), ("len=1000&chunkcut=1", 409), ("len=9000&cut=8000", 409),
 ])
 def test_an_execution_without_a_whole_answer_leaves_the_key_in_doubt(guarded, tally, key, version, buffering,
                                                                      script, status):
@@ -64,7 +64,7 @@ def test_an_execution_without_a_whole_answer_leaves_the_key_in_doubt(guarded, ta
 
 def test_a_timeout_after_the_request_was_sent_leaves_the_key_in_doubt(guarded, tally, key):
     gateway = guarded("proxy_read_timeout 300ms;")
-    assert request(gateway, "/a?gate=never", key).status == 504
+    assert request(gateway, "/a?gate=never", key).status == 409
     assert code(request(gateway, "/a?gate=never", key)) == "outcome-unknown"
     assert tally.count("/a") == 1
 
@@ -128,7 +128,7 @@ def test_over_tls_a_handshake_is_no_request(nginx, tls_tally, tmp_path, key):
     assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed
     for _ in range(2):
         assert request(gateway, "/distrusted", key + "2").status == 502
-    assert request(gateway, "/b?drop=1", key + "3").status == 502
+    assert request(gateway, "/b?drop=1", key + "3").status == 409
     assert code(request(gateway, "/b?drop=1", key + "3")) == "outcome-unknown"
     assert tls_tally.count() == 2
 

@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from harness.client import Http1, request
+from harness.client import Http1, Http2, request
 from harness.gateway import alive
 from harness.wait import wait_until
 
@@ -46,6 +46,18 @@ def test_an_execution_that_the_shutdown_timeout_ends_is_unknown_at_once(guarded,
             first.read()
     wait_until(lambda: b"outcome-unknown" in request(gateway, "/a?gate=g", key).body, 5)
     assert tally.count("/a") == 1
+
+
+@pytest.mark.parametrize("leaves", [False, True])
+def test_the_shutdown_timeout_ends_an_execution_over_http2(guarded, tally, key, leaves):
+    gateway = guarded("idempotency_wait 0;", shutdown="500ms")
+    with Http2(gateway.port2) as first:
+        first.send("/a?gate=g", key)
+        wait_until(lambda: tally.count("/a"))
+        if leaves:
+            first.close()
+        gateway.reload()
+        wait_until(lambda: b"outcome-unknown" in request(gateway, "/a?gate=g", key).body, 10)
 
 
 def test_a_waiter_of_the_new_workers_is_woken_by_the_old_ones(guarded, tally, key):

@@ -178,7 +178,7 @@ def test_responses_that_come_together_stay_apart(guarded, tally, key):
     assert {uri: len(answers[uri].body) for uri in kept} == kept
     assert all(again[uri].replayed and again[uri].body == answers[uri].body for uri in kept)
     assert (answers[long].status, len(answers[long].body)) == (200, 300000)
-    assert [answers[uri].status for uri in (cut, dropped)] == [502, 502]
+    assert [answers[uri].status for uri in (cut, dropped)] == [409, 409]
     assert [code(again[uri]) for uri in (long, cut, dropped)] == ["response-not-kept"] + 2 * ["outcome-unknown"]
     assert tally.count() == len(keys)
 

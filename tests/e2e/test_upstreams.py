@@ -250,6 +250,6 @@ def test_a_grpc_call_without_its_end_is_in_doubt(nginx, key, begun):
 
     threading.Thread(target=serve, daemon=True).start()
     gateway = nginx(f"location / {{ idempotency keys; grpc_pass grpc://127.0.0.1:{listener.getsockname()[1]}; }}")
-    assert request(gateway, "/pay.Api/Charge", key, 2).status == 502
+    assert request(gateway, "/pay.Api/Charge", key, 2).status == 409
     assert json.loads(request(gateway, "/pay.Api/Charge", key, 2).body)["code"] == "outcome-unknown"
     listener.close()

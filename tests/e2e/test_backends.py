@@ -1,0 +1,79 @@
+"""Backends that answer early, badly or not at all, and close idle connections."""
+import pytest
+
+from harness.client import Http1, request
+from harness.gateway import version as nginx_version
+from harness.outcomes import problem
+from harness.stores import store_line
+from test_upstreams import Raw
+
+UPLOAD = bytes(8 << 20)
+
+
+@pytest.fixture
+def before(nginx):
+    """A gateway before a backend that sends these bytes at once, and closes."""
+    backends = []
+
+    def start(answer, extra="", way="proxy_pass http://"):
+        backends.append(Raw(answer))
+        return nginx(f"""location / {{ idempotency keys; client_max_body_size 0; proxy_http_version 1.1; {extra}
+                                       {way}127.0.0.1:{backends[-1].port}; }}""")
+
+    yield start
+    for backend in backends:
+        backend.close()
+
+
+@pytest.mark.parametrize("way", ["proxy_pass http://", "sendfile on; proxy_buffering off; proxy_pass http://${arg_none}", "uwsgi_pass "])
+def test_a_refusal_that_comes_before_the_upload_was_read_is_used(before, key, way):
+    gateway = before(b"HTTP/1.1 401 No\r\nContent-Length: 2\r\n\r\nno", way=way)
+    assert [request(gateway, "/a", key, body=UPLOAD).body for _ in range(10)] == [b"no"] * 10
+
+
+@pytest.mark.parametrize("answer", [b"", b"HTTP/1.1 401 No\r\nCont"])
+def test_an_upload_that_is_broken_off_without_an_answer_stays_in_doubt(before, key, answer):
+    gateway = before(answer)
+    assert [problem(request(gateway, "/a", key, body=UPLOAD)) for _ in range(2)] == ["outcome-unknown"] * 2
+
+
+@pytest.mark.parametrize("buffering,version", [("on", 1), ("off", 1), ("on", 2)])
+@pytest.mark.parametrize("doubt,status", [("reject", 409), ("retry", 502)])
+def test_a_malformed_body_is_answered_like_a_cut_one(before, key, buffering, version, doubt, status):
+    gateway = before(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\nzz\r\n0\r\n\r\n",
+                     f"proxy_buffering {buffering}; idempotency_in_doubt {doubt};")
+    assert [request(gateway, "/a", key, version).status for _ in range(2)] == [status] * 2
+
+
+@pytest.mark.parametrize("extra,status", [("", 409), ("idempotency_in_doubt retry;", 502), ("idempotency_in_doubt ask=/ask;", 502),
+                                          ("error_page 502 /ask;", 502)])
+def test_the_first_caller_is_told_of_a_doubt_that_no_retry_ends(guarded, key, extra, status):
+    gateway = guarded(extra + "add_header X-Status $status always;", "location /ask { add_header X-Status $status always; return 200; }")
+    first = request(gateway, "/a?rst=1", key)
+    assert (first.status, first.get("X-Status")) == (status, str(status))
+    assert status == 502 or first.body == request(gateway, "/a?rst=1", key).body
+
+
+def test_a_request_that_is_refused_is_not_asked_for_its_body(guarded):
+    with Http1(guarded().port) as client:
+        client.send_raw(b"POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n")
+        assert client.stream.readline().startswith(b"HTTP/1.1 400")
+
+
+@pytest.mark.parametrize("upstream,way,warned", [
+    ("keepalive 8;", "proxy_pass http://", True), ("keepalive 8; keepalive_timeout 1s;", "proxy_pass http://", False),
+    ("keepalive 8;", "fastcgi_keep_conn on; fastcgi_pass ", True), ("keepalive 8;", "fastcgi_pass ", False),
+    ("keepalive 8;", "idempotency off; proxy_pass http://", False), ("", "proxy_pass http://", nginx_version() >= (1, 29, 7))])
+def test_idle_connections_without_a_time_of_their_own_are_warned_of(nginx, upstream, way, warned):
+    code, said = nginx(f"idempotency keys; location / {{ {way}api; }}", run=False,
+                       http=store_line() + f"upstream api {{ server 127.0.0.1:9; {upstream} }}").test()
+    assert (code, "keepalive_timeout" in said) == (0, warned)
+
+
+@pytest.mark.parametrize("cookie,extra,lines", [("PHPSESSID=1", "", 1), ("x=1%3B%20HttpOnly", "", 1), ("theme=dark", "", 0),
+                                                ("sid=%3B%20HttpOnly", "", 0), ("sid=1", "idempotency_hide_header Set-Cookie;", 0)])
+def test_a_recorded_session_is_warned_of_once(guarded, key, cookie, extra, lines):
+    gateway = guarded(extra, workers=1)
+    for n in "12":
+        request(gateway, f"/a?h=Set-Cookie:{cookie}", key + n)
+    assert gateway.log().count("sets a session cookie") == lines

@@ -1,0 +1,58 @@
+"""The recipes of docs/browsers.md, in a real browser."""
+import pathlib
+import re
+
+import pytest
+
+from harness.client import request
+from harness.gateway import ROOT
+from harness.ports import free_port
+from harness.stores import store_line
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.memory_only("no store changes it")
+CORS, FORM = re.findall(r"```nginx http\n(.*?)```", pathlib.Path(ROOT, "docs/browsers.md").read_text(), re.S)
+
+
+@pytest.fixture
+def shop(nginx, tally, browser):
+    """Opens a page of the shop. Returns the address of the API that the recipe guards."""
+
+    def start(recipe):
+        page, api = free_port(), free_port()
+        for old, new in (("https://shop.example", f"http://127.0.0.1:{page}"), (" 8081;", f" 127.0.0.1:{api};"), (":9000;", f":{tally.port};")):
+            recipe = recipe.replace(old, new)
+        nginx(f"listen 127.0.0.1:{page}; default_type text/html; add_header Set-Cookie a=1; return 200 shop;", http=store_line() + recipe)
+        browser.open(f"http://127.0.0.1:{page}/")
+        return f"http://127.0.0.1:{api}"
+
+    return start
+
+
+def test_a_page_on_another_origin_reads_answers_replays_and_refusals(shop, browser, tally):
+    api = shop(CORS)
+    own = "h=Access-Control-Allow-Origin:*&h=Access-Control-Allow-Credentials:true"
+    for key, (script, cookies) in enumerate((("", "omit"), (own, "omit"), ("", "include"), (own, "include"))):
+        browser.value(f"""window.seen = []; (async () => {{ for (const body of "112") seen.push(
+            await fetch("{api}/a?{script}", {{method: "POST", body, credentials: "{cookies}", headers: {{"Idempotency-Key": "{key}"}}}})
+                .then(answer => answer.headers.get("Idempotent-Replayed") ?? answer.status, String)); }})()""")
+        browser.wait("seen.length === 3")
+        assert browser.value("seen") == [200, "true", 422]
+    assert tally.requests[-1].header("Cookie") == ["a=1"]
+
+
+@pytest.mark.parametrize("query,field", [("&idempotency_key=k", ""), ("", "<input type=hidden name=idempotency_key value=k>")])
+def test_a_person_whose_second_click_is_refused_gets_a_page(shop, browser, tally, query, field):
+    api = shop(FORM)
+    browser.value(f"""document.body.innerHTML = '<form method=post action="{api}/a?nobody=204{query}">{field}<input name=n></form>'""")
+    browser.value("document.forms[0].submit()")
+    wait_until(lambda: tally.count("/a"))
+    browser.value("document.forms[0].n.value = 2; document.forms[0].submit()")
+    browser.wait("document.querySelector('h1')")
+    assert browser.text("h1") == "This form was already sent" and tally.count("/a") == 1
+
+
+def test_programs_still_get_json(guarded):
+    gateway = guarded()
+    for accept in ("*/*", "application/json, text/html", "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2"):
+        assert request(gateway, "/a", headers=[("Accept", accept)]).get("Content-Type") == "application/problem+json"
