@@ -32,6 +32,12 @@ read_time(const char *text, uint64_t *ret_ms)
 	return false;
 }
 
+size_t
+byte_order_mark_len(const char *text, size_t len)
+{
+	return len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+}
+
 /* ---- which store ---- */
 
 #define TIMEOUT_MS 5000
@@ -137,7 +143,19 @@ read_hex(const char *text, uint8_t *bytes, size_t max, size_t *ret_len)
 	return true;
 }
 
-/* What is read to the end is a scope, but for the line's end.  Free it. */
+/* Removes what editors add. */
+static size_t
+trim_scope(char *text, size_t len)
+{
+	size_t mark = byte_order_mark_len(text, len);
+
+	while (len > mark && (text[len - 1] == '\n' || text[len - 1] == '\r'))
+		len--;
+	memmove(text, text + mark, len - mark);
+	return len - mark;
+}
+
+/* Free it. */
 static char *
 read_scope_file(const char *name, size_t *ret_len)
 {
@@ -153,8 +171,12 @@ read_scope_file(const char *name, size_t *ret_len)
 		say("%s: %s", name, ferror(file) ? strerror(errno) : "it is too long for a scope");
 		free(text);
 		text = NULL;
-	} else if (*ret_len > 0 && text[*ret_len - 1] == '\n') {
-		--*ret_len;
+	} else if (*ret_len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0)) {
+		say("%s: it is UTF-16: save the file as UTF-8", name);
+		free(text);
+		text = NULL;
+	} else {
+		*ret_len = trim_scope(text, *ret_len);
 	}
 	if (file != stdin)
 		(void)fclose(file);
@@ -226,7 +248,7 @@ say_no_such_key(const struct key_arguments *arguments)
 		say("no such key: if it is an id, as \"idem list\" has it, say --id");
 	else
 		say("no such key: it never came, or its time is over, or its scope is another one: say "
-		    "--scope");
+		    "--scope, or search with \"idem list --label KEY\"");
 }
 
 bool
@@ -252,9 +274,11 @@ parse_key(int key, char *argument, struct argp_state *state)
 		return 0;
 	case 'c':
 		arguments->scope = argument;
+		arguments->scope_given = true;
 		return 0;
 	case OPTION_SCOPE_FILE:
 		arguments->scope_file = argument;
+		arguments->scope_given = true;
 		return 0;
 	case OPTION_ID:
 		arguments->is_id = true;

@@ -46,7 +46,7 @@ struct key_arguments {
 	const char *key;   /* the argument */
 	const char *scope; /* "" if nothing is said */
 	const char *scope_file;
-	bool is_id;
+	bool scope_given, is_id;
 };
 
 /* As a child whose input is a struct key_arguments; takes the argument KEY. */
@@ -62,6 +62,9 @@ bool scope_id(const struct key_arguments *arguments, uint8_t ret_half[IDEM_ID_LE
 bool read_hex(const char *text, uint8_t *bytes, size_t max, size_t *ret_len);
 
 /* ---- */
+
+/* Of the byte order mark with which Windows begins a file: 3 or 0. */
+size_t byte_order_mark_len(const char *text, size_t len);
 
 /* "90", "90s", "15m", "24h", "7d".  False: it is none. */
 bool read_time(const char *text, uint64_t *ret_ms);

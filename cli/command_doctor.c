@@ -50,8 +50,8 @@ static const struct argp argp = {
 	"Looks for what is wrong with a store, or with each store of an nginx.conf, or could be: a line "
 	"each, with "
 	"the cure. Given an nginx.conf, or the http:// URL of a status page, it reports the scopes that the "
-        "running nginx has warned of. A key is written to a store, and removed; nothing else is "
-        "changed.\vExits with 0 if there "
+	"running nginx has warned of. A key is written to a store, and removed; nothing else is "
+	"changed.\vExits with 0 if there "
 	"is no "
 	"problem, 1 if there is one, and 3 if a store cannot be used.",
 	children,

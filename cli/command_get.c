@@ -1,6 +1,7 @@
 /* idem get: one key, and what is recorded for it. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "command.h"
 #include "say.h"
@@ -50,8 +51,9 @@ static const struct argp argp = {
 	"KEY",
 	"Shows what a store knows of a key: whether its request is running, done or in doubt, and the "
 	"response that "
-	"is recorded.\vExits with 1 if there is no such key, and 3 if the store cannot be used or the "
-        "response cannot be decrypted.",
+	"is recorded. Without a scope, KEY is also looked for in the labels.\vExits with 1 if there is no "
+	"such key, and 3 if the store cannot be used or the "
+	"response cannot be decrypted.",
 	children,
 	NULL,
 	NULL,
@@ -105,6 +107,74 @@ show(struct session *session, const struct arguments *arguments, const struct id
 	return EXIT_STORE;
 }
 
+/* ---- by its label ---- */
+
+struct search {
+	const char *word;
+	struct idem_id id;
+	unsigned count;
+};
+
+static bool
+is_border(char c)
+{
+	return c == ' ' || c == '"';
+}
+
+static bool
+has_word(struct idem_bytes label, const char *word)
+{
+	const char *text = label.data;
+	size_t len = strlen(word);
+
+	for (size_t i = 0; i + len <= label.len; i++)
+		if ((i == 0 || is_border(text[i - 1])) && memcmp(text + i, word, len) == 0 &&
+		    (i + len == label.len || is_border(text[i + len])))
+			return true;
+	return false;
+}
+
+/* A scan may bring one key twice. */
+static bool
+found(void *data, const struct idem_id *id, const struct idem_cell *cell)
+{
+	struct search *search = data;
+
+	if (has_word(show_label(cell), search->word) &&
+	    (search->count == 0 || memcmp(id, &search->id, sizeof *id) != 0)) {
+		search->id = *id;
+		search->count++;
+	}
+	return search->count < 2;
+}
+
+/* Replaces *id if the store does not have it, and one label has the key.  An exit code. */
+static int
+look_among_labels(struct session *session, const char *key, struct idem_id *id)
+{
+	struct search search = {.word = key};
+	struct idem_io io;
+	int rc = session_look(session, id, false, &io);
+	bool absent = rc == IDEM_OK && io.seen.state == IDEM_ABSENT;
+
+	session_forget(session, &io);
+	if (absent)
+		rc = session_scan(session, "searched", found, &search);
+	if (rc != IDEM_OK) {
+		session_complain(session, rc);
+		return EXIT_STORE;
+	}
+	if (search.count > 1) {
+		say("several keys have that label, as when a retry came with another scope: \"idem list "
+		    "--label KEY\" "
+		    "lists them, and \"idem get --id ID\" shows one");
+		return EXIT_NO;
+	}
+	if (search.count == 1)
+		*id = search.id;
+	return EXIT_DONE;
+}
+
 int
 command_get(int argc, char **argv)
 {
@@ -112,14 +182,18 @@ command_get(int argc, char **argv)
 	struct session session;
 	struct idem_id id;
 	struct idem_io io;
-	int code;
+	int code = EXIT_DONE;
 
 	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0 || !key_id(&arguments.key, &id))
 		return EXIT_USAGE;
 	if (!session_open(&session, arguments.store.uri, arguments.store.timeout_ms))
 		return EXIT_STORE;
-	code = show(&session, &arguments, &id, &io);
-	session_forget(&session, &io);
+	if (!arguments.key.is_id && !arguments.key.scope_given)
+		code = look_among_labels(&session, arguments.key.key, &id);
+	if (code == EXIT_DONE) {
+		code = show(&session, &arguments, &id, &io);
+		session_forget(&session, &io);
+	}
 	session_close(&session);
 	return code;
 }

@@ -90,13 +90,14 @@ static const struct argp argp = {
 static bool
 print_line(const struct idem_id *id, const struct idem_cell *cell)
 {
-	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN];
+	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN], date[TIME_TEXT_LEN];
 
 	idem_id_text(id, text);
 	show_time(cell->age_ms, age);
 	show_time(cell->retain_ms > cell->age_ms ? cell->retain_ms - cell->age_ms : 0, left);
-	(void)printf("%s  %-8s  %7" PRIu32 "  %12s  %12s  ", text, show_state(cell), cell->attempt, age,
-	             left);
+	show_date(-(int64_t)cell->age_ms, date);
+	(void)printf("%s  %-8s  %7" PRIu32 "  %12s  %12s  %-20s  ", text, show_state(cell), cell->attempt,
+	             age, left, date);
 	show_line(show_label(cell));
 	return putchar('\n') != EOF;
 }
@@ -123,8 +124,8 @@ found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	if (!filter_takes(&arguments->filter, id, cell))
 		return true;
 	if (list->count++ == 0 && !arguments->json)
-		(void)printf("%-64s  %-8s  %7s  %12s  %12s  %s\n", "ID", "STATE", "ATTEMPT", "CHANGED",
-		             "EXPIRES IN", "LABEL");
+		(void)printf("%-64s  %-8s  %7s  %12s  %12s  %-20s  %s\n", "ID", "STATE", "ATTEMPT", "CHANGED",
+		             "EXPIRES IN", "CHANGED AT", "LABEL");
 	list->failed = !(arguments->json ? show_json(show_cell_json(id, cell)) : print_line(id, cell));
 	return !list->failed && list->count != arguments->limit;
 }

@@ -9,13 +9,13 @@
 #include "say.h"
 #include "show.h"
 
-enum { OPTION_DONE = 512, OPTION_RETRY, OPTION_TTL };
+enum { OPTION_DONE = 512, OPTION_RETRY, OPTION_TTL, OPTION_FORCE, OPTION_REPLACE };
 
 struct arguments {
 	struct store_arguments store;
 	struct key_arguments key;
 	const char *done;
-	bool retry, yes;
+	bool retry, yes, force, replace;
 	uint64_t ttl_ms;
 };
 
@@ -40,6 +40,12 @@ parse(int key, char *argument, struct argp_state *state)
 		if (!read_time(argument, &arguments->ttl_ms) || arguments->ttl_ms == 0)
 			argp_error(state, "--ttl: \"%s\" is no time, as 90s, 15m, 24h or 7d are", argument);
 		return 0;
+	case OPTION_FORCE:
+		arguments->force = true;
+		return 0;
+	case OPTION_REPLACE:
+		arguments->replace = true;
+		return 0;
 	case 'y':
 		arguments->yes = true;
 		return 0;
@@ -61,6 +67,9 @@ static const struct argp_option options[] = {
          "body, as attempt 1",
          0},
 	{"ttl", OPTION_TTL, "TIME", 0, "With --done: how long the response is kept (24h)", 0},
+	{"force", OPTION_FORCE, NULL, 0,
+         "With --done: take a response that is no final answer, such as 401 or 502", 0},
+	{"replace", OPTION_REPLACE, NULL, 0, "Correct a key that is done: its recorded response is lost", 0},
 	{"yes", 'y', NULL, 0, "Do not ask", 0},
 	{0},
 };
@@ -128,6 +137,36 @@ swap(struct session *session, const struct idem_id *id, const struct idem_cell *
 	return EXIT_NO;
 }
 
+/* Its status and the first line of its body. */
+static void
+preview(const char *name, struct idem_bytes record)
+{
+	struct idem_response response;
+	const unsigned char *body;
+	char line[100];
+	size_t len = 0;
+
+	if (idem_response_decode(record, &response) != IDEM_OK) {
+		say("%s: it cannot be read", name);
+		return;
+	}
+	body = response.body.data;
+	for (size_t i = 0; i < response.body.len && len < sizeof line && (len == 0 || body[i] != '\n'); i++)
+		if (body[i] != '\r' && body[i] != '\n')
+			line[len++] = (char)(body[i] < 0x20 || body[i] >= 0x7f ? '?' : body[i]);
+	say("%s: status %u, %zu bytes: %.*s", name, response.status, response.body.len, (int)len, line);
+}
+
+static bool
+is_final(enum idem_judgement judgement)
+{
+	if (judgement == IDEM_JUDGED_EXECUTED || judgement == IDEM_JUDGED_REFUSED)
+		return true;
+	say("that is no final answer, and a gateway would not keep it: save the response of the execution, "
+	    "or say --force");
+	return false;
+}
+
 static int
 resolve_done(struct session *session, const struct arguments *arguments, const struct idem_id *id,
              const struct idem_cell *cell)
@@ -136,23 +175,27 @@ resolve_done(struct session *session, const struct arguments *arguments, const s
 	struct idem_bytes text;
 	size_t len;
 	char *bytes = read_file(arguments->done, &text.len);
+	enum idem_judgement judgement;
 	void *record;
-	int code;
+	int code = EXIT_NO;
 
 	if (bytes == NULL)
 		return EXIT_USAGE;
 	text.data = bytes;
-	record = http_message_record(arguments->done, text, show_label(cell), &len);
+	record = http_message_record(arguments->done, text, show_label(cell), &len, &judgement);
 	free(bytes);
 	if (record == NULL)
 		return EXIT_USAGE;
 	write.state = IDEM_STORED;
 	write.retain_ms = arguments->ttl_ms;
 	write.payload = (struct idem_bytes){record, len};
-	code = agreed(arguments->yes, "Its request was executed, and retries are to get the response in %s?",
-	              arguments->done)
-	               ? swap(session, id, cell, &write)
-	               : EXIT_NO;
+	preview(arguments->done, write.payload);
+	if (!arguments->force && !is_final(judgement))
+		code = EXIT_USAGE;
+	else if (agreed(arguments->yes,
+	                "Its request was executed, and retries are to get the response in %s?",
+	                arguments->done))
+		code = swap(session, id, cell, &write);
 	free(record);
 	return code;
 }
@@ -181,8 +224,11 @@ resolve(struct session *session, const struct arguments *arguments, const struct
 		say_no_such_key(&arguments->key);
 		return EXIT_NO;
 	}
-	if (strcmp(show_state(cell), "in_doubt") != 0) {
-		say("it is not in doubt: it is %s", show_state(cell));
+	if (cell->state == IDEM_STORED && arguments->replace) {
+		preview("recorded so far", cell->payload);
+	} else if (strcmp(show_state(cell), "in_doubt") != 0) {
+		say("it is not in doubt: it is %s%s", show_state(cell),
+		    cell->state == IDEM_STORED ? "; --replace corrects a wrong resolution" : "");
 		return EXIT_NO;
 	}
 	if (arguments->done != NULL)

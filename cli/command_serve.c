@@ -190,15 +190,13 @@ cannot_read(const char *name)
 static bool
 read_lines(FILE *file, const char *name, struct serve *serve)
 {
-	static const char mark[] = "\xef\xbb\xbf";
 	char *line = NULL;
 	size_t cap = 0;
 	ssize_t len;
 	bool good = true;
 
 	for (unsigned number = 1; good && (len = getline(&line, &cap, file)) != -1; number++) {
-		size_t skipped =
-			number == 1 && strncmp(line, mark, sizeof mark - 1) == 0 ? sizeof mark - 1 : 0;
+		size_t skipped = number == 1 ? byte_order_mark_len(line, (size_t)len) : 0;
 
 		good = strlen(line) == (size_t)len;
 		if (!good)

@@ -57,7 +57,7 @@ static const struct argp argp = {
 	"Reads each record of a store, and says which cannot be read; of an LMDB store every invariant is "
 	"checked "
 	"too. Encrypted responses are decrypted, and counted for each encryption key.\vExits with 1 if "
-        "something is wrong, and 3 if the store cannot be used.",
+	"something is wrong, and 3 if the store cannot be used.",
 	children,
 	NULL,
 	NULL,

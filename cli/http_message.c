@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "command.h"
 #include "say.h"
 
 #define FIELDS_MAX 256
@@ -17,6 +18,7 @@ struct message {
 	struct idem_bytes rest;
 	struct idem_field fields[FIELDS_MAX];
 	struct idem_response response;
+	enum idem_judgement said;
 	bool has_length;
 	uint64_t length; /* that its Content-Length says, or 0 */
 	bool is_coded;   /* curl may have decoded it, and left the length as it was */
@@ -133,6 +135,10 @@ read_field(struct message *message, struct idem_bytes line)
 		message->length = read_length(field.value);
 	}
 	message->is_coded |= is_named(&field, "Content-Encoding");
+	if (is_named(&field, IDEM_OUTCOME_FIELD)) {
+		message->said = idem_judgement_join(message->said, idem_judgement_parse(field.value));
+		return true;
+	}
 	if (idem_response_field_left_out(field.name))
 		return true;
 	if (message->response.field_count == FIELDS_MAX)
@@ -149,6 +155,7 @@ read_head(struct message *message)
 	message->response = (struct idem_response){0};
 	message->has_length = message->is_coded = false;
 	message->length = 0;
+	message->said = IDEM_JUDGED_NONE;
 	if (!read_status(message))
 		return false;
 	while (take_line(message, &line)) {
@@ -172,6 +179,18 @@ another_follows(const struct message *message)
 	return may_go_on && message->rest.len >= 5 && memcmp(message->rest.data, "HTTP/", 5) == 0;
 }
 
+/* Editors end a file with a line feed or two. */
+static struct idem_bytes
+body_of(const struct message *message)
+{
+	const char *text = message->rest.data;
+	size_t len = message->rest.len;
+
+	while (len > message->length && (text[len - 1] == '\n' || text[len - 1] == '\r'))
+		len--;
+	return message->has_length && len == message->length ? (struct idem_bytes){text, len} : message->rest;
+}
+
 static bool
 read_message(struct message *message)
 {
@@ -186,20 +205,26 @@ read_message(struct message *message)
 		    message->name, message->length, message->rest.len);
 		return false;
 	}
-	message->response.body = message->rest;
+	message->response.body = body_of(message);
 	message->response.body_kept = true;
 	return true;
 }
 
 void *
-http_message_record(const char *name, struct idem_bytes text, struct idem_bytes label, size_t *ret_len)
+http_message_record(const char *name, struct idem_bytes text, struct idem_bytes label, size_t *ret_len,
+                    enum idem_judgement *ret_judgement)
 {
-	struct message message = {.name = name, .rest = text};
+	size_t mark = byte_order_mark_len(text.data, text.len);
+	struct message message = {.name = name, .rest = {(const char *)text.data + mark, text.len - mark}};
+	struct idem_evidence evidence = {.sent = true, .answered = true, .whole = true};
 	size_t head;
 	char *record;
 
 	if (!read_message(&message))
 		return NULL;
+	evidence.status = message.response.status;
+	evidence.said = message.said;
+	*ret_judgement = idem_judge(&idem_judge_rules_default, &evidence);
 	message.response.fields = message.fields;
 	message.response.label = label;
 	head = idem_response_head_len(&message.response);

@@ -49,6 +49,7 @@ executable('idem', [
     'serve_output.c',
     'serve_run.c',
     'serve_store.c',
+    'serve_upstream.c',
     'session.c',
     'show.c',
   ],

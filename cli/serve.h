@@ -29,7 +29,7 @@ struct serve {
 	bool default_scope; /* nobody said whose keys they are */
 	char *token;        /* "FILE [issuer=TEXT] [audience=TEXT]" */
 	char *observe;      /* "on", "off" */
-	char *tls_cert, *tls_key, *upstream_ca;
+	char *tls_cert, *tls_key, *upstream_ca, *upstream_host, *upstream_name;
 	char *upstream_idle, *shutdown_timeout; /* times, as nginx has them */
 	char *http2;                            /* "on", "off" */
 	enum http2_form http2_form;
@@ -108,7 +108,7 @@ bool serve_open_output(struct serve_output *ret);
 /* When nginx has ended: waits until all is passed on. */
 void serve_close_output(const struct serve_output *output);
 
-/* serve_config.c */
+/* serve_upstream.c */
 
 /* Where the API is; all points into its URL. */
 struct serve_upstream {
@@ -121,6 +121,16 @@ struct serve_upstream {
 
 /* False, said why: it is none. */
 bool serve_read_upstream(const char *url, struct serve_upstream *ret);
+/* False, said why: they do not fit together. */
+bool serve_read_upstreams(const struct serve *serve, struct serve_upstream *ret_first);
+/* False, said why: there is no name to look for in the API's certificate. */
+bool serve_can_verify(const struct serve *serve);
+/* The block "upstream api".  False, said why: a name cannot be resolved. */
+bool serve_put_upstreams(FILE *out, const struct serve *serve);
+void serve_put_tls_name(FILE *out, const struct serve *serve);
+
+/* serve_config.c */
+
 /* Where this word of a directive ends, as nginx reads it.  NULL: not at all, or it ends the directive, too.
  */
 const char *serve_end_of_word(const char *word);

@@ -1,5 +1,4 @@
 /* The nginx configuration of a ready gateway: complete, and a start for one of one's own. */
-#define _GNU_SOURCE /* memrchr() */
 #include <grp.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -31,90 +30,6 @@ put_directive(FILE *out, int depth, const char *name, const char *value)
 	(void)fprintf(out, "%*s%s ", 4 * depth, "", name);
 	put_quoted(out, value, strlen(value));
 	(void)fputs(";\n", out);
-}
-
-/* ---- upstreams ---- */
-
-bool
-serve_read_upstream(const char *url, struct serve_upstream *ret)
-{
-	const char *rest;
-
-	if (strncmp(url, "http://", 7) == 0) {
-		ret->scheme = "http";
-		rest = url + 7;
-	} else if (strncmp(url, "https://", 8) == 0) {
-		ret->scheme = "https";
-		rest = url + 8;
-	} else {
-		say("--upstream: \"%s\" begins with neither http:// nor https://", url);
-		return false;
-	}
-	ret->server = rest;
-	ret->server_len = strncmp(rest, "unix:", 5) == 0 ? strlen(rest) : strcspn(rest, "/");
-	ret->path = rest + ret->server_len;
-	ret->path_len = strlen(ret->path);
-	while (ret->path_len > 0 && ret->path[ret->path_len - 1] == '/')
-		ret->path_len--;
-	if (ret->server_len > 0 && strpbrk(rest, " \t;{}\"'\\?#$@") == NULL)
-		return true;
-	say("--upstream: \"%s\" is not of the form http://HOST[:PORT][/PATH] or http://unix:PATH", url);
-	return false;
-}
-
-static bool
-read_upstreams(const struct serve *serve, struct serve_upstream *ret_first)
-{
-	struct serve_upstream other;
-
-	if (!serve_read_upstream(serve->upstreams.all[0], ret_first))
-		return false;
-	for (size_t i = 1; i < serve->upstreams.count; i++) {
-		if (!serve_read_upstream(serve->upstreams.all[i], &other))
-			return false;
-		if (strcmp(ret_first->scheme, other.scheme) != 0 || ret_first->path_len != other.path_len ||
-		    memcmp(ret_first->path, other.path, other.path_len) != 0) {
-			say("--upstream: \"%s\" and \"%s\" must have the same scheme and path",
-			    serve->upstreams.all[0], serve->upstreams.all[i]);
-			return false;
-		}
-	}
-	return true;
-}
-
-static bool
-has_port(const struct serve_upstream *upstream)
-{
-	const char *end = upstream->server + upstream->server_len;
-	const char *colon = memrchr(upstream->server, ':', upstream->server_len);
-
-	return strncmp(upstream->server, "unix:", 5) == 0 ||
-	       (colon != NULL && memchr(colon, ']', (size_t)(end - colon)) == NULL);
-}
-
-static void
-put_upstreams(FILE *out, const struct serve *serve)
-{
-	struct serve_upstream upstream;
-
-	(void)fputs("    upstream api {\n", out);
-	for (size_t i = 0; i < serve->upstreams.count; i++) {
-		if (!serve_read_upstream(serve->upstreams.all[i], &upstream))
-			continue; /* it was read before */
-		(void)fprintf(out, "        server %.*s%s;\n", (int)upstream.server_len, upstream.server,
-		              has_port(&upstream)         ? ""
-		              : upstream.scheme[4] == 's' ? ":443"
-		                                          : ":80");
-	}
-	(void)fprintf(
-		out,
-		"\n"
-		"        # Below the time after which the API itself closes an idle connection: one that it\n"
-		"        # closes just as a request goes out leaves that request's key in doubt.\n"
-		"        keepalive 32;\n"
-		"        keepalive_timeout %s;\n"
-		"    }\n\n",
-		serve->upstream_idle);
 }
 
 /* ---- directives of one's own ---- */
@@ -234,12 +149,14 @@ put_log(FILE *out, const struct serve *serve)
 			"        '\"uri\":\"$request_uri\",\"status\":$status,\"bytes\":$body_bytes_sent,'\n"
 			"        '\"seconds\":$request_time,\"idempotency\":\"$idempotency_result\",'\n"
 			"        "
-			"'\"attempt\":\"$idempotency_attempt\",\"traceparent\":\"$http_traceparent\"}';\n",
+			"'\"attempt\":\"$idempotency_attempt\",\"traceparent\":\"$http_traceparent\",'\n"
+			"        '\"id\":\"$idempotency_id\",\"label\":\"$idempotency_label\"}';\n",
 			out);
 	else
 		(void)fputs("    log_format requests '$time_iso8601 $remote_addr \"$request\" $status "
 		            "$body_bytes_sent '\n"
-		            "        '${request_time}s $idempotency_result';\n",
+		            "        '${request_time}s $idempotency_result id=$idempotency_id "
+		            "\"$idempotency_label\"';\n",
 		            out);
 	/* nginx opens what it writes to, and a socket, as systemd's journal is one, cannot be opened. */
 	if (fstat(STDOUT_FILENO, &st) == 0 && S_ISSOCK(st.st_mode))
@@ -285,11 +202,12 @@ sets_header(const char *text, const char *name)
 
 /* But those that are among the sets. */
 static void
-put_headers(FILE *out, int depth, const struct words *sets)
+put_headers(FILE *out, int depth, const struct serve *serve, const struct words *sets)
 {
-	static const char *const headers[][2] = {
-		{"Connection", "\"\""},
-		{"Host", "$http_host"},
+	const char *const headers[][2] = {
+		{"Connection", "$api_connection"},
+		{"Upgrade", "$api_upgrade"},
+		{"Host", serve->upstream_host != NULL ? serve->upstream_host : "$http_host"},
 		{"X-Forwarded-For", "$proxy_add_x_forwarded_for"},
 		{"X-Forwarded-Proto", "$scheme"},
 	};
@@ -310,7 +228,7 @@ put_proxy(FILE *out, const struct serve *serve, const struct serve_upstream *ups
 {
 	/* Half an answer of HTTP/1.0 ends like a whole one. */
 	(void)fputs("\n        proxy_http_version 1.1;\n", out);
-	put_headers(out, 2, NULL);
+	put_headers(out, 2, serve, NULL);
 	if (upstream->scheme[4] != 's')
 		return;
 	(void)fputs("        proxy_ssl_server_name on;\n"
@@ -318,8 +236,7 @@ put_proxy(FILE *out, const struct serve *serve, const struct serve_upstream *ups
 	            "        proxy_ssl_verify_depth 4;\n",
 	            out);
 	put_directive(out, 2, "proxy_ssl_trusted_certificate", serve->upstream_ca);
-	(void)fprintf(out, "        proxy_ssl_name \"%.*s\";\n", (int)strcspn(upstream->server, ":/"),
-	              upstream->server);
+	serve_put_tls_name(out, serve);
 }
 
 static void
@@ -379,7 +296,7 @@ put_location(FILE *out, const struct serve *serve, const struct serve_upstream *
 		/* nginx forgets the server's fields where a location has one of its own. */
 		for (size_t i = 0; i < serve->sets.count; i++)
 			if (strncmp(serve->sets.all[i], "proxy_set_header=", 17) == 0) {
-				put_headers(out, 3, &serve->sets);
+				put_headers(out, 3, serve, &serve->sets);
 				break;
 			}
 	}
@@ -488,14 +405,19 @@ serve_write_config(const struct serve *serve, const char *dir, FILE *out)
 {
 	struct serve_upstream upstream;
 
-	if (!read_upstreams(serve, &upstream))
+	if (!serve_read_upstreams(serve, &upstream))
 		return false;
 	put_main(out, serve, dir);
 	put_log(out, serve);
 	(void)fputs("\n    idempotency_store keys ", out);
 	put_quoted(out, serve->store, strlen(serve->store));
 	(void)fputs(";\n\n", out);
-	put_upstreams(out, serve);
+	if (!serve_put_upstreams(out, serve))
+		return false;
+	/* No other upgrade: requests inside h2c would pass the guard unseen. */
+	(void)fputs("    map $request_method:$http_upgrade $api_upgrade { GET:websocket websocket; }\n"
+	            "    map $api_upgrade $api_connection { websocket upgrade; }\n\n",
+	            out);
 	put_server(out, serve, &upstream);
 	put_status(out, serve);
 	(void)fputs("}\n", out);

@@ -22,6 +22,8 @@ enum {
 	OPTION_TLS_KEY,
 	OPTION_HTTP2,
 	OPTION_UPSTREAM_CA,
+	OPTION_UPSTREAM_HOST,
+	OPTION_UPSTREAM_NAME,
 	OPTION_UPSTREAM_IDLE,
 	OPTION_SHUTDOWN_TIMEOUT,
 	OPTION_LOG_FORMAT,
@@ -70,6 +72,11 @@ static const struct argp_option options[] = {
          "Offer HTTP/2 to clients that come with TLS (on, if this nginx has it)", 2},
 	{"upstream-ca", OPTION_UPSTREAM_CA, "FILE", 0,
          "Whom an https:// upstream's certificate is to be from (/etc/ssl/certs/ca-certificates.crt)", 2},
+	{"upstream-host", OPTION_UPSTREAM_HOST, "HOST", 0,
+         "The Host field that the API is sent (the client's)", 2},
+	{"upstream-name", OPTION_UPSTREAM_NAME, "NAME", 0,
+         "The name in an https:// upstream's certificate (that of its URL; for an address, --upstream-host)",
+         2},
 	{"upstream-idle", OPTION_UPSTREAM_IDLE, "TIME", 0,
          "For how long an idle connection to the API is kept: for less than the API itself keeps it (1s)", 2},
 	{"shutdown-timeout", OPTION_SHUTDOWN_TIMEOUT, "TIME", 0,
@@ -245,6 +252,15 @@ is_upstream(const char *name, const char *text)
 	return serve_read_upstream(text, &upstream);
 }
 
+static bool
+is_host(const char *name, const char *text)
+{
+	if (text[0] != '\0' && strpbrk(text, " /;{}\"'\\?#$@") == NULL)
+		return has_true_blanks(text);
+	say("--%s: \"%s\" is no host name, as api.example.com is", name, text);
+	return false;
+}
+
 /* ---- options ---- */
 
 /* Where an option is kept, and what it must be.  NULL: nginx says it. */
@@ -268,6 +284,8 @@ static const struct place {
 	{OPTION_TLS_KEY, false, offsetof(struct serve, tls_key), NULL},
 	{OPTION_HTTP2, false, offsetof(struct serve, http2), is_switch},
 	{OPTION_UPSTREAM_CA, false, offsetof(struct serve, upstream_ca), NULL},
+	{OPTION_UPSTREAM_HOST, false, offsetof(struct serve, upstream_host), is_host},
+	{OPTION_UPSTREAM_NAME, false, offsetof(struct serve, upstream_name), is_host},
 	{OPTION_UPSTREAM_IDLE, false, offsetof(struct serve, upstream_idle), is_time},
 	{OPTION_SHUTDOWN_TIMEOUT, false, offsetof(struct serve, shutdown_timeout), is_time},
 	{OPTION_LOG_FORMAT, false, offsetof(struct serve, log_format), is_log_format},
@@ -490,12 +508,20 @@ set_default_scope(struct serve *serve)
 	return set_default(&serve->scope, "$http_authorization required");
 }
 
+/* The key first, for a long label is cut. */
+static bool
+set_default_label(struct serve *serve)
+{
+	return has_set(&serve->sets, "label=") ||
+	       words_add(&serve->sets, "label=\"$idempotency_client_key $request_method $uri\"");
+}
+
 static bool
 set_defaults(struct serve *serve)
 {
 	return (serve->listens.count > 0 || words_add(&serve->listens, "8080")) &&
 	       (serve->guards.count > 0 || words_add(&serve->guards, "/")) && serve_choose_store(serve) &&
-	       serve_choose_module(serve) && set_default_scope(serve) &&
+	       serve_choose_module(serve) && set_default_scope(serve) && set_default_label(serve) &&
 	       set_default(&serve->observe, "off") &&
 	       set_default(&serve->upstream_ca, "/etc/ssl/certs/ca-certificates.crt") &&
 	       set_default(&serve->upstream_idle, "1s") && set_default(&serve->workers, "auto") &&

@@ -179,6 +179,8 @@ serve_check(const struct serve *serve)
 	char dir[PATH_LEN];
 	int code = EXIT_NO;
 
+	if (!serve_can_verify(serve))
+		return EXIT_USAGE;
 	if (!make_directory(dir))
 		return EXIT_NO;
 	if (serve_open_output(&output))
@@ -265,6 +267,9 @@ take_signal(struct service *service, int number)
 			return GOES_ON;
 		if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
 			return EXIT_DONE;
+		/* Nobody has looked at the addresses to listen on. */
+		if (WIFEXITED(status) && !prepare(service->serve, service->dir, service->next, "-tq"))
+			return EXIT_USAGE;
 		return nginx_failed(service);
 	case SIGHUP:
 		reload(service);
@@ -295,12 +300,29 @@ attend(struct service *service)
 	return code;
 }
 
+/* "nginx -t" listens for a moment, and would reset the first clients: it gets a socket that nobody knows. */
+static bool
+prepare_unheard(const struct service *service)
+{
+	struct serve tried = *service->serve;
+	char place[108], *places[] = {place}; /* the path of a socket is no longer */
+
+	if (snprintf(place, sizeof place, "unix:%s/t", service->dir) < (int)sizeof place) {
+		tried.listens = (struct words){places, 1};
+		tried.status = NULL;
+	}
+	return prepare(&tried, service->dir, service->config, "-tq") &&
+	       write_file(service->serve, service->dir, service->config);
+}
+
 static int
 run_nginx(struct service *service)
 {
 	sigset_t signals;
 
-	if (!serve_make_way(service->serve) || !prepare(service->serve, service->dir, service->config, "-tq"))
+	/* Only a warning: a certificate may have the address as its name. */
+	(void)serve_can_verify(service->serve);
+	if (!serve_make_way(service->serve) || !prepare_unheard(service))
 		return EXIT_USAGE;
 	watched_signals(&signals);
 	(void)sigprocmask(SIG_BLOCK, &signals, NULL);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <openssl/evp.h>
 
@@ -44,6 +45,21 @@ show_time(uint64_t ms, char text[TIME_TEXT_LEN])
 		(void)snprintf(text, TIME_TEXT_LEN, "%" PRIu64 " d %" PRIu64 " h", s / 86400, s / 3600 % 24);
 }
 
+void
+show_date(int64_t from_now_ms, char text[TIME_TEXT_LEN])
+{
+	struct timespec now = {0};
+	struct tm parts;
+	time_t then;
+
+	(void)clock_gettime(CLOCK_REALTIME, &now); /* that clock is always there */
+	then = now.tv_sec + from_now_ms / 1000 + (now.tv_nsec / 1000000 + from_now_ms % 1000 + 1000) / 1000 -
+	       1;
+	if (gmtime_r(&then, &parts) == NULL ||
+	    strftime(text, TIME_TEXT_LEN, "%Y-%m-%dT%H:%M:%SZ", &parts) == 0)
+		(void)snprintf(text, TIME_TEXT_LEN, "?");
+}
+
 static uint64_t
 left_ms(const struct idem_cell *cell)
 {
@@ -75,7 +91,7 @@ show_line(struct idem_bytes bytes)
 void
 show_cell(const struct idem_id *id, const struct idem_cell *cell)
 {
-	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN];
+	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN], date[TIME_TEXT_LEN];
 
 	idem_id_text(id, text);
 	show_time(cell->age_ms, age);
@@ -90,8 +106,10 @@ show_cell(const struct idem_id *id, const struct idem_cell *cell)
 	if (idem_cell_is_correctable(cell))
 		(void)puts("outcome  refused: a corrected request may take the key");
 	(void)printf("attempt  %" PRIu32 "\n", cell->attempt);
-	(void)printf("changed  %s ago\n", age);
-	(void)printf("expires  in %s\n", left);
+	show_date(-(int64_t)cell->age_ms, date);
+	(void)printf("changed  %s ago, %s\n", age, date);
+	show_date((int64_t)left_ms(cell), date);
+	(void)printf("expires  in %s, %s\n", left, date);
 	if (show_lease_left_ms(cell) > 0) {
 		show_time(show_lease_left_ms(cell), left);
 		(void)printf("lease    %s are left\n", left);

@@ -15,6 +15,9 @@ uint64_t show_lease_left_ms(const struct idem_cell *cell);
 /* "3 s", "5 min", "2 h 10 min", "4 d 3 h". */
 void show_time(uint64_t ms, char text[TIME_TEXT_LEN]);
 
+/* The moment that lies so far from now, in UTC: "2026-03-01T14:05:09Z". */
+void show_date(int64_t from_now_ms, char text[TIME_TEXT_LEN]);
+
 /* What its payload calls it; empty: nothing, or the payload is left out or damaged. */
 struct idem_bytes show_label(const struct idem_cell *cell);
 

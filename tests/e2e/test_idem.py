@@ -622,7 +622,7 @@ def test_no_response_tells_the_terminal_what_to_do(guarded):
 def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, tally, key):
     gateway = guarded()
     store = Store(gateway)
-    assert request(gateway, "/a?drop=1", key).status == 502
+    assert request(gateway, "/a?drop=1", key).status == 409
     assert request(gateway, "/a?drop=1", key).status == 409
     store("resolve", "--retry", key, code=1, stdin=subprocess.DEVNULL)
     assert "say --yes" in idem.said and request(gateway, "/a?drop=1", key).status == 409
@@ -692,6 +692,24 @@ def test_a_file_that_is_no_response_changes_nothing(guarded, key, text, said):
     store("resolve", "--done", "-", key, code=2, input=text)
     assert said in idem.said, idem.said
     assert request(gateway, "/a?drop=1", key).status == 409 and store.get(key)["state"] == "in_doubt"
+
+
+@WITH_A_STORE
+def test_a_resolution_is_shown_checked_and_can_be_corrected(guarded, key, tmp_path):
+    gateway, caller = guarded(), [("Authorization", "me")]
+    request(gateway, "/a?rst=1", key, headers=caller)
+    (tmp_path / "scope").write_bytes(b"\xef\xbb\xbfme\r\n\r\n")
+
+    def resolve(status, *words, code=0):
+        (tmp_path / "answer").write_bytes(b"\xef\xbb\xbfHTTP/1.1 %d X\r\nContent-Length: 7\r\n\r\none\ntwo\r\n\r\n" % status)
+        Store(gateway)("resolve", key, "--scope-file", f"{tmp_path}/scope", "--done", f"{tmp_path}/answer", "-y", *words, code=code)
+        return request(gateway, "/a?rst=1", key, headers=caller)
+
+    for status in (401, 429, 502):
+        assert resolve(status, code=2).status == 409 and f"status {status}, 7 bytes: one\n" in idem.said
+    assert resolve(502, "--force").status == resolve(201, code=1).status == 502 and "--replace" in idem.said
+    corrected = resolve(201, "--replace")
+    assert (corrected.status, corrected.body) == (201, b"one\ntwo")
 
 
 @WITH_A_STORE

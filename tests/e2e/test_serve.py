@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import threading
@@ -53,12 +54,12 @@ def test_a_request_is_executed_once_and_logged(serve, tally, key, tmp_path):
     first, again = request(served, "/charges", key), request(served, "/charges", key)
     assert (first.status, first.body) == (again.status, again.body) and again.replayed and tally.count("/charges") == 1
     # two workers write in whatever order
-    executed, replayed = sorted(served.logged(2), key=lambda line: line.split()[-1])
-    assert re.fullmatch(r'\S+ 127.0.0.1 "POST /charges HTTP/1.1" 200 \d+ [\d.]+s executed', executed)
-    assert replayed.endswith(" replayed")
+    executed, replayed = sorted(served.logged(2), key=lambda line: line.split()[8])
+    assert re.fullmatch(r'\S+ 127.0.0.1 "POST /charges HTTP/1.1" 200 \d+ [\d.]+s executed id=\w{64} "\S+ POST /charges"', executed)
+    assert " replayed " in replayed
     assert served.end() == 0 and not alive(served.master) and left_in(tmp_path) == []
     assert f"idem: 127.0.0.1:{served.port} for http://127.0.0.1:{tally.port}, keys in lmdb:" in served.said()
-    assert idem("get", "--store", f"lmdb:{tmp_path}/keys", key).splitlines()[1] == "state    done"
+    assert idem("get", "--store", f"lmdb:{tmp_path}/keys", key).splitlines()[2] == "state    done"
 
 
 def test_requests_and_what_nginx_says_share_a_file(serve, key):
@@ -67,7 +68,7 @@ def test_requests_and_what_nginx_says_share_a_file(serve, key):
     assert served.end() == 0
     with open(served.out, encoding="utf-8") as text:
         lines = text.read().splitlines()
-    assert [line.split()[-1] for line in lines if "POST /charges" in line] == ["executed"]
+    assert [line.split()[8] for line in lines if "POST /charges" in line] == ["executed"]
     assert "Ctrl-C ends" in "".join(lines) and lines[-1].endswith(" exit")
 
 
@@ -127,7 +128,7 @@ def test_what_would_be_answered_can_be_tried_out(serve, tally, key, tmp_path):
     assert not request(served, "/a", key).replayed
     wait_until(lambda: "state    done" in idem("get", "--store", f"lmdb:{tmp_path}/keys", key), what="its record")
     assert not request(served, "/a", key).replayed
-    assert tally.count("/a") == 2 and served.logged(2)[1].endswith(" replayed")
+    assert tally.count("/a") == 2 and " replayed " in "".join(served.logged(2))
 
 
 @pytest.mark.parametrize("words", [(), ("--scope", "$http_authorization required"),
@@ -326,7 +327,7 @@ def test_standard_output_may_belong_to_somebody_else(tally, key, open_place, roo
         wait_until(lambda: process.poll() is not None or curl(f"http://127.0.0.1:{port}/a", key).returncode == 0, what="nginx")
         process.terminate()
         out, err = process.communicate(timeout=30)
-    assert process.returncode == 0 and out.endswith("executed\n") and out.count("\n") == 1, err
+    assert process.returncode == 0 and " executed " in out and out.count("\n") == 1, err
     assert os.path.isfile(f"{home['HOME']}/.local/state/idem/data.mdb")
 
 
@@ -419,6 +420,73 @@ def test_the_certificate_of_an_upstream_is_checked(serve, tally, key, certificat
     answer = request(served, "/a", key)
     assert api.end() == 0
     assert (answer.status, tally.count("/a")) == ((200, 1) if trusted else (502, 0))
+
+
+@pytest.fixture
+def tls_api(nginx, certificate):
+    """Answers with the Host and the server name that it was sent."""
+    port, = free_ports(1)
+    nginx(f"""listen 127.0.0.1:{port} ssl; ssl_certificate {certificate[0]}; ssl_certificate_key {certificate[1]};
+              return 200 "$http_host $ssl_server_name";""")
+    return port
+
+
+@pytest.mark.parametrize("option,host", [("--upstream-host", b"localhost"), ("--upstream-name", b"tenant")])
+def test_an_upstream_by_address_needs_a_name(serve, certificate, tls_api, option, host):
+    for address in ("127.0.0.1", "[::1]"):
+        idem("serve", "-u", f"https://{address}:{tls_api}", "--module", MODULE, "--store", "memory:", "--check", code=2)
+        assert "--upstream-name" in idem.said
+    served = serve("--upstream-ca", certificate[0], option, "localhost", upstream=f"https://127.0.0.1:{tls_api}").ready()
+    with Http1(served.port) as client:
+        client.send_raw(b"GET / HTTP/1.1\r\nHost: tenant\r\n\r\n")
+        assert client.read().body == host + b" localhost"
+
+
+def test_each_upstream_is_checked_by_its_own_name(serve, certificate, tls_api):
+    """The first name needs no DNS to lead to 127.0.0.2, where nothing listens."""
+    served = serve("--upstream-ca", certificate[0], "-u", f"https://localhost:{tls_api}",
+                   upstream=f"https://0x7f000002:{tls_api}").ready()
+    assert [request(served, "/a", str(n)).body.split()[-1] for n in range(4)] == [b"localhost"] * 4
+
+
+def test_websockets_are_passed_on_and_no_other_upgrade(serve):
+    with socket.create_server(("127.0.0.1", 0)) as api:
+        served = serve(upstream=f"http://127.0.0.1:{api.getsockname()[1]}").ready()
+        for protocol in ("h2c", "WebSocket"):
+            with Http1(served.port) as client:
+                client.send("/", method="GET", body=None, headers=[("Connection", "Upgrade"), ("Upgrade", protocol)])
+                with api.accept()[0] as peer:
+                    assert peer.recv(9999).lower().count(b"upgrade") == (0 if protocol == "h2c" else 2)
+                    if protocol != "h2c":
+                        peer.sendall(b"HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: upgrade\r\n\r\n")
+                        client.read_head()
+                        client.send_raw(b"frame")
+                        assert peer.recv(9) == b"frame"
+
+
+def test_the_first_client_that_can_connect_is_served(serve, key, open_place):
+    served = serve(directory=open_place)
+    while served.process.poll() is None:
+        try:
+            assert request(served, "/a", key).status == 200
+            break
+        except ConnectionRefusedError:
+            pass
+    assert served.end() == 0
+
+
+def test_a_customers_key_is_found_without_the_scope(serve, tmp_path):
+    served, store = serve().ready(), ("--store", f"lmdb:{tmp_path}/keys")
+    for key in ('"X-77"', "X-777"):
+        request(served, "/" + "long" * 100, key, headers=[("Authorization", "old")])
+    told = idem("get", *store, "X-77")
+    assert f'id={told.split()[1]} "X-77 POST' in "".join(served.logged(2))
+    for text in told, idem("list", *store):
+        assert re.search(r" \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", text)
+    request(served, "/a", "X-77", headers=[("Authorization", "new")])
+    for words in (["X-77"], ["X-7"], ["X-777", "--scope", "new"]):
+        idem("get", *store, *words, code=1)
+        assert "idem list --label" in idem.said
 
 
 # Its words

@@ -142,6 +142,8 @@ OPTIONS = {
     "http2": ("on", "off", 'listen "8080" ssl http2;', 'listen "8080" ssl;', *TLS),
     "upstream-ca": ("/one", "/two", 'proxy_ssl_trusted_certificate "/one";', 'proxy_ssl_trusted_certificate "/two";',
                     "-u", "https://a"),
+    "upstream-host": ("one", "two:1", "proxy_set_header Host one;", "proxy_set_header Host two:1;"),
+    "upstream-name": ("one", "two", 'proxy_ssl_name "one";', 'proxy_ssl_name "two";', "-u", "https://a"),
     "upstream-idle": ("2s", "3s", "keepalive_timeout 2s;", "keepalive_timeout 3s;"),
     "shutdown-timeout": ("2s", "3s", "worker_shutdown_timeout 2s;", "worker_shutdown_timeout 3s;"),
     "log-format": ("json", "text", "log_format requests escape=json", "log_format requests '$time_iso8601 $remote_addr "
@@ -263,7 +265,7 @@ def test_half_an_answer_is_no_answer(tmp_path, key, family, words):
     finally:
         api.close()
         shutil.rmtree(place)
-    assert (first.status, retry.status, code(retry)) == (502, 409, "outcome-unknown")
+    assert (first.status, retry.status, code(retry)) == (409, 409, "outcome-unknown")
     head, = api.heads
     assert head.startswith("POST /orders HTTP/1.1\r\n") and "\r\nConnection:" not in head and "\r\nHost: gateway\r\n" in head
 
