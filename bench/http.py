@@ -78,7 +78,7 @@ http {{
     {temp}
     idempotency_store keys {store};
     idempotency_store encrypted memory: size={encrypted_size} key_file={dir}/records.keys;
-    upstream backend {{ server 127.0.0.1:{backend}; keepalive 512; keepalive_requests 100000000; }}
+    upstream backend {{ server 127.0.0.1:{backend}; keepalive 512; keepalive_timeout 50s; keepalive_requests 100000000; }}
     server {{
         listen 127.0.0.1:{gateway} backlog=1024 reuseport;
         keepalive_requests 100000000;

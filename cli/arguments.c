@@ -248,7 +248,7 @@ say_no_such_key(const struct key_arguments *arguments)
 		say("no such key: if it is an id, as \"idem list\" has it, say --id");
 	else
 		say("no such key: it never came, or its time is over, or its scope is another one: say "
-		    "--scope, or search with \"idem list --label KEY\"");
+		    "--scope, or search with \"idem list --label KEY\" and say --id");
 }
 
 bool

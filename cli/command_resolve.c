@@ -233,6 +233,8 @@ resolve(struct session *session, const struct arguments *arguments, const struct
 	}
 	if (arguments->done != NULL)
 		return may_record(session, cell) ? resolve_done(session, arguments, id, cell) : EXIT_STORE;
+	if (cell->state == IDEM_STORED)
+		say("if that response came from the backend, the request will be executed a second time");
 	return agreed(arguments->yes, "Its request was not executed, and the next retry is to be?")
 	               ? swap(session, id, cell, &nothing)
 	               : EXIT_NO;

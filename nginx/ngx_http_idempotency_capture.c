@@ -17,6 +17,8 @@ static ngx_int_t ngx_http_idempotency_body_filter(ngx_http_request_t *r,
     ngx_chain_t *in);
 static ngx_int_t ngx_http_idempotency_capture_body(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *in);
+static ngx_int_t ngx_http_idempotency_end_by_reset(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_observe_body(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *in);
 static ngx_uint_t ngx_http_idempotency_was_cut(ngx_http_request_t *r,
@@ -280,6 +282,12 @@ ngx_http_idempotency_capture_body(ngx_http_request_t *r,
 
     ctx->cut = ctx->upstreamed && ngx_http_idempotency_was_cut(r, in);
 
+    if (ctx->cut && ngx_http_idempotency_bare_refusal(r)
+        && ngx_http_idempotency_end_by_reset(r, ctx) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     for (cl = in; cl && !ctx->last_seen; cl = cl->next) {
         b = cl->buf;
 
@@ -321,6 +329,30 @@ ngx_http_idempotency_capture_body(ngx_http_request_t *r,
     }
 
     return ngx_http_idempotency_send(r, ctx);
+}
+
+
+/* After an error, ngx_event_pipe() may keep the last bytes that it has read. */
+
+static ngx_int_t
+ngx_http_idempotency_end_by_reset(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_chain_t  *cl;
+
+    cl = r->upstream->buffering ? r->upstream->pipe->in : NULL;
+
+    for ( /* void */ ; cl; cl = cl->next) {
+        if (ngx_http_idempotency_hold(r, ctx, cl->buf) != NGX_OK) {
+            return NGX_ERROR;
+        }
+    }
+
+    ctx->cut = 0;
+    ctx->reset = 1;
+    ctx->last_seen = 1;
+
+    return NGX_OK;
 }
 
 

@@ -425,6 +425,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned                         unproven:1;      /* for it may be cut short */
     unsigned                         said_unproven:1; /* by an inner Idem */
     unsigned                         cut:1;           /* it ended before its end */
+    unsigned                         reset:1;         /* the backend's connection */
     unsigned                         malformed:1;     /* its body is */
     unsigned                         error_page:1;    /* for 502 or 504 */
     unsigned                         lost:1;          /* another owner's by now */
@@ -749,6 +750,7 @@ void ngx_http_idempotency_settled(struct idem_guard *guard, void *host);
 
 ngx_uint_t ngx_http_idempotency_whole(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+ngx_uint_t ngx_http_idempotency_bare_refusal(ngx_http_request_t *r);
 ngx_uint_t ngx_http_idempotency_proven(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 

@@ -118,6 +118,10 @@ ngx_http_idempotency_write_request(void *data, ngx_chain_t *in)
         {
             return rc;
         }
+
+        /* the write has taken the error, so the read will see a clean end */
+
+        ngx_http_idempotency_get_ctx(c->data)->reset = 1;
     }
 
     c->write->ready = 0;

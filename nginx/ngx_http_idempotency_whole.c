@@ -36,6 +36,7 @@ static void ngx_http_idempotency_read_json(ngx_http_idempotency_json_t *json,
     ngx_chain_t *in);
 static void ngx_http_idempotency_unpack_json(ngx_http_idempotency_json_t *json,
     ngx_chain_t *in);
+static ngx_uint_t ngx_http_idempotency_ends_by_close(ngx_http_upstream_t *u);
 static void ngx_http_idempotency_json_byte(ngx_http_idempotency_json_t *json,
     u_char ch);
 
@@ -77,7 +78,31 @@ ngx_http_idempotency_whole(ngx_http_request_t *r,
                             : (u->length == 0);
     }
 
-    return 1;
+    return !ctx->reset || !ngx_http_idempotency_ends_by_close(u)
+           || ngx_http_idempotency_bare_refusal(r);
+}
+
+
+/*
+ * A server that refuses a request without reading its body resets the
+ * connection.  If the refusal has no length, that is its only end.
+ */
+
+ngx_uint_t
+ngx_http_idempotency_bare_refusal(ngx_http_request_t *r)
+{
+    return r->headers_out.status / 100 == 4
+           && ngx_http_idempotency_ends_by_close(r->upstream);
+}
+
+
+/* nginx counts down to 0 where the protocol tells the end. */
+
+static ngx_uint_t
+ngx_http_idempotency_ends_by_close(ngx_http_upstream_t *u)
+{
+    return !ngx_http_idempotency_is_fastcgi(u)
+           && ((u->buffering && u->pipe) ? u->pipe->length : u->length) == -1;
 }
 
 
@@ -92,7 +117,6 @@ ngx_uint_t
 ngx_http_idempotency_proven(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    off_t                        length;
     ngx_uint_t                   fastcgi;
     ngx_table_elt_t             *coding;
     ngx_http_upstream_t         *u;
@@ -104,7 +128,7 @@ ngx_http_idempotency_proven(ngx_http_request_t *r,
         return ctx->conf->clean_close;
     }
 
-    if (!ctx->upstreamed || ctx->conf->clean_close
+    if (!ctx->upstreamed || (ctx->conf->clean_close && !ctx->reset)
         || u->headers_in.content_length_n != -1
         || r->headers_out.status == NGX_HTTP_NO_CONTENT
         || r->headers_out.status == NGX_HTTP_NOT_MODIFIED)
@@ -114,11 +138,7 @@ ngx_http_idempotency_proven(ngx_http_request_t *r,
 
     fastcgi = ngx_http_idempotency_is_fastcgi(u);
 
-    /* nginx counts down to 0 where the protocol tells the end */
-
-    length = (u->buffering && u->pipe) ? u->pipe->length : u->length;
-
-    if (!fastcgi && length != -1) {
+    if (!fastcgi && !ngx_http_idempotency_ends_by_close(u)) {
         return 1;
     }
 

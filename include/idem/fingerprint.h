@@ -20,7 +20,8 @@
  * longer than json_max, is hashed as raw bytes instead, in a way that no JSON body can be hashed.
  *
  * Uploads.  Of a multipart body (idem_body_set_type()) the boundary does not count, nor do the order and the
- * spelling of a part's header fields.  One that breaks RFC 2046 counts byte by byte.
+ * spelling of a part's header fields.  One that breaks RFC 2046, has text behind its last part, or more
+ * than 16 fields and parameters in a part, counts byte by byte.
  */
 #ifndef IDEM_FINGERPRINT_H
 #define IDEM_FINGERPRINT_H

@@ -9,7 +9,7 @@
 
 #define BOUNDARY_MAX 200 /* the RFC allows 70; servers take more */
 #define HEAD_MAX 8192    /* bytes of a part's header */
-#define ITEMS_MAX 64     /* its fields and their parameters */
+#define ITEMS_MAX 16     /* its fields and their parameters */
 
 struct idem_multipart {
 	enum { CONTENT, HEAD, EPILOGUE } in;
@@ -244,10 +244,10 @@ idem_multipart_add(struct idem_multipart *multipart, const char *data, size_t le
 			data += add_to_content(multipart, data, (size_t)(end - data));
 		else if (multipart->in == HEAD)
 			add_to_head(multipart, *data++);
-		else if (*data == '\r' || *data == '\n')
+		else if (*data == '\r' || *data == '\n' || *data == ' ' || *data == '\t')
 			data++;
 		else
-			hash(multipart, data++, 1);
+			multipart->status = IDEM_E_INVALID; /* a server may not take that for the end */
 	}
 }
 

@@ -38,6 +38,8 @@ def stores_of(item):
 def pytest_collection_modifyitems(config, items):
     """Leaves out what is no story of this store, or of this nginx: a skipped test would count as a failed one."""
     http3 = version() >= (1, 25) and speaks_http3()
+    if "IDEM_CURL" in os.environ and not http3:
+        raise pytest.UsageError("IDEM_CURL is set, but that curl or this nginx does not speak HTTP/3")
     told, away = [], []
     for item in items:
         stores = stores_of(item)

@@ -1,4 +1,7 @@
 """Backends that answer early, badly or not at all, and close idle connections."""
+import socket
+import struct
+
 import pytest
 
 from harness.client import Http1, request
@@ -15,8 +18,9 @@ def before(nginx):
     """A gateway before a backend that sends these bytes at once, and closes."""
     backends = []
 
-    def start(answer, extra="", way="proxy_pass http://"):
+    def start(answer, extra="", way="proxy_pass http://", reset=False):
         backends.append(Raw(answer))
+        backends[-1].listener.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", reset, 0))
         return nginx(f"""location / {{ idempotency keys; client_max_body_size 0; proxy_http_version 1.1; {extra}
                                        {way}127.0.0.1:{backends[-1].port}; }}""")
 
@@ -31,10 +35,24 @@ def test_a_refusal_that_comes_before_the_upload_was_read_is_used(before, key, wa
     assert [request(gateway, "/a", key, body=UPLOAD).body for _ in range(10)] == [b"no"] * 10
 
 
+@pytest.mark.parametrize("size,buffering", [(100000, "on"), (1 << 20, "off"), (8 << 20, "on")])
+@pytest.mark.parametrize("status,retry", [(401, None), (404, "response-not-kept")])
+def test_an_early_refusal_without_a_length_is_judged_by_its_status(before, key, size, buffering, status, retry):
+    gateway = before(b"HTTP/1.0 %d No\r\n\r\nno" % status, f"proxy_buffering {buffering};")
+    for n in "123":
+        first, second = (request(gateway, "/a", key + n, body=UPLOAD[:size]) for _ in range(2))
+        assert (first.status, first.body, problem(second)) == (status, b"no", retry)
+
+
 @pytest.mark.parametrize("answer", [b"", b"HTTP/1.1 401 No\r\nCont"])
 def test_an_upload_that_is_broken_off_without_an_answer_stays_in_doubt(before, key, answer):
     gateway = before(answer)
     assert [problem(request(gateway, "/a", key, body=UPLOAD)) for _ in range(2)] == ["outcome-unknown"] * 2
+
+
+def test_a_reset_during_an_upload_is_no_clean_end(before, key):
+    gateway = before(b"HTTP/1.0 201 OK\r\n\r\nhal", "idempotency_clean_close on;", reset=True)
+    assert [problem(request(gateway, "/a", key + n, body=UPLOAD)) for n in "12345"] == ["outcome-unknown"] * 5
 
 
 @pytest.mark.parametrize("buffering,version", [("on", 1), ("off", 1), ("on", 2)])

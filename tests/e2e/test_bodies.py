@@ -85,3 +85,9 @@ def test_a_record_with_the_fingerprint_of_the_first_version_answers_its_retry(gu
     redis().cli("SETRANGE", name, "47", former)
     assert request(gateway, "/a", key, body=body, headers=headers).replayed
     assert problem(request(gateway, "/b", key, body=body, headers=headers)) == "key-reused"
+
+
+def test_what_follows_a_false_end_of_an_upload_counts_byte_for_byte(guarded, key):
+    gateway = guarded()
+    assert [request(gateway, "/a", key, body=b"--A\r\n\r\nx\r\n--A--x\n%s\r\n--A--" % rest,
+                    headers=[("Content-Type", "multipart/form-data; boundary=A")]).status for rest in (b"1\n23", b"12\n3")] == [200, 422]

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from harness.client import Http1, Http2, request
-from harness.gateway import ROOT, alive, owner_of_upstream, settle
+from harness.gateway import ROOT, alive, freeze, owner_of_upstream, settle
 from harness.idem import Store
 from harness.status import LOCATION, OPEN, counted, get, metric, samples, server, status, store, wait_for_counts
 from harness.stores import DURABLE, line_to, own_server, store_line
@@ -245,9 +245,10 @@ def test_many_workers_are_all_counted(shown, tally, key):
 
 def test_the_end_of_a_worker_takes_no_gauge_of_another(shown, tally, key):
     gateway = shown(workers=40)
-    old = gateway.workers()
+    old = wait_until(lambda: len(found := gateway.workers()) == 40 and found)
+    gateway.wait_until_idle()
     for pid in old:
-        os.kill(pid, signal.SIGSTOP)
+        freeze(pid)
     gateway.parts["workers"] = 1
     gateway.write()
     os.kill(gateway.pid(), signal.SIGHUP)
