@@ -2,7 +2,6 @@
 import pytest
 
 from harness.client import request
-from harness.gateway import settle
 from harness.http3 import Http3, Leaver
 from harness.ports import free_port
 from harness.wait import wait_until
@@ -50,7 +49,7 @@ def test_a_client_that_leaves_finds_its_response_later(listening, tally, tmp_pat
     leaver = Leaver(port, uri, key, beside)
     wait_until(lambda: tally.count(asked_for) == 1)
     leaver.wait()
-    settle(0.1)  # for nginx to hear of it
+    gateway.wait_until_idle()  # nginx has heard of it
     tally.open("g")
     retry = request(gateway, uri, key)
     assert retry.replayed and len(retry.body) == 500000 and tally.count("/a") == 1

@@ -464,15 +464,13 @@ def test_websockets_are_passed_on_and_no_other_upgrade(serve):
                         assert peer.recv(9) == b"frame"
 
 
-def test_the_first_client_that_can_connect_is_served(serve, key, open_place):
-    served = serve(directory=open_place)
-    while served.process.poll() is None:
-        try:
-            assert request(served, "/a", key).status == 200
-            break
-        except ConnectionRefusedError:
-            pass
-    assert served.end() == 0
+def test_no_trial_of_the_configuration_opens_the_port(serve, open_place, tmp_path):
+    """nginx -t listens, and resets those who connect before it ends."""
+    nginx = tmp_path / "nginx"
+    nginx.write_text(f'#!/bin/sh\ncase "$*" in *" -t"*) cp "$4" {tmp_path}/tried;; esac\nexec nginx "$@"\n')
+    nginx.chmod(0o755)
+    with serve("--nginx", str(nginx), directory=open_place) as served:
+        assert f':{served.port}"' not in (tmp_path / "tried").read_text()
 
 
 def test_a_customers_key_is_found_without_the_scope(serve, tmp_path):

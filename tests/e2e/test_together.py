@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from harness.client import Http1, Http2, request
-from harness.gateway import alive, freeze, open_files, settle, unread
+from harness.gateway import alive, freeze, open_files, settle, sleeps_in, unread
 from harness.load import code
 from harness.wait import wait_until
 
@@ -108,18 +108,20 @@ def held_until_its_time_is_over(guarded, tmp_path):
     os.mkfifo(log)
     reader = os.open(log, os.O_RDONLY | os.O_NONBLOCK)
     writer = os.open(log, os.O_WRONLY | os.O_NONBLOCK)
-    gateway = guarded(workers=1, shutdown="1s", server=f"location /log {{ access_log {log}; return 204; }}")
+    gateway = guarded(workers=1, shutdown="2s", server=f"location /log {{ access_log {log}; return 204; }}")
     (worker,) = gateway.workers()
     with Http1(gateway.port) as blocker:
         blocker.send_raw(b"GET /log HTTP/1.1\r\nHost: gateway\r\n")
 
         def hold():
+            gateway.wait_until_idle()  # the old worker has the connections
             gateway.reload()
             with contextlib.suppress(BlockingIOError):
                 while os.write(writer, b"x" * 4096):
                     pass
             blocker.send_raw(b"\r\n")
-            settle(1.5)
+            wait_until(lambda: "pipe" in sleeps_in(worker), what="the worker to be held")
+            settle(2.1)  # its time to shut down
 
         yield gateway, hold
 
@@ -149,10 +151,12 @@ def test_a_request_that_ends_right_after_its_claim_leaves_its_key_free(guarded, 
 def test_a_request_that_ends_right_after_its_response_came_is_recorded(guarded, tally, key, tmp_path):
     with held_until_its_time_is_over(guarded, tmp_path) as (gateway, hold):
         with Http1(gateway.port) as client:
-            client.send("/a?status=201&sleep=1", key)
+            client.send("/a?status=201&gate=g", key)
             wait_until(lambda: tally.count("/a") == 1, what="the execution")
             hold()
-    response = request(gateway, "/a?status=201&sleep=1", key)
+            tally.open("g")
+            wait_until(lambda: unread(os.getpid(), tally.port, closed=True), what="the whole answer")
+    response = request(gateway, "/a?status=201&gate=g", key)
     assert response.status == 201 and response.replayed and tally.count("/a") == 1
 
 
@@ -238,17 +242,18 @@ def test_a_long_response_to_nobody_leaves_no_connection(guarded, tally, key, buf
     (worker,) = gateway.workers()
 
     def sockets():
-        return sum(link.startswith("socket") for link in open_files(worker).values())
+        """The worker's ends of the connections with client and backend."""
+        with open("/proc/net/tcp", encoding="ascii") as table:
+            return {f"socket:[{row[9]}]" for row in map(str.split, table)
+                    if row[3] == "01" and (row[1].endswith(f":{gateway.port:04X}") or row[2].endswith(f":{tally.port:04X}"))}
 
-    request(gateway, "/b", f"{key}-b")  # so that the store is connected
-    settle(0.3)
-    before = sockets()
     with Http1(gateway.port) as client:
         client.send("/a?gate=go&len=400000", key)
         wait_until(lambda: tally.count("/a") == 1, what="the execution")
+        both = wait_until(lambda: len(found := sockets() & set(open_files(worker).values())) == 2 and found)
         freeze(worker)
         tally.open("go")
         wait_until(lambda: unread(worker, tally.port), what="the beginning of the answer")
         client.reset()
         os.kill(worker, signal.SIGCONT)
-    wait_until(lambda: sockets() == before, what="the end of the connections")
+    wait_until(lambda: both.isdisjoint(open_files(worker).values()), what="the end of the connections")

@@ -230,8 +230,8 @@ def test_a_unary_grpc_call_is_replayed_with_its_trailers(nginx, key):
 GRPC_HEAD = [(":status", "200"), ("content-type", "application/grpc")]
 
 
-@pytest.mark.parametrize("begun", [False, True])
-def test_a_grpc_call_without_its_end_is_in_doubt(nginx, key, begun):
+@pytest.mark.parametrize("begun,reset", [(False, False), (True, False), (True, True)])
+def test_a_grpc_call_without_its_end_is_in_doubt(nginx, key, begun, reset):
     listener = socket.create_server(("127.0.0.1", 0))
     served = []
 
@@ -245,6 +245,8 @@ def test_a_grpc_call_without_its_end_is_in_doubt(nginx, key, begun):
             if served and begun:
                 state.send_headers(served[0], GRPC_HEAD)
                 state.send_data(served[0], bytes(5))
+            if served and reset:
+                state.reset_stream(served[0], 2)
             connection.sendall(state.data_to_send())
         connection.close()
 

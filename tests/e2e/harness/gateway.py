@@ -243,10 +243,10 @@ def owner_of_upstream(gateway, port):
     raise AssertionError("nobody is connected to the backend")
 
 
-def unread(pid, port):
-    """How many connections to that port have data, or an end, that nobody has read yet."""
+def unread(pid, port, closed=False):
+    """How many connections to that port have data, or an end, that nobody has read yet. closed: only those with an end."""
     with open(f"/proc/{pid}/net/tcp", encoding="ascii") as table:
-        rows = [line.split() for line in table.readlines()[1:]]
+        rows = [line.split() for line in table.readlines()[1:] if not closed or " 08 " in line]
     return len({row[1] for row in rows if row[2].endswith(f":{port:04X}") and not row[4].endswith(":00000000")})
 
 
