@@ -69,7 +69,7 @@ reference:
 
 install: build
 	DESTDIR=$(DESTDIR) $(MESON) install -C $(BUILD) --no-rebuild
-	@cp $(BUILD)/meson-logs/install-log.txt $(INSTALLED)
+	@cat $(BUILD)/meson-logs/man-pages.txt $(BUILD)/meson-logs/install-log.txt > $(INSTALLED)
 
 # From our copy of Meson's list: the tests install, too, and replace that.
 uninstall:

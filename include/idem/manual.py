@@ -121,11 +121,17 @@ def main() -> None:
         sys.exit(__doc__)
     directory = pathlib.Path(os.environ.get("MESON_INSTALL_DESTDIR_PREFIX", "."), sys.argv[2], "man3")
     directory.mkdir(parents=True, exist_ok=True)
+    pages = {}
     for header in HEADERS:
-        (directory / f"{title(header)}.3").write_text(page(header, sys.argv[1]), encoding="utf-8")
         for name in functions(header.read_text(encoding="utf-8")):
-            if name != title(header):
-                (directory / f"{name}.3").write_text(f".so man3/{title(header)}.3\n", encoding="utf-8")
+            pages[directory / f"{name}.3"] = f".so man3/{title(header)}.3\n"
+        pages[directory / f"{title(header)}.3"] = page(header, sys.argv[1])
+    for path, text in pages.items():
+        path.write_text(text, encoding="utf-8")
+    if "MESON_BUILD_ROOT" in os.environ:  # for `make uninstall`: Meson does not list what a script installs
+        listing = pathlib.Path(os.environ["MESON_BUILD_ROOT"], "meson-logs/man-pages.txt")
+        listing.unlink(missing_ok=True)  # it may be root's
+        listing.write_text("".join(f"{path}\n" for path in pages), encoding="utf-8")
 
 
 if __name__ == "__main__":

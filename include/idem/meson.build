@@ -23,5 +23,6 @@ install_headers(
   subdir: 'idem')
 
 # The man pages are these headers.
+install_emptydir(get_option('mandir') / 'man3')
 meson.add_install_script(find_program('/usr/bin/python3', 'python3'), files('manual.py'), meson.project_version(),
   get_option('mandir'))
