@@ -180,6 +180,7 @@ ngx_http_idempotency_jwks_import(ngx_http_idempotency_jwks_t *jwks,
 static char *
 ngx_http_idempotency_jwk_import(json_t *jwk, cjose_jwk_t **key)
 {
+    size_t                       bits;
     cjose_err                    err;
     ngx_http_idempotency_alg_t  *alg;
 
@@ -214,7 +215,12 @@ ngx_http_idempotency_jwk_import(json_t *jwk, cjose_jwk_t **key)
 
     if (*key == NULL) {
         ERR_clear_error();
-        return "is malformed";
+
+        /* a newer cjose itself refuses a weak modulus; a digit has 6 bits */
+
+        bits = 6 * json_string_length(json_object_get(jwk, "n"));
+
+        return (bits && bits < alg->min_bits) ? NULL : "is malformed";
     }
 
     if (cjose_jwk_get_keysize(*key, &err) >= alg->min_bits) {
