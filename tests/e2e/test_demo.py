@@ -138,7 +138,7 @@ def test_a_newcomer_sees_an_outage_and_its_end(tmp_path):
             assert "503 Service" in refused and "store-unavailable" in refused
             run(start)
             browser.wait("document.querySelector('#stores .badge.good')")
-            browser.wait("document.getElementById('state').className === 'good'")
+            browser.wait("document.getElementById('state').className === 'doubt'")  # the story has left one
             assert "Idempotent-Replayed: true" in run(charge) and "state    done" in run(got)
     finally:
         browser.close()

@@ -257,7 +257,7 @@ def test_it_is_one_answer_that_loads_nothing_from_elsewhere(page, browser):
     assert browser.value("window.broke") is None
 
 
-def test_an_unknown_outcome_is_red_and_has_a_date(page, browser, key, own_store):
+def test_an_unknown_outcome_is_amber_and_has_a_date(page, browser, key, own_store):
     request(page(**own_store), "/a?rst=1", key)
-    browser.wait("document.querySelector('#state.bad')?.innerText.includes('is unknown')")
+    browser.wait("document.querySelector('#state.doubt')?.innerText.includes('is unknown')")
     assert 0 <= browser.value(r"Date.now() - new Date(at('keys').innerText.match(/\d{4}-\S+ \S+/) + 'Z')") < 30000
