@@ -85,14 +85,20 @@ ngx_http_idempotency_whole(ngx_http_request_t *r,
 
 /*
  * A server that refuses a request without reading its body resets the
- * connection.  If the refusal has no length, that is its only end.
+ * connection.  If the refusal has no length, that is its only end.  One that
+ * took as long as the read timeout may have stalled instead.
  */
 
 ngx_uint_t
 ngx_http_idempotency_bare_refusal(ngx_http_request_t *r)
 {
+    ngx_http_upstream_t  *u;
+
+    u = r->upstream;
+
     return r->headers_out.status / 100 == 4
-           && ngx_http_idempotency_ends_by_close(r->upstream);
+           && ngx_http_idempotency_ends_by_close(u)
+           && u->state && u->state->response_time < u->conf->read_timeout;
 }
 
 

@@ -50,6 +50,19 @@ def test_an_upload_that_is_broken_off_without_an_answer_stays_in_doubt(before, k
     assert [problem(request(gateway, "/a", key, body=UPLOAD)) for _ in range(2)] == ["outcome-unknown"] * 2
 
 
+@pytest.mark.parametrize("buffering", ["on", "off"])
+def test_a_refusal_that_stalls_is_not_sent_as_a_whole_one(nginx, key, buffering):
+    with socket.create_server(("127.0.0.1", 0)) as backend:
+        gateway = nginx(f"""location / {{ idempotency keys; proxy_read_timeout 500ms; proxy_buffering {buffering};
+                                          proxy_pass http://127.0.0.1:{backend.getsockname()[1]}; }}""")
+        with Http1(gateway.port) as client:
+            client.send("/a", key)
+            with backend.accept()[0] as peer:
+                peer.recv(9999)
+                peer.sendall(b"HTTP/1.0 429 No\r\n\r\nhal")
+                assert problem(client.read()) == "outcome-unknown"
+
+
 def test_a_reset_during_an_upload_is_no_clean_end(before, key):
     gateway = before(b"HTTP/1.0 201 OK\r\n\r\nhal", "idempotency_clean_close on;", reset=True)
     assert [problem(request(gateway, "/a", key + n, body=UPLOAD)) for n in "12345"] == ["outcome-unknown"] * 5
