@@ -40,8 +40,8 @@ endif
 demo:
 	@$(NEED) build demo
 	@$(MAKE) --no-print-directory $(BUILD)/build.ninja
-	ninja -C $(BUILD) demo/payments cli/idem nginx/ngx_http_idempotency_module.so
-	@DEMO_STORE=$(or $(STORE),lmdb) demo/story $(BUILD)
+	ninja -C $(BUILD) examples/demo/payments cli/idem nginx/ngx_http_idempotency_module.so
+	@DEMO_STORE=$(or $(STORE),lmdb) examples/demo/story $(BUILD)
 
 check test sweep:
 	@$(NEED) build test $@
@@ -64,7 +64,7 @@ deb:
 reference:
 	@$(NEED) reference
 	@mkdir -p $(BUILD)
-	@(cat include/idem/Doxyfile; echo OUTPUT_DIRECTORY=$(BUILD)) | doxygen -
+	@(cat scripts/Doxyfile; echo OUTPUT_DIRECTORY=$(BUILD)) | doxygen -
 	@echo $(BUILD)/reference/index.html
 
 install: build

@@ -47,15 +47,14 @@ endif
 
 subdir('nginx')
 subdir('cli')
-install_data('contrib/prometheus-alerts.yml', 'contrib/grafana-dashboard.json', 'contrib/idem.logrotate',
+install_data('packaging/prometheus-alerts.yml', 'packaging/grafana-dashboard.json', 'packaging/idem.logrotate',
   install_dir: get_option('datadir') / 'idem')
 # A unit names its program by the whole path.
-configure_file(input: 'contrib/idem.service', output: 'idem.service', capture: true,
+configure_file(input: 'packaging/idem.service', output: 'idem.service', capture: true,
   command: ['sed', 's|/usr/bin/idem|@0@|'.format(get_option('prefix') / get_option('bindir') / 'idem'), '@INPUT@'],
   install: true, install_dir: get_option('datadir') / 'idem')
 
 if get_option('demo')
-  subdir('demo')
   subdir('examples')
   subdir('bench')
 endif

@@ -3,6 +3,7 @@ executable('payments', 'payments/payments.c',
   dependencies: [idem_microhttpd_dep, jansson, dependency('sqlite3', version: '>= 3.38')],
   c_args: strict_args)
 
+subdir('demo')
 subdir('transaction')
 
 executable('consumer', 'queue/consumer.c',

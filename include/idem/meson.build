@@ -24,5 +24,5 @@ install_headers(
 
 # The man pages are these headers.
 install_emptydir(get_option('mandir') / 'man3')
-meson.add_install_script(find_program('/usr/bin/python3', 'python3'), files('manual.py'), meson.project_version(),
-  get_option('mandir'))
+meson.add_install_script(find_program('/usr/bin/python3', 'python3'), files('../../scripts/manual.py'),
+  meson.project_version(), get_option('mandir'))

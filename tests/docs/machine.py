@@ -94,7 +94,7 @@ class Gateway:
 
     def __init__(self, fence, directory):
         self.dir = pathlib.Path(directory)
-        self.api = subprocess.Popen([BUILD / "demo" / "payments", "0"], stdout=subprocess.PIPE, text=True)
+        self.api = subprocess.Popen([BUILD / "examples" / "demo" / "payments", "0"], stdout=subprocess.PIPE, text=True)
         api_port = int(self.api.stdout.readline().split()[1])
         self.port = free_port()
         path = self.dir / "nginx.conf"

@@ -1,4 +1,4 @@
-"""What lies in contrib/ goes with the metrics that the module has."""
+"""What lies in packaging/ goes with the metrics that the module has."""
 import json
 import os
 import re
@@ -8,8 +8,8 @@ import sources
 from fences import ROOT, read
 from machine import BUILD
 
-CONTRIB = ROOT / "contrib"
-DASHBOARD = CONTRIB / "grafana-dashboard.json"
+PACKAGING = ROOT / "packaging"
+DASHBOARD = PACKAGING / "grafana-dashboard.json"
 
 
 def promtool(*arguments, **more):
@@ -27,18 +27,18 @@ def expressions():
 
 
 def test_the_alerts_are_rules_that_fire_when_they_should():
-    promtool("check", "rules", str(CONTRIB / "prometheus-alerts.yml"))
-    promtool("test", "rules", str(CONTRIB / "prometheus-alerts-test.yml"))
+    promtool("check", "rules", str(PACKAGING / "prometheus-alerts.yml"))
+    promtool("test", "rules", str(PACKAGING / "prometheus-alerts-test.yml"))
 
 
 def test_the_service_can_do_little_harm():
     run = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=20", "--no-pager",
-                          str(CONTRIB / "idem.service")], capture_output=True, text=True, check=False)
+                          str(PACKAGING / "idem.service")], capture_output=True, text=True, check=False)
     assert run.returncode == 0 and "Overall exposure level for idem.service: 1." in run.stdout, run.stdout + run.stderr
 
 
 def test_the_service_runs_what_is_there(tmp_path):
-    unit = (CONTRIB / "idem.service").read_text()
+    unit = (PACKAGING / "idem.service").read_text()
     words = re.search(r"^ExecStart=/usr/bin/idem (.*)$", unit, re.M).group(1).split()
     conf = tmp_path / "idem.conf"
     conf.write_text("".join(re.findall(r"^#       (upstream .*\n|listen .*\n|tls-.*\n)", unit, re.M)))
@@ -51,9 +51,9 @@ def test_the_service_runs_what_is_there(tmp_path):
 
 
 def test_the_alerts_name_metrics_that_are_there():
-    told = re.findall(r"expr: (?:>-\n\s+)?(.*?)(?=\n\s+(?:for|labels):)", (CONTRIB / "prometheus-alerts.yml").read_text(),
+    told = re.findall(r"expr: (?:>-\n\s+)?(.*?)(?=\n\s+(?:for|labels):)", (PACKAGING / "prometheus-alerts.yml").read_text(),
                       re.S)
-    assert len(told) == (CONTRIB / "prometheus-alerts.yml").read_text().count("alert: ") > 5
+    assert len(told) == (PACKAGING / "prometheus-alerts.yml").read_text().count("alert: ") > 5
     assert names("\n".join(told)) <= sources.metrics()
 
 

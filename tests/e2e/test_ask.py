@@ -408,7 +408,7 @@ def test_fastcgi_is_asked_with_get(nginx, tally, key):
 
 def test_the_payment_api_of_the_demo_is_asked(nginx, key):
     port = free_port()
-    api = Server([f"{BUILD}/demo/payments", str(port)], port)
+    api = Server([f"{BUILD}/examples/demo/payments", str(port)], port)
     gateway = nginx(f"""location / {{ idempotency keys; idempotency_in_doubt ask=/charges; idempotency_fingerprint $uri;
         proxy_pass http://127.0.0.1:{port}; }}""")
     lose = {"body": b'{"amount":10}', "headers": [("X-Demo-Fault", "lose")]}

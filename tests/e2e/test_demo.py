@@ -21,7 +21,7 @@ pytestmark = pytest.mark.memory_only("the demo declares its store itself")
 
 
 def story(**environment):
-    return subprocess.run([os.path.join(ROOT, "demo", "story"), BUILD], capture_output=True, text=True, check=False,
+    return subprocess.run([os.path.join(ROOT, "examples", "demo", "story"), BUILD], capture_output=True, text=True, check=False,
                           env=dict(os.environ, **environment), stdin=subprocess.DEVNULL, timeout=60)
 
 
@@ -51,7 +51,7 @@ def test_a_store_that_the_demo_does_not_have_is_refused():
 
 
 def test_make_hands_the_store_on():
-    for words, told in (((), "DEMO_STORE=lmdb demo/story"), (("STORE=redis",), "DEMO_STORE=redis demo/story")):
+    for words, told in (((), "DEMO_STORE=lmdb examples/demo/story"), (("STORE=redis",), "DEMO_STORE=redis examples/demo/story")):
         run = subprocess.run(["make", "-n", "-C", ROOT, "demo", *words], capture_output=True, text=True, check=True)
         assert told in run.stdout
 
@@ -75,7 +75,7 @@ def on_a_terminal(*command, ends=130):
     that runs them hands on its own words."""
     ours, its = pty.openpty()
     environment = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL")}
-    with subprocess.Popen(command or [os.path.join(ROOT, "demo", "story"), BUILD], stdin=its, stdout=its, stderr=its,
+    with subprocess.Popen(command or [os.path.join(ROOT, "examples", "demo", "story"), BUILD], stdin=its, stdout=its, stderr=its,
                           start_new_session=True, env=environment,
                           preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as process:
         os.close(its)

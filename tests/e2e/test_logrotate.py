@@ -1,4 +1,4 @@
-"""Logs that are rotated as contrib/ has it: nginx opens them anew, and no line is lost."""
+"""Logs that are rotated as packaging/ has it: nginx opens them anew, and no line is lost."""
 import gzip
 import grp
 import os
@@ -14,7 +14,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("logs know of no store")
 
-SHIPPED = os.path.join(ROOT, "contrib", "idem.logrotate")
+SHIPPED = os.path.join(ROOT, "packaging", "idem.logrotate")
 
 
 def logrotate(*words):
@@ -25,7 +25,7 @@ def logrotate(*words):
 
 @pytest.fixture
 def shipped(tmp_path):
-    """The rules of contrib/, for a gateway elsewhere; the file must be its owner's alone."""
+    """The rules of packaging/, for a gateway elsewhere; the file must be its owner's alone."""
 
     def write(gateway):
         with open(SHIPPED, encoding="ascii") as file:

@@ -432,16 +432,16 @@ def told_to_prometheus(expressions, series):
 
 @pytest.mark.memory_only("what stores on servers tell is told by the second one")
 def test_each_panel_and_alert_finds_what_it_asks_for(shown):
-    """The dashboard and the alerts of contrib/, over the metrics that a gateway really has."""
+    """The dashboard and the alerts of packaging/, over the metrics that a gateway really has."""
     gateway = shown(http=store_line() + NOBODY.replace("keys", "server"), workers=1)
     wait_until(lambda: "idempotency_keys" in {name for name, _ in samples(gateway)}, what="the keys to be counted")
     series = [{"series": name + "{" + ",".join(f"{label}={json.dumps(value)}" for label, value in
                                                (*labels, ("instance", "gateway"))) + "}", "values": "1+1x10"}
               for name, labels in samples(gateway)]
-    contrib = os.path.join(ROOT, "contrib")
-    with open(os.path.join(contrib, "grafana-dashboard.json"), encoding="utf-8") as file:
+    packaging = os.path.join(ROOT, "packaging")
+    with open(os.path.join(packaging, "grafana-dashboard.json"), encoding="utf-8") as file:
         panels = [target["expr"] for panel in json.load(file)["panels"] for target in panel["targets"]]
-    with open(os.path.join(contrib, "prometheus-alerts.yml"), encoding="utf-8") as file:
+    with open(os.path.join(packaging, "prometheus-alerts.yml"), encoding="utf-8") as file:
         alerts = re.findall(r"\bidempotency_\w+(?:{[^}]*})?", "\n".join(re.findall(r"expr: (.*?)\n +(?:for|labels):", file.read(), re.S)))
     assert len(panels) > 15 and len(alerts) > 5
     told_to_prometheus([each.replace("$__rate_interval", "5m").replace("$instance", ".*").replace("$store", ".*")

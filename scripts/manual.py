@@ -13,8 +13,8 @@ import re
 import sys
 from collections.abc import Iterator
 
-HERE = pathlib.Path(__file__).resolve().parent
-HEADERS = sorted(HERE.glob("*.h"))
+HEADERS = pathlib.Path(__file__).resolve().parents[1] / "include" / "idem"
+HEADERS = sorted(HEADERS.glob("*.h"))
 # What pkg-config is asked for, by header; all others are in libidem.
 PACKAGES = {"microhttpd": "libidem\\-microhttpd", "postgres_transaction": "libidem libpq"}
 # Comments; what the compiler alone reads is taken out before.
