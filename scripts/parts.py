@@ -51,6 +51,8 @@ SANITIZED = [*files("upstreams limits reload status together microhttpd judgemen
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
 OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends")
+# The Debian packages need root and a fresh Debian, so they are a part of their own.
+INSTALLED = ["tests/installed", "-k", "not test_debian_"]
 # Keeps a server busy for a minute, so it does not share one with other stories.
 MILLION = "million_keys"
 
@@ -106,20 +108,20 @@ def test(build: str) -> Iterator[Part]:
     yield Part("stores", "meson", [build, *(f"--no-suite={name}" for name in ("conformance", "unit", "fuzz", "model", "sweep"))])
     yield from check(build)
     yield Part("late", "pytest", [*LATE, *ONCE], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
-    yield Part("docs", "pytest", ["tests/docs", "tests/library", "tests/examples", *ONCE])
+    yield Part("installed", "pytest", [*INSTALLED, *ONCE])
     yield Part("parsers", "pytest", [*PARSERS, *ONCE], asan(build, MODULE))
 
 
 def sweep(build: str) -> Iterator[Part]:
     for store in ("postgres", "redis", "lmdb", "memory"):
         yield Part(f"more-{store}", "pytest", ["tests/e2e", *THE_REST, "-k", f"not {MILLION}"], store=store)
-    yield Part("packages", "pytest", ["tests/packages"])
+    yield Part("packages", "pytest", ["tests/installed", "-k", "test_debian_"])
     # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
     yield Part("more-c", "meson", [build, "--suite=sweep", "--suite=counts", "--no-suite=cuts"], Setting(FULL))
     yield Part("mutants", "command", ["scripts/mutants", build])
     yield from sanitizers(build)
     yield from versions(build)
-    yield Part("more-docs", "pytest", ["tests/docs", "tests/library", "tests/examples", *THE_REST])
+    yield Part("more-installed", "pytest", [*INSTALLED, *THE_REST])
     for store in ("redis", "postgres", "lmdb"):
         yield Part(f"million-{store}", "pytest", [*files("idem"), "-k", MILLION], store=store)
 

@@ -2,7 +2,7 @@
 import re
 import subprocess
 
-from machines import run
+from chroot import run
 
 from fences import ROOT
 

@@ -12,7 +12,7 @@ from fences import ROOT
 from harness.client import request
 from harness.ports import free_port
 from harness.wait import wait_until
-from machines import ENVIRONMENT, Machine, run
+from chroot import ENVIRONMENT, Machine, run
 
 CONTAINERFILE = ROOT / "packaging" / "Containerfile"
 

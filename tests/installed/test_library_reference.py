@@ -5,7 +5,7 @@ import subprocess
 
 import interface
 import pytest
-from installed import ROOT
+from prefix import ROOT
 
 
 def make(directory, build):

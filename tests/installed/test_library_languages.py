@@ -1,9 +1,9 @@
 """Other languages, by the public header alone."""
 import sys
 
-from installed import ROOT
+from prefix import ROOT
 
-HERE = ROOT / "tests" / "library"
+HERE = ROOT / "tests" / "installed"
 
 
 def test_a_cxx_program_is_told_what_a_c_program_is(installed, tmp_path):

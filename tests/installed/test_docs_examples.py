@@ -26,7 +26,7 @@ def lines_with_comments(fence):
 @pytest.mark.parametrize("page", pages())
 def test_every_example_says_what_it_is(page):
     for fence in fences(page):
-        assert KINDS.fullmatch(fence.info), f"{fence}: what is ```{fence.info}? See tests/docs/fences.py"
+        assert KINDS.fullmatch(fence.info), f"{fence}: what is ```{fence.info}? See tests/installed/fences.py"
 
 
 @examples("nginx", lambda fence: fence.words[-1] not in ("refused", "warned") and fence.words[1] != "recipe")

@@ -6,9 +6,9 @@ import subprocess
 import pytest
 from harness.postgres import Postgres
 from harness.redis import Redis
-from installed import ROOT
+from prefix import ROOT
 
-ONCE = ROOT / "tests" / "library" / "once.c"
+ONCE = ROOT / "tests" / "installed" / "once.c"
 TOLD = "execute\nreplay\n"
 
 

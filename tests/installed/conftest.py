@@ -1,24 +1,35 @@
-"""The packages, and a fresh Debian that they are installed into: both are made once for all stories."""
-import os
-import pathlib
+"""Idem as its users get it: installed below a prefix, or as packages on a fresh Debian. Each is made once."""
 import shutil
 import subprocess
-import sys
 import threading
 
 import pytest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests" / "e2e"), str(ROOT / "tests" / "docs"), os.path.dirname(os.path.abspath(__file__))]
+from chroot import Machine, run
+from harness.tally import Tally
+from prefix import BUILD, MESON, ROOT, Installed
 
-from harness.tally import Tally  # noqa: E402
-from machines import Machine, run  # noqa: E402
+
+@pytest.fixture(scope="session")
+def installed(tmp_path_factory):
+    root = tmp_path_factory.mktemp("destdir")
+    run(MESON, "install", "-C", BUILD, "--no-rebuild", "--quiet", "--destdir", root)
+    return Installed(root)
+
+
+@pytest.fixture
+def example():
+    """The path of an example that was built."""
+    def path(name):
+        assert (BUILD / "examples" / name).exists(), f"{name} was not built"
+        return str(BUILD / "examples" / name)
+
+    return path
 
 
 def make_packages():
-    build = pathlib.Path(os.environ.get("IDEM_BUILD", ROOT / "build"))
-    run("make", "-s", "-C", ROOT, f"BUILD={build}", "deb")
-    return sorted((build / "packages").glob("*.deb"))
+    run("make", "-s", "-C", ROOT, f"BUILD={BUILD}", "deb")
+    return sorted((BUILD / "packages").glob("*.deb"))
 
 
 def let_services(directory, code):

@@ -3,8 +3,8 @@
 
 Every function with its library and the version of its symbol, every struct with its layout, and every constant.
 
-    tests/library/interface.py BUILD           compares that of BUILD with interface.txt
-    tests/library/interface.py BUILD record    writes interface.txt anew
+    tests/installed/interface.py BUILD           compares that of BUILD with interface.txt
+    tests/installed/interface.py BUILD record    writes interface.txt anew
 """
 import difflib
 import pathlib
@@ -16,12 +16,12 @@ import tempfile
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 HEADERS = sorted((ROOT / "include" / "idem").glob("*.h"))
 RECORD = pathlib.Path(__file__).with_name("interface.txt")
-CURE = """The interface is not what tests/library/interface.txt says.
+CURE = """The interface is not what tests/installed/interface.txt says.
   What was added since the last release: record it, and if a release has symbols already, put the new ones under a new
   version in src/libidem.map.
   What was changed or removed after a release breaks every program: raise soversion in src/meson.build and the number
   of src/libidem0, too.
-  To record: tests/library/interface.py BUILD record
+  To record: tests/installed/interface.py BUILD record
 """
 
 

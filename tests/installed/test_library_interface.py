@@ -3,7 +3,7 @@ import subprocess
 
 import interface
 import pytest
-from installed import BUILD, ROOT, STRICT
+from prefix import BUILD, ROOT, STRICT
 
 HEADERS = [header.name for header in interface.HEADERS]
 
@@ -13,7 +13,7 @@ def test_the_interface_is_the_recorded_one():
 
 
 def test_nothing_but_the_interface_is_exported():
-    text = (ROOT / "tests" / "library" / "interface.txt").read_text(encoding="utf-8")
+    text = (ROOT / "tests" / "installed" / "interface.txt").read_text(encoding="utf-8")
     assert "NOT EXPORTED" not in text
     assert "IN NO HEADER" not in text
     exported = interface.exported(BUILD / "src" / "libidem.so")

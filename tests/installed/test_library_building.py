@@ -3,7 +3,7 @@ import subprocess
 
 import pytest
 
-from installed import BUILD, MESON, ROOT
+from prefix import BUILD, MESON, ROOT
 
 pytestmark = pytest.mark.sweep
 
@@ -13,7 +13,7 @@ def test_a_meson_project_finds_the_libraries_in_its_subproject(tmp_path):
     (tmp_path / "subprojects/idem").symlink_to(ROOT)
     (tmp_path / "meson.build").write_text(f"""project('shop', 'c')
 subproject('idem')
-executable('once', '{ROOT}/tests/library/once.c', dependencies: [dependency('libidem'), dependency('libidem-microhttpd')])
+executable('once', '{ROOT}/tests/installed/once.c', dependencies: [dependency('libidem'), dependency('libidem-microhttpd')])
 """)
     subprocess.run([MESON, "setup", "build"], cwd=tmp_path, check=True)
     subprocess.run(["ninja", "-C", "build", "once"], cwd=tmp_path, check=True)

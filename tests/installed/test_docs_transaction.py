@@ -12,11 +12,10 @@ import pytest
 
 from fences import ROOT, fences
 from machine import NGINX, framed
-from test_examples import compile_c
+from test_docs_examples import compile_c
 
-sys.path.insert(0, str(ROOT / "tests" / "e2e"))
-from harness.ports import free_ports  # noqa: E402
-from harness.postgres import Postgres  # noqa: E402
+from harness.ports import free_ports
+from harness.postgres import Postgres
 
 PAGE = "docs/transaction.md"
 

@@ -1,5 +1,0 @@
-"""Lets the tests of this directory find their helpers."""
-import os
-import sys
-
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
