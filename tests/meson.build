@@ -4,9 +4,9 @@ if not cmocka.found()
   subdir_done()
 endif
 
+subdir('stores')
 subdir('unit')
 subdir('model')
-subdir('stores')
 subdir('calls')
 subdir('microhttpd')
 subdir('fuzz')

@@ -4,7 +4,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "../stores/redis_server.h"
+#include "../stores/tools/redis_server.h"
 #include "service.h"
 
 /* Each story is told over both stores that need no server. */

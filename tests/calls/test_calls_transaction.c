@@ -3,7 +3,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "../stores/charges.h"
+#include "../stores/tools/charges.h"
 #include "service.h"
 
 /* One for all tests: each begins with empty tables. */

@@ -1,5 +1,5 @@
 /* A handler that records its response in the transaction of its work: that is what every client gets. */
-#include "../stores/charges.h"
+#include "../stores/tools/charges.h"
 #include "../support/test.h"
 #include "client.h"
 #include "daemon.h"

@@ -1,5 +1,5 @@
 /* A memory store for tests. */
-#include "memory_world.h"
+#include "tools/memory_world.h"
 
 #include <string.h>
 #include <sys/mman.h>

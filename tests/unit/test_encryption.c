@@ -5,8 +5,8 @@
 
 #include <openssl/crypto.h>
 
-#include "../stores/memory_world.h"
-#include "../stores/shim.h"
+#include "../stores/tools/memory_world.h"
+#include "../stores/tools/shim.h"
 #include "test.h"
 
 #define KEY_A "1111111111111111111111111111111111111111111111111111111111111111"

@@ -1,0 +1,63 @@
+/* The PostgreSQL store, while its users are killed: what they had sent half, and what they were not told. */
+#include "../../support/test.h"
+#include "../tools/kills.h"
+#include "../tools/server_world.h"
+
+#define TIMEOUT_MS 20000
+
+static struct server_world world;
+
+static struct idem_store *
+open_store(void *data, struct idem_loop *loop)
+{
+	const struct idem_postgres_options options = {
+		.uri = world.uri, .loop = loop, .timeout_ms = TIMEOUT_MS};
+	struct idem_store *store = NULL;
+	char why[512];
+
+	(void)data;
+	if (idem_postgres_open(&options, &store, why, sizeof why) != IDEM_OK)
+		(void)fprintf(stderr, "%s\n", why);
+	return store;
+}
+
+/* Each row is a whole cell, which ends some time and is looked at by then; and nothing is held for the dead.
+ */
+static const char look_at_all[] =
+	"SELECT coalesce((SELECT 'a row: ' || c::text FROM idem.cells c WHERE attempt < 1 OR lease_ms < 0 "
+	"OR expires <> written + retain_ms * interval '1 millisecond' "
+	"OR created > written OR (state <> 'stored' AND payload <> '') LIMIT 1), "
+	"(SELECT 'a transaction: ' || query FROM pg_stat_activity WHERE usename = 'gateway' "
+	"AND state LIKE 'idle in transaction%' LIMIT 1), '')";
+
+static int
+verify(struct idem_store *store, char *buf, size_t cap)
+{
+	const char *answer = postgres_server_say(&world.postgres, "%s", look_at_all);
+
+	(void)store;
+	assert_non_null(answer);
+	(void)snprintf(buf, cap, "%s", answer);
+	return buf[0] == '\0' ? IDEM_OK : IDEM_E_CORRUPT;
+}
+
+static void
+no_kill_damages_the_store_or_changes_an_answer(void **state)
+{
+	const struct kills kills = {.open = open_store, .verify = verify, .instants_us = 60000};
+
+	(void)state;
+	server_world_make_postgres(&world, NULL);
+	kills_run(&kills);
+	server_world_free(&world);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(no_kill_damages_the_store_or_changes_an_answer),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,93 @@
+/* Threads with a handle each race for the same keys; a build with TSan looks on. */
+#include "../../support/test.h"
+#include "../tools/race.h"
+#include "../tools/server_world.h"
+
+#define THREADS 4
+#define KEYS short_or_full(200, 1000)
+#define TIMEOUT_MS 20000
+
+/* What a world notes is for one thread. */
+static struct idem_store *
+open_store(void *data, struct idem_loop *loop)
+{
+	const struct server_world *world = data;
+	const struct idem_postgres_options options = {
+		.uri = world->uri, .loop = loop, .timeout_ms = TIMEOUT_MS};
+	struct idem_store *store = NULL;
+	char why[512];
+
+	return idem_postgres_open(&options, &store, why, sizeof why) == IDEM_OK ? store : NULL;
+}
+
+static void
+race(struct server_world *world)
+{
+	struct race *race = race_make(1, KEYS, THREADS, 60000);
+
+	assert_non_null(race);
+	assert_true(race_in_threads(race, open_store, world));
+	assert_int_equal(race_wrong(race), 0);
+	race_free(race);
+}
+
+/* Each handle has threads of its own as well, which connect. */
+static void
+of_many_threads_exactly_one_executes_each_key(void **state)
+{
+	struct server_world world;
+
+	(void)state;
+	server_world_make_postgres(&world, NULL);
+	race(&world);
+	server_world_free(&world);
+}
+
+static void
+also_when_names_are_looked_up(void **state)
+{
+	struct server_world world;
+
+	(void)state;
+	server_world_make_postgres(&world, NULL);
+	(void)snprintf(world.uri, sizeof world.uri,
+	               "postgres://gateway@localhost:%u,127.0.0.1:%u/postgres?connections=4",
+	               world.postgres.port, world.postgres.port);
+	race(&world);
+	server_world_free(&world);
+}
+
+/* Handles come and go while their connections are still being made. */
+static void
+a_handle_may_be_closed_while_it_connects(void **state)
+{
+	struct server_world world;
+	struct idem_loop *loop;
+
+	(void)state;
+	server_world_make_postgres(&world, NULL);
+	assert_ok(idem_poll_loop_new(&loop));
+	for (unsigned i = 0; i < short_or_full(40, 200); i++) {
+		struct idem_store *store = open_store(&world, loop);
+
+		assert_non_null(store);
+		(void)(idem_poll_loop_run(loop, NULL, i % 8) == IDEM_OK);
+		idem_store_close(store);
+	}
+	idem_poll_loop_free(loop);
+	postgres_server_await(&world.postgres,
+	                      "SELECT count(*) FROM pg_stat_activity WHERE usename = 'gateway'", "0");
+	server_world_free(&world);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(of_many_threads_exactly_one_executes_each_key),
+		cmocka_unit_test(also_when_names_are_looked_up),
+		cmocka_unit_test(a_handle_may_be_closed_while_it_connects),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,118 @@
+/* A master that was replaced, cannot know it, and refuses: the Sentinels are asked again, until one names the
+ * other. */
+#include <signal.h>
+
+#include "../tools/server_scene.h"
+
+#define TIMEOUT_MS 400
+#define FOUND_WITHIN_MS 3000
+
+/* Each Sentinel names the master that it can see. */
+struct split {
+	struct server_scene scene; /* the new master */
+	struct redis_server old;
+	struct redis_server replica; /* of the new one */
+	struct redis_server sentinels[3];
+};
+
+static void
+watch(struct redis_server *sentinel, const struct redis_server *master)
+{
+	static const char *const more[] = {"--sentinel", NULL};
+
+	redis_server_start(sentinel, more);
+	assert_string_equal(redis_server_say(sentinel, "SENTINEL MONITOR shop 127.0.0.1 %u 3", master->port),
+	                    "OK");
+}
+
+static void
+begin(struct split *split, const char *options)
+{
+	static const char *const master[] = {"--repl-diskless-sync-delay", "0", "--min-replicas-to-write",
+	                                     "1", NULL};
+	struct redis_server *sentinels = split->sentinels, *now = &split->scene.world.redis;
+	char port[8], uri[256];
+	const char *const follows[] = {"--replicaof", "127.0.0.1", port, NULL};
+
+	*split = (struct split){.old = {.pid = 0}};
+	scene_make_redis(&split->scene, master);
+	redis_server_start(&split->old, master);
+	(void)snprintf(port, sizeof port, "%u", now->port);
+	redis_server_start(&split->replica, follows);
+	redis_server_await(now, "INFO replication", "state=online");
+	watch(&sentinels[0], &split->old);
+	watch(&sentinels[1], now);
+	watch(&sentinels[2], now);
+	split->scene.world.timeout_ms = TIMEOUT_MS;
+	(void)snprintf(uri, sizeof uri, "redis+sentinel://127.0.0.1:%u,127.0.0.1:%u,127.0.0.1:%u/shop%s",
+	               sentinels[0].port, sentinels[1].port, sentinels[2].port, options);
+	scene_open_uri(&split->scene, uri);
+}
+
+static void
+end(struct split *split)
+{
+	scene_free(&split->scene);
+	redis_server_free(&split->old);
+	redis_server_free(&split->replica);
+	for (size_t i = 0; i < 3; i++)
+		redis_server_free(&split->sentinels[i]);
+}
+
+/* And none goes back to the old one. */
+static void
+assert_moves(struct split *split)
+{
+	assert_int_equal(scene_claim(&split->scene), IDEM_E_UNAVAILABLE);
+	assert_true(scene_recover(&split->scene) < FOUND_WITHIN_MS);
+	for (int i = 0; i < 50; i++)
+		assert_int_equal(scene_claim(&split->scene), IDEM_EXECUTE);
+}
+
+static void
+one_that_lacks_replicas_to_write_is_left(void **state)
+{
+	struct split split;
+
+	(void)state;
+	begin(&split, "");
+	assert_moves(&split);
+	end(&split);
+}
+
+static void
+one_whose_replicas_do_not_answer_is_left(void **state)
+{
+	struct split split;
+
+	(void)state;
+	begin(&split, "?wait_replicas=1,200");
+	(void)redis_server_say(&split.old, "CONFIG SET min-replicas-to-write 0");
+	assert_int_equal(scene_claim(&split.scene), IDEM_E_INDOUBT);
+	assert_true(scene_recover(&split.scene) < FOUND_WITHIN_MS);
+	end(&split);
+}
+
+static void
+one_is_left_though_the_next_sentinel_does_not_answer(void **state)
+{
+	struct split split;
+
+	(void)state;
+	begin(&split, "");
+	redis_server_signal(&split.sentinels[1], SIGSTOP);
+	assert_moves(&split);
+	end(&split);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(one_that_lacks_replicas_to_write_is_left),
+		cmocka_unit_test(one_whose_replicas_do_not_answer_is_left),
+		cmocka_unit_test(one_is_left_though_the_next_sentinel_does_not_answer),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,244 @@
+/* Changes are told on another connection than answers: whatever comes first, nobody sleeps through the end.
+ */
+#include "../tools/proxy.h"
+#include "../tools/server_scene.h"
+
+/* By the order in which they are made. */
+enum { ANSWERS, CHANGES };
+
+struct listener {
+	struct idem_watch watch;
+	unsigned hints;
+};
+
+struct stage {
+	struct server_scene scene; /* behind the proxy */
+	struct proxy *proxy;
+	struct actor owner; /* beside it */
+};
+
+static void
+changed(struct idem_watch *watch)
+{
+	((struct listener *)(void *)((char *)watch - offsetof(struct listener, watch)))->hints++;
+}
+
+static void
+done(struct idem_io *io)
+{
+	(void)io;
+}
+
+static struct idem_store *
+scene_store(struct stage *stage)
+{
+	return stage->scene.actor.store;
+}
+
+static void
+listen_to(struct stage *stage, struct listener *listener, const struct request *request)
+{
+	*listener = (struct listener){.watch = {.id = request->id, .changed = changed}};
+	assert_ok(scene_store(stage)->ops->watch(scene_store(stage), &listener->watch));
+}
+
+static void
+await_hint(struct stage *stage, const struct listener *listener)
+{
+	for (int i = 0; i < 500 && listener->hints == 0; i++)
+		scene_run(&stage->scene, 10);
+	assert_true(listener->hints > 0);
+}
+
+/* By the server, since it was started. */
+static long long
+scripts_run(struct stage *stage)
+{
+	const char *stats = redis_server_say(&stage->scene.world.redis, "INFO commandstats");
+	const char *found = strstr(stats, "cmdstat_evalsha:calls=");
+	long long calls = 0;
+
+	if (found != NULL)
+		assert_int_equal(sscanf(found, "cmdstat_evalsha:calls=%lld", &calls), 1);
+	return calls;
+}
+
+/* Until the server has carried out so many scripts. */
+static void
+await_scripts(struct stage *stage, long long count)
+{
+	for (int i = 0; i < 500 && scripts_run(stage) < count; i++)
+		scene_run(&stage->scene, 10);
+	assert_int_equal(scripts_run(stage), count);
+}
+
+static void
+stage_make(struct stage *stage)
+{
+	struct redis_server *server = &stage->scene.world.redis;
+	char path[256], uri[512];
+
+	memset(stage, 0, sizeof *stage);
+	scene_make_redis(&stage->scene, NULL);
+	stage->owner.loop = stage->scene.actor.loop;
+	(void)snprintf(path, sizeof path, "%s/proxy", server->directory);
+	stage->proxy = proxy_make(stage->owner.loop, path, server->socket, 0);
+	stage->scene.world.timeout_ms = 10000;
+	(void)snprintf(uri, sizeof uri, "unix:%s?connections=1", path);
+	scene_open_uri(&stage->scene, uri);
+	(void)snprintf(stage->scene.world.uri, sizeof stage->scene.world.uri, "unix:%s", server->socket);
+	stage->owner.store = server_world_open(&stage->scene.world, stage->owner.loop);
+	assert_non_null(stage->owner.store);
+}
+
+static void
+stage_free(struct stage *stage)
+{
+	idem_store_close(stage->owner.store);
+	idem_store_close(scene_store(stage));
+	proxy_free(stage->proxy);
+	stage->scene.actor.store = NULL;
+	idem_poll_loop_free(stage->owner.loop);
+	server_world_free(&stage->scene.world);
+}
+
+static struct claim
+owned(struct stage *stage, const struct request *request)
+{
+	struct claim claim;
+
+	assert_int_equal(actor_claim(&stage->owner, request, &claim), IDEM_EXECUTE);
+	return claim;
+}
+
+static void
+end_by_owner(struct stage *stage, const struct request *request, const struct claim *claim)
+{
+	assert_int_equal(actor_complete(&stage->owner, request, claim, bytes_of("paid")), IDEM_RECORDED);
+}
+
+/* Both connections are there, and do what they are for. */
+static void
+warm_up(struct stage *stage)
+{
+	struct request request = scene_key(&stage->scene);
+	struct claim claim = owned(stage, &request);
+	struct listener listener;
+
+	assert_int_equal(actor_claim(&stage->scene.actor, &request, NULL), IDEM_IN_PROGRESS);
+	listen_to(stage, &listener, &request);
+	assert_int_equal(actor_claim(&stage->scene.actor, &request, NULL), IDEM_IN_PROGRESS);
+	end_by_owner(stage, &request, &claim);
+	await_hint(stage, &listener);
+	scene_store(stage)->ops->unwatch(scene_store(stage), &listener.watch);
+}
+
+static void
+an_end_between_the_question_and_the_subscription_is_hinted_whatever_is_heard_first(void **state)
+{
+	struct stage stage;
+	struct request request;
+	struct claim claim;
+	struct listener listener;
+	struct idem_io io = {.done = done, .status = IDEM_PENDING};
+	long long scripts;
+
+	(void)state;
+	stage_make(&stage);
+	warm_up(&stage);
+	request = scene_key(&stage.scene);
+	claim = owned(&stage, &request);
+	proxy_hold(stage.proxy, CHANGES, PROXY_TO_SERVER, true);
+	listen_to(&stage, &listener, &request);
+	proxy_hold(stage.proxy, ANSWERS, PROXY_TO_CLIENT, true);
+	scripts = scripts_run(&stage);
+	io.id = request.id;
+	io.write = (struct idem_cell){.tag = actor_tag(),
+	                              .state = IDEM_LOCKED,
+	                              .attempt = 1,
+	                              .lease_ms = 1000,
+	                              .retain_ms = 60000,
+	                              .fingerprint = request.fingerprint};
+	assert_int_equal(scene_store(&stage)->ops->cas(scene_store(&stage), &io), IDEM_PENDING);
+	await_scripts(&stage, scripts + 1);
+	end_by_owner(&stage, &request, &claim); /* nobody listens yet */
+	assert_int_equal(io.status, IDEM_PENDING);
+	proxy_hold(stage.proxy, CHANGES, PROXY_TO_SERVER, false);
+	scene_run(&stage.scene, 200); /* now somebody does */
+	assert_int_equal(io.status, IDEM_PENDING);
+	listener.hints = 0;
+	proxy_hold(stage.proxy, ANSWERS, PROXY_TO_CLIENT, false);
+	for (int i = 0; i < 500 && io.status == IDEM_PENDING; i++)
+		scene_run(&stage.scene, 10);
+	assert_ok(io.status);
+	assert_int_equal(io.seen.state, IDEM_LOCKED);
+	scene_store(&stage)->ops->release(scene_store(&stage), &io);
+	await_hint(&stage, &listener);
+	scene_store(&stage)->ops->unwatch(scene_store(&stage), &listener.watch);
+	stage_free(&stage);
+}
+
+/* Rights to listen that were missing, and are given while a connection lives, are found by the next watch. */
+static void
+who_may_listen_at_last_hears_of_all_that_is_watched(void **state)
+{
+	struct stage stage = {0};
+	struct request early, late;
+	struct claim claim;
+	struct listener first, second;
+
+	(void)state;
+	scene_make_redis(&stage.scene, NULL);
+	(void)redis_server_say(&stage.scene.world.redis,
+	                       "ACL SETUSER bob on >sesame ~idem:* resetchannels +@all");
+	scene_open(&stage.scene, "?user=bob&password=sesame");
+	early = scene_key(&stage.scene);
+	late = scene_key(&stage.scene);
+	assert_int_equal(actor_claim(&stage.scene.actor, &early, &claim), IDEM_EXECUTE);
+	listen_to(&stage, &first, &early);
+	scene_await_report(&stage.scene, "duplicates that wait ask once a second and are not woken: NOPERM");
+	(void)redis_server_say(&stage.scene.world.redis, "ACL SETUSER bob allchannels");
+	listen_to(&stage, &second, &late);
+	await_hint(&stage, &first); /* it may have missed something */
+	first.hints = 0;
+	assert_int_equal(actor_claim(&stage.scene.actor, &early, NULL), IDEM_IN_PROGRESS);
+	assert_int_equal(actor_complete(&stage.scene.actor, &early, &claim, bytes_of("paid")), IDEM_RECORDED);
+	await_hint(&stage, &first);
+	scene_store(&stage)->ops->unwatch(scene_store(&stage), &first.watch);
+	scene_store(&stage)->ops->unwatch(scene_store(&stage), &second.watch);
+	scene_free(&stage.scene);
+}
+
+static void
+what_redis_cannot_keep_is_refused_before_it_is_sent(void **state)
+{
+	static const char nothing[1];
+	struct server_scene scene;
+	struct request request;
+	struct claim claim;
+
+	(void)state;
+	scene_make_redis(&scene, NULL);
+	scene_open(&scene, "");
+	request = scene_key(&scene);
+	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
+	/* Not one of its bytes is looked at. */
+	assert_int_equal(actor_complete(&scene.actor, &request, &claim,
+	                                (struct idem_bytes){nothing, IDEM_REDIS_PAYLOAD_MAX + 1}),
+	                 IDEM_E_FULL);
+	assert_int_equal(actor_complete(&scene.actor, &request, &claim, bytes_of("short")), IDEM_RECORDED);
+	scene_free(&scene);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(
+			an_end_between_the_question_and_the_subscription_is_hinted_whatever_is_heard_first),
+		cmocka_unit_test(who_may_listen_at_last_hears_of_all_that_is_watched),
+		cmocka_unit_test(what_redis_cannot_keep_is_refused_before_it_is_sent),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
