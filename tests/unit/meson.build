@@ -23,9 +23,9 @@ endforeach
 
 # What the command shows of long work.
 test('progress', executable('test_progress',
-  ['test_progress.c', '../../cli/progress.c', '../../cli/say.c', '../../cli/show.c'],
+  ['test_progress.c', '../../cli/io/progress.c', '../../cli/io/message.c', '../../cli/io/show.c'],
   dependencies: [idem_dep, cmocka],
-  include_directories: include_directories('../support'),
+  include_directories: include_directories('../support', '../../cli'),
   link_args: ['-Wl,--wrap=clock_gettime']),
   suite: 'unit')
 

@@ -5,7 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "../../cli/progress.h"
+#include "io/progress.h"
 
 static uint64_t now_ms;
 

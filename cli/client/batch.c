@@ -1,0 +1,133 @@
+/* Steps on many keys, many of them under way at once: a store commits together what comes together. */
+#include "client/batch.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+
+#include "io/message.h"
+
+#define SLOTS 256
+/* Longer than a store needs to say that something takes too long. */
+#define PATIENCE_MS 60000
+#define GROWTH 4096
+
+struct slot {
+	struct idem_io io;
+	struct window *window;
+	size_t number;
+	bool pending;
+};
+
+struct window {
+	const struct batch *batch;
+	struct slot slots[SLOTS];
+	size_t count, next, taken;
+	bool wake, enough;
+};
+
+static void stepped(struct idem_io *io);
+
+static bool
+begin(struct slot *slot)
+{
+	struct window *window = slot->window;
+	const struct batch *batch = window->batch;
+	struct idem_store *store = batch->client->store;
+
+	slot->number = window->next++;
+	slot->io = (struct idem_io){0};
+	batch->prepare(batch->data, slot->number, &slot->io);
+	slot->io.done = stepped;
+	slot->pending = store->ops->cas(store, &slot->io) == IDEM_PENDING;
+	return slot->pending;
+}
+
+static void
+end(struct slot *slot)
+{
+	const struct batch *batch = slot->window->batch;
+	struct idem_store *store = batch->client->store;
+
+	if (!batch->ended(batch->data, slot->number, &slot->io))
+		slot->window->enough = true;
+	store->ops->release(store, &slot->io);
+}
+
+/* One after another, until a step is under way. */
+static void
+fill(struct slot *slot)
+{
+	struct window *window = slot->window;
+
+	while (window->next < window->count && !window->enough) {
+		if (begin(slot))
+			return;
+		end(slot);
+	}
+	window->taken--;
+}
+
+static void
+stepped(struct idem_io *io)
+{
+	struct slot *slot = (struct slot *)(void *)((char *)io - offsetof(struct slot, io));
+
+	slot->pending = false;
+	slot->window->wake = true;
+	end(slot);
+	fill(slot);
+}
+
+/* They never answered: whether they were done nobody knows. */
+static void
+abandon(struct window *window)
+{
+	struct idem_store *store = window->batch->client->store;
+
+	window->enough = true;
+	for (size_t i = 0; i < SLOTS; i++) {
+		struct slot *slot = &window->slots[i];
+
+		if (!slot->pending)
+			continue;
+		store->ops->cancel(store, &slot->io);
+		slot->pending = false;
+		slot->io.status = IDEM_E_INDOUBT;
+		end(slot);
+		window->taken--;
+	}
+}
+
+void
+batch_run(const struct batch *batch, size_t count)
+{
+	struct window window = {.batch = batch, .count = count};
+
+	for (size_t i = 0; i < SLOTS && window.next < count && !window.enough; i++) {
+		window.slots[i].window = &window;
+		window.taken++;
+		fill(&window.slots[i]);
+	}
+	while (window.taken > 0) {
+		window.wake = false;
+		if (idem_poll_loop_run(batch->client->loop, &window.wake, PATIENCE_MS) != IDEM_OK)
+			abandon(&window);
+	}
+}
+
+void *
+batch_room(void **list, size_t *cap, size_t count, size_t size)
+{
+	if (count == *cap) {
+		size_t wanted = *cap + *cap / 2 + GROWTH;
+		void *more = realloc(*list, wanted * size);
+
+		if (more == NULL) {
+			say("out of memory");
+			return NULL;
+		}
+		*list = more;
+		*cap = wanted;
+	}
+	return (char *)*list + count * size;
+}

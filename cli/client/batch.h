@@ -1,0 +1,23 @@
+/* Steps on many keys, many of them under way at once: a store commits together what comes together. */
+#ifndef IDEM_CLI_BATCH_H
+#define IDEM_CLI_BATCH_H
+
+#include "client/client.h"
+
+struct batch {
+	struct client *client;
+	/* Writes into *io, which is zeroed, what is to be done with the key of that number. */
+	void (*prepare)(void *data, size_t number, struct idem_io *io);
+	/* It has ended: io->status says how.  What io->seen leads to is gone afterwards.  False: begin no
+	 * more of them. */
+	bool (*ended)(void *data, size_t number, const struct idem_io *io);
+	void *data;
+};
+
+/* For the keys from 0 to count - 1, in about that order.  Each that was begun has ended when it returns. */
+void batch_run(const struct batch *batch, size_t count);
+
+/* A list that grows: room for one more of size bytes; NULL, said why.  *count is not changed. */
+void *batch_room(void **list, size_t *cap, size_t count, size_t size);
+
+#endif

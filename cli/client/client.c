@@ -1,0 +1,412 @@
+/* A store, opened for one command: each step is made, and its answer awaited. */
+#define _GNU_SOURCE /* memrchr() */
+#include "client/client.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <idem/open.h>
+
+#include "client/crash.h"
+#include "io/message.h"
+#include "io/progress.h"
+#include "stores/encryption/keyring.h"
+#include "stores/options.h"
+
+/* Longer than a store needs to say that something takes too long. */
+#define PATIENCE_MS 60000
+
+static void
+hear(void *data, const char *sentence)
+{
+	struct client *client = data;
+
+	(void)snprintf(client->reason, sizeof client->reason, "%s", sentence);
+}
+
+/* ---- LMDB ---- */
+
+/* Root acts as the one whose files these are: what it makes must be theirs. */
+static bool
+become_owner(const char *path)
+{
+	struct stat st;
+
+	/* Of two stores, the first may have made us somebody who may not see the second. */
+	if (seteuid(getuid()) == -1 || setegid(getgid()) == -1) {
+		say("%s: cannot act as root again: %s", path, strerror(errno));
+		return false;
+	}
+	if (stat(path, &st) == -1) {
+		say("%s: %s: %s", path, strerror(errno),
+		    errno == EACCES ? "run it as the user to whom the store belongs, or as root"
+		                    : "there is no LMDB store; \"idem init\" makes one");
+		return false;
+	}
+	if (geteuid() != 0 || st.st_uid == 0)
+		return true;
+	if (setegid(st.st_gid) == 0 && seteuid(st.st_uid) == 0)
+		return true;
+	say("%s: cannot act as its owner: %s", path, strerror(errno));
+	return false;
+}
+
+/* Opening would make one where there is none. */
+static bool
+lmdb_is_there(const char *rest)
+{
+	char data[4200];
+
+	(void)snprintf(data, sizeof data, "%.*s/data.mdb", (int)strcspn(rest, "?"), rest);
+	if (!become_owner(data))
+		return false;
+	crash_blame(data);
+	return true;
+}
+
+/* ---- any store ---- */
+
+static bool
+begins(const char *uri, const char *with)
+{
+	return strncmp(uri, with, strlen(with)) == 0;
+}
+
+/* False: it is said why not. */
+static bool
+can_be_looked_into(struct client *client, const struct idem_store_options *options)
+{
+	int rc;
+
+	if (begins(client->uri, "memory:")) {
+		say("memory: a memory store is inside its nginx, and nobody else can look into it");
+		return false;
+	}
+	rc = idem_store_check(options, client->reason, sizeof client->reason);
+	if (rc != IDEM_OK) {
+		client_complain(client, rc);
+		return false;
+	}
+	return !begins(client->uri, "lmdb:") || lmdb_is_there(client->uri + strlen("lmdb:"));
+}
+
+/* With the rights of the user who ran the command, even if an earlier store made us its owner. */
+static bool
+take_keyring(char *uri, struct idem_keyring **ret_keyring)
+{
+	char why[REASON_MAX];
+	uid_t acting = geteuid();
+	int rc;
+
+	if (seteuid(getuid()) == -1) {
+		say("cannot act as root again: %s", strerror(errno));
+		return false;
+	}
+	rc = idem_take_keyring(uri, ret_keyring, why, sizeof why);
+	if (rc != IDEM_OK)
+		say("%s", why);
+	if (seteuid(acting) == 0)
+		return rc == IDEM_OK;
+	say("cannot act as user %u again: %s", (unsigned)acting, strerror(errno));
+	return false;
+}
+
+/* A copy of the URI without its key_file, which is read.  NULL: it is said why not. */
+static char *
+split_uri(const char *uri, struct idem_keyring **ret_keyring)
+{
+	char *rest = strdup(uri);
+
+	if (rest == NULL)
+		say("out of memory");
+	else if (take_keyring(rest, ret_keyring))
+		return rest;
+	free(rest);
+	return NULL;
+}
+
+bool
+client_read_keyring(const char *uri, struct idem_keyring **ret_keyring)
+{
+	char *rest = split_uri(uri, ret_keyring);
+	bool read = rest != NULL;
+
+	free(rest);
+	return read;
+}
+
+static bool
+open_store(struct client *client, const char *uri, uint64_t timeout_ms)
+{
+	const struct idem_store_options options = {.uri = uri,
+	                                           .loop = client->loop,
+	                                           .timeout_ms = timeout_ms,
+	                                           .report = hear,
+	                                           .report_data = client};
+	const struct idem_encryption_options encryption = {.keyring = client->keyring, .loop = client->loop};
+	int rc;
+
+	if (!can_be_looked_into(client, &options))
+		return false;
+	rc = idem_store_open(&options, &client->store, client->reason, sizeof client->reason);
+	if (rc == IDEM_OK && client->keyring != NULL)
+		rc = idem_store_encrypt(&client->store, &encryption);
+	if (rc != IDEM_OK)
+		client_complain(client, rc);
+	return rc == IDEM_OK;
+}
+
+/* The key file is read first: the owner of an LMDB store may have no right to read it. */
+static bool
+open_on_loop(struct client *client, uint64_t timeout_ms)
+{
+	char *uri = split_uri(client->uri, &client->keyring);
+	bool opened = uri != NULL && open_store(client, uri, timeout_ms);
+
+	free(uri);
+	if (!opened)
+		client_close(client);
+	return opened;
+}
+
+bool
+client_open(struct client *client, const char *uri, uint64_t timeout_ms)
+{
+	*client = (struct client){.uri = uri};
+	if (idem_poll_loop_new(&client->loop) != IDEM_OK) {
+		say("out of memory");
+		return false;
+	}
+	return open_on_loop(client, timeout_ms);
+}
+
+bool
+client_open_beside(struct client *client, const struct client *host, const char *uri, uint64_t timeout_ms)
+{
+	*client = (struct client){.uri = uri, .loop = host->loop, .guest = true};
+	return open_on_loop(client, timeout_ms);
+}
+
+void
+client_close(struct client *client)
+{
+	idem_store_close(client->store);
+	client->store = NULL;
+	idem_keyring_free(client->keyring);
+	client->keyring = NULL;
+	crash_blame_nothing();
+	if (!client->guest)
+		idem_poll_loop_free(client->loop);
+	client->loop = NULL;
+}
+
+/* Which store: its URI, without user, password and options. */
+static void
+say_where(const struct client *client, const char *what)
+{
+	const char *rest = strstr(client->uri, "://"), *at;
+	size_t len;
+
+	rest = rest != NULL ? rest + 3 : client->uri;
+	len = strcspn(rest, "?");
+	at = memrchr(rest, '@', len);
+	say("%.*s%.*s: %s", (int)(rest - client->uri), client->uri,
+	    (int)(at != NULL ? len - (size_t)(at + 1 - rest) : len), at != NULL ? at + 1 : rest, what);
+}
+
+void
+client_complain(const struct client *client, int status)
+{
+	if (client->reason[0] != '\0')
+		say("%s", client->reason);
+	else
+		say_where(client, idem_strerror(status));
+}
+
+bool
+client_tell_encrypted(const struct client *client, const struct idem_cell *cell)
+{
+	const char *name = idem_payload_key_name(cell->payload);
+
+	if (name == NULL)
+		return false;
+	if (client->keyring == NULL)
+		say("its record is encrypted with key %.*s: add key_file=FILE to the store's URI",
+		    IDEM_KEY_NAME_LEN, name);
+	else if (idem_keyring_find(client->keyring, name) == NULL)
+		say("its record is encrypted with key %.*s, which is not in key_file", IDEM_KEY_NAME_LEN,
+		    name);
+	else
+		say("its record cannot be decrypted: it was changed or moved in the store");
+	return true;
+}
+
+/* ---- one cell ---- */
+
+static _Thread_local bool step_done;
+
+static void
+stepped(struct idem_io *io)
+{
+	(void)io;
+	step_done = true;
+}
+
+static int
+run(struct client *client, struct idem_io *io)
+{
+	io->done = stepped;
+	step_done = false;
+	if (client->store->ops->cas(client->store, io) == IDEM_PENDING &&
+	    idem_poll_loop_run(client->loop, &step_done, PATIENCE_MS) != IDEM_OK) {
+		client->store->ops->cancel(client->store, io);
+		io->status = IDEM_E_INDOUBT;
+	}
+	return io->status;
+}
+
+/* A comparison that fails: no cell has this tag. */
+void
+client_prepare_look(const struct idem_id *id, const struct idem_fingerprint *fingerprint, struct idem_io *io)
+{
+	io->id = *id;
+	io->want_payload = fingerprint != NULL;
+	memset(io->expect.b, 0xff, sizeof io->expect.b);
+	io->write.state = IDEM_ABSENT;
+	if (fingerprint != NULL)
+		io->write.fingerprint = *fingerprint;
+}
+
+static int
+look(struct client *client, const struct idem_id *id, const struct idem_fingerprint *fingerprint,
+     struct idem_io *io)
+{
+	*io = (struct idem_io){0};
+	client_prepare_look(id, fingerprint, io);
+	return run(client, io);
+}
+
+int
+client_look(struct client *client, const struct idem_id *id, bool want_payload, struct idem_io *io)
+{
+	int rc = look(client, id, NULL, io);
+	struct idem_fingerprint fingerprint = io->seen.fingerprint;
+
+	/* A payload is shown only to who brings the fingerprint, and by now we know it. */
+	if (rc != IDEM_OK || !want_payload || io->seen.state == IDEM_ABSENT)
+		return rc;
+	client_forget(client, io);
+	return look(client, id, &fingerprint, io);
+}
+
+void
+client_forget(struct client *client, struct idem_io *io)
+{
+	client->store->ops->release(client->store, io);
+}
+
+int
+client_swap(struct client *client, const struct idem_id *id, const struct idem_cell *seen,
+            struct idem_cell *write, bool *ret_applied)
+{
+	struct idem_io io = {.id = *id, .expect = seen->tag};
+	int rc = idem_random(NULL, write->tag.b, sizeof write->tag.b);
+
+	*ret_applied = false;
+	if (rc != IDEM_OK)
+		return rc;
+	io.write = *write;
+	rc = run(client, &io);
+	*ret_applied = rc == IDEM_OK && io.applied;
+	client_forget(client, &io);
+	return rc;
+}
+
+/* ---- all cells ---- */
+
+static void
+found_one(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *cell)
+{
+	struct client_walk *walk =
+		(struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, scan));
+
+	walk->count++;
+	if (!walk->enough)
+		walk->enough = !walk->found(walk->data, id, cell);
+}
+
+/* Of more than these it is told how many they are. */
+#define UNREADABLE_NAMED 20
+
+static void
+found_unreadable(struct idem_scan *scan, const struct idem_id *id, int status)
+{
+	struct client *client =
+		((struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, scan)))->client;
+	char text[IDEM_ID_TEXT_LEN];
+
+	if (client->unreadable++ >= UNREADABLE_NAMED)
+		return;
+	idem_id_text(id, text);
+	say("the key %s cannot be read: %s", text, idem_strerror(status));
+}
+
+static void
+walked(struct idem_scan *scan)
+{
+	((struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, scan)))->done = true;
+}
+
+int
+client_walk_on(struct client *client, struct client_walk *walk)
+{
+	walk->client = client;
+	walk->scan.found = found_one;
+	walk->scan.unreadable = found_unreadable;
+	walk->scan.done = walked;
+	walk->done = false;
+	if (client->store->ops->scan(client->store, &walk->scan) == IDEM_PENDING &&
+	    idem_poll_loop_run(client->loop, &walk->done, PATIENCE_MS) != IDEM_OK) {
+		client->store->ops->scan_cancel(client->store, &walk->scan);
+		return IDEM_E_UNAVAILABLE;
+	}
+	return walk->scan.status;
+}
+
+bool
+client_tell_unreadable(const struct client *client)
+{
+	if (client->unreadable > 0)
+		say("%" PRIu64 " keys cannot be read and were left out: see \"idem verify\"",
+		    client->unreadable);
+	return client->unreadable > 0;
+}
+
+bool
+client_walk_is_over(const struct client_walk *walk)
+{
+	return walk->scan.end || walk->enough;
+}
+
+int
+client_scan(struct client *client, const char *what,
+            bool (*found)(void *data, const struct idem_id *id, const struct idem_cell *cell), void *data)
+{
+	struct client_walk walk = {.found = found, .data = data};
+	struct progress progress;
+	int rc;
+
+	progress_begin(&progress, what, 0);
+	do {
+		rc = client_walk_on(client, &walk);
+		if (what != NULL)
+			progress_show(&progress, walk.count);
+	} while (rc == IDEM_OK && !client_walk_is_over(&walk));
+	progress_end(&progress);
+	return rc;
+}

@@ -1,0 +1,73 @@
+/* A store, opened for one command: each step is made, and its answer awaited. */
+#ifndef IDEM_CLI_CLIENT_H
+#define IDEM_CLI_CLIENT_H
+
+#include <idem/idem.h>
+
+#define REASON_MAX 512
+
+struct client {
+	const char *uri;
+	struct idem_loop *loop;
+	struct idem_store *store;
+	struct idem_keyring *keyring; /* of the URI's key_file, or NULL */
+	bool guest;                   /* the loop is another one's */
+	char reason[REASON_MAX];      /* the last that the store had to say */
+	uint64_t unreadable;          /* cells that a scan found and nobody can read: it is said which */
+};
+
+/* False: said on stderr why not. */
+bool client_open(struct client *client, const char *uri, uint64_t timeout_ms);
+/* On the loop of another one, which is closed after it. */
+bool client_open_beside(struct client *client, const struct client *host, const char *uri,
+                        uint64_t timeout_ms);
+void client_close(struct client *client);
+
+/* Reads the key_file of a URI; *ret_keyring is left as it is if there is none.  False: said on stderr why
+ * not. */
+bool client_read_keyring(const char *uri, struct idem_keyring **ret_keyring);
+
+/*
+ * What is in a cell.  want_payload: also its record, which ends with client_forget().  IDEM_OK, also if
+ * there is none (state IDEM_ABSENT), or what went wrong.
+ */
+int client_look(struct client *client, const struct idem_id *id, bool want_payload, struct idem_io *io);
+/* Writes such a look into *io, which is zeroed; fingerprint: that of the cell, for its record, or NULL. */
+void client_prepare_look(const struct idem_id *id, const struct idem_fingerprint *fingerprint,
+                         struct idem_io *io);
+void client_forget(struct client *client, struct idem_io *io);
+
+/* Writes the cell, if it is as it was seen.  *ret_applied: it was.  write->tag is made here. */
+int client_swap(struct client *client, const struct idem_id *id, const struct idem_cell *seen,
+                struct idem_cell *write, bool *ret_applied);
+
+/* Each cell; until found() says false.  what: "counted", for who waits for the end of it; NULL: it shows by
+ * itself how far it is. */
+int client_scan(struct client *client, const char *what,
+                bool (*found)(void *data, const struct idem_id *id, const struct idem_cell *cell),
+                void *data);
+
+/* The same, page by page: zeroed but for the first two, until it is over. */
+struct client_walk {
+	bool (*found)(void *data, const struct idem_id *id, const struct idem_cell *cell);
+	void *data;
+	struct idem_scan scan;
+	struct client *client;
+	uint64_t count; /* of cells, so far */
+	bool enough, done;
+};
+
+/* The next page: IDEM_OK, or what went wrong; then it may be tried again. */
+int client_walk_on(struct client *client, struct client_walk *walk);
+bool client_walk_is_over(const struct client_walk *walk);
+
+/* Says on stderr how many cells nobody could read.  False: there are none. */
+bool client_tell_unreadable(const struct client *client);
+
+/* Says on stderr why the payload of a cell is still encrypted.  False: it is not. */
+bool client_tell_encrypted(const struct client *client, const struct idem_cell *cell);
+
+/* Says on stderr what a status means for this store. */
+void client_complain(const struct client *client, int status);
+
+#endif

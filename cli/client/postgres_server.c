@@ -1,0 +1,133 @@
+/* A connection to the server of a PostgreSQL store, for what is none of the store's own steps. */
+#include "client/postgres_server.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* What the URI says is the store's to know. */
+#include "stores/options.h"
+#include "stores/postgres/layout.h"
+
+const int postgres_schema_version = SCHEMA_VERSION;
+
+static bool
+fail(struct postgres_server *server, const char *message)
+{
+	size_t len = strcspn(message, "\n");
+
+	(void)snprintf(server->why, sizeof server->why, "%.*s", (int)len, message);
+	return false;
+}
+
+static int
+parse_uri(struct postgres_server *server, const char *uri, struct postgres_uri *ret_parsed)
+{
+	char *own = idem_uri_without_options(uri);
+	int rc = own != NULL ? idem_postgres_uri_parse(ret_parsed, own, server->why, sizeof server->why)
+	                     : IDEM_E_NOMEM;
+
+	free(own);
+	return rc;
+}
+
+bool
+postgres_server_schema(struct postgres_server *server, const char *uri)
+{
+	struct postgres_uri parsed;
+	int rc;
+
+	*server = (struct postgres_server){0};
+	rc = parse_uri(server, uri, &parsed);
+	if (rc != IDEM_OK)
+		return server->why[0] != '\0' ? false : fail(server, idem_strerror(rc));
+	(void)snprintf(server->schema, sizeof server->schema, "%s", parsed.schema);
+	idem_postgres_uri_free(&parsed);
+	return true;
+}
+
+bool
+postgres_server_connect(struct postgres_server *server, const char *uri, uint64_t timeout_ms)
+{
+	struct postgres_uri parsed;
+	struct reached reached;
+
+	if (!postgres_server_schema(server, uri))
+		return false;
+	if (parse_uri(server, uri, &parsed) != IDEM_OK)
+		return false;
+	idem_postgres_reach(parsed.conninfo, timeout_ms, &reached);
+	idem_postgres_uri_free(&parsed);
+	server->connection = reached.conn;
+	server->rival = reached.rival;
+	return reached.conn != NULL ? true : fail(server, reached.why);
+}
+
+void
+postgres_server_close(struct postgres_server *server)
+{
+	PQfinish(server->connection);
+	server->connection = NULL;
+}
+
+PGresult *
+postgres_server_ask(struct postgres_server *server, const char *statement)
+{
+	PGresult *result = PQexec(server->connection, statement);
+
+	if (PQresultStatus(result) == PGRES_TUPLES_OK)
+		return result;
+	(void)fail(server, PQerrorMessage(server->connection));
+	PQclear(result);
+	return NULL;
+}
+
+bool
+postgres_server_run(struct postgres_server *server, const char *statements)
+{
+	PGresult *result = PQexec(server->connection, statements);
+	bool done = PQresultStatus(result) == PGRES_COMMAND_OK;
+
+	if (!done)
+		(void)fail(server, PQerrorMessage(server->connection));
+	PQclear(result);
+	return done;
+}
+
+static enum schema_is
+ask_version(struct postgres_server *server, int *ret_version)
+{
+	char statement[128];
+	PGresult *result;
+
+	/* A schema's name needs no quotes here: the URI takes no other. */
+	(void)snprintf(statement, sizeof statement, "SELECT %s.schema_version()", server->schema);
+	result = postgres_server_ask(server, statement);
+	if (result == NULL)
+		return SCHEMA_UNKNOWN;
+	*ret_version = (int)strtol(PQgetvalue(result, 0, 0), NULL, 10);
+	PQclear(result);
+	return SCHEMA_THERE;
+}
+
+enum schema_is
+postgres_server_look(struct postgres_server *server, int *ret_version)
+{
+	enum schema_is is = SCHEMA_MISSING;
+	char statement[320];
+	PGresult *result;
+
+	/* The catalogue may be read by everybody. */
+	(void)snprintf(statement, sizeof statement,
+	               "SELECT EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
+	               "AND p.proname = 'schema_version' AND p.pronargs = 0) "
+	               "FROM pg_namespace n WHERE n.nspname = '%s'",
+	               server->schema);
+	result = postgres_server_ask(server, statement);
+	if (result == NULL)
+		return SCHEMA_UNKNOWN;
+	if (PQntuples(result) > 0)
+		is = PQgetvalue(result, 0, 0)[0] == 't' ? SCHEMA_THERE : SCHEMA_FOREIGN;
+	PQclear(result);
+	return is == SCHEMA_THERE ? ask_version(server, ret_version) : is;
+}

@@ -1,0 +1,411 @@
+/*
+ * Cells on their way from one store to another.
+ *
+ * A cell takes three steps: is it there, what is it now, and the write, which is a comparison too.  So
+ * nothing that somebody else wrote meanwhile is written over.  Its tag goes with it: a second run knows by
+ * the tag what is there, and an owner that goes on at the other store is still the owner.
+ */
+#include "client/transfer.h"
+
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/message.h"
+#include "io/show.h"
+
+/* At least so many are found before they are carried: a page of Redis can be small. */
+#define BATCH_MIN 1024
+/* So many are on their way at once, if they are small: a store commits many of them together. */
+#define IN_FLIGHT 256
+#define PAYLOADS_MAX ((size_t)64 << 20)
+/* Longer than a store needs to say that something takes too long. */
+#define PATIENCE_MS 60000
+
+enum stage { STAGE_LOOK, STAGE_READ, STAGE_WRITE, STAGE_OVER };
+
+struct item {
+	struct idem_id id;
+	struct idem_cell cell; /* as it was found */
+	struct idem_io from, to;
+	struct transfer *transfer;
+	enum stage stage;
+	bool pending, read; /* read: from is to be released */
+	uint64_t *success;  /* what is counted when it is written */
+};
+
+struct transfer {
+	struct client *from, *to;
+	const struct transfer_options *options;
+	struct transfer_counts *counts;
+	struct item *items;
+	size_t count, cap, started, in_flight, payloads;
+	struct client *culprit; /* of status */
+	int status;
+	bool wake, failed;
+};
+
+/* ---- what to do ---- */
+
+/* The last bytes of a tag count its owner's writes, the lowest first, from anywhere on and round. */
+static uint32_t
+writes_of(const struct idem_tag *tag)
+{
+	uint32_t count = 0;
+
+	for (size_t i = IDEM_TAG_LEN; i-- > IDEM_TAG_OWNER_LEN;)
+		count = count << 8 | tag->b[i];
+	return count;
+}
+
+static bool
+is_newer(const struct idem_tag *tag, const struct idem_tag *than)
+{
+	uint32_t ahead = writes_of(tag) - writes_of(than);
+
+	return ahead != 0 && ahead <= UINT32_MAX / 2;
+}
+
+static bool
+is_same(const struct idem_tag *a, const struct idem_tag *b)
+{
+	return memcmp(a->b, b->b, IDEM_TAG_LEN) == 0;
+}
+
+static void
+say_id(const struct idem_id *id, const char *what)
+{
+	char text[IDEM_ID_TEXT_LEN];
+
+	idem_id_text(id, text);
+	say("%s: %s", text, what);
+}
+
+/* Of what is there already: is it to be written over, and as what is that counted?  NULL: it stays. */
+static uint64_t *
+judge(const struct item *item, const struct idem_cell *there)
+{
+	const struct transfer_options *options = item->transfer->options;
+	struct transfer_counts *counts = item->transfer->counts;
+
+	if (there->state == IDEM_ABSENT)
+		return &counts->copied;
+	if (idem_tag_same_owner(&item->cell.tag, &there->tag)) {
+		if (is_newer(&item->cell.tag, &there->tag))
+			return &counts->updated;
+		counts->present++;
+		return NULL;
+	}
+	if (options->replace)
+		return &counts->replaced;
+	say_id(&item->id, "another one is there, and stays");
+	counts->conflicts++;
+	return NULL;
+}
+
+static enum stage
+after_look(struct item *item)
+{
+	const struct idem_cell *there = &item->to.seen;
+
+	item->success = judge(item, there);
+	if (item->success == NULL)
+		return STAGE_OVER;
+	if (item->transfer->options->dry_run) {
+		++*item->success;
+		return STAGE_OVER;
+	}
+	return STAGE_READ;
+}
+
+static enum stage
+after_read(struct item *item)
+{
+	const struct idem_cell *seen = &item->from.seen;
+
+	if (seen->state == IDEM_ABSENT || seen->retain_ms <= seen->age_ms)
+		return STAGE_OVER; /* it has gone, and so it is at both */
+	/* Of another one the response may not be seen, and what is there was not compared with it. */
+	if (!is_same(&seen->tag, &item->cell.tag)) {
+		item->transfer->counts->changed++;
+		return STAGE_OVER;
+	}
+	return STAGE_WRITE;
+}
+
+static enum stage
+after_write(struct item *item)
+{
+	if (item->to.applied && item->transfer->to->keyring != NULL &&
+	    idem_payload_key_name(item->from.seen.payload) != NULL)
+		item->transfer->counts->undecrypted++;
+	if (item->to.applied)
+		++*item->success;
+	else if (is_same(&item->to.seen.tag, &item->cell.tag))
+		item->transfer->counts->present++; /* it was found twice */
+	else
+		item->transfer->counts->changed++;
+	return STAGE_OVER;
+}
+
+/* ---- how ---- */
+
+static void stepped_from(struct idem_io *io);
+static void stepped_to(struct idem_io *io);
+
+static void
+ask(struct idem_io *io, const struct item *item, bool want_payload)
+{
+	*io = (struct idem_io){0};
+	client_prepare_look(&item->id, want_payload ? &item->cell.fingerprint : NULL, io);
+}
+
+static void
+prepare_write(struct item *item)
+{
+	const struct idem_cell *seen = &item->from.seen;
+	struct idem_tag expect = {{0}};
+
+	if (item->to.seen.state != IDEM_ABSENT)
+		expect = item->to.seen.tag;
+	item->to = (struct idem_io){.id = item->id, .expect = expect, .write = *seen};
+	item->to.write.retain_ms = seen->retain_ms - seen->age_ms;
+	item->to.write.lease_ms = show_lease_left_ms(seen);
+	item->to.write.age_ms = 0;
+}
+
+static struct client *
+client_of(const struct item *item)
+{
+	return item->stage == STAGE_READ ? item->transfer->from : item->transfer->to;
+}
+
+static struct idem_io *
+io_of(struct item *item)
+{
+	return item->stage == STAGE_READ ? &item->from : &item->to;
+}
+
+static int
+begin(struct item *item)
+{
+	struct idem_store *store = client_of(item)->store;
+	int rc;
+
+	if (item->stage == STAGE_LOOK)
+		ask(&item->to, item, false);
+	else if (item->stage == STAGE_READ)
+		ask(&item->from, item, true);
+	else
+		prepare_write(item);
+	io_of(item)->done = item->stage == STAGE_READ ? stepped_from : stepped_to;
+	rc = store->ops->cas(store, io_of(item));
+	item->pending = rc == IDEM_PENDING;
+	return rc;
+}
+
+static void
+fail(struct item *item, int status)
+{
+	struct transfer *transfer = item->transfer;
+
+	if (item->stage == STAGE_READ && (status == IDEM_E_CORRUPT || status == IDEM_E_VERSION)) {
+		say_id(&item->id, idem_strerror(status));
+		transfer->counts->unreadable++;
+		return;
+	}
+	if (transfer->status == IDEM_OK)
+		transfer->culprit = client_of(item);
+	transfer->status = transfer->status == IDEM_OK ? status : transfer->status;
+}
+
+/* A step has ended. */
+static void
+take(struct item *item)
+{
+	struct idem_io *io = io_of(item);
+	struct idem_store *store = client_of(item)->store;
+	enum stage ended = item->stage;
+
+	if (io->status != IDEM_OK) {
+		fail(item, io->status);
+		item->stage = STAGE_OVER;
+	} else if (ended == STAGE_LOOK) {
+		item->stage = after_look(item);
+	} else {
+		item->stage = ended == STAGE_READ ? after_read(item) : after_write(item);
+	}
+	if (ended == STAGE_READ) {
+		item->read = true; /* its payload is written from there */
+		item->transfer->payloads += io->seen.payload.len;
+	} else {
+		store->ops->release(store, io);
+	}
+}
+
+static void
+finish(struct item *item)
+{
+	struct transfer *transfer = item->transfer;
+
+	if (item->read) {
+		transfer->payloads -= item->from.seen.payload.len;
+		transfer->from->store->ops->release(transfer->from->store, &item->from);
+	}
+	item->read = false;
+	transfer->counts->looked_at++;
+	transfer->in_flight--;
+	transfer->wake = true;
+}
+
+static void
+go_on(struct item *item)
+{
+	while (item->stage != STAGE_OVER && item->transfer->status == IDEM_OK) {
+		if (begin(item) == IDEM_PENDING)
+			return;
+		take(item);
+	}
+	finish(item);
+}
+
+static void
+stepped(struct item *item)
+{
+	item->pending = false;
+	take(item);
+	go_on(item);
+}
+
+static void
+stepped_from(struct idem_io *io)
+{
+	stepped((struct item *)(void *)((char *)io - offsetof(struct item, from)));
+}
+
+static void
+stepped_to(struct idem_io *io)
+{
+	stepped((struct item *)(void *)((char *)io - offsetof(struct item, to)));
+}
+
+/* ---- a load ---- */
+
+static void
+start_some(struct transfer *transfer)
+{
+	while (transfer->started < transfer->count && transfer->in_flight < IN_FLIGHT &&
+	       transfer->payloads < PAYLOADS_MAX && transfer->status == IDEM_OK) {
+		transfer->in_flight++;
+		go_on(&transfer->items[transfer->started++]);
+	}
+}
+
+/* They never answered: what was written of them, the next run finds. */
+static void
+abandon(struct transfer *transfer)
+{
+	for (size_t i = 0; i < transfer->started; i++) {
+		struct item *item = &transfer->items[i];
+		struct idem_store *store = client_of(item)->store;
+
+		if (!item->pending)
+			continue;
+		store->ops->cancel(store, io_of(item));
+		item->pending = false;
+		fail(item, IDEM_E_UNAVAILABLE);
+		finish(item);
+	}
+}
+
+static void
+copy_batch(struct transfer *transfer, struct progress *progress)
+{
+	transfer->started = 0;
+	for (;;) {
+		start_some(transfer);
+		if (transfer->in_flight == 0)
+			return;
+		transfer->wake = false;
+		if (idem_poll_loop_run(transfer->from->loop, &transfer->wake, PATIENCE_MS) != IDEM_OK)
+			abandon(transfer);
+		progress_show(progress, transfer->counts->looked_at);
+	}
+}
+
+static bool
+make_room(struct transfer *transfer)
+{
+	size_t cap = 2 * transfer->cap + BATCH_MIN;
+	struct item *more;
+
+	if (transfer->count < transfer->cap)
+		return true;
+	more = realloc(transfer->items, cap * sizeof *more);
+	if (more == NULL) {
+		say("out of memory");
+		transfer->failed = true;
+		return false;
+	}
+	transfer->items = more;
+	transfer->cap = cap;
+	return true;
+}
+
+/* A store is not to be called while it shows its cells. */
+static bool
+load(void *data, const struct idem_id *id, const struct idem_cell *cell)
+{
+	struct transfer *transfer = data;
+
+	if (!filter_takes(transfer->options->filter, id, cell))
+		return true;
+	if (show_lease_left_ms(cell) > 0 && !transfer->options->running) {
+		transfer->counts->running++;
+		transfer->counts->looked_at++;
+		return true;
+	}
+	if (!make_room(transfer))
+		return false;
+	transfer->items[transfer->count++] = (struct item){.id = *id, .cell = *cell, .transfer = transfer};
+	return true;
+}
+
+/* ---- all ---- */
+
+static int
+copy_page(struct transfer *transfer, struct client_walk *walk, struct progress *progress)
+{
+	int rc = client_walk_on(transfer->from, walk);
+
+	if (rc != IDEM_OK) {
+		client_complain(transfer->from, rc);
+		return rc;
+	}
+	if (transfer->failed)
+		return IDEM_E_NOMEM;
+	if (transfer->count < BATCH_MIN && !client_walk_is_over(walk))
+		return IDEM_OK;
+	copy_batch(transfer, progress);
+	transfer->count = 0;
+	if (transfer->status != IDEM_OK)
+		client_complain(transfer->culprit, transfer->status);
+	return transfer->status;
+}
+
+int
+transfer_run(struct client *from, struct client *to, const struct transfer_options *options,
+             struct progress *progress, struct transfer_counts *ret_counts)
+{
+	struct transfer transfer = {.from = from, .to = to, .options = options, .counts = ret_counts};
+	struct client_walk walk = {.found = load, .data = &transfer};
+	int rc;
+
+	*ret_counts = (struct transfer_counts){0};
+	do
+		rc = copy_page(&transfer, &walk, progress);
+	while (rc == IDEM_OK && !client_walk_is_over(&walk));
+	free(transfer.items);
+	return rc;
+}

@@ -1,0 +1,203 @@
+/* idem verify: is each record whole? */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <idem/lmdb.h>
+
+#include "client/batch.h"
+#include "client/filter.h"
+#include "client/key_census.h"
+#include "commands/command.h"
+#include "io/message.h"
+#include "io/progress.h"
+
+/* At least so many are found before they are read: a page of Redis can be small. */
+#define LOAD 1024
+
+struct arguments {
+	struct store_arguments store;
+};
+
+struct found {
+	struct idem_id id;
+	struct idem_fingerprint fingerprint; /* a record is shown only to who brings it */
+};
+
+struct check {
+	struct client *client;
+	struct key_census census;
+	void *found; /* each a struct found: the store is not to be called while it shows its cells */
+	size_t count, cap;
+	uint64_t keys, responses, faults;
+	int status;
+	struct progress progress;
+	bool failed;
+};
+
+static error_t
+parse(int key, char *argument, struct argp_state *state)
+{
+	struct arguments *arguments = state->input;
+
+	(void)argument;
+	if (key != ARGP_KEY_INIT)
+		return ARGP_ERR_UNKNOWN;
+	state->child_inputs[0] = &arguments->store;
+	return 0;
+}
+
+static const struct argp_child children[] = {{&store_place_argp, 0, NULL, 0}, {0}};
+
+static const struct argp argp = {
+	NULL,
+	parse,
+	"[STORE]",
+	"Reads each record of a store, and says which cannot be read; of an LMDB store every invariant is "
+	"checked "
+	"too. Encrypted responses are decrypted, and counted for each encryption key.\vExits with 1 if "
+	"something is wrong, and 3 if the store cannot be used.",
+	children,
+	NULL,
+	NULL,
+};
+
+static bool
+collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
+{
+	struct check *check = data;
+	struct found *found;
+
+	check->keys++;
+	if (cell->state != IDEM_STORED)
+		return true;
+	found = batch_room(&check->found, &check->cap, check->count, sizeof *found);
+	check->failed = found == NULL;
+	if (found == NULL)
+		return false;
+	*found = (struct found){*id, cell->fingerprint};
+	check->count++;
+	return true;
+}
+
+static void
+complain(struct check *check, const struct idem_id *id, int status)
+{
+	char text[IDEM_ID_TEXT_LEN];
+
+	idem_id_text(id, text);
+	(void)printf("%s  %s\n", text, idem_strerror(status));
+	check->faults++;
+}
+
+static void
+prepare(void *data, size_t number, struct idem_io *io)
+{
+	const struct check *check = data;
+	const struct found *found = (const struct found *)check->found + number;
+
+	client_prepare_look(&found->id, &found->fingerprint, io);
+}
+
+/* One that has gone meanwhile, or is another one by now, is whole: it was written since. */
+static bool
+is_as_found(const struct found *found, const struct idem_cell *seen)
+{
+	return seen->state == IDEM_STORED &&
+	       memcmp(&found->fingerprint, &seen->fingerprint, sizeof found->fingerprint) == 0;
+}
+
+static bool
+ended(void *data, size_t number, const struct idem_io *io)
+{
+	struct check *check = data;
+	const struct found *found = (const struct found *)check->found + number;
+	int rc = io->status;
+
+	if (rc == IDEM_OK && is_as_found(found, &io->seen)) {
+		check->responses++;
+		rc = key_census_add(&check->census, &found->id, &io->seen);
+	}
+	if (rc == IDEM_E_ENCRYPTED)
+		check->faults++; /* told once for each encryption key */
+	else if (rc == IDEM_E_CORRUPT || rc == IDEM_E_VERSION)
+		complain(check, &found->id, rc);
+	else if (rc != IDEM_OK && check->status == IDEM_OK)
+		check->status = rc;
+	return check->status == IDEM_OK;
+}
+
+/* Page by page: a store may have more keys than there is memory. */
+static int
+check_all(struct check *check)
+{
+	const struct batch batch = {&check->census.raw, prepare, ended, check};
+	struct client_walk walk = {.found = collect, .data = check};
+
+	while (check->status == IDEM_OK && !check->failed && !client_walk_is_over(&walk)) {
+		check->status = client_walk_on(check->client, &walk);
+		if (check->count < LOAD && check->status == IDEM_OK && !client_walk_is_over(&walk))
+			continue;
+		batch_run(&batch, check->count);
+		check->count = 0;
+		progress_show(&check->progress, check->keys);
+	}
+	if (check->status != IDEM_OK)
+		client_complain(check->client, check->status);
+	return check->status == IDEM_OK && !check->failed ? EXIT_DONE : EXIT_STORE;
+}
+
+static int
+verify(struct check *check)
+{
+	static const struct filter all;
+	char why[REASON_MAX] = "";
+	uint64_t total;
+	int rc;
+
+	if (strcmp(check->census.raw.store->ops->name, "lmdb") == 0) {
+		progress_begin(&check->progress, "checked", 0);
+		rc = idem_lmdb_verify(check->census.raw.store, progress_told, &check->progress, why,
+		                      sizeof why);
+		progress_end(&check->progress);
+		if (rc != IDEM_OK) {
+			(void)printf("%s%s\n", why,
+			             rc == IDEM_E_CORRUPT ? " — restore it, or begin with an empty directory"
+			                                  : "");
+			return rc == IDEM_E_CORRUPT ? EXIT_NO : EXIT_STORE;
+		}
+	}
+	rc = filter_count(&all, check->client, &total);
+	if (rc != IDEM_OK)
+		return EXIT_STORE;
+	progress_begin(&check->progress, "read", total);
+	rc = check_all(check);
+	progress_end(&check->progress);
+	if (rc != EXIT_DONE)
+		return rc;
+	key_census_print(&check->census);
+	check->faults += check->client->unreadable;
+	(void)printf("%" PRIu64 " keys, %" PRIu64 " responses, %" PRIu64 " cannot be read\n", check->keys,
+	             check->responses, check->faults);
+	return check->faults == 0 ? EXIT_DONE : EXIT_NO;
+}
+
+int
+command_verify(int argc, char **argv)
+{
+	struct arguments arguments = {0};
+	struct client client;
+	struct check check = {.client = &client};
+	int code;
+
+	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0)
+		return EXIT_USAGE;
+	if (!client_open(&client, arguments.store.uri, arguments.store.timeout_ms))
+		return EXIT_STORE;
+	code = key_census_begin(&check.census, &client) ? verify(&check) : EXIT_STORE;
+	key_census_end(&check.census);
+	free(check.found);
+	client_close(&client);
+	return code;
+}

@@ -1,0 +1,46 @@
+/* What is wrong with a store, or could be. */
+#ifndef IDEM_CLI_DOCTOR_H
+#define IDEM_CLI_DOCTOR_H
+
+#include "client/client.h"
+
+struct findings {
+	const char *name; /* of the store, in a configuration; NULL: there is only one */
+	const char *part; /* of the store, as a server is; NULL: it has no parts, or it is of all of them */
+	unsigned problems, unusable;
+};
+
+/* A line each: what was found, and what to do about it. */
+void found_ok(struct findings *findings, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void found_warning(struct findings *findings, const char *cure, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+void found_problem(struct findings *findings, const char *cure, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+/* "1.5 GB". */
+#define SIZE_TEXT_LEN 32
+void size_text(uint64_t bytes, char text[SIZE_TEXT_LEN]);
+/* How far a server's clock is from ours: it does no harm, but explains times in logs. */
+void found_clock(struct findings *findings, int64_t server_ms);
+
+/*
+ * Whatever the store: it is opened, and a cell of its own is written and removed.  False: it cannot be
+ * used, and that was found.  Otherwise it is to be closed.
+ */
+bool doctor_open(struct findings *findings, struct client *client, const char *uri, uint64_t timeout_ms);
+
+/* A store, by its URI. */
+void doctor_store(struct findings *findings, const char *uri, uint64_t timeout_ms);
+void doctor_lmdb(struct findings *findings, const char *uri, uint64_t timeout_ms);
+void doctor_memory(struct findings *findings, const char *uri, uint64_t timeout_ms);
+void doctor_postgres(struct findings *findings, const char *uri, uint64_t timeout_ms);
+void doctor_redis(struct findings *findings, const char *uri, uint64_t timeout_ms);
+
+/* All stores of a configuration. */
+void doctor_nginx(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms);
+
+/* The scopes that a running nginx has warned of: asked of its master process, or of its status page. */
+void doctor_scopes_of_master(struct findings *findings, const char *pid_file);
+void doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeout_ms);
+
+#endif

@@ -1,0 +1,239 @@
+/* idem doctor: an LMDB store, which is a directory. */
+#include <dirent.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <linux/magic.h>
+
+#include <idem/lmdb.h>
+
+#include "doctor/doctor.h"
+#include "io/progress.h"
+
+/* Whose readers hold old pages is known inside alone. */
+#include "stores/lmdb/layout.h"
+
+/* Not in every linux/magic.h. */
+#define SMB_NEW_MAGIC 0xFE534D42u
+#define CIFS_MAGIC 0xFF534D42u
+
+/* ---- the directory ---- */
+
+static void
+check_mode(struct findings *findings, const char *path)
+{
+	struct stat st;
+
+	if (stat(path, &st) != 0)
+		return;
+	if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0)
+		found_warning(findings, "it holds responses, and the owner alone needs it: chmod 700",
+		              "%s has mode %03o", path, st.st_mode & 0777u);
+	else
+		found_ok(findings, "%s is its owner's alone", path);
+}
+
+static void
+check_owner(struct findings *findings, const char *path)
+{
+	static const char *const names[] = {"data.mdb", "lock.mdb", "idem.run"};
+	struct stat directory, st;
+	char name[4200];
+
+	if (stat(path, &directory) != 0)
+		return;
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+		(void)snprintf(name, sizeof name, "%s/%s", path, names[i]);
+		if (stat(name, &st) == 0 && st.st_uid != directory.st_uid) {
+			found_problem(findings, "gateways may be shut out: chown it as its directory",
+			              "%s belongs to uid %u, and its directory to uid %u", name,
+			              (unsigned)st.st_uid, (unsigned)directory.st_uid);
+			return;
+		}
+	}
+	found_ok(findings, "its files belong to the owner of the directory");
+}
+
+static void
+check_kind(struct findings *findings, const char *path)
+{
+	struct statfs fs;
+	unsigned kind;
+
+	if (statfs(path, &fs) != 0) {
+		found_problem(findings, NULL, "%s: %s", path, strerror(errno));
+		return;
+	}
+	kind = (unsigned)fs.f_type;
+	if (kind == NFS_SUPER_MAGIC || kind == SMB_SUPER_MAGIC || kind == SMB_NEW_MAGIC || kind == CIFS_MAGIC)
+		found_warning(findings,
+		              "locks do not work there between machines: use a local disk, or another store",
+		              "%s is on a network file system", path);
+	else if (kind == TMPFS_MAGIC || kind == RAMFS_MAGIC)
+		found_warning(findings, "a reboot forgets every key: use a disk", "%s is in memory", path);
+	else
+		found_ok(findings, "%s is on a local file system", path);
+}
+
+/* ---- room ---- */
+
+static void
+check_disk(struct findings *findings, const char *path, const struct idem_lmdb_usage *usage)
+{
+	char grows[SIZE_TEXT_LEN], has[SIZE_TEXT_LEN], kept[SIZE_TEXT_LEN];
+	struct statvfs fs;
+	uint64_t more = usage->bytes_total > usage->bytes_file ? usage->bytes_total - usage->bytes_file : 0,
+		 left;
+
+	if (statvfs(path, &fs) != 0) {
+		found_problem(findings, NULL, "%s: %s", path, strerror(errno));
+		return;
+	}
+	left = (uint64_t)fs.f_bavail * fs.f_frsize;
+	size_text(more, grows);
+	size_text(left, has);
+	size_text(idem_lmdb_room_kept(usage->bytes_total, (unsigned)sysconf(_SC_PAGESIZE)), kept);
+	if (left < more)
+		found_warning(findings, "make room, or give a smaller size",
+		              "data.mdb may grow by %s, and its disk has %s: new keys are refused when "
+		              "less than %s are free",
+		              grows, has, kept);
+	else
+		found_ok(findings, "data.mdb may grow by %s, and its disk has %s", grows, has);
+}
+
+static void
+check_room(struct findings *findings, const struct idem_lmdb_usage *usage)
+{
+	uint64_t percent = usage->bytes_total > 0 ? usage->bytes_used * 100 / usage->bytes_total : 100;
+
+	if (percent >= 93)
+		found_problem(findings, "give it a larger size and reload",
+		              "it is full: new keys are refused (%" PRIu64 "%% used)", percent);
+	else if (percent >= 75)
+		found_warning(findings, "give it a larger size soon", "%" PRIu64 "%% of it is used", percent);
+	else
+		found_ok(findings, "%" PRIu64 "%% of it is used", percent);
+}
+
+/* ---- inside ---- */
+
+static int
+look_at_readers(struct lmdb_store *store, MDB_txn *txn, void *data)
+{
+	(void)store;
+	return mdb_env_info(mdb_txn_env(txn), data) == 0 ? IDEM_OK : IDEM_E_UNAVAILABLE;
+}
+
+/* Slots are taken once for each thread that reads, and given back when its process ends in order. */
+static void
+check_readers(struct findings *findings, struct client *client)
+{
+	MDB_envinfo info;
+	int rc =
+		idem_lmdb_read((struct lmdb_store *)idem_store_unwrap(client->store), look_at_readers, &info);
+
+	if (rc != IDEM_OK)
+		found_problem(findings, NULL, "its readers cannot be counted: %s", idem_strerror(rc));
+	else if (info.me_numreaders / 4 * 5 >= info.me_maxreaders)
+		found_warning(findings, "more processes than that cannot read: use fewer workers",
+		              "%u of %u slots for readers are taken", info.me_numreaders, info.me_maxreaders);
+	else
+		found_ok(findings, "%u of %u slots for readers are taken", info.me_numreaders,
+		         info.me_maxreaders);
+}
+
+/* Another store in the same directory as this one.  False: there is none. */
+static bool
+find_neighbour(const char *path, char name[4200])
+{
+	char above[4100];
+	struct stat ours, other, file;
+	struct dirent *entry;
+	DIR *directory;
+	bool found = false;
+
+	(void)snprintf(above, sizeof above, "%s/..", path);
+	directory = stat(path, &ours) == 0 ? opendir(above) : NULL;
+	if (directory == NULL)
+		return false;
+	while (!found && (entry = readdir(directory)) != NULL) {
+		(void)snprintf(name, 4200, "%s/idem.run", entry->d_name);
+		if (entry->d_name[0] == '.' || fstatat(dirfd(directory), name, &file, 0) != 0)
+			continue;
+		(void)snprintf(name, 4200, "%s", entry->d_name);
+		found = fstatat(dirfd(directory), name, &other, 0) == 0 && other.st_ino != ours.st_ino;
+	}
+	(void)closedir(directory);
+	return found;
+}
+
+/* A wrong path looks just like a new store. */
+static void
+check_emptiness(struct findings *findings, const char *path)
+{
+	char name[4200];
+
+	if (find_neighbour(path, name))
+		found_warning(findings, "if you expected keys in it, correct the path",
+		              "it is empty, and beside it is another store, \"%s\"", name);
+	else
+		found_ok(findings,
+		         "it is empty, as a new store is; if you expected keys in it, correct the path");
+}
+
+static void
+check_inside(struct findings *findings, struct client *client, const char *path)
+{
+	struct idem_lmdb_usage usage;
+	struct progress progress;
+	char why[REASON_MAX] = "";
+	int rc = idem_lmdb_usage(idem_store_unwrap(client->store), &usage);
+
+	if (rc != IDEM_OK) {
+		found_problem(findings, NULL, "its size cannot be read: %s", idem_strerror(rc));
+		return;
+	}
+	check_room(findings, &usage);
+	check_disk(findings, path, &usage);
+	check_readers(findings, client);
+	if (usage.cells == 0)
+		check_emptiness(findings, path);
+	progress_begin(&progress, "checked", 0);
+	rc = idem_lmdb_verify(idem_store_unwrap(client->store), progress_told, &progress, why, sizeof why);
+	progress_end(&progress);
+	if (rc == IDEM_OK)
+		found_ok(findings, "%" PRIu64 " keys are kept, and every checksum is right", usage.cells);
+	else
+		found_problem(findings, "restore it, or begin with an empty directory", "%s",
+		              why[0] != '\0' ? why : idem_strerror(rc));
+}
+
+void
+doctor_lmdb(struct findings *findings, const char *uri, uint64_t timeout_ms)
+{
+	const char *rest = strchr(uri, ':') + 1;
+	struct client client;
+	char path[4096];
+
+	(void)snprintf(path, sizeof path, "%.*s", (int)strcspn(rest, "?"), rest);
+	if (access(path, F_OK) != 0) {
+		findings->unusable++;
+		found_problem(findings, "idem init STORE makes it", "%s: %s", path, strerror(errno));
+		return;
+	}
+	/* First: with the files of another one it cannot even be opened. */
+	check_mode(findings, path);
+	check_owner(findings, path);
+	check_kind(findings, path);
+	if (!doctor_open(findings, &client, uri, timeout_ms))
+		return;
+	check_inside(findings, &client, path);
+	client_close(&client);
+}

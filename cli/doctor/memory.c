@@ -1,0 +1,66 @@
+/* idem doctor: a memory store, of which nothing but its line in the configuration can be seen from here. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <idem/memory.h>
+
+#include "client/key_census.h"
+#include "doctor/doctor.h"
+
+/* "8m", as nginx has it.  False: it is no size. */
+static bool
+read_size(const char *text, uint64_t *ret_bytes)
+{
+	static const char units[] = "kmg";
+	char *end;
+	uint64_t bytes = strtoull(text, &end, 10);
+	const char *unit = *end != '\0' && *end != '&' ? strchr(units, *end | 0x20) : NULL;
+
+	if (end == text || (unit == NULL && *end != '\0' && *end != '&'))
+		return false;
+	*ret_bytes = unit != NULL ? bytes << (10 * (unit - units + 1)) : bytes;
+	return true;
+}
+
+static void
+check_key_file(struct findings *findings, const char *uri)
+{
+	struct idem_keyring *keyring = NULL;
+
+	if (client_read_keyring(uri, &keyring)) {
+		doctor_keyring(findings, keyring);
+	} else {
+		findings->unusable++;
+		found_problem(findings, NULL, "key_file cannot be used, as was said");
+	}
+	idem_keyring_free(keyring);
+}
+
+void
+doctor_memory(struct findings *findings, const char *uri, uint64_t timeout_ms)
+{
+	const char *size = strstr(uri, "size=");
+	char wants[SIZE_TEXT_LEN], has[SIZE_TEXT_LEN];
+	struct idem_memory_room room;
+	uint64_t bytes = 0;
+
+	(void)timeout_ms;
+	check_key_file(findings, uri);
+	idem_memory_room(&room);
+	size_text(room.bytes_total, has);
+	if (size != NULL && !read_size(size + strlen("size="), &bytes)) {
+		found_problem(findings, "8m and 1g are sizes", "\"%s\" has no good size", uri);
+		return;
+	}
+	size_text(bytes, wants);
+	if (bytes > room.bytes_total)
+		found_problem(findings, "nginx will not start: give it a smaller size",
+		              "the memory store wants %s, and the machine has %s", wants, has);
+	else if (bytes > room.bytes_total / 2)
+		found_warning(findings, "all of it is taken at once: leave room for the rest",
+		              "the memory store wants %s, and the machine has %s", wants, has);
+	else
+		found_ok(findings,
+		         "the machine has the memory of a memory store; how full it is nginx alone can tell");
+}

@@ -1,0 +1,218 @@
+/* idem doctor: all stores of a configuration, as nginx itself reads it. */
+#define _GNU_SOURCE /* asprintf() */
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "doctor/doctor.h"
+
+/* ---- nginx -T ---- */
+
+static void
+become_nginx(const char *nginx, const char *path, int out, int errors)
+{
+	if (dup2(out, STDOUT_FILENO) != -1 && dup2(errors, STDERR_FILENO) != -1)
+		(void)execlp(nginx, nginx, "-T", "-q", "-c", path, (char *)NULL);
+	(void)dprintf(STDERR_FILENO, "nginx: [emerg] %s: %s\n", nginx, strerror(errno));
+	_exit(127);
+}
+
+/* Its dump and what it says go to files, of which none has to be read while it runs.  -1: it did not run. */
+static int
+run_nginx(const char *nginx, const char *path, FILE *out, FILE *errors)
+{
+	int status;
+	pid_t child = fork();
+
+	if (child == 0)
+		become_nginx(nginx, path, fileno(out), fileno(errors));
+	if (child == -1 || waitpid(child, &status, 0) == -1)
+		return -1;
+	return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+/* ---- what it says ---- */
+
+/* Who is not root may be refused what nginx is not: its pid file, its logs, its keys for TLS. */
+static const char *
+cure_of(const char *error)
+{
+	if (geteuid() != 0 && strstr(error, "(13: Permission denied)") != NULL)
+		return "run this as root, as nginx is started, or give a store's URI";
+	return "nginx will not start with it";
+}
+
+static void
+take_errors(struct findings *findings, FILE *errors)
+{
+	char line[1024];
+
+	rewind(errors);
+	while (fgets(line, sizeof line, errors) != NULL) {
+		line[strcspn(line, "\n")] = '\0';
+		if (strstr(line, "[emerg]") != NULL)
+			found_problem(findings, cure_of(line), "%s", line);
+		else if (strstr(line, "[warn]") != NULL)
+			found_warning(findings, NULL, "%s", line);
+	}
+}
+
+/* The next word, without its quotes; NULL: there is none before the ";". */
+static char *
+next_word(char **at)
+{
+	char *from = *at + strspn(*at, " \t"), *to;
+	char quote = *from == '"' || *from == '\'' ? *from++ : '\0';
+	char *word = from;
+
+	if (*from == '\0' || *from == ';')
+		return NULL;
+	for (to = from; *from != '\0'; from++) {
+		if (quote != '\0' ? *from == quote : *from == ';' || isspace((unsigned char)*from))
+			break;
+		if (*from == '\\' && from[1] != '\0')
+			from++;
+		*to++ = *from;
+	}
+	*at = quote != '\0' && *from != '\0' ? from + 1 : from;
+	if (quote == '\0' && *from != '\0' && *from != ';')
+		*at = from + 1;
+	*to = '\0';
+	return word;
+}
+
+/* rest: the words behind the URI, of which "key_file=FILE" becomes a part of it. */
+static void
+take_store(struct findings *findings, const char *uri, char *rest, uint64_t timeout_ms)
+{
+	static const char option[] = "key_file=";
+	char *word, *whole;
+
+	do
+		word = next_word(&rest);
+	while (word != NULL && strncmp(word, option, strlen(option)) != 0);
+	if (word == NULL) {
+		doctor_store(findings, uri, timeout_ms);
+	} else if (asprintf(&whole, "%s%c%s", uri, strchr(uri, '?') != NULL ? '&' : '?', word) == -1) {
+		found_problem(findings, NULL, "out of memory");
+	} else {
+		doctor_store(findings, whole, timeout_ms);
+		free(whole);
+	}
+}
+
+/* "idempotency_store NAME URI ...;" */
+static bool
+take_line(struct findings *findings, char *line, uint64_t timeout_ms)
+{
+	static const char directive[] = "idempotency_store";
+	char *at = line + strspn(line, " \t"), *name, *uri;
+
+	if (strncmp(at, directive, strlen(directive)) != 0 || !isspace((unsigned char)at[strlen(directive)]))
+		return false;
+	at += strlen(directive);
+	name = next_word(&at);
+	uri = name != NULL ? next_word(&at) : NULL;
+	if (uri == NULL)
+		return false;
+	findings->name = name;
+	take_store(findings, uri, at, timeout_ms);
+	findings->name = NULL;
+	return true;
+}
+
+static void
+take_dump(struct findings *findings, FILE *out, uint64_t timeout_ms)
+{
+	size_t cap = 0;
+	char *line = NULL;
+	unsigned stores = 0;
+
+	rewind(out);
+	while (getline(&line, &cap, out) != -1)
+		stores += take_line(findings, line, timeout_ms);
+	free(line);
+	if (stores == 0)
+		found_problem(findings, "declare one: idempotency_store NAME URI;", "no store is declared");
+}
+
+/* "pid FILE;" leads to the nginx that runs with this configuration. */
+static void
+take_scopes(struct findings *findings, FILE *out)
+{
+	size_t cap = 0;
+	char *line = NULL;
+	const char *pid_file = NULL;
+
+	rewind(out);
+	while (pid_file == NULL && getline(&line, &cap, out) != -1) {
+		char *at = line;
+		const char *name = next_word(&at);
+
+		if (name != NULL && strcmp(name, "pid") == 0)
+			pid_file = next_word(&at);
+	}
+	if (pid_file != NULL && pid_file[0] == '/')
+		doctor_scopes_of_master(findings, pid_file);
+	else
+		found_warning(findings, "give the URL of its status page",
+		              "no line \"pid /PATH;\" leads to the running nginx, so its scopes were not "
+		              "looked at");
+	free(line);
+}
+
+/* ---- all ---- */
+
+static void
+look(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms, FILE *out,
+     FILE *errors)
+{
+	int code = run_nginx(nginx, path, out, errors);
+
+	take_errors(findings, errors);
+	if (code == 0) {
+		found_ok(findings, "nginx takes %s", path);
+		take_scopes(findings, out);
+		take_dump(findings, out, timeout_ms);
+	} else {
+		findings->unusable++;
+		found_problem(findings, "run nginx -t; --nginx says which nginx", "%s -T -c %s failed", nginx,
+		              path);
+	}
+}
+
+/* nginx takes a relative path for one below its own prefix. */
+static void
+look_at_path(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms, FILE *out,
+             FILE *errors)
+{
+	char *whole = realpath(path, NULL);
+
+	if (whole != NULL) {
+		look(findings, nginx, whole, timeout_ms, out, errors);
+	} else {
+		findings->unusable++;
+		found_problem(findings, "give a store's URI, or the path of an nginx.conf", "%s: %s", path,
+		              strerror(errno));
+	}
+	free(whole);
+}
+
+void
+doctor_nginx(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms)
+{
+	FILE *out = tmpfile(), *errors = tmpfile();
+
+	if (out == NULL || errors == NULL)
+		found_problem(findings, NULL, "no temporary file can be made: %s", strerror(errno));
+	else
+		look_at_path(findings, nginx, path, timeout_ms, out, errors);
+	if (out != NULL)
+		(void)fclose(out);
+	if (errors != NULL)
+		(void)fclose(errors);
+}

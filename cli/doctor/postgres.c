@@ -1,0 +1,186 @@
+/* idem doctor: a PostgreSQL store. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/postgres_server.h"
+#include "doctor/doctor.h"
+
+/* What the server answers, as one text; "" if it is NULL.  False, found: it does not. */
+static bool
+ask(struct findings *findings, struct postgres_server *server, const char *statement, char *text, size_t cap)
+{
+	PGresult *result = postgres_server_ask(server, statement);
+
+	if (result == NULL) {
+		found_problem(findings, NULL, "it does not answer: %s", server->why);
+		return false;
+	}
+	(void)snprintf(text, cap, "%s", PQgetvalue(result, 0, 0));
+	PQclear(result);
+	return true;
+}
+
+static void
+check_version(struct findings *findings, struct postgres_server *server)
+{
+	int version = PQserverVersion(server->connection);
+
+	if (version < 150000)
+		found_problem(findings, "the store needs 15 or newer", "it is PostgreSQL %d",
+		              version / 10000);
+	else
+		found_ok(findings, "it is PostgreSQL %d.%d", version / 10000, version % 10000);
+}
+
+/* False: there is no store to look into. */
+static bool
+check_schema(struct findings *findings, struct postgres_server *server)
+{
+	int version = 0;
+	enum schema_is is = postgres_server_look(server, &version);
+
+	if (is == SCHEMA_THERE && version == postgres_schema_version)
+		found_ok(findings, "the schema \"%s\" is of version %d", server->schema, version);
+	else if (is == SCHEMA_THERE)
+		found_problem(findings,
+		              version < postgres_schema_version
+		                      ? "idem init STORE --upgrade brings it up to date"
+		                      : "it is newer: use the Idem that made it",
+		              "the schema \"%s\" is of version %d, not %d", server->schema, version,
+		              postgres_schema_version);
+	else if (is == SCHEMA_UNKNOWN)
+		found_problem(findings, "idem init STORE --role ROLE gives it the rights", "%s", server->why);
+	else
+		found_problem(findings,
+		              "idem init STORE makes it, with another ?schema=NAME if that one is taken",
+		              "the schema \"%s\" is %s", server->schema,
+		              is == SCHEMA_MISSING ? "missing" : "not Idem's");
+	return is == SCHEMA_THERE && version == postgres_schema_version;
+}
+
+static void
+check_setting(struct findings *findings, struct postgres_server *server, const char *name, const char *cost)
+{
+	char statement[64], value[64];
+
+	(void)snprintf(statement, sizeof statement, "SHOW %s", name);
+	if (!ask(findings, server, statement, value, sizeof value))
+		return;
+	if (strcmp(value, "off") == 0)
+		found_problem(findings, cost, "%s is off", name);
+	else
+		found_ok(findings, "%s is %s", name, value);
+}
+
+static void
+check_standbys(struct findings *findings, struct postgres_server *server)
+{
+	char count[24], names[256];
+
+	/* How many there are, everybody may see. */
+	if (!ask(findings, server, "SELECT count(*) FROM pg_stat_replication", count, sizeof count) ||
+	    !ask(findings, server, "SHOW synchronous_standby_names", names, sizeof names))
+		return;
+	if (strcmp(count, "0") == 0 && names[0] != '\0')
+		found_problem(findings, "bring a standby back, or every key waits until it times out",
+		              "synchronous_standby_names is \"%s\", and no standby is connected", names);
+	else if (strcmp(count, "0") != 0 && names[0] == '\0')
+		found_warning(
+			findings,
+			"one that is promoted lacks what was committed last: set synchronous_standby_names",
+			"%s standbys follow, and no commit waits for them", count);
+	else
+		found_ok(findings, "%s standbys follow%s", count,
+		         names[0] != '\0' ? ", and commits wait for them" : "");
+}
+
+static void
+check_user(struct findings *findings, struct postgres_server *server)
+{
+	char super[8];
+
+	if (!ask(findings, server, "SELECT rolsuper FROM pg_roles WHERE rolname = current_user", super,
+	         sizeof super))
+		return;
+	if (super[0] == 't')
+		found_warning(findings, "gateways need no such role: idem init STORE --role ROLE",
+		              "the role of this URI is a superuser");
+	else
+		found_ok(findings, "the role of this URI is no superuser");
+}
+
+/* Gateways may not read the table; somebody who may is told how much there is. */
+static void
+check_sweep(struct findings *findings, struct postgres_server *server)
+{
+	char statement[256], text[24];
+
+	(void)snprintf(statement, sizeof statement, "SELECT has_table_privilege('%s.cells', 'SELECT')",
+	               server->schema);
+	if (!ask(findings, server, statement, text, sizeof text) || text[0] != 't')
+		return;
+	(void)snprintf(
+		statement, sizeof statement,
+		"SELECT count(*) FROM %s.cells WHERE expires < clock_timestamp() - interval '10 minutes'",
+		server->schema);
+	if (!ask(findings, server, statement, text, sizeof text))
+		return;
+	if (strtoull(text, NULL, 10) > 10000)
+		found_warning(findings,
+		              "gateways sweep while they run: is one running, and does its log complain?",
+		              "%s rows are over for more than 10 minutes, and not removed", text);
+	else
+		found_ok(findings, "%s rows are over for more than 10 minutes", text);
+}
+
+static void
+check_clock(struct findings *findings, struct postgres_server *server)
+{
+	char text[32];
+
+	if (ask(findings, server, "SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint", text,
+	        sizeof text))
+		found_clock(findings, strtoll(text, NULL, 10));
+}
+
+static void
+check_server(struct findings *findings, struct postgres_server *server)
+{
+	check_setting(findings, server, "fsync",
+	              "a crash of the machine loses or damages everything: set it to on");
+	check_setting(findings, server, "full_page_writes",
+	              "a crash of the machine can damage pages: set it to on");
+	if (server->rival)
+		found_problem(
+			findings,
+			"stop it, or make it a standby: a gateway that reaches it alone executes keys again",
+			"%s", "another host of the URI is an old primary, and takes writes");
+	check_standbys(findings, server);
+	check_user(findings, server);
+	check_sweep(findings, server);
+	check_clock(findings, server);
+}
+
+void
+doctor_postgres(struct findings *findings, const char *uri, uint64_t timeout_ms)
+{
+	struct postgres_server server;
+	struct client client;
+
+	if (!postgres_server_connect(&server, uri, timeout_ms)) {
+		findings->unusable++;
+		found_problem(findings, "bring it back, or correct the URI: its keys are refused", "%s",
+		              server.why);
+		return;
+	}
+	check_version(findings, &server);
+	if (!check_schema(findings, &server)) {
+		findings->unusable++;
+	} else if (doctor_open(findings, &client, uri, timeout_ms)) {
+		client_close(&client);
+		check_server(findings, &server);
+	}
+	postgres_server_close(&server);
+}

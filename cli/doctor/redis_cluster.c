@@ -1,0 +1,104 @@
+/* idem doctor: the nodes of a Redis cluster. */
+#include <stdio.h>
+#include <string.h>
+
+#include "doctor/redis.h"
+
+static void
+check_state(struct findings *findings, struct redis_server *node)
+{
+	static const char *const words[] = {"CLUSTER", "INFO", NULL};
+	redisReply *reply = redis_server_ask(node, words);
+	char state[REDIS_VALUE_MAX] = "unknown";
+
+	if (reply != NULL && reply->type == REDIS_REPLY_STRING)
+		(void)doctor_redis_field(reply->str, "cluster_state", state);
+	if (strcmp(state, "ok") == 0)
+		found_ok(findings, "the cluster has a master for every slot");
+	else
+		found_problem(findings, "see redis-cli --cluster check: keys are refused",
+		              "the state of the cluster is %s", state);
+	freeReplyObject(reply);
+}
+
+/* The next word of a line; NULL: there is none. */
+static char *
+next_word(char **line)
+{
+	char *word = *line;
+
+	if (word == NULL || *word == '\0')
+		return NULL;
+	*line = strchr(word, ' ');
+	if (*line != NULL)
+		*(*line)++ = '\0';
+	return word;
+}
+
+/* "HOST:PORT@BUS[,NAME]"; where HOST is empty, it is that of the node that was asked. */
+static bool
+read_address(char *text, const struct address *asked, struct address *ret)
+{
+	text[strcspn(text, "@,")] = '\0';
+	if (text[0] == ':') {
+		char whole[HOST_MAX + 16];
+
+		(void)snprintf(whole, sizeof whole, "%s%s", asked->host, text);
+		return idem_redis_address_parse_last(ret, whole);
+	}
+	return idem_redis_address_parse_last(ret, text);
+}
+
+/* "ID ADDRESS FLAGS ..." */
+static void
+look_at(struct findings *findings, const struct redis_access *access, const struct address *asked, char *line)
+{
+	char *id = next_word(&line), *where = next_word(&line), *flags = next_word(&line);
+	struct address address;
+
+	if (flags == NULL)
+		return;
+	if (strstr(flags, "noaddr") != NULL || !read_address(where, asked, &address))
+		found_warning(findings, "let the others forget it: CLUSTER FORGET",
+		              "the node %s has no address", id);
+	else
+		doctor_redis_server(findings, access, &address,
+		                    strstr(flags, "master") != NULL ? PART_MASTER : PART_REPLICA);
+}
+
+static void
+look_at_all(struct findings *findings, const struct redis_access *access, const struct address *asked,
+            struct redis_server *node)
+{
+	static const char *const words[] = {"CLUSTER", "NODES", NULL};
+	redisReply *reply = redis_server_ask(node, words);
+	char *line, *rest;
+
+	check_state(findings, node);
+	if (reply == NULL || reply->type != REDIS_REPLY_STRING)
+		found_warning(findings, "grant the user +cluster", "its nodes cannot be asked for: %s",
+		              node->why);
+	else
+		for (line = strtok_r(reply->str, "\r\n", &rest); line != NULL;
+		     line = strtok_r(NULL, "\r\n", &rest))
+			look_at(findings, access, asked, line);
+	freeReplyObject(reply);
+}
+
+/* Any node that answers knows the others. */
+void
+doctor_redis_cluster(struct findings *findings, const struct redis_access *access)
+{
+	for (size_t i = 0; i < access->uri.count; i++) {
+		const struct address *address = &access->uri.addresses[i];
+		struct redis_server node;
+
+		if (redis_server_connect(&node, access, address, false)) {
+			look_at_all(findings, access, address, &node);
+			redis_server_close(&node);
+			return;
+		}
+		found_warning(findings, "bring it back, or take it out of the URI",
+		              "%s:%u cannot be asked: %s", address->host, address->port, node.why);
+	}
+}

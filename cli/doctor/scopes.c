@@ -1,0 +1,176 @@
+/* idem doctor: the scopes that a running nginx has warned of. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <jansson.h>
+#include <openssl/err.h>
+#include <openssl/http.h>
+
+#include "doctor/doctor.h"
+
+#define ALL_WELL "the running nginx has warned of no scope"
+#define STATUS_MAX_BYTES ((size_t)16 << 20)
+
+static void
+take_warning(struct findings *findings, json_t *warning)
+{
+	const char *server, *location, *problem, *cure;
+
+	if (json_unpack(warning, "{s:s, s:s, s:s, s:s}", "server", &server, "location", &location, "problem",
+	                &problem, "cure", &cure) == 0)
+		found_problem(findings, cure,
+		              "the scope of location \"%s\" of server \"%s\" will not hold: %s", location,
+		              server, problem);
+	else
+		found_problem(findings, "see its error log",
+		              "nginx has a warning that this idem cannot read");
+}
+
+/* ---- from the master process ---- */
+
+/* 0: errno says why. */
+static long
+read_pid(const char *path)
+{
+	char line[32];
+	FILE *file = fopen(path, "r");
+	long pid;
+
+	if (file == NULL)
+		return 0;
+	pid = fgets(line, sizeof line, file) != NULL ? strtol(line, NULL, 10) : 0;
+	(void)fclose(file);
+	errno = ENOENT; /* "nginx -T" leaves an empty file */
+	return pid;
+}
+
+/* The memfd of nginx/ngx_http_idempotency_scope_warnings.c.  -1: errno says why. */
+static int
+open_warnings(long pid)
+{
+	static const char wanted[] = "/memfd:idempotency-scopes (deleted)";
+	char path[64], link[sizeof wanted];
+	const struct dirent *entry;
+	int fd = -1, error = ENOENT;
+	DIR *dir;
+
+	(void)snprintf(path, sizeof path, "/proc/%ld/fd", pid);
+	dir = opendir(path);
+	if (dir == NULL)
+		return -1;
+	while (fd == -1 && (entry = readdir(dir)) != NULL) {
+		ssize_t len = readlinkat(dirfd(dir), entry->d_name, link, sizeof link);
+
+		if (len == sizeof wanted - 1 && memcmp(link, wanted, sizeof wanted - 1) == 0) {
+			fd = openat(dirfd(dir), entry->d_name, O_RDONLY | O_CLOEXEC);
+			error = errno;
+		} else if (len == -1 && errno == EACCES) {
+			error = errno;
+		}
+	}
+	(void)closedir(dir);
+	errno = error;
+	return fd;
+}
+
+void
+doctor_scopes_of_master(struct findings *findings, const char *pid_file)
+{
+	long pid = read_pid(pid_file);
+	int fd = pid > 0 ? open_warnings(pid) : -1;
+	unsigned before = findings->problems;
+	json_t *warning;
+
+	if (fd == -1) {
+		if (errno == ENOENT)
+			found_ok(findings, "no guard runs under %s, so no scope has been watched", pid_file);
+		else
+			found_warning(findings, "run this as root, or give the URL of the status page",
+			              "the running nginx cannot be asked about its scopes: %s",
+			              strerror(errno));
+		return;
+	}
+	while ((warning = json_loadfd(fd, JSON_DISABLE_EOF_CHECK, NULL)) != NULL) {
+		take_warning(findings, warning);
+		json_decref(warning);
+	}
+	(void)close(fd);
+	if (findings->problems == before)
+		found_ok(findings, ALL_WELL);
+}
+
+/* ---- from the status page ---- */
+
+struct download {
+	BIO *body;
+	time_t deadline;
+};
+
+static size_t
+read_body(void *buffer, size_t cap, void *data)
+{
+	const struct download *download = data;
+	size_t len;
+
+	while (!BIO_read_ex(download->body, buffer, cap, &len))
+		if (!BIO_should_retry(download->body) ||
+		    BIO_wait(download->body, download->deadline, 10) != 1)
+			return 0;
+	return len;
+}
+
+/* NULL: OpenSSL's error queue may say why. */
+static json_t *
+get_status(const char *url, uint64_t timeout_ms)
+{
+	int seconds = timeout_ms < 3600000 ? (int)(timeout_ms / 1000) + 1 : 3600;
+	struct download download = {.deadline = time(NULL) + seconds};
+	CONF_VALUE accept = {.name = "Accept", .value = "application/json"};
+	STACK_OF(CONF_VALUE) *fields = sk_CONF_VALUE_new_null();
+	json_t *status = NULL;
+
+	/* The empty proxy overrides http_proxy of the environment. */
+	if (fields != NULL && sk_CONF_VALUE_push(fields, &accept) > 0)
+		download.body = OSSL_HTTP_get(url, "", NULL, NULL, NULL, NULL, NULL, 0, fields, NULL, 0,
+		                              STATUS_MAX_BYTES, seconds);
+	if (download.body != NULL)
+		status = json_load_callback(read_body, &download, JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL,
+		                            NULL);
+	BIO_free_all(download.body);
+	sk_CONF_VALUE_free(fields);
+	return status;
+}
+
+static const char *
+why_no_status(void)
+{
+	unsigned long error = ERR_peek_error();
+	const char *reason =
+		ERR_SYSTEM_ERROR(error) ? strerror(ERR_GET_REASON(error)) : ERR_reason_error_string(error);
+
+	return error != 0 && reason != NULL ? reason : "the answer is something else";
+}
+
+void
+doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeout_ms)
+{
+	json_t *status = get_status(url, timeout_ms);
+	json_t *warnings = json_object_get(status, "scope_warnings");
+
+	if (!json_is_array(warnings)) {
+		findings->unusable++;
+		found_problem(findings,
+		              "give the http:// address of idempotency_status, or of idem serve --status",
+		              "the status page cannot be read: %s", why_no_status());
+	} else if (json_array_size(warnings) == 0) {
+		found_ok(findings, ALL_WELL);
+	}
+	for (size_t i = 0; i < json_array_size(warnings); i++)
+		take_warning(findings, json_array_get(warnings, i));
+	json_decref(status);
+}

@@ -1,0 +1,143 @@
+/*
+ * schema.sql without psql: its variables and conditions are carried out here.
+ *
+ * psql need not be there where a gateway is, and what is printed is to be read, and run, by any client.  Of
+ * psql's language the file uses "\if :{?NAME}", "\else", "\endif", "\set", "\ir" of one file, and :"NAME",
+ * and no nesting of conditions.
+ */
+#include "init/schema.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Made of the files. */
+extern const char schema_text[], schema_2_text[];
+
+struct reader {
+	const struct schema_words *words;
+	FILE *out;
+	bool inside, wanted; /* of a condition; and what is read now is to be written */
+	bool of_rights;
+};
+
+/* ---- names ---- */
+
+static const char *
+value_of(const struct schema_words *words, const char *name, size_t len)
+{
+	if (len == strlen("schema") && memcmp(name, "schema", len) == 0)
+		return words->schema;
+	if (len == strlen("gateway") && memcmp(name, "gateway", len) == 0)
+		return words->gateway;
+	return len == strlen("service") && memcmp(name, "service", len) == 0 ? words->service : NULL;
+}
+
+/* As PostgreSQL quotes it. */
+static void
+put_name(FILE *out, const char *name)
+{
+	(void)fputc('"', out);
+	for (; *name != '\0'; name++) {
+		if (*name == '"')
+			(void)fputc('"', out);
+		(void)fputc(*name, out);
+	}
+	(void)fputc('"', out);
+}
+
+static void
+put_line(struct reader *reader, const char *line, size_t len)
+{
+	const char *end = line + len;
+
+	while (line < end) {
+		const char *name = line + 2, *close;
+
+		close = end - line > 2 && line[0] == ':' && line[1] == '"'
+		                ? memchr(name, '"', (size_t)(end - name))
+		                : NULL;
+		if (close != NULL && value_of(reader->words, name, (size_t)(close - name)) != NULL) {
+			put_name(reader->out, value_of(reader->words, name, (size_t)(close - name)));
+			line = close + 1;
+		} else {
+			(void)fputc(*line++, reader->out);
+		}
+	}
+	(void)fputc('\n', reader->out);
+}
+
+/* ---- conditions ---- */
+
+static void
+take_if(struct reader *reader, const char *name, size_t len)
+{
+	size_t name_len = (size_t)((const char *)memchr(name, '}', len) - name);
+
+	reader->inside = true;
+	reader->wanted = value_of(reader->words, name, name_len) != NULL;
+	reader->of_rights = strncmp(name, "schema}", 7) != 0;
+}
+
+static void read_all(struct reader *reader, const char *text);
+
+static void
+take_command(struct reader *reader, const char *line, size_t len)
+{
+	static const char begin[] = "\\if :{?", other[] = "\\ir postgres-2.sql";
+
+	if (strncmp(line, begin, strlen(begin)) == 0)
+		take_if(reader, line + strlen(begin), len - strlen(begin));
+	else if (strncmp(line, "\\else", 5) == 0)
+		reader->wanted = !reader->wanted;
+	else if (strncmp(line, "\\endif", 6) == 0)
+		reader->inside = reader->of_rights = false;
+	else if (len == strlen(other) && strncmp(line, other, len) == 0)
+		read_all(reader, schema_2_text);
+}
+
+static void
+read_all(struct reader *reader, const char *text)
+{
+	for (const char *line = text; *line != '\0';) {
+		size_t len = strcspn(line, "\n");
+
+		if (line[0] == '\\')
+			take_command(reader, line, len);
+		else if ((!reader->inside || reader->wanted) &&
+		         (!reader->words->rights_only || reader->of_rights))
+			put_line(reader, line, len);
+		line += len + (line[len] == '\n');
+	}
+}
+
+/* The rights come after it in the file. */
+static const char search_path[] = "SET search_path = :\"schema\", pg_temp;";
+
+/* It is part of a transaction in the file. */
+static const char begin[] = "BEGIN;", commit[] = "COMMIT;";
+
+char *
+schema_sql(const struct schema_words *words)
+{
+	char *text = NULL;
+	size_t len;
+	struct reader reader = {.words = words, .out = open_memstream(&text, &len)};
+	bool failed;
+
+	if (reader.out == NULL)
+		return NULL;
+	if (words->rights_only)
+		put_line(&reader, search_path, strlen(search_path));
+	if (words->upgrade_only)
+		put_line(&reader, begin, strlen(begin));
+	read_all(&reader, words->upgrade_only ? schema_2_text : schema_text);
+	if (words->upgrade_only)
+		put_line(&reader, commit, strlen(commit));
+	failed = ferror(reader.out) != 0;
+	if (fclose(reader.out) != 0 || failed) {
+		free(text);
+		return NULL;
+	}
+	return text;
+}

@@ -1,0 +1,46 @@
+/* What the commands say to people. */
+#include "io/message.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <unistd.h>
+
+void
+say(const char *format, ...)
+{
+	va_list arguments;
+
+	(void)fflush(stdout); /* in order, where both go to one place */
+	if (isatty(STDERR_FILENO) != 0)
+		(void)fputs("\r\033[K", stderr); /* a bar may be there */
+	(void)fputs("idem: ", stderr);
+	va_start(arguments, format);
+	(void)vfprintf(stderr, format, arguments);
+	va_end(arguments);
+	(void)fputc('\n', stderr);
+}
+
+_Bool
+agreed(_Bool yes, const char *format, ...)
+{
+	va_list arguments;
+	int answer, rest;
+
+	if (yes)
+		return 1;
+	if (isatty(STDIN_FILENO) == 0) {
+		say("nobody is here to ask: say --yes if that is what you want");
+		return 0;
+	}
+	va_start(arguments, format);
+	(void)vfprintf(stderr, format, arguments);
+	va_end(arguments);
+	(void)fputs(" [y/N] ", stderr);
+	answer = rest = getchar();
+	while (rest != '\n' && rest != EOF)
+		rest = getchar();
+	if (answer == 'y' || answer == 'Y')
+		return 1;
+	say("nothing was changed");
+	return 0;
+}

@@ -1,0 +1,87 @@
+/* The idem command: runs a gateway, looks into a store, and mends what only people can decide. */
+#include <stdio.h>
+#include <string.h>
+
+#include "commands/command.h"
+#include "io/message.h"
+
+static const struct {
+	const char *name, *summary;
+	int (*run)(int argc, char **argv);
+} commands[] = {
+	{"get", "show a key, and the response that is recorded for it", command_get},
+	{"list", "list keys, by state, age or scope", command_list},
+	{"stats", "count keys, by state", command_stats},
+	{"resolve", "end the doubt about a key: it was executed, or it was not", command_resolve},
+	{"forget", "forget a key", command_forget},
+	{"purge", "forget many keys, by state, age or scope", command_purge},
+	{"doctor", "look for what is wrong with a store, or could be", command_doctor},
+	{"init", "make what a store needs", command_init},
+	{"copy", "copy keys to another store", command_copy},
+	{"verify", "check that each record can be read", command_verify},
+	{"key", "make a new key", command_key},
+	{"serve", "run a gateway in front of an API", command_serve},
+};
+
+#define COMMANDS (sizeof commands / sizeof *commands)
+
+static void
+help(FILE *out)
+{
+	(void)fputs("Usage: idem COMMAND [OPTION...]\n"
+	            "Makes an HTTP API idempotent, looks into its store, and mends what only people can "
+	            "decide.\n\n",
+	            out);
+	for (size_t i = 0; i < COMMANDS; i++)
+		(void)fprintf(out, "  %-9s %s\n", commands[i].name, commands[i].summary);
+	(void)fputs("\n\"idem COMMAND --help\" says what a command takes. Exit codes: 0 done, 1 the answer "
+	            "is no,\n"
+	            "2 wrong arguments, 3 the store cannot be used.\n",
+	            out);
+}
+
+static int
+run(const char *name, int argc, char **argv)
+{
+	char whole[32];
+
+	for (size_t i = 0; i < COMMANDS; i++)
+		if (strcmp(commands[i].name, name) == 0) {
+			(void)snprintf(whole, sizeof whole, "idem %s", name);
+			argv[0] = whole;
+			return commands[i].run(argc, argv);
+		}
+	say("\"%s\": there is no such command; \"idem --help\" lists them", name);
+	return EXIT_USAGE;
+}
+
+/* What was printed is out, or the command has failed: a disk may be full, a reader may have gone. */
+static int
+finish(int code)
+{
+	if (fflush(stdout) == 0 && ferror(stdout) == 0)
+		return code;
+	say("standard output cannot be written");
+	return code != EXIT_DONE ? code : EXIT_NO;
+}
+
+int
+main(int argc, char **argv)
+{
+	argp_err_exit_status = EXIT_USAGE;
+	if (argc < 2) {
+		help(stderr);
+		return EXIT_USAGE;
+	}
+	if (argc == 3 && strcmp(argv[1], "help") == 0)
+		return finish(run(argv[2], 2, (char *[]){argv[1], (char[]){"--help"}, NULL}));
+	if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 || strcmp(argv[1], "help") == 0) {
+		help(stdout);
+		return finish(EXIT_DONE);
+	}
+	if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "-V") == 0) {
+		(void)puts("idem " IDEM_VERSION);
+		return finish(EXIT_DONE);
+	}
+	return finish(run(argv[1], argc - 1, argv + 1));
+}

@@ -1,0 +1,153 @@
+/* The nginx that is to run: what it can do, as "nginx -V" says, and which files it loads. */
+#define _GNU_SOURCE /* asprintf() */
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "io/message.h"
+#include "serve/serve.h"
+
+#define ANSWER_MAX 16384
+
+/* It answers on standard error, into a file: nobody has to read while it writes. */
+static bool
+ask(const char *nginx, char answer[ANSWER_MAX])
+{
+	FILE *file = tmpfile();
+	pid_t child = file != NULL ? fork() : -1;
+	size_t len = 0;
+	int status = -1;
+
+	if (child == 0) {
+		if (dup2(fileno(file), STDERR_FILENO) != -1)
+			(void)execlp(nginx, nginx, "-V", (char *)NULL);
+		_exit(127);
+	}
+	if (child != -1 && waitpid(child, &status, 0) == child && status == 0) {
+		rewind(file);
+		len = fread(answer, 1, ANSWER_MAX - 1, file);
+	}
+	if (file != NULL)
+		(void)fclose(file);
+	answer[len] = '\0';
+	return len > 0;
+}
+
+/* Since 1.25.1 it is a directive of its own, and the parameter is warned of. */
+static bool
+has_directive(const char *answer)
+{
+	static const unsigned long since[] = {1, 25, 1};
+	const char *at = strchr(answer, '/'); /* "nginx version: nginx/1.22.1" */
+	char *end;
+
+	for (size_t i = 0; at != NULL && i < sizeof since / sizeof *since; i++) {
+		unsigned long number = strtoul(at + 1, &end, 10);
+
+		if (end == at + 1 || number < since[i])
+			return false;
+		if (number > since[i])
+			return true;
+		at = end;
+	}
+	return at != NULL;
+}
+
+bool
+serve_nginx_has_user(const struct serve *serve)
+{
+	char answer[ANSWER_MAX];
+
+	return ask(serve->nginx, answer) && strstr(answer, " --user=") != NULL;
+}
+
+bool
+serve_choose_http2(struct serve *serve)
+{
+	bool wanted = serve->http2 != NULL && strcmp(serve->http2, "on") == 0;
+	char answer[ANSWER_MAX];
+
+	serve->http2_form = HTTP2_OFF;
+	if (wanted && serve->tls_cert == NULL) {
+		say("--http2: clients speak it over TLS alone: say --tls-cert and --tls-key too");
+		return false;
+	}
+	if (serve->tls_cert == NULL || (serve->http2 != NULL && !wanted))
+		return true;
+	/* One that does not run says so when it is to serve. */
+	if (!ask(serve->nginx, answer) || strstr(answer, "--with-http_v2_module") != NULL) {
+		serve->http2_form = has_directive(answer) ? HTTP2_DIRECTIVE : HTTP2_PARAMETER;
+		return true;
+	}
+	if (wanted)
+		say("--http2: %s was built without it (--with-http_v2_module)", serve->nginx);
+	return !wanted;
+}
+
+/* In the directory of a build, the module stands beside the command's own. */
+bool
+serve_choose_module(struct serve *serve)
+{
+	char self[4096], *path = NULL;
+	ssize_t len;
+	struct stat st;
+
+	if (serve->module != NULL)
+		return true;
+	len = readlink("/proc/self/exe", self, sizeof self - 1);
+	self[len > 0 ? len : 0] = '\0';
+	*(strrchr(self, '/') != NULL ? strrchr(self, '/') : self) = '\0';
+	if (asprintf(&path, "%s/../nginx/ngx_http_idempotency_module.so", self) == -1) {
+		say("out of memory");
+		return false;
+	}
+	if (stat(path, &st) == 0) {
+		serve->module = realpath(path, NULL);
+		free(path);
+		return serve->module != NULL;
+	}
+	free(path);
+	serve->module = strdup(IDEM_MODULE_FILE);
+	if (serve->module == NULL)
+		say("out of memory");
+	return serve->module != NULL;
+}
+
+/* at: where the path begins.  What is none, or nothing, is left to nginx. */
+static bool
+make_absolute(char **text, size_t at)
+{
+	char here[PATH_MAX], *whole;
+
+	if (*text == NULL || strchr("/?", (*text)[at]) != NULL)
+		return true;
+	if (getcwd(here, sizeof here) == NULL) {
+		say("%s: %s", *text + at, strerror(errno));
+		return false;
+	}
+	if (asprintf(&whole, "%.*s%s/%s", (int)at, *text, here, *text + at) == -1) {
+		say("out of memory");
+		return false;
+	}
+	free(*text);
+	*text = whole;
+	return true;
+}
+
+/* nginx looks for files beside its configuration, which is not where we are, and is removed at the end. */
+bool
+serve_make_absolute(struct serve *serve)
+{
+	static const char lmdb[] = "lmdb:";
+
+	return make_absolute(&serve->tls_cert, 0) && make_absolute(&serve->tls_key, 0) &&
+	       make_absolute(&serve->upstream_ca, 0) && make_absolute(&serve->module, 0) &&
+	       make_absolute(&serve->token, 0) &&
+	       (strncmp(serve->store, lmdb, sizeof lmdb - 1) != 0 ||
+	        make_absolute(&serve->store, sizeof lmdb - 1));
+}
