@@ -77,6 +77,16 @@ begins(const char *uri, const char *with)
 	return strncmp(uri, with, strlen(with)) == 0;
 }
 
+enum store_kind
+store_kind(const char *uri)
+{
+	if (begins(uri, "lmdb:"))
+		return STORE_LMDB;
+	if (begins(uri, "memory:"))
+		return STORE_MEMORY;
+	return begins(uri, "postgres://") || begins(uri, "postgresql://") ? STORE_POSTGRES : STORE_REDIS;
+}
+
 /* False: it is said why not. */
 static bool
 can_be_looked_into(struct client *client, const struct idem_store_options *options)

@@ -6,6 +6,10 @@
 
 #define REASON_MAX 512
 
+/* By the scheme of its URI.  An unknown scheme counts as Redis, and client_open() refuses it. */
+enum store_kind { STORE_LMDB, STORE_MEMORY, STORE_POSTGRES, STORE_REDIS };
+enum store_kind store_kind(const char *uri);
+
 struct client {
 	const char *uri;
 	struct idem_loop *loop;

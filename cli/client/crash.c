@@ -7,7 +7,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "commands/command.h"
+#include "io/exit_code.h"
 
 static char files[10000];
 

@@ -7,13 +7,7 @@
 #include <idem/idem.h>
 
 #include "client/client.h"
-
-enum exit_code {
-	EXIT_DONE = 0,
-	EXIT_NO = 1,    /* no such key, not agreed, not whole: the answer is no */
-	EXIT_USAGE = 2, /* arguments that make no sense */
-	EXIT_STORE = 3, /* the store cannot be used */
-};
+#include "io/exit_code.h"
 
 int command_copy(int argc, char **argv);
 int command_doctor(int argc, char **argv);

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "commands/command.h"
+#include "io/exit_code.h"
 #include "io/message.h"
 #include "serve/serve.h"
 

@@ -1,0 +1,158 @@
+/* idem init: makes the directory of an LMDB store, for the gateways' user. */
+#define _GNU_SOURCE /* fchownat() */
+#include <errno.h>
+#include <fcntl.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <idem/lmdb.h>
+
+#include "client/client.h"
+#include "init/init.h"
+#include "io/message.h"
+
+static bool
+find_user(const char *role, uid_t *ret_user, gid_t *ret_group)
+{
+	const struct passwd *user;
+
+	*ret_user = geteuid();
+	*ret_group = getegid();
+	if (role == NULL)
+		return true;
+	errno = 0;
+	user = getpwnam(role);
+	if (user == NULL) {
+		say("\"%s\": %s", role, errno != 0 ? strerror(errno) : "this machine has no such user");
+		return false;
+	}
+	*ret_user = user->pw_uid;
+	*ret_group = user->pw_gid;
+	return true;
+}
+
+/* What is made in it is that user's too.  A directory that was there before is given to nobody. */
+static bool
+make_directory(const char *path, const char *role)
+{
+	bool made = mkdir(path, 0700) == 0;
+	uid_t user;
+	gid_t group;
+
+	if (!made && errno != EEXIST) {
+		say("%s: %s", path, strerror(errno));
+		return false;
+	}
+	if (!find_user(role, &user, &group))
+		return false;
+	if (user == geteuid())
+		return true;
+	if ((!made || chown(path, user, group) == 0) && setegid(group) == 0 && seteuid(user) == 0)
+		return true;
+	say("%s: it cannot be given to \"%s\": %s", path, role, strerror(errno));
+	return false;
+}
+
+static int
+make_environment(const struct init_options *options, const char *path)
+{
+	const struct idem_lmdb_options lmdb = {.path = path};
+	char why[REASON_MAX];
+	int rc;
+
+	if (!make_directory(path, options->role))
+		return EXIT_STORE;
+	rc = idem_lmdb_check(&lmdb, why, sizeof why);
+	if (rc == IDEM_OK) {
+		(void)printf("%s is made\n", path);
+		if (options->role == NULL && geteuid() == 0)
+			(void)puts("root alone may use it yet: --role USER gives it to the gateways' user");
+		return EXIT_DONE;
+	}
+	say("%s", why[0] != '\0' ? why : idem_strerror(rc));
+	return EXIT_STORE;
+}
+
+/* The directory first: who owned it can then put nothing else in the place of a file. */
+static bool
+give_files(int directory, uid_t user, gid_t group)
+{
+	static const char *const names[] = {"data.mdb", "lock.mdb", "idem.run"};
+
+	if (fchown(directory, user, group) == -1)
+		return false;
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (fchownat(directory, names[i], user, group, AT_SYMLINK_NOFOLLOW) == -1 && errno != ENOENT)
+			return false;
+	return true;
+}
+
+/* Who has it may be using it, and would be shut out.  Not so root, who has made it for somebody. */
+static bool
+may_be_given(const char *path, int directory, uid_t user)
+{
+	struct stat st;
+
+	if (fstat(directory, &st) == -1 || st.st_uid == 0 || st.st_uid == user)
+		return true;
+	say("%s: user id %u has it, and may be using it: chown -R it when nobody does", path,
+	    (unsigned)st.st_uid);
+	return false;
+}
+
+static bool
+give_environment(const char *path, const char *role)
+{
+	uid_t user;
+	gid_t group;
+	int directory;
+	bool given = false;
+
+	if (!find_user(role, &user, &group))
+		return false;
+	directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (directory == -1) {
+		say("%s: %s", path, strerror(errno));
+		return false;
+	}
+	if (may_be_given(path, directory, user)) {
+		given = give_files(directory, user, group);
+		if (!given)
+			say("%s: it cannot be given to \"%s\": %s", path, role, strerror(errno));
+	}
+	(void)close(directory);
+	return given;
+}
+
+/* What is there stays its owner's, for whom a client acts, unless a role is named. */
+static int
+keep_environment(const struct init_options *options, const char *path)
+{
+	struct client client;
+
+	if (!client_open(&client, options->uri, options->timeout_ms))
+		return EXIT_STORE;
+	client_close(&client);
+	if (options->role != NULL && (seteuid(getuid()) == -1 || !give_environment(path, options->role)))
+		return EXIT_STORE;
+	(void)printf("%s is there\n", path);
+	return EXIT_DONE;
+}
+
+int
+init_lmdb(const struct init_options *options)
+{
+	const char *rest = strchr(options->uri, ':') + 1;
+	char path[4096], data[4200];
+
+	if (options->print) {
+		say("of an LMDB store there is nothing to print: it is a directory");
+		return EXIT_USAGE;
+	}
+	(void)snprintf(path, sizeof path, "%.*s", (int)strcspn(rest, "?"), rest);
+	(void)snprintf(data, sizeof data, "%s/data.mdb", path);
+	return access(data, F_OK) == 0 ? keep_environment(options, path) : make_environment(options, path);
+}
