@@ -172,14 +172,22 @@ idem_postgres_is_hope(const struct postgres_store *store)
 	return false;
 }
 
+size_t
+idem_postgres_connections_up(const struct postgres_store *store)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < store->open_count; i++)
+		count += store->batches[i].link.state == LINK_UP;
+	return count;
+}
+
 /* One after another: if many began at once, the first would come late. */
 static void
 open_one_more(struct postgres_store *store)
 {
-	for (size_t i = 0; i < store->open_count; i++)
-		if (store->batches[i].link.state != LINK_UP)
-			return;
-	if (store->open_count < store->hub.uri.connections)
+	if (idem_postgres_connections_up(store) == store->open_count &&
+	    store->open_count < store->hub.uri.connections)
 		idem_postgres_link_open(&store->batches[store->open_count++].link);
 }
 

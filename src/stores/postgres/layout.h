@@ -303,6 +303,7 @@ void idem_postgres_call_again(struct call *call);
 struct call *idem_postgres_call_take(struct postgres_store *store);
 /* Is there anything to send, or anything that cannot be sent?  Looked at from the loop. */
 void idem_postgres_calls_go_on(struct postgres_store *store);
+size_t idem_postgres_connections_up(const struct postgres_store *store);
 /* May one of the connections come up yet? */
 bool idem_postgres_is_hope(const struct postgres_store *store);
 

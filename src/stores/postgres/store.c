@@ -150,13 +150,10 @@ int
 idem_postgres_usage(struct idem_store *base, struct idem_postgres_usage *ret_usage)
 {
 	const struct postgres_store *store = (const struct postgres_store *)base;
-	bool up = false;
 
 	if (base->ops != &postgres_ops)
 		return IDEM_E_INVALID;
-	for (size_t i = 0; i < store->hub.uri.connections; i++)
-		up |= store->batches[i].link.state == LINK_UP;
-	if (!up || store->sweep.table_bytes == 0)
+	if (idem_postgres_connections_up(store) == 0 || store->sweep.table_bytes == 0)
 		return IDEM_E_UNAVAILABLE;
 	ret_usage->bytes_used = store->sweep.table_bytes;
 	return IDEM_OK;
