@@ -98,7 +98,7 @@ def test_directives_are_set_with_and_without_their_prefix(serve, tally, key):
 
 
 def directives():
-    with open(os.path.join(ROOT, "nginx", "ngx_http_idempotency_directives.c"), encoding="ascii") as source:
+    with open(os.path.join(ROOT, "nginx", "setup", "directives.c"), encoding="ascii") as source:
         return re.findall(r'^    \{ ngx_string\("(idempotency\w*)"\)', source.read(), re.M)
 
 

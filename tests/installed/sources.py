@@ -8,7 +8,7 @@ LITERALS = rf"{LITERAL}(?:\s*{LITERAL})*"
 
 
 def module_source():
-    return "".join(path.read_text(encoding="utf-8") for path in sorted(ROOT.glob("nginx/*.c")))
+    return "".join(path.read_text(encoding="utf-8") for path in sorted(ROOT.glob("nginx/*/*.c")))
 
 
 def engine_source(name):

@@ -1,0 +1,206 @@
+
+/*
+ * Text that grows.
+ */
+
+
+#include "../module.h"
+#include "../status/status.h"
+
+
+#define NGX_HTTP_IDEMPOTENCY_TEXT_CHUNK  16384
+
+/* The longest that one call prints. */
+#define NGX_HTTP_IDEMPOTENCY_TEXT_MAX    2048
+
+
+static ngx_int_t ngx_http_idempotency_text_grow(
+    ngx_http_idempotency_text_t *text);
+
+
+void
+ngx_http_idempotency_text_init(ngx_http_idempotency_text_t *text,
+    ngx_pool_t *pool)
+{
+    ngx_memzero(text, sizeof(ngx_http_idempotency_text_t));
+
+    text->pool = pool;
+    text->last = &text->first;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_text_grow(ngx_http_idempotency_text_t *text)
+{
+    ngx_chain_t  *cl;
+
+    if (text->failed) {
+        return NGX_ERROR;
+    }
+
+    if (text->buf
+        && text->buf->end - text->buf->last >= NGX_HTTP_IDEMPOTENCY_TEXT_MAX)
+    {
+        return NGX_OK;
+    }
+
+    text->failed = 1;
+
+    cl = ngx_alloc_chain_link(text->pool);
+    if (cl == NULL) {
+        return NGX_ERROR;
+    }
+
+    cl->buf = ngx_create_temp_buf(text->pool,
+                                  NGX_HTTP_IDEMPOTENCY_TEXT_CHUNK);
+    if (cl->buf == NULL) {
+        return NGX_ERROR;
+    }
+
+    cl->next = NULL;
+
+    *text->last = cl;
+    text->last = &cl->next;
+    text->buf = cl->buf;
+    text->failed = 0;
+
+    return NGX_OK;
+}
+
+
+void
+ngx_http_idempotency_print(ngx_http_idempotency_text_t *text,
+    const char *fmt, ...)
+{
+    u_char   *p;
+    va_list   args;
+
+    if (ngx_http_idempotency_text_grow(text) != NGX_OK) {
+        return;
+    }
+
+    p = text->buf->last;
+
+    va_start(args, fmt);
+    text->buf->last = ngx_vslprintf(p, text->buf->end, fmt, args);
+    va_end(args);
+
+    text->len += text->buf->last - p;
+}
+
+
+/*
+ * A string of JSON and a label's value of Prometheus are escaped alike where
+ * there are no control characters, and a row's names have none.
+ */
+
+void
+ngx_http_idempotency_print_quoted(ngx_http_idempotency_text_t *text,
+    ngx_str_t *value)
+{
+    u_char  *p, *last;
+    size_t   i;
+
+    if (ngx_http_idempotency_text_grow(text) != NGX_OK) {
+        return;
+    }
+
+    p = text->buf->last;
+    last = p;
+
+    *last++ = '"';
+
+    for (i = 0; i < value->len; i++) {
+
+        if (value->data[i] == '"' || value->data[i] == '\\') {
+            *last++ = '\\';
+        }
+
+        *last++ = value->data[i];
+    }
+
+    *last++ = '"';
+
+    text->buf->last = last;
+    text->len += last - p;
+}
+
+
+/* As a string of JSON, which is UTF-8: what is not becomes "?". */
+
+void
+ngx_http_idempotency_print_text(ngx_http_idempotency_text_t *text,
+    ngx_str_t *value)
+{
+    u_char     *p, *last, *begin;
+    ngx_str_t   clean;
+
+    clean.data = ngx_pstrdup(text->pool, value);
+    clean.len = value->len;
+
+    if (clean.data == NULL) {
+        text->failed = 1;
+        return;
+    }
+
+    p = clean.data;
+    last = p + clean.len;
+
+    while (p < last) {
+        begin = p;
+
+        if (*p < 0x80) {
+            p++;
+
+        } else if (ngx_utf8_decode(&p, last - p) > 0x10ffff) {
+            p = begin + 1;
+            *begin = '?';
+        }
+    }
+
+    ngx_http_idempotency_print_json(text, &clean);
+}
+
+
+/* Any text, as a string of JSON. */
+
+void
+ngx_http_idempotency_print_json(ngx_http_idempotency_text_t *text,
+    ngx_str_t *value)
+{
+    ngx_str_t  escaped;
+
+    escaped.len = value->len
+                  + ngx_escape_json(NULL, value->data, value->len);
+    escaped.data = ngx_pnalloc(text->pool, escaped.len);
+
+    if (escaped.data == NULL) {
+        text->failed = 1;
+        return;
+    }
+
+    (void) ngx_escape_json(escaped.data, value->data, value->len);
+
+    ngx_http_idempotency_print(text, "\"%V\"", &escaped);
+}
+
+
+void
+ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,
+    ngx_str_t *value)
+{
+    ngx_str_t  escaped;
+
+    escaped.len = value->len
+                  + ngx_escape_html(NULL, value->data, value->len);
+    escaped.data = ngx_pnalloc(text->pool, escaped.len);
+
+    if (escaped.data == NULL) {
+        text->failed = 1;
+        return;
+    }
+
+    (void) ngx_escape_html(escaped.data, value->data, value->len);
+
+    ngx_http_idempotency_print(text, "%V", &escaped);
+}

@@ -1,0 +1,158 @@
+
+/*
+ * While the configuration is read, stores and files are tried with the rights
+ * of the workers, which will use them.
+ */
+
+
+#include "../module.h"
+#include "../stores/stores.h"
+
+#include <grp.h>
+
+
+typedef struct {
+    ngx_http_idempotency_store_t  *store;
+    ngx_int_t                    (*check)(ngx_conf_t *cf,
+                                      ngx_http_idempotency_store_t *store);
+} ngx_http_idempotency_store_check_t;
+
+
+static ngx_int_t ngx_http_idempotency_as(ngx_conf_t *cf, struct passwd *user,
+    ngx_http_idempotency_as_pt handler, void *data);
+static ngx_int_t ngx_http_idempotency_run_check(ngx_conf_t *cf, void *data);
+
+
+/* The default is known only after all was read. */
+
+struct passwd *
+ngx_http_idempotency_worker_user(ngx_conf_t *cf)
+{
+    char             *name;
+    struct passwd    *user;
+    ngx_core_conf_t  *ccf;
+
+    ccf = (ngx_core_conf_t *) ngx_get_conf(cf->cycle->conf_ctx,
+                                           ngx_core_module);
+
+    name = (ccf->user == (ngx_uid_t) NGX_CONF_UNSET_UINT) ? NGX_USER
+                                                          : ccf->username;
+    ngx_set_errno(0);
+
+    user = getpwnam(name);
+    if (user == NULL) {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
+                           "getpwnam(\"%s\") for idempotency stores failed",
+                           name);
+    }
+
+    return user;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_as(ngx_conf_t *cf, struct passwd *user,
+    ngx_http_idempotency_as_pt handler, void *data)
+{
+    int         n;
+    gid_t       gid;
+    ngx_int_t   rc;
+    gid_t       groups[NGROUPS_MAX];
+
+    gid = getegid();
+
+    n = getgroups(NGROUPS_MAX, groups);
+    if (n == -1) {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
+                           "idempotency: getgroups() failed");
+        return NGX_ERROR;
+    }
+
+    rc = NGX_ERROR;
+
+    if (initgroups(user->pw_name, user->pw_gid) == -1
+        || setegid(user->pw_gid) == -1
+        || seteuid(user->pw_uid) == -1)
+    {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
+                           "idempotency: cannot become user \"%s\"",
+                           user->pw_name);
+
+    } else {
+        rc = handler(cf, data);
+    }
+
+    if (seteuid(0) == -1 || setegid(gid) == -1 || setgroups(n, groups) == -1)
+    {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
+                           "idempotency: cannot become root again");
+        return NGX_ERROR;
+    }
+
+    return rc;
+}
+
+
+ngx_int_t
+ngx_http_idempotency_as_worker(ngx_conf_t *cf,
+    ngx_http_idempotency_as_pt handler, void *data)
+{
+    struct passwd    *user, worker;
+    ngx_core_conf_t  *ccf;
+
+    if (geteuid() != 0) {
+        return handler(cf, data);
+    }
+
+    user = ngx_http_idempotency_worker_user(cf);
+    if (user == NULL) {
+        return NGX_ERROR;
+    }
+
+    if (user->pw_uid == 0) {
+        return handler(cf, data);
+    }
+
+    ccf = (ngx_core_conf_t *) ngx_get_conf(cf->cycle->conf_ctx,
+                                           ngx_core_module);
+    worker = *user;
+
+    if (ccf->group != (ngx_gid_t) NGX_CONF_UNSET_UINT) {
+        worker.pw_gid = ccf->group;
+    }
+
+    return ngx_http_idempotency_as(cf, &worker, handler, data);
+}
+
+
+ngx_int_t
+ngx_http_idempotency_check_as(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, struct passwd *user,
+    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store))
+{
+    ngx_http_idempotency_store_check_t  sc = { store, check };
+
+    return ngx_http_idempotency_as(cf, user, ngx_http_idempotency_run_check,
+                                   &sc);
+}
+
+
+ngx_int_t
+ngx_http_idempotency_check_as_worker(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store,
+    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store))
+{
+    ngx_http_idempotency_store_check_t  sc = { store, check };
+
+    return ngx_http_idempotency_as_worker(cf, ngx_http_idempotency_run_check,
+                                          &sc);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_run_check(ngx_conf_t *cf, void *data)
+{
+    ngx_http_idempotency_store_check_t  *sc = data;
+
+    return sc->check(cf, sc->store);
+}

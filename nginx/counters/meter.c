@@ -1,0 +1,248 @@
+
+/*
+ * What guards do to a store, counted.
+ */
+
+
+#include "../module.h"
+#include "../status/status.h"
+#include "../stores/stores.h"
+
+
+/* How long a store counts as full after it was. */
+#define NGX_HTTP_IDEMPOTENCY_FULL_FOR  60000
+
+
+static uint64_t ngx_http_idempotency_meter_now(struct idem_guard_meter *meter);
+static void ngx_http_idempotency_meter_op(struct idem_guard_meter *meter,
+    const struct idem_op *op, uint64_t took);
+static ngx_uint_t ngx_http_idempotency_meter_outcome(int status);
+static void ngx_http_idempotency_meter_wait_began(
+    struct idem_guard_meter *meter);
+static void ngx_http_idempotency_meter_wait_ended(
+    struct idem_guard_meter *meter);
+
+
+const ngx_uint_t
+    ngx_http_idempotency_bounds[NGX_HTTP_IDEMPOTENCY_BOUNDS] = {
+    25, 50, 100, 250, 500, 1000, 2500, 5000, 10000, 25000, 50000, 100000,
+    250000, 500000, 1000000
+};
+
+
+ngx_str_t  ngx_http_idempotency_op_names[NGX_HTTP_IDEMPOTENCY_OPS] = {
+    ngx_string("claim"),
+    ngx_string("settle"),
+    ngx_string("renew")
+};
+
+
+ngx_str_t
+    ngx_http_idempotency_outcome_names[NGX_HTTP_IDEMPOTENCY_OUTCOMES] = {
+    ngx_string("ok"),
+    ngx_string("full"),
+    ngx_string("unavailable"),
+    ngx_string("indoubt"),
+    ngx_string("corrupt"),
+    ngx_string("failed")
+};
+
+
+void
+ngx_http_idempotency_meter_init(ngx_http_idempotency_store_t *store)
+{
+    store->meter.now_us = ngx_http_idempotency_meter_now;
+    store->meter.op_ended = ngx_http_idempotency_meter_op;
+    store->meter.wait_began = ngx_http_idempotency_meter_wait_began;
+    store->meter.wait_ended = ngx_http_idempotency_meter_wait_ended;
+
+    store->env.meter = &store->meter;
+}
+
+
+static ngx_inline ngx_http_idempotency_row_t *
+ngx_http_idempotency_meter_row(struct idem_guard_meter *meter)
+{
+    return ((ngx_http_idempotency_store_t *)
+            ((u_char *) meter - offsetof(ngx_http_idempotency_store_t, meter)))
+           ->row;
+}
+
+
+/* nginx's own time does not move while an operation is under way. */
+
+static uint64_t
+ngx_http_idempotency_meter_now(struct idem_guard_meter *meter)
+{
+    struct timespec  ts;
+
+    (void) clock_gettime(CLOCK_MONOTONIC, &ts);
+
+    return (uint64_t) ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
+}
+
+
+static void
+ngx_http_idempotency_meter_op(struct idem_guard_meter *meter,
+    const struct idem_op *op, uint64_t took)
+{
+    ngx_uint_t                   i, kind, outcome;
+    ngx_http_idempotency_row_t  *row;
+
+    row = ngx_http_idempotency_meter_row(meter);
+
+    switch (op->verb) {
+
+    case IDEM_CLAIM:
+    case IDEM_RESOLVE_RETRY:
+        kind = NGX_HTTP_IDEMPOTENCY_OP_CLAIM;
+        break;
+
+    case IDEM_RENEW:
+        kind = NGX_HTTP_IDEMPOTENCY_OP_RENEW;
+        break;
+
+    default: /* IDEM_COMPLETE and its like */
+        kind = NGX_HTTP_IDEMPOTENCY_OP_SETTLE;
+    }
+
+    outcome = ngx_http_idempotency_meter_outcome(op->status);
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BOUNDS; i++) {
+        if (took <= ngx_http_idempotency_bounds[i]) {
+            break;
+        }
+    }
+
+    ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_OP(kind, outcome),
+                             1);
+    ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(kind, i),
+                             1);
+
+    if (took) {
+        ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_SUM(kind),
+                                 took);
+    }
+
+    if (op->status == IDEM_OK && op->verdict == IDEM_LOST) {
+        ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_LOST, 1);
+    }
+
+    ngx_http_idempotency_note_status(row, op->status);
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_meter_outcome(int status)
+{
+    switch (status) {
+
+    case IDEM_OK:
+        return NGX_HTTP_IDEMPOTENCY_OP_OK;
+
+    case IDEM_E_FULL:
+        return NGX_HTTP_IDEMPOTENCY_OP_FULL;
+
+    case IDEM_E_UNAVAILABLE:
+        return NGX_HTTP_IDEMPOTENCY_OP_UNAVAILABLE;
+
+    case IDEM_E_INDOUBT:
+        return NGX_HTTP_IDEMPOTENCY_OP_INDOUBT;
+
+    case IDEM_E_CORRUPT:
+        return NGX_HTTP_IDEMPOTENCY_OP_CORRUPT;
+
+    default:
+        return NGX_HTTP_IDEMPOTENCY_OP_FAILED;
+    }
+}
+
+
+/*
+ * Whether a store is up, as it was last seen.  A full one is; and a damaged
+ * cell, a lack of memory or of randomness says nothing of it.
+ */
+
+void
+ngx_http_idempotency_note_status(ngx_http_idempotency_row_t *row, int status)
+{
+    switch (status) {
+
+    case IDEM_OK:
+        ngx_http_idempotency_note_time(row,
+                                       NGX_HTTP_IDEMPOTENCY_CELL_WORKED);
+        break;
+
+    case IDEM_E_FULL:
+        ngx_http_idempotency_note_time(row,
+                                       NGX_HTTP_IDEMPOTENCY_CELL_WORKED);
+        ngx_http_idempotency_note_time(row, NGX_HTTP_IDEMPOTENCY_CELL_FULL);
+        break;
+
+    case IDEM_E_NOMEM:
+    case IDEM_E_RANDOM:
+    case IDEM_E_CORRUPT:
+        break;
+
+    default:
+        ngx_http_idempotency_note_time(row, NGX_HTTP_IDEMPOTENCY_CELL_BROKE);
+    }
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_store_up(ngx_http_idempotency_store_t *store)
+{
+    ngx_msec_t  broke;
+
+    broke = ngx_http_idempotency_latest(store->row,
+                                        NGX_HTTP_IDEMPOTENCY_CELL_BROKE);
+
+    return broke == 0
+           || ngx_http_idempotency_latest(store->row,
+                                          NGX_HTTP_IDEMPOTENCY_CELL_WORKED)
+              > broke;
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_store_full(ngx_http_idempotency_store_t *store)
+{
+    ngx_msec_t  full;
+
+    full = ngx_http_idempotency_latest(store->row,
+                                       NGX_HTTP_IDEMPOTENCY_CELL_FULL);
+
+    return full != 0 && ngx_current_msec - full < NGX_HTTP_IDEMPOTENCY_FULL_FOR;
+}
+
+
+void
+ngx_http_idempotency_store_connected(void *data, int change, bool again)
+{
+    ngx_http_idempotency_store_t  *store = data;
+
+    ngx_http_idempotency_add(store->row, NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS,
+                             change);
+
+    if (again) {
+        ngx_http_idempotency_add(store->row,
+                                 NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS, 1);
+    }
+}
+
+
+static void
+ngx_http_idempotency_meter_wait_began(struct idem_guard_meter *meter)
+{
+    ngx_http_idempotency_add(ngx_http_idempotency_meter_row(meter),
+                             NGX_HTTP_IDEMPOTENCY_CELL_WAITING, 1);
+}
+
+
+static void
+ngx_http_idempotency_meter_wait_ended(struct idem_guard_meter *meter)
+{
+    ngx_http_idempotency_add(ngx_http_idempotency_meter_row(meter),
+                             NGX_HTTP_IDEMPOTENCY_CELL_WAITING, -1);
+}

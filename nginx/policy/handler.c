@@ -1,0 +1,393 @@
+
+/*
+ * "idempotency_policy": what the draft wants servers to publish, made from the
+ * configuration that is in force.
+ */
+
+
+#include "policy.h"
+
+
+static ngx_int_t ngx_http_idempotency_policy_handler(ngx_http_request_t *r);
+static ngx_int_t ngx_http_idempotency_policy_headers(ngx_http_request_t *r);
+static ngx_int_t ngx_http_idempotency_policy_escape(ngx_conf_t *cf,
+    ngx_str_t *name, ngx_str_t *url);
+
+
+static ngx_str_t  ngx_http_idempotency_policy_html_type =
+    ngx_string("text/html");
+static ngx_str_t  ngx_http_idempotency_policy_json_type =
+    ngx_string("application/json");
+
+
+char *
+ngx_http_idempotency_set_policy(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t                         *value;
+    ngx_http_core_loc_conf_t          *clcf;
+    ngx_http_idempotency_policy_t     *policy, **policies;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    if (lcf->policy) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    if (value[1].len == 0 || value[1].data[0] != '/') {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"idempotency_policy\" "
+                           "directive, it must be the beginning of a URI, as "
+                           "\"/\" is", &value[1]);
+        return NGX_CONF_ERROR;
+    }
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    if (clcf->handler) {
+        return "must have a location of its own";
+    }
+
+#if (NGX_PCRE)
+    if (clcf->regex) {
+        return "must have a location with a name, and not with a regular "
+               "expression: clients are told of it by its name";
+    }
+#endif
+
+    if (clcf->named || clcf->name.len == 0 || clcf->name.data[0] != '/') {
+        return "must have a location that clients can ask for";
+    }
+
+    policy = ngx_palloc(cf->pool, sizeof(ngx_http_idempotency_policy_t));
+    if (policy == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    policy->server = ngx_http_conf_get_module_srv_conf(cf,
+                                                       ngx_http_core_module);
+    policy->prefix = value[1];
+
+    if (ngx_http_idempotency_policy_escape(cf, &clcf->name, &policy->url)
+        != NGX_OK)
+    {
+        return NGX_CONF_ERROR;
+    }
+
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+
+    policies = ngx_array_push(&mcf->policies);
+    if (policies == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    *policies = policy;
+    lcf->policy = policy;
+
+    clcf->handler = ngx_http_idempotency_policy_handler;
+
+    return NGX_CONF_OK;
+}
+
+
+/* What answers in its place would be told of, and is none. */
+
+char *
+ngx_http_idempotency_check_policy(ngx_conf_t *cf)
+{
+    ngx_http_core_loc_conf_t  *clcf;
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    if (clcf->handler == ngx_http_idempotency_policy_handler) {
+        return NGX_CONF_OK;
+    }
+
+    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                       "\"idempotency_policy\" stands beside another "
+                       "directive that answers in location \"%V\", it must "
+                       "have a location of its own", &clcf->name);
+
+    return NGX_CONF_ERROR;
+}
+
+
+/* It stands between "<" and ">" in a Link field. */
+
+static ngx_int_t
+ngx_http_idempotency_policy_escape(ngx_conf_t *cf, ngx_str_t *name,
+    ngx_str_t *url)
+{
+    uintptr_t  n;
+
+    n = ngx_escape_uri(NULL, name->data, name->len, NGX_ESCAPE_URI);
+
+    url->len = name->len + 2 * n;
+    url->data = ngx_pnalloc(cf->pool, url->len);
+    if (url->data == NULL) {
+        return NGX_ERROR;
+    }
+
+    (void) ngx_escape_uri(url->data, name->data, name->len, NGX_ESCAPE_URI);
+
+    return NGX_OK;
+}
+
+
+/* A policy that speaks of nothing is likely a mistake. */
+
+void
+ngx_http_idempotency_check_policies(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf)
+{
+    ngx_uint_t                       i;
+    ngx_http_idempotency_policy_t  **policy;
+
+    policy = mcf->policies.elts;
+
+    for (i = 0; i < mcf->policies.nelts; i++) {
+
+        if (ngx_http_idempotency_policy_location(NULL, policy[i]->server,
+                                                 &policy[i]->prefix)
+            == NULL)
+        {
+            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                          "\"idempotency_policy\" of \"%V\" finds nothing "
+                          "guarded there, but perhaps in a location with a "
+                          "regular expression", &policy[i]->prefix);
+        }
+    }
+}
+
+
+/* The URL where a client can read about the answer it gets; may be empty. */
+
+void
+ngx_http_idempotency_docs_url(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *url)
+{
+    size_t                             longest;
+    ngx_uint_t                         i;
+    ngx_http_core_srv_conf_t          *server;
+    ngx_http_idempotency_policy_t    **policy;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    *url = conf->docs_url;
+
+    if (url->len) {
+        return;
+    }
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+    server = ngx_http_get_module_srv_conf(r, ngx_http_core_module);
+
+    policy = mcf->policies.elts;
+    longest = 0;
+
+    for (i = 0; i < mcf->policies.nelts; i++) {
+
+        if (policy[i]->server == server
+            && policy[i]->prefix.len > longest
+            && policy[i]->prefix.len <= r->uri.len
+            && ngx_strncmp(policy[i]->prefix.data, r->uri.data,
+                           policy[i]->prefix.len)
+               == 0)
+        {
+            longest = policy[i]->prefix.len;
+            *url = policy[i]->url;
+        }
+    }
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_policy_handler(ngx_http_request_t *r)
+{
+    ngx_int_t                         rc;
+    ngx_str_t                         docs_url;
+    ngx_uint_t                        json;
+    ngx_http_idempotency_text_t       text;
+    ngx_http_idempotency_loc_conf_t  *lcf, *conf;
+
+    if (!(r->method & (NGX_HTTP_GET|NGX_HTTP_HEAD))) {
+        return ngx_http_idempotency_only_get(r);
+    }
+
+    rc = ngx_http_discard_request_body(r);
+    if (rc != NGX_OK) {
+        return rc;
+    }
+
+    lcf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+
+    conf = ngx_http_idempotency_policy_location(r, lcf->policy->server,
+                                                &lcf->policy->prefix);
+
+    json = ngx_http_idempotency_quality(r,
+                                      &ngx_http_idempotency_policy_json_type)
+           > ngx_http_idempotency_quality(r,
+                                      &ngx_http_idempotency_policy_html_type);
+
+    ngx_http_idempotency_text_init(&text, r->pool);
+
+    if (json) {
+        docs_url = conf && conf->docs_url.len ? conf->docs_url
+                                              : lcf->policy->url;
+        ngx_http_idempotency_policy_json(&text, lcf->policy, conf, &docs_url);
+
+    } else {
+        ngx_http_idempotency_policy_html(&text, lcf->policy, conf);
+    }
+
+    if (text.failed || ngx_http_idempotency_policy_headers(r) != NGX_OK) {
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+    }
+
+    r->headers_out.status = NGX_HTTP_OK;
+    r->headers_out.content_length_n = text.len;
+    r->headers_out.content_type = json
+                                  ? ngx_http_idempotency_policy_json_type
+                                  : ngx_http_idempotency_policy_html_type;
+    r->headers_out.content_type_len = r->headers_out.content_type.len;
+    r->headers_out.content_type_lowcase = NULL;
+
+    text.buf->last_buf = (r == r->main) ? 1 : 0;
+    text.buf->last_in_chain = 1;
+
+    return ngx_http_idempotency_send_all(r, text.first);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_policy_headers(ngx_http_request_t *r)
+{
+    ngx_uint_t  i;
+
+    static struct {
+        ngx_str_t  name;
+        ngx_str_t  value;
+    } headers[] = {
+        { ngx_string("Content-Language"), ngx_string("en") },
+        { ngx_string("Vary"), ngx_string("Accept") },
+        { ngx_string("X-Content-Type-Options"), ngx_string("nosniff") },
+        { ngx_string("Content-Security-Policy"),
+          ngx_string("default-src 'none'; base-uri 'none'; "
+                     "form-action 'none'; frame-ancestors 'none'") },
+        { ngx_null_string, ngx_null_string }
+    };
+
+    for (i = 0; headers[i].name.len; i++) {
+        if (ngx_http_idempotency_push(r, &r->headers_out.headers,
+                                      headers[i].name.data,
+                                      headers[i].name.len,
+                                      headers[i].value.data,
+                                      headers[i].value.len)
+            == NULL)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+/* Clients can be told of header fields, and not of other variables. */
+
+ngx_uint_t
+ngx_http_idempotency_policy_fields(ngx_http_idempotency_loc_conf_t *conf)
+{
+    return conf->key->fields && conf->key->headers.nelts;
+}
+
+
+/* "idempotency_key" is "Idempotency-Key" */
+
+void
+ngx_http_idempotency_policy_field(ngx_str_t *variable, u_char *name)
+{
+    size_t      i;
+    ngx_uint_t  first;
+
+    first = 1;
+
+    for (i = 0; i < ngx_min(variable->len, NGX_HTTP_IDEMPOTENCY_POLICY_FIELD);
+         i++)
+    {
+        name[i] = (variable->data[i] == '_') ? '-' : variable->data[i];
+
+        if (first) {
+            name[i] = ngx_toupper(name[i]);
+        }
+
+        first = (name[i] == '-');
+    }
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_uint_t code)
+{
+    switch (code) {
+
+    case IDEM_PROBLEM_KEY_MISSING:
+        return conf->required;
+
+    case IDEM_PROBLEM_SCOPE_MISSING:
+        return conf->scope_required;
+
+    case IDEM_PROBLEM_OUTCOME_UNKNOWN:
+        return conf->in_doubt != NGX_HTTP_IDEMPOTENCY_RETRY;
+
+    case IDEM_PROBLEM_STORE_UNAVAILABLE:
+        return !conf->store_error_pass;
+
+    case IDEM_PROBLEM_TOKEN_INVALID:
+    case IDEM_PROBLEM_TOKEN_KEY_UNKNOWN:
+        return conf->verifier != NULL;
+
+    case IDEM_PROBLEM_KEY_INVALID:
+    case IDEM_PROBLEM_KEY_REUSED:
+    case IDEM_PROBLEM_IN_PROGRESS:
+    case IDEM_PROBLEM_RESPONSE_NOT_KEPT:
+        return 1;
+
+    default:
+        return 0;
+    }
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_policy_status(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_uint_t code)
+{
+    return (code == IDEM_PROBLEM_IN_PROGRESS) ? conf->conflict_status
+                                              : idem_problem_status(code);
+}
+
+
+/* The statuses with this meaning, or the text "none" if there are none. */
+
+void
+ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf, enum idem_judgement judgement,
+    char *none)
+{
+    ngx_uint_t  status, n;
+
+    n = 0;
+
+    for (status = 200; status <= 599; status++) {
+        if (ngx_http_idempotency_status_means(conf, status) == judgement) {
+            ngx_http_idempotency_print(text, "%s%ui", n++ ? ", " : "", status);
+        }
+    }
+
+    if (n == 0) {
+        ngx_http_idempotency_print(text, "%s", none);
+    }
+}

@@ -1,0 +1,219 @@
+
+/*
+ * The published policy for people: what they have to know who write a client.
+ */
+
+
+#include "policy.h"
+
+
+static void ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf);
+static void ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf);
+static void ngx_http_idempotency_policy_time(ngx_http_idempotency_text_t *text,
+    ngx_msec_t time);
+static void ngx_http_idempotency_policy_table(
+    ngx_http_idempotency_text_t *text, ngx_http_idempotency_loc_conf_t *conf);
+
+
+static char  ngx_http_idempotency_policy_head[] =
+    "<!DOCTYPE html>\n"
+    "<html lang=\"en\">\n"
+    "<meta charset=\"utf-8\">\n"
+    "<meta name=\"viewport\" content=\"width=device-width\">\n"
+    "<title>Idempotency policy</title>\n"
+    "<meta name=\"color-scheme\" content=\"light dark\">\n"
+    "<h1>Idempotency policy</h1>\n";
+
+
+void
+ngx_http_idempotency_policy_html(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_policy_t *policy,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_http_idempotency_print(text, "%s", ngx_http_idempotency_policy_head);
+
+    ngx_http_idempotency_print(text, "<p>For requests whose path begins with "
+                               "<code>");
+    ngx_http_idempotency_print_html(text, &policy->prefix);
+    ngx_http_idempotency_print(text, "</code>.</p>\n");
+
+    if (conf == NULL) {
+        ngx_http_idempotency_print(text, "<p>They are not guarded: a request "
+                                   "that is sent twice may be executed "
+                                   "twice.</p>\n</html>\n");
+        return;
+    }
+
+    if (conf->observe) {
+        ngx_http_idempotency_print(text, "<p><b>Not in force yet</b>: what "
+                                   "follows is tried out, and every request "
+                                   "is executed.</p>\n");
+    }
+
+    ngx_http_idempotency_policy_who(text, conf);
+    ngx_http_idempotency_policy_what(text, conf);
+    ngx_http_idempotency_policy_table(text, conf);
+
+    ngx_http_idempotency_print(text, "</html>\n");
+}
+
+
+static void
+ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    u_char       name[NGX_HTTP_IDEMPOTENCY_POLICY_FIELD];
+    ngx_str_t   *method, *variable, field;
+    ngx_uint_t   i;
+
+    ngx_http_idempotency_print(text, "<h2>Keys</h2>\n<p>");
+
+    method = conf->methods->elts;
+
+    for (i = 0; i < conf->methods->nelts; i++) {
+        ngx_http_idempotency_print(text, "%s<code>%V</code>", i ? ", " : "",
+                                   &method[i]);
+    }
+
+    ngx_http_idempotency_print(text, " requests %s a key",
+                               conf->required ? "need" : "may have");
+
+    if (conf->key_pointer) {
+        ngx_http_idempotency_print(text, ", in the member <code>");
+        ngx_http_idempotency_print_html(text, &conf->key_member);
+        ngx_http_idempotency_print(text, "</code> of their JSON body");
+
+    } else if (ngx_http_idempotency_policy_fields(conf)) {
+
+        variable = conf->key->headers.elts;
+
+        for (i = 0; i < conf->key->headers.nelts; i++) {
+            field.data = name;
+            field.len = ngx_min(variable[i].len, sizeof(name));
+
+            ngx_http_idempotency_policy_field(&variable[i], name);
+
+            ngx_http_idempotency_print(text, "%s<code>%V</code>",
+                                       i ? ", " : ", in the header field ",
+                                       &field);
+        }
+    }
+
+    ngx_http_idempotency_print(text, ": %s%ui to %ui visible ASCII characters"
+                               "%s. Make a new one for each operation, at "
+                               "random, and send the same one with each retry "
+                               "of it, and with the same request.</p>\n",
+                               conf->key_format == IDEM_KEY_UUID
+                               ? "a UUID, " : "",
+                               conf->key_min, conf->key_max,
+                               conf->key_syntax == IDEM_KEY_STRICT
+                               ? ", as an RFC 9651 String, within quotes"
+                               : "");
+}
+
+
+static void
+ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_http_idempotency_print(text, "<h2>What is kept</h2>\n<p>The first "
+                               "request with a key is executed, and retries "
+                               "get its response for ");
+    ngx_http_idempotency_policy_time(text, conf->ttl);
+    ngx_http_idempotency_print(text, ", with <code>Idempotent-Replayed: true"
+                               "</code>. Then the key is as new. A retry that "
+                               "comes while the first request is executed "
+                               "waits for up to ");
+    ngx_http_idempotency_policy_time(text, conf->wait);
+    ngx_http_idempotency_print(text, ".</p>\n<p>Not kept, so that a retry is "
+                               "executed: responses with the status ");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_NOT_EXECUTED,
+                                         "(none)");
+    ngx_http_idempotency_print(text, "%s. A corrected request may use the same "
+                               "key after the status ",
+                               conf->outcomes.trust_retry_after
+                               ? ", and 503 with <code>Retry-After</code>"
+                               : "");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED,
+                                         "(none)");
+    ngx_http_idempotency_print(text, ". Otherwise the outcome is not known "
+                               "after the status ");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_UNKNOWN,
+                                         "(none)");
+    ngx_http_idempotency_print(text, ", and when a request brought no whole "
+                               "response: a retry is then %s. Bodies of more "
+                               "than %uz bytes are not kept.</p>\n",
+                               conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY
+                               ? "executed"
+                               : conf->in_doubt == NGX_HTTP_IDEMPOTENCY_ASK
+                               ? "answered, executed or refused as the "
+                                 "service knows of it"
+                               : "refused until somebody has looked",
+                               conf->max_response);
+}
+
+
+static void
+ngx_http_idempotency_policy_time(ngx_http_idempotency_text_t *text,
+    ngx_msec_t time)
+{
+    ngx_uint_t  i;
+
+    static struct {
+        ngx_msec_t   unit;
+        char        *name;
+    } units[] = {
+        { 86400000, "days" },
+        { 3600000, "hours" },
+        { 60000, "minutes" },
+        { 1000, "seconds" },
+        { 1, "milliseconds" }
+    };
+
+    /* the largest in which it is a whole number, and more than one */
+
+    for (i = 0; i < 4; i++) {
+        if (time % units[i].unit == 0 && time / units[i].unit > 1) {
+            break;
+        }
+    }
+
+    if (time % 1000 == 0 && i == 4) {
+        i = 3;
+    }
+
+    ngx_http_idempotency_print(text, "%M %s", time / units[i].unit,
+                               units[i].name);
+}
+
+
+static void
+ngx_http_idempotency_policy_table(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_uint_t  i;
+
+    ngx_http_idempotency_print(text, "<h2>Answers of its own</h2>\n<table>\n"
+                               "<tr><th>code<th>status<th>meaning\n");
+
+    for (i = 0; i < IDEM_PROBLEM_COUNT; i++) {
+
+        if (!ngx_http_idempotency_policy_answers(conf, i)) {
+            continue;
+        }
+
+        ngx_http_idempotency_print(text,
+                                   "<tr id=\"%s\"><td><code>%s</code><td>%ui"
+                                   "<td>%s. %s\n", idem_problem_name(i),
+                                   idem_problem_name(i),
+                                   ngx_http_idempotency_policy_status(conf, i),
+                                   idem_problem_title(i),
+                                   idem_problem_detail(i));
+    }
+
+    ngx_http_idempotency_print(text, "</table>\n<p>They are problem documents "
+                               "(RFC 9457) with the member <code>code</code>."
+                               "</p>\n");
+}

@@ -1,0 +1,169 @@
+
+/*
+ * The published policy for programs.
+ */
+
+
+#include "policy.h"
+
+
+static void ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf);
+static void ngx_http_idempotency_policy_problems(
+    ngx_http_idempotency_text_t *text, ngx_http_idempotency_loc_conf_t *conf,
+    ngx_str_t *docs_url);
+static char *ngx_http_idempotency_policy_body(ngx_uint_t mode);
+
+
+void
+ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_policy_t *policy,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *docs_url)
+{
+    ngx_str_t   *method;
+    ngx_uint_t   i;
+
+    ngx_http_idempotency_print(text, "{\"prefix\":");
+    ngx_http_idempotency_print_json(text, &policy->prefix);
+
+    if (conf == NULL) {
+        ngx_http_idempotency_print(text, ",\"guarded\":false}\n");
+        return;
+    }
+
+    ngx_http_idempotency_print(text, ",\"guarded\":true,\"observed\":%s,"
+                               "\"methods\":[",
+                               conf->observe ? "true" : "false");
+
+    method = conf->methods->elts;
+
+    for (i = 0; i < conf->methods->nelts; i++) {
+        ngx_http_idempotency_print(text, "%s\"%V\"", i ? "," : "", &method[i]);
+    }
+
+    ngx_http_idempotency_print(text, "],\"key\":{");
+    ngx_http_idempotency_policy_key(text, conf);
+
+    ngx_http_idempotency_print(text,
+                               "},\"scope_required\":%s,"
+                               "\"fingerprint\":{\"body\":\"%s\"},"
+                               "\"expires_after_seconds\":%M.%03M,"
+                               "\"wait_seconds\":%M.%03M,"
+                               "\"retry_after_seconds\":%M,",
+                               conf->scope_required ? "true" : "false",
+                               ngx_http_idempotency_policy_body(
+                                                            conf->body.mode),
+                               conf->ttl / 1000, conf->ttl % 1000,
+                               conf->wait / 1000, conf->wait % 1000,
+                               (conf->retry_after + 999) / 1000);
+
+    ngx_http_idempotency_print(text, "\"not_kept_statuses\":[");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_NOT_EXECUTED,
+                                         "");
+    ngx_http_idempotency_print(text, "],\"unknown_statuses\":[");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_UNKNOWN, "");
+    ngx_http_idempotency_print(text, "],\"correctable_statuses\":[");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED, "");
+    ngx_http_idempotency_print(text, "],\"not_kept_with_retry_after\":[%s],",
+                               conf->outcomes.trust_retry_after ? "503" : "");
+
+    ngx_http_idempotency_print(text,
+                               "\"in_doubt\":\"%s\",\"store_error\":\"%s\","
+                               "\"max_response_bytes\":%uz,\"problems\":[",
+                               conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY
+                               ? "retry"
+                               : conf->in_doubt == NGX_HTTP_IDEMPOTENCY_ASK
+                               ? "ask" : "reject",
+                               conf->store_error_pass ? "pass" : "fail",
+                               conf->max_response);
+
+    ngx_http_idempotency_policy_problems(text, conf, docs_url);
+
+    ngx_http_idempotency_print(text, "]}\n");
+}
+
+
+static void
+ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    u_char       name[NGX_HTTP_IDEMPOTENCY_POLICY_FIELD];
+    ngx_str_t   *variable, field;
+    ngx_uint_t   i;
+
+    if (conf->key_pointer) {
+        ngx_http_idempotency_print(text, "\"member\":");
+        ngx_http_idempotency_print_json(text, &conf->key_member);
+        ngx_http_idempotency_print(text, ",");
+
+    } else if (ngx_http_idempotency_policy_fields(conf)) {
+
+        ngx_http_idempotency_print(text, "\"fields\":[");
+
+        variable = conf->key->headers.elts;
+
+        for (i = 0; i < conf->key->headers.nelts; i++) {
+            field.data = name;
+            field.len = ngx_min(variable[i].len, sizeof(name));
+
+            ngx_http_idempotency_policy_field(&variable[i], name);
+
+            ngx_http_idempotency_print(text, "%s\"%V\"", i ? "," : "", &field);
+        }
+
+        ngx_http_idempotency_print(text, "],");
+    }
+
+    ngx_http_idempotency_print(text,
+                               "\"required\":%s,\"syntax\":\"%s\","
+                               "\"format\":\"%s\",\"min_length\":%ui,"
+                               "\"max_length\":%ui",
+                               conf->required ? "true" : "false",
+                               conf->key_syntax == IDEM_KEY_STRICT
+                               ? "strict" : "lenient",
+                               conf->key_format == IDEM_KEY_UUID
+                               ? "uuid" : "any",
+                               conf->key_min, conf->key_max);
+}
+
+
+static char *
+ngx_http_idempotency_policy_body(ngx_uint_t mode)
+{
+    switch (mode) {
+
+    case IDEM_BODY_JSON:
+        return "json";
+
+    case IDEM_BODY_OFF:
+        return "off";
+
+    default:
+        return "raw";
+    }
+}
+
+
+static void
+ngx_http_idempotency_policy_problems(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *docs_url)
+{
+    ngx_uint_t  i, n;
+
+    n = 0;
+
+    for (i = 0; i < IDEM_PROBLEM_COUNT; i++) {
+
+        if (!ngx_http_idempotency_policy_answers(conf, i)) {
+            continue;
+        }
+
+        ngx_http_idempotency_print(text,
+                                   "%s{\"code\":\"%s\",\"status\":%ui,"
+                                   "\"title\":\"%s\",\"type\":\"%V#%s\"}",
+                                   n++ ? "," : "", idem_problem_name(i),
+                                   ngx_http_idempotency_policy_status(conf, i),
+                                   idem_problem_title(i), docs_url,
+                                   idem_problem_name(i));
+    }
+}

@@ -1,0 +1,774 @@
+
+/*
+ * A doubt, or a response that was not kept, and somebody who knows: the backend
+ * is asked, in a subrequest, what became of the key.
+ *
+ * The subrequest is a GET with the fields of the request, without a body.  Its
+ * response is captured here and goes nowhere else; the main request is parked
+ * meanwhile, and nothing is held in the store.
+ */
+
+
+#include "../module.h"
+
+
+static ngx_int_t ngx_http_idempotency_ask_prepare(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr);
+static ngx_int_t ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr);
+static ngx_uint_t ngx_http_idempotency_ask_left_out(
+    ngx_http_idempotency_ctx_t *ctx, ngx_table_elt_t *h);
+static ngx_uint_t ngx_http_idempotency_ask_keyed(
+    ngx_http_idempotency_loc_conf_t *conf);
+static ngx_int_t ngx_http_idempotency_ask_field(ngx_http_request_t *sr,
+    char *name, u_char *value, size_t len);
+static ngx_int_t ngx_http_idempotency_ask_variables(ngx_http_request_t *r,
+    ngx_http_request_t *sr);
+static ngx_http_idempotency_ctx_t *ngx_http_idempotency_ask_ctx(
+    ngx_http_request_t *r);
+static ngx_int_t ngx_http_idempotency_ask_done(ngx_http_request_t *r,
+    void *data, ngx_int_t rc);
+static void ngx_http_idempotency_asking(ngx_http_request_t *r);
+static ngx_int_t ngx_http_idempotency_ask_answered(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+static ngx_http_idempotency_ask_e ngx_http_idempotency_ask_understand(
+    ngx_http_idempotency_ctx_t *ask);
+static ngx_uint_t ngx_http_idempotency_ask_redirected(ngx_http_request_t *r);
+static ngx_int_t ngx_http_idempotency_ask_status(
+    ngx_http_idempotency_ctx_t *ask);
+
+
+/* Of a request with a body, or of an exchange that is not this one. */
+
+static ngx_str_t  ngx_http_idempotency_ask_omitted[] = {
+    ngx_string("Content-Length"),
+    ngx_string("Content-Type"),
+    ngx_string("Content-Encoding"),
+    ngx_string("Transfer-Encoding"),
+    ngx_string("Trailer"),
+    ngx_string("Expect"),
+    ngx_string("Upgrade"),
+    ngx_string("Range"),
+    ngx_string("If-Range"),
+    ngx_string("If-Match"),
+    ngx_string("If-None-Match"),
+    ngx_string("If-Modified-Since"),
+    ngx_string("If-Unmodified-Since"),
+    ngx_string("Idempotency-Attempt"),
+    ngx_string("Idempotency-Execution"),
+    ngx_string("Idempotency-Ask"),
+    ngx_null_string
+};
+
+
+/* Once for a request. */
+
+ngx_uint_t
+ngx_http_idempotency_may_ask(ngx_http_idempotency_ctx_t *ctx)
+{
+    return ctx->conf->in_doubt == NGX_HTTP_IDEMPOTENCY_ASK
+           && !ctx->conf->observe && !ctx->refused && ctx->ask == NULL;
+}
+
+
+/* NGX_AGAIN: ngx_http_idempotency_asking() goes on when there is an answer. */
+
+ngx_int_t
+ngx_http_idempotency_ask(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_http_request_t          *sr;
+    ngx_http_post_subrequest_t  *ps;
+    ngx_http_idempotency_ctx_t  *ask;
+
+    ask = ngx_pcalloc(r->pool, sizeof(ngx_http_idempotency_ctx_t));
+    if (ask == NULL) {
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+    }
+
+    ask->conf = ctx->conf;
+    ask->label = ctx->label;
+    ask->last_held = &ask->held;
+
+    ps = ngx_palloc(r->pool, sizeof(ngx_http_post_subrequest_t));
+    if (ps == NULL) {
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+    }
+
+    ps->handler = ngx_http_idempotency_ask_done;
+    ps->data = ctx;
+
+    if (ngx_http_subrequest(r, &ctx->conf->ask_uri, &ctx->conf->ask_args, &sr,
+                            ps, NGX_HTTP_SUBREQUEST_WAITED)
+        != NGX_OK)
+    {
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+    }
+
+    /* it has been posted, and does not run before we return */
+
+    ask->request = sr;
+    ctx->ask = ask;
+    ctx->state = NGX_HTTP_IDEMPOTENCY_ASKING;
+
+    if (ngx_http_idempotency_ask_prepare(r, ctx, sr) != NGX_OK) {
+
+        /* a prepared half must not be sent */
+
+        return NGX_ERROR;
+    }
+
+    r->read_event_handler = ngx_http_test_reading;
+    r->write_event_handler = ngx_http_idempotency_asking;
+
+    r->connection->log->action = "asking what became of a key";
+
+    return NGX_AGAIN;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_ask_prepare(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr)
+{
+    /* an empty body, so that nobody reads it or sends that of the request */
+
+    sr->request_body = ngx_pcalloc(r->pool, sizeof(ngx_http_request_body_t));
+    if (sr->request_body == NULL) {
+        return NGX_ERROR;
+    }
+
+    sr->headers_in.content_length_n = -1;
+    sr->headers_in.chunked = 0;
+    sr->headers_in.content_length = NULL;
+    sr->headers_in.content_type = NULL;
+    sr->headers_in.transfer_encoding = NULL;
+    sr->headers_in.expect = NULL;
+    sr->headers_in.upgrade = NULL;
+    sr->headers_in.range = NULL;
+    sr->headers_in.if_range = NULL;
+    sr->headers_in.if_match = NULL;
+    sr->headers_in.if_none_match = NULL;
+    sr->headers_in.if_modified_since = NULL;
+    sr->headers_in.if_unmodified_since = NULL;
+
+    /*
+     * $request_uri stands in many a proxy_pass, and is where FastCGI programs
+     * look; nginx would have the client's here, and a GET of that is another
+     * question.
+     */
+
+    sr->unparsed_uri = ctx->conf->ask;
+
+    sr->main_filter_need_in_memory = 1;
+
+    /* $request_method, which FastCGI and its like pass on, is the main one's */
+
+    ctx->method = r->method;
+    ctx->method_name = r->method_name;
+
+    r->method = sr->method;
+    r->method_name = sr->method_name;
+
+    if (ngx_http_idempotency_ask_variables(r, sr) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    return ngx_http_idempotency_ask_fields(r, ctx, sr);
+}
+
+
+void
+ngx_http_idempotency_ask_restore(ngx_http_idempotency_ctx_t *ctx)
+{
+    if (ctx->method_name.len) {
+        ctx->request->method = ctx->method;
+        ctx->request->method_name = ctx->method_name;
+        ctx->method_name.len = 0;
+    }
+}
+
+
+/*
+ * What the backend has seen when it executed, and which execution it is about.
+ * The list of the request stays as it is.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr)
+{
+    u_char           *p;
+    size_t            len;
+    ngx_uint_t        i, keyed;
+    ngx_list_part_t  *part;
+    ngx_table_elt_t  *h, *copy;
+
+    if (ngx_list_init(&sr->headers_in.headers, r->pool, 20,
+                      sizeof(ngx_table_elt_t))
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    keyed = 0;
+
+    for (part = &r->headers_in.headers.part; part; part = part->next) {
+        h = part->elts;
+
+        for (i = 0; i < part->nelts; i++) {
+
+            if (ngx_http_idempotency_ask_left_out(ctx, &h[i])) {
+                continue;
+            }
+
+            if (ngx_http_idempotency_key_is(h[i].key, "Idempotency-Key")) {
+                keyed = 1;
+            }
+
+            copy = ngx_list_push(&sr->headers_in.headers);
+            if (copy == NULL) {
+                return NGX_ERROR;
+            }
+
+            *copy = h[i];
+        }
+    }
+
+    if (!keyed
+        && ngx_http_idempotency_ask_field(sr, "Idempotency-Key", ctx->key.data,
+                                          ctx->key.len)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    p = ngx_pnalloc(r->pool, NGX_INT32_LEN);
+    if (p == NULL) {
+        return NGX_ERROR;
+    }
+
+    if (ngx_http_idempotency_ask_field(sr, "Idempotency-Attempt", p,
+                      ngx_sprintf(p, "%uD",
+                                  idem_guard_found(ctx->guard)->attempt)
+                      - p)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    len = ctx->method_name.len + 1 + r->unparsed_uri.len;
+
+    p = ngx_pnalloc(r->pool, len);
+    if (p == NULL) {
+        return NGX_ERROR;
+    }
+
+    (void) ngx_sprintf(p, "%V %V", &ctx->method_name, &r->unparsed_uri);
+
+    return ngx_http_idempotency_ask_field(sr, "Idempotency-Ask", p, len);
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_ask_left_out(ngx_http_idempotency_ctx_t *ctx,
+    ngx_table_elt_t *h)
+{
+    ngx_str_t  *name;
+
+    for (name = ngx_http_idempotency_ask_omitted; name->len; name++) {
+
+        if (name->len == h->key.len
+            && ngx_strncasecmp(name->data, h->key.data, name->len) == 0)
+        {
+            return 1;
+        }
+    }
+
+    /* a field of that name that is not the key tells of something else */
+
+    return ngx_http_idempotency_key_is(h->key, "Idempotency-Key")
+           && !ngx_http_idempotency_ask_keyed(ctx->conf);
+}
+
+
+/* Is the key what "Idempotency-Key" says? */
+
+static ngx_uint_t
+ngx_http_idempotency_ask_keyed(ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_str_t   *name;
+    ngx_uint_t   i;
+
+    if (conf->key == NULL) {
+        return 0;
+    }
+
+    name = conf->key->headers.elts;
+
+    for (i = 0; i < conf->key->headers.nelts; i++) {
+        if (ngx_http_idempotency_key_is(name[i], "idempotency_key")) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_ask_field(ngx_http_request_t *sr, char *name,
+    u_char *value, size_t len)
+{
+    ngx_table_elt_t  *h;
+
+    h = ngx_http_idempotency_push(sr, &sr->headers_in.headers,
+                                  (u_char *) name, ngx_strlen(name), value,
+                                  len);
+    if (h == NULL) {
+        return NGX_ERROR;
+    }
+
+    h->hash = ngx_hash_key(h->lowcase_key, h->key.len);
+
+    return NGX_OK;
+}
+
+
+/*
+ * Subrequests share the values of variables with their request.  This one has
+ * others for its URI, the length of its body and the like, and must not leave
+ * them to the execution that may follow.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_ask_variables(ngx_http_request_t *r,
+    ngx_http_request_t *sr)
+{
+    size_t                      size;
+    ngx_uint_t                  i, j;
+    ngx_http_variable_t        *v;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    static ngx_str_t  other[] = {
+        ngx_string("content_"),
+        ngx_string("request_body"),
+        ngx_string("request_length"),
+        ngx_string("request_uri"),
+        ngx_string("http_content_"),
+        ngx_string("http_transfer_encoding"),
+        ngx_string("http_trailer"),
+        ngx_string("http_expect"),
+        ngx_string("http_upgrade"),
+        ngx_string("http_range"),
+        ngx_string("http_if_"),
+        ngx_string("http_idempotency_"),
+        ngx_null_string
+    };
+
+    cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
+
+    size = cmcf->variables.nelts * sizeof(ngx_http_variable_value_t);
+
+    sr->variables = ngx_palloc(r->pool, size);
+    if (sr->variables == NULL) {
+        return NGX_ERROR;
+    }
+
+    ngx_memcpy(sr->variables, r->variables, size);
+
+    v = cmcf->variables.elts;
+
+    for (i = 0; i < cmcf->variables.nelts; i++) {
+
+        for (j = 0; other[j].len; j++) {
+
+            if (v[i].name.len >= other[j].len
+                && ngx_strncmp(v[i].name.data, other[j].data, other[j].len)
+                   == 0)
+            {
+                sr->variables[i].valid = 0;
+                sr->variables[i].not_found = 0;
+                break;
+            }
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+/* Of a subrequest that asks, and of those that it makes itself; or NULL. */
+
+static ngx_http_idempotency_ctx_t *
+ngx_http_idempotency_ask_ctx(ngx_http_request_t *r)
+{
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    ctx = ngx_http_idempotency_get_ctx(r);
+
+    if (ctx == NULL || ctx->ask == NULL) {
+        return NULL;
+    }
+
+    for ( /* void */ ; r != r->main; r = r->parent) {
+        if (r == ctx->ask->request) {
+            return ctx->ask;
+        }
+    }
+
+    return NULL;
+}
+
+
+/* NGX_DECLINED: this is not what was asked for. */
+
+ngx_int_t
+ngx_http_idempotency_ask_header(ngx_http_request_t *r)
+{
+    ngx_http_idempotency_ctx_t  *ask;
+
+    ask = ngx_http_idempotency_ask_ctx(r);
+
+    if (ask == NULL) {
+        return NGX_DECLINED;
+    }
+
+    if (r != ask->request) {
+        return NGX_OK;
+    }
+
+    ngx_http_idempotency_discard_own(&r->headers_out.headers, ask);
+
+    /* a second header replaces a response that has begun */
+
+    ask->cut = (ask->state == NGX_HTTP_IDEMPOTENCY_CAPTURING);
+    ask->state = NGX_HTTP_IDEMPOTENCY_CAPTURING;
+
+    /* a page of nginx's own comes when the upstream has ended */
+
+    ask->upstreamed = (r->upstream && r->upstream->cleanup);
+
+    if (r->headers_out.content_length_n > (off_t) ask->conf->max_response) {
+        ask->not_kept = 1;
+    }
+
+    r->allow_ranges = 0;
+    r->main_filter_need_in_memory = 1;
+
+    return NGX_OK;
+}
+
+
+ngx_int_t
+ngx_http_idempotency_ask_body(ngx_http_request_t *r, ngx_chain_t *in)
+{
+    ngx_buf_t                   *b;
+    ngx_http_idempotency_ctx_t  *ask;
+
+    ask = ngx_http_idempotency_ask_ctx(r);
+
+    if (ask == NULL) {
+        return NGX_DECLINED;
+    }
+
+    for ( /* void */ ; in; in = in->next) {
+        b = in->buf;
+
+        if (r == ask->request) {
+
+            if (ask->held_len + ngx_buf_size(b) > ask->conf->max_response) {
+                ask->not_kept = 1;
+            }
+
+            if (!ask->not_kept && !ask->last_seen
+                && ngx_http_idempotency_hold(r, ask, b) != NGX_OK)
+            {
+                return NGX_ERROR;
+            }
+
+            /* a subrequest's last buffer has this flag alone */
+
+            ask->last_seen |= b->last_in_chain;
+        }
+
+        b->pos = b->last;
+        b->file_pos = b->file_last;
+    }
+
+    return NGX_OK;
+}
+
+
+/* An error is an answer too: nobody but us sees it. */
+
+static ngx_int_t
+ngx_http_idempotency_ask_done(ngx_http_request_t *r, void *data, ngx_int_t rc)
+{
+    ngx_http_idempotency_ctx_t  *ctx = data;
+
+    ngx_http_idempotency_ask_restore(ctx);
+
+    ctx->asked = 1;
+
+    if (rc == NGX_ERROR || rc == NGX_HTTP_CLIENT_CLOSED_REQUEST) {
+        return rc;
+    }
+
+    if (rc != NGX_OK) {
+        ctx->ask->cut = 1;
+    }
+
+    return NGX_OK;
+}
+
+
+static void
+ngx_http_idempotency_asking(ngx_http_request_t *r)
+{
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    ctx = ngx_http_idempotency_get_ctx(r);
+
+    if (!ctx->asked) {
+
+        if (ngx_handle_write_event(r->connection->write, 0) != NGX_OK) {
+            ngx_http_finalize_request(r, NGX_HTTP_INTERNAL_SERVER_ERROR);
+        }
+
+        return;
+    }
+
+    ngx_http_idempotency_proceed(r, ctx,
+                                 ngx_http_idempotency_ask_answered(r, ctx));
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_ask_answered(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    int                          rc;
+    char                         id[IDEM_ID_TEXT_LEN];
+    ngx_uint_t                   status;
+    ngx_http_idempotency_ask_e   answer;
+
+    status = (ctx->ask->state == NGX_HTTP_IDEMPOTENCY_CAPTURING)
+             ? ctx->ask->request->headers_out.status : 0;
+
+    answer = ngx_http_idempotency_ask_understand(ctx->ask);
+
+    ngx_http_idempotency_count_ask(ctx, answer);
+
+    idem_id_text(&ctx->id, id);
+
+    if (idem_guard_verdict(ctx->guard) == IDEM_REPLAY
+        && (answer != NGX_HTTP_IDEMPOTENCY_ASK_DONE || ctx->ask->not_kept))
+    {
+        /* it was executed, whatever the backend says, and is not kept still */
+
+        ngx_log_error(NGX_LOG_NOTICE, r->connection->log, 0,
+                      "idempotency: the backend was asked for the response to "
+                      "key %s, and did not bring it (status %ui)", id, status);
+
+        return ngx_http_idempotency_replay(r, ctx);
+    }
+
+    switch (answer) {
+
+    case NGX_HTTP_IDEMPOTENCY_ASK_DONE:
+        ngx_log_error(NGX_LOG_NOTICE, r->connection->log, 0,
+                      "idempotency: the backend was asked about key %s, and "
+                      "has executed it with status %ui", id,
+                      ctx->ask->request->headers_out.status);
+
+        return ngx_http_idempotency_ask_keep(r, ctx);
+
+    case NGX_HTTP_IDEMPOTENCY_ASK_NEVER:
+        ngx_log_error(NGX_LOG_NOTICE, r->connection->log, 0,
+                      "idempotency: the backend was asked about key %s, and "
+                      "has not executed it", id);
+
+        rc = idem_guard_resolve_retry(ctx->guard);
+        break;
+
+    default: /* NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN */
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: the backend was asked about key %s, and "
+                      "the outcome is still unknown (status %ui)", id,
+                      status);
+
+        return ngx_http_idempotency_refuse(r, ctx,
+                                           NGX_HTTP_IDEMPOTENCY_IN_DOUBT,
+                                           IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL);
+    }
+
+    return ngx_http_idempotency_resolved(r, ctx, rc);
+}
+
+
+/* Also a second time, without the body, when the store has no room for it. */
+
+ngx_int_t
+ngx_http_idempotency_ask_keep(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    size_t   len;
+    u_char  *record;
+
+    record = ngx_http_idempotency_record(ctx->ask->request, ctx->ask, &len);
+
+    if (record == NULL) {
+        return ngx_http_idempotency_refuse(r, ctx,
+                                           NGX_HTTP_IDEMPOTENCY_IN_DOUBT,
+                                           IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL);
+    }
+
+    return ngx_http_idempotency_resolved(r, ctx,
+                           idem_guard_resolve_done(ctx->guard, record, len));
+}
+
+
+/* Only a whole answer of the backend itself tells anything. */
+
+static ngx_http_idempotency_ask_e
+ngx_http_idempotency_ask_understand(ngx_http_idempotency_ctx_t *ask)
+{
+    ngx_http_request_t  *r;
+
+    r = ask->request;
+
+    if (ask->state != NGX_HTTP_IDEMPOTENCY_CAPTURING || ask->cut
+        || !ask->last_seen || !ask->upstreamed
+        || !ngx_http_idempotency_whole(r, ask))
+    {
+        return NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN;
+    }
+
+#if (NGX_HTTP_CACHE)
+
+    if (r->cached) {
+        return NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN;
+    }
+
+#endif
+
+    if (r->headers_out.status == NGX_HTTP_NOT_FOUND) {
+        ngx_http_idempotency_note_answer(r, ask, NGX_HTTP_NOT_FOUND);
+
+        return (ngx_http_idempotency_ask_redirected(r)
+                || ask->evidence.said == IDEM_JUDGED_EXECUTED
+                || ask->evidence.said == IDEM_JUDGED_UNKNOWN)
+               ? NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN
+               : NGX_HTTP_IDEMPOTENCY_ASK_NEVER;
+    }
+
+    /* a part is not the response, though nobody has asked for a range */
+
+    if (r->headers_out.status < NGX_HTTP_OK
+        || r->headers_out.status >= NGX_HTTP_SPECIAL_RESPONSE
+        || r->headers_out.status == NGX_HTTP_PARTIAL_CONTENT
+        || ngx_http_idempotency_ask_status(ask) != NGX_OK)
+    {
+        return NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN;
+    }
+
+    /* the response is the execution's, and the same rules are for it */
+
+    ask->status = r->headers_out.status;
+
+    ngx_http_idempotency_note_answer(r, ask, ask->status);
+
+    switch (idem_judge(&ask->conf->outcomes, &ask->evidence)) {
+
+    case IDEM_JUDGED_EXECUTED:
+    case IDEM_JUDGED_REFUSED:
+
+        if (!ask->not_kept && !ngx_http_idempotency_proven(r, ask)) {
+            ask->not_kept = 1;
+            ask->unproven = 1;
+        }
+
+        return NGX_HTTP_IDEMPOTENCY_ASK_DONE;
+
+    case IDEM_JUDGED_NOT_EXECUTED:
+        return NGX_HTTP_IDEMPOTENCY_ASK_NEVER;
+
+    default: /* IDEM_JUDGED_UNKNOWN */
+        return NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN;
+    }
+}
+
+
+/*
+ * Who was asked has sent us on to another upstream, which knows nothing of the
+ * key.  nginx parts their attempts by one without a peer.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_ask_redirected(ngx_http_request_t *r)
+{
+    ngx_uint_t                  i;
+    ngx_http_upstream_state_t  *state;
+
+    state = r->upstream_states->elts;
+
+    for (i = 0; i < r->upstream_states->nelts; i++) {
+        if (state[i].peer == NULL) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+/* "Idempotency-Status: 402": the response had this status, and not that. */
+
+static ngx_int_t
+ngx_http_idempotency_ask_status(ngx_http_idempotency_ctx_t *ask)
+{
+    ngx_int_t            status;
+    ngx_uint_t           i, n;
+    ngx_list_part_t     *part;
+    ngx_table_elt_t     *h;
+    ngx_http_request_t  *r;
+
+    n = 0;
+    status = NGX_ERROR;
+    r = ask->request;
+
+    for (part = &r->headers_out.headers.part; part; part = part->next) {
+        h = part->elts;
+
+        for (i = 0; i < part->nelts; i++) {
+
+            if (h[i].hash == 0
+                || !ngx_http_idempotency_key_is(h[i].key,
+                                                "Idempotency-Status"))
+            {
+                continue;
+            }
+
+            h[i].hash = 0;
+            status = (h[i].value.len == 3)
+                     ? ngx_atoi(h[i].value.data, 3) : NGX_ERROR;
+            n++;
+        }
+    }
+
+    if (n == 0) {
+        return NGX_OK;
+    }
+
+    if (n > 1 || status < NGX_HTTP_OK || status > 599) {
+        return NGX_ERROR;
+    }
+
+    if ((ngx_uint_t) status != r->headers_out.status) {
+        r->headers_out.status = status;
+        ngx_str_null(&r->headers_out.status_line);
+    }
+
+    return NGX_OK;
+}

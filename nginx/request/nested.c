@@ -1,0 +1,358 @@
+
+/*
+ * A guard behind a guard: a request that is being executed comes to another
+ * guarded location, of this nginx or of another gateway with the same store,
+ * and would be taken for its own duplicate.  It is known by a token, made of
+ * the owner of its claim.  The inner guard then uses a key of its own, derived
+ * from that owner: a service that calls another one through the gateway, with
+ * the fields that it was sent, is guarded, too.
+ *
+ * A token counts only while that very execution runs, by what the store says.
+ * Nobody can guess one; and before a client could see any of a response, it is
+ * worth nothing.
+ */
+
+
+#include "../module.h"
+
+
+/* Tokens in one field, each but the last with a comma behind it. */
+#define NGX_HTTP_IDEMPOTENCY_TOKENS_MAX  8
+#define NGX_HTTP_IDEMPOTENCY_TOKEN_LEN   32
+#define NGX_HTTP_IDEMPOTENCY_TOKEN_STEP  (NGX_HTTP_IDEMPOTENCY_TOKEN_LEN + 1)
+
+
+struct ngx_http_idempotency_nested_s {
+    struct idem_io                   io;
+    ngx_event_t                      timer;
+    ngx_http_idempotency_ctx_t      *ctx;
+    ngx_str_t                        tokens;   /* not yet found */
+    ngx_uint_t                       pending;
+    int                              status;
+};
+
+
+static ngx_int_t ngx_http_idempotency_token(const uint8_t *owner,
+    u_char *token);
+static ngx_str_t ngx_http_idempotency_find_tokens(ngx_http_request_t *r);
+static int ngx_http_idempotency_nested_look(
+    ngx_http_idempotency_nested_t *nested);
+static void ngx_http_idempotency_nested_stop(
+    ngx_http_idempotency_nested_t *nested);
+static void ngx_http_idempotency_nested_done(struct idem_io *io);
+static void ngx_http_idempotency_nested_timeout(ngx_event_t *ev);
+static void ngx_http_idempotency_nested_answered(
+    ngx_http_idempotency_nested_t *nested);
+static ngx_int_t ngx_http_idempotency_nested_found(
+    ngx_http_idempotency_nested_t *nested);
+
+
+/* The field for an execution: the tokens of the guards before, and its own. */
+
+ngx_int_t
+ngx_http_idempotency_tokens(ngx_http_request_t *r, const uint8_t *owner,
+    ngx_str_t *value)
+{
+    u_char     *p;
+    ngx_str_t   before;
+
+    before = ngx_http_idempotency_find_tokens(r);
+
+    p = ngx_pnalloc(r->pool, before.len + NGX_HTTP_IDEMPOTENCY_TOKEN_STEP);
+    if (p == NULL) {
+        return NGX_ERROR;
+    }
+
+    value->data = p;
+
+    if (before.len) {
+        p = ngx_sprintf(p, "%V,", &before);
+    }
+
+    value->len = p - value->data + NGX_HTTP_IDEMPOTENCY_TOKEN_LEN;
+
+    return ngx_http_idempotency_token(owner, p);
+}
+
+
+/* 16 bytes in hexadecimal of a digest: nobody gets the owner back from it. */
+
+static ngx_int_t
+ngx_http_idempotency_token(const uint8_t *owner, u_char *token)
+{
+    struct idem_bytes        bytes;
+    struct idem_fingerprint  digest;
+
+    bytes.data = owner;
+    bytes.len = IDEM_TAG_OWNER_LEN;
+
+    if (idem_fingerprint_make(bytes, NULL, &digest) != IDEM_OK) {
+        return NGX_ERROR;
+    }
+
+    ngx_hex_dump(token, digest.b, NGX_HTTP_IDEMPOTENCY_TOKEN_LEN / 2);
+
+    return NGX_OK;
+}
+
+
+/*
+ * Is the request part of an execution that has claimed its key?  IDEM_OK:
+ * ctx->outer is that claim and ctx->id the derived key, or ctx->outer is NULL.
+ * IDEM_PENDING: once
+ * ngx_http_idempotency_nested_told() was called, this is to be called again.
+ * Else the store has failed.
+ */
+
+int
+ngx_http_idempotency_nested(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_str_t                       tokens;
+    ngx_http_idempotency_nested_t  *nested;
+
+    if (ctx->nested) {
+        return ngx_http_idempotency_nested_look(ctx->nested);
+    }
+
+    tokens = ngx_http_idempotency_find_tokens(r);
+    if (tokens.len == 0) {
+        return IDEM_OK;
+    }
+
+    nested = ngx_pcalloc(r->pool, sizeof(ngx_http_idempotency_nested_t));
+    if (nested == NULL) {
+        return IDEM_E_NOMEM;
+    }
+
+    ctx->nested = nested;
+
+    nested->ctx = ctx;
+    nested->tokens = tokens;
+
+    nested->timer.handler = ngx_http_idempotency_nested_timeout;
+    nested->timer.data = nested;
+    nested->timer.log = ngx_cycle->log;
+
+    /* a swap that never is one: no cell has this tag */
+
+    nested->io.write.state = IDEM_DOUBT;
+    nested->io.done = ngx_http_idempotency_nested_done;
+    ngx_memset(&nested->io.expect, 0xff, sizeof(struct idem_tag));
+
+    return ngx_http_idempotency_nested_look(nested);
+}
+
+
+/* A derived key may be claimed already, by the second guard of three. */
+
+static int
+ngx_http_idempotency_nested_look(ngx_http_idempotency_nested_t *nested)
+{
+    ngx_http_idempotency_store_t  *store;
+
+    store = nested->ctx->conf->store;
+
+    while (nested->status == IDEM_OK && nested->tokens.len) {
+
+        nested->io.id = nested->ctx->id;
+
+        if (store->env.store->ops->cas(store->env.store, &nested->io)
+            == IDEM_PENDING)
+        {
+            nested->pending = 1;
+
+            ngx_add_timer(&nested->timer, store->timeout);
+
+            return IDEM_PENDING;
+        }
+
+        ngx_http_idempotency_nested_answered(nested);
+    }
+
+    return nested->status;
+}
+
+
+/* The request ends, or nobody waits for the store any more. */
+
+void
+ngx_http_idempotency_nested_end(ngx_http_idempotency_ctx_t *ctx)
+{
+    struct idem_store              *store;
+    ngx_http_idempotency_nested_t  *nested;
+
+    nested = ctx->nested;
+
+    if (nested == NULL || !nested->pending) {
+        return;
+    }
+
+    ngx_http_idempotency_nested_stop(nested);
+
+    store = ctx->conf->store->env.store;
+    store->ops->cancel(store, &nested->io);
+}
+
+
+static void
+ngx_http_idempotency_nested_stop(ngx_http_idempotency_nested_t *nested)
+{
+    nested->pending = 0;
+
+    if (nested->timer.timer_set) {
+        ngx_del_timer(&nested->timer);
+    }
+}
+
+
+/* The last ones, if there are too many. */
+
+static ngx_str_t
+ngx_http_idempotency_find_tokens(ngx_http_request_t *r)
+{
+    ngx_str_t         tokens;
+    ngx_uint_t        i;
+    ngx_list_part_t  *part;
+    ngx_table_elt_t  *h;
+
+    static ngx_str_t  name = ngx_string("idempotency_execution");
+
+    for (part = &r->headers_in.headers.part; part; part = part->next) {
+        h = part->elts;
+
+        for (i = 0; i < part->nelts; i++) {
+
+            if ((h[i].value.len + 1) % NGX_HTTP_IDEMPOTENCY_TOKEN_STEP == 0
+                && ngx_http_idempotency_is_field(&h[i], &name))
+            {
+                tokens.len = ngx_min(h[i].value.len,
+                                     NGX_HTTP_IDEMPOTENCY_TOKENS_MAX
+                                     * NGX_HTTP_IDEMPOTENCY_TOKEN_STEP - 1);
+                tokens.data = h[i].value.data + h[i].value.len - tokens.len;
+
+                return tokens;
+            }
+        }
+    }
+
+    ngx_str_null(&tokens);
+
+    return tokens;
+}
+
+
+static void
+ngx_http_idempotency_nested_done(struct idem_io *io)
+{
+    ngx_http_idempotency_nested_t  *nested;
+
+    nested = (ngx_http_idempotency_nested_t *) io;
+
+    ngx_http_idempotency_nested_stop(nested);
+    ngx_http_idempotency_nested_answered(nested);
+
+    ngx_http_idempotency_nested_told(nested->ctx);
+}
+
+
+static void
+ngx_http_idempotency_nested_timeout(ngx_event_t *ev)
+{
+    ngx_http_idempotency_nested_t  *nested = ev->data;
+
+    ngx_http_idempotency_nested_end(nested->ctx);
+
+    nested->status = IDEM_E_UNAVAILABLE;
+
+    ngx_http_idempotency_nested_told(nested->ctx);
+}
+
+
+static void
+ngx_http_idempotency_nested_answered(ngx_http_idempotency_nested_t *nested)
+{
+    struct idem_store  *store;
+
+    nested->status = nested->io.status;
+
+    if (nested->status != IDEM_OK || nested->io.seen.state != IDEM_LOCKED) {
+        nested->tokens.len = 0;
+
+    } else if (ngx_http_idempotency_nested_found(nested) != NGX_OK) {
+        nested->status = IDEM_E_NOMEM;
+    }
+
+    store = nested->ctx->conf->store->env.store;
+    store->ops->release(store, &nested->io);
+}
+
+
+/* A claim under which a request is executed: this one? */
+
+static ngx_int_t
+ngx_http_idempotency_nested_found(ngx_http_idempotency_nested_t *nested)
+{
+    u_char                       token[NGX_HTTP_IDEMPOTENCY_TOKEN_LEN];
+    u_char                      *p;
+    size_t                       step;
+    ngx_uint_t                   i, differ;
+    struct idem_bytes            bytes;
+    struct idem_fingerprint      digest;
+    struct idem_cell            *seen;
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    ctx = nested->ctx;
+    seen = &nested->io.seen;
+
+    if (ngx_http_idempotency_token(seen->tag.b, token) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    do {
+        if (nested->tokens.len == 0) {
+            return NGX_OK;
+        }
+
+        p = nested->tokens.data;
+        differ = 0;
+
+        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_TOKEN_LEN; i++) {
+            differ |= token[i] ^ p[i];
+        }
+
+        step = ngx_min(nested->tokens.len, NGX_HTTP_IDEMPOTENCY_TOKEN_STEP);
+
+        nested->tokens.data += step;
+        nested->tokens.len -= step;
+
+    } while (differ);
+
+    if (ctx->outer == NULL) {
+
+        ctx->outer = ngx_palloc(ctx->request->pool, sizeof(struct idem_claim));
+        if (ctx->outer == NULL) {
+            return NGX_ERROR;
+        }
+
+        ctx->outer->id = ctx->id;
+        ctx->outer->attempt = seen->attempt;
+        ctx->outer->ttl_ms = seen->retain_ms - seen->lease_ms;
+        ngx_memcpy(ctx->outer->owner, seen->tag.b, IDEM_TAG_OWNER_LEN);
+
+        ctx->relayed = 1;
+    }
+
+    bytes.data = token;
+    bytes.len = sizeof(token);
+
+    if (idem_fingerprint_make(bytes, NULL, &digest) != IDEM_OK) {
+        return NGX_ERROR;
+    }
+
+    /* the first half of an id is its scope */
+
+    ngx_memcpy(ctx->id.b + IDEM_ID_LEN / 2, digest.b, IDEM_ID_LEN / 2);
+
+    return NGX_OK;
+}

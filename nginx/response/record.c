@@ -1,0 +1,323 @@
+
+/*
+ * A response as the store keeps it: taken from r->headers_out before any other
+ * filter has touched it, and from the bytes that are held.
+ */
+
+
+#include "../module.h"
+
+
+/* see idem_response.reason */
+#define NGX_HTTP_IDEMPOTENCY_REASON_MAX  255
+
+
+static ngx_int_t ngx_http_idempotency_record_fields(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
+static ngx_int_t ngx_http_idempotency_record_trailers(ngx_http_request_t *r,
+    struct idem_response *response);
+static ngx_uint_t ngx_http_idempotency_count(ngx_list_t *list);
+static void ngx_http_idempotency_copy_list(ngx_list_t *list,
+    ngx_http_idempotency_loc_conf_t *conf, struct idem_field *fields,
+    size_t *n);
+static ngx_uint_t ngx_http_idempotency_is_named(ngx_table_elt_t *h,
+    ngx_str_t *name);
+static void ngx_http_idempotency_set_field(struct idem_field *field,
+    u_char *name, size_t name_len, u_char *value, size_t value_len);
+static void ngx_http_idempotency_copy_body(ngx_http_idempotency_ctx_t *ctx,
+    u_char *p);
+
+
+/* The record is made by malloc(): it outlives the request. */
+
+u_char *
+ngx_http_idempotency_record(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, size_t *len)
+{
+    size_t                head;
+    u_char               *record;
+    struct idem_response  response;
+
+    ngx_memzero(&response, sizeof(struct idem_response));
+
+    /* what is cut here is not sent either: this comes before the header does */
+
+    r->headers_out.status_line.len = ngx_min(r->headers_out.status_line.len,
+                                             NGX_HTTP_IDEMPOTENCY_REASON_MAX);
+
+    response.status = ctx->status;
+    response.reason.data = r->headers_out.status_line.data;
+    response.reason.len = r->headers_out.status_line.len;
+    response.label.data = ctx->label.data;
+    response.label.len = ctx->label.len;
+    response.host_flags = r->headers_out.location
+                          ? NGX_HTTP_IDEMPOTENCY_LOCATION : 0;
+    response.host_flags |= ctx->unproven ? NGX_HTTP_IDEMPOTENCY_UNPROVEN : 0;
+    response.body_kept = !ctx->not_kept;
+    response.body.len = ctx->not_kept ? 0 : ctx->held_len;
+
+    if (ngx_http_idempotency_record_fields(r, ctx, &response) != NGX_OK
+        || ngx_http_idempotency_record_trailers(r, &response) != NGX_OK)
+    {
+        return NULL;
+    }
+
+    head = idem_response_head_len(&response);
+
+    if (head == 0) {
+
+        /* that it was executed can be kept of every response */
+
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: a response has header fields that cannot "
+                      "be recorded: its status is recorded alone");
+
+        ctx->not_kept = 1;
+
+        response.body_kept = 0;
+        response.body.len = 0;
+        response.field_count = 0;
+        response.trailer_count = 0;
+
+        head = idem_response_head_len(&response);
+    }
+
+    if (head == 0) {
+        return NULL;
+    }
+
+    *len = head + response.body.len;
+
+    record = ngx_alloc(*len, r->connection->log);
+    if (record == NULL) {
+        return NULL;
+    }
+
+    idem_response_encode_head(&response, record);
+
+    if (!ctx->not_kept) {
+        ngx_http_idempotency_copy_body(ctx, record + head);
+    }
+
+    return record;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_record_fields(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
+{
+    size_t              n;
+    u_char             *time;
+    ngx_str_t           trace;
+    struct idem_field  *fields;
+
+    /* three fields that nginx keeps beside its list, and ours */
+
+    n = ngx_http_idempotency_count(&r->headers_out.headers) + 4;
+
+    fields = ngx_palloc(r->pool, n * sizeof(struct idem_field));
+    if (fields == NULL) {
+        return NGX_ERROR;
+    }
+
+    n = 0;
+
+    if (r->headers_out.override_charset) {
+        response->host_flags |= NGX_HTTP_IDEMPOTENCY_CHARSET;
+
+        ngx_http_idempotency_set_field(&fields[n++],
+                                     (u_char *) "X-Accel-Charset",
+                                     sizeof("X-Accel-Charset") - 1,
+                                     r->headers_out.override_charset->data,
+                                     r->headers_out.override_charset->len);
+    }
+
+    if (r->headers_out.content_type.len) {
+        ngx_http_idempotency_set_field(&fields[n++],
+                                       (u_char *) "Content-Type",
+                                       sizeof("Content-Type") - 1,
+                                       r->headers_out.content_type.data,
+                                       r->headers_out.content_type.len);
+    }
+
+    ngx_http_idempotency_copy_list(&r->headers_out.headers, ctx->conf, fields,
+                                   &n);
+
+    if (r->headers_out.last_modified == NULL
+        && r->headers_out.last_modified_time != -1)
+    {
+        time = ngx_pnalloc(r->pool, sizeof("Mon, 28 Sep 1970 06:00:00 GMT"));
+        if (time == NULL) {
+            return NGX_ERROR;
+        }
+
+        response->host_flags |= NGX_HTTP_IDEMPOTENCY_LAST_MODIFIED;
+
+        ngx_http_idempotency_set_field(&fields[n++],
+                            (u_char *) "Last-Modified",
+                            sizeof("Last-Modified") - 1, time,
+                            ngx_http_time(time,
+                                          r->headers_out.last_modified_time)
+                            - time);
+    }
+
+    if (ctx->conf->trace_header.len) {
+        ngx_http_idempotency_trace(r, &trace);
+
+        if (trace.len) {
+            ngx_http_idempotency_set_field(&fields[n++],
+                                           ctx->conf->trace_header.data,
+                                           ctx->conf->trace_header.len,
+                                           trace.data, trace.len);
+        }
+    }
+
+    response->fields = fields;
+    response->field_count = n;
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_record_trailers(ngx_http_request_t *r,
+    struct idem_response *response)
+{
+    size_t              n;
+    struct idem_field  *fields;
+
+    n = ngx_http_idempotency_count(&r->headers_out.trailers);
+
+    if (n == 0) {
+        return NGX_OK;
+    }
+
+    fields = ngx_palloc(r->pool, n * sizeof(struct idem_field));
+    if (fields == NULL) {
+        return NGX_ERROR;
+    }
+
+    n = 0;
+
+    ngx_http_idempotency_copy_list(&r->headers_out.trailers, NULL, fields, &n);
+
+    response->trailers = fields;
+    response->trailer_count = n;
+
+    return NGX_OK;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_count(ngx_list_t *list)
+{
+    ngx_uint_t        n;
+    ngx_list_part_t  *part;
+
+    n = 0;
+
+    for (part = &list->part; part; part = part->next) {
+        n += part->nelts;
+    }
+
+    return n;
+}
+
+
+static void
+ngx_http_idempotency_copy_list(ngx_list_t *list,
+    ngx_http_idempotency_loc_conf_t *conf, struct idem_field *fields,
+    size_t *n)
+{
+    ngx_uint_t         i;
+    ngx_list_part_t   *part;
+    ngx_table_elt_t   *h;
+    struct idem_bytes  name;
+
+    for (part = &list->part; part; part = part->next) {
+        h = part->elts;
+
+        for (i = 0; i < part->nelts; i++) {
+
+            name.data = h[i].key.data;
+            name.len = h[i].key.len;
+
+            if (h[i].hash == 0
+                || idem_response_field_left_out(name)
+                || (conf && ngx_http_idempotency_hidden(conf, &h[i])))
+            {
+                continue;
+            }
+
+            ngx_http_idempotency_set_field(&fields[(*n)++], h[i].key.data,
+                                           h[i].key.len, h[i].value.data,
+                                           h[i].value.len);
+        }
+    }
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_hidden(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_table_elt_t *h)
+{
+    ngx_str_t   *name;
+    ngx_uint_t   i;
+
+    /* on a replay it is ours alone */
+
+    if (ngx_http_idempotency_is_named(h, &conf->trace_header)) {
+        return 1;
+    }
+
+    if (conf->hide_headers == NULL) {
+        return 0;
+    }
+
+    name = conf->hide_headers->elts;
+
+    for (i = 0; i < conf->hide_headers->nelts; i++) {
+
+        if (ngx_http_idempotency_is_named(h, &name[i])) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_is_named(ngx_table_elt_t *h, ngx_str_t *name)
+{
+    return name->len == h->key.len
+           && ngx_strncasecmp(name->data, h->key.data, name->len) == 0;
+}
+
+
+static void
+ngx_http_idempotency_set_field(struct idem_field *field, u_char *name,
+    size_t name_len, u_char *value, size_t value_len)
+{
+    field->name.data = name;
+    field->name.len = name_len;
+    field->value.data = value;
+    field->value.len = value_len;
+}
+
+
+static void
+ngx_http_idempotency_copy_body(ngx_http_idempotency_ctx_t *ctx, u_char *p)
+{
+    ngx_chain_t  *cl;
+
+    for (cl = ctx->held; cl; cl = cl->next) {
+
+        /* the last buffer may have nothing but its flag */
+
+        if (cl->buf->last > cl->buf->pos) {
+            p = ngx_cpymem(p, cl->buf->pos, cl->buf->last - cl->buf->pos);
+        }
+    }
+}

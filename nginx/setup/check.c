@@ -1,0 +1,420 @@
+
+/*
+ * Configurations in which nginx itself would undo what the guard promises: some
+ * are refused, of others the operator is warned.
+ *
+ * This runs while the locations of this module are merged, which comes after the
+ * modules that pass requests on have merged theirs.
+ */
+
+
+#include "../module.h"
+
+
+typedef struct {
+    char  *module;
+    char  *next_upstream;
+    char  *cache;
+} ngx_http_idempotency_upstream_t;
+
+
+static void *ngx_http_idempotency_module_conf(ngx_conf_t *cf, char *name,
+    ngx_module_t **found);
+static char *ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_core_loc_conf_t *clcf,
+    ngx_http_idempotency_upstream_t *type);
+static void ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf, ngx_module_t *module,
+    ngx_http_upstream_conf_t *ucf);
+static char *ngx_http_idempotency_check_version(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf);
+static ngx_http_handler_pt ngx_http_idempotency_proxy_handler(ngx_conf_t *cf,
+    ngx_module_t *proxy, ngx_http_core_loc_conf_t *clcf);
+static ngx_command_t *ngx_http_idempotency_command(ngx_module_t *module,
+    char *name);
+static ngx_uint_t ngx_http_idempotency_resent_method(
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *method);
+static ngx_uint_t ngx_http_idempotency_may_pass(ngx_int_t status);
+static void ngx_http_idempotency_check_error_pages(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf);
+
+
+static ngx_http_idempotency_upstream_t  ngx_http_idempotency_upstreams[] = {
+    { "ngx_http_proxy_module", "proxy_next_upstream", "proxy_cache" },
+    { "ngx_http_fastcgi_module", "fastcgi_next_upstream", "fastcgi_cache" },
+    { "ngx_http_uwsgi_module", "uwsgi_next_upstream", "uwsgi_cache" },
+    { "ngx_http_scgi_module", "scgi_next_upstream", "scgi_cache" },
+    { "ngx_http_grpc_module", "grpc_next_upstream", "" },
+    { NULL, NULL, NULL }
+};
+
+
+char *
+ngx_http_idempotency_check(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    char                             *rv;
+    ngx_http_core_loc_conf_t         *clcf;
+    ngx_http_idempotency_upstream_t  *type;
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    if (clcf->handler == NULL) {
+
+        /* a server, or a location that passes nothing on */
+
+        return NGX_CONF_OK;
+    }
+
+    for (type = ngx_http_idempotency_upstreams; type->module; type++) {
+
+        rv = ngx_http_idempotency_check_upstream(cf, conf, clcf, type);
+        if (rv != NGX_CONF_OK) {
+            return rv;
+        }
+    }
+
+    ngx_http_idempotency_check_error_pages(cf, clcf);
+    ngx_http_idempotency_check_statuses(cf, conf, &clcf->name);
+
+    return conf->clean_close ? NGX_CONF_OK
+                             : ngx_http_idempotency_check_version(cf, clcf);
+}
+
+
+/*
+ * The modules' own structures are private, but each of them begins with a
+ * ngx_http_upstream_conf_t.  A module that was not built in is not there.
+ */
+
+static void *
+ngx_http_idempotency_module_conf(ngx_conf_t *cf, char *name,
+    ngx_module_t **found)
+{
+    ngx_uint_t            i;
+    ngx_module_t         *module;
+    ngx_http_conf_ctx_t  *ctx;
+
+    for (i = 0; cf->cycle->modules[i]; i++) {
+        module = cf->cycle->modules[i];
+
+        if (module->type == NGX_HTTP_MODULE
+            && ngx_strcmp(module->name, name) == 0)
+        {
+            ctx = cf->ctx;
+            *found = module;
+
+            return ctx->loc_conf[module->ctx_index];
+        }
+    }
+
+    return NULL;
+}
+
+
+static char *
+ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_core_loc_conf_t *clcf,
+    ngx_http_idempotency_upstream_t *type)
+{
+    ngx_str_t                  method;
+    ngx_module_t              *module;
+    ngx_http_upstream_conf_t  *ucf;
+
+    ucf = ngx_http_idempotency_module_conf(cf, type->module, &module);
+
+    if (ucf == NULL || ucf->upstream == NULL) {
+
+        /* what is passed on by another module has no upstream here */
+
+        return NGX_CONF_OK;
+    }
+
+#if (NGX_HTTP_CACHE)
+
+    if (ucf->cache && (ucf->cache_methods & NGX_HTTP_POST)) {
+        ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
+                      "\"%s\" keeps responses to POST in guarded location "
+                      "\"%V\", it must be \"off\" there, or \"idempotency\" "
+                      "must", type->cache, &clcf->name);
+        return NGX_CONF_ERROR;
+    }
+
+#endif
+
+    ngx_http_idempotency_check_keepalive(cf, clcf, module, ucf);
+
+    if (ucf->next_upstream & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "\"%s ... non_idempotent\" makes nginx itself send a "
+                      "request twice in guarded location \"%V\"",
+                      type->next_upstream, &clcf->name);
+        return NGX_CONF_OK;
+    }
+
+    if (!(ucf->next_upstream & NGX_HTTP_UPSTREAM_FT_OFF)
+        && ngx_http_idempotency_resent_method(conf, &method))
+    {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "nginx itself sends a %V request again when a connection "
+                      "fails in guarded location \"%V\", \"%s off\" prevents "
+                      "it", &method, &clcf->name, type->next_upstream);
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+/*
+ * The keepalive module has filled in its default by now, but only in upstreams
+ * that keep connections.
+ */
+
+static void
+ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf, ngx_module_t *module,
+    ngx_http_upstream_conf_t *ucf)
+{
+    char           *kcf;
+    ngx_module_t   *keepalive;
+    ngx_command_t  *cmd;
+
+    keepalive = NULL;
+
+    (void) ngx_http_idempotency_module_conf(cf,
+                             "ngx_http_upstream_keepalive_module", &keepalive);
+
+    if (keepalive == NULL || ucf->upstream->srv_conf == NULL
+        || ngx_strcmp(module->name, "ngx_http_uwsgi_module") == 0
+        || ngx_strcmp(module->name, "ngx_http_scgi_module") == 0)
+    {
+        return;
+    }
+
+    if (ngx_strcmp(module->name, "ngx_http_fastcgi_module") == 0) {
+        cmd = ngx_http_idempotency_command(module, "fastcgi_keep_conn");
+
+        if (*(ngx_flag_t *) ((char *) ucf + cmd->offset) == 0) {
+            return;
+        }
+    }
+
+    kcf = ucf->upstream->srv_conf[keepalive->ctx_index];
+    cmd = ngx_http_idempotency_command(keepalive, "keepalive_timeout");
+
+    if (*(ngx_msec_t *) (kcf + cmd->offset) == 60000) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "upstream \"%V\" of guarded location \"%V\" keeps idle "
+                      "connections for 60s, the default; set its "
+                      "\"keepalive_timeout\" below the backend's idle time, "
+                      "or keys will end in doubt",
+                      &ucf->upstream->host, &clcf->name);
+    }
+}
+
+
+static char *
+ngx_http_idempotency_check_version(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf)
+{
+    char           *plcf;
+    ngx_module_t   *proxy;
+    ngx_command_t  *cmd;
+
+    static ngx_http_handler_pt  handler;
+
+    plcf = ngx_http_idempotency_module_conf(cf, "ngx_http_proxy_module",
+                                            &proxy);
+    if (plcf == NULL) {
+        return NGX_CONF_OK;
+    }
+
+    /* where the value lies in the private structure, its command says */
+
+    cmd = ngx_http_idempotency_command(proxy, "proxy_http_version");
+
+    if (*(ngx_uint_t *) (plcf + cmd->offset) != NGX_HTTP_VERSION_10) {
+        return NGX_CONF_OK;
+    }
+
+    if (handler == NULL) {
+        handler = ngx_http_idempotency_proxy_handler(cf, proxy, clcf);
+        if (handler == NULL) {
+            return NGX_CONF_ERROR;
+        }
+    }
+
+    if (clcf->handler == handler) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "\"proxy_pass\" speaks HTTP/1.0 in guarded location "
+                      "\"%V\", where a response that breaks off ends like a "
+                      "whole one, \"proxy_http_version 1.1\" has more of them "
+                      "kept", &clcf->name);
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+/*
+ * A "proxy_pass" with variables leaves no trace but its content handler, which
+ * is private.  So the directive is run once on a scratch location.
+ */
+
+static ngx_http_handler_pt
+ngx_http_idempotency_proxy_handler(ngx_conf_t *cf, ngx_module_t *proxy,
+    ngx_http_core_loc_conf_t *clcf)
+{
+    void                      *plcf;
+    ngx_str_t                  words[2];
+    ngx_conf_t                 scratch;
+    ngx_array_t                args;
+    ngx_command_t             *cmd;
+    ngx_http_conf_ctx_t        ctx;
+    ngx_http_core_loc_conf_t   location;
+
+    ctx = *(ngx_http_conf_ctx_t *) cf->ctx;
+
+    ctx.loc_conf = ngx_pcalloc(cf->pool, ngx_http_max_module * sizeof(void *));
+    plcf = ((ngx_http_module_t *) proxy->ctx)->create_loc_conf(cf);
+
+    if (ctx.loc_conf == NULL || plcf == NULL) {
+        return NULL;
+    }
+
+    location = *clcf;
+
+    ctx.loc_conf[ngx_http_core_module.ctx_index] = &location;
+    ctx.loc_conf[proxy->ctx_index] = plcf;
+
+    cmd = ngx_http_idempotency_command(proxy, "proxy_pass");
+
+    words[0] = cmd->name;
+    ngx_str_set(&words[1], "$uri");
+
+    args = *cf->args;
+    args.elts = words;
+    args.nelts = 2;
+
+    scratch = *cf;
+    scratch.ctx = &ctx;
+    scratch.args = &args;
+
+    return (cmd->set(&scratch, cmd, plcf) == NGX_CONF_OK) ? location.handler
+                                                          : NULL;
+}
+
+
+/* One that the module is known to have. */
+
+static ngx_command_t *
+ngx_http_idempotency_command(ngx_module_t *module, char *name)
+{
+    ngx_command_t  *cmd;
+
+    for (cmd = module->commands; ngx_strcmp(cmd->name.data, name) != 0; cmd++) {
+        /* void */
+    }
+
+    return cmd;
+}
+
+
+/* ngx_http_upstream_next() spares POST, LOCK and PATCH alone. */
+
+static ngx_uint_t
+ngx_http_idempotency_resent_method(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_str_t *method)
+{
+    ngx_str_t   *m;
+    ngx_uint_t   i;
+
+    m = conf->methods->elts;
+
+    for (i = 0; i < conf->methods->nelts; i++) {
+
+        if (ngx_strcmp(m[i].data, "POST") != 0
+            && ngx_strcmp(m[i].data, "LOCK") != 0
+            && ngx_strcmp(m[i].data, "PATCH") != 0)
+        {
+            *method = m[i];
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+/* A retry may not meet this error again, and come to another backend. */
+
+static ngx_uint_t
+ngx_http_idempotency_may_pass(ngx_int_t status)
+{
+    return status >= NGX_HTTP_INTERNAL_SERVER_ERROR
+           || status == NGX_HTTP_UNAUTHORIZED
+           || status == NGX_HTTP_FORBIDDEN
+           || status == NGX_HTTP_TOO_MANY_REQUESTS;
+}
+
+
+static void
+ngx_http_idempotency_check_error_pages(ngx_conf_t *cf,
+    ngx_http_core_loc_conf_t *clcf)
+{
+    ngx_uint_t            i;
+    ngx_http_err_page_t  *page;
+
+    if (clcf->error_pages == NULL) {
+        return;
+    }
+
+    page = clcf->error_pages->elts;
+
+    for (i = 0; i < clcf->error_pages->nelts; i++) {
+
+        if (ngx_http_idempotency_may_pass(page[i].status)
+            && page[i].value.value.len
+            && page[i].value.value.data[0] == '@')
+        {
+            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                          "\"error_page %i ... %V\" may send a request to a "
+                          "second backend in guarded location \"%V\"",
+                          page[i].status, &page[i].value.value, &clcf->name);
+            return;
+        }
+    }
+}
+
+
+/*
+ * The later a module is loaded, the earlier it sees a response: what stands
+ * between this one and the copy filter has changed what is recorded, and will
+ * change the replay too.
+ */
+
+void
+ngx_http_idempotency_check_order(ngx_conf_t *cf)
+{
+    ngx_uint_t      i;
+    ngx_module_t  **module;
+
+    module = cf->cycle->modules;
+
+    for (i = 0; module[i] != &ngx_http_idempotency_module; i++) {
+        /* void */
+    }
+
+    for (i++; module[i]; i++) {
+
+        if (ngx_strcmp(module[i]->name, "ngx_http_copy_filter_module") == 0) {
+            return;
+        }
+
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "module \"%s\" may change a response before it is "
+                      "recorded, and each replay again, load "
+                      "\"ngx_http_idempotency_module\" after it",
+                      module[i]->name);
+    }
+}

@@ -1,0 +1,294 @@
+
+/*
+ * The directives that say what an answer means.
+ */
+
+
+#include "../module.h"
+
+
+static ngx_int_t ngx_http_idempotency_parse_status(ngx_str_t *value);
+static ngx_int_t ngx_http_idempotency_rule(ngx_conf_t *cf,
+    struct idem_statuses *rule, ngx_array_t *set, ngx_array_t *correctable);
+static ngx_int_t ngx_http_idempotency_disjoint(ngx_conf_t *cf,
+    ngx_array_t *set, char *name, struct idem_statuses *rule, char *other);
+static ngx_uint_t ngx_http_idempotency_listed(ngx_array_t *set,
+    ngx_uint_t entry);
+
+
+char *
+ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    char  *p = conf;
+
+    uint16_t     *status;
+    ngx_int_t     n;
+    ngx_str_t    *value;
+    ngx_uint_t    i;
+    ngx_array_t **list;
+
+    list = (ngx_array_t **) (p + cmd->offset);
+
+    if (*list != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    *list = ngx_array_create(cf->pool, 8, sizeof(uint16_t));
+    if (*list == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    value = cf->args->elts;
+
+    if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "none") == 0) {
+        return NGX_CONF_OK;
+    }
+
+    for (i = 1; i < cf->args->nelts; i++) {
+
+        n = ngx_http_idempotency_parse_status(&value[i]);
+
+        if (n == NGX_ERROR) {
+            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                               "invalid value \"%V\" in \"%V\" directive, "
+                               "it must be a status from 200 to 599, a class "
+                               "from 2xx to 5xx, or \"none\" alone",
+                               &value[i], &cmd->name);
+            return NGX_CONF_ERROR;
+        }
+
+        status = ngx_array_push(*list);
+        if (status == NULL) {
+            return NGX_CONF_ERROR;
+        }
+
+        *status = (uint16_t) n;
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_parse_status(ngx_str_t *value)
+{
+    ngx_int_t  n;
+
+    if (value->len == 3 && value->data[0] >= '2' && value->data[0] <= '5'
+        && ngx_strncasecmp(value->data + 1, (u_char *) "xx", 2) == 0)
+    {
+        return IDEM_STATUS_CLASS + (value->data[0] - '0');
+    }
+
+    n = ngx_atoi(value->data, value->len);
+
+    return (n < 200 || n > 599) ? NGX_ERROR : n;
+}
+
+
+char *
+ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    ngx_str_t          *value;
+    struct idem_bytes   word;
+
+    value = cf->args->elts;
+
+    word.data = value[1].data;
+    word.len = value[1].len;
+
+    if (word.len && ngx_http_script_variables_count(&value[1]) == 0
+        && idem_judgement_parse(word) == IDEM_JUDGED_NONE)
+    {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"%V\" directive, it must "
+                           "have a variable, or be \"executed\", \"refused\", "
+                           "\"not-executed\", \"unknown\" or empty",
+                           &value[1], &cmd->name);
+        return NGX_CONF_ERROR;
+    }
+
+    return ngx_http_idempotency_set_expression(cf, cmd, conf);
+}
+
+
+char *
+ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_array_t              *correctable;
+    struct idem_judge_rules  *rules;
+
+    ngx_conf_merge_ptr_value(conf->outcome, prev->outcome, NULL);
+    ngx_conf_merge_ptr_value(conf->retryable, prev->retryable, NULL);
+    ngx_conf_merge_ptr_value(conf->unknown, prev->unknown, NULL);
+    ngx_conf_merge_ptr_value(conf->correctable, prev->correctable, NULL);
+
+    correctable = conf->correctable;
+
+    rules = &conf->outcomes;
+    *rules = idem_judge_rules_default;
+
+    if (conf->retryable || conf->unknown) {
+
+        /* a configuration that was written for 0.1 keeps its meaning */
+
+        rules->not_executed.entries = idem_outcome_rules_default.retryable;
+        rules->not_executed.count = idem_outcome_rules_default.retryable_count;
+        rules->unknown.entries = idem_outcome_rules_default.unknown;
+        rules->unknown.count = idem_outcome_rules_default.unknown_count;
+        rules->trust_retry_after = 0;
+    }
+
+    if (ngx_http_idempotency_rule(cf, &rules->unknown, conf->unknown,
+                                  correctable) != NGX_OK
+        || ngx_http_idempotency_rule(cf, &rules->not_executed, conf->retryable,
+                                     correctable) != NGX_OK
+        || ngx_http_idempotency_rule(cf, &rules->refused, correctable, NULL)
+           != NGX_OK)
+    {
+        return NGX_CONF_ERROR;
+    }
+
+    if (ngx_http_idempotency_disjoint(cf, conf->retryable, "retryable",
+                                      &rules->unknown, "unknown") != NGX_OK
+        || ngx_http_idempotency_disjoint(cf, correctable, "correctable",
+                                         &rules->unknown, "unknown") != NGX_OK
+        || ngx_http_idempotency_disjoint(cf, correctable, "correctable",
+                                         &rules->not_executed, "retryable")
+           != NGX_OK)
+    {
+        return NGX_CONF_ERROR;
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+/* "idempotency_unknown 5xx" looks cautious, and has a bare 503 release. */
+
+void
+ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location)
+{
+    if (conf->retryable == NULL && conf->unknown
+        && ngx_http_idempotency_listed(conf->unknown, IDEM_STATUS_CLASS + 5)
+        && ngx_http_idempotency_status_means(conf, 503)
+           == IDEM_JUDGED_NOT_EXECUTED)
+    {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "status 503 releases its key in guarded location \"%V\" "
+                      "in spite of \"idempotency_unknown 5xx\", add 503 to "
+                      "that list or set \"idempotency_retryable\"", location);
+    }
+}
+
+
+/* The list that is set; else the default, less what is set as correctable. */
+
+static ngx_int_t
+ngx_http_idempotency_rule(ngx_conf_t *cf, struct idem_statuses *rule,
+    ngx_array_t *set, ngx_array_t *correctable)
+{
+    size_t     i, n;
+    uint16_t  *entries;
+
+    if (set) {
+        rule->entries = set->elts;
+        rule->count = set->nelts;
+        return NGX_OK;
+    }
+
+    if (correctable == NULL) {
+        return NGX_OK;
+    }
+
+    entries = ngx_palloc(cf->pool, rule->count * sizeof(uint16_t));
+    if (entries == NULL) {
+        return NGX_ERROR;
+    }
+
+    n = 0;
+
+    for (i = 0; i < rule->count; i++) {
+        if (!ngx_http_idempotency_listed(correctable, rule->entries[i])) {
+            entries[n++] = rule->entries[i];
+        }
+    }
+
+    rule->entries = entries;
+    rule->count = n;
+
+    return NGX_OK;
+}
+
+
+/* An entry that a stronger list has, too, would be without effect. */
+
+static ngx_int_t
+ngx_http_idempotency_disjoint(ngx_conf_t *cf, ngx_array_t *set, char *name,
+    struct idem_statuses *rule, char *other)
+{
+    u_char      text[sizeof("5xx")];
+    ngx_uint_t  i, entry;
+
+    for (i = 0; set && i < rule->count; i++) {
+        entry = rule->entries[i];
+
+        if (!ngx_http_idempotency_listed(set, entry)) {
+            continue;
+        }
+
+        ngx_sprintf(text, "%ui%s%Z", entry % IDEM_STATUS_CLASS,
+                    entry > IDEM_STATUS_CLASS ? "xx" : "");
+
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "status \"%s\" stands both in \"idempotency_%s\" "
+                           "and in \"idempotency_%s\"%s, it must be left out "
+                           "of one of them", text, name, other,
+                           rule->entries == idem_outcome_rules_default.unknown
+                           ? " (by default 502 504)" : "");
+        return NGX_ERROR;
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_listed(ngx_array_t *set, ngx_uint_t entry)
+{
+    uint16_t    *entries;
+    ngx_uint_t   i;
+
+    entries = set->elts;
+
+    for (i = 0; i < set->nelts; i++) {
+        if (entries[i] == entry) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+/* What the lists make of a whole answer. */
+
+enum idem_judgement
+ngx_http_idempotency_status_means(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_uint_t status)
+{
+    struct idem_evidence  evidence;
+
+    ngx_memzero(&evidence, sizeof(struct idem_evidence));
+
+    evidence.sent = 1;
+    evidence.answered = 1;
+    evidence.whole = 1;
+    evidence.status = status;
+
+    return idem_judge(&conf->outcomes, &evidence);
+}

@@ -1,0 +1,311 @@
+
+/*
+ * The status as JSON: what the page shows, and more for programs.  Times are
+ * in milliseconds, but for "buckets", whose bounds are in microseconds.
+ */
+
+
+#include "../module.h"
+#include "status.h"
+#include "../stores/stores.h"
+
+
+/* Of an id, so much is shown: a quarter of the scope, a quarter of the key. */
+#define NGX_HTTP_IDEMPOTENCY_ID_SHOWN  4
+
+
+static void ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_store_t *store);
+static void ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_row_t *row);
+static void ngx_http_idempotency_json_bytes(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_store_t *store);
+static void ngx_http_idempotency_json_connections(
+    ngx_http_idempotency_text_t *text, ngx_http_idempotency_store_t *store);
+static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_store_t *store);
+static void ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_seen_key_t *key);
+static void ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_row_t *row);
+static void ngx_http_idempotency_json_results(
+    ngx_http_idempotency_text_t *text, ngx_http_idempotency_row_t *row,
+    char *name, ngx_uint_t cell);
+
+
+void
+ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_main_conf_t *mcf)
+{
+    ngx_uint_t                       i, n;
+    ngx_time_t                      *tp;
+    ngx_http_idempotency_row_t     **row;
+    ngx_http_idempotency_store_t   **store;
+
+    tp = ngx_timeofday();
+
+    ngx_http_idempotency_print(text, "{\"time\":%T%03M,\"stores\":[", tp->sec,
+                               tp->msec);
+
+    store = mcf->stores.elts;
+
+    for (i = 0; i < mcf->stores.nelts; i++) {
+        ngx_http_idempotency_print(text, i ? "," : "");
+        ngx_http_idempotency_json_store(text, store[i]);
+    }
+
+    ngx_http_idempotency_print(text, "],\"servers\":[");
+
+    row = mcf->rows.elts;
+    n = 0;
+
+    for (i = 0; i < mcf->rows.nelts; i++) {
+
+        if (row[i]->zone.len) {
+            ngx_http_idempotency_print(text, n++ ? "," : "");
+            ngx_http_idempotency_json_row(text, row[i]);
+        }
+    }
+
+    ngx_http_idempotency_print(text, "],\"scope_warnings\":[");
+    ngx_http_idempotency_json_warnings(text, mcf);
+
+    ngx_http_idempotency_print(text, "]}\n");
+}
+
+
+static void
+ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_store_t *store)
+{
+    ngx_http_idempotency_row_t  *row;
+
+    row = store->row;
+
+    ngx_http_idempotency_print(text, "{\"store\":");
+    ngx_http_idempotency_print_quoted(text, &store->name);
+
+    ngx_http_idempotency_print(text, ",\"up\":%s,\"full\":%s,\"waiting\":%ui,"
+               "\"leases_lost\":%ui",
+               ngx_http_idempotency_store_up(store) ? "true" : "false",
+               ngx_http_idempotency_store_full(store) ? "true" : "false",
+               ngx_http_idempotency_gauge(row,
+                                          NGX_HTTP_IDEMPOTENCY_CELL_WAITING),
+               ngx_http_idempotency_sum(row,
+                                        NGX_HTTP_IDEMPOTENCY_CELL_LOST));
+
+    ngx_http_idempotency_json_bytes(text, store);
+    ngx_http_idempotency_json_connections(text, store);
+    ngx_http_idempotency_json_ops(text, row);
+    ngx_http_idempotency_json_keys(text, store);
+
+    ngx_http_idempotency_print(text, "}");
+}
+
+
+static void
+ngx_http_idempotency_json_bytes(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_store_t *store)
+{
+    uint64_t  used, limit;
+
+    if (ngx_http_idempotency_store_usage(store, &used, &limit) != NGX_OK) {
+        ngx_http_idempotency_print(text, ",\"bytes\":null");
+        return;
+    }
+
+    ngx_http_idempotency_print(text, ",\"bytes\":{\"used\":%uL,\"limit\":",
+                               used);
+
+    if (limit) {
+        ngx_http_idempotency_print(text, "%uL}", limit);
+
+    } else {
+        ngx_http_idempotency_print(text, "null}");
+    }
+}
+
+
+static void
+ngx_http_idempotency_json_connections(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_store_t *store)
+{
+    if (store->kind->sizes) {
+        ngx_http_idempotency_print(text, ",\"connections\":null");
+        return;
+    }
+
+    ngx_http_idempotency_print(text,
+        ",\"connections\":{\"open\":%ui,\"again\":%ui}",
+        ngx_http_idempotency_gauge(store->row,
+                                   NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS),
+        ngx_http_idempotency_sum(store->row,
+                                 NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS));
+}
+
+
+static void
+ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_row_t *row)
+{
+    ngx_uint_t  i, op;
+
+    ngx_http_idempotency_print(text, ",\"operations\":{");
+
+    for (op = 0; op < NGX_HTTP_IDEMPOTENCY_OPS; op++) {
+
+        ngx_http_idempotency_print(text, "%s\"%V\":{\"outcomes\":{",
+                                   op ? "," : "",
+                                   &ngx_http_idempotency_op_names[op]);
+
+        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_OUTCOMES; i++) {
+            ngx_http_idempotency_print(text, "%s\"%V\":%ui", i ? "," : "",
+                &ngx_http_idempotency_outcome_names[i],
+                ngx_http_idempotency_sum(row,
+                                    NGX_HTTP_IDEMPOTENCY_CELL_OP(op, i)));
+        }
+
+        ngx_http_idempotency_print(text, "},\"buckets\":[");
+
+        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BUCKETS; i++) {
+            ngx_http_idempotency_print(text, "%s%ui", i ? "," : "",
+                ngx_http_idempotency_sum(row,
+                                    NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(op, i)));
+        }
+
+        ngx_http_idempotency_print(text, "],\"sum_us\":%ui}",
+            ngx_http_idempotency_sum(row,
+                                     NGX_HTTP_IDEMPOTENCY_CELL_SUM(op)));
+    }
+
+    ngx_http_idempotency_print(text, "},\"bounds_us\":[");
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BOUNDS; i++) {
+        ngx_http_idempotency_print(text, "%s%ui", i ? "," : "",
+                                   ngx_http_idempotency_bounds[i]);
+    }
+
+    ngx_http_idempotency_print(text, "]");
+}
+
+
+static void
+ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_store_t *store)
+{
+    int64_t                        now;
+    ngx_uint_t                     i;
+    ngx_http_idempotency_view_t    view;
+    ngx_http_idempotency_round_t  *round;
+
+    ngx_http_idempotency_view(store, &view);
+
+    round = view.round;
+
+    if (round == NULL) {
+        ngx_http_idempotency_print(text, ",\"keys\":null");
+        return;
+    }
+
+    now = ngx_current_msec;
+
+    ngx_http_idempotency_print(text, ",\"keys\":{\"whole\":%s,\"age\":%M,"
+               "\"running\":%uL,\"in_doubt\":%uL,\"done\":%uL,"
+               "\"oldest_running\":%L,\"oldest_in_doubt\":%L,\"list\":[",
+               view.whole ? "true" : "false",
+               round->began ? ngx_current_msec - round->began : 0,
+               round->running, round->in_doubt, round->done,
+               round->running ? now - round->oldest_running : 0,
+               round->in_doubt ? now - round->oldest_in_doubt : 0);
+
+    for (i = 0; i < round->shown; i++) {
+        ngx_http_idempotency_print(text, i ? "," : "");
+        ngx_http_idempotency_json_key(text, &round->keys[i]);
+    }
+
+    ngx_http_idempotency_print(text, "]}");
+}
+
+
+static void
+ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_seen_key_t *key)
+{
+    u_char      scope[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
+    u_char      name[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
+    uint64_t    since;
+    ngx_str_t   label;
+
+    ngx_hex_dump(scope, key->id.b, NGX_HTTP_IDEMPOTENCY_ID_SHOWN);
+    ngx_hex_dump(name, key->id.b + IDEM_ID_LEN / 2,
+                 NGX_HTTP_IDEMPOTENCY_ID_SHOWN);
+
+    since = ngx_current_msec - key->seen;
+
+    ngx_http_idempotency_print(text, "{\"scope\":\"%*s\",\"key\":\"%*s\","
+               "\"state\":\"%s\",\"attempt\":%uD,\"changed\":%uL,"
+               "\"lease_left\":%uL,\"label\":",
+               sizeof(scope), scope, sizeof(name), name,
+               key->lease_left ? "running" : "in_doubt", key->attempt,
+               key->age + since,
+               key->lease_left > since ? key->lease_left - since
+                                       : (uint64_t) 0);
+
+    label.data = key->label;
+    label.len = key->label_len;
+
+    ngx_http_idempotency_print_text(text, &label);
+    ngx_http_idempotency_print(text, "}");
+}
+
+
+static void
+ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_row_t *row)
+{
+    ngx_uint_t  i;
+
+    ngx_http_idempotency_print(text, "{\"store\":");
+    ngx_http_idempotency_print_quoted(text, &row->store);
+    ngx_http_idempotency_print(text, ",\"server\":");
+    ngx_http_idempotency_print_quoted(text, &row->zone);
+
+    ngx_http_idempotency_json_results(text, row, "requests",
+                                      NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS);
+    ngx_http_idempotency_json_results(text, row, "observed",
+                                      NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED);
+
+    ngx_http_idempotency_print(text, ",\"executions\":{\"first\":%ui,"
+               "\"again\":%ui},\"asks\":{",
+               ngx_http_idempotency_sum(row, NGX_HTTP_IDEMPOTENCY_CELL_FIRST),
+               ngx_http_idempotency_sum(row, NGX_HTTP_IDEMPOTENCY_CELL_AGAIN));
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_ASK_ANSWERS; i++) {
+        ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",
+               ngx_http_idempotency_ask_names[i],
+               ngx_http_idempotency_sum(row,
+                                        NGX_HTTP_IDEMPOTENCY_CELL_ASKS + i));
+    }
+
+    ngx_http_idempotency_print(text, "},\"in_flight\":%ui}",
+               ngx_http_idempotency_gauge(row,
+                                        NGX_HTTP_IDEMPOTENCY_CELL_RUNNING));
+}
+
+
+static void
+ngx_http_idempotency_json_results(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_row_t *row, char *name, ngx_uint_t cell)
+{
+    ngx_uint_t  i;
+
+    ngx_http_idempotency_print(text, ",\"%s\":{", name);
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
+        ngx_http_idempotency_print(text, "%s\"%V\":%ui", i ? "," : "",
+                                   ngx_http_idempotency_shown_result(i),
+                                   ngx_http_idempotency_sum(row, cell + i));
+    }
+
+    ngx_http_idempotency_print(text, "}");
+}

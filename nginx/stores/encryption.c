@@ -1,0 +1,171 @@
+
+/*
+ * The option "key_file" of "idempotency_store".  The master reads the file
+ * with the configuration, as it reads the keys of TLS: workers need no right
+ * to read it, and a reload with a broken file leaves the old keys in force.
+ */
+
+
+#include "../module.h"
+#include "stores.h"
+
+
+static ngx_uint_t ngx_http_idempotency_uses_claims(ngx_conf_t *cf);
+static ngx_uint_t ngx_http_idempotency_has_plain_postgres(ngx_conf_t *cf);
+static void ngx_http_idempotency_free_keyring(void *data);
+
+
+ngx_int_t
+ngx_http_idempotency_encryption_option(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, ngx_str_t *option)
+{
+    if (option->len < 9 || ngx_strncmp(option->data, "key_file=", 9) != 0) {
+        return NGX_DECLINED;
+    }
+
+    if (store->key_file.len) {
+        return NGX_BUSY;
+    }
+
+    /* "idem" takes the same URI, and must find the same file */
+
+    if (option->len == 9 || option->data[9] != '/') {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"idempotency_store\" "
+                           "directive, \"key_file\" must be an absolute path",
+                           option);
+        return NGX_ERROR;
+    }
+
+    store->key_file.len = option->len - 9;
+
+    store->key_file.data = ngx_pnalloc(cf->pool, store->key_file.len + 1);
+    if (store->key_file.data == NULL) {
+        return NGX_ERROR;
+    }
+
+    ngx_cpystrn(store->key_file.data, option->data + 9,
+                store->key_file.len + 1);
+
+    return NGX_OK;
+}
+
+
+ngx_int_t
+ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store)
+{
+    int                  status;
+    char                 why[NGX_HTTP_IDEMPOTENCY_WHY_MAX];
+    ngx_pool_cleanup_t  *cln;
+
+    /* "nginx -s stop" must not fail because of a key file */
+
+    if (store->key_file.len == 0 || ngx_process == NGX_PROCESS_SIGNALLER) {
+        return NGX_OK;
+    }
+
+    /* if the claims may be another store's, the variable refuses at run time */
+
+    if (store->kind == &ngx_http_idempotency_postgres_store
+        && ngx_http_idempotency_uses_claims(cf)
+        && !ngx_http_idempotency_has_plain_postgres(cf))
+    {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "idempotency store \"%V\" has \"key_file\", so "
+                           "$idempotency_claim is refused: idem.finish() "
+                           "would record responses in plain text",
+                           &store->name);
+        return NGX_ERROR;
+    }
+
+    cln = ngx_pool_cleanup_add(cf->pool, 0);
+    if (cln == NULL) {
+        return NGX_ERROR;
+    }
+
+    status = idem_keyring_read((char *) store->key_file.data, &store->keyring,
+                               why, sizeof(why));
+
+    cln->handler = ngx_http_idempotency_free_keyring;
+    cln->data = store->keyring;
+
+    return ngx_http_idempotency_server_checked(cf, store, status, why);
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_uses_claims(ngx_conf_t *cf)
+{
+    ngx_uint_t                  i;
+    ngx_http_variable_t        *v;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    static ngx_str_t  name = ngx_string("idempotency_claim");
+
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+
+    v = cmcf->variables.elts;
+
+    for (i = 0; i < cmcf->variables.nelts; i++) {
+
+        if (v[i].name.len == name.len
+            && ngx_strncmp(v[i].name.data, name.data, name.len) == 0)
+        {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_has_plain_postgres(ngx_conf_t *cf)
+{
+    ngx_uint_t                          i;
+    ngx_http_idempotency_store_t      **store;
+    ngx_http_idempotency_main_conf_t   *mcf;
+
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+
+    store = mcf->stores.elts;
+
+    for (i = 0; i < mcf->stores.nelts; i++) {
+
+        if (store[i]->kind == &ngx_http_idempotency_postgres_store
+            && store[i]->key_file.len == 0)
+        {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+static void
+ngx_http_idempotency_free_keyring(void *data)
+{
+    idem_keyring_free(data);
+}
+
+
+int
+ngx_http_idempotency_encryption_open(ngx_http_idempotency_store_t *store)
+{
+    struct idem_encryption_options  options;
+
+    if (store->key_file.len == 0) {
+        return IDEM_OK;
+    }
+
+    ngx_memzero(&options, sizeof(struct idem_encryption_options));
+
+    options.keyring = store->keyring;
+    options.loop = store->env.loop;
+    options.report = ngx_http_idempotency_store_report;
+    options.report_data = store;
+
+    return idem_store_encrypt(&store->env.store, &options);
+}
