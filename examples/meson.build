@@ -4,6 +4,7 @@ executable('payments', 'payments/payments.c',
   c_args: strict_args)
 
 subdir('demo')
+subdir('minimal')
 subdir('transaction')
 
 executable('consumer', 'queue/consumer.c',

@@ -72,9 +72,6 @@ def compile_c(source, *arguments):
                              capture_output=True, text=True,
                              env=dict(os.environ, PKG_CONFIG_PATH=str(BUILD / "meson-uninstalled"))).stdout
     libraries = printed.replace("-lidem ", f"{BUILD / 'src' / 'libidem.a'} ").split()
-    if "idem/microhttpd.h" in source.read_text(encoding="utf-8"):
-        places = ["-L" + str(BUILD / part) for part in ("microhttpd", "src")]
-        libraries = [*places, "-lidem-microhttpd", "-lidem", "-lmicrohttpd"]
     run = subprocess.run(["cc", *strict, "-I", str(ROOT / "include"), *includes, str(source), *arguments, *libraries],
                          capture_output=True, text=True, check=False)
     assert run.returncode == 0, run.stderr
@@ -90,6 +87,7 @@ def test_commands_print_what_the_page_says(page, tmp_path):
     environment = dict(os.environ, PKG_CONFIG_PATH=str(BUILD / "meson-uninstalled"), CFLAGS="",
                        LD_LIBRARY_PATH=f"{BUILD / 'src'}:{BUILD / 'microhttpd'}",
                        PATH=f"{BUILD / 'cli'}:{os.environ['PATH']}")
+    (tmp_path / "examples").symlink_to(ROOT / "examples")
     gateway = None
     try:
         for fence in fences(page):

@@ -1,4 +1,4 @@
-"""The services of docs/transaction.md, in front of a real PostgreSQL, behind the gateway of that page: each charges once."""
+"""The services of docs/embed.md, in front of a real PostgreSQL, behind the gateway of that page: each charges once."""
 import http.server
 import json
 import os
@@ -17,7 +17,7 @@ from test_docs_examples import compile_c
 from harness.ports import free_ports
 from harness.postgres import Postgres
 
-PAGE = "docs/transaction.md"
+PAGE = "docs/embed.md"
 
 
 def example(info):
@@ -111,8 +111,7 @@ def test_the_statements_charge_once(server, gateway, tmp_path):
 
 
 def test_the_program_in_c_charges_once(server, gateway, tmp_path):
-    (tmp_path / "finish.c").write_text(example("c program finish.c"), encoding="utf-8")
-    compile_c(tmp_path / "finish.c", "-o", str(tmp_path / "finish"))
+    compile_c(ROOT / "examples/transaction/finish.c", "-o", str(tmp_path / "finish"))
     backend = command_service(gateway[1], lambda claim, amount: [str(tmp_path / "finish"), claim, amount])
     assert_charges_once(server, gateway[0], "c")
     backend.shutdown()
@@ -126,5 +125,5 @@ def test_every_error_is_one_that_the_functions_raise():
         assert f"'{number}'" in source
     with open(os.path.join(ROOT, PAGE), encoding="utf-8") as page:
         told = page.read()
-    assert {line.split("`")[1] for line in told.splitlines() if line.startswith("| `ID")} == {
+    assert {line.split("`")[1] for line in told.splitlines() if line.startswith("| `ID0")} == {
         "ID002", "ID003", "ID004", "ID005"}
