@@ -18,10 +18,7 @@ all_are_up(const struct server_scene *scene)
 {
 	const struct postgres_store *store = (const struct postgres_store *)scene->actor.store;
 
-	for (size_t i = 0; i < store->hub.uri.connections; i++)
-		if (store->batches[i].link.state != LINK_UP)
-			return false;
-	return true;
+	return idem_postgres_connections_up(store) == store->hub.uri.connections;
 }
 
 static void
