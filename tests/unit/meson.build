@@ -37,7 +37,7 @@ test('allocation', executable('test_allocation', 'test_allocation.c',
   suite: 'unit')
 
 test('encryption', executable('test_encryption',
-  ['test_encryption.c', '../stores/memory_world.c', '../stores/shim.c'],
+  'test_encryption.c', link_with: store_tools,
   dependencies: [idem_dep, cmocka],
   include_directories: include_directories('../support'),
   c_args: ['-Wshadow', '-Wconversion'],
