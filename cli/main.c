@@ -2,28 +2,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "commands/command.h"
 #include "io/message.h"
+#include "runner/command.h"
 
-static const struct {
-	const char *name, *summary;
-	int (*run)(int argc, char **argv);
-} commands[] = {
-	{"get", "show a key, and the response that is recorded for it", command_get},
-	{"list", "list keys, by state, age or scope", command_list},
-	{"stats", "count keys, by state", command_stats},
-	{"resolve", "end the doubt about a key: it was executed, or it was not", command_resolve},
-	{"forget", "forget a key", command_forget},
-	{"purge", "forget many keys, by state, age or scope", command_purge},
-	{"doctor", "look for what is wrong with a store, or could be", command_doctor},
-	{"init", "make what a store needs", command_init},
-	{"copy", "copy keys to another store", command_copy},
-	{"verify", "check that each record can be read", command_verify},
-	{"key", "make a new key", command_key},
-	{"serve", "run a gateway in front of an API", command_serve},
+/* Each is a file in commands/. */
+extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
+	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve;
+
+static const struct command *const commands[] = {
+	&command_get,   &command_list,   &command_stats, &command_resolve, &command_forget,
+	&command_purge, &command_doctor, &command_init,  &command_copy,    &command_verify,
+	&command_key,   &command_serve,  NULL,
 };
-
-#define COMMANDS (sizeof commands / sizeof *commands)
 
 static void
 help(FILE *out)
@@ -32,8 +22,8 @@ help(FILE *out)
 	            "Makes an HTTP API idempotent, looks into its store, and mends what only people can "
 	            "decide.\n\n",
 	            out);
-	for (size_t i = 0; i < COMMANDS; i++)
-		(void)fprintf(out, "  %-9s %s\n", commands[i].name, commands[i].summary);
+	for (size_t i = 0; commands[i] != NULL; i++)
+		(void)fprintf(out, "  %-9s %s\n", commands[i]->name, commands[i]->summary);
 	(void)fputs("\n\"idem COMMAND --help\" says what a command takes. Exit codes: 0 done, 1 the answer "
 	            "is no,\n"
 	            "2 wrong arguments, 3 the store cannot be used.\n",
@@ -45,11 +35,11 @@ run(const char *name, int argc, char **argv)
 {
 	char whole[32];
 
-	for (size_t i = 0; i < COMMANDS; i++)
-		if (strcmp(commands[i].name, name) == 0) {
+	for (size_t i = 0; commands[i] != NULL; i++)
+		if (strcmp(commands[i]->name, name) == 0) {
 			(void)snprintf(whole, sizeof whole, "idem %s", name);
 			argv[0] = whole;
-			return commands[i].run(argc, argv);
+			return command_run(commands[i], argc, argv);
 		}
 	say("\"%s\": there is no such command; \"idem --help\" lists them", name);
 	return EXIT_USAGE;

@@ -6,7 +6,18 @@ foreach name, file : {'schema_text': 'schema.sql', 'schema_2_text': 'postgres-2.
     command: [find_program('/usr/bin/python3', 'python3'), '@INPUT0@', '@INPUT1@', name, '@OUTPUT@'])
 endforeach
 
+# The directives that "idem serve --set" takes without their prefix: all that configure a guarded location.
+directive_names = custom_target(
+  input: '../nginx/setup/directives.c',
+  output: 'directive_names.h',
+  capture: true,
+  command: ['sed', '-nE',
+    '-e', '/"idempotency_(store|policy|status)"/d',
+    '-e', '/^ *[{] ngx_string[(]"idempotency_/ { s//"/; s/[)].*/,/p }',
+    '@INPUT@'])
+
 executable('idem', [
+    directive_names,
     schema,
     'client/batch.c',
     'client/changes.c',
@@ -17,7 +28,6 @@ executable('idem', [
     'client/postgres_server.c',
     'client/redis_server.c',
     'client/transfer.c',
-    'commands/arguments.c',
     'commands/copy.c',
     'commands/doctor.c',
     'commands/forget.c',
@@ -34,11 +44,13 @@ executable('idem', [
     'doctor/lmdb.c',
     'doctor/memory.c',
     'doctor/nginx.c',
+    'doctor/open.c',
     'doctor/postgres.c',
     'doctor/redis.c',
     'doctor/redis_cluster.c',
     'doctor/redis_sentinel.c',
     'doctor/scopes.c',
+    'doctor/store.c',
     'init/lmdb.c',
     'init/postgres.c',
     'init/redis.c',
@@ -47,8 +59,13 @@ executable('idem', [
     'io/message.c',
     'io/progress.c',
     'io/show.c',
+    'io/text.c',
     'main.c',
+    'runner/arguments.c',
+    'runner/command.c',
     'serve/config.c',
+    'serve/directive.c',
+    'serve/file.c',
     'serve/nginx.c',
     'serve/options.c',
     'serve/output.c',

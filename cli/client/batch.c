@@ -3,13 +3,11 @@
 
 #include <stddef.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "io/message.h"
 
 #define SLOTS 256
-/* Longer than a store needs to say that something takes too long. */
-#define PATIENCE_MS 60000
-#define GROWTH 4096
 
 struct slot {
 	struct idem_io io;
@@ -115,19 +113,19 @@ batch_run(const struct batch *batch, size_t count)
 	}
 }
 
-void *
-batch_room(void **list, size_t *cap, size_t count, size_t size)
+bool
+batch_add(struct batch_list *list, const void *item, size_t size)
 {
-	if (count == *cap) {
-		size_t wanted = *cap + *cap / 2 + GROWTH;
-		void *more = realloc(*list, wanted * size);
+	if (list->count == list->cap) {
+		size_t cap = list->cap + list->cap / 2 + BATCH_MIN;
+		void *more = realloc(list->items, cap * size);
 
-		if (more == NULL) {
-			say("out of memory");
-			return NULL;
-		}
-		*list = more;
-		*cap = wanted;
+		list->failed = more == NULL;
+		if (more == NULL)
+			return out_of_memory();
+		list->items = more;
+		list->cap = cap;
 	}
-	return (char *)*list + count * size;
+	memcpy((char *)list->items + list->count++ * size, item, size);
+	return true;
 }

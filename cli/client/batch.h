@@ -17,7 +17,17 @@ struct batch {
 /* For the keys from 0 to count - 1, in about that order.  Each that was begun has ended when it returns. */
 void batch_run(const struct batch *batch, size_t count);
 
-/* A list that grows: room for one more of size bytes; NULL, said why.  *count is not changed. */
-void *batch_room(void **list, size_t *cap, size_t count, size_t size);
+/* Collects the keys of a batch during a scan, when the store must not be called.  Zero it; free items. */
+struct batch_list {
+	void *items;
+	size_t count, cap;
+	bool failed;
+};
+
+/* Collect at least so many keys for a batch: a page of Redis can be small. */
+#define BATCH_MIN 1024
+
+/* Appends a copy of item.  False, said why, and failed is set: memory is short. */
+bool batch_add(struct batch_list *list, const void *item, size_t size);
 
 #endif

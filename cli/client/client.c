@@ -18,9 +18,6 @@
 #include "stores/encryption/keyring.h"
 #include "stores/options.h"
 
-/* Longer than a store needs to say that something takes too long. */
-#define PATIENCE_MS 60000
-
 static void
 hear(void *data, const char *sentence)
 {
@@ -93,7 +90,7 @@ can_be_looked_into(struct client *client, const struct idem_store_options *optio
 {
 	int rc;
 
-	if (begins(client->uri, "memory:")) {
+	if (store_kind(client->uri) == STORE_MEMORY) {
 		say("memory: a memory store is inside its nginx, and nobody else can look into it");
 		return false;
 	}
@@ -102,7 +99,7 @@ can_be_looked_into(struct client *client, const struct idem_store_options *optio
 		client_complain(client, rc);
 		return false;
 	}
-	return !begins(client->uri, "lmdb:") || lmdb_is_there(client->uri + strlen("lmdb:"));
+	return store_kind(client->uri) != STORE_LMDB || lmdb_is_there(client->uri + strlen("lmdb:"));
 }
 
 /* With the rights of the user who ran the command, even if an earlier store made us its owner. */
@@ -188,10 +185,8 @@ bool
 client_open(struct client *client, const char *uri, uint64_t timeout_ms)
 {
 	*client = (struct client){.uri = uri};
-	if (idem_poll_loop_new(&client->loop) != IDEM_OK) {
-		say("out of memory");
-		return false;
-	}
+	if (idem_poll_loop_new(&client->loop) != IDEM_OK)
+		return out_of_memory();
 	return open_on_loop(client, timeout_ms);
 }
 
@@ -229,13 +224,14 @@ say_where(const struct client *client, const char *what)
 	    (int)(at != NULL ? len - (size_t)(at + 1 - rest) : len), at != NULL ? at + 1 : rest, what);
 }
 
-void
+int
 client_complain(const struct client *client, int status)
 {
 	if (client->reason[0] != '\0')
 		say("%s", client->reason);
 	else
 		say_where(client, idem_strerror(status));
+	return EXIT_STORE;
 }
 
 bool
@@ -339,11 +335,16 @@ client_swap(struct client *client, const struct idem_id *id, const struct idem_c
 
 /* ---- all cells ---- */
 
+static struct client_walk *
+walk_of(struct idem_scan *scan)
+{
+	return (struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, scan));
+}
+
 static void
 found_one(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *cell)
 {
-	struct client_walk *walk =
-		(struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, scan));
+	struct client_walk *walk = walk_of(scan);
 
 	walk->count++;
 	if (!walk->enough)
@@ -356,8 +357,7 @@ found_one(struct idem_scan *scan, const struct idem_id *id, const struct idem_ce
 static void
 found_unreadable(struct idem_scan *scan, const struct idem_id *id, int status)
 {
-	struct client *client =
-		((struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, scan)))->client;
+	struct client *client = walk_of(scan)->client;
 	char text[IDEM_ID_TEXT_LEN];
 
 	if (client->unreadable++ >= UNREADABLE_NAMED)
@@ -369,7 +369,7 @@ found_unreadable(struct idem_scan *scan, const struct idem_id *id, int status)
 static void
 walked(struct idem_scan *scan)
 {
-	((struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, scan)))->done = true;
+	walk_of(scan)->done = true;
 }
 
 int

@@ -4,7 +4,11 @@
 
 #include <idem/idem.h>
 
+#include "io/exit_code.h"
+
 #define REASON_MAX 512
+/* Longer than a store needs to report a timeout. */
+#define PATIENCE_MS 60000
 
 /* By the scheme of its URI.  An unknown scheme counts as Redis, and client_open() refuses it. */
 enum store_kind { STORE_LMDB, STORE_MEMORY, STORE_POSTGRES, STORE_REDIS };
@@ -71,7 +75,7 @@ bool client_tell_unreadable(const struct client *client);
 /* Says on stderr why the payload of a cell is still encrypted.  False: it is not. */
 bool client_tell_encrypted(const struct client *client, const struct idem_cell *cell);
 
-/* Says on stderr what a status means for this store. */
-void client_complain(const struct client *client, int status);
+/* Says on stderr what a status means for this store.  Returns EXIT_STORE. */
+int client_complain(const struct client *client, int status);
 
 #endif

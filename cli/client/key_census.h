@@ -2,7 +2,7 @@
 #ifndef IDEM_CLI_KEY_CENSUS_H
 #define IDEM_CLI_KEY_CENSUS_H
 
-#include "doctor/doctor.h"
+#include "client/client.h"
 
 /* Counts responses by their encryption key. */
 struct key_census {
@@ -29,9 +29,7 @@ int key_census_add(struct key_census *census, const struct idem_id *id, const st
 /* A line for each encryption key; nothing if the store has no key file and no encrypted response. */
 void key_census_print(const struct key_census *census);
 
-/* Checks the key file, and whether it decrypts a sample of the store's responses. */
-void doctor_encryption(struct findings *findings, struct client *client);
-/* The key file alone; NULL: there is none. */
-void doctor_keyring(struct findings *findings, const struct idem_keyring *keyring);
+/* NULL: the key file lacks it. */
+const struct keyring_key *key_census_key(const struct key_census *census, const struct key_use *use);
 
 #endif

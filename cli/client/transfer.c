@@ -12,16 +12,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/batch.h"
 #include "io/message.h"
 #include "io/show.h"
 
-/* At least so many are found before they are carried: a page of Redis can be small. */
-#define BATCH_MIN 1024
 /* So many are on their way at once, if they are small: a store commits many of them together. */
 #define IN_FLIGHT 256
 #define PAYLOADS_MAX ((size_t)64 << 20)
-/* Longer than a store needs to say that something takes too long. */
-#define PATIENCE_MS 60000
 
 enum stage { STAGE_LOOK, STAGE_READ, STAGE_WRITE, STAGE_OVER };
 
@@ -39,11 +36,11 @@ struct transfer {
 	struct client *from, *to;
 	const struct transfer_options *options;
 	struct transfer_counts *counts;
-	struct item *items;
-	size_t count, cap, started, in_flight, payloads;
+	struct batch_list found; /* of struct item */
+	size_t started, in_flight, payloads;
 	struct client *culprit; /* of status */
 	int status;
-	bool wake, failed;
+	bool wake;
 };
 
 /* ---- what to do ---- */
@@ -290,15 +287,15 @@ stepped_to(struct idem_io *io)
 	stepped((struct item *)(void *)((char *)io - offsetof(struct item, to)));
 }
 
-/* ---- a load ---- */
+/* ---- a batch ---- */
 
 static void
 start_some(struct transfer *transfer)
 {
-	while (transfer->started < transfer->count && transfer->in_flight < IN_FLIGHT &&
+	while (transfer->started < transfer->found.count && transfer->in_flight < IN_FLIGHT &&
 	       transfer->payloads < PAYLOADS_MAX && transfer->status == IDEM_OK) {
 		transfer->in_flight++;
-		go_on(&transfer->items[transfer->started++]);
+		go_on((struct item *)transfer->found.items + transfer->started++);
 	}
 }
 
@@ -307,7 +304,7 @@ static void
 abandon(struct transfer *transfer)
 {
 	for (size_t i = 0; i < transfer->started; i++) {
-		struct item *item = &transfer->items[i];
+		struct item *item = (struct item *)transfer->found.items + i;
 		struct idem_store *store = client_of(item)->store;
 
 		if (!item->pending)
@@ -335,29 +332,10 @@ copy_batch(struct transfer *transfer, struct progress *progress)
 }
 
 static bool
-make_room(struct transfer *transfer)
-{
-	size_t cap = 2 * transfer->cap + BATCH_MIN;
-	struct item *more;
-
-	if (transfer->count < transfer->cap)
-		return true;
-	more = realloc(transfer->items, cap * sizeof *more);
-	if (more == NULL) {
-		say("out of memory");
-		transfer->failed = true;
-		return false;
-	}
-	transfer->items = more;
-	transfer->cap = cap;
-	return true;
-}
-
-/* A store is not to be called while it shows its cells. */
-static bool
-load(void *data, const struct idem_id *id, const struct idem_cell *cell)
+collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct transfer *transfer = data;
+	const struct item item = {.id = *id, .cell = *cell, .transfer = transfer};
 
 	if (!filter_takes(transfer->options->filter, id, cell))
 		return true;
@@ -366,10 +344,7 @@ load(void *data, const struct idem_id *id, const struct idem_cell *cell)
 		transfer->counts->looked_at++;
 		return true;
 	}
-	if (!make_room(transfer))
-		return false;
-	transfer->items[transfer->count++] = (struct item){.id = *id, .cell = *cell, .transfer = transfer};
-	return true;
+	return batch_add(&transfer->found, &item, sizeof item);
 }
 
 /* ---- all ---- */
@@ -383,12 +358,12 @@ copy_page(struct transfer *transfer, struct client_walk *walk, struct progress *
 		client_complain(transfer->from, rc);
 		return rc;
 	}
-	if (transfer->failed)
+	if (transfer->found.failed)
 		return IDEM_E_NOMEM;
-	if (transfer->count < BATCH_MIN && !client_walk_is_over(walk))
+	if (transfer->found.count < BATCH_MIN && !client_walk_is_over(walk))
 		return IDEM_OK;
 	copy_batch(transfer, progress);
-	transfer->count = 0;
+	transfer->found.count = 0;
 	if (transfer->status != IDEM_OK)
 		client_complain(transfer->culprit, transfer->status);
 	return transfer->status;
@@ -399,13 +374,13 @@ transfer_run(struct client *from, struct client *to, const struct transfer_optio
              struct progress *progress, struct transfer_counts *ret_counts)
 {
 	struct transfer transfer = {.from = from, .to = to, .options = options, .counts = ret_counts};
-	struct client_walk walk = {.found = load, .data = &transfer};
+	struct client_walk walk = {.found = collect, .data = &transfer};
 	int rc;
 
 	*ret_counts = (struct transfer_counts){0};
 	do
 		rc = copy_page(&transfer, &walk, progress);
 	while (rc == IDEM_OK && !client_walk_is_over(&walk));
-	free(transfer.items);
+	free(transfer.found.items);
 	return rc;
 }

@@ -3,107 +3,37 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/filter.h"
 #include "client/transfer.h"
-#include "commands/command.h"
 #include "io/message.h"
 #include "io/show.h"
+#include "runner/command.h"
 
-enum { OPTION_TIMEOUT = 512, OPTION_RUNNING, OPTION_REPLACE, OPTION_JSON };
-
-struct arguments {
+static struct {
 	const char *from, *to;
-	uint64_t timeout_ms;
-	struct filter filter;
-	struct transfer_options options;
+	struct transfer_options transfer;
 	bool json;
-};
+} options;
 
 static void
-take_uri(struct arguments *arguments, const char *uri, struct argp_state *state)
+take_uri(const char *uri, struct argp_state *state)
 {
-	if (arguments->to != NULL)
+	if (options.to != NULL)
 		argp_error(state, "two stores, please: \"%s\" is one too many", uri);
-	if (arguments->from == NULL)
-		arguments->from = uri;
+	if (options.from == NULL)
+		options.from = uri;
 	else
-		arguments->to = uri;
+		options.to = uri;
 }
 
-static error_t
-parse(int key, char *argument, struct argp_state *state)
+static void
+check(const struct arguments *arguments, struct argp_state *state)
 {
-	struct arguments *arguments = state->input;
-
-	switch (key) {
-	case ARGP_KEY_INIT:
-		state->child_inputs[0] = &arguments->filter;
-		arguments->options.filter = &arguments->filter;
-		return 0;
-	case OPTION_JSON:
-		arguments->json = true;
-		return 0;
-	case OPTION_TIMEOUT:
-		if (!read_time(argument, &arguments->timeout_ms) || arguments->timeout_ms == 0)
-			argp_error(state, "--timeout: \"%s\" is no time, as 500ms or 5s are", argument);
-		return 0;
-	case 'n':
-		arguments->options.dry_run = true;
-		return 0;
-	case OPTION_RUNNING:
-		arguments->options.running = true;
-		return 0;
-	case OPTION_REPLACE:
-		arguments->options.replace = true;
-		return 0;
-	case ARGP_KEY_ARG:
-		take_uri(arguments, argument, state);
-		return 0;
-	case ARGP_KEY_END:
-		if (arguments->to == NULL)
-			argp_error(state, "from where, and to where? Give the URIs of two stores");
-		else if (strcmp(arguments->from, arguments->to) == 0)
-			argp_error(state, "\"%s\": it is one store, twice", arguments->from);
-		return 0;
-	default:
-		return ARGP_ERR_UNKNOWN;
-	}
+	(void)arguments;
+	if (options.to == NULL)
+		argp_error(state, "from where, and to where? Give the URIs of two stores");
+	else if (strcmp(options.from, options.to) == 0)
+		argp_error(state, "\"%s\": it is one store, twice", options.from);
 }
-
-static const struct argp_option options[] = {
-	{"dry-run", 'n', NULL, 0, "Say what would be done, and write nothing", 0},
-	{"running", OPTION_RUNNING, NULL, 0,
-         "Also the keys whose requests are being executed, with the rest of their leases: for when no "
-         "gateway "
-         "uses FROM any more",
-         0},
-	{"replace", OPTION_REPLACE, NULL, 0,
-         "Where a key of TO is another one, write over it: for while no gateway uses TO", 0},
-	{"timeout", OPTION_TIMEOUT, "TIME", 0, "How long to wait for a server (5s)", 0},
-	{"json", OPTION_JSON, NULL, 0, "Say what was done as a line of JSON", 0},
-	{0},
-};
-
-static const struct argp_child children[] = {{&filter_argp, 0, NULL, 0}, {0}};
-
-static const struct argp argp = {
-	options,
-	parse,
-	"FROM TO",
-	"Copies the keys of a store to another one, all of them or those that are asked for, with their "
-	"responses and the rest of their times. Both "
-	"may "
-	"be in use meanwhile. Another run copies what has come or changed since; one that was interrupted is "
-	"continued so too.\vA key whose request is being executed is left out and counted. A key that TO has "
-	"too, by another execution, stays as it is there, and its id is said. TO must be there: see idem "
-	"init. "
-	"Exits with 0 if all that was to be copied is in TO, 1 if something is left, and 3 if a store cannot "
-	"be "
-	"used.",
-	children,
-	NULL,
-	NULL,
-};
 
 static void
 print_rest(uint64_t count, const char *what)
@@ -147,24 +77,24 @@ is_left(const struct transfer_counts *counts)
 }
 
 static int
-copy(struct client *from, struct client *to, const struct arguments *arguments)
+copy(struct client *from, struct client *to)
 {
 	struct transfer_counts counts;
 	struct progress progress;
 	uint64_t total;
-	int rc = filter_count(&arguments->filter, from, &total);
+	int rc = filter_count(options.transfer.filter, from, &total);
 	bool printed = true;
 
 	if (rc != IDEM_OK)
 		return EXIT_STORE;
-	progress_begin(&progress, arguments->options.dry_run ? "looked at" : "copied", total);
-	rc = transfer_run(from, to, &arguments->options, &progress, &counts);
+	progress_begin(&progress, options.transfer.dry_run ? "looked at" : "copied", total);
+	rc = transfer_run(from, to, &options.transfer, &progress, &counts);
 	progress_end(&progress);
 	counts.unreadable += from->unreadable;
-	if (arguments->json)
-		printed = print_json(&counts, arguments->options.dry_run);
+	if (options.json)
+		printed = print_json(&counts, options.transfer.dry_run);
 	else
-		print(&counts, arguments->options.dry_run);
+		print(&counts, options.transfer.dry_run);
 	if (rc != IDEM_OK)
 		return EXIT_STORE;
 	return is_left(&counts) || !printed ? EXIT_NO : EXIT_DONE;
@@ -177,26 +107,53 @@ would_expose(const struct client *from, const struct client *to)
 	if (from->keyring == NULL || to->keyring != NULL)
 		return false;
 	say("FROM has a key_file and TO has none: give TO one too (with the line decrypt-only for a copy in "
-	    "plain "
-	    "text), or give neither one, to copy the records as they are");
+	    "plain text), or give neither one, to copy the records as they are");
 	return true;
 }
 
-int
-command_copy(int argc, char **argv)
+static int
+run(struct context *context)
 {
-	struct arguments arguments = {.timeout_ms = 5000};
+	const struct arguments *arguments = &context->arguments;
+	uint64_t timeout_ms = arguments->timeout_ms != 0 ? arguments->timeout_ms : DEFAULT_TIMEOUT_MS;
 	struct client from, to;
 	int code = EXIT_STORE;
 
-	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0)
-		return EXIT_USAGE;
-	if (!client_open(&from, arguments.from, arguments.timeout_ms))
+	options.transfer.filter = &arguments->filter;
+	if (!client_open(&from, options.from, timeout_ms))
 		return EXIT_STORE;
-	if (client_open_beside(&to, &from, arguments.to, arguments.timeout_ms)) {
-		code = would_expose(&from, &to) ? EXIT_USAGE : copy(&from, &to, &arguments);
+	if (client_open_beside(&to, &from, options.to, timeout_ms)) {
+		code = would_expose(&from, &to) ? EXIT_USAGE : copy(&from, &to);
 		client_close(&to);
 	}
 	client_close(&from);
 	return code;
 }
+
+const struct command command_copy = {
+	.name = "copy",
+	.summary = "copy keys to another store",
+	.usage = "FROM TO",
+	.help = "Copies the keys of a store to another one, all of them or those that are asked for, with "
+		"their responses and the rest of their times. Both may be in use meanwhile. Another run "
+		"copies what has come or changed since; one that was interrupted is continued so too.\vA key "
+		"whose request is being executed is left out and counted. A key that TO has too, by another "
+		"execution, stays as it is there, and its id is said. TO must be there: see idem init. Exits "
+		"with 0 if all that was to be copied is in TO, 1 if something is left, and 3 if a store "
+		"cannot be used.",
+	.options = {{"dry-run", 'n', NULL, "Say what would be done, and write nothing",
+                     .flag = &options.transfer.dry_run},
+                    {"running", 0, NULL,
+                     "Also the keys whose requests are being executed, with the rest of their leases: for "
+                     "when no gateway uses FROM any more",
+                     .flag = &options.transfer.running},
+                    {"replace", 0, NULL,
+                     "Where a key of TO is another one, write over it: for while no gateway uses TO",
+                     .flag = &options.transfer.replace},
+                    {"timeout", 0, "TIME", "How long to wait for a server (5s)", .take = take_timeout},
+                    {"json", 0, NULL, "Say what was done as a line of JSON", .flag = &options.json}},
+	.groups = {&filter_argp},
+	.take_argument = take_uri,
+	.check = check,
+	.run = run,
+};

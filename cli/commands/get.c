@@ -1,79 +1,28 @@
 /* idem get: one key, and what is recorded for it. */
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "commands/command.h"
 #include "io/message.h"
 #include "io/show.h"
+#include "runner/command.h"
 
-enum { OPTION_JSON = 512, OPTION_NO_BODY };
-
-struct arguments {
-	struct store_arguments store;
-	struct key_arguments key;
+static struct {
 	bool json, no_body;
-};
-
-static error_t
-parse(int key, char *argument, struct argp_state *state)
-{
-	struct arguments *arguments = state->input;
-
-	(void)argument;
-	switch (key) {
-	case ARGP_KEY_INIT:
-		state->child_inputs[0] = &arguments->store;
-		state->child_inputs[1] = &arguments->key;
-		return 0;
-	case OPTION_JSON:
-		arguments->json = true;
-		return 0;
-	case OPTION_NO_BODY:
-		arguments->no_body = true;
-		return 0;
-	default:
-		return ARGP_ERR_UNKNOWN;
-	}
-}
-
-static const struct argp_option options[] = {
-	{"json", OPTION_JSON, NULL, 0, "As one line of JSON", 0},
-	{"no-body", OPTION_NO_BODY, NULL, 0, "Leave the body out: it may be somebody's personal data", 0},
-	{0},
-};
-
-static const struct argp_child children[] = {{&store_argp, 0, NULL, 0}, {&key_argp, 0, NULL, 0}, {0}};
-
-static const struct argp argp = {
-	options,
-	parse,
-	"KEY",
-	"Shows what a store knows of a key: whether its request is running, done or in doubt, and the "
-	"response that "
-	"is recorded. Without a scope, KEY is also looked for in the labels.\vExits with 1 if there is no "
-	"such key, and 3 if the store cannot be used or the "
-	"response cannot be decrypted.",
-	children,
-	NULL,
-	NULL,
-};
+} options;
 
 static bool
-print(const struct arguments *arguments, const struct idem_id *id, const struct idem_cell *cell,
-      const struct idem_response *response)
+print(const struct idem_id *id, const struct idem_cell *cell, const struct idem_response *response)
 {
 	json_t *whole;
 
-	if (!arguments->json) {
+	if (!options.json) {
 		show_cell(id, cell);
 		if (response != NULL)
-			show_record(response, !arguments->no_body);
+			show_record(response, !options.no_body);
 		return true;
 	}
 	whole = show_cell_json(id, cell);
 	if (whole != NULL && response != NULL &&
-	    json_object_set_new(whole, "response", show_record_json(response, !arguments->no_body)) != 0) {
+	    json_object_set_new(whole, "response", show_record_json(response, !options.no_body)) != 0) {
 		json_decref(whole);
 		whole = NULL;
 	}
@@ -81,28 +30,20 @@ print(const struct arguments *arguments, const struct idem_id *id, const struct 
 }
 
 static int
-show(struct client *client, const struct arguments *arguments, const struct idem_id *id, struct idem_io *io)
+show(struct context *context, const struct idem_cell *cell)
 {
 	struct idem_response response;
-	int rc = client_look(client, id, true, io);
+	int rc;
 
-	if (rc != IDEM_OK) {
-		client_complain(client, rc);
+	if (cell->state != IDEM_STORED)
+		return print(&context->id, cell, NULL) ? EXIT_DONE : EXIT_STORE;
+	if (client_tell_encrypted(&context->client, cell)) {
+		(void)print(&context->id, cell, NULL); /* it fails either way */
 		return EXIT_STORE;
 	}
-	if (io->seen.state == IDEM_ABSENT) {
-		say_no_such_key(&arguments->key);
-		return EXIT_NO;
-	}
-	if (io->seen.state != IDEM_STORED)
-		return print(arguments, id, &io->seen, NULL) ? EXIT_DONE : EXIT_STORE;
-	if (client_tell_encrypted(client, &io->seen)) {
-		(void)print(arguments, id, &io->seen, NULL); /* it fails either way */
-		return EXIT_STORE;
-	}
-	rc = idem_response_decode(io->seen.payload, &response);
+	rc = idem_response_decode(cell->payload, &response);
 	if (rc == IDEM_OK)
-		return print(arguments, id, &io->seen, &response) ? EXIT_DONE : EXIT_STORE;
+		return print(&context->id, cell, &response) ? EXIT_DONE : EXIT_STORE;
 	say("its record cannot be read: %s", idem_strerror(rc));
 	return EXIT_STORE;
 }
@@ -160,14 +101,11 @@ look_among_labels(struct client *client, const char *key, struct idem_id *id)
 	client_forget(client, &io);
 	if (absent)
 		rc = client_scan(client, "searched", found, &search);
-	if (rc != IDEM_OK) {
-		client_complain(client, rc);
-		return EXIT_STORE;
-	}
+	if (rc != IDEM_OK)
+		return client_complain(client, rc);
 	if (search.count > 1) {
 		say("several keys have that label, as when a retry came with another scope: \"idem list "
-		    "--label KEY\" "
-		    "lists them, and \"idem get --id ID\" shows one");
+		    "--label KEY\" lists them, and \"idem get --id ID\" shows one");
 		return EXIT_NO;
 	}
 	if (search.count == 1)
@@ -175,25 +113,29 @@ look_among_labels(struct client *client, const char *key, struct idem_id *id)
 	return EXIT_DONE;
 }
 
-int
-command_get(int argc, char **argv)
+static int
+run(struct context *context)
 {
-	struct arguments arguments = {0};
-	struct client client;
-	struct idem_id id;
-	struct idem_io io;
+	const struct arguments *arguments = &context->arguments;
 	int code = EXIT_DONE;
 
-	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0 || !key_id(&arguments.key, &id))
-		return EXIT_USAGE;
-	if (!client_open(&client, arguments.store.uri, arguments.store.timeout_ms))
-		return EXIT_STORE;
-	if (!arguments.key.is_id && !arguments.key.scope_given)
-		code = look_among_labels(&client, arguments.key.key, &id);
-	if (code == EXIT_DONE) {
-		code = show(&client, &arguments, &id, &io);
-		client_forget(&client, &io);
-	}
-	client_close(&client);
-	return code;
+	if (!arguments->is_id && arguments->scope == NULL && arguments->scope_file == NULL)
+		code = look_among_labels(&context->client, arguments->key, &context->id);
+	return code == EXIT_DONE ? command_with_cell(context, true, show) : code;
 }
+
+const struct command command_get = {
+	.name = "get",
+	.summary = "show a key, and the response that is recorded for it",
+	.usage = "KEY",
+	.help = "Shows what a store knows of a key: whether its request is running, done or in doubt, and "
+		"the response that is recorded. Without a scope, KEY is also looked for in the "
+		"labels.\vExits with 1 if there is no such key, and 3 if the store cannot be used or the "
+		"response cannot be decrypted.",
+	.options = {{"json", 0, NULL, "As one line of JSON", .flag = &options.json},
+                    {"no-body", 0, NULL, "Leave the body out: it may be somebody's personal data",
+                     .flag = &options.no_body}},
+	.groups = {&store_argp, &key_argp},
+	.opens_store = true,
+	.run = run,
+};

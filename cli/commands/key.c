@@ -1,22 +1,15 @@
 /* idem key: a new key. */
 #include <stdio.h>
-#include <string.h>
 
-#include "commands/command.h"
 #include "io/message.h"
+#include "runner/command.h"
 
-static const struct argp argp = {
-	NULL, NULL, "",   "Makes a new key, a random UUID, for a client that has none (RFC 9562, version 4).",
-	NULL, NULL, NULL,
-};
-
-int
-command_key(int argc, char **argv)
+static int
+run(struct context *context)
 {
 	uint8_t b[16];
 
-	if (argp_parse(&argp, argc, argv, 0, NULL, NULL) != 0)
-		return EXIT_USAGE;
+	(void)context;
 	if (idem_random(NULL, b, sizeof b) != IDEM_OK) {
 		say("%s", idem_strerror(IDEM_E_RANDOM));
 		return EXIT_NO;
@@ -28,3 +21,11 @@ command_key(int argc, char **argv)
 	(void)putchar('\n');
 	return EXIT_DONE;
 }
+
+const struct command command_key = {
+	.name = "key",
+	.summary = "make a new key",
+	.usage = "",
+	.help = "Makes a new key, a random UUID, for a client that has none (RFC 9562, version 4).",
+	.run = run,
+};

@@ -8,84 +8,34 @@
 #include <time.h>
 
 #include "client/changes.h"
-#include "client/filter.h"
-#include "commands/command.h"
 #include "io/message.h"
 #include "io/show.h"
+#include "runner/command.h"
 
 /* Between two looks at all keys. */
 #define PAUSE_S 1
 
-enum { OPTION_JSON = 512 };
-
-struct arguments {
-	struct store_arguments store;
-	struct filter filter;
+static struct {
 	uint64_t limit;
 	bool json, follow;
-};
+} options;
 
 struct list {
-	const struct arguments *arguments;
+	const struct filter *filter;
 	struct changes changes; /* with --follow */
 	uint64_t count;
 	bool failed;
 };
 
-static error_t
-parse(int key, char *argument, struct argp_state *state)
+static void
+take_limit(const char *text, struct argp_state *state)
 {
-	struct arguments *arguments = state->input;
 	char *end;
 
-	switch (key) {
-	case ARGP_KEY_INIT:
-		state->child_inputs[0] = &arguments->store;
-		state->child_inputs[1] = &arguments->filter;
-		return 0;
-	case OPTION_JSON:
-		arguments->json = true;
-		return 0;
-	case 'f':
-		arguments->follow = true;
-		return 0;
-	case 'n':
-		arguments->limit = strtoull(argument, &end, 10);
-		if (argument[0] < '1' || argument[0] > '9' || *end != '\0')
-			argp_error(state, "--limit: \"%s\" is no number above 0", argument);
-		return 0;
-	default:
-		return ARGP_ERR_UNKNOWN;
-	}
+	options.limit = strtoull(text, &end, 10);
+	if (text[0] < '1' || text[0] > '9' || *end != '\0')
+		argp_error(state, "--limit: \"%s\" is no number above 0", text);
 }
-
-static const struct argp_option options[] = {
-	{"follow", 'f', NULL, 0, "Then go on with those that come or change, until interrupted", 0},
-	{"limit", 'n', "NUMBER", 0, "Not more than so many", 0},
-	{"json", OPTION_JSON, NULL, 0, "A line of JSON for each", 0},
-	{0},
-};
-
-static const struct argp_child children[] = {
-	{&store_place_argp, 0, NULL, 0}, {&filter_argp, 0, NULL, 0}, {0}};
-
-static const struct argp argp = {
-	options,
-	parse,
-	"[STORE]",
-	"Lists the keys of a store, by their ids: which are running, done or in doubt, and for how long.\vA "
-	"store is "
-	"read page by page, while it is used. Keys that come or go meanwhile may be listed or not, and one "
-	"can be "
-	"listed twice. The order is the store's. --follow reads all of the store once a second: what comes "
-	"and "
-	"changes again within that time is seen once, or not at all, and a renewed lease is no change. Exits "
-	"with "
-	"3 if the store cannot be used.",
-	children,
-	NULL,
-	NULL,
-};
 
 static bool
 print_line(const struct idem_id *id, const struct idem_cell *cell)
@@ -94,7 +44,7 @@ print_line(const struct idem_id *id, const struct idem_cell *cell)
 
 	idem_id_text(id, text);
 	show_time(cell->age_ms, age);
-	show_time(cell->retain_ms > cell->age_ms ? cell->retain_ms - cell->age_ms : 0, left);
+	show_time(show_ttl_left_ms(cell), left);
 	show_date(-(int64_t)cell->age_ms, date);
 	(void)printf("%s  %-8s  %7" PRIu32 "  %12s  %12s  %-20s  ", text, show_state(cell), cell->attempt,
 	             age, left, date);
@@ -117,17 +67,16 @@ static bool
 found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct list *list = data;
-	const struct arguments *arguments = list->arguments;
 
-	if (arguments->follow && !is_news(list, id, cell))
+	if (options.follow && !is_news(list, id, cell))
 		return !list->failed;
-	if (!filter_takes(&arguments->filter, id, cell))
+	if (!filter_takes(list->filter, id, cell))
 		return true;
-	if (list->count++ == 0 && !arguments->json)
+	if (list->count++ == 0 && !options.json)
 		(void)printf("%-64s  %-8s  %7s  %12s  %12s  %-20s  %s\n", "ID", "STATE", "ATTEMPT", "CHANGED",
 		             "EXPIRES IN", "CHANGED AT", "LABEL");
-	list->failed = !(arguments->json ? show_json(show_cell_json(id, cell)) : print_line(id, cell));
-	return !list->failed && list->count != arguments->limit;
+	list->failed = !(options.json ? show_json(show_cell_json(id, cell)) : print_line(id, cell));
+	return !list->failed && list->count != options.limit;
 }
 
 static void
@@ -138,17 +87,18 @@ make_stops(sigset_t *ret_stops)
 	(void)sigaddset(ret_stops, SIGTERM);
 }
 
-/* They wait until somebody asks for them: no thread may be ended in the middle of a line. */
-static bool
-hold_stops(void)
+/* Blocks the signals before the store starts its threads, so that none ends us in the middle of a line. */
+static void
+hold_stops(const struct arguments *arguments, struct argp_state *state)
 {
 	sigset_t stops;
 
+	(void)arguments;
+	(void)state;
 	make_stops(&stops);
-	if (sigprocmask(SIG_BLOCK, &stops, NULL) == 0 && setvbuf(stdout, NULL, _IOLBF, 0) == 0)
-		return true;
-	say("--follow: %s", strerror(errno));
-	return false;
+	if (options.follow &&
+	    (sigprocmask(SIG_BLOCK, &stops, NULL) != 0 || setvbuf(stdout, NULL, _IOLBF, 0) != 0))
+		argp_failure(NULL, EXIT_NO, errno, "--follow");
 }
 
 /* False: it is to end. */
@@ -174,7 +124,7 @@ complain_once(struct client *client, int rc, int *last)
 static bool
 is_enough(const struct list *list)
 {
-	return list->failed || (list->arguments->limit > 0 && list->count >= list->arguments->limit);
+	return list->failed || (options.limit > 0 && list->count >= options.limit);
 }
 
 static void
@@ -190,36 +140,38 @@ follow(struct client *client, struct list *list)
 }
 
 static int
-list_all(struct client *client, struct list *list)
+run(struct context *context)
 {
-	int rc = client_scan(client, NULL, found, list);
+	struct client *client = &context->client;
+	struct list list = {.filter = &context->arguments.filter};
+	int rc = client_scan(client, NULL, found, &list);
 	bool left_out = rc == IDEM_OK && client_tell_unreadable(client);
 
 	if (rc != IDEM_OK)
 		client_complain(client, rc);
-	else if (list->arguments->follow)
-		follow(client, list);
-	if (rc != IDEM_OK || list->failed)
+	else if (options.follow)
+		follow(client, &list);
+	changes_free(&list.changes);
+	if (rc != IDEM_OK || list.failed)
 		return EXIT_STORE;
 	return left_out ? EXIT_NO : EXIT_DONE;
 }
 
-int
-command_list(int argc, char **argv)
-{
-	struct arguments arguments = {0};
-	struct list list = {.arguments = &arguments};
-	struct client client;
-	int code;
-
-	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0)
-		return EXIT_USAGE;
-	if (arguments.follow && !hold_stops())
-		return EXIT_NO;
-	if (!client_open(&client, arguments.store.uri, arguments.store.timeout_ms))
-		return EXIT_STORE;
-	code = list_all(&client, &list);
-	changes_free(&list.changes);
-	client_close(&client);
-	return code;
-}
+const struct command command_list = {
+	.name = "list",
+	.summary = "list keys, by state, age or scope",
+	.usage = "[STORE]",
+	.help = "Lists the keys of a store, by their ids: which are running, done or in doubt, and for how "
+		"long.\vA store is read page by page, while it is used. Keys that come or go meanwhile may "
+		"be listed or not, and one can be listed twice. The order is the store's. --follow reads all "
+		"of the store once a second: what comes and changes again within that time is seen once, or "
+		"not at all, and a renewed lease is no change. Exits with 3 if the store cannot be used.",
+	.options = {{"follow", 'f', NULL, "Then go on with those that come or change, until interrupted",
+                     .flag = &options.follow},
+                    {"limit", 'n', "NUMBER", "Not more than so many", .take = take_limit},
+                    {"json", 0, NULL, "A line of JSON for each", .flag = &options.json}},
+	.groups = {&store_place_argp, &filter_argp},
+	.opens_store = true,
+	.prepare = hold_stops,
+	.run = run,
+};

@@ -5,17 +5,14 @@
 #include <unistd.h>
 
 #include "client/batch.h"
-#include "client/filter.h"
-#include "commands/command.h"
 #include "io/message.h"
 #include "io/progress.h"
 #include "io/show.h"
+#include "runner/command.h"
 
-struct arguments {
-	struct store_arguments store;
-	struct filter filter;
+static struct {
 	bool yes;
-};
+} options;
 
 /* As it was when it was counted. */
 struct found {
@@ -23,85 +20,37 @@ struct found {
 	struct idem_tag tag;
 };
 
-/* The store is not to be called while it shows its cells. */
 struct purge {
 	const struct filter *filter;
-	void *found; /* each a struct found */
-	size_t count, cap;
-	bool failed;
-
+	struct batch_list found; /* of struct found */
 	struct progress progress;
 	uint64_t removed, looked_at;
 	int status;
 };
 
-static error_t
-parse(int key, char *argument, struct argp_state *state)
+static void
+want_filter(const struct arguments *arguments, struct argp_state *state)
 {
-	struct arguments *arguments = state->input;
-
-	(void)argument;
-	switch (key) {
-	case ARGP_KEY_INIT:
-		state->child_inputs[0] = &arguments->store;
-		state->child_inputs[1] = &arguments->filter;
-		return 0;
-	case 'y':
-		arguments->yes = true;
-		return 0;
-	case ARGP_KEY_SUCCESS:
-		if (!arguments->filter.given)
-			argp_error(state, "all keys? Say which: --older 0 are all");
-		return 0;
-	default:
-		return ARGP_ERR_UNKNOWN;
-	}
+	if (!arguments->filter_given)
+		argp_error(state, "all keys? Say which: --older 0 are all");
 }
-
-static const struct argp_option options[] = {
-	{"yes", 'y', NULL, 0, "Do not ask", 0},
-	{0},
-};
-
-static const struct argp_child children[] = {
-	{&store_place_argp, 0, NULL, 0}, {&filter_argp, 0, NULL, 0}, {0}};
-
-static const struct argp argp = {
-	options,
-	parse,
-	"[STORE]",
-	"Forgets many keys, with the responses that are recorded for them: the next requests with them are "
-	"executed. "
-	"None is forgotten whose request is being executed, or that has changed since it was counted.\vExits "
-	"with 1 if "
-	"it was not agreed, and 3 if the store cannot be used.",
-	children,
-	NULL,
-	NULL,
-};
 
 static bool
 collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct purge *purge = data;
-	struct found *found;
+	const struct found found = {*id, cell->tag};
 
 	if (show_lease_left_ms(cell) > 0 || !filter_takes(purge->filter, id, cell))
 		return true;
-	found = batch_room(&purge->found, &purge->cap, purge->count, sizeof *found);
-	purge->failed = found == NULL;
-	if (found == NULL)
-		return false;
-	*found = (struct found){*id, cell->tag};
-	purge->count++;
-	return true;
+	return batch_add(&purge->found, &found, sizeof found);
 }
 
 static void
 prepare(void *data, size_t number, struct idem_io *io)
 {
 	const struct purge *purge = data;
-	const struct found *found = (const struct found *)purge->found + number;
+	const struct found *found = (const struct found *)purge->found.items + number;
 
 	io->id = found->id;
 	io->expect = found->tag;
@@ -126,24 +75,24 @@ remove_all(struct client *client, struct purge *purge)
 {
 	const struct batch batch = {client, prepare, ended, purge};
 
-	progress_begin(&purge->progress, "forgotten", purge->count);
-	batch_run(&batch, purge->count);
+	progress_begin(&purge->progress, "forgotten", purge->found.count);
+	batch_run(&batch, purge->found.count);
 	progress_end(&purge->progress);
 }
 
 static int
-purge_all(struct client *client, const struct arguments *arguments, struct purge *purge)
+purge_all(struct client *client, struct purge *purge)
 {
 	int rc = client_scan(client, "looked at", collect, purge);
 
 	if (rc != IDEM_OK)
 		client_complain(client, rc);
-	if (rc != IDEM_OK || purge->failed)
+	if (rc != IDEM_OK || purge->found.failed)
 		return EXIT_STORE;
-	if (!arguments->yes && isatty(STDIN_FILENO) == 0)
-		say("%zu keys would be forgotten", purge->count);
-	if (!agreed(arguments->yes, "Forget %zu keys? The next requests with them are executed.",
-	            purge->count))
+	if (!options.yes && isatty(STDIN_FILENO) == 0)
+		say("%zu keys would be forgotten", purge->found.count);
+	if (!agreed(options.yes, "Forget %zu keys? The next requests with them are executed.",
+	            purge->found.count))
 		return EXIT_NO;
 	remove_all(client, purge);
 	if (purge->status != IDEM_OK)
@@ -152,20 +101,27 @@ purge_all(struct client *client, const struct arguments *arguments, struct purge
 	return purge->status == IDEM_OK ? EXIT_DONE : EXIT_STORE;
 }
 
-int
-command_purge(int argc, char **argv)
+static int
+run(struct context *context)
 {
-	struct arguments arguments = {0};
-	struct purge purge = {.filter = &arguments.filter};
-	struct client client;
-	int code;
+	struct purge purge = {.filter = &context->arguments.filter};
+	int code = purge_all(&context->client, &purge);
 
-	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0)
-		return EXIT_USAGE;
-	if (!client_open(&client, arguments.store.uri, arguments.store.timeout_ms))
-		return EXIT_STORE;
-	code = purge_all(&client, &arguments, &purge);
-	free(purge.found);
-	client_close(&client);
+	free(purge.found.items);
 	return code;
 }
+
+const struct command command_purge = {
+	.name = "purge",
+	.summary = "forget many keys, by state, age or scope",
+	.usage = "[STORE]",
+	.help = "Forgets many keys, with the responses that are recorded for them: the next requests with "
+		"them are executed. None is forgotten whose request is being executed, or that has changed "
+		"since it was counted.\vExits with 1 if it was not agreed, and 3 if the store cannot be "
+		"used.",
+	.options = {{"yes", 'y', NULL, "Do not ask", .flag = &options.yes}},
+	.groups = {&store_place_argp, &filter_argp},
+	.opens_store = true,
+	.prepare = want_filter,
+	.run = run,
+};

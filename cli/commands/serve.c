@@ -1,267 +1,67 @@
-/* idem serve, the ready gateway: its command line and its file. */
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include "commands/command.h"
-#include "io/message.h"
+/* idem serve: the ready gateway. */
 #include "serve/serve.h"
+#include "runner/command.h"
 
-enum { OPTION_PRINT_CONFIG = 512, OPTION_CHECK };
-
-struct arguments {
+static struct {
 	struct serve serve;
 	const char *config;
 	bool print_config, check;
-};
-
-struct line {
-	int argc;
-	char **argv;
-};
-
-static error_t
-parse(int key, char *argument, struct argp_state *state)
-{
-	struct arguments *arguments = state->input;
-
-	switch (key) {
-	case ARGP_KEY_INIT:
-		state->child_inputs[0] = &arguments->serve;
-		return 0;
-	case 'c':
-		arguments->config = argument;
-		return 0;
-	case OPTION_PRINT_CONFIG:
-		arguments->print_config = true;
-		return 0;
-	case OPTION_CHECK:
-		arguments->check = true;
-		return 0;
-	case ARGP_KEY_ARG:
-		argp_error(state, "\"%s\" stands alone: say --upstream %s if that is where the API is",
-		           argument, argument);
-		return EINVAL;
-	default:
-		return ARGP_ERR_UNKNOWN;
-	}
-}
-
-static const struct argp_option options[] = {
-	{"config", 'c', "FILE", 0,
-         "Reads options from FILE, one on each line: \"listen 8443\". The command line has the last word", 0},
-	{"print-config", OPTION_PRINT_CONFIG, NULL, 0,
-         "Print the configuration of nginx, and do nothing else", 0},
-	{"check", OPTION_CHECK, NULL, 0, "Let nginx look at its configuration, and do nothing else", 0},
-	{0},
-};
-
-static const struct argp_child children[] = {{&serve_argp, 0, NULL, 0}, {0}};
-
-static const struct argp argp = {
-	options,
-	parse,
-	"--upstream URL",
-	"Serves an HTTP API that executes a request with an Idempotency-Key once: nginx with Idem's module, "
-	"in the "
-	"foreground, in front of the API.\vSIGHUP reads FILE again; SIGTERM, SIGINT and SIGQUIT end when the "
-	"requests "
-	"that are under way have ended, or at once the second time. Exits with 1 if nginx failed, and 2 if "
-	"it does "
-	"not take what it is asked for.",
-	children,
-	NULL,
-	NULL,
-};
-
-/* ---- the file ---- */
-
-/* Behind its last word; a comment is cut off: "#" begins one where a word could begin.  False: a quote is
- * open. */
-static bool
-cut_comment(char *line)
-{
-	char quote = '\0', before = ' ';
-
-	for (char *p = line; *p != '\0'; before = *p++) {
-		if (quote != '\0') {
-			if (*p == '\\' && p[1] != '\0')
-				p++;
-			else if (*p == quote)
-				quote = '\0';
-		} else if (*p == '#' && before == ' ') {
-			*p = '\0';
-			return true;
-		} else if (strchr("\"'", *p) != NULL && strchr(" =", before) != NULL) {
-			quote = *p;
-		} else if (*p == '\t') {
-			*p = ' ';
-		}
-	}
-	return quote == '\0';
-}
-
-static char *
-trim(char *text)
-{
-	char *end = text + strlen(text);
-
-	text += strspn(text, " ");
-	while (end > text && strchr(" \r\n", end[-1]) != NULL)
-		*--end = '\0';
-	return text;
-}
-
-/* Of a value that is in quotes as a whole.  False: it is not. */
-static bool
-take_quotes(char *value)
-{
-	const char *end = value[0] == '"' || value[0] == '\'' ? serve_end_of_word(value) : NULL;
-	char *to = value;
-
-	if (end == NULL || *end != '\0')
-		return false;
-	for (const char *from = value + 1; from < end - 1; from++) {
-		if (*from == '\\' && strchr("\\\"'", from[1]) != NULL)
-			from++;
-		*to++ = *from;
-	}
-	*to = '\0';
-	return true;
-}
-
-/* What nginx would not take without quotes, and would be part of a path here. */
-static bool
-is_one_word(const char *name, const char *value)
-{
-	static const char *const names[] = {"guard", "policy", "store"};
-
-	if (value[0] != '\0' && value[strlen(value) - 1] == ';') {
-		say("\"%s\": no \";\" ends a line here; if it is part of the value, put that into quotes",
-		    value);
-		return false;
-	}
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (strcmp(names[i], name) == 0 && strchr(value, ' ') != NULL) {
-			say("\"%s\" takes one word, and not \"%s\"; a value with blanks stands in quotes",
-			    name, value);
-			return false;
-		}
-	return true;
-}
-
-/* "NAME VALUE", or "NAME = VALUE". */
-static bool
-read_line(char *line, struct serve *serve)
-{
-	char *name, *value;
-	bool quoted;
-
-	if (!cut_comment(line)) {
-		say("a quote is not closed");
-		return false;
-	}
-	name = trim(line);
-	if (*name == '\0')
-		return true;
-	if (strncmp(name, "--", 2) == 0) /* as on the command line */
-		name += 2;
-	value = name + strcspn(name, " =");
-	if (*value != '\0') {
-		bool has_sign = *value == '=';
-
-		*value++ = '\0';
-		value += strspn(value, " ");
-		if (!has_sign && *value == '=')
-			value += 1 + strspn(value + 1, " ");
-	}
-	quoted = take_quotes(value);
-	return serve_set_once(serve, name, value) && (quoted || is_one_word(name, value));
-}
+} options;
 
 static void
-cannot_read(const char *name)
+take_argument(const char *text, struct argp_state *state)
 {
-	say("%s: %s: --config names a file that whoever runs \"idem serve\" can read", name, strerror(errno));
+	argp_error(state, "\"%s\" stands alone: say --upstream %s if that is where the API is", text, text);
 }
 
-/* Windows begins a file with a mark, and may save it in an encoding of two bytes for each character. */
+/* Reads the command line and the file, at the start and for each reload. */
 static bool
-read_lines(FILE *file, const char *name, struct serve *serve)
+load(void *context, struct serve *serve)
 {
-	char *line = NULL;
-	size_t cap = 0;
-	ssize_t len;
-	bool good = true;
-
-	for (unsigned number = 1; good && (len = getline(&line, &cap, file)) != -1; number++) {
-		size_t skipped = number == 1 ? byte_order_mark_len(line, (size_t)len) : 0;
-
-		good = strlen(line) == (size_t)len;
-		if (!good)
-			say("there is a NUL byte in it: save the file as UTF-8");
-		good = good && read_line(line + skipped, serve);
-		if (!good)
-			say("that was in %s, line %u", name, number);
-	}
-	if (good && ferror(file)) {
-		cannot_read(name);
-		good = false;
-	}
-	free(line);
-	return good;
-}
-
-/* What *serve has already was said on the command line, which has the last word. */
-static bool
-read_file(const char *name, struct serve *serve)
-{
-	FILE *file = fopen(name, "r");
-	struct serve said = {0};
 	bool good;
 
-	if (file == NULL) {
-		cannot_read(name);
-		return false;
-	}
-	good = read_lines(file, name, &said) && serve_join(serve, &said);
-	(void)fclose(file);
-	serve_free(&said);
-	return good;
+	serve_free(&options.serve);
+	good = command_parse(context);
+	*serve = options.serve;
+	options.serve = (struct serve){0};
+	return good && (options.config == NULL || serve_read_file(options.config, serve)) &&
+	       serve_complete(serve);
 }
 
-/* ---- both ---- */
-
-static bool
-load(void *data, struct serve *serve)
+static int
+run(struct context *context)
 {
-	const struct line *line = data;
-	struct arguments arguments = {0};
-	bool good = argp_parse(&argp, line->argc, line->argv, 0, NULL, &arguments) == 0 &&
-	            (arguments.config == NULL || read_file(arguments.config, &arguments.serve)) &&
-	            serve_complete(&arguments.serve);
+	struct serve serve;
+	int code;
 
-	*serve = arguments.serve;
-	return good;
-}
-
-int
-command_serve(int argc, char **argv)
-{
-	struct line line = {.argc = argc, .argv = argv};
-	struct arguments arguments = {0};
-	struct serve serve = {0};
-	int code = EXIT_USAGE;
-
-	/* The first time for what is to be done; load() asks again. */
-	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) == 0 && load(&line, &serve)) {
-		if (arguments.print_config)
-			code = serve_write_config(&serve, NULL, stdout) ? EXIT_DONE : EXIT_USAGE;
-		else
-			code = arguments.check ? serve_check(&serve) : serve_run(&serve, load, &line);
-	}
-	serve_free(&arguments.serve);
+	if (!load(context, &serve))
+		code = EXIT_USAGE;
+	else if (options.print_config)
+		code = serve_write_config(&serve, NULL, stdout) ? EXIT_DONE : EXIT_USAGE;
+	else
+		code = options.check ? serve_check(&serve) : serve_run(&serve, load, context);
 	serve_free(&serve);
 	return code;
 }
+
+const struct command command_serve = {
+	.name = "serve",
+	.summary = "run a gateway in front of an API",
+	.usage = "--upstream URL",
+	.help = "Serves an HTTP API that executes a request with an Idempotency-Key once: nginx with Idem's "
+		"module, in the foreground, in front of the API.\vSIGHUP reads FILE again; SIGTERM, SIGINT "
+		"and SIGQUIT end when the requests that are under way have ended, or at once the second "
+		"time. Exits with 1 if nginx failed, and 2 if it does not take what it is asked for.",
+	.options = {{"config", 'c', "FILE",
+                     "Reads options from FILE, one on each line: \"listen 8443\". The command line has the "
+                     "last word",
+                     .text = &options.config},
+                    {"print-config", 0, NULL, "Print the configuration of nginx, and do nothing else",
+                     .flag = &options.print_config},
+                    {"check", 0, NULL, "Let nginx look at its configuration, and do nothing else",
+                     .flag = &options.check}},
+	.own_group = serve_argp,
+	.own_input = &options.serve,
+	.take_argument = take_argument,
+	.run = run,
+};

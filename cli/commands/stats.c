@@ -1,56 +1,16 @@
 /* idem stats: how many keys, and how old the oldest that is not done. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "commands/command.h"
-#include "io/message.h"
 #include "io/show.h"
+#include "runner/command.h"
 
-struct arguments {
-	struct store_arguments store;
+static struct {
 	bool json;
-};
+} options;
 
 struct stats {
 	uint64_t running, done, in_doubt, oldest_running_ms, oldest_in_doubt_ms;
-};
-
-static error_t
-parse(int key, char *argument, struct argp_state *state)
-{
-	struct arguments *arguments = state->input;
-
-	(void)argument;
-	switch (key) {
-	case ARGP_KEY_INIT:
-		state->child_inputs[0] = &arguments->store;
-		return 0;
-	case 'j':
-		arguments->json = true;
-		return 0;
-	default:
-		return ARGP_ERR_UNKNOWN;
-	}
-}
-
-static const struct argp_option options[] = {
-	{"json", 'j', NULL, 0, "As one line of JSON", 0},
-	{0},
-};
-
-static const struct argp_child children[] = {{&store_place_argp, 0, NULL, 0}, {0}};
-
-static const struct argp argp = {
-	options,
-	parse,
-	"[STORE]",
-	"Counts the keys of a store: those whose requests are running, done, or in doubt.\vAll of the store "
-	"is read. "
-	"Exits with 1 if a key cannot be read, and 3 if the store cannot be used.",
-	children,
-	NULL,
-	NULL,
 };
 
 static void
@@ -104,26 +64,26 @@ print(const struct stats *stats, bool json)
 	return true;
 }
 
-int
-command_stats(int argc, char **argv)
+static int
+run(struct context *context)
 {
-	struct arguments arguments = {0};
 	struct stats stats = {0};
-	struct client client;
-	bool left_out = false;
-	int rc;
+	int rc = client_scan(&context->client, "counted", count, &stats), code;
 
-	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0)
-		return EXIT_USAGE;
-	if (!client_open(&client, arguments.store.uri, arguments.store.timeout_ms))
-		return EXIT_STORE;
-	rc = client_scan(&client, "counted", count, &stats);
 	if (rc != IDEM_OK)
-		client_complain(&client, rc);
-	else
-		left_out = client_tell_unreadable(&client);
-	client_close(&client);
-	if (rc != IDEM_OK || !print(&stats, arguments.json))
-		return EXIT_STORE;
-	return left_out ? EXIT_NO : EXIT_DONE;
+		return client_complain(&context->client, rc);
+	code = client_tell_unreadable(&context->client) ? EXIT_NO : EXIT_DONE;
+	return print(&stats, options.json) ? code : EXIT_STORE;
 }
+
+const struct command command_stats = {
+	.name = "stats",
+	.summary = "count keys, by state",
+	.usage = "[STORE]",
+	.help = "Counts the keys of a store: those whose requests are running, done, or in doubt.\vAll of "
+		"the store is read. Exits with 1 if a key cannot be read, and 3 if the store cannot be used.",
+	.options = {{"json", 'j', NULL, "As one line of JSON", .flag = &options.json}},
+	.groups = {&store_place_argp},
+	.opens_store = true,
+	.run = run,
+};

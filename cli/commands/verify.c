@@ -7,18 +7,9 @@
 #include <idem/lmdb.h>
 
 #include "client/batch.h"
-#include "client/filter.h"
 #include "client/key_census.h"
-#include "commands/command.h"
-#include "io/message.h"
 #include "io/progress.h"
-
-/* At least so many are found before they are read: a page of Redis can be small. */
-#define LOAD 1024
-
-struct arguments {
-	struct store_arguments store;
-};
+#include "runner/command.h"
 
 struct found {
 	struct idem_id id;
@@ -28,57 +19,20 @@ struct found {
 struct check {
 	struct client *client;
 	struct key_census census;
-	void *found; /* each a struct found: the store is not to be called while it shows its cells */
-	size_t count, cap;
+	struct batch_list found; /* of struct found */
 	uint64_t keys, responses, faults;
 	int status;
 	struct progress progress;
-	bool failed;
-};
-
-static error_t
-parse(int key, char *argument, struct argp_state *state)
-{
-	struct arguments *arguments = state->input;
-
-	(void)argument;
-	if (key != ARGP_KEY_INIT)
-		return ARGP_ERR_UNKNOWN;
-	state->child_inputs[0] = &arguments->store;
-	return 0;
-}
-
-static const struct argp_child children[] = {{&store_place_argp, 0, NULL, 0}, {0}};
-
-static const struct argp argp = {
-	NULL,
-	parse,
-	"[STORE]",
-	"Reads each record of a store, and says which cannot be read; of an LMDB store every invariant is "
-	"checked "
-	"too. Encrypted responses are decrypted, and counted for each encryption key.\vExits with 1 if "
-	"something is wrong, and 3 if the store cannot be used.",
-	children,
-	NULL,
-	NULL,
 };
 
 static bool
 collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct check *check = data;
-	struct found *found;
+	const struct found found = {*id, cell->fingerprint};
 
 	check->keys++;
-	if (cell->state != IDEM_STORED)
-		return true;
-	found = batch_room(&check->found, &check->cap, check->count, sizeof *found);
-	check->failed = found == NULL;
-	if (found == NULL)
-		return false;
-	*found = (struct found){*id, cell->fingerprint};
-	check->count++;
-	return true;
+	return cell->state != IDEM_STORED || batch_add(&check->found, &found, sizeof found);
 }
 
 static void
@@ -95,7 +49,7 @@ static void
 prepare(void *data, size_t number, struct idem_io *io)
 {
 	const struct check *check = data;
-	const struct found *found = (const struct found *)check->found + number;
+	const struct found *found = (const struct found *)check->found.items + number;
 
 	client_prepare_look(&found->id, &found->fingerprint, io);
 }
@@ -112,7 +66,7 @@ static bool
 ended(void *data, size_t number, const struct idem_io *io)
 {
 	struct check *check = data;
-	const struct found *found = (const struct found *)check->found + number;
+	const struct found *found = (const struct found *)check->found.items + number;
 	int rc = io->status;
 
 	if (rc == IDEM_OK && is_as_found(found, &io->seen)) {
@@ -135,17 +89,17 @@ check_all(struct check *check)
 	const struct batch batch = {&check->census.raw, prepare, ended, check};
 	struct client_walk walk = {.found = collect, .data = check};
 
-	while (check->status == IDEM_OK && !check->failed && !client_walk_is_over(&walk)) {
+	while (check->status == IDEM_OK && !check->found.failed && !client_walk_is_over(&walk)) {
 		check->status = client_walk_on(check->client, &walk);
-		if (check->count < LOAD && check->status == IDEM_OK && !client_walk_is_over(&walk))
+		if (check->found.count < BATCH_MIN && check->status == IDEM_OK && !client_walk_is_over(&walk))
 			continue;
-		batch_run(&batch, check->count);
-		check->count = 0;
+		batch_run(&batch, check->found.count);
+		check->found.count = 0;
 		progress_show(&check->progress, check->keys);
 	}
 	if (check->status != IDEM_OK)
 		client_complain(check->client, check->status);
-	return check->status == IDEM_OK && !check->failed ? EXIT_DONE : EXIT_STORE;
+	return check->status == IDEM_OK && !check->found.failed ? EXIT_DONE : EXIT_STORE;
 }
 
 static int
@@ -183,21 +137,25 @@ verify(struct check *check)
 	return check->faults == 0 ? EXIT_DONE : EXIT_NO;
 }
 
-int
-command_verify(int argc, char **argv)
+static int
+run(struct context *context)
 {
-	struct arguments arguments = {0};
-	struct client client;
-	struct check check = {.client = &client};
-	int code;
+	struct check check = {.client = &context->client};
+	int code = key_census_begin(&check.census, check.client) ? verify(&check) : EXIT_STORE;
 
-	if (argp_parse(&argp, argc, argv, 0, NULL, &arguments) != 0)
-		return EXIT_USAGE;
-	if (!client_open(&client, arguments.store.uri, arguments.store.timeout_ms))
-		return EXIT_STORE;
-	code = key_census_begin(&check.census, &client) ? verify(&check) : EXIT_STORE;
 	key_census_end(&check.census);
-	free(check.found);
-	client_close(&client);
+	free(check.found.items);
 	return code;
 }
+
+const struct command command_verify = {
+	.name = "verify",
+	.summary = "check that each record can be read",
+	.usage = "[STORE]",
+	.help = "Reads each record of a store, and says which cannot be read; of an LMDB store every "
+		"invariant is checked too. Encrypted responses are decrypted, and counted for each "
+		"encryption key.\vExits with 1 if something is wrong, and 3 if the store cannot be used.",
+	.groups = {&store_place_argp},
+	.opens_store = true,
+	.run = run,
+};

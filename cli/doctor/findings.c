@@ -6,7 +6,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "client/key_census.h"
 #include "doctor/doctor.h"
 
 static void
@@ -83,46 +82,4 @@ found_clock(struct findings *findings, int64_t server_ms)
 		found_warning(findings, "no harm is done, but logs are hard to compare: see to NTP",
 		              "the server's clock is %" PRId64 " s %s of this machine's",
 		              (int64_t)llabs(ahead_ms) / 1000, ahead_ms > 0 ? "ahead" : "behind");
-}
-
-/* ---- any store ---- */
-
-/* Nobody's, and gone by itself if we are. */
-static int
-probe(struct client *client)
-{
-	struct idem_cell seen = {0}, cell = {.state = IDEM_DOUBT, .attempt = 1, .retain_ms = 10000},
-			 nothing = {.state = IDEM_ABSENT};
-	struct idem_id id;
-	bool applied;
-	int rc = idem_random(NULL, id.b, sizeof id.b);
-
-	if (rc == IDEM_OK)
-		rc = client_swap(client, &id, &seen, &cell, &applied);
-	if (rc == IDEM_OK && !applied)
-		return IDEM_E_INDOUBT;
-	return rc == IDEM_OK ? client_swap(client, &id, &cell, &nothing, &applied) : rc;
-}
-
-bool
-doctor_open(struct findings *findings, struct client *client, const char *uri, uint64_t timeout_ms)
-{
-	int rc;
-
-	if (!client_open(client, uri, timeout_ms)) {
-		findings->unusable++;
-		found_problem(findings, NULL, "the store cannot be opened, as was said");
-		return false;
-	}
-	rc = probe(client);
-	if (rc == IDEM_OK) {
-		found_ok(findings, "a key was written and removed");
-		doctor_encryption(findings, client);
-		return true;
-	}
-	findings->unusable++;
-	found_problem(findings, NULL, "%s: %s", "no key can be written",
-	              client->reason[0] != '\0' ? client->reason : idem_strerror(rc));
-	client_close(client);
-	return false;
 }

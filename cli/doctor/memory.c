@@ -5,7 +5,6 @@
 
 #include <idem/memory.h>
 
-#include "client/key_census.h"
 #include "doctor/doctor.h"
 
 /* "8m", as nginx has it.  False: it is no size. */

@@ -1,4 +1,4 @@
-/* idem doctor: a Redis store, and each of its servers. */
+/* idem doctor: one server of a Redis store. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -275,25 +275,4 @@ doctor_redis_server(struct findings *findings, const struct redis_access *access
 		              server.why);
 	}
 	findings->part = whole;
-}
-
-/* Also if the store cannot be used: why not, its servers may tell. */
-void
-doctor_redis(struct findings *findings, const char *uri, uint64_t timeout_ms)
-{
-	struct redis_access access;
-	struct client client;
-	char why[REDIS_WHY_MAX];
-
-	if (doctor_open(findings, &client, uri, timeout_ms))
-		client_close(&client);
-	if (!redis_access_read(&access, uri, timeout_ms, why))
-		return; /* the client has said why */
-	if (access.uri.plan == PLAN_SENTINEL)
-		doctor_redis_sentinels(findings, &access);
-	else if (access.uri.plan == PLAN_CLUSTER)
-		doctor_redis_cluster(findings, &access);
-	else
-		doctor_redis_server(findings, &access, &access.uri.addresses[0], PART_MASTER);
-	redis_access_free(&access);
 }

@@ -21,20 +21,6 @@ check_state(struct findings *findings, struct redis_server *node)
 	freeReplyObject(reply);
 }
 
-/* The next word of a line; NULL: there is none. */
-static char *
-next_word(char **line)
-{
-	char *word = *line;
-
-	if (word == NULL || *word == '\0')
-		return NULL;
-	*line = strchr(word, ' ');
-	if (*line != NULL)
-		*(*line)++ = '\0';
-	return word;
-}
-
 /* "HOST:PORT@BUS[,NAME]"; where HOST is empty, it is that of the node that was asked. */
 static bool
 read_address(char *text, const struct address *asked, struct address *ret)
@@ -53,10 +39,10 @@ read_address(char *text, const struct address *asked, struct address *ret)
 static void
 look_at(struct findings *findings, const struct redis_access *access, const struct address *asked, char *line)
 {
-	char *id = next_word(&line), *where = next_word(&line), *flags = next_word(&line);
+	char *id = strsep(&line, " "), *where = strsep(&line, " "), *flags = strsep(&line, " ");
 	struct address address;
 
-	if (flags == NULL)
+	if (flags == NULL || *flags == '\0')
 		return;
 	if (strstr(flags, "noaddr") != NULL || !read_address(where, asked, &address))
 		found_warning(findings, "let the others forget it: CLUSTER FORGET",

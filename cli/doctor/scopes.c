@@ -49,7 +49,7 @@ read_pid(const char *path)
 	return pid;
 }
 
-/* The memfd of nginx/ngx_http_idempotency_scope_warnings.c.  -1: errno says why. */
+/* The memfd of nginx/counters/warnings.c.  -1: errno says why. */
 static int
 open_warnings(long pid)
 {

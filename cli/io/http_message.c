@@ -7,8 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "commands/command.h"
 #include "io/message.h"
+#include "io/text.h"
 
 #define FIELDS_MAX 256
 

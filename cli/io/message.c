@@ -20,17 +20,17 @@ say(const char *format, ...)
 	(void)fputc('\n', stderr);
 }
 
-_Bool
-agreed(_Bool yes, const char *format, ...)
+bool
+agreed(bool yes, const char *format, ...)
 {
 	va_list arguments;
 	int answer, rest;
 
 	if (yes)
-		return 1;
+		return true;
 	if (isatty(STDIN_FILENO) == 0) {
 		say("nobody is here to ask: say --yes if that is what you want");
-		return 0;
+		return false;
 	}
 	va_start(arguments, format);
 	(void)vfprintf(stderr, format, arguments);
@@ -40,7 +40,7 @@ agreed(_Bool yes, const char *format, ...)
 	while (rest != '\n' && rest != EOF)
 		rest = getchar();
 	if (answer == 'y' || answer == 'Y')
-		return 1;
+		return true;
 	say("nothing was changed");
-	return 0;
+	return false;
 }

@@ -60,8 +60,8 @@ show_date(int64_t from_now_ms, char text[TIME_TEXT_LEN])
 		(void)snprintf(text, TIME_TEXT_LEN, "?");
 }
 
-static uint64_t
-left_ms(const struct idem_cell *cell)
+uint64_t
+show_ttl_left_ms(const struct idem_cell *cell)
 {
 	return cell->retain_ms > cell->age_ms ? cell->retain_ms - cell->age_ms : 0;
 }
@@ -95,7 +95,7 @@ show_cell(const struct idem_id *id, const struct idem_cell *cell)
 
 	idem_id_text(id, text);
 	show_time(cell->age_ms, age);
-	show_time(left_ms(cell), left);
+	show_time(show_ttl_left_ms(cell), left);
 	(void)printf("id       %s\n", text);
 	if (show_label(cell).len > 0) {
 		(void)fputs("label    ", stdout);
@@ -108,7 +108,7 @@ show_cell(const struct idem_id *id, const struct idem_cell *cell)
 	(void)printf("attempt  %" PRIu32 "\n", cell->attempt);
 	show_date(-(int64_t)cell->age_ms, date);
 	(void)printf("changed  %s ago, %s\n", age, date);
-	show_date((int64_t)left_ms(cell), date);
+	show_date((int64_t)show_ttl_left_ms(cell), date);
 	(void)printf("expires  in %s, %s\n", left, date);
 	if (show_lease_left_ms(cell) > 0) {
 		show_time(show_lease_left_ms(cell), left);
@@ -214,7 +214,7 @@ show_cell_json(const struct idem_id *id, const struct idem_cell *cell)
 	idem_id_text(id, text);
 	whole = json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:b}", "id", text, "state", show_state(cell),
 	                  "attempt", (json_int_t)cell->attempt, "age_ms", (json_int_t)cell->age_ms,
-	                  "expires_in_ms", (json_int_t)left_ms(cell), "lease_left_ms",
+	                  "expires_in_ms", (json_int_t)show_ttl_left_ms(cell), "lease_left_ms",
 	                  (json_int_t)show_lease_left_ms(cell), "correctable",
 	                  idem_cell_is_correctable(cell));
 	if (whole != NULL && show_label(cell).len > 0 &&

@@ -10,6 +10,8 @@
 const char *show_state(const struct idem_cell *cell);
 /* Of a running one; 0: it is over. */
 uint64_t show_lease_left_ms(const struct idem_cell *cell);
+/* Until it expires. */
+uint64_t show_ttl_left_ms(const struct idem_cell *cell);
 
 #define TIME_TEXT_LEN 32
 /* "3 s", "5 min", "2 h 10 min", "4 d 3 h". */

@@ -32,95 +32,6 @@ put_directive(FILE *out, int depth, const char *name, const char *value)
 	(void)fputs(";\n", out);
 }
 
-/* ---- directives of one's own ---- */
-
-/* Idem's own go without their prefix. */
-static bool
-is_bare(const char *name, size_t len)
-{
-	static const char *const names[] = {
-		"clean_close",  "conflict_status",
-		"correctable",  "docs_url",
-		"fingerprint",  "fingerprint_body",
-		"hide_header",  "in_doubt",
-		"key",          "key_format",
-		"key_length",   "key_syntax",
-		"label",        "lease",
-		"max_response", "methods",
-		"outcome",      "required",
-		"retry_after",  "retryable",
-		"scope",        "store_error",
-		"token",        "token_claim",
-		"trace_header", "ttl",
-		"unknown",      "wait",
-	};
-
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (strlen(names[i]) == len && memcmp(names[i], name, len) == 0)
-			return true;
-	return false;
-}
-
-const char *
-serve_end_of_word(const char *word)
-{
-	char quote = *word == '"' || *word == '\'' ? *word++ : '\0';
-	bool variable = false, dollar = false;
-
-	for (; *word != '\0'; word++, variable = dollar) {
-		dollar = *word == '$';
-		if (*word == '\\') {
-			if (*++word == '\0')
-				return NULL;
-		} else if (quote != '\0') {
-			if (*word == quote)
-				return word[1] == '\0' || word[1] == ' ' ? word + 1 : NULL;
-		} else if (*word == ' ') {
-			return word;
-		} else if (*word == ';' || (*word == '{' && !variable)) {
-			return NULL;
-		}
-	}
-	return quote == '\0' ? word : NULL;
-}
-
-static bool
-is_one_directive(const char *value)
-{
-	while (value != NULL) {
-		value += strspn(value, " ");
-		if (*value == '\0')
-			return true;
-		value = strchr(";{}#", *value) == NULL ? serve_end_of_word(value) : NULL;
-	}
-	return false;
-}
-
-bool
-serve_is_directive(const char *text)
-{
-	size_t len = strcspn(text, "=");
-
-	if (len > 0 && text[len] == '=' && text[len + 1] != '\0' &&
-	    strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789_") == len && is_one_directive(text + len + 1))
-		return true;
-	say("--set: \"%s\" is not of the form NAME=VALUE, or it is more than one directive", text);
-	return false;
-}
-
-bool
-serve_is_same_directive(const char *one, const char *other)
-{
-	static const char prefix[] = "idempotency_";
-	size_t len;
-
-	one += strncmp(one, prefix, sizeof prefix - 1) == 0 ? sizeof prefix - 1 : 0;
-	other += strncmp(other, prefix, sizeof prefix - 1) == 0 ? sizeof prefix - 1 : 0;
-	len = strcspn(one, "=");
-	return is_bare(one, len) && strncmp(one, other, len + 1) == 0 &&
-	       strncmp(one, "hide_header=", len + 1) != 0 && strncmp(one, "token_claim=", len + 1) != 0;
-}
-
 static void
 put_sets(FILE *out, const struct serve *serve)
 {
@@ -128,8 +39,9 @@ put_sets(FILE *out, const struct serve *serve)
 		const char *text = serve->sets.all[i];
 		size_t len = strcspn(text, "=");
 
-		(void)fprintf(out, "            %s%.*s %s;\n", is_bare(text, len) ? "idempotency_" : "",
-		              (int)len, text, text + len + 1);
+		(void)fprintf(out, "            %s%.*s %s;\n",
+		              serve_is_own_directive(text, len) ? "idempotency_" : "", (int)len, text,
+		              text + len + 1);
 	}
 }
 

@@ -1,5 +1,4 @@
 /* The nginx that is to run: what it can do, as "nginx -V" says, and which files it loads. */
-#define _GNU_SOURCE /* asprintf() */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -10,6 +9,7 @@
 #include <unistd.h>
 
 #include "io/message.h"
+#include "io/text.h"
 #include "serve/serve.h"
 
 #define ANSWER_MAX 16384
@@ -102,27 +102,22 @@ serve_choose_module(struct serve *serve)
 	len = readlink("/proc/self/exe", self, sizeof self - 1);
 	self[len > 0 ? len : 0] = '\0';
 	*(strrchr(self, '/') != NULL ? strrchr(self, '/') : self) = '\0';
-	if (asprintf(&path, "%s/../nginx/ngx_http_idempotency_module.so", self) == -1) {
-		say("out of memory");
+	if (!set_text(&path, "%s/../nginx/ngx_http_idempotency_module.so", self))
 		return false;
-	}
 	if (stat(path, &st) == 0) {
 		serve->module = realpath(path, NULL);
 		free(path);
 		return serve->module != NULL;
 	}
 	free(path);
-	serve->module = strdup(IDEM_MODULE_FILE);
-	if (serve->module == NULL)
-		say("out of memory");
-	return serve->module != NULL;
+	return set_text(&serve->module, "%s", IDEM_MODULE_FILE);
 }
 
 /* at: where the path begins.  What is none, or nothing, is left to nginx. */
 static bool
 make_absolute(char **text, size_t at)
 {
-	char here[PATH_MAX], *whole;
+	char here[PATH_MAX];
 
 	if (*text == NULL || strchr("/?", (*text)[at]) != NULL)
 		return true;
@@ -130,13 +125,7 @@ make_absolute(char **text, size_t at)
 		say("%s: %s", *text + at, strerror(errno));
 		return false;
 	}
-	if (asprintf(&whole, "%.*s%s/%s", (int)at, *text, here, *text + at) == -1) {
-		say("out of memory");
-		return false;
-	}
-	free(*text);
-	*text = whole;
-	return true;
+	return set_text(text, "%.*s%s/%s", (int)at, *text, here, *text + at);
 }
 
 /* nginx looks for files beside its configuration, which is not where we are, and is removed at the end. */

@@ -1,97 +1,13 @@
 /* What idem serve is asked for: its options, and what is done if nobody asked. */
+#include <argp.h>
 #include <errno.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "commands/command.h"
 #include "io/message.h"
+#include "io/text.h"
 #include "serve/serve.h"
-
-enum {
-	OPTION_LISTEN = 1024,
-	OPTION_GUARD,
-	OPTION_STORE,
-	OPTION_SCOPE,
-	OPTION_TOKEN,
-	OPTION_STATUS,
-	OPTION_POLICY,
-	OPTION_OBSERVE,
-	OPTION_SET,
-	OPTION_TLS_CERT,
-	OPTION_TLS_KEY,
-	OPTION_HTTP2,
-	OPTION_UPSTREAM_CA,
-	OPTION_UPSTREAM_HOST,
-	OPTION_UPSTREAM_NAME,
-	OPTION_UPSTREAM_IDLE,
-	OPTION_SHUTDOWN_TIMEOUT,
-	OPTION_LOG_FORMAT,
-	OPTION_WORKERS,
-	OPTION_USER,
-	OPTION_NGINX,
-	OPTION_MODULE,
-};
-
-static const struct argp_option options[] = {
-	{"upstream", 'u', "URL", 0,
-         "The API: http://HOST[:PORT][/PATH], https://..., or http://unix:PATH. Given more than once, "
-         "requests are "
-         "spread over all",
-         1},
-	{"listen", OPTION_LISTEN, "[ADDRESS:]PORT", 0, "Where to listen (8080). May be given more than once",
-         1},
-	{"store", OPTION_STORE, "URI", 0,
-         "Where keys are kept, as idempotency_store in nginx.conf has it (lmdb:/var/lib/idem; below "
-         "~/.local/state for others than root)",
-         1},
-	{"guard", OPTION_GUARD, "PREFIX", 0,
-         "Guards what begins so, and passes on the rest (/). May be given more than once", 1},
-	{"scope", OPTION_SCOPE, "EXPRESSION", 0,
-         "Whose keys they are; with \" required\" behind it, who leaves it empty is refused "
-         "($http_authorization required)",
-         1},
-	{"token", OPTION_TOKEN, "FILE", 0,
-         "For JWTs that are renewed: the issuer's JWK set, also as 'FILE issuer=TEXT audience=TEXT'. Keys "
-         "then belong to a token's issuer and subject, unless --scope is given",
-         1},
-	{"set", OPTION_SET, "NAME=VALUE", 0,
-         "Any other directive of the guarded locations: ttl=7d for idempotency_ttl, proxy_read_timeout=5m, "
-         "label=\"$request_method $uri\" with quotes where there are spaces",
-         1},
-	{"status", OPTION_STATUS, "ADDRESS:PORT", 0,
-         "Where the status page and the metrics are, for whoever reaches that address: 127.0.0.1:8081", 1},
-	{"policy", OPTION_POLICY, "PATH", 0,
-         "Where clients can read what is guarded, and for how long keys are kept: /idempotency", 1},
-	{"observe", OPTION_OBSERVE, "on|off", 0,
-         "Only count and log what would have been answered, and pass every request on (off)", 1},
-	{"tls-cert", OPTION_TLS_CERT, "FILE", 0,
-         "Listen with TLS: the certificate, and those that lead to its root", 2},
-	{"tls-key", OPTION_TLS_KEY, "FILE", 0, "The certificate's private key", 2},
-	{"http2", OPTION_HTTP2, "on|off", 0,
-         "Offer HTTP/2 to clients that come with TLS (on, if this nginx has it)", 2},
-	{"upstream-ca", OPTION_UPSTREAM_CA, "FILE", 0,
-         "Whom an https:// upstream's certificate is to be from (/etc/ssl/certs/ca-certificates.crt)", 2},
-	{"upstream-host", OPTION_UPSTREAM_HOST, "HOST", 0,
-         "The Host field that the API is sent (the client's)", 2},
-	{"upstream-name", OPTION_UPSTREAM_NAME, "NAME", 0,
-         "The name in an https:// upstream's certificate (that of its URL; for an address, --upstream-host)",
-         2},
-	{"upstream-idle", OPTION_UPSTREAM_IDLE, "TIME", 0,
-         "For how long an idle connection to the API is kept: for less than the API itself keeps it (1s)", 2},
-	{"shutdown-timeout", OPTION_SHUTDOWN_TIMEOUT, "TIME", 0,
-         "Cuts off requests that are still under way so long after a reload or the signal to end (never)", 3},
-	{"log-format", OPTION_LOG_FORMAT, "text|json", 0, "How requests are logged on standard output (text)",
-         3},
-	{"workers", OPTION_WORKERS, "NUMBER", 0, "Processes of nginx (one for each processor)", 3},
-	{"user", OPTION_USER, "NAME", 0,
-         "Who the workers are, if root starts them (the owner of the store, else who nginx is on this "
-         "system)",
-         3},
-	{"nginx", OPTION_NGINX, "PROGRAM", 0, "The nginx that runs (the one in PATH)", 3},
-	{"module", OPTION_MODULE, "FILE", 0, "The module that it loads (the installed one)", 3},
-	{0},
-};
 
 /* ---- values ---- */
 
@@ -197,8 +113,7 @@ is_path(const char *name, const char *text)
 		    text);
 	else if (strpbrk(text, "?%") != NULL || text[strlen(text) - 1] == '*')
 		say("--%s: \"%s\" begins no path: nginx decodes %%20 before it compares, cuts off what "
-		    "follows "
-		    "?, and knows no *",
+		    "follows ?, and knows no *",
 		    name, text);
 	else
 		return has_true_blanks(text);
@@ -263,44 +178,75 @@ is_host(const char *name, const char *text)
 
 /* ---- options ---- */
 
-/* Where an option is kept, and what it must be.  NULL: nginx says it. */
-static const struct place {
-	int key;
-	bool many; /* struct words, else a string */
+#define ONE(member) offsetof(struct serve, member), false
+#define MANY(member) offsetof(struct serve, member), true
+
+static const struct setting {
+	const char *name;
+	char letter;       /* 0: none */
+	const char *value; /* its name in --help */
 	size_t at;
-	bool (*is_sound)(const char *name, const char *text);
-} places[] = {
-	{'u', true, offsetof(struct serve, upstreams), is_upstream},
-	{OPTION_LISTEN, true, offsetof(struct serve, listens), NULL},
-	{OPTION_GUARD, true, offsetof(struct serve, guards), is_path},
-	{OPTION_SET, true, offsetof(struct serve, sets), is_set},
-	{OPTION_STORE, false, offsetof(struct serve, store), is_store},
-	{OPTION_SCOPE, false, offsetof(struct serve, scope), is_scope},
-	{OPTION_TOKEN, false, offsetof(struct serve, token), is_token},
-	{OPTION_STATUS, false, offsetof(struct serve, status), is_status},
-	{OPTION_POLICY, false, offsetof(struct serve, policy), is_path},
-	{OPTION_OBSERVE, false, offsetof(struct serve, observe), is_switch},
-	{OPTION_TLS_CERT, false, offsetof(struct serve, tls_cert), NULL},
-	{OPTION_TLS_KEY, false, offsetof(struct serve, tls_key), NULL},
-	{OPTION_HTTP2, false, offsetof(struct serve, http2), is_switch},
-	{OPTION_UPSTREAM_CA, false, offsetof(struct serve, upstream_ca), NULL},
-	{OPTION_UPSTREAM_HOST, false, offsetof(struct serve, upstream_host), is_host},
-	{OPTION_UPSTREAM_NAME, false, offsetof(struct serve, upstream_name), is_host},
-	{OPTION_UPSTREAM_IDLE, false, offsetof(struct serve, upstream_idle), is_time},
-	{OPTION_SHUTDOWN_TIMEOUT, false, offsetof(struct serve, shutdown_timeout), is_time},
-	{OPTION_LOG_FORMAT, false, offsetof(struct serve, log_format), is_log_format},
-	{OPTION_WORKERS, false, offsetof(struct serve, workers), is_workers},
-	{OPTION_USER, false, offsetof(struct serve, user), NULL},
-	{OPTION_NGINX, false, offsetof(struct serve, nginx), NULL},
-	{OPTION_MODULE, false, offsetof(struct serve, module), NULL},
+	bool many;                                            /* struct words, else a string */
+	bool (*is_sound)(const char *name, const char *text); /* NULL: nginx checks it */
+	int paragraph;                                        /* of --help */
+	const char *help;
+} settings[] = {
+	{"upstream", 'u', "URL", MANY(upstreams), is_upstream, 1,
+         "The API: http://HOST[:PORT][/PATH], https://..., or http://unix:PATH. Given more than once, "
+         "requests are spread over all"},
+	{"listen", 0, "[ADDRESS:]PORT", MANY(listens), NULL, 1,
+         "Where to listen (8080). May be given more than once"},
+	{"store", 0, "URI", ONE(store), is_store, 1,
+         "Where keys are kept, as idempotency_store in nginx.conf has it (lmdb:/var/lib/idem; below "
+         "~/.local/state for others than root)"},
+	{"guard", 0, "PREFIX", MANY(guards), is_path, 1,
+         "Guards what begins so, and passes on the rest (/). May be given more than once"},
+	{"scope", 0, "EXPRESSION", ONE(scope), is_scope, 1,
+         "Whose keys they are; with \" required\" behind it, who leaves it empty is refused "
+         "($http_authorization required)"},
+	{"token", 0, "FILE", ONE(token), is_token, 1,
+         "For JWTs that are renewed: the issuer's JWK set, also as 'FILE issuer=TEXT audience=TEXT'. Keys "
+         "then belong to a token's issuer and subject, unless --scope is given"},
+	{"set", 0, "NAME=VALUE", MANY(sets), is_set, 1,
+         "Any other directive of the guarded locations: ttl=7d for idempotency_ttl, proxy_read_timeout=5m, "
+         "label=\"$request_method $uri\" with quotes where there are spaces"},
+	{"status", 0, "ADDRESS:PORT", ONE(status), is_status, 1,
+         "Where the status page and the metrics are, for whoever reaches that address: 127.0.0.1:8081"},
+	{"policy", 0, "PATH", ONE(policy), is_path, 1,
+         "Where clients can read what is guarded, and for how long keys are kept: /idempotency"},
+	{"observe", 0, "on|off", ONE(observe), is_switch, 1,
+         "Only count and log what would have been answered, and pass every request on (off)"},
+	{"tls-cert", 0, "FILE", ONE(tls_cert), NULL, 2,
+         "Listen with TLS: the certificate, and those that lead to its root"},
+	{"tls-key", 0, "FILE", ONE(tls_key), NULL, 2, "The certificate's private key"},
+	{"http2", 0, "on|off", ONE(http2), is_switch, 2,
+         "Offer HTTP/2 to clients that come with TLS (on, if this nginx has it)"},
+	{"upstream-ca", 0, "FILE", ONE(upstream_ca), NULL, 2,
+         "Whom an https:// upstream's certificate is to be from (/etc/ssl/certs/ca-certificates.crt)"},
+	{"upstream-host", 0, "HOST", ONE(upstream_host), is_host, 2,
+         "The Host field that the API is sent (the client's)"},
+	{"upstream-name", 0, "NAME", ONE(upstream_name), is_host, 2,
+         "The name in an https:// upstream's certificate (that of its URL; for an address, --upstream-host)"},
+	{"upstream-idle", 0, "TIME", ONE(upstream_idle), is_time, 2,
+         "For how long an idle connection to the API is kept: for less than the API itself keeps it (1s)"},
+	{"shutdown-timeout", 0, "TIME", ONE(shutdown_timeout), is_time, 3,
+         "Cuts off requests that are still under way so long after a reload or the signal to end (never)"},
+	{"log-format", 0, "text|json", ONE(log_format), is_log_format, 3,
+         "How requests are logged on standard output (text)"},
+	{"workers", 0, "NUMBER", ONE(workers), is_workers, 3, "Processes of nginx (one for each processor)"},
+	{"user", 0, "NAME", ONE(user), NULL, 3,
+         "Who the workers are, if root starts them (the owner of the store, else who nginx is on this "
+         "system)"},
+	{"nginx", 0, "PROGRAM", ONE(nginx), NULL, 3, "The nginx that runs (the one in PATH)"},
+	{"module", 0, "FILE", ONE(module), NULL, 3, "The module that it loads (the installed one)"},
 };
 
-enum { PLACES = sizeof places / sizeof *places };
+enum { SETTINGS = sizeof settings / sizeof *settings };
 
 static void *
-at(struct serve *serve, const struct place *place)
+at(struct serve *serve, const struct setting *setting)
 {
-	return (char *)serve + place->at;
+	return (char *)serve + setting->at;
 }
 
 static void
@@ -314,11 +260,11 @@ words_free(struct words *words)
 void
 serve_free(struct serve *serve)
 {
-	for (size_t i = 0; i < PLACES; i++)
-		if (places[i].many)
-			words_free(at(serve, &places[i]));
+	for (size_t i = 0; i < SETTINGS; i++)
+		if (settings[i].many)
+			words_free(at(serve, &settings[i]));
 		else
-			free(*(char **)at(serve, &places[i]));
+			free(*(char **)at(serve, &settings[i]));
 	*serve = (struct serve){0};
 }
 
@@ -327,86 +273,76 @@ words_add(struct words *words, const char *text)
 {
 	char **more = realloc(words->all, (words->count + 1) * sizeof *more);
 
-	if (more != NULL) {
-		words->all = more;
-		more[words->count] = strdup(text);
-		if (more[words->count] != NULL) {
-			words->count++;
-			return true;
-		}
-	}
-	say("out of memory");
-	return false;
+	if (more == NULL)
+		return out_of_memory();
+	words->all = more;
+	more[words->count] = strdup(text);
+	if (more[words->count] == NULL)
+		return out_of_memory();
+	words->count++;
+	return true;
 }
 
-static bool
-set_text(char **place, const char *text)
+static const struct setting *
+find_setting(const char *name)
 {
-	free(*place);
-	*place = strdup(text);
-	if (*place == NULL)
-		say("out of memory");
-	return *place != NULL;
-}
-
-static const struct place *
-place_of(int key)
-{
-	for (size_t i = 0; i < PLACES; i++)
-		if (places[i].key == key)
-			return &places[i];
-	return NULL;
-}
-
-static const struct argp_option *
-find_option(const char *name, int key)
-{
-	for (size_t i = 0; options[i].name != NULL; i++)
-		if (name != NULL ? strcmp(options[i].name, name) == 0 : options[i].key == key)
-			return &options[i];
+	for (size_t i = 0; i < SETTINGS; i++)
+		if (strcmp(settings[i].name, name) == 0)
+			return &settings[i];
 	return NULL;
 }
 
 static bool
-set_option(struct serve *serve, const struct argp_option *option, const char *text)
+set_option(struct serve *serve, const struct setting *setting, const char *text)
 {
-	const struct place *place = place_of(option->key);
-
-	if (!is_clean(option->name, text) ||
-	    (place->is_sound != NULL && !place->is_sound(option->name, text)))
+	if (!is_clean(setting->name, text) ||
+	    (setting->is_sound != NULL && !setting->is_sound(setting->name, text)))
 		return false;
-	return place->many ? words_add(at(serve, place), text) : set_text(at(serve, place), text);
+	return setting->many ? words_add(at(serve, setting), text) : set_text(at(serve, setting), "%s", text);
 }
+
+/* The settings as argp wants them. */
+static struct argp_option options[SETTINGS + 1];
 
 static error_t
 parse(int key, char *argument, struct argp_state *state)
 {
-	const struct argp_option *option = find_option(NULL, key);
-
-	if (option == NULL)
-		return ARGP_ERR_UNKNOWN;
-	return set_option(state->input, option, argument) ? 0 : EINVAL;
+	for (size_t i = 0; i < SETTINGS; i++)
+		if (options[i].key == key)
+			return set_option(state->input, &settings[i], argument) ? 0 : EINVAL;
+	return ARGP_ERR_UNKNOWN;
 }
 
-const struct argp serve_argp = {.options = options, .parser = parse};
+const struct argp *
+serve_argp(void)
+{
+	static const struct argp argp = {.options = options, .parser = parse};
+
+	for (int i = 0; i < SETTINGS; i++) {
+		const struct setting *one = &settings[i];
+		int key = one->letter != 0 ? one->letter : 1024 + i;
+
+		options[i] = (struct argp_option){one->name, key, one->value, 0, one->help, one->paragraph};
+	}
+	return &argp;
+}
 
 bool
 serve_set_once(struct serve *serve, const char *name, const char *text)
 {
-	const struct argp_option *option = find_option(name, 0);
-	const struct place *place = option != NULL ? place_of(option->key) : NULL;
-	const char *before = place != NULL && !place->many ? *(char **)at(serve, place) : NULL;
+	const struct setting *setting = find_setting(name);
+	const char *before = setting != NULL && !setting->many ? *(char **)at(serve, setting) : NULL;
 
 	if (!has_true_blanks(name))
 		return false;
-	if (place == NULL)
+	if (setting == NULL)
 		say("\"%s\": there is no such option; \"idem serve --help\" lists them", name);
 	else if (text[0] == '\0')
 		say("\"%s\" has no value", name);
 	else if (before != NULL && strcmp(before, text) != 0)
 		say("\"%s\" is duplicate: it was \"%s\" before, and has one value", name, before);
 	else
-		return set_option(serve, option, text);
+		return set_option(serve, setting, text);
 	return false;
 }
 
@@ -473,29 +409,20 @@ serve_join(struct serve *serve, struct serve *said)
 		said->token = NULL;
 	}
 	good = join_sets(serve, &said->sets);
-	for (size_t i = 0; i < PLACES; i++)
-		if (!places[i].many)
-			move_text(at(serve, &places[i]), at(said, &places[i]));
-		else if (places[i].key != OPTION_SET)
-			move_words(at(serve, &places[i]), at(said, &places[i]));
+	for (size_t i = 0; i < SETTINGS; i++)
+		if (!settings[i].many)
+			move_text(at(serve, &settings[i]), at(said, &settings[i]));
+		else if (at(serve, &settings[i]) != &serve->sets)
+			move_words(at(serve, &settings[i]), at(said, &settings[i]));
 	return good;
 }
 
 /* ---- what nobody asked for ---- */
 
 static bool
-set_default(char **place, const char *text)
+set_default(char **setting, const char *text)
 {
-	return *place != NULL || set_text(place, text);
-}
-
-bool
-serve_has_token(const struct serve *serve)
-{
-	for (size_t i = 0; i < serve->sets.count; i++)
-		if (serve_is_same_directive(serve->sets.all[i], "token="))
-			return strcmp(strchr(serve->sets.all[i], '='), "=off") != 0;
-	return serve->token != NULL;
+	return *setting != NULL || set_text(setting, "%s", text);
 }
 
 /* Callers who do not say who they are would share their keys: so they have to. */
@@ -532,10 +459,10 @@ set_defaults(struct serve *serve)
 static bool
 are_clean(struct serve *serve)
 {
-	for (size_t i = 0; i < PLACES; i++) {
-		const char *text = places[i].many ? NULL : *(char **)at(serve, &places[i]);
+	for (size_t i = 0; i < SETTINGS; i++) {
+		const char *text = settings[i].many ? NULL : *(char **)at(serve, &settings[i]);
 
-		if (text != NULL && !is_clean(find_option(NULL, places[i].key)->name, text))
+		if (text != NULL && !is_clean(settings[i].name, text))
 			return false;
 	}
 	return true;

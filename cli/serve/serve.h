@@ -43,31 +43,35 @@ void serve_free(struct serve *serve);
 /* options.c */
 
 struct argp;
-/* As a child whose input is a struct serve. */
-extern const struct argp serve_argp;
+/* A group of options whose input is a struct serve. */
+const struct argp *serve_argp(void);
 
 /* An option of a file, without its dashes.  False, said why: there is none of that name, its value is not
  * right, or it has another one already and takes only one. */
 bool serve_set_once(struct serve *serve, const char *name, const char *text);
 /* Takes out of *said what *serve does not have.  False, said why: memory is short. */
 bool serve_join(struct serve *serve, struct serve *said);
-/* Whether bearer tokens are verified: by --token, or by --set. */
-bool serve_has_token(const struct serve *serve);
 /* Fills in what nobody asked for.  False, said why: something must be asked for, or contradicts itself. */
 bool serve_complete(struct serve *serve);
 
-/* nginx.c */
+/* file.c */
 
-/* The installed module, or that of the same build.  False, said why. */
-bool serve_choose_module(struct serve *serve);
-/* nginx looks for files beside its configuration, which is not where we are.  False, said why. */
-bool serve_make_absolute(struct serve *serve);
-/* HTTP/2 with TLS, if this nginx has it.  False, said why: it was asked for, and cannot be. */
-bool serve_choose_http2(struct serve *serve);
-/* Whether it was built with a user of its own for its workers. */
-bool serve_nginx_has_user(const struct serve *serve);
+/* Adds the options of a file, except those that *serve has already.  False, said why. */
+bool serve_read_file(const char *name, struct serve *serve);
 
-/* store.c */
+/* directive.c */
+
+/* Whether "idempotency_" and this name is a directive of a guarded location. */
+bool serve_is_own_directive(const char *name, size_t len);
+/* Where this word of a directive ends, as nginx reads it.  NULL: not at all, or it ends the directive, too.
+ */
+const char *serve_end_of_word(const char *word);
+/* Whether it is NAME=VALUE, and one directive.  False, said why. */
+bool serve_is_directive(const char *text);
+/* Whether both set one directive of Idem's that can have only one value. */
+bool serve_is_same_directive(const char *one, const char *other);
+/* Whether bearer tokens are verified: by --token, or by --set. */
+bool serve_has_token(const struct serve *serve);
 
 /* Whose keys they are; all points into its text. */
 struct serve_scope {
@@ -82,6 +86,20 @@ struct serve_scope {
  * refuses them, but that an expression may be several variables with blanks between them.  False, said why.
  */
 bool serve_read_scope(const char *text, struct serve_scope *ret);
+
+/* nginx.c */
+
+/* The installed module, or that of the same build.  False, said why. */
+bool serve_choose_module(struct serve *serve);
+/* nginx looks for files beside its configuration, which is not where we are.  False, said why. */
+bool serve_make_absolute(struct serve *serve);
+/* HTTP/2 with TLS, if this nginx has it.  False, said why: it was asked for, and cannot be. */
+bool serve_choose_http2(struct serve *serve);
+/* Whether it was built with a user of its own for its workers. */
+bool serve_nginx_has_user(const struct serve *serve);
+
+/* store.c */
+
 /* What nobody asked for.  False, said why. */
 bool serve_choose_store(struct serve *serve);
 /* Who has the store already, else whom the system's nginx runs as: so both can use one store. */
@@ -131,13 +149,6 @@ void serve_put_tls_name(FILE *out, const struct serve *serve);
 
 /* config.c */
 
-/* Where this word of a directive ends, as nginx reads it.  NULL: not at all, or it ends the directive, too.
- */
-const char *serve_end_of_word(const char *word);
-/* Whether it is NAME=VALUE, and one directive.  False, said why. */
-bool serve_is_directive(const char *text);
-/* Whether both set one directive of Idem's that can have only one value. */
-bool serve_is_same_directive(const char *one, const char *other);
 /* dir: where nginx may write; NULL: where it does by itself.  False, said why: upstreams do not fit together.
  */
 bool serve_write_config(const struct serve *serve, const char *dir, FILE *out);

@@ -1,4 +1,4 @@
-/* Where the ready gateway keeps its keys, and whose they are. */
+/* The directory in which the ready gateway keeps its keys. */
 #define _GNU_SOURCE /* asprintf() */
 #include <errno.h>
 #include <limits.h>
@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "io/message.h"
+#include "io/text.h"
 #include "serve/serve.h"
 
 static const char scheme[] = "lmdb:";
@@ -32,17 +33,6 @@ directory_of(const struct serve *serve, char ret[PATH_MAX])
 
 /* ---- where ---- */
 
-static bool
-set_store(struct serve *serve, const char *directory, const char *name)
-{
-	if (asprintf(&serve->store, "%s%s%s", scheme, directory, name) == -1) {
-		serve->store = NULL;
-		say("out of memory");
-		return false;
-	}
-	return true;
-}
-
 bool
 serve_choose_store(struct serve *serve)
 {
@@ -51,12 +41,12 @@ serve_choose_store(struct serve *serve)
 	if (serve->store != NULL)
 		return true;
 	if (geteuid() == 0)
-		return set_store(serve, "/var/lib", "/idem");
+		return set_text(&serve->store, "lmdb:/var/lib/idem");
 	serve->below_home = true;
 	if (state != NULL && state[0] == '/')
-		return set_store(serve, state, "/idem");
+		return set_text(&serve->store, "lmdb:%s/idem", state);
 	if (home != NULL && home[0] == '/')
-		return set_store(serve, home, "/.local/state/idem");
+		return set_text(&serve->store, "lmdb:%s/.local/state/idem", home);
 	say("where are keys to be kept? Say --store lmdb:DIRECTORY");
 	return false;
 }
@@ -109,101 +99,6 @@ serve_store_to_try(const struct serve *serve, const char *dir)
 	                                                                                          : NULL;
 }
 
-/* ---- whose keys ---- */
-
-static const char required[] = " required";
-
-static size_t
-without_blanks(const char *text, size_t len)
-{
-	while (len > 0 && text[len - 1] == ' ')
-		len--;
-	return len;
-}
-
-static bool
-ends_in_required(const char *text, size_t len)
-{
-	size_t tail = sizeof required - 1;
-
-	return len > tail && memcmp(text + len - tail, required, tail) == 0;
-}
-
-/* In the words of nginx, and with the way to say what it would take in quotes. */
-static bool
-refuse_scope(const char *word)
-{
-	say("--scope: invalid value \"%s\" in \"idempotency_scope\" directive, "
-	    "it must be \"required\" after an expression, or nothing; "
-	    "an expression with other words in it: --set 'scope=\"EXPRESSION\"'",
-	    word);
-	return false;
-}
-
-/* A text is never empty: nobody would be refused. */
-static bool
-can_be_required(const char *expression, size_t len)
-{
-	if (memchr(expression, '$', len) != NULL)
-		return true;
-	say("--scope: constant value \"%.*s\" in \"idempotency_scope\" directive: "
-	    "\"required\" needs a variable, which begins with $",
-	    (int)len, expression);
-	return false;
-}
-
-static bool
-read_quoted_scope(const char *text, struct serve_scope *ret)
-{
-	const char *end = serve_end_of_word(text), *rest = end != NULL ? end + strspn(end, " ") : text;
-
-	if (end == NULL || (*rest != '\0' && strcmp(rest, required + 1) != 0))
-		return refuse_scope(rest);
-	/* Quotes around both make a text that is never empty. */
-	if (ends_in_required(text, (size_t)(end - text) - 1))
-		return refuse_scope(text);
-	if (*rest != '\0' && !can_be_required(text, (size_t)(end - text)))
-		return false;
-	*ret = (struct serve_scope){text, (size_t)(end - text), true, *rest != '\0'};
-	return true;
-}
-
-static bool
-are_variables(const char *text, size_t len)
-{
-	for (size_t i = 0, word; i < len; i += word + strspn(text + i + word, " ")) {
-		word = strcspn(text + i, " ");
-		if (memchr(text + i, '$', word) == NULL)
-			return false;
-	}
-	return true;
-}
-
-bool
-serve_read_scope(const char *text, struct serve_scope *ret)
-{
-	size_t len, first;
-	bool is_required;
-
-	text += strspn(text, " ");
-	if (*text == '"' || *text == '\'')
-		return read_quoted_scope(text, ret);
-	len = without_blanks(text, strlen(text));
-	is_required = ends_in_required(text, len);
-	if (is_required)
-		len = without_blanks(text, len - (sizeof required - 1));
-	first = strcspn(text, " ");
-	/* A blank between two is never empty: nobody would be refused. */
-	if (first < len && (is_required || !are_variables(text, len)))
-		return refuse_scope(text + first + strspn(text + first, " "));
-	if (len == sizeof required - 2 && memcmp(text, required + 1, len) == 0)
-		return refuse_scope(text);
-	if (is_required && !can_be_required(text, len))
-		return false;
-	*ret = (struct serve_scope){text, len, false, is_required};
-	return true;
-}
-
 /* ---- whose directory ---- */
 
 /* Who has the directory already; NULL: nobody, root, or somebody without a name. */
@@ -229,12 +124,7 @@ serve_choose_user(struct serve *serve)
 	user = owner_of_store(serve);
 	if (user == NULL && !serve_nginx_has_user(serve))
 		user = getpwnam("www-data");
-	if (user == NULL)
-		return true;
-	serve->user = strdup(user->pw_name);
-	if (serve->user == NULL)
-		say("out of memory");
-	return serve->user != NULL;
+	return user == NULL || set_text(&serve->user, "%s", user->pw_name);
 }
 
 bool

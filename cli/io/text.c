@@ -1,0 +1,105 @@
+/* Text from the command line and from files. */
+#define _GNU_SOURCE /* vasprintf() */
+#include "io/text.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/message.h"
+
+bool
+read_time(const char *text, uint64_t *ret_ms)
+{
+	static const struct {
+		const char *unit;
+		uint64_t ms;
+	} units[] = {{"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000}};
+	char *end;
+	unsigned long long value;
+
+	errno = 0;
+	value = strtoull(text, &end, 10);
+	if (errno != 0 || text[0] < '0' || text[0] > '9' || value > UINT32_MAX)
+		return false;
+	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
+		if (strcmp(end, units[i].unit) == 0) {
+			*ret_ms = value * units[i].ms;
+			return true;
+		}
+	return false;
+}
+
+bool
+read_hex(const char *text, uint8_t *bytes, size_t max, size_t *ret_len)
+{
+	static const char digits[] = "0123456789abcdef";
+	size_t len = strlen(text);
+
+	if (len % 2 != 0 || len / 2 > max)
+		return false;
+	for (size_t i = 0; i < len; i++) {
+		const char *digit = strchr(digits, text[i]);
+
+		if (digit == NULL)
+			return false;
+		bytes[i / 2] = (uint8_t)(bytes[i / 2] << 4 | (digit - digits));
+	}
+	*ret_len = len / 2;
+	return true;
+}
+
+char *
+read_file(const char *name, size_t max, const char *too_long, size_t *ret_len)
+{
+	FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
+	size_t len = 0, cap = 65536;
+	char *bytes = malloc(cap), *more;
+
+	if (file == NULL || bytes == NULL) {
+		say("%s: %s", name, strerror(errno));
+		free(bytes);
+		return NULL;
+	}
+	while ((len += fread(bytes + len, 1, cap - len, file)) == cap && cap < max) {
+		more = realloc(bytes, 2 * cap);
+		if (more == NULL)
+			break;
+		bytes = more;
+		cap *= 2;
+	}
+	if (ferror(file) || len == cap) {
+		say("%s: %s", name, ferror(file) ? strerror(errno) : too_long);
+		free(bytes);
+		bytes = NULL;
+	}
+	if (file != stdin)
+		(void)fclose(file);
+	*ret_len = len;
+	return bytes;
+}
+
+size_t
+byte_order_mark_len(const char *text, size_t len)
+{
+	return len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+}
+
+bool
+set_text(char **place, const char *format, ...)
+{
+	va_list arguments;
+	char *text;
+	int len;
+
+	va_start(arguments, format);
+	len = vasprintf(&text, format, arguments);
+	va_end(arguments);
+	if (len == -1)
+		return out_of_memory();
+	free(*place);
+	*place = text;
+	return true;
+}

@@ -1,0 +1,318 @@
+/* The arguments that several commands share: which store, which key, which keys. */
+#include "runner/arguments.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/message.h"
+#include "io/text.h"
+#include "stores/options.h"
+
+#define SCOPE_MAX 65536
+
+enum {
+	OPTION_TIMEOUT = 256,
+	OPTION_SCOPE_FILE,
+	OPTION_ID,
+	OPTION_STATE,
+	OPTION_OLDER,
+	OPTION_PREFIX,
+	OPTION_LABEL
+};
+
+/* ---- which store ---- */
+
+void
+take_timeout(const char *text, struct argp_state *state)
+{
+	struct arguments *arguments = state->input;
+
+	if (!read_time(text, &arguments->timeout_ms) || arguments->timeout_ms == 0)
+		argp_error(state, "--timeout: \"%s\" is no time, as 500ms or 5s are", text);
+}
+
+/* The environment's is the one that is meant if nothing is said. */
+static void
+take_store(struct arguments *arguments, char *uri, struct argp_state *state)
+{
+	if (arguments->uri_given)
+		argp_error(state, "one store, please: \"%s\" is one too many", uri);
+	arguments->uri = uri;
+	arguments->uri_given = true;
+}
+
+/* Its URI may be the one of nginx' configuration, with a timeout; --timeout goes before that. */
+static void
+want_store(struct arguments *arguments, const char *how, const struct argp_state *state)
+{
+	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
+	char why[256];
+
+	if (arguments->uri == NULL || arguments->uri[0] == '\0')
+		argp_error(state, "which store? %s, or set IDEM_STORE_URI", how);
+	if (idem_take_timeout(arguments->uri, &timeout_ms, why, sizeof why) != IDEM_OK)
+		argp_error(state, "%s", why);
+	if (arguments->timeout_ms == 0)
+		arguments->timeout_ms = timeout_ms;
+}
+
+static error_t
+parse_store(int key, char *argument, struct argp_state *state)
+{
+	struct arguments *arguments = state->input;
+
+	switch (key) {
+	case ARGP_KEY_INIT:
+		arguments->uri = getenv("IDEM_STORE_URI");
+		return 0;
+	case 's':
+		take_store(arguments, argument, state);
+		return 0;
+	case OPTION_TIMEOUT:
+		take_timeout(argument, state);
+		return 0;
+	case ARGP_KEY_SUCCESS:
+		want_store(arguments, "Say --store URI", state);
+		return 0;
+	default:
+		return ARGP_ERR_UNKNOWN;
+	}
+}
+
+static const struct argp_option store_options[] = {
+	{NULL, 0, NULL, 0, "Which store:", 1},
+	{"store", 's', "URI", 0,
+         "The store, as nginx.conf has it, with ?key_file=FILE if it is encrypted; the environment variable "
+         "IDEM_STORE_URI is the default",
+         1},
+	{"timeout", OPTION_TIMEOUT, "TIME", 0, "How long to wait for a server (5s)", 1},
+	{0},
+};
+
+static error_t
+parse_place(int key, char *argument, struct argp_state *state)
+{
+	switch (key) {
+	case ARGP_KEY_ARG:
+		take_store(state->input, argument, state);
+		return 0;
+	case ARGP_KEY_SUCCESS:
+		want_store(state->input, "Give its URI", state);
+		return 0;
+	default:
+		return parse_store(key, argument, state);
+	}
+}
+
+const struct argp store_argp = {.options = store_options, .parser = parse_store};
+const struct argp store_place_argp = {.options = store_options, .parser = parse_place};
+
+/* ---- which key ---- */
+
+/* Removes what editors add. */
+static struct idem_bytes
+trim_scope(const char *text, size_t len)
+{
+	size_t mark = byte_order_mark_len(text, len);
+
+	while (len > mark && (text[len - 1] == '\n' || text[len - 1] == '\r'))
+		len--;
+	return (struct idem_bytes){text + mark, len - mark};
+}
+
+static bool
+id_in_scope(const struct arguments *arguments, const struct idem_key *key, struct idem_id *ret_id)
+{
+	const char *scope = arguments->scope != NULL ? arguments->scope : "";
+	size_t len = strlen(scope);
+	bool made = false;
+	char *text;
+
+	if (arguments->scope_file == NULL)
+		return idem_id_make((struct idem_bytes){scope, len}, key, ret_id) == IDEM_OK ||
+		       out_of_memory();
+	text = read_file(arguments->scope_file, SCOPE_MAX, "it is too long for a scope", &len);
+	if (text == NULL)
+		return false;
+	if (len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0))
+		say("%s: it is UTF-16: save the file as UTF-8", arguments->scope_file);
+	else
+		made = idem_id_make(trim_scope(text, len), key, ret_id) == IDEM_OK || out_of_memory();
+	free(text);
+	return made;
+}
+
+bool
+key_id(const struct arguments *arguments, struct idem_id *ret_id)
+{
+	static const struct idem_key_rules rules = IDEM_KEY_RULES_DEFAULT;
+	struct idem_bytes text = {arguments->key, strlen(arguments->key)};
+	enum idem_key_fault fault;
+	struct idem_key key;
+	char why[160];
+	size_t len;
+
+	if (arguments->is_id) {
+		if (read_hex(arguments->key, ret_id->b, sizeof ret_id->b, &len) && len == sizeof ret_id->b)
+			return true;
+		say("\"%s\" is no id: it has 64 hexadecimal digits, as the error log and \"idem list\" have "
+		    "it",
+		    arguments->key);
+		return false;
+	}
+	fault = idem_key_parse(&rules, text, &key);
+	if (fault == IDEM_KEY_OK)
+		return id_in_scope(arguments, &key, ret_id);
+	(void)idem_key_fault_text(fault, &rules, why, sizeof why);
+	say("%s", why);
+	return false;
+}
+
+void
+say_no_such_key(const struct arguments *arguments)
+{
+	struct idem_id id = {0};
+	size_t len;
+
+	if (arguments->is_id)
+		say("no such key: it never came, or its time is over");
+	else if (read_hex(arguments->key, id.b, sizeof id.b, &len) && len == sizeof id.b)
+		say("no such key: if it is an id, as \"idem list\" has it, say --id");
+	else
+		say("no such key: it never came, or its time is over, or its scope is another one: say "
+		    "--scope, or search with \"idem list --label KEY\" and say --id");
+}
+
+static error_t
+parse_key(int key, char *argument, struct argp_state *state)
+{
+	struct arguments *arguments = state->input;
+
+	switch (key) {
+	case 'c':
+		arguments->scope = argument;
+		return 0;
+	case OPTION_SCOPE_FILE:
+		arguments->scope_file = argument;
+		return 0;
+	case OPTION_ID:
+		arguments->is_id = true;
+		return 0;
+	case ARGP_KEY_ARG:
+		if (arguments->key != NULL)
+			argp_error(state, "one KEY, please: \"%s\" is one too many", argument);
+		arguments->key = argument;
+		return 0;
+	case ARGP_KEY_END:
+		if (arguments->key == NULL)
+			argp_error(state, "which key?");
+		return 0;
+	default:
+		return ARGP_ERR_UNKNOWN;
+	}
+}
+
+static const struct argp_option key_options[] = {
+	{NULL, 0, NULL, 0, "Which key:", 2},
+	{"scope", 'c', "TEXT", 0,
+         "Whose key: what idempotency_scope came to for that request; by default its Authorization field, "
+         "whole. Others see a process's arguments: --scope-file keeps a secret",
+         2},
+	{"scope-file", OPTION_SCOPE_FILE, "FILE", 0,
+         "The scope is in that file; \"-\": it comes on standard input", 2},
+	{"id", OPTION_ID, NULL, 0,
+         "KEY is an id: 64 hexadecimal digits, as in the error log and from idem list", 2},
+	{0},
+};
+
+const struct argp key_argp = {.options = key_options, .parser = parse_key};
+
+/* ---- which keys ---- */
+
+static void
+take_prefix(struct filter *filter, const char *text, struct argp_state *state)
+{
+	if (!read_hex(text, filter->prefix, sizeof filter->prefix, &filter->prefix_len) ||
+	    filter->prefix_len == 0)
+		argp_error(
+			state,
+			"--prefix: \"%s\" is no beginning of an id: an even number of hexadecimal digits is",
+			text);
+}
+
+static void
+take_state(struct filter *filter, const char *text, struct argp_state *state)
+{
+	if (strcmp(text, "running") != 0 && strcmp(text, "done") != 0 && strcmp(text, "in_doubt") != 0)
+		argp_error(state, "--state: \"%s\" is none of running, done and in_doubt", text);
+	filter->state = text;
+}
+
+/* The first half of an id depends on the scope alone. */
+static void
+take_scope(struct arguments *arguments, struct argp_state *state)
+{
+	const struct idem_key any = {.len = 1, .text = "-"};
+	struct idem_id id = {0};
+
+	if (arguments->scope == NULL && arguments->scope_file == NULL)
+		return;
+	if (arguments->filter.prefix_len > 0)
+		argp_error(state, "--scope and --prefix say the same twice: give one of them");
+	if (!id_in_scope(arguments, &any, &id))
+		argp_failure(state, EXIT_USAGE, 0, "the scope cannot be read");
+	arguments->filter.prefix_len = IDEM_ID_LEN / 2;
+	memcpy(arguments->filter.prefix, id.b, IDEM_ID_LEN / 2);
+}
+
+static error_t
+parse_filter(int key, char *argument, struct argp_state *state)
+{
+	struct arguments *arguments = state->input;
+	struct filter *filter = &arguments->filter;
+
+	switch (key) {
+	case OPTION_STATE:
+		take_state(filter, argument, state);
+		break;
+	case OPTION_OLDER:
+		if (!read_time(argument, &filter->older_ms))
+			argp_error(state, "--older: \"%s\" is no time, as 90s, 15m, 24h or 7d are", argument);
+		break;
+	case OPTION_PREFIX:
+		take_prefix(filter, argument, state);
+		break;
+	case 'c':
+		arguments->scope = argument;
+		break;
+	case OPTION_LABEL:
+		filter->label = argument;
+		break;
+	case OPTION_SCOPE_FILE:
+		arguments->scope_file = argument;
+		break;
+	case ARGP_KEY_END:
+		take_scope(arguments, state);
+		return 0;
+	default:
+		return ARGP_ERR_UNKNOWN;
+	}
+	arguments->filter_given = true;
+	return 0;
+}
+
+static const struct argp_option filter_options[] = {
+	{NULL, 0, NULL, 0, "Which keys:", 2},
+	{"state", OPTION_STATE, "STATE", 0, "Only those: running, done, or in_doubt", 2},
+	{"older", OPTION_OLDER, "TIME", 0,
+         "Only those that have not changed for so long, as 90s, 15m, 24h or 7d", 2},
+	{"scope", 'c', "TEXT", 0, "Only those of that scope (by default, an Authorization field)", 2},
+	{"scope-file", OPTION_SCOPE_FILE, "FILE", 0,
+         "The scope is in that file; \"-\": it comes on standard input", 2},
+	{"prefix", OPTION_PREFIX, "HEX", 0,
+         "Only those whose ids begin so; the first 32 digits are the scope's", 2},
+	{"label", OPTION_LABEL, "TEXT", 0, "Only those whose label has that in it", 2},
+	{0},
+};
+
+const struct argp filter_argp = {.options = filter_options, .parser = parse_filter};

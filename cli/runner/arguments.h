@@ -1,0 +1,33 @@
+/* The arguments that several commands share: which store, which key, which keys. */
+#ifndef IDEM_CLI_ARGUMENTS_H
+#define IDEM_CLI_ARGUMENTS_H
+
+#include <argp.h>
+
+#include "client/filter.h"
+
+#define DEFAULT_TIMEOUT_MS 5000
+
+struct arguments {
+	char *uri;
+	uint64_t timeout_ms;
+	const char *key;
+	const char *scope, *scope_file; /* NULL: not given */
+	struct filter filter;
+	bool uri_given, filter_given, is_id;
+};
+
+/* Groups of options, whose input is a zeroed struct arguments. */
+extern const struct argp store_argp;       /* --store, --timeout */
+extern const struct argp store_place_argp; /* the same, and the argument STORE */
+extern const struct argp key_argp;         /* the argument KEY, --scope, --id */
+extern const struct argp filter_argp;      /* --state, --older, --scope, --prefix, --label */
+
+/* Reads --timeout. */
+void take_timeout(const char *text, struct argp_state *state);
+/* The id of KEY in its scope.  False, said why. */
+bool key_id(const struct arguments *arguments, struct idem_id *ret_id);
+/* Says that KEY is not in the store, and what may be the reason. */
+void say_no_such_key(const struct arguments *arguments);
+
+#endif

@@ -1,0 +1,126 @@
+/* Runs a command by its description. */
+#include "runner/command.h"
+
+#include <stdio.h>
+
+#include "io/message.h"
+
+/* argp takes a key for a short option if it is a character. */
+static int
+key_of(const struct command *command, int number)
+{
+	return command->options[number].letter != 0 ? command->options[number].letter : 512 + number;
+}
+
+static error_t
+take_option(const struct command *command, int key, const char *text, struct argp_state *state)
+{
+	for (int i = 0; i < OPTIONS_MAX; i++) {
+		const struct command_option *option = &command->options[i];
+
+		if (key != key_of(command, i))
+			continue;
+		if (option->flag != NULL)
+			*option->flag = true;
+		else if (option->text != NULL)
+			*option->text = text;
+		else
+			option->take(text, state);
+		return 0;
+	}
+	return ARGP_ERR_UNKNOWN;
+}
+
+static error_t
+parse(int key, char *text, struct argp_state *state)
+{
+	struct context *context = state->input;
+	const struct command *command = context->command;
+
+	if (key == ARGP_KEY_INIT && command->own_group != NULL)
+		state->child_inputs[0] = command->own_input;
+	else if (key == ARGP_KEY_INIT)
+		for (int i = 0; i < GROUPS_MAX && command->groups[i] != NULL; i++)
+			state->child_inputs[i] = &context->arguments;
+	else if (key == ARGP_KEY_ARG && command->take_argument != NULL)
+		command->take_argument(text, state);
+	else if (key == ARGP_KEY_END && command->check != NULL)
+		command->check(&context->arguments, state);
+	else if (key == ARGP_KEY_SUCCESS && command->prepare != NULL)
+		command->prepare(&context->arguments, state);
+	else
+		return take_option(command, key, text, state);
+	return 0;
+}
+
+bool
+command_parse(struct context *context)
+{
+	const struct command *command = context->command;
+	struct argp_option options[OPTIONS_MAX + 1] = {0};
+	struct argp_child groups[GROUPS_MAX + 1] = {0};
+	const struct argp argp = {options, parse, command->usage, command->help, groups, NULL, NULL};
+
+	for (int i = 0; i < OPTIONS_MAX && command->options[i].name != NULL; i++) {
+		const struct command_option *own = &command->options[i];
+
+		options[i] = (struct argp_option){own->name, key_of(command, i), own->value, 0, own->help, 0};
+	}
+	for (int i = 0; i < GROUPS_MAX; i++)
+		groups[i].argp = command->groups[i];
+	if (command->own_group != NULL)
+		groups[0].argp = command->own_group();
+	return argp_parse(&argp, context->argc, context->argv, 0, NULL, context) == 0;
+}
+
+int
+command_run(const struct command *command, int argc, char **argv)
+{
+	struct context context = {.command = command, .argc = argc, .argv = argv};
+	const struct arguments *arguments = &context.arguments;
+	int code;
+
+	if (!command_parse(&context) || (arguments->key != NULL && !key_id(arguments, &context.id)))
+		return EXIT_USAGE;
+	if (!command->opens_store)
+		return command->run(&context);
+	if (!client_open(&context.client, arguments->uri, arguments->timeout_ms))
+		return EXIT_STORE;
+	code = command->run(&context);
+	client_close(&context.client);
+	return code;
+}
+
+int
+command_with_cell(struct context *context, bool want_payload,
+                  int (*use)(struct context *context, const struct idem_cell *cell))
+{
+	struct idem_io io;
+	int rc = client_look(&context->client, &context->id, want_payload, &io), code = EXIT_NO;
+
+	if (rc != IDEM_OK)
+		code = client_complain(&context->client, rc);
+	else if (io.seen.state == IDEM_ABSENT)
+		say_no_such_key(&context->arguments);
+	else
+		code = use(context, &io.seen);
+	client_forget(&context->client, &io);
+	return code;
+}
+
+int
+command_replace_cell(struct context *context, const struct idem_cell *seen, struct idem_cell *write,
+                     const char *done)
+{
+	bool applied;
+	int rc = client_swap(&context->client, &context->id, seen, write, &applied);
+
+	if (rc != IDEM_OK)
+		return client_complain(&context->client, rc);
+	if (!applied) {
+		say("it has changed meanwhile, and was not %s: look again", done);
+		return EXIT_NO;
+	}
+	(void)puts(done);
+	return EXIT_DONE;
+}
