@@ -1,6 +1,7 @@
-"""The recipes of docs/callers.md, as they stand there, with the real frameworks."""
+"""The recipes of docs/callers.md and examples/callers, as they stand there, with the real frameworks."""
 import base64
 import json
+import pathlib
 import re
 import uuid
 
@@ -8,6 +9,7 @@ import pytest
 
 from harness.apps import RECIPES, cookies
 from harness.client import request
+from harness.gateway import ROOT
 from harness.status import LOCATION, status, store
 from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
@@ -15,13 +17,15 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the recipes do not depend on the store")
 
+EXAMPLES = {path.name: path.read_text("utf-8") for path in pathlib.Path(ROOT, "examples/callers").iterdir()}
+
 
 @pytest.fixture
 def recipe(nginx):
     """A gateway with the named recipe, in which each of changes is replaced."""
 
     def start(name, backend, changes=None, server="", **parts):
-        text = RECIPES[name]
+        text = (RECIPES | EXAMPLES)[name]
         for old, new in {":9000": f":{backend.port}", **(changes or {})}.items():
             assert old in text
             text = text.replace(old, new)
@@ -76,7 +80,7 @@ def test_a_session_is_one_caller_over_fastcgi_too(recipe, application, key, tmp_
 @pytest.mark.sweep
 def test_opaque_tokens_of_one_caller_have_one_scope(recipe, application, tally, key, tmp_path):
     oauth = application("oauth_server.py")
-    (tmp_path / "introspect.js").write_text(RECIPES["introspect.js"])
+    (tmp_path / "introspect.js").write_text(EXAMPLES["introspect.js"])
     gateway = recipe("introspection.conf", tally, {":9001": f":{oauth.port}", "/var/lib/nginx": str(tmp_path), "200 30s": "200 1h",
                                                    "introspect.js": f"{tmp_path}/introspect.js"},
                      modules="load_module /usr/lib/nginx/modules/ngx_http_js_module.so;")

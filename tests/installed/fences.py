@@ -9,7 +9,7 @@ The words after a fence say what an example is, and so how it is tested:
     console                               "$ " commands are run; what they print is compared, "…" is anything
     c program NAME                        a whole program: compiled with warnings as errors
     sql NAME, python program NAME         run by the test of its page, test_docs_transaction.py
-    LANGUAGE recipe NAME                  run with real servers by tests/e2e/test_caller_recipes.py
+    LANGUAGE recipe NAME                  run with real servers by tests/e2e/test_caller_recipes.py or in tests/helpers
     sh by-hand                            not run, because it changes the machine; its syntax is checked
     log                                   a line that the sources can write
     text                                  no example: a formula, a drawing, a syntax

@@ -9,12 +9,14 @@ from machine import nginx_test
 
 CONFIGURE = "docs/configure.md"
 TROUBLESHOOTING = "docs/troubleshooting.md"
-SECTION = re.compile(r"^### (idempotency\w*)\n\n```text\nsyntax: +(.*)\ndefault: +(.*)\ncontext: +(.*)\n```$", re.M)
+SECTION = re.compile(r"^### (idempotency\w*)\n\n`([^`]*)`(?: Context: `(\w+)`\.)?$", re.M)
+ROW = re.compile(r"^\| \[(idempotency\w*)\]\(#\1\) \|(.*?)\|", re.M)
+LISTS = {"idempotency_retryable": "not-executed", "idempotency_unknown": "unknown", "idempotency_correctable": "refused"}
 
 
 def sections():
-    """(name, syntax, default, context) of each directive in the page."""
-    return SECTION.findall(read(CONFIGURE))
+    """(name, syntax, context) of each directive in the page."""
+    return [(name, syntax, context or "http, server, location") for name, syntax, context in SECTION.findall(read(CONFIGURE))]
 
 
 def test_every_directive_has_an_example():
@@ -25,21 +27,25 @@ def test_every_directive_has_an_example():
 
 
 def told_defaults():
-    return {name: default for name, _, default, _ in sections()}
+    """Each default in the table of directives, as a directive. For lists of statuses, the table links to outcomes.md."""
+    values = {name: cell.strip(" `") for name, cell in ROW.findall(read(CONFIGURE))}
+    for name, outcome in LISTS.items():
+        values[name] = re.search(rf"^\| `{outcome}` \|.*\| ([\d, ]+) \|$", read("docs/outcomes.md"), re.M)[1].replace(",", "")
+    return {name: f"{name} {value};" for name, value in values.items() if value}
 
 
 def test_every_directive_is_documented_and_nothing_else():
-    assert sources.directives() == {name: context for name, _, _, context in sections()}
+    assert sources.directives() == {name: context for name, _, context in sections()}
     assert len(sections()) > 20
+    assert [name for name, _ in ROW.findall(read(CONFIGURE))] == [name for name, _, _ in sections()]
 
 
 def test_the_syntax_names_the_directive():
-    for name, syntax, default, _ in sections():
+    for name, syntax, _ in sections():
         assert syntax == name + ";" or (syntax.startswith(name + " ") and syntax.endswith(";"))
-        assert default == "none" or default.startswith(name + " ")
 
 
-@pytest.mark.parametrize("default", [default for default in told_defaults().values() if default != "none"])
+@pytest.mark.parametrize("default", told_defaults().values())
 def test_a_default_is_taken(default, tmp_path):
     code, said = nginx_test("location", default, tmp_path)
     assert code == 0 and "[warn]" not in said, said
@@ -129,14 +135,19 @@ def test_links_lead_somewhere(page):
 
 
 def test_each_threat_names_tests_that_exist():
-    rows = re.findall(r"^\| .*", read("docs/guarantees.md").split("\n## Threats\n")[1].split("\n## ")[0], re.M)[1:]
+    rows = re.findall(r"^\| .*", read("docs/threats.md"), re.M)[1:]
     assert len(rows) > 10
     for row in rows:
         named = re.findall(r"`(test_\w+\.py)::(\w+)`", row)
         assert named and all(f"def {test}(" in read("tests/e2e/" + name) for name, test in named), row
 
 
+def test_each_failure_names_tests_that_exist():
+    named = re.findall(r"`(test_\w+\.py)`", read("docs/guarantees.md"))
+    assert len(named) > 10 and [name for name in named if not (ROOT / "tests/e2e" / name).exists()] == []
+
+
 @pytest.mark.parametrize("page", pages())
 def test_files_that_are_named_exist(page):
-    for name in re.findall(r"`((?:tests|src|include|nginx|demo|docs|scripts)/[\w./-]+)`", prose(page)):
+    for name in re.findall(r"`((?:tests|src|include|nginx|examples|docs|scripts)/[\w./-]+)`", prose(page)):
         assert "NAME" in name or (ROOT / name).exists(), f"{page}: {name}"
