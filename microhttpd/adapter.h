@@ -41,6 +41,7 @@ struct idem_mhd_reply {
 	/* Of a guarded request; otherwise "" and NULL. */
 	char id[IDEM_ID_TEXT_LEN];
 	const struct idem_call *call;
+	bool *claim_sent; /* the request's: the handler asks for the claim through a const reply */
 };
 
 enum stage {
@@ -82,6 +83,7 @@ struct request {
 	enum idem_judgement judgement; /* of the execution */
 	bool was_called;               /* the handler */
 	void *req_cls;                 /* its own */
+	bool claim_sent;
 	struct idem_mhd_reply reply;
 };
 

@@ -169,6 +169,7 @@ judge(struct request *request)
 	const struct idem_mhd_reply *reply = &request->reply;
 	const struct idem_evidence evidence = {.earlier_doubt = idem_mhd_attempt(reply) > 1,
 	                                       .sent = true,
+	                                       .claim_sent = request->claim_sent,
 	                                       .answered = reply->status != 0,
 	                                       .whole = true,
 	                                       .status = reply->status,
@@ -385,6 +386,7 @@ decided(const struct turn *turn)
 	if (idem_call_verdict(request->call) == IDEM_MISMATCH && request->former.count > 0)
 		return begin_with_former(turn);
 	request->reply.call = request->call;
+	request->reply.claim_sent = &request->claim_sent;
 	idem_id_text(&request->claim.id, request->reply.id);
 	if (idem_call_verdict(request->call) == IDEM_IN_DOUBT && request->mhd->settings.ask != NULL)
 		return ask(turn);

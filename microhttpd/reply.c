@@ -105,7 +105,11 @@ idem_mhd_id(const struct idem_mhd_reply *reply)
 int
 idem_mhd_claimed(const struct idem_mhd_reply *reply, struct idem_claim *ret_claim)
 {
-	return reply->call != NULL ? idem_call_claimed(reply->call, ret_claim) : IDEM_E_INVALID;
+	int rc = reply->call != NULL ? idem_call_claimed(reply->call, ret_claim) : IDEM_E_INVALID;
+
+	if (rc == IDEM_OK)
+		*reply->claim_sent = true;
+	return rc;
 }
 
 void

@@ -58,6 +58,7 @@ struct idem_evidence {
 	bool recorded;        /* the service recorded its response in its own transaction (idem/claim.h) */
 	bool earlier_doubt;   /* an earlier attempt of the key, or try of the host, may have been executed */
 	bool sent;            /* at least one byte of the request may have reached the backend */
+	bool claim_sent;      /* the backend was given the claim, to record its response itself */
 	bool answered;        /* the backend sent a whole header; the members below describe that answer */
 	bool whole;           /* its body came to its end */
 	unsigned status;      /* its HTTP status */
@@ -79,6 +80,9 @@ struct idem_evidence {
  *   grpc                      UNAUTHENTICATED, RESOURCE_EXHAUSTED: not executed;
  *                             CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE: unknown; others: executed
  *   status                    as the rules say
+ *
+ * With claim_sent, a 5xx that the rules would keep is unknown, and so are gRPC's UNKNOWN, INTERNAL and
+ * DATA_LOSS: frameworks answer so when the transaction has failed.
  *
  * After an earlier doubt "not executed" becomes "unknown", and "refused" becomes "executed": the response is
  * kept, and no other request may take the key.

@@ -102,6 +102,7 @@ IDEM_API const char *idem_mhd_id(const struct idem_mhd_reply *reply);
 /*
  * The claim, for a handler that records its response in the PostgreSQL transaction of its work
  * (idem/claim.h). What was recorded is what the client is sent, whatever the handler answers or returns.
+ * After this call, a 5xx without a record is not kept (claim_sent in idem/judge.h).
  * IDEM_OK; IDEM_E_INVALID: the request is not guarded; IDEM_E_ENCRYPTED: the store has a key file.
  */
 IDEM_API int idem_mhd_claimed(const struct idem_mhd_reply *reply,

@@ -69,7 +69,7 @@ static void
 ngx_http_idempotency_note_tries(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_uint_t n)
 {
-    ngx_uint_t                  doubt, status;
+    ngx_uint_t                  doubt, status, claim_sent;
     struct idem_evidence       *e;
     ngx_http_upstream_state_t  *state;
 
@@ -95,8 +95,11 @@ ngx_http_idempotency_note_tries(ngx_http_request_t *r,
             doubt = 1;
         }
 
+        claim_sent = e->claim_sent;
+
         ngx_memzero(e, sizeof(struct idem_evidence));
 
+        e->claim_sent = claim_sent;
         e->earlier_doubt = doubt;
         e->sent = (ngx_http_idempotency_bytes_sent(r, state) > 0);
 

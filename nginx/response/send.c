@@ -193,6 +193,7 @@ ngx_http_idempotency_own_word(ngx_http_request_t *r,
     if (e->answered && e->status == r->headers_out.status && !ctx->page
         && e->said == IDEM_JUDGED_NONE && e->configured == IDEM_JUDGED_NONE
         && !e->earlier_doubt
+        && !(e->claim_sent && ctx->outcome == IDEM_JUDGED_UNKNOWN)
         && idem_judge(&idem_judge_rules_default, e) == ctx->outcome)
     {
         return IDEM_JUDGED_NONE;

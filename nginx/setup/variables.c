@@ -246,6 +246,8 @@ ngx_http_idempotency_claim_variable(ngx_http_request_t *r,
 
     idem_claim_encode(&claim, (char *) p);
 
+    ctx->evidence.claim_sent = 1;
+
     ngx_http_idempotency_set_variable(v, p, IDEM_CLAIM_TEXT_LEN);
 
     return NGX_OK;

@@ -50,13 +50,15 @@ by_status(const struct idem_judge_rules *rules, const struct idem_evidence *evid
 	if (listed == IDEM_JUDGED_UNKNOWN && evidence->status == 503 && evidence->retry_after &&
 	    rules->trust_retry_after)
 		return IDEM_JUDGED_NOT_EXECUTED;
+	if (evidence->claim_sent && evidence->status / 100 == 5 && listed != IDEM_JUDGED_NOT_EXECUTED)
+		return IDEM_JUDGED_UNKNOWN;
 	return listed != IDEM_JUDGED_NONE ? listed : IDEM_JUDGED_EXECUTED;
 }
 
 static enum idem_judgement
-by_grpc_status(unsigned status)
+by_grpc_status(const struct idem_evidence *evidence)
 {
-	switch (status) {
+	switch (evidence->grpc_status) {
 	case 8:  /* RESOURCE_EXHAUSTED */
 	case 16: /* UNAUTHENTICATED */
 		return IDEM_JUDGED_NOT_EXECUTED;
@@ -64,6 +66,10 @@ by_grpc_status(unsigned status)
 	case 4:  /* DEADLINE_EXCEEDED */
 	case 14: /* UNAVAILABLE */
 		return IDEM_JUDGED_UNKNOWN;
+	case 2:  /* UNKNOWN */
+	case 13: /* INTERNAL */
+	case 15: /* DATA_LOSS */
+		return evidence->claim_sent ? IDEM_JUDGED_UNKNOWN : IDEM_JUDGED_EXECUTED;
 	default:
 		return IDEM_JUDGED_EXECUTED;
 	}
@@ -84,7 +90,7 @@ of_this_try(const struct idem_judge_rules *rules, const struct idem_evidence *ev
 		return evidence->configured;
 	if (!evidence->whole)
 		return IDEM_JUDGED_UNKNOWN;
-	return evidence->grpc ? by_grpc_status(evidence->grpc_status) : by_status(rules, evidence);
+	return evidence->grpc ? by_grpc_status(evidence) : by_status(rules, evidence);
 }
 
 enum idem_judgement

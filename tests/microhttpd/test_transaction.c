@@ -29,6 +29,8 @@ handle(void *cls, struct MHD_Connection *connection, const char *url, const char
 		*len = 0;
 		return MHD_YES;
 	}
+	if (strcmp(url, "/rolls-back") == 0 && idem_mhd_claimed(reply, &(struct idem_claim){0}) == IDEM_OK)
+		return idem_mhd_queue(reply, 500, "", 0);
 	if (!charge(cls, reply) || strcmp(url, "/fails") == 0)
 		return MHD_NO;
 	return idem_mhd_queue(reply, strcmp(url, "/refuses") == 0 ? 503 : 200, "other", 5);
@@ -47,6 +49,18 @@ assert_gets_the_record(uint16_t port, const char *url, bool again)
 	assert_non_null(strstr(answer, " 201 "));
 	assert_non_null(strstr(answer, "\r\n\r\npaid"));
 	assert_int_equal(strstr(answer, "Idempotent-Replayed: true") != NULL, again);
+}
+
+static void
+assert_a_failure_is_not_kept(uint16_t port)
+{
+	static const char request[] = "POST /rolls-back HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
+				      "Idempotency-Key: k\r\nContent-Length: 0\r\n\r\n";
+	char answer[2048];
+
+	assert_true(client_exchange(port, request, answer, sizeof answer));
+	assert_true(client_exchange(port, request, answer, sizeof answer));
+	assert_non_null(strstr(answer, "outcome-unknown"));
 }
 
 static void
@@ -70,6 +84,7 @@ tell_in(const char *mode, struct postgres_server *server, PGconn *conn)
 		assert_gets_the_record(daemon.port, urls[i], false);
 		assert_gets_the_record(daemon.port, urls[i], true);
 	}
+	assert_a_failure_is_not_kept(daemon.port);
 	charges_expect(server, "3");
 	assert_true(daemon_stop(&daemon));
 }

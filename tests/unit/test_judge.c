@@ -29,6 +29,24 @@ each_source_overrules_the_one_before(void **state)
 	assert_judged(evidence, IDEM_JUDGED_EXECUTED);
 }
 
+static void
+a_backend_with_the_claim_has_no_server_error_kept(void **state)
+{
+	struct idem_evidence evidence = {
+		.sent = true, .claim_sent = true, .answered = true, .whole = true, .status = 500};
+
+	(void)state;
+	assert_judged(evidence, IDEM_JUDGED_UNKNOWN);
+	evidence.status = 200;
+	evidence.grpc = true;
+	evidence.grpc_status = 5; /* NOT_FOUND */
+	assert_judged(evidence, IDEM_JUDGED_EXECUTED);
+	evidence.grpc_status = 13; /* INTERNAL */
+	assert_judged(evidence, IDEM_JUDGED_UNKNOWN);
+	evidence.claim_sent = false;
+	assert_judged(evidence, IDEM_JUDGED_EXECUTED);
+}
+
 /* The table in idem/outcome.h. */
 static enum idem_outcome
 released_outcome(const struct idem_execution *execution)
@@ -61,6 +79,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_source_overrules_the_one_before),
+		cmocka_unit_test(a_backend_with_the_claim_has_no_server_error_kept),
 		cmocka_unit_test(the_interface_of_the_first_version_answers_as_it_did),
 	};
 
