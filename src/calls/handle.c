@@ -2,7 +2,6 @@
 #include "handle.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +13,9 @@
 #include <idem/memory.h>
 #include <idem/open.h>
 
+#include "../engine/container.h"
 #include "../stores/options.h"
+#include "../stores/thread.h"
 
 #define MEMORY_DEFAULT_BYTES ((size_t)64 << 20)
 /* After which poll(2) is tried again when the system had no memory for it. */
@@ -104,7 +105,7 @@ run_errands(struct idem *idem)
 static void
 is_rung(struct idem_fd *watch, unsigned readiness)
 {
-	struct idem *idem = (struct idem *)(void *)((char *)watch - offsetof(struct idem, wake));
+	struct idem *idem = CONTAINER_OF(watch, struct idem, wake);
 	uint64_t times;
 
 	(void)readiness;
@@ -280,20 +281,6 @@ open_all(struct idem *idem, const char *uri, const struct idem_options *options,
 	return rc == IDEM_OK ? open_store(idem, uri, options, why, cap) : rc;
 }
 
-/* Signals are for the program's own threads. */
-static int
-start_thread(struct idem *idem)
-{
-	sigset_t all, before;
-	int error;
-
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
-	error = pthread_create(&idem->thread, NULL, work, idem);
-	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return error == 0 ? IDEM_OK : IDEM_E_SYSTEM;
-}
-
 static uint64_t
 or_default(uint64_t given, uint64_t otherwise)
 {
@@ -337,7 +324,7 @@ idem_open(const char *uri, const struct idem_options *options, struct idem **ret
 	/* What is opened here is used by the thread alone, which begins afterwards. */
 	rc = open_all(idem, uri, options != NULL ? options : &defaults, why, cap);
 	if (rc == IDEM_OK)
-		rc = start_thread(idem);
+		rc = idem_thread_start(&idem->thread, NULL, work, idem) == 0 ? IDEM_OK : IDEM_E_SYSTEM;
 	if (rc == IDEM_OK) {
 		*ret_idem = idem;
 		return IDEM_OK;

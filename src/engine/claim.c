@@ -14,6 +14,8 @@
 
 #include <idem/claim.h>
 
+#include "hex.h"
+
 #define VERSION 1
 #define OWNER_AT (1 + IDEM_ID_LEN)
 #define ATTEMPT_AT (OWNER_AT + IDEM_TAG_OWNER_LEN)
@@ -21,8 +23,6 @@
 #define CLAIM_LEN (TTL_AT + 8)
 
 _Static_assert(IDEM_CLAIM_TEXT_LEN == 2 * CLAIM_LEN, "the header has the length");
-
-static const char digits[] = "0123456789abcdef";
 
 static void
 put(uint8_t *p, uint64_t value, unsigned bytes)
@@ -52,34 +52,8 @@ idem_claim_encode(const struct idem_claim *claim, char text[IDEM_CLAIM_TEXT_LEN 
 	memcpy(bytes + OWNER_AT, claim->owner, IDEM_TAG_OWNER_LEN);
 	put(bytes + ATTEMPT_AT, claim->attempt, 4);
 	put(bytes + TTL_AT, claim->ttl_ms, 8);
-	for (size_t i = 0; i < CLAIM_LEN; i++) {
-		text[2 * i] = digits[bytes[i] >> 4];
-		text[2 * i + 1] = digits[bytes[i] & 15];
-	}
+	idem_hex_write(bytes, CLAIM_LEN, text);
 	text[IDEM_CLAIM_TEXT_LEN] = '\0';
-}
-
-/* 16: it is none. */
-static unsigned
-value_of(char digit)
-{
-	unsigned value = 0;
-
-	while (value < 16 && digits[value] != digit)
-		value++;
-	return value;
-}
-
-/* False: there are not two digits. */
-static bool
-read_byte(const char *text, uint8_t *ret)
-{
-	unsigned high = value_of(text[0]), low = value_of(text[1]);
-
-	if (high > 15 || low > 15)
-		return false;
-	*ret = (uint8_t)(high << 4 | low);
-	return true;
 }
 
 int
@@ -88,15 +62,12 @@ idem_claim_decode(struct idem_bytes text, struct idem_claim *ret_claim)
 	const char *p = text.data;
 	uint8_t bytes[CLAIM_LEN];
 
-	if (text.len < 2 || !read_byte(p, &bytes[0]) || bytes[0] < VERSION)
+	if (text.len < 2 || !idem_hex_read(p, 1, bytes) || bytes[0] < VERSION)
 		return IDEM_E_INVALID;
 	if (bytes[0] > VERSION)
 		return IDEM_E_VERSION;
-	if (text.len != IDEM_CLAIM_TEXT_LEN)
+	if (text.len != IDEM_CLAIM_TEXT_LEN || !idem_hex_read(p, CLAIM_LEN, bytes))
 		return IDEM_E_INVALID;
-	for (size_t i = 1; i < CLAIM_LEN; i++)
-		if (!read_byte(p + 2 * i, &bytes[i]))
-			return IDEM_E_INVALID;
 	memcpy(ret_claim->id.b, bytes + 1, IDEM_ID_LEN);
 	memcpy(ret_claim->owner, bytes + OWNER_AT, IDEM_TAG_OWNER_LEN);
 	ret_claim->attempt = (uint32_t)get(bytes + ATTEMPT_AT, 4);

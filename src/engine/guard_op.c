@@ -1,6 +1,7 @@
 /* One operation of a guard against the store, with its time limit and its repeats. */
 #include <string.h>
 
+#include "container.h"
 #include "forks.h"
 #include "guard_internal.h"
 
@@ -17,8 +18,7 @@ idem_guard_now(const struct idem_guard *guard)
 static void
 fire(struct idem_timer *timer)
 {
-	struct idem_guard *guard =
-		(struct idem_guard *)(void *)((char *)timer - offsetof(struct idem_guard, timer));
+	struct idem_guard *guard = CONTAINER_OF(timer, struct idem_guard, timer);
 
 	guard->timer_fired(guard);
 }
@@ -131,8 +131,7 @@ digest(struct idem_guard *guard)
 static void
 io_done(struct idem_io *io)
 {
-	struct idem_guard *guard =
-		(struct idem_guard *)(void *)((char *)io - offsetof(struct idem_guard, io));
+	struct idem_guard *guard = CONTAINER_OF(io, struct idem_guard, io);
 	int rc;
 
 	guard->io_pending = false;

@@ -1,4 +1,5 @@
 /* How a duplicate waits for the execution that is under way: hints, and a slow poll as a net. */
+#include "container.h"
 #include "guard_internal.h"
 
 /* How often to ask when hints are expected, and when they are not. */
@@ -15,8 +16,7 @@ ask_again(struct idem_guard *guard)
 static void
 changed(struct idem_watch *watch)
 {
-	struct idem_guard *guard =
-		(struct idem_guard *)(void *)((char *)watch - offsetof(struct idem_guard, watch));
+	struct idem_guard *guard = CONTAINER_OF(watch, struct idem_guard, watch);
 
 	guard->hinted = true;
 	if (guard->phase == IDEM_GUARD_WAITING)

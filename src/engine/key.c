@@ -4,6 +4,7 @@
 
 #include <idem/key.h>
 
+#include "hex.h"
 #include "sha256.h"
 
 /* RFC 5234's VCHAR.  A space is allowed in a String of RFC 9651, but not in a key. */
@@ -234,11 +235,6 @@ idem_id_make(struct idem_bytes scope, const struct idem_key *key, struct idem_id
 void
 idem_id_text(const struct idem_id *id, char text[IDEM_ID_TEXT_LEN])
 {
-	static const char digits[] = "0123456789abcdef";
-
-	for (size_t i = 0; i < IDEM_ID_LEN; i++) {
-		text[2 * i] = digits[id->b[i] >> 4];
-		text[2 * i + 1] = digits[id->b[i] & 15];
-	}
+	idem_hex_write(id->b, IDEM_ID_LEN, text);
 	text[2 * IDEM_ID_LEN] = '\0';
 }

@@ -2,13 +2,13 @@
 #include "offload.h"
 
 #include <errno.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
+
+#include "../engine/container.h"
+#include "thread.h"
 
 enum { WORKING, FINISHED, CANCELLED };
 
@@ -59,8 +59,7 @@ unwatch(struct idem_offload *offload)
 static void
 bell_rang(struct idem_fd *bell, unsigned readiness)
 {
-	struct idem_offload *offload =
-		(struct idem_offload *)(void *)((char *)bell - offsetof(struct idem_offload, bell));
+	struct idem_offload *offload = CONTAINER_OF(bell, struct idem_offload, bell);
 	const struct idem_offload_ops *ops = offload->ops;
 	void *data = offload->data;
 
@@ -72,23 +71,18 @@ bell_rang(struct idem_fd *bell, unsigned readiness)
 	ops->done(data);
 }
 
-/* Signals are for the host's own threads. */
 static int
 start_thread(struct idem_offload *offload)
 {
 	pthread_attr_t attributes;
 	pthread_t thread;
-	sigset_t all, before;
 	int rc = pthread_attr_init(&attributes);
 
 	if (rc != 0)
 		return rc;
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
 	rc = pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
 	if (rc == 0)
-		rc = pthread_create(&thread, &attributes, work, offload);
-	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+		rc = idem_thread_start(&thread, &attributes, work, offload);
 	(void)pthread_attr_destroy(&attributes);
 	return rc;
 }

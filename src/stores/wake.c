@@ -7,6 +7,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "../engine/container.h"
 #include "wake.h"
 
 static socklen_t
@@ -98,7 +99,7 @@ next_marked(struct wake *wake)
 static void
 heard(struct idem_fd *socket, unsigned readiness)
 {
-	struct wake *wake = (struct wake *)(void *)((char *)socket - offsetof(struct wake, socket));
+	struct wake *wake = CONTAINER_OF(socket, struct wake, socket);
 	struct idem_watch *watch;
 	struct idem_id id;
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../../engine/container.h"
 #include "layout.h"
 
 static const struct idem_store_ops lmdb_ops;
@@ -275,8 +276,7 @@ answer(struct op *op)
 static void
 bell_rang(struct idem_fd *bell, unsigned readiness)
 {
-	struct lmdb_store *store =
-		(struct lmdb_store *)(void *)((char *)bell - offsetof(struct lmdb_store, bell));
+	struct lmdb_store *store = CONTAINER_OF(bell, struct lmdb_store, bell);
 	uint64_t count;
 	struct op *op;
 

@@ -3,7 +3,6 @@
  * sends the answers back.  While it waits for the disk, the next batch gathers.
  */
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,7 @@
 #include <unistd.h>
 
 #include "../rules.h"
+#include "../thread.h"
 #include "layout.h"
 
 #define BATCH_BYTES ((size_t)4 << 20)
@@ -320,18 +320,10 @@ write_all(void *data)
 	return NULL;
 }
 
-/* Signals are for the host's own threads. */
 int
 idem_lmdb_writer_start(struct lmdb_env *env)
 {
-	sigset_t all, before;
-	int rc;
-
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
-	rc = pthread_create(&env->writer, NULL, write_all, env);
-	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return rc == 0 ? IDEM_OK : IDEM_E_NOMEM;
+	return idem_thread_start(&env->writer, NULL, write_all, env) == 0 ? IDEM_OK : IDEM_E_NOMEM;
 }
 
 void

@@ -2,7 +2,6 @@
  * What waits when a connection has nothing to do, as one statement: so it is one round trip and one commit,
  * and the more is asked for, the more goes together.
  */
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -374,7 +373,7 @@ failed(struct batch *batch, const PGresult *result)
 static void
 swapped(struct statement *statement, struct link *link, enum ending ending, const PGresult *result)
 {
-	struct batch *batch = (struct batch *)(void *)((char *)statement - offsetof(struct batch, swap));
+	struct batch *batch = CONTAINER_OF(statement, struct batch, swap);
 
 	(void)link;
 	switch (ending) {

@@ -1,5 +1,4 @@
 /* One compare-and-swap, from the caller and back; and those that wait for a connection, in order. */
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -143,8 +142,7 @@ watch_time(struct postgres_store *store)
 static void
 time_is_over(struct idem_timer *timer)
 {
-	struct postgres_store *store =
-		(struct postgres_store *)(void *)((char *)timer - offsetof(struct postgres_store, deadline));
+	struct postgres_store *store = CONTAINER_OF(timer, struct postgres_store, deadline);
 	uint64_t now = now_of(store);
 	struct call *call;
 
@@ -194,8 +192,7 @@ open_one_more(struct postgres_store *store)
 static void
 take_turn(struct idem_timer *timer)
 {
-	struct postgres_store *store =
-		(struct postgres_store *)(void *)((char *)timer - offsetof(struct postgres_store, turn));
+	struct postgres_store *store = CONTAINER_OF(timer, struct postgres_store, turn);
 	struct call *call, *last = NULL;
 
 	for (size_t i = 0; i < store->hub.uri.connections; i++) {

@@ -6,10 +6,10 @@
  * the cells that somebody was told to be locked are looked at now and then instead, all in one statement; and
  * seldom while it listens, for what was not heard.
  */
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "../../engine/hex.h"
 #include "layout.h"
 
 #define LOOK_MS 250
@@ -243,30 +243,6 @@ is_down(struct link *link, const char *why)
 		            "nobody can LISTEN, and duplicates that wait are woken later: %s", why);
 }
 
-static int
-digit_of(char c)
-{
-	static const char digits[] = "0123456789abcdef";
-	const char *found = c != '\0' ? strchr(digits, c) : NULL;
-
-	return found != NULL ? (int)(found - digits) : -1;
-}
-
-static bool
-read_id(const char *text, struct idem_id *ret)
-{
-	if (strlen(text) != (size_t)2 * IDEM_ID_LEN)
-		return false;
-	for (size_t i = 0; i < IDEM_ID_LEN; i++) {
-		int high = digit_of(text[2 * i]), low = digit_of(text[2 * i + 1]);
-
-		if (high < 0 || low < 0)
-			return false;
-		ret->b[i] = (uint8_t)(high << 4 | low);
-	}
-	return true;
-}
-
 static void
 notified(struct link *link, const PGnotify *notice)
 {
@@ -274,7 +250,7 @@ notified(struct link *link, const PGnotify *notice)
 	struct idem_id id;
 	struct ear *ear;
 
-	if (!read_id(notice->extra, &id))
+	if (strlen(notice->extra) != 2 * sizeof id.b || !idem_hex_read(notice->extra, sizeof id.b, id.b))
 		return; /* somebody else's */
 	ear = idem_ears_find(&hints->ears, &id);
 	if (ear != NULL)
@@ -295,7 +271,7 @@ ping(struct hints *hints)
 static void
 time_has_come(struct idem_timer *timer)
 {
-	struct hints *hints = (struct hints *)(void *)((char *)timer - offsetof(struct hints, timer));
+	struct hints *hints = CONTAINER_OF(timer, struct hints, timer);
 
 	if (hints->listening)
 		ping(hints);

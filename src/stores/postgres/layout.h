@@ -22,6 +22,7 @@
 
 #include <idem/postgres.h>
 
+#include "../../engine/container.h"
 #include "../ears.h"
 #include "../offload.h"
 #include "../report.h"

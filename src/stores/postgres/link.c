@@ -6,7 +6,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -276,7 +275,7 @@ read_in(struct link *link)
 static void
 is_ready(struct idem_fd *watch, unsigned readiness)
 {
-	struct link *link = (struct link *)(void *)((char *)watch - offsetof(struct link, watch));
+	struct link *link = CONTAINER_OF(watch, struct link, watch);
 
 	if ((!(readiness & IDEM_WRITABLE) || write_out(link)) && readiness & IDEM_READABLE)
 		read_in(link);
@@ -498,7 +497,7 @@ why_it_ends(const struct link *link)
 static void
 time_is_over(struct idem_timer *timer)
 {
-	struct link *link = (struct link *)(void *)((char *)timer - offsetof(struct link, timer));
+	struct link *link = CONTAINER_OF(timer, struct link, timer);
 
 	switch (link->state) {
 	case LINK_WAITING:

@@ -1,6 +1,4 @@
 /* Watches for a newer primary among the hosts that were down when the connections were made. */
-#include <stddef.h>
-
 #include "layout.h"
 
 #define LOOK_MS 3000
@@ -21,9 +19,7 @@ looked(void *data, struct reached *reached)
 static void
 look(struct idem_timer *timer)
 {
-	struct postgres_store *store =
-		(struct postgres_store *)(void *)((char *)timer -
-	                                          offsetof(struct postgres_store, lookout.timer));
+	struct postgres_store *store = CONTAINER_OF(timer, struct postgres_store, lookout.timer);
 
 	if (idem_postgres_connect(&store->lookout.attempt, &store->hub, NULL, looked, store) != IDEM_OK)
 		idem_postgres_lookout_update(store, true);

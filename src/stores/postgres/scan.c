@@ -1,5 +1,4 @@
 /* All cells, in the order of their ids: a page is a statement of its own, which waits for a connection. */
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -49,7 +48,7 @@ finish(struct page *page, int status)
 static void
 time_is_over(struct idem_timer *timer)
 {
-	finish((struct page *)(void *)((char *)timer - offsetof(struct page, timer)), IDEM_E_UNAVAILABLE);
+	finish(CONTAINER_OF(timer, struct page, timer), IDEM_E_UNAVAILABLE);
 }
 
 /* ---- back ---- */
@@ -99,7 +98,7 @@ take_rows(struct idem_scan *scan, const PGresult *result)
 static void
 listed(struct statement *statement, struct link *link, enum ending ending, const PGresult *result)
 {
-	struct page *page = (struct page *)(void *)((char *)statement - offsetof(struct page, statement));
+	struct page *page = CONTAINER_OF(statement, struct page, statement);
 	int rc = IDEM_E_UNAVAILABLE;
 	char why[WHY_MAX];
 

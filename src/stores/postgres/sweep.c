@@ -1,7 +1,5 @@
 /* Cells whose time is over leave the table a few at a time, whenever there are some; its size is asked for
  * with that. */
-#include <stddef.h>
-
 #include "layout.h"
 
 #define SWEEP_MAX 500
@@ -21,7 +19,7 @@ start_timer(struct sweep *sweep, uint64_t after_ms)
 static void
 swept(struct statement *statement, struct link *link, enum ending ending, const PGresult *result)
 {
-	struct batch *batch = (struct batch *)(void *)((char *)statement - offsetof(struct batch, sweep));
+	struct batch *batch = CONTAINER_OF(statement, struct batch, sweep);
 	struct sweep *sweep = &batch->store->sweep;
 	char why[WHY_MAX];
 	int32_t count = 0;
@@ -67,7 +65,7 @@ idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch)
 static void
 is_due(struct idem_timer *timer)
 {
-	struct sweep *sweep = (struct sweep *)(void *)((char *)timer - offsetof(struct sweep, timer));
+	struct sweep *sweep = CONTAINER_OF(timer, struct sweep, timer);
 	struct postgres_store *store = sweep->store;
 
 	sweep->due = true;

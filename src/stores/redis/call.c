@@ -6,7 +6,6 @@
  * again after a lost answer needs it too, so it is not only for writes.
  */
 #include <inttypes.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -401,7 +400,7 @@ is_ours(const struct call *call, const redisReply *reply)
 static void
 replied(struct command *command, const redisReply *reply)
 {
-	struct call *call = (struct call *)(void *)((char *)command - offsetof(struct call, command));
+	struct call *call = CONTAINER_OF(command, struct call, command);
 	struct link *link = call->sent_on;
 
 	if (call->io == NULL) {
@@ -445,7 +444,7 @@ conclude_all(struct call *calls, bool replicated)
 static void
 awaited(struct command *command, const redisReply *reply)
 {
-	struct await *await = (struct await *)(void *)((char *)command - offsetof(struct await, command));
+	struct await *await = CONTAINER_OF(command, struct await, command);
 	struct redis_store *store = await->node->store;
 	struct hub *hub = &store->hub;
 	struct call *calls = await->calls;
@@ -600,11 +599,11 @@ write_words(const struct call *call, const struct link *link, struct words *word
 	if (call->scans)
 		words->fingerprint[0] = '*';
 	else if (io->want_payload)
-		idem_redis_hex(io->write.fingerprint.b, IDEM_FINGERPRINT_LEN, words->fingerprint);
+		idem_hex_write(io->write.fingerprint.b, IDEM_FINGERPRINT_LEN, words->fingerprint);
 	if (!idem_tag_is_zero(&io->expect))
-		idem_redis_hex(io->expect.b, IDEM_TAG_LEN, words->expect);
+		idem_hex_write(io->expect.b, IDEM_TAG_LEN, words->expect);
 	if (awaits_replicas(call))
-		idem_redis_hex(io->write.tag.b, IDEM_TAG_OWNER_LEN, words->owner);
+		idem_hex_write(io->write.tag.b, IDEM_TAG_OWNER_LEN, words->owner);
 	words->all[0] = text_of(call->by_text ? "EVAL" : "EVALSHA");
 	words->all[1] = text_of(call->by_text ? script->text : script->sha);
 	words->all[2] = text_of("1");
@@ -678,8 +677,7 @@ dispatch(struct call *call)
 static void
 look_again(struct idem_timer *timer)
 {
-	struct redis_store *store =
-		(struct redis_store *)(void *)((char *)timer - offsetof(struct redis_store, turn));
+	struct redis_store *store = CONTAINER_OF(timer, struct redis_store, turn);
 	size_t count = 0;
 	struct call *call;
 	int rc;

@@ -22,17 +22,6 @@
 
 static const char *const states[] = {"", "locked", "stored", "doubt "};
 
-static const char digits[] = "0123456789abcdef";
-
-void
-idem_redis_hex(const uint8_t *bytes, size_t len, char *text)
-{
-	for (size_t i = 0; i < len; i++) {
-		text[2 * i] = digits[bytes[i] >> 4];
-		text[2 * i + 1] = digits[bytes[i] & 15];
-	}
-}
-
 void
 idem_redis_decimal(uint64_t number, char text[DECIMAL_MAX + 1])
 {
@@ -51,9 +40,9 @@ idem_redis_cell_name(const char *prefix, const struct idem_id *id, char *name)
 	size_t len = strlen(prefix), half = IDEM_ID_LEN / 2;
 
 	memcpy(name, prefix, len);
-	idem_redis_hex(id->b, half, name + len);
+	idem_hex_write(id->b, half, name + len);
 	name[len + 2 * half] = ':';
-	idem_redis_hex(id->b + half, half, name + len + 2 * half + 1);
+	idem_hex_write(id->b + half, half, name + len + 2 * half + 1);
 	len += 4 * half + 1;
 	name[len] = '\0';
 	return len;
@@ -89,9 +78,9 @@ idem_redis_cell_write(const struct idem_cell *cell, char *head)
 
 	_Static_assert(sizeof blank == HEAD_LEN + 1, "all heads have one length");
 	memcpy(head, blank, sizeof blank);
-	idem_redis_hex(cell->tag.b, IDEM_TAG_LEN, head + TAG_AT);
+	idem_hex_write(cell->tag.b, IDEM_TAG_LEN, head + TAG_AT);
 	memcpy(head + STATE_AT, states[cell->state], STATE_LEN);
-	idem_redis_hex(cell->fingerprint.b, IDEM_FINGERPRINT_LEN, head + FINGERPRINT_AT);
+	idem_hex_write(cell->fingerprint.b, IDEM_FINGERPRINT_LEN, head + FINGERPRINT_AT);
 	put_number(head, ATTEMPT_AT, 10, cell->attempt);
 	put_number(head, LEASE_AT, 15, at_most(cell->lease_ms));
 	put_number(head, RETAIN_AT, 15, at_most(cell->retain_ms));
@@ -99,28 +88,14 @@ idem_redis_cell_write(const struct idem_cell *cell, char *head)
 
 /* ---- reading ---- */
 
-static bool
-read_hex(const char *text, size_t len, uint8_t *bytes)
-{
-	for (size_t i = 0; i < len; i++) {
-		const char *high = text[2 * i] != '\0' ? strchr(digits, text[2 * i]) : NULL;
-		const char *low = text[2 * i + 1] != '\0' ? strchr(digits, text[2 * i + 1]) : NULL;
-
-		if (high == NULL || low == NULL)
-			return false;
-		bytes[i] = (uint8_t)((high - digits) << 4 | (low - digits));
-	}
-	return true;
-}
-
 bool
 idem_redis_cell_id(const char *prefix, const char *name, size_t len, struct idem_id *ret_id)
 {
 	size_t before = strlen(prefix), half = IDEM_ID_LEN / 2;
 
 	return len == before + 4 * half + 1 && memcmp(name, prefix, before) == 0 &&
-	       name[before + 2 * half] == ':' && read_hex(name + before, half, ret_id->b) &&
-	       read_hex(name + before + 2 * half + 1, half, ret_id->b + half);
+	       name[before + 2 * half] == ':' && idem_hex_read(name + before, half, ret_id->b) &&
+	       idem_hex_read(name + before + 2 * half + 1, half, ret_id->b + half);
 }
 
 /* A name and a number of a fixed width. */
@@ -162,8 +137,9 @@ idem_redis_cell_read(const char *head, size_t len, int64_t ttl_ms, struct idem_c
 	if (len < HEAD_LEN || head[HEAD_LEN - 1] != '\n' || head[STATE_AT - 1] != ' ' ||
 	    head[FINGERPRINT_AT - 1] != ' ')
 		return IDEM_E_CORRUPT;
-	if (!read_hex(head + TAG_AT, IDEM_TAG_LEN, cell.tag.b) || !read_state(head + STATE_AT, &cell.state) ||
-	    !read_hex(head + FINGERPRINT_AT, IDEM_FINGERPRINT_LEN, cell.fingerprint.b) ||
+	if (!idem_hex_read(head + TAG_AT, IDEM_TAG_LEN, cell.tag.b) ||
+	    !read_state(head + STATE_AT, &cell.state) ||
+	    !idem_hex_read(head + FINGERPRINT_AT, IDEM_FINGERPRINT_LEN, cell.fingerprint.b) ||
 	    !read_number(head, " attempt=", ATTEMPT_AT, 10, &attempt) ||
 	    !read_number(head, " lease=", LEASE_AT, 15, &lease_ms) ||
 	    !read_number(head, " retain=", RETAIN_AT, 15, &retain_ms) || attempt == 0 || attempt > UINT32_MAX)

@@ -1,7 +1,6 @@
 /*
  * Redis Cluster: a map of slots, asked for when a connection is made and whenever it turns out to be wrong.
  */
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -160,8 +159,7 @@ read_map(struct cluster *cluster, const redisReply *reply, const struct address 
 static void
 answered(struct command *command, const redisReply *reply)
 {
-	struct cluster *cluster =
-		(struct cluster *)(void *)((char *)command - offsetof(struct cluster, command));
+	struct cluster *cluster = CONTAINER_OF(command, struct cluster, command);
 	struct redis_store *store = cluster->store;
 
 	cluster->asked = false;
@@ -203,7 +201,7 @@ static void
 ask(struct idem_timer *timer)
 {
 	static const struct idem_bytes words[] = {{"CLUSTER", 7}, {"SLOTS", 5}};
-	struct cluster *cluster = (struct cluster *)(void *)((char *)timer - offsetof(struct cluster, timer));
+	struct cluster *cluster = CONTAINER_OF(timer, struct cluster, timer);
 	struct redis_store *store = cluster->store;
 	struct link *link = whom_to_ask(cluster);
 

@@ -87,36 +87,6 @@ is_down(struct link *link, const char *why)
 	idem_redis_hints_move(hints);
 }
 
-static int
-digit_of(char c)
-{
-	static const char digits[] = "0123456789abcdef";
-	const char *found = c != '\0' ? strchr(digits, c) : NULL;
-
-	return found != NULL ? (int)(found - digits) : -1;
-}
-
-/* The id in a channel's name. */
-static bool
-read_name(const struct hints *hints, const char *name, size_t len, struct idem_id *ret)
-{
-	size_t prefix = strlen(hints->store->hub.uri.prefix), at = prefix;
-
-	if (len != prefix + 2 * IDEM_ID_LEN + 1)
-		return false;
-	for (size_t i = 0; i < IDEM_ID_LEN; i++, at += 2) {
-		int high, low;
-
-		at += i == IDEM_ID_LEN / 2; /* the colon */
-		high = digit_of(name[at]);
-		low = digit_of(name[at + 1]);
-		if (high < 0 || low < 0)
-			return false;
-		ret->b[i] = (uint8_t)(high << 4 | low);
-	}
-	return true;
-}
-
 /* They take effect in the order in which they were sent; this one may be of an ear that is no more. */
 static void
 acknowledged(struct hints *hints, struct ear *ear)
@@ -148,7 +118,7 @@ pushed(struct link *link, const redisReply *reply)
 	}
 	if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 3 ||
 	    reply->element[0]->type != REDIS_REPLY_STRING || reply->element[1]->type != REDIS_REPLY_STRING ||
-	    !read_name(hints, reply->element[1]->str, reply->element[1]->len, &id))
+	    !idem_redis_cell_id(link->hub->uri.prefix, reply->element[1]->str, reply->element[1]->len, &id))
 		return; /* an answer to PING */
 	ear = idem_ears_find(&hints->ears, &id);
 	if (strcmp(reply->element[0]->str, "subscribe") == 0)

@@ -26,6 +26,8 @@
 
 #include <idem/redis.h>
 
+#include "../../engine/container.h"
+#include "../../engine/hex.h"
 #include "../ears.h"
 #include "../offload.h"
 #include "../report.h"
@@ -302,7 +304,6 @@ bool idem_redis_take_mark(struct idem_cell *cell);
 /* printf() would take half of the time that a call spends in its gateway. */
 #define DECIMAL_MAX 20
 void idem_redis_decimal(uint64_t number, char text[DECIMAL_MAX + 1]);
-void idem_redis_hex(const uint8_t *bytes, size_t len, char *text);
 /* The key's name: its length.  name has NAME_MAX_LEN + 1 bytes. */
 size_t idem_redis_cell_name(const char *prefix, const struct idem_id *id, char *name);
 /* The cell of that name.  False: it is no cell's. */

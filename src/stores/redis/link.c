@@ -8,7 +8,6 @@
  */
 #include <errno.h>
 #include <netdb.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -439,7 +438,7 @@ is_up(struct link *link)
 static struct link *
 link_of(struct command *command, size_t number)
 {
-	return (struct link *)(void *)((char *)(command - number) - offsetof(struct link, greeting));
+	return CONTAINER_OF(command - number, struct link, greeting);
 }
 
 static void
@@ -671,7 +670,7 @@ attempt(struct link *link)
 static void
 is_ready(struct idem_fd *watch, unsigned readiness)
 {
-	struct link *link = (struct link *)(void *)((char *)watch - offsetof(struct link, watch));
+	struct link *link = CONTAINER_OF(watch, struct link, watch);
 
 	if (link->state == LINK_CONNECTING)
 		connected(link);
@@ -696,7 +695,7 @@ ping(struct link *link)
 static void
 time_is_over(struct idem_timer *timer)
 {
-	struct link *link = (struct link *)(void *)((char *)timer - offsetof(struct link, timer));
+	struct link *link = CONTAINER_OF(timer, struct link, timer);
 
 	switch (link->state) {
 	case LINK_IDLE:

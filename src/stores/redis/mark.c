@@ -39,7 +39,7 @@ idem_redis_mark(struct link *link, struct idem_bytes name, const struct idem_cel
 	if (command == NULL)
 		return;
 	command->replied = marked;
-	idem_redis_hex(cell->tag.b, IDEM_TAG_LEN, tag);
+	idem_hex_write(cell->tag.b, IDEM_TAG_LEN, tag);
 	if (idem_redis_link_send(link, command, sizeof words / sizeof *words, words) != IDEM_OK)
 		free(command);
 }

@@ -1,6 +1,4 @@
 /* How full the servers are: each says so when it greets, and is asked again now and then. */
-#include <stddef.h>
-
 #include "layout.h"
 
 #define ASK_MS 5000
@@ -21,7 +19,7 @@ idem_redis_room_told(struct redis_store *store, const struct node *node)
 static void
 told(struct command *command, const redisReply *reply)
 {
-	struct node *node = (struct node *)(void *)((char *)command - offsetof(struct node, ask_room));
+	struct node *node = CONTAINER_OF(command, struct node, ask_room);
 
 	node->asked_room = false;
 	node->room.known = false; /* it may refuse to say */
@@ -49,8 +47,7 @@ ask(struct node *node)
 static void
 ask_all(struct idem_timer *timer)
 {
-	struct redis_store *store =
-		(struct redis_store *)(void *)((char *)timer - offsetof(struct redis_store, ask_room));
+	struct redis_store *store = CONTAINER_OF(timer, struct redis_store, ask_room);
 
 	for (struct node *node = store->nodes; node != NULL; node = node->next)
 		ask(node);

@@ -7,7 +7,6 @@
  * it is known who has which slots.  Masters are scanned in the order of their first slots.
  */
 #include <inttypes.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -112,7 +111,7 @@ one_less(struct page *page)
 static void
 looked(struct idem_io *io)
 {
-	struct look *look = (struct look *)(void *)((char *)io - offsetof(struct look, io));
+	struct look *look = CONTAINER_OF(io, struct look, io);
 	struct page *page = look->page;
 
 	look->pending = false;
@@ -143,7 +142,7 @@ look_by_script(struct page *page, struct look *look)
 static void
 ranged(struct command *command, const redisReply *reply)
 {
-	struct look *look = (struct look *)(void *)((char *)command - offsetof(struct look, range));
+	struct look *look = CONTAINER_OF(command, struct look, range);
 
 	if (reply != NULL && reply->type == REDIS_REPLY_STRING && reply->len <= sizeof look->cell) {
 		memcpy(look->cell, reply->str, reply->len);
@@ -169,7 +168,7 @@ read_plainly(struct look *look, const redisReply *ttl, struct idem_cell *ret)
 static void
 timed(struct command *command, const redisReply *reply)
 {
-	struct look *look = (struct look *)(void *)((char *)command - offsetof(struct look, ttl));
+	struct look *look = CONTAINER_OF(command, struct look, ttl);
 	struct page *page = look->page;
 	struct idem_cell cell;
 
@@ -266,7 +265,7 @@ go_to_next_node(struct page *page)
 static void
 replied(struct command *command, const redisReply *reply)
 {
-	struct page *page = (struct page *)(void *)((char *)command - offsetof(struct page, command));
+	struct page *page = CONTAINER_OF(command, struct page, command);
 	int rc = IDEM_E_UNAVAILABLE;
 
 	page->owed--;
@@ -341,7 +340,7 @@ ask(struct page *page)
 static void
 ready(struct idem_io *io)
 {
-	struct look *look = (struct look *)(void *)((char *)io - offsetof(struct look, io));
+	struct look *look = CONTAINER_OF(io, struct look, io);
 	struct page *page = look->page;
 	int rc = io->status;
 

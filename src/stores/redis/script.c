@@ -94,7 +94,7 @@ hash(struct script *script, const char *text)
 	/* SHA-1 is how EVALSHA names scripts, and no secret. */
 	if (EVP_Digest(text, strlen(text), digest, &len, EVP_sha1(), NULL) != 1)
 		return IDEM_E_NOMEM;
-	idem_redis_hex(digest, SHA_LEN / 2, script->sha);
+	idem_hex_write(digest, SHA_LEN / 2, script->sha);
 	script->sha[SHA_LEN] = '\0';
 	return IDEM_OK;
 }

@@ -3,7 +3,6 @@
  * listened to.  When the master cannot be reached, or refuses, the next one is asked: a failover can be
  * missed, and a Sentinel that is cut off with the old master never hears of it.
  */
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -110,8 +109,7 @@ read_address(const redisReply *reply, struct address *ret)
 static void
 answered(struct command *command, const redisReply *reply)
 {
-	struct sentinel *sentinel =
-		(struct sentinel *)(void *)((char *)command - offsetof(struct sentinel, command));
+	struct sentinel *sentinel = CONTAINER_OF(command, struct sentinel, command);
 	struct hub *hub = &sentinel->store->hub;
 	struct address address;
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../../engine/ascii.h"
 #include "layout.h"
 
 #define DEFAULT_PORT 6379
@@ -48,15 +49,6 @@ wrong(const struct parse *parse, const char *what, const char *cure)
 
 /* ---- words ---- */
 
-static int
-digit_of(char c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	c |= 0x20;
-	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* In place.  False: no two digits after a "%", or a NUL. */
 static bool
 decode(char *text)
@@ -65,7 +57,8 @@ decode(char *text)
 
 	for (; *text != '\0'; text++) {
 		if (*text == '%') {
-			int high = digit_of(text[1]), low = high < 0 ? -1 : digit_of(text[2]);
+			int high = idem_hex_digit(idem_ascii_lower(text[1]));
+			int low = high < 0 ? -1 : idem_hex_digit(idem_ascii_lower(text[2]));
 
 			if (low < 0 || (high == 0 && low == 0))
 				return false;
