@@ -64,15 +64,17 @@ core_sources = files(
   'stores/wake.c',
 )
 
-# What stores of servers share with the others: it has no state.
+# Linked into the library and into each plugin: it has no global state.
 shared_sources = files(
-  'stores/ears.c',
   'stores/offload.c',
   'stores/report.c',
+  'stores/server/call.c',
+  'stores/server/connection.c',
+  'stores/server/keeper.c',
+  'stores/server/watch.c',
 )
 
 redis_sources = files(
-  'stores/redis/call.c',
   'stores/redis/cell.c',
   'stores/redis/cluster.c',
   'stores/redis/greeting.c',
@@ -80,27 +82,32 @@ redis_sources = files(
   'stores/redis/link.c',
   'stores/redis/mark.c',
   'stores/redis/node.c',
+  'stores/redis/replicas.c',
+  'stores/redis/reply.c',
   'stores/redis/resolve.c',
-  'stores/redis/route.c',
   'stores/redis/room.c',
+  'stores/redis/route.c',
   'stores/redis/scan.c',
   'stores/redis/script.c',
   'stores/redis/sentinel.c',
   'stores/redis/store.c',
   'stores/redis/stream.c',
+  'stores/redis/swap.c',
   'stores/redis/uri.c',
+  'stores/redis/wire.c',
 )
 
 postgres_sources = files(
   'stores/postgres/batch.c',
-  'stores/postgres/call.c',
   'stores/postgres/cell.c',
   'stores/postgres/columns.c',
   'stores/postgres/connect.c',
   'stores/postgres/hints.c',
   'stores/postgres/link.c',
   'stores/postgres/lookout.c',
+  'stores/postgres/pool.c',
   'stores/postgres/scan.c',
+  'stores/postgres/statement.c',
   'stores/postgres/store.c',
   'stores/postgres/sweep.c',
   'stores/postgres/transaction.c',

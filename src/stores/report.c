@@ -56,10 +56,3 @@ idem_recovered(struct reporter *reporter, unsigned trouble, const char *format, 
 	tell(reporter, format, arguments);
 	va_end(arguments);
 }
-
-void
-idem_report_connection(const struct reporter *reporter, int change, bool again)
-{
-	if (reporter->connected != NULL)
-		reporter->connected(reporter->report_data, change, again);
-}

@@ -16,8 +16,7 @@
 
 struct reporter {
 	struct idem_loop *loop;
-	void (*report)(void *report_data, const char *sentence);      /* NULL: nobody listens */
-	void (*connected)(void *report_data, int change, bool again); /* so too */
+	void (*report)(void *report_data, const char *sentence); /* NULL: nobody listens */
 	void *report_data;
 	struct {
 		bool reported, told; /* ever; and not yet taken back */
@@ -34,8 +33,5 @@ void idem_report(struct reporter *reporter, unsigned trouble, const char *format
 /* If it was reported. */
 void idem_recovered(struct reporter *reporter, unsigned trouble, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-
-/* A connection is there (change 1), or is no more (-1).  again: after one that broke. */
-void idem_report_connection(const struct reporter *reporter, int change, bool again);
 
 #endif

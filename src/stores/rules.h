@@ -39,4 +39,11 @@ idem_rule_is_news(const struct idem_cell *write, const struct idem_tag *expect)
 	       (write->state != IDEM_LOCKED || !idem_tag_same_owner(&write->tag, expect));
 }
 
+/* A server must not carry out a claim after its deadline: that would lock the key for nobody. */
+static inline bool
+idem_rule_is_claim(const struct idem_io *io)
+{
+	return io->write.state == IDEM_LOCKED && !idem_tag_same_owner(&io->write.tag, &io->expect);
+}
+
 #endif

@@ -15,6 +15,8 @@
 
 enum { OUTCOME_REFUSED, OUTCOME_APPLIED, OUTCOME_TOO_LATE };
 
+static statement_ended swapped;
+
 /* ---- out ---- */
 
 static const struct {
@@ -41,13 +43,6 @@ at_most(uint64_t ms)
 	return (int64_t)(ms < MS_MAX ? ms : MS_MAX);
 }
 
-/* A claim that comes when its owner has given up would lock the key for nobody. */
-static bool
-has_an_end(const struct idem_io *io)
-{
-	return io->write.state == IDEM_LOCKED && !idem_tag_same_owner(&io->write.tag, &io->expect);
-}
-
 static void
 put_call(struct batch *batch, const struct call *call)
 {
@@ -70,9 +65,8 @@ put_call(struct batch *batch, const struct call *call)
 	idem_postgres_column_put(&columns[COLUMN_PAYLOAD], io->write.payload.data,
 	                         io->write.state != IDEM_ABSENT ? io->write.payload.len : 0);
 	idem_postgres_column_put_bool(&columns[COLUMN_WANT], io->want_payload);
-	idem_postgres_column_put_bool(&columns[COLUMN_WAIT],
-	                              idem_postgres_hints_wanted(&batch->store->hints, &io->id));
-	if (batch->link.clock_known && has_an_end(io))
+	idem_postgres_column_put_bool(&columns[COLUMN_WAIT], idem_keeper_ear(call->keeper, &io->id) != NULL);
+	if (batch->link.clock_known && idem_rule_is_claim(io))
 		idem_postgres_column_put_int8(&columns[COLUMN_NOT_AFTER],
 		                              (int64_t)call->until_ms * 1000 + batch->link.clock_us);
 	else
@@ -83,18 +77,20 @@ put_call(struct batch *batch, const struct call *call)
 static void
 gather(struct batch *batch)
 {
-	struct postgres_store *store = batch->store;
+	struct keeper *keeper = &batch->store->hub.keeper;
+	const struct call *next;
 
 	for (size_t i = 0; i < COLUMNS; i++)
 		idem_postgres_column_begin(&batch->columns[i], types[i].element);
 	batch->count = 0;
-	while (batch->count < BATCH_MAX && store->waiting != NULL) {
-		bool alone = store->waiting->alone;
-		size_t len = store->waiting->io->write.payload.len;
+	while (batch->count < BATCH_MAX && (next = TAILQ_FIRST(&keeper->waiting)) != NULL &&
+	       next->scan == NULL) {
+		bool alone = ((const struct swap *)next)->alone;
+		size_t len = next->io->write.payload.len;
 
 		if (batch->count > 0 && (alone || batch->columns[COLUMN_PAYLOAD].len + len > BATCH_BYTES))
 			break;
-		batch->calls[batch->count] = idem_postgres_call_take(store);
+		batch->calls[batch->count] = idem_keeper_take(keeper);
 		put_call(batch, batch->calls[batch->count++]);
 		if (alone)
 			break;
@@ -127,24 +123,17 @@ send(struct batch *batch)
 {
 	static const char text[] =
 		"SELECT * FROM %s.swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
-	Oid oids[COLUMNS + 1];
-	const char *values[COLUMNS + 1];
-	int lengths[COLUMNS + 1];
+	struct parameter parameters[COLUMNS + 1];
 	unsigned char patience[4];
-	const struct parameters parameters = {COLUMNS + 1, oids, values, lengths};
 
 	if (!is_whole(batch))
 		return IDEM_E_NOMEM;
-	for (size_t i = 0; i < COLUMNS; i++) {
-		oids[i] = types[i].array;
-		values[i] = (const char *)batch->columns[i].data;
-		lengths[i] = (int)batch->columns[i].len;
-	}
-	idem_postgres_put_int4(patience, (uint32_t)batch->store->hub.timeout_ms);
-	oids[COLUMNS] = OID_INT4;
-	values[COLUMNS] = (const char *)patience;
-	lengths[COLUMNS] = sizeof patience;
-	return idem_postgres_link_send(&batch->link, &batch->swap, text, &parameters);
+	for (size_t i = 0; i < COLUMNS; i++)
+		parameters[i] =
+			(struct parameter){types[i].array, batch->columns[i].data, batch->columns[i].len};
+	idem_postgres_put_int4(patience, (uint32_t)batch->store->hub.keeper.options.timeout_ms);
+	parameters[COLUMNS] = (struct parameter){OID_INT4, patience, sizeof patience};
+	return idem_postgres_send(&batch->link, swapped, text, COLUMNS + 1, parameters);
 }
 
 /* All of it with one status. */
@@ -156,7 +145,7 @@ finish_all(struct batch *batch, int status)
 	batch->count =
 		0; /* a callback may begin something new, but not on this link, which is not idle yet */
 	for (size_t i = 0; i < count; i++)
-		idem_postgres_call_finish(batch->calls[i], status);
+		idem_keeper_finish(batch->calls[i], status);
 }
 
 static void
@@ -171,8 +160,6 @@ idem_postgres_batch_go(struct batch *batch)
 {
 	int rc;
 
-	if (!idem_postgres_link_is_free(&batch->link) || batch->store->waiting == NULL)
-		return;
 	gather(batch);
 	rc = send(batch);
 	free_memory(batch);
@@ -183,27 +170,6 @@ idem_postgres_batch_go(struct batch *batch)
 /* ---- back ---- */
 
 static int
-take_payload(struct call *call, const PGresult *result, int row)
-{
-	struct idem_io *io = call->io;
-	size_t len;
-
-	if (!idem_rule_may_see_payload(&io->seen.fingerprint, &io->write.fingerprint, io->want_payload))
-		return IDEM_OK;
-	if (PQgetisnull(result, row, FIELD_PAYLOAD) != 0)
-		return IDEM_E_CORRUPT;
-	len = (size_t)PQgetlength(result, row, FIELD_PAYLOAD);
-	if (len == 0)
-		return IDEM_OK;
-	call->payload = malloc(len);
-	if (call->payload == NULL)
-		return IDEM_E_NOMEM;
-	memcpy(call->payload, PQgetvalue(result, row, FIELD_PAYLOAD), len);
-	io->seen.payload = (struct idem_bytes){call->payload, len};
-	return IDEM_OK;
-}
-
-static int
 take_cell(struct call *call, const PGresult *result, int row)
 {
 	int rc;
@@ -211,22 +177,28 @@ take_cell(struct call *call, const PGresult *result, int row)
 	if (PQgetisnull(result, row, FIELD_TAG) != 0)
 		return IDEM_OK; /* there is none */
 	rc = idem_postgres_get_cell(result, row, &call->io->seen);
-	return rc == IDEM_OK ? take_payload(call, result, row) : rc;
+	if (rc != IDEM_OK)
+		return rc;
+	if (PQgetisnull(result, row, FIELD_PAYLOAD) != 0)
+		return idem_keeper_keep_payload(call, NULL, 0);
+	return idem_keeper_keep_payload(call, PQgetvalue(result, row, FIELD_PAYLOAD),
+	                                (size_t)PQgetlength(result, row, FIELD_PAYLOAD));
 }
 
 static void
 refused(struct call *call, const PGresult *result, int row)
 {
+	struct postgres_store *store = (struct postgres_store *)call->keeper;
 	struct idem_io *io = call->io;
 	int rc = take_cell(call, result, row);
 
 	if (rc == IDEM_E_CORRUPT)
-		idem_report(&call->store->hub.reporter, TROUBLE_CELL,
+		idem_report(&store->hub.keeper.reporter, TROUBLE_CELL,
 		            "a row of \"%s\".cells makes no sense: somebody else has written it",
-		            call->store->hub.uri.schema);
+		            store->hub.uri.schema);
 	if (rc == IDEM_OK && io->seen.state == IDEM_LOCKED)
-		idem_postgres_hints_promise(&call->store->hints, &io->id, &io->seen.tag);
-	idem_postgres_call_finish(call, rc);
+		idem_postgres_hints_promise(&store->hints, &io->id, &io->seen.tag);
+	idem_keeper_finish(call, rc);
 }
 
 /* The server's clock is known anew: if it was set, there is time left. */
@@ -234,9 +206,9 @@ static void
 too_late(struct call *call, uint64_t now_ms)
 {
 	if (call->until_ms > now_ms && call->again++ < 2)
-		idem_postgres_call_again(call);
+		idem_keeper_queue_first(call);
 	else
-		idem_postgres_call_finish(call, IDEM_E_UNAVAILABLE);
+		idem_keeper_finish(call, IDEM_E_UNAVAILABLE);
 }
 
 static void
@@ -246,7 +218,7 @@ settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 	int32_t outcome;
 
 	if (call->io == NULL) {
-		idem_postgres_call_finish(call, IDEM_OK); /* nobody waits any more */
+		idem_keeper_finish(call, IDEM_OK); /* nobody waits any more */
 		return;
 	}
 	if (!idem_postgres_get_int4(result, row, FIELD_OUTCOME, &outcome))
@@ -254,18 +226,18 @@ settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 	switch (outcome) {
 	case OUTCOME_APPLIED:
 		call->io->applied = true;
-		idem_recovered(&hub->reporter, TROUBLE_FULL, "%s: new keys are taken again",
-		               batch->link.server);
-		idem_postgres_call_finish(call, IDEM_OK);
+		idem_recovered(&hub->keeper.reporter, TROUBLE_FULL, "%s: new keys are taken again",
+		               batch->link.base.server);
+		idem_keeper_finish(call, IDEM_OK);
 		break;
 	case OUTCOME_REFUSED:
 		refused(call, result, row);
 		break;
 	case OUTCOME_TOO_LATE:
-		too_late(call, hub->loop->ops->now_ms(hub->loop));
+		too_late(call, idem_keeper_now_ms(&hub->keeper));
 		break;
 	default:
-		idem_postgres_call_finish(call, IDEM_E_INDOUBT);
+		idem_keeper_finish(call, IDEM_E_INDOUBT);
 		break;
 	}
 }
@@ -298,7 +270,7 @@ answered(struct batch *batch, const PGresult *result)
 
 	if (!find_rows(batch, result, rows)) {
 		finish_all(batch, IDEM_E_INDOUBT);
-		idem_postgres_link_break(&batch->link, "its answer makes no sense");
+		idem_postgres_fail(&batch->link, "its answer makes no sense");
 		return;
 	}
 	if (idem_postgres_get_int8(result, (int)count - 1, FIELD_AT, &at_us))
@@ -319,10 +291,10 @@ again(struct batch *batch, bool alone, int otherwise)
 		struct call *call = batch->calls[i];
 
 		if (call->io == NULL || call->again++ >= AGAIN_MAX) {
-			idem_postgres_call_finish(call, otherwise);
+			idem_keeper_finish(call, otherwise);
 		} else {
-			call->alone = call->alone || alone;
-			idem_postgres_call_again(call);
+			((struct swap *)call)->alone |= alone;
+			idem_keeper_queue_first(call);
 		}
 	}
 }
@@ -333,7 +305,7 @@ is_error(const PGresult *result, const char *sqlstate)
 	return strcmp(PQresultErrorField(result, PG_DIAG_SQLSTATE), sqlstate) == 0;
 }
 
-static enum trouble
+static unsigned
 trouble_of(const PGresult *result)
 {
 	if (is_error(result, "53100"))
@@ -350,7 +322,7 @@ failed(struct batch *batch, const PGresult *result)
 {
 	struct hub *hub = &batch->store->hub;
 	char why[WHY_MAX];
-	enum trouble trouble;
+	unsigned trouble;
 
 	/* It met another transaction (40001, 40P01), or waited for one for too long (55P03, ID001). */
 	if (is_error(result, "40001") || is_error(result, "40P01") || is_error(result, "ID001") ||
@@ -360,22 +332,21 @@ failed(struct batch *batch, const PGresult *result)
 	}
 	trouble = trouble_of(result);
 	idem_postgres_explain(hub, result, why, sizeof why);
-	idem_report(&hub->reporter, trouble, "%s: %s", batch->link.server, why);
+	idem_report(&hub->keeper.reporter, trouble, "%s: %s", batch->link.base.server, why);
 	/* One of them may be the cause: the others must not suffer from it. */
 	if (trouble == TROUBLE_STATEMENT && batch->count > 1)
 		again(batch, true, IDEM_E_UNAVAILABLE);
 	else
 		finish_all(batch, trouble == TROUBLE_FULL ? IDEM_E_FULL : IDEM_E_UNAVAILABLE);
 	if (is_error(result, "25006"))
-		idem_postgres_link_break(&batch->link, why);
+		idem_postgres_fail(&batch->link, why);
 }
 
 static void
-swapped(struct statement *statement, struct link *link, enum ending ending, const PGresult *result)
+swapped(struct link *link, enum ending ending, const PGresult *result)
 {
-	struct batch *batch = CONTAINER_OF(statement, struct batch, swap);
+	struct batch *batch = link->base.user_data;
 
-	(void)link;
 	switch (ending) {
 	case ENDED_DONE:
 		answered(batch, result);
@@ -387,58 +358,4 @@ swapped(struct statement *statement, struct link *link, enum ending ending, cons
 		finish_all(batch, IDEM_E_INDOUBT);
 		break;
 	}
-}
-
-/* ---- the link ---- */
-
-static void
-is_up(struct link *link)
-{
-	struct batch *batch = link->user_data;
-	struct postgres_store *store = batch->store;
-
-	idem_postgres_lookout_update(store, link->unheard);
-	idem_recovered(&link->hub->reporter, TROUBLE_SERVER, "%s: the store works again", link->server);
-	idem_postgres_calls_go_on(store);
-}
-
-static void
-is_down(struct link *link, const char *why)
-{
-	struct batch *batch = link->user_data;
-
-	if (link->tried)
-		idem_report(&link->hub->reporter, TROUBLE_SERVER, "cannot use the server: %s", why);
-	idem_postgres_calls_go_on(batch->store);
-}
-
-static void
-is_idle(struct link *link)
-{
-	struct batch *batch = link->user_data;
-
-	/* These are seldom due, and must not wait until there is nothing else to do. */
-	idem_postgres_hints_go(&batch->store->hints, batch);
-	if (idem_postgres_link_is_free(link))
-		idem_postgres_sweep_go(&batch->store->sweep, batch);
-	idem_postgres_scans_go(batch->store, batch);
-	idem_postgres_batch_go(batch);
-}
-
-static const struct link_user batch_user = {.up = is_up, .down = is_down, .idle = is_idle};
-
-void
-idem_postgres_batch_init(struct batch *batch, struct postgres_store *store)
-{
-	batch->store = store;
-	batch->swap.ended = swapped;
-	idem_postgres_link_init(&batch->link, &store->hub, &batch_user, batch);
-}
-
-void
-idem_postgres_batch_close(struct batch *batch)
-{
-	idem_postgres_link_close(&batch->link);
-	for (size_t i = 0; i < COLUMNS; i++)
-		idem_postgres_column_end(&batch->columns[i], false);
 }

@@ -604,11 +604,11 @@ idem_postgres_connect(struct attempt **ret, struct hub *hub, PGconn *before,
 		return rc;
 	}
 	attempt->conninfo_len = strlen(attempt->conninfo);
-	attempt->timeout_ms = hub->timeout_ms;
+	attempt->timeout_ms = hub->keeper.options.timeout_ms;
 	attempt->before = before;
 	attempt->then = then;
 	attempt->data = data;
-	rc = idem_offload_start(&attempt->offload, hub->loop, &connect_ops, attempt);
+	rc = idem_offload_start(&attempt->offload, hub->keeper.options.loop, &connect_ops, attempt);
 	if (rc == IDEM_OK) {
 		*ret = attempt;
 		return IDEM_OK;

@@ -13,24 +13,24 @@
 #include "layout.h"
 
 #define LOOK_MS 250
-/* A listener says something so often, that it knows whether it is still connected. */
-#define PING_MS 5000
 #define LOOKED_MAX 1024
 
 /* ---- ears ---- */
 
 static void
-hint(struct hints *hints, struct ear *ear)
+hint(struct hints *hints, struct lock_ear *ear)
 {
 	ear->tag = (struct idem_tag){{0}};
-	idem_ears_hint(&hints->ears, ear);
+	idem_keeper_hint(&hints->store->hub.keeper, &ear->base);
 }
 
 /* As many of a bucket as there is room for.  False: there was none for one of them. */
 static bool
 collect_from(struct hints *hints, size_t bucket)
 {
-	for (struct ear *ear = hints->ears.buckets[bucket]; ear != NULL; ear = ear->next) {
+	for (struct ear *each = hints->store->hub.keeper.ears[bucket]; each != NULL; each = each->next) {
+		struct lock_ear *ear = (struct lock_ear *)each;
+
 		if (idem_tag_is_zero(&ear->tag))
 			continue;
 		if (hints->looked_count == LOOKED_MAX)
@@ -51,7 +51,7 @@ collect(struct hints *hints)
 
 	hints->looked_count = 0;
 	if (hints->looked_at == NULL)
-		hints->looked_at = calloc(LOOKED_MAX, sizeof(struct ear *));
+		hints->looked_at = calloc(LOOKED_MAX, sizeof(struct lock_ear *));
 	if (hints->looked_at == NULL)
 		return 0;
 	while (buckets < EAR_BUCKETS && collect_from(hints, (hints->look_from + buckets) % EAR_BUCKETS))
@@ -60,31 +60,20 @@ collect(struct hints *hints)
 	return hints->looked_count;
 }
 
-static void
-forget(struct hints *hints, const struct ear *ear)
-{
-	for (size_t i = 0; i < hints->looked_count; i++)
-		if (hints->looked_at[i] == ear)
-			hints->looked_at[i] = NULL;
-}
-
 /* ---- time ---- */
 
 static void
 start_timer(struct hints *hints)
 {
-	struct idem_loop *loop = hints->store->hub.loop;
-
-	if (!hints->timer.armed && (hints->ears.count > 0 || hints->listening))
-		loop->ops->timer_start(loop, &hints->timer, hints->listening ? PING_MS : LOOK_MS);
+	if (!hints->timer.armed && (hints->store->hub.keeper.ear_count > 0 || hints->listening))
+		idem_keeper_arm(&hints->store->hub.keeper, &hints->timer,
+		                hints->listening ? PING_MS : LOOK_MS);
 }
 
 static void
 restart_timer(struct hints *hints)
 {
-	struct idem_loop *loop = hints->store->hub.loop;
-
-	loop->ops->timer_stop(loop, &hints->timer);
+	idem_keeper_disarm(&hints->store->hub.keeper, &hints->timer);
 	start_timer(hints);
 }
 
@@ -98,7 +87,7 @@ keep_locked(struct hints *hints, const PGresult *result)
 	int32_t number;
 
 	for (int row = 0; row < PQntuples(result); row++) {
-		struct ear *ear;
+		struct lock_ear *ear;
 
 		if (!idem_postgres_get_int4(result, row, 0, &number) || number < 1 ||
 		    (size_t)number > hints->looked_count ||
@@ -120,11 +109,10 @@ hint_collected(struct hints *hints)
 }
 
 static void
-looked(struct statement *statement, struct link *link, enum ending ending, const PGresult *result)
+looked(struct link *link, enum ending ending, const PGresult *result)
 {
-	struct hints *hints = &((struct batch *)link->user_data)->store->hints;
+	struct hints *hints = &((struct batch *)link->base.user_data)->store->hints;
 
-	(void)statement;
 	hints->looking = false;
 	if (ending == ENDED_DONE) {
 		keep_locked(hints, result);
@@ -137,10 +125,7 @@ void
 idem_postgres_hints_go(struct hints *hints, struct batch *batch)
 {
 	struct column columns[2] = {{0}};
-	const Oid types[2] = {OID_BYTEA_ARRAY, OID_BYTEA_ARRAY};
-	const char *values[2];
-	int lengths[2];
-	const struct parameters parameters = {2, types, values, lengths};
+	struct parameter parameters[2];
 
 	if (!hints->due || hints->looking)
 		return;
@@ -150,20 +135,16 @@ idem_postgres_hints_go(struct hints *hints, struct batch *batch)
 	for (size_t i = 0; i < 2; i++)
 		idem_postgres_column_begin(&columns[i], OID_BYTEA);
 	for (size_t i = 0; i < hints->looked_count; i++) {
-		const struct ear *ear = hints->looked_at[i];
+		const struct lock_ear *ear = hints->looked_at[i];
 
-		idem_postgres_column_put(&columns[0], ear->id.b, IDEM_ID_LEN / 2);
-		idem_postgres_column_put(&columns[1], ear->id.b + IDEM_ID_LEN / 2, IDEM_ID_LEN / 2);
+		idem_postgres_column_put(&columns[0], ear->base.id.b, IDEM_ID_LEN / 2);
+		idem_postgres_column_put(&columns[1], ear->base.id.b + IDEM_ID_LEN / 2, IDEM_ID_LEN / 2);
 	}
-	for (size_t i = 0; i < 2; i++) {
-		values[i] = (const char *)columns[i].data;
-		lengths[i] = (int)columns[i].len;
-	}
-	hints->look.ended = looked;
+	for (size_t i = 0; i < 2; i++)
+		parameters[i] = (struct parameter){OID_BYTEA_ARRAY, columns[i].data, columns[i].len};
 	if (!columns[0].failed && !columns[1].failed)
-		hints->looking =
-			idem_postgres_link_send(&batch->link, &hints->look, "SELECT * FROM %s.peek($1,$2)",
-		                                &parameters) == IDEM_OK;
+		hints->looking = idem_postgres_send(&batch->link, looked, "SELECT * FROM %s.peek($1,$2)", 2,
+		                                    parameters) == IDEM_OK;
 	for (size_t i = 0; i < 2; i++)
 		idem_postgres_column_end(&columns[i], false);
 }
@@ -182,90 +163,88 @@ look_once(struct hints *hints)
 /* ---- listening ---- */
 
 static void
-listens(struct statement *statement, struct link *link, enum ending ending, const PGresult *result)
+listens(struct link *link, enum ending ending, const PGresult *result)
 {
-	struct hints *hints = link->user_data;
+	struct hints *hints = link->base.user_data;
 	char why[WHY_MAX];
 
-	(void)statement;
 	if (ending == ENDED_REFUSED) {
 		idem_postgres_explain(link->hub, result, why, sizeof why);
-		idem_postgres_link_break(link, why);
+		idem_postgres_fail(link, why);
 	} else if (ending == ENDED_LOST) {
-		idem_postgres_link_break(link, "there is no answer to LISTEN");
+		idem_postgres_fail(link, "there is no answer to LISTEN");
 	}
 	if (ending != ENDED_DONE)
 		return;
 	hints->listening = true;
-	idem_recovered(&link->hub->reporter, TROUBLE_HINTS,
-	               "%s: duplicates that wait are woken at once again", link->server);
+	idem_recovered(&link->hub->keeper.reporter, TROUBLE_HINTS,
+	               "%s: duplicates that wait are woken at once again", link->base.server);
 	restart_timer(hints);
 	look_once(hints); /* what was told before was told to nobody */
 }
 
 static void
-pinged(struct statement *statement, struct link *link, enum ending ending, const PGresult *result)
+pinged(struct link *link, enum ending ending, const PGresult *result)
 {
-	(void)statement;
 	(void)link;
 	(void)ending;
 	(void)result; /* that it came is enough */
 }
 
 static void
-is_up(struct link *link)
+is_up(struct connection *connection)
 {
-	struct hints *hints = link->user_data;
+	struct link *link = (struct link *)connection;
+	struct hints *hints = connection->user_data;
 
 	if (link->pooled) {
 		hints->pooled = true;
-		idem_report(&link->hub->reporter, TROUBLE_HINTS,
+		idem_report(&connection->keeper->reporter, TROUBLE_HINTS,
 		            "%s: a pooler stands between, and nobody can LISTEN: duplicates that wait are "
 		            "woken %d ms later; connect to the server itself if that matters",
-		            link->server, LOOK_MS);
-		idem_postgres_link_close(link);
+		            connection->server, LOOK_MS);
+		idem_connection_close(connection);
 		return;
 	}
-	hints->statement.ended = listens;
 	/* One that is not sent breaks the link. */
-	(void)(idem_postgres_link_send(link, &hints->statement, "LISTEN %s", NULL) == IDEM_OK);
+	(void)(idem_postgres_send(link, listens, "LISTEN %s", 0, NULL) == IDEM_OK);
 }
 
 static void
-is_down(struct link *link, const char *why)
+is_down(struct connection *connection)
 {
-	struct hints *hints = link->user_data;
+	struct hints *hints = connection->user_data;
 
 	hints->listening = false;
 	restart_timer(hints);
-	if (link->tried)
-		idem_report(&link->hub->reporter, TROUBLE_HINTS,
-		            "nobody can LISTEN, and duplicates that wait are woken later: %s", why);
 }
 
 static void
 notified(struct link *link, const PGnotify *notice)
 {
-	struct hints *hints = link->user_data;
+	struct hints *hints = link->base.user_data;
 	struct idem_id id;
-	struct ear *ear;
+	struct lock_ear *ear;
 
 	if (strlen(notice->extra) != 2 * sizeof id.b || !idem_hex_read(notice->extra, sizeof id.b, id.b))
 		return; /* somebody else's */
-	ear = idem_ears_find(&hints->ears, &id);
+	ear = (struct lock_ear *)idem_keeper_ear(&hints->store->hub.keeper, &id);
 	if (ear != NULL)
 		hint(hints, ear);
 }
 
-static const struct link_user hints_user = {.up = is_up, .down = is_down, .notified = notified};
+static const struct connection_user hints_user = {
+	.trouble = TROUBLE_HINTS,
+	.outage = "nobody can LISTEN, and duplicates that wait are woken later:",
+	.up = is_up,
+	.down = is_down};
 
 static void
 ping(struct hints *hints)
 {
 	if (!idem_postgres_link_is_free(&hints->link))
 		return;
-	hints->statement.ended = pinged;
-	(void)(idem_postgres_link_send(&hints->link, &hints->statement, "SELECT 1", NULL) == IDEM_OK);
+	(void)(idem_postgres_send(&hints->link, pinged, "SELECT 1", 0, NULL) == IDEM_OK);
 }
 
 static void
@@ -286,56 +265,45 @@ idem_postgres_hints_init(struct hints *hints, struct postgres_store *store)
 {
 	hints->store = store;
 	hints->timer.fire = time_has_come;
-	hints->timer.background = true;
 	idem_postgres_link_init(&hints->link, &store->hub, &hints_user, hints);
+	hints->link.notified = notified;
 }
 
 void
 idem_postgres_hints_close(struct hints *hints)
 {
-	struct idem_loop *loop = hints->store->hub.loop;
-
-	loop->ops->timer_stop(loop, &hints->timer);
-	idem_postgres_link_close(&hints->link);
-	idem_ears_free(&hints->ears);
+	idem_keeper_disarm(&hints->store->hub.keeper, &hints->timer);
+	idem_connection_close(&hints->link.base);
 	free(hints->looked_at);
-}
-
-bool
-idem_postgres_hints_wanted(struct hints *hints, const struct idem_id *id)
-{
-	return idem_ears_find(&hints->ears, id) != NULL;
 }
 
 void
 idem_postgres_hints_promise(struct hints *hints, const struct idem_id *id, const struct idem_tag *tag)
 {
-	struct ear *ear = idem_ears_find(&hints->ears, id);
+	struct lock_ear *ear = (struct lock_ear *)idem_keeper_ear(&hints->store->hub.keeper, id);
 
 	if (ear != NULL)
 		ear->tag = *tag;
 }
 
-int
-idem_postgres_hints_watch(struct hints *hints, struct idem_watch *watch)
+void
+idem_postgres_watched(struct keeper *keeper, struct ear *ear, bool is_first)
 {
-	bool is_first;
-	int rc = idem_ears_add(&hints->ears, watch, &is_first);
+	struct hints *hints = &((struct postgres_store *)keeper)->hints;
 
-	if (rc != IDEM_OK)
-		return rc;
-	if (hints->link.state == LINK_CLOSED && !hints->pooled)
-		idem_postgres_link_open(&hints->link);
+	(void)ear;
+	(void)is_first; /* all cells share one channel */
+	if (hints->link.base.state == CONNECTION_CLOSED && !hints->pooled)
+		idem_connection_open(&hints->link.base);
 	start_timer(hints);
-	return IDEM_OK;
 }
 
 void
-idem_postgres_hints_unwatch(struct hints *hints, struct idem_watch *watch)
+idem_postgres_unwatched(struct keeper *keeper, struct ear *ear)
 {
-	struct ear *ear = idem_ears_remove(&hints->ears, watch);
+	struct hints *hints = &((struct postgres_store *)keeper)->hints;
 
-	if (ear != NULL)
-		forget(hints, ear);
-	free(ear);
+	for (size_t i = 0; i < hints->looked_count; i++)
+		if (hints->looked_at[i] == (struct lock_ear *)ear)
+			hints->looked_at[i] = NULL;
 }

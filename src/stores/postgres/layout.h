@@ -1,16 +1,18 @@
 /*
- * The PostgreSQL store from the inside.
+ * The PostgreSQL store from the inside: its protocol for the keeper (../server/keeper.h).
  *
  *   uri      what the URI says
  *   connect  a connection being made, on a thread of its own
- *   link     one connection: made, greeted, kept, made again; one statement at a time
+ *   statement  sends one, and tells how it ended
+ *   link     makes a connection, and checks its server
  *   columns  arrays, as parameters of a statement
  *   cell     a cell, as a row has it
- *   call     one compare-and-swap, until it is answered
- *   batch    many of them in one statement
+ *   batch    many compare-and-swaps in one statement
  *   sweep    cells whose time is over
  *   hints    watches, by LISTEN or by looking
  *   scan     all cells, for those who look after a store
+ *   lookout  looks for a newer primary
+ *   pool     gives work to the connections
  *   transaction  a response recorded in a service's own transaction
  *   why      what libpq's and a server's errors mean
  *   store    all of it
@@ -22,37 +24,26 @@
 
 #include <idem/postgres.h>
 
-#include "../../engine/container.h"
-#include "../ears.h"
 #include "../offload.h"
-#include "../report.h"
+#include "../server/keeper.h"
 
-#define CONNECTIONS_MAX 16
 /* PostgreSQL's own limit to a name. */
 #define SCHEMA_MAX 63
 #define SCHEMA_VERSION 2
 
-/* Between two attempts to connect: what comes back is found within a second. */
-#define RETRY_MS 250
-
 /* ---- trouble ---- */
 
-enum trouble {
-	TROUBLE_SERVER, /* it cannot be reached, or refuses */
-	TROUBLE_SCHEMA,
-	TROUBLE_RIGHTS,
+enum {
+	TROUBLE_SCHEMA = TROUBLE_OWN,
 	TROUBLE_DURABILITY,
 	TROUBLE_ISOLATION,
 	TROUBLE_WARNING,
-	TROUBLE_FULL,
-	TROUBLE_CELL,
 	TROUBLE_STATEMENT,
-	TROUBLE_HINTS,
 	TROUBLE_OVERTAKEN,
 	TROUBLES
 };
 
-_Static_assert(TROUBLES <= TROUBLES_MAX, "a reporter has room for all kinds");
+_Static_assert(TROUBLES <= TROUBLES_MAX, "the keeper has room for all kinds");
 
 /* ---- why ---- */
 
@@ -123,96 +114,59 @@ enum ending {
 	ENDED_LOST,    /* nobody knows */
 };
 
-/* A statement that was sent.  Whoever sends it embeds it, and keeps it until ended() was called. */
-struct statement {
-	/* Once.  The result is the link's; NULL if there is none. */
-	void (*ended)(struct statement *statement, struct link *link, enum ending ending,
-	              const PGresult *result);
-};
-
-/* What somebody wants of a link.  All are called from the loop. */
-struct link_user {
-	/* The connection is there, or is there again. */
-	void (*up)(struct link *link);
-	/* An attempt failed, or takes long, or a connection broke; its statement has ended.  The next attempt
-	 * follows.  why names the server. */
-	void (*down)(struct link *link, const char *why);
-	/* It is up and has nothing to do.  May be NULL. */
-	void (*idle)(struct link *link);
-	/* May be NULL. */
-	void (*notified)(struct link *link, const PGnotify *notice);
-};
-
-enum link_state {
-	LINK_CLOSED,
-	LINK_WAITING,    /* for the next attempt */
-	LINK_CONNECTING, /* on a thread */
-	LINK_GREETING,
-	LINK_UP,
-};
+/* Called once for each statement that was sent.  The result is the link's; NULL if there is none. */
+typedef void statement_ended(struct link *link, enum ending ending, const PGresult *result);
 
 struct link {
+	struct connection base;
 	struct hub *hub;
-	const struct link_user *user;
-	void *user_data;
-	enum link_state state;
-	struct idem_timer timer; /* the end of the statement, or of the wait */
-	struct idem_fd watch;
-	unsigned readiness;
+	void (*idle)(struct link *link); /* optional: it is up, and has no statement */
+	void (*notified)(struct link *link, const PGnotify *notice); /* optional */
 	struct attempt *attempt;
 	PGconn *conn;
-	struct lineage lineage; /* of the server */
-	bool unheard;           /* as struct reached said */
-	struct statement greeting;
-	struct statement *current; /* NULL: it has nothing to do */
-	PGresult *result;          /* of it, so far */
-	bool warned;               /* of it */
-	bool pooled;               /* what answers is not what was connected to */
+	struct lineage lineage;   /* of the server */
+	bool unheard;             /* as struct reached said */
+	statement_ended *current; /* NULL: it has nothing to do */
+	PGresult *result;         /* of it, so far */
+	bool warned;              /* of it */
+	bool pooled;              /* what answers is not what was connected to */
 	bool clock_known;
 	int64_t clock_us; /* the server's, less the loop's */
-	uint64_t up_ms;   /* since when it is up */
-	unsigned life;    /* counts the ends of connections: did this one end inside a callback? */
-	bool broke;       /* the last connection that was up; until there is another one */
-	bool tried;       /* an attempt has failed since it was up, or opened */
-	char server[192]; /* "host:port", as messages have it */
-	char why[WHY_MAX];
 };
 
 /* What all parts of a store share. */
 struct hub {
-	struct idem_loop *loop;
+	struct keeper keeper;
 	struct postgres_uri uri;
-	uint64_t timeout_ms;
 	struct lineage newest; /* that was ever used: older ones are not */
-	struct reporter reporter;
 };
 
-/* A statement's parameters, all in binary. */
-struct parameters {
-	int count;
-	const Oid *types;
-	const char *const *values;
-	const int *lengths;
-};
-
-void idem_postgres_link_init(struct link *link, struct hub *hub, const struct link_user *user,
+void idem_postgres_link_init(struct link *link, struct hub *hub, const struct connection_user *user,
                              void *user_data);
-/* Begins to connect, and does so again whenever the connection breaks. */
-void idem_postgres_link_open(struct link *link);
-/* The statement has ended lost.  No other callback is called. */
-void idem_postgres_link_close(struct link *link);
-/* Breaks the connection from outside: as if the server had done it. */
-void idem_postgres_link_break(struct link *link, const char *why);
-/* Only while it is up and has no statement.  text: with %s for the schema.  IDEM_OK: ended() will be called,
- * never from inside this.  IDEM_E_NOMEM, IDEM_E_UNAVAILABLE: nothing was sent, and the link will break. */
-int idem_postgres_link_send(struct link *link, struct statement *statement, const char *text,
-                            const struct parameters *parameters) IDEM_MUST_CHECK;
-/* It is up, and has nothing to do. */
-bool idem_postgres_link_is_free(const struct link *link);
 /* Breaks it if another server has taken over from its own. */
 void idem_postgres_link_leave_older(struct link *link);
 /* The server's clock, as a timestamptz: microseconds since 2000. */
 void idem_postgres_link_set_clock(struct link *link, int64_t at_us);
+
+/* ---- statement ---- */
+
+/* In binary form. */
+struct parameter {
+	Oid type;
+	const void *data;
+	size_t len;
+};
+
+/* It is up, and has nothing to do. */
+bool idem_postgres_link_is_free(const struct link *link);
+/* Only while the link is free.  text: with %s for the schema.  IDEM_OK: ended() will be called, never from
+ * inside this.  IDEM_E_NOMEM, IDEM_E_UNAVAILABLE: nothing was sent, and the link will break. */
+int idem_postgres_send(struct link *link, statement_ended *ended, const char *text, int count,
+                       const struct parameter *parameters) IDEM_MUST_CHECK;
+void idem_postgres_statement_ready(struct connection *connection, unsigned readiness);
+void idem_postgres_statement_end(struct link *link, enum ending ending);
+/* idem_connection_fail(), for a message that may have several lines. */
+void idem_postgres_fail(struct link *link, const char *why);
 
 /* ---- columns ---- */
 
@@ -273,41 +227,6 @@ extern const char *const idem_postgres_states[];
 /* Without the payload.  IDEM_OK, IDEM_E_CORRUPT. */
 int idem_postgres_get_cell(const PGresult *result, int row, struct idem_cell *ret) IDEM_MUST_CHECK;
 
-/* ---- call ---- */
-
-struct postgres_store;
-struct batch;
-
-/* One compare-and-swap on its way. */
-struct call {
-	struct postgres_store *store;
-	struct idem_io *io;        /* NULL: nobody waits for it any more */
-	struct call *next, **link; /* of the store's list, in order of age, where it is while it has an io */
-	struct call *next_waiting;
-	bool waiting;   /* for a batch */
-	bool alone;     /* in a batch of its own: those that it was sent with failed */
-	unsigned again; /* how often */
-	void *payload;  /* what is kept for the caller until it is told */
-	uint64_t until_ms;
-};
-
-/* IDEM_PENDING, or an error. */
-int idem_postgres_call_start(struct postgres_store *store, struct idem_io *io) IDEM_MUST_CHECK;
-void idem_postgres_call_cancel(struct postgres_store *store, struct idem_io *io);
-/* Those that wait are gone; those that were sent are their batch's. */
-void idem_postgres_calls_close(struct postgres_store *store);
-/* The end of one that does not wait. */
-void idem_postgres_call_finish(struct call *call, int status);
-/* It waits, before those that are there. */
-void idem_postgres_call_again(struct call *call);
-/* The first that waits.  NULL: none. */
-struct call *idem_postgres_call_take(struct postgres_store *store);
-/* Is there anything to send, or anything that cannot be sent?  Looked at from the loop. */
-void idem_postgres_calls_go_on(struct postgres_store *store);
-size_t idem_postgres_connections_up(const struct postgres_store *store);
-/* May one of the connections come up yet? */
-bool idem_postgres_is_hope(const struct postgres_store *store);
-
 /* ---- batch ---- */
 
 #define BATCH_MAX 256
@@ -331,19 +250,23 @@ enum {
 	COLUMNS
 };
 
+/* A compare-and-swap on its way. */
+struct swap {
+	struct call base;
+	bool alone; /* in a batch of its own: those that it was sent with failed */
+};
+
 /* One of the store's connections, and what it is at. */
 struct batch {
 	struct postgres_store *store;
 	struct link link;
-	struct statement swap, sweep;
+	struct call *page; /* of a scan, while its statement runs */
 	struct call *calls[BATCH_MAX];
 	size_t count;
 	struct column columns[COLUMNS];
 };
 
-void idem_postgres_batch_init(struct batch *batch, struct postgres_store *store);
-void idem_postgres_batch_close(struct batch *batch);
-/* Sends what waits, if the link has nothing to do. */
+/* Sends the swaps at the front of the queue.  The link is free. */
 void idem_postgres_batch_go(struct batch *batch);
 
 /* ---- sweep ---- */
@@ -356,7 +279,6 @@ struct sweep {
 };
 
 void idem_postgres_sweep_init(struct sweep *sweep, struct postgres_store *store);
-void idem_postgres_sweep_close(struct sweep *sweep);
 /* Sends it on that link, which has nothing to do, if it is due. */
 void idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch);
 
@@ -373,13 +295,16 @@ void idem_postgres_lookout_close(struct postgres_store *store);
 
 /* ---- hints ---- */
 
+struct lock_ear {
+	struct ear base;
+	struct idem_tag tag; /* of the lock that a caller was told of; zero: none */
+};
+
 struct hints {
 	struct postgres_store *store;
 	struct link link;
-	struct idem_timer timer; /* to say something, or to look */
-	struct statement statement, look;
-	struct ears ears;
-	struct ear **looked_at; /* those of the statement that looks; NULL where one went */
+	struct idem_timer timer;     /* to say something, or to look */
+	struct lock_ear **looked_at; /* those of the statement that looks; NULL where one went */
 	size_t looked_count;
 	size_t look_from; /* the bucket that the next look begins with */
 	bool due, looking;
@@ -391,42 +316,34 @@ void idem_postgres_hints_init(struct hints *hints, struct postgres_store *store)
 void idem_postgres_hints_close(struct hints *hints);
 /* Looks, on the link of that batch, which has nothing to do, if it is due. */
 void idem_postgres_hints_go(struct hints *hints, struct batch *batch);
-int idem_postgres_hints_watch(struct hints *hints, struct idem_watch *watch) IDEM_MUST_CHECK;
-void idem_postgres_hints_unwatch(struct hints *hints, struct idem_watch *watch);
-/* Does somebody here wait for the cell? */
-bool idem_postgres_hints_wanted(struct hints *hints, const struct idem_id *id);
+void idem_postgres_watched(struct keeper *keeper, struct ear *ear, bool is_first);
+void idem_postgres_unwatched(struct keeper *keeper, struct ear *ear);
 /* Somebody was told that this is there, locked: its end must be hinted. */
 void idem_postgres_hints_promise(struct hints *hints, const struct idem_id *id, const struct idem_tag *tag);
 
 /* ---- scan ---- */
 
-struct page;
+/* Sends the page at the front of the queue.  The link is free. */
+void idem_postgres_page_go(struct batch *batch);
 
-int idem_postgres_scan(struct idem_store *base, struct idem_scan *scan) IDEM_MUST_CHECK;
-void idem_postgres_scan_cancel(struct idem_store *base, struct idem_scan *scan);
-/* Sends one that waits, if the batch's link has nothing to do. */
-void idem_postgres_scans_go(struct postgres_store *store, struct batch *batch);
-bool idem_postgres_scans_wait(const struct postgres_store *store);
-/* All that wait: there is no connection to be had. */
-void idem_postgres_scans_fail(struct postgres_store *store);
-/* Nobody is told any more. */
-void idem_postgres_scans_close(struct postgres_store *store);
+/* ---- pool ---- */
+
+void idem_postgres_pool_open(struct postgres_store *store);
+void idem_postgres_pool_close(struct postgres_store *store);
+size_t idem_postgres_connections_up(const struct postgres_store *store);
+/* start(), start_page() and take_turn() of the protocol. */
+int idem_postgres_start(struct call *call) IDEM_MUST_CHECK;
+void idem_postgres_take_turn(struct keeper *keeper);
 
 /* ---- store ---- */
 
 struct postgres_store {
-	struct idem_store base;
 	struct hub hub;
-	struct call *calls, **last_call; /* all that somebody waits for */
-	struct call *waiting, **last_waiting;
-	struct idem_timer turn;     /* what arrives in one turn of the loop is sent together */
-	struct idem_timer deadline; /* the oldest call's */
 	struct batch batches[CONNECTIONS_MAX];
 	size_t open_count; /* of them; the others follow when something waits */
 	struct sweep sweep;
 	struct lookout lookout;
 	struct hints hints;
-	struct page *pages;
 };
 
 #endif

@@ -36,14 +36,13 @@ idem_postgres_lookout_update(struct postgres_store *store, bool unheard)
 	if (!unheard || lookout->attempt != NULL || lookout->timer.armed)
 		return;
 	lookout->timer.fire = look;
-	lookout->timer.background = true;
-	store->hub.loop->ops->timer_start(store->hub.loop, &lookout->timer, LOOK_MS);
+	idem_keeper_arm(&store->hub.keeper, &lookout->timer, LOOK_MS);
 }
 
 void
 idem_postgres_lookout_close(struct postgres_store *store)
 {
-	store->hub.loop->ops->timer_stop(store->hub.loop, &store->lookout.timer);
+	idem_keeper_disarm(&store->hub.keeper, &store->lookout.timer);
 	if (store->lookout.attempt != NULL)
 		idem_postgres_connect_cancel(store->lookout.attempt);
 }

@@ -9,57 +9,47 @@
 #define LATER_MS 5000
 
 static void
-start_timer(struct sweep *sweep, uint64_t after_ms)
+swept(struct link *link, enum ending ending, const PGresult *result)
 {
-	struct idem_loop *loop = sweep->store->hub.loop;
-
-	loop->ops->timer_start(loop, &sweep->timer, after_ms);
-}
-
-static void
-swept(struct statement *statement, struct link *link, enum ending ending, const PGresult *result)
-{
-	struct batch *batch = CONTAINER_OF(statement, struct batch, sweep);
+	struct batch *batch = link->base.user_data;
 	struct sweep *sweep = &batch->store->sweep;
 	char why[WHY_MAX];
 	int32_t count = 0;
 	int64_t bytes;
 
 	sweep->busy = false;
-	if (link->state == LINK_CLOSED)
+	if (link->base.state == CONNECTION_CLOSED)
 		return;
 	if (ending == ENDED_REFUSED) {
 		idem_postgres_explain(link->hub, result, why, sizeof why);
-		idem_report(&link->hub->reporter, TROUBLE_STATEMENT, "%s: sweep: %s", link->server, why);
+		idem_report(&link->hub->keeper.reporter, TROUBLE_STATEMENT, "%s: sweep: %s",
+		            link->base.server, why);
 	} else if (ending == ENDED_DONE && PQntuples(result) == 1) {
 		(void)idem_postgres_get_int4(result, 0, 0, &count);
 		if (idem_postgres_get_int8(result, 0, 1, &bytes))
 			sweep->table_bytes = (uint64_t)bytes;
 	}
 	if (count == SWEEP_MAX)
-		start_timer(sweep, NEXT_MS);
+		idem_keeper_arm(&sweep->store->hub.keeper, &sweep->timer, NEXT_MS);
 	else
-		start_timer(sweep, count > 0 ? SOON_MS : LATER_MS);
+		idem_keeper_arm(&sweep->store->hub.keeper, &sweep->timer, count > 0 ? SOON_MS : LATER_MS);
 }
 
 void
 idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch)
 {
 	static const char text[] = "SELECT %1$s.sweep($1), pg_catalog.pg_total_relation_size('%1$s.cells')";
-	static const Oid type = OID_INT4;
 	unsigned char at_most[4];
-	const char *value = (const char *)at_most;
-	const int length = sizeof at_most;
-	const struct parameters parameters = {1, &type, &value, &length};
+	const struct parameter parameter = {OID_INT4, at_most, sizeof at_most};
 
 	if (!sweep->due || sweep->busy)
 		return;
 	sweep->due = false;
 	idem_postgres_put_int4(at_most, SWEEP_MAX);
-	if (idem_postgres_link_send(&batch->link, &batch->sweep, text, &parameters) == IDEM_OK)
+	if (idem_postgres_send(&batch->link, swept, text, 1, &parameter) == IDEM_OK)
 		sweep->busy = true;
 	else
-		start_timer(sweep, SOON_MS);
+		idem_keeper_arm(&sweep->store->hub.keeper, &sweep->timer, SOON_MS);
 }
 
 static void
@@ -79,16 +69,5 @@ idem_postgres_sweep_init(struct sweep *sweep, struct postgres_store *store)
 {
 	sweep->store = store;
 	sweep->timer.fire = is_due;
-	sweep->timer.background = true;
-	for (size_t i = 0; i < CONNECTIONS_MAX; i++)
-		store->batches[i].sweep.ended = swept;
-	start_timer(sweep, SOON_MS);
-}
-
-void
-idem_postgres_sweep_close(struct sweep *sweep)
-{
-	struct idem_loop *loop = sweep->store->hub.loop;
-
-	loop->ops->timer_stop(loop, &sweep->timer);
+	idem_keeper_arm(&sweep->store->hub.keeper, &sweep->timer, SOON_MS);
 }

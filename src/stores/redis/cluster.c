@@ -67,9 +67,10 @@ find_or_make(struct redis_store *store, const struct address *address)
 static void
 forget(struct redis_store *store, struct node *node)
 {
-	for (struct call *call = store->calls; call != NULL; call = call->next)
-		if (call->ask == node)
-			call->ask = NULL;
+	for (struct call *call = TAILQ_FIRST(&store->hub.keeper.calls); call != NULL;
+	     call = TAILQ_NEXT(call, by_age))
+		if (call->io != NULL && ((struct swap *)call)->ask == node)
+			((struct swap *)call)->ask = NULL;
 	for (size_t i = 0; i < SLOTS; i++)
 		if (store->cluster->slots[i] == node)
 			store->cluster->slots[i] = NULL;
@@ -169,12 +170,13 @@ answered(struct command *command, const redisReply *reply)
 	}
 	cluster->mapped = read_map(cluster, reply, &cluster->asked_address);
 	if (!cluster->mapped) {
-		idem_report(&store->hub.reporter, TROUBLE_SERVER, "the cluster has no map of its slots: %s",
+		idem_report(&store->hub.keeper.reporter, TROUBLE_SERVER,
+		            "the cluster has no map of its slots: %s",
 		            reply->type == REDIS_REPLY_ERROR ? reply->str : "is it complete?");
 		idem_redis_cluster_ask(store);
 	}
 	idem_redis_hints_move(&store->hints);
-	idem_redis_calls_go_on(store);
+	idem_keeper_go_on(&store->hub.keeper);
 }
 
 /* Of any node that is there, another one each time. */
@@ -205,14 +207,14 @@ ask(struct idem_timer *timer)
 	struct redis_store *store = cluster->store;
 	struct link *link = whom_to_ask(cluster);
 
-	cluster->asked_ms = store->hub.loop->ops->now_ms(store->hub.loop);
+	cluster->asked_ms = idem_keeper_now_ms(&store->hub.keeper);
 	if (link == NULL) {
 		if (!open_seeds(store))
 			idem_redis_cluster_ask(store); /* memory may be there later */
 		return;
 	}
 	cluster->command.replied = answered;
-	if (idem_redis_link_send(link, &cluster->command, 2, words) != IDEM_OK) {
+	if (idem_redis_send(link, &cluster->command, 2, words) != IDEM_OK) {
 		idem_redis_cluster_ask(store);
 		return;
 	}
@@ -224,25 +226,25 @@ void
 idem_redis_cluster_ask(struct redis_store *store)
 {
 	struct cluster *cluster = store->cluster;
-	uint64_t now_ms = store->hub.loop->ops->now_ms(store->hub.loop);
+	uint64_t now_ms = idem_keeper_now_ms(&store->hub.keeper);
 
 	if (cluster->asked || cluster->timer.armed)
 		return;
-	store->hub.loop->ops->timer_start(
-		store->hub.loop, &cluster->timer,
+	idem_keeper_arm(
+		&store->hub.keeper, &cluster->timer,
 		now_ms - cluster->asked_ms < ASK_EVERY_MS ? ASK_EVERY_MS - (now_ms - cluster->asked_ms) : 0);
 }
 
 /* ---- for calls ---- */
 
 struct node *
-idem_redis_cluster_node(struct redis_store *store, const struct call *call, bool *ret_hope)
+idem_redis_cluster_node(struct redis_store *store, const struct swap *swap, bool *ret_hope)
 {
 	struct cluster *cluster = store->cluster;
 	bool hope;
 
 	if (cluster->mapped)
-		return cluster->slots[idem_redis_slot(call->name, call->name_len)];
+		return cluster->slots[idem_redis_slot(swap->name, swap->name_len)];
 	*ret_hope = cluster->asked;
 	for (struct node *node = store->nodes; node != NULL; node = node->next) {
 		if (idem_redis_node_link(node, &hope) != NULL)
@@ -254,7 +256,7 @@ idem_redis_cluster_node(struct redis_store *store, const struct call *call, bool
 
 /* "MOVED 3999 127.0.0.1:6381", "ASK 3999 127.0.0.1:6381"; without a host it is the one that said it. */
 bool
-idem_redis_cluster_redirect(struct redis_store *store, struct call *call, const char *error)
+idem_redis_cluster_redirect(struct redis_store *store, struct swap *swap, const char *error)
 {
 	bool moved = strncmp(error, "MOVED ", 6) == 0;
 	struct address address;
@@ -270,7 +272,7 @@ idem_redis_cluster_redirect(struct redis_store *store, struct call *call, const 
 		return false;
 	target = end + 1;
 	if (*target == ':') {
-		address = call->node->links[0].address;
+		address = swap->sent_on->address;
 		address.port = (unsigned)strtoul(target + 1, NULL, 10);
 	} else if (!idem_redis_address_parse_last(&address, target)) {
 		return false;
@@ -282,7 +284,7 @@ idem_redis_cluster_redirect(struct redis_store *store, struct call *call, const 
 		store->cluster->slots[slot] = node;
 		idem_redis_cluster_ask(store);
 	} else {
-		call->ask = node;
+		swap->ask = node;
 	}
 	return true;
 }
@@ -306,7 +308,6 @@ idem_redis_cluster_open(struct redis_store *store)
 	store->cluster = cluster;
 	cluster->store = store;
 	cluster->timer.fire = ask;
-	cluster->timer.background = true;
 	return open_seeds(store) ? IDEM_OK : IDEM_E_NOMEM;
 }
 
@@ -315,7 +316,7 @@ idem_redis_cluster_close(struct redis_store *store)
 {
 	if (store->cluster == NULL)
 		return;
-	store->hub.loop->ops->timer_stop(store->hub.loop, &store->cluster->timer);
+	idem_keeper_disarm(&store->hub.keeper, &store->cluster->timer);
 	free(store->cluster);
 	store->cluster = NULL;
 }

@@ -1,4 +1,5 @@
-/* What a server says of itself, and whether it can be used. */
+/* The first commands on a connection, which tell whether the server can be used. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -40,13 +41,10 @@ is_in_mode(const char *info, const char *mode)
 static bool
 judge_error(struct link *link, const redisReply *reply, char *why, size_t cap)
 {
-	char address[HOST_MAX + 16];
-
 	if (strncmp(reply->str, "NOPERM", 6) == 0) {
-		idem_redis_address_text(&link->address, address, sizeof address);
-		idem_report(&link->hub->reporter, TROUBLE_RIGHTS,
+		idem_report(&link->hub->keeper.reporter, TROUBLE_RIGHTS,
 		            "%s: it cannot be asked whether it keeps its keys: grant the user +info",
-		            address);
+		            link->base.server);
 		return true;
 	}
 	if (strncmp(reply->str, "NOAUTH", 6) == 0)
@@ -58,27 +56,25 @@ judge_error(struct link *link, const redisReply *reply, char *why, size_t cap)
 
 /* True: keys that are promised are dropped where memory is short. */
 static bool
-drops_keys(struct hub *hub, const struct address *of, const char *info)
+drops_keys(struct hub *hub, const char *server, const char *info)
 {
 	const char *policy = field(info, "maxmemory_policy");
-	char address[HOST_MAX + 16];
 
 	if (policy == NULL || strncmp(policy, "noeviction", 10) == 0)
 		return false;
-	idem_redis_address_text(of, address, sizeof address);
-	idem_report(&hub->reporter, TROUBLE_POLICY,
+	idem_report(&hub->keeper.reporter, TROUBLE_POLICY,
 	            "%s: its maxmemory-policy %.*s drops keys that are promised, and their requests can "
 	            "be executed again: set it to noeviction",
-	            address, (int)strcspn(policy, "\r\n"), policy);
+	            server, (int)strcspn(policy, "\r\n"), policy);
 	return true;
 }
 
 void
-idem_redis_greeting_room(struct hub *hub, const struct address *address, const char *info, struct room *ret)
+idem_redis_greeting_room(struct hub *hub, const char *server, const char *info, struct room *ret)
 {
 	const char *used = field(info, "used_memory"), *limit = field(info, "maxmemory");
 
-	ret->drops = drops_keys(hub, address, info);
+	ret->drops = drops_keys(hub, server, info);
 	ret->known = used != NULL && limit != NULL;
 	if (!ret->known)
 		return;
@@ -91,22 +87,20 @@ static void
 warn_of_replicas(struct link *link, const char *info)
 {
 	struct hub *hub = link->hub;
-	char address[HOST_MAX + 16];
 
 	if (hub->uri.wait_replicas == 0 || !is(info, "role", "master"))
 		return;
-	idem_redis_address_text(&link->address, address, sizeof address);
 	if (is(info, "aof_enabled", "0"))
-		idem_report(&hub->reporter, TROUBLE_RESTART,
+		idem_report(&hub->keeper.reporter, TROUBLE_RESTART,
 		            "%s: if it restarts before a replica takes over, it forgets keys that its "
 		            "replicas have, "
 		            "and they forget them, too: set appendonly yes and appendfsync always",
-		            address);
+		            link->base.server);
 	if (hub->uri.plan == PLAN_CLUSTER && field(info, "min_slaves_good_slaves") == NULL)
-		idem_report(&hub->reporter, TROUBLE_SLOTS,
+		idem_report(&hub->keeper.reporter, TROUBLE_SLOTS,
 		            "%s: slots can move to it while it has no replica, and are lost with it: set "
 		            "min-replicas-to-write to %u",
-		            address, hub->uri.wait_replicas);
+		            link->base.server, hub->uri.wait_replicas);
 }
 
 static void
@@ -121,8 +115,9 @@ set_clock(struct link *link, const char *info)
 			(int64_t)(strtoull(usec, NULL, 10) / 1000) - (int64_t)link->greeting[2].since_ms;
 }
 
-bool
-idem_redis_greeting_judge(struct link *link, const redisReply *reply, char *why, size_t cap)
+/* The answer to INFO.  False: the server cannot be used (why). */
+static bool
+judge(struct link *link, const redisReply *reply, char *why, size_t cap)
 {
 	const char *version;
 
@@ -150,8 +145,102 @@ idem_redis_greeting_judge(struct link *link, const redisReply *reply, char *why,
 	if (is(reply->str, "role", "slave") && link->kind == LINK_FOR_DATA &&
 	    link->hub->uri.plan != PLAN_CLUSTER)
 		return idem_say(why, cap, false, "it is a replica: give the address of its master");
-	idem_redis_greeting_room(link->hub, &link->address, reply->str, &link->room);
+	idem_redis_greeting_room(link->hub, link->base.server, reply->str, &link->room);
 	warn_of_replicas(link, reply->str);
 	set_clock(link, reply->str);
 	return true;
+}
+
+/* ---- the commands ---- */
+
+/* The server's words are not repeated: where it knows no AUTH, they quote the password. */
+static const char *
+why_not_let_in(const char *error)
+{
+	static const char no_room[] = "ERR max number of clients reached";
+
+	if (strncmp(error, "WRONGPASS", 9) == 0)
+		return "it does not take the password, or does not know the user: see those in the URI";
+	if (strncmp(error, "ERR AUTH <password> called without", 34) == 0)
+		return "it has no password, and the URI gives one: take it away, or set requirepass";
+	return strncmp(error, no_room, sizeof no_room - 1) == 0 ? no_room : "it refuses AUTH: is it renamed?";
+}
+
+static void
+authenticated(struct command *command, const redisReply *reply)
+{
+	struct link *link = CONTAINER_OF(command, struct link, greeting[0]);
+
+	if (reply != NULL && reply->type == REDIS_REPLY_ERROR)
+		idem_connection_fail(&link->base, why_not_let_in(reply->str));
+}
+
+static void
+selected(struct command *command, const redisReply *reply)
+{
+	struct link *link = CONTAINER_OF(command, struct link, greeting[1]);
+	char why[WHY_MAX];
+
+	if (reply == NULL || reply->type != REDIS_REPLY_ERROR)
+		return;
+	(void)snprintf(why, sizeof why, "it refuses the database %u of the URI: %s", link->hub->uri.database,
+	               reply->str);
+	idem_connection_fail(&link->base, why);
+}
+
+static void
+told_of_itself(struct command *command, const redisReply *reply)
+{
+	struct link *link = CONTAINER_OF(command, struct link, greeting[2]);
+	char why[WHY_MAX];
+
+	if (reply == NULL)
+		return;
+	if (!judge(link, reply, why, sizeof why))
+		idem_connection_fail(&link->base, why);
+	else
+		idem_connection_up(&link->base);
+}
+
+static int
+say(struct link *link, size_t number, void (*replied)(struct command *, const redisReply *), size_t count,
+    const char *const *words)
+{
+	struct idem_bytes bytes[4];
+
+	for (size_t i = 0; i < count; i++)
+		bytes[i] = (struct idem_bytes){words[i], strlen(words[i])};
+	link->greeting[number].replied = replied;
+	return idem_redis_send(link, &link->greeting[number], count, bytes);
+}
+
+static int
+greet(struct link *link)
+{
+	const struct redis_uri *uri = &link->hub->uri;
+	bool sentinel = link->kind == LINK_FOR_SENTINEL;
+	const char *user = sentinel ? uri->sentinel_user : uri->user;
+	const char *password = sentinel ? uri->sentinel_password : uri->password;
+	char database[16];
+	int rc = IDEM_OK;
+
+	if (password != NULL && user != NULL)
+		rc = say(link, 0, authenticated, 3, (const char *[]){"AUTH", user, password});
+	else if (password != NULL)
+		rc = say(link, 0, authenticated, 2, (const char *[]){"AUTH", password});
+	(void)snprintf(database, sizeof database, "%u", uri->database);
+	if (rc == IDEM_OK && uri->database != 0 && !sentinel)
+		rc = say(link, 1, selected, 2, (const char *[]){"SELECT", database});
+	if (rc == IDEM_OK)
+		rc = say(link, 2, told_of_itself, 1, (const char *[]){"INFO"});
+	return rc;
+}
+
+void
+idem_redis_greet(struct link *link)
+{
+	link->base.state = CONNECTION_GREETING;
+	idem_connection_arm(&link->base, link->hub->keeper.options.timeout_ms);
+	if (!idem_redis_wire_open(link) || greet(link) != IDEM_OK)
+		idem_connection_fail(&link->base, "out of memory");
 }

@@ -1,15 +1,19 @@
 /*
- * The Redis store from the inside.
+ * The Redis store from the inside: its protocol for the keeper (../server/keeper.h).
  *
  *   uri      what the URI says
  *   stream   a socket, plain or with TLS
- *   link     one connection: made, greeted, kept, made again; commands go out and replies come back in order
- *   greeting what a server says of itself
+ *   resolve  from a name to addresses
+ *   wire     commands go out, and replies come back in order
+ *   greeting logs in, and checks what the server says of itself
+ *   link     makes a connection
  *   script   the one step, in Lua
  *   cell     a cell as text
  *   mark     a response that the replicas have
  *   node     a server, with its few links
- *   call     one compare-and-swap on its way
+ *   swap     sends a compare-and-swap
+ *   reply    what its reply means
+ *   replicas holds its answer until the replicas have the cell
  *   route    which server: the one; the one that Sentinels name; the one that has the slot
  *   hints    watches, by channels
  *   room     how full the servers are
@@ -22,45 +26,36 @@
 #include <hiredis/hiredis.h>
 #include <netdb.h>
 #include <openssl/ssl.h>
+#include <string.h>
 #include <sys/socket.h>
 
 #include <idem/redis.h>
 
-#include "../../engine/container.h"
 #include "../../engine/hex.h"
-#include "../ears.h"
 #include "../offload.h"
-#include "../report.h"
+#include "../server/keeper.h"
 
 /* A host's name, or the path of a socket. */
 #define HOST_MAX 255
 #define ADDRESSES_MAX 16
-#define CONNECTIONS_MAX 16
 #define PREFIX_MAX 128
 
-/* Between two attempts to connect: what comes back is found within a second. */
-#define RETRY_MS 250
 /* A host that does not even accept or refuse a connection for so long is tried anew. */
 #define CONNECT_MS 500
 
 /* ---- trouble ---- */
 
-enum trouble {
-	TROUBLE_SERVER,  /* it cannot be reached, or lets nobody in */
-	TROUBLE_REFUSED, /* it carries out no step */
+enum {
+	TROUBLE_REFUSED = TROUBLE_OWN, /* it carries out no step */
 	TROUBLE_POLICY,
-	TROUBLE_FULL,
 	TROUBLE_REPLICAS,
-	TROUBLE_CELL,
-	TROUBLE_RIGHTS,
-	TROUBLE_HINTS,
 	TROUBLE_SENTINEL,
 	TROUBLE_RESTART, /* wait_replicas cannot keep what a master forgets */
 	TROUBLE_SLOTS,   /* nor what moves to one that has no replica */
 	TROUBLES
 };
 
-_Static_assert(TROUBLES <= TROUBLES_MAX, "a reporter has room for all kinds");
+_Static_assert(TROUBLES <= TROUBLES_MAX, "the keeper has room for all kinds");
 
 /* ---- uri ---- */
 
@@ -78,7 +73,7 @@ struct redis_uri {
 	struct address addresses[ADDRESSES_MAX];
 	size_t count;
 	const char *user, *password, *sentinel_user, *sentinel_password; /* NULL: none */
-	const char *master;                                              /* what the Sentinels call it */
+	const char *master;                                              /* what the Sentinels swap it */
 	unsigned database;
 	const char *prefix;
 	unsigned wait_replicas;
@@ -153,8 +148,6 @@ void idem_redis_resolve_cancel(struct resolution *resolution);
 
 /* ---- link ---- */
 
-struct link;
-
 /* A command that was sent.  Whoever sends it embeds it, and keeps it until replied() was called. */
 struct command {
 	struct command *next;
@@ -162,29 +155,7 @@ struct command {
 	 */
 	void (*replied)(struct command *command, const redisReply *reply);
 	uint64_t since_ms;
-};
-
-/* What somebody wants of a link.  All are called from the loop. */
-struct link_user {
-	/* The connection is there, or is there again. */
-	void (*up)(struct link *link);
-	/* An attempt failed or a connection broke; all commands were replied to.  The next attempt follows,
-	 * unless the link is closed inside.  why names the server. */
-	void (*down)(struct link *link, const char *why);
-	/* What a server says of its own accord: of links that listen.  Otherwise NULL. */
-	void (*pushed)(struct link *link, const redisReply *reply);
-	/* Something will be written now; more may be sent.  False: memory is short, and the connection
-	 * breaks. May be NULL. */
-	bool (*before_write)(struct link *link);
-};
-
-enum link_state {
-	LINK_IDLE,       /* no address yet */
-	LINK_WAITING,    /* for the next attempt */
-	LINK_RESOLVING,  /* the name */
-	LINK_CONNECTING, /* the socket, and TLS */
-	LINK_GREETING,
-	LINK_UP,
+	bool asking; /* ASKING goes before it; false again when that was replied to */
 };
 
 /* The memory that a server uses, and its maxmemory, in bytes. */
@@ -197,15 +168,14 @@ struct room {
 enum link_kind { LINK_FOR_DATA, LINK_FOR_HINTS, LINK_FOR_SENTINEL };
 
 struct link {
+	struct connection base;
 	struct hub *hub;
-	const struct link_user *user;
-	void *user_data;
 	enum link_kind kind;
-	enum link_state state;
 	struct address address;
-	struct idem_timer timer; /* the end of what is under way, or of the wait */
-	struct idem_fd watch;
-	unsigned readiness;
+	/* Of a link that listens: what the server sends unasked. */
+	void (*pushed)(struct link *link, const redisReply *reply);
+	/* Optional.  The link is about to write, and more may be sent.  False: memory is short. */
+	bool (*before_write)(struct link *link);
 	struct stream stream;
 	redisReader *reader;
 #if HIREDIS_MAJOR == 0
@@ -218,55 +188,59 @@ struct link {
 	size_t out_len, out_sent, out_cap;
 	struct command *first, **last;
 	size_t pending;
+	struct swap *unwaited; /* sent, and no WAIT behind them yet */
 	uint64_t heard_ms;
-	uint64_t up_ms; /* since when it is up */
-	bool listens;   /* what comes is no reply any more */
+	bool listens; /* what comes is no reply any more */
 	bool clock_known;
 	int64_t clock_ms; /* the server's, less the loop's */
 	struct room room; /* when it was greeted */
 	struct command greeting[3];
-	unsigned life;     /* counts the ends of connections: did this one end inside a callback? */
-	bool broke;        /* the last connection that was up; until there is another one */
-	bool tried;        /* an attempt has failed since it was up, or opened */
-	char why[WHY_MAX]; /* the last attempt failed */
 };
 
 /* What all parts of a store share. */
 struct hub {
-	struct idem_loop *loop;
+	struct keeper keeper;
 	struct redis_uri uri;
 	struct tls tls;
-	uint64_t timeout_ms;
-	struct reporter reporter;
 };
 
 void idem_redis_link_init(struct link *link, struct hub *hub, enum link_kind kind,
-                          const struct link_user *user, void *user_data);
-/* Begins to connect, and does so again whenever the connection breaks. */
+                          const struct connection_user *user, void *user_data);
+/* Sets the address of the next attempt. */
+void idem_redis_link_aim(struct link *link, const struct address *address);
 void idem_redis_link_open(struct link *link, const struct address *address);
-/* Commands are replied to with NULL.  Nothing more is called. */
-void idem_redis_link_close(struct link *link);
-/* Breaks the connection from outside: as if the server had done it. */
-void idem_redis_link_break(struct link *link, const char *why);
+
+/* ---- wire ---- */
+
+static inline struct idem_bytes
+idem_redis_word(const char *text)
+{
+	return (struct idem_bytes){text, strlen(text)};
+}
+
+/* The stream is connected.  False: memory is short. */
+bool idem_redis_wire_open(struct link *link);
+/* Commands are replied to with NULL. */
+void idem_redis_wire_close(struct link *link);
+void idem_redis_wire_ready(struct link *link, unsigned readiness);
+void idem_redis_wire_time_is_over(struct link *link);
+/* Fails the connection after STREAM_ENDED or STREAM_BROKEN. */
+void idem_redis_wire_ended(struct link *link, ssize_t n, const char *why);
 /* IDEM_OK: replied() will be called, never from inside this; or IDEM_E_NOMEM, and nothing was sent.  Only
  * while it is up, and does not listen. */
-int idem_redis_link_send(struct link *link, struct command *command, size_t count,
-                         const struct idem_bytes *words) IDEM_MUST_CHECK;
+int idem_redis_send(struct link *link, struct command *command, size_t count,
+                    const struct idem_bytes *words) IDEM_MUST_CHECK;
 
 /* Sends what makes the server talk of its own accord, as SUBSCRIBE does, and more of the kind; pushed() hears
  * it.  Only while it is up, and no command is pending. */
-int idem_redis_link_listen(struct link *link, size_t count, const struct idem_bytes *words) IDEM_MUST_CHECK;
+int idem_redis_listen(struct link *link, size_t count, const struct idem_bytes *words) IDEM_MUST_CHECK;
 
 /* ---- greeting ---- */
 
-/*
- * Looks at the answer to INFO: can it be used?  False: why not.  Sets link->clock_ms and link->room, and
- * reports what those who run the server should know.
- */
-bool idem_redis_greeting_judge(struct link *link, const redisReply *reply, char *why, size_t cap);
+/* The stream is connected.  Sets link->clock_ms and link->room, and brings the connection up or fails it. */
+void idem_redis_greet(struct link *link);
 /* What INFO says of the server's memory.  Reports it if keys are dropped where that is short. */
-void idem_redis_greeting_room(struct hub *hub, const struct address *address, const char *info,
-                              struct room *ret);
+void idem_redis_greeting_room(struct hub *hub, const char *server, const char *info, struct room *ret);
 
 /* ---- script ---- */
 
@@ -301,7 +275,7 @@ bool idem_redis_take_mark(struct idem_cell *cell);
 #define TAG_TEXT_LEN ((size_t)2 * IDEM_TAG_LEN)
 #define NAME_MAX_LEN (PREFIX_MAX + 2 * IDEM_ID_LEN + 1)
 
-/* printf() would take half of the time that a call spends in its gateway. */
+/* printf() would take half of the time that a swap spends in its gateway. */
 #define DECIMAL_MAX 20
 void idem_redis_decimal(uint64_t number, char text[DECIMAL_MAX + 1]);
 /* The key's name: its length.  name has NAME_MAX_LEN + 1 bytes. */
@@ -318,14 +292,12 @@ int idem_redis_cell_read(const char *head, size_t len, int64_t ttl_ms, struct id
 /* ---- node ---- */
 
 struct redis_store;
-struct call;
 
 /* A server, and our connections to it. */
 struct node {
 	struct redis_store *store;
 	struct node *next;
 	struct link links[CONNECTIONS_MAX];
-	struct call *unwaited[CONNECTIONS_MAX]; /* sent on that link, and no WAIT behind them yet */
 	struct room room;
 	struct command ask_room;
 	bool asked_room;        /* the answer is to come */
@@ -345,69 +317,57 @@ void idem_redis_node_close(struct node *node);
 /* The connection with the least to do.  NULL: there is none; *ret_hope: the first attempt is still under way.
  */
 struct link *idem_redis_node_link(struct node *node, bool *ret_hope);
-/* The place of a link in its node. */
-size_t idem_redis_node_place(const struct node *node, const struct link *link);
 
-/* ---- call ---- */
+/* ---- swap, reply, replicas ---- */
 
-enum call_end {
-	CALL_UNSENT,   /* or sent, and no reply came yet */
-	CALL_ANSWERED, /* nothing more is to be told */
-	CALL_HELD,     /* until the replicas have it */
-	CALL_AGAIN,    /* to be sent once more, somewhere */
+enum swap_end {
+	SWAP_UNSENT,   /* or sent, and no reply came yet */
+	SWAP_ANSWERED, /* nothing more is to be told */
+	SWAP_HELD,     /* until the replicas have it */
+	SWAP_AGAIN,    /* to be sent once more, somewhere */
 };
 
 /* One compare-and-swap on its way.  Lives until the last of its replies has come. */
-struct call {
+struct swap {
+	struct call base;
 	struct command command;
-	struct command asking;
 	struct redis_store *store;
-	struct idem_io *io;        /* NULL: it was cancelled */
-	struct call *next, **link; /* of the store's list, where it is until it is answered */
-	struct call *next_waiting;
-	struct call *next_unwaited;
-	struct node *node; /* where it was sent last */
+	struct swap *next_unwaited;
 	struct link *sent_on;
 	struct node *ask; /* where it is to be sent next, once, whatever the map says */
-	enum call_end end;
-	bool scans;     /* whose cell it is does not matter, and the beginning of its payload is wanted */
-	bool heard;     /* changes of the cell would have been told when it was sent */
-	bool waiting;   /* for a connection */
-	bool attached;  /* to a WAIT, or to those that will be */
-	bool by_text;   /* the server does not know the script */
-	unsigned again; /* how often */
-	void *payload;  /* what is kept for the caller until it is told */
+	enum swap_end end;
+	bool heard;    /* changes of the cell would have been told when it was sent */
+	bool attached; /* to a WAIT, or to those that will be */
+	bool by_text;  /* the server does not know the script */
 	uint64_t serial;
-	uint64_t until_ms;
 	char name[NAME_MAX_LEN + 1];
 	size_t name_len;
 };
 
-/* IDEM_PENDING, or an error. */
-int idem_redis_call_start(struct redis_store *store, struct idem_io *io) IDEM_MUST_CHECK;
-/* A look at a cell for whoever looks at all: free io->store_data at its end. */
-int idem_redis_call_scan(struct redis_store *store, struct idem_io *io) IDEM_MUST_CHECK;
-void idem_redis_call_cancel(struct redis_store *store, struct idem_io *io);
-/* Forgets all; those that were sent are freed when their links are closed. */
-void idem_redis_calls_close(struct redis_store *store);
-/* Those that wait, since something has changed. */
-void idem_redis_calls_go_on(struct redis_store *store);
-/* A link is about to write: whatever needs it gets a WAIT.  False: memory is short. */
-bool idem_redis_calls_before_write(struct node *node, struct link *link);
-/* A link is down: all that was sent on it was replied to. */
-void idem_redis_calls_link_down(struct node *node, struct link *link);
+/* start() and take_turn() of the protocol. */
+int idem_redis_swap_start(struct call *call) IDEM_MUST_CHECK;
+void idem_redis_take_turn(struct keeper *keeper);
+void idem_redis_swap_replied(struct command *command, const redisReply *reply);
+/* Answers now.  The swap is freed when its WAIT, if it has one, was replied to. */
+void idem_redis_swap_finish(struct swap *swap, int status);
+/* Its own reply has come: end is carried out now, or after its WAIT. */
+void idem_redis_swap_settle(struct swap *swap, enum swap_end end);
+/* Sends one WAIT for the link's unwaited swaps.  False: memory is short. */
+bool idem_redis_replicas_await(struct link *link);
+/* The link is down: its unwaited swaps end as not replicated. */
+void idem_redis_replicas_lost(struct link *link);
 
 /* ---- route ---- */
 
 /* Where the cell is.  NULL: nobody knows; *ret_hope: that is being found out. */
-struct node *idem_redis_route(struct redis_store *store, const struct call *call, bool *ret_hope);
+struct node *idem_redis_route(struct redis_store *store, const struct swap *swap, bool *ret_hope);
 int idem_redis_route_open(struct redis_store *store) IDEM_MUST_CHECK;
 void idem_redis_route_close(struct redis_store *store);
 void idem_redis_route_node_up(struct redis_store *store);
 /* A node cannot be reached, or refuses: another one may have taken over from it. */
 void idem_redis_route_doubt(struct redis_store *store);
 /* "MOVED slot address" or "ASK slot address". False: it is neither, or makes no sense. */
-bool idem_redis_route_redirect(struct redis_store *store, struct call *call, const char *error);
+bool idem_redis_route_redirect(struct redis_store *store, struct swap *swap, const char *error);
 /* Where hints can be heard.  NULL: not yet. */
 const struct address *idem_redis_route_for_hints(struct redis_store *store);
 
@@ -434,16 +394,15 @@ struct cluster {
 };
 
 void idem_redis_sentinel_open(struct redis_store *store);
-void idem_redis_sentinel_close(struct redis_store *store);
 /* The master may be another one. */
 void idem_redis_sentinel_ask(struct redis_store *store);
 
 int idem_redis_cluster_open(struct redis_store *store) IDEM_MUST_CHECK;
 void idem_redis_cluster_close(struct redis_store *store);
-struct node *idem_redis_cluster_node(struct redis_store *store, const struct call *call, bool *ret_hope);
+struct node *idem_redis_cluster_node(struct redis_store *store, const struct swap *swap, bool *ret_hope);
 /* The map may be another one. */
 void idem_redis_cluster_ask(struct redis_store *store);
-bool idem_redis_cluster_redirect(struct redis_store *store, struct call *call, const char *error);
+bool idem_redis_cluster_redirect(struct redis_store *store, struct swap *swap, const char *error);
 /* A node's connection is there. */
 void idem_redis_cluster_node_up(struct redis_store *store);
 unsigned idem_redis_slot(const char *name, size_t len);
@@ -452,19 +411,23 @@ struct node *idem_redis_cluster_next(struct redis_store *store, unsigned slot, u
 
 /* ---- hints ---- */
 
+struct subscription {
+	struct ear ear;
+	uint64_t number; /* of its SUBSCRIBE; 0: not sent on this connection */
+	bool owed;       /* a hint, when it is in effect */
+};
+
 struct hints {
 	struct redis_store *store;
 	struct link link;
-	struct ears ears;
 	uint64_t subscribed,
 		acknowledged; /* how many SUBSCRIBEs on this connection, and how many of them took effect */
 	bool refused;         /* one of them */
 };
 
 void idem_redis_hints_init(struct hints *hints, struct redis_store *store);
-void idem_redis_hints_close(struct hints *hints);
-int idem_redis_hints_watch(struct hints *hints, struct idem_watch *watch) IDEM_MUST_CHECK;
-void idem_redis_hints_unwatch(struct hints *hints, struct idem_watch *watch);
+void idem_redis_watched(struct keeper *keeper, struct ear *ear, bool is_first);
+void idem_redis_unwatched(struct keeper *keeper, struct ear *ear);
 /* Would a change of the cell be told, if it came now? */
 bool idem_redis_hints_hears(struct hints *hints, const struct idem_id *id);
 /* Somebody was told that the cell is locked: its end must be hinted.  heard: what idem_redis_hints_hears()
@@ -476,7 +439,6 @@ void idem_redis_hints_move(struct hints *hints);
 /* ---- room ---- */
 
 void idem_redis_rooms_open(struct redis_store *store);
-void idem_redis_rooms_close(struct redis_store *store);
 /* A node has told of its room: is there any trouble left? */
 void idem_redis_room_told(struct redis_store *store, const struct node *node);
 /* That of the server that will be full first.  NULL: none has told yet, or none is there. */
@@ -484,29 +446,47 @@ const struct room *idem_redis_fullest(struct redis_store *store);
 
 /* ---- scan ---- */
 
-struct page;
+struct look {
+	struct idem_io io;
+	struct page *page;
+	bool pending;
+	struct command range, ttl; /* GETRANGE, PTTL */
+	char cell[HEAD_LEN + IDEM_SCAN_PAYLOAD];
+	size_t len;
+};
 
-int idem_redis_scan(struct idem_store *base, struct idem_scan *scan) IDEM_MUST_CHECK;
-void idem_redis_scan_cancel(struct idem_store *base, struct idem_scan *scan);
-/* Nobody is told any more; what was asked ends with the links. */
-void idem_redis_scans_close(struct redis_store *store);
+/* Lives until the last answer to it has come, or will not. */
+struct page {
+	struct call base;
+	struct command command; /* SCAN */
+	struct link *sent_on;   /* it was */
+	size_t owed;            /* answers to commands that are under way */
+	struct redis_store *store;
+	struct look first;
+	struct look *looks;
+	size_t count, left;
+	struct place { /* what a cursor says */
+		uint64_t cursor;
+		uint16_t slot;
+	} at;
+	bool end;
+	int status;
+};
+
+int idem_redis_page_start(struct call *call) IDEM_MUST_CHECK;
+void idem_redis_page_cancelled(struct call *call);
 
 /* ---- store ---- */
 
 struct redis_store {
-	struct idem_store base;
 	struct hub hub;
 	struct script scripts[SCRIPTS];
 	uint64_t serial;
-	struct call *calls; /* all that are not answered */
-	struct call *waiting, **last_waiting;
-	struct idem_timer turn; /* those that wait are looked at from the loop alone */
 	struct idem_timer ask_room;
 	struct node *nodes;
 	struct sentinel sentinel;
 	struct cluster *cluster;
 	struct hints hints;
-	struct page *pages;
 };
 
 #endif

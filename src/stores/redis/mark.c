@@ -33,14 +33,14 @@ idem_redis_mark(struct link *link, struct idem_bytes name, const struct idem_cel
 		{"EVAL", 4}, {script, sizeof script - 1}, {"1", 1}, name, {tag, TAG_TEXT_LEN}};
 	struct command *command;
 
-	if (cell->state != IDEM_STORED || cell->lease_ms != 0 || link->state != LINK_UP)
+	if (cell->state != IDEM_STORED || cell->lease_ms != 0 || link->base.state != CONNECTION_UP)
 		return;
 	command = calloc(1, sizeof *command);
 	if (command == NULL)
 		return;
 	command->replied = marked;
 	idem_hex_write(cell->tag.b, IDEM_TAG_LEN, tag);
-	if (idem_redis_link_send(link, command, sizeof words / sizeof *words, words) != IDEM_OK)
+	if (idem_redis_send(link, command, sizeof words / sizeof *words, words) != IDEM_OK)
 		free(command);
 }
 

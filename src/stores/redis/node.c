@@ -3,45 +3,29 @@
 
 #include "layout.h"
 
-size_t
-idem_redis_node_place(const struct node *node, const struct link *link)
-{
-	return (size_t)(link - node->links);
-}
-
 static void
-is_up(struct link *link)
+is_up(struct connection *connection)
 {
-	struct node *node = link->user_data;
-	char address[HOST_MAX + 16];
+	struct link *link = (struct link *)connection;
+	struct node *node = connection->user_data;
 
 	node->room = link->room;
 	idem_redis_room_told(node->store, node);
-	idem_redis_address_text(&link->address, address, sizeof address);
-	idem_recovered(&link->hub->reporter, TROUBLE_SERVER, "%s: the store works again", address);
 	idem_redis_route_node_up(node->store);
-	idem_redis_calls_go_on(node->store);
 }
 
 static void
-is_down(struct link *link, const char *why)
+is_down(struct connection *connection)
 {
-	struct node *node = link->user_data;
+	struct link *link = (struct link *)connection;
+	struct node *node = connection->user_data;
 
-	idem_redis_calls_link_down(node, link);
-	if (link->tried)
-		idem_report(&link->hub->reporter, TROUBLE_SERVER, "cannot use the server %s", why);
+	idem_redis_replicas_lost(link);
 	idem_redis_route_doubt(node->store);
-	idem_redis_calls_go_on(node->store);
 }
 
-static bool
-before_write(struct link *link)
-{
-	return idem_redis_calls_before_write(link->user_data, link);
-}
-
-static const struct link_user node_user = {.up = is_up, .down = is_down, .before_write = before_write};
+static const struct connection_user node_user = {
+	.trouble = TROUBLE_SERVER, .outage = "cannot use the server", .up = is_up, .down = is_down};
 
 struct node *
 idem_redis_node_get(struct redis_store *store)
@@ -56,8 +40,10 @@ idem_redis_node_get(struct redis_store *store)
 		return NULL;
 	node->store = store;
 	*last = node;
-	for (size_t i = 0; i < store->hub.uri.connections; i++)
+	for (size_t i = 0; i < store->hub.uri.connections; i++) {
 		idem_redis_link_init(&node->links[i], &store->hub, LINK_FOR_DATA, &node_user, node);
+		node->links[i].before_write = idem_redis_replicas_await;
+	}
 	return node;
 }
 
@@ -92,8 +78,8 @@ idem_redis_node_close(struct node *node)
 		return;
 	node->known = false;
 	for (size_t i = 0; i < node->store->hub.uri.connections; i++) {
-		idem_redis_link_close(&node->links[i]);
-		idem_redis_calls_link_down(node, &node->links[i]);
+		idem_connection_close(&node->links[i].base);
+		idem_redis_replicas_lost(&node->links[i]);
 	}
 }
 
@@ -120,9 +106,9 @@ idem_redis_node_link(struct node *node, bool *ret_hope)
 	for (size_t i = 0; node->known && i < node->store->hub.uri.connections; i++) {
 		struct link *link = &node->links[i];
 
-		if (link->state == LINK_UP && (best == NULL || crowd(link) < crowd(best)))
+		if (link->base.state == CONNECTION_UP && (best == NULL || crowd(link) < crowd(best)))
 			best = link;
-		*ret_hope |= !link->tried;
+		*ret_hope |= !link->base.tried;
 	}
 	return best;
 }

@@ -6,14 +6,11 @@
 void
 idem_redis_room_told(struct redis_store *store, const struct node *node)
 {
-	char address[HOST_MAX + 16];
-
 	for (const struct node *other = store->nodes; other != NULL; other = other->next)
 		if (other->known && other->room.drops)
 			return;
-	idem_redis_address_text(&node->links[0].address, address, sizeof address);
-	idem_recovered(&store->hub.reporter, TROUBLE_POLICY, "%s: its maxmemory-policy is noeviction",
-	               address);
+	idem_recovered(&store->hub.keeper.reporter, TROUBLE_POLICY, "%s: its maxmemory-policy is noeviction",
+	               node->links[0].base.server);
 }
 
 static void
@@ -25,7 +22,7 @@ told(struct command *command, const redisReply *reply)
 	node->room.known = false; /* it may refuse to say */
 	if (reply == NULL || reply->type != REDIS_REPLY_STRING)
 		return;
-	idem_redis_greeting_room(&node->store->hub, &node->links[0].address, reply->str, &node->room);
+	idem_redis_greeting_room(&node->store->hub, node->links[0].base.server, reply->str, &node->room);
 	idem_redis_room_told(node->store, node);
 }
 
@@ -41,7 +38,7 @@ ask(struct node *node)
 		return;
 	node->ask_room.replied = told;
 	/* When memory is short, the next one may do. */
-	node->asked_room = idem_redis_link_send(link, &node->ask_room, 2, words) == IDEM_OK;
+	node->asked_room = idem_redis_send(link, &node->ask_room, 2, words) == IDEM_OK;
 }
 
 static void
@@ -51,21 +48,14 @@ ask_all(struct idem_timer *timer)
 
 	for (struct node *node = store->nodes; node != NULL; node = node->next)
 		ask(node);
-	store->hub.loop->ops->timer_start(store->hub.loop, timer, ASK_MS);
+	idem_keeper_arm(&store->hub.keeper, timer, ASK_MS);
 }
 
 void
 idem_redis_rooms_open(struct redis_store *store)
 {
 	store->ask_room.fire = ask_all;
-	store->ask_room.background = true;
-	store->hub.loop->ops->timer_start(store->hub.loop, &store->ask_room, ASK_MS);
-}
-
-void
-idem_redis_rooms_close(struct redis_store *store)
-{
-	store->hub.loop->ops->timer_stop(store->hub.loop, &store->ask_room);
+	idem_keeper_arm(&store->hub.keeper, &store->ask_room, ASK_MS);
 }
 
 /* One without a limit is emptier than any other, and of two of them the one that uses less. */

@@ -4,10 +4,10 @@
 #include "layout.h"
 
 struct node *
-idem_redis_route(struct redis_store *store, const struct call *call, bool *ret_hope)
+idem_redis_route(struct redis_store *store, const struct swap *swap, bool *ret_hope)
 {
 	if (store->hub.uri.plan == PLAN_CLUSTER)
-		return idem_redis_cluster_node(store, call, ret_hope);
+		return idem_redis_cluster_node(store, swap, ret_hope);
 	if (store->nodes->known)
 		return store->nodes;
 	*ret_hope = store->sentinel.asked <= store->hub.uri.count; /* not yet every one in vain */
@@ -32,8 +32,7 @@ idem_redis_route_open(struct redis_store *store)
 void
 idem_redis_route_close(struct redis_store *store)
 {
-	if (store->hub.uri.plan == PLAN_SENTINEL)
-		idem_redis_sentinel_close(store);
+	idem_connection_close(&store->sentinel.link.base);
 	idem_redis_nodes_free(store);
 	if (store->hub.uri.plan == PLAN_CLUSTER)
 		idem_redis_cluster_close(store);
@@ -57,9 +56,9 @@ idem_redis_route_doubt(struct redis_store *store)
 }
 
 bool
-idem_redis_route_redirect(struct redis_store *store, struct call *call, const char *error)
+idem_redis_route_redirect(struct redis_store *store, struct swap *swap, const char *error)
 {
-	return store->hub.uri.plan == PLAN_CLUSTER && idem_redis_cluster_redirect(store, call, error);
+	return store->hub.uri.plan == PLAN_CLUSTER && idem_redis_cluster_redirect(store, swap, error);
 }
 
 /* In a cluster every node hears of everything that is published. */

@@ -15,34 +15,6 @@
 
 #define PAGE_CELLS "256"
 
-struct look {
-	struct idem_io io;
-	struct page *page;
-	bool pending;
-	struct command range, ttl; /* GETRANGE, PTTL */
-	char cell[HEAD_LEN + IDEM_SCAN_PAYLOAD];
-	size_t len;
-};
-
-/* Lives until the last answer to it has come, or will not. */
-struct page {
-	struct command command; /* SCAN */
-	struct link *sent_on;   /* it was */
-	size_t owed;            /* answers to commands that are under way */
-	struct redis_store *store;
-	struct page *next, **link;
-	struct idem_scan *scan; /* NULL: nobody waits for it any more */
-	struct look first;
-	struct look *looks;
-	size_t count, left;
-	struct place { /* what a cursor says */
-		uint64_t cursor;
-		uint16_t slot;
-	} at;
-	bool end;
-	int status;
-};
-
 _Static_assert(sizeof(struct place) <= IDEM_CURSOR_LEN, "a place is a cursor");
 
 /* ---- the end ---- */
@@ -50,11 +22,8 @@ _Static_assert(sizeof(struct place) <= IDEM_CURSOR_LEN, "a place is a cursor");
 static void
 free_if_over(struct page *page)
 {
-	if (page->scan != NULL || page->owed > 0)
+	if (page->base.scan != NULL || page->owed > 0)
 		return;
-	*page->link = page->next;
-	if (page->next != NULL)
-		page->next->link = page->link;
 	free(page->looks);
 	free(page);
 }
@@ -62,20 +31,17 @@ free_if_over(struct page *page)
 static void
 finish(struct page *page, int status)
 {
-	struct idem_scan *scan = page->scan;
-	struct place at = page->at;
-	bool end = page->end;
+	struct idem_scan *scan = page->base.scan;
 
-	page->scan = NULL;
-	free_if_over(page);
-	scan->store_data = NULL;
-	scan->status = status;
 	if (status == IDEM_OK) {
 		memset(scan->cursor, 0, sizeof scan->cursor);
-		memcpy(scan->cursor, &at, sizeof at);
-		scan->end = end;
+		memcpy(scan->cursor, &page->at, sizeof page->at);
+		scan->end = page->end;
 	}
-	scan->done(scan);
+	page->owed++; /* the page outlives done() */
+	idem_keeper_answer(&page->base, status);
+	page->owed--;
+	free_if_over(page);
 }
 
 /* ---- looks ---- */
@@ -88,7 +54,7 @@ begin_look(struct redis_store *store, struct look *look, void (*done)(struct ide
 	memset(look->io.expect.b, 0xff, sizeof look->io.expect.b); /* nobody's: it never is written */
 	look->io.write.state = IDEM_DOUBT;
 	look->io.done = done;
-	rc = idem_redis_call_scan(store, &look->io);
+	rc = idem_keeper_start(&store->hub.keeper, &look->io, true);
 	look->pending = rc == IDEM_PENDING;
 	return rc;
 }
@@ -116,13 +82,12 @@ looked(struct idem_io *io)
 
 	look->pending = false;
 	if (io->status == IDEM_OK && io->seen.state != IDEM_ABSENT)
-		page->scan->found(page->scan, &io->id, &io->seen);
+		page->base.scan->found(page->base.scan, &io->id, &io->seen);
 	else if (io->status == IDEM_E_CORRUPT || io->status == IDEM_E_VERSION)
-		tell_unreadable(page->scan, &io->id, io->status);
+		tell_unreadable(page->base.scan, &io->id, io->status);
 	else if (io->status != IDEM_OK)
 		page->status = io->status;
-	free(io->store_data);
-	io->store_data = NULL;
+	idem_keeper_release(&page->base.keeper->base, io);
 	one_less(page);
 }
 
@@ -173,10 +138,10 @@ timed(struct command *command, const redisReply *reply)
 	struct idem_cell cell;
 
 	page->owed--;
-	if (page->scan == NULL) {
+	if (page->base.scan == NULL) {
 		free_if_over(page);
 	} else if (read_plainly(look, reply, &cell)) {
-		page->scan->found(page->scan, &look->io.id, &cell);
+		page->base.scan->found(page->base.scan, &look->io.id, &cell);
 		one_less(page);
 	} else {
 		look_by_script(page, look);
@@ -188,8 +153,8 @@ ask_for(struct page *page, struct command *command, void (*then)(struct command 
         size_t count, const struct idem_bytes *words)
 {
 	command->replied = then;
-	if (page->sent_on->state != LINK_UP ||
-	    idem_redis_link_send(page->sent_on, command, count, words) != IDEM_OK)
+	if (page->sent_on->base.state != CONNECTION_UP ||
+	    idem_redis_send(page->sent_on, command, count, words) != IDEM_OK)
 		return false;
 	page->owed++;
 	return true;
@@ -269,12 +234,12 @@ replied(struct command *command, const redisReply *reply)
 	int rc = IDEM_E_UNAVAILABLE;
 
 	page->owed--;
-	if (page->scan == NULL) {
+	if (page->base.scan == NULL) {
 		free_if_over(page);
 		return;
 	}
 	if (reply != NULL && reply->type == REDIS_REPLY_ERROR)
-		idem_report(&page->store->hub.reporter, TROUBLE_RIGHTS, "SCAN: %s", reply->str);
+		idem_report(&page->store->hub.keeper.reporter, TROUBLE_RIGHTS, "SCAN: %s", reply->str);
 	else if (reply != NULL)
 		rc = take_names(page, reply);
 	if (rc != IDEM_OK) {
@@ -345,79 +310,41 @@ ready(struct idem_io *io)
 	int rc = io->status;
 
 	look->pending = false;
-	free(io->store_data);
-	io->store_data = NULL;
+	idem_keeper_release(&page->base.keeper->base, io);
 	if (rc == IDEM_OK)
 		rc = ask(page);
 	if (rc != IDEM_OK)
 		finish(page, rc);
 }
 
-/* ---- for the store ---- */
+/* ---- for the keeper ---- */
 
 int
-idem_redis_scan(struct idem_store *base, struct idem_scan *scan)
+idem_redis_page_start(struct call *call)
 {
-	struct redis_store *store = (struct redis_store *)base;
-	struct page *page = calloc(1, sizeof *page);
+	struct page *page = (struct page *)call;
 
-	scan->end = false;
-	scan->status = IDEM_E_NOMEM;
-	if (page == NULL)
-		return IDEM_OK;
-	page->store = store;
-	page->scan = scan;
-	memcpy(&page->at, scan->cursor, sizeof page->at);
-	page->next = store->pages;
-	page->link = &store->pages;
-	if (page->next != NULL)
-		page->next->link = &page->next;
-	store->pages = page;
+	page->store = (struct redis_store *)call->keeper;
+	memcpy(&page->at, call->scan->cursor, sizeof page->at);
 	page->first.page = page;
-	scan->store_data = page;
-	scan->status = begin_look(page->store, &page->first, ready);
-	if (scan->status == IDEM_PENDING)
-		return IDEM_PENDING;
-	scan->store_data = NULL;
-	page->scan = NULL;
-	free_if_over(page);
-	return IDEM_OK;
+	return begin_look(page->store, &page->first, ready);
 }
 
 static void
 cancel_look(struct look *look)
 {
 	if (look->pending)
-		idem_redis_call_cancel(look->page->store, &look->io);
+		idem_keeper_cancel(&look->page->base.keeper->base, &look->io);
 	look->pending = false;
 }
 
-static void
-cancel(struct page *page)
+void
+idem_redis_page_cancelled(struct call *call)
 {
-	page->scan = NULL;
+	struct page *page = (struct page *)call;
+
 	cancel_look(&page->first);
 	for (size_t i = 0; i < page->count; i++)
 		cancel_look(&page->looks[i]);
 	free_if_over(page);
-}
-
-void
-idem_redis_scan_cancel(struct idem_store *base, struct idem_scan *scan)
-{
-	(void)base;
-	cancel(scan->store_data);
-	scan->store_data = NULL;
-}
-
-void
-idem_redis_scans_close(struct redis_store *store)
-{
-	struct page *page, *next;
-
-	for (page = store->pages; page != NULL; page = next) {
-		next = page->next;
-		if (page->scan != NULL)
-			cancel(page);
-	}
 }

@@ -21,7 +21,7 @@
  *
  * WAIT waits only for what its connection has written (Redis since 7.2, Valkey).  So what is found and must
  * last is written once more as it is: by its end, or as a whole for a user who may not use PEXPIRE.  What
- * must last is must_last()'s to say, in call.c; what has the mark of mark.c has lasted.
+ * must last is must_last()'s to say, in reply.c; what has the mark of mark.c has lasted.
  *
  * The answer is the serial, a number (layout.h), and what belongs to it: the cell that is there, its time to
  * live and its payload, or why nobody could be told of the change.

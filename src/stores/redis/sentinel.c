@@ -10,18 +10,12 @@
 
 static const char switched[] = "+switch-master";
 
-static struct idem_bytes
-text_of(const char *text)
-{
-	return (struct idem_bytes){text, strlen(text)};
-}
-
 static void
 ask_next(struct sentinel *sentinel)
 {
 	const struct redis_uri *uri = &sentinel->store->hub.uri;
 
-	idem_redis_link_close(&sentinel->link);
+	idem_connection_close(&sentinel->link.base);
 	sentinel->at = (sentinel->at + 1) % uri->count;
 	sentinel->asked++;
 	idem_redis_link_open(&sentinel->link, &uri->addresses[sentinel->at]);
@@ -45,7 +39,7 @@ set_master(struct sentinel *sentinel, const struct address *address)
 	sentinel->asked = 0;
 	idem_redis_node_open(store->nodes, address);
 	idem_redis_hints_move(&store->hints);
-	idem_redis_calls_go_on(store);
+	idem_keeper_go_on(&store->hub.keeper);
 }
 
 /* ---- listening ---- */
@@ -53,9 +47,9 @@ set_master(struct sentinel *sentinel, const struct address *address)
 static int
 subscribe(struct sentinel *sentinel)
 {
-	const struct idem_bytes words[] = {text_of("SUBSCRIBE"), text_of(switched)};
+	const struct idem_bytes words[] = {idem_redis_word("SUBSCRIBE"), idem_redis_word(switched)};
 
-	return idem_redis_link_listen(&sentinel->link, 2, words);
+	return idem_redis_listen(&sentinel->link, 2, words);
 }
 
 /* "NAME OLD-IP OLD-PORT NEW-IP NEW-PORT" */
@@ -87,7 +81,7 @@ pushed(struct link *link, const redisReply *reply)
 	if (reply->type == REDIS_REPLY_ARRAY && reply->elements == 3 &&
 	    reply->element[0]->type == REDIS_REPLY_STRING && strcmp(reply->element[0]->str, "message") == 0 &&
 	    reply->element[2]->type == REDIS_REPLY_STRING)
-		heard(link->user_data, reply->element[2]->str);
+		heard(link->base.user_data, reply->element[2]->str);
 }
 
 /* ---- asking ---- */
@@ -116,58 +110,58 @@ answered(struct command *command, const redisReply *reply)
 	if (reply == NULL)
 		return;
 	if (!read_address(reply, &address)) {
-		idem_report(&hub->reporter, TROUBLE_SERVER, "%s",
+		idem_report(&hub->keeper.reporter, TROUBLE_SERVER, "%s",
 		            reply->type == REDIS_REPLY_ERROR
 		                    ? reply->str
 		                    : "a Sentinel does not know the master of this name: see the URI");
-		idem_redis_link_break(&sentinel->link, "it does not know the master");
+		idem_connection_fail(&sentinel->link.base, "it does not know the master");
 		return;
 	}
 	if (subscribe(sentinel) != IDEM_OK) {
-		idem_redis_link_break(&sentinel->link, "out of memory");
+		idem_connection_fail(&sentinel->link.base, "out of memory");
 		return;
 	}
 	set_master(sentinel, &address);
 }
 
 static void
-is_up(struct link *link)
+is_up(struct connection *connection)
 {
-	struct sentinel *sentinel = link->user_data;
-	const struct idem_bytes words[] = {text_of("SENTINEL"), text_of("GET-MASTER-ADDR-BY-NAME"),
-	                                   text_of(sentinel->store->hub.uri.master)};
+	struct link *link = (struct link *)connection;
+	struct sentinel *sentinel = connection->user_data;
+	const struct idem_bytes words[] = {idem_redis_word("SENTINEL"),
+	                                   idem_redis_word("GET-MASTER-ADDR-BY-NAME"),
+	                                   idem_redis_word(sentinel->store->hub.uri.master)};
 
 	sentinel->command.replied = answered;
-	if (idem_redis_link_send(link, &sentinel->command, 3, words) != IDEM_OK)
-		idem_redis_link_break(link, "out of memory");
+	if (idem_redis_send(link, &sentinel->command, 3, words) != IDEM_OK)
+		idem_connection_fail(&link->base, "out of memory");
 }
 
 static void
-is_down(struct link *link, const char *why)
+is_down(struct connection *connection)
 {
-	struct sentinel *sentinel = link->user_data;
+	struct link *link = (struct link *)connection;
+	struct sentinel *sentinel = connection->user_data;
 
-	if (link->tried) {
-		idem_report(&link->hub->reporter, TROUBLE_SENTINEL, "cannot ask the Sentinel %s", why);
-		if (sentinel->asked < SIZE_MAX)
-			sentinel->asked++;
-	}
+	if (connection->tried && sentinel->asked < SIZE_MAX)
+		sentinel->asked++;
 	sentinel->at = (sentinel->at + 1) % sentinel->store->hub.uri.count;
-	link->address = sentinel->store->hub.uri.addresses[sentinel->at]; /* the next attempt's */
-	idem_redis_calls_go_on(sentinel->store);
+	idem_redis_link_aim(link, &sentinel->store->hub.uri.addresses[sentinel->at]);
 }
 
-static const struct link_user sentinel_user = {.up = is_up, .down = is_down, .pushed = pushed};
+static const struct connection_user sentinel_user = {
+	.trouble = TROUBLE_SENTINEL, .outage = "cannot ask the Sentinel", .up = is_up, .down = is_down};
 
 void
 idem_redis_sentinel_ask(struct redis_store *store)
 {
 	struct sentinel *sentinel = &store->sentinel;
-	uint64_t now_ms = store->hub.loop->ops->now_ms(store->hub.loop);
+	uint64_t now_ms = idem_keeper_now_ms(&store->hub.keeper);
 
 	/* One that is being asked will answer, or the next one will.  A master that refuses all does so
 	 * often. */
-	if (sentinel->link.listens && now_ms - sentinel->link.up_ms >= RETRY_MS)
+	if (sentinel->link.listens && now_ms - sentinel->link.base.up_ms >= RETRY_MS)
 		ask_next(sentinel);
 }
 
@@ -178,12 +172,6 @@ idem_redis_sentinel_open(struct redis_store *store)
 
 	sentinel->store = store;
 	idem_redis_link_init(&sentinel->link, &store->hub, LINK_FOR_SENTINEL, &sentinel_user, sentinel);
+	sentinel->link.pushed = pushed;
 	idem_redis_link_open(&sentinel->link, &store->hub.uri.addresses[0]);
-}
-
-void
-idem_redis_sentinel_close(struct redis_store *store)
-{
-	if (store->sentinel.store != NULL) /* it was opened */
-		idem_redis_link_close(&store->sentinel.link);
 }

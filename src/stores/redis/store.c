@@ -1,90 +1,20 @@
-/* A Redis store: its life, and what the engine asks of it. */
-#include <stdlib.h>
-#include <string.h>
-
+/* The Redis store, as its users and the keeper see it. */
 #include "layout.h"
 
-static int
-redis_cas(struct idem_store *base, struct idem_io *io)
+static uint64_t
+timeout_of(const struct idem_redis_options *options)
 {
-	struct redis_store *store = (struct redis_store *)base;
+	return options->timeout_ms > 0 ? options->timeout_ms : IDEM_REDIS_DEFAULT_TIMEOUT_MS;
+}
+
+static int
+check(const char *text, uint64_t timeout_ms, struct redis_uri *uri, struct tls *tls, char *why, size_t cap)
+{
 	int rc;
 
-	memset(&io->seen, 0, sizeof io->seen);
-	io->applied = false;
-	io->store_data = NULL;
-	rc = idem_redis_call_start(store, io);
-	if (rc == IDEM_PENDING)
-		return IDEM_PENDING;
-	io->status = rc;
-	return IDEM_OK;
-}
-
-static void
-redis_cancel(struct idem_store *base, struct idem_io *io)
-{
-	idem_redis_call_cancel((struct redis_store *)base, io);
-}
-
-static void
-redis_release(struct idem_store *base, struct idem_io *io)
-{
-	(void)base;
-	free(io->store_data);
-	io->store_data = NULL;
-}
-
-static int
-redis_watch(struct idem_store *base, struct idem_watch *watch)
-{
-	return idem_redis_hints_watch(&((struct redis_store *)base)->hints, watch);
-}
-
-static void
-redis_unwatch(struct idem_store *base, struct idem_watch *watch)
-{
-	idem_redis_hints_unwatch(&((struct redis_store *)base)->hints, watch);
-}
-
-static void
-redis_close(struct idem_store *base)
-{
-	struct redis_store *store = (struct redis_store *)base;
-
-	idem_redis_rooms_close(store);
-	idem_redis_scans_close(store);
-	idem_redis_calls_close(store);
-	idem_redis_hints_close(&store->hints);
-	idem_redis_route_close(store);
-	store->hub.loop->ops->timer_stop(store->hub.loop, &store->turn);
-	idem_redis_tls_deinit(&store->hub.tls);
-	idem_redis_uri_free(&store->hub.uri);
-	free(store);
-}
-
-static const struct idem_store_ops redis_ops = {
-	.name = "redis",
-	.cas = redis_cas,
-	.cancel = redis_cancel,
-	.release = redis_release,
-	.watch = redis_watch,
-	.unwatch = redis_unwatch,
-	.close = redis_close,
-	.scan = idem_redis_scan,
-	.scan_cancel = idem_redis_scan_cancel,
-};
-
-/* ---- opening ---- */
-
-static int
-check(const struct idem_redis_options *options, struct redis_uri *uri, struct tls *tls, char *why, size_t cap)
-{
-	uint64_t timeout_ms = options->timeout_ms > 0 ? options->timeout_ms : IDEM_REDIS_DEFAULT_TIMEOUT_MS;
-	int rc;
-
-	if (options->uri == NULL)
+	if (text == NULL)
 		return idem_say(why, cap, IDEM_E_INVALID, "a Redis store needs a URI");
-	rc = idem_redis_uri_parse(uri, options->uri, why, cap);
+	rc = idem_redis_uri_parse(uri, text, why, cap);
 	if (rc != IDEM_OK)
 		return rc;
 	if (uri->wait_ms >= timeout_ms)
@@ -107,7 +37,7 @@ idem_redis_check(const struct idem_redis_options *options, char *why, size_t cap
 	int rc;
 
 	(void)idem_say(why, cap, 0, "%s", "");
-	rc = check(options, &uri, &tls, why, cap);
+	rc = check(options->uri, timeout_of(options), &uri, &tls, why, cap);
 	if (rc != IDEM_OK)
 		return rc;
 	idem_redis_tls_deinit(&tls);
@@ -116,61 +46,73 @@ idem_redis_check(const struct idem_redis_options *options, char *why, size_t cap
 }
 
 static int
-open_store(struct redis_store *store, const struct idem_redis_options *options, char *why, size_t cap)
+open_store(struct keeper *keeper, char *why, size_t cap)
 {
-	int rc = check(options, &store->hub.uri, &store->hub.tls, why, cap);
+	struct redis_store *store = (struct redis_store *)keeper;
+	int rc = check(keeper->options.uri, keeper->options.timeout_ms, &store->hub.uri, &store->hub.tls, why,
+	               cap);
 
-	if (rc != IDEM_OK) {
-		free(store);
-		return rc;
-	}
-	store->base.ops = &redis_ops;
-	store->hub.loop = options->loop;
-	store->hub.timeout_ms = options->timeout_ms > 0 ? options->timeout_ms : IDEM_REDIS_DEFAULT_TIMEOUT_MS;
-	store->hub.reporter = (struct reporter){.loop = options->loop,
-	                                        .report = options->report,
-	                                        .connected = options->connected,
-	                                        .report_data = options->report_data};
-	store->last_waiting = &store->waiting;
-	store->turn.background = true;
 	idem_redis_hints_init(&store->hints, store);
-	rc = idem_redis_scripts_make(store->scripts);
+	if (rc == IDEM_OK)
+		rc = idem_redis_scripts_make(store->scripts);
 	if (rc == IDEM_OK)
 		rc = idem_redis_route_open(store);
 	if (rc == IDEM_OK)
 		idem_redis_rooms_open(store);
-	else
-		redis_close(&store->base);
 	return rc;
 }
+
+static void
+close_store(struct keeper *keeper)
+{
+	struct redis_store *store = (struct redis_store *)keeper;
+
+	idem_keeper_disarm(keeper, &store->ask_room);
+	idem_connection_close(&store->hints.link.base);
+	idem_redis_route_close(store);
+	idem_redis_tls_deinit(&store->hub.tls);
+	idem_redis_uri_free(&store->hub.uri);
+}
+
+static const struct protocol protocol = {
+	.ops = KEEPER_OPS("redis"),
+	.title = "Redis",
+	.store_size = sizeof(struct redis_store),
+	.call_size = sizeof(struct swap),
+	.page_size = sizeof(struct page),
+	.ear_size = sizeof(struct subscription),
+	.payload_max = IDEM_REDIS_PAYLOAD_MAX,
+	.has_deadlines = false, /* replies come in order, so a link times its oldest command */
+	.open = open_store,
+	.close = close_store,
+	.start = idem_redis_swap_start,
+	.start_page = idem_redis_page_start,
+	.page_cancelled = idem_redis_page_cancelled,
+	.take_turn = idem_redis_take_turn,
+	.watched = idem_redis_watched,
+	.unwatched = idem_redis_unwatched,
+};
 
 int
 idem_redis_open(const struct idem_redis_options *options, struct idem_store **ret_store, char *why,
                 size_t cap)
 {
-	struct redis_store *store;
-	int rc;
+	const struct keeper_options common = {.uri = options->uri,
+	                                      .loop = options->loop,
+	                                      .timeout_ms = timeout_of(options),
+	                                      .report = options->report,
+	                                      .connected = options->connected,
+	                                      .report_data = options->report_data};
 
-	(void)idem_say(why, cap, 0, "%s", "");
-	if (options->loop == NULL)
-		return idem_say(why, cap, IDEM_E_INVALID, "a Redis store needs a loop");
-	store = calloc(1, sizeof *store);
-	if (store == NULL)
-		return IDEM_E_NOMEM;
-	rc = open_store(store, options, why, cap);
-	if (rc == IDEM_OK)
-		*ret_store = &store->base;
-	return rc;
+	return idem_keeper_open(&protocol, &common, ret_store, why, cap);
 }
-
-/* ---- usage ---- */
 
 int
 idem_redis_usage(struct idem_store *base, struct idem_redis_usage *ret_usage)
 {
 	const struct room *room;
 
-	if (base->ops != &redis_ops)
+	if (base->ops != &protocol.ops)
 		return IDEM_E_INVALID;
 	room = idem_redis_fullest((struct redis_store *)base);
 	if (room == NULL)

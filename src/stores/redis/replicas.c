@@ -1,0 +1,145 @@
+/*
+ * The end of a compare-and-swap, which may have to wait for replicas.
+ *
+ * With wait_replicas, one WAIT follows all swaps that were sent in one turn.  An answer that the caller
+ * relies on is held until that WAIT returns.  This applies to writes, and also to cells that were only found:
+ * such a cell may be a write whose answer was lost.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "layout.h"
+
+void
+idem_redis_swap_finish(struct swap *swap, int status)
+{
+	swap->end = SWAP_ANSWERED;
+	if (swap->attached)
+		idem_keeper_answer(&swap->base, status);
+	else
+		idem_keeper_finish(&swap->base, status);
+}
+
+/* No more replies are to come. */
+static void
+conclude(struct swap *swap, bool replicated)
+{
+	const struct idem_io *io = swap->base.io;
+
+	if (io == NULL) {
+		free(swap); /* answered or cancelled */
+	} else if (swap->end == SWAP_AGAIN) {
+		idem_keeper_queue(&swap->base);
+		idem_keeper_go_on(swap->base.keeper);
+	} else if (replicated) {
+		idem_keeper_finish(&swap->base, IDEM_OK);
+	} else {
+		idem_keeper_finish(&swap->base, io->applied ? IDEM_E_INDOUBT : IDEM_E_UNAVAILABLE);
+	}
+}
+
+void
+idem_redis_swap_settle(struct swap *swap, enum swap_end end)
+{
+	swap->end = end;
+	if (!swap->attached)
+		conclude(swap, true);
+}
+
+/* ---- WAIT ---- */
+
+struct await {
+	struct command command;
+	struct node *node;
+	struct swap *swaps;
+	bool patient;
+};
+
+static void
+conclude_all(struct swap *swaps, bool replicated)
+{
+	struct swap *next;
+
+	for (; swaps != NULL; swaps = next) {
+		next = swaps->next_unwaited;
+		swaps->attached = false;
+		if (replicated && swaps->end == SWAP_HELD && swaps->base.io != NULL)
+			idem_redis_mark(swaps->sent_on, (struct idem_bytes){swaps->name, swaps->name_len},
+			                swaps->base.io->applied ? &swaps->base.io->write
+			                                        : &swaps->base.io->seen);
+		conclude(swaps, replicated);
+	}
+}
+
+static void
+awaited(struct command *command, const redisReply *reply)
+{
+	struct await *await = CONTAINER_OF(command, struct await, command);
+	struct redis_store *store = await->node->store;
+	struct hub *hub = &store->hub;
+	struct swap *swaps = await->swaps;
+	bool enough = reply != NULL && reply->type == REDIS_REPLY_INTEGER &&
+	              reply->integer >= (long long)hub->uri.wait_replicas;
+
+	if (await->patient) {
+		await->node->patient_waits--;
+		await->node->lacks_replicas = reply != NULL && !enough;
+	}
+	free(await);
+	if (enough)
+		idem_recovered(&hub->keeper.reporter, TROUBLE_REPLICAS,
+		               "enough replicas have what is written");
+	else if (reply != NULL && reply->type == REDIS_REPLY_INTEGER)
+		idem_report(
+			&hub->keeper.reporter, TROUBLE_REPLICAS,
+			"%lld replicas have what was written, and wait_replicas wants %u: keys are refused",
+			reply->integer, hub->uri.wait_replicas);
+	else if (reply != NULL)
+		idem_report(&hub->keeper.reporter, TROUBLE_RIGHTS, "WAIT: %s",
+		            reply->str != NULL ? reply->str : "?");
+	if (!enough)
+		idem_redis_route_doubt(store);
+	conclude_all(swaps, enough);
+}
+
+bool
+idem_redis_replicas_await(struct link *link)
+{
+	struct node *node = link->base.user_data;
+	const struct redis_uri *uri = &node->store->hub.uri;
+	char count[16], ms[24];
+	struct idem_bytes words[] = {{"WAIT", 4}, {count, 0}, {ms, 0}};
+	/* A WAIT holds up its connection.  While replicas are away, replays must get past most of them. */
+	bool patient = !node->lacks_replicas || node->patient_waits == 0;
+	struct await *await;
+
+	if (link->unwaited == NULL)
+		return true;
+	words[1].len = (size_t)snprintf(count, sizeof count, "%u", uri->wait_replicas);
+	words[2].len = (size_t)snprintf(ms, sizeof ms, "%" PRIu64, patient ? uri->wait_ms : 1);
+	await = calloc(1, sizeof *await);
+	if (await == NULL)
+		return false; /* there may be no other turn, and they are not to be held for ever */
+	await->node = node;
+	await->patient = patient;
+	await->command.replied = awaited;
+	await->swaps = link->unwaited;
+	if (idem_redis_send(link, &await->command, 3, words) != IDEM_OK) {
+		free(await);
+		return false;
+	}
+	node->patient_waits += patient;
+	link->unwaited = NULL;
+	return true;
+}
+
+void
+idem_redis_replicas_lost(struct link *link)
+{
+	struct swap *swaps = link->unwaited;
+
+	link->unwaited = NULL;
+	conclude_all(swaps, false);
+}

@@ -1,0 +1,242 @@
+/* What the reply to a compare-and-swap means for its caller. */
+#include <string.h>
+
+#include "layout.h"
+
+static bool
+begins(const char *text, const char *with)
+{
+	return strncmp(text, with, strlen(with)) == 0;
+}
+
+/* What the script needs, and we. */
+#define RIGHTS                                                                                               \
+	"+eval +evalsha +exists +getrange +set +del +pttl +pexpire +setrange +time +publish "                \
+	"+subscribe +unsubscribe +ping +wait +info +select +asking +cluster +scan"
+
+/* Of the script, or of what it does, which servers of different versions say in different words. */
+static bool
+is_of_rights(const char *error)
+{
+	return begins(error, "NOPERM") || strstr(error, "user executing the script can't") != NULL ||
+	       strstr(error, "ACL failure in script") != NULL;
+}
+
+static void
+report_server(struct swap *swap, unsigned kind, const char *error)
+{
+	if (kind == TROUBLE_FULL)
+		idem_report(
+			&swap->base.keeper->reporter, kind,
+			"%s: new keys are refused: the server is at its maxmemory: raise it, or keep keys "
+			"for a shorter time",
+			swap->sent_on->base.server);
+	else if (is_of_rights(error))
+		idem_report(&swap->base.keeper->reporter, kind, "%s: %s: grant the user ~%s* &%s* " RIGHTS,
+		            swap->sent_on->base.server, error, swap->store->hub.uri.prefix,
+		            swap->store->hub.uri.prefix);
+	else
+		idem_report(&swap->base.keeper->reporter, kind, "%s: %s", swap->sent_on->base.server, error);
+}
+
+static const char damaged[] = "is a damaged cell: look at it, and delete it";
+
+static void
+report_cell(struct swap *swap, const char *what)
+{
+	idem_report(&swap->base.keeper->reporter, TROUBLE_CELL, "%s: the key %s %s",
+	            swap->sent_on->base.server, swap->name, what);
+}
+
+/* An error means that nothing was written: the script has but one write, and looks at nothing after it. */
+static void
+refused(struct swap *swap, struct link *link, const char *error)
+{
+	if (begins(error, "NOSCRIPT") && !swap->by_text) {
+		swap->by_text = true;
+		idem_redis_swap_settle(swap, SWAP_AGAIN);
+	} else if (idem_redis_route_redirect(swap->store, swap, error)) {
+		idem_redis_swap_settle(swap, SWAP_AGAIN);
+	} else if (begins(error, "OOM")) {
+		report_server(swap, TROUBLE_FULL, error);
+		idem_redis_swap_finish(swap, IDEM_E_FULL);
+	} else if (begins(error, "WRONGTYPE")) {
+		report_cell(swap, "is no cell, but of another type: give the store a prefix of its own");
+		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
+	} else if (begins(error, "READONLY")) {
+		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
+		idem_connection_fail(&link->base, "it is a replica now: give the address of its master");
+	} else {
+		report_server(swap, TROUBLE_REFUSED, error);
+		idem_redis_route_doubt(swap->store);
+		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
+	}
+}
+
+static bool
+is_text(const redisReply *reply)
+{
+	return reply->type == REDIS_REPLY_STRING;
+}
+
+static int
+take_cell(struct swap *swap, const redisReply *reply)
+{
+	struct idem_io *io = swap->base.io;
+	int rc;
+
+	if (reply->elements < 4 || !is_text(reply->element[2]) ||
+	    reply->element[3]->type != REDIS_REPLY_INTEGER)
+		return IDEM_E_CORRUPT;
+	rc = idem_redis_cell_read(reply->element[2]->str, reply->element[2]->len, reply->element[3]->integer,
+	                          &io->seen);
+	if (rc != IDEM_OK)
+		return rc;
+	if (reply->elements < 5 || !is_text(reply->element[4]))
+		return idem_keeper_keep_payload(&swap->base, NULL, 0);
+	return idem_keeper_keep_payload(&swap->base, reply->element[4]->str, reply->element[4]->len);
+}
+
+/* What one must be able to count on: others were told of it, or it is one's own, or it was to go and is gone.
+ */
+static bool
+must_last(const struct idem_io *io)
+{
+	bool is_removed = io->seen.state == IDEM_ABSENT && io->write.state == IDEM_ABSENT;
+
+	return io->applied || is_removed || io->seen.state == IDEM_STORED || io->seen.state == IDEM_DOUBT ||
+	       (io->seen.state == IDEM_LOCKED && idem_tag_same_owner(&io->seen.tag, &io->write.tag));
+}
+
+/* It is written all the same: those who wait find out by themselves. */
+static void
+report_untold(struct swap *swap, const char *error)
+{
+	idem_report(&swap->base.keeper->reporter, TROUBLE_HINTS,
+	            "%s: duplicates that wait ask once a second and are not woken: %s",
+	            swap->sent_on->base.server, error);
+}
+
+static void
+applied(struct swap *swap, const redisReply *reply)
+{
+	swap->base.io->applied = true;
+	idem_recovered(&swap->base.keeper->reporter, TROUBLE_FULL, "new keys are taken again");
+	idem_recovered(&swap->base.keeper->reporter, TROUBLE_REFUSED, "commands are carried out again");
+	if (reply->elements > 2 && is_text(reply->element[2]))
+		report_untold(swap, reply->element[2]->str);
+	idem_redis_swap_settle(swap, SWAP_HELD);
+}
+
+static void
+conflict(struct swap *swap, const redisReply *reply)
+{
+	struct idem_io *io = swap->base.io;
+	int rc = IDEM_OK;
+
+	if (reply->elements > 2)
+		rc = take_cell(swap, reply);
+	if (rc != IDEM_OK) {
+		if (rc == IDEM_E_CORRUPT)
+			report_cell(swap, damaged);
+		idem_redis_swap_finish(swap, rc);
+		return;
+	}
+	if (io->seen.state == IDEM_LOCKED)
+		idem_redis_hints_promise(&swap->store->hints, &io->id, swap->heard);
+	if (!idem_redis_take_mark(&io->seen) && must_last(io))
+		idem_redis_swap_settle(swap, SWAP_HELD);
+	else
+		idem_redis_swap_finish(swap, IDEM_OK);
+}
+
+/* "idem/", a number, and a space. */
+static bool
+has_version(const char *text)
+{
+	size_t digits = begins(text, "idem/") ? strspn(text + 5, "0123456789") : 0;
+
+	return digits > 0 && text[5 + digits] == ' ';
+}
+
+static void
+foreign(struct swap *swap, const redisReply *reply)
+{
+	const char *there = reply->elements > 2 && is_text(reply->element[2]) ? reply->element[2]->str : "";
+
+	if (begins(there, CELL_MAGIC)) {
+		report_cell(swap, damaged);
+		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
+	} else if (has_version(there)) {
+		report_cell(swap, "is a cell of another version of Idem: let all hosts have the same");
+		idem_redis_swap_finish(swap, IDEM_E_VERSION);
+	} else {
+		report_cell(swap, "is no cell: give the store a prefix of its own");
+		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
+	}
+}
+
+/*
+ * For the server it is too late.  If it is not for us, its clock has been set: from now on we know the new
+ * one, and ask again, for nothing was done.
+ */
+static void
+too_late(struct swap *swap, struct link *link, const redisReply *reply)
+{
+	if (idem_keeper_now_ms(swap->base.keeper) > swap->base.until_ms || reply->elements < 3 ||
+	    reply->element[2]->type != REDIS_REPLY_INTEGER) {
+		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
+		return;
+	}
+	link->clock_ms = reply->element[2]->integer - (int64_t)swap->command.since_ms;
+	idem_redis_swap_settle(swap, SWAP_AGAIN);
+}
+
+static void
+step_done(struct swap *swap, struct link *link, const redisReply *reply)
+{
+	switch (reply->element[1]->integer) {
+	case STEP_APPLIED:
+		applied(swap, reply);
+		break;
+	case STEP_REFUSED:
+		conflict(swap, reply);
+		break;
+	case STEP_FOREIGN:
+		foreign(swap, reply);
+		break;
+	default:
+		too_late(swap, link, reply);
+		break;
+	}
+}
+
+static bool
+is_ours(const struct swap *swap, const redisReply *reply)
+{
+	char serial[DECIMAL_MAX + 1];
+
+	idem_redis_decimal(swap->serial, serial);
+	return reply->type == REDIS_REPLY_ARRAY && reply->elements >= 2 && is_text(reply->element[0]) &&
+	       strcmp(reply->element[0]->str, serial) == 0 && reply->element[1]->type == REDIS_REPLY_INTEGER;
+}
+
+void
+idem_redis_swap_replied(struct command *command, const redisReply *reply)
+{
+	struct swap *swap = CONTAINER_OF(command, struct swap, command);
+	struct link *link = swap->sent_on;
+
+	if (swap->base.io == NULL) {
+		idem_redis_swap_settle(swap, SWAP_ANSWERED); /* nobody cares any more */
+	} else if (reply == NULL) {
+		idem_redis_swap_finish(swap, IDEM_E_INDOUBT);
+	} else if (reply->type == REDIS_REPLY_ERROR) {
+		refused(swap, link, reply->str);
+	} else if (is_ours(swap, reply)) {
+		step_done(swap, link, reply);
+	} else {
+		idem_redis_swap_finish(swap, IDEM_E_INDOUBT);
+		idem_connection_fail(&link->base, "its replies are not to our commands");
+	}
+}

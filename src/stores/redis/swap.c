@@ -1,0 +1,165 @@
+/* Sends a compare-and-swap to the server that has its cell. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "../rules.h"
+#include "layout.h"
+
+/* A swap that is sent to and fro so often gives up: the cluster does not know where the key is. */
+#define AGAIN_MAX 16
+
+/* A look at all cells counts on none. */
+static bool
+awaits_replicas(const struct swap *swap)
+{
+	return swap->store->hub.uri.wait_replicas > 0 && !swap->base.for_scan;
+}
+
+/*
+ * idem_step() wants the response that may be there for a claim and for a completion, but not for a renewal.
+ * So this tells a claim from a lock that its owner puts back because the store has lost it, and a completion
+ * that does so from a copy out of another store.
+ */
+static bool
+is_new_key(const struct idem_io *io)
+{
+	return idem_tag_is_zero(&io->expect) &&
+	       (io->write.state == IDEM_LOCKED ? io->want_payload : !io->want_payload);
+}
+
+struct words {
+	char serial[DECIMAL_MAX + 1], retain[DECIMAL_MAX + 1], until[DECIMAL_MAX + 1];
+	char head[HEAD_LEN + 1], fingerprint[2 * IDEM_FINGERPRINT_LEN + 1], expect[TAG_TEXT_LEN + 1];
+	char owner[2 * IDEM_TAG_OWNER_LEN + 1];
+	char *cell; /* the head with a payload, or NULL */
+	struct idem_bytes all[12];
+};
+
+/* What script.c calls the new cell. */
+static int
+write_cell(const struct idem_cell *cell, struct words *words, struct idem_bytes *ret)
+{
+	*ret = (struct idem_bytes){words->head, 0};
+	if (cell->state == IDEM_ABSENT)
+		return IDEM_OK;
+	idem_redis_cell_write(cell, words->head);
+	ret->len = HEAD_LEN;
+	if (cell->payload.len == 0)
+		return IDEM_OK;
+	words->cell = malloc(HEAD_LEN + cell->payload.len);
+	if (words->cell == NULL)
+		return IDEM_E_NOMEM;
+	memcpy(words->cell, words->head, HEAD_LEN);
+	memcpy(words->cell + HEAD_LEN, cell->payload.data, cell->payload.len);
+	*ret = (struct idem_bytes){words->cell, HEAD_LEN + cell->payload.len};
+	return IDEM_OK;
+}
+
+/* words->cell is to be freed. */
+static int
+write_words(const struct swap *swap, const struct link *link, struct words *words)
+{
+	const struct idem_io *io = swap->base.io;
+	const struct script *script = &swap->store->scripts[is_new_key(io) ? SCRIPT_NEW : SCRIPT_KNOWN];
+
+	*words = (struct words){0};
+	idem_redis_decimal(swap->serial, words->serial);
+	idem_redis_decimal(idem_redis_retain_ms(io->write.retain_ms), words->retain);
+	if (link->clock_known && idem_rule_is_claim(io))
+		idem_redis_decimal(swap->base.until_ms + (uint64_t)link->clock_ms, words->until);
+	if (swap->base.for_scan)
+		words->fingerprint[0] = '*';
+	else if (io->want_payload)
+		idem_hex_write(io->write.fingerprint.b, IDEM_FINGERPRINT_LEN, words->fingerprint);
+	if (!idem_tag_is_zero(&io->expect))
+		idem_hex_write(io->expect.b, IDEM_TAG_LEN, words->expect);
+	if (awaits_replicas(swap))
+		idem_hex_write(io->write.tag.b, IDEM_TAG_OWNER_LEN, words->owner);
+	words->all[0] = idem_redis_word(swap->by_text ? "EVAL" : "EVALSHA");
+	words->all[1] = idem_redis_word(swap->by_text ? script->text : script->sha);
+	words->all[2] = idem_redis_word("1");
+	words->all[3] = (struct idem_bytes){swap->name, swap->name_len};
+	words->all[4] = idem_redis_word(words->serial);
+	words->all[6] = idem_redis_word(words->retain);
+	words->all[7] = idem_redis_word(words->until);
+	words->all[8] = idem_redis_word(words->fingerprint);
+	words->all[9] = idem_redis_word(words->expect);
+	words->all[10] = idem_redis_word(idem_rule_is_news(&io->write, &io->expect) ? "1" : "");
+	words->all[11] = idem_redis_word(words->owner);
+	return write_cell(&io->write, words, &words->all[5]);
+}
+
+static int
+send_on(struct swap *swap, struct link *link)
+{
+	struct words words;
+	int rc = write_words(swap, link, &words);
+
+	swap->heard = idem_redis_hints_hears(&swap->store->hints, &swap->base.io->id);
+	swap->command.replied = idem_redis_swap_replied;
+	swap->command.asking = swap->ask != NULL;
+	if (rc == IDEM_OK)
+		rc = idem_redis_send(link, &swap->command, sizeof words.all / sizeof *words.all, words.all);
+	free(words.cell);
+	if (rc != IDEM_OK)
+		return rc;
+	swap->ask = NULL;
+	swap->sent_on = link;
+	swap->end = SWAP_UNSENT;
+	if (awaits_replicas(swap)) {
+		swap->attached = true;
+		swap->next_unwaited = link->unwaited;
+		link->unwaited = swap;
+	}
+	return IDEM_OK;
+}
+
+static int
+dispatch(struct swap *swap)
+{
+	bool hope = false;
+	struct node *node = swap->ask != NULL ? swap->ask : idem_redis_route(swap->store, swap, &hope);
+	struct link *link = node != NULL ? idem_redis_node_link(node, &hope) : NULL;
+	int rc;
+
+	if (swap->base.again++ > AGAIN_MAX || idem_keeper_now_ms(swap->base.keeper) > swap->base.until_ms)
+		return IDEM_E_UNAVAILABLE;
+	if (link != NULL) {
+		rc = send_on(swap, link);
+		return rc == IDEM_OK ? IDEM_PENDING : rc;
+	}
+	if (!hope)
+		return IDEM_E_UNAVAILABLE;
+	swap->base.again--;
+	idem_keeper_queue(&swap->base);
+	return IDEM_PENDING;
+}
+
+/* Each swap is tried once: it may go back into the queue. */
+void
+idem_redis_take_turn(struct keeper *keeper)
+{
+	size_t count = 0;
+	struct call *call;
+
+	for (call = TAILQ_FIRST(&keeper->waiting); call != NULL; call = TAILQ_NEXT(call, in_queue))
+		count++;
+	while (count-- > 0 && (call = idem_keeper_take(keeper)) != NULL) {
+		int rc = dispatch((struct swap *)call);
+
+		if (rc != IDEM_PENDING)
+			idem_keeper_finish(call, rc);
+	}
+}
+
+int
+idem_redis_swap_start(struct call *call)
+{
+	struct redis_store *store = (struct redis_store *)call->keeper;
+	struct swap *swap = (struct swap *)call;
+
+	swap->store = store;
+	swap->serial = ++store->serial;
+	swap->name_len = idem_redis_cell_name(store->hub.uri.prefix, &call->io->id, swap->name);
+	return dispatch(swap);
+}

@@ -1,0 +1,353 @@
+/*
+ * Commands go out over a link, and replies come back in order.
+ *
+ * Bytes are ours, the protocol (RESP) is hiredis': its formatter and its reader.  Its asynchronous layer is
+ * not used. In the oldest version that we support it looks names up in the caller's thread, has no limit of
+ * time, ends the process (assert(3)) over a reply that nobody asked for, and when memory is short it forgets
+ * who asked for a reply, which then goes to somebody else.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "layout.h"
+
+#define READ_BYTES ((size_t)64 << 10)
+/* What is kept of the memory for what is to be written. */
+#define OUT_KEPT_BYTES ((size_t)256 << 10)
+/* ---- opening and closing ---- */
+
+/* No list of a Redis server's is longer, and of what is none hiredis would make one of any length. */
+#define ELEMENTS_MAX 100000
+
+#if HIREDIS_MAJOR == 0
+static void *
+create_short_array(const redisReadTask *task, int count)
+{
+	const struct link *link = task->privdata;
+
+	return count <= ELEMENTS_MAX ? link->create_array(task, count) : NULL;
+}
+#endif
+
+bool
+idem_redis_wire_open(struct link *link)
+{
+	redisReader *reader = redisReaderCreate();
+
+	if (reader == NULL)
+		return false;
+#if HIREDIS_MAJOR == 0
+	link->functions = *reader->fn;
+	link->create_array = link->functions.createArray;
+	link->functions.createArray = create_short_array;
+	reader->fn = &link->functions;
+	reader->privdata = link;
+#else
+	reader->maxelements = ELEMENTS_MAX;
+#endif
+	link->reader = reader;
+	return true;
+}
+
+static struct command *
+take_command(struct link *link)
+{
+	struct command *command = link->first;
+
+	if (command == NULL)
+		return NULL;
+	link->first = command->next;
+	if (link->first == NULL)
+		link->last = &link->first;
+	link->pending--;
+	return command;
+}
+
+void
+idem_redis_wire_close(struct link *link)
+{
+	struct command *command;
+
+	if (link->reader != NULL)
+		redisReaderFree(link->reader);
+	link->reader = NULL;
+	link->listens = false;
+	OPENSSL_clear_free(link->out, link->out_cap); /* there may be a password in it */
+	link->out = NULL;
+	link->out_len = link->out_sent = link->out_cap = 0;
+	while ((command = take_command(link)) != NULL)
+		command->replied(command, NULL);
+}
+
+/* ---- commands out ---- */
+
+/* The oldest command's end, or none. */
+static void
+watch_time(struct link *link)
+{
+	uint64_t now, until;
+
+	if (link->listens)
+		return; /* it pings */
+	if (link->first == NULL) {
+		idem_keeper_disarm(link->base.keeper, &link->base.timer);
+		return;
+	}
+	now = idem_keeper_now_ms(link->base.keeper);
+	until = link->first->since_ms + link->hub->keeper.options.timeout_ms + link->hub->uri.wait_ms;
+	idem_connection_arm(&link->base, until > now ? until - now : 0);
+}
+
+static bool
+reserve(struct link *link, size_t len)
+{
+	size_t cap = link->out_cap > 0 ? link->out_cap : 4096;
+	char *out;
+
+	if (link->out_sent > 0 && link->out_sent == link->out_len)
+		link->out_sent = link->out_len = 0;
+	while (cap - link->out_len < len)
+		cap *= 2;
+	if (cap == link->out_cap)
+		return true;
+	out = OPENSSL_clear_realloc(link->out, link->out_cap, cap);
+	if (out == NULL)
+		return false;
+	link->out = out;
+	link->out_cap = cap;
+	return true;
+}
+
+static char *
+put(char *p, const void *bytes, size_t len)
+{
+	memcpy(p, bytes, len);
+	return p + len;
+}
+
+static char *
+put_number(char *p, char kind, size_t number)
+{
+	*p++ = kind;
+	idem_redis_decimal(number, p);
+	return put(p + strlen(p), "\r\n", 2);
+}
+
+/* The longest of put_number(), and the end of a word. */
+#define FRAME_MAX (1 + DECIMAL_MAX + 2 + 2)
+
+/* A command is an array of strings.  hiredis makes it too, in memory of its own, at ten times the cost. */
+static bool
+append(struct link *link, size_t count, const struct idem_bytes *words)
+{
+	size_t len = FRAME_MAX;
+	char *p;
+
+	for (size_t i = 0; i < count; i++)
+		len += FRAME_MAX + words[i].len;
+	if (!reserve(link, len))
+		return false;
+	p = put_number(link->out + link->out_len, '*', count);
+	for (size_t i = 0; i < count; i++) {
+		p = put_number(p, '$', words[i].len);
+		p = put(p, words[i].data, words[i].len);
+		p = put(p, "\r\n", 2);
+	}
+	link->out_len = (size_t)(p - link->out);
+	return true;
+}
+
+int
+idem_redis_send(struct link *link, struct command *command, size_t count, const struct idem_bytes *words)
+{
+	static const struct idem_bytes asking = {"ASKING", 6};
+	size_t before = link->out_len;
+
+	if ((command != NULL && command->asking && !append(link, 1, &asking)) ||
+	    !append(link, count, words) ||
+	    !idem_connection_want(&link->base, IDEM_READABLE | IDEM_WRITABLE)) {
+		link->out_len = before;
+		return IDEM_E_NOMEM;
+	}
+	if (command == NULL)
+		return IDEM_OK; /* a listener's */
+	command->next = NULL;
+	command->since_ms = idem_keeper_now_ms(link->base.keeper);
+	*link->last = command;
+	link->last = &command->next;
+	link->pending++;
+	if (!link->base.timer.armed)
+		watch_time(link);
+	return IDEM_OK;
+}
+
+int
+idem_redis_listen(struct link *link, size_t count, const struct idem_bytes *words)
+{
+	int rc = idem_redis_send(link, NULL, count, words);
+
+	if (rc != IDEM_OK || link->listens)
+		return rc;
+	link->listens = true;
+	idem_connection_arm(&link->base, PING_MS);
+	return IDEM_OK;
+}
+
+/* ---- bytes ---- */
+
+void
+idem_redis_wire_ended(struct link *link, ssize_t n, const char *why)
+{
+	idem_connection_fail(&link->base, n == STREAM_ENDED ? "the server closed the connection" : why);
+}
+
+/* False: the connection or the link is no more. */
+static bool
+write_out(struct link *link)
+{
+	char why[WHY_MAX];
+
+	if (link->base.state == CONNECTION_UP && link->before_write != NULL && !link->before_write(link)) {
+		idem_connection_fail(&link->base, "out of memory");
+		return false;
+	}
+	while (link->out_sent < link->out_len) {
+		ssize_t n = idem_redis_stream_write(&link->stream, link->out + link->out_sent,
+		                                    link->out_len - link->out_sent, why, sizeof why);
+
+		if (n == STREAM_WANTS_WRITE || n == STREAM_WANTS_READ)
+			return true;
+		if (n == STREAM_SHUT) {
+			(void)idem_connection_want(&link->base,
+			                           IDEM_READABLE); /* else we are told again and again */
+			return true;
+		}
+		if (n < 0) {
+			idem_redis_wire_ended(link, n, why);
+			return false;
+		}
+		link->out_sent += (size_t)n;
+	}
+	link->out_len = link->out_sent = 0;
+	if (link->out_cap > OUT_KEPT_BYTES) {
+		OPENSSL_clear_free(link->out, link->out_cap);
+		link->out = NULL;
+		link->out_cap = 0;
+	}
+	(void)idem_connection_want(&link->base,
+	                           IDEM_READABLE); /* at worst we are told once more that it is writable */
+	return true;
+}
+
+/* ---- replies in ---- */
+
+/* False: the connection or the link is no more. */
+static bool
+hand_over(struct link *link, const redisReply *reply)
+{
+	unsigned life = link->base.life;
+	struct command *command;
+
+	if (link->listens) {
+		link->pushed(link, reply);
+	} else if (link->first != NULL && link->first->asking) {
+		link->first->asking = false; /* if ASKING has failed, so will the command */
+	} else {
+		command = take_command(link);
+		if (command == NULL) {
+			idem_connection_fail(
+				&link->base,
+				reply->type == REDIS_REPLY_ERROR
+					? reply->str
+					: "a reply that nobody asked for; is it a Redis server?");
+			return false;
+		}
+		command->replied(command, reply);
+	}
+	return link->base.life == life;
+}
+
+static bool
+read_replies(struct link *link)
+{
+	void *reply;
+	bool goes_on = true;
+
+	while (goes_on) {
+		if (redisReaderGetReply(link->reader, &reply) != REDIS_OK) {
+			idem_connection_fail(&link->base,
+			                     link->reader->err == REDIS_ERR_OOM
+			                             ? "out of memory"
+			                             : "no Redis server: its reply makes no sense");
+			return false;
+		}
+		if (reply == NULL)
+			return true;
+		goes_on = hand_over(link, reply);
+		freeReplyObject(reply);
+	}
+	return false;
+}
+
+static void
+read_in(struct link *link)
+{
+	static const size_t turns = 16; /* others want their turn too */
+	char buf[READ_BYTES], why[WHY_MAX];
+
+	for (size_t i = 0; i < turns; i++) {
+		ssize_t n = idem_redis_stream_read(&link->stream, buf, sizeof buf, why, sizeof why);
+
+		if (n == STREAM_WANTS_READ || n == STREAM_WANTS_WRITE)
+			break;
+		if (n < 0) {
+			idem_redis_wire_ended(link, n, why);
+			return;
+		}
+		link->heard_ms = idem_keeper_now_ms(link->base.keeper);
+		if (redisReaderFeed(link->reader, buf, (size_t)n) != REDIS_OK) {
+			idem_connection_fail(&link->base, "out of memory");
+			return;
+		}
+		if (!read_replies(link))
+			return;
+		/* TLS may hold more than the socket shows. */
+		if ((size_t)n < sizeof buf && link->stream.tls == NULL)
+			break;
+	}
+	watch_time(link);
+}
+
+/* ---- events ---- */
+
+void
+idem_redis_wire_ready(struct link *link, unsigned readiness)
+{
+	if ((!(readiness & IDEM_WRITABLE) || write_out(link)) && readiness & IDEM_READABLE)
+		read_in(link);
+}
+
+static void
+ping(struct link *link)
+{
+	static const struct idem_bytes word = {"PING", 4};
+
+	if (idem_keeper_now_ms(link->base.keeper) - link->heard_ms >
+	    PING_MS + link->hub->keeper.options.timeout_ms) {
+		idem_connection_fail(&link->base, "it does not answer");
+		return;
+	}
+	idem_connection_arm(&link->base, PING_MS);
+	if (idem_redis_send(link, NULL, 1, &word) != IDEM_OK)
+		idem_connection_fail(&link->base, "out of memory");
+}
+
+void
+idem_redis_wire_time_is_over(struct link *link)
+{
+	if (link->listens)
+		ping(link);
+	else
+		idem_connection_fail(&link->base, "no answer in time");
+}

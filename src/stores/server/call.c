@@ -1,0 +1,267 @@
+/* A call from its start to its one answer. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "../rules.h"
+#include "keeper.h"
+
+/* ---- the queue ---- */
+
+void
+idem_keeper_queue(struct call *call)
+{
+	call->waiting = true;
+	TAILQ_INSERT_TAIL(&call->keeper->waiting, call, in_queue);
+}
+
+void
+idem_keeper_queue_first(struct call *call)
+{
+	call->waiting = true;
+	TAILQ_INSERT_HEAD(&call->keeper->waiting, call, in_queue);
+}
+
+static void
+leave_queue(struct call *call)
+{
+	call->waiting = false;
+	TAILQ_REMOVE(&call->keeper->waiting, call, in_queue);
+}
+
+struct call *
+idem_keeper_take(struct keeper *keeper)
+{
+	struct call *call = TAILQ_FIRST(&keeper->waiting);
+
+	if (call != NULL)
+		leave_queue(call);
+	return call;
+}
+
+static void
+take_turn(struct idem_timer *timer)
+{
+	struct keeper *keeper = CONTAINER_OF(timer, struct keeper, turn);
+
+	keeper->protocol->take_turn(keeper);
+}
+
+void
+idem_keeper_go_on(struct keeper *keeper)
+{
+	if (!TAILQ_EMPTY(&keeper->waiting) && !keeper->turn.armed)
+		idem_keeper_arm(keeper, &keeper->turn, 0);
+}
+
+/* ---- the answer ---- */
+
+int
+idem_keeper_keep_payload(struct call *call, const void *data, size_t len)
+{
+	struct idem_io *io = call->io;
+
+	if (!call->for_scan &&
+	    !idem_rule_may_see_payload(&io->seen.fingerprint, &io->write.fingerprint, io->want_payload))
+		return IDEM_OK;
+	if (data == NULL)
+		return IDEM_E_CORRUPT;
+	if (len == 0)
+		return IDEM_OK;
+	call->payload = malloc(len);
+	if (call->payload == NULL)
+		return IDEM_E_NOMEM;
+	memcpy(call->payload, data, len);
+	io->seen.payload = (struct idem_bytes){call->payload, len};
+	return IDEM_OK;
+}
+
+static void
+forget_caller(struct call *call)
+{
+	TAILQ_REMOVE(&call->keeper->calls, call, by_age);
+	if (call->waiting)
+		leave_queue(call);
+	call->io = NULL;
+	call->scan = NULL;
+	free(call->payload);
+	call->payload = NULL;
+}
+
+void
+idem_keeper_answer(struct call *call, int status)
+{
+	struct idem_io *io = call->io;
+	struct idem_scan *scan = call->scan;
+
+	if (io != NULL) {
+		io->status = status;
+		if (status == IDEM_OK) {
+			io->store_data = call->payload;
+			call->payload = NULL;
+		} else {
+			io->store_data = NULL;
+			io->applied = false;
+			io->seen = (struct idem_cell){0};
+		}
+		forget_caller(call);
+		io->done(io);
+	} else if (scan != NULL) {
+		scan->status = status;
+		scan->store_data = NULL;
+		forget_caller(call);
+		scan->done(scan);
+	}
+}
+
+void
+idem_keeper_finish(struct call *call, int status)
+{
+	idem_keeper_answer(call, status);
+	free(call);
+}
+
+void
+idem_keeper_release(struct idem_store *store, struct idem_io *io)
+{
+	(void)store;
+	free(io->store_data);
+	io->store_data = NULL;
+}
+
+/* ---- deadlines ---- */
+
+/* A page that was sent has no deadline: its connection's timer ends it. */
+static struct call *
+next_due(const struct keeper *keeper)
+{
+	struct call *call = TAILQ_FIRST(&keeper->calls);
+
+	while (call != NULL && call->scan != NULL && !call->waiting)
+		call = TAILQ_NEXT(call, by_age);
+	return call;
+}
+
+static void
+time_is_over(struct idem_timer *timer)
+{
+	struct keeper *keeper = CONTAINER_OF(timer, struct keeper, deadline);
+	uint64_t now_ms = idem_keeper_now_ms(keeper);
+	struct call *call;
+
+	while ((call = next_due(keeper)) != NULL && call->until_ms <= now_ms) {
+		if (call->waiting)
+			idem_keeper_finish(call, IDEM_E_UNAVAILABLE);
+		else
+			idem_keeper_answer(call, IDEM_E_INDOUBT); /* it may still take effect */
+	}
+	now_ms = idem_keeper_now_ms(keeper);
+	if (call != NULL)
+		idem_keeper_arm(keeper, timer, call->until_ms > now_ms ? call->until_ms - now_ms : 0);
+}
+
+/* ---- the start ---- */
+
+static int
+start(struct keeper *keeper, const struct call *asked, void **ret_call)
+{
+	const struct protocol *protocol = keeper->protocol;
+	struct call *call = calloc(1, asked->scan != NULL ? protocol->page_size : protocol->call_size);
+	int rc;
+
+	if (call == NULL)
+		return IDEM_E_NOMEM;
+	*call = *asked;
+	call->keeper = keeper;
+	call->until_ms = idem_keeper_now_ms(keeper) + keeper->options.timeout_ms;
+	TAILQ_INSERT_TAIL(&keeper->calls, call, by_age);
+	rc = call->scan != NULL ? protocol->start_page(call) : protocol->start(call);
+	if (rc != IDEM_PENDING) {
+		forget_caller(call);
+		free(call);
+		return rc;
+	}
+	if (protocol->has_deadlines && !keeper->deadline.armed)
+		idem_keeper_arm(keeper, &keeper->deadline, keeper->options.timeout_ms);
+	*ret_call = call;
+	return IDEM_PENDING;
+}
+
+int
+idem_keeper_start(struct keeper *keeper, struct idem_io *io, bool for_scan)
+{
+	memset(&io->seen, 0, sizeof io->seen);
+	io->applied = false;
+	io->store_data = NULL;
+	if (io->write.payload.len > keeper->protocol->payload_max)
+		return IDEM_E_FULL;
+	return start(keeper, &(struct call){.io = io, .for_scan = for_scan}, &io->store_data);
+}
+
+int
+idem_keeper_cas(struct idem_store *store, struct idem_io *io)
+{
+	int rc = idem_keeper_start((struct keeper *)store, io, false);
+
+	if (rc == IDEM_PENDING)
+		return IDEM_PENDING;
+	io->status = rc;
+	return IDEM_OK;
+}
+
+int
+idem_keeper_scan(struct idem_store *store, struct idem_scan *scan)
+{
+	scan->end = false;
+	scan->store_data = NULL;
+	scan->status = start((struct keeper *)store, &(struct call){.scan = scan}, &scan->store_data);
+	return scan->status == IDEM_PENDING ? IDEM_PENDING : IDEM_OK;
+}
+
+/* ---- cancelling ---- */
+
+static void
+cancel(struct keeper *keeper, struct call *call)
+{
+	bool was_waiting = call->waiting, is_page = call->scan != NULL;
+
+	forget_caller(call);
+	if (was_waiting)
+		free(call);
+	else if (is_page && keeper->protocol->page_cancelled != NULL)
+		keeper->protocol->page_cancelled(call);
+}
+
+void
+idem_keeper_cancel(struct idem_store *store, struct idem_io *io)
+{
+	cancel((struct keeper *)store, io->store_data);
+	io->store_data = NULL;
+}
+
+void
+idem_keeper_scan_cancel(struct idem_store *store, struct idem_scan *scan)
+{
+	cancel((struct keeper *)store, scan->store_data);
+	scan->store_data = NULL;
+}
+
+/* ---- all calls ---- */
+
+void
+idem_keeper_calls_init(struct keeper *keeper)
+{
+	TAILQ_INIT(&keeper->calls);
+	TAILQ_INIT(&keeper->waiting);
+	keeper->turn.fire = take_turn;
+	keeper->deadline.fire = time_is_over;
+}
+
+/* Oldest first, because a page cancels the calls that it has started. */
+void
+idem_keeper_calls_close(struct keeper *keeper)
+{
+	while (!TAILQ_EMPTY(&keeper->calls))
+		cancel(keeper, TAILQ_FIRST(&keeper->calls));
+	idem_keeper_disarm(keeper, &keeper->turn);
+	idem_keeper_disarm(keeper, &keeper->deadline);
+}

@@ -1,0 +1,152 @@
+/* The states of a connection, which is made again whenever it fails. */
+#include "keeper.h"
+
+void
+idem_connection_arm(struct connection *connection, uint64_t after_ms)
+{
+	idem_keeper_arm(connection->keeper, &connection->timer, after_ms);
+}
+
+bool
+idem_connection_want(struct connection *connection, unsigned readiness)
+{
+	struct idem_loop *loop = connection->keeper->options.loop;
+
+	if (connection->readiness == readiness)
+		return true;
+	if (loop->ops->fd_watch(loop, &connection->watch, readiness) != IDEM_OK)
+		return false;
+	connection->readiness = readiness;
+	return true;
+}
+
+static void
+count(const struct keeper *keeper, int change, bool again)
+{
+	if (keeper->options.connected != NULL)
+		keeper->options.connected(keeper->options.report_data, change, again);
+}
+
+void
+idem_connection_up(struct connection *connection)
+{
+	struct keeper *keeper = connection->keeper;
+
+	connection->state = CONNECTION_UP;
+	connection->up_ms = idem_keeper_now_ms(keeper);
+	connection->tried = false;
+	idem_keeper_disarm(keeper, &connection->timer);
+	count(keeper, 1, connection->broke);
+	connection->broke = false;
+	connection->user->up(connection);
+	if (connection->user->trouble == TROUBLE_SERVER)
+		idem_recovered(&keeper->reporter, TROUBLE_SERVER, "%s: the store works again",
+		               connection->server);
+	idem_keeper_go_on(keeper);
+}
+
+/* ---- failure ---- */
+
+/* False: a callback has closed it meanwhile. */
+static bool
+drop(struct connection *connection, enum connection_state next)
+{
+	unsigned life = ++connection->life;
+
+	if (connection->state == CONNECTION_UP)
+		count(connection->keeper, -1, false);
+	connection->state = next;
+	(void)idem_connection_want(connection, 0);
+	connection->ops->drop(connection);
+	return connection->life == life;
+}
+
+static void
+tell_down(struct connection *connection, const char *why)
+{
+	const struct connection_user *user = connection->user;
+
+	if (connection->tried)
+		idem_report(&connection->keeper->reporter, user->trouble, "%s %s", user->outage, why);
+	if (user->down != NULL)
+		user->down(connection);
+	idem_keeper_go_on(connection->keeper);
+}
+
+void
+idem_connection_fail(struct connection *connection, const char *why)
+{
+	bool was_up = connection->state == CONNECTION_UP;
+	/* A connection that has worked for a while is made again at once, and is no outage yet. */
+	bool was_good = was_up && idem_keeper_now_ms(connection->keeper) - connection->up_ms >= RETRY_MS;
+	const char *server = connection->server;
+	char sentence[WHY_MAX]; /* why may be in memory that drop() frees */
+
+	if (connection->state == CONNECTION_CLOSED || connection->state == CONNECTION_WAITING)
+		return;
+	(void)idem_say(sentence, sizeof sentence, 0, "%s%s%s", server, *server != '\0' ? ": " : "", why);
+	connection->broke |= was_up;
+	connection->tried = !was_good;
+	idem_connection_arm(connection, was_good ? 0 : RETRY_MS);
+	if (drop(connection, CONNECTION_WAITING))
+		tell_down(connection, sentence);
+}
+
+void
+idem_connection_overdue(struct connection *connection, const char *why)
+{
+	connection->tried = true;
+	tell_down(connection, why);
+}
+
+/* ---- events ---- */
+
+static void
+is_ready(struct idem_fd *watch, unsigned readiness)
+{
+	struct connection *connection = CONTAINER_OF(watch, struct connection, watch);
+
+	connection->ops->ready(connection, readiness);
+}
+
+static void
+time_is_over(struct idem_timer *timer)
+{
+	struct connection *connection = CONTAINER_OF(timer, struct connection, timer);
+
+	if (connection->state != CONNECTION_WAITING) {
+		connection->ops->time_is_over(connection);
+		return;
+	}
+	connection->state = CONNECTION_DIALING;
+	idem_connection_arm(connection, connection->keeper->options.timeout_ms);
+	connection->ops->dial(connection);
+}
+
+/* ---- life ---- */
+
+void
+idem_connection_init(struct connection *connection, struct keeper *keeper, const struct connection_ops *ops,
+                     const struct connection_user *user, void *user_data)
+{
+	*connection = (struct connection){.keeper = keeper, .ops = ops, .user = user, .user_data = user_data};
+	connection->timer.fire = time_is_over;
+	connection->watch = (struct idem_fd){.fd = -1, .ready = is_ready};
+}
+
+void
+idem_connection_open(struct connection *connection)
+{
+	connection->tried = false;
+	connection->state = CONNECTION_WAITING;
+	idem_connection_arm(connection, 0);
+}
+
+void
+idem_connection_close(struct connection *connection)
+{
+	if (connection->state == CONNECTION_CLOSED)
+		return;
+	idem_keeper_disarm(connection->keeper, &connection->timer);
+	(void)drop(connection, CONNECTION_CLOSED);
+}

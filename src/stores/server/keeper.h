@@ -1,0 +1,246 @@
+/*
+ * The keeper does what every store on a server needs, whatever protocol the server speaks.
+ *
+ *   keeper.c      opens and closes the store
+ *   call.c        a compare-and-swap, or a page of a scan, from its start to its one answer
+ *   connection.c  the states of a connection, and the next attempt when it fails
+ *   watch.c       which watches wait for which cell
+ *
+ * A store fills in a struct protocol and a struct connection_ops.  It extends the keeper, a call, a
+ * connection or an ear with a struct that has it as its first member.  Everything runs on the loop's thread.
+ */
+#ifndef IDEM_STORES_SERVER_KEEPER_H
+#define IDEM_STORES_SERVER_KEEPER_H
+
+#include <sys/queue.h>
+
+#include <idem/loop.h>
+#include <idem/store.h>
+
+#include "../../engine/container.h"
+#include "../report.h"
+
+/* To one server. */
+#define CONNECTIONS_MAX 16
+/* Between two attempts to connect: a server that comes back is found within a second. */
+#define RETRY_MS 250
+/* A connection that only listens pings this often, to notice a server that is gone. */
+#define PING_MS 5000
+/* "host:port", with its NUL. */
+#define SERVER_NAME_MAX 272
+#define EAR_BUCKETS 256
+
+/* Kinds of trouble.  A store numbers its own from TROUBLE_OWN on. */
+enum { TROUBLE_SERVER, TROUBLE_HINTS, TROUBLE_FULL, TROUBLE_CELL, TROUBLE_RIGHTS, TROUBLE_OWN };
+
+/* ---- the store ---- */
+
+/* As in idem/redis.h and idem/postgres.h, but timeout_ms is never 0. */
+struct keeper_options {
+	const char *uri;
+	struct idem_loop *loop;
+	uint64_t timeout_ms;
+	void (*report)(void *report_data, const char *sentence);
+	void (*connected)(void *report_data, int change, bool again);
+	void *report_data;
+};
+
+struct keeper {
+	struct idem_store base;
+	const struct protocol *protocol;
+	struct keeper_options options; /* uri: only during open() */
+	TAILQ_HEAD(, call) calls;      /* all that have a caller, oldest first */
+	TAILQ_HEAD(, call) waiting;    /* the queue for a connection */
+	struct idem_timer turn, deadline;
+	struct ear *ears[EAR_BUCKETS];
+	size_t ear_count;
+	struct idem_watch *next_hinted;
+	struct reporter reporter;
+};
+
+struct protocol {
+	struct idem_store_ops ops;                         /* KEEPER_OPS(name) */
+	const char *title;                                 /* for messages: "Redis" */
+	size_t store_size, call_size, page_size, ear_size; /* the keeper allocates these, zeroed */
+	size_t payload_max;
+	/* The keeper ends calls after timeout_ms.  False: the timers of the connections must end them. */
+	bool has_deadlines;
+
+	/* Reads the URI and opens connections.  IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+	int (*open)(struct keeper *keeper, char *why, size_t cap);
+	/* Closes all connections, which finishes the calls that were sent.  Also follows a failed open(). */
+	void (*close)(struct keeper *keeper);
+	/* Send or queue a new call, and never answer it.  IDEM_PENDING, or an error if nothing was sent. */
+	int (*start)(struct call *call);
+	int (*start_page)(struct call *call);
+	/* Optional.  A page that is not in the queue has lost its caller. */
+	void (*page_cancelled)(struct call *call);
+	/* Sends the waiting calls, or fails them if no connection can be expected. */
+	void (*take_turn)(struct keeper *keeper);
+	/* A watch was added.  is_first: the ear is new. */
+	void (*watched)(struct keeper *keeper, struct ear *ear, bool is_first);
+	/* The ear has lost its last watch, and is freed after this. */
+	void (*unwatched)(struct keeper *keeper, struct ear *ear);
+};
+
+/* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+int idem_keeper_open(const struct protocol *protocol, const struct keeper_options *options,
+                     struct idem_store **ret_store, char *why, size_t cap) IDEM_MUST_CHECK;
+
+/* The operations of idem/store.h. */
+int idem_keeper_cas(struct idem_store *store, struct idem_io *io);
+void idem_keeper_cancel(struct idem_store *store, struct idem_io *io);
+void idem_keeper_release(struct idem_store *store, struct idem_io *io);
+int idem_keeper_watch(struct idem_store *store, struct idem_watch *watch);
+void idem_keeper_unwatch(struct idem_store *store, struct idem_watch *watch);
+void idem_keeper_close(struct idem_store *store);
+int idem_keeper_scan(struct idem_store *store, struct idem_scan *scan);
+void idem_keeper_scan_cancel(struct idem_store *store, struct idem_scan *scan);
+
+#define KEEPER_OPS(kind)                                                                                     \
+	{                                                                                                    \
+		.name = (kind), .cas = idem_keeper_cas, .cancel = idem_keeper_cancel,                        \
+		.release = idem_keeper_release, .watch = idem_keeper_watch, .unwatch = idem_keeper_unwatch,  \
+		.close = idem_keeper_close, .scan = idem_keeper_scan, .scan_cancel = idem_keeper_scan_cancel \
+	}
+
+static inline uint64_t
+idem_keeper_now_ms(const struct keeper *keeper)
+{
+	return keeper->options.loop->ops->now_ms(keeper->options.loop);
+}
+
+/* No timer of a store keeps a host alive that is shutting down. */
+static inline void
+idem_keeper_arm(const struct keeper *keeper, struct idem_timer *timer, uint64_t after_ms)
+{
+	timer->background = true;
+	keeper->options.loop->ops->timer_start(keeper->options.loop, timer, after_ms);
+}
+
+static inline void
+idem_keeper_disarm(const struct keeper *keeper, struct idem_timer *timer)
+{
+	keeper->options.loop->ops->timer_stop(keeper->options.loop, timer);
+}
+
+/* ---- calls ---- */
+
+/*
+ * A call in the queue has had no effect, and belongs to the keeper.  Any other call counts as sent: the
+ * protocol must finish it or queue it again, and if it cannot know that the server wrote nothing, the only
+ * error it may give is IDEM_E_INDOUBT.  The caller can leave during any callback, so test io or scan before
+ * use.
+ */
+struct call {
+	struct keeper *keeper;
+	struct idem_io *io;     /* the caller, of a compare-and-swap */
+	struct idem_scan *scan; /* or of a page; both NULL: answered or cancelled */
+	TAILQ_ENTRY(call) by_age, in_queue;
+	bool waiting;
+	bool for_scan;     /* a read for a page: it sees the payload whatever the fingerprint */
+	unsigned again;    /* the protocol's count of its tries */
+	void *payload;     /* of io->seen, until the answer hands it over */
+	uint64_t until_ms; /* the deadline */
+};
+
+/* cas(), for the protocol's own use.  IDEM_PENDING, or an error. */
+int idem_keeper_start(struct keeper *keeper, struct idem_io *io, bool for_scan) IDEM_MUST_CHECK;
+/* Puts a call that has a caller at the end of the queue, or at its front. */
+void idem_keeper_queue(struct call *call);
+void idem_keeper_queue_first(struct call *call);
+/* Takes the first call out of the queue.  NULL: it is empty. */
+struct call *idem_keeper_take(struct keeper *keeper);
+/* If calls wait, the loop will call take_turn(). */
+void idem_keeper_go_on(struct keeper *keeper);
+/* Copies the payload of io->seen if the caller may see it.  data NULL: the server sent none.  IDEM_OK,
+ * IDEM_E_CORRUPT, IDEM_E_NOMEM. */
+int idem_keeper_keep_payload(struct call *call, const void *data, size_t len) IDEM_MUST_CHECK;
+/* Calls done(), unless the call was answered or cancelled.  The call stays. */
+void idem_keeper_answer(struct call *call, int status);
+/* The same, and frees the call. */
+void idem_keeper_finish(struct call *call, int status);
+/* For keeper.c. */
+void idem_keeper_calls_init(struct keeper *keeper);
+void idem_keeper_calls_close(struct keeper *keeper);
+
+/* ---- connections ---- */
+
+enum connection_state {
+	CONNECTION_CLOSED,
+	CONNECTION_WAITING, /* for the next attempt */
+	CONNECTION_DIALING,
+	CONNECTION_GREETING, /* the only state that the protocol sets itself */
+	CONNECTION_UP,
+};
+
+struct connection {
+	struct keeper *keeper;
+	const struct connection_ops *ops;
+	const struct connection_user *user;
+	void *user_data;
+	enum connection_state state;
+	struct idem_timer timer;
+	struct idem_fd watch; /* the protocol sets fd */
+	unsigned readiness;
+	uint64_t up_ms; /* since when it is up */
+	unsigned life;  /* changes when it fails or is closed: compare it after a callback */
+	bool broke;     /* it was up, and has not come back yet */
+	bool tried;     /* an attempt has failed since it was up or opened: calls do not wait for it */
+	char server[SERVER_NAME_MAX]; /* the protocol sets it, for messages; may be empty */
+};
+
+/* How a protocol makes and uses a connection. */
+struct connection_ops {
+	/* Begins an attempt, which ends in idem_connection_up() or _fail().  The timer is set to timeout_ms.
+	 */
+	void (*dial)(struct connection *connection);
+	void (*ready)(struct connection *connection, unsigned readiness);
+	void (*time_is_over)(struct connection *connection);
+	/* It has failed or was closed: releases the socket, and ends all that was sent as lost. */
+	void (*drop)(struct connection *connection);
+};
+
+/* What a connection is used for.  The callbacks may close it. */
+struct connection_user {
+	unsigned trouble;   /* an outage is reported as this kind */
+	const char *outage; /* with these words before the reason */
+	void (*up)(struct connection *connection);
+	void (*down)(struct connection *connection); /* optional */
+};
+
+void idem_connection_init(struct connection *connection, struct keeper *keeper,
+                          const struct connection_ops *ops, const struct connection_user *user,
+                          void *user_data);
+/* Dials from the loop, and again after every failure. */
+void idem_connection_open(struct connection *connection);
+/* Calls drop(), but not down().  Harmless if it is closed, or all zero. */
+void idem_connection_close(struct connection *connection);
+/* The server has greeted, and can be used. */
+void idem_connection_up(struct connection *connection);
+/* Ends the connection or the attempt, if there is one: calls drop(), then down(). */
+void idem_connection_fail(struct connection *connection, const char *why);
+/* The attempt goes on, but counts as an outage from now on: calls down(). */
+void idem_connection_overdue(struct connection *connection, const char *why);
+/* Sets the timer for time_is_over().  Only between dial() and drop(). */
+void idem_connection_arm(struct connection *connection, uint64_t after_ms);
+/* What ready() is called for.  False: the loop cannot watch it; 0 never fails. */
+bool idem_connection_want(struct connection *connection, unsigned readiness);
+
+/* ---- watches ---- */
+
+/* All watches of one cell. */
+struct ear {
+	struct ear *next; /* in its bucket */
+	struct idem_id id;
+	struct idem_watch *watches;
+};
+
+/* NULL: nobody watches the cell. */
+struct ear *idem_keeper_ear(const struct keeper *keeper, const struct idem_id *id);
+/* Calls the ear's watches, except those that are added meanwhile.  Any ear may be gone afterwards. */
+void idem_keeper_hint(struct keeper *keeper, const struct ear *ear);
+/* For keeper.c. */
+void idem_keeper_ears_free(struct keeper *keeper);
+
+#endif
