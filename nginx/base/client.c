@@ -8,7 +8,7 @@
  */
 
 
-#include "../module.h"
+#include "base.h"
 
 
 static void ngx_http_idempotency_client_writes(ngx_event_t *rev);

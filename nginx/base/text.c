@@ -4,8 +4,7 @@
  */
 
 
-#include "../module.h"
-#include "../status/status.h"
+#include "base.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_TEXT_CHUNK  16384

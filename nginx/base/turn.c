@@ -9,110 +9,36 @@
  */
 
 
-#include "../module.h"
+#include "base.h"
 
 
-typedef struct {
-    ngx_queue_t                      requests;
-    void                           (*handler)(ngx_http_request_t *r,
-                                              ngx_http_idempotency_ctx_t *ctx);
-} ngx_http_idempotency_stage_t;
-
-
-static void ngx_http_idempotency_turn_join(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_stage_t *stage);
 static void ngx_http_idempotency_turn_handler(ngx_event_t *ev);
 
 
-/* First, so that a retry that came with the response need not wait for it. */
-
-static ngx_http_idempotency_stage_t  ngx_http_idempotency_to_commit = {
-    { &ngx_http_idempotency_to_commit.requests,
-      &ngx_http_idempotency_to_commit.requests },
-    ngx_http_idempotency_commit_ended
-};
+static ngx_queue_t  ngx_http_idempotency_stages[NGX_HTTP_IDEMPOTENCY_STAGES];
+static ngx_event_t  ngx_http_idempotency_turn;
 
 
-static ngx_http_idempotency_stage_t  ngx_http_idempotency_to_begin = {
-    { &ngx_http_idempotency_to_begin.requests,
-      &ngx_http_idempotency_to_begin.requests },
-    ngx_http_idempotency_begin
-};
-
-
-static ngx_http_idempotency_stage_t  ngx_http_idempotency_to_send = {
-    { &ngx_http_idempotency_to_send.requests,
-      &ngx_http_idempotency_to_send.requests },
-    ngx_http_idempotency_send_on
-};
-
-
-static ngx_http_idempotency_stage_t  ngx_http_idempotency_to_go_on = {
-    { &ngx_http_idempotency_to_go_on.requests,
-      &ngx_http_idempotency_to_go_on.requests },
-    ngx_http_idempotency_go_on
-};
-
-
-static ngx_http_idempotency_stage_t  *ngx_http_idempotency_stages[] = {
-    &ngx_http_idempotency_to_commit,
-    &ngx_http_idempotency_to_begin,
-    &ngx_http_idempotency_to_send,
-    &ngx_http_idempotency_to_go_on,
-    NULL
-};
-
-
-static ngx_event_t  ngx_http_idempotency_turn = {
-    .handler = ngx_http_idempotency_turn_handler
-};
-
+/* The handler is called later in this turn, unless the request leaves. */
 
 void
-ngx_http_idempotency_turn_begin(ngx_http_idempotency_ctx_t *ctx)
-{
-    /* a client that is ready to read must not set the phases going */
-
-    ctx->request->write_event_handler = ngx_http_request_empty_handler;
-
-    ngx_http_idempotency_turn_join(ctx, &ngx_http_idempotency_to_begin);
-}
-
-
-void
-ngx_http_idempotency_turn_go_on(ngx_http_idempotency_ctx_t *ctx, ngx_int_t rc)
-{
-    ctx->rc = rc;
-    ctx->request->write_event_handler = ngx_http_request_empty_handler;
-
-    ngx_http_idempotency_turn_join(ctx, &ngx_http_idempotency_to_go_on);
-}
-
-
-void
-ngx_http_idempotency_turn_commit(ngx_http_idempotency_ctx_t *ctx)
-{
-    ngx_http_idempotency_turn_join(ctx, &ngx_http_idempotency_to_commit);
-}
-
-
-void
-ngx_http_idempotency_turn_send(ngx_http_idempotency_ctx_t *ctx)
-{
-    ngx_http_idempotency_turn_join(ctx, &ngx_http_idempotency_to_send);
-}
-
-
-static void
 ngx_http_idempotency_turn_join(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_stage_t *stage)
+    ngx_http_idempotency_stage_e stage, ngx_http_idempotency_handler_pt handler)
 {
-    ctx->queued = 1;
+    ngx_uint_t  i;
 
-    ngx_queue_insert_tail(&stage->requests, &ctx->queue);
+    if (ngx_http_idempotency_turn.handler == NULL) {
+        ngx_http_idempotency_turn.handler = ngx_http_idempotency_turn_handler;
+
+        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_STAGES; i++) {
+            ngx_queue_init(&ngx_http_idempotency_stages[i]);
+        }
+    }
+
+    ctx->due = handler;
+    ngx_queue_insert_tail(&ngx_http_idempotency_stages[stage], &ctx->queue);
 
     ngx_http_idempotency_turn.log = ngx_cycle->log;
-
     ngx_post_event(&ngx_http_idempotency_turn, &ngx_posted_events);
 }
 
@@ -120,9 +46,9 @@ ngx_http_idempotency_turn_join(ngx_http_idempotency_ctx_t *ctx,
 void
 ngx_http_idempotency_turn_leave(ngx_http_idempotency_ctx_t *ctx)
 {
-    if (ctx->queued) {
+    if (ctx->due) {
         ngx_queue_remove(&ctx->queue);
-        ctx->queued = 0;
+        ctx->due = NULL;
     }
 }
 
@@ -132,21 +58,21 @@ ngx_http_idempotency_turn_leave(ngx_http_idempotency_ctx_t *ctx)
 static void
 ngx_http_idempotency_turn_handler(ngx_event_t *ev)
 {
-    ngx_uint_t                     i;
-    ngx_http_idempotency_ctx_t    *ctx;
-    ngx_http_idempotency_stage_t  *stage;
+    ngx_uint_t                        i;
+    ngx_queue_t                      *q;
+    ngx_http_idempotency_ctx_t       *ctx;
+    ngx_http_idempotency_handler_pt   handler;
 
-    for (i = 0; ngx_http_idempotency_stages[i]; i++) {
-        stage = ngx_http_idempotency_stages[i];
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_STAGES; i++) {
 
-        while (!ngx_queue_empty(&stage->requests)) {
-
-            ctx = ngx_queue_data(ngx_queue_head(&stage->requests),
-                                 ngx_http_idempotency_ctx_t, queue);
+        while (!ngx_queue_empty(&ngx_http_idempotency_stages[i])) {
+            q = ngx_queue_head(&ngx_http_idempotency_stages[i]);
+            ctx = ngx_queue_data(q, ngx_http_idempotency_ctx_t, queue);
+            handler = ctx->due;
 
             ngx_http_idempotency_turn_leave(ctx);
 
-            stage->handler(ctx->request, ctx);
+            handler(ctx->request, ctx);
         }
     }
 }

@@ -5,8 +5,7 @@
  */
 
 
-#include "../module.h"
-#include "../stores/stores.h"
+#include "base.h"
 
 #include <grp.h>
 

@@ -4,9 +4,7 @@
  */
 
 
-#include "../module.h"
-#include "../status/status.h"
-#include "../stores/stores.h"
+#include "counters.h"
 
 
 /* How long a store counts as full after it was. */
@@ -27,24 +25,6 @@ const ngx_uint_t
     ngx_http_idempotency_bounds[NGX_HTTP_IDEMPOTENCY_BOUNDS] = {
     25, 50, 100, 250, 500, 1000, 2500, 5000, 10000, 25000, 50000, 100000,
     250000, 500000, 1000000
-};
-
-
-ngx_str_t  ngx_http_idempotency_op_names[NGX_HTTP_IDEMPOTENCY_OPS] = {
-    ngx_string("claim"),
-    ngx_string("settle"),
-    ngx_string("renew")
-};
-
-
-ngx_str_t
-    ngx_http_idempotency_outcome_names[NGX_HTTP_IDEMPOTENCY_OUTCOMES] = {
-    ngx_string("ok"),
-    ngx_string("full"),
-    ngx_string("unavailable"),
-    ngx_string("indoubt"),
-    ngx_string("corrupt"),
-    ngx_string("failed")
 };
 
 

@@ -8,8 +8,7 @@
  */
 
 
-#include "../module.h"
-#include "../status/status.h"
+#include "counters.h"
 
 
 /* Of the name of a location, so much is shown. */

@@ -14,9 +14,7 @@
  */
 
 
-#include "../module.h"
-#include "../status/status.h"
-#include "../stores/stores.h"
+#include "counters.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_ROWS      128
@@ -71,6 +69,19 @@ static ngx_uint_t ngx_http_idempotency_slot_lives(
     ngx_http_idempotency_slot_t *slot);
 static ngx_atomic_t *ngx_http_idempotency_cells(
     ngx_http_idempotency_row_t *row, ngx_uint_t slot);
+
+
+char  *ngx_http_idempotency_attempt_names[] = { "first", "again", NULL };
+
+char  *ngx_http_idempotency_ask_names[] = {
+    "executed", "not_executed", "unknown", NULL
+};
+
+char  *ngx_http_idempotency_op_names[] = { "claim", "settle", "renew", NULL };
+
+char  *ngx_http_idempotency_outcome_names[] = {
+    "ok", "full", "unavailable", "indoubt", "corrupt", "failed", NULL
+};
 
 
 /* While the configuration is read. */

@@ -162,46 +162,6 @@ ngx_http_idempotency_check_policies(ngx_conf_t *cf,
 }
 
 
-/* The URL where a client can read about the answer it gets; may be empty. */
-
-void
-ngx_http_idempotency_docs_url(ngx_http_request_t *r,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *url)
-{
-    size_t                             longest;
-    ngx_uint_t                         i;
-    ngx_http_core_srv_conf_t          *server;
-    ngx_http_idempotency_policy_t    **policy;
-    ngx_http_idempotency_main_conf_t  *mcf;
-
-    *url = conf->docs_url;
-
-    if (url->len) {
-        return;
-    }
-
-    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
-    server = ngx_http_get_module_srv_conf(r, ngx_http_core_module);
-
-    policy = mcf->policies.elts;
-    longest = 0;
-
-    for (i = 0; i < mcf->policies.nelts; i++) {
-
-        if (policy[i]->server == server
-            && policy[i]->prefix.len > longest
-            && policy[i]->prefix.len <= r->uri.len
-            && ngx_strncmp(policy[i]->prefix.data, r->uri.data,
-                           policy[i]->prefix.len)
-               == 0)
-        {
-            longest = policy[i]->prefix.len;
-            *url = policy[i]->url;
-        }
-    }
-}
-
-
 static ngx_int_t
 ngx_http_idempotency_policy_handler(ngx_http_request_t *r)
 {
@@ -211,11 +171,7 @@ ngx_http_idempotency_policy_handler(ngx_http_request_t *r)
     ngx_http_idempotency_text_t       text;
     ngx_http_idempotency_loc_conf_t  *lcf, *conf;
 
-    if (!(r->method & (NGX_HTTP_GET|NGX_HTTP_HEAD))) {
-        return ngx_http_idempotency_only_get(r);
-    }
-
-    rc = ngx_http_discard_request_body(r);
+    rc = ngx_http_idempotency_only_get(r);
     if (rc != NGX_OK) {
         return rc;
     }
@@ -291,103 +247,4 @@ ngx_http_idempotency_policy_headers(ngx_http_request_t *r)
     }
 
     return NGX_OK;
-}
-
-
-/* Clients can be told of header fields, and not of other variables. */
-
-ngx_uint_t
-ngx_http_idempotency_policy_fields(ngx_http_idempotency_loc_conf_t *conf)
-{
-    return conf->key->fields && conf->key->headers.nelts;
-}
-
-
-/* "idempotency_key" is "Idempotency-Key" */
-
-void
-ngx_http_idempotency_policy_field(ngx_str_t *variable, u_char *name)
-{
-    size_t      i;
-    ngx_uint_t  first;
-
-    first = 1;
-
-    for (i = 0; i < ngx_min(variable->len, NGX_HTTP_IDEMPOTENCY_POLICY_FIELD);
-         i++)
-    {
-        name[i] = (variable->data[i] == '_') ? '-' : variable->data[i];
-
-        if (first) {
-            name[i] = ngx_toupper(name[i]);
-        }
-
-        first = (name[i] == '-');
-    }
-}
-
-
-ngx_uint_t
-ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_uint_t code)
-{
-    switch (code) {
-
-    case IDEM_PROBLEM_KEY_MISSING:
-        return conf->required;
-
-    case IDEM_PROBLEM_SCOPE_MISSING:
-        return conf->scope_required;
-
-    case IDEM_PROBLEM_OUTCOME_UNKNOWN:
-        return conf->in_doubt != NGX_HTTP_IDEMPOTENCY_RETRY;
-
-    case IDEM_PROBLEM_STORE_UNAVAILABLE:
-        return !conf->store_error_pass;
-
-    case IDEM_PROBLEM_TOKEN_INVALID:
-    case IDEM_PROBLEM_TOKEN_KEY_UNKNOWN:
-        return conf->verifier != NULL;
-
-    case IDEM_PROBLEM_KEY_INVALID:
-    case IDEM_PROBLEM_KEY_REUSED:
-    case IDEM_PROBLEM_IN_PROGRESS:
-    case IDEM_PROBLEM_RESPONSE_NOT_KEPT:
-        return 1;
-
-    default:
-        return 0;
-    }
-}
-
-
-ngx_uint_t
-ngx_http_idempotency_policy_status(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_uint_t code)
-{
-    return (code == IDEM_PROBLEM_IN_PROGRESS) ? conf->conflict_status
-                                              : idem_problem_status(code);
-}
-
-
-/* The statuses with this meaning, or the text "none" if there are none. */
-
-void
-ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_loc_conf_t *conf, enum idem_judgement judgement,
-    char *none)
-{
-    ngx_uint_t  status, n;
-
-    n = 0;
-
-    for (status = 200; status <= 599; status++) {
-        if (ngx_http_idempotency_status_means(conf, status) == judgement) {
-            ngx_http_idempotency_print(text, "%s%ui", n++ ? ", " : "", status);
-        }
-    }
-
-    if (n == 0) {
-        ngx_http_idempotency_print(text, "%s", none);
-    }
 }

@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "request.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_FILE_BUFFER  65536
@@ -97,14 +97,14 @@ ngx_http_idempotency_request_body_filter(ngx_http_request_t *r, ngx_chain_t *in)
 }
 
 
-/* All of the body is here.  NGX_OK, or a status. */
+/* All of the body is here. */
 
 ngx_int_t
 ngx_http_idempotency_body_finish(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     if (ctx->body_failed) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     /* somebody else may have read the body before us */
@@ -112,11 +112,11 @@ ngx_http_idempotency_body_finish(ngx_http_request_t *r,
     if (!ctx->body_seen
         && ngx_http_idempotency_body_walk(r, ctx) != NGX_OK)
     {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     if (idem_body_finish(ctx->body) != IDEM_OK) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     ngx_memcpy(ctx->body_sha256, idem_body_sha256(ctx->body), IDEM_SHA256_LEN);
@@ -126,11 +126,34 @@ ngx_http_idempotency_body_finish(ngx_http_request_t *r,
 }
 
 
-void
-ngx_http_idempotency_body_end(ngx_http_idempotency_ctx_t *ctx)
+/* Also finds the fingerprints that version 0.1 would have made. */
+
+ngx_int_t
+ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_fingerprint *fingerprint)
 {
+    ngx_str_t          name;
+    struct idem_bytes  bytes;
+
+    if (ngx_http_complex_value(r, ctx->conf->fingerprint, &name) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    bytes.data = name.data;
+    bytes.len = name.len;
+
+    if (idem_fingerprint_make(bytes, ctx->body, fingerprint) != IDEM_OK
+        || idem_fingerprint_former(bytes, ctx->body, &ctx->former) != IDEM_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    /* its text, if it was JSON, need not wait for the backend */
+
     idem_body_free(ctx->body);
     ctx->body = NULL;
+
+    return NGX_OK;
 }
 
 

@@ -5,7 +5,7 @@
  */
 
 
-#include "../module.h"
+#include "request.h"
 
 
 /* A field for the backend, and its name behind FastCGI and its like. */
@@ -24,6 +24,7 @@ static ngx_int_t ngx_http_idempotency_set_field(ngx_http_request_t *r,
     ngx_http_idempotency_field_t *field, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_content_handler(ngx_http_request_t *r);
 static ngx_uint_t ngx_http_idempotency_has_error_page(ngx_http_request_t *r);
+static ngx_int_t ngx_http_idempotency_drop_deadline(ngx_http_request_t *r);
 
 
 static ngx_http_idempotency_field_t  ngx_http_idempotency_attempt = {
@@ -41,34 +42,21 @@ static ngx_http_idempotency_field_t  ngx_http_idempotency_execution = {
 
 
 ngx_int_t
-ngx_http_idempotency_execute(ngx_http_request_t *r,
+ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ctx->attempt = idem_guard_attempt(ctx->guard);
-    ctx->evidence.earlier_doubt = (ctx->attempt > 1);
-    ctx->result = NGX_HTTP_IDEMPOTENCY_EXECUTED;
-    ctx->state = NGX_HTTP_IDEMPOTENCY_EXECUTING;
-
-    if (ctx->outer) {
-        ctx->attempt += ctx->outer->attempt - 1;
-    }
-
-    ngx_http_idempotency_count_execution(ctx);
-
-    /* a failure from here on finds nothing sent, and releases the key */
-
     if (ngx_http_idempotency_set_execution(r, ctx) != NGX_OK) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     if (ctx->conf->observe) {
-        return NGX_DECLINED;
+        return NGX_OK;
     }
 
     if (ngx_http_idempotency_set_attempt(r, ctx->attempt) != NGX_OK
         || ngx_http_idempotency_drop_deadline(r) != NGX_OK)
     {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     /* a 304 or 412 for a file of "X-Accel-Redirect" is no record of it */
@@ -77,7 +65,7 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
 
     ngx_http_idempotency_ignore_client(ctx);
 
-    return NGX_DECLINED;
+    return NGX_OK;
 }
 
 
@@ -280,4 +268,55 @@ ngx_http_idempotency_has_error_page(ngx_http_request_t *r)
     }
 
     return 0;
+}
+
+
+/*
+ * An execution outlives its caller, so the backend must not learn the caller's
+ * deadline.  Upstream modules send every element of the list, whatever its
+ * hash; and others point into it.  So the list is replaced, not changed.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_drop_deadline(ngx_http_request_t *r)
+{
+    ngx_uint_t        i;
+    ngx_list_t        old;
+    ngx_list_part_t  *part;
+    ngx_table_elt_t  *h, *copy;
+
+    static ngx_str_t  name = ngx_string("grpc_timeout");
+
+    if (ngx_http_idempotency_count_fields(r, &name) == 0) {
+        return NGX_OK;
+    }
+
+    old = r->headers_in.headers;
+
+    if (ngx_list_init(&r->headers_in.headers, r->pool, old.nalloc, old.size)
+        != NGX_OK)
+    {
+        r->headers_in.headers = old;
+        return NGX_ERROR;
+    }
+
+    for (part = &old.part; part; part = part->next) {
+        h = part->elts;
+
+        for (i = 0; i < part->nelts; i++) {
+
+            if (ngx_http_idempotency_is_field(&h[i], &name)) {
+                continue;
+            }
+
+            copy = ngx_list_push(&r->headers_in.headers);
+            if (copy == NULL) {
+                return NGX_ERROR;
+            }
+
+            *copy = h[i];
+        }
+    }
+
+    return NGX_OK;
 }

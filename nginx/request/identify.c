@@ -5,34 +5,35 @@
  */
 
 
-#include "../module.h"
+#include "request.h"
 
 
 static ngx_int_t ngx_http_idempotency_key(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key);
+    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
+    ngx_http_idempotency_finding_t *found);
 static ngx_int_t ngx_http_idempotency_key_member(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key);
+    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
+    ngx_http_idempotency_finding_t *found);
 static ngx_int_t ngx_http_idempotency_evaluate(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *expression, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_set_apart(ngx_http_request_t *r,
     ngx_str_t *scope);
-static ngx_int_t ngx_http_idempotency_key_missing(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_key_missing(
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_finding_t *found, const char *detail);
 static ngx_int_t ngx_http_idempotency_key_unread(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
-static ngx_int_t ngx_http_idempotency_key_invalid(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, enum idem_key_fault fault);
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_finding_t *found);
+static ngx_int_t ngx_http_idempotency_key_invalid(
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_finding_t *found, enum idem_key_fault fault);
 
 
-/*
- * With ctx->has_id the key is known.  Without it, NGX_DECLINED: the request goes
- * on unguarded; anything else: it was answered, and the result is for
- * ngx_http_finalize_request().
- */
+/* NGX_OK: ctx->id is set; NGX_DECLINED, and *found says why; or NGX_ERROR. */
 
 ngx_int_t
 ngx_http_idempotency_identify(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx)
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found)
 {
     ngx_int_t                         rc;
     ngx_str_t                         scope;
@@ -43,43 +44,42 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
     conf = ctx->conf;
 
     if (conf->key_pointer) {
-        rc = ngx_http_idempotency_key_member(r, ctx, &key);
+        rc = ngx_http_idempotency_key_member(r, ctx, &key, found);
 
     } else {
-        rc = ngx_http_idempotency_key(r, ctx, &key);
+        rc = ngx_http_idempotency_key(r, ctx, &key, found);
     }
 
-    if (rc != NGX_OK || ctx->state == NGX_HTTP_IDEMPOTENCY_ANSWERED) {
+    if (rc != NGX_OK) {
         return rc;
     }
 
     if (ngx_http_idempotency_evaluate(r, conf->scope, &scope) != NGX_OK) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     if (scope.len == 0 && conf->scope_required) {
-        return ngx_http_idempotency_refuse(r, ctx,
-                                           NGX_HTTP_IDEMPOTENCY_MISSING,
-                                           IDEM_PROBLEM_SCOPE_MISSING, NULL);
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
+                                            IDEM_PROBLEM_SCOPE_MISSING, NULL);
     }
 
     /* a "map" or "set" hides from check_token() which claim is needed */
 
     if (scope.len == 0 && conf->verifier) {
-        return ngx_http_idempotency_refuse(r, ctx,
-                   NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_TOKEN_INVALID,
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                   IDEM_PROBLEM_TOKEN_INVALID,
                    "The token names no caller: its scope is empty.");
     }
 
     if (ctx->refused && ngx_http_idempotency_set_apart(r, &scope) != NGX_OK) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     bytes.data = scope.data;
     bytes.len = scope.len;
 
     if (idem_id_make(bytes, &key, &ctx->id) != IDEM_OK) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     if (conf->store->env.store) {
@@ -88,7 +88,7 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
 
     ctx->key.data = ngx_pnalloc(r->pool, key.len);
     if (ctx->key.data == NULL) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     ngx_memcpy(ctx->key.data, key.text, key.len);
@@ -143,7 +143,8 @@ ngx_http_idempotency_label(ngx_http_request_t *r,
 
 static ngx_int_t
 ngx_http_idempotency_key(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key)
+    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
+    ngx_http_idempotency_finding_t *found)
 {
     ngx_str_t                         value, *name;
     ngx_uint_t                        i, n, fields;
@@ -163,7 +164,7 @@ ngx_http_idempotency_key(ngx_http_request_t *r,
         n = ngx_http_idempotency_count_fields(r, &name[i]);
 
         if (n > 1) {
-            return ngx_http_idempotency_refuse(r, ctx,
+            return ngx_http_idempotency_decline(found,
                        NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
                        "The field that carries the key was sent more than "
                        "once. Send it in one field line.");
@@ -173,13 +174,13 @@ ngx_http_idempotency_key(ngx_http_request_t *r,
     }
 
     if (ngx_http_idempotency_evaluate(r, conf->key, &value) != NGX_OK) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        return NGX_ERROR;
     }
 
     /* what is constant around fields that were not sent is no key */
 
     if (fields == 0 && (value.len == 0 || conf->key->fields)) {
-        return ngx_http_idempotency_key_missing(r, ctx);
+        return ngx_http_idempotency_key_missing(conf, found, NULL);
     }
 
     bytes.data = value.data;
@@ -188,7 +189,7 @@ ngx_http_idempotency_key(ngx_http_request_t *r,
     fault = idem_key_parse(&conf->key_rules, bytes, key);
 
     if (fault != IDEM_KEY_OK) {
-        return ngx_http_idempotency_key_invalid(r, ctx, fault);
+        return ngx_http_idempotency_key_invalid(ctx->conf, found, fault);
     }
 
     return NGX_OK;
@@ -197,7 +198,8 @@ ngx_http_idempotency_key(ngx_http_request_t *r,
 
 static ngx_int_t
 ngx_http_idempotency_key_member(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key)
+    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
+    ngx_http_idempotency_finding_t *found)
 {
     struct idem_bytes    text;
     enum idem_key_fault  fault;
@@ -208,21 +210,21 @@ ngx_http_idempotency_key_member(ngx_http_request_t *r,
         break;
 
     case IDEM_MEMBER_NOT_TEXT:
-        return ngx_http_idempotency_refuse(r, ctx,
-                   NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                   IDEM_PROBLEM_KEY_INVALID,
                    "The member of the request body that holds the key is "
                    "neither a string nor an integer.");
 
     default:
         return ngx_http_idempotency_body_too_long(r)
-               ? ngx_http_idempotency_key_unread(r, ctx)
-               : ngx_http_idempotency_key_missing(r, ctx);
+               ? ngx_http_idempotency_key_unread(r, ctx->conf, found)
+               : ngx_http_idempotency_key_missing(ctx->conf, found, NULL);
     }
 
     fault = idem_key_from_text(&ctx->conf->key_rules, text, key);
 
     if (fault != IDEM_KEY_OK) {
-        return ngx_http_idempotency_key_invalid(r, ctx, fault);
+        return ngx_http_idempotency_key_invalid(ctx->conf, found, fault);
     }
 
     return NGX_OK;
@@ -281,108 +283,46 @@ ngx_http_idempotency_set_apart(ngx_http_request_t *r, ngx_str_t *scope)
 }
 
 
-ngx_uint_t
-ngx_http_idempotency_count_fields(ngx_http_request_t *r, ngx_str_t *name)
-{
-    ngx_uint_t        i, n;
-    ngx_list_part_t  *part;
-    ngx_table_elt_t  *h;
-
-    n = 0;
-    part = &r->headers_in.headers.part;
-    h = part->elts;
-
-    for (i = 0; /* void */ ; i++) {
-
-        if (i >= part->nelts) {
-            if (part->next == NULL) {
-                break;
-            }
-
-            part = part->next;
-            h = part->elts;
-            i = 0;
-        }
-
-        if (ngx_http_idempotency_is_field(&h[i], name)) {
-            n++;
-        }
-    }
-
-    return n;
-}
-
-
-/* name is spelled as in a variable: lower case, with underscores */
-
-ngx_uint_t
-ngx_http_idempotency_is_field(ngx_table_elt_t *h, ngx_str_t *name)
-{
-    u_char      ch;
-    ngx_uint_t  i;
-
-    if (h->key.len != name->len) {
-        return 0;
-    }
-
-    for (i = 0; i < name->len; i++) {
-        ch = h->key.data[i];
-        ch = (ch == '-') ? '_' : ngx_tolower(ch);
-
-        if (ch != name->data[i]) {
-            return 0;
-        }
-    }
-
-    return 1;
-}
-
-
 static ngx_int_t
-ngx_http_idempotency_key_missing(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx)
+ngx_http_idempotency_key_missing(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_finding_t *found, const char *detail)
 {
-    if (!ctx->conf->required) {
-        return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
-    }
+    ngx_http_idempotency_result_e  result;
 
-    return ngx_http_idempotency_refuse(r, ctx, NGX_HTTP_IDEMPOTENCY_MISSING,
-                                       IDEM_PROBLEM_KEY_MISSING, NULL);
+    result = conf->required ? NGX_HTTP_IDEMPOTENCY_MISSING
+                            : NGX_HTTP_IDEMPOTENCY_BYPASS;
+
+    return ngx_http_idempotency_decline(found, result, IDEM_PROBLEM_KEY_MISSING,
+                                        detail);
 }
 
 
 static ngx_int_t
 ngx_http_idempotency_key_unread(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx)
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_finding_t *found)
 {
-    if (ctx->conf->required) {
-        return ngx_http_idempotency_refuse(r, ctx,
-                   NGX_HTTP_IDEMPOTENCY_MISSING, IDEM_PROBLEM_KEY_MISSING,
-                   "The key is a member of the request body, and a body above "
-                   "1 MB is not read as JSON.");
-    }
-
-    if (ngx_time() - ctx->conf->unread_logged >= 60) {
-        ctx->conf->unread_logged = ngx_time();
+    if (!conf->required && ngx_time() - conf->unread_logged >= 60) {
+        conf->unread_logged = ngx_time();
 
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: a request passes unguarded, because no key "
                       "is read from a body above 1 MB");
     }
 
-    return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
+    return ngx_http_idempotency_key_missing(conf, found,
+               "The key is a member of the request body, and a body above 1 MB "
+               "is not read as JSON.");
 }
 
 
 static ngx_int_t
-ngx_http_idempotency_key_invalid(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, enum idem_key_fault fault)
+ngx_http_idempotency_key_invalid(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_finding_t *found, enum idem_key_fault fault)
 {
-    char  text[160];
+    (void) idem_key_fault_text(fault, &conf->key_rules, found->text,
+                               sizeof(found->text));
 
-    (void) idem_key_fault_text(fault, &ctx->conf->key_rules, text,
-                               sizeof(text));
-
-    return ngx_http_idempotency_refuse(r, ctx, NGX_HTTP_IDEMPOTENCY_INVALID,
-                                       IDEM_PROBLEM_KEY_INVALID, text);
+    return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                                        IDEM_PROBLEM_KEY_INVALID, found->text);
 }

@@ -13,7 +13,7 @@
  */
 
 
-#include "../module.h"
+#include "request.h"
 
 
 /* Tokens in one field, each but the last with a comma behind it. */
@@ -23,12 +23,13 @@
 
 
 struct ngx_http_idempotency_nested_s {
-    struct idem_io                   io;
-    ngx_event_t                      timer;
-    ngx_http_idempotency_ctx_t      *ctx;
-    ngx_str_t                        tokens;   /* not yet found */
-    ngx_uint_t                       pending;
-    int                              status;
+    struct idem_io                    io;
+    ngx_event_t                       timer;
+    ngx_http_idempotency_ctx_t       *ctx;
+    ngx_http_idempotency_handler_pt   done;
+    ngx_str_t                         tokens;   /* not yet found */
+    ngx_uint_t                        pending;
+    int                               status;
 };
 
 
@@ -99,14 +100,13 @@ ngx_http_idempotency_token(const uint8_t *owner, u_char *token)
 /*
  * Is the request part of an execution that has claimed its key?  IDEM_OK:
  * ctx->outer is that claim and ctx->id the derived key, or ctx->outer is NULL.
- * IDEM_PENDING: once
- * ngx_http_idempotency_nested_told() was called, this is to be called again.
+ * IDEM_PENDING: done() will be called, and must call this again.
  * Else the store has failed.
  */
 
 int
 ngx_http_idempotency_nested(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx)
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_handler_pt done)
 {
     ngx_str_t                       tokens;
     ngx_http_idempotency_nested_t  *nested;
@@ -128,6 +128,7 @@ ngx_http_idempotency_nested(ngx_http_request_t *r,
     ctx->nested = nested;
 
     nested->ctx = ctx;
+    nested->done = done;
     nested->tokens = tokens;
 
     nested->timer.handler = ngx_http_idempotency_nested_timeout;
@@ -252,7 +253,7 @@ ngx_http_idempotency_nested_done(struct idem_io *io)
     ngx_http_idempotency_nested_stop(nested);
     ngx_http_idempotency_nested_answered(nested);
 
-    ngx_http_idempotency_nested_told(nested->ctx);
+    nested->done(nested->ctx->request, nested->ctx);
 }
 
 
@@ -265,7 +266,7 @@ ngx_http_idempotency_nested_timeout(ngx_event_t *ev)
 
     nested->status = IDEM_E_UNAVAILABLE;
 
-    ngx_http_idempotency_nested_told(nested->ctx);
+    nested->done(nested->ctx->request, nested->ctx);
 }
 
 

@@ -8,7 +8,7 @@
  */
 
 
-#include "../module.h"
+#include "request.h"
 
 
 /* the length of the variable's value */

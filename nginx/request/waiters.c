@@ -5,7 +5,7 @@
  */
 
 
-#include "../module.h"
+#include "request.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_WAITERS_PER_KEY  16

@@ -5,7 +5,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 static ngx_int_t ngx_http_idempotency_header_filter(ngx_http_request_t *r);
@@ -27,10 +27,8 @@ static ngx_int_t ngx_http_idempotency_commit(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_uint_t ngx_http_idempotency_ended(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-
-
-ngx_http_output_header_filter_pt  ngx_http_idempotency_next_header_filter;
-ngx_http_output_body_filter_pt    ngx_http_idempotency_next_body_filter;
+static void ngx_http_idempotency_commit_ended(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 
 
 ngx_int_t
@@ -432,7 +430,8 @@ ngx_http_idempotency_commit(ngx_http_request_t *r,
     ngx_http_idempotency_judge(r, ctx);
 
     if (ngx_http_idempotency_ended(r, ctx)) {
-        ngx_http_idempotency_turn_commit(ctx);
+        ngx_http_idempotency_turn_join(ctx, NGX_HTTP_IDEMPOTENCY_TURN_COMMIT,
+                                       ngx_http_idempotency_commit_ended);
 
     } else if (ngx_http_idempotency_settle(r, ctx) == NGX_OK) {
         return NGX_OK;
@@ -473,14 +472,15 @@ ngx_http_idempotency_ended(ngx_http_request_t *r,
 
 /* Later in the turn in which the request has ended. */
 
-void
+static void
 ngx_http_idempotency_commit_ended(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     ngx_http_set_log_request(r->connection->log, r);
 
     if (ngx_http_idempotency_settle(r, ctx) == NGX_OK) {
-        ngx_http_idempotency_turn_send(ctx);
+        ngx_http_idempotency_turn_join(ctx, NGX_HTTP_IDEMPOTENCY_TURN_SEND,
+                                       ngx_http_idempotency_send_on);
         return;
     }
 

@@ -6,7 +6,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 static ngx_int_t ngx_http_idempotency_reinit_request(ngx_http_request_t *r);

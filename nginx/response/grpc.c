@@ -1,10 +1,10 @@
 
 /*
- * Where a gRPC call differs from other requests.
+ * A problem as the answer to a gRPC call.
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_GRPC_TYPE  "application/grpc"
@@ -34,57 +34,6 @@ ngx_http_idempotency_is_grpc(ngx_http_request_t *r)
               == 0
            && (type->len == len || type->data[len] == '+'
                || type->data[len] == ';');
-}
-
-
-/*
- * An execution outlives its caller, so the backend must not learn the caller's
- * deadline.  Upstream modules send every element of the list, whatever its
- * hash; and others point into it.  So the list is replaced, not changed.
- */
-
-ngx_int_t
-ngx_http_idempotency_drop_deadline(ngx_http_request_t *r)
-{
-    ngx_uint_t        i;
-    ngx_list_t        old;
-    ngx_list_part_t  *part;
-    ngx_table_elt_t  *h, *copy;
-
-    static ngx_str_t  name = ngx_string("grpc_timeout");
-
-    if (ngx_http_idempotency_count_fields(r, &name) == 0) {
-        return NGX_OK;
-    }
-
-    old = r->headers_in.headers;
-
-    if (ngx_list_init(&r->headers_in.headers, r->pool, old.nalloc, old.size)
-        != NGX_OK)
-    {
-        r->headers_in.headers = old;
-        return NGX_ERROR;
-    }
-
-    for (part = &old.part; part; part = part->next) {
-        h = part->elts;
-
-        for (i = 0; i < part->nelts; i++) {
-
-            if (ngx_http_idempotency_is_field(&h[i], &name)) {
-                continue;
-            }
-
-            copy = ngx_list_push(&r->headers_in.headers);
-            if (copy == NULL) {
-                return NGX_ERROR;
-            }
-
-            *copy = h[i];
-        }
-    }
-
-    return NGX_OK;
 }
 
 

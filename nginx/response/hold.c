@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_MIN_BUFFER  1024

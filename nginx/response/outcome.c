@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 static ngx_uint_t ngx_http_idempotency_page_failed(ngx_http_request_t *r,
@@ -410,4 +410,23 @@ ngx_http_idempotency_settled_late(ngx_http_idempotency_ctx_t *ctx)
     ngx_http_idempotency_settle_end(ctx);
 
     return NGX_OK;
+}
+
+
+/* What the lists make of a whole answer. */
+
+enum idem_judgement
+ngx_http_idempotency_status_means(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_uint_t status)
+{
+    struct idem_evidence  evidence;
+
+    ngx_memzero(&evidence, sizeof(struct idem_evidence));
+
+    evidence.sent = 1;
+    evidence.answered = 1;
+    evidence.whole = 1;
+    evidence.status = status;
+
+    return idem_judge(&conf->outcomes, &evidence);
 }

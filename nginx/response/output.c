@@ -7,7 +7,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 /* as "output_buffers" has them by default */
@@ -27,6 +27,9 @@ static void ngx_http_idempotency_output_cut(ngx_http_idempotency_ctx_t *ctx,
 
 
 extern ngx_module_t  ngx_http_range_body_filter_module;
+
+ngx_http_output_header_filter_pt  ngx_http_idempotency_next_header_filter;
+ngx_http_output_body_filter_pt    ngx_http_idempotency_next_body_filter;
 
 
 /* The header goes on later: what is there now must be there still. */

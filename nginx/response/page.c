@@ -4,8 +4,7 @@
  */
 
 
-#include "../module.h"
-#include "../status/status.h"
+#include "response.h"
 
 
 static char *ngx_http_idempotency_advice(enum idem_problem_code code);

@@ -4,11 +4,9 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
-static ngx_int_t ngx_http_idempotency_not_kept(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 static void ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_replay_length(ngx_http_request_t *r,
@@ -23,101 +21,32 @@ static void ngx_http_idempotency_content_type(ngx_http_request_t *r,
     u_char *data, size_t len);
 
 
-#define ngx_http_idempotency_is(field, text)                                  \
-    ((field)->name.len == sizeof(text) - 1                                    \
-     && ngx_strncasecmp((u_char *) (field)->name.data, (u_char *) text,       \
-                        sizeof(text) - 1)                                     \
-        == 0)
+/* The problem that stands for a record without a body. */
 
-
-ngx_int_t
-ngx_http_idempotency_replay(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx)
-{
-    ngx_int_t             rc;
-    ngx_chain_t          *out;
-    struct idem_response  response;
-
-    if (ngx_http_idempotency_read_record(r, ctx, &response) != IDEM_OK) {
-        return ngx_http_idempotency_refuse(r, ctx,
-                                           NGX_HTTP_IDEMPOTENCY_STORE_ERROR,
-                                           IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL);
-    }
-
-    if (!response.body_kept) {
-
-        if ((response.host_flags & NGX_HTTP_IDEMPOTENCY_UNPROVEN)
-            && ngx_http_idempotency_may_ask(ctx))
-        {
-            return ngx_http_idempotency_ask(r, ctx);
-        }
-
-        ngx_http_idempotency_log_encrypted(r, ctx);
-
-        return ngx_http_idempotency_not_kept(r, ctx, &response);
-    }
-
-    if (ctx->conf->observe) {
-        ngx_log_error(NGX_LOG_INFO, r->connection->log, 0,
-                      "idempotency: would have replayed a response");
-
-        return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_REPLAYED);
-    }
-
-    ctx->result = NGX_HTTP_IDEMPOTENCY_REPLAYED;
-    ctx->state = NGX_HTTP_IDEMPOTENCY_ANSWERED;
-
-    rc = ngx_http_discard_request_body(r);
-    if (rc != NGX_OK) {
-        return rc;
-    }
-
-    ctx->outcome = idem_cell_is_correctable(idem_guard_found(ctx->guard))
-                   ? IDEM_JUDGED_REFUSED : IDEM_JUDGED_EXECUTED;
-
-    if (ngx_http_idempotency_restore(r, &response) != NGX_OK
-        || ngx_http_idempotency_tell_outcome(r, ctx, ctx->outcome) != NGX_OK
-        || ngx_http_idempotency_add_field(r, "Idempotent-Replayed", "true")
-           != NGX_OK)
-    {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
-    }
-
-    out = ngx_http_idempotency_chain(r, (u_char *) response.body.data,
-                                     response.body.len);
-    if (out == NULL) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
-    }
-
-    return ngx_http_idempotency_send_all(r, out);
-}
-
-
-static ngx_int_t
+void
 ngx_http_idempotency_not_kept(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response,
+    struct idem_problem *problem)
 {
-    struct idem_bytes    run;
-    struct idem_field    field;
-    struct idem_problem  problem;
+    struct idem_bytes  run;
+    struct idem_field  field;
 
-    ngx_memzero(&problem, sizeof(struct idem_problem));
+    ngx_http_idempotency_log_encrypted(r, ctx);
 
-    problem.code = IDEM_PROBLEM_RESPONSE_NOT_KEPT;
-    problem.original_status = response->status;
+    ngx_memzero(problem, sizeof(struct idem_problem));
+
+    problem->code = IDEM_PROBLEM_RESPONSE_NOT_KEPT;
+    problem->original_status = response->status;
 
     run = response->field_run;
 
     while (idem_response_next(&run, &field)) {
 
-        if (ngx_http_idempotency_is(&field, "Location")) {
-            problem.original_location = field.value;
+        if (ngx_http_idempotency_key_is(field.name, "Location")) {
+            problem->original_location = field.value;
             break;
         }
     }
-
-    return ngx_http_idempotency_answer(r, ctx, NGX_HTTP_IDEMPOTENCY_NOT_KEPT,
-                                       &problem);
 }
 
 
@@ -170,11 +99,11 @@ ngx_http_idempotency_read_record(ngx_http_request_t *r,
 }
 
 
-/* Status, header fields and trailers, as they were recorded. */
+/* Fills r->headers_out as it was recorded; returns the body, or NULL. */
 
-ngx_int_t
+ngx_chain_t *
 ngx_http_idempotency_restore(ngx_http_request_t *r,
-    struct idem_response *response)
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
     struct idem_bytes  run;
     struct idem_field  field;
@@ -196,17 +125,24 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
         && idem_response_next(&run, &field)
         && ngx_http_idempotency_replay_charset(r, &field) != NGX_OK)
     {
-        return NGX_ERROR;
+        return NULL;
     }
 
     while (idem_response_next(&run, &field)) {
 
         if (ngx_http_idempotency_replay_field(r, response, &field) != NGX_OK) {
-            return NGX_ERROR;
+            return NULL;
         }
     }
 
-    return ngx_http_idempotency_replay_trailers(r, response);
+    if (ngx_http_idempotency_replay_trailers(r, response) != NGX_OK
+        || ngx_http_idempotency_tell_outcome(r, ctx, ctx->outcome) != NGX_OK)
+    {
+        return NULL;
+    }
+
+    return ngx_http_idempotency_chain(r, (u_char *) response->body.data,
+                                      response->body.len);
 }
 
 
@@ -254,21 +190,21 @@ ngx_http_idempotency_replay_field(ngx_http_request_t *r,
 {
     ngx_table_elt_t  *h;
 
-    if (ngx_http_idempotency_is(field, IDEM_OUTCOME_FIELD)) {
+    if (ngx_http_idempotency_key_is(field->name, IDEM_OUTCOME_FIELD)) {
 
         /* a service, or a gateway of version 0.1, has recorded it */
 
         return NGX_OK;
     }
 
-    if (ngx_http_idempotency_is(field, "Content-Type")) {
+    if (ngx_http_idempotency_key_is(field->name, "Content-Type")) {
         ngx_http_idempotency_content_type(r, (u_char *) field->value.data,
                                           field->value.len);
         return NGX_OK;
     }
 
     if ((response->host_flags & NGX_HTTP_IDEMPOTENCY_LAST_MODIFIED)
-        && ngx_http_idempotency_is(field, "Last-Modified"))
+        && ngx_http_idempotency_key_is(field->name, "Last-Modified"))
     {
         r->headers_out.last_modified_time =
                        ngx_parse_http_time((u_char *) field->value.data,
@@ -285,43 +221,43 @@ ngx_http_idempotency_replay_field(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    if (ngx_http_idempotency_is(field, "Content-Encoding")) {
+    if (ngx_http_idempotency_key_is(field->name, "Content-Encoding")) {
         r->headers_out.content_encoding = h;
 
-    } else if (ngx_http_idempotency_is(field, "Location")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "Location")) {
 
         if (response->host_flags & NGX_HTTP_IDEMPOTENCY_LOCATION) {
             r->headers_out.location = h;
         }
 
-    } else if (ngx_http_idempotency_is(field, "ETag")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "ETag")) {
         r->headers_out.etag = h;
 
-    } else if (ngx_http_idempotency_is(field, "Last-Modified")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "Last-Modified")) {
         r->headers_out.last_modified = h;
         r->headers_out.last_modified_time =
                            ngx_parse_http_time(h->value.data, h->value.len);
 
-    } else if (ngx_http_idempotency_is(field, "Expires")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "Expires")) {
         r->headers_out.expires = h;
 
-    } else if (ngx_http_idempotency_is(field, "Refresh")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "Refresh")) {
         r->headers_out.refresh = h;
 
-    } else if (ngx_http_idempotency_is(field, "Content-Range")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "Content-Range")) {
         r->headers_out.content_range = h;
 
-    } else if (ngx_http_idempotency_is(field, "Accept-Ranges")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "Accept-Ranges")) {
         r->headers_out.accept_ranges = h;
 
-    } else if (ngx_http_idempotency_is(field, "WWW-Authenticate")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "WWW-Authenticate")) {
         r->headers_out.www_authenticate = h;
 
-    } else if (ngx_http_idempotency_is(field, "Cache-Control")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "Cache-Control")) {
         return ngx_http_idempotency_add_multi(r,
                                         &r->headers_out.cache_control, h);
 
-    } else if (ngx_http_idempotency_is(field, "Link")) {
+    } else if (ngx_http_idempotency_key_is(field->name, "Link")) {
         return ngx_http_idempotency_add_multi(r, &r->headers_out.link, h);
     }
 

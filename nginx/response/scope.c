@@ -5,7 +5,7 @@
  */
 
 
-#include "../token/token.h"
+#include "response.h"
 
 
 /* "Often" is 10 of a worker's 100 executions in a row. */

@@ -5,7 +5,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 static void ngx_http_idempotency_send_now(ngx_http_request_t *r,
@@ -271,9 +271,9 @@ static ngx_int_t
 ngx_http_idempotency_send_recorded(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_int_t             rc;
-    ngx_chain_t          *out;
-    struct idem_response  response;
+    ngx_int_t              rc;
+    ngx_chain_t           *out;
+    struct idem_response   response;
 
     /* no backend can record a response without its body */
 
@@ -286,14 +286,7 @@ ngx_http_idempotency_send_recorded(ngx_http_request_t *r,
 
     ngx_http_idempotency_drop_held(r, ctx);
 
-    if (ngx_http_idempotency_restore(r, &response) != NGX_OK
-        || ngx_http_idempotency_tell_outcome(r, ctx, ctx->outcome) != NGX_OK)
-    {
-        return NGX_ERROR;
-    }
-
-    out = ngx_http_idempotency_chain(r, (u_char *) response.body.data,
-                                     response.body.len);
+    out = ngx_http_idempotency_restore(r, ctx, &response);
     if (out == NULL) {
         return NGX_ERROR;
     }

@@ -5,7 +5,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 static ngx_uint_t ngx_http_idempotency_is_session(ngx_str_t *set_cookie);

@@ -5,7 +5,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_TRACEPARENT_LEN                                  \

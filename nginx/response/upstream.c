@@ -5,7 +5,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 
 static ngx_int_t ngx_http_idempotency_init_peer(ngx_http_request_t *r,

@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "response.h"
 
 #include <zlib.h>
 

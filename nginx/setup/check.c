@@ -8,7 +8,7 @@
  */
 
 
-#include "../module.h"
+#include "setup.h"
 
 
 typedef struct {

@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "setup.h"
 
 
 static char *ngx_http_idempotency_guard(ngx_conf_t *cf,

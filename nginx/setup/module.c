@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "setup.h"
 
 
 /* What some 40 requests have while their responses are held. */

@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "setup.h"
 
 
 static ngx_int_t ngx_http_idempotency_parse_status(ngx_str_t *value);
@@ -272,23 +272,4 @@ ngx_http_idempotency_listed(ngx_array_t *set, ngx_uint_t entry)
     }
 
     return 0;
-}
-
-
-/* What the lists make of a whole answer. */
-
-enum idem_judgement
-ngx_http_idempotency_status_means(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_uint_t status)
-{
-    struct idem_evidence  evidence;
-
-    ngx_memzero(&evidence, sizeof(struct idem_evidence));
-
-    evidence.sent = 1;
-    evidence.answered = 1;
-    evidence.whole = 1;
-    evidence.status = status;
-
-    return idem_judge(&conf->outcomes, &evidence);
 }

@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "setup.h"
 
 
 static ngx_int_t ngx_http_idempotency_result_variable(ngx_http_request_t *r,
@@ -23,23 +23,6 @@ static ngx_int_t ngx_http_idempotency_text_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data);
 static void ngx_http_idempotency_set_variable(ngx_http_variable_value_t *v,
     u_char *data, size_t len);
-
-
-static ngx_str_t
-    ngx_http_idempotency_results[NGX_HTTP_IDEMPOTENCY_RESULTS] = {
-    ngx_null_string,
-    ngx_string("executed"),
-    ngx_string("replayed"),
-    ngx_string("in_progress"),
-    ngx_string("mismatch"),
-    ngx_string("missing"),
-    ngx_string("invalid"),
-    ngx_string("in_doubt"),
-    ngx_string("released"),
-    ngx_string("not_kept"),
-    ngx_string("store_error"),
-    ngx_string("bypass")
-};
 
 
 static ngx_http_variable_t  ngx_http_idempotency_vars[] = {
@@ -109,15 +92,6 @@ ngx_http_idempotency_add_variables(ngx_conf_t *cf)
 }
 
 
-/* Empty: there was no decision. */
-
-ngx_str_t *
-ngx_http_idempotency_result_name(ngx_http_idempotency_result_e result)
-{
-    return &ngx_http_idempotency_results[result];
-}
-
-
 static void
 ngx_http_idempotency_set_variable(ngx_http_variable_value_t *v, u_char *data,
     size_t len)
@@ -134,7 +108,7 @@ static ngx_int_t
 ngx_http_idempotency_result_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data)
 {
-    ngx_str_t                   *name;
+    char                        *name;
     ngx_http_idempotency_ctx_t  *ctx;
 
     ctx = ngx_http_idempotency_get_ctx(r);
@@ -144,8 +118,8 @@ ngx_http_idempotency_result_variable(ngx_http_request_t *r,
         return NGX_OK;
     }
 
-    name = &ngx_http_idempotency_results[ctx->result];
-    ngx_http_idempotency_set_variable(v, name->data, name->len);
+    name = ngx_http_idempotency_results[ctx->result];
+    ngx_http_idempotency_set_variable(v, (u_char *) name, ngx_strlen(name));
 
     return NGX_OK;
 }

@@ -4,12 +4,7 @@
  */
 
 
-#include "../module.h"
 #include "status.h"
-
-#include "ngx_http_idempotency_status_page.h"
-
-#include <openssl/evp.h>
 
 
 typedef enum {
@@ -44,24 +39,16 @@ static ngx_uint_t ngx_http_idempotency_status_ends(ngx_str_t *uri,
 static ngx_http_idempotency_form_e ngx_http_idempotency_status_accepted(
     ngx_http_request_t *r, ngx_http_idempotency_form_e first,
     ngx_http_idempotency_form_e last);
-static ngx_uint_t ngx_http_idempotency_status_match(u_char *p, u_char *last,
-    ngx_str_t *media_type, ngx_uint_t *specific);
-static ngx_uint_t ngx_http_idempotency_status_q(u_char *p, u_char *last);
 static ngx_int_t ngx_http_idempotency_status_wait(ngx_http_request_t *r,
     ngx_http_idempotency_form_e form);
 static void ngx_http_idempotency_status_leave(void *data);
+static void ngx_http_idempotency_looked(void);
 static ngx_int_t ngx_http_idempotency_status_send(ngx_http_request_t *r,
     ngx_http_idempotency_form_e form);
 static ngx_int_t ngx_http_idempotency_status_headers(ngx_http_request_t *r,
     ngx_http_idempotency_form_e form);
 static ngx_int_t ngx_http_idempotency_status_header(ngx_http_request_t *r,
     char *name, ngx_str_t *value);
-static void ngx_http_idempotency_status_page(
-    ngx_http_idempotency_text_t *text);
-static ngx_int_t ngx_http_idempotency_status_set_policy(ngx_conf_t *cf,
-    ngx_http_idempotency_main_conf_t *mcf);
-static ngx_int_t ngx_http_idempotency_status_hash(ngx_conf_t *cf, char *open,
-    char *close, ngx_str_t *hash);
 
 
 static ngx_http_idempotency_form_t
@@ -144,76 +131,6 @@ ngx_http_idempotency_check_status(ngx_conf_t *cf)
 }
 
 
-/* The page may do what is written in it, ask whence it came, and no more. */
-
-static ngx_int_t
-ngx_http_idempotency_status_set_policy(ngx_conf_t *cf,
-    ngx_http_idempotency_main_conf_t *mcf)
-{
-    ngx_str_t  script, style;
-
-    if (ngx_http_idempotency_status_hash(cf, "<script>", "</script>", &script)
-        != NGX_OK
-        || ngx_http_idempotency_status_hash(cf, "<style>", "</style>", &style)
-           != NGX_OK)
-    {
-        return NGX_ERROR;
-    }
-
-    mcf->status_policy.data = ngx_pnalloc(cf->pool, 512);
-    if (mcf->status_policy.data == NULL) {
-        return NGX_ERROR;
-    }
-
-    mcf->status_policy.len =
-        ngx_snprintf(mcf->status_policy.data, 512,
-                     "default-src 'none'; script-src 'sha256-%V'; "
-                     "style-src 'sha256-%V'; connect-src 'self'; "
-                     "img-src data:; base-uri 'none'; form-action 'none'; "
-                     "frame-ancestors 'none'", &script, &style)
-        - mcf->status_policy.data;
-
-    return NGX_OK;
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_status_hash(ngx_conf_t *cf, char *open, char *close,
-    ngx_str_t *hash)
-{
-    u_char      *p, *last, digest[EVP_MAX_MD_SIZE];
-    unsigned     len;
-    ngx_str_t    plain;
-
-    p = ngx_strnstr(ngx_http_idempotency_page, open,
-                    ngx_http_idempotency_page_len);
-    last = ngx_strnstr(ngx_http_idempotency_page, close,
-                       ngx_http_idempotency_page_len);
-
-    if (p == NULL || last == NULL) {
-        return NGX_ERROR;
-    }
-
-    p += ngx_strlen(open);
-
-    if (EVP_Digest(p, last - p, digest, &len, EVP_sha256(), NULL) != 1) {
-        return NGX_ERROR;
-    }
-
-    plain.data = digest;
-    plain.len = len;
-
-    hash->data = ngx_pnalloc(cf->pool, ngx_base64_encoded_length(len));
-    if (hash->data == NULL) {
-        return NGX_ERROR;
-    }
-
-    ngx_encode_base64(hash, &plain);
-
-    return NGX_OK;
-}
-
-
 static ngx_int_t
 ngx_http_idempotency_status_handler(ngx_http_request_t *r)
 {
@@ -221,11 +138,7 @@ ngx_http_idempotency_status_handler(ngx_http_request_t *r)
     ngx_http_idempotency_form_e        form;
     ngx_http_idempotency_main_conf_t  *mcf;
 
-    if (!(r->method & (NGX_HTTP_GET|NGX_HTTP_HEAD))) {
-        return ngx_http_idempotency_only_get(r);
-    }
-
-    rc = ngx_http_discard_request_body(r);
+    rc = ngx_http_idempotency_only_get(r);
     if (rc != NGX_OK) {
         return rc;
     }
@@ -241,26 +154,14 @@ ngx_http_idempotency_status_handler(ngx_http_request_t *r)
 
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
-    if (ngx_http_idempotency_look(mcf, r->connection->log) == NGX_OK) {
+    if (ngx_http_idempotency_look(mcf, r->connection->log,
+                                  ngx_http_idempotency_looked)
+        == NGX_OK)
+    {
         return ngx_http_idempotency_status_send(r, form);
     }
 
     return ngx_http_idempotency_status_wait(r, form);
-}
-
-
-ngx_int_t
-ngx_http_idempotency_only_get(ngx_http_request_t *r)
-{
-    ngx_str_t  methods;
-
-    ngx_str_set(&methods, "GET, HEAD");
-
-    if (ngx_http_idempotency_status_header(r, "Allow", &methods) != NGX_OK) {
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
-    }
-
-    return NGX_HTTP_NOT_ALLOWED;
 }
 
 
@@ -322,138 +223,6 @@ ngx_http_idempotency_status_accepted(ngx_http_request_t *r,
 }
 
 
-/* From 0 to 1000: that of the most specific range that has the type in it. */
-
-ngx_uint_t
-ngx_http_idempotency_quality(ngx_http_request_t *r, ngx_str_t *media_type)
-{
-    u_char           *p, *last, *end;
-    ngx_uint_t        quality, best, specific;
-    ngx_list_part_t  *part;
-    ngx_table_elt_t  *h;
-    ngx_uint_t        i;
-
-    static ngx_str_t  accept = ngx_string("accept");
-
-    quality = 0;
-    best = 0;
-
-    /* nginx keeps it in a place of its own only if it was built so */
-
-    for (part = &r->headers_in.headers.part; part; part = part->next) {
-        h = part->elts;
-
-        for (i = 0; i < part->nelts; i++) {
-
-            if (h[i].key.len != accept.len
-                || ngx_strncasecmp(h[i].key.data, accept.data, accept.len)
-                   != 0)
-            {
-                continue;
-            }
-
-            p = h[i].value.data;
-            last = p + h[i].value.len;
-
-            while (p < last) {
-                end = ngx_strlchr(p, last, ',');
-                if (end == NULL) {
-                    end = last;
-                }
-
-                if (ngx_http_idempotency_status_match(p, end, media_type,
-                                                      &specific)
-                    && specific > best)
-                {
-                    best = specific;
-                    quality = ngx_http_idempotency_status_q(p, end);
-                }
-
-                p = end + 1;
-            }
-        }
-    }
-
-    return quality;
-}
-
-
-static ngx_uint_t
-ngx_http_idempotency_status_match(u_char *p, u_char *last,
-    ngx_str_t *media_type, ngx_uint_t *specific)
-{
-    u_char  *end;
-    size_t   len;
-
-    while (p < last && (*p == ' ' || *p == '\t')) {
-        p++;
-    }
-
-    for (end = p; end < last; end++) {
-        if (*end == ';' || *end == ' ' || *end == '\t') {
-            break;
-        }
-    }
-
-    len = end - p;
-
-    if (len == media_type->len
-        && ngx_strncasecmp(p, media_type->data, len) == 0)
-    {
-        *specific = 3;
-        return 1;
-    }
-
-    if (len == 3 && ngx_memcmp(p, "*/*", 3) == 0) {
-        *specific = 1;
-        return 1;
-    }
-
-    if (len > 2 && len < media_type->len && end[-1] == '*' && end[-2] == '/'
-        && ngx_strncasecmp(p, media_type->data, len - 1) == 0)
-    {
-        *specific = 2;
-        return 1;
-    }
-
-    return 0;
-}
-
-
-/* "q=0.5" is 500; what is left out or no number is 1000 */
-
-static ngx_uint_t
-ngx_http_idempotency_status_q(u_char *p, u_char *last)
-{
-    ngx_uint_t  q, unit;
-
-    for ( /* void */ ; p + 2 < last; p++) {
-
-        if ((*p == ';' || *p == ' ') && (p[1] == 'q' || p[1] == 'Q')
-            && p[2] == '=')
-        {
-            break;
-        }
-    }
-
-    p += 3;
-
-    if (p >= last || *p != '0') {
-        return 1000;
-    }
-
-    q = 0;
-    unit = 100;
-
-    for (p += 2; p < last && *p >= '0' && *p <= '9' && unit; p++) {
-        q += (*p - '0') * unit;
-        unit /= 10;
-    }
-
-    return q;
-}
-
-
 static ngx_int_t
 ngx_http_idempotency_status_wait(ngx_http_request_t *r,
     ngx_http_idempotency_form_e form)
@@ -512,7 +281,7 @@ ngx_http_idempotency_status_leave(void *data)
 
 /* All stores have been looked at. */
 
-void
+static void
 ngx_http_idempotency_looked(void)
 {
     ngx_queue_t                        *q;
@@ -591,35 +360,6 @@ ngx_http_idempotency_status_send(ngx_http_request_t *r,
     }
 
     return ngx_http_output_filter(r, text.first);
-}
-
-
-static void
-ngx_http_idempotency_status_page(ngx_http_idempotency_text_t *text)
-{
-    ngx_chain_t  *cl;
-
-    text->failed = 1;
-
-    cl = ngx_alloc_chain_link(text->pool);
-    if (cl == NULL) {
-        return;
-    }
-
-    cl->buf = ngx_calloc_buf(text->pool);
-    if (cl->buf == NULL) {
-        return;
-    }
-
-    cl->buf->pos = ngx_http_idempotency_page;
-    cl->buf->last = ngx_http_idempotency_page + ngx_http_idempotency_page_len;
-    cl->buf->memory = 1;
-    cl->next = NULL;
-
-    text->first = cl;
-    text->buf = cl->buf;
-    text->len = ngx_http_idempotency_page_len;
-    text->failed = 0;
 }
 
 

@@ -5,9 +5,7 @@
  */
 
 
-#include "../module.h"
 #include "status.h"
-#include "../stores/stores.h"
 
 
 /* Of an id, so much is shown: a quarter of the scope, a quarter of the key. */
@@ -154,13 +152,13 @@ ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
 
     for (op = 0; op < NGX_HTTP_IDEMPOTENCY_OPS; op++) {
 
-        ngx_http_idempotency_print(text, "%s\"%V\":{\"outcomes\":{",
+        ngx_http_idempotency_print(text, "%s\"%s\":{\"outcomes\":{",
                                    op ? "," : "",
-                                   &ngx_http_idempotency_op_names[op]);
+                                   ngx_http_idempotency_op_names[op]);
 
         for (i = 0; i < NGX_HTTP_IDEMPOTENCY_OUTCOMES; i++) {
-            ngx_http_idempotency_print(text, "%s\"%V\":%ui", i ? "," : "",
-                &ngx_http_idempotency_outcome_names[i],
+            ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",
+                ngx_http_idempotency_outcome_names[i],
                 ngx_http_idempotency_sum(row,
                                     NGX_HTTP_IDEMPOTENCY_CELL_OP(op, i)));
         }
@@ -302,8 +300,8 @@ ngx_http_idempotency_json_results(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text, ",\"%s\":{", name);
 
     for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
-        ngx_http_idempotency_print(text, "%s\"%V\":%ui", i ? "," : "",
-                                   ngx_http_idempotency_shown_result(i),
+        ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",
+                                   ngx_http_idempotency_results[i],
                                    ngx_http_idempotency_sum(row, cell + i));
     }
 

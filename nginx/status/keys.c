@@ -10,7 +10,6 @@
  */
 
 
-#include "../module.h"
 #include "status.h"
 
 
@@ -70,19 +69,17 @@ static ngx_uint_t ngx_http_idempotency_is_looking(
 
 /* For the callbacks, which know a store alone. */
 static ngx_http_idempotency_main_conf_t  *ngx_http_idempotency_look_mcf;
+static void                             (*ngx_http_idempotency_look_end)(void);
 
 
-/*
- * NGX_OK: there is nothing to wait for; NGX_AGAIN: then
- * ngx_http_idempotency_looked() will be called.
- */
+/* NGX_OK: there is nothing to wait for; NGX_AGAIN: done() will be called. */
 
 ngx_int_t
 ngx_http_idempotency_look(ngx_http_idempotency_main_conf_t *mcf,
-    ngx_log_t *log)
+    ngx_log_t *log, void (*done)(void))
 {
-    ngx_uint_t                       i;
-    ngx_http_idempotency_store_t   **store;
+    ngx_uint_t                      i;
+    ngx_http_idempotency_store_t  **store;
 
     if (ngx_http_idempotency_is_looking(mcf)) {
 
@@ -92,6 +89,7 @@ ngx_http_idempotency_look(ngx_http_idempotency_main_conf_t *mcf,
     }
 
     ngx_http_idempotency_look_mcf = mcf;
+    ngx_http_idempotency_look_end = done;
 
     store = mcf->stores.elts;
 
@@ -303,7 +301,7 @@ ngx_http_idempotency_look_next(ngx_http_idempotency_keys_t *keys)
     }
 
     if (!ngx_http_idempotency_is_looking(ngx_http_idempotency_look_mcf)) {
-        ngx_http_idempotency_looked();
+        ngx_http_idempotency_look_end();
     }
 }
 

@@ -6,9 +6,7 @@
  */
 
 
-#include "../module.h"
 #include "status.h"
-#include "../stores/stores.h"
 
 
 typedef void (*ngx_http_idempotency_of_row_pt)(
@@ -35,7 +33,7 @@ static void ngx_http_idempotency_print_family(
     ngx_http_idempotency_family_t *family, ngx_uint_t open);
 static void ngx_http_idempotency_sample(ngx_http_idempotency_text_t *text,
     char *name, ngx_http_idempotency_row_t *row);
-static void ngx_http_idempotency_results(ngx_http_idempotency_text_t *text,
+static void ngx_http_idempotency_by_kind(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row, char *name, ngx_uint_t cell);
 static void ngx_http_idempotency_requests(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row, char *name);
@@ -229,15 +227,15 @@ ngx_http_idempotency_sample(ngx_http_idempotency_text_t *text, char *name,
 
 
 static void
-ngx_http_idempotency_results(ngx_http_idempotency_text_t *text,
+ngx_http_idempotency_by_kind(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row, char *name, ngx_uint_t cell)
 {
     ngx_uint_t  i;
 
     for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
         ngx_http_idempotency_sample(text, name, row);
-        ngx_http_idempotency_print(text, ",result=\"%V\"} %ui\n",
-                                   ngx_http_idempotency_shown_result(i),
+        ngx_http_idempotency_print(text, ",result=\"%s\"} %ui\n",
+                                   ngx_http_idempotency_results[i],
                                    ngx_http_idempotency_sum(row, cell + i));
     }
 }
@@ -247,7 +245,7 @@ static void
 ngx_http_idempotency_requests(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row, char *name)
 {
-    ngx_http_idempotency_results(text, row, name,
+    ngx_http_idempotency_by_kind(text, row, name,
                                  NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS);
 }
 
@@ -256,7 +254,7 @@ static void
 ngx_http_idempotency_observed(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row, char *name)
 {
-    ngx_http_idempotency_results(text, row, name,
+    ngx_http_idempotency_by_kind(text, row, name,
                                  NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED);
 }
 
@@ -322,9 +320,9 @@ ngx_http_idempotency_operations(ngx_http_idempotency_text_t *text,
         for (i = 0; i < NGX_HTTP_IDEMPOTENCY_OUTCOMES; i++) {
             ngx_http_idempotency_sample(text, name, store->row);
             ngx_http_idempotency_print(text,
-                ",operation=\"%V\",outcome=\"%V\"} %ui\n",
-                &ngx_http_idempotency_op_names[op],
-                &ngx_http_idempotency_outcome_names[i],
+                ",operation=\"%s\",outcome=\"%s\"} %ui\n",
+                ngx_http_idempotency_op_names[op],
+                ngx_http_idempotency_outcome_names[i],
                 ngx_http_idempotency_sum(store->row,
                                      NGX_HTTP_IDEMPOTENCY_CELL_OP(op, i)));
         }
@@ -336,12 +334,12 @@ static void
 ngx_http_idempotency_operation_times(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, char *name)
 {
-    ngx_str_t   *op_name;
+    char        *op_name;
     ngx_uint_t   i, op, count, us;
 
     for (op = 0; op < NGX_HTTP_IDEMPOTENCY_OPS; op++) {
 
-        op_name = &ngx_http_idempotency_op_names[op];
+        op_name = ngx_http_idempotency_op_names[op];
         count = 0;
 
         for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BUCKETS; i++) {
@@ -352,7 +350,7 @@ ngx_http_idempotency_operation_times(ngx_http_idempotency_text_t *text,
             ngx_http_idempotency_print(text, "%s_bucket{store=", name);
             ngx_http_idempotency_print_quoted(text, &store->name);
             ngx_http_idempotency_print(text,
-                                       ",operation=\"%V\",le=\"%s\"} %ui\n",
+                                       ",operation=\"%s\",le=\"%s\"} %ui\n",
                                        op_name, ngx_http_idempotency_le[i],
                                        count);
         }
@@ -361,8 +359,8 @@ ngx_http_idempotency_operation_times(ngx_http_idempotency_text_t *text,
                                       NGX_HTTP_IDEMPOTENCY_CELL_SUM(op));
 
         ngx_http_idempotency_print(text,
-            "%s_sum{store=\"%V\",operation=\"%V\"} %ui.%06ui\n"
-            "%s_count{store=\"%V\",operation=\"%V\"} %ui\n",
+            "%s_sum{store=\"%V\",operation=\"%s\"} %ui.%06ui\n"
+            "%s_count{store=\"%V\",operation=\"%s\"} %ui\n",
             name, &store->name, op_name, us / 1000000, us % 1000000,
             name, &store->name, op_name, count);
     }

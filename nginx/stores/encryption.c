@@ -6,7 +6,6 @@
  */
 
 
-#include "../module.h"
 #include "stores.h"
 
 
@@ -90,7 +89,7 @@ ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
     cln->handler = ngx_http_idempotency_free_keyring;
     cln->data = store->keyring;
 
-    return ngx_http_idempotency_server_checked(cf, store, status, why);
+    return ngx_http_idempotency_store_checked(cf, store, status, why);
 }
 
 

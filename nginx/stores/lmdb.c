@@ -5,7 +5,6 @@
  */
 
 
-#include "../module.h"
 #include "stores.h"
 
 
@@ -19,6 +18,8 @@ static ngx_int_t ngx_http_idempotency_lmdb_twice(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
 static ngx_int_t ngx_http_idempotency_lmdb_make(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, struct passwd *user);
+static void ngx_http_idempotency_lmdb_options(
+    ngx_http_idempotency_store_t *store, struct idem_lmdb_options *options);
 static ngx_int_t ngx_http_idempotency_lmdb_check(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
 static void ngx_http_idempotency_lmdb_told(void *data, const char *sentence);

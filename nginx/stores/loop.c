@@ -4,7 +4,7 @@
  */
 
 
-#include "../module.h"
+#include "stores.h"
 
 
 static uint64_t ngx_http_idempotency_now(struct idem_loop *loop);

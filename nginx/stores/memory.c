@@ -9,7 +9,6 @@
  */
 
 
-#include "../module.h"
 #include "stores.h"
 
 #include <sys/mman.h>

@@ -4,7 +4,6 @@
  */
 
 
-#include "../module.h"
 #include "stores.h"
 
 
@@ -87,7 +86,7 @@ ngx_http_idempotency_postgres_check(ngx_conf_t *cf,
 
     status = idem_postgres_check(&options, why, sizeof(why));
 
-    return ngx_http_idempotency_server_checked(cf, store, status, why);
+    return ngx_http_idempotency_store_checked(cf, store, status, why);
 }
 
 

@@ -5,7 +5,6 @@
  */
 
 
-#include "../module.h"
 #include "stores.h"
 
 
@@ -100,7 +99,7 @@ ngx_http_idempotency_redis_check(ngx_conf_t *cf,
 
     status = idem_redis_check(&options, why, sizeof(why));
 
-    return ngx_http_idempotency_server_checked(cf, store, status, why);
+    return ngx_http_idempotency_store_checked(cf, store, status, why);
 }
 
 

@@ -5,7 +5,6 @@
  */
 
 
-#include "../module.h"
 #include "stores.h"
 
 
@@ -81,21 +80,4 @@ ngx_http_idempotency_server_append(ngx_conf_t *cf,
     store->uri = uri;
 
     return NGX_OK;
-}
-
-
-/* What the library says of the URI. */
-
-ngx_int_t
-ngx_http_idempotency_server_checked(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, int status, const char *why)
-{
-    if (status == IDEM_OK) {
-        return NGX_OK;
-    }
-
-    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                       "idempotency store \"%V\" cannot be used: %s",
-                       &store->name, *why ? why : idem_strerror(status));
-    return NGX_ERROR;
 }

@@ -1,18 +1,13 @@
 
 /*
- * What a kind of store brings to "idempotency_store".
+ * "idempotency_store", and what a kind of store brings to it.
  */
 
-#ifndef _NGX_HTTP_IDEMPOTENCY_STORE_H_INCLUDED_
-#define _NGX_HTTP_IDEMPOTENCY_STORE_H_INCLUDED_
+#ifndef _NGX_HTTP_IDEMPOTENCY_STORES_H_INCLUDED_
+#define _NGX_HTTP_IDEMPOTENCY_STORES_H_INCLUDED_
 
 
-#include "../module.h"
-
-#include <pwd.h>
-
-
-#define NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX  63
+#include "../counters/counters.h"
 
 
 /* Why a store cannot be used, in one sentence. */
@@ -59,43 +54,6 @@ struct ngx_http_idempotency_store_kind_s {
 };
 
 
-/* The workers' user; NULL: it has been logged. */
-struct passwd *ngx_http_idempotency_worker_user(ngx_conf_t *cf);
-
-/* Calls check() with that user's rights, which need root's. */
-ngx_int_t ngx_http_idempotency_check_as(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, struct passwd *user,
-    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store));
-
-/* Calls check() with a worker's rights, whoever reads the configuration. */
-ngx_int_t ngx_http_idempotency_check_as_worker(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store,
-    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store));
-
-/* Of stores on servers: their URI is the library's to read. */
-ngx_int_t ngx_http_idempotency_server_address(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *address);
-ngx_int_t ngx_http_idempotency_server_address_if_any(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *address);
-ngx_int_t ngx_http_idempotency_server_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
-ngx_int_t ngx_http_idempotency_server_checked(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, int status, const char *why);
-
-/* "key_file": as option(), prepare() and open() of a kind, for every kind. */
-ngx_int_t ngx_http_idempotency_encryption_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
-ngx_int_t ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store);
-int ngx_http_idempotency_encryption_open(ngx_http_idempotency_store_t *store);
-
-/* Logs what a store has to say at run time; data is the store. */
-void ngx_http_idempotency_store_report(void *data, const char *sentence);
-
-/* Counts the connections of a store on a server; data is the store. */
-void ngx_http_idempotency_store_connected(void *data, int change, bool again);
-
-
 extern const ngx_http_idempotency_store_kind_t
     ngx_http_idempotency_lmdb_store;
 extern const ngx_http_idempotency_store_kind_t
@@ -106,4 +64,49 @@ extern const ngx_http_idempotency_store_kind_t
     ngx_http_idempotency_redis_store;
 
 
-#endif /* _NGX_HTTP_IDEMPOTENCY_STORE_H_INCLUDED_ */
+/* directive.c */
+
+char *ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+
+/* encryption.c */
+
+ngx_int_t ngx_http_idempotency_encryption_option(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, ngx_str_t *option);
+ngx_int_t ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store);
+int ngx_http_idempotency_encryption_open(ngx_http_idempotency_store_t *store);
+
+/* handle.c */
+
+ngx_int_t ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store);
+int ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
+    ngx_log_t *log);
+void ngx_http_idempotency_store_close(ngx_http_idempotency_store_t *store);
+ngx_int_t ngx_http_idempotency_store_usage(ngx_http_idempotency_store_t *store,
+    uint64_t *used, uint64_t *limit);
+
+/* log.c */
+
+ngx_uint_t ngx_http_idempotency_store_log_level(
+    ngx_http_idempotency_store_t *store, int status);
+void ngx_http_idempotency_store_report(void *data, const char *sentence);
+ngx_int_t ngx_http_idempotency_store_checked(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, int status, const char *why);
+
+/* loop.c */
+
+struct idem_loop *ngx_http_idempotency_loop(void);
+
+/* server.c */
+
+ngx_int_t ngx_http_idempotency_server_address(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, ngx_str_t *address);
+ngx_int_t ngx_http_idempotency_server_address_if_any(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, ngx_str_t *address);
+ngx_int_t ngx_http_idempotency_server_option(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, ngx_str_t *option);
+
+
+#endif /* _NGX_HTTP_IDEMPOTENCY_STORES_H_INCLUDED_ */

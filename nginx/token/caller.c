@@ -53,12 +53,12 @@ static const char  *ngx_http_idempotency_jwt_details[] = {
 };
 
 
-/* NGX_OK; NGX_DECLINED, and *refusal is what to answer; or NGX_ERROR. */
+/* NGX_OK; NGX_DECLINED, and *found says why; or NGX_ERROR. */
 
 ngx_int_t
 ngx_http_idempotency_check_token(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf,
-    ngx_http_idempotency_token_refusal_t *refusal)
+    ngx_http_idempotency_finding_t *found)
 {
     ngx_http_idempotency_jwt_e      result;
     ngx_http_idempotency_bearer_t  *bearer;
@@ -90,36 +90,15 @@ ngx_http_idempotency_check_token(ngx_http_request_t *r,
         result = NGX_HTTP_IDEMPOTENCY_JWT_NO_CALLER;
     }
 
-    refusal->result = (result == NGX_HTTP_IDEMPOTENCY_JWT_ABSENT)
-                      ? NGX_HTTP_IDEMPOTENCY_MISSING
-                      : NGX_HTTP_IDEMPOTENCY_INVALID;
-    refusal->code = (result == NGX_HTTP_IDEMPOTENCY_JWT_UNKNOWN_KEY)
-                    ? IDEM_PROBLEM_TOKEN_KEY_UNKNOWN
-                    : IDEM_PROBLEM_TOKEN_INVALID;
-    refusal->detail = ngx_http_idempotency_jwt_details[result];
+    found->result = (result == NGX_HTTP_IDEMPOTENCY_JWT_ABSENT)
+                    ? NGX_HTTP_IDEMPOTENCY_MISSING
+                    : NGX_HTTP_IDEMPOTENCY_INVALID;
+    found->code = (result == NGX_HTTP_IDEMPOTENCY_JWT_UNKNOWN_KEY)
+                  ? IDEM_PROBLEM_TOKEN_KEY_UNKNOWN
+                  : IDEM_PROBLEM_TOKEN_INVALID;
+    found->detail = ngx_http_idempotency_jwt_details[result];
 
     return NGX_DECLINED;
-}
-
-
-/* RFC 6750, section 3.1: a request without a token gets no error code. */
-
-ngx_int_t
-ngx_http_idempotency_challenge(ngx_http_request_t *r,
-    ngx_http_idempotency_result_e result)
-{
-    char  *value;
-
-    value = (result == NGX_HTTP_IDEMPOTENCY_MISSING)
-            ? "Bearer" : "Bearer error=\"invalid_token\"";
-
-    r->headers_out.www_authenticate =
-        ngx_http_idempotency_push(r, &r->headers_out.headers,
-                                  (u_char *) "WWW-Authenticate",
-                                  sizeof("WWW-Authenticate") - 1,
-                                  (u_char *) value, ngx_strlen(value));
-
-    return r->headers_out.www_authenticate ? NGX_OK : NGX_ERROR;
 }
 
 

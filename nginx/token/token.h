@@ -1,13 +1,13 @@
 
 /*
- * What the files for bearer tokens share.
+ * The caller that a bearer token names.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_TOKEN_H_INCLUDED_
 #define _NGX_HTTP_IDEMPOTENCY_TOKEN_H_INCLUDED_
 
 
-#include "../module.h"
+#include "../base/base.h"
 
 #include <cjose/cjose.h>
 #include <jansson.h>
@@ -82,32 +82,7 @@ struct ngx_http_idempotency_verifier_s {
 };
 
 
-/* token: data is the variable's place in mcf->token_vars */
-
-ngx_int_t ngx_http_idempotency_token_variable(ngx_http_request_t *r,
-    ngx_http_variable_value_t *v, uintptr_t data);
-
-/* file */
-
-void ngx_http_idempotency_refresh_keys(
-    ngx_http_idempotency_verifier_t *verifier, ngx_log_t *log);
-
-/* jwks */
-
-ngx_http_idempotency_jwks_t *ngx_http_idempotency_jwks_parse(ngx_str_t *text,
-    u_char *why);
-void ngx_http_idempotency_jwks_free(ngx_http_idempotency_jwks_t *jwks);
-ngx_http_idempotency_jwt_e ngx_http_idempotency_jwks_verify(
-    ngx_http_idempotency_jwks_t *jwks, cjose_jws_t *jws, size_t signature_len);
-
-/* jwt */
-
-ngx_http_idempotency_jwt_e ngx_http_idempotency_jwt_verify(
-    ngx_http_request_t *r, ngx_http_idempotency_verifier_t *verifier,
-    ngx_str_t *token, ngx_http_idempotency_verified_t *verified);
-time_t ngx_http_idempotency_jwt_expires(ngx_str_t *text);
-
-/* cache */
+/* cache.c */
 
 void ngx_http_idempotency_cache_init(ngx_http_idempotency_cache_t *cache);
 void ngx_http_idempotency_cache_clear(ngx_http_idempotency_cache_t *cache);
@@ -115,6 +90,49 @@ ngx_http_idempotency_verified_t *ngx_http_idempotency_cache_find(
     ngx_http_idempotency_cache_t *cache, u_char *digest);
 void ngx_http_idempotency_cache_add(ngx_http_idempotency_cache_t *cache,
     u_char *digest, ngx_http_idempotency_verified_t *verified, ngx_log_t *log);
+
+/* caller.c */
+
+ngx_int_t ngx_http_idempotency_check_token(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_finding_t *found);
+ngx_int_t ngx_http_idempotency_token_variable(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data);
+
+/* conf.c */
+
+ngx_int_t ngx_http_idempotency_add_caller(ngx_conf_t *cf);
+char *ngx_http_idempotency_set_token(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_token_claim(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_merge_token(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+
+/* file.c */
+
+ngx_int_t ngx_http_idempotency_prepare_verifiers(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf);
+void ngx_http_idempotency_start_verifiers(ngx_cycle_t *cycle,
+    ngx_http_idempotency_main_conf_t *mcf);
+void ngx_http_idempotency_refresh_keys(
+    ngx_http_idempotency_verifier_t *verifier, ngx_log_t *log);
+
+/* jwks.c */
+
+ngx_http_idempotency_jwks_t *ngx_http_idempotency_jwks_parse(ngx_str_t *text,
+    u_char *why);
+void ngx_http_idempotency_jwks_free(ngx_http_idempotency_jwks_t *jwks);
+ngx_http_idempotency_jwt_e ngx_http_idempotency_jwks_verify(
+    ngx_http_idempotency_jwks_t *jwks, cjose_jws_t *jws, size_t signature_len);
+
+/* jwt.c */
+
+ngx_http_idempotency_jwt_e ngx_http_idempotency_jwt_verify(
+    ngx_http_request_t *r, ngx_http_idempotency_verifier_t *verifier,
+    ngx_str_t *token, ngx_http_idempotency_verified_t *verified);
+time_t ngx_http_idempotency_jwt_expires(ngx_str_t *text);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_TOKEN_H_INCLUDED_ */

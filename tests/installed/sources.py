@@ -57,7 +57,7 @@ def variables():
 
 def results():
     table = re.search(r"ngx_http_idempotency_results\[\w*\] = {(.*?)};", module_source(), re.S)[1]
-    return re.findall(r'"(\w+)"', table)
+    return re.findall(r'"(\w+)"', table)[1:]  # "none" is no result
 
 
 def merged_defaults():

@@ -1,0 +1,214 @@
+
+/*
+ * From a directive's argument to an expression or a JSON Pointer.
+ */
+
+#include "base.h"
+
+
+static ngx_int_t ngx_http_idempotency_find_headers(ngx_conf_t *cf,
+    ngx_http_idempotency_key_t *key, ngx_str_t *text);
+static void ngx_http_idempotency_pointer_cleanup(void *data);
+
+
+ngx_http_complex_value_t *
+ngx_http_idempotency_compile(ngx_conf_t *cf, ngx_str_t *text)
+{
+    ngx_http_complex_value_t          *cv;
+    ngx_http_compile_complex_value_t   ccv;
+
+    cv = ngx_palloc(cf->pool, sizeof(ngx_http_complex_value_t));
+    if (cv == NULL) {
+        return NULL;
+    }
+
+    ngx_memzero(&ccv, sizeof(ngx_http_compile_complex_value_t));
+
+    ccv.cf = cf;
+    ccv.value = text;
+    ccv.complex_value = cv;
+
+    if (ngx_http_compile_complex_value(&ccv) != NGX_OK) {
+        return NULL;
+    }
+
+    return cv;
+}
+
+
+ngx_http_idempotency_key_t *
+ngx_http_idempotency_compile_key(ngx_conf_t *cf, ngx_str_t *text)
+{
+    ngx_str_t                          name;
+    ngx_http_idempotency_key_t        *key;
+    ngx_http_compile_complex_value_t   ccv;
+
+    key = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_key_t));
+    if (key == NULL) {
+        return NULL;
+    }
+
+    /* before the expression is compiled, which may change its text */
+
+    if (ngx_http_idempotency_find_headers(cf, key, text) != NGX_OK) {
+        return NULL;
+    }
+
+    key->fields = (key->headers.nelts
+                   == ngx_http_script_variables_count(text));
+
+    if (key->early) {
+        name.data = text->data + 1;
+        name.len = text->len - 1;
+
+        key->index = ngx_http_get_variable_index(cf, &name);
+        if (key->index == NGX_ERROR) {
+            return NULL;
+        }
+    }
+
+    ngx_memzero(&ccv, sizeof(ngx_http_compile_complex_value_t));
+
+    ccv.cf = cf;
+    ccv.value = text;
+    ccv.complex_value = &key->value;
+
+    if (ngx_http_compile_complex_value(&ccv) != NGX_OK) {
+        return NULL;
+    }
+
+    return key;
+}
+
+
+/* ngx_http_compile_complex_value() lists all variables in "flushes". */
+
+ngx_uint_t
+ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
+    ngx_int_t index)
+{
+    ngx_uint_t  *p;
+
+    for (p = expression->value.flushes; p && *p != (ngx_uint_t) -1; p++) {
+        if (*p == (ngx_uint_t) index) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+/* The fields that "$http_..." and "${http_...}" name: their lines are counted. */
+
+static ngx_int_t
+ngx_http_idempotency_find_headers(ngx_conf_t *cf,
+    ngx_http_idempotency_key_t *key, ngx_str_t *text)
+{
+    u_char     *p, *last, *begin;
+    ngx_str_t  *name;
+
+    if (ngx_array_init(&key->headers, cf->pool, 1, sizeof(ngx_str_t))
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    last = text->data + text->len;
+
+    for (p = text->data; p < last; p++) {
+
+        if (*p != '$') {
+            continue;
+        }
+
+        begin = p + 1;
+
+        if (begin < last && *begin == '{') {
+            begin++;
+        }
+
+        if (last - begin <= 5
+            || ngx_strncasecmp(begin, (u_char *) "http_", 5) != 0)
+        {
+            continue;
+        }
+
+        begin += 5;
+
+        for (p = begin; p < last && ngx_http_idempotency_is_name(*p); p++) {
+            /* void */
+        }
+
+        name = ngx_array_push(&key->headers);
+        if (name == NULL) {
+            return NGX_ERROR;
+        }
+
+        name->len = p - begin;
+        name->data = ngx_pnalloc(cf->pool, name->len);
+        if (name->data == NULL) {
+            return NGX_ERROR;
+        }
+
+        ngx_strlow(name->data, begin, name->len);
+
+        /* nothing but one field: known before the body is */
+
+        key->early = (begin == text->data + sizeof("$http_") - 1 && p == last);
+
+        p--;
+    }
+
+    return NGX_OK;
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_is_name(u_char ch)
+{
+    return (ch >= 'a' && ch <= 'z') || (ch >= 'A' && ch <= 'Z')
+           || (ch >= '0' && ch <= '9') || ch == '_';
+}
+
+
+struct idem_pointer *
+ngx_http_idempotency_pointer(ngx_conf_t *cf, ngx_command_t *cmd,
+    ngx_str_t *text)
+{
+    int                   status;
+    struct idem_bytes     bytes;
+    struct idem_pointer  *pointer;
+    ngx_pool_cleanup_t   *cln;
+
+    cln = ngx_pool_cleanup_add(cf->pool, 0);
+    if (cln == NULL) {
+        return NULL;
+    }
+
+    bytes.data = text->data;
+    bytes.len = text->len;
+
+    status = (text->len == 0) ? IDEM_E_INVALID
+                              : idem_pointer_parse(bytes, &pointer);
+
+    if (status != IDEM_OK) {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"%V\" directive, it must "
+                           "be a JSON Pointer (RFC 6901) that begins with "
+                           "\"/\", such as \"/order/id\"", text, &cmd->name);
+        return NULL;
+    }
+
+    cln->handler = ngx_http_idempotency_pointer_cleanup;
+    cln->data = pointer;
+
+    return pointer;
+}
+
+
+static void
+ngx_http_idempotency_pointer_cleanup(void *data)
+{
+    idem_pointer_free(data);
+}

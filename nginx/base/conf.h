@@ -1,0 +1,206 @@
+
+/*
+ * The configuration: what the directives have set.
+ */
+
+#ifndef _NGX_HTTP_IDEMPOTENCY_CONF_H_INCLUDED_
+#define _NGX_HTTP_IDEMPOTENCY_CONF_H_INCLUDED_
+
+
+#include <ngx_config.h>
+#include <ngx_core.h>
+#include <ngx_http.h>
+
+#include <idem/idem.h>
+
+
+#define NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX  63
+
+/*
+ * A body longer than this is not looked at as JSON (see idem/fingerprint.h).
+ */
+#define NGX_HTTP_IDEMPOTENCY_JSON_MAX  (1024 * 1024)
+
+
+typedef enum {
+    NGX_HTTP_IDEMPOTENCY_REJECT = 0,
+    NGX_HTTP_IDEMPOTENCY_RETRY,
+    NGX_HTTP_IDEMPOTENCY_ASK
+} ngx_http_idempotency_in_doubt_e;
+
+
+typedef struct ngx_http_idempotency_store_kind_s
+    ngx_http_idempotency_store_kind_t;
+
+typedef struct ngx_http_idempotency_verifier_s  ngx_http_idempotency_verifier_t;
+typedef struct ngx_http_idempotency_table_s  ngx_http_idempotency_table_t;
+typedef struct ngx_http_idempotency_watch_s  ngx_http_idempotency_watch_t;
+typedef struct ngx_http_idempotency_keys_s  ngx_http_idempotency_keys_t;
+
+
+/* One "idempotency_policy": where it is, and of which requests. */
+typedef struct {
+    ngx_http_core_srv_conf_t        *server;
+    ngx_str_t                        prefix;
+    ngx_str_t                        url;      /* the location's name, escaped */
+} ngx_http_idempotency_policy_t;
+
+
+/* What is counted together. */
+typedef struct {
+    ngx_str_t                        store;
+    ngx_str_t                        zone;    /* empty: the store's own row */
+    ngx_http_idempotency_table_t    *table;   /* NULL: it found no room */
+    ngx_uint_t                       index;
+} ngx_http_idempotency_row_t;
+
+
+/*
+ * One "idempotency_store".  env.store is opened by each worker when it is
+ * first needed.
+ */
+typedef struct {
+    ngx_str_t                        name;
+    size_t                           size;
+    ngx_msec_t                       timeout;
+
+    const ngx_http_idempotency_store_kind_t  *kind;
+    ngx_str_t                        scheme;  /* with its ":" */
+
+    /* memory: a region that belongs to the cycle */
+    ngx_fd_t                         fd;
+    u_char                          *region;
+
+    /* lmdb */
+    ngx_str_t                        path;
+    enum idem_lmdb_sync              sync;
+    ngx_uint_t                       sync_set;
+
+    /* on a server: may hold a password, ends with a null byte */
+    ngx_str_t                        uri;
+
+    /* "key_file", and what the master has read from it; or empty and NULL */
+    ngx_str_t                        key_file;
+    struct idem_keyring             *keyring;
+
+    ngx_http_idempotency_row_t      *row;
+
+    /* a worker's own */
+    struct idem_guard_env            env;
+    struct idem_guard_meter          meter;
+    ngx_http_idempotency_keys_t     *keys;    /* seen by the status page */
+    int                              failure;  /* of the last opening */
+    ngx_msec_t                       failed;
+    int                              trouble;  /* that was logged last */
+    time_t                           trouble_logged;
+} ngx_http_idempotency_store_t;
+
+
+/* An expression for the key, or for whose it is. */
+typedef struct {
+    ngx_http_complex_value_t         value;
+    ngx_array_t                      headers;  /* ngx_str_t: "x_y" for each
+                                                  $http_x_y in value */
+    ngx_uint_t                       early;    /* value is one $http_... */
+    ngx_int_t                        index;    /* of that variable */
+    ngx_uint_t                       fields;   /* it has no other variables */
+} ngx_http_idempotency_key_t;
+
+
+typedef struct {
+    ngx_array_t                      stores;   /* ngx_http_idempotency_store_t * */
+    ngx_array_t                      rows;     /* ngx_http_idempotency_row_t * */
+    ngx_shm_zone_t                  *zone;     /* NULL: there is no store */
+    ngx_str_t                        status_policy;  /* of the status page */
+    ngx_int_t                        passage;  /* index of a variable */
+    ngx_array_t                      policies;
+                                         /* ngx_http_idempotency_policy_t * */
+    ngx_array_t                      verifiers;
+                                       /* ngx_http_idempotency_verifier_t * */
+    ngx_array_t                      token_vars;
+                                        /* ngx_http_idempotency_token_var_t */
+
+    /* warnings about scopes */
+    ngx_http_idempotency_watch_t    *watches;
+    ngx_shm_t                        said;
+    ngx_fd_t                         doctor;
+    ngx_int_t                        host;     /* indices of variables */
+    ngx_int_t                        server_name;
+
+    /* the values of directives that were not given */
+    ngx_http_idempotency_key_t      *key;
+    ngx_http_idempotency_key_t      *scope;
+    ngx_http_idempotency_key_t      *caller;   /* the scope, with a token */
+    ngx_http_complex_value_t        *fingerprint;
+    ngx_array_t                     *methods;
+} ngx_http_idempotency_main_conf_t;
+
+
+typedef struct {
+    ngx_flag_t                       enable;
+    ngx_str_t                        store_name;
+    u_char                          *file;     /* where "idempotency" stands */
+    ngx_uint_t                       line;
+    ngx_http_idempotency_store_t    *store;    /* NULL: "off" */
+    ngx_uint_t                       observe;
+    ngx_http_idempotency_row_t      *row;      /* where it is counted */
+    ngx_uint_t                       status;   /* "idempotency_status" */
+    ngx_http_idempotency_policy_t   *policy;   /* "idempotency_policy" */
+
+    ngx_http_idempotency_key_t      *key;      /* NULL if key_pointer is set */
+    struct idem_pointer             *key_pointer;
+    ngx_str_t                        key_member;   /* its text */
+    ngx_uint_t                       key_syntax;
+    ngx_uint_t                       key_format;
+    ngx_uint_t                       key_min;
+    ngx_uint_t                       key_max;
+    struct idem_key_rules            key_rules;
+
+    time_t                           unread_logged;  /* a worker's own */
+
+    ngx_flag_t                       required;
+    ngx_array_t                     *methods;  /* ngx_str_t */
+
+    ngx_http_idempotency_key_t      *scope;
+    ngx_uint_t                       scope_required;
+    ngx_http_idempotency_verifier_t *verifier; /* NULL: no tokens */
+    ngx_flag_t                       lacks_token;  /* the scope needs one */
+    ngx_http_idempotency_watch_t    *watch;
+
+    ngx_http_complex_value_t        *fingerprint;
+    ngx_http_complex_value_t        *label;    /* NULL: none */
+    struct idem_body_rules          *body_rules;  /* as configured */
+    struct idem_body_rules           body;
+
+    ngx_msec_t                       ttl;
+    ngx_msec_t                       lease;
+    ngx_msec_t                       wait;
+
+    ngx_msec_t                       retry_after;
+    ngx_uint_t                       conflict_status;
+    ngx_array_t                     *retryable;   /* uint16_t; NULL: not set */
+    ngx_array_t                     *unknown;
+    ngx_array_t                     *correctable;
+    struct idem_judge_rules          outcomes;
+    ngx_http_complex_value_t        *outcome;     /* NULL: none */
+    ngx_uint_t                       word_logged;  /* a worker's own */
+    ngx_uint_t                       in_doubt;
+    ngx_str_t                        ask;      /* the URI of "ask=" */
+    ngx_str_t                        ask_uri;  /* its parts */
+    ngx_str_t                        ask_args;
+    ngx_uint_t                       store_error_pass;
+
+    size_t                           max_response;
+    ngx_flag_t                       clean_close;
+    time_t                           unproven_logged;  /* a worker's own */
+    ngx_array_t                     *hide_headers;      /* ngx_str_t */
+    ngx_uint_t                       session_logged;    /* a worker's own */
+    ngx_str_t                        trace_header;      /* empty: none */
+    ngx_str_t                        docs_url;
+} ngx_http_idempotency_loc_conf_t;
+
+
+extern ngx_module_t  ngx_http_idempotency_module;
+
+
+#endif /* _NGX_HTTP_IDEMPOTENCY_CONF_H_INCLUDED_ */

@@ -1,0 +1,127 @@
+
+/*
+ * The context of a request, which outlives internal redirects.
+ */
+
+#include "base.h"
+
+
+static void ngx_http_idempotency_cleanup_ctx(void *data);
+
+
+char  *ngx_http_idempotency_results[] = {
+    "none",
+    "executed",
+    "replayed",
+    "in_progress",
+    "mismatch",
+    "missing",
+    "invalid",
+    "in_doubt",
+    "released",
+    "not_kept",
+    "store_error",
+    "bypass",
+    NULL
+};
+
+
+ngx_http_idempotency_ctx_t *
+ngx_http_idempotency_create_ctx(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_pool_cleanup_t          *pcln;
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    static ngx_str_t  attempt = ngx_string("idempotency_attempt");
+
+    pcln = ngx_pool_cleanup_add(r->pool, sizeof(ngx_http_idempotency_ctx_t));
+    if (pcln == NULL) {
+        return NULL;
+    }
+
+    ctx = pcln->data;
+    ngx_memzero(ctx, sizeof(ngx_http_idempotency_ctx_t));
+
+    /*
+     * set by ngx_memzero():
+     *
+     *     ctx->state = NGX_HTTP_IDEMPOTENCY_ARRIVED;
+     *     ctx->result = NGX_HTTP_IDEMPOTENCY_NONE;
+     *     ctx->body = NULL;
+     *     ctx->guard = NULL;
+     *     ctx->held = NULL;
+     */
+
+    ctx->request = r;
+    ctx->conf = conf;
+    ctx->last_held = &ctx->held;
+    ctx->relayed = (ngx_http_idempotency_count_fields(r, &attempt) > 0);
+
+    pcln->handler = ngx_http_idempotency_cleanup_ctx;
+
+    ngx_http_set_ctx(r, ctx, ngx_http_idempotency_module);
+
+    return ctx;
+}
+
+
+ngx_http_idempotency_ctx_t *
+ngx_http_idempotency_get_ctx(ngx_http_request_t *r)
+{
+    ngx_pool_cleanup_t          *cln;
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    r = r->main;
+
+    ctx = ngx_http_get_module_ctx(r, ngx_http_idempotency_module);
+
+    if (ctx || !(r->internal || r->filter_finalize || r->error_page)) {
+        return ctx;
+    }
+
+    /* an internal redirect has cleared the contexts of all modules */
+
+    for (cln = r->pool->cleanup; cln; cln = cln->next) {
+
+        if (cln->handler == ngx_http_idempotency_cleanup_ctx) {
+            ctx = cln->data;
+            ngx_http_set_ctx(r, ctx, ngx_http_idempotency_module);
+            break;
+        }
+    }
+
+    return ctx;
+}
+
+
+/*
+ * Runs when the pool is destroyed: after the request was logged, and after the
+ * last frame of it was sent that waited in the queue of HTTP/2.  Until then
+ * ngx_http_idempotency_get_ctx() finds the context by it.
+ */
+
+static void
+ngx_http_idempotency_cleanup_ctx(void *data)
+{
+    ngx_http_idempotency_ctx_t  *ctx = data;
+
+    idem_body_free(ctx->body);
+
+    idem_guard_free(ctx->guard);
+}
+
+
+/* For a step to return. */
+
+ngx_int_t
+ngx_http_idempotency_decline(ngx_http_idempotency_finding_t *found,
+    ngx_http_idempotency_result_e result, enum idem_problem_code code,
+    const char *detail)
+{
+    found->result = result;
+    found->code = code;
+    found->detail = detail;
+
+    return NGX_DECLINED;
+}

@@ -1,0 +1,166 @@
+
+/*
+ * What all workers count and have warned of, in shared memory.
+ */
+
+#ifndef _NGX_HTTP_IDEMPOTENCY_COUNTERS_H_INCLUDED_
+#define _NGX_HTTP_IDEMPOTENCY_COUNTERS_H_INCLUDED_
+
+
+#include "../base/base.h"
+
+
+/*
+ * Microseconds; one more bucket is for what takes longer.  The longest is that
+ * of a "timeout" of 1s.
+ */
+#define NGX_HTTP_IDEMPOTENCY_BOUNDS   15
+#define NGX_HTTP_IDEMPOTENCY_BUCKETS  (NGX_HTTP_IDEMPOTENCY_BOUNDS + 1)
+
+extern const ngx_uint_t
+    ngx_http_idempotency_bounds[NGX_HTTP_IDEMPOTENCY_BOUNDS];
+
+
+typedef enum {
+    NGX_HTTP_IDEMPOTENCY_OP_CLAIM = 0,
+    NGX_HTTP_IDEMPOTENCY_OP_SETTLE,
+    NGX_HTTP_IDEMPOTENCY_OP_RENEW,
+    NGX_HTTP_IDEMPOTENCY_OPS
+} ngx_http_idempotency_op_e;
+
+
+typedef enum {
+    NGX_HTTP_IDEMPOTENCY_OP_OK = 0,
+    NGX_HTTP_IDEMPOTENCY_OP_FULL,
+    NGX_HTTP_IDEMPOTENCY_OP_UNAVAILABLE,
+    NGX_HTTP_IDEMPOTENCY_OP_INDOUBT,
+    NGX_HTTP_IDEMPOTENCY_OP_CORRUPT,
+    NGX_HTTP_IDEMPOTENCY_OP_FAILED,     /* anything else */
+    NGX_HTTP_IDEMPOTENCY_OUTCOMES
+} ngx_http_idempotency_outcome_e;
+
+
+/* What the backend answers when it is asked. */
+typedef enum {
+    NGX_HTTP_IDEMPOTENCY_ASK_DONE = 0,
+    NGX_HTTP_IDEMPOTENCY_ASK_NEVER,
+    NGX_HTTP_IDEMPOTENCY_ASK_UNKNOWN,
+    NGX_HTTP_IDEMPOTENCY_ASK_ANSWERS
+} ngx_http_idempotency_ask_e;
+
+
+/* The cells of a row of a store and a server. */
+
+enum {
+    NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS = 0,
+    NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED = NGX_HTTP_IDEMPOTENCY_RESULTS,
+    NGX_HTTP_IDEMPOTENCY_CELL_ASKS = 2 * NGX_HTTP_IDEMPOTENCY_RESULTS,
+    NGX_HTTP_IDEMPOTENCY_CELL_FIRST = NGX_HTTP_IDEMPOTENCY_CELL_ASKS
+                                      + NGX_HTTP_IDEMPOTENCY_ASK_ANSWERS,
+    NGX_HTTP_IDEMPOTENCY_CELL_AGAIN,
+
+    NGX_HTTP_IDEMPOTENCY_ROW_GAUGES,       /* the rest are gauges */
+    NGX_HTTP_IDEMPOTENCY_CELL_RUNNING = NGX_HTTP_IDEMPOTENCY_ROW_GAUGES,
+
+    NGX_HTTP_IDEMPOTENCY_ROW_CELLS
+};
+
+
+/* The cells of a store's own row. */
+
+#define NGX_HTTP_IDEMPOTENCY_CELL_OP(op, outcome)                             \
+    ((op) * NGX_HTTP_IDEMPOTENCY_OUTCOMES + (outcome))
+#define NGX_HTTP_IDEMPOTENCY_CELL_TIMES                                       \
+    NGX_HTTP_IDEMPOTENCY_CELL_OP(NGX_HTTP_IDEMPOTENCY_OPS, 0)
+#define NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(op, bucket)                          \
+    (NGX_HTTP_IDEMPOTENCY_CELL_TIMES                                          \
+     + (op) * (NGX_HTTP_IDEMPOTENCY_BUCKETS + 1) + (bucket))
+#define NGX_HTTP_IDEMPOTENCY_CELL_SUM(op)                                     \
+    NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(op, NGX_HTTP_IDEMPOTENCY_BUCKETS)
+
+enum {
+    NGX_HTTP_IDEMPOTENCY_CELL_LOST =
+                  NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(NGX_HTTP_IDEMPOTENCY_OPS, 0),
+    NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS,
+    NGX_HTTP_IDEMPOTENCY_CELL_WORKED,      /* when it last did */
+    NGX_HTTP_IDEMPOTENCY_CELL_BROKE,       /* when it last failed */
+    NGX_HTTP_IDEMPOTENCY_CELL_FULL,        /* when it last was */
+
+    NGX_HTTP_IDEMPOTENCY_STORE_GAUGES,     /* the rest are gauges */
+    NGX_HTTP_IDEMPOTENCY_CELL_WAITING = NGX_HTTP_IDEMPOTENCY_STORE_GAUGES,
+    NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS,
+
+    NGX_HTTP_IDEMPOTENCY_STORE_CELLS
+};
+
+
+typedef enum {
+    NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES = 0,
+    NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY,
+    NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED,
+    NGX_HTTP_IDEMPOTENCY_WARNINGS
+} ngx_http_idempotency_warning_e;
+
+
+/* What was seen of the scopes of one guarded location. */
+
+struct ngx_http_idempotency_watch_s {
+    ngx_http_idempotency_watch_t    *next;
+    ngx_str_t                        server;
+    ngx_str_t                        location;
+    ngx_atomic_t                    *said;     /* shared: one for each warning */
+
+    /* a worker's own */
+    ngx_uint_t                       executions;
+    ngx_uint_t                       empty;    /* of those in this window */
+};
+
+
+/* The names of cells that follow each other, up to a NULL. */
+
+extern char  *ngx_http_idempotency_attempt_names[];
+extern char  *ngx_http_idempotency_ask_names[];
+extern char  *ngx_http_idempotency_op_names[];
+extern char  *ngx_http_idempotency_outcome_names[];
+
+
+/* meter.c */
+
+void ngx_http_idempotency_meter_init(ngx_http_idempotency_store_t *store);
+void ngx_http_idempotency_note_status(ngx_http_idempotency_row_t *row,
+    int status);
+ngx_uint_t ngx_http_idempotency_store_up(ngx_http_idempotency_store_t *store);
+ngx_uint_t ngx_http_idempotency_store_full(ngx_http_idempotency_store_t *store);
+void ngx_http_idempotency_store_connected(void *data, int change, bool again);
+
+/* warnings.c */
+
+ngx_int_t ngx_http_idempotency_add_watch(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
+ngx_int_t ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf);
+void ngx_http_idempotency_warn(ngx_http_request_t *r,
+    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind);
+void ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_main_conf_t *mcf);
+
+/* zone.c */
+
+ngx_int_t ngx_http_idempotency_add_zone(ngx_conf_t *cf);
+ngx_http_idempotency_row_t *ngx_http_idempotency_add_row(ngx_conf_t *cf,
+    ngx_str_t *store, ngx_str_t *zone);
+void ngx_http_idempotency_counters_begin(ngx_cycle_t *cycle);
+void ngx_http_idempotency_counters_end(ngx_cycle_t *cycle);
+void ngx_http_idempotency_add(ngx_http_idempotency_row_t *row, ngx_uint_t cell,
+    ngx_atomic_int_t n);
+void ngx_http_idempotency_note_time(ngx_http_idempotency_row_t *row,
+    ngx_uint_t cell);
+ngx_uint_t ngx_http_idempotency_sum(ngx_http_idempotency_row_t *row,
+    ngx_uint_t cell);
+ngx_uint_t ngx_http_idempotency_gauge(ngx_http_idempotency_row_t *row,
+    ngx_uint_t cell);
+ngx_msec_t ngx_http_idempotency_latest(ngx_http_idempotency_row_t *row,
+    ngx_uint_t cell);
+
+
+#endif /* _NGX_HTTP_IDEMPOTENCY_COUNTERS_H_INCLUDED_ */

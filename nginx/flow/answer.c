@@ -1,0 +1,186 @@
+
+/*
+ * A request that is not executed under a claim is refused, replayed or passed.
+ */
+
+#include "flow.h"
+
+
+static ngx_int_t ngx_http_idempotency_answer(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    const struct idem_problem *problem);
+static void ngx_http_idempotency_log_answer(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem);
+
+
+ngx_int_t
+ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_result_e result)
+{
+    ctx->state = NGX_HTTP_IDEMPOTENCY_PASSING;
+    ctx->result = result;
+
+    return NGX_DECLINED;
+}
+
+
+ngx_int_t
+ngx_http_idempotency_refuse(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    enum idem_problem_code code, const char *detail)
+{
+    struct idem_problem  problem;
+
+    ngx_memzero(&problem, sizeof(struct idem_problem));
+
+    problem.code = code;
+
+    if (detail) {
+        problem.detail.data = detail;
+        problem.detail.len = ngx_strlen(detail);
+    }
+
+    return ngx_http_idempotency_answer(r, ctx, result, &problem);
+}
+
+
+/*
+ * While we only observe, the request goes on, and what would have been answered
+ * is logged.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_answer(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    const struct idem_problem *problem)
+{
+    ngx_int_t     rc;
+    ngx_chain_t  *out;
+
+    ngx_http_idempotency_log_answer(r, ctx, problem);
+
+    if (ctx->conf->observe) {
+        return ngx_http_idempotency_pass(ctx, result);
+    }
+
+    ctx->result = result;
+    ctx->state = NGX_HTTP_IDEMPOTENCY_ANSWERED;
+
+    if (r->headers_in.expect && !r->expect_tested && r->request_body == NULL) {
+
+        /* no "100 Continue"; so what follows may be a body or a request */
+
+        r->expect_tested = 1;
+        r->keepalive = 0;
+    }
+
+    rc = ngx_http_discard_request_body(r);
+    if (rc != NGX_OK) {
+        return rc;
+    }
+
+    rc = ngx_http_idempotency_problem(r, ctx, problem, &out);
+    if (rc != NGX_OK) {
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+    }
+
+    return ngx_http_idempotency_send_all(r, out);
+}
+
+
+static void
+ngx_http_idempotency_log_answer(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem)
+{
+    char        id[IDEM_ID_TEXT_LEN];
+    ngx_uint_t  level;
+
+    if (ctx->has_id) {
+        idem_id_text(&ctx->id, id);
+
+    } else {
+        ngx_memcpy(id, "-", sizeof("-"));
+    }
+
+    level = (problem->code == IDEM_PROBLEM_OUTCOME_UNKNOWN) ? NGX_LOG_ERR
+                                                            : NGX_LOG_INFO;
+
+    ngx_log_error(level, r->connection->log, 0,
+                  "idempotency: %s \"%s\" for key %s",
+                  ctx->conf->observe ? "would have answered" : "answered",
+                  idem_problem_name(problem->code), id);
+}
+
+
+ngx_int_t
+ngx_http_idempotency_store_failed(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, int status)
+{
+    ngx_uint_t                     level;
+    ngx_http_idempotency_store_t  *store;
+
+    store = ctx->conf->store;
+    level = ngx_http_idempotency_store_log_level(store, status);
+
+    ngx_log_error(level, r->connection->log, 0,
+                  "idempotency store \"%V\" failed a claim: %s",
+                  &store->name, idem_strerror(status));
+
+    /* what is known to be in doubt, or done, is not executed unguarded */
+
+    if (ctx->conf->store_error_pass && ctx->ask == NULL && !ctx->key_used) {
+        return ngx_http_idempotency_pass(ctx,
+                                         NGX_HTTP_IDEMPOTENCY_STORE_ERROR);
+    }
+
+    return ngx_http_idempotency_refuse(r, ctx,
+                                       NGX_HTTP_IDEMPOTENCY_STORE_ERROR,
+                                       IDEM_PROBLEM_STORE_UNAVAILABLE, NULL);
+}
+
+
+ngx_int_t
+ngx_http_idempotency_replay(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
+{
+    ngx_int_t             rc;
+    ngx_chain_t          *out;
+    struct idem_problem   problem;
+
+    if (!response->body_kept) {
+        ngx_http_idempotency_not_kept(r, ctx, response, &problem);
+
+        return ngx_http_idempotency_answer(r, ctx,
+                                           NGX_HTTP_IDEMPOTENCY_NOT_KEPT,
+                                           &problem);
+    }
+
+    if (ctx->conf->observe) {
+        ngx_log_error(NGX_LOG_INFO, r->connection->log, 0,
+                      "idempotency: would have replayed a response");
+
+        return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_REPLAYED);
+    }
+
+    ctx->result = NGX_HTTP_IDEMPOTENCY_REPLAYED;
+    ctx->state = NGX_HTTP_IDEMPOTENCY_ANSWERED;
+
+    rc = ngx_http_discard_request_body(r);
+    if (rc != NGX_OK) {
+        return rc;
+    }
+
+    ctx->outcome = idem_cell_is_correctable(idem_guard_found(ctx->guard))
+                   ? IDEM_JUDGED_REFUSED : IDEM_JUDGED_EXECUTED;
+
+    out = ngx_http_idempotency_restore(r, ctx, response);
+
+    if (out == NULL
+        || ngx_http_idempotency_add_field(r, "Idempotent-Replayed", "true")
+           != NGX_OK)
+    {
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+    }
+
+    return ngx_http_idempotency_send_all(r, out);
+}

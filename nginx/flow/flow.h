@@ -1,0 +1,53 @@
+
+/*
+ * The flow of a request: it takes the steps, answers, counts and goes on.  Read
+ * handler.c, claim.c, verdict.c and answer.c in this order.
+ *
+ * A function that returns ngx_int_t says how the request goes on:
+ *
+ *     NGX_DECLINED   to the content handler
+ *     NGX_AGAIN      in the states CLAIMING and ASKING: it waits for a callback
+ *     anything else  to ngx_http_finalize_request()
+ */
+
+#ifndef _NGX_HTTP_IDEMPOTENCY_FLOW_H_INCLUDED_
+#define _NGX_HTTP_IDEMPOTENCY_FLOW_H_INCLUDED_
+
+
+#include "../request/request.h"
+
+
+/* answer.c */
+
+ngx_int_t ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_result_e result);
+ngx_int_t ngx_http_idempotency_refuse(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    enum idem_problem_code code, const char *detail);
+ngx_int_t ngx_http_idempotency_store_failed(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, int status);
+ngx_int_t ngx_http_idempotency_replay(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
+
+/* claim.c */
+
+void ngx_http_idempotency_read(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+
+/* handler.c */
+
+ngx_int_t ngx_http_idempotency_arrive(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_handler(ngx_http_request_t *r);
+
+/* verdict.c */
+
+int ngx_http_idempotency_new_guard(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_fingerprint *fingerprint);
+void ngx_http_idempotency_go_on(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_proceed(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_int_t rc);
+ngx_int_t ngx_http_idempotency_park(ngx_http_request_t *r);
+
+
+#endif /* _NGX_HTTP_IDEMPOTENCY_FLOW_H_INCLUDED_ */

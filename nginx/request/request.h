@@ -1,0 +1,68 @@
+
+/*
+ * The steps that a request takes.  Each returns what it found: none answers,
+ * counts, or calls the next one.
+ */
+
+#ifndef _NGX_HTTP_IDEMPOTENCY_REQUEST_H_INCLUDED_
+#define _NGX_HTTP_IDEMPOTENCY_REQUEST_H_INCLUDED_
+
+
+#include "../response/response.h"
+
+
+/* ask.c */
+
+ngx_uint_t ngx_http_idempotency_may_ask(ngx_http_idempotency_ctx_t *ctx);
+ngx_int_t ngx_http_idempotency_ask(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_ask_restore(ngx_http_idempotency_ctx_t *ctx);
+
+/* body.c */
+
+ngx_int_t ngx_http_idempotency_body_filter_init(ngx_conf_t *cf);
+ngx_int_t ngx_http_idempotency_body_start(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+ngx_uint_t ngx_http_idempotency_body_too_long(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_body_finish(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+ngx_int_t ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_fingerprint *fingerprint);
+
+/* execute.c */
+
+ngx_int_t ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_wrap(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+
+/* identify.c */
+
+ngx_int_t ngx_http_idempotency_identify(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
+ngx_uint_t ngx_http_idempotency_keyless(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf);
+ngx_int_t ngx_http_idempotency_label(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+
+/* nested.c */
+
+ngx_int_t ngx_http_idempotency_tokens(ngx_http_request_t *r,
+    const uint8_t *owner, ngx_str_t *value);
+int ngx_http_idempotency_nested(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_handler_pt done);
+void ngx_http_idempotency_nested_end(ngx_http_idempotency_ctx_t *ctx);
+
+/* passage.c */
+
+ngx_int_t ngx_http_idempotency_add_passage(ngx_conf_t *cf);
+ngx_int_t ngx_http_idempotency_enter(ngx_http_request_t *r);
+ngx_uint_t ngx_http_idempotency_admitted(ngx_http_request_t *r);
+
+/* waiters.c */
+
+ngx_int_t ngx_http_idempotency_waiter_add(ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_waiter_remove(ngx_http_idempotency_ctx_t *ctx);
+
+
+#endif /* _NGX_HTTP_IDEMPOTENCY_REQUEST_H_INCLUDED_ */

@@ -1,0 +1,260 @@
+
+/*
+ * The answers that Idem gives itself: problem documents.
+ */
+
+
+#include "response.h"
+
+
+static ngx_int_t ngx_http_idempotency_document(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
+    ngx_chain_t **out);
+static ngx_int_t ngx_http_idempotency_render(ngx_http_request_t *r,
+    const struct idem_problem *problem, ngx_str_t *body);
+static ngx_int_t ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code,
+    ngx_str_t *docs_url);
+static ngx_int_t ngx_http_idempotency_challenge(ngx_http_request_t *r,
+    ngx_http_idempotency_result_e result);
+static void ngx_http_idempotency_docs_url(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *url);
+
+
+/* Fills r->headers_out; the body is in *out. */
+
+ngx_int_t
+ngx_http_idempotency_problem(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
+    ngx_chain_t **out)
+{
+    enum idem_judgement  judgement;
+
+    judgement = idem_judgement_of_problem(problem->code);
+
+    /* a derived key would not guard the outer guard's next execution */
+
+    if (judgement == IDEM_JUDGED_NOT_EXECUTED
+        && (ctx->lost || ctx->ask || ctx->outer))
+    {
+        judgement = IDEM_JUDGED_UNKNOWN;
+    }
+
+    if (ngx_http_idempotency_tell_outcome(r, ctx, judgement) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    if (!ngx_http_idempotency_is_grpc(r)) {
+        return ngx_http_idempotency_document(r, ctx, problem, out);
+    }
+
+    *out = ngx_http_idempotency_chain(r, NULL, 0);
+
+    return *out ? ngx_http_idempotency_grpc_problem(r, problem) : NGX_ERROR;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_document(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
+    ngx_chain_t **out)
+{
+    ngx_int_t                         rc;
+    ngx_str_t                         docs_url, body;
+    struct idem_problem               full;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ctx->conf;
+    full = *problem;
+
+    ngx_http_idempotency_docs_url(r, conf, &docs_url);
+
+    full.docs_url.data = docs_url.data;
+    full.docs_url.len = docs_url.len;
+
+    full.status = (full.code == IDEM_PROBLEM_IN_PROGRESS)
+                  ? conf->conflict_status : idem_problem_status(full.code);
+
+    if (ngx_http_idempotency_wants_page(r)) {
+        ngx_str_set(&r->headers_out.content_type, "text/html");
+        rc = ngx_http_idempotency_problem_page(r, full.code, &body);
+
+    } else {
+        ngx_str_set(&r->headers_out.content_type, IDEM_PROBLEM_MEDIA_TYPE);
+        rc = ngx_http_idempotency_render(r, &full, &body);
+    }
+
+    if (rc != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    r->headers_out.status = full.status;
+
+    if (full.status == 422) {
+
+        /* nginx has no words for it; RFC 9110, section 15.5.21 */
+
+        ngx_str_set(&r->headers_out.status_line, "422 Unprocessable Content");
+    }
+
+    r->headers_out.content_length_n = body.len;
+    r->headers_out.content_type_len = r->headers_out.content_type.len;
+    r->headers_out.content_type_lowcase = NULL;
+
+    if (ngx_http_idempotency_problem_headers(r, ctx, full.code, &docs_url)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    *out = ngx_http_idempotency_chain(r, body.data, body.len);
+
+    return *out ? NGX_OK : NGX_ERROR;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_render(ngx_http_request_t *r,
+    const struct idem_problem *problem, ngx_str_t *body)
+{
+    char  *json;
+
+    if (idem_problem_render(problem, &json, &body->len) != IDEM_OK) {
+        return NGX_ERROR;
+    }
+
+    body->data = (u_char *) json;
+    body->data = ngx_pstrdup(r->pool, body);
+
+    ngx_free(json);
+
+    return body->data ? NGX_OK : NGX_ERROR;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code,
+    ngx_str_t *docs_url)
+{
+    time_t                            retry_after;
+    u_char                           *p;
+    ngx_list_t                       *headers;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ctx->conf;
+    headers = &r->headers_out.headers;
+
+    if (ngx_http_idempotency_add_field(r, "Content-Language", "en") != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    if (docs_url->len) {
+
+        p = ngx_pnalloc(r->pool,
+                        docs_url->len + sizeof("<>; rel=\"describedby\""));
+        if (p == NULL) {
+            return NGX_ERROR;
+        }
+
+        if (ngx_http_idempotency_push(r, headers, (u_char *) "Link",
+                                      sizeof("Link") - 1, p,
+                                      ngx_sprintf(p,
+                                                  "<%V>; rel=\"describedby\"",
+                                                  docs_url)
+                                      - p)
+            == NULL)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    if (code == IDEM_PROBLEM_TOKEN_INVALID) {
+        return ngx_http_idempotency_challenge(r, ctx->result);
+    }
+
+    if (code != IDEM_PROBLEM_IN_PROGRESS
+        && code != IDEM_PROBLEM_TOKEN_KEY_UNKNOWN
+        && code != IDEM_PROBLEM_STORE_UNAVAILABLE)
+    {
+        return NGX_OK;
+    }
+
+    p = ngx_pnalloc(r->pool, NGX_TIME_T_LEN);
+    if (p == NULL) {
+        return NGX_ERROR;
+    }
+
+    retry_after = (time_t) ((conf->retry_after + 999) / 1000);
+
+    if (ngx_http_idempotency_push(r, headers, (u_char *) "Retry-After",
+                                  sizeof("Retry-After") - 1, p,
+                                  ngx_sprintf(p, "%T", retry_after) - p)
+        == NULL)
+    {
+        return NGX_ERROR;
+    }
+
+    return NGX_OK;
+}
+
+
+/* RFC 6750, section 3.1: a request without a token gets no error code. */
+
+static ngx_int_t
+ngx_http_idempotency_challenge(ngx_http_request_t *r,
+    ngx_http_idempotency_result_e result)
+{
+    char  *value;
+
+    value = (result == NGX_HTTP_IDEMPOTENCY_MISSING)
+            ? "Bearer" : "Bearer error=\"invalid_token\"";
+
+    r->headers_out.www_authenticate =
+        ngx_http_idempotency_push(r, &r->headers_out.headers,
+                                  (u_char *) "WWW-Authenticate",
+                                  sizeof("WWW-Authenticate") - 1,
+                                  (u_char *) value, ngx_strlen(value));
+
+    return r->headers_out.www_authenticate ? NGX_OK : NGX_ERROR;
+}
+
+
+/* The URL where a client can read about the answer it gets; may be empty. */
+
+static void
+ngx_http_idempotency_docs_url(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *url)
+{
+    size_t                             longest;
+    ngx_uint_t                         i;
+    ngx_http_core_srv_conf_t          *server;
+    ngx_http_idempotency_policy_t    **policy;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    *url = conf->docs_url;
+
+    if (url->len) {
+        return;
+    }
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+    server = ngx_http_get_module_srv_conf(r, ngx_http_core_module);
+
+    policy = mcf->policies.elts;
+    longest = 0;
+
+    for (i = 0; i < mcf->policies.nelts; i++) {
+
+        if (policy[i]->server == server
+            && policy[i]->prefix.len > longest
+            && policy[i]->prefix.len <= r->uri.len
+            && ngx_strncmp(policy[i]->prefix.data, r->uri.data,
+                           policy[i]->prefix.len)
+               == 0)
+        {
+            longest = policy[i]->prefix.len;
+            *url = policy[i]->url;
+        }
+    }
+}

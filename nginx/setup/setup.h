@@ -1,0 +1,95 @@
+
+/*
+ * The module as nginx sees it: its hooks, directives and variables.
+ */
+
+#ifndef _NGX_HTTP_IDEMPOTENCY_SETUP_H_INCLUDED_
+#define _NGX_HTTP_IDEMPOTENCY_SETUP_H_INCLUDED_
+
+
+#include "../flow/flow.h"
+#include "../policy/policy.h"
+#include "../status/status.h"
+
+
+typedef struct {
+    ngx_msec_t   min;
+    ngx_msec_t   max;
+    char        *allowed;
+} ngx_http_idempotency_time_range_t;
+
+
+typedef struct {
+    char        *name;
+    ngx_uint_t   value;
+} ngx_http_idempotency_choice_t;
+
+
+extern ngx_command_t  ngx_http_idempotency_commands[];
+
+
+/* check.c */
+
+char *ngx_http_idempotency_check(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
+void ngx_http_idempotency_check_order(ngx_conf_t *cf);
+
+/* conf.c */
+
+void *ngx_http_idempotency_create_main_conf(ngx_conf_t *cf);
+void *ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf);
+char *ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent,
+    void *child);
+
+/* expressions.c */
+
+char *ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_key_length(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_expression(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf,
+    ngx_command_t *cmd, void *conf);
+
+/* statuses.c */
+
+char *ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+void ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location);
+
+/* values.c */
+
+char *ngx_http_idempotency_set_choice(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_time(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_size(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_idempotency(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_methods(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_in_doubt(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_hide(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+
+/* variables.c */
+
+ngx_int_t ngx_http_idempotency_add_variables(ngx_conf_t *cf);
+
+
+#endif /* _NGX_HTTP_IDEMPOTENCY_SETUP_H_INCLUDED_ */

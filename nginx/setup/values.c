@@ -1,0 +1,492 @@
+
+/*
+ * The setters of directives that take words, times, sizes and names.
+ */
+
+#include "setup.h"
+
+
+static char *ngx_http_idempotency_set_ask(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *value);
+static ngx_uint_t ngx_http_idempotency_is_token(ngx_str_t *s);
+static ngx_uint_t ngx_http_idempotency_is_taken(ngx_str_t *name);
+
+
+char *
+ngx_http_idempotency_set_choice(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    char  *p = conf;
+
+    u_char                         *last, allowed[256];
+    ngx_str_t                      *value;
+    ngx_uint_t                     *np;
+    ngx_http_idempotency_choice_t  *choice;
+
+    np = (ngx_uint_t *) (p + cmd->offset);
+
+    if (*np != NGX_CONF_UNSET_UINT) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+    last = allowed;
+
+    for (choice = cmd->post; choice->name; choice++) {
+
+        if (ngx_strcmp(value[1].data, choice->name) == 0) {
+            *np = choice->value;
+            return NGX_CONF_OK;
+        }
+
+        last = ngx_slprintf(last, allowed + sizeof(allowed) - 1, "%s\"%s\"",
+                            last == allowed ? "" : " or ", choice->name);
+    }
+
+    *last = '\0';
+
+    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                       "invalid value \"%V\" in \"%V\" directive, "
+                       "it must be %s", &value[1], &cmd->name, allowed);
+    return NGX_CONF_ERROR;
+}
+
+
+char *
+ngx_http_idempotency_set_time(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    char  *p = conf;
+
+    ngx_int_t                           ms;
+    ngx_str_t                          *value;
+    ngx_msec_t                         *msp;
+    ngx_http_idempotency_time_range_t  *range = cmd->post;
+
+    msp = (ngx_msec_t *) (p + cmd->offset);
+
+    if (*msp != NGX_CONF_UNSET_MSEC) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    ms = ngx_parse_time(&value[1], 0);
+
+    if (ms == NGX_ERROR
+        || (ngx_msec_t) ms < range->min
+        || (ngx_msec_t) ms > range->max)
+    {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"%V\" directive, "
+                           "it must be %s",
+                           &value[1], &cmd->name, range->allowed);
+        return NGX_CONF_ERROR;
+    }
+
+    *msp = (ngx_msec_t) ms;
+
+    return NGX_CONF_OK;
+}
+
+
+char *
+ngx_http_idempotency_set_size(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    char  *p = conf;
+
+    off_t       size;
+    size_t     *sp;
+    ngx_str_t  *value;
+
+    sp = (size_t *) (p + cmd->offset);
+
+    if (*sp != NGX_CONF_UNSET_SIZE) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    size = ngx_parse_offset(&value[1]);
+
+    if (size == NGX_ERROR || size > 512 * 1024 * 1024) {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"%V\" directive, "
+                           "it must be a size from 0 to 512m",
+                           &value[1], &cmd->name);
+        return NGX_CONF_ERROR;
+    }
+
+    *sp = (size_t) size;
+
+    return NGX_CONF_OK;
+}
+
+
+char *
+ngx_http_idempotency_set_idempotency(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t  *value;
+
+    if (lcf->enable != NGX_CONF_UNSET) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    lcf->enable = (ngx_strcmp(value[1].data, "off") != 0);
+    lcf->store_name = value[1];
+    lcf->file = cf->conf_file->file.name.data;
+    lcf->line = cf->conf_file->line;
+
+    if (cf->args->nelts == 2) {
+        return NGX_CONF_OK;
+    }
+
+    if (!lcf->enable || ngx_strcmp(value[2].data, "observe") != 0) {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"idempotency\" directive, "
+                           "it must be \"observe\" after the name of a store, "
+                           "or nothing", &value[2]);
+        return NGX_CONF_ERROR;
+    }
+
+    lcf->observe = 1;
+
+    return NGX_CONF_OK;
+}
+
+
+char *
+ngx_http_idempotency_set_methods(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    u_char      *p;
+    ngx_str_t   *value, *method;
+    ngx_uint_t   i, valid;
+
+    if (lcf->methods != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    lcf->methods = ngx_array_create(cf->pool, 4, sizeof(ngx_str_t));
+    if (lcf->methods == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    value = cf->args->elts;
+
+    for (i = 1; i < cf->args->nelts; i++) {
+
+        valid = value[i].len > 0;
+
+        /* no other method gets past nginx: "*" would guard nothing */
+
+        for (p = value[i].data; valid && *p; p++) {
+            valid = (*p >= 'A' && *p <= 'Z') || *p == '_' || *p == '-';
+        }
+
+        /* safe ones need no key, and a HEAD or a tunnel has no body to keep */
+
+        if (!valid
+            || ngx_strcmp(value[i].data, "HEAD") == 0
+            || ngx_strcmp(value[i].data, "OPTIONS") == 0
+            || ngx_strcmp(value[i].data, "TRACE") == 0
+            || ngx_strcmp(value[i].data, "CONNECT") == 0)
+        {
+            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                               "invalid value \"%V\" in "
+                               "\"idempotency_methods\" directive, it must be "
+                               "a method in upper case, and not HEAD, OPTIONS, "
+                               "TRACE or CONNECT", &value[i]);
+            return NGX_CONF_ERROR;
+        }
+
+        method = ngx_array_push(lcf->methods);
+        if (method == NULL) {
+            return NGX_CONF_ERROR;
+        }
+
+        *method = value[i];
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+char *
+ngx_http_idempotency_set_in_doubt(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t  *value;
+
+    if (lcf->in_doubt != NGX_CONF_UNSET_UINT) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    if (ngx_strcmp(value[1].data, "reject") == 0) {
+        lcf->in_doubt = NGX_HTTP_IDEMPOTENCY_REJECT;
+        return NGX_CONF_OK;
+    }
+
+    if (ngx_strcmp(value[1].data, "retry") == 0) {
+        lcf->in_doubt = NGX_HTTP_IDEMPOTENCY_RETRY;
+        return NGX_CONF_OK;
+    }
+
+    if (ngx_strncmp(value[1].data, "ask=", 4) == 0) {
+        return ngx_http_idempotency_set_ask(cf, lcf, &value[1]);
+    }
+
+    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                       "invalid value \"%V\" in \"idempotency_in_doubt\" "
+                       "directive, it must be \"reject\", \"retry\" or "
+                       "\"ask=URI\"", &value[1]);
+    return NGX_CONF_ERROR;
+}
+
+
+/* The location may have variables in what it passes on; its name has none. */
+
+static char *
+ngx_http_idempotency_set_ask(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *value)
+{
+    u_char     *p;
+    ngx_str_t   uri;
+
+    uri.data = value->data + 4;
+    uri.len = value->len - 4;
+
+    if (uri.len == 0 || uri.data[0] != '/') {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"idempotency_in_doubt\" "
+                           "directive, URI must begin with \"/\" and lead to a "
+                           "location of this server", value);
+        return NGX_CONF_ERROR;
+    }
+
+    for (p = uri.data; p < uri.data + uri.len; p++) {
+
+        if (*p <= ' ' || *p == 0x7f || *p == '#' || *p == '$') {
+            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                               "invalid value \"%V\" in "
+                               "\"idempotency_in_doubt\" directive, URI must "
+                               "have no variables, blanks or fragment; the "
+                               "\"proxy_pass\" of its location may have "
+                               "variables", value);
+            return NGX_CONF_ERROR;
+        }
+    }
+
+    conf->in_doubt = NGX_HTTP_IDEMPOTENCY_ASK;
+    conf->ask = uri;
+    conf->ask_uri = uri;
+    ngx_str_null(&conf->ask_args);
+
+    p = ngx_strlchr(uri.data, uri.data + uri.len, '?');
+
+    if (p) {
+        conf->ask_uri.len = p - uri.data;
+        conf->ask_args.data = p + 1;
+        conf->ask_args.len = uri.data + uri.len - (p + 1);
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+char *
+ngx_http_idempotency_set_hide(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t   *value, *name;
+    ngx_uint_t   i;
+
+    /* may be given more than once, as "proxy_hide_header" may */
+
+    if (lcf->hide_headers == NGX_CONF_UNSET_PTR) {
+        lcf->hide_headers = ngx_array_create(cf->pool, 4, sizeof(ngx_str_t));
+        if (lcf->hide_headers == NULL) {
+            return NGX_CONF_ERROR;
+        }
+    }
+
+    value = cf->args->elts;
+
+    for (i = 1; i < cf->args->nelts; i++) {
+
+        if (!ngx_http_idempotency_is_token(&value[i])) {
+            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                               "invalid value \"%V\" in "
+                               "\"idempotency_hide_header\" directive, "
+                               "it must be the name of a header field",
+                               &value[i]);
+            return NGX_CONF_ERROR;
+        }
+
+        name = ngx_array_push(lcf->hide_headers);
+        if (name == NULL) {
+            return NGX_CONF_ERROR;
+        }
+
+        *name = value[i];
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+char *
+ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t  *value;
+
+    if (lcf->trace_header.data != NULL) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    if (ngx_strcmp(value[1].data, "off") == 0) {
+        lcf->trace_header.data = value[1].data;
+        lcf->trace_header.len = 0;
+        return NGX_CONF_OK;
+    }
+
+    if (!ngx_http_idempotency_is_token(&value[1])
+        || value[1].len > 255
+        || ngx_http_idempotency_is_taken(&value[1]))
+    {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in "
+                           "\"idempotency_trace_header\" directive, it must "
+                           "be the name of a header field that means nothing "
+                           "else, as \"Idempotent-Trace\", or \"off\"",
+                           &value[1]);
+        return NGX_CONF_ERROR;
+    }
+
+    lcf->trace_header = value[1];
+
+    return NGX_CONF_OK;
+}
+
+
+/* RFC 9110, section 5.6.2; but no "$", for a variable would not be looked up */
+
+static ngx_uint_t
+ngx_http_idempotency_is_token(ngx_str_t *s)
+{
+    u_char   ch;
+    size_t   i;
+
+    for (i = 0; i < s->len; i++) {
+        ch = s->data[i];
+
+        if (ch <= 0x20 || ch >= 0x7f
+            || ngx_strchr("\"$(),/:;<=>?@[\\]{}", ch) != NULL)
+        {
+            return 0;
+        }
+    }
+
+    return s->len > 0;
+}
+
+
+/* Has a field of this name a meaning in a response already? */
+
+static ngx_uint_t
+ngx_http_idempotency_is_taken(ngx_str_t *name)
+{
+    ngx_uint_t         i;
+    struct idem_bytes  bytes;
+
+    static ngx_str_t  names[] = {
+        ngx_string("accept-ranges"),
+        ngx_string("cache-control"),
+        ngx_string("content-encoding"),
+        ngx_string("content-range"),
+        ngx_string("content-type"),
+        ngx_string("etag"),
+        ngx_string("expires"),
+        ngx_string("last-modified"),
+        ngx_string("link"),
+        ngx_string("location"),
+        ngx_string("refresh"),
+        ngx_string("set-cookie"),
+        ngx_string("www-authenticate"),
+        ngx_null_string
+    };
+
+    bytes.data = name->data;
+    bytes.len = name->len;
+
+    if (idem_response_field_left_out(bytes)) {
+        return 1;
+    }
+
+    for (i = 0; names[i].len; i++) {
+
+        if (names[i].len == name->len
+            && ngx_strncasecmp(names[i].data, name->data, name->len) == 0)
+        {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+char *
+ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    u_char      *p;
+    ngx_str_t   *value;
+    ngx_uint_t   valid;
+
+    if (lcf->docs_url.data) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    valid = (value[1].len > 7
+             && ngx_strncmp(value[1].data, "http://", 7) == 0)
+            || (value[1].len > 8
+                && ngx_strncmp(value[1].data, "https://", 8) == 0);
+
+    /* it stands between "<" and ">" in a Link field; RFC 3986, section 2 */
+
+    for (p = value[1].data; valid && *p; p++) {
+        valid = (*p > 0x20 && *p < 0x7f
+                 && ngx_strchr("<>\"\\^`{|}", *p) == NULL);
+    }
+
+    if (!valid || value[1].len > 2048) {
+        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                           "invalid value \"%V\" in \"idempotency_docs_url\" "
+                           "directive, it must be an http:// or https:// URL "
+                           "of at most 2048 characters", &value[1]);
+        return NGX_CONF_ERROR;
+    }
+
+    lcf->docs_url = value[1];
+
+    return NGX_CONF_OK;
+}

@@ -1,0 +1,95 @@
+
+/*
+ * The life of a store: the master prepares it, and each worker opens it.
+ */
+
+#include "stores.h"
+
+
+/* A store that could not be opened is tried again after this time. */
+#define NGX_HTTP_IDEMPOTENCY_STORE_RETRY    500
+
+
+/* Makes ready what all workers share; a configuration is refused here. */
+
+ngx_int_t
+ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store)
+{
+    if (ngx_http_idempotency_encryption_prepare(cf, store) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    return store->kind->prepare(cf, store);
+}
+
+
+/* A worker's handle is opened when it is first needed.  A library status. */
+
+int
+ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
+    ngx_log_t *log)
+{
+    int  status;
+
+    if (store->env.store) {
+        return IDEM_OK;
+    }
+
+    if (store->failure != IDEM_OK
+        && ngx_current_msec - store->failed < NGX_HTTP_IDEMPOTENCY_STORE_RETRY)
+    {
+        return store->failure;
+    }
+
+    store->env.loop = ngx_http_idempotency_loop();
+    store->env.store_timeout_ms = store->timeout;
+    ngx_http_idempotency_meter_init(store);
+
+    status = store->kind->open(store, log);
+
+    if (status == IDEM_OK) {
+        status = ngx_http_idempotency_encryption_open(store);
+    }
+
+    if (status != IDEM_OK) {
+
+        /* whatever the reason: it is of no use */
+
+        ngx_http_idempotency_note_status(store->row, IDEM_E_UNAVAILABLE);
+    }
+
+    store->failure = status;
+    store->failed = ngx_current_msec;
+
+    return status;
+}
+
+
+void
+ngx_http_idempotency_store_close(ngx_http_idempotency_store_t *store)
+{
+    if (store->env.busy) {
+
+        /* somebody still uses it, and the process is about to end */
+
+        return;
+    }
+
+    idem_store_close(store->env.store);
+    store->env.store = NULL;
+}
+
+
+/* NGX_OK, or NGX_DECLINED: it is not known.  limit 0: it has none. */
+
+ngx_int_t
+ngx_http_idempotency_store_usage(ngx_http_idempotency_store_t *store,
+    uint64_t *used, uint64_t *limit)
+{
+    if (store->env.store == NULL || store->kind->room == NULL) {
+        return NGX_DECLINED;
+    }
+
+    return store->kind->room(store, used, limit);
+}
