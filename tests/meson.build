@@ -4,6 +4,7 @@ if not cmocka.found()
   subdir_done()
 endif
 
+subdir('support')
 subdir('stores')
 subdir('unit')
 subdir('model')

@@ -15,10 +15,8 @@ static const char *const uris[] = {"memory:", "lmdb:"};
 
 /* ---- verdicts ---- */
 
-static void
-a_retry_gets_the_response_of_the_first(void **state)
+TEST(a_retry_gets_the_response_of_the_first)
 {
-	(void)state;
 	EACH_STORE(uri)
 	{
 		struct service service;
@@ -38,10 +36,8 @@ a_retry_gets_the_response_of_the_first(void **state)
 	}
 }
 
-static void
-what_is_under_way_is_in_progress(void **state)
+TEST(what_is_under_way_is_in_progress)
 {
-	(void)state;
 	EACH_STORE(uri)
 	{
 		const struct idem_options options = {.lease_ms = 5000};
@@ -60,10 +56,8 @@ what_is_under_way_is_in_progress(void **state)
 	}
 }
 
-static void
-what_was_not_done_may_be_done_by_the_next(void **state)
+TEST(what_was_not_done_may_be_done_by_the_next)
 {
-	(void)state;
 	EACH_STORE(uri)
 	{
 		struct service service;
@@ -99,10 +93,8 @@ expect_in_the_end(struct idem *idem, const struct idem_request *request, enum id
 	assert_string_equal(idem_verdict_name(found), idem_verdict_name(verdict));
 }
 
-static void
-what_nobody_knows_of_is_in_doubt(void **state)
+TEST(what_nobody_knows_of_is_in_doubt)
 {
-	(void)state;
 	EACH_STORE(uri)
 	{
 		const struct idem_options again = {.retry_in_doubt = true};
@@ -143,10 +135,8 @@ begin_doubt(struct idem *idem, const struct idem_request *request)
 	return service_begin(idem, request, IDEM_IN_DOUBT);
 }
 
-static void
-who_knows_that_it_was_not_done_does_it(void **state)
+TEST(who_knows_that_it_was_not_done_does_it)
 {
-	(void)state;
 	EACH_STORE(uri)
 	{
 		struct service service;
@@ -165,14 +155,12 @@ who_knows_that_it_was_not_done_does_it(void **state)
 	}
 }
 
-static void
-who_knows_that_it_was_done_tells_everybody(void **state)
+TEST(who_knows_that_it_was_done_tells_everybody)
 {
 	const struct idem_response told = {.status = 200, .body_kept = true, .body = bytes_of("paid")},
 				   broken = {.status = 7};
 	struct idem_response found;
 
-	(void)state;
 	EACH_STORE(uri)
 	{
 		struct service service;
@@ -196,8 +184,7 @@ who_knows_that_it_was_done_tells_everybody(void **state)
 	}
 }
 
-static void
-a_long_answer_of_who_knows_is_told_without_its_body_to_a_full_store(void **state)
+TEST(a_long_answer_of_who_knows_is_told_without_its_body_to_a_full_store)
 {
 	static char body[1 << 20];
 	const struct idem_response whole = {.status = 200, .body_kept = true, .body = {body, sizeof body}};
@@ -206,7 +193,6 @@ a_long_answer_of_who_knows_is_told_without_its_body_to_a_full_store(void **state
 	struct idem_request request = service_request("k", "10");
 	struct idem_call *call;
 
-	(void)state;
 	service_open(&service, "memory:?size=1m", NULL);
 	call = begin_doubt(service.idem, &request);
 	assert_int_equal(idem_resolve_done(call, &whole), IDEM_E_FULL);
@@ -264,13 +250,11 @@ times_told(struct news *news)
 	return times;
 }
 
-static void
-who_does_not_wait_is_told(void **state)
+TEST(who_does_not_wait_is_told)
 {
 	const struct idem_response response = {.status = 201, .body_kept = true, .body = bytes_of("paid")};
 	const struct idem_response broken = {.status = 7};
 
-	(void)state;
 	EACH_STORE(uri)
 	{
 		struct news news = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0, 0};
@@ -320,8 +304,7 @@ who_does_not_wait_is_told(void **state)
 	}
 }
 
-static void
-a_claim_that_fails_is_told_too(void **state)
+TEST(a_claim_that_fails_is_told_too)
 {
 	struct news news = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0, 0};
 	struct idem_request request = service_request("k", "10");
@@ -329,7 +312,6 @@ a_claim_that_fails_is_told_too(void **state)
 	struct service service;
 	struct idem_call *call;
 
-	(void)state;
 	request.label = (struct idem_bytes){label, sizeof label};
 	service_open(&service, "memory:", NULL);
 	assert_int_equal(await_news(&news, idem_begin_async(service.idem, &request, take_news, &news, &call)),
@@ -340,8 +322,7 @@ a_claim_that_fails_is_told_too(void **state)
 
 /* ---- settling ---- */
 
-static void
-a_call_is_settled_once(void **state)
+TEST(a_call_is_settled_once)
 {
 	const struct idem_response response = {.status = 200}, wrong = {.status = 1};
 	struct idem_response found;
@@ -349,7 +330,6 @@ a_call_is_settled_once(void **state)
 	struct idem_request request = service_request("k", "10");
 	struct idem_call *call;
 
-	(void)state;
 	service_open(&service, "memory:", NULL);
 	call = service_begin(service.idem, &request, IDEM_EXECUTE);
 	assert_int_equal(idem_call_response(call, &found), IDEM_E_INVALID);
@@ -369,10 +349,8 @@ a_call_is_settled_once(void **state)
 
 /* ---- time ---- */
 
-static void
-a_lease_is_renewed_for_as_long_as_the_call_lives(void **state)
+TEST(a_lease_is_renewed_for_as_long_as_the_call_lives)
 {
-	(void)state;
 	EACH_STORE(uri)
 	{
 		const struct idem_options options = {.lease_ms = 300};
@@ -408,10 +386,8 @@ wait_for_replay(void *data)
 	return NULL;
 }
 
-static void
-who_waits_is_given_the_response_of_the_first(void **state)
+TEST(who_waits_is_given_the_response_of_the_first)
 {
-	(void)state;
 	EACH_STORE(uri)
 	{
 		struct service service;
@@ -432,8 +408,7 @@ who_waits_is_given_the_response_of_the_first(void **state)
 
 /* ---- processes ---- */
 
-static void
-a_child_has_a_handle_of_its_own_or_none(void **state)
+TEST(a_child_has_a_handle_of_its_own_or_none)
 {
 	struct service service;
 	struct idem_request request = service_request("k", "10"), other = service_request("other", "10");
@@ -442,7 +417,6 @@ a_child_has_a_handle_of_its_own_or_none(void **state)
 	int status;
 	pid_t child;
 
-	(void)state;
 	service_open(&service, "lmdb:", NULL);
 	call = service_begin(service.idem, &request, IDEM_EXECUTE);
 	child = fork();
@@ -462,8 +436,7 @@ a_child_has_a_handle_of_its_own_or_none(void **state)
 	service_close(&service);
 }
 
-static void
-what_a_killed_process_was_doing_is_in_progress_for_a_lease_and_then_in_doubt(void **state)
+TEST(what_a_killed_process_was_doing_is_in_progress_for_a_lease_and_then_in_doubt)
 {
 	const struct idem_options options = {.lease_ms = 500};
 	struct service service;
@@ -473,7 +446,6 @@ what_a_killed_process_was_doing_is_in_progress_for_a_lease_and_then_in_doubt(voi
 	char byte;
 	pid_t child;
 
-	(void)state;
 	service_open(&service, "lmdb:", NULL);
 	idem_close(service.idem); /* before fork() there is none */
 	assert_int_equal(pipe(ready), 0);
@@ -499,15 +471,13 @@ what_a_killed_process_was_doing_is_in_progress_for_a_lease_and_then_in_doubt(voi
 
 /* ---- the end ---- */
 
-static void
-a_handle_is_closed_though_a_call_was_forgotten(void **state)
+TEST(a_handle_is_closed_though_a_call_was_forgotten)
 {
 	static struct idem_call *volatile forgotten; /* so that it is seen to be still there */
 	const struct idem_options options = {.lease_ms = 200, .store_timeout_ms = 100};
 	struct service service;
 	struct idem_request request = service_request("k", "10");
 
-	(void)state;
 	service_open(&service, "lmdb:", &options);
 	forgotten = service_begin(service.idem, &request, IDEM_EXECUTE);
 	assert_non_null(forgotten);
@@ -519,8 +489,7 @@ a_handle_is_closed_though_a_call_was_forgotten(void **state)
 
 /* ---- trouble ---- */
 
-static void
-a_full_store_takes_a_shorter_response(void **state)
+TEST(a_full_store_takes_a_shorter_response)
 {
 	static char body[1 << 20];
 	const struct idem_response whole = {.status = 200, .body_kept = true, .body = {body, sizeof body}};
@@ -531,7 +500,6 @@ a_full_store_takes_a_shorter_response(void **state)
 	char key[32];
 	int rc = IDEM_OK;
 
-	(void)state;
 	service_open(&service, "memory:?size=1m", NULL);
 	call = service_begin(service.idem, &request, IDEM_EXECUTE);
 	assert_int_equal(idem_finish(call, &whole), IDEM_E_FULL);
@@ -568,10 +536,8 @@ expect_refusal(const char *uri, const char *sentence)
 		fail_msg("\"%s\" is not in \"%s\"", sentence, why);
 }
 
-static void
-a_uri_that_makes_no_sense_is_refused(void **state)
+TEST(a_uri_that_makes_no_sense_is_refused)
 {
-	(void)state;
 	expect_refusal("mysql://alice:secret@host", "\"mysql\": no store begins so");
 	expect_refusal("", "\"\": no store begins so");
 	expect_refusal("lmdb:", "say where: lmdb:/DIRECTORY");
@@ -586,12 +552,10 @@ a_uri_that_makes_no_sense_is_refused(void **state)
 	expect_refusal("postgres://host/db?connections=many", "connections");
 }
 
-static void
-a_size_is_a_number_of_bytes_with_a_unit(void **state)
+TEST(a_size_is_a_number_of_bytes_with_a_unit)
 {
 	size_t size = 0;
 
-	(void)state;
 	assert_true(idem_size_parse("512", 3, &size));
 	assert_int_equal(size, 512);
 	assert_true(idem_size_parse("64k", 3, &size));
@@ -606,8 +570,7 @@ a_size_is_a_number_of_bytes_with_a_unit(void **state)
 	assert_false(idem_size_parse("18446744073709551615k", 21, &size));
 }
 
-static void
-a_server_that_vanishes_is_an_error_and_nothing_is_lost(void **state)
+TEST(a_server_that_vanishes_is_an_error_and_nothing_is_lost)
 {
 	const struct idem_options options = {.store_timeout_ms = 500};
 	const struct idem_response response = {.status = 200};
@@ -620,7 +583,6 @@ a_server_that_vanishes_is_an_error_and_nothing_is_lost(void **state)
 	char uri[128];
 	int rc;
 
-	(void)state;
 	redis_server_start(&server, kept);
 	(void)snprintf(uri, sizeof uri, "unix:%s", server.socket);
 	service_open(&service, uri, &options);
@@ -652,8 +614,7 @@ a_server_that_vanishes_is_an_error_and_nothing_is_lost(void **state)
 }
 
 /* The server stands still: whoever held a lock meanwhile would hold up the second one, and end this test. */
-static void
-nobody_waits_for_a_store_that_another_waits_for(void **state)
+TEST(nobody_waits_for_a_store_that_another_waits_for)
 {
 	const struct idem_options options = {.store_timeout_ms = 60000};
 	struct news news[2] = {{PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0, 0},
@@ -664,7 +625,6 @@ nobody_waits_for_a_store_that_another_waits_for(void **state)
 	struct service service;
 	char uri[128];
 
-	(void)state;
 	redis_server_start(&server, NULL);
 	(void)snprintf(uri, sizeof uri, "unix:%s", server.socket);
 	service_open(&service, uri, &options);
@@ -686,34 +646,4 @@ nobody_waits_for_a_store_that_another_waits_for(void **state)
 	}
 	service_close(&service);
 	redis_server_free(&server);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_retry_gets_the_response_of_the_first),
-		cmocka_unit_test(what_is_under_way_is_in_progress),
-		cmocka_unit_test(what_was_not_done_may_be_done_by_the_next),
-		cmocka_unit_test(what_nobody_knows_of_is_in_doubt),
-		cmocka_unit_test(who_knows_that_it_was_not_done_does_it),
-		cmocka_unit_test(who_knows_that_it_was_done_tells_everybody),
-		cmocka_unit_test(a_long_answer_of_who_knows_is_told_without_its_body_to_a_full_store),
-		cmocka_unit_test(who_does_not_wait_is_told),
-		cmocka_unit_test(a_claim_that_fails_is_told_too),
-		cmocka_unit_test(a_call_is_settled_once),
-		cmocka_unit_test(a_lease_is_renewed_for_as_long_as_the_call_lives),
-		cmocka_unit_test(who_waits_is_given_the_response_of_the_first),
-		cmocka_unit_test(a_child_has_a_handle_of_its_own_or_none),
-		cmocka_unit_test(
-			what_a_killed_process_was_doing_is_in_progress_for_a_lease_and_then_in_doubt),
-		cmocka_unit_test(a_handle_is_closed_though_a_call_was_forgotten),
-		cmocka_unit_test(a_full_store_takes_a_shorter_response),
-		cmocka_unit_test(a_uri_that_makes_no_sense_is_refused),
-		cmocka_unit_test(a_size_is_a_number_of_bytes_with_a_unit),
-		cmocka_unit_test(a_server_that_vanishes_is_an_error_and_nothing_is_lost),
-		cmocka_unit_test(nobody_waits_for_a_store_that_another_waits_for),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

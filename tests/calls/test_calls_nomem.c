@@ -183,12 +183,10 @@ fail_each(struct scene *scene, int (*deed)(struct scene *scene), unsigned long a
 	assert_true(atomic_load(&failures) - before >= at_least);
 }
 
-static void
-every_allocation_may_fail(void **state)
+TEST(every_allocation_may_fail)
 {
 	static const char *const uris[] = {"memory:", "lmdb:"};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof uris / sizeof *uris; i++) {
 		struct scene scene = {.kept = service_request("kept", "10")};
 
@@ -203,14 +201,4 @@ every_allocation_may_fail(void **state)
 		service_expect_replay(scene.service.idem, &scene.kept, "paid");
 		service_close(&scene.service);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_allocation_may_fail),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -101,12 +101,10 @@ check_tally(struct tally *tally)
 	(void)munmap(tally, sizeof *tally);
 }
 
-static void
-of_64_threads_one_executes_each_key(void **state)
+TEST(of_64_threads_one_executes_each_key)
 {
 	static const char *const uris[] = {"memory:", "lmdb:"};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof uris / sizeof *uris; i++) {
 		struct tally *tally = make_tally();
 		struct service service;
@@ -118,15 +116,13 @@ of_64_threads_one_executes_each_key(void **state)
 	}
 }
 
-static void
-of_8_processes_with_8_threads_each_one_executes_each_key(void **state)
+TEST(of_8_processes_with_8_threads_each_one_executes_each_key)
 {
 	struct tally *tally = make_tally();
 	struct service service;
 	pid_t children[PROCESSES];
 	int status;
 
-	(void)state;
 	service_open(&service, "lmdb:", NULL);
 	idem_close(service.idem); /* before fork() there is none */
 	for (int i = 0; i < PROCESSES; i++) {
@@ -148,15 +144,4 @@ of_8_processes_with_8_threads_each_one_executes_each_key(void **state)
 	check_tally(tally);
 	service.idem = NULL;
 	service_close(&service);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(of_64_threads_one_executes_each_key),
-		cmocka_unit_test(of_8_processes_with_8_threads_each_one_executes_each_key),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -174,13 +174,11 @@ fail_each_of_a_question(struct scene *scene)
 	}
 }
 
-static void
-without_memory_nothing_is_executed_twice(void **state)
+TEST(without_memory_nothing_is_executed_twice)
 {
 	static const char *const modes[] = {"threads", "pool"};
 	char done[] = "done";
 
-	(void)state;
 	for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
 		struct scene scene;
 
@@ -192,14 +190,4 @@ without_memory_nothing_is_executed_twice(void **state)
 		fail_each_of_a_question(&scene);
 		assert_true(daemon_stop(&scene.daemon));
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(without_memory_nothing_is_executed_twice),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -98,35 +98,17 @@ race_over_both(const char *mode)
 	assert_int_equal(rmdir(directory), 0);
 }
 
-static void
-with_a_thread_for_each_connection_one_of_64_is_executed(void **state)
+TEST(with_a_thread_for_each_connection_one_of_64_is_executed)
 {
-	(void)state;
 	race_over_both("threads");
 }
 
-static void
-with_a_pool_of_threads_one_of_64_is_executed(void **state)
+TEST(with_a_pool_of_threads_one_of_64_is_executed)
 {
-	(void)state;
 	race_over_both("pool");
 }
 
-static void
-with_a_loop_of_our_own_one_of_64_is_executed(void **state)
+TEST(with_a_loop_of_our_own_one_of_64_is_executed)
 {
-	(void)state;
 	race_over_both("external");
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(with_a_thread_for_each_connection_one_of_64_is_executed),
-		cmocka_unit_test(with_a_pool_of_threads_one_of_64_is_executed),
-		cmocka_unit_test(with_a_loop_of_our_own_one_of_64_is_executed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

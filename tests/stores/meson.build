@@ -141,8 +141,8 @@ postgres_cuts = executable('test_postgres_cuts', 'postgres/test_cuts.c',
   link_with: store_tools,
   dependencies: [idem_dep, cmocka],
   c_args: store_test_args)
-foreach part : ['changes', 'answers', 'greeting', 'sweep']
-  test('postgres cuts of ' + part, postgres_cuts, args: part,
+foreach part : ['1/4', '2/4', '3/4', '4/4']
+  test('postgres cuts ' + part, postgres_cuts, env: {'IDEM_CASES': part},
     suite: ['stores', 'cuts', 'sweep'], timeout: 900, priority: 10)
 endforeach
 

@@ -21,6 +21,28 @@
 #define _fail(file, line) abort()
 #endif
 
+/*
+ * TEST(name) { ... } defines a case and registers it, so no list can forget it.  TEST_F(name) runs its case
+ * between the file's set_up() and tear_down(), which are cmocka fixtures; the case finds their data in
+ * *state.
+ */
+#define TEST(name) TEST_BETWEEN(name, NULL, NULL)
+#define TEST_F(name) TEST_BETWEEN(name, set_up, tear_down)
+#define TEST_BETWEEN(name, before, after)                                                                    \
+	static void name(void **state);                                                                      \
+	__attribute__((constructor)) static void add_##name(void)                                            \
+	{                                                                                                    \
+		tests_add((struct CMUnitTest)cmocka_unit_test_setup_teardown(name, before, after));          \
+	}                                                                                                    \
+	static void name(void **state __attribute__((unused)))
+
+void tests_add(struct CMUnitTest test);
+/*
+ * For a test that needs a main() of its own.  Runs the cases and returns the exit status; the fixtures may be
+ * NULL.  IDEM_CASES selects cases by name ("*lease*"), or a share of them ("2/4": the second of every four).
+ */
+int tests_run(CMFixtureFunction before_all, CMFixtureFunction after_all);
+
 static inline struct idem_bytes
 bytes_of(const char *text)
 {

@@ -130,25 +130,19 @@ fail_each(int (*work)(void))
 	assert_true(n > 0 && failures > 0);
 }
 
-static void
-fingerprints_say_so(void **state)
+TEST(fingerprints_say_so)
 {
-	(void)state;
 	assert_ok(fingerprint_json());
 	fail_each(fingerprint_json);
 }
 
-static void
-problems_say_so(void **state)
+TEST(problems_say_so)
 {
-	(void)state;
 	fail_each(render_problem);
 }
 
-static void
-guards_and_loops_say_so(void **state)
+TEST(guards_and_loops_say_so)
 {
-	(void)state;
 	fail_each(make_guard);
 	fail_each(make_loop);
 }
@@ -156,12 +150,6 @@ guards_and_loops_say_so(void **state)
 int
 main(void)
 {
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(fingerprints_say_so),
-		cmocka_unit_test(problems_say_so),
-		cmocka_unit_test(guards_and_loops_say_so),
-	};
-
 	json_set_alloc_funcs(malloc, free);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return tests_run(NULL, NULL);
 }

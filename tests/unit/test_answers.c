@@ -11,15 +11,13 @@ outcome(bool sent, bool earlier_doubt, bool whole, bool from_backend, unsigned s
 	return idem_outcome_of(&idem_outcome_rules_default, &execution);
 }
 
-static void
-the_table_of_outcomes(void **state)
+TEST(the_table_of_outcomes)
 {
 	static const unsigned kept[] = {200, 201, 204, 301, 302, 304, 400, 402,
 	                                403, 404, 409, 422, 500, 501, 505};
 	static const unsigned released[] = {401, 408, 425, 429, 503};
 	static const unsigned unknown[] = {502, 504};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
 		assert_int_equal(outcome(true, false, true, true, kept[i]), IDEM_OUTCOME_KEEP);
 		assert_int_equal(outcome(true, true, true, true, kept[i]), IDEM_OUTCOME_KEEP);
@@ -58,8 +56,7 @@ string(json_t *json, const char *name)
 	return json_string_value(json_object_get(json, name));
 }
 
-static void
-every_problem_has_type_title_status_detail_and_code(void **state)
+TEST(every_problem_has_type_title_status_detail_and_code)
 {
 	static const struct {
 		enum idem_problem_code code;
@@ -78,7 +75,6 @@ every_problem_has_type_title_status_detail_and_code(void **state)
 		{IDEM_PROBLEM_TOKEN_KEY_UNKNOWN, 503, "token-key-unknown"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < IDEM_PROBLEM_COUNT; i++) {
 		struct idem_problem problem = {.code = table[i].code};
 		json_t *json = render(&problem);
@@ -97,8 +93,7 @@ every_problem_has_type_title_status_detail_and_code(void **state)
 	}
 }
 
-static void
-the_host_may_add_to_a_problem(void **state)
+TEST(the_host_may_add_to_a_problem)
 {
 	struct idem_problem problem = {.code = IDEM_PROBLEM_RESPONSE_NOT_KEPT,
 	                               .status = 410,
@@ -108,7 +103,6 @@ the_host_may_add_to_a_problem(void **state)
 	                               .original_location = {"/o/1", 4}};
 	json_t *json = render(&problem);
 
-	(void)state;
 	assert_string_equal(string(json, "type"), "https://x.example/d#response-not-kept");
 	assert_string_equal(string(json, "detail"), "Said \"so\".");
 	assert_string_equal(string(json, "original_location"), "/o/1");
@@ -121,36 +115,18 @@ the_host_may_add_to_a_problem(void **state)
 	json_decref(json);
 }
 
-static void
-what_is_not_utf8_is_refused(void **state)
+TEST(what_is_not_utf8_is_refused)
 {
 	struct idem_problem problem = {.code = IDEM_PROBLEM_KEY_INVALID, .detail = {"\xff", 1}};
 	char *text;
 	size_t len;
 
-	(void)state;
 	assert_int_equal(idem_problem_render(&problem, &text, &len), IDEM_E_INVALID);
 }
 
-static void
-every_status_has_words(void **state)
+TEST(every_status_has_words)
 {
-	(void)state;
 	for (int status = IDEM_E_ENCRYPTED; status <= IDEM_PENDING; status++)
 		assert_string_not_equal(idem_strerror(status), "unknown status");
 	assert_string_equal(idem_strerror(99), "unknown status");
-}
-
-int
-main(void)
-{
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_table_of_outcomes),
-		cmocka_unit_test(every_problem_has_type_title_status_detail_and_code),
-		cmocka_unit_test(the_host_may_add_to_a_problem),
-		cmocka_unit_test(what_is_not_utf8_is_refused),
-		cmocka_unit_test(every_status_has_words),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -47,8 +47,7 @@ require_form(const char *text, const char *form)
 		fail_msg("%s has not the form %s", text, form);
 }
 
-static void
-numbers_are_spelled_as_ecmascript_spells_them(void **state)
+TEST(numbers_are_spelled_as_ecmascript_spells_them)
 {
 	static const char *const table[][2] = {
 		{"-0", "0"},
@@ -69,13 +68,11 @@ numbers_are_spelled_as_ecmascript_spells_them(void **state)
 		{"0.30000000000000004", "0.30000000000000004"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
 		require_form(table[i][0], table[i][1]);
 }
 
-static void
-integers_keep_their_digits_and_large_reals_are_none(void **state)
+TEST(integers_keep_their_digits_and_large_reals_are_none)
 {
 	static const char *const table[][2] = {
 		{"9007199254740993", "9007199254740993"},
@@ -86,13 +83,11 @@ integers_keep_their_digits_and_large_reals_are_none(void **state)
 		{"-1e20", "-100000000000000000000e+0"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
 		require_form(table[i][0], table[i][1]);
 }
 
-static void
-no_two_decimals_meet_in_a_double(void **state)
+TEST(no_two_decimals_meet_in_a_double)
 {
 	static const char *const table[][2] = {
 		{"100000000000000.01", "10000000000000001x+15"},
@@ -108,16 +103,13 @@ no_two_decimals_meet_in_a_double(void **state)
 		{"17976931348623157.0e292", "1.7976931348623157e+308"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
 		require_form(table[i][0], table[i][1]);
 }
 
 /* Each is found in the text, whatever stands before it and in whatever order members are hashed. */
-static void
-a_decimal_is_told_from_what_stands_around_it(void **state)
+TEST(a_decimal_is_told_from_what_stands_around_it)
 {
-	(void)state;
 	require_form(
 		"{\"z 1.5\\\"2\":[1,0.100000000000000001,-3],\"a\":{\"n\":0.100000000000000002,\"t\":\"7\"},"
 		"\"b\":0.1,\"\\\\\":-0.200000000000000001e1}",
@@ -125,19 +117,15 @@ a_decimal_is_told_from_what_stands_around_it(void **state)
 		"\"b\":0.1,\"z 1.5\\\"2\":[1,100000000000000001x+0,-3]}");
 }
 
-static void
-strings_have_only_the_escapes_they_need(void **state)
+TEST(strings_have_only_the_escapes_they_need)
 {
-	(void)state;
 	require_form("\"\\u0000\\u001F\\u007f\\b\\f\\n\\r\\t\"", "\"\\u0000\\u001f\x7f\\b\\f\\n\\r\\t\"");
 	require_form("\"\\u0022\\u005c\\/\\u00e9\\u20AC\"", "\"\\\"\\\\/\xc3\xa9\xe2\x82\xac\"");
 	require_form("\"\\uD834\\uDD1E\"", "\"\xf0\x9d\x84\x9e\"");
 }
 
-static void
-members_are_sorted_by_utf16_code_units(void **state)
+TEST(members_are_sorted_by_utf16_code_units)
 {
-	(void)state;
 	/* U+1D11E is D834 DD1E in UTF-16, and so comes before U+FB33 and after U+20AC. */
 	require_form("{\"\\ufb33\":1,\"\\ud834\\udd1e\":2,\"\\u20ac\":3,\"b\":4,\"B\":5,\"\":6,\"\\r\":7,"
 	             "\"bb\":8}",
@@ -148,12 +136,10 @@ members_are_sorted_by_utf16_code_units(void **state)
 }
 
 /* Version 0.1 asked the C library; its records have fingerprints made so. */
-static void
-doubles_are_told_as_printf_and_strtod_tell_them(void **state)
+TEST(doubles_are_told_as_printf_and_strtod_tell_them)
 {
 	unsigned seed = 20261224;
 
-	(void)state;
 	for (unsigned n = 0; n < 30000; n++) {
 		uint64_t fraction =
 			((uint64_t)rand_r(&seed) << 21 ^ (uint64_t)rand_r(&seed)) >> rand_r(&seed) % 56;
@@ -178,12 +164,10 @@ doubles_are_told_as_printf_and_strtod_tell_them(void **state)
 	}
 }
 
-static void
-many_members_are_sorted_as_few_are(void **state)
+TEST(many_members_are_sorted_as_few_are)
 {
 	char text[9000] = "", form[9000] = "";
 
-	(void)state;
 	for (size_t i = 0, len = 0; i < 300; i++) {
 		size_t n = i * 77 % 300;
 
@@ -193,21 +177,4 @@ many_members_are_sorted_as_few_are(void **state)
 		       1;
 	}
 	require_form(text, form);
-}
-
-int
-main(void)
-{
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(numbers_are_spelled_as_ecmascript_spells_them),
-		cmocka_unit_test(integers_keep_their_digits_and_large_reals_are_none),
-		cmocka_unit_test(no_two_decimals_meet_in_a_double),
-		cmocka_unit_test(a_decimal_is_told_from_what_stands_around_it),
-		cmocka_unit_test(doubles_are_told_as_printf_and_strtod_tell_them),
-		cmocka_unit_test(many_members_are_sorted_as_few_are),
-		cmocka_unit_test(strings_have_only_the_escapes_they_need),
-		cmocka_unit_test(members_are_sorted_by_utf16_code_units),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,23 +18,19 @@ claim_make(uint8_t first)
 	return claim;
 }
 
-static void
-a_claim_is_spelled_as_services_expect_it(void **state)
+TEST(a_claim_is_spelled_as_services_expect_it)
 {
 	struct idem_claim claim = claim_make(0);
 	char text[IDEM_CLAIM_TEXT_LEN + 1];
 
-	(void)state;
 	idem_claim_encode(&claim, text);
 	assert_string_equal(text, "01000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 	                          "f0f1f2f3f4f5f6f7f8f9fafb"
 	                          "010203041112131415161718");
 }
 
-static void
-a_claim_that_was_written_is_read(void **state)
+TEST(a_claim_that_was_written_is_read)
 {
-	(void)state;
 	for (unsigned first = 0; first < 256; first++) {
 		struct idem_claim claim = claim_make((uint8_t)first), read = {0};
 		char text[IDEM_CLAIM_TEXT_LEN + 1];
@@ -48,13 +44,11 @@ a_claim_that_was_written_is_read(void **state)
 	}
 }
 
-static void
-what_is_cut_or_longer_is_no_claim(void **state)
+TEST(what_is_cut_or_longer_is_no_claim)
 {
 	struct idem_claim claim = claim_make(0), read;
 	char text[IDEM_CLAIM_TEXT_LEN + 2];
 
-	(void)state;
 	idem_claim_encode(&claim, text);
 	text[IDEM_CLAIM_TEXT_LEN] = '0';
 	for (size_t len = 0; len <= IDEM_CLAIM_TEXT_LEN + 1; len++)
@@ -62,13 +56,11 @@ what_is_cut_or_longer_is_no_claim(void **state)
 		                 len == IDEM_CLAIM_TEXT_LEN ? IDEM_OK : IDEM_E_INVALID);
 }
 
-static void
-every_place_takes_sixteen_digits_and_no_other_byte(void **state)
+TEST(every_place_takes_sixteen_digits_and_no_other_byte)
 {
 	struct idem_claim claim = claim_make(0), read;
 	char text[IDEM_CLAIM_TEXT_LEN + 1];
 
-	(void)state;
 	for (size_t place = 2; place < IDEM_CLAIM_TEXT_LEN; place++) {
 		unsigned taken = 0;
 
@@ -82,13 +74,11 @@ every_place_takes_sixteen_digits_and_no_other_byte(void **state)
 	}
 }
 
-static void
-a_later_version_is_told_from_rubbish(void **state)
+TEST(a_later_version_is_told_from_rubbish)
 {
 	struct idem_claim claim = claim_make(0), read;
 	char text[IDEM_CLAIM_TEXT_LEN + 1];
 
-	(void)state;
 	idem_claim_encode(&claim, text);
 	text[1] = '2';
 	assert_int_equal(idem_claim_decode(bytes_of(text), &read), IDEM_E_VERSION);
@@ -98,13 +88,11 @@ a_later_version_is_told_from_rubbish(void **state)
 }
 
 /* Whatever is read is written as it was; nothing beyond the end is read (the sanitizers see to that). */
-static void
-rubbish_is_refused_or_read_as_it_stands(void **state)
+TEST(rubbish_is_refused_or_read_as_it_stands)
 {
 	static const char bytes[] = "0123456789abcdefABCDEF -_=\0\xff";
 	unsigned seed = 1;
 
-	(void)state;
 	for (unsigned i = 0; i < RUBBISH; i++) {
 		size_t len = (size_t)rand_r(&seed) % (IDEM_CLAIM_TEXT_LEN + 4);
 		char *text = malloc(len + 1), again[IDEM_CLAIM_TEXT_LEN + 1];
@@ -126,19 +114,4 @@ rubbish_is_refused_or_read_as_it_stands(void **state)
 		}
 		free(text);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_claim_is_spelled_as_services_expect_it),
-		cmocka_unit_test(a_claim_that_was_written_is_read),
-		cmocka_unit_test(what_is_cut_or_longer_is_no_claim),
-		cmocka_unit_test(every_place_takes_sixteen_digits_and_no_other_byte),
-		cmocka_unit_test(a_later_version_is_told_from_rubbish),
-		cmocka_unit_test(rubbish_is_refused_or_read_as_it_stands),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

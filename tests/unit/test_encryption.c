@@ -150,14 +150,12 @@ stored(uint8_t buf[256])
 
 /* ---- records ---- */
 
-static void
-a_stored_record_shows_only_status_and_label(void **state)
+TEST_F(a_stored_record_shows_only_status_and_label)
 {
 	uint8_t buf[256], again[256];
 	struct idem_bytes envelope = stored(buf);
 	struct idem_response response;
 
-	(void)state;
 	assert_null(memmem(buf, envelope.len, "secret", 6));
 	assert_int_equal(envelope.len, record.len + 106 + sizeof "/pay");
 	assert_ok(idem_response_decode(envelope, &response));
@@ -167,8 +165,7 @@ a_stored_record_shows_only_status_and_label(void **state)
 }
 
 /* A separate implementation made it from the description in cipher.c.  It must decrypt in every version. */
-static void
-the_format_is_the_described_one(void **state)
+TEST_F(the_format_is_the_described_one)
 {
 	static const char hex[] =
 		"01020000c9000100020000000000042f70617912100000656e637279707465642077697468206b65"
@@ -178,19 +175,16 @@ the_format_is_the_described_one(void **state)
 	uint8_t buf[256];
 	struct idem_bytes envelope = {buf, 0};
 
-	(void)state;
 	assert_true(OPENSSL_hexstr2buf_ex(buf, sizeof buf, &envelope.len, hex, '\0'));
 	put(raw, io_for(1, envelope));
 	assert_true(finds(io_for(1, record), record));
 }
 
-static void
-payloads_of_any_length_come_back(void **state)
+TEST_F(payloads_of_any_length_come_back)
 {
 	static const size_t lengths[] = {0, 1, 8 << 20, (16 << 20) + 1};
 	uint8_t *bytes = malloc(lengths[3]);
 
-	(void)state;
 	assert_ok(idem_random(NULL, bytes, lengths[3]));
 	for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
 		put(store, io_for(1, (struct idem_bytes){bytes, lengths[i]}));
@@ -199,15 +193,13 @@ payloads_of_any_length_come_back(void **state)
 	free(bytes);
 }
 
-static void
-a_record_decrypts_only_in_its_own_place(void **state)
+TEST_F(a_record_decrypts_only_in_its_own_place)
 {
 	uint8_t buf[256];
 	struct idem_bytes envelope = stored(buf);
 	struct idem_io places[] = {io_for(2, envelope), io_for(1, envelope), io_for(1, envelope),
 	                           io_for(1, envelope)};
 
-	(void)state;
 	places[1].id.b[IDEM_ID_LEN - 1] = 1;
 	places[2].write.fingerprint.b[0] = 1;
 	places[3].write.state = IDEM_DOUBT;
@@ -217,14 +209,12 @@ a_record_decrypts_only_in_its_own_place(void **state)
 	}
 }
 
-static void
-no_changed_bit_gives_another_response(void **state)
+TEST_F(no_changed_bit_gives_another_response)
 {
 	uint8_t buf[256];
 	struct idem_bytes envelope = stored(buf);
 	struct idem_response response;
 
-	(void)state;
 	for (size_t bit = 0; bit < 8 * envelope.len; bit++) {
 		buf[bit / 8] ^= (uint8_t)(1 << bit % 8);
 		put(raw, io_for(1, envelope));
@@ -239,12 +229,10 @@ no_changed_bit_gives_another_response(void **state)
 
 /* ---- the store inside ---- */
 
-static void
-a_late_answer_is_decrypted_unless_it_is_cancelled(void **state)
+TEST_F(a_late_answer_is_decrypted_unless_it_is_cancelled)
 {
 	struct idem_io io = io_for(1, record);
 
-	(void)state;
 	shim->fault = SHIM_LATE;
 	shim->fault_to = SIZE_MAX;
 	put(store, io);
@@ -259,10 +247,8 @@ a_late_answer_is_decrypted_unless_it_is_cancelled(void **state)
 	assert_int_not_equal(idem_poll_loop_run(loop, &answered, 2 * SHIM_LATE_MS), IDEM_OK);
 }
 
-static void
-nothing_is_written_without_memory_to_encrypt_it(void **state)
+TEST_F(nothing_is_written_without_memory_to_encrypt_it)
 {
-	(void)state;
 	for (unsigned n = 1; n <= 3; n++) {
 		struct idem_io io = io_for(1, record);
 
@@ -276,14 +262,12 @@ nothing_is_written_without_memory_to_encrypt_it(void **state)
 
 /* ---- key files ---- */
 
-static void
-key_files_are_read_as_people_save_them(void **state)
+TEST_F(key_files_are_read_as_people_save_them)
 {
 	static const char *const files[] = {KEY_A "\n\n", "\xef\xbb\xbf" KEY_A "\r\n",
 	                                    "# new\n\t" KEY_B " # May\r\n\r\n" KEY_A,
 	                                    KEY_A "\n" KEY_A "\ndecrypt-only \n"};
 
-	(void)state;
 	put(store, io_for(1, record));
 	for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
 		reopen(files[i]);
@@ -291,8 +275,7 @@ key_files_are_read_as_people_save_them(void **state)
 	}
 }
 
-static void
-a_broken_key_file_is_refused_and_not_quoted(void **state)
+TEST_F(a_broken_key_file_is_refused_and_not_quoted)
 {
 	static const struct {
 		const char *text;
@@ -310,7 +293,6 @@ a_broken_key_file_is_refused_and_not_quoted(void **state)
 	};
 	struct idem_keyring *keyring = NULL;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
 		write_keys(files[i].text, files[i].times);
 		assert_int_equal(idem_keyring_read(path, &keyring, why, sizeof why), IDEM_E_INVALID);
@@ -353,12 +335,10 @@ remove_one(const char *name, const struct stat *st, int kind, struct FTW *where)
 	return remove(name);
 }
 
-static void
-a_handle_takes_key_file_in_its_uri(void **state)
+TEST_F(a_handle_takes_key_file_in_its_uri)
 {
 	char uri[256], directory[] = "/tmp/idem-encrypted.XXXXXX";
 
-	(void)state;
 	(void)snprintf(uri, sizeof uri, "memory:?key_file=%s&size=1m", path);
 	expect_replay_and_no_claim(uri);
 	assert_non_null(mkdtemp(directory));
@@ -370,27 +350,13 @@ a_handle_takes_key_file_in_its_uri(void **state)
 	                 IDEM_E_INVALID);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
 int
 main(void)
 {
-	static const struct CMUnitTest tests[] = {
-		TEST(a_stored_record_shows_only_status_and_label),
-		TEST(the_format_is_the_described_one),
-		TEST(payloads_of_any_length_come_back),
-		TEST(a_record_decrypts_only_in_its_own_place),
-		TEST(no_changed_bit_gives_another_response),
-		TEST(a_late_answer_is_decrypted_unless_it_is_cancelled),
-		TEST(nothing_is_written_without_memory_to_encrypt_it),
-		TEST(key_files_are_read_as_people_save_them),
-		TEST(a_broken_key_file_is_refused_and_not_quoted),
-		TEST(a_handle_takes_key_file_in_its_uri),
-	};
 	int fd = mkstemp(path), failed;
 
 	if (fd < 0 || close(fd) != 0)
 		return 1;
-	failed = cmocka_run_group_tests(tests, NULL, NULL);
+	failed = tests_run(NULL, NULL);
 	return unlink(path) != 0 || failed != 0;
 }

@@ -37,48 +37,40 @@ same(const struct idem_body_rules *rules, const char *a, const char *b)
 	return memcmp(&x, &y, sizeof x) == 0;
 }
 
-static void
-raw_bodies_are_the_same_byte_for_byte_however_they_arrive(void **state)
+TEST(raw_bodies_are_the_same_byte_for_byte_however_they_arrive)
 {
 	struct idem_fingerprint whole = print_of_bytes(&raw, "POST /a", bytes_of("0123456789"), 10);
 	struct idem_fingerprint pieces = print_of_bytes(&raw, "POST /a", bytes_of("0123456789"), 1);
 
-	(void)state;
 	assert_memory_equal(&whole, &pieces, sizeof whole);
 	assert_false(same(&raw, "{\"a\":1}", "{\"a\": 1}"));
 	assert_false(same(&raw, "a", ""));
 	assert_true(same(&off, "a", "b"));
 }
 
-static void
-the_name_of_the_request_counts_and_its_seam_to_the_body_too(void **state)
+TEST(the_name_of_the_request_counts_and_its_seam_to_the_body_too)
 {
 	struct idem_fingerprint a = print_of_bytes(&raw, "POST /a", bytes_of("b"), 10);
 	struct idem_fingerprint b = print_of_bytes(&raw, "POST /ab", bytes_of(""), 10);
 	struct idem_fingerprint c = print_of_bytes(&raw, "PUT /a", bytes_of("b"), 10);
 
-	(void)state;
 	assert_memory_not_equal(&a, &b, sizeof a);
 	assert_memory_not_equal(&a, &c, sizeof a);
 }
 
-static void
-no_body_is_an_empty_body(void **state)
+TEST(no_body_is_an_empty_body)
 {
 	struct idem_fingerprint none, empty = print_of(&raw, "");
 
-	(void)state;
 	assert_ok(idem_fingerprint_make(bytes_of("POST /a"), NULL, &none));
 	assert_memory_equal(&none, &empty, sizeof none);
 }
 
-static void
-fingerprints_are_the_same_in_every_version(void **state)
+TEST(fingerprints_are_the_same_in_every_version)
 {
 	struct idem_fingerprint fingerprint = print_of(&raw, "{}");
 	char text[65];
 
-	(void)state;
 	for (size_t i = 0; i < 32; i++)
 		(void)snprintf(text + 2 * i, 3, "%02x", fingerprint.b[i]);
 	/* A change here would refuse every retry after an upgrade. */
@@ -89,8 +81,7 @@ fingerprints_are_the_same_in_every_version(void **state)
 	assert_string_equal(text, "2b4fa6b923dbd433746d018a8e8365e3de4fd24cd4f1e129919a57004fbbd1dc");
 }
 
-static void
-json_that_means_the_same_is_the_same(void **state)
+TEST(json_that_means_the_same_is_the_same)
 {
 	static const char *const pairs[][2] = {
 		{"{\"a\":1,\"b\":2}", " { \"b\" : 2 , \"a\" : 1 } "},
@@ -108,13 +99,11 @@ json_that_means_the_same_is_the_same(void **state)
 		{"{\"a\":{\"y\":[],\"x\":{}}}", "{\"a\":{\"x\":{},\"y\":[]}}"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++)
 		assert_true(same(&json, pairs[i][0], pairs[i][1]));
 }
 
-static void
-json_that_differs_in_meaning_differs(void **state)
+TEST(json_that_differs_in_meaning_differs)
 {
 	static const char *const pairs[][2] = {
 		{"9007199254740993", "9007199254740992"},
@@ -137,17 +126,14 @@ json_that_differs_in_meaning_differs(void **state)
 		{"", "null"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++)
 		assert_false(same(&json, pairs[i][0], pairs[i][1]));
 }
 
-static void
-what_is_no_json_is_hashed_raw_and_never_meets_json(void **state)
+TEST(what_is_no_json_is_hashed_raw_and_never_meets_json)
 {
 	char deep[400], deeper[402];
 
-	(void)state;
 	assert_true(same(&json, "not json", "not json"));
 	assert_false(same(&json, "not json", "not  json"));
 	assert_true(same(&json, "1e999", "1e999"));
@@ -158,12 +144,10 @@ what_is_no_json_is_hashed_raw_and_never_meets_json(void **state)
 	assert_false(same(&json, deep, deeper));
 }
 
-static void
-json_longer_than_its_limit_is_hashed_raw(void **state)
+TEST(json_longer_than_its_limit_is_hashed_raw)
 {
 	static const struct idem_body_rules small = {.mode = IDEM_BODY_JSON, .json_max = 8};
 
-	(void)state;
 	assert_true(same(&small, "[1, 2]", "[1,2]"));
 	assert_false(same(&small, "[1, 2, 3]", "[1,2,3,4]"));
 	assert_false(same(&small, "[1,2,3, 4]", "[1,2,3,4]"));
@@ -178,15 +162,13 @@ pointer_of(const char *text)
 	return pointer;
 }
 
-static void
-ignored_members_do_not_count(void **state)
+TEST(ignored_members_do_not_count)
 {
 	struct idem_pointer *ignore[] = {pointer_of("/meta/sent"), pointer_of("/list/1"),
 	                                 pointer_of("/a~1b~0c")};
 	struct idem_body_rules rules = {
 		.mode = IDEM_BODY_JSON, .ignore = ignore, .ignore_count = 3, .json_max = 1000};
 
-	(void)state;
 	assert_true(same(&rules, "{\"x\":1,\"meta\":{\"sent\":1}}", "{\"x\":1,\"meta\":{\"sent\":[2]}}"));
 	assert_true(same(&rules, "{\"x\":1,\"meta\":{\"sent\":1}}", "{\"x\":1,\"meta\":{}}"));
 	assert_true(same(&rules, "{\"a/b~c\":1}", "{}"));
@@ -197,15 +179,13 @@ ignored_members_do_not_count(void **state)
 		idem_pointer_free(ignore[i]);
 }
 
-static void
-only_some_members_may_count_and_an_absent_one_is_not_null(void **state)
+TEST(only_some_members_may_count_and_an_absent_one_is_not_null)
 {
 	struct idem_pointer *only[] = {pointer_of("/amount"), pointer_of("/to/iban")};
 	struct idem_body_rules rules = {
 		.mode = IDEM_BODY_JSON, .only = only, .only_count = 2, .json_max = 1000};
 	struct idem_body *body;
 
-	(void)state;
 	assert_true(same(&rules, "{\"amount\":1,\"s\":1}", "{\"s\":2,\"amount\":1.0}"));
 	assert_false(same(&rules, "{\"amount\":1}", "{\"amount\":2}"));
 	assert_false(same(&rules, "{\"amount\":null}", "{}"));
@@ -218,13 +198,11 @@ only_some_members_may_count_and_an_absent_one_is_not_null(void **state)
 	idem_pointer_free(only[1]);
 }
 
-static void
-pointers_that_are_none_are_refused(void **state)
+TEST(pointers_that_are_none_are_refused)
 {
 	static const char *const bad[] = {"a", "/~", "/a~2", "/~a", "/\xff", " /a"};
 	struct idem_pointer *pointer;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
 		assert_int_equal(idem_pointer_parse(bytes_of(bad[i]), &pointer), IDEM_E_INVALID);
 	idem_pointer_free(pointer_of(""));
@@ -252,12 +230,10 @@ member(const char *text, const char *path, char *out)
 	return result;
 }
 
-static void
-members_of_a_body_are_found_as_text(void **state)
+TEST(members_of_a_body_are_found_as_text)
 {
 	char text[200];
 
-	(void)state;
 	assert_int_equal(member("{\"a\":{\"b\":\"x\\u00e9\"}}", "/a/b", text), IDEM_MEMBER_FOUND);
 	assert_string_equal(text, "x\xc3\xa9");
 	assert_int_equal(member("{\"a\":[0,-12]}", "/a/1", text), IDEM_MEMBER_FOUND);
@@ -312,12 +288,10 @@ write_value(unsigned *seed, int depth, char **p, char **q)
 	*q += sprintf(*q, "%s", kind == 2 ? "}\t" : " ]");
 }
 
-static void
-random_values_have_one_fingerprint_in_every_spelling(void **state)
+TEST(random_values_have_one_fingerprint_in_every_spelling)
 {
 	unsigned seed = 20261201;
 
-	(void)state;
 	for (int i = 0; i < 3000; i++) {
 		static char a[20000], b[20000];
 		char *p = a, *q = b;
@@ -327,26 +301,4 @@ random_values_have_one_fingerprint_in_every_spelling(void **state)
 		if (!same(&json, a, b))
 			fail_msg("seed %u: %s and %s", begin, a, b);
 	}
-}
-
-int
-main(void)
-{
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(raw_bodies_are_the_same_byte_for_byte_however_they_arrive),
-		cmocka_unit_test(the_name_of_the_request_counts_and_its_seam_to_the_body_too),
-		cmocka_unit_test(no_body_is_an_empty_body),
-		cmocka_unit_test(fingerprints_are_the_same_in_every_version),
-		cmocka_unit_test(json_that_means_the_same_is_the_same),
-		cmocka_unit_test(json_that_differs_in_meaning_differs),
-		cmocka_unit_test(what_is_no_json_is_hashed_raw_and_never_meets_json),
-		cmocka_unit_test(json_longer_than_its_limit_is_hashed_raw),
-		cmocka_unit_test(ignored_members_do_not_count),
-		cmocka_unit_test(only_some_members_may_count_and_an_absent_one_is_not_null),
-		cmocka_unit_test(pointers_that_are_none_are_refused),
-		cmocka_unit_test(members_of_a_body_are_found_as_text),
-		cmocka_unit_test(random_values_have_one_fingerprint_in_every_spelling),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -106,14 +106,12 @@ ask(struct world *world)
 	return verdict;
 }
 
-static void
-an_execution_is_recorded_and_replayed_at_once(void **state)
+TEST(an_execution_is_recorded_and_replayed_at_once)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host), *second;
 
-	(void)state;
 	assert_ok(idem_guard_begin(guard));
 	assert_int_equal(idem_guard_verdict(guard), IDEM_EXECUTE);
 	assert_int_equal(idem_guard_attempt(guard), 1);
@@ -131,28 +129,24 @@ an_execution_is_recorded_and_replayed_at_once(void **state)
 	assert_quiet(&world);
 }
 
-static void
-durations_of_zero_are_refused(void **state)
+TEST(durations_of_zero_are_refused)
 {
 	WORLD(world);
 	struct idem_guard_request request = {.policy = {0, 1, false}};
 	struct idem_guard *guard;
 
-	(void)state;
 	assert_int_equal(idem_guard_new(&world.env, &request, &events, NULL, &guard), IDEM_E_INVALID);
 	request.policy = (struct idem_policy){1, 0, false};
 	assert_int_equal(idem_guard_new(&world.env, &request, &events, NULL, &guard), IDEM_E_INVALID);
 	idem_guard_free(NULL);
 }
 
-static void
-a_store_that_answers_later_calls_back_once(void **state)
+TEST(a_store_that_answers_later_calls_back_once)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	world.store.faults[0] = SIM_LATE;
 	world.store.faults[1] = SIM_LATE;
 	assert_int_equal(idem_guard_begin(guard), IDEM_PENDING);
@@ -170,15 +164,13 @@ a_store_that_answers_later_calls_back_once(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_lease_is_renewed_while_the_host_executes(void **state)
+TEST(a_lease_is_renewed_while_the_host_executes)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 	size_t calls;
 
-	(void)state;
 	assert_ok(idem_guard_begin(guard));
 	for (int i = 0; i < 20; i++) {
 		sim_pass(&world.loop, 1000);
@@ -192,14 +184,12 @@ a_lease_is_renewed_while_the_host_executes(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_renewal_that_fails_is_tried_again_in_time(void **state)
+TEST(a_renewal_that_fails_is_tried_again_in_time)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	world.store.faults[1] = SIM_UNAVAILABLE;
 	world.store.faults[2] = SIM_NEVER_BEFORE;
 	assert_ok(idem_guard_begin(guard));
@@ -211,15 +201,13 @@ a_renewal_that_fails_is_tried_again_in_time(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_lost_lease_is_told_once_and_its_response_is_not_recorded(void **state)
+TEST(a_lost_lease_is_told_once_and_its_response_is_not_recorded)
 {
 	WORLD(world);
 	struct host host = {0}, other = {0};
 	struct idem_guard *stale, *owner;
 	size_t calls;
 
-	(void)state;
 	world.policy.retry_in_doubt = true;
 	stale = guard_make(&world, 'a', &host);
 	assert_ok(idem_guard_begin(stale));
@@ -241,14 +229,12 @@ a_lost_lease_is_told_once_and_its_response_is_not_recorded(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_store_that_came_back_empty_gets_the_running_claims_again(void **state)
+TEST(a_store_that_came_back_empty_gets_the_running_claims_again)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	assert_ok(idem_guard_begin(guard));
 	memset(world.store.cells, 0, sizeof world.store.cells);
 	sim_pass(&world.loop, 1500); /* a renewal */
@@ -288,10 +274,8 @@ assert_replay(const struct idem_guard *guard, const char *response)
 	assert_memory_equal(idem_guard_found(guard)->payload.data, response, strlen(response));
 }
 
-static void
-what_a_service_recorded_is_what_every_settlement_finds(void **state)
+TEST(what_a_service_recorded_is_what_every_settlement_finds)
 {
-	(void)state;
 	for (int i = 0; i < 3; i++) {
 		WORLD(world);
 		struct host host = {0};
@@ -310,15 +294,13 @@ what_a_service_recorded_is_what_every_settlement_finds(void **state)
 	}
 }
 
-static void
-a_lease_is_not_renewed_when_its_service_has_recorded(void **state)
+TEST(a_lease_is_not_renewed_when_its_service_has_recorded)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = recorded_by_a_service(&world, &host);
 	size_t calls;
 
-	(void)state;
 	sim_pass(&world.loop, 1000); /* the renewal that finds it */
 	calls = world.store.calls;
 	sim_pass(&world.loop, 30000);
@@ -330,13 +312,11 @@ a_lease_is_not_renewed_when_its_service_has_recorded(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_host_that_leaves_what_its_service_has_recorded_leaves_no_doubt(void **state)
+TEST(a_host_that_leaves_what_its_service_has_recorded_leaves_no_doubt)
 {
 	WORLD(world);
 	struct host host = {0};
 
-	(void)state;
 	idem_guard_free(recorded_by_a_service(&world, &host));
 	assert_int_equal(ask(&world), IDEM_REPLAY);
 	assert_quiet(&world);
@@ -368,22 +348,18 @@ wait_for_an_execution(bool can_watch, uint64_t expected_ms)
 	assert_quiet(&world);
 }
 
-static void
-a_waiter_is_woken_by_a_hint_or_by_the_net_poll(void **state)
+TEST(a_waiter_is_woken_by_a_hint_or_by_the_net_poll)
 {
-	(void)state;
 	wait_for_an_execution(true, 0);
 	wait_for_an_execution(false, 100);
 }
 
-static void
-a_waiter_asks_again_as_soon_as_it_watches(void **state)
+TEST(a_waiter_asks_again_as_soon_as_it_watches)
 {
 	WORLD(world);
 	struct host first_host = {0}, host = {0};
 	struct idem_guard *first = guard_make(&world, 'a', &first_host), *waiter;
 
-	(void)state;
 	world.store.can_watch = true;
 	world.wait_ms = 10000;
 	assert_ok(idem_guard_begin(first));
@@ -398,15 +374,13 @@ a_waiter_asks_again_as_soon_as_it_watches(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_waiter_asks_at_most_every_100_ms_and_ends_with_its_wait(void **state)
+TEST(a_waiter_asks_at_most_every_100_ms_and_ends_with_its_wait)
 {
 	WORLD(world);
 	struct host first_host = {0}, host = {0};
 	struct idem_guard *first = guard_make(&world, 'a', &first_host), *waiter;
 	size_t before;
 
-	(void)state;
 	assert_ok(idem_guard_begin(first));
 	world.wait_ms = 1000;
 	waiter = guard_make(&world, 'a', &host);
@@ -425,14 +399,12 @@ a_waiter_asks_at_most_every_100_ms_and_ends_with_its_wait(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_waiter_takes_over_from_a_dead_owner_under_retry(void **state)
+TEST(a_waiter_takes_over_from_a_dead_owner_under_retry)
 {
 	WORLD(world);
 	struct host dead_host = {0}, host = {0};
 	struct idem_guard *dead, *waiter;
 
-	(void)state;
 	world.policy.retry_in_doubt = true;
 	world.store.can_watch = true;
 	dead = guard_make(&world, 'a', &dead_host);
@@ -452,12 +424,10 @@ a_waiter_takes_over_from_a_dead_owner_under_retry(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_claim_whose_reply_was_lost_is_asked_again_and_won(void **state)
+TEST(a_claim_whose_reply_was_lost_is_asked_again_and_won)
 {
 	static const enum sim_fault faults[] = {SIM_LOSE_BEFORE, SIM_LOSE_AFTER};
 
-	(void)state;
 	for (size_t i = 0; i < 2; i++) {
 		WORLD(world);
 		struct host host = {0};
@@ -474,12 +444,10 @@ a_claim_whose_reply_was_lost_is_asked_again_and_won(void **state)
 	}
 }
 
-static void
-a_claim_that_stays_in_doubt_is_refused_and_released_behind(void **state)
+TEST(a_claim_that_stays_in_doubt_is_refused_and_released_behind)
 {
 	static const enum sim_fault faults[] = {SIM_NEVER_BEFORE, SIM_NEVER_AFTER};
 
-	(void)state;
 	for (size_t i = 0; i < 2; i++) {
 		WORLD(world);
 		struct host host = {.leave = true};
@@ -498,12 +466,10 @@ a_claim_that_stays_in_doubt_is_refused_and_released_behind(void **state)
 	}
 }
 
-static void
-a_claim_in_doubt_stays_so_when_the_store_is_gone_afterwards(void **state)
+TEST(a_claim_in_doubt_stays_so_when_the_store_is_gone_afterwards)
 {
 	static const enum sim_fault faults[] = {SIM_UNAVAILABLE, SIM_FULL};
 
-	(void)state;
 	for (size_t i = 0; i < 2; i++) {
 		WORLD(world);
 		struct host host = {0};
@@ -523,13 +489,11 @@ a_claim_in_doubt_stays_so_when_the_store_is_gone_afterwards(void **state)
 	}
 }
 
-static void
-a_store_that_refuses_a_claim_is_told_at_once(void **state)
+TEST(a_store_that_refuses_a_claim_is_told_at_once)
 {
 	static const enum sim_fault faults[] = {SIM_UNAVAILABLE, SIM_FULL};
 	static const int statuses[] = {IDEM_E_UNAVAILABLE, IDEM_E_FULL};
 
-	(void)state;
 	for (size_t i = 0; i < 2; i++) {
 		WORLD(world);
 		struct host host = {0};
@@ -544,12 +508,10 @@ a_store_that_refuses_a_claim_is_told_at_once(void **state)
 	}
 }
 
-static void
-a_completion_that_fails_is_told_and_goes_on_behind(void **state)
+TEST(a_completion_that_fails_is_told_and_goes_on_behind)
 {
 	static const enum sim_fault faults[] = {SIM_UNAVAILABLE, SIM_FULL, SIM_NEVER_BEFORE, SIM_NEVER_AFTER};
 
-	(void)state;
 	for (size_t i = 0; i < 4; i++) {
 		WORLD(world);
 		struct host host = {0};
@@ -572,14 +534,12 @@ a_completion_that_fails_is_told_and_goes_on_behind(void **state)
 	}
 }
 
-static void
-a_completion_outlasts_a_short_outage_before_its_host_is_told(void **state)
+TEST(a_completion_outlasts_a_short_outage_before_its_host_is_told)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	world.store.faults[1] = SIM_UNAVAILABLE;
 	world.store.faults[2] = SIM_UNAVAILABLE;
 	assert_ok(idem_guard_begin(guard));
@@ -592,14 +552,12 @@ a_completion_outlasts_a_short_outage_before_its_host_is_told(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_completion_that_never_succeeds_ends_with_its_lease(void **state)
+TEST(a_completion_that_never_succeeds_ends_with_its_lease)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	for (size_t i = 1; i < 20; i++)
 		world.store.faults[i] = SIM_UNAVAILABLE;
 	assert_ok(idem_guard_begin(guard));
@@ -611,14 +569,12 @@ a_completion_that_never_succeeds_ends_with_its_lease(void **state)
 	assert_int_equal(ask(&world), IDEM_IN_DOUBT);
 }
 
-static void
-a_record_that_is_too_long_may_be_replaced_by_a_shorter_one(void **state)
+TEST(a_record_that_is_too_long_may_be_replaced_by_a_shorter_one)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host), *second;
 
-	(void)state;
 	world.store.faults[1] = SIM_FULL;
 	assert_ok(idem_guard_begin(guard));
 	assert_ok(complete(guard, "much too long"));
@@ -634,28 +590,24 @@ a_record_that_is_too_long_may_be_replaced_by_a_shorter_one(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_host_that_leaves_unsettled_leaves_doubt(void **state)
+TEST(a_host_that_leaves_unsettled_leaves_doubt)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	assert_ok(idem_guard_begin(guard));
 	idem_guard_free(guard);
 	assert_int_equal(ask(&world), IDEM_IN_DOUBT);
 	assert_quiet(&world);
 }
 
-static void
-a_host_that_leaves_during_its_completion_is_completed(void **state)
+TEST(a_host_that_leaves_during_its_completion_is_completed)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	world.store.faults[1] = SIM_LATE;
 	assert_ok(idem_guard_begin(guard));
 	assert_int_equal(complete(guard, "x"), IDEM_PENDING);
@@ -666,12 +618,10 @@ a_host_that_leaves_during_its_completion_is_completed(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_host_that_leaves_during_its_claim_executes_nothing(void **state)
+TEST(a_host_that_leaves_during_its_claim_executes_nothing)
 {
 	static const enum sim_fault faults[] = {SIM_LATE, SIM_NEVER_AFTER, SIM_NEVER_BEFORE};
 
-	(void)state;
 	for (size_t i = 0; i < 3; i++) {
 		WORLD(world);
 		struct host host = {0};
@@ -687,14 +637,12 @@ a_host_that_leaves_during_its_claim_executes_nothing(void **state)
 	}
 }
 
-static void
-a_host_that_leaves_while_it_waits_is_forgotten(void **state)
+TEST(a_host_that_leaves_while_it_waits_is_forgotten)
 {
 	WORLD(world);
 	struct host first_host = {0}, host = {0};
 	struct idem_guard *first = guard_make(&world, 'a', &first_host), *waiter;
 
-	(void)state;
 	world.store.can_watch = true;
 	assert_ok(idem_guard_begin(first));
 	world.wait_ms = 5000;
@@ -718,14 +666,12 @@ no_random(void *data, void *buf, size_t len)
 	return IDEM_E_RANDOM;
 }
 
-static void
-without_randomness_nothing_is_executed_or_written(void **state)
+TEST(without_randomness_nothing_is_executed_or_written)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	world.env.random = no_random;
 	assert_ok(idem_guard_begin(guard));
 	assert_int_equal(idem_guard_status(guard), IDEM_E_RANDOM);
@@ -734,14 +680,12 @@ without_randomness_nothing_is_executed_or_written(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_completion_waits_for_randomness(void **state)
+TEST(a_completion_waits_for_randomness)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	assert_ok(idem_guard_begin(guard));
 	world.env.random = no_random;
 	world.env.spare_random_len = 0;
@@ -755,8 +699,7 @@ a_completion_waits_for_randomness(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_child_of_fork_shares_no_tag_with_its_parent(void **state)
+TEST(a_child_of_fork_shares_no_tag_with_its_parent)
 {
 	WORLD(world);
 	struct host host = {0};
@@ -767,7 +710,6 @@ a_child_of_fork_shares_no_tag_with_its_parent(void **state)
 	int pipes[2];
 	pid_t child;
 
-	(void)state;
 	world.env.random = NULL;
 	assert_ok(idem_guard_begin(guard)); /* and the environment has bytes to spare */
 	assert_ok(idem_guard_release(guard));
@@ -843,15 +785,13 @@ meter_wait_ended(struct idem_guard_meter *meter)
 	                        .loop = &(world).loop};                                                      \
 	(world).env.meter = &counts.meter
 
-static void
-a_meter_hears_of_each_operation_and_how_long_it_took(void **state)
+TEST(a_meter_hears_of_each_operation_and_how_long_it_took)
 {
 	WORLD(world);
 	COUNTS(counts, world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	world.store.faults[0] = SIM_LATE;
 	assert_int_equal(idem_guard_begin(guard), IDEM_PENDING);
 	assert_int_equal(counts.ops, 0);
@@ -875,15 +815,13 @@ a_meter_hears_of_each_operation_and_how_long_it_took(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_meter_hears_that_a_waiter_waits_until_it_is_decided_or_leaves(void **state)
+TEST(a_meter_hears_that_a_waiter_waits_until_it_is_decided_or_leaves)
 {
 	WORLD(world);
 	COUNTS(counts, world);
 	struct host first_host = {0}, host = {0}, other_host = {0};
 	struct idem_guard *first = guard_make(&world, 'a', &first_host), *waiter, *leaver;
 
-	(void)state;
 	assert_ok(idem_guard_begin(first));
 	world.wait_ms = 1000;
 	waiter = guard_make(&world, 'a', &host);
@@ -926,14 +864,12 @@ resolve_done(struct idem_guard *guard, const char *text)
 	return idem_guard_resolve_done(guard, strdup(text), strlen(text));
 }
 
-static void
-a_doubt_is_resolved_by_its_response(void **state)
+TEST(a_doubt_is_resolved_by_its_response)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = doubting(&world, &host);
 
-	(void)state;
 	assert_ok(resolve_done(guard, "charged"));
 	assert_ok(idem_guard_status(guard));
 	assert_int_equal(idem_guard_verdict(guard), IDEM_REPLAY);
@@ -946,14 +882,12 @@ a_doubt_is_resolved_by_its_response(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_doubt_is_resolved_by_executing_again(void **state)
+TEST(a_doubt_is_resolved_by_executing_again)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = doubting(&world, &host);
 
-	(void)state;
 	assert_ok(idem_guard_resolve_retry(guard));
 	assert_int_equal(idem_guard_verdict(guard), IDEM_EXECUTE);
 	assert_int_equal(idem_guard_attempt(guard), 2);
@@ -965,14 +899,12 @@ a_doubt_is_resolved_by_executing_again(void **state)
 	assert_quiet(&world);
 }
 
-static void
-only_a_doubt_can_be_resolved(void **state)
+TEST(only_a_doubt_can_be_resolved)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_make(&world, 'a', &host);
 
-	(void)state;
 	assert_int_equal(resolve_done(guard, "x"), IDEM_E_INVALID);
 	assert_ok(idem_guard_begin(guard));
 	assert_int_equal(resolve_done(guard, "x"), IDEM_E_INVALID);
@@ -982,14 +914,12 @@ only_a_doubt_can_be_resolved(void **state)
 	assert_quiet(&world);
 }
 
-static void
-of_two_that_resolve_one_executes_and_the_other_waits_for_it(void **state)
+TEST(of_two_that_resolve_one_executes_and_the_other_waits_for_it)
 {
 	WORLD(world);
 	struct host one_host = {0}, other_host = {0};
 	struct idem_guard *one, *other;
 
-	(void)state;
 	world.wait_ms = 2000;
 	one = doubting(&world, &one_host);
 	other = guard_make(&world, 'a', &other_host);
@@ -1010,14 +940,12 @@ of_two_that_resolve_one_executes_and_the_other_waits_for_it(void **state)
 	assert_quiet(&world);
 }
 
-static void
-a_resolution_without_room_may_be_followed_by_a_shorter_one(void **state)
+TEST(a_resolution_without_room_may_be_followed_by_a_shorter_one)
 {
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = doubting(&world, &host);
 
-	(void)state;
 	world.store.faults[world.store.calls] = SIM_FULL;
 	assert_ok(resolve_done(guard, "a long response"));
 	assert_int_equal(idem_guard_status(guard), IDEM_E_FULL);
@@ -1055,10 +983,8 @@ resolve_badly(bool done, enum sim_fault fault, bool leave, enum idem_verdict lat
 	assert_quiet(&world);
 }
 
-static void
-a_failing_store_never_turns_a_doubt_into_a_wrong_answer(void **state)
+TEST(a_failing_store_never_turns_a_doubt_into_a_wrong_answer)
 {
-	(void)state;
 	for (int leave = 0; leave < 2; leave++) {
 		resolve_badly(true, SIM_UNAVAILABLE, leave == 1, IDEM_REPLAY);
 		resolve_badly(true, SIM_NEVER_BEFORE, leave == 1, IDEM_IN_DOUBT);
@@ -1067,50 +993,4 @@ a_failing_store_never_turns_a_doubt_into_a_wrong_answer(void **state)
 		resolve_badly(false, SIM_NEVER_BEFORE, leave == 1, IDEM_IN_DOUBT);
 		resolve_badly(false, SIM_NEVER_AFTER, leave == 1, IDEM_IN_DOUBT);
 	}
-}
-
-int
-main(void)
-{
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_execution_is_recorded_and_replayed_at_once),
-		cmocka_unit_test(durations_of_zero_are_refused),
-		cmocka_unit_test(a_store_that_answers_later_calls_back_once),
-		cmocka_unit_test(a_lease_is_renewed_while_the_host_executes),
-		cmocka_unit_test(a_renewal_that_fails_is_tried_again_in_time),
-		cmocka_unit_test(a_lost_lease_is_told_once_and_its_response_is_not_recorded),
-		cmocka_unit_test(a_store_that_came_back_empty_gets_the_running_claims_again),
-		cmocka_unit_test(what_a_service_recorded_is_what_every_settlement_finds),
-		cmocka_unit_test(a_lease_is_not_renewed_when_its_service_has_recorded),
-		cmocka_unit_test(a_host_that_leaves_what_its_service_has_recorded_leaves_no_doubt),
-		cmocka_unit_test(a_waiter_is_woken_by_a_hint_or_by_the_net_poll),
-		cmocka_unit_test(a_waiter_asks_again_as_soon_as_it_watches),
-		cmocka_unit_test(a_waiter_asks_at_most_every_100_ms_and_ends_with_its_wait),
-		cmocka_unit_test(a_waiter_takes_over_from_a_dead_owner_under_retry),
-		cmocka_unit_test(a_claim_whose_reply_was_lost_is_asked_again_and_won),
-		cmocka_unit_test(a_doubt_is_resolved_by_its_response),
-		cmocka_unit_test(a_doubt_is_resolved_by_executing_again),
-		cmocka_unit_test(only_a_doubt_can_be_resolved),
-		cmocka_unit_test(of_two_that_resolve_one_executes_and_the_other_waits_for_it),
-		cmocka_unit_test(a_resolution_without_room_may_be_followed_by_a_shorter_one),
-		cmocka_unit_test(a_failing_store_never_turns_a_doubt_into_a_wrong_answer),
-		cmocka_unit_test(a_claim_that_stays_in_doubt_is_refused_and_released_behind),
-		cmocka_unit_test(a_claim_in_doubt_stays_so_when_the_store_is_gone_afterwards),
-		cmocka_unit_test(a_store_that_refuses_a_claim_is_told_at_once),
-		cmocka_unit_test(a_completion_that_fails_is_told_and_goes_on_behind),
-		cmocka_unit_test(a_completion_outlasts_a_short_outage_before_its_host_is_told),
-		cmocka_unit_test(a_completion_that_never_succeeds_ends_with_its_lease),
-		cmocka_unit_test(a_record_that_is_too_long_may_be_replaced_by_a_shorter_one),
-		cmocka_unit_test(a_host_that_leaves_unsettled_leaves_doubt),
-		cmocka_unit_test(a_host_that_leaves_during_its_completion_is_completed),
-		cmocka_unit_test(a_host_that_leaves_during_its_claim_executes_nothing),
-		cmocka_unit_test(a_host_that_leaves_while_it_waits_is_forgotten),
-		cmocka_unit_test(without_randomness_nothing_is_executed_or_written),
-		cmocka_unit_test(a_completion_waits_for_randomness),
-		cmocka_unit_test(a_meter_hears_of_each_operation_and_how_long_it_took),
-		cmocka_unit_test(a_meter_hears_that_a_waiter_waits_until_it_is_decided_or_leaves),
-		cmocka_unit_test(a_child_of_fork_shares_no_tag_with_its_parent),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

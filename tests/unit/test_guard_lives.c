@@ -354,10 +354,8 @@ run(unsigned seed)
 		compare_with_ledger(&life);
 }
 
-static void
-hosts_are_told_the_truth_whatever_fails(void **state)
+TEST(hosts_are_told_the_truth_whatever_fails)
 {
-	(void)state;
 	for (unsigned seed = 1; seed <= 50000; seed++)
 		run(seed);
 }
@@ -366,13 +364,9 @@ hosts_are_told_the_truth_whatever_fails(void **state)
 int
 main(int argc, char **argv)
 {
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(hosts_are_told_the_truth_whatever_fails),
-	};
-
 	if (argc > 1) {
 		run((unsigned)strtoul(argv[1], NULL, 10));
 		return 0;
 	}
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return tests_run(NULL, NULL);
 }

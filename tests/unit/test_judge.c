@@ -4,12 +4,10 @@
 #define assert_judged(evidence, wanted)                                                                      \
 	assert_int_equal(idem_judge(&idem_judge_rules_default, &(evidence)), wanted)
 
-static void
-each_source_overrules_the_one_before(void **state)
+TEST(each_source_overrules_the_one_before)
 {
 	struct idem_evidence evidence = {.sent = true, .answered = true, .whole = true, .status = 422};
 
-	(void)state;
 	assert_judged(evidence, IDEM_JUDGED_REFUSED);
 	evidence.grpc = true;
 	assert_judged(evidence, IDEM_JUDGED_EXECUTED);
@@ -29,13 +27,11 @@ each_source_overrules_the_one_before(void **state)
 	assert_judged(evidence, IDEM_JUDGED_EXECUTED);
 }
 
-static void
-a_backend_with_the_claim_has_no_server_error_kept(void **state)
+TEST(a_backend_with_the_claim_has_no_server_error_kept)
 {
 	struct idem_evidence evidence = {
 		.sent = true, .claim_sent = true, .answered = true, .whole = true, .status = 500};
 
-	(void)state;
 	assert_judged(evidence, IDEM_JUDGED_UNKNOWN);
 	evidence.status = 200;
 	evidence.grpc = true;
@@ -62,26 +58,12 @@ released_outcome(const struct idem_execution *execution)
 	return IDEM_OUTCOME_KEEP;
 }
 
-static void
-the_interface_of_the_first_version_answers_as_it_did(void **state)
+TEST(the_interface_of_the_first_version_answers_as_it_did)
 {
-	(void)state;
 	for (unsigned n = 0; n < 16 * 1000; n++) {
 		const struct idem_execution execution = {n & 1, n & 2, n & 4, n & 8, n / 16};
 
 		assert_int_equal(idem_outcome_of(&idem_outcome_rules_default, &execution),
 		                 released_outcome(&execution));
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_source_overrules_the_one_before),
-		cmocka_unit_test(a_backend_with_the_claim_has_no_server_error_kept),
-		cmocka_unit_test(the_interface_of_the_first_version_answers_as_it_did),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,8 +9,7 @@ parse(const struct idem_key_rules *rules, const char *text, struct idem_key *key
 	return idem_key_parse(rules, bytes_of(text), key);
 }
 
-static void
-bare_and_quoted_spellings_are_the_same_key(void **state)
+TEST(bare_and_quoted_spellings_are_the_same_key)
 {
 	static const char *const same[][2] = {
 		{"abc", "\"abc\""},
@@ -21,7 +20,6 @@ bare_and_quoted_spellings_are_the_same_key(void **state)
 		{"abc", "  abc\t"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof same / sizeof same[0]; i++) {
 		struct idem_key bare, quoted;
 
@@ -32,8 +30,7 @@ bare_and_quoted_spellings_are_the_same_key(void **state)
 	}
 }
 
-static void
-malformed_keys_are_refused_each_for_its_own_reason(void **state)
+TEST(malformed_keys_are_refused_each_for_its_own_reason)
 {
 	static const struct {
 		const char *text;
@@ -59,7 +56,6 @@ malformed_keys_are_refused_each_for_its_own_reason(void **state)
 		{"\"a\", \"b\"", IDEM_KEY_TRAILING},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
 		struct idem_key key = {.len = 77};
 		char text[160];
@@ -71,35 +67,29 @@ malformed_keys_are_refused_each_for_its_own_reason(void **state)
 	}
 }
 
-static void
-a_nul_byte_is_no_key(void **state)
+TEST(a_nul_byte_is_no_key)
 {
 	struct idem_key key;
 
-	(void)state;
 	assert_int_equal(idem_key_parse(&any, (struct idem_bytes){"a\0b", 3}, &key), IDEM_KEY_BAD_BYTE);
 	assert_int_equal(idem_key_from_text(&any, (struct idem_bytes){"a\0b", 3}, &key), IDEM_KEY_BAD_BYTE);
 }
 
-static void
-strict_syntax_takes_quoted_strings_alone(void **state)
+TEST(strict_syntax_takes_quoted_strings_alone)
 {
 	static const struct idem_key_rules strict = {IDEM_KEY_STRICT, IDEM_KEY_ANY, 1, IDEM_KEY_MAX};
 	struct idem_key key;
 
-	(void)state;
 	assert_int_equal(parse(&strict, "abc-123", &key), IDEM_KEY_NOT_STRING);
 	assert_int_equal(parse(&strict, "\"abc-123\"", &key), IDEM_KEY_OK);
 }
 
-static void
-length_counts_characters_of_the_key_and_not_of_its_spelling(void **state)
+TEST(length_counts_characters_of_the_key_and_not_of_its_spelling)
 {
 	static const struct idem_key_rules rules = {IDEM_KEY_LENIENT, IDEM_KEY_ANY, 2, 3};
 	struct idem_key key;
 	char text[160], longest[600];
 
-	(void)state;
 	assert_int_equal(parse(&rules, "\"\\\\\"", &key), IDEM_KEY_TOO_SHORT);
 	assert_int_equal(parse(&rules, "\"\\\\\\\\\\\\\"", &key), IDEM_KEY_OK);
 	assert_int_equal(parse(&rules, "abcd", &key), IDEM_KEY_TOO_LONG);
@@ -117,25 +107,21 @@ length_counts_characters_of_the_key_and_not_of_its_spelling(void **state)
 	}
 }
 
-static void
-uuid_format_takes_uuids_alone(void **state)
+TEST(uuid_format_takes_uuids_alone)
 {
 	static const struct idem_key_rules uuid = {IDEM_KEY_LENIENT, IDEM_KEY_UUID, 1, IDEM_KEY_MAX};
 	struct idem_key key;
 
-	(void)state;
 	assert_int_equal(parse(&uuid, "8E03978e-40d5-43dd-bc93-6894a57f9324", &key), IDEM_KEY_OK);
 	assert_int_equal(parse(&uuid, "8e03978e-40d5-43dd-bc93-6894a57f932", &key), IDEM_KEY_NOT_UUID);
 	assert_int_equal(parse(&uuid, "8e03978e-40d5-43dd-bc93-6894a57f932g", &key), IDEM_KEY_NOT_UUID);
 	assert_int_equal(parse(&uuid, "8e03978ea40d5-43dd-bc93-6894a57f9324", &key), IDEM_KEY_NOT_UUID);
 }
 
-static void
-text_from_a_body_is_the_key_as_it_stands(void **state)
+TEST(text_from_a_body_is_the_key_as_it_stands)
 {
 	struct idem_key key;
 
-	(void)state;
 	assert_int_equal(idem_key_from_text(&any, bytes_of("\"a\""), &key), IDEM_KEY_OK);
 	assert_int_equal(key.len, 3);
 	assert_int_equal(idem_key_from_text(&any, bytes_of(" a"), &key), IDEM_KEY_BAD_BYTE);
@@ -152,14 +138,12 @@ id_of(const char *scope, const char *text)
 	return id;
 }
 
-static void
-cells_differ_where_scope_or_key_do_also_at_their_seam(void **state)
+TEST(cells_differ_where_scope_or_key_do_also_at_their_seam)
 {
 	struct idem_id a = id_of("alice", "k1"), again = id_of("alice", "k1"), b = id_of("bob", "k1"),
 		       seam = id_of("alic", "ek1"), other = id_of("alice", "k2");
 	char text[IDEM_ID_TEXT_LEN];
 
-	(void)state;
 	assert_memory_equal(&a, &again, sizeof a);
 	assert_memory_not_equal(&a, &b, sizeof a);
 	assert_memory_not_equal(a.b + 16, b.b + 16, 16);
@@ -171,34 +155,14 @@ cells_differ_where_scope_or_key_do_also_at_their_seam(void **state)
 	assert_null(strstr(text, "alice"));
 }
 
-static void
-ids_are_the_same_in_every_version(void **state)
+TEST(ids_are_the_same_in_every_version)
 {
 	struct idem_id id = id_of("alice", "k1"), nobodys = id_of("", "k1");
 	char text[IDEM_ID_TEXT_LEN];
 
-	(void)state;
 	/* A change here would execute every key once more after an upgrade. */
 	idem_id_text(&id, text);
 	assert_string_equal(text, "5a6ea82770e648cde42318a8db3f84325ea006347bbe4415e4c774c956bfb4ba");
 	idem_id_text(&nobodys, text);
 	assert_string_equal(text, "8de0b3c47f112c59745f717a62693226cdb16172e46f683f94e0656aa2feb710");
-}
-
-int
-main(void)
-{
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(bare_and_quoted_spellings_are_the_same_key),
-		cmocka_unit_test(malformed_keys_are_refused_each_for_its_own_reason),
-		cmocka_unit_test(a_nul_byte_is_no_key),
-		cmocka_unit_test(strict_syntax_takes_quoted_strings_alone),
-		cmocka_unit_test(length_counts_characters_of_the_key_and_not_of_its_spelling),
-		cmocka_unit_test(uuid_format_takes_uuids_alone),
-		cmocka_unit_test(text_from_a_body_is_the_key_as_it_stands),
-		cmocka_unit_test(cells_differ_where_scope_or_key_do_also_at_their_seam),
-		cmocka_unit_test(ids_are_the_same_in_every_version),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

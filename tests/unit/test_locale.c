@@ -68,18 +68,14 @@ require_the_same_in(const char *name, const char *decimal_point)
 	assert_memory_equal(&in_c, &here, sizeof in_c);
 }
 
-static void
-a_decimal_comma_does_not_count(void **state)
+TEST(a_decimal_comma_does_not_count)
 {
-	(void)state;
 	make_locale("comma", ",");
 	require_the_same_in("comma", ",");
 }
 
-static void
-a_decimal_point_of_two_bytes_does_not_count(void **state)
+TEST(a_decimal_point_of_two_bytes_does_not_count)
 {
-	(void)state;
 	make_locale("arabic", "<U066B>");
 	require_the_same_in("arabic", "\xd9\xab");
 }
@@ -105,10 +101,5 @@ remove_directory(void **state)
 int
 main(void)
 {
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_decimal_comma_does_not_count),
-		cmocka_unit_test(a_decimal_point_of_two_bytes_does_not_count),
-	};
-
-	return cmocka_run_group_tests(tests, enter_directory, remove_directory);
+	return tests_run(enter_directory, remove_directory);
 }

@@ -20,15 +20,13 @@ tick(struct idem_timer *timer)
 		ticker->loop->ops->timer_stop(ticker->loop, ticker->stops);
 }
 
-static void
-timers_fire_in_order_and_once(void **state)
+TEST(timers_fire_in_order_and_once)
 {
 	struct idem_loop *loop;
 	int order[8] = {0}, count = 0;
 	struct ticker tickers[4];
 	static const uint64_t after[] = {30, 10, 20, 20};
 
-	(void)state;
 	assert_ok(idem_poll_loop_new(&loop));
 	for (int i = 0; i < 4; i++) {
 		tickers[i] = (struct ticker){{.fire = tick}, loop, NULL, i, order, &count};
@@ -64,14 +62,12 @@ readable(struct idem_fd *watch, unsigned readiness)
 	reader->stop = true;
 }
 
-static void
-descriptors_are_heard_until_they_are_given_back(void **state)
+TEST(descriptors_are_heard_until_they_are_given_back)
 {
 	struct idem_loop *loop;
 	struct reader readers[12] = {{{0}, NULL, false, 0}};
 	int pipes[12][2];
 
-	(void)state;
 	assert_ok(idem_poll_loop_new(&loop));
 	for (int i = 0; i < 12; i++) {
 		assert_int_equal(pipe(pipes[i]), 0);
@@ -109,15 +105,13 @@ feed(struct idem_timer *timer)
 	feeder->loop->ops->timer_start(feeder->loop, timer, 0);
 }
 
-static void
-a_timer_that_starts_itself_anew_lets_descriptors_be_heard(void **state)
+TEST(a_timer_that_starts_itself_anew_lets_descriptors_be_heard)
 {
 	struct idem_loop *loop;
 	struct feeder feeder;
 	struct reader reader;
 	int pipes[2];
 
-	(void)state;
 	assert_ok(idem_poll_loop_new(&loop));
 	assert_int_equal(pipe(pipes), 0);
 	feeder = (struct feeder){{.fire = feed}, loop, pipes[1], 0};
@@ -150,14 +144,12 @@ give_back_both(struct idem_fd *watch, unsigned readiness)
 	assert_ok(rival->loop->ops->fd_watch(rival->loop, watch, 0));
 }
 
-static void
-a_descriptor_given_back_by_another_callback_is_not_heard(void **state)
+TEST(a_descriptor_given_back_by_another_callback_is_not_heard)
 {
 	struct idem_loop *loop;
 	struct rival rivals[2];
 	int pipes[2];
 
-	(void)state;
 	assert_ok(idem_poll_loop_new(&loop));
 	assert_int_equal(pipe(pipes), 0);
 	assert_int_equal(write(pipes[1], "x", 1), 1);
@@ -179,12 +171,10 @@ free_timer(struct idem_timer *timer)
 	free(timer);
 }
 
-static void
-a_timer_may_be_freed_by_its_callback(void **state)
+TEST(a_timer_may_be_freed_by_its_callback)
 {
 	struct idem_loop *loop;
 
-	(void)state;
 	assert_ok(idem_poll_loop_new(&loop));
 	for (int i = 0; i < 3; i++) {
 		struct idem_timer *timer = calloc(1, sizeof *timer);
@@ -195,18 +185,4 @@ a_timer_may_be_freed_by_its_callback(void **state)
 	}
 	assert_int_equal(idem_poll_loop_run(loop, NULL, -1), IDEM_PENDING);
 	idem_poll_loop_free(loop); /* the sanitizer looks for what was not freed, or twice */
-}
-
-int
-main(void)
-{
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(timers_fire_in_order_and_once),
-		cmocka_unit_test(descriptors_are_heard_until_they_are_given_back),
-		cmocka_unit_test(a_timer_that_starts_itself_anew_lets_descriptors_be_heard),
-		cmocka_unit_test(a_descriptor_given_back_by_another_callback_is_not_heard),
-		cmocka_unit_test(a_timer_may_be_freed_by_its_callback),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -49,8 +49,7 @@ assert_bytes(struct idem_bytes a, struct idem_bytes b)
 		assert_memory_equal(a.data, b.data, a.len);
 }
 
-static void
-what_goes_in_comes_out_in_order(void **state)
+TEST(what_goes_in_comes_out_in_order)
 {
 	struct idem_response in = sample(), out;
 	struct idem_bytes run;
@@ -58,7 +57,6 @@ what_goes_in_comes_out_in_order(void **state)
 	size_t len;
 	uint8_t *record = encode(&in, &len);
 
-	(void)state;
 	assert_ok(idem_response_decode((struct idem_bytes){record, len}, &out));
 	assert_int_equal(out.status, 201);
 	assert_int_equal(out.host_flags, 5);
@@ -80,8 +78,7 @@ what_goes_in_comes_out_in_order(void **state)
 	free(record);
 }
 
-static void
-the_format_is_the_same_in_every_version(void **state)
+TEST(the_format_is_the_same_in_every_version)
 {
 	static const uint8_t expected[] = {1, 1,   0,   2, 200, 0, 1, 0,   0,   0,   3,   0,  0,
 	                                   0, 'O', 'K', 1, 1,   0, 0, 'A', 'b', 'x', 'y', 'z'};
@@ -95,19 +92,16 @@ the_format_is_the_same_in_every_version(void **state)
 	size_t len;
 	uint8_t *record = encode(&response, &len);
 
-	(void)state;
 	assert_int_equal(len, sizeof expected);
 	assert_memory_equal(record, expected, len);
 	free(record);
 }
 
-static void
-a_response_that_breaks_a_limit_has_no_record(void **state)
+TEST(a_response_that_breaks_a_limit_has_no_record)
 {
 	struct idem_field field = {{"a", 1}, {"b", 1}};
 	struct idem_response response = {.status = 200, .fields = &field, .field_count = 1};
 
-	(void)state;
 	assert_true(idem_response_head_len(&response) > 0);
 	response.status = 99;
 	assert_int_equal(idem_response_head_len(&response), 0);
@@ -146,14 +140,12 @@ read_everything(const struct idem_response *response)
 	(void)sum;
 }
 
-static void
-a_record_cut_anywhere_is_refused(void **state)
+TEST(a_record_cut_anywhere_is_refused)
 {
 	struct idem_response in = sample(), out;
 	size_t len;
 	uint8_t *record = encode(&in, &len);
 
-	(void)state;
 	for (size_t cut = 0; cut < len; cut++) {
 		uint8_t *copy = malloc(cut + 1); /* so that a read beyond is seen */
 
@@ -165,14 +157,12 @@ a_record_cut_anywhere_is_refused(void **state)
 	free(record);
 }
 
-static void
-a_record_with_a_flipped_byte_is_refused_or_stays_within_its_bounds(void **state)
+TEST(a_record_with_a_flipped_byte_is_refused_or_stays_within_its_bounds)
 {
 	struct idem_response in = sample(), out;
 	size_t len, refused = 0;
 	uint8_t *record = encode(&in, &len);
 
-	(void)state;
 	for (size_t i = 0; i < len; i++) {
 		for (int bit = 0; bit < 8; bit++) {
 			record[i] ^= (uint8_t)(1 << bit);
@@ -189,8 +179,7 @@ a_record_with_a_flipped_byte_is_refused_or_stays_within_its_bounds(void **state)
 	free(record);
 }
 
-static void
-fields_of_one_connection_are_left_out(void **state)
+TEST(fields_of_one_connection_are_left_out)
 {
 	static const char *const out[] = {"connection",
 	                                  "Keep-Alive",
@@ -206,15 +195,13 @@ fields_of_one_connection_are_left_out(void **state)
 	static const char *const in[] = {"Set-Cookie", "Location",     "ETag", "X-Date",
 	                                 "Dat",        "Content-Type", ""};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof out / sizeof out[0]; i++)
 		assert_true(idem_response_field_left_out(bytes_of(out[i])));
 	for (size_t i = 0; i < sizeof in / sizeof in[0]; i++)
 		assert_false(idem_response_field_left_out(bytes_of(in[i])));
 }
 
-static void
-a_label_is_kept_with_the_response(void **state)
+TEST(a_label_is_kept_with_the_response)
 {
 	char long_label[IDEM_LABEL_MAX + 1] = {0};
 	struct idem_response in = sample(), out;
@@ -222,7 +209,6 @@ a_label_is_kept_with_the_response(void **state)
 	size_t len;
 	uint8_t *record;
 
-	(void)state;
 	in.label = bytes_of("POST /v1/charges");
 	record = encode(&in, &len);
 	assert_ok(idem_response_decode((struct idem_bytes){record, len}, &out));
@@ -242,8 +228,7 @@ a_label_is_kept_with_the_response(void **state)
 	assert_int_equal(idem_response_head_len(&in), 0);
 }
 
-static void
-a_label_alone_is_no_response(void **state)
+TEST(a_label_alone_is_no_response)
 {
 	char long_label[IDEM_LABEL_MAX + 1] = {0};
 	uint8_t payload[IDEM_LABEL_PAYLOAD_MAX];
@@ -251,7 +236,6 @@ a_label_alone_is_no_response(void **state)
 	struct idem_bytes label;
 	size_t len = idem_label_encode(bytes_of("POST /v1/charges"), payload);
 
-	(void)state;
 	assert_int_equal(len, 15 + 16);
 	assert_ok(idem_label_decode((struct idem_bytes){payload, len}, &label));
 	assert_bytes(label, bytes_of("POST /v1/charges"));
@@ -265,15 +249,13 @@ a_label_alone_is_no_response(void **state)
 	assert_int_equal(idem_label_encode(bytes_of(""), payload), 0);
 }
 
-static void
-what_has_no_label_has_an_empty_one(void **state)
+TEST(what_has_no_label_has_an_empty_one)
 {
 	struct idem_response in = sample();
 	struct idem_bytes label = bytes_of("something else");
 	size_t len;
 	uint8_t *record = encode(&in, &len);
 
-	(void)state;
 	assert_ok(idem_label_decode((struct idem_bytes){record, len}, &label));
 	assert_int_equal(label.len, 0);
 	label = bytes_of("something else");
@@ -285,22 +267,4 @@ what_has_no_label_has_an_empty_one(void **state)
 	record[0] = 2;
 	assert_int_equal(idem_label_decode((struct idem_bytes){record, len}, &label), IDEM_E_VERSION);
 	free(record);
-}
-
-int
-main(void)
-{
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_goes_in_comes_out_in_order),
-		cmocka_unit_test(the_format_is_the_same_in_every_version),
-		cmocka_unit_test(a_response_that_breaks_a_limit_has_no_record),
-		cmocka_unit_test(a_label_is_kept_with_the_response),
-		cmocka_unit_test(a_label_alone_is_no_response),
-		cmocka_unit_test(what_has_no_label_has_an_empty_one),
-		cmocka_unit_test(a_record_cut_anywhere_is_refused),
-		cmocka_unit_test(a_record_with_a_flipped_byte_is_refused_or_stays_within_its_bounds),
-		cmocka_unit_test(fields_of_one_connection_are_left_out),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

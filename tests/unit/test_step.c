@@ -67,13 +67,11 @@ settle(struct world *world, enum idem_verb verb, struct idem_op *won, const char
 	return op.verdict;
 }
 
-static void
-the_first_executes_and_the_others_are_told_to_wait(void **state)
+TEST(the_first_executes_and_the_others_are_told_to_wait)
 {
 	WORLD(world);
 	struct idem_op first = claim(&world, 'a'), second;
 
-	(void)state;
 	assert_int_equal(first.verdict, IDEM_EXECUTE);
 	assert_int_equal(first.attempt, 1);
 	assert_memory_equal(&first.won, &first.fresh, sizeof first.won);
@@ -83,13 +81,11 @@ the_first_executes_and_the_others_are_told_to_wait(void **state)
 	assert_int_equal(second.wait_ms, 600);
 }
 
-static void
-a_completed_request_is_replayed_until_its_ttl_is_over(void **state)
+TEST(a_completed_request_is_replayed_until_its_ttl_is_over)
 {
 	WORLD(world);
 	struct idem_op first = claim(&world, 'a'), later;
 
-	(void)state;
 	sim_pass(&world.loop, 900);
 	assert_int_equal(settle(&world, IDEM_COMPLETE, &first, "done"), IDEM_RECORDED);
 	sim_pass(&world.loop, 59999);
@@ -100,14 +96,12 @@ a_completed_request_is_replayed_until_its_ttl_is_over(void **state)
 	assert_int_equal(claim(&world, 'a').verdict, IDEM_EXECUTE);
 }
 
-static void
-a_mismatch_is_found_in_every_state_and_shows_nothing(void **state)
+TEST(a_mismatch_is_found_in_every_state_and_shows_nothing)
 {
 	WORLD(world);
 	struct idem_op first = claim(&world, 'a'), other;
 	static const struct idem_cell nothing;
 
-	(void)state;
 	for (int i = 0; i < 3; i++) {
 		other = claim(&world, 'b');
 		assert_int_equal(other.verdict, IDEM_MISMATCH);
@@ -124,25 +118,21 @@ a_mismatch_is_found_in_every_state_and_shows_nothing(void **state)
 	assert_int_equal(claim(&world, 'a').verdict, IDEM_REPLAY);
 }
 
-static void
-a_broken_lease_is_in_doubt_and_its_owner_may_still_complete(void **state)
+TEST(a_broken_lease_is_in_doubt_and_its_owner_may_still_complete)
 {
 	WORLD(world);
 	struct idem_op first = claim(&world, 'a');
 
-	(void)state;
 	sim_pass(&world.loop, 1000);
 	assert_int_equal(claim(&world, 'a').verdict, IDEM_IN_DOUBT);
 	assert_int_equal(settle(&world, IDEM_COMPLETE, &first, "late"), IDEM_RECORDED);
 	assert_int_equal(claim(&world, 'a').verdict, IDEM_REPLAY);
 }
 
-static void
-a_dead_owners_key_stays_in_doubt_for_the_ttl(void **state)
+TEST(a_dead_owners_key_stays_in_doubt_for_the_ttl)
 {
 	WORLD(world);
 
-	(void)state;
 	(void)claim(&world, 'a');
 	sim_pass(&world.loop, 60999);
 	assert_int_equal(claim(&world, 'a').verdict, IDEM_IN_DOUBT);
@@ -150,13 +140,11 @@ a_dead_owners_key_stays_in_doubt_for_the_ttl(void **state)
 	assert_int_equal(claim(&world, 'a').verdict, IDEM_EXECUTE);
 }
 
-static void
-under_retry_a_broken_lease_is_taken_over_and_the_stale_owner_is_lost(void **state)
+TEST(under_retry_a_broken_lease_is_taken_over_and_the_stale_owner_is_lost)
 {
 	WORLD(world);
 	struct idem_op first, second;
 
-	(void)state;
 	world.policy.retry_in_doubt = true;
 	first = claim(&world, 'a');
 	sim_pass(&world.loop, 1000);
@@ -172,13 +160,11 @@ under_retry_a_broken_lease_is_taken_over_and_the_stale_owner_is_lost(void **stat
 	assert_memory_equal(claim(&world, 'a').found.payload.data, "fresh", 5);
 }
 
-static void
-a_renewed_lease_is_not_broken(void **state)
+TEST(a_renewed_lease_is_not_broken)
 {
 	WORLD(world);
 	struct idem_op first = claim(&world, 'a');
 
-	(void)state;
 	for (int i = 0; i < 10; i++) {
 		sim_pass(&world.loop, 900);
 		assert_int_equal(settle(&world, IDEM_RENEW, &first, ""), IDEM_RECORDED);
@@ -187,13 +173,11 @@ a_renewed_lease_is_not_broken(void **state)
 	assert_int_equal(settle(&world, IDEM_COMPLETE, &first, ""), IDEM_RECORDED);
 }
 
-static void
-a_released_key_is_new_but_not_if_an_earlier_attempt_is_unknown(void **state)
+TEST(a_released_key_is_new_but_not_if_an_earlier_attempt_is_unknown)
 {
 	WORLD(world);
 	struct idem_op op = claim(&world, 'a');
 
-	(void)state;
 	assert_int_equal(settle(&world, IDEM_RELEASE, &op, ""), IDEM_RECORDED);
 	op = claim(&world, 'b');
 	assert_int_equal(op.attempt, 1);
@@ -226,13 +210,11 @@ with_a_lost_reply(struct world *world, struct idem_op op, enum sim_fault fault)
 	return op;
 }
 
-static void
-every_step_may_be_repeated_when_its_reply_was_lost(void **state)
+TEST(every_step_may_be_repeated_when_its_reply_was_lost)
 {
 	static const enum idem_verb verbs[] = {IDEM_COMPLETE, IDEM_RELEASE, IDEM_RENEW, IDEM_GIVE_UP};
 	static const enum sim_fault faults[] = {SIM_LOSE_BEFORE, SIM_LOSE_AFTER};
 
-	(void)state;
 	for (size_t i = 0; i < 8; i++) {
 		WORLD(world);
 		struct idem_op won, op;
@@ -248,27 +230,23 @@ every_step_may_be_repeated_when_its_reply_was_lost(void **state)
 	}
 }
 
-static void
-an_error_is_no_verdict(void **state)
+TEST(an_error_is_no_verdict)
 {
 	WORLD(world);
 	struct idem_op op = op_make(&world, IDEM_CLAIM, 'a');
 
-	(void)state;
 	world.store.faults[0] = SIM_UNAVAILABLE;
 	perform(&world, &op);
 	assert_int_equal(op.status, IDEM_E_UNAVAILABLE);
 	assert_int_equal(op.verdict, IDEM_UNDECIDED);
 }
 
-static void
-payloads_are_asked_for_by_all_but_renewals(void **state)
+TEST(payloads_are_asked_for_by_all_but_renewals)
 {
 	WORLD(world);
 	struct idem_op op = op_make(&world, IDEM_CLAIM, 'a');
 	struct idem_io io = {0};
 
-	(void)state;
 	assert_true(idem_step(&op, NULL, &io));
 	assert_true(io.want_payload);
 	op = op_make(&world, IDEM_COMPLETE, 'a');
@@ -279,12 +257,10 @@ payloads_are_asked_for_by_all_but_renewals(void **state)
 	assert_false(io.want_payload);
 }
 
-static void
-what_was_recorded_in_the_owners_name_stays_whatever_the_owner_wants(void **state)
+TEST(what_was_recorded_in_the_owners_name_stays_whatever_the_owner_wants)
 {
 	static const enum idem_verb verbs[] = {IDEM_RENEW, IDEM_COMPLETE, IDEM_RELEASE, IDEM_GIVE_UP};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
 		WORLD(world);
 		struct idem_op won = claim(&world, 'a'), op;
@@ -307,13 +283,11 @@ what_was_recorded_in_the_owners_name_stays_whatever_the_owner_wants(void **state
 	}
 }
 
-static void
-a_lock_that_was_taken_over_cannot_be_recorded_in_the_old_owners_name(void **state)
+TEST(a_lock_that_was_taken_over_cannot_be_recorded_in_the_old_owners_name)
 {
 	WORLD(world);
 	struct idem_op stale = claim(&world, 'a'), next;
 
-	(void)state;
 	world.policy.retry_in_doubt = true;
 	sim_pass(&world.loop, 1000);
 	next = claim(&world, 'a');
@@ -339,8 +313,7 @@ first_write(struct world *world, enum idem_verb verb, uint32_t attempt)
 	return io.write;
 }
 
-static void
-a_label_stands_where_there_is_no_response(void **state)
+TEST(a_label_stands_where_there_is_no_response)
 {
 	static const struct {
 		enum idem_verb verb;
@@ -354,7 +327,6 @@ a_label_stands_where_there_is_no_response(void **state)
 	};
 	WORLD(world);
 
-	(void)state;
 	for (size_t i = 0; i < sizeof writes / sizeof *writes; i++) {
 		struct idem_cell cell = first_write(&world, writes[i].verb, writes[i].attempt);
 
@@ -365,10 +337,8 @@ a_label_stands_where_there_is_no_response(void **state)
 	}
 }
 
-static void
-verdicts_have_names(void **state)
+TEST(verdicts_have_names)
 {
-	(void)state;
 	assert_string_equal(idem_verdict_name(IDEM_IN_PROGRESS), "in_progress");
 	assert_string_equal(idem_verdict_name((enum idem_verdict)99), "invalid");
 }
@@ -401,10 +371,8 @@ doubt(struct world *world, bool given_up)
 	return op;
 }
 
-static void
-a_doubt_that_is_resolved_as_done_is_replayed_from_then_on(void **state)
+TEST(a_doubt_that_is_resolved_as_done_is_replayed_from_then_on)
 {
-	(void)state;
 	for (int given_up = 0; given_up < 2; given_up++) {
 		WORLD(world);
 		struct idem_op doubting = doubt(&world, given_up == 1), op, later;
@@ -423,10 +391,8 @@ a_doubt_that_is_resolved_as_done_is_replayed_from_then_on(void **state)
 	}
 }
 
-static void
-a_doubt_that_is_resolved_by_a_retry_is_executed_by_one(void **state)
+TEST(a_doubt_that_is_resolved_by_a_retry_is_executed_by_one)
 {
-	(void)state;
 	for (int given_up = 0; given_up < 2; given_up++) {
 		WORLD(world);
 		struct idem_op doubting = doubt(&world, given_up == 1), other = claim(&world, 'a'), op;
@@ -443,13 +409,11 @@ a_doubt_that_is_resolved_by_a_retry_is_executed_by_one(void **state)
 	}
 }
 
-static void
-a_doubt_that_is_gone_or_another_is_not_resolved(void **state)
+TEST(a_doubt_that_is_gone_or_another_is_not_resolved)
 {
 	WORLD(world);
 	struct idem_op doubting = doubt(&world, true), again, op;
 
-	(void)state;
 	again = resolve(&world, IDEM_RESOLVE_RETRY, &doubting, "");
 	assert_int_equal(settle(&world, IDEM_RELEASE, &again, ""), IDEM_RECORDED);
 	op = resolve(&world, IDEM_RESOLVE_RETRY, &doubting, "");
@@ -465,13 +429,11 @@ a_doubt_that_is_gone_or_another_is_not_resolved(void **state)
 	assert_int_equal(op.attempt, 1);
 }
 
-static void
-an_owner_that_comes_back_keeps_its_key(void **state)
+TEST(an_owner_that_comes_back_keeps_its_key)
 {
 	WORLD(world);
 	struct idem_op first = claim(&world, 'a'), doubting, op;
 
-	(void)state;
 	sim_pass(&world.loop, 1000);
 	doubting = claim(&world, 'a');
 	assert_int_equal(settle(&world, IDEM_RENEW, &first, ""), IDEM_RECORDED);
@@ -483,12 +445,10 @@ an_owner_that_comes_back_keeps_its_key(void **state)
 	assert_memory_equal(op.found.payload.data, "mine", 4);
 }
 
-static void
-a_resolution_whose_answer_was_lost_is_recognised(void **state)
+TEST(a_resolution_whose_answer_was_lost_is_recognised)
 {
 	static const enum idem_verb verbs[] = {IDEM_RESOLVE_DONE, IDEM_RESOLVE_RETRY};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
 		WORLD(world);
 		struct idem_op doubting = doubt(&world, true), op = op_make(&world, verbs[i], 'a');
@@ -512,8 +472,7 @@ a_resolution_whose_answer_was_lost_is_recognised(void **state)
 }
 
 /* The store came back empty, or somebody emptied it, while the request was executed. */
-static void
-an_owner_whose_lease_lasts_puts_back_what_the_store_has_lost(void **state)
+TEST(an_owner_whose_lease_lasts_puts_back_what_the_store_has_lost)
 {
 	static const struct {
 		enum idem_verb verb;
@@ -525,7 +484,6 @@ an_owner_whose_lease_lasts_puts_back_what_the_store_has_lost(void **state)
 		{IDEM_RELEASE, IDEM_EXECUTE},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof endings / sizeof *endings; i++) {
 		for (int held = 0; held < 2; held++) {
 			WORLD(world);
@@ -545,13 +503,11 @@ an_owner_whose_lease_lasts_puts_back_what_the_store_has_lost(void **state)
 	}
 }
 
-static void
-what_was_put_back_is_its_owners_as_before(void **state)
+TEST(what_was_put_back_is_its_owners_as_before)
 {
 	WORLD(world);
 	struct idem_op won = claim(&world, 'a'), op = op_make(&world, IDEM_RENEW, 'a');
 
-	(void)state;
 	memset(world.store.cells, 0, sizeof world.store.cells);
 	op.owner = won.won;
 	op.attempt = won.attempt;
@@ -564,13 +520,11 @@ what_was_put_back_is_its_owners_as_before(void **state)
 }
 
 /* Whoever claimed the key meanwhile has it. */
-static void
-nothing_is_put_back_in_the_place_of_another_claim(void **state)
+TEST(nothing_is_put_back_in_the_place_of_another_claim)
 {
 	WORLD(world);
 	struct idem_op won = claim(&world, 'a'), other, op = op_make(&world, IDEM_COMPLETE, 'a');
 
-	(void)state;
 	memset(world.store.cells, 0, sizeof world.store.cells);
 	other = claim(&world, 'a');
 	assert_int_equal(other.verdict, IDEM_EXECUTE);
@@ -583,49 +537,14 @@ nothing_is_put_back_in_the_place_of_another_claim(void **state)
 	assert_int_equal(settle(&world, IDEM_COMPLETE, &other, "second"), IDEM_RECORDED);
 }
 
-static void
-a_policy_without_doubts_has_none_to_resolve(void **state)
+TEST(a_policy_without_doubts_has_none_to_resolve)
 {
 	WORLD(world);
 	struct idem_op op;
 	struct idem_io io = {0};
 
-	(void)state;
 	world.policy.retry_in_doubt = true;
 	op = op_make(&world, IDEM_RESOLVE_RETRY, 'a');
 	assert_false(idem_step(&op, NULL, &io));
 	assert_int_equal(op.status, IDEM_E_INVALID);
-}
-
-int
-main(void)
-{
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_first_executes_and_the_others_are_told_to_wait),
-		cmocka_unit_test(a_completed_request_is_replayed_until_its_ttl_is_over),
-		cmocka_unit_test(a_mismatch_is_found_in_every_state_and_shows_nothing),
-		cmocka_unit_test(a_doubt_that_is_resolved_as_done_is_replayed_from_then_on),
-		cmocka_unit_test(a_doubt_that_is_resolved_by_a_retry_is_executed_by_one),
-		cmocka_unit_test(a_doubt_that_is_gone_or_another_is_not_resolved),
-		cmocka_unit_test(an_owner_that_comes_back_keeps_its_key),
-		cmocka_unit_test(a_resolution_whose_answer_was_lost_is_recognised),
-		cmocka_unit_test(a_policy_without_doubts_has_none_to_resolve),
-		cmocka_unit_test(an_owner_whose_lease_lasts_puts_back_what_the_store_has_lost),
-		cmocka_unit_test(what_was_put_back_is_its_owners_as_before),
-		cmocka_unit_test(nothing_is_put_back_in_the_place_of_another_claim),
-		cmocka_unit_test(a_broken_lease_is_in_doubt_and_its_owner_may_still_complete),
-		cmocka_unit_test(a_dead_owners_key_stays_in_doubt_for_the_ttl),
-		cmocka_unit_test(under_retry_a_broken_lease_is_taken_over_and_the_stale_owner_is_lost),
-		cmocka_unit_test(a_renewed_lease_is_not_broken),
-		cmocka_unit_test(a_released_key_is_new_but_not_if_an_earlier_attempt_is_unknown),
-		cmocka_unit_test(every_step_may_be_repeated_when_its_reply_was_lost),
-		cmocka_unit_test(an_error_is_no_verdict),
-		cmocka_unit_test(payloads_are_asked_for_by_all_but_renewals),
-		cmocka_unit_test(what_was_recorded_in_the_owners_name_stays_whatever_the_owner_wants),
-		cmocka_unit_test(a_lock_that_was_taken_over_cannot_be_recorded_in_the_old_owners_name),
-		cmocka_unit_test(a_label_stands_where_there_is_no_response),
-		cmocka_unit_test(verdicts_have_names),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -59,14 +59,12 @@ await_discard(struct job *job)
 	assert_int_equal(atomic_load(&job->discarded), 1);
 }
 
-static void
-the_result_comes_to_the_loop(void **state)
+TEST(the_result_comes_to_the_loop)
 {
 	struct idem_offload *offload;
 	struct idem_loop *loop;
 	struct job job;
 
-	(void)state;
 	set_up(&job, &loop);
 	for (int i = 0; i < 100; i++) {
 		job.result = 0;
@@ -80,14 +78,12 @@ the_result_comes_to_the_loop(void **state)
 	idem_poll_loop_free(loop);
 }
 
-static void
-what_is_cancelled_in_time_is_discarded_when_it_ends(void **state)
+TEST(what_is_cancelled_in_time_is_discarded_when_it_ends)
 {
 	struct idem_offload *offload;
 	struct idem_loop *loop;
 	struct job job;
 
-	(void)state;
 	set_up(&job, &loop);
 	(void)pthread_mutex_lock(&job.gate);
 	assert_ok(idem_offload_start(&offload, loop, &ops, &job));
@@ -100,14 +96,12 @@ what_is_cancelled_in_time_is_discarded_when_it_ends(void **state)
 	idem_poll_loop_free(loop);
 }
 
-static void
-what_is_cancelled_at_any_moment_is_discarded_once(void **state)
+TEST(what_is_cancelled_at_any_moment_is_discarded_once)
 {
 	struct idem_offload *offload;
 	struct idem_loop *loop;
 	struct job job;
 
-	(void)state;
 	set_up(&job, &loop);
 	for (useconds_t i = 0; i < 200; i++) {
 		atomic_store(&job.discarded, 0);
@@ -118,16 +112,4 @@ what_is_cancelled_at_any_moment_is_discarded_once(void **state)
 	}
 	assert_false(job.done);
 	idem_poll_loop_free(loop);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_result_comes_to_the_loop),
-		cmocka_unit_test(what_is_cancelled_in_time_is_discarded_when_it_ends),
-		cmocka_unit_test(what_is_cancelled_at_any_moment_is_discarded_once),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -128,14 +128,12 @@ take(pthread_mutex_t *lock)
 	assert_false(died);
 }
 
-static void
-an_owner_that_died_is_told_of_once(void **state)
+TEST(an_owner_that_died_is_told_of_once)
 {
 	pthread_mutex_t *lock = make_lock();
 	bool died = false;
 	pid_t pid = fork();
 
-	(void)state;
 	assert_true(pid >= 0);
 	if (pid == 0)
 		_exit(idem_shared_lock(lock, &died));
@@ -149,8 +147,7 @@ an_owner_that_died_is_told_of_once(void **state)
 	free_lock(lock);
 }
 
-static void
-an_owner_that_dies_lets_those_who_wait_go_on(void **state)
+TEST(an_owner_that_dies_lets_those_who_wait_go_on)
 {
 	pthread_mutex_t *lock = make_lock();
 	int ready[2];
@@ -158,7 +155,6 @@ an_owner_that_dies_lets_those_who_wait_go_on(void **state)
 	bool died;
 	char byte = 0;
 
-	(void)state;
 	assert_int_equal(pipe(ready), 0);
 	owner = fork();
 	assert_true(owner >= 0);
@@ -180,12 +176,10 @@ an_owner_that_dies_lets_those_who_wait_go_on(void **state)
 }
 
 /* The wake-up that was meant for all of them has gone to one who is killed before it runs. */
-static void
-one_that_is_killed_while_it_waits_takes_nobodys_wake_up_away(void **state)
+TEST(one_that_is_killed_while_it_waits_takes_nobodys_wake_up_away)
 {
 	cpu_set_t before, one;
 
-	(void)state;
 	assert_int_equal(sched_getaffinity(0, sizeof before, &before), 0);
 	CPU_ZERO(&one);
 	CPU_SET(0, &one);
@@ -210,14 +204,12 @@ one_that_is_killed_while_it_waits_takes_nobodys_wake_up_away(void **state)
 	}
 }
 
-static void
-bytes_that_are_no_lock_any_more_are_refused(void **state)
+TEST(bytes_that_are_no_lock_any_more_are_refused)
 {
 	pthread_mutex_t *lock = make_lock();
 	pid_t pid = fork();
 	bool died;
 
-	(void)state;
 	assert_true(pid >= 0);
 	if (pid == 0)
 		_exit(idem_shared_lock(lock, &died));
@@ -229,17 +221,4 @@ bytes_that_are_no_lock_any_more_are_refused(void **state)
 		assert_false(died);
 	}
 	free_lock(lock);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_owner_that_died_is_told_of_once),
-		cmocka_unit_test(an_owner_that_dies_lets_those_who_wait_go_on),
-		cmocka_unit_test(one_that_is_killed_while_it_waits_takes_nobodys_wake_up_away),
-		cmocka_unit_test(bytes_that_are_no_lock_any_more_are_refused),
-	};
-
-	return cmocka_run_group_tests_name("shared lock", tests, NULL, NULL);
 }

@@ -430,11 +430,10 @@ tell_with_every_fault(const struct story *story)
 }
 
 #define STORY(name, verdict, effects)                                                                        \
-	static void a_request_##name(void **state)                                                           \
+	TEST(a_request_##name)                                                                               \
 	{                                                                                                    \
 		static const struct story story = {name, verdict, effects};                                  \
                                                                                                              \
-		(void)state;                                                                                 \
 		tell_with_every_fault(&story);                                                               \
 	}
 
@@ -448,22 +447,3 @@ STORY(left_while_executing, IDEM_IN_DOUBT, 1)
 STORY(left_while_claiming, IDEM_REPLAY, 1)
 STORY(left_while_settling, IDEM_REPLAY, 1)
 STORY(asked_with_another_body, IDEM_MISMATCH, 1)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_request_completed),
-		cmocka_unit_test(a_request_released_and_executed_by_the_next),
-		cmocka_unit_test(a_request_given_up),
-		cmocka_unit_test(a_request_given_up_and_dared_again),
-		cmocka_unit_test(a_request_executed_for_longer_than_its_lease),
-		cmocka_unit_test(a_request_waited_for),
-		cmocka_unit_test(a_request_left_while_executing),
-		cmocka_unit_test(a_request_left_while_claiming),
-		cmocka_unit_test(a_request_left_while_settling),
-		cmocka_unit_test(a_request_asked_with_another_body),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -18,7 +18,7 @@ struct stage {
 };
 
 static int
-open_stage(void **state)
+set_up(void **state)
 {
 	static struct stage stage;
 
@@ -32,7 +32,7 @@ open_stage(void **state)
 }
 
 static int
-close_stage(void **state)
+tear_down(void **state)
 {
 	struct stage *stage = *state;
 
@@ -114,8 +114,7 @@ assert_child_is_fine(pid_t child)
 
 /* ---- one handle ---- */
 
-static void
-every_watch_of_the_id_hears_and_no_other(void **state)
+TEST_F(every_watch_of_the_id_hears_and_no_other)
 {
 	struct stage *stage = *state;
 	struct ear first = ear_for(id_in(1, 1)), second = first, neighbour = ear_for(id_in(1, 2));
@@ -129,8 +128,7 @@ every_watch_of_the_id_hears_and_no_other(void **state)
 	assert_silence(stage, &neighbour);
 }
 
-static void
-an_unwatch_deafens_no_other_watch_of_its_bucket(void **state)
+TEST_F(an_unwatch_deafens_no_other_watch_of_its_bucket)
 {
 	struct stage *stage = *state;
 	struct ear first = ear_for(id_in(1, 1)), same = first, neighbour = ear_for(id_in(1, 2));
@@ -148,8 +146,7 @@ an_unwatch_deafens_no_other_watch_of_its_bucket(void **state)
 	assert_int_equal(buckets_in_use(stage), 0);
 }
 
-static void
-a_handle_that_closes_takes_its_bits_away(void **state)
+TEST_F(a_handle_that_closes_takes_its_bits_away)
 {
 	struct stage *stage = *state;
 	struct ear one = ear_for(id_in(1, 1)), other = ear_for(id_in(2, 1)), stays = ear_for(id_in(2, 2));
@@ -165,8 +162,7 @@ a_handle_that_closes_takes_its_bits_away(void **state)
 	assert_true(hears(stage->loop, &stays));
 }
 
-static void
-without_a_loop_one_rings_and_does_not_hear(void **state)
+TEST_F(without_a_loop_one_rings_and_does_not_hear)
 {
 	struct stage *stage = *state;
 	struct ear ear = ear_for(id_in(1, 1)), deaf = ear;
@@ -181,8 +177,7 @@ without_a_loop_one_rings_and_does_not_hear(void **state)
 	idem_wake_close(&mute);
 }
 
-static void
-a_loop_that_refuses_leaves_nothing_behind(void **state)
+TEST_F(a_loop_that_refuses_leaves_nothing_behind)
 {
 	struct stage *stage = *state;
 	struct sim_loop refusing = sim_loop_make();
@@ -197,8 +192,7 @@ a_loop_that_refuses_leaves_nothing_behind(void **state)
 	assert_int_equal(stage->wake.slot, 0);
 }
 
-static void
-junk_in_the_socket_is_passed_over(void **state)
+TEST_F(junk_in_the_socket_is_passed_over)
 {
 	struct stage *stage = *state;
 	struct ear ear = ear_for(id_in(1, 1));
@@ -240,8 +234,7 @@ hear_and_answer(struct stage *stage, struct idem_id question, struct idem_id ans
 	return fine;
 }
 
-static void
-two_processes_hear_each_other(void **state)
+TEST_F(two_processes_hear_each_other)
 {
 	struct stage *stage = *state;
 	struct idem_id question = id_in(1, 1);
@@ -270,8 +263,7 @@ watch_until_killed(struct stage *stage, struct idem_id id, int ready)
 	_exit(1);
 }
 
-static void
-the_slot_of_a_killed_process_is_taken_and_its_bits_are_cleared(void **state)
+TEST_F(the_slot_of_a_killed_process_is_taken_and_its_bits_are_cleared)
 {
 	struct stage *stage = *state;
 	struct idem_id left = id_in(1, 1);
@@ -300,8 +292,7 @@ the_slot_of_a_killed_process_is_taken_and_its_bits_are_cleared(void **state)
 	assert_true(hears(stage->loop, &ear));
 }
 
-static void
-a_child_that_leaves_what_it_inherited_deafens_nobody(void **state)
+TEST_F(a_child_that_leaves_what_it_inherited_deafens_nobody)
 {
 	struct stage *stage = *state;
 	struct ear first = ear_for(id_in(1, 1)), second = ear_for(id_in(2, 1));
@@ -342,8 +333,7 @@ watch_in_the_child(struct stage *stage, struct ear *shared, struct idem_id go)
 	return true;
 }
 
-static void
-a_child_that_watches_has_a_slot_of_its_own(void **state)
+TEST_F(a_child_that_watches_has_a_slot_of_its_own)
 {
 	struct stage *stage = *state;
 	struct ear shared = ear_for(id_in(1, 1)), go = ear_for(id_in(2, 1));
@@ -360,25 +350,4 @@ a_child_that_watches_has_a_slot_of_its_own(void **state)
 	assert_true(hears(stage->loop, &shared));
 	assert_child_is_fine(child);
 	assert_true(slots_in(stage, 1) == 1 && slots_in(stage, 4) == 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_stage, close_stage)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(every_watch_of_the_id_hears_and_no_other),
-		TEST(an_unwatch_deafens_no_other_watch_of_its_bucket),
-		TEST(a_handle_that_closes_takes_its_bits_away),
-		TEST(without_a_loop_one_rings_and_does_not_hear),
-		TEST(a_loop_that_refuses_leaves_nothing_behind),
-		TEST(junk_in_the_socket_is_passed_over),
-		TEST(two_processes_hear_each_other),
-		TEST(the_slot_of_a_killed_process_is_taken_and_its_bits_are_cleared),
-		TEST(a_child_that_leaves_what_it_inherited_deafens_nobody),
-		TEST(a_child_that_watches_has_a_slot_of_its_own),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -94,13 +94,11 @@ execute(struct bench *bench, uint64_t key)
 	return request;
 }
 
-static void
-time_goes_on_while_the_store_is_closed(void **state)
+TEST(time_goes_on_while_the_store_is_closed)
 {
 	struct bench bench;
 	struct request request;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_FULL);
 	request = execute(&bench, 1);
 	idem_store_close(bench.actor.store);
@@ -115,14 +113,12 @@ time_goes_on_while_the_store_is_closed(void **state)
 }
 
 /* However long it was off, and whatever its clock says then. */
-static void
-a_key_outlives_a_reboot_for_the_rest_of_its_time(void **state)
+TEST(a_key_outlives_a_reboot_for_the_rest_of_its_time)
 {
 	static const uint64_t uptimes[] = {0, 1, HOUR_MS, (uint64_t)1 << 45};
 	struct bench bench;
 	struct request request, running;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof uptimes / sizeof *uptimes; i++) {
 		set_up(&bench, IDEM_LMDB_SYNC_FULL);
 		running = actor_request(2, 10000, HOUR_MS);
@@ -144,14 +140,12 @@ a_key_outlives_a_reboot_for_the_rest_of_its_time(void **state)
 }
 
 /* A key that is over stays over: the time is kept in the file even if nobody writes. */
-static void
-the_clock_does_not_go_back_over_a_reboot(void **state)
+TEST(the_clock_does_not_go_back_over_a_reboot)
 {
 	struct bench bench;
 	struct request request;
 	struct idem_lmdb_usage usage = {.cells = 1};
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_FULL);
 	request = execute(&bench, 1);
 	pass(2 * HOUR_MS);
@@ -179,8 +173,7 @@ file_len(struct bench *bench, const char *file, char *ret_name, size_t cap)
 
 /* No key is looked for in an index of which the disk has but the header, and no file is too short that had
  * begun to grow. */
-static void
-what_was_not_synced_is_not_missed_after_a_power_cut(void **state)
+TEST(what_was_not_synced_is_not_missed_after_a_power_cut)
 {
 	char data[128], run[128];
 	struct bench bench;
@@ -188,7 +181,6 @@ what_was_not_synced_is_not_missed_after_a_power_cut(void **state)
 	struct idem_lmdb_usage usage;
 	off_t data_len, run_len;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_FULL);
 	request = execute(&bench, 1);
 	data_len = file_len(&bench, "data.mdb", data, sizeof data);
@@ -238,14 +230,12 @@ put_mark_back(struct bench *bench, const char *mark)
 	assert_int_equal(fclose(file), 0);
 }
 
-static void
-with_process_a_power_cut_leaves_an_empty_store_that_says_so(void **state)
+TEST(with_process_a_power_cut_leaves_an_empty_store_that_says_so)
 {
 	static char mark[sizeof(struct run)];
 	struct bench bench;
 	struct request request;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_PROCESS);
 	request = execute(&bench, 1);
 	begin_without_goodbye(&bench, mark);
@@ -263,13 +253,11 @@ with_process_a_power_cut_leaves_an_empty_store_that_says_so(void **state)
 	tear_down(&bench);
 }
 
-static void
-with_process_a_store_that_was_closed_outlives_a_reboot(void **state)
+TEST(with_process_a_store_that_was_closed_outlives_a_reboot)
 {
 	struct bench bench;
 	struct request request;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_PROCESS);
 	request = execute(&bench, 1);
 	idem_store_close(bench.actor.store);
@@ -278,19 +266,4 @@ with_process_a_store_that_was_closed_outlives_a_reboot(void **state)
 	assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_REPLAY);
 	assert_false(was_set_aside(&bench));
 	tear_down(&bench);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(time_goes_on_while_the_store_is_closed),
-		cmocka_unit_test(a_key_outlives_a_reboot_for_the_rest_of_its_time),
-		cmocka_unit_test(the_clock_does_not_go_back_over_a_reboot),
-		cmocka_unit_test(what_was_not_synced_is_not_missed_after_a_power_cut),
-		cmocka_unit_test(with_process_a_power_cut_leaves_an_empty_store_that_says_so),
-		cmocka_unit_test(with_process_a_store_that_was_closed_outlives_a_reboot),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -101,14 +101,12 @@ assert_works_again(struct bench *bench)
 	fail_msg("it does not recover: %s", bench->world.report);
 }
 
-static void
-a_failed_fsync_acknowledges_nothing_and_the_next_one_heals(void **state)
+TEST(a_failed_fsync_acknowledges_nothing_and_the_next_one_heals)
 {
 	static const enum idem_lmdb_sync syncs[] = {IDEM_LMDB_SYNC_FULL, IDEM_LMDB_SYNC_COMPLETION};
 	static const enum disk_fault faults[] = {DISK_SYNC_FAILS, DISK_WRITE_FAILS};
 	struct bench bench;
 
-	(void)state;
 	for (size_t i = 0; i < 4; i++) {
 		/* with completion, meta pages are not written through O_DSYNC */
 		if (syncs[i / 2] == IDEM_LMDB_SYNC_COMPLETION && faults[i % 2] == DISK_WRITE_FAILS)
@@ -130,13 +128,11 @@ lose_index(struct lmdb_env *env)
 }
 
 /* What the index was before comes back from the disk: without a word the keys would be executed again. */
-static void
-an_index_that_could_not_be_written_is_made_anew(void **state)
+TEST(an_index_that_could_not_be_written_is_made_anew)
 {
 	struct bench bench;
 	enum note found = NOTE_UNKNOWN;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_FULL, (size_t)8 << 20);
 	assert_true(crowd_run(&bench.crowd, 200));
 	lose_index(idem_lmdb_downcast(bench.crowd.actor.store)->env);
@@ -167,15 +163,13 @@ lose_index_and_tell_time(void *data)
 }
 
 /* "There is no such claim" would be wrong, and "there is no such key" worse. */
-static void
-what_was_looked_for_while_the_index_was_lost_is_not_answered(void **state)
+TEST(what_was_looked_for_while_the_index_was_lost_is_not_answered)
 {
 	struct request request = actor_request(1, 60000, 3600000);
 	struct bench bench;
 	struct claim claim;
 	int answer;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_FULL, (size_t)8 << 20);
 	assert_int_equal(actor_claim(&bench.crowd.actor, &request, &claim), IDEM_EXECUTE);
 	loss.env = idem_lmdb_downcast(bench.crowd.actor.store)->env;
@@ -226,15 +220,13 @@ empty_index(int fd)
 }
 
 /* The system tells it to the first who asks: also if that is a sync of the header, and opening fails. */
-static void
-an_index_that_was_lost_while_nobody_used_it_is_made_anew(void **state)
+TEST(an_index_that_was_lost_while_nobody_used_it_is_made_anew)
 {
 	static const enum idem_lmdb_sync syncs[] = {IDEM_LMDB_SYNC_FULL, IDEM_LMDB_SYNC_PROCESS};
 	struct bench bench;
 	char name[128];
 	int fd;
 
-	(void)state;
 	for (size_t i = 0; i < 2; i++) {
 		set_up(&bench, syncs[i], (size_t)8 << 20);
 		assert_true(crowd_run(&bench.crowd, 200));
@@ -264,14 +256,12 @@ copy_file(const char *from, const char *to)
 }
 
 /* Somebody tries an old copy, which cannot be opened, and puts back what was there. */
-static void
-an_index_of_a_file_that_was_not_opened_is_not_anothers(void **state)
+TEST(an_index_of_a_file_that_was_not_opened_is_not_anothers)
 {
 	char data[128], early[128], late[128];
 	struct bench bench;
 	struct stat st;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_FULL, (size_t)8 << 20);
 	(void)snprintf(data, sizeof data, "%s/data.mdb", bench.world.path);
 	(void)snprintf(early, sizeof early, "%s/early", bench.world.parent);
@@ -296,12 +286,10 @@ an_index_of_a_file_that_was_not_opened_is_not_anothers(void **state)
 }
 
 /* What is stored is still replayed, and completions find the pages that were kept for them. */
-static void
-a_full_disk_refuses_new_keys_and_damages_nothing(void **state)
+TEST(a_full_disk_refuses_new_keys_and_damages_nothing)
 {
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_FULL, (size_t)64 << 20);
 	break_and_mend(&bench, DISK_IS_FULL);
 	if (strstr(bench.world.report, "its file system") == NULL)
@@ -332,15 +320,13 @@ fill_in_child(struct bench *bench)
 	return 0;
 }
 
-static void
-a_map_that_cannot_grow_closes_the_store_until_it_can(void **state)
+TEST(a_map_that_cannot_grow_closes_the_store_until_it_can)
 {
 	struct bench bench;
 	struct idem_store *larger;
 	pid_t child;
 	int status;
 
-	(void)state;
 	set_up(&bench, IDEM_LMDB_SYNC_FULL, (size_t)1 << 20);
 	assert_true(crowd_run(&bench.crowd, 50));
 	disk_break(DISK_MAP_FAILS); /* the sweep may be the first to need the larger map */
@@ -363,20 +349,4 @@ a_map_that_cannot_grow_closes_the_store_until_it_can(void **state)
 	check_keys(&bench.crowd.actor, &bench.crowd);
 	idem_store_close(larger);
 	tear_down(&bench);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_failed_fsync_acknowledges_nothing_and_the_next_one_heals),
-		cmocka_unit_test(an_index_that_could_not_be_written_is_made_anew),
-		cmocka_unit_test(what_was_looked_for_while_the_index_was_lost_is_not_answered),
-		cmocka_unit_test(an_index_that_was_lost_while_nobody_used_it_is_made_anew),
-		cmocka_unit_test(an_index_of_a_file_that_was_not_opened_is_not_anothers),
-		cmocka_unit_test(a_map_that_cannot_grow_closes_the_store_until_it_can),
-		cmocka_unit_test(a_full_disk_refuses_new_keys_and_damages_nothing),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

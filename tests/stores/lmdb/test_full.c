@@ -97,13 +97,11 @@ assert_all_replay(struct bench *bench, uint64_t from, size_t len)
 	}
 }
 
-static void
-a_full_store_refuses_new_keys_and_keeps_what_it_has(void **state)
+TEST(a_full_store_refuses_new_keys_and_keeps_what_it_has)
 {
 	static const size_t lens[] = {0, 200, 3000, 100000};
 	struct bench bench;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof lens / sizeof *lens; i++) {
 		set_up(&bench, (size_t)4 << 20);
 		assert_true(fill(&bench, lens[i]) > 10);
@@ -114,14 +112,12 @@ a_full_store_refuses_new_keys_and_keeps_what_it_has(void **state)
 	}
 }
 
-static void
-what_runs_when_the_store_becomes_full_can_still_complete(void **state)
+TEST(what_runs_when_the_store_becomes_full_can_still_complete)
 {
 	struct request requests[50];
 	struct claim claims[50];
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench, (size_t)4 << 20);
 	for (int i = 0; i < 50; i++) {
 		requests[i] = actor_request(1000000 + (uint64_t)i, LEASE_MS, TTL_MS);
@@ -134,14 +130,12 @@ what_runs_when_the_store_becomes_full_can_still_complete(void **state)
 	tear_down(&bench);
 }
 
-static void
-what_is_over_makes_room_again_and_again(void **state)
+TEST(what_is_over_makes_room_again_and_again)
 {
 	struct bench bench;
 	struct idem_lmdb_usage usage;
 	uint64_t first, again;
 
-	(void)state;
 	set_up(&bench, (size_t)4 << 20);
 	first = fill(&bench, 200);
 	for (int i = 0; i < 5; i++) {
@@ -168,14 +162,12 @@ commits(struct bench *bench)
 	return info.me_last_txnid;
 }
 
-static void
-a_store_that_nobody_writes_to_becomes_empty_by_itself_in_small_steps(void **state)
+TEST(a_store_that_nobody_writes_to_becomes_empty_by_itself_in_small_steps)
 {
 	struct bench bench;
 	struct idem_lmdb_usage usage;
 	size_t before, keys;
 
-	(void)state;
 	set_up(&bench, (size_t)4 << 20);
 	keys = fill(&bench, 200);
 	before = commits(&bench);
@@ -214,12 +206,10 @@ run_steadily(struct bench *bench, unsigned keys)
 	assert_true(usage.bytes_file <= NEEDED);
 }
 
-static void
-under_a_steady_load_the_file_stays_as_large_as_the_formula_says(void **state)
+TEST(under_a_steady_load_the_file_stays_as_large_as_the_formula_says)
 {
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench, (size_t)64 << 20);
 	for (int lives = 0; lives < 3; lives++)
 		run_steadily(&bench, LIVE);
@@ -229,14 +219,12 @@ under_a_steady_load_the_file_stays_as_large_as_the_formula_says(void **state)
 	tear_down(&bench);
 }
 
-static void
-a_larger_size_helps_at_once(void **state)
+TEST(a_larger_size_helps_at_once)
 {
 	struct bench bench;
 	struct idem_store *second;
 	uint64_t first;
 
-	(void)state;
 	set_up(&bench, (size_t)2 << 20);
 	first = fill(&bench, 200);
 	bench.world.size = (size_t)16 << 20;
@@ -279,12 +267,10 @@ outgrow(struct bench *bench, int keys, size_t len)
 	bench->next_key += (uint64_t)keys;
 }
 
-static void
-others_follow_who_made_the_map_larger(void **state)
+TEST(others_follow_who_made_the_map_larger)
 {
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench, (size_t)2 << 20);
 	(void)execute(&bench, 200);
 	outgrow(&bench, 10000, 200);
@@ -349,13 +335,11 @@ ask_while_it_is_held(struct bench *bench, struct holder *holder)
 	(void)pthread_barrier_destroy(&holder->meeting);
 }
 
-static void
-who_asks_while_the_files_are_mapped_anew_does_not_wait_for_the_disk(void **state)
+TEST(who_asks_while_the_files_are_mapped_anew_does_not_wait_for_the_disk)
 {
 	struct holder commits = {.lock = pthread_rwlock_rdlock}, opens = {.lock = pthread_rwlock_wrlock};
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench, (size_t)2 << 20);
 	assert_int_equal(execute(&bench, 200), IDEM_RECORDED);
 	ask_while_it_is_held(&bench, &commits);
@@ -363,15 +347,13 @@ who_asks_while_the_files_are_mapped_anew_does_not_wait_for_the_disk(void **state
 	tear_down(&bench);
 }
 
-static void
-a_response_longer_than_the_store_is_refused(void **state)
+TEST(a_response_longer_than_the_store_is_refused)
 {
 	struct request request = actor_request(1, LEASE_MS, TTL_MS);
 	struct claim claim;
 	struct bench bench;
 	void *bytes = payload_make(1, (size_t)5 << 20);
 
-	(void)state;
 	set_up(&bench, (size_t)4 << 20);
 	assert_int_equal(actor_claim(&bench.actor, &request, &claim), IDEM_EXECUTE);
 	assert_int_equal(
@@ -380,22 +362,4 @@ a_response_longer_than_the_store_is_refused(void **state)
 	assert_int_equal(actor_complete(&bench.actor, &request, &claim, bytes_of("short")), IDEM_RECORDED);
 	free(bytes);
 	tear_down(&bench);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_full_store_refuses_new_keys_and_keeps_what_it_has),
-		cmocka_unit_test(what_runs_when_the_store_becomes_full_can_still_complete),
-		cmocka_unit_test(what_is_over_makes_room_again_and_again),
-		cmocka_unit_test(a_store_that_nobody_writes_to_becomes_empty_by_itself_in_small_steps),
-		cmocka_unit_test(under_a_steady_load_the_file_stays_as_large_as_the_formula_says),
-		cmocka_unit_test(a_larger_size_helps_at_once),
-		cmocka_unit_test(others_follow_who_made_the_map_larger),
-		cmocka_unit_test(who_asks_while_the_files_are_mapped_anew_does_not_wait_for_the_disk),
-		cmocka_unit_test(a_response_longer_than_the_store_is_refused),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

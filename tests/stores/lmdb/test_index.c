@@ -73,12 +73,10 @@ assert_all_found(struct bench *bench, uint64_t keys)
 		fail_msg("%s", fault);
 }
 
-static void
-it_grows_with_its_cells(void **state)
+TEST(it_grows_with_its_cells)
 {
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench, (size_t)16 << 20);
 	assert_in_range(buckets(&bench), 1, 20);
 	assert_true(crowd_run(&bench.crowd, CROWD_KEYS));
@@ -88,12 +86,10 @@ it_grows_with_its_cells(void **state)
 }
 
 /* Whatever the secret is: chance may have chosen any. */
-static void
-ids_that_are_alike_do_not_meet(void **state)
+TEST(ids_that_are_alike_do_not_meet)
 {
 	struct lmdb_env *env = calloc(1, sizeof *env);
 
-	(void)state;
 	assert_non_null(env);
 	for (unsigned n = 0; n < 128; n++) {
 		unsigned counts[16] = {0};
@@ -129,14 +125,12 @@ answered(struct idem_io *io)
 
 /* In an empty store, and with ids that hardly differ: before any of them is committed, all have their places.
  */
-static void
-as_many_new_keys_as_one_transaction_takes(void **state)
+TEST(as_many_new_keys_as_one_transaction_takes)
 {
 	struct bench bench;
 	struct idem_store *store;
 	bool died;
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	store = bench.crowd.actor.store;
 	memset(&wave, 0, sizeof wave);
@@ -197,14 +191,12 @@ put_cells_that_meet(const char *path, struct place *places, size_t count)
 }
 
 /* By chance that happens once in a hundred thousand large stores. */
-static void
-a_bucket_that_is_full_when_it_is_made_anew(void **state)
+TEST(a_bucket_that_is_full_when_it_is_made_anew)
 {
 	struct place places[200] = {0};
 	struct bench bench;
 	char run[128];
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	name_of(&bench, "idem.run", run);
 	idem_store_close(bench.crowd.actor.store);
@@ -256,14 +248,12 @@ assert_replayed(struct bench *bench, uint64_t first, uint64_t count)
  * As many transactions made it, but others: a backup was restored and used, and then what had been there
  * before came back.
  */
-static void
-a_file_of_another_past_gets_an_index_of_its_own(void **state)
+TEST(a_file_of_another_past_gets_an_index_of_its_own)
 {
 	char data[128], early[128], late[128];
 	struct bench bench;
 	struct stat st;
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	name_of(&bench, "data.mdb", data);
 	(void)snprintf(early, sizeof early, "%s/early", bench.world.parent);
@@ -292,8 +282,7 @@ a_file_of_another_past_gets_an_index_of_its_own(void **state)
 
 /* A backup that was made while the store was used: of what it has, some had gone when the store was closed.
  */
-static void
-a_restored_backup_gets_an_index_of_its_own(void **state)
+TEST(a_restored_backup_gets_an_index_of_its_own)
 {
 	struct request request = actor_request(1, 60000, 3600000);
 	char data[128], backup[128], copy[160];
@@ -301,7 +290,6 @@ a_restored_backup_gets_an_index_of_its_own(void **state)
 	struct claim claim;
 	struct stat st;
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	name_of(&bench, "data.mdb", data);
 	(void)snprintf(backup, sizeof backup, "%s/backup", bench.world.parent);
@@ -328,8 +316,7 @@ a_restored_backup_gets_an_index_of_its_own(void **state)
  * What tar(1) or a snapshot makes of a store in use, if only one commit falls between the two files: the
  * index lacks what that commit entered, or what it let go.
  */
-static void
-files_of_two_moments_do_not_belong_together(void **state)
+TEST(files_of_two_moments_do_not_belong_together)
 {
 	static const char *const orders[][2] = {{"idem.run", "data.mdb"}, {"data.mdb", "idem.run"}};
 	struct request early = actor_request(1, 60000, 3600000), late = actor_request(2, 60000, 3600000);
@@ -337,7 +324,6 @@ files_of_two_moments_do_not_belong_together(void **state)
 	struct bench bench;
 	struct claim claim;
 
-	(void)state;
 	for (int i = 0; i < 2; i++) {
 		bool index_first = i == 0;
 
@@ -408,8 +394,7 @@ release_and_be_killed(struct bench *bench, const struct claim *claims, const cha
 }
 
 /* What it has was committed; what had left the index by the time of the kill was removed later. */
-static void
-a_backup_from_right_before_a_kill_gets_an_index_of_its_own(void **state)
+TEST(a_backup_from_right_before_a_kill_gets_an_index_of_its_own)
 {
 	static struct claim claims[RELEASED];
 	char data[128], backup[128];
@@ -417,7 +402,6 @@ a_backup_from_right_before_a_kill_gets_an_index_of_its_own(void **state)
 	pid_t child;
 	int status;
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	name_of(&bench, "data.mdb", data);
 	(void)snprintf(backup, sizeof backup, "%s/backup", bench.world.parent);
@@ -443,13 +427,11 @@ a_backup_from_right_before_a_kill_gets_an_index_of_its_own(void **state)
 	tear_down(&bench);
 }
 
-static void
-an_idem_run_that_lost_its_end_is_made_anew(void **state)
+TEST(an_idem_run_that_lost_its_end_is_made_anew)
 {
 	struct bench bench;
 	char run[128];
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	name_of(&bench, "idem.run", run);
 	assert_true(crowd_run(&bench.crowd, 1000));
@@ -467,13 +449,11 @@ an_idem_run_that_lost_its_end_is_made_anew(void **state)
 /* ---- what somebody leaves who is killed while it grows ---- */
 
 /* The new bucket has been filled, with whatever, and nobody has heard of it. */
-static void
-a_bucket_that_was_being_filled(void **state)
+TEST(a_bucket_that_was_being_filled)
 {
 	struct bench bench;
 	uint64_t next;
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	assert_true(crowd_run(&bench.crowd, 1000));
 	next = buckets(&bench);
@@ -487,15 +467,13 @@ a_bucket_that_was_being_filled(void **state)
 }
 
 /* It is in use, and what it took over stands in the old one too. */
-static void
-a_bucket_whose_other_half_was_not_yet_cleared(void **state)
+TEST(a_bucket_whose_other_half_was_not_yet_cleared)
 {
 	static struct bucket before[64];
 	struct bench bench;
 	struct bucket *now;
 	uint64_t then, cleared = 0;
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	assert_true(crowd_run(&bench.crowd, 1000));
 	then = buckets(&bench);
@@ -526,13 +504,11 @@ a_bucket_whose_other_half_was_not_yet_cleared(void **state)
 /* ---- keys that come and go ---- */
 
 /* A client that is told to try again later does so, again and again, and each time its key is released. */
-static void
-a_key_that_is_released_again_and_again_leaves_nothing_behind(void **state)
+TEST(a_key_that_is_released_again_and_again_leaves_nothing_behind)
 {
 	struct request request = actor_request(1, 60000, 86400000);
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	for (int i = 0; i < 1000; i++) {
 		struct claim claim;
@@ -546,12 +522,10 @@ a_key_that_is_released_again_and_again_leaves_nothing_behind(void **state)
 	tear_down(&bench);
 }
 
-static void
-what_is_over_makes_room_for_others(void **state)
+TEST(what_is_over_makes_room_for_others)
 {
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench, (size_t)8 << 20);
 	for (uint64_t turn = 0; turn < 20; turn++) {
 		for (uint64_t i = 0; i < 80; i++) {
@@ -568,14 +542,12 @@ what_is_over_makes_room_for_others(void **state)
 /* ---- processes ---- */
 
 /* Another one, with a larger store, makes it longer than what this one has mapped. */
-static void
-who_has_mapped_less_finds_what_others_enter(void **state)
+TEST(who_has_mapped_less_finds_what_others_enter)
 {
 	struct bench bench;
 	pid_t child;
 	int status;
 
-	(void)state;
 	set_up(&bench, (size_t)1 << 20);
 	assert_int_equal(pthread_rwlock_rdlock(&env_of(&bench)->gate),
 	                 0); /* so that nothing is mapped anew yet */
@@ -595,27 +567,4 @@ who_has_mapped_less_finds_what_others_enter(void **state)
 	assert_all_found(&bench, CROWD_KEYS);
 	assert_true(buckets(&bench) <= env_of(&bench)->buckets_mapped);
 	tear_down(&bench);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(it_grows_with_its_cells),
-		cmocka_unit_test(ids_that_are_alike_do_not_meet),
-		cmocka_unit_test(as_many_new_keys_as_one_transaction_takes),
-		cmocka_unit_test(a_bucket_that_is_full_when_it_is_made_anew),
-		cmocka_unit_test(a_file_of_another_past_gets_an_index_of_its_own),
-		cmocka_unit_test(a_restored_backup_gets_an_index_of_its_own),
-		cmocka_unit_test(files_of_two_moments_do_not_belong_together),
-		cmocka_unit_test(a_backup_from_right_before_a_kill_gets_an_index_of_its_own),
-		cmocka_unit_test(an_idem_run_that_lost_its_end_is_made_anew),
-		cmocka_unit_test(a_bucket_that_was_being_filled),
-		cmocka_unit_test(a_bucket_whose_other_half_was_not_yet_cleared),
-		cmocka_unit_test(a_key_that_is_released_again_and_again_leaves_nothing_behind),
-		cmocka_unit_test(what_is_over_makes_room_for_others),
-		cmocka_unit_test(who_has_mapped_less_finds_what_others_enter),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -44,17 +44,13 @@ kill_users(enum idem_lmdb_sync sync)
 	lmdb_world_free(&world);
 }
 
-static void
-no_kill_damages_the_store_or_changes_an_answer(void **state)
+TEST(no_kill_damages_the_store_or_changes_an_answer)
 {
-	(void)state;
 	kill_users(IDEM_LMDB_SYNC_FULL);
 }
 
-static void
-nor_where_nobody_waits_for_the_disk(void **state)
+TEST(nor_where_nobody_waits_for_the_disk)
 {
-	(void)state;
 	kill_users(IDEM_LMDB_SYNC_PROCESS);
 }
 
@@ -101,8 +97,7 @@ end(pid_t child)
 }
 
 /* nginx -t, a reload, a new worker: none of them may hang because some process does. */
-static void
-a_process_that_stopped_with_the_lock_keeps_nobody_from_opening(void **state)
+TEST(a_process_that_stopped_with_the_lock_keeps_nobody_from_opening)
 {
 	struct lmdb_world world;
 	struct idem_lmdb_options options;
@@ -111,7 +106,6 @@ a_process_that_stopped_with_the_lock_keeps_nobody_from_opening(void **state)
 	pid_t holder, opener;
 	int status;
 
-	(void)state;
 	assert_true(lmdb_world_make(&world, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL));
 	assert_ok(idem_poll_loop_new(&loop));
 	store = open_store(&world, loop);
@@ -151,15 +145,13 @@ is_reader(const struct lmdb_world *world, pid_t pid)
 	return found;
 }
 
-static void
-a_reader_that_was_killed_is_forgotten_also_under_load(void **state)
+TEST(a_reader_that_was_killed_is_forgotten_also_under_load)
 {
 	struct lmdb_world world;
 	struct actor actor;
 	pid_t reader;
 	uint64_t key = 0;
 
-	(void)state;
 	assert_true(lmdb_world_make(&world, (size_t)64 << 20, IDEM_LMDB_SYNC_PROCESS));
 	assert_ok(idem_poll_loop_new(&actor.loop));
 	actor.store = open_store(&world, actor.loop);
@@ -180,13 +172,11 @@ a_reader_that_was_killed_is_forgotten_also_under_load(void **state)
 }
 
 /* Its pages are had at once when they are needed, before anybody is refused. */
-static void
-what_a_killed_reader_held_is_no_reason_to_refuse(void **state)
+TEST(what_a_killed_reader_held_is_no_reason_to_refuse)
 {
 	struct lmdb_world world;
 	struct actor actor;
 
-	(void)state;
 	assert_true(lmdb_world_make(&world, (size_t)2 << 20, IDEM_LMDB_SYNC_PROCESS));
 	assert_ok(idem_poll_loop_new(&actor.loop));
 	actor.store = open_store(&world, actor.loop);
@@ -233,14 +223,12 @@ take_all_places(const struct lmdb_world *world)
 	return child;
 }
 
-static void
-places_of_killed_readers_are_had_again_at_once(void **state)
+TEST(places_of_killed_readers_are_had_again_at_once)
 {
 	struct request old = actor_request(1, 60000, 3600000), new = actor_request(2, 60000, 3600000);
 	struct lmdb_world world;
 	struct actor actor, newcomer;
 
-	(void)state;
 	assert_true(lmdb_world_make(&world, (size_t)8 << 20, IDEM_LMDB_SYNC_PROCESS));
 	assert_ok(idem_poll_loop_new(&actor.loop));
 	actor.store = open_store(&world, actor.loop);
@@ -278,14 +266,12 @@ grow(struct lmdb_world *world)
 	return 1;
 }
 
-static void
-who_opens_a_file_that_grows_does_not_take_it_for_damaged(void **state)
+TEST(who_opens_a_file_that_grows_does_not_take_it_for_damaged)
 {
 	struct lmdb_world world;
 	struct idem_lmdb_options options;
 	pid_t writers[2];
 
-	(void)state;
 	assert_true(lmdb_world_make(&world, (size_t)4 << 30, IDEM_LMDB_SYNC_PROCESS));
 	options = lmdb_world_options(&world, NULL);
 	options.clock_ms = NULL;
@@ -305,20 +291,4 @@ who_opens_a_file_that_grows_does_not_take_it_for_damaged(void **state)
 		assert_int_equal(waitpid(writers[i], &status, 0), writers[i]);
 	}
 	lmdb_world_free(&world);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(no_kill_damages_the_store_or_changes_an_answer),
-		cmocka_unit_test(a_process_that_stopped_with_the_lock_keeps_nobody_from_opening),
-		cmocka_unit_test(a_reader_that_was_killed_is_forgotten_also_under_load),
-		cmocka_unit_test(what_a_killed_reader_held_is_no_reason_to_refuse),
-		cmocka_unit_test(places_of_killed_readers_are_had_again_at_once),
-		cmocka_unit_test(who_opens_a_file_that_grows_does_not_take_it_for_damaged),
-		cmocka_unit_test(nor_where_nobody_waits_for_the_disk),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -147,14 +147,12 @@ fail_each(struct bench *bench, int (*call)(struct bench *bench), unsigned long a
 	assert_true(failures - before >= at_least);
 }
 
-static void
-every_allocation_may_fail(void **state)
+TEST(every_allocation_may_fail)
 {
 	struct bench bench = {.next_key = 100};
 	char fault[512] = "";
 	struct claim claim;
 
-	(void)state;
 	assert_true(lmdb_world_make(&bench.world, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL));
 	assert_ok(idem_poll_loop_new(&bench.actor.loop));
 	bench.actor.store = lmdb_world_open(&bench.world, bench.actor.loop);
@@ -172,14 +170,4 @@ every_allocation_may_fail(void **state)
 	idem_store_close(bench.actor.store);
 	idem_poll_loop_free(bench.actor.loop);
 	lmdb_world_free(&bench.world);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_allocation_may_fail),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -148,37 +148,31 @@ run(struct outage *outage, enum idem_lmdb_sync sync, bool faulty)
 	free(outage->cuts);
 }
 
-static void
-with_full_nothing_that_was_acknowledged_is_missing_after_a_power_cut(void **state)
+TEST(with_full_nothing_that_was_acknowledged_is_missing_after_a_power_cut)
 {
 	struct outage outage;
 
-	(void)state;
 	run(&outage, IDEM_LMDB_SYNC_FULL, false);
 	assert_int_equal(outage.count, CUTS);
 	assert_int_equal(outage.missing, 0);
 	assert_int_equal(outage.wrong, 0);
 }
 
-static void
-with_completion_no_acknowledged_completion_is_missing(void **state)
+TEST(with_completion_no_acknowledged_completion_is_missing)
 {
 	struct outage outage;
 
-	(void)state;
 	run(&outage, IDEM_LMDB_SYNC_COMPLETION, false);
 	assert_int_equal(outage.count, CUTS);
 	assert_int_equal(outage.missing, 0);
 	assert_int_equal(outage.wrong, 0);
 }
 
-static void
-not_even_if_an_fsync_failed_before(void **state)
+TEST(not_even_if_an_fsync_failed_before)
 {
 	static const enum idem_lmdb_sync syncs[] = {IDEM_LMDB_SYNC_FULL, IDEM_LMDB_SYNC_COMPLETION};
 	struct outage outage;
 
-	(void)state;
 	for (int i = 0; i < 2; i++) {
 		run(&outage, syncs[i], true);
 		assert_int_equal(outage.count, CUTS);
@@ -193,8 +187,7 @@ not_even_if_an_fsync_failed_before(void **state)
  * disk, and the kernel says so once: an owner who asks again may be told that it is stored only after it was
  * written anew.
  */
-static void
-who_asks_again_after_a_failed_fsync_is_not_told_too_early(void **state)
+TEST(who_asks_again_after_a_failed_fsync_is_not_told_too_early)
 {
 	struct request request = actor_request(1, 60000, 3600000);
 	struct idem_tag fresh = actor_tag();
@@ -203,7 +196,6 @@ who_asks_again_after_a_failed_fsync_is_not_told_too_early(void **state)
 	struct claim claim;
 	char name[128];
 
-	(void)state;
 	assert_true(lmdb_world_make(&world, (size_t)8 << 20, IDEM_LMDB_SYNC_COMPLETION));
 	assert_ok(idem_poll_loop_new(&actor.loop));
 	actor.store = lmdb_world_open(&world, actor.loop);
@@ -238,26 +230,10 @@ who_asks_again_after_a_failed_fsync_is_not_told_too_early(void **state)
 }
 
 /* It promises nothing, and so shows that these cuts hurt. */
-static void
-with_process_they_are(void **state)
+TEST(with_process_they_are)
 {
 	struct outage outage;
 
-	(void)state;
 	run(&outage, IDEM_LMDB_SYNC_PROCESS, false);
 	assert_true(outage.missing + outage.wrong > 0);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(with_full_nothing_that_was_acknowledged_is_missing_after_a_power_cut),
-		cmocka_unit_test(with_completion_no_acknowledged_completion_is_missing),
-		cmocka_unit_test(not_even_if_an_fsync_failed_before),
-		cmocka_unit_test(who_asks_again_after_a_failed_fsync_is_not_told_too_early),
-		cmocka_unit_test(with_process_they_are),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

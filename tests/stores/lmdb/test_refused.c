@@ -148,15 +148,13 @@ put_file(const char *name, const struct copy *copy)
 
 /* ---- when it is opened ---- */
 
-static void
-what_makes_no_sense_is_refused(void **state)
+TEST(what_makes_no_sense_is_refused)
 {
 	struct idem_lmdb_options options;
 	struct idem_store *store = NULL;
 	struct bench bench;
 	char why[512];
 
-	(void)state;
 	set_up(&bench);
 	options = lmdb_world_options(&bench.world, NULL);
 	assert_int_equal(idem_lmdb_open(&options, &store, why, sizeof why), IDEM_E_INVALID);
@@ -174,12 +172,10 @@ what_makes_no_sense_is_refused(void **state)
 	tear_down(&bench);
 }
 
-static void
-a_missing_parent_and_a_file_are_no_directory(void **state)
+TEST(a_missing_parent_and_a_file_are_no_directory)
 {
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench);
 	close_store(&bench);
 	(void)strncat(bench.world.path, "/no/more", sizeof bench.world.path - strlen(bench.world.path) - 1);
@@ -261,12 +257,10 @@ assert_child_is_told(int (*try)(struct bench *bench), struct bench *bench)
 	assert_int_equal(status, 0);
 }
 
-static void
-a_directory_that_may_not_be_written_to_is_told_with_the_cure(void **state)
+TEST(a_directory_that_may_not_be_written_to_is_told_with_the_cure)
 {
 	struct bench bench = {0};
 
-	(void)state;
 	assert_true(lmdb_world_make(&bench.world, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL));
 	assert_ok(idem_poll_loop_new(&bench.crowd.actor.loop));
 	assert_int_equal(mkdir(bench.world.path, 0700), 0);
@@ -276,12 +270,10 @@ a_directory_that_may_not_be_written_to_is_told_with_the_cure(void **state)
 	lmdb_world_free(&bench.world);
 }
 
-static void
-another_owners_directory_is_told_with_the_user_who_needs_it(void **state)
+TEST(another_owners_directory_is_told_with_the_user_who_needs_it)
 {
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench);
 	close_store(&bench);
 	if (geteuid() != 0)
@@ -305,13 +297,11 @@ set_up_closed(struct bench *bench)
 	return read_file(bench->data);
 }
 
-static void
-a_file_that_was_cut_short_or_overwritten_is_damaged(void **state)
+TEST(a_file_that_was_cut_short_or_overwritten_is_damaged)
 {
 	struct bench bench;
 	struct copy copy;
 
-	(void)state;
 	copy = set_up_closed(&bench);
 	for (size_t part = 0; part < 4; part++) {
 		write_file(bench.data, copy.bytes, copy.len * part / 4);
@@ -335,13 +325,11 @@ forget_run(const struct bench *bench)
 	assert_int_equal(unlink(name), 0);
 }
 
-static void
-a_copy_of_any_length_is_whole_or_refused(void **state)
+TEST(a_copy_of_any_length_is_whole_or_refused)
 {
 	struct bench bench;
 	struct copy copy;
 
-	(void)state;
 	copy = set_up_closed(&bench);
 	for (size_t len = 8192; len < copy.len; len += 4096 * 3 + 1) {
 		write_file(bench.data, copy.bytes, len);
@@ -357,8 +345,7 @@ a_copy_of_any_length_is_whole_or_refused(void **state)
 }
 
 /* LMDB never writes pages that one transaction took at the end of the file and gave back. */
-static void
-a_file_that_lacks_free_pages_alone_is_whole(void **state)
+TEST(a_file_that_lacks_free_pages_alone_is_whole)
 {
 	static char much[2 << 20];
 	MDB_val key = {4, (void *)(uintptr_t) "much"}, value = {sizeof much, much};
@@ -369,7 +356,6 @@ a_file_that_lacks_free_pages_alone_is_whole(void **state)
 	MDB_txn *txn;
 	MDB_dbi table;
 
-	(void)state;
 	set_up(&bench);
 	close_store(&bench);
 	assert_int_equal(mdb_env_create(&env), 0);
@@ -389,15 +375,13 @@ a_file_that_lacks_free_pages_alone_is_whole(void **state)
 }
 
 /* Whoever asks first, as nginx' master does, lives to tell. */
-static void
-a_check_survives_any_page_that_was_wiped(void **state)
+TEST(a_check_survives_any_page_that_was_wiped)
 {
 	static const uint8_t nothing[4096];
 	struct bench bench;
 	struct copy copy;
 	unsigned damaged = 0;
 
-	(void)state;
 	copy = set_up_closed(&bench);
 	for (size_t at = 0; at < copy.len; at += sizeof nothing) {
 		struct idem_lmdb_options options = lmdb_world_options(&bench.world, NULL);
@@ -418,13 +402,11 @@ a_check_survives_any_page_that_was_wiped(void **state)
 	free(copy.bytes);
 }
 
-static void
-a_file_that_is_whole_again_is_used_again(void **state)
+TEST(a_file_that_is_whole_again_is_used_again)
 {
 	struct bench bench;
 	struct copy copy;
 
-	(void)state;
 	copy = set_up_closed(&bench);
 	write_file(bench.data, copy.bytes, copy.len / 2);
 	assert_refused(&bench, IDEM_E_CORRUPT, "cut short");
@@ -461,13 +443,11 @@ put_in_main(const char *path, const char *name, size_t at, const void *bytes, si
 	mdb_env_close(env);
 }
 
-static void
-another_version_and_another_programs_file_are_left_alone(void **state)
+TEST(another_version_and_another_programs_file_are_left_alone)
 {
 	uint32_t version = 99, ours = IDEM_LMDB_VERSION;
 	struct bench bench;
 
-	(void)state;
 	set_up(&bench);
 	close_store(&bench);
 	put_in_main(bench.world.path, "idem", 8, &version, sizeof version);
@@ -487,14 +467,12 @@ another_version_and_another_programs_file_are_left_alone(void **state)
 	lmdb_world_free(&bench.world);
 }
 
-static void
-those_who_share_a_directory_agree_on_whether_they_wait_for_the_disk(void **state)
+TEST(those_who_share_a_directory_agree_on_whether_they_wait_for_the_disk)
 {
 	struct bench bench;
 	pid_t child;
 	int status;
 
-	(void)state;
 	set_up(&bench);
 	bench.world.sync = IDEM_LMDB_SYNC_COMPLETION;
 	assert_refused(&bench, IDEM_E_INVALID, "same");
@@ -551,13 +529,11 @@ assert_recovers(struct bench *bench)
 	fail_msg("it does not recover: %s", bench->world.report);
 }
 
-static void
-a_file_that_is_cut_short_under_it(void **state)
+TEST(a_file_that_is_cut_short_under_it)
 {
 	struct bench bench;
 	struct copy copy;
 
-	(void)state;
 	set_up(&bench);
 	copy = read_file(bench.data);
 	assert_int_equal(truncate(bench.data, 4096), 0);
@@ -568,13 +544,11 @@ a_file_that_is_cut_short_under_it(void **state)
 	free(copy.bytes);
 }
 
-static void
-a_file_that_is_removed_under_it(void **state)
+TEST(a_file_that_is_removed_under_it)
 {
 	struct bench bench;
 	char aside[128];
 
-	(void)state;
 	set_up(&bench);
 	(void)snprintf(aside, sizeof aside, "%s/aside", bench.world.path);
 	assert_int_equal(link(bench.data, aside), 0);
@@ -588,15 +562,13 @@ a_file_that_is_removed_under_it(void **state)
 }
 
 /* Two lock files would be two writers at once. */
-static void
-a_lock_file_that_is_removed_under_it_lets_nobody_else_in(void **state)
+TEST(a_lock_file_that_is_removed_under_it_lets_nobody_else_in)
 {
 	struct bench bench;
 	char name[128];
 	pid_t child;
 	int status;
 
-	(void)state;
 	set_up(&bench);
 	(void)snprintf(name, sizeof name, "%s/lock.mdb", bench.world.path);
 	assert_int_equal(unlink(name), 0);
@@ -620,15 +592,13 @@ a_lock_file_that_is_removed_under_it_lets_nobody_else_in(void **state)
 }
 
 /* As by somebody who copies all files of a backup into the directory. */
-static void
-a_lock_file_that_is_overwritten_is_made_anew(void **state)
+TEST(a_lock_file_that_is_overwritten_is_made_anew)
 {
 	static const uint8_t nothing[8192];
 	struct bench bench;
 	char name[128];
 	int fd;
 
-	(void)state;
 	set_up(&bench);
 	(void)snprintf(name, sizeof name, "%s/lock.mdb", bench.world.path);
 	assert_whole(&bench); /* who has read has a place in it */
@@ -641,14 +611,12 @@ a_lock_file_that_is_overwritten_is_made_anew(void **state)
 }
 
 /* Those who have the old one open must notice, before they and newcomers go different ways. */
-static void
-a_removed_idem_run_is_noticed(void **state)
+TEST(a_removed_idem_run_is_noticed)
 {
 	struct bench bench;
 	struct stat st;
 	char name[128];
 
-	(void)state;
 	set_up(&bench);
 	(void)snprintf(name, sizeof name, "%s/idem.run", bench.world.path);
 	assert_int_equal(unlink(name), 0);
@@ -673,15 +641,13 @@ remove_store(const char *path)
 }
 
 /* Moved, it is as whole as before, and whoever comes now finds the other one. */
-static void
-a_directory_that_is_replaced_by_a_copy_is_left(void **state)
+TEST(a_directory_that_is_replaced_by_a_copy_is_left)
 {
 	struct bench bench;
 	struct copy copy;
 	struct stat st;
 	char aside[128], run[128];
 
-	(void)state;
 	set_up(&bench);
 	copy = read_file(bench.data);
 	(void)snprintf(aside, sizeof aside, "%s.aside", bench.world.path);
@@ -716,13 +682,11 @@ lets_a_newcomer_in(struct bench *bench)
 }
 
 /* Somebody has begun a new one there, without what this one has promised. */
-static void
-another_store_in_its_place_is_told_and_not_used(void **state)
+TEST(another_store_in_its_place_is_told_and_not_used)
 {
 	struct bench bench;
 	char aside[128], other[128];
 
-	(void)state;
 	set_up(&bench);
 	(void)snprintf(aside, sizeof aside, "%s.aside", bench.world.path);
 	(void)snprintf(other, sizeof other, "%s.other", bench.world.path);
@@ -741,15 +705,13 @@ another_store_in_its_place_is_told_and_not_used(void **state)
 	tear_down(&bench);
 }
 
-static void
-a_file_that_is_moved_and_replaced_by_a_copy_is_left(void **state)
+TEST(a_file_that_is_moved_and_replaced_by_a_copy_is_left)
 {
 	struct bench bench;
 	struct copy copy;
 	char aside[128];
 	bool in = false;
 
-	(void)state;
 	set_up(&bench);
 	copy = read_file(bench.data);
 	(void)snprintf(aside, sizeof aside, "%s/aside", bench.world.path);
@@ -767,8 +729,7 @@ a_file_that_is_moved_and_replaced_by_a_copy_is_left(void **state)
 }
 
 /* By a process that uses it: what the turn's lock is made of is no lock any more. */
-static void
-an_overwritten_idem_run_is_told_with_the_cure(void **state)
+TEST(an_overwritten_idem_run_is_told_with_the_cure)
 {
 	struct bench bench;
 	struct run *run;
@@ -776,7 +737,6 @@ an_overwritten_idem_run_is_told_with_the_cure(void **state)
 	int fd, status;
 	pid_t child;
 
-	(void)state;
 	set_up(&bench);
 	(void)snprintf(name, sizeof name, "%s/idem.run", bench.world.path);
 	fd = open(name, O_RDWR | O_CLOEXEC);
@@ -806,15 +766,13 @@ an_overwritten_idem_run_is_told_with_the_cure(void **state)
 }
 
 /* nginx' workers come and go: a new one must not begin an empty store beside the others'. */
-static void
-a_newcomer_does_not_make_a_removed_file_anew(void **state)
+TEST(a_newcomer_does_not_make_a_removed_file_anew)
 {
 	struct bench bench;
 	struct stat st;
 	pid_t child;
 	int status;
 
-	(void)state;
 	set_up(&bench);
 	assert_int_equal(unlink(bench.data), 0);
 	child = fork();
@@ -832,13 +790,11 @@ a_newcomer_does_not_make_a_removed_file_anew(void **state)
 }
 
 /* All who used it have ended since: an empty store would execute again what they had recorded. */
-static void
-a_file_that_is_missing_is_missed(void **state)
+TEST(a_file_that_is_missing_is_missed)
 {
 	struct bench bench;
 	char name[128];
 
-	(void)state;
 	set_up(&bench);
 	close_store(&bench);
 	assert_int_equal(unlink(bench.data), 0);
@@ -850,13 +806,11 @@ a_file_that_is_missing_is_missed(void **state)
 	tear_down(&bench);
 }
 
-static void
-another_stores_file_that_is_copied_over_it(void **state)
+TEST(another_stores_file_that_is_copied_over_it)
 {
 	struct bench bench, other;
 	struct copy copy, others;
 
-	(void)state;
 	set_up(&bench);
 	set_up(&other);
 	close_store(&other);
@@ -905,14 +859,12 @@ ask_all(struct bench *bench)
 	return wrong;
 }
 
-static void
-a_damaged_answer_is_never_given(void **state)
+TEST(a_damaged_answer_is_never_given)
 {
 	struct bench bench;
 	struct copy copy;
 	unsigned seed = 7;
 
-	(void)state;
 	copy = set_up_closed(&bench);
 	for (int i = 0; i < 40; i++) {
 		pid_t child;
@@ -939,15 +891,13 @@ a_damaged_answer_is_never_given(void **state)
 	free(copy.bytes);
 }
 
-static void
-a_store_that_begins_is_told_once(void **state)
+TEST(a_store_that_begins_is_told_once)
 {
 	static const char said[] = "there was no store, so a new, empty one was made";
 	struct idem_store *first, *second;
 	struct bench bench;
 	const char *told;
 
-	(void)state;
 	set_up(&bench);
 	told = strstr(bench.world.report, said);
 	assert_non_null(told);
@@ -961,38 +911,4 @@ a_store_that_begins_is_told_once(void **state)
 	assert_true(crowd_run(&bench.crowd, KEYS));
 	assert_null(strstr(told + 1, said));
 	tear_down(&bench);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_makes_no_sense_is_refused),
-		cmocka_unit_test(a_store_that_begins_is_told_once),
-		cmocka_unit_test(a_missing_parent_and_a_file_are_no_directory),
-		cmocka_unit_test(another_owners_directory_is_told_with_the_user_who_needs_it),
-		cmocka_unit_test(a_directory_that_may_not_be_written_to_is_told_with_the_cure),
-		cmocka_unit_test(a_file_that_was_cut_short_or_overwritten_is_damaged),
-		cmocka_unit_test(a_copy_of_any_length_is_whole_or_refused),
-		cmocka_unit_test(a_file_that_lacks_free_pages_alone_is_whole),
-		cmocka_unit_test(a_check_survives_any_page_that_was_wiped),
-		cmocka_unit_test(a_file_that_is_whole_again_is_used_again),
-		cmocka_unit_test(another_version_and_another_programs_file_are_left_alone),
-		cmocka_unit_test(those_who_share_a_directory_agree_on_whether_they_wait_for_the_disk),
-		cmocka_unit_test(a_file_that_is_cut_short_under_it),
-		cmocka_unit_test(a_file_that_is_removed_under_it),
-		cmocka_unit_test(a_lock_file_that_is_removed_under_it_lets_nobody_else_in),
-		cmocka_unit_test(a_lock_file_that_is_overwritten_is_made_anew),
-		cmocka_unit_test(a_removed_idem_run_is_noticed),
-		cmocka_unit_test(a_directory_that_is_replaced_by_a_copy_is_left),
-		cmocka_unit_test(another_store_in_its_place_is_told_and_not_used),
-		cmocka_unit_test(a_file_that_is_moved_and_replaced_by_a_copy_is_left),
-		cmocka_unit_test(an_overwritten_idem_run_is_told_with_the_cure),
-		cmocka_unit_test(a_newcomer_does_not_make_a_removed_file_anew),
-		cmocka_unit_test(a_file_that_is_missing_is_missed),
-		cmocka_unit_test(another_stores_file_that_is_copied_over_it),
-		cmocka_unit_test(a_damaged_answer_is_never_given),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -74,13 +74,11 @@ found(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *
 	listen((struct listener *)(void *)scan);
 }
 
-static void
-no_transaction_is_open_while_a_cell_is_shown(void **state)
+TEST(no_transaction_is_open_while_a_cell_is_shown)
 {
 	struct bench bench;
 	struct listener listener = {.scan.found = found, .bench = &bench};
 
-	(void)state;
 	set_up(&bench);
 	while (!listener.scan.end) {
 		assert_int_equal(bench.actor.store->ops->scan(bench.actor.store, &listener.scan), IDEM_OK);
@@ -98,28 +96,15 @@ told(void *data, uint64_t done, uint64_t total)
 	listen(data);
 }
 
-static void
-no_transaction_is_open_while_somebody_is_told_how_far_the_check_is(void **state)
+TEST(no_transaction_is_open_while_somebody_is_told_how_far_the_check_is)
 {
 	struct bench bench;
 	struct listener listener = {.bench = &bench};
 	char fault[512] = "";
 
-	(void)state;
 	set_up(&bench);
 	assert_ok(idem_lmdb_verify(bench.actor.store, told, &listener, fault, sizeof fault));
 	assert_true(listener.calls > 0);
 	assert_int_equal(listener.open, 0);
 	tear_down(&bench);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(no_transaction_is_open_while_a_cell_is_shown),
-		cmocka_unit_test(no_transaction_is_open_while_somebody_is_told_how_far_the_check_is),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

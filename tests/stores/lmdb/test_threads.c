@@ -17,13 +17,11 @@ open_store(void *world, struct idem_loop *loop)
 	return idem_lmdb_open(&options, &store, why, sizeof why) == IDEM_OK ? store : NULL;
 }
 
-static void
-of_many_threads_exactly_one_executes_each_key(void **state)
+TEST(of_many_threads_exactly_one_executes_each_key)
 {
 	static const enum idem_lmdb_sync syncs[] = {IDEM_LMDB_SYNC_FULL, IDEM_LMDB_SYNC_COMPLETION,
 	                                            IDEM_LMDB_SYNC_PROCESS};
 
-	(void)state;
 	for (size_t sync = 0; sync < sizeof syncs / sizeof *syncs; sync++) {
 		struct race *race = race_make(1, KEYS, THREADS, 60000);
 		struct lmdb_world world;
@@ -44,15 +42,13 @@ never(struct idem_io *io)
 	fail_msg("it was cancelled");
 }
 
-static void
-a_handle_may_be_closed_while_its_writes_are_under_way(void **state)
+TEST(a_handle_may_be_closed_while_its_writes_are_under_way)
 {
 	struct lmdb_world world;
 	struct idem_loop *loop;
 	struct idem_store *other;
 	static struct idem_io all[200];
 
-	(void)state;
 	assert_true(lmdb_world_make(&world, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL));
 	assert_ok(idem_poll_loop_new(&loop));
 	other = open_store(&world, loop);
@@ -81,15 +77,4 @@ a_handle_may_be_closed_while_its_writes_are_under_way(void **state)
 	idem_store_close(other);
 	idem_poll_loop_free(loop);
 	lmdb_world_free(&world);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(of_many_threads_exactly_one_executes_each_key),
-		cmocka_unit_test(a_handle_may_be_closed_while_its_writes_are_under_way),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

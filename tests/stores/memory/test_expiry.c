@@ -16,7 +16,7 @@ struct stage {
 };
 
 static int
-open_stage(void **state)
+set_up(void **state)
 {
 	static struct stage stage;
 
@@ -28,7 +28,7 @@ open_stage(void **state)
 }
 
 static int
-close_stage(void **state)
+tear_down(void **state)
 {
 	struct stage *stage = *state;
 	char fault[128] = "";
@@ -78,8 +78,7 @@ write_once(struct stage *stage, uint64_t number)
 	return before - 1 - after;
 }
 
-static void
-each_write_removes_a_few_of_those_that_are_over_until_none_is_left(void **state)
+TEST_F(each_write_removes_a_few_of_those_that_are_over_until_none_is_left)
 {
 	struct stage *stage = *state;
 	uint64_t number = 0;
@@ -94,8 +93,7 @@ each_write_removes_a_few_of_those_that_are_over_until_none_is_left(void **state)
 	assert_int_equal(cells(stage), 0);
 }
 
-static void
-the_living_stay_among_the_dead(void **state)
+TEST_F(the_living_stay_among_the_dead)
 {
 	enum { LIVING = 2000, DEAD = 20000 };
 	struct stage *stage = *state;
@@ -127,8 +125,7 @@ write_often(struct stage *stage, uint64_t count)
 		(void)write_once(stage, number);
 }
 
-static void
-what_is_written_at_any_time_of_a_round_is_removed_after_its_end(void **state)
+TEST_F(what_is_written_at_any_time_of_a_round_is_removed_after_its_end)
 {
 	struct stage *stage = *state;
 
@@ -143,8 +140,7 @@ what_is_written_at_any_time_of_a_round_is_removed_after_its_end(void **state)
 	assert_int_equal(cells(stage), 1000);
 }
 
-static void
-what_one_round_finds_alive_is_removed_by_a_later_one(void **state)
+TEST_F(what_one_round_finds_alive_is_removed_by_a_later_one)
 {
 	struct stage *stage = *state;
 
@@ -160,8 +156,7 @@ what_one_round_finds_alive_is_removed_by_a_later_one(void **state)
 }
 
 /* Renewed, completed: each write counts anew, and the sweep must know it. */
-static void
-a_cell_that_was_written_again_lives_as_long_as_its_last_write_says(void **state)
+TEST_F(a_cell_that_was_written_again_lives_as_long_as_its_last_write_says)
 {
 	struct stage *stage = *state;
 	struct request request = actor_request(1, 1000, DAY_MS);
@@ -179,8 +174,7 @@ a_cell_that_was_written_again_lives_as_long_as_its_last_write_says(void **state)
 	assert_int_equal(actor_claim(&stage->actor, &request, NULL), IDEM_REPLAY);
 }
 
-static void
-a_time_beyond_all_counting_is_no_end(void **state)
+TEST_F(a_time_beyond_all_counting_is_no_end)
 {
 	struct stage *stage = *state;
 
@@ -197,21 +191,4 @@ a_time_beyond_all_counting_is_no_end(void **state)
 
 		assert_int_equal(actor_claim(&stage->actor, &request, NULL), IDEM_IN_DOUBT);
 	}
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_stage, close_stage)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(each_write_removes_a_few_of_those_that_are_over_until_none_is_left),
-		TEST(the_living_stay_among_the_dead),
-		TEST(what_is_written_at_any_time_of_a_round_is_removed_after_its_end),
-		TEST(what_one_round_finds_alive_is_removed_by_a_later_one),
-		TEST(a_cell_that_was_written_again_lives_as_long_as_its_last_write_says),
-		TEST(a_time_beyond_all_counting_is_no_end),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,7 +13,7 @@ struct stage {
 };
 
 static int
-open_stage(void **state)
+set_up(void **state)
 {
 	static struct stage stage;
 
@@ -25,7 +25,7 @@ open_stage(void **state)
 }
 
 static int
-close_stage(void **state)
+tear_down(void **state)
 {
 	struct stage *stage = *state;
 	char fault[128] = "";
@@ -98,8 +98,7 @@ fill(struct stage *stage, uint64_t first, size_t len)
 	return number - first;
 }
 
-static void
-a_full_store_refuses_new_keys_and_loses_none_that_it_has(void **state)
+TEST_F(a_full_store_refuses_new_keys_and_loses_none_that_it_has)
 {
 	struct stage *stage = *state;
 	uint64_t count = fill(stage, 1, 500), cells = usage(stage).cells;
@@ -116,8 +115,7 @@ a_full_store_refuses_new_keys_and_loses_none_that_it_has(void **state)
 	assert_int_equal(actor_claim(&stage->actor, &refused, NULL), IDEM_EXECUTE);
 }
 
-static void
-what_runs_already_is_completed_from_the_spare_sixteenth(void **state)
+TEST_F(what_runs_already_is_completed_from_the_spare_sixteenth)
 {
 	enum { RUNNING = 20 };
 	struct stage *stage = *state;
@@ -137,8 +135,7 @@ what_runs_already_is_completed_from_the_spare_sixteenth(void **state)
 		assert_replays(&stage->actor, 1 + i, len);
 }
 
-static void
-an_answer_with_no_room_is_refused_and_a_shorter_one_taken(void **state)
+TEST_F(an_answer_with_no_room_is_refused_and_a_shorter_one_taken)
 {
 	struct stage *stage = *state;
 	struct request running = key(1);
@@ -154,8 +151,7 @@ an_answer_with_no_room_is_refused_and_a_shorter_one_taken(void **state)
 	assert_replays(&stage->actor, 1, 100);
 }
 
-static void
-a_full_store_still_lets_owners_release_and_give_up(void **state)
+TEST_F(a_full_store_still_lets_owners_release_and_give_up)
 {
 	struct stage *stage = *state;
 	struct request released = key(1), given_up = key(2);
@@ -172,8 +168,7 @@ a_full_store_still_lets_owners_release_and_give_up(void **state)
 }
 
 /* Also where few large answers hold all the room, and the new key's shard holds none of them. */
-static void
-once_what_filled_it_is_over_every_new_key_finds_room(void **state)
+TEST_F(once_what_filled_it_is_over_every_new_key_finds_room)
 {
 	static const size_t sizes[] = {0, 500, 60000, 300000};
 	struct stage *stage = *state;
@@ -189,8 +184,7 @@ once_what_filled_it_is_over_every_new_key_finds_room(void **state)
 	}
 }
 
-static void
-an_answer_of_a_running_request_finds_the_room_of_what_is_over(void **state)
+TEST_F(an_answer_of_a_running_request_finds_the_room_of_what_is_over)
 {
 	struct stage *stage = *state;
 	struct request running = key(100000);
@@ -203,8 +197,7 @@ an_answer_of_a_running_request_finds_the_room_of_what_is_over(void **state)
 	assert_replays(&stage->actor, 100000, 600000);
 }
 
-static void
-many_rounds_of_answers_of_random_sizes_leave_no_block_behind(void **state)
+TEST_F(many_rounds_of_answers_of_random_sizes_leave_no_block_behind)
 {
 	struct stage *stage = *state;
 	uint64_t number = 1, base = usage(stage).bytes_used;
@@ -239,22 +232,4 @@ many_rounds_of_answers_of_random_sizes_leave_no_block_behind(void **state)
 	}
 	assert_int_equal(usage(stage).cells, 0);
 	assert_int_equal(usage(stage).bytes_used, base);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_stage, close_stage)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_full_store_refuses_new_keys_and_loses_none_that_it_has),
-		TEST(what_runs_already_is_completed_from_the_spare_sixteenth),
-		TEST(an_answer_with_no_room_is_refused_and_a_shorter_one_taken),
-		TEST(a_full_store_still_lets_owners_release_and_give_up),
-		TEST(once_what_filled_it_is_over_every_new_key_finds_room),
-		TEST(an_answer_of_a_running_request_finds_the_room_of_what_is_over),
-		TEST(many_rounds_of_answers_of_random_sizes_leave_no_block_behind),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

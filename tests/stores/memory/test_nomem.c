@@ -159,8 +159,7 @@ fails_cleanly(struct stage *stage, int (*call)(struct stage *stage), unsigned lo
 	return true;
 }
 
-static void
-a_failed_allocation_is_told_and_changes_nothing(void **state)
+TEST(a_failed_allocation_is_told_and_changes_nothing)
 {
 	static int (*const calls[])(struct stage *) = {open_another, read_answer, look_at_all, check_region,
 	                                               begin_to_watch};
@@ -168,7 +167,6 @@ a_failed_allocation_is_told_and_changes_nothing(void **state)
 	struct idem_memory_usage before, after;
 	struct claim claim;
 
-	(void)state;
 	assert_true(memory_world_make(&stage.world, REGION_BYTES));
 	stage.store = memory_world_open(&stage.world, NULL);
 	assert_non_null(stage.store);
@@ -192,15 +190,13 @@ a_failed_allocation_is_told_and_changes_nothing(void **state)
 }
 
 /* A write allocates nothing: an execution whose result is known can always be recorded. */
-static void
-no_write_allocates(void **state)
+TEST(no_write_allocates)
 {
 	struct memory_world world;
 	struct idem_store *store;
 	struct request request = actor_request(1, 1000, 100000);
 	struct idem_io io = {.id = request.id};
 
-	(void)state;
 	assert_true(memory_world_make(&world, REGION_BYTES));
 	store = memory_world_open(&world, NULL);
 	assert_non_null(store);
@@ -219,15 +215,4 @@ no_write_allocates(void **state)
 	}
 	idem_store_close(store);
 	memory_world_free(&world);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_failed_allocation_is_told_and_changes_nothing),
-		cmocka_unit_test(no_write_allocates),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 #define REGION_BYTES ((size_t)4 << 20)
 
 static int
-make(void **state)
+set_up(void **state)
 {
 	static struct memory_world world;
 
@@ -16,7 +16,7 @@ make(void **state)
 }
 
 static int
-unmake(void **state)
+tear_down(void **state)
 {
 	memory_world_free(*state);
 	return 0;
@@ -32,8 +32,7 @@ place_of(struct idem_store *store, uint64_t number)
 	return (size_t)(idem_memory_place(memory, &request.id).bucket - memory->buckets);
 }
 
-static void
-keys_are_spread_over_all_shards_and_buckets(void **state)
+TEST_F(keys_are_spread_over_all_shards_and_buckets)
 {
 	struct idem_store *store = memory_world_open(*state, NULL);
 	size_t per_shard, buckets;
@@ -59,8 +58,7 @@ keys_are_spread_over_all_shards_and_buckets(void **state)
 }
 
 /* Keys that meet in one bucket of a store tell nothing of any other store. */
-static void
-where_a_key_lies_differs_from_store_to_store(void **state)
+TEST_F(where_a_key_lies_differs_from_store_to_store)
 {
 	enum { KEYS = 1000 };
 	struct idem_store *store = memory_world_open(*state, NULL);
@@ -75,17 +73,4 @@ where_a_key_lies_differs_from_store_to_store(void **state)
 		same += place_of(store, number) == places[number];
 	assert_in_range(same, 0, KEYS / 20);
 	idem_store_close(store);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, make, unmake)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(keys_are_spread_over_all_shards_and_buckets),
-		TEST(where_a_key_lies_differs_from_store_to_store),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -310,8 +310,32 @@ die_and_go_on(struct stage *stage, unsigned long nth, unsigned long *repairs)
 	return lived;
 }
 
-static void
-a_death_at_any_point_loses_no_block_and_no_answer(void **state)
+static int
+set_up(void **state)
+{
+	static struct stage stage;
+
+	*state = &stage;
+	if (!memory_world_make(&stage.world, REGION_BYTES))
+		return -1;
+	stage.promises = mmap(NULL, KEYS * sizeof *stage.promises, PROT_READ | PROT_WRITE,
+	                      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	stage.actor.store = memory_world_open(&stage.world, NULL);
+	return (void *)stage.promises != MAP_FAILED && stage.actor.store != NULL ? 0 : -1;
+}
+
+static int
+tear_down(void **state)
+{
+	struct stage *stage = *state;
+
+	idem_store_close(stage->actor.store);
+	(void)munmap(stage->promises, KEYS * sizeof *stage->promises);
+	memory_world_free(&stage->world);
+	return 0;
+}
+
+TEST_F(a_death_at_any_point_loses_no_block_and_no_answer)
 {
 	unsigned long nth = 1, repairs = 0;
 
@@ -375,50 +399,11 @@ die_on_the_way(struct stage *stage, unsigned long nth)
 	return lived;
 }
 
-static void
-a_death_at_any_point_of_a_sweep_hides_nothing_that_is_over(void **state)
+TEST_F(a_death_at_any_point_of_a_sweep_hides_nothing_that_is_over)
 {
 	unsigned long nth = 1;
 
 	while (!die_on_the_way(*state, nth))
 		nth += STRIDE;
 	assert_true(nth > 100);
-}
-
-static int
-open_stage(void **state)
-{
-	static struct stage stage;
-
-	*state = &stage;
-	if (!memory_world_make(&stage.world, REGION_BYTES))
-		return -1;
-	stage.promises = mmap(NULL, KEYS * sizeof *stage.promises, PROT_READ | PROT_WRITE,
-	                      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	stage.actor.store = memory_world_open(&stage.world, NULL);
-	return (void *)stage.promises != MAP_FAILED && stage.actor.store != NULL ? 0 : -1;
-}
-
-static int
-close_stage(void **state)
-{
-	struct stage *stage = *state;
-
-	idem_store_close(stage->actor.store);
-	(void)munmap(stage->promises, KEYS * sizeof *stage->promises);
-	memory_world_free(&stage->world);
-	return 0;
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_stage, close_stage)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_death_at_any_point_loses_no_block_and_no_answer),
-		TEST(a_death_at_any_point_of_a_sweep_hides_nothing_that_is_over),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,7 +11,7 @@
 static const struct idem_bytes name = {"orders", 6};
 
 static int
-make(void **state)
+set_up(void **state)
 {
 	static struct memory_world world;
 
@@ -20,7 +20,7 @@ make(void **state)
 }
 
 static int
-unmake(void **state)
+tear_down(void **state)
 {
 	memory_world_free(*state);
 	return 0;
@@ -40,14 +40,12 @@ open_region(struct memory_world *world, size_t len)
 	return rc;
 }
 
-static void
-a_fresh_region_opens(void **state)
+TEST_F(a_fresh_region_opens)
 {
 	assert_ok(open_region(*state, REGION_BYTES));
 }
 
-static void
-what_was_never_formatted_is_refused(void **state)
+TEST_F(what_was_never_formatted_is_refused)
 {
 	struct memory_world *world = *state;
 
@@ -57,22 +55,19 @@ what_was_never_formatted_is_refused(void **state)
 	assert_int_equal(open_region(world, REGION_BYTES), IDEM_E_CORRUPT);
 }
 
-static void
-a_header_cut_short_is_refused(void **state)
+TEST_F(a_header_cut_short_is_refused)
 {
 	assert_int_equal(open_region(*state, 0), IDEM_E_CORRUPT);
 	assert_int_equal(open_region(*state, sizeof(struct region) - 1), IDEM_E_CORRUPT);
 }
 
-static void
-another_length_is_refused(void **state)
+TEST_F(another_length_is_refused)
 {
 	assert_int_equal(open_region(*state, REGION_BYTES - 4096), IDEM_E_INVALID);
 	assert_int_equal(open_region(*state, REGION_BYTES + 4096), IDEM_E_INVALID);
 }
 
-static void
-another_version_is_refused(void **state)
+TEST_F(another_version_is_refused)
 {
 	struct memory_world *world = *state;
 
@@ -80,8 +75,7 @@ another_version_is_refused(void **state)
 	assert_int_equal(open_region(world, REGION_BYTES), IDEM_E_VERSION);
 }
 
-static void
-a_damaged_geometry_is_refused(void **state)
+TEST_F(a_damaged_geometry_is_refused)
 {
 	struct memory_world *world = *state;
 	struct region *region = world->region;
@@ -99,8 +93,7 @@ a_damaged_geometry_is_refused(void **state)
 	assert_int_equal(open_region(world, REGION_BYTES), IDEM_E_CORRUPT);
 }
 
-static void
-no_region_is_made_where_none_can_be(void **state)
+TEST_F(no_region_is_made_where_none_can_be)
 {
 	struct memory_world *world = *state;
 	char *region = world->region;
@@ -116,8 +109,7 @@ no_region_is_made_where_none_can_be(void **state)
 	assert_ok(idem_memory_format(region, REGION_BYTES, (struct idem_bytes){long_name, 63}));
 }
 
-static void
-what_is_refused_is_left_as_it_was(void **state)
+TEST_F(what_is_refused_is_left_as_it_was)
 {
 	static const size_t lens[] = {0, 4096, IDEM_MEMORY_MIN_BYTES - 1, ((size_t)1 << 38) + 1};
 	struct memory_world *world = *state;
@@ -133,8 +125,7 @@ what_is_refused_is_left_as_it_was(void **state)
 	idem_store_close(actor.store);
 }
 
-static void
-a_store_without_a_loop_cannot_watch(void **state)
+TEST_F(a_store_without_a_loop_cannot_watch)
 {
 	struct idem_store *store = memory_world_open(*state, NULL);
 	struct idem_watch watch = {0};
@@ -144,8 +135,7 @@ a_store_without_a_loop_cannot_watch(void **state)
 	idem_store_close(store);
 }
 
-static void
-a_lease_that_no_cell_can_hold_is_refused(void **state)
+TEST_F(a_lease_that_no_cell_can_hold_is_refused)
 {
 	struct request request = actor_request(1, (uint64_t)UINT32_MAX + 1, 1000);
 	struct actor actor = {.store = memory_world_open(*state, NULL)};
@@ -157,15 +147,13 @@ a_lease_that_no_cell_can_hold_is_refused(void **state)
 	idem_store_close(actor.store);
 }
 
-static void
-another_store_has_no_usage_and_nothing_to_verify(void **state)
+TEST_F(another_store_has_no_usage_and_nothing_to_verify)
 {
 	static const struct idem_store_ops ops = {.name = "other"};
 	struct idem_store other = {&ops};
 	struct idem_memory_usage usage;
 	char fault[16];
 
-	(void)state;
 	assert_int_equal(idem_memory_usage(&other, &usage), IDEM_E_INVALID);
 	assert_int_equal(idem_memory_verify(&other, fault, sizeof fault), IDEM_E_INVALID);
 }
@@ -252,8 +240,7 @@ find_patient(struct memory_store *store)
 	return patient;
 }
 
-static void
-the_checker_sees_damage(void **state)
+TEST_F(the_checker_sees_damage)
 {
 	static void (*const damages[])(struct patient *) = {
 		lose_a_block,
@@ -285,27 +272,4 @@ the_checker_sees_damage(void **state)
 		assert_true(strlen(fault) > 0);
 		idem_store_close(actor.store);
 	}
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, make, unmake)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_fresh_region_opens),
-		TEST(what_was_never_formatted_is_refused),
-		TEST(a_header_cut_short_is_refused),
-		TEST(another_length_is_refused),
-		TEST(another_version_is_refused),
-		TEST(a_damaged_geometry_is_refused),
-		TEST(no_region_is_made_where_none_can_be),
-		TEST(what_is_refused_is_left_as_it_was),
-		TEST(a_store_without_a_loop_cannot_watch),
-		TEST(a_lease_that_no_cell_can_hold_is_refused),
-		TEST(another_store_has_no_usage_and_nothing_to_verify),
-		TEST(the_checker_sees_damage),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

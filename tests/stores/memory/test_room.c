@@ -29,7 +29,7 @@ put(const char *name, const char *text)
 }
 
 static int
-make(void **state)
+set_up(void **state)
 {
 	(void)state;
 	(void)strcpy(root, "/tmp/idem-room-XXXXXX");
@@ -37,7 +37,7 @@ make(void **state)
 }
 
 static int
-unmake(void **state)
+tear_down(void **state)
 {
 	char command[128];
 
@@ -58,29 +58,23 @@ assert_room(uint64_t total, uint64_t free_now)
 
 #define MACHINE "MemTotal: 8388608 kB\nMemFree: 1 kB\nMemAvailable:  4194304 kB\n"
 
-static void
-a_system_that_does_not_tell_sets_no_limit(void **state)
+TEST_F(a_system_that_does_not_tell_sets_no_limit)
 {
-	(void)state;
 	assert_room(UINT64_MAX, UINT64_MAX);
 	put("/proc/meminfo", "MemTotal: many\n");
 	assert_room(UINT64_MAX, UINT64_MAX);
 }
 
-static void
-the_machine_has_memory_and_swap(void **state)
+TEST_F(the_machine_has_memory_and_swap)
 {
-	(void)state;
 	put("/proc/meminfo", MACHINE);
 	assert_room(MB(8192), MB(4096));
 	put("/proc/meminfo", MACHINE "SwapCached: 5 kB\nSwapTotal: 1048576 kB\nSwapFree: 524288 kB\n");
 	assert_room(MB(9216), MB(4608));
 }
 
-static void
-a_control_group_may_have_less(void **state)
+TEST_F(a_control_group_may_have_less)
 {
-	(void)state;
 	put("/proc/meminfo", MACHINE);
 	put("/proc/self/cgroup", "0::/system.slice/nginx.service\n");
 	put("/sys/fs/cgroup/system.slice/nginx.service/memory.max", "max\n");
@@ -99,20 +93,16 @@ a_control_group_may_have_less(void **state)
 }
 
 /* It sees its own group as the root. */
-static void
-a_container_may_have_less(void **state)
+TEST_F(a_container_may_have_less)
 {
-	(void)state;
 	put("/proc/meminfo", MACHINE);
 	put("/proc/self/cgroup", "0::/\n");
 	put("/sys/fs/cgroup/memory.max", "1073741824\n");
 	assert_room(MB(1024), MB(1024));
 }
 
-static void
-so_may_a_group_of_the_first_version(void **state)
+TEST_F(so_may_a_group_of_the_first_version)
 {
-	(void)state;
 	put("/proc/meminfo", MACHINE);
 	put("/proc/self/cgroup", "8:pids:/a\n4:memory:/a/b\n0::/\n");
 	put("/sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
@@ -122,28 +112,11 @@ so_may_a_group_of_the_first_version(void **state)
 	assert_room(MB(1024), MB(512));
 }
 
-static void
-this_machine_has_some(void **state)
+TEST(this_machine_has_some)
 {
 	struct idem_memory_room room;
 
-	(void)state;
 	idem_memory_room(&room);
 	assert_in_range(room.bytes_free, 1, room.bytes_total);
 	assert_true(room.bytes_total < UINT64_MAX);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_system_that_does_not_tell_sets_no_limit, make, unmake),
-		cmocka_unit_test_setup_teardown(the_machine_has_memory_and_swap, make, unmake),
-		cmocka_unit_test_setup_teardown(a_control_group_may_have_less, make, unmake),
-		cmocka_unit_test_setup_teardown(a_container_may_have_less, make, unmake),
-		cmocka_unit_test_setup_teardown(so_may_a_group_of_the_first_version, make, unmake),
-		cmocka_unit_test(this_machine_has_some),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

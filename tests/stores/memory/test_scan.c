@@ -28,14 +28,12 @@ found(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *
 	listener->other.store->ops->release(listener->other.store, &io);
 }
 
-static void
-a_cell_can_be_changed_while_it_is_shown(void **state)
+TEST(a_cell_can_be_changed_while_it_is_shown)
 {
 	struct memory_world world;
 	struct listener listener = {.scan.found = found};
 	struct actor actor = {0};
 
-	(void)state;
 	assert_true(memory_world_make(&world, (size_t)1 << 20));
 	actor.store = memory_world_open(&world, NULL);
 	listener.other.store = memory_world_open(&world, NULL);
@@ -54,14 +52,4 @@ a_cell_can_be_changed_while_it_is_shown(void **state)
 	idem_store_close(actor.store);
 	idem_store_close(listener.other.store);
 	memory_world_free(&world);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_cell_can_be_changed_while_it_is_shown),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

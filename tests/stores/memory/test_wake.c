@@ -22,7 +22,7 @@ struct stage {
 };
 
 static int
-open_stage(void **state)
+set_up(void **state)
 {
 	static struct stage stage;
 
@@ -38,7 +38,7 @@ open_stage(void **state)
 }
 
 static int
-close_stage(void **state)
+tear_down(void **state)
 {
 	struct stage *stage = *state;
 
@@ -112,8 +112,7 @@ settle(struct stage *stage, enum idem_verb verb)
 
 /* ---- promises ---- */
 
-static void
-each_end_of_an_execution_is_heard_once(void **state)
+TEST_F(each_end_of_an_execution_is_heard_once)
 {
 	static const enum idem_verb verbs[] = {IDEM_RELEASE, IDEM_GIVE_UP, IDEM_COMPLETE};
 	struct stage *stage = *state;
@@ -136,8 +135,7 @@ each_end_of_an_execution_is_heard_once(void **state)
 	}
 }
 
-static void
-a_renewal_is_no_change_and_does_not_deafen(void **state)
+TEST_F(a_renewal_is_no_change_and_does_not_deafen)
 {
 	struct stage *stage = *state;
 	struct ear ear;
@@ -152,8 +150,7 @@ a_renewal_is_no_change_and_does_not_deafen(void **state)
 	stop_listening(&ear);
 }
 
-static void
-only_the_cell_that_is_watched_is_heard(void **state)
+TEST_F(only_the_cell_that_is_watched_is_heard)
 {
 	struct stage *stage = *state;
 	struct request other = actor_request(2, LEASE_MS, TTL_MS);
@@ -170,8 +167,7 @@ only_the_cell_that_is_watched_is_heard(void **state)
 	stop_listening(&other_ear);
 }
 
-static void
-after_unwatch_nothing_is_heard(void **state)
+TEST_F(after_unwatch_nothing_is_heard)
 {
 	struct stage *stage = *state;
 	struct ear ear;
@@ -183,8 +179,7 @@ after_unwatch_nothing_is_heard(void **state)
 }
 
 /* Whoever asks for a watched cell and meets another's lock hears of the end of that lock too. */
-static void
-the_lock_after_the_one_that_was_watched_is_heard_as_well(void **state)
+TEST_F(the_lock_after_the_one_that_was_watched_is_heard_as_well)
 {
 	struct stage *stage = *state;
 	struct ear ear;
@@ -199,8 +194,7 @@ the_lock_after_the_one_that_was_watched_is_heard_as_well(void **state)
 	stop_listening(&ear);
 }
 
-static void
-a_takeover_leaves_those_who_wait_their_ears(void **state)
+TEST_F(a_takeover_leaves_those_who_wait_their_ears)
 {
 	struct stage *stage = *state;
 	struct ear ear;
@@ -215,8 +209,7 @@ a_takeover_leaves_those_who_wait_their_ears(void **state)
 	stop_listening(&ear);
 }
 
-static void
-changed_may_unwatch_itself_and_its_neighbours(void **state)
+TEST_F(changed_may_unwatch_itself_and_its_neighbours)
 {
 	struct stage *stage = *state;
 
@@ -246,8 +239,7 @@ changed_may_unwatch_itself_and_its_neighbours(void **state)
 	}
 }
 
-static void
-another_process_is_heard(void **state)
+TEST_F(another_process_is_heard)
 {
 	struct stage *stage = *state;
 	struct ear ear;
@@ -266,8 +258,7 @@ another_process_is_heard(void **state)
 	stop_listening(&ear);
 }
 
-static void
-a_waiter_that_died_harms_nobody(void **state)
+TEST_F(a_waiter_that_died_harms_nobody)
 {
 	struct stage *stage = *state;
 	struct ear ear;
@@ -313,8 +304,7 @@ cannot_watch(struct stage *stage)
 	return rc == IDEM_E_UNAVAILABLE;
 }
 
-static void
-more_waiters_than_there_are_slots_are_told_so(void **state)
+TEST_F(more_waiters_than_there_are_slots_are_told_so)
 {
 	struct stage *stage = *state;
 	struct idem_store *stores[SLOTS];
@@ -346,25 +336,4 @@ more_waiters_than_there_are_slots_are_told_so(void **state)
 	stop_listening(&ears[7]);
 	for (int i = 0; i < SLOTS; i++)
 		idem_store_close(stores[i]);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_stage, close_stage)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(each_end_of_an_execution_is_heard_once),
-		TEST(a_renewal_is_no_change_and_does_not_deafen),
-		TEST(only_the_cell_that_is_watched_is_heard),
-		TEST(after_unwatch_nothing_is_heard),
-		TEST(the_lock_after_the_one_that_was_watched_is_heard_as_well),
-		TEST(a_takeover_leaves_those_who_wait_their_ears),
-		TEST(changed_may_unwatch_itself_and_its_neighbours),
-		TEST(another_process_is_heard),
-		TEST(a_waiter_that_died_harms_nobody),
-		TEST(more_waiters_than_there_are_slots_are_told_so),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,12 +9,10 @@
 #define OF_THE_STORE "SELECT count(*) FROM pg_stat_activity WHERE usename = 'gateway'"
 #define ROUNDS 5
 
-static void
-one_connection_is_enough_while_nothing_waits_for_another(void **state)
+TEST(one_connection_is_enough_while_nothing_waits_for_another)
 {
 	struct server_scene scene;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene_open(&scene, "&connections=16");
 	(void)scene_recover(&scene);
@@ -24,12 +22,10 @@ one_connection_is_enough_while_nothing_waits_for_another(void **state)
 	scene_free(&scene);
 }
 
-static void
-what_waits_has_another_connection_made_up_to_the_limit(void **state)
+TEST(what_waits_has_another_connection_made_up_to_the_limit)
 {
 	struct server_scene scene;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene_open(&scene, "&connections=3");
 	scene_use_all_connections(&scene);
@@ -81,13 +77,11 @@ time_of_first_claim(const struct server_scene *scene, const char *before, unsign
 	return ms;
 }
 
-static void
-who_was_greeted_need_not_wait_for_plans(void **state)
+TEST(who_was_greeted_need_not_wait_for_plans)
 {
 	struct server_scene scene;
 	double cold = 1e9, warm = 1e9;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	for (unsigned i = 0; i < ROUNDS; i++) {
 		double ms = time_of_first_claim(&scene, NULL, 2 * i + 1);
@@ -101,12 +95,10 @@ who_was_greeted_need_not_wait_for_plans(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_greeting_writes_nothing(void **state)
+TEST(a_greeting_writes_nothing)
 {
 	struct server_scene scene;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	(void)postgres_server_say(&scene.world.postgres, "SELECT idem.greet()");
 	assert_string_equal(postgres_server_say(&scene.world.postgres,
@@ -114,17 +106,4 @@ a_greeting_writes_nothing(void **state)
 	                                        "NOT EXISTS (SELECT FROM idem.cells) FROM idem.greet()"),
 	                    "t");
 	scene_free(&scene);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(one_connection_is_enough_while_nothing_waits_for_another),
-		cmocka_unit_test(what_waits_has_another_connection_made_up_to_the_limit),
-		cmocka_unit_test(who_was_greeted_need_not_wait_for_plans),
-		cmocka_unit_test(a_greeting_writes_nothing),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -95,64 +95,48 @@ cut(const struct deed *deed, uint64_t out, uint64_t back, unsigned step)
 	scene_free(scene);
 }
 
-static void
-a_claim_that_is_asked_again_is_ones_own(void **state)
+TEST(a_claim_that_is_asked_again_is_ones_own)
 {
-	(void)state;
 	cut(&cuts_claims, 650, 350, 0);
 }
 
-static void
-a_renewal_that_is_asked_again_keeps_the_lock(void **state)
+TEST(a_renewal_that_is_asked_again_keeps_the_lock)
 {
-	(void)state;
 	cut(&cuts_renewals, 650, 350, 5);
 }
 
-static void
-a_completion_whose_acknowledgement_was_lost_is_settled(void **state)
+TEST(a_completion_whose_acknowledgement_was_lost_is_settled)
 {
-	(void)state;
 	cut(&cuts_completions, 650, 350, 0);
 }
 
-static void
-a_release_that_is_asked_again_sets_the_key_free(void **state)
+TEST(a_release_that_is_asked_again_sets_the_key_free)
 {
-	(void)state;
 	cut(&cuts_releases, 650, 350, 5);
 }
 
-static void
-a_doubt_that_is_told_again_stays_one(void **state)
+TEST(a_doubt_that_is_told_again_stays_one)
 {
-	(void)state;
 	cut(&cuts_surrenders, 650, 350, 5);
 }
 
-static void
-an_answer_comes_whole_or_not_at_all(void **state)
+TEST(an_answer_comes_whole_or_not_at_all)
 {
-	(void)state;
 	cut(&cuts_replays, 650, 350, 5);
 }
 
-static void
-who_waits_is_woken_though_the_connection_was_lost(void **state)
+TEST(who_waits_is_woken_though_the_connection_was_lost)
 {
-	(void)state;
 	cut(&cuts_watches, 1300, 700, 0);
 }
 
 /* ---- the greeting ---- */
 
-static void
-a_greeting_that_was_cut_off_is_begun_anew(void **state)
+TEST(a_greeting_that_was_cut_off_is_begun_anew)
 {
 	struct scene *scene = scene_make(":open%20sesame");
 	const struct postgres_server *server = &scene->world.postgres;
 
-	(void)state;
 	(void)postgres_server_say(server, "ALTER ROLE gateway PASSWORD 'open sesame'");
 	postgres_server_let_in(server, "local all owner trust\nlocal all all scram-sha-256\n");
 	open_other(scene);
@@ -219,77 +203,11 @@ claim(struct cuts *cuts)
 
 static const struct deed sweeps = {nothing, await_sweeps, claim, false};
 
-static void
-what_is_over_leaves_though_the_connection_was_lost(void **state)
+TEST(what_is_over_leaves_though_the_connection_was_lost)
 {
-	(void)state;
 	sweeping = scene_make("");
 	open_other(sweeping);
 	cuts_open(&sweeping->cuts);
 	cuts_everywhere(&sweeping->cuts, &sweeps, 120, 60, STEP_MIN);
 	scene_free(sweeping);
-}
-
-static int
-run_changes(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_claim_that_is_asked_again_is_ones_own),
-		cmocka_unit_test(a_renewal_that_is_asked_again_keeps_the_lock),
-		cmocka_unit_test(a_completion_whose_acknowledgement_was_lost_is_settled),
-		cmocka_unit_test(a_release_that_is_asked_again_sets_the_key_free),
-		cmocka_unit_test(a_doubt_that_is_told_again_stays_one),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}
-
-static int
-run_answers(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_answer_comes_whole_or_not_at_all),
-		cmocka_unit_test(who_waits_is_woken_though_the_connection_was_lost),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}
-
-static int
-run_greeting(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_greeting_that_was_cut_off_is_begun_anew),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}
-
-static int
-run_sweep(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_over_leaves_though_the_connection_was_lost),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}
-
-/* One of the parts, which take long and run side by side. */
-int
-main(int argc, char **argv)
-{
-	static const struct {
-		const char *name;
-		int (*run)(void);
-	} parts[] = {{"changes", run_changes},
-	             {"answers", run_answers},
-	             {"greeting", run_greeting},
-	             {"sweep", run_sweep}};
-
-	for (size_t i = 0; argc == 2 && i < sizeof parts / sizeof *parts; i++)
-		if (strcmp(argv[1], parts[i].name) == 0)
-			return parts[i].run();
-	(void)fprintf(stderr, "usage: %s changes|answers|greeting|sweep\n", argv[0]);
-	return 2;
 }

@@ -96,14 +96,12 @@ await_listener(struct pair *pair)
 }
 
 /* The kernel still answers for it.  When it goes on, it says what it was asked long ago. */
-static void
-a_primary_that_hangs_is_left_for_the_one_that_was_promoted(void **state)
+TEST(a_primary_that_hangs_is_left_for_the_one_that_was_promoted)
 {
 	struct idem_watch watch = {.changed = wake};
 	struct pair pair;
 	struct request paid;
 
-	(void)state;
 	begin(&pair);
 	watch.id = scene_key(&pair.scene).id;
 	assert_ok(pair.scene.actor.store->ops->watch(pair.scene.actor.store, &watch));
@@ -136,13 +134,11 @@ getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
 	return real(name, service, hints, found);
 }
 
-static void
-a_name_that_nobody_resolves_keeps_nobody_from_the_other_host(void **state)
+TEST(a_name_that_nobody_resolves_keeps_nobody_from_the_other_host)
 {
 	struct server_scene scene;
 	char uri[128];
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene.world.timeout_ms = TIMEOUT_MS;
 	(void)snprintf(uri, sizeof uri, "postgres://gateway@silent.invalid,127.0.0.1:%u/postgres",
@@ -188,13 +184,11 @@ put_service(const struct pair *pair)
 	assert_int_equal(setenv("PGSERVICEFILE", path, 1), 0);
 }
 
-static void
-an_old_primary_that_comes_back_is_not_used_by_those_who_begin(void **state)
+TEST(an_old_primary_that_comes_back_is_not_used_by_those_who_begin)
 {
 	struct pair pair;
 	struct request paid;
 
-	(void)state;
 	begin(&pair);
 	fail_over(&pair);
 	paid = pay(&pair);
@@ -209,13 +203,11 @@ an_old_primary_that_comes_back_is_not_used_by_those_who_begin(void **state)
 }
 
 /* Nor by those who know the newer one, though that one is away. */
-static void
-an_old_primary_that_comes_back_is_not_used_while_the_newer_one_is_away(void **state)
+TEST(an_old_primary_that_comes_back_is_not_used_while_the_newer_one_is_away)
 {
 	struct pair pair;
 	struct request paid;
 
-	(void)state;
 	begin(&pair);
 	fail_over(&pair);
 	paid = pay(&pair);
@@ -233,13 +225,11 @@ an_old_primary_that_comes_back_is_not_used_while_the_newer_one_is_away(void **st
 
 /* ---- one that never went ---- */
 
-static void
-all_connections_leave_the_old_primary_as_soon_as_one_has_found_the_newer(void **state)
+TEST(all_connections_leave_the_old_primary_as_soon_as_one_has_found_the_newer)
 {
 	struct pair pair;
 	struct request paid;
 
-	(void)state;
 	begin(&pair);
 	promote(&pair);
 	scene_use_all_connections(&pair.scene);
@@ -250,18 +240,4 @@ all_connections_leave_the_old_primary_as_soon_as_one_has_found_the_newer(void **
 		postgres_server_say(&pair.newer, "SELECT count(*) FROM idem.cells WHERE state = 'stored'"),
 		"1");
 	end(&pair);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_primary_that_hangs_is_left_for_the_one_that_was_promoted),
-		cmocka_unit_test(a_name_that_nobody_resolves_keeps_nobody_from_the_other_host),
-		cmocka_unit_test(an_old_primary_that_comes_back_is_not_used_by_those_who_begin),
-		cmocka_unit_test(an_old_primary_that_comes_back_is_not_used_while_the_newer_one_is_away),
-		cmocka_unit_test(all_connections_leave_the_old_primary_as_soon_as_one_has_found_the_newer),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

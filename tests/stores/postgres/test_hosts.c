@@ -33,13 +33,11 @@ put_file(const struct server_scene *scene, const char *variable, const char *nam
 
 /* ---- where ---- */
 
-static void
-a_service_is_looked_up_in_its_file(void **state)
+TEST(a_service_is_looked_up_in_its_file)
 {
 	struct server_scene scene;
 	char text[256];
 
-	(void)state;
 	begin(&scene);
 	(void)snprintf(text, sizeof text, "[shop]\nhost=%s\nport=%u\ndbname=postgres\nuser=gateway\n",
 	               scene.world.postgres.directory, scene.world.postgres.port);
@@ -54,13 +52,11 @@ a_service_is_looked_up_in_its_file(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_password_is_looked_up_in_its_file_and_never_told(void **state)
+TEST(a_password_is_looked_up_in_its_file_and_never_told)
 {
 	struct server_scene scene;
 	char uri[128];
 
-	(void)state;
 	begin(&scene);
 	(void)postgres_server_say(&scene.world.postgres, "ALTER ROLE gateway PASSWORD 'open sesame'");
 	postgres_server_let_in(&scene.world.postgres,
@@ -92,15 +88,13 @@ open_at_both(struct server_scene *scene, const struct postgres_server *other)
 	scene_open_uri(scene, uri);
 }
 
-static void
-the_server_that_can_be_written_to_is_found_also_after_a_failover(void **state)
+TEST(the_server_that_can_be_written_to_is_found_also_after_a_failover)
 {
 	struct server_scene scene;
 	struct postgres_server standby;
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	begin(&scene);
 	postgres_server_start_standby(&standby, &scene.world.postgres);
 	open_at_both(&scene, &standby);
@@ -121,14 +115,12 @@ the_server_that_can_be_written_to_is_found_also_after_a_failover(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_standby_that_is_all_there_is_is_named(void **state)
+TEST(a_standby_that_is_all_there_is_is_named)
 {
 	struct server_scene scene;
 	struct postgres_server standby;
 	char uri[256];
 
-	(void)state;
 	begin(&scene);
 	postgres_server_start_standby(&standby, &scene.world.postgres);
 	(void)snprintf(uri, sizeof uri,
@@ -145,12 +137,10 @@ a_standby_that_is_all_there_is_is_named(void **state)
 /* ---- sessions that are ended ---- */
 
 /* One that was idle is made anew before anybody asks, and nobody is told. */
-static void
-a_server_that_ends_idle_sessions_is_no_trouble(void **state)
+TEST(a_server_that_ends_idle_sessions_is_no_trouble)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene);
 	(void)postgres_server_say(&scene.world.postgres,
 	                          "ALTER ROLE gateway SET idle_session_timeout = '500ms'");
@@ -165,18 +155,4 @@ a_server_that_ends_idle_sessions_is_no_trouble(void **state)
 	if (scene.world.reports > 0)
 		fail_msg("it said\n%s", scene.world.report);
 	scene_free(&scene);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_service_is_looked_up_in_its_file),
-		cmocka_unit_test(a_password_is_looked_up_in_its_file_and_never_told),
-		cmocka_unit_test(the_server_that_can_be_written_to_is_found_also_after_a_failover),
-		cmocka_unit_test(a_standby_that_is_all_there_is_is_named),
-		cmocka_unit_test(a_server_that_ends_idle_sessions_is_no_trouble),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -41,23 +41,11 @@ verify(struct idem_store *store, char *buf, size_t cap)
 	return buf[0] == '\0' ? IDEM_OK : IDEM_E_CORRUPT;
 }
 
-static void
-no_kill_damages_the_store_or_changes_an_answer(void **state)
+TEST(no_kill_damages_the_store_or_changes_an_answer)
 {
 	const struct kills kills = {.open = open_store, .verify = verify, .instants_us = 60000};
 
-	(void)state;
 	server_world_make_postgres(&world, NULL);
 	kills_run(&kills);
 	server_world_free(&world);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(no_kill_damages_the_store_or_changes_an_answer),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

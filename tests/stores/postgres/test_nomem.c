@@ -132,10 +132,8 @@ fail_each(nomem_deed *before, nomem_deed *during, unsigned long at_least)
 
 /* ---- tests ---- */
 
-static void
-every_allocation_for_a_request_may_fail(void **state)
+TEST(every_allocation_for_a_request_may_fail)
 {
-	(void)state;
 	bench_make("&connections=1");
 	fail_each(nomem_nothing, nomem_claim, 3);
 	fail_each(nomem_claim, nomem_renew, 3);
@@ -145,20 +143,16 @@ every_allocation_for_a_request_may_fail(void **state)
 	bench_free();
 }
 
-static void
-every_allocation_of_the_beginning_may_fail(void **state)
+TEST(every_allocation_of_the_beginning_may_fail)
 {
-	(void)state;
 	bench_make("&connections=1&options=-c%20work_mem%3D8MB");
 	fail_each(nomem_close, nomem_open_and_claim, 50);
 	fail_each(nomem_close, nomem_open_and_watch, 80);
 	bench_free();
 }
 
-static void
-every_allocation_for_a_watch_may_fail(void **state)
+TEST(every_allocation_for_a_watch_may_fail)
 {
-	(void)state;
 	bench_make("&connections=1");
 	fail_each(nomem_claim, nomem_watch_its_end, 8);
 	bench_free();
@@ -204,12 +198,10 @@ finish_in_a_transaction(struct nomem *nomem)
 		(void)run("ROLLBACK");
 }
 
-static void
-every_allocation_for_a_transaction_may_fail(void **state)
+TEST(every_allocation_for_a_transaction_may_fail)
 {
 	char conninfo[160];
 
-	(void)state;
 	bench_make("&connections=1");
 	(void)snprintf(conninfo, sizeof conninfo, "host=%s port=%u user=service dbname=postgres",
 	               bench->world.postgres.directory, bench->world.postgres.port);
@@ -227,14 +219,7 @@ every_allocation_for_a_transaction_may_fail(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_allocation_for_a_request_may_fail),
-		cmocka_unit_test(every_allocation_of_the_beginning_may_fail),
-		cmocka_unit_test(every_allocation_for_a_watch_may_fail),
-		cmocka_unit_test(every_allocation_for_a_transaction_may_fail),
-	};
-
 	if (__interceptor_malloc != NULL)
 		assert_int_equal(dl_iterate_phdr(spare, NULL), 1);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return tests_run(NULL, NULL);
 }

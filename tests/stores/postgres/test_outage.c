@@ -63,15 +63,13 @@ descriptors(void)
 
 /* ---- gone ---- */
 
-static void
-a_server_that_was_killed_is_used_again_when_it_is_back(void **state)
+TEST(a_server_that_was_killed_is_used_again_when_it_is_back)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 	size_t before;
 
-	(void)state;
 	begin(&scene, TIMEOUT_MS, "");
 	assert_recovers(&scene);
 	settle(&scene);
@@ -100,12 +98,10 @@ a_server_that_was_killed_is_used_again_when_it_is_back(void **state)
 	scene_free(&scene);
 }
 
-static void
-connections_that_an_administrator_ends_are_made_anew(void **state)
+TEST(connections_that_an_administrator_ends_are_made_anew)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, TIMEOUT_MS, "");
 	for (int i = 0; i < 10; i++) {
 		assert_recovers(&scene);
@@ -117,13 +113,11 @@ connections_that_an_administrator_ends_are_made_anew(void **state)
 	scene_free(&scene);
 }
 
-static void
-where_no_server_is_requests_are_refused_at_once(void **state)
+TEST(where_no_server_is_requests_are_refused_at_once)
 {
 	struct server_scene scene;
 	char uri[64];
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene.world.timeout_ms = TIMEOUT_MS;
 	(void)snprintf(uri, sizeof uri, "postgres://gateway@127.0.0.1:%u/postgres", free_port());
@@ -135,14 +129,12 @@ where_no_server_is_requests_are_refused_at_once(void **state)
 
 /* ---- stopped ---- */
 
-static void
-a_stopped_server_holds_nobody_longer_than_the_timeout(void **state)
+TEST(a_stopped_server_holds_nobody_longer_than_the_timeout)
 {
 	struct server_scene scene;
 	struct request request;
 	size_t before;
 
-	(void)state;
 	begin(&scene, TIMEOUT_MS, "&connections=2");
 	assert_recovers(&scene);
 	settle(&scene);
@@ -165,15 +157,13 @@ a_stopped_server_holds_nobody_longer_than_the_timeout(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_completion_in_doubt_is_settled_when_the_server_goes_on(void **state)
+TEST(a_completion_in_doubt_is_settled_when_the_server_goes_on)
 {
 	struct server_scene scene;
 	struct request request;
 	struct idem_tag fresh = actor_tag();
 	struct claim claim, found;
 
-	(void)state;
 	begin(&scene, TIMEOUT_MS, "");
 	request = scene_key(&scene);
 	claim = scene_win(&scene, &request);
@@ -208,15 +198,13 @@ begin_transaction(const struct server_scene *scene)
 	return other;
 }
 
-static void
-a_cell_that_somebody_holds_delays_its_own_request_alone_and_leaves_no_backend_behind(void **state)
+TEST(a_cell_that_somebody_holds_delays_its_own_request_alone_and_leaves_no_backend_behind)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 	PGconn *other;
 
-	(void)state;
 	begin(&scene, TIMEOUT_MS, "");
 	request = scene_key(&scene);
 	claim = scene_win(&scene, &request);
@@ -285,8 +273,7 @@ count_answer(struct idem_io *io)
 
 /* Of two transactions that wait for each other PostgreSQL ends the one that was the last to begin to wait:
  * ours, which holds the first cell and has had to wait for the second one. */
-static void
-completions_that_deadlock_with_somebody_else_are_made_again(void **state)
+TEST(completions_that_deadlock_with_somebody_else_are_made_again)
 {
 	struct server_scene scene;
 	struct request requests[3];
@@ -294,7 +281,6 @@ completions_that_deadlock_with_somebody_else_are_made_again(void **state)
 	struct idem_store *store;
 	PGconn *one, *other;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene.world.timeout_ms = PATIENT_MS;
 	(void)postgres_server_say(&scene.world.postgres, "ALTER ROLE gateway SET deadlock_timeout = '10ms'");
@@ -355,8 +341,7 @@ wake_one(struct idem_watch *watch)
 	woken_count++;
 }
 
-static void
-who_waits_is_woken_though_the_connection_that_listens_was_ended(void **state)
+TEST(who_waits_is_woken_though_the_connection_that_listens_was_ended)
 {
 	struct server_scene scene;
 	struct idem_watch watch = {.changed = wake};
@@ -365,7 +350,6 @@ who_waits_is_woken_though_the_connection_that_listens_was_ended(void **state)
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	begin(&scene, PATIENT_MS, "");
 	store = scene.actor.store;
 	other.store = server_world_open(&scene.world, scene.actor.loop);
@@ -395,8 +379,7 @@ who_waits_is_woken_though_the_connection_that_listens_was_ended(void **state)
 }
 
 /* More than are looked at in one statement, of which most go on waiting; and nobody is told of the rest. */
-static void
-all_of_many_that_wait_are_looked_at(void **state)
+TEST(all_of_many_that_wait_are_looked_at)
 {
 	enum { MANY = 1500 };
 	struct server_scene scene;
@@ -404,7 +387,6 @@ all_of_many_that_wait_are_looked_at(void **state)
 	struct idem_store *store;
 	int ended;
 
-	(void)state;
 	assert_non_null(watches);
 	begin(&scene, PATIENT_MS, "");
 	store = scene.actor.store;
@@ -430,8 +412,7 @@ all_of_many_that_wait_are_looked_at(void **state)
 	scene_free(&scene);
 }
 
-static void
-who_waits_is_woken_at_once(void **state)
+TEST(who_waits_is_woken_at_once)
 {
 	struct server_scene scene;
 	struct idem_watch watch = {.changed = wake};
@@ -439,7 +420,6 @@ who_waits_is_woken_at_once(void **state)
 	struct actor other = {0};
 	uint64_t began_ms, took_ms = UINT64_MAX;
 
-	(void)state;
 	begin(&scene, PATIENT_MS, "");
 	store = scene.actor.store;
 	other.store = server_world_open(&scene.world, scene.actor.loop);
@@ -464,24 +444,4 @@ who_waits_is_woken_at_once(void **state)
 	assert_true(took_ms <= 5);
 	idem_store_close(other.store);
 	scene_free(&scene);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_server_that_was_killed_is_used_again_when_it_is_back),
-		cmocka_unit_test(connections_that_an_administrator_ends_are_made_anew),
-		cmocka_unit_test(where_no_server_is_requests_are_refused_at_once),
-		cmocka_unit_test(a_stopped_server_holds_nobody_longer_than_the_timeout),
-		cmocka_unit_test(a_completion_in_doubt_is_settled_when_the_server_goes_on),
-		cmocka_unit_test(
-			a_cell_that_somebody_holds_delays_its_own_request_alone_and_leaves_no_backend_behind),
-		cmocka_unit_test(completions_that_deadlock_with_somebody_else_are_made_again),
-		cmocka_unit_test(who_waits_is_woken_though_the_connection_that_listens_was_ended),
-		cmocka_unit_test(who_waits_is_woken_at_once),
-		cmocka_unit_test(all_of_many_that_wait_are_looked_at),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

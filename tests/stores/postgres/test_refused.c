@@ -45,10 +45,8 @@ assert_refused(const char *uri, const char *what)
 	assert_null(strstr(why, "swordfish"));
 }
 
-static void
-our_options_are_taken_out_of_the_uri_and_the_rest_is_libpqs(void **state)
+TEST(our_options_are_taken_out_of_the_uri_and_the_rest_is_libpqs)
 {
-	(void)state;
 	assert_parsed("postgres://", "postgres://", "idem", 2);
 	assert_parsed("postgresql://u:p@h:1/d", "postgresql://u:p@h:1/d", "idem", 2);
 	assert_parsed("postgres://h?connections=16", "postgres://h", "idem", 16);
@@ -57,10 +55,8 @@ our_options_are_taken_out_of_the_uri_and_the_rest_is_libpqs(void **state)
 	assert_parsed("postgres://h/d?schema=x&sslmode=require", "postgres://h/d?sslmode=require", "x", 2);
 }
 
-static void
-several_hosts_and_a_service_are_libpqs(void **state)
+TEST(several_hosts_and_a_service_are_libpqs)
 {
-	(void)state;
 	assert_parsed("postgres://a:1,b:2,c/d?target_session_attrs=primary&connections=3",
 	              "postgres://a:1,b:2,c/d?target_session_attrs=primary", "idem", 3);
 	assert_parsed("postgres://?service=billing", "postgres://?service=billing", "idem", 2);
@@ -69,10 +65,8 @@ several_hosts_and_a_service_are_libpqs(void **state)
 	              2);
 }
 
-static void
-a_uri_that_makes_no_sense_is_refused(void **state)
+TEST(a_uri_that_makes_no_sense_is_refused)
 {
-	(void)state;
 	assert_refused("", "no known scheme");
 	assert_refused("host=h password=swordfish", "no known scheme");
 	assert_refused("postgres:h", "no known scheme");
@@ -95,14 +89,12 @@ a_uri_that_makes_no_sense_is_refused(void **state)
 	assert_refused("postgres://h?sslkey=/nowhere/key", "no good sslkey");
 }
 
-static void
-a_store_needs_a_uri_and_a_loop(void **state)
+TEST(a_store_needs_a_uri_and_a_loop)
 {
 	struct idem_postgres_options options = {.uri = "postgres://h"};
 	struct idem_store *store = NULL;
 	char why[512] = "";
 
-	(void)state;
 	assert_int_equal(idem_postgres_open(&options, &store, why, sizeof why), IDEM_E_INVALID);
 	assert_non_null(strstr(why, "a loop"));
 	options.uri = NULL;
@@ -153,12 +145,10 @@ assert_says_as(const char *role, const char *options, const char *sentence)
 	assert_says(uri, sentence);
 }
 
-static void
-a_schema_that_is_missing_or_another_is_named(void **state)
+TEST(a_schema_that_is_missing_or_another_is_named)
 {
 	const struct postgres_server *server = &scene.world.postgres;
 
-	(void)state;
 	assert_says_as("gateway", "&schema=nowhere",
 	               "the schema \"nowhere\" is missing: make it with schema.sql");
 	(void)postgres_server_say(server, "CREATE SCHEMA other; GRANT USAGE ON SCHEMA other TO gateway");
@@ -179,10 +169,8 @@ a_schema_that_is_missing_or_another_is_named(void **state)
 	               "date with idem init --upgrade");
 }
 
-static void
-a_schema_of_another_name_works_like_the_first(void **state)
+TEST(a_schema_of_another_name_works_like_the_first)
 {
-	(void)state;
 	assert_true(postgres_server_make_schema(&scene.world.postgres, "second", "gateway"));
 	scene_open(&scene, "&schema=second");
 	assert_int_equal(scene_claim(&scene), IDEM_EXECUTE);
@@ -191,17 +179,14 @@ a_schema_of_another_name_works_like_the_first(void **state)
 	scene_close(&scene);
 }
 
-static void
-rights_that_are_missing_are_named(void **state)
+TEST(rights_that_are_missing_are_named)
 {
-	(void)state;
 	(void)postgres_server_say(&scene.world.postgres, "CREATE ROLE stranger LOGIN");
 	assert_says_as("stranger", "",
 	               "the role may not use the schema \"idem\": run schema.sql with -v gateway=ROLE");
 }
 
-static void
-the_role_of_a_gateway_may_do_nothing_but_call_the_functions(void **state)
+TEST(the_role_of_a_gateway_may_do_nothing_but_call_the_functions)
 {
 	static const char *const forbidden[] = {
 		"SELECT * FROM idem.cells",   "SELECT * FROM idem.cells_readable",
@@ -209,7 +194,6 @@ the_role_of_a_gateway_may_do_nothing_but_call_the_functions(void **state)
 		"DROP FUNCTION idem.greet()",
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof forbidden / sizeof *forbidden; i++) {
 		const char *answer =
 			postgres_server_say(&scene.world.postgres, "SET ROLE gateway; %s", forbidden[i]);
@@ -219,13 +203,11 @@ the_role_of_a_gateway_may_do_nothing_but_call_the_functions(void **state)
 	}
 }
 
-static void
-who_does_not_get_in_is_told_why(void **state)
+TEST(who_does_not_get_in_is_told_why)
 {
 	const struct postgres_server *server = &scene.world.postgres;
 	char uri[256];
 
-	(void)state;
 	assert_says_as("nobody", "", "role \"nobody\" does not exist");
 	postgres_server_let_in(server, "local all all trust\nhost all all 127.0.0.1/32 scram-sha-256\n");
 	(void)postgres_server_say(server, "ALTER ROLE gateway PASSWORD 'right'");
@@ -245,17 +227,5 @@ who_does_not_get_in_is_told_why(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(our_options_are_taken_out_of_the_uri_and_the_rest_is_libpqs),
-		cmocka_unit_test(several_hosts_and_a_service_are_libpqs),
-		cmocka_unit_test(a_uri_that_makes_no_sense_is_refused),
-		cmocka_unit_test(a_store_needs_a_uri_and_a_loop),
-		cmocka_unit_test(a_schema_that_is_missing_or_another_is_named),
-		cmocka_unit_test(a_schema_of_another_name_works_like_the_first),
-		cmocka_unit_test(rights_that_are_missing_are_named),
-		cmocka_unit_test(the_role_of_a_gateway_may_do_nothing_but_call_the_functions),
-		cmocka_unit_test(who_does_not_get_in_is_told_why),
-	};
-
-	return cmocka_run_group_tests(tests, make, free_all);
+	return tests_run(make, free_all);
 }

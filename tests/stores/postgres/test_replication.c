@@ -83,15 +83,13 @@ await_row(struct server_scene *scene, const char *state, int before)
 	assert_int_equal(rows(scene, state), before + 1);
 }
 
-static void
-a_claim_that_waits_for_a_standby_is_not_won(void **state)
+TEST(a_claim_that_waits_for_a_standby_is_not_won)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 	int before, verdict;
 
-	(void)state;
 	begin(&scene);
 	request = scene_key(&scene);
 	before = rows(&scene, "locked");
@@ -109,15 +107,13 @@ a_claim_that_waits_for_a_standby_is_not_won(void **state)
 	end(&scene);
 }
 
-static void
-a_response_that_waits_for_a_standby_is_not_replayed(void **state)
+TEST(a_response_that_waits_for_a_standby_is_not_replayed)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim, found;
 	int verdict;
 
-	(void)state;
 	begin(&scene);
 	request = scene_key(&scene);
 	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
@@ -154,8 +150,7 @@ finish_and_cancel(const struct server_scene *scene, const char *claim)
 }
 
 /* The service itself is told nothing, and its transaction can be seen by all when it is cancelled. */
-static void
-a_response_that_a_service_recorded_is_not_told_before_a_standby_has_it(void **state)
+TEST(a_response_that_a_service_recorded_is_not_told_before_a_standby_has_it)
 {
 	struct idem_claim given = {.ttl_ms = TTL_MS};
 	char text[IDEM_CLAIM_TEXT_LEN + 1];
@@ -163,7 +158,6 @@ a_response_that_a_service_recorded_is_not_told_before_a_standby_has_it(void **st
 	struct request request;
 	struct claim claim, found;
 
-	(void)state;
 	begin(&scene);
 	request = scene_key(&scene);
 	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
@@ -227,12 +221,10 @@ assert_end_of_wait_is_no_success(struct server_scene *scene)
 	scene_await_report(scene, "canceling wait for synchronous replication");
 }
 
-static void
-a_wait_that_an_operator_ends_is_no_success(void **state)
+TEST(a_wait_that_an_operator_ends_is_no_success)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene);
 	scene.world.timeout_ms = 20000; /* the operator comes before the store itself lets go */
 	lose_standby(&scene);
@@ -241,14 +233,12 @@ a_wait_that_an_operator_ends_is_no_success(void **state)
 }
 
 /* The warning is all that tells of it. */
-static void
-a_role_that_hears_no_warnings_is_told_of_that_too(void **state)
+TEST(a_role_that_hears_no_warnings_is_told_of_that_too)
 {
 	struct server_scene scene;
 	struct pooler pooler;
 	char uri[96];
 
-	(void)state;
 	begin(&scene);
 	scene.world.timeout_ms = 20000;
 	(void)postgres_server_say(&scene.world.postgres,
@@ -265,15 +255,13 @@ a_role_that_hears_no_warnings_is_told_of_that_too(void **state)
 	pooler_free(&pooler);
 }
 
-static void
-a_role_whose_commits_wait_for_nothing_waits_for_the_standby(void **state)
+TEST(a_role_whose_commits_wait_for_nothing_waits_for_the_standby)
 {
 	static const char *const settings[] = {"off", "local"};
 	struct server_scene scene;
 	struct request request;
 	int verdict;
 
-	(void)state;
 	begin(&scene);
 	for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
 		(void)postgres_server_say(&scene.world.postgres,
@@ -286,19 +274,4 @@ a_role_whose_commits_wait_for_nothing_waits_for_the_standby(void **state)
 		await_standby(&scene, "");
 	}
 	end(&scene);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_claim_that_waits_for_a_standby_is_not_won),
-		cmocka_unit_test(a_response_that_waits_for_a_standby_is_not_replayed),
-		cmocka_unit_test(a_response_that_a_service_recorded_is_not_told_before_a_standby_has_it),
-		cmocka_unit_test(a_wait_that_an_operator_ends_is_no_success),
-		cmocka_unit_test(a_role_that_hears_no_warnings_is_told_of_that_too),
-		cmocka_unit_test(a_role_whose_commits_wait_for_nothing_waits_for_the_standby),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

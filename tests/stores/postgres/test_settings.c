@@ -122,14 +122,12 @@ assert_service_works(struct server_scene *scene)
 	claim_free(&found);
 }
 
-static void
-whatever_a_role_is_set_to_all_works(void **state)
+TEST(whatever_a_role_is_set_to_all_works)
 {
 	struct server_scene scene;
 	struct pooler pooler;
 	char uri[96];
 
-	(void)state;
 	make(&scene);
 	assert_string_equal(postgres_server_say(&scene.world.postgres, "%s", decoys), "");
 	for (size_t i = 0; i < sizeof odd / sizeof *odd; i++) {
@@ -151,15 +149,13 @@ whatever_a_role_is_set_to_all_works(void **state)
 }
 
 /* Somebody holds the row for longer than that, as a service does that commits slowly. */
-static void
-a_statement_may_take_as_long_as_the_store_waits(void **state)
+TEST(a_statement_may_take_as_long_as_the_store_waits)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 	PGconn *other;
 
-	(void)state;
 	make(&scene);
 	set(&scene, "statement_timeout = '200ms'");
 	if (atoi(postgres_server_say(&scene.world.postgres, "SHOW server_version_num")) >= 170000)
@@ -180,12 +176,10 @@ a_statement_may_take_as_long_as_the_store_waits(void **state)
 }
 
 /* Then nobody can tell an old primary from a newer one. */
-static void
-a_server_that_does_not_tell_its_timeline_is_used(void **state)
+TEST(a_server_that_does_not_tell_its_timeline_is_used)
 {
 	struct server_scene scene;
 
-	(void)state;
 	make(&scene);
 	assert_string_equal(postgres_server_say(&scene.world.postgres,
 	                                        "REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC"),
@@ -196,29 +190,14 @@ a_server_that_does_not_tell_its_timeline_is_used(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_role_that_may_only_read_is_told_of(void **state)
+TEST(a_role_that_may_only_read_is_told_of)
 {
 	struct server_scene scene;
 
-	(void)state;
 	make(&scene);
 	set(&scene, "default_transaction_read_only = on");
 	scene_open(&scene, "");
 	scene_await_report(&scene, "default_transaction_read_only is on for this role");
 	assert_int_equal(scene_claim(&scene), IDEM_E_UNAVAILABLE);
 	scene_free(&scene);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(whatever_a_role_is_set_to_all_works),
-		cmocka_unit_test(a_statement_may_take_as_long_as_the_store_waits),
-		cmocka_unit_test(a_server_that_does_not_tell_its_timeline_is_used),
-		cmocka_unit_test(a_role_that_may_only_read_is_told_of),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,12 +38,10 @@ execute(struct server_scene *scene, uint64_t lease_ms, uint64_t ttl_ms)
 	assert_true(verdict == IDEM_RECORDED || verdict == IDEM_LOST);
 }
 
-static void
-changes_stay_on_their_page(void **state)
+TEST(changes_stay_on_their_page)
 {
 	struct server_scene scene;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene_open(&scene, "");
 	for (int i = 0; i < 200; i++)
@@ -90,13 +88,11 @@ execute_until_vacuumed(struct server_scene *scene, long times)
 }
 
 /* Nobody else clears up after the load. */
-static void
-autovacuum_keeps_up_with_a_steady_load(void **state)
+TEST(autovacuum_keeps_up_with_a_steady_load)
 {
 	struct server_scene scene;
 	long bytes;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene_open(&scene, "");
 	bytes = execute_until_vacuumed(&scene, 1);
@@ -120,12 +116,10 @@ static const char end_many[] =
 	"now(), now(), 1, 1, now(), now(), '' FROM decode(repeat('01', 16), 'hex') AS b, "
 	"generate_series(1, 4000) AS n";
 
-static void
-what_ends_all_at_once_leaves_in_small_steps(void **state)
+TEST(what_ends_all_at_once_leaves_in_small_steps)
 {
 	struct server_scene scene;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene_open(&scene, "");
 	assert_string_equal(postgres_server_say(&scene.world.postgres, "%s", count_deleted), "");
@@ -139,14 +133,12 @@ what_ends_all_at_once_leaves_in_small_steps(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_cell_that_lives_longer_than_it_was_to_is_not_swept(void **state)
+TEST(a_cell_that_lives_longer_than_it_was_to_is_not_swept)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene_open(&scene, "");
 	request = actor_request(1, 500, 1);
@@ -168,14 +160,12 @@ never(struct idem_watch *watch)
 }
 
 /* Its row is there still, with the mark of those who waited for it. */
-static void
-a_cell_whose_time_is_over_is_claimed_anew_though_somebody_waited_for_it(void **state)
+TEST(a_cell_whose_time_is_over_is_claimed_anew_though_somebody_waited_for_it)
 {
 	struct idem_watch watch = {.changed = never};
 	struct server_scene scene;
 	struct request request;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene_open(&scene, "");
 	request = actor_request(1, 300, 1);
@@ -229,14 +219,12 @@ race_with(struct server_scene *scene, uint64_t first_key)
 }
 
 /* Behind a pooler a session keeps the isolation that the role has. */
-static void
-requests_that_race_are_executed_once_in_every_isolation(void **state)
+TEST(requests_that_race_are_executed_once_in_every_isolation)
 {
 	static const char *const isolations[] = {"read committed", "repeatable read", "serializable"};
 	struct server_scene scene;
 	struct pooler pooler;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene.world.timeout_ms = 10000;
 	for (size_t i = 0; i < sizeof isolations / sizeof *isolations; i++) {
@@ -258,14 +246,12 @@ requests_that_race_are_executed_once_in_every_isolation(void **state)
 }
 
 /* With a time zone of its own for the role: nothing is compared without one. */
-static void
-the_time_zone_of_a_session_changes_nothing(void **state)
+TEST(the_time_zone_of_a_session_changes_nothing)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	(void)postgres_server_say(&scene.world.postgres,
 	                          "ALTER ROLE gateway SET timezone = 'Pacific/Auckland'");
@@ -283,14 +269,12 @@ the_time_zone_of_a_session_changes_nothing(void **state)
 	scene_free(&scene);
 }
 
-static void
-many_requests_at_once_share_commits(void **state)
+TEST(many_requests_at_once_share_commits)
 {
 	struct server_scene scene;
 	struct crowd crowd = {0};
 	long before, commits;
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	scene.world.timeout_ms = 10000;
 	scene.next_key = 5000; /* not one of the crowd's */
@@ -307,8 +291,7 @@ many_requests_at_once_share_commits(void **state)
 	scene_free(&scene);
 }
 
-static void
-people_can_read_what_is_kept(void **state)
+TEST(people_can_read_what_is_kept)
 {
 	static const struct idem_field fields[] = {
 		{{"Content-Type", 12}, {"text/plain", 10}},
@@ -330,7 +313,6 @@ people_can_read_what_is_kept(void **state)
 	char record[256];
 	size_t head = idem_response_head_len(&response);
 
-	(void)state;
 	scene_make_postgres(&scene, NULL);
 	server = &scene.world.postgres;
 	scene_open(&scene, "");
@@ -356,22 +338,4 @@ people_can_read_what_is_kept(void **state)
 		"POST /caf\\303\\251: stored 201 [[\"Content-Type\", \"text/plain\"], [\"X-Charge\", "
 		"\"ch_1\"]] paid");
 	scene_free(&scene);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(changes_stay_on_their_page),
-		cmocka_unit_test(autovacuum_keeps_up_with_a_steady_load),
-		cmocka_unit_test(what_ends_all_at_once_leaves_in_small_steps),
-		cmocka_unit_test(a_cell_that_lives_longer_than_it_was_to_is_not_swept),
-		cmocka_unit_test(a_cell_whose_time_is_over_is_claimed_anew_though_somebody_waited_for_it),
-		cmocka_unit_test(requests_that_race_are_executed_once_in_every_isolation),
-		cmocka_unit_test(the_time_zone_of_a_session_changes_nothing),
-		cmocka_unit_test(many_requests_at_once_share_commits),
-		cmocka_unit_test(people_can_read_what_is_kept),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -32,23 +32,19 @@ race(struct server_world *world)
 }
 
 /* Each handle has threads of its own as well, which connect. */
-static void
-of_many_threads_exactly_one_executes_each_key(void **state)
+TEST(of_many_threads_exactly_one_executes_each_key)
 {
 	struct server_world world;
 
-	(void)state;
 	server_world_make_postgres(&world, NULL);
 	race(&world);
 	server_world_free(&world);
 }
 
-static void
-also_when_names_are_looked_up(void **state)
+TEST(also_when_names_are_looked_up)
 {
 	struct server_world world;
 
-	(void)state;
 	server_world_make_postgres(&world, NULL);
 	(void)snprintf(world.uri, sizeof world.uri,
 	               "postgres://gateway@localhost:%u,127.0.0.1:%u/postgres?connections=4",
@@ -58,13 +54,11 @@ also_when_names_are_looked_up(void **state)
 }
 
 /* Handles come and go while their connections are still being made. */
-static void
-a_handle_may_be_closed_while_it_connects(void **state)
+TEST(a_handle_may_be_closed_while_it_connects)
 {
 	struct server_world world;
 	struct idem_loop *loop;
 
-	(void)state;
 	server_world_make_postgres(&world, NULL);
 	assert_ok(idem_poll_loop_new(&loop));
 	for (unsigned i = 0; i < short_or_full(40, 200); i++) {
@@ -78,16 +72,4 @@ a_handle_may_be_closed_while_it_connects(void **state)
 	postgres_server_await(&world.postgres,
 	                      "SELECT count(*) FROM pg_stat_activity WHERE usename = 'gateway'", "0");
 	server_world_free(&world);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(of_many_threads_exactly_one_executes_each_key),
-		cmocka_unit_test(also_when_names_are_looked_up),
-		cmocka_unit_test(a_handle_may_be_closed_while_it_connects),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

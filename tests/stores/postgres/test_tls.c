@@ -72,12 +72,10 @@ assert_refused(struct server_scene *scene, const char *host, const char *options
 
 /* ---- whom it trusts ---- */
 
-static void
-a_server_of_the_right_name_and_authority_is_trusted(void **state)
+TEST(a_server_of_the_right_name_and_authority_is_trusted)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "server", "trust");
 	assert_works(&scene, "127.0.0.1", "?sslmode=verify-full&sslrootcert=FILES/ca.crt");
 	assert_works(&scene, "localhost", "?sslmode=verify-full&sslrootcert=FILES/ca.crt");
@@ -85,12 +83,10 @@ a_server_of_the_right_name_and_authority_is_trusted(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_server_of_another_authority_is_not(void **state)
+TEST(a_server_of_another_authority_is_not)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "server", "trust");
 	assert_refused(&scene, "127.0.0.1", "?sslmode=verify-full&sslrootcert=FILES/stranger.crt",
 	               "certificate verify failed: give the authority's certificate as sslrootcert");
@@ -101,12 +97,10 @@ a_server_of_another_authority_is_not(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_server_of_another_name_is_not(void **state)
+TEST(a_server_of_another_name_is_not)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "elsewhere", "trust");
 	assert_refused(&scene, "localhost", "?sslmode=verify-full&sslrootcert=FILES/ca.crt",
 	               "does not match host name \"localhost\"");
@@ -116,12 +110,10 @@ a_server_of_another_name_is_not(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_server_that_wants_tls_lets_nobody_in_without(void **state)
+TEST(a_server_that_wants_tls_lets_nobody_in_without)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "server", "trust");
 	assert_refused(&scene, "127.0.0.1", "?sslmode=disable", "no encryption");
 	scene_free(&scene);
@@ -129,12 +121,10 @@ a_server_that_wants_tls_lets_nobody_in_without(void **state)
 
 /* ---- who it is ---- */
 
-static void
-a_server_that_wants_to_know_its_clients_is_shown_a_certificate(void **state)
+TEST(a_server_that_wants_to_know_its_clients_is_shown_a_certificate)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "server", "cert");
 	assert_works(&scene, "127.0.0.1",
 	             "?sslmode=verify-full&sslrootcert=FILES/ca.crt&sslcert=FILES/gateway.crt&"
@@ -154,15 +144,13 @@ a_server_that_wants_to_know_its_clients_is_shown_a_certificate(void **state)
 
 /* ---- what is sent ---- */
 
-static void
-much_goes_out_and_comes_back_whole(void **state)
+TEST(much_goes_out_and_comes_back_whole)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 	void *payload = payload_make(7, PAYLOAD_LEN);
 
-	(void)state;
 	begin(&scene, "server", "trust");
 	open_at(&scene, "127.0.0.1", "?sslmode=verify-full&sslrootcert=FILES/ca.crt");
 	request = scene_key(&scene);
@@ -178,15 +166,13 @@ much_goes_out_and_comes_back_whole(void **state)
 }
 
 /* The host may not ignore SIGPIPE, and a library has no say in it: the test would end here. */
-static void
-writing_to_a_server_that_is_gone_kills_nobody(void **state)
+TEST(writing_to_a_server_that_is_gone_kills_nobody)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 	void *payload = payload_make(7, PAYLOAD_LEN);
 
-	(void)state;
 	assert_true(signal(SIGPIPE, SIG_DFL) == SIG_DFL);
 	begin(&scene, "server", "trust");
 	open_at(&scene, "127.0.0.1", "?sslmode=require&connections=1");
@@ -202,15 +188,5 @@ writing_to_a_server_that_is_gone_kills_nobody(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_server_of_the_right_name_and_authority_is_trusted),
-		cmocka_unit_test(a_server_of_another_authority_is_not),
-		cmocka_unit_test(a_server_of_another_name_is_not),
-		cmocka_unit_test(a_server_that_wants_tls_lets_nobody_in_without),
-		cmocka_unit_test(a_server_that_wants_to_know_its_clients_is_shown_a_certificate),
-		cmocka_unit_test(much_goes_out_and_comes_back_whole),
-		cmocka_unit_test(writing_to_a_server_that_is_gone_kills_nobody),
-	};
-
-	return cmocka_run_group_tests(tests, certificates_make_all, certificates_remove);
+	return tests_run(certificates_make_all, certificates_remove);
 }

@@ -178,13 +178,11 @@ assert_kept_for(struct cells *cells, long long ms)
 	assert_true(left > ms - 5000 && left <= ms);
 }
 
-static void
-a_cell_is_a_line_of_text_and_its_payload_and_always_has_an_end(void **state)
+TEST(a_cell_is_a_line_of_text_and_its_payload_and_always_has_an_end)
 {
 	struct cells *cells = cells_make("", "idem:");
 	struct claim claim = win(cells);
 
-	(void)state;
 	assert_looks_like(cells, "locked", "0000000001", "");
 	assert_kept_for(cells, LEASE_MS + TTL_MS);
 	assert_int_equal(actor_renew(&cells->scene.actor, &cells->request, &claim), IDEM_RECORDED);
@@ -196,13 +194,11 @@ a_cell_is_a_line_of_text_and_its_payload_and_always_has_an_end(void **state)
 	cells_free(cells);
 }
 
-static void
-doubt_is_a_cell_and_a_release_leaves_none(void **state)
+TEST(doubt_is_a_cell_and_a_release_leaves_none)
 {
 	struct cells *cells = cells_make("?prefix=shop%3a", "shop:");
 	struct claim claim = win(cells);
 
-	(void)state;
 	assert_int_equal(settle(cells, &claim, IDEM_RELEASE), IDEM_RECORDED);
 	assert_int_equal(number(cells, "EXISTS"), 0);
 	claim = win(cells);
@@ -212,13 +208,11 @@ doubt_is_a_cell_and_a_release_leaves_none(void **state)
 	cells_free(cells);
 }
 
-static void
-what_an_operator_deletes_is_forgotten_and_its_owner_told(void **state)
+TEST(what_an_operator_deletes_is_forgotten_and_its_owner_told)
 {
 	struct cells *cells = cells_make("", "idem:");
 	struct claim claim = win(cells);
 
-	(void)state;
 	empty(cells);
 	assert_int_equal(settle(cells, &claim, IDEM_COMPLETE), IDEM_LOST);
 	assert_int_equal(ask(cells), IDEM_EXECUTE);
@@ -226,13 +220,11 @@ what_an_operator_deletes_is_forgotten_and_its_owner_told(void **state)
 }
 
 /* Nobody knows any more how old it is. */
-static void
-a_lock_that_somebody_made_last_for_ever_is_not_trusted_and_an_answer_is(void **state)
+TEST(a_lock_that_somebody_made_last_for_ever_is_not_trusted_and_an_answer_is)
 {
 	struct cells *cells = cells_make("", "idem:");
 	struct claim claim = win(cells);
 
-	(void)state;
 	assert_int_equal(number(cells, "PERSIST"), 1);
 	assert_int_equal(ask(cells), IDEM_IN_DOUBT);
 	assert_int_equal(settle(cells, &claim, IDEM_COMPLETE), IDEM_RECORDED);
@@ -243,14 +235,12 @@ a_lock_that_somebody_made_last_for_ever_is_not_trusted_and_an_answer_is(void **s
 
 /* ---- what others put there ---- */
 
-static void
-of_another_type_is_an_error_that_names_the_key(void **state)
+TEST(of_another_type_is_an_error_that_names_the_key)
 {
 	static const char *const makers[] = {"RPUSH %s a", "SADD %s a", "HSET %s a b", "ZADD %s 1 a",
 	                                     "XADD %s * a b"};
 	struct cells *cells = cells_make("", "idem:");
 
-	(void)state;
 	for (size_t i = 0; i < sizeof makers / sizeof *makers; i++) {
 		empty(cells);
 		freeReplyObject(command(cells, makers[i], cells->name));
@@ -277,15 +267,13 @@ assert_error(struct cells *cells, const char *value, size_t len, int status, con
 	assert_int_equal(cells->len, len);
 }
 
-static void
-a_string_of_another_program_is_an_error_that_names_the_key(void **state)
+TEST(a_string_of_another_program_is_an_error_that_names_the_key)
 {
 	static const char *const values[] = {"",       "x",       "idem",    "idem/",
 	                                     "idem/1", "idem/x ", "idem/12", "session=1"};
 	struct cells *cells = cells_make("", "idem:");
 	char zeros[400] = "";
 
-	(void)state;
 	for (size_t i = 0; i < sizeof values / sizeof *values; i++)
 		assert_error(cells, values[i], strlen(values[i]), IDEM_E_CORRUPT,
 		             "is no cell: give the store a prefix of its own");
@@ -293,12 +281,10 @@ a_string_of_another_program_is_an_error_that_names_the_key(void **state)
 	cells_free(cells);
 }
 
-static void
-a_cell_of_another_version_is_an_error_of_its_own(void **state)
+TEST(a_cell_of_another_version_is_an_error_of_its_own)
 {
 	struct cells *cells = cells_make("", "idem:");
 
-	(void)state;
 	assert_error(cells, "idem/2 anything", 15, IDEM_E_VERSION, "of another version of Idem");
 	assert_error(cells, "idem/12 anything", 16, IDEM_E_VERSION, "of another version of Idem");
 	cells_free(cells);
@@ -318,13 +304,11 @@ make_answer(struct cells *cells)
 	return value;
 }
 
-static void
-half_a_cell_is_never_an_answer_and_never_free(void **state)
+TEST(half_a_cell_is_never_an_answer_and_never_free)
 {
 	struct cells *cells = cells_make("", "idem:");
 	char *value = make_answer(cells);
 
-	(void)state;
 	assert_error(cells, value, 7, IDEM_E_CORRUPT, "is a damaged cell");
 	assert_error(cells, value, HEAD_LEN - 1, IDEM_E_CORRUPT, "is a damaged cell");
 	for (size_t len = 0; len < HEAD_LEN; len++) {
@@ -338,14 +322,12 @@ half_a_cell_is_never_an_answer_and_never_free(void **state)
 }
 
 /* With bytes that stand nowhere in a head. */
-static void
-a_damaged_head_is_never_an_answer(void **state)
+TEST(a_damaged_head_is_never_an_answer)
 {
 	static const char strange[] = {'~', '\0', '\xff'};
 	struct cells *cells = cells_make("", "idem:");
 	char *value = make_answer(cells);
 
-	(void)state;
 	for (size_t i = 0; i < sizeof strange; i++)
 		for (size_t at = 0; at < HEAD_LEN; at++) {
 			char good = value[at];
@@ -364,13 +346,11 @@ a_damaged_head_is_never_an_answer(void **state)
 	cells_free(cells);
 }
 
-static void
-numbers_that_no_cell_has_are_never_believed(void **state)
+TEST(numbers_that_no_cell_has_are_never_believed)
 {
 	struct cells *cells = cells_make("", "idem:");
 	char *value = make_answer(cells);
 
-	(void)state;
 	memcpy(strstr(value, "attempt=") + 8, "4294967296", 10);
 	put(cells, value, HEAD_LEN + 10);
 	assert_int_equal(ask(cells), IDEM_E_CORRUPT);
@@ -379,23 +359,4 @@ numbers_that_no_cell_has_are_never_believed(void **state)
 	assert_int_equal(ask(cells), IDEM_E_CORRUPT);
 	free(value);
 	cells_free(cells);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_cell_is_a_line_of_text_and_its_payload_and_always_has_an_end),
-		cmocka_unit_test(doubt_is_a_cell_and_a_release_leaves_none),
-		cmocka_unit_test(what_an_operator_deletes_is_forgotten_and_its_owner_told),
-		cmocka_unit_test(a_lock_that_somebody_made_last_for_ever_is_not_trusted_and_an_answer_is),
-		cmocka_unit_test(of_another_type_is_an_error_that_names_the_key),
-		cmocka_unit_test(a_string_of_another_program_is_an_error_that_names_the_key),
-		cmocka_unit_test(a_cell_of_another_version_is_an_error_of_its_own),
-		cmocka_unit_test(half_a_cell_is_never_an_answer_and_never_free),
-		cmocka_unit_test(a_damaged_head_is_never_an_answer),
-		cmocka_unit_test(numbers_that_no_cell_has_are_never_believed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

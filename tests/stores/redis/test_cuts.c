@@ -104,76 +104,58 @@ cut(const struct deed *deed, uint64_t out, uint64_t back)
 	scene_free(scene);
 }
 
-static void
-a_claim_that_is_asked_again_is_ones_own(void **state)
+TEST(a_claim_that_is_asked_again_is_ones_own)
 {
-	(void)state;
 	cut(&cuts_claims, 400, 18);
 }
 
-static void
-a_renewal_that_is_asked_again_keeps_the_lock(void **state)
+TEST(a_renewal_that_is_asked_again_keeps_the_lock)
 {
-	(void)state;
 	cut(&cuts_renewals, 400, 18);
 }
 
-static void
-a_completion_whose_acknowledgement_was_lost_is_settled(void **state)
+TEST(a_completion_whose_acknowledgement_was_lost_is_settled)
 {
-	(void)state;
 	cut(&cuts_completions, 400, 18);
 }
 
-static void
-a_release_that_is_asked_again_sets_the_key_free(void **state)
+TEST(a_release_that_is_asked_again_sets_the_key_free)
 {
-	(void)state;
 	cut(&cuts_releases, 240, 18);
 }
 
-static void
-a_doubt_that_is_told_again_stays_one(void **state)
+TEST(a_doubt_that_is_told_again_stays_one)
 {
-	(void)state;
 	cut(&cuts_surrenders, 400, 18);
 }
 
-static void
-an_answer_comes_whole_or_not_at_all(void **state)
+TEST(an_answer_comes_whole_or_not_at_all)
 {
-	(void)state;
 	cut(&cuts_replays, 400, 220);
 }
 
-static void
-who_waits_is_woken_though_the_connection_was_lost(void **state)
+TEST(who_waits_is_woken_though_the_connection_was_lost)
 {
-	(void)state;
 	cut(&cuts_watches, 1000, 600);
 }
 
-static void
-a_greeting_that_was_cut_off_is_begun_anew(void **state)
+TEST(a_greeting_that_was_cut_off_is_begun_anew)
 {
 	static const char *const more[] = {"--requirepass", "open sesame", NULL};
 	struct scene *scene;
 
-	(void)state;
 	scene = scene_make("&password=open%20sesame&db=3", more);
 	cuts_everywhere(&scene->cuts, &cuts_beginnings, 1100, 10000, 31);
 	scene_free(scene);
 }
 
 /* An acknowledgement is then two replies: the server's own, and how many replicas have it. */
-static void
-what_replicas_must_have_is_counted_on_only_when_they_do(void **state)
+TEST(what_replicas_must_have_is_counted_on_only_when_they_do)
 {
 	struct scene *scene = scene_make("&wait_replicas=1,1000", NULL);
 	char port[8];
 	const char *const more[] = {"--replicaof", "127.0.0.1", port, NULL};
 
-	(void)state;
 	(void)snprintf(port, sizeof port, "%u", scene->world.redis.port);
 	redis_server_start(&scene->second, more);
 	redis_server_await(&scene->world.redis, "INFO replication", "state=online");
@@ -183,15 +165,13 @@ what_replicas_must_have_is_counted_on_only_when_they_do(void **state)
 }
 
 /* The whole cluster is one node, which says that it is where the proxy is. */
-static void
-a_cluster_is_found_though_the_connection_is_cut(void **state)
+TEST(a_cluster_is_found_though_the_connection_is_cut)
 {
 	char bus[8];
 	const char *const more[] = {"--cluster-enabled", "yes", "--cluster-port", bus, NULL};
 	struct scene *scene;
 	const struct redis_server *server;
 
-	(void)state;
 	(void)snprintf(bus, sizeof bus, "%u", free_port());
 	scene = scene_make_server("", more);
 	server = &scene->world.redis;
@@ -210,13 +190,11 @@ a_cluster_is_found_though_the_connection_is_cut(void **state)
 }
 
 /* The proxy is before the Sentinel. */
-static void
-sentinels_are_asked_until_they_answer(void **state)
+TEST(sentinels_are_asked_until_they_answer)
 {
 	static const char *const more[] = {"--sentinel", NULL};
 	struct scene *scene = scene_make_server("", NULL);
 
-	(void)state;
 	redis_server_start(&scene->second, more);
 	assert_string_equal(redis_server_say(&scene->second, "SENTINEL MONITOR shop 127.0.0.1 %u 1",
 	                                     scene->world.redis.port),
@@ -227,24 +205,4 @@ sentinels_are_asked_until_they_answer(void **state)
 	cuts_open(&scene->cuts);
 	cuts_everywhere(&scene->cuts, &cuts_openings, 60, 1000, 31);
 	scene_free(scene);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_claim_that_is_asked_again_is_ones_own),
-		cmocka_unit_test(a_renewal_that_is_asked_again_keeps_the_lock),
-		cmocka_unit_test(a_completion_whose_acknowledgement_was_lost_is_settled),
-		cmocka_unit_test(a_release_that_is_asked_again_sets_the_key_free),
-		cmocka_unit_test(a_doubt_that_is_told_again_stays_one),
-		cmocka_unit_test(an_answer_comes_whole_or_not_at_all),
-		cmocka_unit_test(who_waits_is_woken_though_the_connection_was_lost),
-		cmocka_unit_test(a_greeting_that_was_cut_off_is_begun_anew),
-		cmocka_unit_test(a_cluster_is_found_though_the_connection_is_cut),
-		cmocka_unit_test(sentinels_are_asked_until_they_answer),
-		cmocka_unit_test(what_replicas_must_have_is_counted_on_only_when_they_do),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -69,23 +69,19 @@ assert_moves(struct split *split)
 		assert_int_equal(scene_claim(&split->scene), IDEM_EXECUTE);
 }
 
-static void
-one_that_lacks_replicas_to_write_is_left(void **state)
+TEST(one_that_lacks_replicas_to_write_is_left)
 {
 	struct split split;
 
-	(void)state;
 	begin(&split, "");
 	assert_moves(&split);
 	end(&split);
 }
 
-static void
-one_whose_replicas_do_not_answer_is_left(void **state)
+TEST(one_whose_replicas_do_not_answer_is_left)
 {
 	struct split split;
 
-	(void)state;
 	begin(&split, "?wait_replicas=1,200");
 	(void)redis_server_say(&split.old, "CONFIG SET min-replicas-to-write 0");
 	assert_int_equal(scene_claim(&split.scene), IDEM_E_INDOUBT);
@@ -93,26 +89,12 @@ one_whose_replicas_do_not_answer_is_left(void **state)
 	end(&split);
 }
 
-static void
-one_is_left_though_the_next_sentinel_does_not_answer(void **state)
+TEST(one_is_left_though_the_next_sentinel_does_not_answer)
 {
 	struct split split;
 
-	(void)state;
 	begin(&split, "");
 	redis_server_signal(&split.sentinels[1], SIGSTOP);
 	assert_moves(&split);
 	end(&split);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(one_that_lacks_replicas_to_write_is_left),
-		cmocka_unit_test(one_whose_replicas_do_not_answer_is_left),
-		cmocka_unit_test(one_is_left_though_the_next_sentinel_does_not_answer),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -125,10 +125,8 @@ fail_each(nomem_deed *before, nomem_deed *during, unsigned long at_least)
 
 /* ---- tests ---- */
 
-static void
-every_allocation_for_a_request_may_fail(void **state)
+TEST(every_allocation_for_a_request_may_fail)
 {
-	(void)state;
 	bench_make("");
 	fail_each(nomem_nothing, nomem_claim, 3);
 	fail_each(nomem_claim, nomem_renew, 3);
@@ -138,33 +136,27 @@ every_allocation_for_a_request_may_fail(void **state)
 	bench_free();
 }
 
-static void
-every_allocation_of_the_beginning_may_fail(void **state)
+TEST(every_allocation_of_the_beginning_may_fail)
 {
-	(void)state;
 	bench_make("&db=3&prefix=x:");
 	fail_each(nomem_close, nomem_open_and_claim, 10);
 	fail_each(nomem_close, nomem_open_and_watch, 15);
 	bench_free();
 }
 
-static void
-every_allocation_for_a_watch_may_fail(void **state)
+TEST(every_allocation_for_a_watch_may_fail)
 {
-	(void)state;
 	bench_make("");
 	fail_each(nomem_claim, nomem_watch_its_end, 8);
 	bench_free();
 }
 
 /* There may be no other command that would take the WAIT along. */
-static void
-nobody_waits_for_ever_for_replicas(void **state)
+TEST(nobody_waits_for_ever_for_replicas)
 {
 	char port[8];
 	const char *const more[] = {"--replicaof", "127.0.0.1", port, NULL};
 
-	(void)state;
 	bench_make("&wait_replicas=1,1000");
 	(void)snprintf(port, sizeof port, "%u", bench->world.redis.port);
 	redis_server_start(&bench->other, more);
@@ -186,13 +178,11 @@ assert_all_may_fail_at(const char *form, unsigned port)
 	bench_free();
 }
 
-static void
-every_allocation_for_a_cluster_may_fail(void **state)
+TEST(every_allocation_for_a_cluster_may_fail)
 {
 	char bus[8];
 	const char *const more[] = {"--cluster-enabled", "yes", "--cluster-port", bus, NULL};
 
-	(void)state;
 	(void)snprintf(bus, sizeof bus, "%u", free_port());
 	bench_make_server(more);
 	assert_string_equal(redis_server_say(&bench->world.redis, "CLUSTER ADDSLOTSRANGE 0 16383"), "OK");
@@ -200,12 +190,10 @@ every_allocation_for_a_cluster_may_fail(void **state)
 	assert_all_may_fail_at("redis+cluster://127.0.0.1:%u?connections=1", bench->world.redis.port);
 }
 
-static void
-every_allocation_for_sentinels_may_fail(void **state)
+TEST(every_allocation_for_sentinels_may_fail)
 {
 	static const char *const more[] = {"--sentinel", NULL};
 
-	(void)state;
 	bench_make_server(NULL);
 	redis_server_start(&bench->other, more);
 	assert_string_equal(redis_server_say(&bench->other, "SENTINEL MONITOR shop 127.0.0.1 %u 1",
@@ -217,16 +205,7 @@ every_allocation_for_sentinels_may_fail(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_allocation_for_a_request_may_fail),
-		cmocka_unit_test(every_allocation_of_the_beginning_may_fail),
-		cmocka_unit_test(every_allocation_for_a_watch_may_fail),
-		cmocka_unit_test(every_allocation_for_a_cluster_may_fail),
-		cmocka_unit_test(every_allocation_for_sentinels_may_fail),
-		cmocka_unit_test(nobody_waits_for_ever_for_replicas),
-	};
-
 	if (CRYPTO_set_mem_functions(allocate, reallocate, release_memory) != 1)
 		return 1;
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return tests_run(NULL, NULL);
 }

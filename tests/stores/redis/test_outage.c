@@ -45,14 +45,12 @@ begin(struct server_scene *scene, const char *const *more, const char *options)
 /* ---- gone ---- */
 
 /* What somebody else removed may be there still on the replica that takes over. */
-static void
-what_is_gone_from_the_master_alone_is_not_let_go(void **state)
+TEST(what_is_gone_from_the_master_alone_is_not_let_go)
 {
 	struct server_scene scene;
 	struct request request;
 	struct idem_io io = {0};
 
-	(void)state;
 	scene_make_redis(&scene, NULL);
 	scene.world.timeout_ms = TIMEOUT_MS;
 	scene_open(&scene, "?wait_replicas=1,20");
@@ -66,15 +64,13 @@ what_is_gone_from_the_master_alone_is_not_let_go(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_server_that_was_killed_is_used_again_when_it_is_back(void **state)
+TEST(a_server_that_was_killed_is_used_again_when_it_is_back)
 {
 	static const char *const more[] = {"--appendonly", "yes", "--appendfsync", "always", NULL};
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	begin(&scene, more, "");
 	request = scene_key(&scene);
 	claim = scene_win(&scene, &request);
@@ -89,14 +85,12 @@ a_server_that_was_killed_is_used_again_when_it_is_back(void **state)
 }
 
 /* As the header warns: the owner is told that it is none any more, and a retry is executed again. */
-static void
-a_server_that_has_forgotten_all_is_used_as_a_new_one(void **state)
+TEST(a_server_that_has_forgotten_all_is_used_as_a_new_one)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	begin(&scene, NULL, "");
 	request = scene_key(&scene);
 	claim = scene_win(&scene, &request);
@@ -109,12 +103,10 @@ a_server_that_has_forgotten_all_is_used_as_a_new_one(void **state)
 }
 
 /* Some are sent and unanswered when the server ends, others come after it. */
-static void
-a_crowd_gets_its_answers_though_the_server_is_killed_again_and_again(void **state)
+TEST(a_crowd_gets_its_answers_though_the_server_is_killed_again_and_again)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, NULL, "?connections=3");
 	for (int i = 0; i < 5; i++) {
 		assert_recovers(&scene);
@@ -140,13 +132,11 @@ refuses_at(const char *uri, const char *sentence)
 	scene_free(&scene);
 }
 
-static void
-where_no_server_is_requests_are_refused_at_once(void **state)
+TEST(where_no_server_is_requests_are_refused_at_once)
 {
 	char uri[64], sentence[128];
 	unsigned port = free_port();
 
-	(void)state;
 	(void)snprintf(uri, sizeof uri, "redis://127.0.0.1:%u", port);
 	(void)snprintf(sentence, sizeof sentence, "cannot use the server 127.0.0.1:%u: Connection refused",
 	               port);
@@ -159,13 +149,11 @@ where_no_server_is_requests_are_refused_at_once(void **state)
 /* ---- stopped ---- */
 
 /* It is answered too late, and must not lock the key for nobody. */
-static void
-a_claim_that_a_stopped_server_reads_when_it_goes_on_is_not_carried_out(void **state)
+TEST(a_claim_that_a_stopped_server_reads_when_it_goes_on_is_not_carried_out)
 {
 	struct server_scene scene;
 	struct request request;
 
-	(void)state;
 	begin(&scene, NULL, "");
 	assert_recovers(&scene);
 	redis_server_signal(&scene.world.redis, SIGSTOP);
@@ -178,12 +166,10 @@ a_claim_that_a_stopped_server_reads_when_it_goes_on_is_not_carried_out(void **st
 	scene_free(&scene);
 }
 
-static void
-a_stopped_server_holds_nobody_longer_than_the_timeout(void **state)
+TEST(a_stopped_server_holds_nobody_longer_than_the_timeout)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, NULL, "?connections=1");
 	assert_recovers(&scene);
 	redis_server_signal(&scene.world.redis, SIGSTOP);
@@ -196,15 +182,13 @@ a_stopped_server_holds_nobody_longer_than_the_timeout(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_completion_in_doubt_is_settled_when_the_server_goes_on(void **state)
+TEST(a_completion_in_doubt_is_settled_when_the_server_goes_on)
 {
 	struct server_scene scene;
 	struct request request;
 	struct idem_tag fresh = actor_tag();
 	struct claim claim, found;
 
-	(void)state;
 	begin(&scene, NULL, "");
 	request = scene_key(&scene);
 	claim = scene_win(&scene, &request);
@@ -233,8 +217,7 @@ answer(struct idem_io *io)
 
 /* The Sentinel takes its time, and then the server: each answers in time, and together they do not.  Nobody's
  * clock was set. */
-static void
-a_claim_that_waited_for_longer_than_the_timeout_is_not_sent(void **state)
+TEST(a_claim_that_waited_for_longer_than_the_timeout_is_not_sent)
 {
 	static const char *const more[] = {"--sentinel", NULL};
 	struct redis_server sentinel = {0};
@@ -243,7 +226,6 @@ a_claim_that_waited_for_longer_than_the_timeout_is_not_sent(void **state)
 	struct idem_io io = {.done = answer};
 	char uri[64];
 
-	(void)state;
 	scene_make_redis(&scene, NULL);
 	redis_server_start(&sentinel, more);
 	assert_string_equal(
@@ -287,15 +269,13 @@ wake(struct idem_watch *watch)
 	woken = true;
 }
 
-static void
-who_waits_is_woken_by_a_server_that_came_back(void **state)
+TEST(who_waits_is_woken_by_a_server_that_came_back)
 {
 	struct server_scene scene;
 	struct idem_watch watch = {.changed = wake};
 	struct idem_store *store;
 	struct request request;
 
-	(void)state;
 	begin(&scene, NULL, "");
 	store = scene.actor.store;
 	request = scene_key(&scene);
@@ -315,15 +295,13 @@ who_waits_is_woken_by_a_server_that_came_back(void **state)
 
 /* ---- full ---- */
 
-static void
-of_a_full_server_what_was_promised_is_still_kept(void **state)
+TEST(of_a_full_server_what_was_promised_is_still_kept)
 {
 	static const enum idem_verb verbs[] = {IDEM_COMPLETE, IDEM_RELEASE, IDEM_GIVE_UP};
 	struct request requests[4];
 	struct claim claims[4];
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, NULL, "");
 	for (int i = 0; i < 4; i++) {
 		requests[i] = scene_key(&scene);
@@ -346,13 +324,11 @@ of_a_full_server_what_was_promised_is_still_kept(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_server_that_drops_keys_is_reported(void **state)
+TEST(a_server_that_drops_keys_is_reported)
 {
 	static const char *const more[] = {"--maxmemory-policy", "allkeys-lru", NULL};
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, more, "");
 	assert_int_equal(scene_claim(&scene), IDEM_EXECUTE);
 	scene_assert_reported(&scene, "its maxmemory-policy allkeys-lru drops keys that are promised");
@@ -360,14 +336,12 @@ a_server_that_drops_keys_is_reported(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_server_without_room_for_connections_is_named(void **state)
+TEST(a_server_without_room_for_connections_is_named)
 {
 	static const char *const more[] = {"--maxclients", "4", NULL};
 	struct server_scene scene;
 	redisContext *others[4];
 
-	(void)state;
 	scene_make_redis(&scene, more);
 	for (int i = 0; i < 4; i++) {
 		redisReply *reply;
@@ -393,8 +367,7 @@ a_server_without_room_for_connections_is_named(void **state)
 
 /* ---- not ready ---- */
 
-static void
-a_server_that_loads_its_data_is_waited_for(void **state)
+TEST(a_server_that_loads_its_data_is_waited_for)
 {
 	static const char *const more[] = {"--enable-debug-command",
 	                                   "yes",
@@ -405,7 +378,6 @@ a_server_that_loads_its_data_is_waited_for(void **state)
 	                                   NULL};
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, more, "");
 	assert_string_equal(redis_server_say(&scene.world.redis, "DEBUG POPULATE 1000 filler 1000"), "OK");
 	assert_string_equal(redis_server_say(&scene.world.redis, "SAVE"), "OK");
@@ -423,14 +395,12 @@ a_server_that_loads_its_data_is_waited_for(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_replica_is_not_written_to(void **state)
+TEST(a_replica_is_not_written_to)
 {
 	char port[8];
 	const char *const more[] = {"--replicaof", "127.0.0.1", port, NULL};
 	struct server_scene scene;
 
-	(void)state;
 	(void)snprintf(port, sizeof port, "%u", free_port());
 	begin(&scene, more, "");
 	assert_refuses(&scene);
@@ -440,14 +410,12 @@ a_replica_is_not_written_to(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_master_that_becomes_a_replica_is_left(void **state)
+TEST(a_master_that_becomes_a_replica_is_left)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	begin(&scene, NULL, "");
 	request = scene_key(&scene);
 	claim = scene_win(&scene, &request);
@@ -462,13 +430,11 @@ a_master_that_becomes_a_replica_is_left(void **state)
 	scene_free(&scene);
 }
 
-static void
-what_the_server_refuses_for_a_while_is_told_and_taken_back(void **state)
+TEST(what_the_server_refuses_for_a_while_is_told_and_taken_back)
 {
 	static const char *const more[] = {"--min-replicas-to-write", "1", NULL};
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, more, "");
 	assert_int_equal(scene_claim(&scene), IDEM_E_UNAVAILABLE);
 	scene_assert_reported(&scene, "NOREPLICAS Not enough good replicas to write");
@@ -480,12 +446,10 @@ what_the_server_refuses_for_a_while_is_told_and_taken_back(void **state)
 
 /* ---- not allowed ---- */
 
-static void
-a_database_that_is_not_there_is_named(void **state)
+TEST(a_database_that_is_not_there_is_named)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, NULL, "?db=99");
 	assert_refuses(&scene);
 	scene_assert_reported(&scene, "it refuses the database 99 of the URI: ERR DB index is out of range");
@@ -508,13 +472,11 @@ is_refused(const char *const *more, const char *options, const char *sentence)
 	scene_free(&scene);
 }
 
-static void
-whom_the_server_does_not_let_in_is_told_why_and_no_password(void **state)
+TEST(whom_the_server_does_not_let_in_is_told_why_and_no_password)
 {
 	static const char *const secured[] = {"--requirepass", "sesame", NULL};
 	static const char *const mute[] = {"--rename-command", "AUTH", "", NULL};
 
-	(void)state;
 	is_refused(secured, "", "it wants a password: give USER:PASSWORD@ in the URI");
 	is_refused(secured, "?password=swordfish", "it does not take the password");
 	is_refused(secured, "?user=alice&password=sesame", "it does not take the password");
@@ -523,13 +485,11 @@ whom_the_server_does_not_let_in_is_told_why_and_no_password(void **state)
 	is_refused(mute, "?user=alice&password=swordfish", "it refuses AUTH");
 }
 
-static void
-a_right_that_is_missing_is_named(void **state)
+TEST(a_right_that_is_missing_is_named)
 {
 	const char *rights;
 	struct server_scene scene;
 
-	(void)state;
 	scene_make_redis(&scene, NULL);
 	scene.world.timeout_ms = TIMEOUT_MS;
 	(void)redis_server_say(&scene.world.redis, "ACL SETUSER bob on >sesame +info");
@@ -545,15 +505,13 @@ a_right_that_is_missing_is_named(void **state)
 	scene_free(&scene);
 }
 
-static void
-who_may_not_listen_works_and_is_told(void **state)
+TEST(who_may_not_listen_works_and_is_told)
 {
 	struct server_scene scene;
 	struct idem_watch watch = {.changed = wake};
 	struct idem_store *store;
 	struct request request;
 
-	(void)state;
 	scene_make_redis(&scene, NULL);
 	scene.world.timeout_ms = TIMEOUT_MS;
 	(void)redis_server_say(&scene.world.redis, "ACL SETUSER bob on >sesame ~idem:* resetchannels +@all");
@@ -623,10 +581,8 @@ of_a_stranger_it_is_said(const char *words, const char *sentence)
 	scene_free(&scene);
 }
 
-static void
-a_server_that_is_none_is_told_from_one(void **state)
+TEST(a_server_that_is_none_is_told_from_one)
 {
-	(void)state;
 	of_a_stranger_it_is_said("HTTP/1.1 400 Bad Request\r\n\r\n",
 	                         "no Redis server: its reply makes no sense");
 	of_a_stranger_it_is_said("220 mail.example ESMTP\r\n", "no Redis server: its reply makes no sense");
@@ -649,35 +605,4 @@ a_server_that_is_none_is_told_from_one(void **state)
 	of_a_stranger_it_is_said("$", "no answer in time");
 	/* One that answers more than it was asked. */
 	of_a_stranger_it_is_said("$20\r\nredis_version:7.2.0\n\r\n+OK\r\n", "a reply that nobody asked for");
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_gone_from_the_master_alone_is_not_let_go),
-		cmocka_unit_test(a_server_that_was_killed_is_used_again_when_it_is_back),
-		cmocka_unit_test(a_server_that_has_forgotten_all_is_used_as_a_new_one),
-		cmocka_unit_test(a_crowd_gets_its_answers_though_the_server_is_killed_again_and_again),
-		cmocka_unit_test(where_no_server_is_requests_are_refused_at_once),
-		cmocka_unit_test(a_claim_that_a_stopped_server_reads_when_it_goes_on_is_not_carried_out),
-		cmocka_unit_test(a_stopped_server_holds_nobody_longer_than_the_timeout),
-		cmocka_unit_test(a_completion_in_doubt_is_settled_when_the_server_goes_on),
-		cmocka_unit_test(a_claim_that_waited_for_longer_than_the_timeout_is_not_sent),
-		cmocka_unit_test(who_waits_is_woken_by_a_server_that_came_back),
-		cmocka_unit_test(of_a_full_server_what_was_promised_is_still_kept),
-		cmocka_unit_test(a_server_that_drops_keys_is_reported),
-		cmocka_unit_test(a_server_without_room_for_connections_is_named),
-		cmocka_unit_test(a_server_that_loads_its_data_is_waited_for),
-		cmocka_unit_test(a_replica_is_not_written_to),
-		cmocka_unit_test(a_master_that_becomes_a_replica_is_left),
-		cmocka_unit_test(what_the_server_refuses_for_a_while_is_told_and_taken_back),
-		cmocka_unit_test(a_database_that_is_not_there_is_named),
-		cmocka_unit_test(whom_the_server_does_not_let_in_is_told_why_and_no_password),
-		cmocka_unit_test(a_right_that_is_missing_is_named),
-		cmocka_unit_test(who_may_not_listen_works_and_is_told),
-		cmocka_unit_test(a_server_that_is_none_is_told_from_one),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

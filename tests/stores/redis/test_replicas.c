@@ -80,12 +80,10 @@ of_a_claim(struct pair *pair)
 	assert_int_equal(actor_claim_again(actor, &request, &claim), IDEM_EXECUTE);
 }
 
-static void
-a_claim_that_is_found_again_executes_when_replicas_have_it(void **state)
+TEST(a_claim_that_is_found_again_executes_when_replicas_have_it)
 {
 	struct pair pair;
 
-	(void)state;
 	for (size_t i = 0; i < 2; i++) {
 		begin(&pair, users[i]);
 		of_a_claim(&pair);
@@ -111,12 +109,10 @@ of_a_response(struct pair *pair)
 	claim_free(&found);
 }
 
-static void
-a_response_is_replayed_when_replicas_have_it(void **state)
+TEST(a_response_is_replayed_when_replicas_have_it)
 {
 	struct pair pair;
 
-	(void)state;
 	for (size_t i = 0; i < 2; i++) {
 		begin(&pair, users[i]);
 		of_a_response(&pair);
@@ -124,15 +120,13 @@ a_response_is_replayed_when_replicas_have_it(void **state)
 	}
 }
 
-static void
-a_key_is_let_go_when_replicas_have_let_it_go(void **state)
+TEST(a_key_is_let_go_when_replicas_have_let_it_go)
 {
 	struct pair pair;
 	struct actor *actor = &pair.scene.actor;
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	begin(&pair, users[1]);
 	request = scene_key(&pair.scene);
 	claim = scene_win(&pair.scene, &request);
@@ -149,13 +143,11 @@ a_key_is_let_go_when_replicas_have_let_it_go(void **state)
 
 /* ---- what it takes ---- */
 
-static void
-a_master_whose_replicas_can_forget_with_it_is_reported(void **state)
+TEST(a_master_whose_replicas_can_forget_with_it_is_reported)
 {
 	static const char what[] = "forgets keys that its replicas have";
 	struct pair pair;
 
-	(void)state;
 	begin(&pair, users[0]);
 	assert_null(strstr(pair.scene.world.report, what));
 	(void)redis_server_say(&pair.scene.world.redis, "CONFIG SET appendonly no");
@@ -165,14 +157,12 @@ a_master_whose_replicas_can_forget_with_it_is_reported(void **state)
 }
 
 /* Its replicas copy it as soon as it is back; then it is gone for good. */
-static void
-what_was_acknowledged_outlives_a_master_that_restarts_at_once(void **state)
+TEST(what_was_acknowledged_outlives_a_master_that_restarts_at_once)
 {
 	struct pair pair;
 	struct server_scene *scene = &pair.scene;
 	struct request request;
 
-	(void)state;
 	begin(&pair, users[0]);
 	request = scene_key(scene);
 	(void)scene_win(scene, &request);
@@ -186,18 +176,4 @@ what_was_acknowledged_outlives_a_master_that_restarts_at_once(void **state)
 	scene_open_uri(scene, scene->world.uri);
 	assert_int_equal(actor_claim(&scene->actor, &request, NULL), IDEM_IN_PROGRESS);
 	end(&pair);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_claim_that_is_found_again_executes_when_replicas_have_it),
-		cmocka_unit_test(a_response_is_replayed_when_replicas_have_it),
-		cmocka_unit_test(a_key_is_let_go_when_replicas_have_let_it_go),
-		cmocka_unit_test(a_master_whose_replicas_can_forget_with_it_is_reported),
-		cmocka_unit_test(what_was_acknowledged_outlives_a_master_that_restarts_at_once),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

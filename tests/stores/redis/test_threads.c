@@ -30,37 +30,22 @@ race(struct server_world *world)
 	race_free(race);
 }
 
-static void
-of_many_threads_exactly_one_executes_each_key(void **state)
+TEST(of_many_threads_exactly_one_executes_each_key)
 {
 	struct server_world world;
 
-	(void)state;
 	server_world_make_redis(&world, NULL);
 	race(&world);
 	server_world_free(&world);
 }
 
 /* Then each handle has threads of its own, which look up names. */
-static void
-also_when_names_are_looked_up(void **state)
+TEST(also_when_names_are_looked_up)
 {
 	struct server_world world;
 
-	(void)state;
 	server_world_make_redis(&world, NULL);
 	(void)snprintf(world.uri, sizeof world.uri, "redis://localhost:%u?connections=4", world.redis.port);
 	race(&world);
 	server_world_free(&world);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(of_many_threads_exactly_one_executes_each_key),
-		cmocka_unit_test(also_when_names_are_looked_up),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

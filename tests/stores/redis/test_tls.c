@@ -61,24 +61,20 @@ assert_refused(struct server_scene *scene, const char *host, const char *options
 
 /* ---- whom it trusts ---- */
 
-static void
-a_server_of_the_right_name_and_authority_is_trusted(void **state)
+TEST(a_server_of_the_right_name_and_authority_is_trusted)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "server", "no");
 	assert_works(&scene, "127.0.0.1", "?ca=FILES/ca.crt");
 	assert_works(&scene, "localhost", "?ca=FILES/ca.crt");
 	scene_free(&scene);
 }
 
-static void
-a_server_of_another_authority_is_not(void **state)
+TEST(a_server_of_another_authority_is_not)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "server", "no");
 	assert_refused(&scene, "127.0.0.1", "?ca=FILES/stranger.crt",
 	               "its certificate is not to be trusted: self-signed certificate");
@@ -86,12 +82,10 @@ a_server_of_another_authority_is_not(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_server_of_another_name_is_not(void **state)
+TEST(a_server_of_another_name_is_not)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "elsewhere", "no");
 	assert_refused(&scene, "127.0.0.1", "?ca=FILES/ca.crt",
 	               "its certificate is not to be trusted: IP address mismatch");
@@ -100,13 +94,11 @@ a_server_of_another_name_is_not(void **state)
 	scene_free(&scene);
 }
 
-static void
-plain_text_and_tls_do_not_go_together(void **state)
+TEST(plain_text_and_tls_do_not_go_together)
 {
 	struct server_scene scene, plain;
 	char uri[64];
 
-	(void)state;
 	begin(&scene, "server", "no");
 	(void)snprintf(uri, sizeof uri, "redis://127.0.0.1:%u", scene.world.redis.port);
 	scene_open_uri(&scene, uri);
@@ -121,12 +113,10 @@ plain_text_and_tls_do_not_go_together(void **state)
 
 /* ---- who it is ---- */
 
-static void
-a_server_that_wants_to_know_its_clients_is_shown_a_certificate(void **state)
+TEST(a_server_that_wants_to_know_its_clients_is_shown_a_certificate)
 {
 	struct server_scene scene;
 
-	(void)state;
 	begin(&scene, "server", "yes");
 	assert_works(&scene, "127.0.0.1", "?ca=FILES/ca.crt&cert=FILES/client.crt&key=FILES/client.key");
 	assert_refused(&scene, "127.0.0.1", "?ca=FILES/ca.crt", "TLS: ");
@@ -148,12 +138,10 @@ assert_unusable(const char *options, const char *why)
 }
 
 /* A key with a passphrase would have to be asked for on the terminal. */
-static void
-files_that_cannot_be_used_are_named_and_nobody_is_asked(void **state)
+TEST(files_that_cannot_be_used_are_named_and_nobody_is_asked)
 {
 	int in = dup(STDIN_FILENO), ends[2];
 
-	(void)state;
 	assert_unusable("?ca=FILES/client.key", "cannot use the certificates in ca=");
 	assert_unusable("?cert=FILES/client.key&key=FILES/client.key", "cannot use the certificate in cert=");
 	assert_unusable("?cert=FILES/client.crt&key=FILES/client.crt", "cannot use the private key in key=");
@@ -171,15 +159,13 @@ files_that_cannot_be_used_are_named_and_nobody_is_asked(void **state)
 
 /* ---- what breaks ---- */
 
-static void
-much_goes_out_and_comes_back_whole(void **state)
+TEST(much_goes_out_and_comes_back_whole)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 	void *payload = payload_make(7, PAYLOAD_LEN);
 
-	(void)state;
 	begin(&scene, "server", "no");
 	open_at(&scene, "127.0.0.1", scene.world.redis.port, "?ca=FILES/ca.crt");
 	request = scene_key(&scene);
@@ -195,15 +181,13 @@ much_goes_out_and_comes_back_whole(void **state)
 }
 
 /* The host may not ignore SIGPIPE, and a library has no say in it: the test would end here. */
-static void
-writing_to_a_server_that_is_gone_kills_nobody(void **state)
+TEST(writing_to_a_server_that_is_gone_kills_nobody)
 {
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 	void *payload = payload_make(7, PAYLOAD_LEN);
 
-	(void)state;
 	assert_true(signal(SIGPIPE, SIG_DFL) == SIG_DFL);
 	begin(&scene, "server", "no");
 	open_at(&scene, "127.0.0.1", scene.world.redis.port, "?ca=FILES/ca.crt&connections=1");
@@ -217,13 +201,11 @@ writing_to_a_server_that_is_gone_kills_nobody(void **state)
 	scene_free(&scene);
 }
 
-static void
-a_server_that_stops_in_the_handshake_holds_nobody_for_long(void **state)
+TEST(a_server_that_stops_in_the_handshake_holds_nobody_for_long)
 {
 	struct server_scene scene;
 	uint64_t began_ms;
 
-	(void)state;
 	begin(&scene, "server", "no");
 	redis_server_signal(&scene.world.redis, SIGSTOP);
 	began_ms = scene_now_ms(&scene);
@@ -252,8 +234,7 @@ claim_until_answered(struct server_scene *scene, const struct request *request)
 	return verdict;
 }
 
-static void
-a_handshake_that_was_cut_off_is_begun_anew(void **state)
+TEST(a_handshake_that_was_cut_off_is_begun_anew)
 {
 	/* The handshake is shorter; what follows it are the same bytes as without TLS. */
 	static const unsigned every_byte_of[] = {500, 1200}, step = 61;
@@ -262,7 +243,6 @@ a_handshake_that_was_cut_off_is_begun_anew(void **state)
 	struct idem_loop *loop;
 	struct proxy *proxy;
 
-	(void)state;
 	begin(&scene, "server", "no");
 	loop = scene.actor.loop;
 	hasty_loop_init(&hasty, loop, TIMES);
@@ -295,18 +275,5 @@ a_handshake_that_was_cut_off_is_begun_anew(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_server_of_the_right_name_and_authority_is_trusted),
-		cmocka_unit_test(a_server_of_another_authority_is_not),
-		cmocka_unit_test(a_server_of_another_name_is_not),
-		cmocka_unit_test(plain_text_and_tls_do_not_go_together),
-		cmocka_unit_test(a_server_that_wants_to_know_its_clients_is_shown_a_certificate),
-		cmocka_unit_test(files_that_cannot_be_used_are_named_and_nobody_is_asked),
-		cmocka_unit_test(much_goes_out_and_comes_back_whole),
-		cmocka_unit_test(writing_to_a_server_that_is_gone_kills_nobody),
-		cmocka_unit_test(a_server_that_stops_in_the_handshake_holds_nobody_for_long),
-		cmocka_unit_test(a_handshake_that_was_cut_off_is_begun_anew),
-	};
-
-	return cmocka_run_group_tests(tests, certificates_make_all, certificates_remove);
+	return tests_run(certificates_make_all, certificates_remove);
 }

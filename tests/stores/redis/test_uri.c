@@ -52,8 +52,7 @@ assert_refused(const char *uri, const char *what)
 
 /* ---- where ---- */
 
-static void
-a_scheme_says_how_to_find_the_server_and_whether_by_tls(void **state)
+TEST(a_scheme_says_how_to_find_the_server_and_whether_by_tls)
 {
 	static const struct {
 		const char *scheme;
@@ -75,7 +74,6 @@ a_scheme_says_how_to_find_the_server_and_whether_by_tls(void **state)
 		{"valkeys+cluster", "://h", PLAN_CLUSTER, true},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
 		char text[64];
 		struct redis_uri uri;
@@ -111,12 +109,10 @@ assert_address(const char *text, const char *host, unsigned port)
 	idem_redis_uri_free(&uri);
 }
 
-static void
-a_host_is_a_name_or_an_address_and_may_have_a_port(void **state)
+TEST(a_host_is_a_name_or_an_address_and_may_have_a_port)
 {
 	char text[400], name[HOST_MAX + 2];
 
-	(void)state;
 	assert_address("redis://h", "h", 6379);
 	assert_address("redis://h/", "h", 6379);
 	assert_address("redis://h:1", "h", 1);
@@ -145,12 +141,10 @@ a_host_is_a_name_or_an_address_and_may_have_a_port(void **state)
 	assert_refused("redis://a,b", "several hosts");
 }
 
-static void
-sentinels_and_clusters_have_several_hosts(void **state)
+TEST(sentinels_and_clusters_have_several_hosts)
 {
 	struct redis_uri uri = parsed("redis+sentinel://:p@a,b:1,[::1]:2/my%2fname/3");
 
-	(void)state;
 	assert_int_equal(uri.count, 3);
 	assert_string_equal(uri.addresses[0].host, "a");
 	assert_int_equal(uri.addresses[0].port, 26379);
@@ -174,12 +168,10 @@ sentinels_and_clusters_have_several_hosts(void **state)
 	assert_refused("redis+sentinel://a/%zz", "no name");
 }
 
-static void
-a_socket_is_a_path(void **state)
+TEST(a_socket_is_a_path)
 {
 	char text[200], path[109];
 
-	(void)state;
 	assert_address("unix:/a", "/a", 0);
 	assert_address("unix:///a/b", "/a/b", 0);
 	assert_address("unix:/a%20b%3fc", "/a b?c", 0);
@@ -198,12 +190,10 @@ a_socket_is_a_path(void **state)
 	assert_refused("unix:/a?sentinel_password=swordfish", "a sentinel_password");
 }
 
-static void
-a_database_is_a_number_and_there_is_one(void **state)
+TEST(a_database_is_a_number_and_there_is_one)
 {
 	struct redis_uri uri = parsed("redis://h/15");
 
-	(void)state;
 	assert_int_equal(uri.database, 15);
 	idem_redis_uri_free(&uri);
 	uri = parsed("unix:/a?db=7");
@@ -234,10 +224,8 @@ assert_credentials(const char *text, const char *user, const char *password)
 	idem_redis_uri_free(&uri);
 }
 
-static void
-a_user_and_a_password_are_percent_encoded(void **state)
+TEST(a_user_and_a_password_are_percent_encoded)
 {
-	(void)state;
 	assert_credentials("redis://u:p@h", "u", "p");
 	assert_credentials("redis://:p@h", NULL, "p");
 	assert_credentials("redis://u:@h", "u", "");
@@ -263,12 +251,10 @@ a_user_and_a_password_are_percent_encoded(void **state)
 	assert_refused("redis://h?user=&password=swordfish", "user without a value");
 }
 
-static void
-sentinels_have_a_user_and_a_password_of_their_own(void **state)
+TEST(sentinels_have_a_user_and_a_password_of_their_own)
 {
 	struct redis_uri uri = parsed("redis+sentinel://u:p@h/m?sentinel_user=s&sentinel_password=t%25");
 
-	(void)state;
 	assert_string_equal(uri.user, "u");
 	assert_string_equal(uri.sentinel_user, "s");
 	assert_string_equal(uri.sentinel_password, "t%");
@@ -284,10 +270,8 @@ sentinels_have_a_user_and_a_password_of_their_own(void **state)
 
 /* ---- options ---- */
 
-static void
-an_option_is_known_and_given_once(void **state)
+TEST(an_option_is_known_and_given_once)
 {
-	(void)state;
 	assert_refused("redis://h?", "no good option");
 	assert_refused("redis://h?prefix", "no good option");
 	assert_refused("redis://h?prefix=a&", "no good option");
@@ -304,13 +288,11 @@ an_option_is_known_and_given_once(void **state)
 	assert_refused("redis://h?wait_replicas=1,5&wait_replicas=1,5", "wait_replicas given twice");
 }
 
-static void
-a_prefix_has_bytes_but_not_too_many(void **state)
+TEST(a_prefix_has_bytes_but_not_too_many)
 {
 	char text[200], prefix[PREFIX_MAX + 1];
 	struct redis_uri uri = parsed("redis://h?prefix=%7bshop%7d:");
 
-	(void)state;
 	assert_string_equal(uri.prefix, "{shop}:");
 	idem_redis_uri_free(&uri);
 	memset(prefix, 'a', sizeof prefix);
@@ -322,12 +304,10 @@ a_prefix_has_bytes_but_not_too_many(void **state)
 	assert_refused("redis://h?prefix=", "no good prefix");
 }
 
-static void
-connections_are_few(void **state)
+TEST(connections_are_few)
 {
 	struct redis_uri uri = parsed("redis://h?connections=16");
 
-	(void)state;
 	assert_int_equal(uri.connections, 16);
 	idem_redis_uri_free(&uri);
 	assert_taken("redis://h?connections=1");
@@ -337,13 +317,11 @@ connections_are_few(void **state)
 	assert_refused("redis://h?connections=", "no good connections");
 }
 
-static void
-replicas_are_waited_for_in_less_than_the_timeout(void **state)
+TEST(replicas_are_waited_for_in_less_than_the_timeout)
 {
 	struct redis_uri uri = parsed("redis://h?wait_replicas=100,60000");
 	char why[512] = "";
 
-	(void)state;
 	assert_int_equal(uri.wait_replicas, 100);
 	assert_int_equal(uri.wait_ms, 60000);
 	idem_redis_uri_free(&uri);
@@ -364,10 +342,8 @@ replicas_are_waited_for_in_less_than_the_timeout(void **state)
 	assert_int_equal(check("redis://h?wait_replicas=1,500", 501, why, sizeof why), IDEM_OK);
 }
 
-static void
-what_tls_needs_is_read_when_the_uri_is(void **state)
+TEST(what_tls_needs_is_read_when_the_uri_is)
 {
-	(void)state;
 	assert_taken("rediss://h");
 	assert_refused("redis://h?ca=/a", "ca, cert or key");
 	assert_refused("rediss://h?cert=/a", "one of cert and key");
@@ -381,14 +357,12 @@ what_tls_needs_is_read_when_the_uri_is(void **state)
 
 /* ---- the call ---- */
 
-static void
-what_is_missing_is_said(void **state)
+TEST(what_is_missing_is_said)
 {
 	const struct idem_redis_options options = {.uri = "redis://h"};
 	struct idem_store *store = NULL;
 	char why[512];
 
-	(void)state;
 	assert_int_equal(check(NULL, 0, why, sizeof why), IDEM_E_INVALID);
 	assert_string_equal(why, "a Redis store needs a URI");
 	assert_int_equal(idem_redis_open(&options, &store, why, sizeof why), IDEM_E_INVALID);
@@ -396,38 +370,13 @@ what_is_missing_is_said(void **state)
 	assert_null(store);
 }
 
-static void
-a_sentence_ends_where_its_room_does(void **state)
+TEST(a_sentence_ends_where_its_room_does)
 {
 	char why[9] = "xxxxxxxx";
 
-	(void)state;
 	assert_int_equal(check("redis://", 0, why, 8), IDEM_E_INVALID);
 	assert_string_equal(why, "no good");
 	assert_int_equal(why[8], '\0');
 	assert_int_equal(check("redis://", 0, NULL, 0), IDEM_E_INVALID);
 	assert_int_equal(check("redis://h", 0, NULL, 0), IDEM_OK);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_scheme_says_how_to_find_the_server_and_whether_by_tls),
-		cmocka_unit_test(a_host_is_a_name_or_an_address_and_may_have_a_port),
-		cmocka_unit_test(sentinels_and_clusters_have_several_hosts),
-		cmocka_unit_test(a_socket_is_a_path),
-		cmocka_unit_test(a_database_is_a_number_and_there_is_one),
-		cmocka_unit_test(a_user_and_a_password_are_percent_encoded),
-		cmocka_unit_test(sentinels_have_a_user_and_a_password_of_their_own),
-		cmocka_unit_test(an_option_is_known_and_given_once),
-		cmocka_unit_test(a_prefix_has_bytes_but_not_too_many),
-		cmocka_unit_test(connections_are_few),
-		cmocka_unit_test(replicas_are_waited_for_in_less_than_the_timeout),
-		cmocka_unit_test(what_tls_needs_is_read_when_the_uri_is),
-		cmocka_unit_test(what_is_missing_is_said),
-		cmocka_unit_test(a_sentence_ends_where_its_room_does),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -133,8 +133,7 @@ warm_up(struct stage *stage)
 	scene_store(stage)->ops->unwatch(scene_store(stage), &listener.watch);
 }
 
-static void
-an_end_between_the_question_and_the_subscription_is_hinted_whatever_is_heard_first(void **state)
+TEST(an_end_between_the_question_and_the_subscription_is_hinted_whatever_is_heard_first)
 {
 	struct stage stage;
 	struct request request;
@@ -143,7 +142,6 @@ an_end_between_the_question_and_the_subscription_is_hinted_whatever_is_heard_fir
 	struct idem_io io = {.done = done, .status = IDEM_PENDING};
 	long long scripts;
 
-	(void)state;
 	stage_make(&stage);
 	warm_up(&stage);
 	request = scene_key(&stage.scene);
@@ -179,15 +177,13 @@ an_end_between_the_question_and_the_subscription_is_hinted_whatever_is_heard_fir
 }
 
 /* Rights to listen that were missing, and are given while a connection lives, are found by the next watch. */
-static void
-who_may_listen_at_last_hears_of_all_that_is_watched(void **state)
+TEST(who_may_listen_at_last_hears_of_all_that_is_watched)
 {
 	struct stage stage = {0};
 	struct request early, late;
 	struct claim claim;
 	struct listener first, second;
 
-	(void)state;
 	scene_make_redis(&stage.scene, NULL);
 	(void)redis_server_say(&stage.scene.world.redis,
 	                       "ACL SETUSER bob on >sesame ~idem:* resetchannels +@all");
@@ -209,15 +205,13 @@ who_may_listen_at_last_hears_of_all_that_is_watched(void **state)
 	scene_free(&stage.scene);
 }
 
-static void
-what_redis_cannot_keep_is_refused_before_it_is_sent(void **state)
+TEST(what_redis_cannot_keep_is_refused_before_it_is_sent)
 {
 	static const char nothing[1];
 	struct server_scene scene;
 	struct request request;
 	struct claim claim;
 
-	(void)state;
 	scene_make_redis(&scene, NULL);
 	scene_open(&scene, "");
 	request = scene_key(&scene);
@@ -228,17 +222,4 @@ what_redis_cannot_keep_is_refused_before_it_is_sent(void **state)
 	                 IDEM_E_FULL);
 	assert_int_equal(actor_complete(&scene.actor, &request, &claim, bytes_of("short")), IDEM_RECORDED);
 	scene_free(&scene);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-			an_end_between_the_question_and_the_subscription_is_hinted_whatever_is_heard_first),
-		cmocka_unit_test(who_may_listen_at_last_hears_of_all_that_is_watched),
-		cmocka_unit_test(what_redis_cannot_keep_is_refused_before_it_is_sent),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }
