@@ -21,13 +21,9 @@ test('calls threads', executable('test_calls_threads', 'test_calls_threads.c',
   c_args: store_test_args),
   suite: ['calls', 'threads'], timeout: 180)
 
-wraps = []
-foreach function : ['malloc', 'calloc', 'realloc', 'strdup']
-  wraps += '-Wl,--wrap=' + function
-endforeach
 test('calls nomem', executable('test_calls_nomem', 'test_calls_nomem.c',
   link_with: calls_tools,
-  link_args: wraps,
+  link_args: failing_allocations,
   dependencies: [idem_dep, cmocka, threads],
   c_args: store_test_args),
   suite: 'calls', timeout: 180)

@@ -2,57 +2,8 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
+#include "../support/allocations.h"
 #include "service.h"
-
-/* Until the failure; 0: none.  The linker sends the library's calls here, from several threads. */
-static atomic_ulong allocations_left;
-static atomic_ulong failures;
-
-static bool
-fails_now(void)
-{
-	unsigned long left = atomic_load(&allocations_left);
-
-	while (left > 0 && !atomic_compare_exchange_weak(&allocations_left, &left, left - 1))
-		;
-	if (left != 1)
-		return false;
-	(void)atomic_fetch_add(&failures, 1);
-	return true;
-}
-
-void *__real_malloc(size_t size);
-void *__real_calloc(size_t count, size_t size);
-void *__real_realloc(void *old, size_t size);
-char *__real_strdup(const char *text);
-void *__wrap_malloc(size_t size);
-void *__wrap_calloc(size_t count, size_t size);
-void *__wrap_realloc(void *old, size_t size);
-char *__wrap_strdup(const char *text);
-
-void *
-__wrap_malloc(size_t size)
-{
-	return fails_now() ? NULL : __real_malloc(size);
-}
-
-void *
-__wrap_calloc(size_t count, size_t size)
-{
-	return fails_now() ? NULL : __real_calloc(count, size);
-}
-
-void *
-__wrap_realloc(void *old, size_t size)
-{
-	return fails_now() ? NULL : __real_realloc(old, size);
-}
-
-char *
-__wrap_strdup(const char *text)
-{
-	return fails_now() ? NULL : __real_strdup(text);
-}
 
 struct scene {
 	struct service service;
@@ -161,10 +112,10 @@ request(struct scene *scene)
 static void
 fail_each(struct scene *scene, int (*deed)(struct scene *scene), unsigned long at_least)
 {
-	unsigned long before = atomic_load(&failures);
+	unsigned long before = atomic_load(&allocations_failed);
 
 	for (unsigned long n = 1;; n++) {
-		unsigned long failed = atomic_load(&failures);
+		unsigned long failed = atomic_load(&allocations_failed);
 		char key[32];
 		int rc;
 
@@ -173,14 +124,14 @@ fail_each(struct scene *scene, int (*deed)(struct scene *scene), unsigned long a
 		atomic_store(&allocations_left, n);
 		rc = deed(scene);
 		atomic_store(&allocations_left, 0);
-		if (atomic_load(&failures) == failed) {
+		if (atomic_load(&allocations_failed) == failed) {
 			assert_ok(rc);
 			break;
 		}
 		/* In the background it may be that nothing but a second try was lost. */
 		assert_true(rc == IDEM_E_NOMEM || rc == IDEM_OK);
 	}
-	assert_true(atomic_load(&failures) - before >= at_least);
+	assert_true(atomic_load(&allocations_failed) - before >= at_least);
 }
 
 TEST(every_allocation_may_fail)

@@ -22,7 +22,7 @@ test('microhttpd races', executable('test_mhd_races', 'test_races.c',
 # Statically, so that the linker can put itself between the libraries and the allocator.
 test('microhttpd nomem', executable('test_mhd_nomem', 'test_nomem.c',
   link_with: service_tools,
-  link_args: wraps,
+  link_args: failing_allocations,
   dependencies: [idem_microhttpd_dep, cmocka],
   c_args: store_test_args),
   suite: 'microhttpd', timeout: 180)

@@ -1,60 +1,11 @@
 /* Every allocation of a guarded request fails once: nothing is executed twice, and the service lives on. */
 #include <stdatomic.h>
 
+#include "../support/allocations.h"
 #include "../support/test.h"
 #include "client.h"
 #include "daemon.h"
 #include "script.h"
-
-/* Until the failure; 0: none.  The linker sends the libraries' calls here, from several threads. */
-static atomic_ulong allocations_left;
-static atomic_ulong failures;
-
-static bool
-fails_now(void)
-{
-	unsigned long left = atomic_load(&allocations_left);
-
-	while (left > 0 && !atomic_compare_exchange_weak(&allocations_left, &left, left - 1))
-		;
-	if (left != 1)
-		return false;
-	(void)atomic_fetch_add(&failures, 1);
-	return true;
-}
-
-void *__real_malloc(size_t size);
-void *__real_calloc(size_t count, size_t size);
-void *__real_realloc(void *old, size_t size);
-char *__real_strdup(const char *text);
-void *__wrap_malloc(size_t size);
-void *__wrap_calloc(size_t count, size_t size);
-void *__wrap_realloc(void *old, size_t size);
-char *__wrap_strdup(const char *text);
-
-void *
-__wrap_malloc(size_t size)
-{
-	return fails_now() ? NULL : __real_malloc(size);
-}
-
-void *
-__wrap_calloc(size_t count, size_t size)
-{
-	return fails_now() ? NULL : __real_calloc(count, size);
-}
-
-void *
-__wrap_realloc(void *old, size_t size)
-{
-	return fails_now() ? NULL : __real_realloc(old, size);
-}
-
-char *
-__wrap_strdup(const char *text)
-{
-	return fails_now() ? NULL : __real_strdup(text);
-}
 
 struct scene {
 	struct daemon daemon;
@@ -87,12 +38,12 @@ ask(const struct scene *scene)
 static bool
 ask_with_a_failure(const struct scene *scene, unsigned long n, int *ret_status)
 {
-	unsigned long before = atomic_load(&failures);
+	unsigned long before = atomic_load(&allocations_failed);
 
 	atomic_store(&allocations_left, n);
 	*ret_status = ask(scene);
 	atomic_store(&allocations_left, 0);
-	return atomic_load(&failures) > before;
+	return atomic_load(&allocations_failed) > before;
 }
 
 /* truth: what the service says when it is asked what became of a request; NULL: it is not asked. */

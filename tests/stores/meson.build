@@ -1,30 +1,38 @@
-# Every store is held to one suite, conformance/; what is particular to a store has tests of its own.
+# conformance/   the suite that every store passes
+# servers/       cases that run over both Redis and PostgreSQL
+# memory/, lmdb/, redis/, postgres/   what only that store has
+# common/        parts that several stores use
+# tools/         servers, users and faults for all of these
+#
 # The time limits only end what hangs: under the sanitizers, on a busy disk, some take minutes.
 # `make sweep` runs the suites 'redis' and 'postgres' over other versions of those servers, too.
 store_test_args = ['-Wshadow', '-Wconversion']
 schema_arg = '-DIDEM_POSTGRES_SCHEMA="@0@"'.format(meson.project_source_root() / 'src/stores/postgres/schema.sql')
 
 store_tools = static_library('store_tools', [
+    'lmdb/bench.c',
+    'memory_world.c',
+    'servers/cuts.c',
+    'servers/nomem.c',
+    'shim.c',
     'tools/actor.c',
     'tools/certificates.c',
     'tools/charges.c',
     'tools/crowd.c',
-    'servers/cuts.c',
     'tools/hasty_loop.c',
+    'tools/kills.c',
     'tools/lmdb_world.c',
-    'memory_world.c',
-    'servers/nomem.c',
     'tools/pooler.c',
     'tools/postgres_connections.c',
     'tools/postgres_server.c',
+    'tools/process.c',
     'tools/proxy.c',
     'tools/race.c',
     'tools/redis_server.c',
     'tools/server_scene.c',
     'tools/server_world.c',
-    'shim.c',
   ],
-  dependencies: [idem_dep, cmocka, libpq],
+  dependencies: [idem_dep, cmocka, hiredis, libpq],
   c_args: store_test_args + schema_arg)
 
 conformance = static_library('conformance', [
@@ -40,180 +48,130 @@ conformance = static_library('conformance', [
   dependencies: [idem_dep, cmocka],
   c_args: store_test_args)
 
-foreach name : ['lmdb', 'memory']
-  test(name, executable('test_' + name + '_conformance', 'conformance/test_' + name + '.c',
-    link_with: [conformance, store_tools],
-    dependencies: [idem_dep, cmocka],
-    c_args: store_test_args),
-    suite: 'conformance', timeout: 300)
-endforeach
+store_program = {
+  'link_with': [conformance, store_tools],
+  'dependencies': [idem_dep, cmocka, hiredis, threads, cc.find_library('dl', required: false)],
+}
 
-# A server's clock cannot be moved, so that most of its time is slept: these begin first.
-server_conformance = executable('test_server_conformance', 'conformance/test_server.c',
-  link_with: [conformance, store_tools],
-  dependencies: [idem_dep, cmocka],
-  c_args: store_test_args)
+programs = {}
+foreach name : ['lmdb', 'memory', 'pooled_postgres', 'server']
+  programs += {name: executable(f'test_@name@_conformance', f'conformance/test_@name@.c',
+    c_args: store_test_args, kwargs: store_program)}
+endforeach
+test('lmdb', programs['lmdb'], suite: 'conformance', timeout: 300)
+test('memory', programs['memory'], suite: 'conformance', timeout: 300)
+test('late memory', programs['memory'], args: 'late', suite: 'stores', timeout: 180)
+# A server's clock cannot be moved, so these sleep most of the time and begin first.
 foreach name : ['postgres', 'redis']
-  test(name, server_conformance, args: name, suite: ['conformance', name], timeout: 300, priority: 10)
+  test(name, programs['server'], args: name, suite: ['conformance', name], timeout: 300, priority: 10)
 endforeach
+test('pooled postgres', programs['pooled_postgres'], suite: ['stores', 'postgres'], timeout: 300, priority: 10)
 
-test('pooled postgres', executable('test_pooled_postgres_conformance', 'conformance/test_pooled_postgres.c',
-  link_with: [conformance, store_tools],
-  dependencies: [idem_dep, cmocka],
-  c_args: store_test_args),
-  suite: ['stores', 'postgres'], timeout: 300, priority: 10)
+# The test's own functions replace the C library's, in shared libraries too: writes for LMDB, malloc(3) for libpq.
+interposed = ['-Wl,--export-dynamic']
+# The memory store once more, with points at which it can be killed.
+memory_with_points = files(
+  '../../src/stores/memory/cells.c',
+  '../../src/stores/memory/format.c',
+  '../../src/stores/memory/lock.c',
+  '../../src/stores/memory/pool.c',
+  '../../src/stores/memory/store.c',
+  '../../src/stores/memory/sweep.c',
+  '../../src/stores/memory/verify.c',
+  '../../src/stores/wake.c',
+)
 
-# For a build with -Db_sanitize=thread.
-foreach name : ['lmdb', 'memory', 'postgres', 'redis']
-  test(name + ' threads', executable('test_' + name + '_threads', name / 'test_threads.c',
-    link_with: store_tools,
-    dependencies: [idem_dep, cmocka, threads],
-    c_args: store_test_args),
-    suite: ['threads', 'counts'], timeout: 300)
-endforeach
+# The test 'FOLDER NAME' is FOLDER/test_NAME.c; for a store on a server, together with servers/test_NAME.c.
+# Its suite is 'stores' and its limit 180 seconds, unless its line says otherwise.
+# The suite 'threads' is for a build with -Db_sanitize=thread.
+racing = {'suite': ['threads', 'counts'], 'timeout': 300}
+counted = {'suite': ['stores', 'counts'], 'timeout': 300}
+nomem = {'link_args': failing_allocations, 'timeout': 120}
+of_redis = ['stores', 'redis']
+of_postgres = ['stores', 'postgres']
+store_tests = {
+  'common': {
+    'offload': {'suite': ['stores', 'threads']},
+    'shared lock': {},
+    'shim': {},
+    'wake': {},
+  },
+  'memory': {
+    'expiry': {},
+    'full': {},
+    'kills': counted,
+    'nomem': nomem,
+    'places': {},
+    'points': counted + {'sources': memory_with_points, 'c_args': ['-DIDEM_MEMORY_POINTS']},
+    'refused': {},
+    'room': {},
+    'scan': {},
+    'threads': racing,
+    'wake': {},
+  },
+  'lmdb': {
+    'clock': {'link_args': ['-Wl,--wrap=idem_lmdb_boot', '-Wl,--wrap=idem_lmdb_uptime_ms']},
+    'damaged': {},
+    'disk': counted + {'sources': ['lmdb/disk.c'], 'link_args': interposed},
+    'full': {'suite': ['stores', 'sweep']},
+    'index': {},
+    'kills': counted,
+    'nomem': nomem,
+    'power': counted + {'sources': ['lmdb/disk.c'], 'link_args': interposed},
+    'refused': {},
+    'replaced': {},
+    'scan': {},
+    'threads': racing,
+  },
+  'redis': {
+    'cells': {'suite': of_redis, 'timeout': 60},
+    'cuts': {'suite': of_redis + 'sweep', 'priority': 10},
+    'kills': counted,
+    'masters': {'suite': of_redis, 'timeout': 60},
+    'nomem': nomem,
+    'outage': {'suite': of_redis, 'timeout': 120},
+    'replicas': {'suite': of_redis, 'timeout': 60},
+    'threads': racing,
+    'tls': {'suite': of_redis + 'counts', 'timeout': 120},
+    'uri': {'suite': of_redis, 'timeout': 30},
+    'wakes': {'suite': of_redis, 'timeout': 60},
+  },
+  'postgres': {
+    'connections': {'suite': of_postgres, 'timeout': 60},
+    'cuts': {'suite': ['stores', 'cuts', 'sweep'], 'timeout': 900, 'priority': 10, 'shares': 4},
+    'failover': {'suite': of_postgres + 'sweep', 'timeout': 120},
+    'hosts': {'suite': of_postgres, 'timeout': 120},
+    'kills': counted,
+    'nomem': {'suite': ['stores', 'sweep'], 'timeout': 300, 'link_args': interposed},
+    'outage': {'suite': of_postgres},
+    'refused': {'suite': of_postgres, 'timeout': 60},
+    'replication': {'suite': of_postgres, 'timeout': 120},
+    'settings': {'suite': of_postgres + 'sweep', 'timeout': 60},
+    'table': {'suite': of_postgres, 'timeout': 120},
+    'threads': racing,
+    'tls': {'suite': of_postgres, 'timeout': 120},
+    'transaction': {'suite': of_postgres, 'timeout': 120},
+  },
+}
 
-# What blocks, on a thread of its own.
-test('offload', executable('test_offload', 'common/test_offload.c',
-  dependencies: [idem_dep, cmocka, threads],
-  c_args: store_test_args),
-  suite: ['stores', 'threads'], timeout: 180)
-
-# The lock of processes that may be killed.
-test('shared lock', executable('test_shared_lock', 'common/test_shared_lock.c',
-  dependencies: [idem_dep, cmocka, threads],
-  c_args: store_test_args),
-  suite: 'stores', timeout: 180)
-
-# The board by which stores tell other processes of changes.
-test('wake', executable('test_wake', 'common/test_wake.c',
-  link_with: store_tools,
-  dependencies: [idem_dep, cmocka],
-  c_args: store_test_args),
-  suite: 'stores', timeout: 180)
-
-# Any store, while its users are killed.
-foreach name : ['lmdb', 'memory', 'postgres', 'redis']
-  test(name + ' kills', executable('test_' + name + '_kills', [name / 'test_kills.c', 'tools/kills.c'],
-    link_with: store_tools,
-    dependencies: [idem_dep, cmocka, hiredis],
-    c_args: store_test_args),
-    suite: ['stores', 'counts'], timeout: 300)
-endforeach
-
-foreach name : ['expiry', 'full', 'places', 'refused', 'room', 'scan', 'wake']
-  test('memory ' + name, executable('test_memory_' + name, 'memory/test_' + name + '.c',
-    link_with: store_tools,
-    dependencies: [idem_dep, cmocka],
-    c_args: store_test_args),
-    suite: 'stores', timeout: 180)
-endforeach
-
-foreach name : ['full', 'index', 'refused', 'scan']
-  test('lmdb ' + name, executable('test_lmdb_' + name, 'lmdb/test_' + name + '.c',
-    link_with: store_tools,
-    dependencies: [idem_dep, cmocka, threads],
-    c_args: store_test_args),
-    suite: ['stores'] + (name == 'full' ? ['sweep'] : []), timeout: 180)
-endforeach
-
-# The Redis store, over a server of its own and the faults it can have.
-foreach name, seconds : {'cuts': 180, 'outage': 120, 'cells': 60, 'masters': 60, 'replicas': 60, 'tls': 120,
-    'uri': 30, 'wakes': 60}
-  test('redis ' + name, executable('test_redis_' + name, 'redis/test_' + name + '.c',
-    link_with: store_tools,
-    dependencies: [idem_dep, cmocka, hiredis],
-    c_args: store_test_args),
-    suite: ['stores', 'redis'] + {'cuts': ['sweep'], 'tls': ['counts']}.get(name, []), timeout: seconds,
-    priority: name == 'cuts' ? 10 : 0)
-endforeach
-
-# The PostgreSQL store likewise.
-foreach name, seconds : {'connections': 60, 'failover': 120, 'hosts': 120, 'outage': 180, 'refused': 60, 'replication': 120,
-    'settings': 60, 'table': 120, 'tls': 120, 'transaction': 120}
-  test('postgres ' + name, executable('test_postgres_' + name, 'postgres/test_' + name + '.c',
-    link_with: store_tools,
-    dependencies: [idem_dep, cmocka],
-    c_args: store_test_args),
-    suite: ['stores', 'postgres'] + (name in ['failover', 'settings'] ? ['sweep'] : []), timeout: seconds)
-endforeach
-
-postgres_cuts = executable('test_postgres_cuts', 'postgres/test_cuts.c',
-  link_with: store_tools,
-  dependencies: [idem_dep, cmocka],
-  c_args: store_test_args)
-foreach part : ['1/4', '2/4', '3/4', '4/4']
-  test('postgres cuts ' + part, postgres_cuts, env: {'IDEM_CASES': part},
-    suite: ['stores', 'cuts', 'sweep'], timeout: 900, priority: 10)
-endforeach
-
-test('lmdb clock', executable('test_lmdb_clock', 'lmdb/test_clock.c',
-  link_with: store_tools,
-  link_args: ['-Wl,--wrap=idem_lmdb_boot', '-Wl,--wrap=idem_lmdb_uptime_ms'],
-  dependencies: [idem_dep, cmocka],
-  c_args: store_test_args),
-  suite: 'stores', timeout: 180)
-
-# Over a disk that is cut off or fails: LMDB's writes come to the test's own functions.
-dl = cc.find_library('dl', required: false)
-foreach name : ['disk', 'power']
-  test('lmdb ' + name, executable('test_lmdb_' + name, ['lmdb/test_' + name + '.c', 'lmdb/disk.c'],
-    link_with: store_tools,
-    link_args: '-Wl,--export-dynamic',
-    dependencies: [idem_dep, cmocka, threads, dl],
-    c_args: store_test_args),
-    suite: ['stores', 'counts'], timeout: 300)
-endforeach
-
-# The store once more, with points at which it can be killed.
-test('memory points', executable('test_memory_points', [
-    'memory/test_points.c',
-    '../../src/stores/memory/cells.c',
-    '../../src/stores/memory/format.c',
-    '../../src/stores/memory/lock.c',
-    '../../src/stores/memory/pool.c',
-    '../../src/stores/memory/store.c',
-    '../../src/stores/memory/sweep.c',
-    '../../src/stores/memory/verify.c',
-    '../../src/stores/wake.c',
-  ],
-  link_with: store_tools,
-  dependencies: [idem_dep, cmocka, threads],
-  c_args: store_test_args + ['-DIDEM_MEMORY_POINTS']),
-  suite: ['stores', 'counts'], timeout: 300)
-
-# Every allocation fails once.
-foreach name, functions : {'lmdb': ['malloc', 'calloc', 'strdup'], 'memory': ['malloc', 'calloc', 'realloc'],
-    'redis': ['malloc', 'calloc', 'realloc', 'strdup']}
-  wraps = []
-  foreach function : functions
-    wraps += '-Wl,--wrap=' + function
+foreach folder, its_tests : store_tests
+  foreach topic, given : its_tests
+    name = folder == 'common' ? topic : f'@folder@ @topic@'
+    sources = given.get('sources', [])
+    foreach place : folder in ['redis', 'postgres'] ? [folder, 'servers'] : [folder]
+      source = place / 'test_' + topic.underscorify() + '.c'
+      sources += import('fs').exists(source) ? [source] : []
+    endforeach
+    program = executable('test_' + name.underscorify(), sources,
+      c_args: store_test_args + given.get('c_args', []) + '-DON_REDIS=@0@'.format(folder == 'redis'),
+      link_args: given.get('link_args', []),
+      kwargs: store_program)
+    # The shares of a long test run side by side.
+    shares = given.get('shares', 1)
+    foreach share : range(1, shares + 1)
+      test(shares > 1 ? f'@name@ @share@/@shares@' : name, program,
+        env: shares > 1 ? {'IDEM_CASES': f'@share@/@shares@'} : {},
+        suite: given.get('suite', 'stores'), timeout: given.get('timeout', 180), priority: given.get('priority', 0))
+    endforeach
   endforeach
-  test(name + ' nomem', executable('test_' + name + '_nomem', name / 'test_nomem.c',
-    link_with: store_tools,
-    dependencies: [idem_dep, cmocka],
-    link_args: wraps,
-    c_args: store_test_args),
-    suite: 'stores', timeout: 120)
 endforeach
-
-# Here the program's own malloc(3) stands before the C library's, for libpq too.
-test('postgres nomem', executable('test_postgres_nomem', 'postgres/test_nomem.c',
-  link_with: store_tools,
-  link_args: '-Wl,--export-dynamic',
-  dependencies: [idem_dep, cmocka],
-  c_args: store_test_args),
-  suite: ['stores', 'sweep'], timeout: 300)
-
-# The guard over a store that fails at every one of its calls.
-test('shim', executable('test_shim', 'common/test_shim.c',
-  link_with: store_tools,
-  dependencies: [idem_dep, cmocka],
-  c_args: store_test_args),
-  suite: 'stores', timeout: 180)
-
-# The suite itself, with a store that never answers at once.
-test('late memory', executable('test_shim_conformance', 'conformance/test_shim.c',
-  link_with: [conformance, store_tools],
-  dependencies: [idem_dep, cmocka],
-  c_args: store_test_args),
-  suite: 'stores', timeout: 180)

@@ -1,7 +1,10 @@
 # From here on, `cmocka` brings what test.h declares with it.
 cmocka = declare_dependency(
   dependencies: cmocka,
-  link_with: static_library('test_support', 'cases.c', 'main.c',
+  link_with: static_library('test_support', 'allocations.c', 'cases.c', 'files.c', 'main.c', 'wrapped_malloc.c',
     include_directories: public_include,
     dependencies: cmocka,
     c_args: ['-Wshadow', '-Wconversion']))
+
+# The linker's arguments for a test that uses allocations.h.
+failing_allocations = ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup']

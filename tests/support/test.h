@@ -57,6 +57,11 @@ short_or_full(unsigned in_short, unsigned in_full)
 	return getenv("IDEM_FULL") != NULL ? in_full : in_short;
 }
 
+/* Overwrites in place, as cp(1) does.  Fails the test. */
+void copy_file(const char *from, const char *to);
+/* Removes a directory with its contents.  False: something is left. */
+bool remove_tree(const char *path);
+
 #define assert_ok(call) assert_int_equal((call), IDEM_OK)
 
 #endif

@@ -2,37 +2,8 @@
  */
 #include <jansson.h>
 
+#include "allocations.h"
 #include "sim.h"
-
-void *__real_malloc(size_t size);
-void *__real_calloc(size_t count, size_t size);
-void *__real_realloc(void *old, size_t size);
-
-static long countdown = -1; /* the allocation that fails; negative: none */
-
-static bool
-fails_now(void)
-{
-	return countdown >= 0 && countdown-- == 0;
-}
-
-void *
-__wrap_malloc(size_t size)
-{
-	return fails_now() ? NULL : __real_malloc(size);
-}
-
-void *
-__wrap_calloc(size_t count, size_t size)
-{
-	return fails_now() ? NULL : __real_calloc(count, size);
-}
-
-void *
-__wrap_realloc(void *old, size_t size)
-{
-	return fails_now() ? NULL : __real_realloc(old, size);
-}
 
 static struct idem_fingerprint right; /* the one of a run without failures */
 
@@ -114,14 +85,14 @@ fail_each(int (*work)(void))
 	for (;; n++) {
 		int rc;
 
-		countdown = n;
+		allocations_left = (unsigned long)n + 1;
 		rc = work();
-		if (countdown >= 0) {
-			countdown = -1;
+		if (allocations_left > 0) {
+			allocations_left = 0;
 			assert_ok(rc);
 			break;
 		}
-		countdown = -1;
+		allocations_left = 0;
 		if (rc != IDEM_E_NOMEM && rc != IDEM_OK)
 			fail_msg("allocation %ld: %s", n, idem_strerror(rc));
 		failures += rc == IDEM_E_NOMEM;

@@ -1,6 +1,5 @@
 /* Key files, and the encrypting store around a memory store that can answer late or never. */
 #define _GNU_SOURCE /* memmem() */
-#include <ftw.h>
 #include <unistd.h>
 
 #include <openssl/crypto.h>
@@ -328,13 +327,6 @@ expect_replay_and_no_claim(const char *uri)
 	idem_close(idem);
 }
 
-static int
-remove_one(const char *name, const struct stat *st, int kind, struct FTW *where)
-{
-	(void)st, (void)kind, (void)where;
-	return remove(name);
-}
-
 TEST_F(a_handle_takes_key_file_in_its_uri)
 {
 	char uri[256], directory[] = "/tmp/idem-encrypted.XXXXXX";
@@ -344,7 +336,7 @@ TEST_F(a_handle_takes_key_file_in_its_uri)
 	assert_non_null(mkdtemp(directory));
 	(void)snprintf(uri, sizeof uri, "lmdb:%s?size=8m&key_file=%s", directory, path);
 	expect_replay_and_no_claim(uri);
-	assert_int_equal(nftw(directory, remove_one, 4, FTW_DEPTH | FTW_PHYS), 0);
+	assert_true(remove_tree(directory));
 	write_keys("", 1);
 	assert_int_equal(idem_store_check(&(struct idem_store_options){.uri = uri}, why, sizeof why),
 	                 IDEM_E_INVALID);

@@ -48,10 +48,7 @@ main(int argc, char **argv)
 	};
 	int failed;
 
-	if (strcmp(fixture.name, "redis") == 0)
-		server_world_make_redis(&world, NULL);
-	else
-		server_world_make_postgres(&world, NULL);
+	server_world_make(&world, strcmp(fixture.name, "redis") == 0);
 	world.timeout_ms = TIMEOUT_MS;
 	failed = conformance_run(&fixture);
 	server_world_free(&world);

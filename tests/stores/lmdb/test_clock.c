@@ -3,16 +3,12 @@
  *
  * The test has the names of boots and the time since then: the linker sends the library's calls here.
  */
-#include <stdio.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "../../../src/stores/lmdb/layout.h"
-#include "../../support/test.h"
-#include "../tools/actor.h"
-#include "../tools/lmdb_world.h"
+#include "bench.h"
 
 #define HOUR_MS 3600000
 
@@ -50,18 +46,13 @@ reboot(uint64_t ms)
 	__atomic_store_n(&uptime_ms, ms, __ATOMIC_SEQ_CST);
 }
 
-struct bench {
-	struct lmdb_world world;
-	struct actor actor;
-};
-
 static void
-open_store(struct bench *bench)
+open_with_own_clock(struct bench *bench)
 {
-	struct idem_lmdb_options options = lmdb_world_options(&bench->world, bench->actor.loop);
+	struct idem_lmdb_options options = lmdb_world_options(&bench->world, bench->crowd.actor.loop);
 
 	options.clock_ms = NULL;
-	if (idem_lmdb_open(&options, &bench->actor.store, bench->world.why, sizeof bench->world.why) !=
+	if (idem_lmdb_open(&options, &bench->crowd.actor.store, bench->world.why, sizeof bench->world.why) !=
 	    IDEM_OK)
 		fail_msg("%s", bench->world.why);
 }
@@ -69,18 +60,8 @@ open_store(struct bench *bench)
 static void
 set_up(struct bench *bench, enum idem_lmdb_sync sync)
 {
-	memset(bench, 0, sizeof *bench);
-	assert_true(lmdb_world_make(&bench->world, (size_t)8 << 20, sync));
-	assert_ok(idem_poll_loop_new(&bench->actor.loop));
-	open_store(bench);
-}
-
-static void
-tear_down(struct bench *bench)
-{
-	idem_store_close(bench->actor.store);
-	idem_poll_loop_free(bench->actor.loop);
-	lmdb_world_free(&bench->world);
+	bench_make(bench, (size_t)8 << 20, sync);
+	open_with_own_clock(bench);
 }
 
 static struct request
@@ -89,8 +70,8 @@ execute(struct bench *bench, uint64_t key)
 	struct request request = actor_request(key, 10000, HOUR_MS);
 	struct claim claim;
 
-	assert_int_equal(actor_claim(&bench->actor, &request, &claim), IDEM_EXECUTE);
-	assert_int_equal(actor_complete(&bench->actor, &request, &claim, bytes_of("answer")), IDEM_RECORDED);
+	assert_int_equal(actor_claim(&bench->crowd.actor, &request, &claim), IDEM_EXECUTE);
+	assert_int_equal(actor_complete(&bench->crowd.actor, &request, &claim, bytes_of("answer")), IDEM_RECORDED);
 	return request;
 }
 
@@ -101,15 +82,15 @@ TEST(time_goes_on_while_the_store_is_closed)
 
 	set_up(&bench, IDEM_LMDB_SYNC_FULL);
 	request = execute(&bench, 1);
-	idem_store_close(bench.actor.store);
+	idem_store_close(bench.crowd.actor.store);
 	pass(HOUR_MS - 2);
-	open_store(&bench);
-	assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_REPLAY);
-	idem_store_close(bench.actor.store);
+	open_with_own_clock(&bench);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_REPLAY);
+	idem_store_close(bench.crowd.actor.store);
 	pass(2);
-	open_store(&bench);
-	assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_EXECUTE);
-	tear_down(&bench);
+	open_with_own_clock(&bench);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_EXECUTE);
+	bench_free(&bench);
 }
 
 /* However long it was off, and whatever its clock says then. */
@@ -123,19 +104,19 @@ TEST(a_key_outlives_a_reboot_for_the_rest_of_its_time)
 		set_up(&bench, IDEM_LMDB_SYNC_FULL);
 		running = actor_request(2, 10000, HOUR_MS);
 		request = execute(&bench, 1);
-		assert_int_equal(actor_claim(&bench.actor, &running, NULL), IDEM_EXECUTE);
-		idem_store_close(bench.actor.store);
+		assert_int_equal(actor_claim(&bench.crowd.actor, &running, NULL), IDEM_EXECUTE);
+		idem_store_close(bench.crowd.actor.store);
 		reboot(uptimes[i]);
-		open_store(&bench);
+		open_with_own_clock(&bench);
 		pass(9000);
-		assert_int_equal(actor_claim(&bench.actor, &running, NULL), IDEM_IN_PROGRESS);
+		assert_int_equal(actor_claim(&bench.crowd.actor, &running, NULL), IDEM_IN_PROGRESS);
 		pass(2000);
-		assert_int_equal(actor_claim(&bench.actor, &running, NULL), IDEM_IN_DOUBT);
+		assert_int_equal(actor_claim(&bench.crowd.actor, &running, NULL), IDEM_IN_DOUBT);
 		pass(HOUR_MS - 12000);
-		assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_REPLAY);
+		assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_REPLAY);
 		pass(2000);
-		assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_EXECUTE);
-		tear_down(&bench);
+		assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_EXECUTE);
+		bench_free(&bench);
 	}
 }
 
@@ -150,15 +131,15 @@ TEST(the_clock_does_not_go_back_over_a_reboot)
 	request = execute(&bench, 1);
 	pass(2 * HOUR_MS);
 	for (int i = 0; i < 100 && usage.cells > 0; i++) {
-		assert_int_equal(idem_poll_loop_run(bench.actor.loop, NULL, 50), IDEM_PENDING);
-		assert_ok(idem_lmdb_usage(bench.actor.store, &usage));
+		assert_int_equal(idem_poll_loop_run(bench.crowd.actor.loop, NULL, 50), IDEM_PENDING);
+		assert_ok(idem_lmdb_usage(bench.crowd.actor.store, &usage));
 	}
 	assert_int_equal(usage.cells, 0);
-	idem_store_close(bench.actor.store);
+	idem_store_close(bench.crowd.actor.store);
 	reboot(0);
-	open_store(&bench);
-	assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_EXECUTE);
-	tear_down(&bench);
+	open_with_own_clock(&bench);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_EXECUTE);
+	bench_free(&bench);
 }
 
 static off_t
@@ -186,15 +167,15 @@ TEST(what_was_not_synced_is_not_missed_after_a_power_cut)
 	data_len = file_len(&bench, "data.mdb", data, sizeof data);
 	run_len = file_len(&bench, "idem.run", run, sizeof run);
 	assert_int_equal(truncate(data, data_len + (1 << 20)), 0);
-	assert_ok(idem_lmdb_usage(bench.actor.store, &usage)); /* it is seen so */
-	idem_store_close(bench.actor.store);
+	assert_ok(idem_lmdb_usage(bench.crowd.actor.store, &usage)); /* it is seen so */
+	idem_store_close(bench.crowd.actor.store);
 	assert_int_equal(truncate(data, data_len), 0);
 	assert_int_equal(truncate(run, sizeof(struct run)), 0);
 	assert_int_equal(truncate(run, run_len), 0);
 	reboot(0);
-	open_store(&bench);
-	assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_REPLAY);
-	tear_down(&bench);
+	open_with_own_clock(&bench);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_REPLAY);
+	bench_free(&bench);
 }
 
 static bool
@@ -239,18 +220,18 @@ TEST(with_process_a_power_cut_leaves_an_empty_store_that_says_so)
 	set_up(&bench, IDEM_LMDB_SYNC_PROCESS);
 	request = execute(&bench, 1);
 	begin_without_goodbye(&bench, mark);
-	idem_store_close(bench.actor.store);
+	idem_store_close(bench.crowd.actor.store);
 	put_mark_back(&bench, mark);
-	open_store(&bench); /* the processes were killed, the machine was not: all is there */
-	assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_REPLAY);
+	open_with_own_clock(&bench); /* the processes were killed, the machine was not: all is there */
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_REPLAY);
 	assert_false(was_set_aside(&bench));
-	idem_store_close(bench.actor.store);
+	idem_store_close(bench.crowd.actor.store);
 	put_mark_back(&bench, mark);
 	reboot(0);
-	open_store(&bench);
-	assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_EXECUTE);
+	open_with_own_clock(&bench);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_EXECUTE);
 	assert_true(was_set_aside(&bench));
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 TEST(with_process_a_store_that_was_closed_outlives_a_reboot)
@@ -260,10 +241,10 @@ TEST(with_process_a_store_that_was_closed_outlives_a_reboot)
 
 	set_up(&bench, IDEM_LMDB_SYNC_PROCESS);
 	request = execute(&bench, 1);
-	idem_store_close(bench.actor.store);
+	idem_store_close(bench.crowd.actor.store);
 	reboot(0);
-	open_store(&bench);
-	assert_int_equal(actor_claim(&bench.actor, &request, NULL), IDEM_REPLAY);
+	open_with_own_clock(&bench);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_REPLAY);
 	assert_false(was_set_aside(&bench));
-	tear_down(&bench);
+	bench_free(&bench);
 }

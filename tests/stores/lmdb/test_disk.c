@@ -1,36 +1,20 @@
 /* Disks that fail or are full: nothing is lost, nothing is said to be stored that is not, and it ends by
  * itself. */
 #include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "../../../src/stores/lmdb/layout.h"
-#include "../../support/test.h"
-#include "../tools/crowd.h"
-#include "../tools/lmdb_world.h"
+#include "bench.h"
 #include "disk.h"
-
-struct bench {
-	struct lmdb_world world;
-	struct crowd crowd;
-};
 
 static void
 set_up(struct bench *bench, enum idem_lmdb_sync sync, size_t size)
 {
-	char name[128];
-
-	memset(bench, 0, sizeof *bench);
-	assert_true(lmdb_world_make(&bench->world, size, sync));
-	assert_ok(idem_poll_loop_new(&bench->crowd.actor.loop));
-	bench->crowd.actor.store = lmdb_world_open(&bench->world, bench->crowd.actor.loop);
-	assert_non_null(bench->crowd.actor.store);
-	(void)snprintf(name, sizeof name, "%s/data.mdb", bench->world.path);
-	disk_watch(name);
+	bench_make(bench, size, sync);
+	bench_open(bench);
+	disk_watch(bench->data);
 }
 
 static void
@@ -40,9 +24,7 @@ tear_down(struct bench *bench)
 
 	assert_int_equal(idem_lmdb_verify(bench->crowd.actor.store, NULL, NULL, fault, sizeof fault),
 	                 IDEM_OK);
-	idem_store_close(bench->crowd.actor.store);
-	idem_poll_loop_free(bench->crowd.actor.loop);
-	lmdb_world_free(&bench->world);
+	bench_free(bench);
 }
 
 /* Each key is what its owner was told. */
@@ -187,21 +169,6 @@ TEST(what_was_looked_for_while_the_index_was_lost_is_not_answered)
 }
 
 static void
-close_store(struct bench *bench)
-{
-	idem_store_close(bench->crowd.actor.store);
-	bench->crowd.actor.store = NULL;
-}
-
-static void
-open_store(struct bench *bench)
-{
-	bench->crowd.actor.store = lmdb_world_open(&bench->world, bench->crowd.actor.loop);
-	if (bench->crowd.actor.store == NULL)
-		fail_msg("%s", bench->world.why);
-}
-
-static void
 assert_all_completed(struct bench *bench, uint64_t keys)
 {
 	for (uint64_t key = 0; key < keys; key++)
@@ -230,7 +197,7 @@ TEST(an_index_that_was_lost_while_nobody_used_it_is_made_anew)
 	for (size_t i = 0; i < 2; i++) {
 		set_up(&bench, syncs[i], (size_t)8 << 20);
 		assert_true(crowd_run(&bench.crowd, 200));
-		close_store(&bench);
+		bench_close(&bench);
 		(void)snprintf(name, sizeof name, "%s/idem.run", bench.world.path);
 		fd = open(name, O_RDWR);
 		assert_true(fd >= 0);
@@ -239,20 +206,11 @@ TEST(an_index_that_was_lost_while_nobody_used_it_is_made_anew)
 		disk_break_once(DISK_LOSES_PAGES, 0);
 		bench.crowd.actor.store = lmdb_world_open(&bench.world, bench.crowd.actor.loop);
 		if (bench.crowd.actor.store == NULL)
-			open_store(&bench);
+			bench_open(&bench);
 		assert_int_equal(disk_struck(), 1);
 		assert_all_completed(&bench, 200);
 		tear_down(&bench);
 	}
-}
-
-static void
-copy_file(const char *from, const char *to)
-{
-	char command[600];
-
-	(void)snprintf(command, sizeof command, "cp --sparse=always '%s' '%s'", from, to);
-	assert_int_equal(system(command), 0);
 }
 
 /* Somebody tries an old copy, which cannot be opened, and puts back what was there. */
@@ -266,11 +224,11 @@ TEST(an_index_of_a_file_that_was_not_opened_is_not_anothers)
 	(void)snprintf(data, sizeof data, "%s/data.mdb", bench.world.path);
 	(void)snprintf(early, sizeof early, "%s/early", bench.world.parent);
 	(void)snprintf(late, sizeof late, "%s/late", bench.world.parent);
-	close_store(&bench);
+	bench_close(&bench);
 	copy_file(data, early);
-	open_store(&bench);
+	bench_open(&bench);
 	assert_true(crowd_run(&bench.crowd, 200));
-	close_store(&bench);
+	bench_close(&bench);
 	copy_file(data, late);
 	assert_int_equal(stat(late, &st), 0);
 	assert_int_equal(truncate(early, st.st_size), 0); /* a shorter one would be refused */
@@ -280,7 +238,7 @@ TEST(an_index_of_a_file_that_was_not_opened_is_not_anothers)
 	assert_true(disk_struck() > 0);
 	disk_break(DISK_FINE);
 	copy_file(late, data);
-	open_store(&bench);
+	bench_open(&bench);
 	assert_all_completed(&bench, 200);
 	tear_down(&bench);
 }

@@ -3,9 +3,6 @@
  * executed again.
  */
 #include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -13,41 +10,16 @@
 
 #include "../../../src/stores/lmdb/layout.h"
 #include "../../../src/stores/shared_lock.h"
-#include "../../support/test.h"
-#include "../tools/crowd.h"
-#include "../tools/lmdb_world.h"
+#include "bench.h"
 
 #define RELEASED 30
-
-struct bench {
-	struct lmdb_world world;
-	struct crowd crowd;
-};
-
-static void
-open_store(struct bench *bench)
-{
-	bench->crowd.actor.store = lmdb_world_open(&bench->world, bench->crowd.actor.loop);
-	if (bench->crowd.actor.store == NULL)
-		fail_msg("%s", bench->world.why);
-}
 
 static void
 set_up(struct bench *bench, size_t size)
 {
-	memset(bench, 0, sizeof *bench);
 	/* These are many transactions, and no power is cut. */
-	assert_true(lmdb_world_make(&bench->world, size, IDEM_LMDB_SYNC_PROCESS));
-	assert_ok(idem_poll_loop_new(&bench->crowd.actor.loop));
-	open_store(bench);
-}
-
-static void
-tear_down(struct bench *bench)
-{
-	idem_store_close(bench->crowd.actor.store);
-	idem_poll_loop_free(bench->crowd.actor.loop);
-	lmdb_world_free(&bench->world);
+	bench_make(bench, size, IDEM_LMDB_SYNC_PROCESS);
+	bench_open(bench);
 }
 
 static struct lmdb_env *
@@ -82,7 +54,7 @@ TEST(it_grows_with_its_cells)
 	assert_true(crowd_run(&bench.crowd, CROWD_KEYS));
 	assert_in_range(buckets(&bench), 110, 140);
 	assert_all_found(&bench, CROWD_KEYS);
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 /* Whatever the secret is: chance may have chosen any. */
@@ -155,7 +127,7 @@ TEST(as_many_new_keys_as_one_transaction_takes)
 		assert_true(wave.ios[i].applied);
 		store->ops->release(store, &wave.ios[i]);
 	}
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 static void
@@ -202,23 +174,13 @@ TEST(a_bucket_that_is_full_when_it_is_made_anew)
 	idem_store_close(bench.crowd.actor.store);
 	put_cells_that_meet(bench.world.path, places, 200);
 	assert_int_equal(unlink(run), 0);
-	open_store(&bench);
+	bench_open(&bench);
 	for (size_t i = 0; i < 200; i++)
 		assert_true(idem_lmdb_index_has(env_of(&bench), &places[i]));
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 /* ---- it and data.mdb belong together ---- */
-
-/* Into the same file, as cp(1) does. */
-static void
-copy_file(const char *from, const char *to)
-{
-	char command[600];
-
-	(void)snprintf(command, sizeof command, "cp --sparse=always '%s' '%s'", from, to);
-	assert_int_equal(system(command), 0);
-}
 
 /* Each of these in transactions of its own, so that their number is known. */
 static void
@@ -261,7 +223,7 @@ TEST(a_file_of_another_past_gets_an_index_of_its_own)
 	execute(&bench, 0, 40);
 	idem_store_close(bench.crowd.actor.store);
 	copy_file(data, early);
-	open_store(&bench);
+	bench_open(&bench);
 	execute(&bench, 100, 40);
 	idem_store_close(bench.crowd.actor.store);
 	copy_file(data, late);
@@ -269,15 +231,15 @@ TEST(a_file_of_another_past_gets_an_index_of_its_own)
 	assert_int_equal(stat(late, &st), 0);
 	assert_int_equal(truncate(early, st.st_size), 0); /* a shorter one would be refused */
 	copy_file(early, data);
-	open_store(&bench);
+	bench_open(&bench);
 	assert_replayed(&bench, 0, 40);
 	execute(&bench, 200, 40);
 	idem_store_close(bench.crowd.actor.store);
 	copy_file(late, data);
-	open_store(&bench);
+	bench_open(&bench);
 	assert_replayed(&bench, 0, 40);
 	assert_replayed(&bench, 100, 40);
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 /* A backup that was made while the store was used: of what it has, some had gone when the store was closed.
@@ -307,9 +269,9 @@ TEST(a_restored_backup_gets_an_index_of_its_own)
 	copy_file(copy, data);
 	assert_int_equal(unlink(copy), 0);
 	assert_int_equal(rmdir(backup), 0);
-	open_store(&bench);
+	bench_open(&bench);
 	assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_IN_PROGRESS);
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 /*
@@ -344,10 +306,10 @@ TEST(files_of_two_moments_do_not_belong_together)
 		idem_store_close(bench.crowd.actor.store);
 		for (int n = 0; n < 2; n++)
 			copy_file(copies[n], names[n]);
-		open_store(&bench);
+		bench_open(&bench);
 		assert_int_equal(actor_claim(&bench.crowd.actor, index_first ? &late : &early, NULL),
 		                 IDEM_IN_PROGRESS);
-		tear_down(&bench);
+		bench_free(&bench);
 	}
 }
 
@@ -371,7 +333,7 @@ release_and_be_killed(struct bench *bench, const struct claim *claims, const cha
 	struct idem_store *store;
 	bool died;
 
-	open_store(bench);
+	bench_open(bench);
 	store = bench->crowd.actor.store;
 	copy_file(data, backup);
 	if (idem_shared_lock(&env_of(bench)->run->turn, &died) != IDEM_OK)
@@ -418,13 +380,13 @@ TEST(a_backup_from_right_before_a_kill_gets_an_index_of_its_own)
 	assert_int_equal(waitpid(child, &status, 0), child);
 	assert_true(WIFSIGNALED(status));
 	copy_file(backup, data);
-	open_store(&bench);
+	bench_open(&bench);
 	for (uint64_t key = 0; key < RELEASED; key++) {
 		struct request request = actor_request(key, 60000, 3600000);
 
 		assert_int_equal(actor_claim(&bench.crowd.actor, &request, NULL), IDEM_IN_PROGRESS);
 	}
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 TEST(an_idem_run_that_lost_its_end_is_made_anew)
@@ -437,13 +399,13 @@ TEST(an_idem_run_that_lost_its_end_is_made_anew)
 	assert_true(crowd_run(&bench.crowd, 1000));
 	idem_store_close(bench.crowd.actor.store);
 	assert_int_equal(truncate(run, sizeof(struct run)), 0);
-	open_store(&bench);
+	bench_open(&bench);
 	assert_all_found(&bench, 1000);
 	idem_store_close(bench.crowd.actor.store);
 	assert_int_equal(unlink(run), 0);
-	open_store(&bench);
+	bench_open(&bench);
 	assert_all_found(&bench, 1000);
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 /* ---- what somebody leaves who is killed while it grows ---- */
@@ -463,7 +425,7 @@ TEST(a_bucket_that_was_being_filled)
 	assert_true(crowd_run(&bench.crowd, 2000));
 	assert_true(buckets(&bench) > next);
 	assert_all_found(&bench, 2000);
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 /* It is in use, and what it took over stands in the old one too. */
@@ -498,7 +460,7 @@ TEST(a_bucket_whose_other_half_was_not_yet_cleared)
 	assert_all_found(&bench, 1500);
 	assert_true(crowd_run(&bench.crowd, CROWD_KEYS));
 	assert_all_found(&bench, CROWD_KEYS);
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 /* ---- keys that come and go ---- */
@@ -519,7 +481,7 @@ TEST(a_key_that_is_released_again_and_again_leaves_nothing_behind)
 		                 IDEM_RECORDED);
 	}
 	assert_in_range(buckets(&bench), 1, 20);
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 TEST(what_is_over_makes_room_for_others)
@@ -536,7 +498,7 @@ TEST(what_is_over_makes_room_for_others)
 		lmdb_world_advance(&bench.world, 20000);
 	}
 	assert_in_range(buckets(&bench), 1, 20);
-	tear_down(&bench);
+	bench_free(&bench);
 }
 
 /* ---- processes ---- */
@@ -555,7 +517,7 @@ TEST(who_has_mapped_less_finds_what_others_enter)
 	assert_true(child >= 0);
 	if (child == 0) {
 		bench.world.size = (size_t)64 << 20;
-		open_store(&bench);
+		bench_open(&bench);
 		/* At first as many as no store of 1 MB has. */
 		idem_lmdb_index_grow(env_of(&bench), 20000);
 		_exit(crowd_run(&bench.crowd, CROWD_KEYS) ? 0 : 1);
@@ -566,5 +528,5 @@ TEST(who_has_mapped_less_finds_what_others_enter)
 	assert_int_equal(pthread_rwlock_unlock(&env_of(&bench)->gate), 0);
 	assert_all_found(&bench, CROWD_KEYS);
 	assert_true(buckets(&bench) <= env_of(&bench)->buckets_mapped);
-	tear_down(&bench);
+	bench_free(&bench);
 }

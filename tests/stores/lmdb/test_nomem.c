@@ -1,50 +1,8 @@
 /* Every allocation of the LMDB store fails once: it is said, nothing is half done, and nothing leaks. */
+#include "../../support/allocations.h"
 #include "../../support/test.h"
 #include "../tools/actor.h"
 #include "../tools/lmdb_world.h"
-
-/* Until the failure; 0: none.  The linker sends the library's calls here, from two threads. */
-static unsigned long allocations_left;
-static unsigned long failures;
-
-static bool
-fails_now(void)
-{
-	unsigned long left = __atomic_load_n(&allocations_left, __ATOMIC_SEQ_CST);
-
-	while (left != 0 && !__atomic_compare_exchange_n(&allocations_left, &left, left - 1, false,
-	                                                 __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST))
-		;
-	if (left != 1)
-		return false;
-	(void)__atomic_add_fetch(&failures, 1, __ATOMIC_SEQ_CST);
-	return true;
-}
-
-void *__real_malloc(size_t size);
-void *__real_calloc(size_t count, size_t size);
-char *__real_strdup(const char *text);
-void *__wrap_malloc(size_t size);
-void *__wrap_calloc(size_t count, size_t size);
-char *__wrap_strdup(const char *text);
-
-void *
-__wrap_malloc(size_t size)
-{
-	return fails_now() ? NULL : __real_malloc(size);
-}
-
-void *
-__wrap_calloc(size_t count, size_t size)
-{
-	return fails_now() ? NULL : __real_calloc(count, size);
-}
-
-char *
-__wrap_strdup(const char *text)
-{
-	return fails_now() ? NULL : __real_strdup(text);
-}
 
 struct bench {
 	struct lmdb_world world;
@@ -129,22 +87,22 @@ look_at_all(struct bench *bench)
 static void
 fail_each(struct bench *bench, int (*call)(struct bench *bench), unsigned long at_least)
 {
-	unsigned long before = failures;
+	unsigned long before = allocations_failed;
 
 	for (unsigned long n = 1;; n++) {
-		unsigned long failed = failures;
+		unsigned long failed = allocations_failed;
 		int rc;
 
-		__atomic_store_n(&allocations_left, n, __ATOMIC_SEQ_CST);
+		allocations_left = n;
 		rc = call(bench);
-		__atomic_store_n(&allocations_left, 0, __ATOMIC_SEQ_CST);
-		if (failures == failed) {
+		allocations_left = 0;
+		if (allocations_failed == failed) {
 			assert_ok(rc);
 			break;
 		}
 		assert_int_equal(rc, IDEM_E_NOMEM);
 	}
-	assert_true(failures - before >= at_least);
+	assert_true(allocations_failed - before >= at_least);
 }
 
 TEST(every_allocation_may_fail)

@@ -1,44 +1,12 @@
 /* What is over is removed by later writes, a few cells each, and never before its time. */
-#include "../../support/test.h"
-#include "../tools/actor.h"
-#include "../tools/memory_world.h"
-
 #define REGION_BYTES ((size_t)64 << 20)
+#include "stage.h"
+
 #define CELLS 200000
 #define HOUR_MS UINT64_C(3600000)
 #define DAY_MS 86400000
 /* The most that one write may remove besides its own cell. */
 #define BOUND 4
-
-struct stage {
-	struct memory_world world;
-	struct actor actor;
-};
-
-static int
-set_up(void **state)
-{
-	static struct stage stage;
-
-	*state = &stage;
-	if (!memory_world_make(&stage.world, REGION_BYTES))
-		return -1;
-	stage.actor.store = memory_world_open(&stage.world, NULL);
-	return stage.actor.store != NULL ? 0 : -1;
-}
-
-static int
-tear_down(void **state)
-{
-	struct stage *stage = *state;
-	char fault[128] = "";
-
-	if (idem_memory_verify(stage->actor.store, fault, sizeof fault) != IDEM_OK)
-		fail_msg("%s", fault);
-	idem_store_close(stage->actor.store);
-	memory_world_free(&stage->world);
-	return 0;
-}
 
 static uint64_t
 cells(struct stage *stage)

@@ -1,40 +1,9 @@
 /* A memory store that is full: what it refuses, what it keeps, and that room comes back. */
-#include "../../support/test.h"
-#include "../tools/actor.h"
-#include "../tools/memory_world.h"
-
 #define REGION_BYTES ((size_t)1 << 20)
+#include "stage.h"
+
 #define LEASE_MS 60000
 #define TTL_MS 3600000
-
-struct stage {
-	struct memory_world world;
-	struct actor actor;
-};
-
-static int
-set_up(void **state)
-{
-	static struct stage stage;
-
-	*state = &stage;
-	if (!memory_world_make(&stage.world, REGION_BYTES))
-		return -1;
-	stage.actor.store = memory_world_open(&stage.world, NULL);
-	return stage.actor.store != NULL ? 0 : -1;
-}
-
-static int
-tear_down(void **state)
-{
-	struct stage *stage = *state;
-	char fault[128] = "";
-
-	assert_int_equal(idem_memory_verify(stage->actor.store, fault, sizeof fault), IDEM_OK);
-	idem_store_close(stage->actor.store);
-	memory_world_free(&stage->world);
-	return 0;
-}
 
 static struct request
 key(uint64_t number)

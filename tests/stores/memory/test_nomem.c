@@ -1,47 +1,10 @@
 /* Every allocation of the memory store fails once: nothing is written, and nothing leaks. */
+#include "../../support/allocations.h"
 #include "../../support/test.h"
 #include "../tools/actor.h"
 #include "../tools/memory_world.h"
 
 #define REGION_BYTES IDEM_MEMORY_MIN_BYTES
-
-/* Until the failure; 0: none.  The linker sends the library's calls here. */
-static unsigned long allocations_left;
-static unsigned long failures;
-
-static bool
-fails_now(void)
-{
-	if (allocations_left == 0 || --allocations_left > 0)
-		return false;
-	failures++;
-	return true;
-}
-
-void *__real_malloc(size_t size);
-void *__real_calloc(size_t count, size_t size);
-void *__real_realloc(void *old, size_t size);
-void *__wrap_malloc(size_t size);
-void *__wrap_calloc(size_t count, size_t size);
-void *__wrap_realloc(void *old, size_t size);
-
-void *
-__wrap_malloc(size_t size)
-{
-	return fails_now() ? NULL : __real_malloc(size);
-}
-
-void *
-__wrap_calloc(size_t count, size_t size)
-{
-	return fails_now() ? NULL : __real_calloc(count, size);
-}
-
-void *
-__wrap_realloc(void *old, size_t size)
-{
-	return fails_now() ? NULL : __real_realloc(old, size);
-}
 
 /* ---- one call each that allocates; its status ---- */
 
@@ -145,13 +108,13 @@ begin_to_watch(struct stage *stage)
 static bool
 fails_cleanly(struct stage *stage, int (*call)(struct stage *stage), unsigned long nth)
 {
-	unsigned long before = failures;
+	unsigned long before = allocations_failed;
 	int rc;
 
 	allocations_left = nth;
 	rc = call(stage);
 	allocations_left = 0;
-	if (failures == before) {
+	if (allocations_failed == before) {
 		assert_ok(rc);
 		return false;
 	}

@@ -1,7 +1,4 @@
-/*
- * The connection to a PostgreSQL server is cut behind each byte of each operation, in each direction: every
- * answer comes once, what is asked again is recognised as one's own, and there is one execution.
- */
+/* Cut connections (servers/cuts.h) that only PostgreSQL has: its greeting, and the sweep. */
 #include "../../support/test.h"
 #include "../servers/cuts.h"
 #include "../tools/server_world.h"
@@ -84,8 +81,8 @@ scene_free(struct scene *scene)
 
 /* ---- requests ---- */
 
-static void
-cut(const struct deed *deed, uint64_t out, uint64_t back, unsigned step)
+void
+cuts_on_new_server(const struct deed *deed, uint64_t out, uint64_t back, unsigned step)
 {
 	struct scene *scene = scene_make("");
 
@@ -93,41 +90,6 @@ cut(const struct deed *deed, uint64_t out, uint64_t back, unsigned step)
 	cuts_open(&scene->cuts);
 	cuts_everywhere(&scene->cuts, deed, out, back, step > STEP_MIN ? step : STEP_MIN);
 	scene_free(scene);
-}
-
-TEST(a_claim_that_is_asked_again_is_ones_own)
-{
-	cut(&cuts_claims, 650, 350, 0);
-}
-
-TEST(a_renewal_that_is_asked_again_keeps_the_lock)
-{
-	cut(&cuts_renewals, 650, 350, 5);
-}
-
-TEST(a_completion_whose_acknowledgement_was_lost_is_settled)
-{
-	cut(&cuts_completions, 650, 350, 0);
-}
-
-TEST(a_release_that_is_asked_again_sets_the_key_free)
-{
-	cut(&cuts_releases, 650, 350, 5);
-}
-
-TEST(a_doubt_that_is_told_again_stays_one)
-{
-	cut(&cuts_surrenders, 650, 350, 5);
-}
-
-TEST(an_answer_comes_whole_or_not_at_all)
-{
-	cut(&cuts_replays, 650, 350, 5);
-}
-
-TEST(who_waits_is_woken_though_the_connection_was_lost)
-{
-	cut(&cuts_watches, 1300, 700, 0);
 }
 
 /* ---- the greeting ---- */
@@ -149,12 +111,6 @@ TEST(a_greeting_that_was_cut_off_is_begun_anew)
 /* ---- the sweep ---- */
 
 static struct scene *sweeping;
-
-static void
-nothing(struct cuts *cuts)
-{
-	(void)cuts;
-}
 
 static void
 let_a_cell_end(void)
@@ -195,13 +151,7 @@ await_sweeps(struct cuts *cuts)
 	}
 }
 
-static void
-claim(struct cuts *cuts)
-{
-	assert_int_equal(cuts_act(cuts, IDEM_CLAIM), IDEM_EXECUTE);
-}
-
-static const struct deed sweeps = {nothing, await_sweeps, claim, false};
+static const struct deed sweeps = {cuts_nothing, await_sweeps, cuts_claim, false};
 
 TEST(what_is_over_leaves_though_the_connection_was_lost)
 {

@@ -3,23 +3,7 @@
 #include "../tools/kills.h"
 #include "../tools/server_world.h"
 
-#define TIMEOUT_MS 20000
-
 static struct server_world world;
-
-static struct idem_store *
-open_store(void *data, struct idem_loop *loop)
-{
-	const struct idem_postgres_options options = {
-		.uri = world.uri, .loop = loop, .timeout_ms = TIMEOUT_MS};
-	struct idem_store *store = NULL;
-	char why[512];
-
-	(void)data;
-	if (idem_postgres_open(&options, &store, why, sizeof why) != IDEM_OK)
-		(void)fprintf(stderr, "%s\n", why);
-	return store;
-}
 
 /* Each row is a whole cell, which ends some time and is looked at by then; and nothing is held for the dead.
  */
@@ -43,7 +27,7 @@ verify(struct idem_store *store, char *buf, size_t cap)
 
 TEST(no_kill_damages_the_store_or_changes_an_answer)
 {
-	const struct kills kills = {.open = open_store, .verify = verify, .instants_us = 60000};
+	const struct kills kills = {.open = server_world_open_quietly, .data = &world, .verify = verify, .instants_us = 60000};
 
 	server_world_make_postgres(&world, NULL);
 	kills_run(&kills);

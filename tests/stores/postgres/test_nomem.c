@@ -9,7 +9,6 @@
 
 #include "../../support/test.h"
 #include "../servers/nomem.h"
-#include "../tools/server_world.h"
 
 /* ---- memory ---- */
 
@@ -50,15 +49,15 @@ spare(struct dl_phdr_info *object, size_t size, void *data)
 	return 1;
 }
 
-NOMEM_EARLY static bool
+BEFORE_SANITIZERS static bool
 fails_for(const void *caller)
 {
 	if ((uintptr_t)caller >= spared_from && (uintptr_t)caller < spared_to)
 		return false;
-	return nomem_fails_now();
+	return allocation_fails();
 }
 
-NOMEM_EARLY void *
+BEFORE_SANITIZERS void *
 malloc(size_t size)
 {
 	if (fails_for(__builtin_return_address(0)))
@@ -66,7 +65,7 @@ malloc(size_t size)
 	return __interceptor_malloc != NULL ? __interceptor_malloc(size) : __libc_malloc(size);
 }
 
-NOMEM_EARLY void *
+BEFORE_SANITIZERS void *
 calloc(size_t count, size_t size)
 {
 	if (fails_for(__builtin_return_address(0)))
@@ -74,7 +73,7 @@ calloc(size_t count, size_t size)
 	return __interceptor_calloc != NULL ? __interceptor_calloc(count, size) : __libc_calloc(count, size);
 }
 
-NOMEM_EARLY void *
+BEFORE_SANITIZERS void *
 realloc(void *memory, size_t size)
 {
 	if (fails_for(__builtin_return_address(0)))
@@ -83,85 +82,14 @@ realloc(void *memory, size_t size)
 	                                     : __libc_realloc(memory, size);
 }
 
-/* ---- the bench ---- */
-
-struct bench {
-	struct server_world world;
-	struct nomem nomem;
-	PGconn *service;
-};
-
-static struct bench *bench;
-
-static int
-open_store(void *data, struct idem_loop *loop, struct idem_store **ret)
-{
-	(void)data;
-	return server_world_try_to_open(&bench->world, loop, ret);
-}
-
-static void
-bench_make(const char *options)
-{
-	size_t len;
-
-	bench = calloc(1, sizeof *bench);
-	assert_non_null(bench);
-	server_world_make_postgres(&bench->world, NULL);
-	len = strlen(bench->world.uri);
-	(void)snprintf(bench->world.uri + len, sizeof bench->world.uri - len, "%s", options);
-	bench->world.timeout_ms = NOMEM_TIMEOUT_MS;
-	bench->nomem.open = open_store;
-	nomem_make(&bench->nomem);
-	nomem_open(&bench->nomem);
-}
-
-static void
-bench_free(void)
-{
-	nomem_free(&bench->nomem);
-	server_world_free(&bench->world);
-	free(bench);
-}
-
-static void
-fail_each(nomem_deed *before, nomem_deed *during, unsigned long at_least)
-{
-	nomem_fail_each(&bench->nomem, before, during, at_least);
-}
-
 /* ---- tests ---- */
 
-TEST(every_allocation_for_a_request_may_fail)
-{
-	bench_make("&connections=1");
-	fail_each(nomem_nothing, nomem_claim, 3);
-	fail_each(nomem_claim, nomem_renew, 3);
-	fail_each(nomem_claim, nomem_complete, 3);
-	fail_each(nomem_claim, nomem_release, 3);
-	fail_each(nomem_claim_and_complete, nomem_replay, 4);
-	bench_free();
-}
-
-TEST(every_allocation_of_the_beginning_may_fail)
-{
-	bench_make("&connections=1&options=-c%20work_mem%3D8MB");
-	fail_each(nomem_close, nomem_open_and_claim, 50);
-	fail_each(nomem_close, nomem_open_and_watch, 80);
-	bench_free();
-}
-
-TEST(every_allocation_for_a_watch_may_fail)
-{
-	bench_make("&connections=1");
-	fail_each(nomem_claim, nomem_watch_its_end, 8);
-	bench_free();
-}
+static PGconn *service;
 
 static bool
 run(const char *statement)
 {
-	PGresult *result = PQexec(bench->service, statement);
+	PGresult *result = PQexec(service, statement);
 	bool done = PQresultStatus(result) == PGRES_COMMAND_OK;
 
 	PQclear(result);
@@ -178,11 +106,11 @@ try_to_finish(const struct idem_claim *claim)
 	char why[256];
 	int rc;
 
-	if (PQstatus(bench->service) != CONNECTION_OK)
-		PQreset(bench->service);
+	if (PQstatus(service) != CONNECTION_OK)
+		PQreset(service);
 	if (!run("BEGIN"))
 		return false;
-	rc = idem_postgres_finish_in_transaction(bench->service, NULL, claim, &response, why, sizeof why);
+	rc = idem_postgres_finish_in_transaction(service, NULL, claim, &response, why, sizeof why);
 	if (rc == IDEM_OK)
 		return run("COMMIT");
 	return rc == IDEM_E_LOST && run("ROLLBACK");
@@ -200,20 +128,21 @@ finish_in_a_transaction(struct nomem *nomem)
 
 TEST(every_allocation_for_a_transaction_may_fail)
 {
-	char conninfo[160];
+	struct nomem *nomem = nomem_new(false, NULL, "");
+char conninfo[160];
 
-	bench_make("&connections=1");
+	nomem_open(nomem);
 	(void)snprintf(conninfo, sizeof conninfo, "host=%s port=%u user=service dbname=postgres",
-	               bench->world.postgres.directory, bench->world.postgres.port);
-	bench->service = PQconnectdb(conninfo);
-	assert_int_equal(PQstatus(bench->service), CONNECTION_OK);
-	fail_each(nomem_claim, finish_in_a_transaction, 4);
+	               nomem->world.postgres.directory, nomem->world.postgres.port);
+	service = PQconnectdb(conninfo);
+	assert_int_equal(PQstatus(service), CONNECTION_OK);
+	nomem_fail_each(nomem, nomem_claim, finish_in_a_transaction, 4);
 	assert_string_equal(
-		postgres_server_say(&bench->world.postgres,
+		postgres_server_say(&nomem->world.postgres,
 	                            "SELECT count(*) > 4 AND bool_and(state = 'stored') FROM idem.cells"),
 		"t");
-	PQfinish(bench->service);
-	bench_free();
+	PQfinish(service);
+	nomem_free(nomem);
 }
 
 int

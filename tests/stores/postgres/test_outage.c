@@ -6,18 +6,18 @@
 
 #include <libpq-fe.h>
 
+#include "../servers/cases.h"
 #include "../../../src/stores/postgres/layout.h"
 #include "../tools/postgres_connections.h"
-#include "../tools/redis_server.h"
 
-#define TIMEOUT_MS 400
+#define TIMEOUT_MS OUTAGE_TIMEOUT_MS
 /* For a busy machine. */
 #define SLACK_MS 600
 /* Where no answer is to fail to come. */
 #define PATIENT_MS 10000
 #define RECOVERS_WITHIN_MS 1000
 
-static void
+void
 assert_recovers(struct server_scene *scene)
 {
 	assert_true(scene_recover(scene) < RECOVERS_WITHIN_MS + SLACK_MS);
@@ -59,6 +59,12 @@ descriptors(void)
 		count++;
 	(void)closedir(directory);
 	return count;
+}
+
+void
+outage_begin(struct server_scene *scene)
+{
+begin(scene, TIMEOUT_MS, "");
 }
 
 /* ---- gone ---- */
@@ -154,30 +160,6 @@ TEST(a_stopped_server_holds_nobody_longer_than_the_timeout)
 	assert_int_equal(actor_claim(&scene.actor, &request, NULL), IDEM_EXECUTE);
 	postgres_server_await(&scene.world.postgres,
 	                      "SELECT count(*) <= 2 FROM pg_stat_activity WHERE usename = 'gateway'", "t");
-	scene_free(&scene);
-}
-
-TEST(a_completion_in_doubt_is_settled_when_the_server_goes_on)
-{
-	struct server_scene scene;
-	struct request request;
-	struct idem_tag fresh = actor_tag();
-	struct claim claim, found;
-
-	begin(&scene, TIMEOUT_MS, "");
-	request = scene_key(&scene);
-	claim = scene_win(&scene, &request);
-	postgres_server_signal_all(&scene.world.postgres, SIGSTOP);
-	assert_int_equal(actor_settle_again(&scene.actor, &request, &claim, IDEM_COMPLETE,
-	                                    bytes_of("the answer"), &fresh),
-	                 IDEM_E_INDOUBT);
-	postgres_server_signal_all(&scene.world.postgres, SIGCONT);
-	assert_recovers(&scene);
-	assert_int_equal(actor_settle_again(&scene.actor, &request, &claim, IDEM_COMPLETE,
-	                                    bytes_of("the answer"), &fresh),
-	                 IDEM_RECORDED);
-	assert_int_equal(actor_claim(&scene.actor, &request, &found), IDEM_REPLAY);
-	claim_free(&found);
 	scene_free(&scene);
 }
 

@@ -1,13 +1,11 @@
-/* The PostgreSQL store over TLS: whom it trusts, who it is, and a connection that is cut. */
-#include <signal.h>
+/* The PostgreSQL store over TLS: whom it trusts, and who it is. */
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "../tools/certificates.h"
-#include "../tools/server_scene.h"
+#include "../servers/cases.h"
 
 #define TIMEOUT_MS 2000
-#define PAYLOAD_LEN ((size_t)1 << 20)
 
 static char crt[96], key[96], ca[96];
 
@@ -43,6 +41,13 @@ open_at(struct server_scene *scene, const char *host, const char *options)
 	(void)snprintf(uri, sizeof uri, "postgres://gateway@%s:%u/postgres%s", host,
 	               scene->world.postgres.port, certificates_with_files(options));
 	scene_open_uri(scene, uri);
+}
+
+void
+tls_begin(struct server_scene *scene, const char *options)
+{
+begin(scene, "server", "trust");
+open_at(scene, "127.0.0.1", options);
 }
 
 static void
@@ -140,53 +145,4 @@ TEST(a_server_that_wants_to_know_its_clients_is_shown_a_certificate)
 	               "sslkey=FILES/intruder.key",
 	               "unknown ca");
 	scene_free(&scene);
-}
-
-/* ---- what is sent ---- */
-
-TEST(much_goes_out_and_comes_back_whole)
-{
-	struct server_scene scene;
-	struct request request;
-	struct claim claim;
-	void *payload = payload_make(7, PAYLOAD_LEN);
-
-	begin(&scene, "server", "trust");
-	open_at(&scene, "127.0.0.1", "?sslmode=verify-full&sslrootcert=FILES/ca.crt");
-	request = scene_key(&scene);
-	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
-	assert_int_equal(
-		actor_complete(&scene.actor, &request, &claim, (struct idem_bytes){payload, PAYLOAD_LEN}),
-		IDEM_RECORDED);
-	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_REPLAY);
-	assert_true(payload_is(claim.found.payload, 7, PAYLOAD_LEN));
-	claim_free(&claim);
-	free(payload);
-	scene_free(&scene);
-}
-
-/* The host may not ignore SIGPIPE, and a library has no say in it: the test would end here. */
-TEST(writing_to_a_server_that_is_gone_kills_nobody)
-{
-	struct server_scene scene;
-	struct request request;
-	struct claim claim;
-	void *payload = payload_make(7, PAYLOAD_LEN);
-
-	assert_true(signal(SIGPIPE, SIG_DFL) == SIG_DFL);
-	begin(&scene, "server", "trust");
-	open_at(&scene, "127.0.0.1", "?sslmode=require&connections=1");
-	request = scene_key(&scene);
-	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
-	postgres_server_end(&scene.world.postgres, SIGQUIT);
-	assert_true(actor_complete(&scene.actor, &request, &claim,
-	                           (struct idem_bytes){payload, PAYLOAD_LEN}) < 0);
-	free(payload);
-	scene_free(&scene);
-}
-
-int
-main(void)
-{
-	return tests_run(certificates_make_all, certificates_remove);
 }

@@ -1,9 +1,4 @@
-/*
- * The connection to a Redis server is cut behind each byte of each operation, in each direction: every answer
- * comes once, what is asked again is recognised as one's own, and there is one execution.
- *
- * The store's own clock runs fast, so that it connects again soon.
- */
+/* Cut connections (servers/cuts.h) that only Redis has: its greeting, replicas, a cluster, Sentinels. */
 #include "../../support/test.h"
 #include "../servers/cuts.h"
 #include "../tools/server_world.h"
@@ -95,48 +90,13 @@ scene_free(struct scene *scene)
 
 /* ---- tests ---- */
 
-static void
-cut(const struct deed *deed, uint64_t out, uint64_t back)
+void
+cuts_on_new_server(const struct deed *deed, uint64_t out, uint64_t back, unsigned step)
 {
 	struct scene *scene = scene_make("", NULL);
 
-	cuts_everywhere(&scene->cuts, deed, out, back, 0);
+	cuts_everywhere(&scene->cuts, deed, out, back, step);
 	scene_free(scene);
-}
-
-TEST(a_claim_that_is_asked_again_is_ones_own)
-{
-	cut(&cuts_claims, 400, 18);
-}
-
-TEST(a_renewal_that_is_asked_again_keeps_the_lock)
-{
-	cut(&cuts_renewals, 400, 18);
-}
-
-TEST(a_completion_whose_acknowledgement_was_lost_is_settled)
-{
-	cut(&cuts_completions, 400, 18);
-}
-
-TEST(a_release_that_is_asked_again_sets_the_key_free)
-{
-	cut(&cuts_releases, 240, 18);
-}
-
-TEST(a_doubt_that_is_told_again_stays_one)
-{
-	cut(&cuts_surrenders, 400, 18);
-}
-
-TEST(an_answer_comes_whole_or_not_at_all)
-{
-	cut(&cuts_replays, 400, 220);
-}
-
-TEST(who_waits_is_woken_though_the_connection_was_lost)
-{
-	cut(&cuts_watches, 1000, 600);
 }
 
 TEST(a_greeting_that_was_cut_off_is_begun_anew)
@@ -153,12 +113,8 @@ TEST(a_greeting_that_was_cut_off_is_begun_anew)
 TEST(what_replicas_must_have_is_counted_on_only_when_they_do)
 {
 	struct scene *scene = scene_make("&wait_replicas=1,1000", NULL);
-	char port[8];
-	const char *const more[] = {"--replicaof", "127.0.0.1", port, NULL};
 
-	(void)snprintf(port, sizeof port, "%u", scene->world.redis.port);
-	redis_server_start(&scene->second, more);
-	redis_server_await(&scene->world.redis, "INFO replication", "state=online");
+	redis_server_start_replica(&scene->second, &scene->world.redis);
 	cuts_everywhere(&scene->cuts, &cuts_claims, 400, 18, 0);
 	cuts_everywhere(&scene->cuts, &cuts_completions, 400, 18, 0);
 	scene_free(scene);
@@ -192,13 +148,9 @@ TEST(a_cluster_is_found_though_the_connection_is_cut)
 /* The proxy is before the Sentinel. */
 TEST(sentinels_are_asked_until_they_answer)
 {
-	static const char *const more[] = {"--sentinel", NULL};
 	struct scene *scene = scene_make_server("", NULL);
 
-	redis_server_start(&scene->second, more);
-	assert_string_equal(redis_server_say(&scene->second, "SENTINEL MONITOR shop 127.0.0.1 %u 1",
-	                                     scene->world.redis.port),
-	                    "OK");
+	redis_server_start_sentinel(&scene->second, &scene->world.redis, 1);
 	scene_put_proxy(scene, NULL, NULL, scene->second.port);
 	open_other(scene, "redis://127.0.0.1:%u", scene->world.redis.port);
 	scene->form = "redis+sentinel://127.0.0.1:%u/shop?connections=1";

@@ -16,33 +16,20 @@ struct split {
 };
 
 static void
-watch(struct redis_server *sentinel, const struct redis_server *master)
-{
-	static const char *const more[] = {"--sentinel", NULL};
-
-	redis_server_start(sentinel, more);
-	assert_string_equal(redis_server_say(sentinel, "SENTINEL MONITOR shop 127.0.0.1 %u 3", master->port),
-	                    "OK");
-}
-
-static void
 begin(struct split *split, const char *options)
 {
 	static const char *const master[] = {"--repl-diskless-sync-delay", "0", "--min-replicas-to-write",
 	                                     "1", NULL};
 	struct redis_server *sentinels = split->sentinels, *now = &split->scene.world.redis;
-	char port[8], uri[256];
-	const char *const follows[] = {"--replicaof", "127.0.0.1", port, NULL};
+	char uri[256];
 
 	*split = (struct split){.old = {.pid = 0}};
 	scene_make_redis(&split->scene, master);
 	redis_server_start(&split->old, master);
-	(void)snprintf(port, sizeof port, "%u", now->port);
-	redis_server_start(&split->replica, follows);
-	redis_server_await(now, "INFO replication", "state=online");
-	watch(&sentinels[0], &split->old);
-	watch(&sentinels[1], now);
-	watch(&sentinels[2], now);
+	redis_server_start_replica(&split->replica, now);
+	redis_server_start_sentinel(&sentinels[0], &split->old, 3);
+	redis_server_start_sentinel(&sentinels[1], now, 3);
+	redis_server_start_sentinel(&sentinels[2], now, 3);
 	split->scene.world.timeout_ms = TIMEOUT_MS;
 	(void)snprintf(uri, sizeof uri, "redis+sentinel://127.0.0.1:%u,127.0.0.1:%u,127.0.0.1:%u/shop%s",
 	               sentinels[0].port, sentinels[1].port, sentinels[2].port, options);

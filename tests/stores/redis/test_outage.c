@@ -7,12 +7,13 @@
 
 #include <hiredis/hiredis.h>
 
+#include "../servers/cases.h"
 #include "../tools/server_scene.h"
 
-#define TIMEOUT_MS 400
+#define TIMEOUT_MS OUTAGE_TIMEOUT_MS
 #define RECOVERS_WITHIN_MS 1000
 
-static void
+void
 assert_recovers(struct server_scene *scene)
 {
 	assert_true(scene_recover(scene) < RECOVERS_WITHIN_MS);
@@ -40,6 +41,12 @@ begin(struct server_scene *scene, const char *const *more, const char *options)
 	scene_make_redis(scene, more);
 	scene->world.timeout_ms = TIMEOUT_MS;
 	scene_open(scene, options);
+}
+
+void
+outage_begin(struct server_scene *scene)
+{
+begin(scene, NULL, "");
 }
 
 /* ---- gone ---- */
@@ -148,24 +155,6 @@ TEST(where_no_server_is_requests_are_refused_at_once)
 
 /* ---- stopped ---- */
 
-/* It is answered too late, and must not lock the key for nobody. */
-TEST(a_claim_that_a_stopped_server_reads_when_it_goes_on_is_not_carried_out)
-{
-	struct server_scene scene;
-	struct request request;
-
-	begin(&scene, NULL, "");
-	assert_recovers(&scene);
-	redis_server_signal(&scene.world.redis, SIGSTOP);
-	request = scene_key(&scene);
-	assert_int_equal(actor_claim(&scene.actor, &request, NULL), IDEM_E_INDOUBT);
-	assert_true(scene_claim_in_time(&scene, 2 * TIMEOUT_MS) < 0);
-	redis_server_signal(&scene.world.redis, SIGCONT);
-	assert_recovers(&scene);
-	assert_int_equal(actor_claim(&scene.actor, &request, NULL), IDEM_EXECUTE);
-	scene_free(&scene);
-}
-
 TEST(a_stopped_server_holds_nobody_longer_than_the_timeout)
 {
 	struct server_scene scene;
@@ -182,30 +171,6 @@ TEST(a_stopped_server_holds_nobody_longer_than_the_timeout)
 	scene_free(&scene);
 }
 
-TEST(a_completion_in_doubt_is_settled_when_the_server_goes_on)
-{
-	struct server_scene scene;
-	struct request request;
-	struct idem_tag fresh = actor_tag();
-	struct claim claim, found;
-
-	begin(&scene, NULL, "");
-	request = scene_key(&scene);
-	claim = scene_win(&scene, &request);
-	redis_server_signal(&scene.world.redis, SIGSTOP);
-	assert_int_equal(actor_settle_again(&scene.actor, &request, &claim, IDEM_COMPLETE,
-	                                    bytes_of("the answer"), &fresh),
-	                 IDEM_E_INDOUBT);
-	redis_server_signal(&scene.world.redis, SIGCONT);
-	assert_recovers(&scene);
-	assert_int_equal(actor_settle_again(&scene.actor, &request, &claim, IDEM_COMPLETE,
-	                                    bytes_of("the answer"), &fresh),
-	                 IDEM_RECORDED);
-	assert_int_equal(actor_claim(&scene.actor, &request, &found), IDEM_REPLAY);
-	claim_free(&found);
-	scene_free(&scene);
-}
-
 static bool answered;
 
 static void
@@ -219,7 +184,6 @@ answer(struct idem_io *io)
  * clock was set. */
 TEST(a_claim_that_waited_for_longer_than_the_timeout_is_not_sent)
 {
-	static const char *const more[] = {"--sentinel", NULL};
 	struct redis_server sentinel = {0};
 	struct server_scene scene;
 	struct request request;
@@ -227,10 +191,7 @@ TEST(a_claim_that_waited_for_longer_than_the_timeout_is_not_sent)
 	char uri[64];
 
 	scene_make_redis(&scene, NULL);
-	redis_server_start(&sentinel, more);
-	assert_string_equal(
-		redis_server_say(&sentinel, "SENTINEL MONITOR shop 127.0.0.1 %u 1", scene.world.redis.port),
-		"OK");
+	redis_server_start_sentinel(&sentinel, &scene.world.redis, 1);
 	redis_server_signal(&sentinel, SIGSTOP);
 	redis_server_signal(&scene.world.redis, SIGSTOP);
 	scene.world.timeout_ms = 5 * TIMEOUT_MS;

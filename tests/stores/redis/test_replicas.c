@@ -21,14 +21,10 @@ begin(struct pair *pair, const char *options)
 {
 	static const char *const master[] = {
 		"--repl-diskless-sync-delay", "0", "--appendonly", "yes", "--appendfsync", "always", NULL};
-	char port[8];
-	const char *const follows[] = {"--replicaof", "127.0.0.1", port, NULL};
 
 	*pair = (struct pair){.options = options};
 	scene_make_redis(&pair->scene, master);
-	(void)snprintf(port, sizeof port, "%u", pair->scene.world.redis.port);
-	redis_server_start(&pair->replica, follows);
-	redis_server_await(&pair->scene.world.redis, "INFO replication", "state=online");
+	redis_server_start_replica(&pair->replica, &pair->scene.world.redis);
 	(void)redis_server_say(&pair->scene.world.redis, "ACL SETUSER old on >sesame ~idem:* &idem:* %s",
 	                       older_rights);
 	pair->scene.world.timeout_ms = TIMEOUT_MS;

@@ -6,12 +6,11 @@
 #include "../tools/certificates.h"
 #include "../tools/hasty_loop.h"
 #include "../tools/proxy.h"
-#include "../tools/server_scene.h"
+#include "../servers/cases.h"
 
 #define TIMEOUT_MS 1000
 #define TIMES 250
 #define PATIENCE_MS 10000
-#define PAYLOAD_LEN ((size_t)1 << 20)
 
 /* ---- the scene ---- */
 
@@ -38,6 +37,13 @@ open_at(struct server_scene *scene, const char *host, unsigned port, const char 
 
 	(void)snprintf(uri, sizeof uri, "rediss://%s:%u%s", host, port, certificates_with_files(options));
 	scene_open_uri(scene, uri);
+}
+
+void
+tls_begin(struct server_scene *scene, const char *options)
+{
+begin(scene, "server", "no");
+open_at(scene, "127.0.0.1", scene->world.redis.port, options);
 }
 
 static void
@@ -159,48 +165,6 @@ TEST(files_that_cannot_be_used_are_named_and_nobody_is_asked)
 
 /* ---- what breaks ---- */
 
-TEST(much_goes_out_and_comes_back_whole)
-{
-	struct server_scene scene;
-	struct request request;
-	struct claim claim;
-	void *payload = payload_make(7, PAYLOAD_LEN);
-
-	begin(&scene, "server", "no");
-	open_at(&scene, "127.0.0.1", scene.world.redis.port, "?ca=FILES/ca.crt");
-	request = scene_key(&scene);
-	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
-	assert_int_equal(
-		actor_complete(&scene.actor, &request, &claim, (struct idem_bytes){payload, PAYLOAD_LEN}),
-		IDEM_RECORDED);
-	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_REPLAY);
-	assert_true(payload_is(claim.found.payload, 7, PAYLOAD_LEN));
-	claim_free(&claim);
-	free(payload);
-	scene_free(&scene);
-}
-
-/* The host may not ignore SIGPIPE, and a library has no say in it: the test would end here. */
-TEST(writing_to_a_server_that_is_gone_kills_nobody)
-{
-	struct server_scene scene;
-	struct request request;
-	struct claim claim;
-	void *payload = payload_make(7, PAYLOAD_LEN);
-
-	assert_true(signal(SIGPIPE, SIG_DFL) == SIG_DFL);
-	begin(&scene, "server", "no");
-	open_at(&scene, "127.0.0.1", scene.world.redis.port, "?ca=FILES/ca.crt&connections=1");
-	request = scene_key(&scene);
-	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
-	redis_server_end(&scene.world.redis, SIGKILL);
-	assert_int_equal(
-		actor_complete(&scene.actor, &request, &claim, (struct idem_bytes){payload, PAYLOAD_LEN}),
-		IDEM_E_INDOUBT);
-	free(payload);
-	scene_free(&scene);
-}
-
 TEST(a_server_that_stops_in_the_handshake_holds_nobody_for_long)
 {
 	struct server_scene scene;
@@ -270,10 +234,4 @@ TEST(a_handshake_that_was_cut_off_is_begun_anew)
 	}
 	proxy_free(proxy);
 	scene_free(&scene);
-}
-
-int
-main(void)
-{
-	return tests_run(certificates_make_all, certificates_remove);
 }

@@ -93,8 +93,8 @@ op_of(struct cuts *cuts, enum idem_verb verb)
 }
 
 /* The verdict. */
-int
-cuts_act(struct cuts *cuts, enum idem_verb verb)
+static int
+act(struct cuts *cuts, enum idem_verb verb)
 {
 	struct idem_op op = op_of(cuts, verb);
 	struct question question = {.cuts = cuts};
@@ -215,16 +215,16 @@ cuts_everywhere(struct cuts *cuts, const struct deed *deed, uint64_t out, uint64
 
 /* ---- deeds ---- */
 
-static void
-nothing(struct cuts *cuts)
+void
+cuts_nothing(struct cuts *cuts)
 {
 	(void)cuts;
 }
 
-static void
-claim(struct cuts *cuts)
+void
+cuts_claim(struct cuts *cuts)
 {
-	assert_int_equal(cuts_act(cuts, IDEM_CLAIM), IDEM_EXECUTE);
+	assert_int_equal(act(cuts, IDEM_CLAIM), IDEM_EXECUTE);
 }
 
 static void
@@ -232,24 +232,24 @@ others_wait_until_it_is_completed(struct cuts *cuts)
 {
 	assert_int_equal(cuts->claim.attempt, 1);
 	assert_int_equal(claim_by_other(cuts), IDEM_IN_PROGRESS);
-	assert_int_equal(cuts_act(cuts, IDEM_COMPLETE), IDEM_RECORDED);
+	assert_int_equal(act(cuts, IDEM_COMPLETE), IDEM_RECORDED);
 	assert_int_equal(claim_by_other(cuts), IDEM_REPLAY);
 }
 
-const struct deed cuts_claims = {nothing, claim, others_wait_until_it_is_completed, true};
+const struct deed cuts_claims = {cuts_nothing, cuts_claim, others_wait_until_it_is_completed, true};
 
 static void
 renew(struct cuts *cuts)
 {
-	assert_int_equal(cuts_act(cuts, IDEM_RENEW), IDEM_RECORDED);
+	assert_int_equal(act(cuts, IDEM_RENEW), IDEM_RECORDED);
 }
 
-const struct deed cuts_renewals = {claim, renew, others_wait_until_it_is_completed, true};
+const struct deed cuts_renewals = {cuts_claim, renew, others_wait_until_it_is_completed, true};
 
 static void
 complete(struct cuts *cuts)
 {
-	assert_int_equal(cuts_act(cuts, IDEM_COMPLETE), IDEM_RECORDED);
+	assert_int_equal(act(cuts, IDEM_COMPLETE), IDEM_RECORDED);
 }
 
 static void
@@ -258,12 +258,12 @@ others_get_the_answer(struct cuts *cuts)
 	assert_int_equal(claim_by_other(cuts), IDEM_REPLAY);
 }
 
-const struct deed cuts_completions = {claim, complete, others_get_the_answer, true};
+const struct deed cuts_completions = {cuts_claim, complete, others_get_the_answer, true};
 
 static void
 release(struct cuts *cuts)
 {
-	assert_int_equal(cuts_act(cuts, IDEM_RELEASE), IDEM_RECORDED);
+	assert_int_equal(act(cuts, IDEM_RELEASE), IDEM_RECORDED);
 }
 
 static void
@@ -272,12 +272,12 @@ others_may_execute(struct cuts *cuts)
 	assert_int_equal(claim_by_other(cuts), IDEM_EXECUTE);
 }
 
-const struct deed cuts_releases = {claim, release, others_may_execute, true};
+const struct deed cuts_releases = {cuts_claim, release, others_may_execute, true};
 
 static void
 give_up(struct cuts *cuts)
 {
-	assert_int_equal(cuts_act(cuts, IDEM_GIVE_UP), IDEM_RECORDED);
+	assert_int_equal(act(cuts, IDEM_GIVE_UP), IDEM_RECORDED);
 }
 
 static void
@@ -286,19 +286,19 @@ others_are_told_of_the_doubt(struct cuts *cuts)
 	assert_int_equal(claim_by_other(cuts), IDEM_IN_DOUBT);
 }
 
-const struct deed cuts_surrenders = {claim, give_up, others_are_told_of_the_doubt, true};
+const struct deed cuts_surrenders = {cuts_claim, give_up, others_are_told_of_the_doubt, true};
 
 static void
 claim_and_complete(struct cuts *cuts)
 {
-	claim(cuts);
+	cuts_claim(cuts);
 	complete(cuts);
 }
 
 static void
 replay(struct cuts *cuts)
 {
-	assert_int_equal(cuts_act(cuts, IDEM_CLAIM), IDEM_REPLAY);
+	assert_int_equal(act(cuts, IDEM_CLAIM), IDEM_REPLAY);
 }
 
 const struct deed cuts_replays = {claim_and_complete, replay, others_get_the_answer, true};
@@ -328,12 +328,12 @@ wait_for_other(struct cuts *cuts)
 
 	cuts->changed = false;
 	assert_ok(store->ops->watch(store, &cuts->watch));
-	assert_int_equal(cuts_act(cuts, IDEM_CLAIM), IDEM_IN_PROGRESS);
+	assert_int_equal(act(cuts, IDEM_CLAIM), IDEM_IN_PROGRESS);
 	assert_int_equal(actor_complete(&cuts->other, &cuts->request, &theirs, bytes_of("the answer")),
 	                 IDEM_RECORDED);
 	do {
 		wait_for_hint(cuts);
-		verdict = cuts_act(cuts, IDEM_CLAIM);
+		verdict = act(cuts, IDEM_CLAIM);
 	} while (verdict == IDEM_IN_PROGRESS);
 	assert_int_equal(verdict, IDEM_REPLAY);
 	store->ops->unwatch(store, &cuts->watch);
@@ -370,7 +370,7 @@ static void
 open_and_claim(struct cuts *cuts)
 {
 	cuts_open(cuts);
-	claim(cuts);
+	cuts_claim(cuts);
 }
 
 const struct deed cuts_openings = {close_only, open_and_claim, others_wait_until_it_is_completed, true};

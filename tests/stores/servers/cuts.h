@@ -63,6 +63,10 @@ void cuts_free(struct cuts *cuts);
 void cuts_everywhere(struct cuts *cuts, const struct deed *deed, uint64_t out, uint64_t back, unsigned step);
 
 /* For deeds of a store's own. */
-int cuts_act(struct cuts *cuts, enum idem_verb verb);
+void cuts_nothing(struct cuts *cuts);
+void cuts_claim(struct cuts *cuts);
+
+/* Each store's test_cuts.c defines this: cuts_everywhere() with a plain server of its own. */
+void cuts_on_new_server(const struct deed *deed, uint64_t out, uint64_t back, unsigned step);
 
 #endif

@@ -1,48 +1,30 @@
 /* Every allocation of a store on a server fails once. */
 #include "nomem.h"
 
-#include <errno.h>
-#include <stdatomic.h>
-
 #include "../../support/test.h"
 
+/* The store's clock runs this much faster. */
+#define TIMES 100
 #define PATIENCE_MS 10000
 #define LEASE_MS 3600000
 #define TTL_MS 7200000
 
-/* ---- memory ---- */
-
-/* Until the failure; 0: none. */
-static atomic_ulong allocations_left;
-static atomic_ulong failures;
-
-NOMEM_EARLY bool
-nomem_fails_now(void)
-{
-	unsigned long left = atomic_load(&allocations_left);
-
-	while (left > 0 && !atomic_compare_exchange_weak(&allocations_left, &left, left - 1))
-		;
-	if (left != 1)
-		return false;
-	(void)atomic_fetch_add(&failures, 1);
-	errno = ENOMEM; /* the C library ends the process if a thread cannot be made for another reason */
-	return true;
-}
-
-static void
-arm(unsigned long n)
-{
-	atomic_store(&allocations_left, n);
-}
-
 /* ---- life ---- */
 
-void
-nomem_make(struct nomem *nomem)
+struct nomem *
+nomem_new(bool on_redis, const char *const *more, const char *options)
 {
+struct nomem *nomem = calloc(1, sizeof *nomem);
+size_t len;
+
+assert_non_null(nomem);
+if (on_redis) server_world_make_redis(&nomem->world, more); else server_world_make_postgres(&nomem->world, more);
+len = strlen(nomem->world.uri);
+(void)snprintf(nomem->world.uri + len, sizeof nomem->world.uri - len, "%sconnections=1%s", on_redis ? "?" : "&", options);
+nomem->world.timeout_ms = 2000 * TIMES;
 	assert_ok(idem_poll_loop_new(&nomem->loop));
-	hasty_loop_init(&nomem->hasty, nomem->loop, NOMEM_TIMES);
+	hasty_loop_init(&nomem->hasty, nomem->loop, TIMES);
+return nomem;
 }
 
 void
@@ -51,7 +33,7 @@ nomem_open(struct nomem *nomem)
 	int rc;
 
 	do {
-		rc = nomem->open(nomem->data, &nomem->hasty.base, &nomem->store);
+		rc = server_world_try_to_open(&nomem->world, &nomem->hasty.base, &nomem->store);
 		if (rc != IDEM_OK)
 			assert_int_equal(rc, IDEM_E_NOMEM);
 	} while (rc != IDEM_OK);
@@ -69,6 +51,8 @@ nomem_free(struct nomem *nomem)
 {
 	nomem_close(nomem);
 	idem_poll_loop_free(nomem->loop);
+server_world_free(&nomem->world);
+free(nomem);
 }
 
 static void
@@ -239,16 +223,16 @@ nomem_open_and_watch(struct nomem *nomem)
 void
 nomem_fail_each(struct nomem *nomem, nomem_deed *before, nomem_deed *during, unsigned long at_least)
 {
-	unsigned long first = atomic_load(&failures), failed;
+	unsigned long first = atomic_load(&allocations_failed), failed;
 	unsigned long n = 0;
 
 	do {
-		failed = atomic_load(&failures);
+		failed = atomic_load(&allocations_failed);
 		new_key(nomem);
 		before(nomem);
-		arm(++n);
+		atomic_store(&allocations_left, ++n);
 		during(nomem);
-		arm(0);
-	} while (atomic_load(&failures) != failed);
-	assert_true(atomic_load(&failures) - first >= at_least);
+		atomic_store(&allocations_left, 0);
+	} while (atomic_load(&allocations_failed) != failed);
+	assert_true(atomic_load(&allocations_failed) - first >= at_least);
 }

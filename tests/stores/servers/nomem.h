@@ -3,17 +3,13 @@
 #ifndef IDEM_TEST_NOMEM_H
 #define IDEM_TEST_NOMEM_H
 
+#include "../tools/server_world.h"
+#include "../../support/allocations.h"
 #include "../tools/actor.h"
 #include "../tools/hasty_loop.h"
 
-#define NOMEM_TIMES 100
-/* The timeout of the store. */
-#define NOMEM_TIMEOUT_MS (2000 * NOMEM_TIMES)
-
 struct nomem {
-	/* IDEM_OK, or IDEM_E_NOMEM and another call follows. */
-	int (*open)(void *data, struct idem_loop *loop, struct idem_store **ret);
-	void *data;
+	struct server_world world;
 	struct idem_loop *loop;
 	struct hasty_loop hasty;
 	struct idem_store *store;
@@ -24,16 +20,11 @@ struct nomem {
 	bool answered, changed;
 };
 
-/* Of a function that is called before a sanitizer has begun. */
-#define NOMEM_EARLY __attribute__((no_sanitize("address", "undefined", "thread")))
-
-/* Is it the allocation that fails?  For whatever stands for malloc(3) and its like; on any thread. */
-NOMEM_EARLY bool nomem_fails_now(void);
-
-void nomem_make(struct nomem *nomem);
+/* Starts a server; more: see server_world.h.  The store gets one connection, and these options from "&" on. */
+struct nomem *nomem_new(bool on_redis, const char *const *more, const char *options);
 void nomem_open(struct nomem *nomem);
 void nomem_close(struct nomem *nomem);
-/* With the store. */
+/* With the store and the server. */
 void nomem_free(struct nomem *nomem);
 
 typedef void nomem_deed(struct nomem *nomem);

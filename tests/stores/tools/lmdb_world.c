@@ -1,12 +1,13 @@
 /* An LMDB store for tests. */
 #include "lmdb_world.h"
 
-#include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
+
+#include "../../support/test.h"
 
 #define BEGIN_MS 1000000
 
@@ -30,24 +31,10 @@ lmdb_world_make(struct lmdb_world *world, size_t size, enum idem_lmdb_sync sync)
 	return true;
 }
 
-static void
-remove_files(const char *path)
-{
-	struct dirent *entry;
-	DIR *directory = opendir(path);
-
-	while (directory != NULL && (entry = readdir(directory)) != NULL)
-		(void)unlinkat(dirfd(directory), entry->d_name, 0);
-	if (directory != NULL)
-		(void)closedir(directory);
-	(void)rmdir(path);
-}
-
 void
 lmdb_world_free(struct lmdb_world *world)
 {
-	remove_files(world->path);
-	remove_files(world->parent);
+	(void)remove_tree(world->parent);
 	(void)munmap(world->clock_ms, sizeof *world->clock_ms);
 }
 

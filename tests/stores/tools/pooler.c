@@ -1,17 +1,13 @@
 /* A real PgBouncer in transaction mode. */
 #include "pooler.h"
 
-#include <fcntl.h>
 #include <signal.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <libpq-fe.h>
 
 #include "../../support/test.h"
-#include "redis_server.h"
 
 #define ANSWERS_WITHIN_MS 20000
 #define TURN_US 10000
@@ -44,18 +40,11 @@ write_settings(const struct pooler *pooler, const struct postgres_server *server
 static void
 become_pooler(const struct pooler *pooler)
 {
-	int log;
+static const char debians[] = "/usr/sbin/pgbouncer"; /* not in every user's PATH */
+const char *const words[] = {access(debians, X_OK) == 0 ? debians : "pgbouncer", "settings.ini", NULL};
 
-	postgres_become_user();
-	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-	if (chdir(pooler->directory) != 0)
-		_exit(126);
-	log = open("log", O_WRONLY | O_CREAT | O_APPEND, 0666);
-	if (log < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
-		_exit(126);
-	(void)execlp("pgbouncer", "pgbouncer", "settings.ini", (char *)NULL);
-	(void)execl("/usr/sbin/pgbouncer", "pgbouncer", "settings.ini", (char *)NULL);
-	_exit(127);
+postgres_become_user();
+process_exec(pooler->directory, words, SIGKILL);
 }
 
 static bool
@@ -97,14 +86,6 @@ pooler_start(struct pooler *pooler, const struct postgres_server *server, unsign
 void
 pooler_free(struct pooler *pooler)
 {
-	char path[96];
-	int status;
-
-	assert_int_equal(kill(pooler->pid, SIGKILL), 0);
-	assert_int_equal(waitpid(pooler->pid, &status, 0), pooler->pid);
-	(void)snprintf(path, sizeof path, "%s/log", pooler->directory);
-	(void)unlink(path);
-	(void)snprintf(path, sizeof path, "%s/settings.ini", pooler->directory);
-	(void)unlink(path);
-	(void)rmdir(pooler->directory);
+process_end(&pooler->pid, SIGKILL);
+(void)remove_tree(pooler->directory);
 }

@@ -1,17 +1,10 @@
 /* A real PostgreSQL server for tests. */
 #include "postgres_server.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <glob.h>
 #include <grp.h>
 #include <pwd.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
@@ -20,7 +13,6 @@
 #include <libpq-fe.h>
 
 #include "../../support/test.h"
-#include "redis_server.h"
 
 #define ANSWERS_WITHIN_MS 30000
 #define TURN_US 10000
@@ -138,7 +130,6 @@ spawn(const char *directory, const char *program, const char *const *words, bool
 {
 	char path[384];
 	const char *argv[WORDS_MAX] = {path};
-	int log;
 	pid_t child = fork();
 
 	assert_true(child >= 0);
@@ -146,18 +137,11 @@ spawn(const char *directory, const char *program, const char *const *words, bool
 		return child;
 	if (as_user)
 		postgres_become_user();
-	(void)prctl(PR_SET_PDEATHSIG, SIGINT); /* it takes its children with it */
 	(void)snprintf(path, sizeof path, "%s%s", program[0] != '/' ? postgres_programs() : "", program);
-	if (chdir(directory) != 0)
-		_exit(126);
-	log = open("log", O_WRONLY | O_CREAT | O_APPEND, 0666);
-	if (log < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
-		_exit(126);
 	/* PostgreSQL's programs find each other by the first word. */
 	for (size_t i = 1; i + 1 < WORDS_MAX && words[i] != NULL; i++)
 		argv[i] = words[i];
-	(void)execvp(path, (char *const *)argv);
-	_exit(127);
+	process_exec(directory, argv, SIGINT); /* it takes its children with it */
 }
 
 static bool
@@ -203,17 +187,6 @@ begin(struct postgres_server *server)
 }
 
 static bool
-is_gone(struct postgres_server *server)
-{
-	int status;
-
-	if (waitpid(server->pid, &status, WNOHANG) != server->pid)
-		return false;
-	server->pid = 0;
-	return true;
-}
-
-static bool
 come_up(struct postgres_server *server)
 {
 	begin(server);
@@ -222,7 +195,7 @@ come_up(struct postgres_server *server)
 
 		if (answer != NULL && strcmp(answer, "1") == 0)
 			return true;
-		if (is_gone(server))
+		if (process_is_gone(&server->pid))
 			return false;
 		(void)usleep(TURN_US);
 	}
@@ -255,24 +228,10 @@ static char new_data[96];
 static pid_t new_data_maker;
 
 static void
-remove_directory(const char *path)
-{
-	const char *const words[] = {"rm", "-rf", path, NULL};
-	pid_t child = fork();
-
-	if (child == 0) {
-		(void)execvp(words[0], (char *const *)words);
-		_exit(127);
-	}
-	if (child > 0)
-		(void)waitpid(child, NULL, 0);
-}
-
-static void
 remove_new_data(void)
 {
 	if (getpid() == new_data_maker)
-		remove_directory(new_data);
+		(void)remove_tree(new_data);
 }
 
 static void
@@ -373,13 +332,7 @@ postgres_server_start_again(struct postgres_server *server)
 void
 postgres_server_end(struct postgres_server *server, int signal)
 {
-	int status;
-
-	if (server->pid == 0)
-		return;
-	assert_int_equal(kill(server->pid, signal), 0);
-	assert_int_equal(waitpid(server->pid, &status, 0), server->pid);
-	server->pid = 0;
+	process_end(&server->pid, signal);
 }
 
 void
@@ -407,7 +360,7 @@ void
 postgres_server_free(struct postgres_server *server)
 {
 	postgres_server_end(server, SIGQUIT);
-	remove_directory(server->directory);
+	(void)remove_tree(server->directory);
 }
 
 /* ---- what we say to it ---- */

@@ -3,9 +3,7 @@
 #ifndef IDEM_TEST_POSTGRES_SERVER_H
 #define IDEM_TEST_POSTGRES_SERVER_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <sys/types.h>
+#include "process.h"
 
 struct postgres_server {
 	char directory[64]; /* made and removed with it; the socket is there too */

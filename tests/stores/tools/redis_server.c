@@ -1,20 +1,10 @@
 /* A real Redis server for tests. */
 #include "redis_server.h"
 
-#include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/prctl.h>
-#include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include <arpa/inet.h>
 #include <hiredis/hiredis.h>
 
 #include "../../support/test.h"
@@ -22,20 +12,6 @@
 #define ANSWERS_WITHIN_MS 20000
 #define TURN_US 5000
 #define STARTS_MAX 5
-
-unsigned
-free_port(void)
-{
-	struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	socklen_t len = sizeof address;
-	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-
-	assert_true(fd >= 0);
-	assert_int_equal(bind(fd, (struct sockaddr *)&address, len), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&address, &len), 0);
-	(void)close(fd);
-	return ntohs(address.sin_port);
-}
 
 /* ---- the process ---- */
 
@@ -58,7 +34,6 @@ become_server(const struct redis_server *server)
 	const char *words[16 + REDIS_SERVER_WORDS];
 	bool tls = begins_with(server, "--tls-cert-file");
 	size_t count = 0;
-	int log;
 
 	(void)snprintf(port, sizeof port, "%u", server->port);
 	words[count++] = "redis-server";
@@ -81,12 +56,7 @@ become_server(const struct redis_server *server)
 	for (size_t i = 0; server->more[i] != NULL; i++)
 		words[count++] = server->more[i];
 	words[count] = NULL;
-	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-	log = open("log", O_WRONLY | O_CREAT | O_APPEND, 0600);
-	if (log < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
-		_exit(126);
-	(void)execvp(words[0], (char *const *)words);
-	_exit(127);
+process_exec(server->directory, words, SIGKILL);
 }
 
 static void
@@ -94,22 +64,8 @@ spawn(struct redis_server *server)
 {
 	server->pid = fork();
 	assert_true(server->pid >= 0);
-	if (server->pid != 0)
-		return;
-	if (chdir(server->directory) != 0)
-		_exit(126);
+	if (server->pid == 0)
 	become_server(server);
-}
-
-static bool
-is_gone(struct redis_server *server)
-{
-	int status;
-
-	if (waitpid(server->pid, &status, WNOHANG) != server->pid)
-		return false;
-	server->pid = 0;
-	return true;
 }
 
 /* "PONG", or also an error: of a server that loads, or wants a password.  NULL: it is not there. */
@@ -128,7 +84,7 @@ come_up(struct redis_server *server, bool ready)
 	for (int i = 0; i < ANSWERS_WITHIN_MS * 1000 / TURN_US; i++) {
 		if (answers(server, ready))
 			return true;
-		if (is_gone(server))
+		if (process_is_gone(&server->pid))
 			return false;
 		(void)usleep(TURN_US);
 	}
@@ -175,6 +131,26 @@ redis_server_start(struct redis_server *server, const char *const *more)
 }
 
 void
+redis_server_start_replica(struct redis_server *replica, const struct redis_server *master)
+{
+const char *const more[] = {"--replicaof", "127.0.0.1", replica->master_port, NULL};
+
+(void)snprintf(replica->master_port, sizeof replica->master_port, "%u", master->port);
+assert_string_equal(redis_server_say(master, "CONFIG SET repl-diskless-sync-delay 0"), "OK");
+redis_server_start(replica, more);
+redis_server_await(master, "INFO replication", "state=online");
+}
+
+void
+redis_server_start_sentinel(struct redis_server *sentinel, const struct redis_server *master, unsigned quorum)
+{
+static const char *const more[] = {"--sentinel", NULL};
+
+redis_server_start(sentinel, more);
+assert_string_equal(redis_server_say(sentinel, "SENTINEL MONITOR shop 127.0.0.1 %u %u", master->port, quorum), "OK");
+}
+
+void
 redis_server_start_again(struct redis_server *server)
 {
 	assert_true(come_up(server, true));
@@ -195,39 +171,14 @@ redis_server_signal(const struct redis_server *server, int signal)
 void
 redis_server_end(struct redis_server *server, int signal)
 {
-	int status;
-
-	if (server->pid == 0)
-		return;
-	redis_server_signal(server, signal);
-	assert_int_equal(waitpid(server->pid, &status, 0), server->pid);
-	server->pid = 0;
-}
-
-static void
-remove_directory(const char *path)
-{
-	struct dirent *entry;
-	DIR *directory = opendir(path);
-	char inner[352];
-
-	while (directory != NULL && (entry = readdir(directory)) != NULL) {
-		if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
-			continue;
-		(void)snprintf(inner, sizeof inner, "%s/%s", path, entry->d_name);
-		if (unlinkat(dirfd(directory), entry->d_name, 0) != 0 && errno == EISDIR)
-			remove_directory(inner);
-	}
-	if (directory != NULL)
-		(void)closedir(directory);
-	(void)rmdir(path);
+	process_end(&server->pid, signal);
 }
 
 void
 redis_server_free(struct redis_server *server)
 {
 	redis_server_end(server, SIGKILL);
-	remove_directory(server->directory);
+	(void)remove_tree(server->directory);
 }
 
 /* ---- what we say to it ---- */

@@ -1,11 +1,12 @@
 /* A store for tests on a server that goes with it. */
 #include "server_world.h"
 
-#include <stdio.h>
-#include <string.h>
+#include <signal.h>
 #include <time.h>
 
 #include "../../support/test.h"
+
+#define PATIENT_MS 20000
 
 void
 server_world_make_redis(struct server_world *world, const char *const *more)
@@ -23,6 +24,24 @@ server_world_make_postgres(struct server_world *world, const char *const *more)
 	postgres_server_start(&world->postgres, more);
 	(void)snprintf(world->uri, sizeof world->uri, "postgres://gateway@/postgres?host=%s&port=%u",
 	               world->postgres.directory, world->postgres.port);
+}
+
+void
+server_world_make(struct server_world *world, bool is_redis)
+{
+if (is_redis) server_world_make_redis(world, NULL); else server_world_make_postgres(world, NULL);
+}
+
+void
+server_world_signal(const struct server_world *world, int signal)
+{
+if (world->is_redis) redis_server_signal(&world->redis, signal); else postgres_server_signal_all(&world->postgres, signal);
+}
+
+void
+server_world_kill(struct server_world *world)
+{
+if (world->is_redis) redis_server_end(&world->redis, SIGKILL); else postgres_server_end(&world->postgres, SIGQUIT);
 }
 
 void
@@ -81,6 +100,21 @@ server_world_open(struct server_world *world, struct idem_loop *loop)
 	struct idem_store *store = NULL;
 
 	return server_world_try_to_open(world, loop, &store) == IDEM_OK ? store : NULL;
+}
+
+struct idem_store *
+server_world_open_quietly(void *data, struct idem_loop *loop)
+{
+const struct server_world *world = data;
+const struct idem_redis_options redis = {.uri = world->uri, .loop = loop, .timeout_ms = PATIENT_MS};
+const struct idem_postgres_options postgres = {.uri = world->uri, .loop = loop, .timeout_ms = PATIENT_MS};
+struct idem_store *store = NULL;
+char why[512];
+int rc = world->is_redis ? idem_redis_open(&redis, &store, why, sizeof why) : idem_postgres_open(&postgres, &store, why, sizeof why);
+
+if (rc != IDEM_OK)
+(void)fprintf(stderr, "%s\n", why);
+return store;
 }
 
 void

@@ -4,21 +4,7 @@
 #include "../tools/server_world.h"
 
 #define THREADS 4
-#define KEYS short_or_full(200, 1000)
-#define TIMEOUT_MS 20000
-
-/* What a world notes is for one thread. */
-static struct idem_store *
-open_store(void *data, struct idem_loop *loop)
-{
-	const struct server_world *world = data;
-	const struct idem_postgres_options options = {
-		.uri = world->uri, .loop = loop, .timeout_ms = TIMEOUT_MS};
-	struct idem_store *store = NULL;
-	char why[512];
-
-	return idem_postgres_open(&options, &store, why, sizeof why) == IDEM_OK ? store : NULL;
-}
+#define KEYS (ON_REDIS ? short_or_full(400, 2000) : short_or_full(200, 1000))
 
 static void
 race(struct server_world *world)
@@ -26,17 +12,17 @@ race(struct server_world *world)
 	struct race *race = race_make(1, KEYS, THREADS, 60000);
 
 	assert_non_null(race);
-	assert_true(race_in_threads(race, open_store, world));
+	assert_true(race_in_threads(race, server_world_open_quietly, world));
 	assert_int_equal(race_wrong(race), 0);
 	race_free(race);
 }
 
-/* Each handle has threads of its own as well, which connect. */
+/* Each handle may have threads of its own as well, which look up names or connect. */
 TEST(of_many_threads_exactly_one_executes_each_key)
 {
 	struct server_world world;
 
-	server_world_make_postgres(&world, NULL);
+	server_world_make(&world, ON_REDIS);
 	race(&world);
 	server_world_free(&world);
 }
@@ -45,8 +31,8 @@ TEST(also_when_names_are_looked_up)
 {
 	struct server_world world;
 
-	server_world_make_postgres(&world, NULL);
-	(void)snprintf(world.uri, sizeof world.uri,
+	server_world_make(&world, ON_REDIS);
+	if (ON_REDIS) (void)snprintf(world.uri, sizeof world.uri, "redis://localhost:%u?connections=4", world.redis.port); else (void)snprintf(world.uri, sizeof world.uri,
 	               "postgres://gateway@localhost:%u,127.0.0.1:%u/postgres?connections=4",
 	               world.postgres.port, world.postgres.port);
 	race(&world);
@@ -59,17 +45,17 @@ TEST(a_handle_may_be_closed_while_it_connects)
 	struct server_world world;
 	struct idem_loop *loop;
 
-	server_world_make_postgres(&world, NULL);
+	server_world_make(&world, ON_REDIS);
 	assert_ok(idem_poll_loop_new(&loop));
 	for (unsigned i = 0; i < short_or_full(40, 200); i++) {
-		struct idem_store *store = open_store(&world, loop);
+		struct idem_store *store = server_world_open_quietly(&world, loop);
 
 		assert_non_null(store);
 		(void)(idem_poll_loop_run(loop, NULL, i % 8) == IDEM_OK);
 		idem_store_close(store);
 	}
 	idem_poll_loop_free(loop);
-	postgres_server_await(&world.postgres,
+	if (ON_REDIS) redis_server_await(&world.redis, "INFO clients", "connected_clients:1\r"); else postgres_server_await(&world.postgres,
 	                      "SELECT count(*) FROM pg_stat_activity WHERE usename = 'gateway'", "0");
 	server_world_free(&world);
 }
