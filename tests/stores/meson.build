@@ -11,10 +11,8 @@ schema_arg = '-DIDEM_POSTGRES_SCHEMA="@0@"'.format(meson.project_source_root() /
 
 store_tools = static_library('store_tools', [
     'lmdb/bench.c',
-    'memory_world.c',
     'servers/cuts.c',
     'servers/nomem.c',
-    'shim.c',
     'tools/actor.c',
     'tools/certificates.c',
     'tools/charges.c',
@@ -22,6 +20,7 @@ store_tools = static_library('store_tools', [
     'tools/hasty_loop.c',
     'tools/kills.c',
     'tools/lmdb_world.c',
+    'tools/memory_world.c',
     'tools/pooler.c',
     'tools/postgres_connections.c',
     'tools/postgres_server.c',
@@ -31,6 +30,7 @@ store_tools = static_library('store_tools', [
     'tools/redis_server.c',
     'tools/server_scene.c',
     'tools/server_world.c',
+    'tools/shim.c',
   ],
   dependencies: [idem_dep, cmocka, hiredis, libpq],
   c_args: store_test_args + schema_arg)

@@ -25,5 +25,5 @@ remove_one(const char *name, const struct stat *st, int kind, struct FTW *where)
 bool
 remove_tree(const char *path)
 {
-return nftw(path, remove_one, 8, FTW_DEPTH | FTW_PHYS) == 0;
+	return nftw(path, remove_one, 8, FTW_DEPTH | FTW_PHYS) == 0;
 }

@@ -28,8 +28,8 @@ __wrap_realloc(void *memory, size_t size)
 char *
 __wrap_strdup(const char *text)
 {
-size_t size = strlen(text) + 1;
-char *copy = __wrap_malloc(size);
+	size_t size = strlen(text) + 1;
+	char *copy = __wrap_malloc(size);
 
-return copy != NULL ? memcpy(copy, text, size) : NULL;
+	return copy != NULL ? memcpy(copy, text, size) : NULL;
 }

@@ -1,6 +1,6 @@
 /* The memory store, held to what every store promises. */
-#include "../tools/shim.h"
 #include "../tools/memory_world.h"
+#include "../tools/shim.h"
 #include "conformance.h"
 
 #include <stdio.h>
@@ -37,7 +37,7 @@ advance(struct conformance *fixture, uint64_t ms)
 int
 main(int argc, char **argv)
 {
-bool late = strcmp(argv[argc - 1], "late") == 0;
+	bool late = strcmp(argv[argc - 1], "late") == 0;
 	struct memory_world world;
 	struct conformance fixture = {
 		.name = late ? "late memory" : "memory",

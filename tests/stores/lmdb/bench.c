@@ -40,7 +40,7 @@ bench_free(struct bench *bench)
 void
 bench_fill(struct bench *bench)
 {
-bench_make(bench, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL);
+	bench_make(bench, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL);
 	bench_open(bench);
 	assert_true(crowd_run(&bench->crowd, BENCH_KEYS));
 }

@@ -10,9 +10,9 @@
 #define BENCH_KEYS 300
 
 struct bench {
-struct lmdb_world world;
-struct crowd crowd;
-char data[128]; /* the path of data.mdb */
+	struct lmdb_world world;
+	struct crowd crowd;
+	char data[128]; /* the path of data.mdb */
 };
 
 /* Makes no store yet: bench_open() does. */
@@ -30,8 +30,8 @@ void assert_refused(struct bench *bench, int status, const char *cure);
 
 /* The contents of a file; the caller frees the bytes. */
 struct copy {
-uint8_t *bytes;
-size_t len;
+	uint8_t *bytes;
+	size_t len;
 };
 
 struct copy read_file(const char *name);

@@ -71,7 +71,8 @@ execute(struct bench *bench, uint64_t key)
 	struct claim claim;
 
 	assert_int_equal(actor_claim(&bench->crowd.actor, &request, &claim), IDEM_EXECUTE);
-	assert_int_equal(actor_complete(&bench->crowd.actor, &request, &claim, bytes_of("answer")), IDEM_RECORDED);
+	assert_int_equal(actor_complete(&bench->crowd.actor, &request, &claim, bytes_of("answer")),
+	                 IDEM_RECORDED);
 	return request;
 }
 

@@ -1,4 +1,5 @@
-/* Options and directories that cannot be used: the error names the path and the cure, and nothing is changed. */
+/* Options and directories that cannot be used: the error names the path and the cure, and nothing is changed.
+ */
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>

@@ -1,4 +1,5 @@
-/* Files are removed, replaced or overwritten while the store is open.  It reports that, and recovers by itself when they are back. */
+/* Files are removed, replaced or overwritten while the store is open.  It reports that, and recovers by
+ * itself when they are back. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/mman.h>

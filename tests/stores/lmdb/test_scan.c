@@ -62,7 +62,8 @@ TEST(no_transaction_is_open_while_a_cell_is_shown)
 
 	set_up(&bench);
 	while (!listener.scan.end) {
-		assert_int_equal(bench.crowd.actor.store->ops->scan(bench.crowd.actor.store, &listener.scan), IDEM_OK);
+		assert_int_equal(bench.crowd.actor.store->ops->scan(bench.crowd.actor.store, &listener.scan),
+		                 IDEM_OK);
 		assert_ok(listener.scan.status);
 	}
 	assert_int_equal(listener.calls, CELLS);

@@ -1,4 +1,5 @@
-/* The fixture for TEST_F(): a memory store of REGION_BYTES, which the including file defines.  The store is checked after each case. */
+/* The fixture for TEST_F(): a memory store of REGION_BYTES, which the including file defines.  The store is
+ * checked after each case. */
 #ifndef IDEM_TEST_STAGE_H
 #define IDEM_TEST_STAGE_H
 

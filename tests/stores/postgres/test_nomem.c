@@ -129,7 +129,7 @@ finish_in_a_transaction(struct nomem *nomem)
 TEST(every_allocation_for_a_transaction_may_fail)
 {
 	struct nomem *nomem = nomem_new(false, NULL, "");
-char conninfo[160];
+	char conninfo[160];
 
 	nomem_open(nomem);
 	(void)snprintf(conninfo, sizeof conninfo, "host=%s port=%u user=service dbname=postgres",

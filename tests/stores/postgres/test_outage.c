@@ -6,8 +6,8 @@
 
 #include <libpq-fe.h>
 
-#include "../servers/cases.h"
 #include "../../../src/stores/postgres/layout.h"
+#include "../servers/cases.h"
 #include "../tools/postgres_connections.h"
 
 #define TIMEOUT_MS OUTAGE_TIMEOUT_MS
@@ -64,7 +64,7 @@ descriptors(void)
 void
 outage_begin(struct server_scene *scene)
 {
-begin(scene, TIMEOUT_MS, "");
+	begin(scene, TIMEOUT_MS, "");
 }
 
 /* ---- gone ---- */

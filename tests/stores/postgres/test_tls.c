@@ -2,8 +2,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "../tools/certificates.h"
 #include "../servers/cases.h"
+#include "../tools/certificates.h"
 
 #define TIMEOUT_MS 2000
 
@@ -46,8 +46,8 @@ open_at(struct server_scene *scene, const char *host, const char *options)
 void
 tls_begin(struct server_scene *scene, const char *options)
 {
-begin(scene, "server", "trust");
-open_at(scene, "127.0.0.1", options);
+	begin(scene, "server", "trust");
+	open_at(scene, "127.0.0.1", options);
 }
 
 static void

@@ -36,7 +36,8 @@ verify(struct idem_store *store, char *buf, size_t cap)
 
 TEST(no_kill_damages_the_store_or_changes_an_answer)
 {
-	const struct kills kills = {.open = server_world_open_quietly, .data = &world, .verify = verify, .instants_us = 40000};
+	const struct kills kills = {
+		.open = server_world_open_quietly, .data = &world, .verify = verify, .instants_us = 40000};
 
 	server_world_make_redis(&world, NULL);
 	kills_run(&kills);

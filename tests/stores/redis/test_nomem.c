@@ -38,15 +38,15 @@ release_memory(void *memory, const char *file, int line)
 /* There may be no other command that would take the WAIT along. */
 TEST(nobody_waits_for_ever_for_replicas)
 {
-struct nomem *nomem = nomem_new(true, NULL, "&wait_replicas=1,1000");
-struct redis_server other = {0};
+	struct nomem *nomem = nomem_new(true, NULL, "&wait_replicas=1,1000");
+	struct redis_server other = {0};
 
-nomem_open(nomem);
+	nomem_open(nomem);
 	redis_server_start_replica(&other, &nomem->world.redis);
 	nomem_fail_each(nomem, nomem_nothing, nomem_claim, 4);
 	nomem_fail_each(nomem, nomem_claim, nomem_complete, 4);
 	nomem_free(nomem);
-redis_server_free(&other);
+	redis_server_free(&other);
 }
 
 static void
@@ -64,7 +64,7 @@ assert_all_may_fail_at(struct nomem *nomem, const char *form, unsigned port)
 TEST(every_allocation_for_a_cluster_may_fail)
 {
 	struct nomem *nomem;
-char bus[8];
+	char bus[8];
 	const char *const more[] = {"--cluster-enabled", "yes", "--cluster-port", bus, NULL};
 
 	(void)snprintf(bus, sizeof bus, "%u", free_port());
@@ -76,12 +76,12 @@ char bus[8];
 
 TEST(every_allocation_for_sentinels_may_fail)
 {
-struct nomem *nomem = nomem_new(true, NULL, "");
-struct redis_server other = {0};
+	struct nomem *nomem = nomem_new(true, NULL, "");
+	struct redis_server other = {0};
 
 	redis_server_start_sentinel(&other, &nomem->world.redis, 1);
 	assert_all_may_fail_at(nomem, "redis+sentinel://127.0.0.1:%u/shop?connections=1", other.port);
-redis_server_free(&other);
+	redis_server_free(&other);
 }
 
 int

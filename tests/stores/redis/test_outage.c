@@ -46,7 +46,7 @@ begin(struct server_scene *scene, const char *const *more, const char *options)
 void
 outage_begin(struct server_scene *scene)
 {
-begin(scene, NULL, "");
+	begin(scene, NULL, "");
 }
 
 /* ---- gone ---- */

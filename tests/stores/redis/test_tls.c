@@ -3,10 +3,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../servers/cases.h"
 #include "../tools/certificates.h"
 #include "../tools/hasty_loop.h"
 #include "../tools/proxy.h"
-#include "../servers/cases.h"
 
 #define TIMEOUT_MS 1000
 #define TIMES 250
@@ -42,8 +42,8 @@ open_at(struct server_scene *scene, const char *host, unsigned port, const char 
 void
 tls_begin(struct server_scene *scene, const char *options)
 {
-begin(scene, "server", "no");
-open_at(scene, "127.0.0.1", scene->world.redis.port, options);
+	begin(scene, "server", "no");
+	open_at(scene, "127.0.0.1", scene->world.redis.port, options);
 }
 
 static void

@@ -1,4 +1,6 @@
-/* What the shared cases in servers/test_NAME.c need of each store.  redis/test_NAME.c and postgres/test_NAME.c define it.  The shared cases are compiled for each store, with ON_REDIS true or false. */
+/* What the shared cases in servers/test_NAME.c need of each store.  redis/test_NAME.c and
+ * postgres/test_NAME.c define it.  The shared cases are compiled for each store, with ON_REDIS true or false.
+ */
 #ifndef IDEM_TEST_CASES_H
 #define IDEM_TEST_CASES_H
 

@@ -14,17 +14,21 @@
 struct nomem *
 nomem_new(bool on_redis, const char *const *more, const char *options)
 {
-struct nomem *nomem = calloc(1, sizeof *nomem);
-size_t len;
+	struct nomem *nomem = calloc(1, sizeof *nomem);
+	size_t len;
 
-assert_non_null(nomem);
-if (on_redis) server_world_make_redis(&nomem->world, more); else server_world_make_postgres(&nomem->world, more);
-len = strlen(nomem->world.uri);
-(void)snprintf(nomem->world.uri + len, sizeof nomem->world.uri - len, "%sconnections=1%s", on_redis ? "?" : "&", options);
-nomem->world.timeout_ms = 2000 * TIMES;
+	assert_non_null(nomem);
+	if (on_redis)
+		server_world_make_redis(&nomem->world, more);
+	else
+		server_world_make_postgres(&nomem->world, more);
+	len = strlen(nomem->world.uri);
+	(void)snprintf(nomem->world.uri + len, sizeof nomem->world.uri - len, "%sconnections=1%s",
+	               on_redis ? "?" : "&", options);
+	nomem->world.timeout_ms = 2000 * TIMES;
 	assert_ok(idem_poll_loop_new(&nomem->loop));
 	hasty_loop_init(&nomem->hasty, nomem->loop, TIMES);
-return nomem;
+	return nomem;
 }
 
 void
@@ -51,8 +55,8 @@ nomem_free(struct nomem *nomem)
 {
 	nomem_close(nomem);
 	idem_poll_loop_free(nomem->loop);
-server_world_free(&nomem->world);
-free(nomem);
+	server_world_free(&nomem->world);
+	free(nomem);
 }
 
 static void

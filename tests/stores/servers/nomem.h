@@ -3,10 +3,10 @@
 #ifndef IDEM_TEST_NOMEM_H
 #define IDEM_TEST_NOMEM_H
 
-#include "../tools/server_world.h"
 #include "../../support/allocations.h"
 #include "../tools/actor.h"
 #include "../tools/hasty_loop.h"
+#include "../tools/server_world.h"
 
 struct nomem {
 	struct server_world world;
@@ -20,7 +20,8 @@ struct nomem {
 	bool answered, changed;
 };
 
-/* Starts a server; more: see server_world.h.  The store gets one connection, and these options from "&" on. */
+/* Starts a server; more: see server_world.h.  The store gets one connection, and these options from "&" on.
+ */
 struct nomem *nomem_new(bool on_redis, const char *const *more, const char *options);
 void nomem_open(struct nomem *nomem);
 void nomem_close(struct nomem *nomem);

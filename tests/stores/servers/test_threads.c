@@ -32,9 +32,13 @@ TEST(also_when_names_are_looked_up)
 	struct server_world world;
 
 	server_world_make(&world, ON_REDIS);
-	if (ON_REDIS) (void)snprintf(world.uri, sizeof world.uri, "redis://localhost:%u?connections=4", world.redis.port); else (void)snprintf(world.uri, sizeof world.uri,
-	               "postgres://gateway@localhost:%u,127.0.0.1:%u/postgres?connections=4",
-	               world.postgres.port, world.postgres.port);
+	if (ON_REDIS)
+		(void)snprintf(world.uri, sizeof world.uri, "redis://localhost:%u?connections=4",
+		               world.redis.port);
+	else
+		(void)snprintf(world.uri, sizeof world.uri,
+		               "postgres://gateway@localhost:%u,127.0.0.1:%u/postgres?connections=4",
+		               world.postgres.port, world.postgres.port);
 	race(&world);
 	server_world_free(&world);
 }
@@ -55,7 +59,10 @@ TEST(a_handle_may_be_closed_while_it_connects)
 		idem_store_close(store);
 	}
 	idem_poll_loop_free(loop);
-	if (ON_REDIS) redis_server_await(&world.redis, "INFO clients", "connected_clients:1\r"); else postgres_server_await(&world.postgres,
-	                      "SELECT count(*) FROM pg_stat_activity WHERE usename = 'gateway'", "0");
+	if (ON_REDIS)
+		redis_server_await(&world.redis, "INFO clients", "connected_clients:1\r");
+	else
+		postgres_server_await(&world.postgres,
+		                      "SELECT count(*) FROM pg_stat_activity WHERE usename = 'gateway'", "0");
 	server_world_free(&world);
 }

@@ -33,15 +33,15 @@ TEST(writing_to_a_server_that_is_gone_kills_nobody)
 	struct request request;
 	struct claim claim;
 	void *payload = payload_make(7, PAYLOAD_LEN);
-int rc;
+	int rc;
 
 	assert_true(signal(SIGPIPE, SIG_DFL) == SIG_DFL);
 	tls_begin(&scene, ON_REDIS ? "?ca=FILES/ca.crt&connections=1" : "?sslmode=require&connections=1");
 	request = scene_key(&scene);
 	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
 	server_world_kill(&scene.world);
-rc = actor_complete(&scene.actor, &request, &claim, (struct idem_bytes){payload, PAYLOAD_LEN});
-assert_true(ON_REDIS ? rc == IDEM_E_INDOUBT : rc < 0);
+	rc = actor_complete(&scene.actor, &request, &claim, (struct idem_bytes){payload, PAYLOAD_LEN});
+	assert_true(ON_REDIS ? rc == IDEM_E_INDOUBT : rc < 0);
 	free(payload);
 	scene_free(&scene);
 }

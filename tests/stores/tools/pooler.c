@@ -40,11 +40,12 @@ write_settings(const struct pooler *pooler, const struct postgres_server *server
 static void
 become_pooler(const struct pooler *pooler)
 {
-static const char debians[] = "/usr/sbin/pgbouncer"; /* not in every user's PATH */
-const char *const words[] = {access(debians, X_OK) == 0 ? debians : "pgbouncer", "settings.ini", NULL};
+	static const char debians[] = "/usr/sbin/pgbouncer"; /* not in every user's PATH */
+	const char *const words[] = {access(debians, X_OK) == 0 ? debians : "pgbouncer", "settings.ini",
+	                             NULL};
 
-postgres_become_user();
-process_exec(pooler->directory, words, SIGKILL);
+	postgres_become_user();
+	process_exec(pooler->directory, words, SIGKILL);
 }
 
 static bool
@@ -86,6 +87,6 @@ pooler_start(struct pooler *pooler, const struct postgres_server *server, unsign
 void
 pooler_free(struct pooler *pooler)
 {
-process_end(&pooler->pid, SIGKILL);
-(void)remove_tree(pooler->directory);
+	process_end(&pooler->pid, SIGKILL);
+	(void)remove_tree(pooler->directory);
 }

@@ -27,33 +27,33 @@ free_port(void)
 void
 process_exec(const char *directory, const char *const *words, int last_signal)
 {
-int log;
+	int log;
 
-(void)prctl(PR_SET_PDEATHSIG, last_signal);
-if (chdir(directory) != 0)
-_exit(126);
-log = open("log", O_WRONLY | O_CREAT | O_APPEND, 0666);
-if (log < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
-_exit(126);
-(void)execvp(words[0], (char *const *)words);
-_exit(127);
+	(void)prctl(PR_SET_PDEATHSIG, last_signal);
+	if (chdir(directory) != 0)
+		_exit(126);
+	log = open("log", O_WRONLY | O_CREAT | O_APPEND, 0666);
+	if (log < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
+		_exit(126);
+	(void)execvp(words[0], (char *const *)words);
+	_exit(127);
 }
 
 bool
 process_is_gone(pid_t *pid)
 {
-if (waitpid(*pid, NULL, WNOHANG) != *pid)
-return false;
-*pid = 0;
-return true;
+	if (waitpid(*pid, NULL, WNOHANG) != *pid)
+		return false;
+	*pid = 0;
+	return true;
 }
 
 void
 process_end(pid_t *pid, int signal)
 {
-if (*pid == 0)
-return;
-assert_int_equal(kill(*pid, signal), 0);
-assert_int_equal(waitpid(*pid, NULL, 0), *pid);
-*pid = 0;
+	if (*pid == 0)
+		return;
+	assert_int_equal(kill(*pid, signal), 0);
+	assert_int_equal(waitpid(*pid, NULL, 0), *pid);
+	*pid = 0;
 }

@@ -8,7 +8,8 @@
 /* A port of 127.0.0.1 that nobody listens on. */
 unsigned free_port(void);
 
-/* In a child: runs the command in the directory, with its output in the file "log" there.  The process gets last_signal when the test ends. */
+/* In a child: runs the command in the directory, with its output in the file "log" there.  The process gets
+ * last_signal when the test ends. */
 _Noreturn void process_exec(const char *directory, const char *const *words, int last_signal);
 
 /* Both set *pid to 0 when the process has ended. */

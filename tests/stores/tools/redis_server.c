@@ -56,7 +56,7 @@ become_server(const struct redis_server *server)
 	for (size_t i = 0; server->more[i] != NULL; i++)
 		words[count++] = server->more[i];
 	words[count] = NULL;
-process_exec(server->directory, words, SIGKILL);
+	process_exec(server->directory, words, SIGKILL);
 }
 
 static void
@@ -65,7 +65,7 @@ spawn(struct redis_server *server)
 	server->pid = fork();
 	assert_true(server->pid >= 0);
 	if (server->pid == 0)
-	become_server(server);
+		become_server(server);
 }
 
 /* "PONG", or also an error: of a server that loads, or wants a password.  NULL: it is not there. */
@@ -133,21 +133,23 @@ redis_server_start(struct redis_server *server, const char *const *more)
 void
 redis_server_start_replica(struct redis_server *replica, const struct redis_server *master)
 {
-const char *const more[] = {"--replicaof", "127.0.0.1", replica->master_port, NULL};
+	const char *const more[] = {"--replicaof", "127.0.0.1", replica->master_port, NULL};
 
-(void)snprintf(replica->master_port, sizeof replica->master_port, "%u", master->port);
-assert_string_equal(redis_server_say(master, "CONFIG SET repl-diskless-sync-delay 0"), "OK");
-redis_server_start(replica, more);
-redis_server_await(master, "INFO replication", "state=online");
+	(void)snprintf(replica->master_port, sizeof replica->master_port, "%u", master->port);
+	assert_string_equal(redis_server_say(master, "CONFIG SET repl-diskless-sync-delay 0"), "OK");
+	redis_server_start(replica, more);
+	redis_server_await(master, "INFO replication", "state=online");
 }
 
 void
 redis_server_start_sentinel(struct redis_server *sentinel, const struct redis_server *master, unsigned quorum)
 {
-static const char *const more[] = {"--sentinel", NULL};
+	static const char *const more[] = {"--sentinel", NULL};
 
-redis_server_start(sentinel, more);
-assert_string_equal(redis_server_say(sentinel, "SENTINEL MONITOR shop 127.0.0.1 %u %u", master->port, quorum), "OK");
+	redis_server_start(sentinel, more);
+	assert_string_equal(
+		redis_server_say(sentinel, "SENTINEL MONITOR shop 127.0.0.1 %u %u", master->port, quorum),
+		"OK");
 }
 
 void

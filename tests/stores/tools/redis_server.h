@@ -7,9 +7,9 @@
 #define REDIS_SERVER_WORDS 32
 
 struct redis_server {
-	char directory[64]; /* made and removed with it */
-	char socket[96];    /* "" of a Sentinel */
-	unsigned port;      /* on 127.0.0.1 */
+	char directory[64];  /* made and removed with it */
+	char socket[96];     /* "" of a Sentinel */
+	unsigned port;       /* on 127.0.0.1 */
 	char master_port[8]; /* of a replica */
 	const char *more[REDIS_SERVER_WORDS];
 	char *password; /* what redis_server_say() logs in with; NULL: nothing */
@@ -25,7 +25,8 @@ void redis_server_start(struct redis_server *server, const char *const *more);
 /* Starts a replica, and waits until the master counts it. */
 void redis_server_start_replica(struct redis_server *replica, const struct redis_server *master);
 /* Starts a Sentinel that monitors the master under the name "shop". */
-void redis_server_start_sentinel(struct redis_server *sentinel, const struct redis_server *master, unsigned quorum);
+void redis_server_start_sentinel(struct redis_server *sentinel, const struct redis_server *master,
+                                 unsigned quorum);
 /* The same once more, on the same port, with what it kept. */
 void redis_server_start_again(struct redis_server *server);
 /* Like that, but returns as soon as it accepts connections, though it loads its data still. */

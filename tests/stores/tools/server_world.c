@@ -29,19 +29,28 @@ server_world_make_postgres(struct server_world *world, const char *const *more)
 void
 server_world_make(struct server_world *world, bool is_redis)
 {
-if (is_redis) server_world_make_redis(world, NULL); else server_world_make_postgres(world, NULL);
+	if (is_redis)
+		server_world_make_redis(world, NULL);
+	else
+		server_world_make_postgres(world, NULL);
 }
 
 void
 server_world_signal(const struct server_world *world, int signal)
 {
-if (world->is_redis) redis_server_signal(&world->redis, signal); else postgres_server_signal_all(&world->postgres, signal);
+	if (world->is_redis)
+		redis_server_signal(&world->redis, signal);
+	else
+		postgres_server_signal_all(&world->postgres, signal);
 }
 
 void
 server_world_kill(struct server_world *world)
 {
-if (world->is_redis) redis_server_end(&world->redis, SIGKILL); else postgres_server_end(&world->postgres, SIGQUIT);
+	if (world->is_redis)
+		redis_server_end(&world->redis, SIGKILL);
+	else
+		postgres_server_end(&world->postgres, SIGQUIT);
 }
 
 void
@@ -105,16 +114,18 @@ server_world_open(struct server_world *world, struct idem_loop *loop)
 struct idem_store *
 server_world_open_quietly(void *data, struct idem_loop *loop)
 {
-const struct server_world *world = data;
-const struct idem_redis_options redis = {.uri = world->uri, .loop = loop, .timeout_ms = PATIENT_MS};
-const struct idem_postgres_options postgres = {.uri = world->uri, .loop = loop, .timeout_ms = PATIENT_MS};
-struct idem_store *store = NULL;
-char why[512];
-int rc = world->is_redis ? idem_redis_open(&redis, &store, why, sizeof why) : idem_postgres_open(&postgres, &store, why, sizeof why);
+	const struct server_world *world = data;
+	const struct idem_redis_options redis = {.uri = world->uri, .loop = loop, .timeout_ms = PATIENT_MS};
+	const struct idem_postgres_options postgres = {
+		.uri = world->uri, .loop = loop, .timeout_ms = PATIENT_MS};
+	struct idem_store *store = NULL;
+	char why[512];
+	int rc = world->is_redis ? idem_redis_open(&redis, &store, why, sizeof why)
+	                         : idem_postgres_open(&postgres, &store, why, sizeof why);
 
-if (rc != IDEM_OK)
-(void)fprintf(stderr, "%s\n", why);
-return store;
+	if (rc != IDEM_OK)
+		(void)fprintf(stderr, "%s\n", why);
+	return store;
 }
 
 void

@@ -1,5 +1,5 @@
 /* A store around another that misbehaves at chosen calls. */
-#include "tools/shim.h"
+#include "shim.h"
 
 #include <stdlib.h>
 #include <string.h>

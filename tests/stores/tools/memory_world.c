@@ -1,5 +1,5 @@
 /* A memory store for tests. */
-#include "tools/memory_world.h"
+#include "memory_world.h"
 
 #include <string.h>
 #include <sys/mman.h>
