@@ -1,6 +1,10 @@
 /* What a service sees that waits for its calls. */
+#include <linux/sockios.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
+#include <sys/ioctl.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -12,6 +16,12 @@ static const char *const uris[] = {"memory:", "lmdb:"};
 #define EACH_STORE(uri)                                                                                      \
 	for (size_t uri##_i = 0; uri##_i < 2; uri##_i++)                                                     \
 		for (const char *uri = uris[uri##_i]; uri != NULL; uri = NULL)
+
+#define AWAIT(condition)                                                                                     \
+	for (int waited_ms = 0; !(condition); waited_ms++) {                                                 \
+		assert_true(waited_ms < 20000);                                                              \
+		(void)usleep(1000);                                                                          \
+	}
 
 /* ---- verdicts ---- */
 
@@ -375,6 +385,7 @@ struct waiter {
 	struct idem *idem;
 	struct idem_request request;
 	pthread_t thread;
+	atomic_long task; /* the kernel's id of the thread, once it runs */
 };
 
 static void *
@@ -382,8 +393,25 @@ wait_for_replay(void *data)
 {
 	struct waiter *waiter = data;
 
+	waiter->task = syscall(SYS_gettid);
 	service_expect_replay(waiter->idem, &waiter->request, "paid");
 	return NULL;
+}
+
+static bool
+is_blocked(const struct waiter *waiter)
+{
+	char path[64], line[128];
+	FILE *file;
+	bool blocked;
+
+	(void)snprintf(path, sizeof path, "/proc/self/task/%ld/stat", atomic_load(&waiter->task));
+	file = fopen(path, "re");
+	if (file == NULL)
+		return false;
+	blocked = fgets(line, sizeof line, file) != NULL && strstr(line, ") S ") != NULL;
+	(void)fclose(file);
+	return blocked;
 }
 
 TEST(who_waits_is_given_the_response_of_the_first)
@@ -391,7 +419,8 @@ TEST(who_waits_is_given_the_response_of_the_first)
 	EACH_STORE(uri)
 	{
 		struct service service;
-		struct waiter waiter = {.request = service_request("k", "10")};
+		const struct idem_request impatient = service_request("k", "10");
+		struct waiter waiter = {.request = impatient};
 		struct idem_call *call;
 
 		service_open(&service, uri, NULL);
@@ -399,7 +428,9 @@ TEST(who_waits_is_given_the_response_of_the_first)
 		waiter.request.wait_ms = 30000;
 		call = service_begin(service.idem, &waiter.request, IDEM_EXECUTE);
 		assert_int_equal(pthread_create(&waiter.thread, NULL, wait_for_replay, &waiter), 0);
-		(void)usleep(100000); /* whether it waits by now or not, it must come out the same */
+		AWAIT(is_blocked(&waiter));
+		/* The handle takes calls in order: after this one, the waiter has found the lock too. */
+		service_expect(service.idem, &impatient, IDEM_IN_PROGRESS);
 		service_finish(call, "paid");
 		assert_int_equal(pthread_join(waiter.thread, NULL), 0);
 		service_close(&service);
@@ -613,6 +644,21 @@ TEST(a_server_that_vanishes_is_an_error_and_nothing_is_lost)
 	redis_server_free(&server);
 }
 
+/* What this process has sent through sockets and their peers have not read. */
+static int
+unread_bytes(void)
+{
+	int sum = 0;
+
+	for (int fd = STDERR_FILENO + 1; fd < 256; fd++) {
+		int bytes = 0;
+
+		if (ioctl(fd, SIOCOUTQ, &bytes) == 0)
+			sum += bytes;
+	}
+	return sum;
+}
+
 /* The server stands still: whoever held a lock meanwhile would hold up the second one, and end this test. */
 TEST(nobody_waits_for_a_store_that_another_waits_for)
 {
@@ -631,9 +677,12 @@ TEST(nobody_waits_for_a_store_that_another_waits_for)
 	done = service_begin(service.idem, &requests[0], IDEM_EXECUTE);
 	assert_ok(idem_release(done));
 	redis_server_signal(&server, SIGSTOP);
+	assert_int_equal(waitpid(server.pid, NULL, WUNTRACED), server.pid);
 	for (int i = 0; i < 2; i++) {
+		int before = unread_bytes();
+
 		assert_ok(idem_begin_async(service.idem, &requests[i], take_news, &news[i], &calls[i]));
-		(void)usleep(100000); /* so that it is at the store by now */
+		AWAIT(unread_bytes() > before);
 	}
 	idem_call_free(done);
 	assert_int_equal(times_told(&news[0]) + times_told(&news[1]), 0);

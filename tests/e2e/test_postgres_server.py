@@ -4,10 +4,11 @@ import pytest
 from harness.client import Http1, request
 from harness.gateway import settle
 from harness.idem import idem
-from harness.load import PatientLoad, code
+from harness.load import PatientLoad
+from harness.on_server import refuses, works
 from harness.postgres import Pooler, Postgres, Standby
 from harness.ports import free_port
-from harness.status import LOCATION, wait_for_waiters
+from harness.status import LOCATION
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
@@ -31,27 +32,6 @@ def served(guarded):
 
 def uri_of(*servers, who="gateway", more=""):
     return f"postgres://{who}@{','.join(f'{server.host}:{server.port}' for server in servers)}/postgres{more}"
-
-
-def works(gateway, tally, key):
-    """All that a gateway asks of a server: to execute, to replay, to release, to wait."""
-    first = request(gateway, "/a", key)
-    assert first.status == 200 and request(gateway, "/a", key).same_as(first)
-    assert request(gateway, "/a?status=429", key + "-b").body != request(gateway, "/a?status=429", key + "-b").body
-    with Http1(gateway.port) as one, Http1(gateway.port) as other:
-        one.send("/c?gate=" + key, key + "-c")
-        wait_until(lambda: tally.count("/c"))
-        other.send("/c?gate=" + key, key + "-c")
-        wait_for_waiters(gateway, 1)
-        tally.open(key)
-        assert other.read().same_as(one.read())
-    assert tally.count("/a") == 3 and tally.count("/c") == 1
-
-
-def refuses(gateway, tally, key, why):
-    """Nothing is executed, and the log says why."""
-    assert code(request(gateway, "/a", key)) == "store-unavailable" and tally.count() == 0
-    wait_until(lambda: why in gateway.log(), 5, f"{why} in the log")
 
 
 def recovers(gateway, key):
@@ -236,7 +216,7 @@ def test_a_primary_that_hangs_is_left_when_a_standby_is_promoted(served, tally, 
     wait_until(lambda: request(gateway, "/b", key + "-b").status == 200, 10)
     first = request(gateway, "/a", key + "-a")
     primary.thaw()
-    settle(1)
+    wait_until(lambda: primary.connections() == 0, what="the old primary to finish what it was sent")
     assert request(gateway, "/a", key + "-a").same_as(first) and tally.count("/a") == 1
 
 

@@ -2,13 +2,13 @@
 import os
 import re
 import subprocess
-import time
 
 import pytest
 
 from harness.client import Http1, request
 from harness.idem import idem
 from harness.load import code
+from harness.on_server import refuses, works
 from harness.redis import QUICK, Redis, linked
 from harness.wait import wait_until
 
@@ -39,32 +39,6 @@ def served(guarded):
 
 def uri_of(server, who="", more="", scheme="redis"):
     return f"{scheme}://{who}{server.host}:{server.port}{more}"
-
-
-def works(gateway, tally, key):
-    """All that a gateway asks of a server: to execute, to replay, to release, to wait. Returns how long a duplicate waited
-    for an answer that was there."""
-    first = request(gateway, "/a", key)
-    assert first.status == 200 and request(gateway, "/a", key).same_as(first)
-    assert request(gateway, "/a?status=429", key + "-b").body != request(gateway, "/a?status=429", key + "-b").body
-    with Http1(gateway.port) as one, Http1(gateway.port) as other:
-        one.send("/c?gate=" + key, key + "-c")
-        wait_until(lambda: tally.count("/c"))
-        other.send("/c?gate=" + key, key + "-c")
-        gateway.wait_until_idle()
-        tally.open(key)
-        done = one.read()
-        began = time.monotonic()
-        assert other.read().same_as(done)
-        woken = time.monotonic() - began
-    assert tally.count("/a") == 3 and tally.count("/c") == 1
-    return woken
-
-
-def refuses(gateway, tally, key, why):
-    """Nothing is executed, and the log says why."""
-    assert code(request(gateway, "/a", key)) == "store-unavailable" and tally.count() == 0
-    wait_until(lambda: why in gateway.log(), 5, f"{why} in the log")
 
 
 # What may be wrong with it

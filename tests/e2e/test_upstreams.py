@@ -29,8 +29,10 @@ def application(environ, start_response):
     if query == "die":
         os._exit(1)
     if query == "slow":
-        open(os.path.join(os.path.dirname(__file__), "begun"), "w").close()
-        time.sleep(0.5)
+        begun = os.path.join(os.path.dirname(__file__), "begun")
+        open(begun, "w").close()
+        while os.path.exists(begun):
+            time.sleep(0.005)
     body = b"execution %d attempt %s\\n" % (executions, environ.get("HTTP_IDEMPOTENCY_ATTEMPT", "none").encode())
     start_response(query[7:] + " Told" if query.startswith("status=") else "201 Created",
                    [("Content-Type", "text/plain"), ("Content-Length", str(len(body))), ("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")])
@@ -86,6 +88,7 @@ def test_a_client_that_leaves_is_awaited(nginx, backend, tmp_path, key):
         client.send("/a?slow", key + str(version))
         wait_until((tmp_path / "begun").exists)
         client.close()
+        gateway.wait_until_idle()
         (tmp_path / "begun").unlink()
         response = request(gateway, "/a?slow", key + str(version))
         assert response.status == 201 and response.replayed

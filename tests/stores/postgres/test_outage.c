@@ -314,6 +314,15 @@ wake(struct idem_watch *watch)
 	woken = true;
 }
 
+static void
+await_listener(struct server_scene *scene)
+{
+	scene_await_server(scene,
+	                   "SELECT 'listens' FROM pg_stat_activity WHERE usename = 'gateway' AND "
+	                   "state = 'idle' AND (query LIKE 'LISTEN%' OR query = 'SELECT 1')",
+	                   "listens");
+}
+
 static int woken_count;
 
 static void
@@ -341,7 +350,8 @@ TEST(who_waits_is_woken_though_the_connection_that_listens_was_ended)
 		claim = scene_win(&scene, &request);
 		watch.id = request.id;
 		assert_ok(store->ops->watch(store, &watch));
-		scene_run(&scene, 300);
+		scene_run(&scene, RETRY_MS + 50); /* see settle() */
+		await_listener(&scene);
 		assert_int_equal(actor_claim(&scene.actor, &request, NULL), IDEM_IN_PROGRESS);
 		woken = false;
 		if (i > 0)
@@ -412,7 +422,7 @@ TEST(who_waits_is_woken_at_once)
 
 		watch.id = request.id;
 		assert_ok(store->ops->watch(store, &watch));
-		scene_run(&scene, 100);
+		await_listener(&scene);
 		assert_int_equal(actor_claim(&scene.actor, &request, NULL), IDEM_IN_PROGRESS);
 		woken = false;
 		assert_int_equal(actor_complete(&other, &request, &claim, bytes_of("the answer")),

@@ -245,7 +245,7 @@ TEST(who_waits_is_woken_by_a_server_that_came_back)
 	assert_ok(store->ops->watch(store, &watch));
 	assert_int_equal(actor_claim(&scene.actor, &request, NULL), IDEM_IN_PROGRESS);
 	redis_server_await(&scene.world.redis, "PUBSUB NUMPAT", "0");
-	scene_run(&scene, 200); /* the subscription is in effect; that is a hint of its own */
+	scene_await_server(&scene, "PUBSUB CHANNELS", "idem:"); /* that is a hint of its own */
 	woken = false;
 	redis_server_end(&scene.world.redis, SIGKILL);
 	redis_server_start_again(&scene.world.redis);

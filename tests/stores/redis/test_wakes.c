@@ -162,7 +162,8 @@ TEST(an_end_between_the_question_and_the_subscription_is_hinted_whatever_is_hear
 	end_by_owner(&stage, &request, &claim); /* nobody listens yet */
 	assert_int_equal(io.status, IDEM_PENDING);
 	proxy_hold(stage.proxy, CHANGES, PROXY_TO_SERVER, false);
-	scene_run(&stage.scene, 200); /* now somebody does */
+	scene_await_server(&stage.scene, "INFO commandstats",
+	                   "cmdstat_subscribe:calls=2,"); /* now somebody does */
 	assert_int_equal(io.status, IDEM_PENDING);
 	listener.hints = 0;
 	proxy_hold(stage.proxy, ANSWERS, PROXY_TO_CLIENT, false);

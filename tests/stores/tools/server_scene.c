@@ -153,3 +153,22 @@ scene_await_report(struct server_scene *scene, const char *text)
 		scene_run(scene, TURN_MS);
 	scene_assert_reported(scene, text);
 }
+
+void
+scene_await_server(struct server_scene *scene, const char *question, const char *text)
+{
+	const struct server_world *world = &scene->world;
+	uint64_t until_ms = scene_now_ms(scene) + PATIENCE_MS;
+	const char *answer;
+
+	do {
+		if (scene_now_ms(scene) > until_ms)
+			fail_msg("%s was never answered with %s", question, text);
+		scene_run(scene, TURN_MS);
+		answer = world->is_redis ? redis_server_say(&world->redis, "%s", question)
+		                         : postgres_server_say(&world->postgres, "%s", question);
+	} while (answer == NULL || strstr(answer, text) == NULL);
+	/* A proxy may have to read and to write, before the store reads and tells. */
+	for (int turn = 0; turn < 4; turn++)
+		scene_run(scene, 0);
+}

@@ -39,6 +39,9 @@ uint64_t scene_recover(struct server_scene *scene);
 void scene_assert_reported(const struct server_scene *scene, const char *text);
 /* Until it does. */
 void scene_await_report(struct server_scene *scene, const char *text);
+/* Runs the loop until the server's answer to a command or statement contains the text, and the store has read
+ * what the server sent it before. */
+void scene_await_server(struct server_scene *scene, const char *question, const char *text);
 void scene_run(struct server_scene *scene, int64_t ms);
 uint64_t scene_now_ms(const struct server_scene *scene);
 
