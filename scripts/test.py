@@ -69,7 +69,9 @@ def run_tests(part: Part, environment: Mapping[str, str], log: pathlib.Path, scr
         return [(trouble or part.name, trouble is None)]
     if part.kind == "pytest":
         report = log.with_suffix(".xml")
-        command = [sys.executable, "-m", "pytest", "-q", f"--junit-xml={report}", f"--basetemp={scratch}", *part.arguments]
+        # The parts share the compiled tests, outside of the sources. -E: also where PYTHONDONTWRITEBYTECODE is set.
+        python = [sys.executable, "-E", "-X", f"pycache_prefix={environment['IDEM_BUILD']}/pycache"]
+        command = [*python, "-m", "pytest", "-q", f"--junit-xml={report}", f"--basetemp={scratch}", *part.arguments]
     else:
         report = pathlib.Path(part.arguments[0], "meson-logs", f"{part.name}.json")
         # Several parts use one build, so none may change it.

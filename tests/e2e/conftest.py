@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 import os
+import re
 import subprocess
 import sys
 import uuid
@@ -9,6 +10,7 @@ import uuid
 import pytest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+pytest.register_assert_rewrite("harness.on_server")
 
 from harness import apps  # noqa: E402
 from harness.browser import Browser  # noqa: E402
@@ -53,6 +55,14 @@ def pytest_collection_modifyitems(config, items):
 
 
 application = apps.application
+STORY_NUMBERS = itertools.count()
+
+
+@pytest.fixture
+def tmp_path(request, tmp_path_factory):
+    """Replaces pytest's fixture, which lists the directories of all earlier stories to find a free number."""
+    name = re.sub(r"\W", "_", request.node.name)[:26]
+    return tmp_path_factory.mktemp(f"{name}_{next(STORY_NUMBERS)}", numbered=False)
 
 
 @pytest.fixture

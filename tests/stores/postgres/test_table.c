@@ -90,10 +90,11 @@ execute_until_vacuumed(struct server_scene *scene, long times)
 /* Nobody else clears up after the load. */
 TEST(autovacuum_keeps_up_with_a_steady_load)
 {
+	static const char *const often[] = {"autovacuum_naptime=1s", NULL};
 	struct server_scene scene;
 	long bytes;
 
-	scene_make_postgres(&scene, NULL);
+	scene_make_postgres(&scene, often);
 	scene_open(&scene, "");
 	bytes = execute_until_vacuumed(&scene, 1);
 	assert_true(execute_until_vacuumed(&scene, 5) <= 2 * bytes);

@@ -164,7 +164,6 @@ begin(struct postgres_server *server)
 		"max_connections=60",
 		"shared_buffers=16MB",
 		"max_wal_senders=8",
-		"autovacuum_naptime=1s",
 		"log_line_prefix=%m [%p] ",
 	};
 	char data[96], port[16];
