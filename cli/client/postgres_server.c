@@ -9,7 +9,7 @@
 #include "stores/options.h"
 #include "stores/postgres/layout.h"
 
-const int postgres_schema_version = SCHEMA_VERSION;
+const int postgres_schema_version = SCHEMA_VERSION, postgres_oldest_schema_version = GATEWAY_VERSION;
 
 static bool
 fail(struct postgres_server *server, const char *message)

@@ -8,8 +8,8 @@
 
 #define POSTGRES_WHY_MAX 512
 
-/* The store of this program's version wants that schema. */
-extern const int postgres_schema_version;
+/* The schema that this program makes, and the oldest that it can use. */
+extern const int postgres_schema_version, postgres_oldest_schema_version;
 
 struct postgres_server {
 	PGconn *connection;

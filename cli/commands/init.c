@@ -51,9 +51,7 @@ const struct command command_init = {
                     {"service", 0, "ROLE",
                      "PostgreSQL's role of services that record their responses in their own transactions",
                      .text = &options.service},
-                    {"upgrade", 0, NULL,
-                     "Bring a schema of PostgreSQL of an older version up to date; an older Idem then uses "
-                     "it no more",
+                    {"upgrade", 0, NULL, "Bring an older PostgreSQL schema up to date",
                      .flag = &options.upgrade},
                     {"print", 0, NULL,
                      "Print what would be run, for somebody who may run it: SQL, or an ACL line",

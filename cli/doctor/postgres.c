@@ -40,9 +40,16 @@ check_schema(struct findings *findings, struct postgres_server *server)
 {
 	int version = 0;
 	enum schema_is is = postgres_server_look(server, &version);
+	bool usable = is == SCHEMA_THERE && version >= postgres_oldest_schema_version &&
+	              version <= postgres_schema_version;
 
-	if (is == SCHEMA_THERE && version == postgres_schema_version)
+	if (usable && version == postgres_schema_version)
 		found_ok(findings, "the schema \"%s\" is of version %d", server->schema, version);
+	else if (usable)
+		found_warning(findings, "idem init STORE --upgrade brings it up to date",
+		              "the schema \"%s\" is of version %d: its finish() changes text bodies, "
+		              "and a stalled backend can hold up other keys",
+		              server->schema, version);
 	else if (is == SCHEMA_THERE)
 		found_problem(findings,
 		              version < postgres_schema_version
@@ -57,7 +64,7 @@ check_schema(struct findings *findings, struct postgres_server *server)
 		              "idem init STORE makes it, with another ?schema=NAME if that one is taken",
 		              "the schema \"%s\" is %s", server->schema,
 		              is == SCHEMA_MISSING ? "missing" : "not Idem's");
-	return is == SCHEMA_THERE && version == postgres_schema_version;
+	return usable;
 }
 
 static void

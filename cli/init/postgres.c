@@ -17,10 +17,11 @@ print_schema(const struct init_options *options)
 		say("%s", server.why);
 		return EXIT_STORE;
 	}
-	sql = schema_sql(&(struct schema_words){.schema = server.schema,
-	                                        .gateway = options->role,
-	                                        .service = options->service,
-	                                        .upgrade_only = options->upgrade});
+	sql = schema_sql(&(struct schema_words){
+		.schema = server.schema,
+		.gateway = options->role,
+		.service = options->service,
+		.from_version = options->upgrade ? postgres_oldest_schema_version : 0});
 	if (sql == NULL) {
 		say("out of memory");
 		return EXIT_STORE;
@@ -32,13 +33,13 @@ print_schema(const struct init_options *options)
 
 static int
 run_schema(struct postgres_server *server, const struct init_options *options, bool rights_only,
-           bool upgrade_only)
+           int from_version)
 {
 	char *sql = schema_sql(&(struct schema_words){.schema = server->schema,
 	                                              .gateway = options->role,
 	                                              .service = options->service,
 	                                              .rights_only = rights_only,
-	                                              .upgrade_only = upgrade_only});
+	                                              .from_version = from_version});
 	bool done = sql != NULL && postgres_server_run(server, sql);
 
 	if (sql == NULL)
@@ -53,7 +54,7 @@ run_schema(struct postgres_server *server, const struct init_options *options, b
 static int
 make_schema(struct postgres_server *server, const struct init_options *options)
 {
-	int code = run_schema(server, options, false, false);
+	int code = run_schema(server, options, false, 0);
 
 	if (code != EXIT_DONE)
 		return code;
@@ -68,23 +69,22 @@ keep_schema(struct postgres_server *server, const struct init_options *options, 
 {
 	int code = EXIT_DONE;
 
-	if (version == 1 && options->upgrade) {
-		code = run_schema(server, options, false, true);
+	if (version >= 1 && version < postgres_schema_version && options->upgrade) {
+		code = run_schema(server, options, false, version);
 		if (code != EXIT_DONE)
 			return code;
 		(void)printf("the schema \"%s\" is brought from version %d to %d\n", server->schema, version,
 		             postgres_schema_version);
+		(void)puts("restart backends that call finish(); they must cast a binary body: $4::bytea");
 		version = postgres_schema_version;
 	}
-	if (version == 1) {
-		say("the schema \"%s\" is of version %d, and this program wants %d: --upgrade brings it up "
-		    "to "
-		    "date, and "
-		    "then no older Idem can use it",
+	if (version >= 1 && version < postgres_oldest_schema_version) {
+		say("the schema \"%s\" is of version %d, and this program wants %d: "
+		    "--upgrade brings it up to date",
 		    server->schema, version, postgres_schema_version);
 		return EXIT_NO;
 	}
-	if (version != postgres_schema_version) {
+	if (version < 1 || version > postgres_schema_version) {
 		say("the schema \"%s\" is of version %d, and this program wants %d: use the Idem of that "
 		    "version, or "
 		    "make another one with ?schema=NAME and copy the keys",
@@ -92,9 +92,11 @@ keep_schema(struct postgres_server *server, const struct init_options *options, 
 		return EXIT_NO;
 	}
 	if (options->role != NULL || options->service != NULL)
-		code = run_schema(server, options, true, false);
+		code = run_schema(server, options, true, 0);
 	if (code == EXIT_DONE)
 		(void)printf("the schema \"%s\" is there, version %d\n", server->schema, version);
+	if (code == EXIT_DONE && version < postgres_schema_version)
+		(void)printf("--upgrade brings it to version %d\n", postgres_schema_version);
 	return code;
 }
 

@@ -2,7 +2,7 @@
  * schema.sql without psql: its variables and conditions are carried out here.
  *
  * psql need not be there where a gateway is, and what is printed is to be read, and run, by any client.  Of
- * psql's language the file uses "\if :{?NAME}", "\else", "\endif", "\set", "\ir" of one file, and :"NAME",
+ * psql's language the file uses "\if :{?NAME}", "\else", "\endif", "\set", "\ir" of a step, and :"NAME",
  * and no nesting of conditions.
  */
 #include "init/schema.h"
@@ -12,7 +12,10 @@
 #include <string.h>
 
 /* Made of the files. */
-extern const char schema_text[], schema_2_text[];
+extern const char schema_text[], schema_2_text[], schema_3_text[];
+
+/* Each leads from the version that is its index to the next. */
+static const char *const steps[] = {schema_text, schema_2_text, schema_3_text, NULL};
 
 struct reader {
 	const struct schema_words *words;
@@ -84,7 +87,7 @@ static void read_all(struct reader *reader, const char *text);
 static void
 take_command(struct reader *reader, const char *line, size_t len)
 {
-	static const char begin[] = "\\if :{?", other[] = "\\ir postgres-2.sql";
+	static const char begin[] = "\\if :{?", other[] = "\\ir postgres-";
 
 	if (strncmp(line, begin, strlen(begin)) == 0)
 		take_if(reader, line + strlen(begin), len - strlen(begin));
@@ -92,8 +95,8 @@ take_command(struct reader *reader, const char *line, size_t len)
 		reader->wanted = !reader->wanted;
 	else if (strncmp(line, "\\endif", 6) == 0)
 		reader->inside = reader->of_rights = false;
-	else if (len == strlen(other) && strncmp(line, other, len) == 0)
-		read_all(reader, schema_2_text);
+	else if (strncmp(line, other, strlen(other)) == 0)
+		read_all(reader, steps[strtol(line + strlen(other), NULL, 10) - 1]);
 }
 
 static void
@@ -129,11 +132,14 @@ schema_sql(const struct schema_words *words)
 		return NULL;
 	if (words->rights_only)
 		put_line(&reader, search_path, strlen(search_path));
-	if (words->upgrade_only)
+	if (words->from_version == 0) {
+		read_all(&reader, schema_text);
+	} else {
 		put_line(&reader, begin, strlen(begin));
-	read_all(&reader, words->upgrade_only ? schema_2_text : schema_text);
-	if (words->upgrade_only)
+		for (int version = words->from_version; steps[version] != NULL; version++)
+			read_all(&reader, steps[version]);
 		put_line(&reader, commit, strlen(commit));
+	}
 	failed = ferror(reader.out) != 0;
 	if (fclose(reader.out) != 0 || failed) {
 		free(text);

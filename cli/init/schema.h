@@ -9,7 +9,7 @@ struct schema_words {
 	const char *gateway; /* a role, or NULL */
 	const char *service; /* the same */
 	bool rights_only;    /* what gives the roles their rights, and nothing else */
-	bool upgrade_only;   /* what leads from version 1 to 2, and nothing else */
+	int from_version;    /* only what leads from this version to the newest; 0: a new schema */
 };
 
 /* What any client of PostgreSQL can run; from malloc(3).  NULL: memory is short. */

@@ -415,7 +415,7 @@ def test_what_postgres_forgets_is_found():
     found = doctor(uri, code=1)
     assert has(found["ok"], "0 standbys follow")
     assert has(found["ok"], "it is PostgreSQL") and has(found["ok"], "the server's clock")
-    assert has(found["ok"], 'the schema "idem" is of version 2') and has(found["ok"], "is no superuser")
+    assert has(found["ok"], 'the schema "idem" is of version 3') and has(found["ok"], "is no superuser")
     assert has(doctor(uri.replace("gateway@", "owner@"), code=1)["warning"], "is a superuser")
     assert has(doctor(uri + "?schema=other", code=3)["problem"], 'the schema "other" is missing — idem init')
 

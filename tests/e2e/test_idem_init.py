@@ -8,11 +8,12 @@ import uuid
 
 import pytest
 
-from harness.client import request
+from harness.client import Http1, request
 from harness.gateway import ROOT
 from harness.idem import Store, idem
 from harness.postgres import SCHEMA, postgres
 from harness.redis import redis
+from harness.wait import wait_until
 from test_idem import AS_ROOT
 
 
@@ -30,13 +31,13 @@ def owners(schema):
 
 @pytest.mark.postgres_only
 def test_a_gateway_works_with_the_schema_that_is_made(guarded, schema):
-    assert idem("init", owners(schema), "--role", "gateway") == f'the schema "{schema}" is made, version 2\n'
+    assert idem("init", owners(schema), "--role", "gateway") == f'the schema "{schema}" is made, version 3\n'
     gateway = guarded(http=f"idempotency_store keys {postgres().uri(schema)};")
     first = request(gateway, "/a", "key")
     assert request(gateway, "/a", "key").replayed and first.status == 200
     assert Store(gateway).get("key")["state"] == "done"
     # again: nothing is lost
-    assert idem("init", owners(schema), "--role", "gateway") == f'the schema "{schema}" is there, version 2\n'
+    assert idem("init", owners(schema), "--role", "gateway") == f'the schema "{schema}" is there, version 3\n'
     assert request(gateway, "/a", "key").replayed
 
 
@@ -66,53 +67,76 @@ def described_functions(schema):
         WHERE pronamespace = '{schema}'::regnamespace ORDER BY 1, 2""").replace(schema, "NAME")
 
 
-def make_version_1(schema):
-    """The file as it was before it ran others at its end."""
+def make_version(schema, version, *more):
+    """The steps up to that version."""
     with open(SCHEMA, encoding="ascii") as text:
-        first = text.read().replace("\\ir postgres-2.sql\n", "")
-    postgres().psql("-v", "gateway=gateway", "-v", "schema=" + schema, "-f", "-", input=first)
+        steps = re.sub(r"\\ir postgres-(\d).sql", lambda step: f"\\i '{step_to(step[1])}'" * (int(step[1]) <= version), text.read())
+    postgres().psql("-v", "gateway=gateway", "-v", "schema=" + schema, *more, "-f", "-", input=steps)
+
+
+def step_to(version):
+    return SCHEMA.replace("schema.", f"postgres-{version}.")
+
+
+@pytest.mark.postgres_only
+def test_a_schema_of_version_1_is_refused_until_it_is_upgraded(schema):
+    make_version(schema, 1)
+    assert idem("init", owners(schema), code=1) == ""
+    assert "is of version 1, and this program wants 3: --upgrade brings it up to date" in idem.said
+    idem("list", "--store", postgres().uri(schema), code=3)
+    assert "has version 1, and this is made for version 2: bring it up to date with idem init --upgrade" in idem.said
+    assert "is brought from version 1 to 3" in idem("init", "--upgrade", owners(schema))
+    idem("stats", "--store", postgres().uri(schema))
 
 
 @pytest.mark.postgres_only
 @pytest.mark.parametrize("by", ["idem", "printed", "psql"])
-def test_a_schema_of_version_1_is_brought_up_to_date_when_that_is_said(guarded, schema, by):
-    make_version_1(schema)
-    key = f"decode('{'00' * 16}', 'hex')"
-    kept = f"SELECT outcome FROM {schema}.swap(" + ", ".join(f"ARRAY[{each}]" for each in (
-        key, key, "NULL::bytea", key, "'locked'", "1::bigint", "1::bigint", "100000::bigint", f"{key} || {key}", "''::bytea",
-        "true", "false", "NULL::timestamptz")) + ", 0)"
-    assert postgres().sql(kept) == "1"
-    assert idem("init", owners(schema), code=1) == ""
-    assert "is of version 1, and this program wants 2: --upgrade brings it up to date" in idem.said
-    idem("list", "--store", postgres().uri(schema), code=3)
-    assert "has version 1, and this is made for version 2: bring it up to date with idem init --upgrade" in idem.said
-    if by == "idem":
-        assert idem("init", "--upgrade", "--service", "service", owners(schema)) == (
-            f'the schema "{schema}" is brought from version 1 to 2\nthe schema "{schema}" is there, version 2\n')
-    elif by == "psql":
-        postgres().psql("-1", "-v", "service=service", "-v", "schema=" + schema, "-f", SCHEMA.replace("schema.", "postgres-2."))
-    else:
-        postgres().psql("-f", "-", input=idem("init", "--print", "--upgrade", "--service", "service", owners(schema)))
+def test_a_schema_of_version_2_works_and_is_upgraded_under_a_running_gateway(guarded, tally, schema, by):
+    """Its owner is no superuser, and another role upgrades it."""
+    postgres().sql(f"CREATE ROLE {by}_maker; GRANT CREATE ON DATABASE postgres TO {by}_maker")
+    maker = ("-v", "service=service", "-c", f"SET ROLE {by}_maker")
+    make_version(schema, 2, *maker)
+    assert idem("init", owners(schema), "--service", "service") == (
+        f'the schema "{schema}" is there, version 2\n--upgrade brings it to version 3\n')
+    assert re.search(r"(?m)^warning.* is of version 2", idem("doctor", postgres().uri(schema), code=None))
+    gateway = guarded("proxy_set_header Idempotency-Claim $idempotency_claim;",
+                      http=f"idempotency_store keys {postgres().uri(schema)} timeout=10s;")
+    first = request(gateway, "/a", "kept")
+    with Http1(gateway.port) as running:
+        running.send("/b?gate=g", "running")
+        claim, = wait_until(lambda: tally.seen("/b"))[0].header("Idempotency-Claim")
+        if by == "idem":
+            assert idem("init", "--upgrade", owners(schema)) == (
+                f'the schema "{schema}" is brought from version 2 to 3\n'
+                "restart backends that call finish(); they must cast a binary body: $4::bytea\n"
+                f'the schema "{schema}" is there, version 3\n')
+        elif by == "psql":
+            postgres().psql("-1", "-v", "schema=" + schema, "-f", step_to(3))
+        else:
+            postgres().psql("-f", "-", input=idem("init", "--print", "--upgrade", owners(schema)))
+        assert postgres().sql(f"SET ROLE service; SELECT {schema}.finish('{claim}', 201, NULL, 'paid')") == "t"
+        tally.open("g")
+        assert running.read().body == b"paid"
+    again = request(gateway, "/a", "kept")
+    assert again.replayed and again.same_as(first)
     new = schema[:-4] + "new1"
-    postgres().psql("-v", "gateway=gateway", "-v", "service=service", "-v", "schema=" + new, "-f", SCHEMA)
+    make_version(new, 3, *maker)
     described = [described_functions(name) for name in (schema, new)]
     postgres().sql(f"DROP SCHEMA {new} CASCADE")
     assert described[0] == described[1]
-    assert postgres().sql(f"SELECT count(*) FROM {schema}.cells") == "1"
-    gateway = guarded(http=f"idempotency_store keys {postgres().uri(schema)};")
     assert request(gateway, "/a", "key").status == 200 and request(gateway, "/a", "key").replayed
 
 
 @pytest.mark.postgres_only
 def test_an_upgrade_is_made_once_and_as_a_whole(schema):
-    make_version_1(schema)
+    make_version(schema, 1)
     idem("init", "--upgrade", "--service", "nobody_at_all", owners(schema), code=3)
     assert 'role "nobody_at_all" does not exist' in idem.said
     assert postgres().sql(f"SELECT {schema}.schema_version()") == "1"
     idem("init", "--upgrade", owners(schema))
-    assert idem("init", "--upgrade", owners(schema)) == f'the schema "{schema}" is there, version 2\n'
-    failed = postgres().psql("-1", "-v", "schema=" + schema, "-f", SCHEMA.replace("schema.", "postgres-2."), check=False)
-    assert failed == "" and postgres().sql(f"SELECT {schema}.schema_version()") == "2"
+    assert idem("init", "--upgrade", owners(schema)) == f'the schema "{schema}" is there, version 3\n'
+    failed = postgres().psql("-1", "-v", "schema=" + schema, "-f", step_to(3), check=False)
+    assert failed == "" and postgres().sql(f"SELECT {schema}.schema_version()") == "3"
 
 
 @pytest.mark.postgres_only
@@ -133,7 +157,7 @@ def test_what_is_something_else_stays_as_it_is(schema):
     assert "it is not Idem's: make another one with ?schema=NAME" in idem.said
     postgres().sql(f"CREATE FUNCTION {schema}.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 99'")
     idem("init", owners(schema), code=1)
-    assert "is of version 99, and this program wants 2" in idem.said
+    assert "is of version 99, and this program wants 3" in idem.said
     assert postgres().sql(f"SELECT count(*) FROM pg_class WHERE relnamespace = '{schema}'::regnamespace") == "0"
 
 

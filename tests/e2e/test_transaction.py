@@ -195,7 +195,7 @@ def test_who_only_observes_hands_out_no_claim(nginx, service, key):
     gateway = service.behind(nginx(f"location / {{ idempotency keys observe; {CLAIM} "
                                    f"proxy_pass http://127.0.0.1:{service.port}; }}"))
     assert request(gateway, "/a?finish=201", key).status == 200
-    assert service.seen("/a")[0].header("Idempotency-Claim") == [] and service.errors == ["ID002"]
+    assert service.seen("/a")[0].header("Idempotency-Claim") == [] and not service.errors and service.charges(key) == 1
 
 
 def test_a_claim_is_over_when_the_request_is(charging, service, key):

@@ -5,15 +5,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <idem/key.h>
+
 #include "../rules.h"
 #include "layout.h"
 
 /* A batch that met another one (SQLSTATE 40001, 40P01) is made again so often. */
 #define AGAIN_MAX 20
 
+/* A row that is locked for longer than this is not just being committed. */
+#define COMMIT_MS 250
+
 #define MS_MAX UINT64_C(999999999999999) /* 31 thousand years */
 
-enum { OUTCOME_REFUSED, OUTCOME_APPLIED, OUTCOME_TOO_LATE };
+enum { OUTCOME_REFUSED, OUTCOME_APPLIED, OUTCOME_TOO_LATE, OUTCOME_LOCKED };
 
 static statement_ended swapped;
 
@@ -65,7 +70,9 @@ put_call(struct batch *batch, const struct call *call)
 	idem_postgres_column_put(&columns[COLUMN_PAYLOAD], io->write.payload.data,
 	                         io->write.state != IDEM_ABSENT ? io->write.payload.len : 0);
 	idem_postgres_column_put_bool(&columns[COLUMN_WANT], io->want_payload);
-	idem_postgres_column_put_bool(&columns[COLUMN_WAIT], idem_keeper_ear(call->keeper, &io->id) != NULL);
+	idem_postgres_column_put_bool(&columns[COLUMN_WAIT],
+	                              !((const struct swap *)call)->unhinted &&
+	                                      idem_keeper_ear(call->keeper, &io->id) != NULL);
 	if (batch->link.clock_known && idem_rule_is_claim(io))
 		idem_postgres_column_put_int8(&columns[COLUMN_NOT_AFTER],
 		                              (int64_t)call->until_ms * 1000 + batch->link.clock_us);
@@ -185,6 +192,24 @@ take_cell(struct call *call, const PGresult *result, int row)
 	                                (size_t)PQgetlength(result, row, FIELD_PAYLOAD));
 }
 
+/* finish() marks such a record with a lease.  The owner of the claim reports it. */
+static void
+report_finish_without_work(struct call *call, const PGresult *result, int row)
+{
+	char id[IDEM_ID_TEXT_LEN];
+	int64_t lease_ms;
+
+	if (!idem_tag_same_owner(&call->io->seen.tag, &call->io->expect) ||
+	    !idem_postgres_get_int8(result, row, FIELD_LEASE, &lease_ms) || lease_ms == 0)
+		return;
+	idem_id_text(&call->io->id, id);
+	idem_report(&call->keeper->reporter, TROUBLE_NO_WORK,
+	            "the backend finished key %s in a transaction that wrote nothing else: "
+	            "if it did any work, a crash can repeat it: "
+	            "turn its autocommit off, and use one connection",
+	            id);
+}
+
 static void
 refused(struct call *call, const PGresult *result, int row)
 {
@@ -198,6 +223,8 @@ refused(struct call *call, const PGresult *result, int row)
 		            store->hub.uri.schema);
 	if (rc == IDEM_OK && io->seen.state == IDEM_LOCKED)
 		idem_postgres_hints_promise(&store->hints, &io->id, &io->seen.tag);
+	if (rc == IDEM_OK && io->seen.state == IDEM_STORED)
+		report_finish_without_work(call, result, row);
 	idem_keeper_finish(call, rc);
 }
 
@@ -209,6 +236,24 @@ too_late(struct call *call, uint64_t now_ms)
 		idem_keeper_queue_first(call);
 	else
 		idem_keeper_finish(call, IDEM_E_UNAVAILABLE);
+}
+
+/* Another transaction holds its row.  It waits here, so that the connection is free for other keys. */
+static void
+locked(struct call *call, uint64_t now_ms)
+{
+	uint64_t left_ms = call->until_ms > now_ms ? call->until_ms - now_ms : 0;
+	uint64_t spent_ms = call->keeper->options.timeout_ms - left_ms;
+	char id[IDEM_ID_TEXT_LEN];
+
+	if (spent_ms >= left_ms) {
+		idem_id_text(&call->io->id, id);
+		idem_report(&call->keeper->reporter, TROUBLE_LOCKED,
+		            "a transaction keeps key %s locked: a backend must commit right after finish()",
+		            id);
+	}
+	((struct swap *)call)->unhinted = spent_ms >= left_ms || spent_ms >= COMMIT_MS;
+	idem_keeper_queue_later(call, 1 + (spent_ms < COMMIT_MS ? spent_ms : COMMIT_MS) / 4);
 }
 
 static void
@@ -235,6 +280,9 @@ settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 		break;
 	case OUTCOME_TOO_LATE:
 		too_late(call, idem_keeper_now_ms(&hub->keeper));
+		break;
+	case OUTCOME_LOCKED:
+		locked(call, idem_keeper_now_ms(&hub->keeper));
 		break;
 	default:
 		idem_keeper_finish(call, IDEM_E_INDOUBT);

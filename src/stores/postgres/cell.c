@@ -37,7 +37,7 @@ idem_postgres_get_cell(const PGresult *result, int row, struct idem_cell *ret)
 	    attempt > UINT32_MAX || lease_ms < 0 || retain_ms < 0)
 		return IDEM_E_CORRUPT;
 	cell.attempt = (uint32_t)attempt;
-	cell.lease_ms = (uint64_t)lease_ms;
+	cell.lease_ms = cell.state == IDEM_STORED ? 0 : (uint64_t)lease_ms; /* finish() puts a mark there */
 	cell.retain_ms = (uint64_t)retain_ms;
 	cell.age_ms = idem_rule_age_ms((uint64_t)written, (uint64_t)at) / 1000;
 	*ret = cell;

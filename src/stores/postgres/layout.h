@@ -29,7 +29,9 @@
 
 /* PostgreSQL's own limit to a name. */
 #define SCHEMA_MAX 63
-#define SCHEMA_VERSION 2
+/* The newest schema, and the oldest that works: greet() answers with the latter in both. */
+#define SCHEMA_VERSION 3
+#define GATEWAY_VERSION 2
 
 /* ---- trouble ---- */
 
@@ -40,6 +42,8 @@ enum {
 	TROUBLE_WARNING,
 	TROUBLE_STATEMENT,
 	TROUBLE_OVERTAKEN,
+	TROUBLE_LOCKED,
+	TROUBLE_NO_WORK,
 	TROUBLES
 };
 
@@ -253,7 +257,8 @@ enum {
 /* A compare-and-swap on its way. */
 struct swap {
 	struct call base;
-	bool alone; /* in a batch of its own: those that it was sent with failed */
+	bool alone;    /* in a batch of its own: those that it was sent with failed */
+	bool unhinted; /* its row stays locked, so it does not ask for a hint, which would need that lock */
 };
 
 /* One of the store's connections, and what it is at. */

@@ -54,9 +54,9 @@ static void
 explain_version(const struct link *link, int32_t version, char *why, size_t cap)
 {
 	(void)snprintf(why, cap, "the schema \"%s\" has version %d, and this is made for version %d: %s",
-	               link->hub->uri.schema, (int)version, SCHEMA_VERSION,
-	               version < SCHEMA_VERSION ? "bring it up to date with idem init --upgrade"
-	                                        : "it is newer: use the Idem that made it");
+	               link->hub->uri.schema, (int)version, GATEWAY_VERSION,
+	               version < GATEWAY_VERSION ? "bring it up to date with idem init --upgrade"
+	                                         : "it is newer: use the Idem that made it");
 }
 
 static bool
@@ -70,7 +70,7 @@ judge_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 		(void)snprintf(why, cap, "the schema \"%s\" is not one of schema.sql", link->hub->uri.schema);
 		return false;
 	}
-	if (version != SCHEMA_VERSION) {
+	if (version != GATEWAY_VERSION) {
 		explain_version(link, version, why, cap);
 		return false;
 	}

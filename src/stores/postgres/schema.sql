@@ -9,8 +9,7 @@
 --   -v schema=NAME    instead of "idem"; gateways say it too: postgres://...?schema=NAME
 --
 -- What is here is version 1, and stays as it is: what changes is in a file for each later version, which leads to it
--- from the one before, and which this file runs at its end.  Gateways say what they find and what they want, and do
--- nothing else until both are the same.
+-- from the one before, and which this file runs at its end.  Read a function in the last file that defines it.
 
 \if :{?schema}
 \else
@@ -363,5 +362,6 @@ GRANT EXECUTE ON FUNCTION
 \endif
 
 \ir postgres-2.sql
+\ir postgres-3.sql
 
 COMMIT;

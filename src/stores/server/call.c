@@ -22,10 +22,30 @@ idem_keeper_queue_first(struct call *call)
 }
 
 static void
+pause_is_over(struct idem_timer *timer)
+{
+	struct call *call = CONTAINER_OF(timer, struct call, pause);
+
+	idem_keeper_queue(call);
+	idem_keeper_go_on(call->keeper);
+}
+
+void
+idem_keeper_queue_later(struct call *call, uint64_t after_ms)
+{
+	call->waiting = true;
+	call->pause.fire = pause_is_over;
+	idem_keeper_arm(call->keeper, &call->pause, after_ms);
+}
+
+static void
 leave_queue(struct call *call)
 {
 	call->waiting = false;
-	TAILQ_REMOVE(&call->keeper->waiting, call, in_queue);
+	if (call->pause.armed)
+		idem_keeper_disarm(call->keeper, &call->pause);
+	else
+		TAILQ_REMOVE(&call->keeper->waiting, call, in_queue);
 }
 
 struct call *

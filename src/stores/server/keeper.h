@@ -137,6 +137,7 @@ struct call {
 	struct idem_io *io;     /* the caller, of a compare-and-swap */
 	struct idem_scan *scan; /* or of a page; both NULL: answered or cancelled */
 	TAILQ_ENTRY(call) by_age, in_queue;
+	struct idem_timer pause; /* while it is armed, the call waits outside the queue */
 	bool waiting;
 	bool for_scan;     /* a read for a page: it sees the payload whatever the fingerprint */
 	unsigned again;    /* the protocol's count of its tries */
@@ -149,6 +150,8 @@ int idem_keeper_start(struct keeper *keeper, struct idem_io *io, bool for_scan) 
 /* Puts a call that has a caller at the end of the queue, or at its front. */
 void idem_keeper_queue(struct call *call);
 void idem_keeper_queue_first(struct call *call);
+/* The same after a pause, during which the call belongs to the keeper, too. */
+void idem_keeper_queue_later(struct call *call, uint64_t after_ms);
 /* Takes the first call out of the queue.  NULL: it is empty. */
 struct call *idem_keeper_take(struct keeper *keeper);
 /* If calls wait, the loop will call take_turn(). */

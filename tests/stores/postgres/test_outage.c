@@ -217,14 +217,18 @@ compare_ids(const void *a, const void *b)
 	return memcmp(&one->id, &other->id, sizeof one->id);
 }
 
+/* The store skips a locked row, but it must wait for a row that is being inserted. */
 static void
 hold(PGconn *other, const struct request *request, bool wait)
 {
-	char statement[128], key[IDEM_ID_LEN + 1];
+	char statement[320], key[2 * IDEM_ID_LEN + 1];
 
-	for (size_t i = 0; i < IDEM_ID_LEN / 2; i++)
-		(void)snprintf(key + 2 * i, 3, "%02x", request->id.b[IDEM_ID_LEN / 2 + i]);
-	(void)snprintf(statement, sizeof statement, "SELECT 1 FROM idem.cells WHERE key = '\\x%s' FOR UPDATE",
+	for (size_t i = 0; i < IDEM_ID_LEN; i++)
+		(void)snprintf(key + 2 * i, 3, "%02x", request->id.b[i]);
+	(void)snprintf(statement, sizeof statement,
+	               "INSERT INTO idem.cells SELECT substr(i, 1, 16), substr(i, 17), 'doubt', substr(i, "
+	               "17), i, 1, "
+	               "now(), now(), 0, 0, now(), now(), false, '' FROM decode('%s', 'hex') i",
 	               key);
 	if (wait)
 		PQclear(PQexec(other, statement));
@@ -255,7 +259,7 @@ count_answer(struct idem_io *io)
 
 /* Of two transactions that wait for each other PostgreSQL ends the one that was the last to begin to wait:
  * ours, which holds the first cell and has had to wait for the second one. */
-TEST(completions_that_deadlock_with_somebody_else_are_made_again)
+TEST(writes_that_deadlock_with_somebody_else_are_made_again)
 {
 	struct server_scene scene;
 	struct request requests[3];
@@ -274,7 +278,6 @@ TEST(completions_that_deadlock_with_somebody_else_are_made_again)
 	qsort(requests, 3, sizeof *requests, compare_ids);
 	for (int i = 0; i < 3; i++) {
 		ios[i] = (struct idem_io){.id = requests[i].id, .done = count_answer};
-		ios[i].expect = scene_win(&scene, &requests[i]).owner;
 		ios[i].write = (struct idem_cell){
 			.tag = actor_tag(), .state = IDEM_STORED, .attempt = 1, .retain_ms = TTL_MS};
 	}

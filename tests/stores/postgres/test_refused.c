@@ -156,13 +156,13 @@ TEST(a_schema_that_is_missing_or_another_is_named)
 	               "the schema \"other\" lacks a function: make it with schema.sql");
 	assert_true(postgres_server_make_schema(server, "newer", "gateway"));
 	(void)postgres_server_say(
-		server, "CREATE OR REPLACE FUNCTION newer.schema_version() RETURNS integer LANGUAGE sql "
+		server, "CREATE OR REPLACE FUNCTION newer.gateway_version() RETURNS integer LANGUAGE sql "
 			"AS 'SELECT 3'");
 	assert_says_as("gateway", "&schema=newer",
 	               "the schema \"newer\" has version 3, and this is made for version 2: it is newer: use "
 	               "the Idem that made it");
 	(void)postgres_server_say(
-		server, "CREATE OR REPLACE FUNCTION newer.schema_version() RETURNS integer LANGUAGE sql "
+		server, "CREATE OR REPLACE FUNCTION newer.gateway_version() RETURNS integer LANGUAGE sql "
 			"AS 'SELECT 1'");
 	assert_says_as("gateway", "&schema=newer",
 	               "the schema \"newer\" has version 1, and this is made for version 2: bring it up to "

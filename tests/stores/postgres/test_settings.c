@@ -112,7 +112,9 @@ assert_service_works(struct server_scene *scene)
 	memcpy(given.owner, claim.owner.b, IDEM_TAG_OWNER_LEN);
 	idem_claim_encode(&given, text);
 	(void)snprintf(statement, sizeof statement,
-	               "SELECT idem.finish('%s', 201, '{\"Content-Type\": \"text/plain\"}', 'paid')", text);
+	               "SELECT pg_catalog.txid_current(); " /* as if it had written */
+	               "SELECT idem.finish('%s', 201, '{\"Content-Type\": \"text/plain\"}', 'paid')",
+	               text);
 	result = PQexec(service, statement);
 	if (PQresultStatus(result) != PGRES_TUPLES_OK)
 		fail_msg("%s", PQresultErrorMessage(result));
@@ -148,7 +150,7 @@ TEST(whatever_a_role_is_set_to_all_works)
 	pooler_free(&pooler);
 }
 
-/* Somebody holds the row for longer than that, as a service does that commits slowly. */
+/* Another session locks the table for longer than the role's limit. */
 TEST(a_statement_may_take_as_long_as_the_store_waits)
 {
 	struct server_scene scene;
@@ -164,9 +166,7 @@ TEST(a_statement_may_take_as_long_as_the_store_waits)
 	request = scene_key(&scene);
 	claim = scene_win(&scene, &request);
 	other = connect_as(&scene, "owner");
-	assert_int_equal(
-		PQsendQuery(other, "BEGIN; SELECT 1 FROM idem.cells FOR UPDATE; SELECT pg_sleep(1); COMMIT"),
-		1);
+	assert_int_equal(PQsendQuery(other, "BEGIN; LOCK idem.cells; SELECT pg_sleep(1); COMMIT"), 1);
 	postgres_server_await(&scene.world.postgres,
 	                      "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1");
 	assert_int_equal(actor_complete(&scene.actor, &request, &claim, bytes_of("paid")), IDEM_RECORDED);

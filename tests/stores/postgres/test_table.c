@@ -48,9 +48,9 @@ TEST(changes_stay_on_their_page)
 		execute(&scene, 60000, 3600000);
 	scene_close(&scene); /* a backend tells what it did when it ends */
 	postgres_server_await(&scene.world.postgres,
-	                      "SELECT n_tup_upd FROM pg_stat_user_tables WHERE relname = 'cells'", "400");
+	                      "SELECT n_tup_upd FROM pg_stat_user_tables WHERE relname = 'cells'", "200");
 	assert_true(number(&scene, "SELECT n_tup_hot_upd FROM pg_stat_user_tables WHERE relname = 'cells'") >
-	            380);
+	            190);
 	scene_free(&scene);
 }
 
@@ -174,10 +174,10 @@ TEST(a_cell_whose_time_is_over_is_claimed_anew_though_somebody_waited_for_it)
 	watch.id = request.id;
 	assert_ok(scene.actor.store->ops->watch(scene.actor.store, &watch));
 	assert_int_equal(actor_claim(&scene.actor, &request, NULL), IDEM_IN_PROGRESS);
-	assert_int_equal(number(&scene, "SELECT count(*) FROM idem.cells WHERE waited"), 1);
+	assert_int_equal(number(&scene, "SELECT count(*) FROM idem.current_cells WHERE waited"), 1);
 	server_world_advance(350);
 	assert_int_equal(actor_claim(&scene.actor, &request, NULL), IDEM_EXECUTE);
-	assert_int_equal(number(&scene, "SELECT count(*) FROM idem.cells WHERE NOT waited"), 1);
+	assert_int_equal(number(&scene, "SELECT count(*) FROM idem.current_cells WHERE NOT waited"), 1);
 	scene.actor.store->ops->unwatch(scene.actor.store, &watch);
 	scene_free(&scene);
 }

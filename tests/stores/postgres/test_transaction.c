@@ -1,7 +1,4 @@
 /* Services that record their responses in their own transactions, by SQL and in C. */
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <libpq-fe.h>
 
 #include <idem/postgres_transaction.h>
@@ -81,6 +78,7 @@ stage_make(struct stage *stage)
 	(void)postgres_server_say(&stage->scene.world.postgres, "CREATE TABLE charges (amount int)");
 	(void)postgres_server_say(&stage->scene.world.postgres, "GRANT ALL ON charges TO service");
 	stage->service = service_connect(&stage->scene, "service");
+	must(stage->service, "SET idem.commit_timeout = 0");
 	claim_another(stage);
 }
 
@@ -361,7 +359,9 @@ a_response_is_kept_for_the_ttl_with_the_label_of_its_request(void **state)
 		(void)snprintf(hex + 2 * i, 3, "%02x", (unsigned char)label[i]);
 	(void)postgres_server_say(&stage.scene.world.postgres, "UPDATE idem.cells SET payload = '\\x%s'",
 	                          hex);
+	must(stage.service, "BEGIN; INSERT INTO charges VALUES (10)");
 	must(stage.service, stage.finish);
+	must(stage.service, "COMMIT");
 	labelled.label = bytes_of("POST /v1/charges");
 	record = encode(&labelled, &len);
 	assert_replays_record(&stage, record, len);
@@ -456,8 +456,6 @@ static void
 what_is_no_claim_is_told(void **state)
 {
 	static const char *const texts[] = {
-		"NULL",
-		"''",
 		"'01'",
 		"'rubbish'",
 		"'00' || repeat('00', 56)",
@@ -479,50 +477,42 @@ what_is_no_claim_is_told(void **state)
 	stage_free(&stage);
 }
 
-static int
-claim_in_child(struct stage *stage)
-{
-	struct server_scene *scene = &stage->scene;
-	struct actor actor = {0};
-	int verdict;
+struct ending {
+	struct idem_timer timer;
+	struct stage *stage;
+	const char *statement;
+};
 
-	if (idem_poll_loop_new(&actor.loop) != IDEM_OK)
-		return 100;
-	actor.store = server_world_open(&scene->world, actor.loop);
-	if (actor.store == NULL)
-		return 100;
-	verdict = actor_claim(&actor, &stage->request, NULL);
-	idem_store_close(actor.store);
-	idem_poll_loop_free(actor.loop);
-	return verdict < 0 ? 100 : verdict;
+static void
+end_once_the_store_has_met_the_lock(struct idem_timer *timer)
+{
+	struct ending *ending = (struct ending *)timer;
+	struct server_scene *scene = &ending->stage->scene;
+
+	if (strstr(scene->world.report, "a backend must commit right after finish()") != NULL)
+		must(ending->stage->service, ending->statement);
+	else
+		scene->actor.loop->ops->timer_start(scene->actor.loop, timer, 10);
 }
 
-/* The transaction is open when somebody whose policy is to retry finds its lease over: he waits for its end.
- */
+/* The transaction is open when a retry finds the lease over. */
 static int
 taken_over_during_the_transaction(struct stage *stage, const char *end)
 {
-	int status;
-	pid_t child;
+	struct ending ending = {{.fire = end_once_the_store_has_met_the_lock}, stage, end};
 
+	scene_close(&stage->scene);
+	stage->scene.world.timeout_ms = 4000;
+	stage->scene.world.report[0] = '\0';
+	scene_open(&stage->scene, "");
 	claim_another(stage);
 	stage->request.policy.retry_in_doubt = true;
 	(void)postgres_server_say(&stage->scene.world.postgres,
 	                          "UPDATE idem.cells SET written = written - interval '1 hour'");
 	must(stage->service, "BEGIN");
 	must(stage->service, stage->finish);
-	child = fork();
-	assert_true(child >= 0);
-	if (child == 0)
-		_exit(claim_in_child(stage));
-	postgres_server_await(&stage->scene.world.postgres,
-	                      "SELECT count(*) FROM pg_stat_activity WHERE usename = 'gateway' AND "
-	                      "wait_event_type = 'Lock'",
-	                      "1");
-	must(stage->service, end);
-	assert_int_equal(waitpid(child, &status, 0), child);
-	assert_true(WIFEXITED(status));
-	return WEXITSTATUS(status);
+	ending.timer.fire(&ending.timer);
+	return actor_claim(&stage->scene.actor, &stage->request, NULL);
 }
 
 static void
@@ -657,6 +647,8 @@ the_role_of_a_service_may_finish_and_nothing_else(void **state)
 		"SELECT * FROM idem.cells",
 		"SELECT * FROM idem.cells_readable",
 		"DELETE FROM idem.cells",
+		"SELECT * FROM idem.current_cells",
+		"DELETE FROM idem.leases",
 		"SELECT idem.greet()",
 		"SELECT idem.sweep(1)",
 		"SELECT idem.list('', '', 1)",
