@@ -1,0 +1,110 @@
+package idem;
+
+import java.lang.System.Logger.Level;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.util.function.UnaryOperator;
+import javax.sql.DataSource;
+import org.postgresql.PGConnection;
+import org.postgresql.PGStatement;
+
+/** Records an HTTP response in the PostgreSQL transaction of the work. Threads may share an instance. */
+public final class Idem {
+    /** Does a request's work on the connection, and neither commits nor answers. */
+    @FunctionalInterface
+    public interface Work<E extends Exception> {
+        Response run(Connection connection) throws SQLException, E;
+    }
+
+    private static final System.Logger LOG = System.getLogger(Idem.class.getName());
+    private final String sql;
+
+    /** Uses the schema "idem". */
+    public Idem() {
+        this("idem");
+    }
+
+    /** Uses a schema of another name. */
+    public Idem(String schema) {
+        if (!schema.matches("\\w+")) {
+            throw new IllegalArgumentException('"' + schema + "\" is no schema name: use letters, digits and underscores");
+        }
+        sql = "SELECT \"" + schema + "\".finish(?::text, ?::integer, to_jsonb(?::text[]), ?::bytea)";
+    }
+
+    /**
+     * Commits the work together with its response. An exception or a 5xx rolls it back.
+     *
+     * @param requestHeader looks up a header of the request, as {@code request::getHeader} does
+     * @return the response, for the caller to send
+     */
+    public <E extends Exception> Response exactlyOnce(DataSource pool, UnaryOperator<String> requestHeader, Work<E> work)
+            throws SQLException, E {
+        try (Connection connection = pool.getConnection(); Transaction transaction = new Transaction(connection)) {
+            Response response = work.run(connection);
+            if (response.status() < 500) {
+                finish(connection, requestHeader, response);
+                transaction.commit();
+            }
+            return response;
+        }
+    }
+
+    /**
+     * Records a response in the connection's open transaction. Commit next, and answer after that. After an exception, roll back.
+     *
+     * @return false if the request has no claim, so that nothing is recorded
+     */
+    public boolean finish(Connection connection, UnaryOperator<String> requestHeader, Response response) throws SQLException {
+        if (connection.getAutoCommit()) {
+            throw new IllegalStateException("the connection is in autocommit mode: call setAutoCommit(false) before the work");
+        }
+        String[][] fields = response.headers().entrySet().stream()
+                .flatMap(field -> field.getValue().stream().map(value -> new String[] {field.getKey(), value}))
+                .toArray(String[][]::new);
+        try (PreparedStatement statement = connection.prepareStatement(sql)) {
+            statement.unwrap(PGStatement.class).setPrepareThreshold(0);
+            statement.setString(1, requestHeader.apply("Idempotency-Claim"));
+            statement.setInt(2, response.status());
+            statement.setArray(3, connection.createArrayOf("text", fields));
+            statement.setBytes(4, response.body());
+            ResultSet row = statement.executeQuery();
+            row.next();
+            boolean recorded = row.getBoolean(1);
+            if (!recorded) { // JDBC does not log the database's own warning.
+                LOG.log(Level.WARNING, "idem: the request has no claim, so a retry would repeat its work");
+            }
+            return recorded;
+        }
+    }
+
+    /** A transaction without named statements, which break behind PgBouncer. The driver would name even COMMIT. */
+    private static final class Transaction implements AutoCloseable {
+        private final Connection connection;
+        private final PGConnection driver;
+        private final boolean autoCommit;
+        private final int prepareThreshold;
+
+        Transaction(Connection connection) throws SQLException {
+            this.connection = connection;
+            driver = connection.unwrap(PGConnection.class);
+            autoCommit = connection.getAutoCommit();
+            prepareThreshold = driver.getPrepareThreshold();
+            connection.setAutoCommit(false);
+            driver.setPrepareThreshold(0);
+        }
+
+        void commit() throws SQLException {
+            connection.commit();
+        }
+
+        @Override
+        public void close() throws SQLException {
+            connection.rollback(); // Does nothing after a commit.
+            connection.setAutoCommit(autoCommit);
+            driver.setPrepareThreshold(prepareThreshold);
+        }
+    }
+}

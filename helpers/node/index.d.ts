@@ -1,0 +1,40 @@
+import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
+
+export interface Options {
+  /** The name of Idem's schema. The default is "idem". */
+  schema?: string;
+}
+
+export interface RecordedResponse {
+  status: number;
+  headers?: OutgoingHttpHeaders | Iterable<[string, string]>;
+  /** Text is recorded as UTF-8. */
+  body?: string | Uint8Array;
+}
+
+/** A Pool of pg, or an instance of Sequelize or Knex. */
+export type Database<Tx> =
+  | { idleCount: number; connect(callback: (error: Error | undefined, client: Tx | undefined) => void): void }
+  | { Sequelize: unknown; transaction(): Promise<Tx> }
+  | { transactionProvider(): () => Promise<Tx> };
+
+/**
+ * Makes a handler for Express that commits the work together with its response, and answers after that.
+ * An exception or a 5xx rolls the work back. Exceptions go to `next`.
+ */
+export function exactlyOnce<Tx, Req extends IncomingMessage, Res extends ServerResponse>(
+  db: Database<Tx>,
+  handler: (req: Req, res: Res, tx: Tx) => unknown,
+  options?: Options,
+): (req: Req, res: Res, next: (error: unknown) => void) => Promise<void>;
+
+/**
+ * Records a response in `tx`: a client of pg after BEGIN, or a transaction of Sequelize or Knex. Commit next, and answer after
+ * that. If the request has no claim, nothing is recorded and the result is false. After a rejection, roll back.
+ */
+export function finish(
+  tx: object,
+  req: { headers: IncomingHttpHeaders },
+  response: RecordedResponse,
+  options?: Options,
+): Promise<boolean>;

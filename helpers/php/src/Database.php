@@ -1,0 +1,60 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Idem;
+
+use PDO;
+
+/** @internal Calls finish() through PDO. */
+final class Database
+{
+    public function __construct(private readonly PDO $db, private readonly string $schema)
+    {
+        if (!preg_match('/\A[A-Za-z0-9_]+\z/', $schema)) {
+            throw new \InvalidArgumentException("idem: \"$schema\" is no schema name: use letters, digits and underscores");
+        }
+        if ($db->getAttribute(PDO::ATTR_ERRMODE) !== PDO::ERRMODE_EXCEPTION) {
+            throw new \LogicException('idem: a failed commit would go unnoticed: set PDO::ATTR_ERRMODE to PDO::ERRMODE_EXCEPTION');
+        }
+    }
+
+    /** @param callable(): Record $work */
+    public function transact(callable $work): void
+    {
+        $this->db->beginTransaction();
+        try {
+            $record = $work();
+            if ($record->status < 500) {
+                $this->finish($record);
+                $this->db->commit();
+            }
+        } finally {
+            if ($this->db->inTransaction()) {
+                $this->db->rollBack();
+            }
+        }
+    }
+
+    public function finish(Record $record): bool
+    {
+        if (!$this->db->inTransaction()) {
+            throw new \LogicException('idem: the connection is in autocommit mode: begin a transaction before the work, and commit last');
+        }
+        // PDO cannot deallocate a named statement that has failed, and PgBouncer would pass it on to the next client.
+        $unnamed = PHP_VERSION_ID >= 80400 ? \Pdo\Pgsql::ATTR_DISABLE_PREPARES : PDO::PGSQL_ATTR_DISABLE_PREPARES;
+        $statement = $this->db->prepare("SELECT \"$this->schema\".finish(?::text, ?::integer, ?::jsonb, ?::bytea)", [$unnamed => true]);
+        $statement->bindValue(1, $record->claim);
+        $statement->bindValue(2, $record->status, PDO::PARAM_INT);
+        $statement->bindValue(3, json_encode($record->headers, JSON_THROW_ON_ERROR));
+        $statement->bindValue(4, $record->body, PDO::PARAM_LOB);
+        if (!$statement->execute()) { // With emulated prepares, PDO throws nothing if it cannot quote a string.
+            throw new \PDOException('idem: finish() was not called: is the claim valid text?');
+        }
+        $recorded = $statement->fetchColumn();
+        if (!$recorded) { // PDO hides the database's own warning.
+            error_log('idem: the request has no claim, so a retry would repeat its work');
+        }
+        return (bool) $recorded;
+    }
+}

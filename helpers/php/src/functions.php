@@ -1,0 +1,76 @@
+<?php
+
+// Records an HTTP response for Idem in the PostgreSQL transaction of the work.
+
+declare(strict_types=1);
+
+namespace Idem;
+
+use PDO;
+use Psr\Http\Message\RequestInterface;
+use Psr\Http\Message\ResponseInterface;
+use Symfony\Component\HttpFoundation\Request;
+use Symfony\Component\HttpFoundation\Response;
+
+/**
+ * Commits the work together with its response, and answers after that. An exception, a 5xx or exit rolls it back.
+ *
+ * @param callable(PDO): void $work answers with http_response_code(), header() and echo
+ */
+function exactlyOnce(PDO $db, callable $work, string $schema = 'idem'): void
+{
+    $earlierHeaders = headers_list();
+    $level = ob_get_level();
+    $working = true;
+    // exit and flush() send the status at once. It must not report success for work that is rolled back.
+    header_register_callback(static function () use (&$working, $earlierHeaders): void {
+        if ($working) {
+            error_log('idem: the work is rolled back, because it was answered early: return instead of exit or flush()');
+            Record::discardHeaders($earlierHeaders);
+        }
+    });
+    ob_start(flags: PHP_OUTPUT_HANDLER_CLEANABLE | PHP_OUTPUT_HANDLER_REMOVABLE);
+    try {
+        (new Database($db, $schema))->transact(static function () use ($db, $work, $level): Record {
+            if (is_object($work($db))) {
+                throw new \LogicException('idem: use Idem\respond() for work that returns a response');
+            }
+            return Record::ofOutput($level + 1);
+        });
+    } catch (\Throwable $error) {
+        for ($open = ob_get_level(); $open > $level; $open--) {
+            ob_end_clean();
+        }
+        Record::discardHeaders($earlierHeaders);
+        throw $error;
+    } finally {
+        $working = false;
+    }
+    ob_end_flush();
+}
+
+/**
+ * Commits the work together with the response that it returns. An exception or a 5xx rolls it back.
+ *
+ * @template T of Response|ResponseInterface
+ * @param callable(PDO): T $work
+ * @return T for the framework to send
+ */
+function respond(PDO $db, Request|RequestInterface $request, callable $work, string $schema = 'idem'): Response|ResponseInterface
+{
+    (new Database($db, $schema))->transact(static function () use ($db, $request, $work, &$response): Record {
+        $response = $work($db);
+        return Record::of($request, $response);
+    });
+    return $response;
+}
+
+/**
+ * Records a response in the open transaction. Commit next, and answer after that. After an exception, roll back.
+ *
+ * @return bool false if the request has no claim, so that nothing is recorded
+ */
+function finish(PDO $db, Request|RequestInterface $request, Response|ResponseInterface $response, string $schema = 'idem'): bool
+{
+    return (new Database($db, $schema))->finish(Record::of($request, $response));
+}
