@@ -1,0 +1,76 @@
+"""Builds each helper as a package, and installs it beside its service.
+
+An installer gets three directories: a copy of the helper, one for the package, and a copy of the service.
+"""
+import pathlib
+import shutil
+import subprocess
+import sys
+import zipfile
+
+HERE = pathlib.Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+VERSION = "0.2.0"
+JAR = f"idem-transaction-{VERSION}.jar"
+CLASSPATH = ":".join([".", JAR, *(f"/usr/share/java/{name}.jar" for name in ("postgresql", "HikariCP", "slf4j-api"))])
+QUICK_JVM = "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+
+
+def run(directory, *command):
+    """The command may begin with NAME=VALUE."""
+    done = subprocess.run(["env", *command], cwd=directory, capture_output=True, text=True, timeout=600, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def python(helper, dist, service):
+    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check"]
+    run(helper, *pip, "wheel", "--no-index", "--no-build-isolation", "-w", dist, ".")
+    run(service, *pip, "install", "--no-index", "--find-links", dist, "--target", ".", f"idem-transaction=={VERSION}")
+    assert (service / "idem_transaction/py.typed").exists()
+
+
+def node(helper, dist, service, libraries="--omit=dev"):
+    run(helper, "npm", "pack", "--pack-destination", dist)
+    run(service, "npm", "install", libraries, "--ignore-scripts", "--prefer-offline", "--no-audit",
+        dist / f"idem-transaction-{VERSION}.tgz")
+
+
+def node_all(helper, dist, service):
+    node(helper, dist, service, "--include=dev")
+
+
+def java(helper, dist, service):
+    # Maven writes to its repository, so it gets links to Debian's.
+    run(dist, "cp", "-rs", "/usr/share/maven-repo", "repository")
+    run(helper, QUICK_JVM, "mvn", "--offline", "--batch-mode", f"-Dmaven.repo.local={dist}/repository",
+        "-Dpostgresql.version=debian", "compile", "jar:jar")
+    shutil.copy(helper / "target" / JAR, service)
+    run(service, QUICK_JVM, "javac", "-cp", CLASSPATH, "Service.java")
+
+
+def go(helper, dist, service):
+    versions = dist / "idem.invalid/idem/@v"
+    versions.mkdir(parents=True)
+    shutil.copy(helper / "go.mod", versions / f"v{VERSION}.mod")
+    with zipfile.ZipFile(versions / f"v{VERSION}.zip", "w") as archive:
+        for file in helper.iterdir():
+            archive.write(file, f"idem.invalid/idem@v{VERSION}/{file.name}")
+    run(service, f"GOPROXY=file://{dist}", "GOSUMDB=off", f"GOMODCACHE={dist}/cache", "go", "build", "-mod=mod", "-modcacherw",
+        "-buildvcs=false")
+
+
+def php(helper, dist, service):
+    composer = [f"COMPOSER_HOME={helper.parent}/home", "composer", "--no-interaction"]
+    run(helper, *composer, "archive", "--format=zip", "--dir", dist)
+    run(service, *composer, "install")
+
+
+def install(installer, directory):
+    """Returns the directory of the service. The helper's source is gone by then."""
+    language = installer.__name__.removesuffix("_all")
+    helper = shutil.copytree(ROOT / "helpers" / language, directory / "helper")
+    service = shutil.copytree(HERE / "services" / language, directory / "service")
+    (directory / "dist").mkdir()
+    installer(helper, directory / "dist", service)
+    shutil.rmtree(helper)
+    return service

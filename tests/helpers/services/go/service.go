@@ -1,0 +1,82 @@
+// A service on net/http with lib/pq.
+package main
+
+import (
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"strconv"
+
+	"github.com/lib/pq"
+	"idem.invalid/idem"
+)
+
+const insert = "INSERT INTO charges (amount) VALUES (10)"
+
+func main() {
+	db := must(sql.Open("postgres", "sslmode=disable"))
+
+	http.Handle("/charges", idem.ExactlyOnce(db, func(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
+		var id int64
+		err := tx.QueryRow("INSERT INTO charges (amount) VALUES ($1) RETURNING id", r.FormValue("amount")).Scan(&id)
+		if err != nil {
+			return err
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusCreated)
+		return json.NewEncoder(w).Encode(map[string]int64{"id": id})
+	}))
+
+	http.HandleFunc("/echo", func(w http.ResponseWriter, r *http.Request) {
+		idem.Options{Schema: r.FormValue("schema")}.ExactlyOnce(db, echo).ServeHTTP(w, r)
+	})
+	http.HandleFunc("/finish", func(w http.ResponseWriter, r *http.Request) {
+		tx := must(db.Begin())
+		must(tx.Exec(insert))
+		must(idem.Finish(tx, r, 201, nil, []byte("recorded")))
+		must(0, tx.Commit())
+	})
+	http.HandleFunc("/uncast", func(w http.ResponseWriter, r *http.Request) {
+		tx := must(db.Begin())
+		defer tx.Rollback()
+		must(tx.Exec(insert))
+		var body any = must(io.ReadAll(r.Body))
+		if r.FormValue("do") == "text" {
+			body = string(body.([]byte))
+		}
+		if _, err := tx.Exec("SELECT idem.finish($1, $2, $3, $4)", r.Header.Get("Idempotency-Claim"), 201, "{}", body); err != nil {
+			http.Error(w, string(err.(*pq.Error).Code)+" "+err.Error(), 400)
+			return
+		}
+		must(0, tx.Commit())
+	})
+	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), nil))
+}
+
+func echo(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
+	must(tx.Exec(insert))
+	http.SetCookie(w, &http.Cookie{Name: "a", Value: "1"})
+	http.SetCookie(w, &http.Cookie{Name: "b", Value: "2"})
+	w.WriteHeader(must(strconv.Atoi(r.FormValue("status"))))
+	must(io.Copy(w, r.Body))
+	switch r.FormValue("do") {
+	case "raise":
+		return errors.New("as asked")
+	case "panic":
+		panic("as asked")
+	case "stream":
+		w.(http.Flusher).Flush()
+	}
+	return nil
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}

@@ -1,0 +1,96 @@
+import com.sun.net.httpserver.HttpExchange;
+import com.sun.net.httpserver.HttpServer;
+import com.zaxxer.hikari.HikariDataSource;
+import idem.Idem;
+import idem.Response;
+import java.net.InetSocketAddress;
+import java.net.URLDecoder;
+import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.Map;
+
+/** The JDK's HTTP server, with HikariCP and the driver's default prepareThreshold. */
+public final class Service {
+    private static final HikariDataSource pool = new HikariDataSource();
+
+    public static void main(String[] arguments) throws Exception {
+        Map<String, String> env = System.getenv();
+        pool.setJdbcUrl("jdbc:postgresql://" + env.get("PGHOST") + ":" + env.get("PGPORT") + "/postgres");
+        pool.setUsername(env.get("PGUSER"));
+        pool.setMaximumPoolSize(1);
+        HttpServer server = HttpServer.create(new InetSocketAddress("127.0.0.1", Integer.parseInt(env.get("PORT"))), 0);
+        server.createContext("/", exchange -> {
+            Response response;
+            try {
+                response = switch (exchange.getRequestURI().getPath()) {
+                    case "/charges" -> charge(exchange);
+                    case "/echo" -> echo(exchange);
+                    default -> finish(exchange);
+                };
+            } catch (Exception error) {
+                error.printStackTrace();
+                response = new Response(500, "text/plain", "failed");
+            }
+            exchange.getResponseHeaders().putAll(response.headers());
+            exchange.sendResponseHeaders(response.status(), 0);
+            exchange.getResponseBody().write(response.body());
+            exchange.close();
+        });
+        server.start();
+    }
+
+    private static Response charge(HttpExchange exchange) throws SQLException {
+        Response response = new Idem().exactlyOnce(pool, exchange.getRequestHeaders()::getFirst, connection -> {
+            long id = insertCharge(connection);
+            return new Response(201, "application/json", "{\"id\":" + id + "}");
+        });
+        return response;
+    }
+
+    private static Response echo(HttpExchange exchange) throws Exception {
+        return new Idem(argument(exchange, "schema")).exactlyOnce(pool, exchange.getRequestHeaders()::getFirst, connection -> {
+            insertCharge(connection);
+            byte[] body = exchange.getRequestBody().readAllBytes();
+            if (argument(exchange, "do").equals("raise")) {
+                throw new IllegalStateException("as asked");
+            }
+            if (argument(exchange, "do").equals("text")) {
+                body = new Response(200, "text/plain", new String(body, StandardCharsets.UTF_8)).body();
+            }
+            return new Response(Integer.parseInt(argument(exchange, "status")),
+                    Map.of("Content-Type", List.of("text/plain"), "Set-Cookie", List.of("a=1", "b=2")), body);
+        });
+    }
+
+    private static Response finish(HttpExchange exchange) throws SQLException {
+        try (Connection connection = pool.getConnection()) {
+            if (argument(exchange, "autocommit").isEmpty()) {
+                connection.setAutoCommit(false);
+                insertCharge(connection);
+            }
+            new Idem().finish(connection, exchange.getRequestHeaders()::getFirst,
+                    new Response(201, Map.of(), "recorded".getBytes(StandardCharsets.UTF_8)));
+            connection.commit();
+        }
+        return new Response(200, "text/plain", "answered");
+    }
+
+    private static long insertCharge(Connection connection) throws SQLException {
+        try (var statement = connection.prepareStatement("INSERT INTO charges (amount) VALUES (10) RETURNING id");
+                var row = statement.executeQuery()) {
+            row.next();
+            return row.getLong(1);
+        }
+    }
+
+    private static String argument(HttpExchange exchange, String name) {
+        for (String pair : exchange.getRequestURI().getRawQuery().split("&")) {
+            if (pair.startsWith(name + "=")) {
+                return URLDecoder.decode(pair.substring(name.length() + 1), StandardCharsets.UTF_8);
+            }
+        }
+        return "";
+    }
+}

@@ -1,0 +1,95 @@
+// Express 5 with pg or Knex, and Express 4 with Sequelize.
+const { Readable } = require("node:stream");
+const { exactlyOnce, finish } = require("idem-transaction");
+
+const { VARIANT, PGHOST, PGPORT, PGUSER, PORT } = process.env;
+const express = require(VARIANT === "sequelize" ? "express4" : "express");
+const app = express();
+const INSERT = "INSERT INTO charges (amount) VALUES (10) RETURNING id";
+app.use("/charges", express.json());
+app.use(["/echo", "/uncast"], express.raw({ type: "*/*" }));
+
+const { db, query, transact, withoutTransaction = (work) => work(db) } = {
+  pg() {
+    const pool = new (require("pg").Pool)().on("error", console.error);
+
+    app.post("/charges", exactlyOnce(pool, async (req, res, client) => {
+      const { rows } = await client.query("INSERT INTO charges (amount) VALUES ($1) RETURNING id", [req.body.amount]);
+      res.status(201).json(rows[0]);
+    }));
+
+    async function withClient(work) {
+      const client = await pool.connect();
+      await work(client).finally(() => client.release(true));
+    }
+    return {
+      db: pool,
+      query: (client, sql, values) => client.query(sql, values),
+      transact: (work) => withClient((client) => client.query("BEGIN").then(() => work(client)).then(() => client.query("COMMIT"))),
+      withoutTransaction: (work) => work(pool).catch(() => withClient(work)),
+    };
+  },
+  sequelize() {
+    const { Sequelize, BIGINT } = require("sequelize");
+    const sequelize = new Sequelize(`postgres://${PGUSER}@${PGHOST}:${PGPORT}/postgres`);
+    const Charge = sequelize.define("charge", { amount: BIGINT }, { timestamps: false });
+
+    app.post("/charges", exactlyOnce(sequelize, async (req, res, transaction) => {
+      res.status(201).json(await Charge.create({ amount: req.body.amount }, { transaction }));
+    }));
+
+    return {
+      db: sequelize,
+      query: (transaction, sql, values, how = "bind") =>
+        sequelize.query(how === "bind" ? sql : sql.replace(/\$\d/g, "?"), { transaction, [how]: values }),
+      transact: (work) => sequelize.transaction(work),
+    };
+  },
+  knex() {
+    const knex = require("knex")({ client: "pg", connection: {} });
+
+    app.post("/charges", exactlyOnce(knex, async (req, res, trx) => {
+      const [charge] = await trx("charges").insert({ amount: req.body.amount }, ["id"]);
+      res.status(201).json(charge);
+    }));
+
+    return { db: knex, query: (trx, sql) => trx.raw(sql), transact: (work) => knex.transaction(work) };
+  },
+}[VARIANT]();
+
+const bodyOf = (req) => (req.query.do === "text" ? req.body.toString() : req.body);
+
+async function echo(req, res, tx) {
+  await query(tx, INSERT);
+  res.status(Number(req.query.status)).cookie("a", "1").cookie("b", "2");
+  if (req.query.do === "stream") return Readable.from([req.body]).pipe(res);
+  if (req.query.do === "file") return res.sendFile(__filename);
+  if (req.query.do === "later") return setImmediate(() => res.send(req.body));
+  if (req.query.do === "write") res.write("first");
+  if (req.query.do === "twice") res.send("first");
+  res.send(bodyOf(req));
+  if (req.query.do === "raise") throw new Error("as asked");
+}
+
+app.post("/echo", (req, res, next) => exactlyOnce(db, echo, { schema: req.query.schema })(req, res, next));
+
+app.post("/finish", (req, res, next) => {
+  const record = (tx) => finish(tx, req, { status: 201, body: "recorded" });
+  const done = req.query.autocommit ? withoutTransaction(record) : transact((tx) => query(tx, INSERT).then(() => record(tx)));
+  done.then(() => res.send("answered"), next);
+});
+
+app.post("/uncast", (req, res) => {
+  transact(async (tx) => {
+    await query(tx, INSERT);
+    await query(tx, "SELECT idem.finish($1, $2, $3, $4)", [req.get("Idempotency-Claim"), 201, "{}", bodyOf(req)], req.query.how);
+  }).then(() => res.send("answered"), (error) => res.status(400).send(`${(error.parent ?? error).code} ${error.message}`));
+});
+
+// Express logs only the stack, and Sequelize leaves the message out of it.
+app.use((error, req, res, next) => {
+  console.error(error.message);
+  next(error);
+});
+
+app.listen(PORT, "127.0.0.1");

@@ -1,0 +1,111 @@
+<?php
+
+// Plain PHP with native or emulated prepares, Symfony's responses, or those of PSR-7.
+
+use Symfony\Component\HttpFoundation\{Cookie, JsonResponse, Request, Response, StreamedResponse};
+
+require 'vendor/autoload.php';
+require 'Nyholm/Psr7/autoload.php';
+require 'Symfony/Component/HttpFoundation/autoload.php';
+
+function insertCharge(PDO $db): int
+{
+    return $db->query('INSERT INTO charges (amount) VALUES (10) RETURNING id')->fetchColumn();
+}
+
+function plain(PDO $db, string $path, string $body): void
+{
+    if ($path === '/charges') {
+        Idem\exactlyOnce($db, function (PDO $db) {
+            http_response_code(201);
+            header('Content-Type: application/json');
+            echo json_encode(['id' => insertCharge($db)]);
+        });
+        return;
+    }
+    Idem\exactlyOnce($db, function (PDO $db) use ($body) {
+        insertCharge($db);
+        header("HTTP/1.1 $_GET[status] As asked");
+        setcookie('a', '1');
+        setcookie('b', '2');
+        echo $body;
+        match ($_GET['do']) {
+            'raise' => throw new RuntimeException('as asked'),
+            'stream' => flush(),
+            'exit' => exit,
+            default => null,
+        };
+    }, $_GET['schema']);
+}
+
+function symfony(PDO $db, string $path, string $body): Response
+{
+    $request = Request::createFromGlobals();
+    if ($path === '/charges') {
+        return Idem\respond($db, $request, fn (PDO $db) => new JsonResponse(['id' => insertCharge($db)], 201));
+    }
+    return Idem\respond($db, $request, function (PDO $db) use ($body) {
+        insertCharge($db);
+        $response = match ($_GET['do']) {
+            'raise' => throw new RuntimeException('as asked'),
+            'stream' => new StreamedResponse(fn () => print $body),
+            default => new Response($body, $_GET['status']),
+        };
+        $response->headers->setCookie(Cookie::create('a', '1'));
+        $response->headers->setCookie(Cookie::create('b', '2'));
+        return $response;
+    }, $_GET['schema']);
+}
+
+function psr7(PDO $db, string $path, string $body): Response
+{
+    $response = Idem\respond($db, new Nyholm\Psr7\Request('POST', $path, getallheaders()), function (PDO $db) use ($path, $body) {
+        $id = insertCharge($db);
+        $headers = ['Content-Type' => 'application/json', 'Set-Cookie' => ['a=1', 'b=2']];
+        return new Nyholm\Psr7\Response($_GET['status'], $headers, match ($_GET['do']) {
+            'raise' => throw new RuntimeException('as asked'),
+            'stream' => popen('true', 'r'),
+            default => $path === '/charges' ? json_encode(['id' => $id]) : $body,
+        });
+    }, $path === '/charges' ? 'idem' : $_GET['schema']);
+    return new Response($response->getBody()->getContents(), $response->getStatusCode(), $response->getHeaders());
+}
+
+function manual(PDO $db): void
+{
+    if (!isset($_GET['autocommit'])) {
+        $db->beginTransaction();
+        insertCharge($db);
+    }
+    Idem\finish($db, Request::createFromGlobals(), new Response('recorded', 201));
+    $db->commit();
+}
+
+function uncast(PDO $db, string $body): void
+{
+    $db->beginTransaction();
+    insertCharge($db);
+    $statement = $db->prepare("SELECT idem.finish(?, 201, '{}', ?)");
+    $statement->bindValue(1, $_SERVER['HTTP_IDEMPOTENCY_CLAIM']);
+    $statement->bindValue(2, $body, $_GET['do'] === 'text' ? PDO::PARAM_STR : PDO::PARAM_LOB);
+    try {
+        $statement->execute();
+        $db->commit();
+    } catch (PDOException $error) {
+        $db->rollBack();
+        http_response_code(400);
+        echo $error->getCode(), ' ', $error->getMessage();
+    }
+}
+
+$variant = getenv('VARIANT');
+$db = new PDO('pgsql:', options: [PDO::ATTR_EMULATE_PREPARES => $variant === 'emulated', PDO::ATTR_PERSISTENT => true]);
+$path = parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH);
+$body = file_get_contents('php://input');
+match (true) {
+    $path === '/finish' => manual($db),
+    $path === '/uncast' => uncast($db, $body),
+    $variant === 'symfony' => symfony($db, $path, $body)->send(),
+    $variant === 'psr7' => psr7($db, $path, $body)->send(),
+    default => plain($db, $path, $body),
+};

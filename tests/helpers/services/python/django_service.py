@@ -1,0 +1,80 @@
+"""Django. In the variant "rest", /charges is a view of REST framework, which renders lazily."""
+import os
+from wsgiref.simple_server import make_server
+
+from django.conf import settings
+from django.core.wsgi import get_wsgi_application
+from django.db import connection, models, transaction
+from django.http import HttpResponse, JsonResponse, StreamingHttpResponse
+from django.urls import path
+from idem_transaction import finish
+from idem_transaction.django import exactly_once
+
+REST = os.environ["VARIANT"] == "rest"
+settings.configure(
+    ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="test", LOGGING_CONFIG=None,
+    REST_FRAMEWORK={"UNAUTHENTICATED_USER": None, "DEFAULT_AUTHENTICATION_CLASSES": []},
+    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "CONN_MAX_AGE": None}})
+application = get_wsgi_application()
+
+
+class Charge(models.Model):
+    amount = models.BigIntegerField()
+
+    class Meta:
+        app_label = "shop"
+        db_table = "charges"
+
+
+@exactly_once()
+def create_charge(request):
+    charge = Charge.objects.create(amount=request.GET["amount"])
+    return JsonResponse({"id": charge.id}, status=201)
+
+
+def rest_view():
+    from rest_framework.decorators import api_view
+    from rest_framework.exceptions import ValidationError
+    from rest_framework.response import Response
+
+    @exactly_once()
+    @api_view(["POST"])
+    def view(request):
+        charge = Charge.objects.create(amount=10)
+        if "invalid" in request.GET:
+            raise ValidationError()
+        return Response({"id": charge.id}, status=201)
+
+    return view
+
+
+def echo(request):
+    do = request.GET["do"]
+    Charge.objects.create(amount=10)
+    body = request.body.decode() if do == "text" else request.body
+    response = StreamingHttpResponse([body]) if do == "stream" else HttpResponse(body, status=int(request.GET["status"]))
+    response.set_cookie("a", "1")
+    response.set_cookie("b", "2")
+    if do == "raise":
+        raise RuntimeError("as asked")
+    if do == "commit":
+        transaction.commit()
+    return response
+
+
+def manual(request):
+    claim = request.headers.get("Idempotency-Claim")
+    if "autocommit" in request.GET:
+        finish(connection, claim, 201, {}, "recorded")
+    with transaction.atomic():
+        Charge.objects.create(amount=10)
+        finish(connection, claim, 201, {}, "recorded")
+    return HttpResponse("answered")
+
+
+urlpatterns = [
+    path("charges", rest_view() if REST else create_charge),
+    path("echo", lambda request: exactly_once(schema=request.GET["schema"])(echo)(request)),
+    path("finish", manual),
+]
+make_server("127.0.0.1", int(os.environ["PORT"]), application).serve_forever()

@@ -1,0 +1,81 @@
+"""FastAPI with SQLAlchemy. In the variant "asyncpg", /charges has an AsyncSession."""
+import os
+
+import uvicorn
+from fastapi import APIRouter, Depends, FastAPI, Header, Request, Response
+from fastapi.responses import StreamingResponse
+from idem_transaction import finish
+from idem_transaction.fastapi import exactly_once, transaction
+from sqlalchemy import create_engine, text
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.orm import Session, sessionmaker
+
+from models import Charge
+
+app = FastAPI()
+engine = create_engine("postgresql://")
+
+if os.environ["VARIANT"] == "asyncpg":
+    router = APIRouter(route_class=exactly_once(sessionmaker(create_async_engine("postgresql+asyncpg://"), class_=AsyncSession)))
+
+    @router.post("/charges", status_code=201)
+    async def create_charge_async(amount: int, db: AsyncSession = Depends(transaction)):
+        charge = Charge(amount=amount)
+        db.add(charge)
+        await db.flush()
+        return {"id": charge.id}
+else:
+    router = APIRouter(route_class=exactly_once(sessionmaker(engine)))
+
+    @router.post("/charges", status_code=201)
+    def create_charge(amount: int, db: Session = Depends(transaction)):
+        charge = Charge(amount=amount)
+        db.add(charge)
+        db.flush()
+        return {"id": charge.id}
+
+app.include_router(router)
+
+
+async def echo(request: Request, do: str, status: int, db: Session = Depends(transaction)):
+    db.add(Charge(amount=10))
+    body = await request.body()
+    response = StreamingResponse(iter([body])) if do == "stream" else Response(body.decode() if do == "text" else body, status)
+    response.headers["Content-Type"] = "text/plain"
+    response.set_cookie("a", "1")
+    response.set_cookie("b", "2")
+    if do == "raise":
+        raise RuntimeError("as asked")
+    if do == "commit":
+        db.commit()
+    return response
+
+
+@app.post("/echo")
+async def echo_in_schema(request: Request, schema: str):
+    return await exactly_once(sessionmaker(engine), schema=schema)("/echo", echo).get_route_handler()(request)
+
+
+@app.post("/finish")
+def manual(autocommit: bool = False, idempotency_claim: str = Header()):
+    with engine.connect() if autocommit else engine.begin() as connection:
+        if not autocommit:
+            connection.execute(text("INSERT INTO charges (amount) VALUES (10)"))
+        finish(connection, idempotency_claim, 201, {}, "recorded")
+
+
+def session_that_commits_late():
+    with Session(engine) as db:
+        yield db
+        db.commit()
+
+
+@app.post("/yield", status_code=201)
+def without_helper(cured: bool, idempotency_claim: str = Header(), db: Session = Depends(session_that_commits_late)):
+    db.execute(text("INSERT INTO charges (amount) VALUES (10)"))
+    db.execute(text("SELECT idem.finish(:claim, 201, NULL, :body)"), {"claim": idempotency_claim, "body": b"recorded"})
+    if cured:
+        db.commit()
+
+
+uvicorn.run(app, host="127.0.0.1", port=int(os.environ["PORT"]))
