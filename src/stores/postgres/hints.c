@@ -223,7 +223,7 @@ static void
 notified(struct link *link, const PGnotify *notice)
 {
 	struct hints *hints = link->base.user_data;
-	struct idem_id id;
+	struct idem_id id = {{0}};
 	struct lock_ear *ear;
 
 	if (strlen(notice->extra) != 2 * sizeof id.b || !idem_hex_read(notice->extra, sizeof id.b, id.b))

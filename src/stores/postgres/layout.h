@@ -1,21 +1,21 @@
 /*
  * The PostgreSQL store from the inside: its protocol for the keeper (../server/keeper.h).
  *
- *   uri      what the URI says
- *   connect  a connection being made, on a thread of its own
- *   statement  sends one, and tells how it ended
- *   link     makes a connection, and checks its server
- *   columns  arrays, as parameters of a statement
- *   cell     a cell, as a row has it
- *   batch    many compare-and-swaps in one statement
- *   sweep    cells whose time is over
- *   hints    watches, by LISTEN or by looking
- *   scan     all cells, for those who look after a store
- *   lookout  looks for a newer primary
- *   pool     gives work to the connections
+ *   uri          what the URI says
+ *   connect      a connection being made, on a thread of its own
+ *   statement    sends one, and tells how it ended
+ *   link         makes a connection, and checks its server
+ *   columns      arrays, as parameters of a statement
+ *   cell         a cell, as a row has it
+ *   batch        many compare-and-swaps in one statement
+ *   sweep        cells whose time is over
+ *   hints        watches, by LISTEN or by looking
+ *   scan         all cells, for those who look after a store
+ *   lookout      looks for a newer primary
+ *   pool         gives work to the connections
  *   transaction  a response recorded in a service's own transaction
- *   why      what libpq's and a server's errors mean
- *   store    all of it
+ *   why          what libpq's and a server's errors mean
+ *   store        all of it
  */
 #ifndef IDEM_STORES_POSTGRES_LAYOUT_H
 #define IDEM_STORES_POSTGRES_LAYOUT_H

@@ -280,8 +280,9 @@ idem_keeper_calls_init(struct keeper *keeper)
 void
 idem_keeper_calls_close(struct keeper *keeper)
 {
+	/* The analyzer does not see that cancel() takes the call out of the list. */
 	while (!TAILQ_EMPTY(&keeper->calls))
-		cancel(keeper, TAILQ_FIRST(&keeper->calls));
+		cancel(keeper, TAILQ_FIRST(&keeper->calls)); /* NOLINT(clang-analyzer-unix.Malloc) */
 	idem_keeper_disarm(keeper, &keeper->turn);
 	idem_keeper_disarm(keeper, &keeper->deadline);
 }

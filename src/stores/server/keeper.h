@@ -45,12 +45,14 @@ struct keeper_options {
 	void *report_data;
 };
 
+TAILQ_HEAD(call_list, call);
+
 struct keeper {
 	struct idem_store base;
 	const struct protocol *protocol;
 	struct keeper_options options; /* uri: only during open() */
-	TAILQ_HEAD(, call) calls;      /* all that have a caller, oldest first */
-	TAILQ_HEAD(, call) waiting;    /* the queue for a connection */
+	struct call_list calls;        /* all that have a caller, oldest first */
+	struct call_list waiting;      /* the queue for a connection */
 	struct idem_timer turn, deadline;
 	struct ear *ears[EAR_BUCKETS];
 	size_t ear_count;
@@ -195,8 +197,7 @@ struct connection {
 
 /* How a protocol makes and uses a connection. */
 struct connection_ops {
-	/* Begins an attempt, which ends in idem_connection_up() or _fail().  The timer is set to timeout_ms.
-	 */
+	/* Begins an attempt, which ends in idem_connection_up() or _fail().  It has timeout_ms. */
 	void (*dial)(struct connection *connection);
 	void (*ready)(struct connection *connection, unsigned readiness);
 	void (*time_is_over)(struct connection *connection);
