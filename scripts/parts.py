@@ -109,6 +109,7 @@ def test(build: str) -> Iterator[Part]:
     yield from check(build)
     yield Part("late", "pytest", [*LATE, *ONCE], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
     yield Part("installed", "pytest", [*INSTALLED, *ONCE])
+    yield Part("helpers", "pytest", ["tests/helpers", *ONCE])
     yield Part("parsers", "pytest", [*PARSERS, *ONCE], asan(build, MODULE))
 
 
@@ -122,6 +123,7 @@ def sweep(build: str) -> Iterator[Part]:
     yield from sanitizers(build)
     yield from versions(build)
     yield Part("more-installed", "pytest", [*INSTALLED, *THE_REST])
+    yield Part("more-helpers", "pytest", ["tests/helpers", *THE_REST])
     for store in ("redis", "postgres", "lmdb"):
         yield Part(f"million-{store}", "pytest", [*files("idem"), "-k", MILLION], store=store)
 
