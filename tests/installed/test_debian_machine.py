@@ -7,7 +7,7 @@ import subprocess
 import threading
 
 import pytest
-from fences import fences
+from fences import fences, read
 
 from harness.client import request
 from harness.ports import free_port
@@ -105,21 +105,20 @@ def test_a_gateway_as_a_service_needs_its_api_and_nothing_else(installed):
     installed(*command, "--store", "lmdb:/tmp/service", "--check")  # the service has a user of its own
 
 
-def build(machine, page, name, package):
-    """A program of a page, as its reader builds it: its path."""
-    program, = [fence for fence in fences(page) if fence.info == f"c program {name}"]
-    machine.path(f"tmp/{name}").write_text(program.text)
+def build(machine, name, package):
+    """An example of docs/embed.md, as its reader builds it: its path."""
+    machine.path(f"tmp/{name}").write_text(read(f"examples/minimal/{name}"))
     machine("sh", "-c", f"cd /tmp && gcc -Wall -Wextra -Werror -o program {name} $(pkg-config --cflags --libs {package})")
     return "/tmp/program"
 
 
 def test_a_c_program_finds_the_library_by_pkg_config(installed):
-    program = build(installed, "docs/embed.md", "charge.c", "libidem")
+    program = build(installed, "loop.c", "libidem")
     assert "2 charges" in installed(program) and "libidem.so.0" in installed("ldd", program)
 
 
 def test_a_service_on_libmicrohttpd_finds_the_adapter_by_pkg_config(installed):
-    program = build(installed, "docs/microhttpd.md", "pay.c", "libidem-microhttpd")
+    program = build(installed, "microhttpd.c", "libidem-microhttpd")
     with subprocess.Popen(installed.command(program), stdout=subprocess.PIPE, text=True) as service:
         service.port = int(service.stdout.readline())
         first, retry = (request(service, "/payments", "once", body=b"{}") for _ in range(2))
