@@ -82,7 +82,7 @@ executable('idem', [
   ],
   install: true)
 
-install_man('idem.1')
+install_man(configure_file(input: 'idem.1.in', output: 'idem.1', configuration: {'VERSION': meson.project_version()}))
 install_data('idem.bash-completion',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions', rename: 'idem')
 install_data('_idem', install_dir: get_option('datadir') / 'zsh' / 'site-functions')

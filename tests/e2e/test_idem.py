@@ -119,7 +119,7 @@ def test_the_completion_of_zsh_knows_each_command(zsh):
 
 @WITHOUT_A_STORE
 def test_the_man_page_knows_each_option_and_is_well_formed():
-    run = subprocess.run(["man", "--warnings", "-l", f"{CLI}/idem.1"], capture_output=True, text=True, check=True,
+    run = subprocess.run(["man", "--warnings", "-l", f"{CLI}/idem.1.in"], capture_output=True, text=True, check=True,
                          env=dict(os.environ, MANWIDTH="200", MAN_KEEP_FORMATTING="", LC_ALL="C.UTF-8"))
     assert run.stderr == ""
     for command in COMMANDS:
