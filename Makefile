@@ -6,7 +6,7 @@ INSTALLED := $(BUILD)/installed.txt
 NEED   := scripts/need
 MESON  := $(if $(wildcard /usr/bin/meson),/usr/bin/meson,meson)
 
-.PHONY: all build demo check test sweep lint bench deb reference install uninstall clean help
+.PHONY: all build demo check test sweep lint bench deb release reference install uninstall clean help
 
 all: build
 
@@ -19,6 +19,7 @@ help:
 	@echo 'make lint      check layout, warnings and static analysis'
 	@echo 'make bench     measure requests per second, and memory'
 	@echo 'make deb       build Debian packages in $(BUILD)/packages/'
+	@echo 'make release   make the tarball, the Debian packages and their checksums in $(BUILD)/release/; publishes nothing'
 	@echo 'make reference  the library, function by function, as HTML in $(BUILD)/reference/'
 	@echo 'make install   install below PREFIX ($(PREFIX)); DESTDIR is respected'
 	@echo 'make uninstall remove what the last "make install" installed'
@@ -60,6 +61,9 @@ bench:
 deb:
 	@$(NEED) build deb
 	@packaging/build-packages $(BUILD)
+
+release:
+	@packaging/release $(BUILD)
 
 reference:
 	@$(NEED) reference

@@ -5,9 +5,10 @@ import threading
 
 import pytest
 
+from checkout import Checkout
 from chroot import Machine, run
 from harness.tally import Tally
-from prefix import BUILD, MESON, ROOT, Installed
+from prefix import BUILD, MESON, Installed
 
 
 @pytest.fixture(scope="session")
@@ -27,9 +28,12 @@ def example():
     return path
 
 
-def make_packages():
-    run("make", "-s", "-C", ROOT, f"BUILD={BUILD}", "deb")
-    return sorted((BUILD / "packages").glob("*.deb"))
+def make_packages(directory):
+    """Those of a release, which runs "make deb" in its unpacked tarball."""
+    checkout = Checkout(directory)
+    done = checkout.run("make", "BUILD=build", "release")
+    assert done.returncode == 0, done.stderr
+    return sorted(checkout.released.glob("*.deb"))
 
 
 def let_services(directory, code):
@@ -62,7 +66,7 @@ def made(tmp_path_factory):
     beside = threading.Thread(target=base)
     beside.start()
     try:
-        found["packages"] = make_packages()
+        found["packages"] = make_packages(directory / "checkout")
     finally:
         beside.join()
     yield found

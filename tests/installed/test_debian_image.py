@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 
+from checkout import VERSION
 from fences import ROOT
 from harness.client import request
 from harness.ports import free_port
@@ -91,6 +92,10 @@ def gateway(images, image, tally, tmp_path):
     started = Gateway(images, image, tmp_path, "--upstream", f"http://127.0.0.1:{tally.port}")
     yield started.ready()
     started.stop()
+
+
+def test_its_label_has_the_version(image):
+    assert image["Labels"]["org.opencontainers.image.version"] == VERSION
 
 
 def test_it_serves_an_api_and_executes_a_request_once(gateway, image, tally):

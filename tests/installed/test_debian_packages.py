@@ -2,9 +2,8 @@
 import re
 import subprocess
 
+from checkout import VERSION
 from chroot import run
-
-from fences import ROOT
 
 NAMES = {"idem", "libidem0", "libidem0-redis", "libidem0-postgres", "libidem-dev", "libidem-microhttpd0", "libidem-microhttpd-dev",
          "libnginx-mod-http-idempotency"}
@@ -15,8 +14,14 @@ def field(package, name):
 
 
 def test_they_have_the_version_that_meson_has(packages):
-    version = re.search(r"version: '(.*?)'", (ROOT / "meson.build").read_text()).group(1)
-    assert {name: field(path, "Version") for name, path in packages.items()} == {name: version for name in NAMES}
+    assert {name: field(path, "Version") for name, path in packages.items()} == {name: VERSION for name in NAMES}
+
+
+def test_each_file_of_the_release_has_its_checksum(packages):
+    release = packages["idem"].parent
+    checked = {line.partition(":")[0] for line in run("sha256sum", "--check", "SHA256SUMS", cwd=release).splitlines()}
+    assert checked == {path.name for path in release.iterdir()} - {"SHA256SUMS"}
+    assert f"idem-{VERSION}.tar.gz" in checked
 
 
 def test_lintian_finds_neither_errors_nor_warnings(packages):
