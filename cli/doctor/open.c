@@ -88,7 +88,7 @@ probe(struct client *client)
 	struct idem_cell seen = {0}, cell = {.state = IDEM_DOUBT, .attempt = 1, .retain_ms = 10000},
 			 nothing = {.state = IDEM_ABSENT};
 	struct idem_id id;
-	bool applied;
+	bool applied = false;
 	int rc = idem_random(NULL, id.b, sizeof id.b);
 
 	if (rc == IDEM_OK)
