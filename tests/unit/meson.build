@@ -33,7 +33,7 @@ test('progress', executable('test_progress',
 test('allocation', executable('test_allocation', 'test_allocation.c',
   dependencies: [idem_dep, cmocka],
   include_directories: include_directories('../support'),
-  link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc']),
+  link_args: failing_allocations),
   suite: 'unit')
 
 test('encryption', executable('test_encryption',

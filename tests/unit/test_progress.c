@@ -56,13 +56,11 @@ work(uint64_t total, uint64_t at_a_time, int theirs, int ours, char *text, size_
 	(void)close(ours);
 }
 
-static void
-a_terminal_has_a_bar_with_rate_and_time_left(void **state)
+TEST(a_terminal_has_a_bar_with_rate_and_time_left)
 {
 	char text[1024];
 	int ours, theirs;
 
-	(void)state;
 	assert_int_equal(openpty(&ours, &theirs, NULL, NULL, NULL), 0);
 	work(1000, 125, theirs, ours, text, sizeof text);
 	assert_string_equal(text,
@@ -71,25 +69,12 @@ a_terminal_has_a_bar_with_rate_and_time_left(void **state)
 	                    "\r\033[K");
 }
 
-static void
-elsewhere_there_is_a_plain_line_now_and_then(void **state)
+TEST(elsewhere_there_is_a_plain_line_now_and_then)
 {
 	char text[1024];
 	int ends[2];
 
-	(void)state;
 	assert_int_equal(pipe(ends), 0);
 	work(0, 1, ends[1], ends[0], text, sizeof text);
 	assert_string_equal(text, "idem: copied: 100, 10 a second\nidem: copied: 200, 10 a second\n");
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_terminal_has_a_bar_with_rate_and_time_left),
-		cmocka_unit_test(elsewhere_there_is_a_plain_line_now_and_then),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }
