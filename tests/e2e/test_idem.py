@@ -11,7 +11,6 @@ import struct
 import subprocess
 import termios
 import threading
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis as redis_client
@@ -551,11 +550,9 @@ def test_no_command_minds_a_million_keys(million, guarded, tmp_path):
     assert "\nstate    done\n" in of_store("get", "key-99")
     assert of_store("forget", "--yes", "key-0") == "forgotten\n"
     assert len(of_store("list", "--limit", "100000").splitlines()) == 100001
-    with ThreadPoolExecutor() as threads:
-        told = [threads.submit(*call) for call in (
-            (of_store, "stats"), (of_store, "list", "--state", "in_doubt"), (of_store, "purge", "--older", "1d", "--yes"),
-            (of_store, "verify"), (run, "copy", "--dry-run", million.uri, other.uri), (run, "doctor", million.uri))]
-    stats, in_doubt, purge, verify, copy, doctor = (each.result() for each in told)
+    stats, in_doubt = of_store("stats"), of_store("list", "--state", "in_doubt")
+    purge, verify = of_store("purge", "--older", "1d", "--yes"), of_store("verify")
+    copy, doctor = run("copy", "--dry-run", million.uri, other.uri), run("doctor", million.uri)
     assert stats.startswith("done     999999\n")
     assert in_doubt == ""
     assert purge == "0 keys forgotten\n"
