@@ -55,8 +55,7 @@ assert_paid(const struct idem_call *call)
 	assert_memory_equal(response.body.data, "paid", 4);
 }
 
-static void
-what_was_committed_is_what_everybody_is_told(void **state)
+TEST(what_was_committed_is_what_everybody_is_told)
 {
 	const struct idem_response another = {.status = 200};
 	struct idem_request requests[] = {service_request("finished", "10"),
@@ -64,7 +63,6 @@ what_was_committed_is_what_everybody_is_told(void **state)
 	struct idem_claim claim;
 	struct shop shop;
 
-	(void)state;
 	shop_open(&shop, NULL);
 	for (int i = 0; i < 3; i++) {
 		struct idem_call *call = service_begin(shop.service.idem, &requests[i], IDEM_EXECUTE);
@@ -84,14 +82,12 @@ what_was_committed_is_what_everybody_is_told(void **state)
 	shop_close(&shop);
 }
 
-static void
-what_was_rolled_back_is_done_by_the_next(void **state)
+TEST(what_was_rolled_back_is_done_by_the_next)
 {
 	struct idem_request request = service_request("k", "10");
 	struct idem_call *call;
 	struct shop shop;
 
-	(void)state;
 	shop_open(&shop, NULL);
 	call = service_begin(shop.service.idem, &request, IDEM_EXECUTE);
 	assert_true(charge(shop.conn, call) && charges_say(shop.conn, "ROLLBACK"));
@@ -126,15 +122,13 @@ charge_and_die(const struct service *service, const struct idem_options *options
 	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
 }
 
-static void
-who_dies_before_the_commit_has_done_nothing_and_after_it_all(void **state)
+TEST(who_dies_before_the_commit_has_done_nothing_and_after_it_all)
 {
 	const struct idem_options options = {.lease_ms = 500, .retry_in_doubt = true};
 	struct idem_request before = service_request("before", "10"), after = service_request("after", "10");
 	struct idem_call *call;
 	struct shop shop;
 
-	(void)state;
 	shop_open(&shop, &options);
 	before.wait_ms = after.wait_ms = 30000; /* for the lease of the dead */
 	charge_and_die(&shop.service, &options, &after, true);
@@ -172,11 +166,5 @@ end_server(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_was_committed_is_what_everybody_is_told),
-		cmocka_unit_test(what_was_rolled_back_is_done_by_the_next),
-		cmocka_unit_test(who_dies_before_the_commit_has_done_nothing_and_after_it_all),
-	};
-
-	return cmocka_run_group_tests(tests, start_server, end_server);
+	return tests_run(start_server, end_server);
 }

@@ -89,27 +89,15 @@ tell_in(const char *mode, struct postgres_server *server, PGconn *conn)
 	assert_true(daemon_stop(&daemon));
 }
 
-static void
-what_a_handler_committed_is_what_everybody_gets(void **state)
+TEST(what_a_handler_committed_is_what_everybody_gets)
 {
 	struct postgres_server server;
 	PGconn *conn;
 
-	(void)state;
 	postgres_server_start(&server, NULL);
 	conn = charges_open(&server);
 	tell_in("threads", &server, conn);
 	tell_in("pool", &server, conn);
 	PQfinish(conn);
 	postgres_server_free(&server);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_a_handler_committed_is_what_everybody_gets),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

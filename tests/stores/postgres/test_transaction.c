@@ -165,8 +165,7 @@ assert_encodes(const struct stage *stage, const char *sql, const struct idem_res
 	free(record);
 }
 
-static void
-a_record_that_sql_makes_is_the_codecs_byte_for_byte(void **state)
+TEST(a_record_that_sql_makes_is_the_codecs_byte_for_byte)
 {
 	static const struct idem_field repeated[] = {FIELD("Set-Cookie", "a=1"), FIELD("X-A", ""),
 	                                             FIELD("Set-Cookie", "b=2"),
@@ -176,7 +175,6 @@ a_record_that_sql_makes_is_the_codecs_byte_for_byte(void **state)
 	const struct idem_field long_one[] = {{{"X-Long", 6}, {value, sizeof value}}};
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	memset(body, 'b', sizeof body);
 	memset(value, 'v', sizeof value);
@@ -204,8 +202,7 @@ a_record_that_sql_makes_is_the_codecs_byte_for_byte(void **state)
 	stage_free(&stage);
 }
 
-static void
-what_no_record_has_sql_leaves_out_too(void **state)
+TEST(what_no_record_has_sql_leaves_out_too)
 {
 	static const char *const names[] = {
 		"connection",
@@ -236,7 +233,6 @@ what_no_record_has_sql_leaves_out_too(void **state)
 	const struct idem_response bare = {.status = 200, .body_kept = true};
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
 		const struct idem_field field[] = {{bytes_of(names[i]), {"x", 1}}};
@@ -250,8 +246,7 @@ what_no_record_has_sql_leaves_out_too(void **state)
 	stage_free(&stage);
 }
 
-static void
-what_cannot_be_recorded_is_refused(void **state)
+TEST(what_cannot_be_recorded_is_refused)
 {
 	static const char *const wrong[] = {
 		"NULL, NULL, ''",
@@ -281,7 +276,6 @@ what_cannot_be_recorded_is_refused(void **state)
 	char statement[512];
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
 		(void)snprintf(statement, sizeof statement, "SELECT idem.finish('%s', %s)", stage.text,
@@ -303,12 +297,10 @@ what_cannot_be_recorded_is_refused(void **state)
 
 /* ---- the transaction ---- */
 
-static void
-what_is_committed_is_replayed_and_what_is_rolled_back_was_never_there(void **state)
+TEST(what_is_committed_is_replayed_and_what_is_rolled_back_was_never_there)
 {
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	must(stage.service, "BEGIN; INSERT INTO charges VALUES (10)");
 	must(stage.service, stage.finish);
@@ -323,13 +315,11 @@ what_is_committed_is_replayed_and_what_is_rolled_back_was_never_there(void **sta
 	stage_free(&stage);
 }
 
-static void
-its_owner_finds_it_whatever_it_wants_to_settle(void **state)
+TEST(its_owner_finds_it_whatever_it_wants_to_settle)
 {
 	static const enum idem_verb verbs[] = {IDEM_COMPLETE, IDEM_RELEASE, IDEM_GIVE_UP};
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
 		claim_another(&stage);
@@ -344,8 +334,7 @@ its_owner_finds_it_whatever_it_wants_to_settle(void **state)
 	stage_free(&stage);
 }
 
-static void
-a_response_is_kept_for_the_ttl_with_the_label_of_its_request(void **state)
+TEST(a_response_is_kept_for_the_ttl_with_the_label_of_its_request)
 {
 	struct idem_response labelled = paid;
 	char label[IDEM_LABEL_PAYLOAD_MAX], hex[2 * IDEM_LABEL_PAYLOAD_MAX + 1];
@@ -353,7 +342,6 @@ a_response_is_kept_for_the_ttl_with_the_label_of_its_request(void **state)
 	unsigned char *record;
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	for (size_t i = 0; i < label_len; i++)
 		(void)snprintf(hex + 2 * i, 3, "%02x", (unsigned char)label[i]);
@@ -376,12 +364,10 @@ a_response_is_kept_for_the_ttl_with_the_label_of_its_request(void **state)
 	stage_free(&stage);
 }
 
-static void
-a_claim_is_finished_once(void **state)
+TEST(a_claim_is_finished_once)
 {
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	must(stage.service, stage.finish);
 	must(stage.service, "BEGIN; INSERT INTO charges VALUES (10)");
@@ -401,13 +387,11 @@ assert_lost(struct stage *stage)
 	assert_string_equal(state_of(stage->service, confirm), "ID003");
 }
 
-static void
-a_claim_is_lost_when_its_key_is_taken_over_given_up_released_or_over(void **state)
+TEST(a_claim_is_lost_when_its_key_is_taken_over_given_up_released_or_over)
 {
 	struct actor *actor;
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	actor = &stage.scene.actor;
 	assert_int_equal(actor_settle(actor, &stage.request, &stage.won, IDEM_GIVE_UP, bytes_of("")),
@@ -434,13 +418,11 @@ a_claim_is_lost_when_its_key_is_taken_over_given_up_released_or_over(void **stat
 	stage_free(&stage);
 }
 
-static void
-a_lease_that_is_over_loses_nothing_while_nobody_takes_over(void **state)
+TEST(a_lease_that_is_over_loses_nothing_while_nobody_takes_over)
 {
 	char confirm[256];
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	(void)postgres_server_say(&stage.scene.world.postgres,
 	                          "UPDATE idem.cells SET written = written - interval '1 hour'");
@@ -452,8 +434,7 @@ a_lease_that_is_over_loses_nothing_while_nobody_takes_over(void **state)
 	stage_free(&stage);
 }
 
-static void
-what_is_no_claim_is_told(void **state)
+TEST(what_is_no_claim_is_told)
 {
 	static const char *const texts[] = {
 		"'01'",
@@ -467,7 +448,6 @@ what_is_no_claim_is_told(void **state)
 	char statement[256];
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
 		(void)snprintf(statement, sizeof statement, "SELECT idem.finish(%s, 200, NULL, '')",
@@ -515,12 +495,10 @@ taken_over_during_the_transaction(struct stage *stage, const char *end)
 	return actor_claim(&stage->scene.actor, &stage->request, NULL);
 }
 
-static void
-who_takes_over_during_the_transaction_waits_for_its_end(void **state)
+TEST(who_takes_over_during_the_transaction_waits_for_its_end)
 {
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	assert_int_equal(taken_over_during_the_transaction(&stage, "COMMIT"), IDEM_REPLAY);
 	assert_replays(&stage);
@@ -529,14 +507,12 @@ who_takes_over_during_the_transaction_waits_for_its_end(void **state)
 	stage_free(&stage);
 }
 
-static void
-of_two_transactions_with_one_claim_one_is_committed(void **state)
+TEST(of_two_transactions_with_one_claim_one_is_committed)
 {
 	PGconn *second;
 	PGresult *result;
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	second = service_connect(&stage.scene, "service");
 	must(stage.service, "BEGIN; INSERT INTO charges VALUES (10)");
@@ -582,15 +558,13 @@ assert_notified(PGconn *ear, const struct idem_id *id)
 	PQfreemem(notice);
 }
 
-static void
-gateways_whose_clients_wait_are_told_by_the_commit(void **state)
+TEST(gateways_whose_clients_wait_are_told_by_the_commit)
 {
 	struct idem_watch watch = {.changed = has_changed};
 	struct idem_store *store;
 	PGconn *ear;
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	store = stage.scene.actor.store;
 	ear = service_connect(&stage.scene, "owner");
@@ -617,15 +591,13 @@ assert_synchronous(PGconn *conn, const char *expected)
 }
 
 /* Whoever is sent the response counts on it. */
-static void
-the_commit_is_synchronous_whatever_the_session_says(void **state)
+TEST(the_commit_is_synchronous_whatever_the_session_says)
 {
 	static const char *const settings[][2] = {
 		{"off", "on"}, {"local", "on"}, {"on", "on"}, {"remote_apply", "remote_apply"}};
 	char statement[64];
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
 		(void)snprintf(statement, sizeof statement, "SET synchronous_commit = %s", settings[i][0]);
@@ -640,8 +612,7 @@ the_commit_is_synchronous_whatever_the_session_says(void **state)
 	stage_free(&stage);
 }
 
-static void
-the_role_of_a_service_may_finish_and_nothing_else(void **state)
+TEST(the_role_of_a_service_may_finish_and_nothing_else)
 {
 	static const char *const forbidden[] = {
 		"SELECT * FROM idem.cells",
@@ -660,7 +631,6 @@ the_role_of_a_service_may_finish_and_nothing_else(void **state)
 	PGconn *gateway;
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	for (size_t i = 0; i < sizeof forbidden / sizeof *forbidden; i++)
 		assert_string_equal(state_of(stage.service, forbidden[i]), "42501");
@@ -679,8 +649,7 @@ finish_in_c(struct stage *stage, const struct idem_response *response, char why[
 	return idem_postgres_finish_in_transaction(stage->service, NULL, &stage->claim, response, why, 256);
 }
 
-static void
-a_service_in_c_records_what_it_says(void **state)
+TEST(a_service_in_c_records_what_it_says)
 {
 	static const struct idem_field fields[] = {FIELD("Content-Type", "text/plain"),
 	                                           FIELD("Date", "today"), FIELD("X-Raw", "\377\200")};
@@ -698,7 +667,6 @@ a_service_in_c_records_what_it_says(void **state)
 	size_t len;
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	must(stage.service, "BEGIN; INSERT INTO charges VALUES (10)");
 	assert_ok(finish_in_c(&stage, &response, why));
@@ -718,8 +686,7 @@ a_service_in_c_records_what_it_says(void **state)
 	stage_free(&stage);
 }
 
-static void
-a_service_in_c_is_told_why_not(void **state)
+TEST(a_service_in_c_is_told_why_not)
 {
 	static const struct idem_field split[] = {FIELD("X", "a\r\nSet-Cookie: b")};
 	const struct idem_response injects = {.status = 200, .fields = split, .field_count = 1};
@@ -727,7 +694,6 @@ a_service_in_c_is_told_why_not(void **state)
 	char why[256];
 	struct stage stage;
 
-	(void)state;
 	stage_make(&stage);
 	assert_int_equal(finish_in_c(&stage, &paid, why), IDEM_E_INVALID);
 	assert_non_null(strstr(why, "no transaction is open"));
@@ -752,30 +718,4 @@ a_service_in_c_is_told_why_not(void **state)
 	must(stage.service, "ROLLBACK");
 	assert_charges(&stage, "0");
 	stage_free(&stage);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_record_that_sql_makes_is_the_codecs_byte_for_byte),
-		cmocka_unit_test(what_no_record_has_sql_leaves_out_too),
-		cmocka_unit_test(what_cannot_be_recorded_is_refused),
-		cmocka_unit_test(what_is_committed_is_replayed_and_what_is_rolled_back_was_never_there),
-		cmocka_unit_test(its_owner_finds_it_whatever_it_wants_to_settle),
-		cmocka_unit_test(a_response_is_kept_for_the_ttl_with_the_label_of_its_request),
-		cmocka_unit_test(a_claim_is_finished_once),
-		cmocka_unit_test(a_claim_is_lost_when_its_key_is_taken_over_given_up_released_or_over),
-		cmocka_unit_test(a_lease_that_is_over_loses_nothing_while_nobody_takes_over),
-		cmocka_unit_test(what_is_no_claim_is_told),
-		cmocka_unit_test(who_takes_over_during_the_transaction_waits_for_its_end),
-		cmocka_unit_test(of_two_transactions_with_one_claim_one_is_committed),
-		cmocka_unit_test(gateways_whose_clients_wait_are_told_by_the_commit),
-		cmocka_unit_test(the_commit_is_synchronous_whatever_the_session_says),
-		cmocka_unit_test(the_role_of_a_service_may_finish_and_nothing_else),
-		cmocka_unit_test(a_service_in_c_records_what_it_says),
-		cmocka_unit_test(a_service_in_c_is_told_why_not),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }
