@@ -101,7 +101,7 @@ ask_version(struct postgres_server *server, int *ret_version)
 	PGresult *result;
 
 	/* A schema's name needs no quotes here: the URI takes no other. */
-	(void)snprintf(statement, sizeof statement, "SELECT %s.schema_version()", server->schema);
+	(void)snprintf(statement, sizeof statement, "SELECT \"%s\".schema_version()", server->schema);
 	result = postgres_server_ask(server, statement);
 	if (result == NULL)
 		return SCHEMA_UNKNOWN;

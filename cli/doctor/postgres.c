@@ -130,7 +130,7 @@ check_sweep(struct findings *findings, struct postgres_server *server)
 		return;
 	(void)snprintf(
 		statement, sizeof statement,
-		"SELECT count(*) FROM %s.cells WHERE expires < clock_timestamp() - interval '10 minutes'",
+		"SELECT count(*) FROM \"%s\".cells WHERE expires < clock_timestamp() - interval '10 minutes'",
 		server->schema);
 	if (!ask(findings, server, statement, text, sizeof text))
 		return;

@@ -129,7 +129,7 @@ static int
 send(struct batch *batch)
 {
 	static const char text[] =
-		"SELECT * FROM %s.swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
+		"SELECT * FROM \"%s\".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
 	struct parameter parameters[COLUMNS + 1];
 	unsigned char patience[4];
 

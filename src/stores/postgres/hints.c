@@ -143,8 +143,8 @@ idem_postgres_hints_go(struct hints *hints, struct batch *batch)
 	for (size_t i = 0; i < 2; i++)
 		parameters[i] = (struct parameter){OID_BYTEA_ARRAY, columns[i].data, columns[i].len};
 	if (!columns[0].failed && !columns[1].failed)
-		hints->looking = idem_postgres_send(&batch->link, looked, "SELECT * FROM %s.peek($1,$2)", 2,
-		                                    parameters) == IDEM_OK;
+		hints->looking = idem_postgres_send(&batch->link, looked, "SELECT * FROM \"%s\".peek($1,$2)",
+		                                    2, parameters) == IDEM_OK;
 	for (size_t i = 0; i < 2; i++)
 		idem_postgres_column_end(&columns[i], false);
 }
@@ -207,7 +207,7 @@ is_up(struct connection *connection)
 		return;
 	}
 	/* One that is not sent breaks the link. */
-	(void)(idem_postgres_send(link, listens, "LISTEN %s", 0, NULL) == IDEM_OK);
+	(void)(idem_postgres_send(link, listens, "LISTEN \"%s\"", 0, NULL) == IDEM_OK);
 }
 
 static void

@@ -191,7 +191,7 @@ connected(void *data, struct reached *reached)
 	(void)PQsetNoticeReceiver(made, take_notice, link);
 	link->base.state = CONNECTION_GREETING;
 	if (PQsetnonblocking(made, 1) != 0 ||
-	    idem_postgres_send(link, greeted, "SELECT * FROM %s.greet()", 0, NULL) != IDEM_OK)
+	    idem_postgres_send(link, greeted, "SELECT * FROM \"%s\".greet()", 0, NULL) != IDEM_OK)
 		idem_postgres_fail(link, "out of memory");
 }
 

@@ -82,7 +82,7 @@ idem_postgres_page_go(struct batch *batch)
 	int rc;
 
 	idem_postgres_put_int4(count, PAGE_CELLS);
-	rc = idem_postgres_send(&batch->link, listed, "SELECT * FROM %s.list($1,$2,$3)", 3, parameters);
+	rc = idem_postgres_send(&batch->link, listed, "SELECT * FROM \"%s\".list($1,$2,$3)", 3, parameters);
 	if (rc == IDEM_OK)
 		batch->page = page;
 	else

@@ -38,7 +38,8 @@ swept(struct link *link, enum ending ending, const PGresult *result)
 void
 idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch)
 {
-	static const char text[] = "SELECT %1$s.sweep($1), pg_catalog.pg_total_relation_size('%1$s.cells')";
+	static const char text[] =
+		"SELECT \"%1$s\".sweep($1), pg_catalog.pg_total_relation_size('%1$s.cells')";
 	unsigned char at_most[4];
 	const struct parameter parameter = {OID_INT4, at_most, sizeof at_most};
 

@@ -169,13 +169,14 @@ TEST(a_schema_that_is_missing_or_another_is_named)
 	               "date with idem init --upgrade");
 }
 
+/* The name is a reserved word of SQL. */
 TEST(a_schema_of_another_name_works_like_the_first)
 {
-	assert_true(postgres_server_make_schema(&scene.world.postgres, "second", "gateway"));
-	scene_open(&scene, "&schema=second");
+	assert_true(postgres_server_make_schema(&scene.world.postgres, "order", "gateway"));
+	scene_open(&scene, "&schema=order");
 	assert_int_equal(scene_claim(&scene), IDEM_EXECUTE);
-	assert_string_equal(postgres_server_say(&scene.world.postgres, "SELECT count(*) FROM second.cells"),
-	                    "1");
+	assert_string_equal(
+		postgres_server_say(&scene.world.postgres, "SELECT count(*) FROM \"order\".cells"), "1");
 	scene_close(&scene);
 }
 
