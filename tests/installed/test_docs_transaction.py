@@ -1,7 +1,7 @@
 """The services of docs/embed.md, in front of a real PostgreSQL, behind the gateway of that page: each charges once."""
 import http.server
 import json
-import os
+import re
 import subprocess
 import sys
 import threading
@@ -118,12 +118,7 @@ def test_the_program_in_c_charges_once(server, gateway, tmp_path):
     backend.server_close()
 
 
-def test_every_error_is_one_that_the_functions_raise():
-    with open(ROOT / "src/stores/postgres/postgres-2.sql", encoding="ascii") as text:
-        source = text.read()
-    for number in ("ID002", "ID003", "ID004", "ID005"):
-        assert f"'{number}'" in source
-    with open(os.path.join(ROOT, PAGE), encoding="utf-8") as page:
-        told = page.read()
-    assert {line.split("`")[1] for line in told.splitlines() if line.startswith("| `ID0")} == {
-        "ID002", "ID003", "ID004", "ID005"}
+def test_the_page_has_every_error_and_warning_that_a_service_can_get():
+    source = "".join(path.read_text(encoding="ascii") for path in ROOT.glob("src/stores/postgres/*.sql"))
+    raised = set(re.findall(r"ERRCODE = '(\w+)'", source)) - {"ID001"}  # that one is for gateways
+    assert set(re.findall(r"(?m)^\| `(ID\d+)`", (ROOT / PAGE).read_text(encoding="utf-8"))) == raised
