@@ -18,48 +18,37 @@ ngx_http_idempotency_quality(ngx_http_request_t *r, ngx_str_t *media_type)
 {
     u_char           *p, *last, *end;
     ngx_uint_t        quality, best, specific;
-    ngx_list_part_t  *part;
     ngx_table_elt_t  *h;
-    ngx_uint_t        i;
-
-    static ngx_str_t  accept = ngx_string("accept");
 
     quality = 0;
     best = 0;
 
     /* nginx keeps it in a place of its own only if it was built so */
 
-    for (part = &r->headers_in.headers.part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
-        for (i = 0; i < part->nelts; i++) {
+        if (!ngx_http_idempotency_key_is(h->key, "Accept")) {
+            continue;
+        }
 
-            if (h[i].key.len != accept.len
-                || ngx_strncasecmp(h[i].key.data, accept.data, accept.len)
-                   != 0)
+        p = h->value.data;
+        last = p + h->value.len;
+
+        while (p < last) {
+            end = ngx_strlchr(p, last, ',');
+            if (end == NULL) {
+                end = last;
+            }
+
+            if (ngx_http_idempotency_accept_match(p, end, media_type,
+                                                  &specific)
+                && specific > best)
             {
-                continue;
+                best = specific;
+                quality = ngx_http_idempotency_accept_q(p, end);
             }
 
-            p = h[i].value.data;
-            last = p + h[i].value.len;
-
-            while (p < last) {
-                end = ngx_strlchr(p, last, ',');
-                if (end == NULL) {
-                    end = last;
-                }
-
-                if (ngx_http_idempotency_accept_match(p, end, media_type,
-                                                      &specific)
-                    && specific > best)
-                {
-                    best = specific;
-                    quality = ngx_http_idempotency_accept_q(p, end);
-                }
-
-                p = end + 1;
-            }
+            p = end + 1;
         }
     }
 

@@ -21,6 +21,20 @@
      && ngx_strncasecmp((u_char *) (k).data, (u_char *) text, (k).len) == 0)
 
 
+/* Two loops in one: "continue" works, and "break" does not. */
+
+#define ngx_http_idempotency_each_field(h, list)                              \
+    for (ngx_list_part_t *part = &(list)->part; part; part = part->next)      \
+        for (h = part->elts;                                                  \
+             part->nelts && h < (ngx_table_elt_t *) part->elts + part->nelts; \
+             h++)
+
+/* Initializes a constant ngx_array_t. */
+
+#define ngx_http_idempotency_array(a)                                         \
+    { a, sizeof(a) / sizeof(a[0]), sizeof(a[0]), 0, NULL }
+
+
 /* Why a step lets a request go no further.  The flow acts on it. */
 
 typedef struct {
@@ -59,6 +73,43 @@ typedef ngx_int_t (*ngx_http_idempotency_as_pt)(ngx_conf_t *cf, void *data);
 extern char  *ngx_http_idempotency_results[];
 
 
+static ngx_inline ngx_uint_t
+ngx_http_idempotency_equal(ngx_str_t *a, ngx_str_t *b)
+{
+    return a->len == b->len
+           && (a->len == 0 || ngx_memcmp(a->data, b->data, a->len) == 0);
+}
+
+
+static ngx_inline struct idem_bytes
+ngx_http_idempotency_bytes(ngx_str_t *s)
+{
+    return (struct idem_bytes) { s->data, s->len };
+}
+
+
+static ngx_inline struct idem_field
+ngx_http_idempotency_field(const char *name, const void *value, size_t len)
+{
+    return (struct idem_field) { { name, ngx_strlen(name) }, { value, len } };
+}
+
+
+/* Is a line due that is logged at most once a minute? */
+
+static ngx_inline ngx_uint_t
+ngx_http_idempotency_log_due(time_t *logged)
+{
+    if (ngx_time() - *logged < 60) {
+        return 0;
+    }
+
+    *logged = ngx_time();
+
+    return 1;
+}
+
+
 /* accept.c */
 
 ngx_uint_t ngx_http_idempotency_quality(ngx_http_request_t *r,
@@ -86,9 +137,14 @@ struct idem_pointer *ngx_http_idempotency_pointer(ngx_conf_t *cf,
 
 ngx_chain_t *ngx_http_idempotency_chain(ngx_http_request_t *r, u_char *data,
     size_t len);
+void ngx_http_idempotency_consume(ngx_chain_t *in);
+void ngx_http_idempotency_set_content(ngx_http_request_t *r, ngx_uint_t status,
+    char *type, off_t len);
 ngx_int_t ngx_http_idempotency_send_all(ngx_http_request_t *r,
     ngx_chain_t *out);
 ngx_int_t ngx_http_idempotency_only_get(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_send_page(ngx_http_request_t *r,
+    ngx_http_idempotency_text_t *text, char *type, char *security_policy);
 
 /* context.c */
 
@@ -104,9 +160,10 @@ ngx_int_t ngx_http_idempotency_decline(ngx_http_idempotency_finding_t *found,
 ngx_uint_t ngx_http_idempotency_count_fields(ngx_http_request_t *r,
     ngx_str_t *name);
 ngx_uint_t ngx_http_idempotency_is_field(ngx_table_elt_t *h, ngx_str_t *name);
+ngx_uint_t ngx_http_idempotency_same_name(ngx_str_t *a, ngx_str_t *b);
+ngx_uint_t ngx_http_idempotency_is_among(ngx_str_t *name, ngx_array_t *names);
 ngx_table_elt_t *ngx_http_idempotency_push(ngx_http_request_t *r,
-    ngx_list_t *list, u_char *name, size_t name_len, u_char *value,
-    size_t value_len);
+    ngx_list_t *list, struct idem_field field);
 ngx_int_t ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
     const char *value);
 
@@ -124,6 +181,8 @@ void ngx_http_idempotency_print_json(ngx_http_idempotency_text_t *text,
     ngx_str_t *value);
 void ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,
     ngx_str_t *value);
+ngx_int_t ngx_http_idempotency_format(ngx_pool_t *pool, ngx_str_t *s,
+    size_t max, const char *fmt, ...);
 
 /* turn.c */
 

@@ -186,8 +186,7 @@ ngx_http_idempotency_pointer(ngx_conf_t *cf, ngx_command_t *cmd,
         return NULL;
     }
 
-    bytes.data = text->data;
-    bytes.len = text->len;
+    bytes = ngx_http_idempotency_bytes(text);
 
     status = (text->len == 0) ? IDEM_E_INVALID
                               : idem_pointer_parse(bytes, &pointer);

@@ -40,6 +40,33 @@ ngx_http_idempotency_chain(ngx_http_request_t *r, u_char *data, size_t len)
 }
 
 
+/* Marks the buffers as sent. */
+
+void
+ngx_http_idempotency_consume(ngx_chain_t *in)
+{
+    for ( /* void */ ; in; in = in->next) {
+        in->buf->pos = in->buf->last;
+        in->buf->file_pos = in->buf->file_last;
+    }
+}
+
+
+/* The type may have parameters. */
+
+void
+ngx_http_idempotency_set_content(ngx_http_request_t *r, ngx_uint_t status,
+    char *type, off_t len)
+{
+    r->headers_out.status = status;
+    r->headers_out.content_length_n = len;
+    r->headers_out.content_type.data = (u_char *) type;
+    r->headers_out.content_type.len = ngx_strlen(type);
+    r->headers_out.content_type_len = strcspn(type, ";");
+    r->headers_out.content_type_lowcase = NULL;
+}
+
+
 ngx_int_t
 ngx_http_idempotency_send_all(ngx_http_request_t *r, ngx_chain_t *out)
 {
@@ -69,4 +96,31 @@ ngx_http_idempotency_only_get(ngx_http_request_t *r)
     }
 
     return NGX_HTTP_NOT_ALLOWED;
+}
+
+
+/* The end of a page's handler. */
+
+ngx_int_t
+ngx_http_idempotency_send_page(ngx_http_request_t *r,
+    ngx_http_idempotency_text_t *text, char *type, char *security_policy)
+{
+    if (text->failed || text->buf == NULL
+        || ngx_http_idempotency_add_field(r, "X-Content-Type-Options",
+                                          "nosniff")
+           != NGX_OK
+        || ngx_http_idempotency_add_field(r, "Vary", "Accept") != NGX_OK
+        || ngx_http_idempotency_add_field(r, "Content-Security-Policy",
+                                          security_policy)
+           != NGX_OK)
+    {
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+    }
+
+    ngx_http_idempotency_set_content(r, NGX_HTTP_OK, type, text->len);
+
+    text->buf->last_buf = (r == r->main) ? 1 : 0;
+    text->buf->last_in_chain = 1;
+
+    return ngx_http_idempotency_send_all(r, text->first);
 }

@@ -9,29 +9,13 @@
 ngx_uint_t
 ngx_http_idempotency_count_fields(ngx_http_request_t *r, ngx_str_t *name)
 {
-    ngx_uint_t        i, n;
-    ngx_list_part_t  *part;
+    ngx_uint_t        n;
     ngx_table_elt_t  *h;
 
     n = 0;
-    part = &r->headers_in.headers.part;
-    h = part->elts;
 
-    for (i = 0; /* void */ ; i++) {
-
-        if (i >= part->nelts) {
-            if (part->next == NULL) {
-                break;
-            }
-
-            part = part->next;
-            h = part->elts;
-            i = 0;
-        }
-
-        if (ngx_http_idempotency_is_field(&h[i], name)) {
-            n++;
-        }
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        n += ngx_http_idempotency_is_field(h, name);
     }
 
     return n;
@@ -63,19 +47,48 @@ ngx_http_idempotency_is_field(ngx_table_elt_t *h, ngx_str_t *name)
 }
 
 
+/* Whatever the case of their letters. */
+
+ngx_uint_t
+ngx_http_idempotency_same_name(ngx_str_t *a, ngx_str_t *b)
+{
+    return a->len == b->len && ngx_strncasecmp(a->data, b->data, a->len) == 0;
+}
+
+
+/* names has elements of ngx_str_t, or is NULL. */
+
+ngx_uint_t
+ngx_http_idempotency_is_among(ngx_str_t *name, ngx_array_t *names)
+{
+    ngx_str_t   *each;
+    ngx_uint_t   i;
+
+    for (i = 0; names && i < names->nelts; i++) {
+        each = names->elts;
+
+        if (ngx_http_idempotency_same_name(name, &each[i])) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
 ngx_table_elt_t *
 ngx_http_idempotency_push(ngx_http_request_t *r, ngx_list_t *list,
-    u_char *name, size_t name_len, u_char *value, size_t value_len)
+    struct idem_field field)
 {
     u_char           *low;
     ngx_table_elt_t  *h;
 
-    low = ngx_pnalloc(r->pool, name_len);
+    low = ngx_pnalloc(r->pool, field.name.len);
     if (low == NULL) {
         return NULL;
     }
 
-    ngx_strlow(low, name, name_len);
+    ngx_strlow(low, (u_char *) field.name.data, field.name.len);
 
     h = ngx_list_push(list);
     if (h == NULL) {
@@ -85,10 +98,10 @@ ngx_http_idempotency_push(ngx_http_request_t *r, ngx_list_t *list,
     ngx_memzero(h, sizeof(ngx_table_elt_t));
 
     h->hash = 1;
-    h->key.data = name;
-    h->key.len = name_len;
-    h->value.data = value;
-    h->value.len = value_len;
+    h->key.data = (u_char *) field.name.data;
+    h->key.len = field.name.len;
+    h->value.data = (u_char *) field.value.data;
+    h->value.len = field.value.len;
     h->lowcase_key = low;
 
     return h;
@@ -101,8 +114,10 @@ ngx_int_t
 ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
     const char *value)
 {
-    return ngx_http_idempotency_push(r, &r->headers_out.headers,
-                                     (u_char *) name, ngx_strlen(name),
-                                     (u_char *) value, ngx_strlen(value))
+    struct idem_field  field;
+
+    field = ngx_http_idempotency_field(name, value, ngx_strlen(value));
+
+    return ngx_http_idempotency_push(r, &r->headers_out.headers, field)
            ? NGX_OK : NGX_ERROR;
 }

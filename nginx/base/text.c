@@ -1,6 +1,6 @@
 
 /*
- * Text that grows.
+ * Making text: a string of known size, or text that grows.
  */
 
 
@@ -202,4 +202,29 @@ ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,
     (void) ngx_escape_html(escaped.data, value->data, value->len);
 
     ngx_http_idempotency_print(text, "%V", &escaped);
+}
+
+
+/* Prints at most max bytes into a new string; a null byte follows it. */
+
+ngx_int_t
+ngx_http_idempotency_format(ngx_pool_t *pool, ngx_str_t *s, size_t max,
+    const char *fmt, ...)
+{
+    u_char   *p;
+    va_list   args;
+
+    p = ngx_pnalloc(pool, max + 1);
+    if (p == NULL) {
+        return NGX_ERROR;
+    }
+
+    va_start(args, fmt);
+    s->len = ngx_vslprintf(p, p + max, fmt, args) - p;
+    va_end(args);
+
+    s->data = p;
+    p[s->len] = '\0';
+
+    return NGX_OK;
 }

@@ -54,7 +54,6 @@ struct ngx_http_idempotency_table_s {
 
 static ngx_int_t ngx_http_idempotency_name_zone(ngx_conf_t *cf,
     ngx_str_t *server, ngx_str_t *zone);
-static ngx_uint_t ngx_http_idempotency_same(ngx_str_t *a, ngx_str_t *b);
 static ngx_int_t ngx_http_idempotency_init_zone(ngx_shm_zone_t *zone,
     void *data);
 static void ngx_http_idempotency_take_row(ngx_http_idempotency_table_t *table,
@@ -145,8 +144,8 @@ ngx_http_idempotency_add_row(ngx_conf_t *cf, ngx_str_t *store, ngx_str_t *zone)
 
     for (i = 0; i < mcf->rows.nelts; i++) {
 
-        if (ngx_http_idempotency_same(&rows[i]->store, &row->store)
-            && ngx_http_idempotency_same(&rows[i]->zone, &row->zone))
+        if (ngx_http_idempotency_equal(&rows[i]->store, &row->store)
+            && ngx_http_idempotency_equal(&rows[i]->zone, &row->zone))
         {
             return rows[i];
         }
@@ -181,12 +180,10 @@ ngx_http_idempotency_name_zone(ngx_conf_t *cf, ngx_str_t *server,
     }
 
     zone->len = ngx_min(server->len, NGX_HTTP_IDEMPOTENCY_ZONE_MAX);
-    zone->data = ngx_pnalloc(cf->pool, zone->len);
+    zone->data = ngx_pstrdup(cf->pool, server);
     if (zone->data == NULL) {
         return NGX_ERROR;
     }
-
-    ngx_memcpy(zone->data, server->data, zone->len);
 
     p = zone->data;
     last = p + zone->len;
@@ -204,13 +201,6 @@ ngx_http_idempotency_name_zone(ngx_conf_t *cf, ngx_str_t *server,
     }
 
     return NGX_OK;
-}
-
-
-static ngx_uint_t
-ngx_http_idempotency_same(ngx_str_t *a, ngx_str_t *b)
-{
-    return a->len == b->len && ngx_memcmp(a->data, b->data, a->len) == 0;
 }
 
 

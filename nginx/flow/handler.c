@@ -247,10 +247,7 @@ ngx_http_idempotency_method_guarded(ngx_http_request_t *r,
 
     for (i = 0; i < conf->methods->nelts; i++) {
 
-        if (method[i].len == r->method_name.len
-            && ngx_strncmp(method[i].data, r->method_name.data, method[i].len)
-               == 0)
-        {
+        if (ngx_http_idempotency_equal(&method[i], &r->method_name)) {
             return 1;
         }
     }

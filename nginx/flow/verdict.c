@@ -56,8 +56,7 @@ ngx_http_idempotency_new_guard(ngx_http_idempotency_ctx_t *ctx,
     request.policy.retry_in_doubt =
                               (conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY);
     request.wait_ms = 0;
-    request.label.data = ctx->label.data;
-    request.label.len = ctx->label.len;
+    request.label = ngx_http_idempotency_bytes(&ctx->label);
 
     idem_guard_free(ctx->guard);
     ctx->guard = NULL;

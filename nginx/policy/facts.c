@@ -73,15 +73,6 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
 }
 
 
-ngx_uint_t
-ngx_http_idempotency_policy_status(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_uint_t code)
-{
-    return (code == IDEM_PROBLEM_IN_PROGRESS) ? conf->conflict_status
-                                              : idem_problem_status(code);
-}
-
-
 /* The statuses with this meaning, or the text "none" if there are none. */
 
 void

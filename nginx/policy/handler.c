@@ -8,10 +8,9 @@
 #include "policy.h"
 
 
-static ngx_int_t ngx_http_idempotency_policy_handler(ngx_http_request_t *r);
-static ngx_int_t ngx_http_idempotency_policy_headers(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_policy_escape(ngx_conf_t *cf,
     ngx_str_t *name, ngx_str_t *url);
+static ngx_int_t ngx_http_idempotency_policy_handler(ngx_http_request_t *r);
 
 
 static ngx_str_t  ngx_http_idempotency_policy_html_type =
@@ -197,54 +196,12 @@ ngx_http_idempotency_policy_handler(ngx_http_request_t *r)
         ngx_http_idempotency_policy_html(&text, lcf->policy, conf);
     }
 
-    if (text.failed || ngx_http_idempotency_policy_headers(r) != NGX_OK) {
+    if (ngx_http_idempotency_add_field(r, "Content-Language", "en") != NGX_OK) {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
 
-    r->headers_out.status = NGX_HTTP_OK;
-    r->headers_out.content_length_n = text.len;
-    r->headers_out.content_type = json
-                                  ? ngx_http_idempotency_policy_json_type
-                                  : ngx_http_idempotency_policy_html_type;
-    r->headers_out.content_type_len = r->headers_out.content_type.len;
-    r->headers_out.content_type_lowcase = NULL;
-
-    text.buf->last_buf = (r == r->main) ? 1 : 0;
-    text.buf->last_in_chain = 1;
-
-    return ngx_http_idempotency_send_all(r, text.first);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_policy_headers(ngx_http_request_t *r)
-{
-    ngx_uint_t  i;
-
-    static struct {
-        ngx_str_t  name;
-        ngx_str_t  value;
-    } headers[] = {
-        { ngx_string("Content-Language"), ngx_string("en") },
-        { ngx_string("Vary"), ngx_string("Accept") },
-        { ngx_string("X-Content-Type-Options"), ngx_string("nosniff") },
-        { ngx_string("Content-Security-Policy"),
-          ngx_string("default-src 'none'; base-uri 'none'; "
-                     "form-action 'none'; frame-ancestors 'none'") },
-        { ngx_null_string, ngx_null_string }
-    };
-
-    for (i = 0; headers[i].name.len; i++) {
-        if (ngx_http_idempotency_push(r, &r->headers_out.headers,
-                                      headers[i].name.data,
-                                      headers[i].name.len,
-                                      headers[i].value.data,
-                                      headers[i].value.len)
-            == NULL)
-        {
-            return NGX_ERROR;
-        }
-    }
-
-    return NGX_OK;
+    return ngx_http_idempotency_send_page(r, &text,
+               json ? "application/json" : "text/html",
+               "default-src 'none'; base-uri 'none'; form-action 'none'; "
+               "frame-ancestors 'none'");
 }

@@ -208,7 +208,7 @@ ngx_http_idempotency_policy_table(ngx_http_idempotency_text_t *text,
                                    "<tr id=\"%s\"><td><code>%s</code><td>%ui"
                                    "<td>%s. %s\n", idem_problem_name(i),
                                    idem_problem_name(i),
-                                   ngx_http_idempotency_policy_status(conf, i),
+                                   ngx_http_idempotency_problem_status(conf, i),
                                    idem_problem_title(i),
                                    idem_problem_detail(i));
     }

@@ -162,7 +162,7 @@ ngx_http_idempotency_policy_problems(ngx_http_idempotency_text_t *text,
                                    "%s{\"code\":\"%s\",\"status\":%ui,"
                                    "\"title\":\"%s\",\"type\":\"%V#%s\"}",
                                    n++ ? "," : "", idem_problem_name(i),
-                                   ngx_http_idempotency_policy_status(conf, i),
+                                   ngx_http_idempotency_problem_status(conf, i),
                                    idem_problem_title(i), docs_url,
                                    idem_problem_name(i));
     }

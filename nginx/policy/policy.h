@@ -21,8 +21,6 @@ ngx_uint_t ngx_http_idempotency_policy_fields(
 void ngx_http_idempotency_policy_field(ngx_str_t *variable, u_char *name);
 ngx_uint_t ngx_http_idempotency_policy_answers(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t code);
-ngx_uint_t ngx_http_idempotency_policy_status(
-    ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t code);
 void ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf, enum idem_judgement judgement,
     char *none);

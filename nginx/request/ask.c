@@ -18,8 +18,6 @@ static ngx_int_t ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr);
 static ngx_uint_t ngx_http_idempotency_ask_left_out(
     ngx_http_idempotency_ctx_t *ctx, ngx_table_elt_t *h);
-static ngx_uint_t ngx_http_idempotency_ask_keyed(
-    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_int_t ngx_http_idempotency_ask_field(ngx_http_request_t *sr,
     char *name, u_char *value, size_t len);
 static ngx_int_t ngx_http_idempotency_ask_variables(ngx_http_request_t *r,
@@ -46,8 +44,7 @@ static ngx_str_t  ngx_http_idempotency_ask_omitted[] = {
     ngx_string("If-Unmodified-Since"),
     ngx_string("Idempotency-Attempt"),
     ngx_string("Idempotency-Execution"),
-    ngx_string("Idempotency-Ask"),
-    ngx_null_string
+    ngx_string("Idempotency-Ask")
 };
 
 
@@ -182,8 +179,7 @@ ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
 {
     u_char           *p;
     size_t            len;
-    ngx_uint_t        i, keyed;
-    ngx_list_part_t  *part;
+    ngx_uint_t        keyed;
     ngx_table_elt_t  *h, *copy;
 
     if (ngx_list_init(&sr->headers_in.headers, r->pool, 20,
@@ -195,26 +191,22 @@ ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
 
     keyed = 0;
 
-    for (part = &r->headers_in.headers.part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
-        for (i = 0; i < part->nelts; i++) {
-
-            if (ngx_http_idempotency_ask_left_out(ctx, &h[i])) {
-                continue;
-            }
-
-            if (ngx_http_idempotency_key_is(h[i].key, "Idempotency-Key")) {
-                keyed = 1;
-            }
-
-            copy = ngx_list_push(&sr->headers_in.headers);
-            if (copy == NULL) {
-                return NGX_ERROR;
-            }
-
-            *copy = h[i];
+        if (ngx_http_idempotency_ask_left_out(ctx, h)) {
+            continue;
         }
+
+        if (ngx_http_idempotency_key_is(h->key, "Idempotency-Key")) {
+            keyed = 1;
+        }
+
+        copy = ngx_list_push(&sr->headers_in.headers);
+        if (copy == NULL) {
+            return NGX_ERROR;
+        }
+
+        *copy = *h;
     }
 
     if (!keyed
@@ -256,45 +248,18 @@ static ngx_uint_t
 ngx_http_idempotency_ask_left_out(ngx_http_idempotency_ctx_t *ctx,
     ngx_table_elt_t *h)
 {
-    ngx_str_t  *name;
+    static ngx_str_t    key = ngx_string("idempotency_key");
+    static ngx_array_t  omitted =
+                   ngx_http_idempotency_array(ngx_http_idempotency_ask_omitted);
 
-    for (name = ngx_http_idempotency_ask_omitted; name->len; name++) {
-
-        if (name->len == h->key.len
-            && ngx_strncasecmp(name->data, h->key.data, name->len) == 0)
-        {
-            return 1;
-        }
+    if (!ngx_http_idempotency_key_is(h->key, "Idempotency-Key")) {
+        return ngx_http_idempotency_is_among(&h->key, &omitted);
     }
 
     /* a field of that name that is not the key tells of something else */
 
-    return ngx_http_idempotency_key_is(h->key, "Idempotency-Key")
-           && !ngx_http_idempotency_ask_keyed(ctx->conf);
-}
-
-
-/* Is the key what "Idempotency-Key" says? */
-
-static ngx_uint_t
-ngx_http_idempotency_ask_keyed(ngx_http_idempotency_loc_conf_t *conf)
-{
-    ngx_str_t   *name;
-    ngx_uint_t   i;
-
-    if (conf->key == NULL) {
-        return 0;
-    }
-
-    name = conf->key->headers.elts;
-
-    for (i = 0; i < conf->key->headers.nelts; i++) {
-        if (ngx_http_idempotency_key_is(name[i], "idempotency_key")) {
-            return 1;
-        }
-    }
-
-    return 0;
+    return ctx->conf->key == NULL
+           || !ngx_http_idempotency_is_among(&key, &ctx->conf->key->headers);
 }
 
 
@@ -305,8 +270,7 @@ ngx_http_idempotency_ask_field(ngx_http_request_t *sr, char *name,
     ngx_table_elt_t  *h;
 
     h = ngx_http_idempotency_push(sr, &sr->headers_in.headers,
-                                  (u_char *) name, ngx_strlen(name), value,
-                                  len);
+                                  ngx_http_idempotency_field(name, value, len));
     if (h == NULL) {
         return NGX_ERROR;
     }

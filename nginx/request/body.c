@@ -45,8 +45,7 @@ ngx_http_idempotency_body_start(ngx_http_request_t *r,
         return NGX_OK;
     }
 
-    type.data = r->headers_in.content_type->value.data;
-    type.len = r->headers_in.content_type->value.len;
+    type = ngx_http_idempotency_bytes(&r->headers_in.content_type->value);
 
     return (idem_body_set_type(ctx->body, type) == IDEM_OK) ? NGX_OK
                                                             : NGX_ERROR;
@@ -139,8 +138,7 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    bytes.data = name.data;
-    bytes.len = name.len;
+    bytes = ngx_http_idempotency_bytes(&name);
 
     if (idem_fingerprint_make(bytes, ctx->body, fingerprint) != IDEM_OK
         || idem_fingerprint_former(bytes, ctx->body, &ctx->former) != IDEM_OK)

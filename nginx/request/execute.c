@@ -106,14 +106,12 @@ ngx_http_idempotency_set_attempt(ngx_http_request_t *r, uint32_t attempt)
 
     ngx_str_set(&value, "1");
 
-    if (attempt > 1) {
-
-        value.data = ngx_pnalloc(r->pool, NGX_INT32_LEN);
-        if (value.data == NULL) {
-            return NGX_ERROR;
-        }
-
-        value.len = ngx_sprintf(value.data, "%uD", attempt) - value.data;
+    if (attempt > 1
+        && ngx_http_idempotency_format(r->pool, &value, NGX_INT32_LEN, "%uD",
+                                       attempt)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
     }
 
     return ngx_http_idempotency_set_field(r, &ngx_http_idempotency_attempt,
@@ -127,8 +125,7 @@ static ngx_int_t
 ngx_http_idempotency_set_field(ngx_http_request_t *r,
     ngx_http_idempotency_field_t *field, ngx_str_t *value)
 {
-    ngx_uint_t        i, found;
-    ngx_list_part_t  *part;
+    ngx_uint_t        found;
     ngx_table_elt_t  *h;
 
     /*
@@ -146,17 +143,11 @@ ngx_http_idempotency_set_field(ngx_http_request_t *r,
 
     found = 0;
 
-    for (part = &r->headers_in.headers.part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
-        for (i = 0; i < part->nelts; i++) {
-
-            if (ngx_http_idempotency_is_field(&h[i], &field->param)) {
-                h[i].value = *value;
-                found |= (ngx_strncasecmp(h[i].key.data, field->name.data,
-                                          field->name.len)
-                          == 0);
-            }
+        if (ngx_http_idempotency_is_field(h, &field->param)) {
+            h->value = *value;
+            found |= ngx_http_idempotency_same_name(&h->key, &field->name);
         }
     }
 
@@ -280,9 +271,7 @@ ngx_http_idempotency_has_error_page(ngx_http_request_t *r)
 static ngx_int_t
 ngx_http_idempotency_drop_deadline(ngx_http_request_t *r)
 {
-    ngx_uint_t        i;
     ngx_list_t        old;
-    ngx_list_part_t  *part;
     ngx_table_elt_t  *h, *copy;
 
     static ngx_str_t  name = ngx_string("grpc_timeout");
@@ -300,22 +289,18 @@ ngx_http_idempotency_drop_deadline(ngx_http_request_t *r)
         return NGX_ERROR;
     }
 
-    for (part = &old.part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, &old) {
 
-        for (i = 0; i < part->nelts; i++) {
-
-            if (ngx_http_idempotency_is_field(&h[i], &name)) {
-                continue;
-            }
-
-            copy = ngx_list_push(&r->headers_in.headers);
-            if (copy == NULL) {
-                return NGX_ERROR;
-            }
-
-            *copy = h[i];
+        if (ngx_http_idempotency_is_field(h, &name)) {
+            continue;
         }
+
+        copy = ngx_list_push(&r->headers_in.headers);
+        if (copy == NULL) {
+            return NGX_ERROR;
+        }
+
+        *copy = *h;
     }
 
     return NGX_OK;

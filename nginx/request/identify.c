@@ -75,8 +75,7 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    bytes.data = scope.data;
-    bytes.len = scope.len;
+    bytes = ngx_http_idempotency_bytes(&scope);
 
     if (idem_id_make(bytes, &key, &ctx->id) != IDEM_OK) {
         return NGX_ERROR;
@@ -183,8 +182,7 @@ ngx_http_idempotency_key(ngx_http_request_t *r,
         return ngx_http_idempotency_key_missing(conf, found, NULL);
     }
 
-    bytes.data = value.data;
-    bytes.len = value.len;
+    bytes = ngx_http_idempotency_bytes(&value);
 
     fault = idem_key_parse(&conf->key_rules, bytes, key);
 
@@ -302,9 +300,7 @@ ngx_http_idempotency_key_unread(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_finding_t *found)
 {
-    if (!conf->required && ngx_time() - conf->unread_logged >= 60) {
-        conf->unread_logged = ngx_time();
-
+    if (!conf->required && ngx_http_idempotency_log_due(&conf->unread_logged)) {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: a request passes unguarded, because no key "
                       "is read from a body above 1 MB");

@@ -213,27 +213,21 @@ static ngx_str_t
 ngx_http_idempotency_find_tokens(ngx_http_request_t *r)
 {
     ngx_str_t         tokens;
-    ngx_uint_t        i;
-    ngx_list_part_t  *part;
     ngx_table_elt_t  *h;
 
     static ngx_str_t  name = ngx_string("idempotency_execution");
 
-    for (part = &r->headers_in.headers.part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
-        for (i = 0; i < part->nelts; i++) {
+        if ((h->value.len + 1) % NGX_HTTP_IDEMPOTENCY_TOKEN_STEP == 0
+            && ngx_http_idempotency_is_field(h, &name))
+        {
+            tokens.len = ngx_min(h->value.len,
+                                 NGX_HTTP_IDEMPOTENCY_TOKENS_MAX
+                                 * NGX_HTTP_IDEMPOTENCY_TOKEN_STEP - 1);
+            tokens.data = h->value.data + h->value.len - tokens.len;
 
-            if ((h[i].value.len + 1) % NGX_HTTP_IDEMPOTENCY_TOKEN_STEP == 0
-                && ngx_http_idempotency_is_field(&h[i], &name))
-            {
-                tokens.len = ngx_min(h[i].value.len,
-                                     NGX_HTTP_IDEMPOTENCY_TOKENS_MAX
-                                     * NGX_HTTP_IDEMPOTENCY_TOKEN_STEP - 1);
-                tokens.data = h[i].value.data + h[i].value.len - tokens.len;
-
-                return tokens;
-            }
+            return tokens;
         }
     }
 

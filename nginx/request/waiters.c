@@ -29,9 +29,7 @@ ngx_http_idempotency_waiter_add(ngx_http_idempotency_ctx_t *ctx)
 
     if (ngx_http_idempotency_waiting >= ngx_cycle->connection_n / 4) {
 
-        if (ngx_time() - ngx_http_idempotency_crowd_logged >= 60) {
-            ngx_http_idempotency_crowd_logged = ngx_time();
-
+        if (ngx_http_idempotency_log_due(&ngx_http_idempotency_crowd_logged)) {
             ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
                           "idempotency: %ui duplicates wait, a quarter of "
                           "\"worker_connections\"; more are answered "

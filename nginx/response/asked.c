@@ -216,8 +216,7 @@ static ngx_int_t
 ngx_http_idempotency_ask_status(ngx_http_idempotency_ctx_t *ask)
 {
     ngx_int_t            status;
-    ngx_uint_t           i, n;
-    ngx_list_part_t     *part;
+    ngx_uint_t           n;
     ngx_table_elt_t     *h;
     ngx_http_request_t  *r;
 
@@ -225,23 +224,19 @@ ngx_http_idempotency_ask_status(ngx_http_idempotency_ctx_t *ask)
     status = NGX_ERROR;
     r = ask->request;
 
-    for (part = &r->headers_out.headers.part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, &r->headers_out.headers) {
 
-        for (i = 0; i < part->nelts; i++) {
-
-            if (h[i].hash == 0
-                || !ngx_http_idempotency_key_is(h[i].key,
-                                                "Idempotency-Status"))
-            {
-                continue;
-            }
-
-            h[i].hash = 0;
-            status = (h[i].value.len == 3)
-                     ? ngx_atoi(h[i].value.data, 3) : NGX_ERROR;
-            n++;
+        if (h->hash == 0
+            || !ngx_http_idempotency_key_is(h->key,
+                                            "Idempotency-Status"))
+        {
+            continue;
         }
+
+        h->hash = 0;
+        status = (h->value.len == 3)
+                 ? ngx_atoi(h->value.data, 3) : NGX_ERROR;
+        n++;
     }
 
     if (n == 0) {

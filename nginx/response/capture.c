@@ -73,8 +73,7 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
         return ngx_http_idempotency_next_header_filter(r);
     }
 
-    ngx_http_idempotency_watch_scope(r, ctx);
-    ngx_http_idempotency_watch_session(r, ctx->conf);
+    ngx_http_idempotency_watch(r, ctx);
 
     /* an error page or an X-Accel-Redirect comes after the upstream has ended */
 
@@ -252,11 +251,7 @@ ngx_http_idempotency_body_filter(ngx_http_request_t *r, ngx_chain_t *in)
 
     if (ctx->discard) {
 
-        for ( /* void */ ; in; in = in->next) {
-            in->buf->pos = in->buf->last;
-            in->buf->file_pos = in->buf->file_last;
-        }
-
+        ngx_http_idempotency_consume(in);
         return NGX_OK;
     }
 

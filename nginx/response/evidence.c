@@ -178,42 +178,36 @@ ngx_http_idempotency_note_fields(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_list_t *fields)
 {
     ngx_int_t              status;
-    ngx_uint_t             i;
-    ngx_list_part_t       *part;
     ngx_table_elt_t       *h;
     enum idem_judgement    word;
     struct idem_evidence  *e;
 
     e = &ctx->evidence;
 
-    for (part = &fields->part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, fields) {
 
-        for (i = 0; i < part->nelts; i++) {
+        if (h->hash == 0 || h->value.len == 0) {
+            continue;
+        }
 
-            if (h[i].hash == 0 || h[i].value.len == 0) {
-                continue;
-            }
+        if (ngx_http_idempotency_key_is(h->key, IDEM_OUTCOME_FIELD)) {
+            word = ngx_http_idempotency_word(r, ctx->conf, &h->value,
+                                             IDEM_OUTCOME_FIELD);
+            e->said = idem_judgement_join(e->said, word);
 
-            if (ngx_http_idempotency_key_is(h[i].key, IDEM_OUTCOME_FIELD)) {
-                word = ngx_http_idempotency_word(r, ctx->conf, &h[i].value,
-                                                 IDEM_OUTCOME_FIELD);
-                e->said = idem_judgement_join(e->said, word);
+        } else if (ngx_http_idempotency_key_is(h->key,
+                                          NGX_HTTP_IDEMPOTENCY_BODY_FIELD))
+        {
+            ctx->said_unproven = 1;
 
-            } else if (ngx_http_idempotency_key_is(h[i].key,
-                                              NGX_HTTP_IDEMPOTENCY_BODY_FIELD))
-            {
-                ctx->said_unproven = 1;
+        } else if (ngx_http_idempotency_key_is(h->key, "Retry-After")) {
+            e->retry_after = 1;
 
-            } else if (ngx_http_idempotency_key_is(h[i].key, "Retry-After")) {
-                e->retry_after = 1;
+        } else if (ngx_http_idempotency_key_is(h->key, "grpc-status")) {
+            status = ngx_atoi(h->value.data, h->value.len);
 
-            } else if (ngx_http_idempotency_key_is(h[i].key, "grpc-status")) {
-                status = ngx_atoi(h[i].value.data, h[i].value.len);
-
-                e->grpc = (status != NGX_ERROR && status < NGX_MAX_INT32_VALUE);
-                e->grpc_status = status;
-            }
+            e->grpc = (status != NGX_ERROR && status < NGX_MAX_INT32_VALUE);
+            e->grpc_status = status;
         }
     }
 }
@@ -302,8 +296,7 @@ ngx_http_idempotency_word(ngx_http_request_t *r,
     struct idem_bytes    bytes;
     enum idem_judgement  judgement;
 
-    bytes.data = word->data;
-    bytes.len = word->len;
+    bytes = ngx_http_idempotency_bytes(word);
 
     judgement = idem_judgement_parse(bytes);
 

@@ -79,11 +79,8 @@ ngx_http_idempotency_grpc_problem(ngx_http_request_t *r,
 
     *p = '\0';
 
-    r->headers_out.status = NGX_HTTP_OK;
-    r->headers_out.content_length_n = 0;
-    ngx_str_set(&r->headers_out.content_type, NGX_HTTP_IDEMPOTENCY_GRPC_TYPE);
-    r->headers_out.content_type_len = r->headers_out.content_type.len;
-    r->headers_out.content_type_lowcase = NULL;
+    ngx_http_idempotency_set_content(r, NGX_HTTP_OK,
+                                     NGX_HTTP_IDEMPOTENCY_GRPC_TYPE, 0);
 
     if (ngx_http_idempotency_add_field(r, "grpc-status",
                               ngx_http_idempotency_grpc_status(problem->code))

@@ -13,6 +13,8 @@
 
 static ngx_buf_t *ngx_http_idempotency_hold_buffer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, size_t size);
+static ngx_int_t ngx_http_idempotency_hold_link(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_buf_t *b);
 
 
 /* Copies a buffer's bytes and gives it back at once, so that nothing stalls. */
@@ -57,9 +59,8 @@ static ngx_buf_t *
 ngx_http_idempotency_hold_buffer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, size_t size)
 {
-    off_t         rest;
-    ngx_buf_t    *b;
-    ngx_chain_t  *cl;
+    off_t       rest;
+    ngx_buf_t  *b;
 
     b = ctx->tail;
 
@@ -82,20 +83,11 @@ ngx_http_idempotency_hold_buffer(ngx_http_request_t *r,
     }
 
     b = ngx_create_temp_buf(r->pool, size);
-    if (b == NULL) {
+
+    if (b == NULL || ngx_http_idempotency_hold_link(r, ctx, b) != NGX_OK) {
         return NULL;
     }
 
-    cl = ngx_alloc_chain_link(r->pool);
-    if (cl == NULL) {
-        return NULL;
-    }
-
-    cl->buf = b;
-    cl->next = NULL;
-
-    *ctx->last_held = cl;
-    ctx->last_held = &cl->next;
     ctx->tail = b;
 
     return b;
@@ -106,8 +98,7 @@ ngx_int_t
 ngx_http_idempotency_hold_last(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_buf_t    *b;
-    ngx_chain_t  *cl;
+    ngx_buf_t  *b;
 
     if (ctx->tail) {
         ctx->tail->last_buf = 1;
@@ -123,6 +114,43 @@ ngx_http_idempotency_hold_last(ngx_http_request_t *r,
     b->last_buf = 1;
     b->last_in_chain = 1;
 
+    return ngx_http_idempotency_hold_link(r, ctx, b);
+}
+
+
+ngx_int_t
+ngx_http_idempotency_hold_links(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *in)
+{
+    if (ctx->last_seen) {
+
+        /* a buffer after the last one can come from other filters */
+
+        return NGX_OK;
+    }
+
+    for ( /* void */ ; in; in = in->next) {
+
+        if (ngx_http_idempotency_hold_link(r, ctx, in->buf) != NGX_OK) {
+            return NGX_ERROR;
+        }
+
+        if (in->buf->last_buf) {
+            ctx->last_seen = 1;
+            break;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_hold_link(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_buf_t *b)
+{
+    ngx_chain_t  *cl;
+
     cl = ngx_alloc_chain_link(r->pool);
     if (cl == NULL) {
         return NGX_ERROR;
@@ -133,42 +161,6 @@ ngx_http_idempotency_hold_last(ngx_http_request_t *r,
 
     *ctx->last_held = cl;
     ctx->last_held = &cl->next;
-
-    return NGX_OK;
-}
-
-
-ngx_int_t
-ngx_http_idempotency_hold_links(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *in)
-{
-    ngx_chain_t  *cl;
-
-    if (ctx->last_seen) {
-
-        /* a buffer after the last one can come from other filters */
-
-        return NGX_OK;
-    }
-
-    for ( /* void */ ; in; in = in->next) {
-
-        cl = ngx_alloc_chain_link(r->pool);
-        if (cl == NULL) {
-            return NGX_ERROR;
-        }
-
-        cl->buf = in->buf;
-        cl->next = NULL;
-
-        *ctx->last_held = cl;
-        ctx->last_held = &cl->next;
-
-        if (in->buf->last_buf) {
-            ctx->last_seen = 1;
-            break;
-        }
-    }
 
     return NGX_OK;
 }

@@ -127,13 +127,9 @@ static void
 ngx_http_idempotency_log_unproven(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    if (ctx->conf->unproven_logged
-        && ngx_time() - ctx->conf->unproven_logged < 60)
-    {
+    if (!ngx_http_idempotency_log_due(&ctx->conf->unproven_logged)) {
         return;
     }
-
-    ctx->conf->unproven_logged = ngx_time();
 
     ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                   "idempotency: a response is recorded without its body, "

@@ -46,22 +46,18 @@ ngx_int_t
 ngx_http_idempotency_problem_page(ngx_http_request_t *r,
     enum idem_problem_code code, ngx_str_t *page)
 {
+    size_t       max;
     const char  *advice, *name;
 
     advice = ngx_http_idempotency_advice(code);
     name = idem_problem_name(code);
 
-    page->data = ngx_pnalloc(r->pool, sizeof(ngx_http_idempotency_page_format)
-                                      + ngx_strlen(advice) + ngx_strlen(name));
-    if (page->data == NULL) {
-        return NGX_ERROR;
-    }
+    max = sizeof(ngx_http_idempotency_page_format) + ngx_strlen(advice)
+          + ngx_strlen(name);
 
-    page->len = ngx_sprintf(page->data, ngx_http_idempotency_page_format, advice,
-                            name)
-                - page->data;
-
-    return NGX_OK;
+    return ngx_http_idempotency_format(r->pool, page, max,
+                                       ngx_http_idempotency_page_format, advice,
+                                       name);
 }
 
 

@@ -59,6 +59,7 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
     ngx_chain_t **out)
 {
+    char                             *type;
     ngx_int_t                         rc;
     ngx_str_t                         docs_url, body;
     struct idem_problem               full;
@@ -69,18 +70,15 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
 
     ngx_http_idempotency_docs_url(r, conf, &docs_url);
 
-    full.docs_url.data = docs_url.data;
-    full.docs_url.len = docs_url.len;
-
-    full.status = (full.code == IDEM_PROBLEM_IN_PROGRESS)
-                  ? conf->conflict_status : idem_problem_status(full.code);
+    full.docs_url = ngx_http_idempotency_bytes(&docs_url);
+    full.status = ngx_http_idempotency_problem_status(conf, full.code);
 
     if (ngx_http_idempotency_wants_page(r)) {
-        ngx_str_set(&r->headers_out.content_type, "text/html");
+        type = "text/html";
         rc = ngx_http_idempotency_problem_page(r, full.code, &body);
 
     } else {
-        ngx_str_set(&r->headers_out.content_type, IDEM_PROBLEM_MEDIA_TYPE);
+        type = IDEM_PROBLEM_MEDIA_TYPE;
         rc = ngx_http_idempotency_render(r, &full, &body);
     }
 
@@ -88,7 +86,7 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    r->headers_out.status = full.status;
+    ngx_http_idempotency_set_content(r, full.status, type, body.len);
 
     if (full.status == 422) {
 
@@ -96,10 +94,6 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
 
         ngx_str_set(&r->headers_out.status_line, "422 Unprocessable Content");
     }
-
-    r->headers_out.content_length_n = body.len;
-    r->headers_out.content_type_len = r->headers_out.content_type.len;
-    r->headers_out.content_type_lowcase = NULL;
 
     if (ngx_http_idempotency_problem_headers(r, ctx, full.code, &docs_url)
         != NGX_OK)
@@ -137,13 +131,7 @@ ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code,
     ngx_str_t *docs_url)
 {
-    time_t                            retry_after;
-    u_char                           *p;
-    ngx_list_t                       *headers;
-    ngx_http_idempotency_loc_conf_t  *conf;
-
-    conf = ctx->conf;
-    headers = &r->headers_out.headers;
+    u_char  *p;
 
     if (ngx_http_idempotency_add_field(r, "Content-Language", "en") != NGX_OK) {
         return NGX_ERROR;
@@ -157,14 +145,9 @@ ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
             return NGX_ERROR;
         }
 
-        if (ngx_http_idempotency_push(r, headers, (u_char *) "Link",
-                                      sizeof("Link") - 1, p,
-                                      ngx_sprintf(p,
-                                                  "<%V>; rel=\"describedby\"",
-                                                  docs_url)
-                                      - p)
-            == NULL)
-        {
+        ngx_sprintf(p, "<%V>; rel=\"describedby\"%Z", docs_url);
+
+        if (ngx_http_idempotency_add_field(r, "Link", (char *) p) != NGX_OK) {
             return NGX_ERROR;
         }
     }
@@ -180,22 +163,14 @@ ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
         return NGX_OK;
     }
 
-    p = ngx_pnalloc(r->pool, NGX_TIME_T_LEN);
+    p = ngx_pnalloc(r->pool, NGX_TIME_T_LEN + 1);
     if (p == NULL) {
         return NGX_ERROR;
     }
 
-    retry_after = (time_t) ((conf->retry_after + 999) / 1000);
+    ngx_sprintf(p, "%M%Z", (ctx->conf->retry_after + 999) / 1000);
 
-    if (ngx_http_idempotency_push(r, headers, (u_char *) "Retry-After",
-                                  sizeof("Retry-After") - 1, p,
-                                  ngx_sprintf(p, "%T", retry_after) - p)
-        == NULL)
-    {
-        return NGX_ERROR;
-    }
-
-    return NGX_OK;
+    return ngx_http_idempotency_add_field(r, "Retry-After", (char *) p);
 }
 
 
@@ -205,16 +180,17 @@ static ngx_int_t
 ngx_http_idempotency_challenge(ngx_http_request_t *r,
     ngx_http_idempotency_result_e result)
 {
-    char  *value;
+    char               *value;
+    struct idem_field   field;
 
     value = (result == NGX_HTTP_IDEMPOTENCY_MISSING)
             ? "Bearer" : "Bearer error=\"invalid_token\"";
 
+    field = ngx_http_idempotency_field("WWW-Authenticate", value,
+                                       ngx_strlen(value));
+
     r->headers_out.www_authenticate =
-        ngx_http_idempotency_push(r, &r->headers_out.headers,
-                                  (u_char *) "WWW-Authenticate",
-                                  sizeof("WWW-Authenticate") - 1,
-                                  (u_char *) value, ngx_strlen(value));
+                   ngx_http_idempotency_push(r, &r->headers_out.headers, field);
 
     return r->headers_out.www_authenticate ? NGX_OK : NGX_ERROR;
 }
@@ -257,4 +233,13 @@ ngx_http_idempotency_docs_url(ngx_http_request_t *r,
             *url = policy[i]->url;
         }
     }
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_problem_status(ngx_http_idempotency_loc_conf_t *conf,
+    enum idem_problem_code code)
+{
+    return (code == IDEM_PROBLEM_IN_PROGRESS) ? conf->conflict_status
+                                              : idem_problem_status(code);
 }

@@ -20,10 +20,6 @@ static ngx_uint_t ngx_http_idempotency_count(ngx_list_t *list);
 static void ngx_http_idempotency_copy_list(ngx_list_t *list,
     ngx_http_idempotency_loc_conf_t *conf, struct idem_field *fields,
     size_t *n);
-static ngx_uint_t ngx_http_idempotency_is_named(ngx_table_elt_t *h,
-    ngx_str_t *name);
-static void ngx_http_idempotency_set_field(struct idem_field *field,
-    u_char *name, size_t name_len, u_char *value, size_t value_len);
 static void ngx_http_idempotency_copy_body(ngx_http_idempotency_ctx_t *ctx,
     u_char *p);
 
@@ -34,9 +30,9 @@ u_char *
 ngx_http_idempotency_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, size_t *len)
 {
-    size_t                head;
-    u_char               *record;
-    struct idem_response  response;
+    size_t                 head;
+    u_char                *record;
+    struct idem_response   response;
 
     ngx_memzero(&response, sizeof(struct idem_response));
 
@@ -46,10 +42,8 @@ ngx_http_idempotency_record(ngx_http_request_t *r,
                                              NGX_HTTP_IDEMPOTENCY_REASON_MAX);
 
     response.status = ctx->status;
-    response.reason.data = r->headers_out.status_line.data;
-    response.reason.len = r->headers_out.status_line.len;
-    response.label.data = ctx->label.data;
-    response.label.len = ctx->label.len;
+    response.reason = ngx_http_idempotency_bytes(&r->headers_out.status_line);
+    response.label = ngx_http_idempotency_bytes(&ctx->label);
     response.host_flags = r->headers_out.location
                           ? NGX_HTTP_IDEMPOTENCY_LOCATION : 0;
     response.host_flags |= ctx->unproven ? NGX_HTTP_IDEMPOTENCY_UNPROVEN : 0;
@@ -108,8 +102,8 @@ ngx_http_idempotency_record_fields(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
     size_t              n;
-    u_char             *time;
-    ngx_str_t           trace;
+    u_char             *time, *last;
+    ngx_str_t           trace, *value;
     struct idem_field  *fields;
 
     /* three fields that nginx keeps beside its list, and ours */
@@ -126,19 +120,15 @@ ngx_http_idempotency_record_fields(ngx_http_request_t *r,
     if (r->headers_out.override_charset) {
         response->host_flags |= NGX_HTTP_IDEMPOTENCY_CHARSET;
 
-        ngx_http_idempotency_set_field(&fields[n++],
-                                     (u_char *) "X-Accel-Charset",
-                                     sizeof("X-Accel-Charset") - 1,
-                                     r->headers_out.override_charset->data,
-                                     r->headers_out.override_charset->len);
+        value = r->headers_out.override_charset;
+        fields[n++] = ngx_http_idempotency_field("X-Accel-Charset", value->data,
+                                                 value->len);
     }
 
     if (r->headers_out.content_type.len) {
-        ngx_http_idempotency_set_field(&fields[n++],
-                                       (u_char *) "Content-Type",
-                                       sizeof("Content-Type") - 1,
-                                       r->headers_out.content_type.data,
-                                       r->headers_out.content_type.len);
+        value = &r->headers_out.content_type;
+        fields[n++] = ngx_http_idempotency_field("Content-Type", value->data,
+                                                 value->len);
     }
 
     ngx_http_idempotency_copy_list(&r->headers_out.headers, ctx->conf, fields,
@@ -154,22 +144,18 @@ ngx_http_idempotency_record_fields(ngx_http_request_t *r,
 
         response->host_flags |= NGX_HTTP_IDEMPOTENCY_LAST_MODIFIED;
 
-        ngx_http_idempotency_set_field(&fields[n++],
-                            (u_char *) "Last-Modified",
-                            sizeof("Last-Modified") - 1, time,
-                            ngx_http_time(time,
-                                          r->headers_out.last_modified_time)
-                            - time);
+        last = ngx_http_time(time, r->headers_out.last_modified_time);
+        fields[n++] = ngx_http_idempotency_field("Last-Modified", time,
+                                                 last - time);
     }
 
     if (ctx->conf->trace_header.len) {
         ngx_http_idempotency_trace(r, &trace);
 
         if (trace.len) {
-            ngx_http_idempotency_set_field(&fields[n++],
-                                           ctx->conf->trace_header.data,
-                                           ctx->conf->trace_header.len,
-                                           trace.data, trace.len);
+            value = &ctx->conf->trace_header;
+            fields[n].name = ngx_http_idempotency_bytes(value);
+            fields[n++].value = ngx_http_idempotency_bytes(&trace);
         }
     }
 
@@ -230,30 +216,22 @@ ngx_http_idempotency_copy_list(ngx_list_t *list,
     ngx_http_idempotency_loc_conf_t *conf, struct idem_field *fields,
     size_t *n)
 {
-    ngx_uint_t         i;
-    ngx_list_part_t   *part;
-    ngx_table_elt_t   *h;
-    struct idem_bytes  name;
+    ngx_table_elt_t    *h;
+    struct idem_bytes   name;
 
-    for (part = &list->part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, list) {
 
-        for (i = 0; i < part->nelts; i++) {
+        name = ngx_http_idempotency_bytes(&h->key);
 
-            name.data = h[i].key.data;
-            name.len = h[i].key.len;
-
-            if (h[i].hash == 0
-                || idem_response_field_left_out(name)
-                || (conf && ngx_http_idempotency_hidden(conf, &h[i])))
-            {
-                continue;
-            }
-
-            ngx_http_idempotency_set_field(&fields[(*n)++], h[i].key.data,
-                                           h[i].key.len, h[i].value.data,
-                                           h[i].value.len);
+        if (h->hash == 0
+            || idem_response_field_left_out(name)
+            || (conf && ngx_http_idempotency_hidden(conf, h)))
+        {
+            continue;
         }
+
+        fields[*n].name = name;
+        fields[(*n)++].value = ngx_http_idempotency_bytes(&h->value);
     }
 }
 
@@ -262,48 +240,10 @@ ngx_uint_t
 ngx_http_idempotency_hidden(ngx_http_idempotency_loc_conf_t *conf,
     ngx_table_elt_t *h)
 {
-    ngx_str_t   *name;
-    ngx_uint_t   i;
+    /* on a replay the trace field is ours alone */
 
-    /* on a replay it is ours alone */
-
-    if (ngx_http_idempotency_is_named(h, &conf->trace_header)) {
-        return 1;
-    }
-
-    if (conf->hide_headers == NULL) {
-        return 0;
-    }
-
-    name = conf->hide_headers->elts;
-
-    for (i = 0; i < conf->hide_headers->nelts; i++) {
-
-        if (ngx_http_idempotency_is_named(h, &name[i])) {
-            return 1;
-        }
-    }
-
-    return 0;
-}
-
-
-static ngx_uint_t
-ngx_http_idempotency_is_named(ngx_table_elt_t *h, ngx_str_t *name)
-{
-    return name->len == h->key.len
-           && ngx_strncasecmp(name->data, h->key.data, name->len) == 0;
-}
-
-
-static void
-ngx_http_idempotency_set_field(struct idem_field *field, u_char *name,
-    size_t name_len, u_char *value, size_t value_len)
-{
-    field->name.data = name;
-    field->name.len = name_len;
-    field->value.data = value;
-    field->value.len = value_len;
+    return ngx_http_idempotency_same_name(&h->key, &conf->trace_header)
+           || ngx_http_idempotency_is_among(&h->key, conf->hide_headers);
 }
 
 

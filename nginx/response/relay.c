@@ -44,26 +44,21 @@ void
 ngx_http_idempotency_discard_own(ngx_list_t *fields,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_uint_t        i, pass_word;
-    ngx_list_part_t  *part;
+    ngx_uint_t        pass_word;
     ngx_table_elt_t  *h;
 
     pass_word = ctx->relayed && (ctx->attempt == 0 || ctx->conf->observe);
 
-    for (part = &fields->part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, fields) {
 
-        for (i = 0; i < part->nelts; i++) {
-
-            if (ngx_http_idempotency_key_is(h[i].key, "Idempotent-Replayed")
-                || (!pass_word
-                    && (ngx_http_idempotency_key_is(h[i].key,
-                                                    IDEM_OUTCOME_FIELD)
-                        || ngx_http_idempotency_key_is(h[i].key,
-                                            NGX_HTTP_IDEMPOTENCY_BODY_FIELD))))
-            {
-                h[i].hash = 0;
-            }
+        if (ngx_http_idempotency_key_is(h->key, "Idempotent-Replayed")
+            || (!pass_word
+                && (ngx_http_idempotency_key_is(h->key,
+                                                IDEM_OUTCOME_FIELD)
+                    || ngx_http_idempotency_key_is(h->key,
+                                        NGX_HTTP_IDEMPOTENCY_BODY_FIELD))))
+        {
+            h->hash = 0;
         }
     }
 }

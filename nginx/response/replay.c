@@ -212,11 +212,7 @@ ngx_http_idempotency_replay_field(ngx_http_request_t *r,
         return NGX_OK;
     }
 
-    h = ngx_http_idempotency_push(r, &r->headers_out.headers,
-                                  (u_char *) field->name.data,
-                                  field->name.len,
-                                  (u_char *) field->value.data,
-                                  field->value.len);
+    h = ngx_http_idempotency_push(r, &r->headers_out.headers, *field);
     if (h == NULL) {
         return NGX_ERROR;
     }
@@ -276,11 +272,7 @@ ngx_http_idempotency_replay_trailers(ngx_http_request_t *r,
 
     while (idem_response_next(&run, &field)) {
 
-        if (ngx_http_idempotency_push(r, &r->headers_out.trailers,
-                                      (u_char *) field.name.data,
-                                      field.name.len,
-                                      (u_char *) field.value.data,
-                                      field.value.len)
+        if (ngx_http_idempotency_push(r, &r->headers_out.trailers, field)
             == NULL)
         {
             return NGX_ERROR;

@@ -104,6 +104,8 @@ ngx_int_t ngx_http_idempotency_problem_page(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_problem(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
     ngx_chain_t **out);
+ngx_uint_t ngx_http_idempotency_problem_status(
+    ngx_http_idempotency_loc_conf_t *conf, enum idem_problem_code code);
 
 /* record.c */
 
@@ -129,22 +131,12 @@ int ngx_http_idempotency_read_record(ngx_http_request_t *r,
 ngx_chain_t *ngx_http_idempotency_restore(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 
-/* scope.c */
-
-void ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
-
 /* send.c */
 
 void ngx_http_idempotency_send_on(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_send(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-
-/* session.c */
-
-void ngx_http_idempotency_watch_session(ngx_http_request_t *r,
-    ngx_http_idempotency_loc_conf_t *conf);
 
 /* trace.c */
 
@@ -156,6 +148,11 @@ void *ngx_http_idempotency_create_srv_conf(ngx_conf_t *cf);
 void ngx_http_idempotency_watch_upstreams(ngx_conf_t *cf);
 void ngx_http_idempotency_watch_output(ngx_http_upstream_t *u);
 void ngx_http_idempotency_watch_input(ngx_http_upstream_t *u,
+    ngx_http_idempotency_ctx_t *ctx);
+
+/* watch.c */
+
+void ngx_http_idempotency_watch(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
 /* whole.c */

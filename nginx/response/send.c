@@ -18,10 +18,10 @@ static ngx_int_t ngx_http_idempotency_write_later(ngx_http_request_t *r);
 static void ngx_http_idempotency_write(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_send_recorded(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-static ngx_int_t ngx_http_idempotency_send_lost(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_send_instead(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code);
+static ngx_int_t ngx_http_idempotency_send_other(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *out);
 static void ngx_http_idempotency_drop_held(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
@@ -121,7 +121,13 @@ ngx_http_idempotency_send(ngx_http_request_t *r,
     }
 
     if (ctx->lost && ngx_http_idempotency_is_kept(ctx->outcome)) {
-        return ngx_http_idempotency_send_lost(r, ctx);
+        /*
+         * Another execution has taken the key over, and its response is the
+         * one that retries will see: this one must not be seen.
+         */
+
+        return ngx_http_idempotency_send_instead(r, ctx,
+                                                 IDEM_PROBLEM_IN_PROGRESS);
     }
 
     if (ctx->evidence.whole
@@ -271,7 +277,6 @@ static ngx_int_t
 ngx_http_idempotency_send_recorded(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_int_t              rc;
     ngx_chain_t           *out;
     struct idem_response   response;
 
@@ -291,28 +296,7 @@ ngx_http_idempotency_send_recorded(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    rc = ngx_http_idempotency_output_header(r, ctx);
-
-    if (rc == NGX_ERROR || rc > NGX_OK || r->header_only
-        || r->filter_finalize)
-    {
-        return rc;
-    }
-
-    return ngx_http_idempotency_output(r, ctx, out);
-}
-
-
-/*
- * Another execution has taken the key over, and its response is the one that
- * retries will see: this one must not be seen.
- */
-
-static ngx_int_t
-ngx_http_idempotency_send_lost(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx)
-{
-    return ngx_http_idempotency_send_instead(r, ctx, IDEM_PROBLEM_IN_PROGRESS);
+    return ngx_http_idempotency_send_other(r, ctx, out);
 }
 
 
@@ -320,9 +304,8 @@ static ngx_int_t
 ngx_http_idempotency_send_instead(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code)
 {
-    ngx_int_t            rc;
-    ngx_chain_t         *out;
-    struct idem_problem  problem;
+    ngx_chain_t          *out;
+    struct idem_problem   problem;
 
     ngx_http_idempotency_drop_held(r, ctx);
 
@@ -332,6 +315,18 @@ ngx_http_idempotency_send_instead(ngx_http_request_t *r,
     if (ngx_http_idempotency_problem(r, ctx, &problem, &out) != NGX_OK) {
         return NGX_ERROR;
     }
+
+    return ngx_http_idempotency_send_other(r, ctx, out);
+}
+
+
+/* A whole response in the place of the one that was held. */
+
+static ngx_int_t
+ngx_http_idempotency_send_other(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *out)
+{
+    ngx_int_t  rc;
 
     rc = ngx_http_idempotency_output_header(r, ctx);
 
@@ -351,12 +346,7 @@ static void
 ngx_http_idempotency_drop_held(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_chain_t  *cl;
-
-    for (cl = ctx->held; cl; cl = cl->next) {
-        cl->buf->pos = cl->buf->last;
-        cl->buf->file_pos = cl->buf->file_last;
-    }
+    ngx_http_idempotency_consume(ctx->held);
 
     ctx->held = NULL;
     ctx->last_held = &ctx->held;

@@ -15,7 +15,6 @@
 static ngx_table_elt_t *ngx_http_idempotency_traceparent(
     ngx_http_request_t *r);
 static ngx_uint_t ngx_http_idempotency_is_hex(u_char *p, size_t len);
-static ngx_uint_t ngx_http_idempotency_is_zero(u_char *p, size_t len);
 
 
 /*
@@ -28,6 +27,8 @@ ngx_http_idempotency_trace(ngx_http_request_t *r, ngx_str_t *id)
 {
     u_char           *p;
     ngx_table_elt_t  *h;
+
+    static char  zeros[] = "00000000000000000000000000000000";
 
     ngx_str_null(id);
 
@@ -43,8 +44,8 @@ ngx_http_idempotency_trace(ngx_http_request_t *r, ngx_str_t *id)
         || !ngx_http_idempotency_is_hex(p + 3, 32) || p[35] != '-'
         || !ngx_http_idempotency_is_hex(p + 36, 16) || p[52] != '-'
         || !ngx_http_idempotency_is_hex(p + 53, 2)
-        || ngx_http_idempotency_is_zero(p + 3, 32)
-        || ngx_http_idempotency_is_zero(p + 36, 16))
+        || ngx_memcmp(p + 3, zeros, 32) == 0
+        || ngx_memcmp(p + 36, zeros, 16) == 0)
     {
         return;
     }
@@ -53,7 +54,7 @@ ngx_http_idempotency_trace(ngx_http_request_t *r, ngx_str_t *id)
 
     if (ngx_strncmp(p, "ff", 2) == 0
         || (h->value.len > NGX_HTTP_IDEMPOTENCY_TRACEPARENT_LEN
-            && (ngx_http_idempotency_is_zero(p, 2)
+            && (ngx_memcmp(p, zeros, 2) == 0
                 || p[NGX_HTTP_IDEMPOTENCY_TRACEPARENT_LEN] != '-')))
     {
         return;
@@ -69,31 +70,21 @@ ngx_http_idempotency_trace(ngx_http_request_t *r, ngx_str_t *id)
 static ngx_table_elt_t *
 ngx_http_idempotency_traceparent(ngx_http_request_t *r)
 {
-    ngx_uint_t        i;
-    ngx_list_part_t  *part;
     ngx_table_elt_t  *h, *found;
-
-    static ngx_str_t  name = ngx_string("traceparent");
 
     found = NULL;
 
-    for (part = &r->headers_in.headers.part; part; part = part->next) {
-        h = part->elts;
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
-        for (i = 0; i < part->nelts; i++) {
-
-            if (h[i].key.len != name.len
-                || ngx_strncasecmp(h[i].key.data, name.data, name.len) != 0)
-            {
-                continue;
-            }
-
-            if (found) {
-                return NULL;
-            }
-
-            found = &h[i];
+        if (!ngx_http_idempotency_key_is(h->key, "traceparent")) {
+            continue;
         }
+
+        if (found) {
+            return NULL;
+        }
+
+        found = h;
     }
 
     return found;
@@ -108,22 +99,6 @@ ngx_http_idempotency_is_hex(u_char *p, size_t len)
     for (i = 0; i < len; i++) {
 
         if ((p[i] < '0' || p[i] > '9') && (p[i] < 'a' || p[i] > 'f')) {
-            return 0;
-        }
-    }
-
-    return 1;
-}
-
-
-static ngx_uint_t
-ngx_http_idempotency_is_zero(u_char *p, size_t len)
-{
-    size_t  i;
-
-    for (i = 0; i < len; i++) {
-
-        if (p[i] != '0') {
             return 0;
         }
     }

@@ -185,8 +185,7 @@ ngx_http_idempotency_proven(ngx_http_request_t *r,
 static ngx_uint_t
 ngx_http_idempotency_is_fastcgi(ngx_http_upstream_t *u)
 {
-    return u->schema.len == sizeof("fastcgi://") - 1
-           && ngx_strncmp(u->schema.data, "fastcgi://", u->schema.len) == 0;
+    return ngx_http_idempotency_key_is(u->schema, "fastcgi://");
 }
 
 

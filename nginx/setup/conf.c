@@ -233,10 +233,10 @@ static char *
 ngx_http_idempotency_find_store(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    u_char                            *last, names[512];
-    ngx_uint_t                         i;
-    ngx_http_idempotency_store_t     **store;
-    ngx_http_idempotency_main_conf_t  *mcf;
+    u_char                             *last, names[512];
+    ngx_uint_t                          i;
+    ngx_http_idempotency_store_t      **store;
+    ngx_http_idempotency_main_conf_t   *mcf;
 
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
 
@@ -245,11 +245,7 @@ ngx_http_idempotency_find_store(ngx_conf_t *cf,
 
     for (i = 0; i < mcf->stores.nelts; i++) {
 
-        if (store[i]->name.len == conf->store_name.len
-            && ngx_strncmp(store[i]->name.data, conf->store_name.data,
-                           conf->store_name.len)
-               == 0)
-        {
+        if (ngx_http_idempotency_equal(&store[i]->name, &conf->store_name)) {
             conf->store = store[i];
             return NGX_CONF_OK;
         }

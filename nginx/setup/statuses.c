@@ -95,8 +95,7 @@ ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     value = cf->args->elts;
 
-    word.data = value[1].data;
-    word.len = value[1].len;
+    word = ngx_http_idempotency_bytes(&value[1]);
 
     if (word.len && ngx_http_script_variables_count(&value[1]) == 0
         && idem_judgement_parse(word) == IDEM_JUDGED_NONE)

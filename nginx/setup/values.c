@@ -410,9 +410,6 @@ ngx_http_idempotency_is_token(ngx_str_t *s)
 static ngx_uint_t
 ngx_http_idempotency_is_taken(ngx_str_t *name)
 {
-    ngx_uint_t         i;
-    struct idem_bytes  bytes;
-
     static ngx_str_t  names[] = {
         ngx_string("accept-ranges"),
         ngx_string("cache-control"),
@@ -426,27 +423,13 @@ ngx_http_idempotency_is_taken(ngx_str_t *name)
         ngx_string("location"),
         ngx_string("refresh"),
         ngx_string("set-cookie"),
-        ngx_string("www-authenticate"),
-        ngx_null_string
+        ngx_string("www-authenticate")
     };
 
-    bytes.data = name->data;
-    bytes.len = name->len;
+    static ngx_array_t  taken = ngx_http_idempotency_array(names);
 
-    if (idem_response_field_left_out(bytes)) {
-        return 1;
-    }
-
-    for (i = 0; names[i].len; i++) {
-
-        if (names[i].len == name->len
-            && ngx_strncasecmp(names[i].data, name->data, name->len) == 0)
-        {
-            return 1;
-        }
-    }
-
-    return 0;
+    return idem_response_field_left_out(ngx_http_idempotency_bytes(name))
+           || ngx_http_idempotency_is_among(name, &taken);
 }
 
 

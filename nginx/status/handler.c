@@ -18,7 +18,7 @@ typedef enum {
 
 typedef struct {
     ngx_str_t                        media_type;
-    ngx_str_t                        content_type;
+    char                            *content_type;
 } ngx_http_idempotency_form_t;
 
 
@@ -45,27 +45,22 @@ static void ngx_http_idempotency_status_leave(void *data);
 static void ngx_http_idempotency_looked(void);
 static ngx_int_t ngx_http_idempotency_status_send(ngx_http_request_t *r,
     ngx_http_idempotency_form_e form);
-static ngx_int_t ngx_http_idempotency_status_headers(ngx_http_request_t *r,
-    ngx_http_idempotency_form_e form);
-static ngx_int_t ngx_http_idempotency_status_header(ngx_http_request_t *r,
-    char *name, ngx_str_t *value);
 
 
 static ngx_http_idempotency_form_t
     ngx_http_idempotency_forms[NGX_HTTP_IDEMPOTENCY_FORMS] = {
 
     { ngx_string("text/html"),
-      ngx_string("text/html; charset=utf-8") },
+      "text/html; charset=utf-8" },
 
     { ngx_string("application/json"),
-      ngx_string("application/json") },
+      "application/json" },
 
     { ngx_string("text/plain"),
-      ngx_string("text/plain; version=0.0.4; charset=utf-8") },
+      "text/plain; version=0.0.4; charset=utf-8" },
 
     { ngx_string("application/openmetrics-text"),
-      ngx_string("application/openmetrics-text; version=1.0.0; "
-                 "charset=utf-8") }
+      "application/openmetrics-text; version=1.0.0; charset=utf-8" }
 };
 
 
@@ -313,7 +308,6 @@ static ngx_int_t
 ngx_http_idempotency_status_send(ngx_http_request_t *r,
     ngx_http_idempotency_form_e form)
 {
-    ngx_int_t                          rc;
     ngx_http_idempotency_text_t        text;
     ngx_http_idempotency_main_conf_t  *mcf;
 
@@ -324,7 +318,7 @@ ngx_http_idempotency_status_send(ngx_http_request_t *r,
     switch (form) {
 
     case NGX_HTTP_IDEMPOTENCY_HTML:
-        ngx_http_idempotency_status_page(&text);
+        ngx_http_idempotency_status_page(r, &text);
         break;
 
     case NGX_HTTP_IDEMPOTENCY_JSON:
@@ -336,73 +330,13 @@ ngx_http_idempotency_status_send(ngx_http_request_t *r,
                                   form == NGX_HTTP_IDEMPOTENCY_OPENMETRICS);
     }
 
-    if (text.failed || text.buf == NULL
-        || ngx_http_idempotency_status_headers(r, form) != NGX_OK)
+    if (ngx_http_idempotency_add_field(r, "Cache-Control", "no-store")
+        != NGX_OK)
     {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
 
-    r->headers_out.status = NGX_HTTP_OK;
-    r->headers_out.content_length_n = text.len;
-    r->headers_out.content_type =
-                              ngx_http_idempotency_forms[form].content_type;
-    r->headers_out.content_type_len =
-                            ngx_http_idempotency_forms[form].media_type.len;
-    r->headers_out.content_type_lowcase = NULL;
-
-    text.buf->last_buf = (r == r->main) ? 1 : 0;
-    text.buf->last_in_chain = 1;
-
-    rc = ngx_http_send_header(r);
-
-    if (rc == NGX_ERROR || rc > NGX_OK || r->header_only) {
-        return rc;
-    }
-
-    return ngx_http_output_filter(r, text.first);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_status_headers(ngx_http_request_t *r,
-    ngx_http_idempotency_form_e form)
-{
-    ngx_str_t                          no_store, nosniff, accept;
-    ngx_http_idempotency_main_conf_t  *mcf;
-
-    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
-
-    ngx_str_set(&no_store, "no-store");
-    ngx_str_set(&nosniff, "nosniff");
-    ngx_str_set(&accept, "Accept");
-
-    if (ngx_http_idempotency_status_header(r, "Cache-Control", &no_store)
-        != NGX_OK
-        || ngx_http_idempotency_status_header(r, "X-Content-Type-Options",
-                                              &nosniff)
-           != NGX_OK
-        || ngx_http_idempotency_status_header(r, "Vary", &accept) != NGX_OK
-        || ngx_http_idempotency_status_header(r, "Content-Security-Policy",
-                                              &mcf->status_policy)
-           != NGX_OK)
-    {
-        return NGX_ERROR;
-    }
-
-    return NGX_OK;
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_status_header(ngx_http_request_t *r, char *name,
-    ngx_str_t *value)
-{
-    if (ngx_http_idempotency_push(r, &r->headers_out.headers, (u_char *) name,
-                                  ngx_strlen(name), value->data, value->len)
-        == NULL)
-    {
-        return NGX_ERROR;
-    }
-
-    return NGX_OK;
+    return ngx_http_idempotency_send_page(r, &text,
+                                  ngx_http_idempotency_forms[form].content_type,
+                                  (char *) mcf->status_policy.data);
 }

@@ -59,7 +59,7 @@ static void ngx_http_idempotency_up(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, char *name);
 static void ngx_http_idempotency_full(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, char *name);
-static void ngx_http_idempotency_bytes(ngx_http_idempotency_text_t *text,
+static void ngx_http_idempotency_usage(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, char *name);
 static void ngx_http_idempotency_connections(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, char *name);
@@ -128,7 +128,7 @@ static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
 
     { "idempotency_store_bytes", "gauge", "bytes",
       "How much of its size the store uses.",
-      NULL, ngx_http_idempotency_bytes },
+      NULL, ngx_http_idempotency_usage },
 
     { "idempotency_store_connections", "gauge", NULL,
       "Connections to the servers of the store.",
@@ -398,7 +398,7 @@ ngx_http_idempotency_full(ngx_http_idempotency_text_t *text,
 
 
 static void
-ngx_http_idempotency_bytes(ngx_http_idempotency_text_t *text,
+ngx_http_idempotency_usage(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, char *name)
 {
     uint64_t  used, limit;

@@ -14,31 +14,13 @@ static ngx_int_t ngx_http_idempotency_status_hash(ngx_conf_t *cf, char *open,
 
 
 void
-ngx_http_idempotency_status_page(ngx_http_idempotency_text_t *text)
+ngx_http_idempotency_status_page(ngx_http_request_t *r,
+    ngx_http_idempotency_text_t *text)
 {
-    ngx_chain_t  *cl;
-
-    text->failed = 1;
-
-    cl = ngx_alloc_chain_link(text->pool);
-    if (cl == NULL) {
-        return;
-    }
-
-    cl->buf = ngx_calloc_buf(text->pool);
-    if (cl->buf == NULL) {
-        return;
-    }
-
-    cl->buf->pos = ngx_http_idempotency_page;
-    cl->buf->last = ngx_http_idempotency_page + ngx_http_idempotency_page_len;
-    cl->buf->memory = 1;
-    cl->next = NULL;
-
-    text->first = cl;
-    text->buf = cl->buf;
     text->len = ngx_http_idempotency_page_len;
-    text->failed = 0;
+    text->first = ngx_http_idempotency_chain(r, ngx_http_idempotency_page,
+                                             text->len);
+    text->buf = text->first ? text->first->buf : NULL;
 }
 
 
@@ -58,20 +40,11 @@ ngx_http_idempotency_status_set_policy(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    mcf->status_policy.data = ngx_pnalloc(cf->pool, 512);
-    if (mcf->status_policy.data == NULL) {
-        return NGX_ERROR;
-    }
-
-    mcf->status_policy.len =
-        ngx_snprintf(mcf->status_policy.data, 512,
+    return ngx_http_idempotency_format(cf->pool, &mcf->status_policy, 512,
                      "default-src 'none'; script-src 'sha256-%V'; "
                      "style-src 'sha256-%V'; connect-src 'self'; "
                      "img-src data:; base-uri 'none'; form-action 'none'; "
-                     "frame-ancestors 'none'", &script, &style)
-        - mcf->status_policy.data;
-
-    return NGX_OK;
+                     "frame-ancestors 'none'", &script, &style);
 }
 
 

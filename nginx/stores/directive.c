@@ -133,9 +133,7 @@ ngx_http_idempotency_store_name(ngx_conf_t *cf,
 
     for (i = 0; i < mcf->stores.nelts; i++) {
 
-        if (store[i]->name.len == name->len
-            && ngx_strncmp(store[i]->name.data, name->data, name->len) == 0)
-        {
+        if (ngx_http_idempotency_equal(&store[i]->name, name)) {
             ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                                "duplicate store \"%V\" in "
                                "\"idempotency_store\" directive", name);

@@ -108,9 +108,7 @@ ngx_http_idempotency_uses_claims(ngx_conf_t *cf)
 
     for (i = 0; i < cmcf->variables.nelts; i++) {
 
-        if (v[i].name.len == name.len
-            && ngx_strncmp(v[i].name.data, name.data, name.len) == 0)
-        {
+        if (ngx_http_idempotency_equal(&v[i].name, &name)) {
             return 1;
         }
     }

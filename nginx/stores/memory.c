@@ -175,8 +175,7 @@ ngx_http_idempotency_create_fd(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    bytes.data = store->name.data;
-    bytes.len = store->name.len;
+    bytes = ngx_http_idempotency_bytes(&store->name);
 
     status = idem_memory_format(store->region, store->size, bytes);
 

@@ -14,9 +14,6 @@ static ngx_http_idempotency_verifier_t *ngx_http_idempotency_add_verifier(
 static void ngx_http_idempotency_verifier_cleanup(void *data);
 static ngx_http_idempotency_token_var_t *ngx_http_idempotency_add_token_var(
     ngx_conf_t *cf, ngx_str_t *name);
-static ngx_uint_t ngx_http_idempotency_names_authorization(
-    ngx_http_idempotency_key_t *scope);
-static ngx_uint_t ngx_http_idempotency_equal(ngx_str_t *a, ngx_str_t *b);
 
 
 ngx_int_t
@@ -304,6 +301,8 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t  *mcf;
     ngx_http_idempotency_token_var_t  *var;
 
+    static ngx_str_t  authorization = ngx_string("authorization");
+
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
@@ -317,7 +316,7 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     }
 
     if (conf->verifier && conf->enable && clcf->name.len && !clcf->noname
-        && ngx_http_idempotency_names_authorization(conf->scope))
+        && ngx_http_idempotency_is_among(&authorization, &conf->scope->headers))
     {
         ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                       "the scope of guarded location \"%V\" is the token "
@@ -350,33 +349,4 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     }
 
     return NGX_CONF_OK;
-}
-
-
-static ngx_uint_t
-ngx_http_idempotency_names_authorization(ngx_http_idempotency_key_t *scope)
-{
-    ngx_str_t   *name;
-    ngx_uint_t   i;
-
-    static ngx_str_t  authorization = ngx_string("authorization");
-
-    name = scope->headers.elts;
-
-    for (i = 0; i < scope->headers.nelts; i++) {
-
-        if (ngx_http_idempotency_equal(&name[i], &authorization)) {
-            return 1;
-        }
-    }
-
-    return 0;
-}
-
-
-static ngx_uint_t
-ngx_http_idempotency_equal(ngx_str_t *a, ngx_str_t *b)
-{
-    return a->len == b->len
-           && (a->len == 0 || ngx_memcmp(a->data, b->data, a->len) == 0);
 }

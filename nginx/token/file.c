@@ -128,9 +128,7 @@ ngx_http_idempotency_refresh_keys(ngx_http_idempotency_verifier_t *verifier,
     if (rc != NGX_ERROR) {
         verifier->broken_logged = 0;
 
-    } else if (ngx_time() - verifier->broken_logged >= 60) {
-        verifier->broken_logged = ngx_time();
-
+    } else if (ngx_http_idempotency_log_due(&verifier->broken_logged)) {
         ngx_log_error(NGX_LOG_ERR, log, 0,
                       "idempotency: the old token keys stay in force, because "
                       "\"%V\" cannot be used: %s", &verifier->path, why);

@@ -340,8 +340,7 @@ ngx_http_idempotency_log_kid(ngx_http_idempotency_verifier_t *verifier,
 
     level = NGX_LOG_INFO;
 
-    if (ngx_time() - verifier->unknown_logged >= 60) {
-        verifier->unknown_logged = ngx_time();
+    if (ngx_http_idempotency_log_due(&verifier->unknown_logged)) {
         level = NGX_LOG_ERR;
     }
 

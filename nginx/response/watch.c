@@ -1,7 +1,8 @@
 
 /*
- * Signs that a scope will not hold: a retry will have another one, or callers
- * share one.  They are found in the scope's value, so a "map" hides none.
+ * Signs in an execution that its retries will go wrong: they will have another
+ * scope, callers share one, or a replay will sign a user in again.  They are
+ * found in the scope's value, so a "map" hides none.
  */
 
 
@@ -19,14 +20,15 @@
 #define NGX_HTTP_IDEMPOTENCY_COOKIE_MIN  8
 
 
+static ngx_uint_t ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static ngx_uint_t ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *scope);
 static ngx_uint_t ngx_http_idempotency_scope_expires(ngx_str_t *scope,
     ngx_msec_t ttl);
-static ngx_uint_t ngx_http_idempotency_scope_renewed(ngx_http_request_t *r,
-    ngx_str_t *scope);
 static ngx_uint_t ngx_http_idempotency_renews(ngx_http_request_t *r,
     ngx_str_t *set_cookie, ngx_str_t *scope);
+static ngx_uint_t ngx_http_idempotency_is_session(ngx_str_t *set_cookie);
 
 
 /*
@@ -35,15 +37,55 @@ static ngx_uint_t ngx_http_idempotency_renews(ngx_http_request_t *r,
  */
 
 void
+ngx_http_idempotency_watch(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_uint_t                        scoped;
+    ngx_table_elt_t                  *h;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    if (r->headers_out.status >= NGX_HTTP_BAD_REQUEST) {
+        return;
+    }
+
+    conf = ctx->conf;
+    scoped = !ctx->refused && ngx_http_idempotency_watch_scope(r, ctx);
+
+    ngx_http_idempotency_each_field(h, &r->headers_out.headers) {
+
+        if (!h->hash || !ngx_http_idempotency_key_is(h->key, "Set-Cookie")) {
+            continue;
+        }
+
+        if (scoped && ngx_http_idempotency_renews(r, &h->value, &ctx->scope)) {
+            ngx_http_idempotency_warn(r, conf->watch,
+                                      NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED);
+        }
+
+        if (!conf->session_logged
+            && !ngx_http_idempotency_hidden(conf, h)
+            && ngx_http_idempotency_is_session(&h->value))
+        {
+            conf->session_logged = 1;
+
+            ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                          "idempotency: a guarded response sets a session "
+                          "cookie, and a replay would undo a logout; do not "
+                          "guard logins, or use \"idempotency_hide_header "
+                          "Set-Cookie\"");
+        }
+    }
+}
+
+
+/* Returns 0 if the scope names no caller. */
+
+static ngx_uint_t
 ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     ngx_uint_t                     n;
     ngx_http_idempotency_watch_t  *watch;
-
-    if (r->headers_out.status >= NGX_HTTP_BAD_REQUEST || ctx->refused) {
-        return;
-    }
 
     watch = ctx->conf->watch;
     n = watch->executions++;
@@ -59,7 +101,7 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
                                       NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY);
         }
 
-        return;
+        return 0;
     }
 
     if ((n < NGX_HTTP_IDEMPOTENCY_WINDOW
@@ -69,9 +111,7 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
         ngx_http_idempotency_warn(r, watch, NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES);
     }
 
-    if (ngx_http_idempotency_scope_renewed(r, &ctx->scope)) {
-        ngx_http_idempotency_warn(r, watch, NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED);
-    }
+    return 1;
 }
 
 
@@ -133,32 +173,6 @@ ngx_http_idempotency_scope_expires(ngx_str_t *scope, ngx_msec_t ttl)
 }
 
 
-static ngx_uint_t
-ngx_http_idempotency_scope_renewed(ngx_http_request_t *r, ngx_str_t *scope)
-{
-    ngx_uint_t        i;
-    ngx_list_part_t  *part;
-    ngx_table_elt_t  *h;
-
-    static ngx_str_t  name = ngx_string("set_cookie");
-
-    for (part = &r->headers_out.headers.part; part; part = part->next) {
-        h = part->elts;
-
-        for (i = 0; i < part->nelts; i++) {
-
-            if (h[i].hash && ngx_http_idempotency_is_field(&h[i], &name)
-                && ngx_http_idempotency_renews(r, &h[i].value, scope))
-            {
-                return 1;
-            }
-        }
-    }
-
-    return 0;
-}
-
-
 /* The field gives a new value to a cookie whose old value is in the scope. */
 
 static ngx_uint_t
@@ -201,4 +215,37 @@ ngx_http_idempotency_renews(ngx_http_request_t *r, ngx_str_t *set_cookie,
 
     return ngx_memn2cmp(old->data, value.data, old->len, value.len) != 0
            && memmem(scope->data, scope->len, old->data, old->len) != NULL;
+}
+
+
+/* It has a value, and is hidden from scripts or named like a session. */
+
+static ngx_uint_t
+ngx_http_idempotency_is_session(ngx_str_t *set_cookie)
+{
+    u_char      *p, *last, *equals;
+    ngx_uint_t   i;
+
+    static ngx_str_t  hidden = ngx_string("httponly");
+    static ngx_str_t  names[] = {
+        ngx_string("sess"), ngx_string("sid="), ngx_string("auth"),
+        ngx_string("jwt"), ngx_null_string
+    };
+
+    p = set_cookie->data;
+    last = p + set_cookie->len;
+
+    equals = ngx_strlchr(p, last, '=');
+
+    if (equals == NULL || equals + 1 == last || equals[1] == ';') {
+        return 0;
+    }
+
+    for (i = 0; names[i].len; i++) {
+        if (ngx_strlcasestrn(p, equals + 1, names[i].data, names[i].len - 1)) {
+            return 1;
+        }
+    }
+
+    return ngx_strlcasestrn(equals, last, hidden.data, hidden.len - 1) != NULL;
 }
