@@ -28,8 +28,8 @@ nginx_dep = declare_dependency(
 
 module_sources = files(
   'base/accept.c',
+  'base/argument.c',
   'base/client.c',
-  'base/compile.c',
   'base/content.c',
   'base/context.c',
   'base/fields.c',

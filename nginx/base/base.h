@@ -115,13 +115,7 @@ ngx_http_idempotency_log_due(time_t *logged)
 ngx_uint_t ngx_http_idempotency_quality(ngx_http_request_t *r,
     ngx_str_t *media_type);
 
-/* client.c */
-
-void ngx_http_idempotency_client_init(void);
-void ngx_http_idempotency_ignore_client(ngx_http_idempotency_ctx_t *ctx);
-void ngx_http_idempotency_heed_client(ngx_http_idempotency_ctx_t *ctx);
-
-/* compile.c */
+/* argument.c */
 
 ngx_http_complex_value_t *ngx_http_idempotency_compile(ngx_conf_t *cf,
     ngx_str_t *text);
@@ -131,7 +125,17 @@ ngx_uint_t ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
     ngx_int_t index);
 ngx_uint_t ngx_http_idempotency_is_name(u_char ch);
 struct idem_pointer *ngx_http_idempotency_pointer(ngx_conf_t *cf,
-    ngx_command_t *cmd, ngx_str_t *text);
+    ngx_str_t *text);
+char *ngx_http_idempotency_invalid(ngx_conf_t *cf, ngx_str_t *value,
+    const char *fmt, ...);
+ngx_uint_t ngx_http_idempotency_after(ngx_str_t *word, char *prefix,
+    ngx_str_t *rest);
+
+/* client.c */
+
+void ngx_http_idempotency_client_init(void);
+void ngx_http_idempotency_ignore_client(ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_heed_client(ngx_http_idempotency_ctx_t *ctx);
 
 /* content.c */
 

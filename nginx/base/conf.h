@@ -98,7 +98,7 @@ typedef struct {
 
 /* An expression for the key, or for whose it is. */
 typedef struct {
-    ngx_http_complex_value_t         value;
+    ngx_http_complex_value_t        *value;
     ngx_array_t                      headers;  /* ngx_str_t: "x_y" for each
                                                   $http_x_y in value */
     ngx_uint_t                       early;    /* value is one $http_... */
@@ -132,7 +132,6 @@ typedef struct {
     ngx_http_idempotency_key_t      *scope;
     ngx_http_idempotency_key_t      *caller;   /* the scope, with a token */
     ngx_http_complex_value_t        *fingerprint;
-    ngx_array_t                     *methods;
 } ngx_http_idempotency_main_conf_t;
 
 

@@ -36,11 +36,8 @@ ngx_http_idempotency_set_policy(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     value = cf->args->elts;
 
     if (value[1].len == 0 || value[1].data[0] != '/') {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_policy\" "
-                           "directive, it must be the beginning of a URI, as "
-                           "\"/\" is", &value[1]);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be the beginning of a URI, as \"/\" is");
     }
 
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);

@@ -238,7 +238,7 @@ ngx_http_idempotency_evaluate(ngx_http_request_t *r,
     ngx_http_variable_value_t  *vv;
 
     if (!expression->early) {
-        return ngx_http_complex_value(r, &expression->value, value);
+        return ngx_http_complex_value(r, expression->value, value);
     }
 
     vv = ngx_http_get_flushed_variable(r, expression->index);

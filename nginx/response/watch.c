@@ -131,7 +131,7 @@ ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
     empty = 0;
 
-    for (index = scope->value.flushes;
+    for (index = scope->value->flushes;
          index && *index != (ngx_uint_t) -1;
          index++)
     {

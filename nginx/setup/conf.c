@@ -11,13 +11,18 @@ static char *ngx_http_idempotency_guard(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 static char *ngx_http_idempotency_find_store(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
-static char *ngx_http_idempotency_merge_lists(ngx_conf_t *cf,
+static void ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
-static char *ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *prev,
-    ngx_http_idempotency_loc_conf_t *conf);
-static ngx_array_t *ngx_http_idempotency_default_methods(ngx_conf_t *cf);
+
+
+static ngx_str_t  ngx_http_idempotency_post_patch[] = {
+    ngx_string("POST"),
+    ngx_string("PATCH")
+};
+
+static ngx_array_t  ngx_http_idempotency_methods =
+    ngx_http_idempotency_array(ngx_http_idempotency_post_patch);
 
 
 void *
@@ -55,9 +60,34 @@ ngx_http_idempotency_create_main_conf(ngx_conf_t *cf)
 }
 
 
+char *
+ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf)
+{
+    ngx_http_idempotency_main_conf_t *mcf = conf;
+
+    ngx_str_t  text;
+
+    ngx_str_set(&text, "$http_idempotency_key");
+    mcf->key = ngx_http_idempotency_compile_key(cf, &text);
+
+    ngx_str_set(&text, "$http_authorization");
+    mcf->scope = ngx_http_idempotency_compile_key(cf, &text);
+
+    ngx_str_set(&text, "$request_method $request_uri");
+    mcf->fingerprint = ngx_http_idempotency_compile(cf, &text);
+
+    if (mcf->key == NULL || mcf->scope == NULL || mcf->fingerprint == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    return NGX_CONF_OK;
+}
+
+
 void *
 ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
 {
+    ngx_command_t                    *cmd;
     ngx_http_idempotency_loc_conf_t  *conf;
 
     conf = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_loc_conf_t));
@@ -83,31 +113,22 @@ ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
 
     conf->enable = NGX_CONF_UNSET;
     conf->key = NGX_CONF_UNSET_PTR;
-    conf->key_syntax = NGX_CONF_UNSET_UINT;
-    conf->key_format = NGX_CONF_UNSET_UINT;
     conf->key_min = NGX_CONF_UNSET_UINT;
     conf->key_max = NGX_CONF_UNSET_UINT;
-    conf->required = NGX_CONF_UNSET;
     conf->methods = NGX_CONF_UNSET_PTR;
     conf->scope = NGX_CONF_UNSET_PTR;
     conf->verifier = NGX_CONF_UNSET_PTR;
-    conf->fingerprint = NGX_CONF_UNSET_PTR;
-    conf->label = NGX_CONF_UNSET_PTR;
     conf->body_rules = NGX_CONF_UNSET_PTR;
-    conf->ttl = NGX_CONF_UNSET_MSEC;
-    conf->lease = NGX_CONF_UNSET_MSEC;
-    conf->wait = NGX_CONF_UNSET_MSEC;
-    conf->retry_after = NGX_CONF_UNSET_MSEC;
-    conf->conflict_status = NGX_CONF_UNSET_UINT;
-    conf->retryable = NGX_CONF_UNSET_PTR;
-    conf->unknown = NGX_CONF_UNSET_PTR;
-    conf->correctable = NGX_CONF_UNSET_PTR;
-    conf->outcome = NGX_CONF_UNSET_PTR;
     conf->in_doubt = NGX_CONF_UNSET_UINT;
-    conf->store_error_pass = NGX_CONF_UNSET_UINT;
-    conf->max_response = NGX_CONF_UNSET_SIZE;
-    conf->clean_close = NGX_CONF_UNSET;
     conf->hide_headers = NGX_CONF_UNSET_PTR;
+
+    /* a field that a directive names is one word, and each NGX_CONF_UNSET -1 */
+
+    for (cmd = ngx_http_idempotency_commands; cmd->name.len; cmd++) {
+        if (cmd->conf == NGX_HTTP_LOC_CONF_OFFSET && cmd->offset) {
+            ngx_memset((char *) conf + cmd->offset, 0xff, sizeof(ngx_uint_t));
+        }
+    }
 
     return conf;
 }
@@ -116,7 +137,6 @@ ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
 char *
 ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
 {
-    char                             *rv;
     ngx_http_idempotency_loc_conf_t  *prev = parent;
     ngx_http_idempotency_loc_conf_t  *conf = child;
 
@@ -164,19 +184,16 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
     ngx_conf_merge_str_value(conf->trace_header, prev->trace_header, "");
     ngx_conf_merge_str_value(conf->docs_url, prev->docs_url, "");
 
-    rv = ngx_http_idempotency_merge_expressions(cf, prev, conf);
-    if (rv != NGX_CONF_OK) {
-        return rv;
-    }
+    ngx_conf_merge_ptr_value(conf->hide_headers, prev->hide_headers, NULL);
+    ngx_conf_merge_ptr_value(conf->methods, prev->methods,
+                             &ngx_http_idempotency_methods);
 
-    rv = ngx_http_idempotency_merge_token(cf, prev, conf);
-    if (rv != NGX_CONF_OK) {
-        return rv;
-    }
+    ngx_http_idempotency_merge_expressions(cf, prev, conf);
 
-    rv = ngx_http_idempotency_merge_lists(cf, prev, conf);
-    if (rv != NGX_CONF_OK) {
-        return rv;
+    if (ngx_http_idempotency_merge_token(cf, prev, conf) != NGX_CONF_OK
+        || ngx_http_idempotency_merge_statuses(cf, prev, conf) != NGX_CONF_OK)
+    {
+        return NGX_CONF_ERROR;
     }
 
     return ngx_http_idempotency_guard(cf, conf);
@@ -194,17 +211,14 @@ ngx_http_idempotency_guard(ngx_conf_t *cf,
 
         /* what shows the counters is not counted */
 
-        conf->store = NULL;
         return ngx_http_idempotency_check_status(cf);
     }
 
     if (conf->policy) {
-        conf->store = NULL;
         return ngx_http_idempotency_check_policy(cf);
     }
 
     if (!conf->enable) {
-        conf->store = NULL;
         return NGX_CONF_OK;
     }
 
@@ -267,131 +281,35 @@ ngx_http_idempotency_find_store(ngx_conf_t *cf,
 }
 
 
-static char *
+static void
 ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_str_t                          text;
     ngx_http_idempotency_main_conf_t  *mcf;
 
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
 
     if (conf->key == NGX_CONF_UNSET_PTR) {
-        conf->key = prev->key;
         conf->key_pointer = prev->key_pointer;
         conf->key_member = prev->key_member;
     }
 
-    if (conf->key == NGX_CONF_UNSET_PTR) {
-
-        if (mcf->key == NULL) {
-            ngx_str_set(&text, "$http_idempotency_key");
-
-            mcf->key = ngx_http_idempotency_compile_key(cf, &text);
-            if (mcf->key == NULL) {
-                return NGX_CONF_ERROR;
-            }
-        }
-
-        conf->key = mcf->key;
-    }
+    ngx_conf_merge_ptr_value(conf->key, prev->key, mcf->key);
 
     if (conf->scope == NGX_CONF_UNSET_PTR) {
-        conf->scope = prev->scope;
         conf->scope_required = prev->scope_required;
     }
 
-    if (conf->scope == NGX_CONF_UNSET_PTR) {
+    ngx_conf_merge_ptr_value(conf->scope, prev->scope, mcf->scope);
+    ngx_conf_merge_ptr_value(conf->fingerprint, prev->fingerprint,
+                             mcf->fingerprint);
+    ngx_conf_merge_ptr_value(conf->body_rules, prev->body_rules, NULL);
 
-        if (mcf->scope == NULL) {
-            ngx_str_set(&text, "$http_authorization");
-
-            mcf->scope = ngx_http_idempotency_compile_key(cf, &text);
-            if (mcf->scope == NULL) {
-                return NGX_CONF_ERROR;
-            }
-        }
-
-        conf->scope = mcf->scope;
-    }
-
-    if (conf->fingerprint == NGX_CONF_UNSET_PTR) {
-        conf->fingerprint = prev->fingerprint;
-    }
-
-    if (conf->fingerprint == NGX_CONF_UNSET_PTR) {
-
-        if (mcf->fingerprint == NULL) {
-            ngx_str_set(&text, "$request_method $request_uri");
-
-            mcf->fingerprint = ngx_http_idempotency_compile(cf, &text);
-            if (mcf->fingerprint == NULL) {
-                return NGX_CONF_ERROR;
-            }
-        }
-
-        conf->fingerprint = mcf->fingerprint;
-    }
-
-    if (conf->body_rules == NGX_CONF_UNSET_PTR) {
-        conf->body_rules = prev->body_rules;
-    }
-
-    ngx_memzero(&conf->body, sizeof(struct idem_body_rules));
-
-    if (conf->body_rules != NGX_CONF_UNSET_PTR) {
+    if (conf->body_rules) {
         conf->body = *conf->body_rules;
     }
 
     conf->body.keep_json = (conf->key_pointer != NULL);
     conf->body.json_max = NGX_HTTP_IDEMPOTENCY_JSON_MAX;
-
-    return NGX_CONF_OK;
-}
-
-
-static char *
-ngx_http_idempotency_merge_lists(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *prev,
-    ngx_http_idempotency_loc_conf_t *conf)
-{
-    ngx_http_idempotency_main_conf_t  *mcf;
-
-    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
-
-    if (mcf->methods == NULL) {
-        mcf->methods = ngx_http_idempotency_default_methods(cf);
-        if (mcf->methods == NULL) {
-            return NGX_CONF_ERROR;
-        }
-    }
-
-    ngx_conf_merge_ptr_value(conf->methods, prev->methods, mcf->methods);
-    ngx_conf_merge_ptr_value(conf->hide_headers, prev->hide_headers, NULL);
-
-    return ngx_http_idempotency_merge_statuses(cf, prev, conf);
-}
-
-
-static ngx_array_t *
-ngx_http_idempotency_default_methods(ngx_conf_t *cf)
-{
-    ngx_str_t    *method;
-    ngx_array_t  *methods;
-
-    methods = ngx_array_create(cf->pool, 2, sizeof(ngx_str_t));
-    if (methods == NULL) {
-        return NULL;
-    }
-
-    method = ngx_array_push_n(methods, 2);
-    if (method == NULL) {
-        return NULL;
-    }
-
-    ngx_str_set(&method[0], "POST");
-    ngx_str_set(&method[1], "PATCH");
-
-    return methods;
 }

@@ -15,7 +15,7 @@ static void ngx_http_idempotency_warn_of_name(ngx_conf_t *cf,
 static ngx_uint_t ngx_http_idempotency_has_text(ngx_str_t *expression);
 static ngx_uint_t ngx_http_idempotency_names_cookie(ngx_str_t *text);
 static char *ngx_http_idempotency_add_pointer(ngx_conf_t *cf,
-    ngx_command_t *cmd, struct idem_body_rules *rules, ngx_str_t *value);
+    struct idem_body_rules *rules, ngx_str_t *value);
 
 
 char *
@@ -31,25 +31,19 @@ ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     value = cf->args->elts;
 
-    if (ngx_strncmp(value[1].data, "body=", 5) == 0) {
-
-        text.data = value[1].data + 5;
-        text.len = value[1].len - 5;
-
+    if (ngx_http_idempotency_after(&value[1], "body=", &text)) {
         lcf->key = NULL;
         lcf->key_member = text;
-        lcf->key_pointer = ngx_http_idempotency_pointer(cf, cmd, &text);
+        lcf->key_pointer = ngx_http_idempotency_pointer(cf, &text);
 
         return lcf->key_pointer ? NGX_CONF_OK : NGX_CONF_ERROR;
     }
 
     if (ngx_http_script_variables_count(&value[1]) == 0) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_key\" "
-                           "directive, it must be an expression with a "
-                           "variable, or \"body=POINTER\": a constant would "
-                           "be one key for all requests", &value[1]);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be an expression with a variable, or "
+                   "\"body=POINTER\": a constant would be one key for all "
+                   "requests");
     }
 
     (void) ngx_http_idempotency_check_names(cf, cmd, &value[1]);
@@ -124,8 +118,8 @@ static void
 ngx_http_idempotency_warn_of_name(ngx_conf_t *cf, ngx_command_t *cmd,
     ngx_str_t *name, ngx_str_t *rest)
 {
-    u_char      *p;
-    ngx_str_t    field;
+    u_char     *p;
+    ngx_str_t   field;
 
     if (ngx_strncasecmp(name->data, (u_char *) "http_", 5) != 0
         || ngx_strlchr(rest->data, rest->data + rest->len, '.'))
@@ -139,15 +133,13 @@ ngx_http_idempotency_warn_of_name(ngx_conf_t *cf, ngx_command_t *cmd,
         return;
     }
 
-    field.len = name->len + rest->len;
-
-    field.data = ngx_pnalloc(cf->temp_pool, field.len);
-    if (field.data == NULL) {
+    if (ngx_http_idempotency_format(cf->temp_pool, &field,
+                                    name->len + rest->len, "%V%V", name, rest)
+        != NGX_OK)
+    {
         return;
     }
 
-    ngx_memcpy(ngx_cpymem(field.data, name->data, name->len), rest->data,
-               rest->len);
     ngx_strlow(field.data, field.data, field.len);
 
     for (p = field.data; p < field.data + field.len; p++) {
@@ -239,12 +231,9 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     if (cf->args->nelts == 3) {
 
         if (ngx_strcmp(value[2].data, "required") != 0) {
-            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                               "invalid value \"%V\" in "
-                               "\"idempotency_scope\" directive, it must be "
-                               "\"required\" after an expression, or nothing",
-                               &value[2]);
-            return NGX_CONF_ERROR;
+            return ngx_http_idempotency_invalid(cf, &value[2],
+                       "it must be \"required\" after an expression, or "
+                       "nothing");
         }
 
         lcf->scope_required = 1;
@@ -353,16 +342,13 @@ ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf, ngx_command_t *cmd,
         rules->mode = IDEM_BODY_OFF;
 
     } else {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"%V\" directive, it must "
-                           "be \"raw\", \"json\" or \"off\"",
-                           &value[1], &cmd->name);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be \"raw\", \"json\" or \"off\"");
     }
 
     for (i = 2; i < cf->args->nelts; i++) {
 
-        rv = ngx_http_idempotency_add_pointer(cf, cmd, rules, &value[i]);
+        rv = ngx_http_idempotency_add_pointer(cf, rules, &value[i]);
         if (rv != NGX_CONF_OK) {
             return rv;
         }
@@ -375,33 +361,26 @@ ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf, ngx_command_t *cmd,
 
 
 static char *
-ngx_http_idempotency_add_pointer(ngx_conf_t *cf, ngx_command_t *cmd,
-    struct idem_body_rules *rules, ngx_str_t *value)
+ngx_http_idempotency_add_pointer(ngx_conf_t *cf, struct idem_body_rules *rules,
+    ngx_str_t *value)
 {
-    size_t                 len, *count;
-    ngx_str_t              text;
-    ngx_uint_t             only;
-    struct idem_pointer   *pointer, **pointers;
+    size_t               *count;
+    ngx_str_t             text;
+    ngx_uint_t            only;
+    struct idem_pointer  *pointer, **pointers;
 
-    only = (ngx_strncmp(value->data, "only=", 5) == 0);
+    only = ngx_http_idempotency_after(value, "only=", &text);
 
     if (rules->mode != IDEM_BODY_JSON
-        || (!only && ngx_strncmp(value->data, "ignore=", 7) != 0)
+        || (!only && !ngx_http_idempotency_after(value, "ignore=", &text))
         || (only ? rules->ignore_count : rules->only_count) != 0)
     {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"%V\" directive, only "
-                           "\"json\" takes more values, and they must all be "
-                           "\"ignore=POINTER\" or all \"only=POINTER\"",
-                           value, &cmd->name);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, value,
+                   "only \"json\" takes more values, and they must all be "
+                   "\"ignore=POINTER\" or all \"only=POINTER\"");
     }
 
-    len = only ? 5 : 7;
-    text.data = value->data + len;
-    text.len = value->len - len;
-
-    pointer = ngx_http_idempotency_pointer(cf, cmd, &text);
+    pointer = ngx_http_idempotency_pointer(cf, &text);
     if (pointer == NULL) {
         return NGX_CONF_ERROR;
     }

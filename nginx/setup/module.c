@@ -24,7 +24,7 @@ static ngx_http_module_t  ngx_http_idempotency_module_ctx = {
     ngx_http_idempotency_postconfiguration,    /* postconfiguration */
 
     ngx_http_idempotency_create_main_conf,     /* create main configuration */
-    NULL,                                      /* init main configuration */
+    ngx_http_idempotency_init_main_conf,       /* init main configuration */
 
     ngx_http_idempotency_create_srv_conf,      /* create server configuration */
     NULL,                                      /* merge server configuration */

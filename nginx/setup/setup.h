@@ -37,6 +37,7 @@ void ngx_http_idempotency_check_order(ngx_conf_t *cf);
 /* conf.c */
 
 void *ngx_http_idempotency_create_main_conf(ngx_conf_t *cf);
+char *ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf);
 void *ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf);
 char *ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent,
     void *child);

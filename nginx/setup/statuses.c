@@ -22,11 +22,11 @@ ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
 {
     char  *p = conf;
 
-    uint16_t     *status;
-    ngx_int_t     n;
-    ngx_str_t    *value;
-    ngx_uint_t    i;
-    ngx_array_t **list;
+    uint16_t      *status;
+    ngx_int_t      n;
+    ngx_str_t     *value;
+    ngx_uint_t     i;
+    ngx_array_t  **list;
 
     list = (ngx_array_t **) (p + cmd->offset);
 
@@ -50,12 +50,9 @@ ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
         n = ngx_http_idempotency_parse_status(&value[i]);
 
         if (n == NGX_ERROR) {
-            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                               "invalid value \"%V\" in \"%V\" directive, "
-                               "it must be a status from 200 to 599, a class "
-                               "from 2xx to 5xx, or \"none\" alone",
-                               &value[i], &cmd->name);
-            return NGX_CONF_ERROR;
+            return ngx_http_idempotency_invalid(cf, &value[i],
+                       "it must be a status from 200 to 599, a class from 2xx "
+                       "to 5xx, or \"none\" alone");
         }
 
         status = ngx_array_push(*list);
@@ -100,12 +97,9 @@ ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     if (word.len && ngx_http_script_variables_count(&value[1]) == 0
         && idem_judgement_parse(word) == IDEM_JUDGED_NONE)
     {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"%V\" directive, it must "
-                           "have a variable, or be \"executed\", \"refused\", "
-                           "\"not-executed\", \"unknown\" or empty",
-                           &value[1], &cmd->name);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must have a variable, or be \"executed\", \"refused\", "
+                   "\"not-executed\", \"unknown\" or empty");
     }
 
     return ngx_http_idempotency_set_expression(cf, cmd, conf);

@@ -44,10 +44,8 @@ ngx_http_idempotency_set_choice(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     *last = '\0';
 
-    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                       "invalid value \"%V\" in \"%V\" directive, "
-                       "it must be %s", &value[1], &cmd->name, allowed);
-    return NGX_CONF_ERROR;
+    return ngx_http_idempotency_invalid(cf, &value[1], "it must be %s",
+                                        allowed);
 }
 
 
@@ -75,11 +73,8 @@ ngx_http_idempotency_set_time(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         || (ngx_msec_t) ms < range->min
         || (ngx_msec_t) ms > range->max)
     {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"%V\" directive, "
-                           "it must be %s",
-                           &value[1], &cmd->name, range->allowed);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1], "it must be %s",
+                                            range->allowed);
     }
 
     *msp = (ngx_msec_t) ms;
@@ -108,11 +103,8 @@ ngx_http_idempotency_set_size(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     size = ngx_parse_offset(&value[1]);
 
     if (size == NGX_ERROR || size > 512 * 1024 * 1024) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"%V\" directive, "
-                           "it must be a size from 0 to 512m",
-                           &value[1], &cmd->name);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                                            "it must be a size from 0 to 512m");
     }
 
     *sp = (size_t) size;
@@ -145,11 +137,9 @@ ngx_http_idempotency_set_idempotency(ngx_conf_t *cf, ngx_command_t *cmd,
     }
 
     if (!lcf->enable || ngx_strcmp(value[2].data, "observe") != 0) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency\" directive, "
-                           "it must be \"observe\" after the name of a store, "
-                           "or nothing", &value[2]);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[2],
+                   "it must be \"observe\" after the name of a store, or "
+                   "nothing");
     }
 
     lcf->observe = 1;
@@ -197,12 +187,9 @@ ngx_http_idempotency_set_methods(ngx_conf_t *cf, ngx_command_t *cmd,
             || ngx_strcmp(value[i].data, "TRACE") == 0
             || ngx_strcmp(value[i].data, "CONNECT") == 0)
         {
-            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                               "invalid value \"%V\" in "
-                               "\"idempotency_methods\" directive, it must be "
-                               "a method in upper case, and not HEAD, OPTIONS, "
-                               "TRACE or CONNECT", &value[i]);
-            return NGX_CONF_ERROR;
+            return ngx_http_idempotency_invalid(cf, &value[i],
+                       "it must be a method in upper case, and not HEAD, "
+                       "OPTIONS, TRACE or CONNECT");
         }
 
         method = ngx_array_push(lcf->methods);
@@ -245,11 +232,8 @@ ngx_http_idempotency_set_in_doubt(ngx_conf_t *cf, ngx_command_t *cmd,
         return ngx_http_idempotency_set_ask(cf, lcf, &value[1]);
     }
 
-    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                       "invalid value \"%V\" in \"idempotency_in_doubt\" "
-                       "directive, it must be \"reject\", \"retry\" or "
-                       "\"ask=URI\"", &value[1]);
-    return NGX_CONF_ERROR;
+    return ngx_http_idempotency_invalid(cf, &value[1],
+               "it must be \"reject\", \"retry\" or \"ask=URI\"");
 }
 
 
@@ -266,23 +250,17 @@ ngx_http_idempotency_set_ask(ngx_conf_t *cf,
     uri.len = value->len - 4;
 
     if (uri.len == 0 || uri.data[0] != '/') {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_in_doubt\" "
-                           "directive, URI must begin with \"/\" and lead to a "
-                           "location of this server", value);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, value,
+                   "URI must begin with \"/\" and lead to a location of this "
+                   "server");
     }
 
     for (p = uri.data; p < uri.data + uri.len; p++) {
 
         if (*p <= ' ' || *p == 0x7f || *p == '#' || *p == '$') {
-            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                               "invalid value \"%V\" in "
-                               "\"idempotency_in_doubt\" directive, URI must "
-                               "have no variables, blanks or fragment; the "
-                               "\"proxy_pass\" of its location may have "
-                               "variables", value);
-            return NGX_CONF_ERROR;
+            return ngx_http_idempotency_invalid(cf, value,
+                       "URI must have no variables, blanks or fragment; the "
+                       "\"proxy_pass\" of its location may have variables");
         }
     }
 
@@ -325,12 +303,8 @@ ngx_http_idempotency_set_hide(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     for (i = 1; i < cf->args->nelts; i++) {
 
         if (!ngx_http_idempotency_is_token(&value[i])) {
-            ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                               "invalid value \"%V\" in "
-                               "\"idempotency_hide_header\" directive, "
-                               "it must be the name of a header field",
-                               &value[i]);
-            return NGX_CONF_ERROR;
+            return ngx_http_idempotency_invalid(cf, &value[i],
+                       "it must be the name of a header field");
         }
 
         name = ngx_array_push(lcf->hide_headers);
@@ -368,13 +342,9 @@ ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         || value[1].len > 255
         || ngx_http_idempotency_is_taken(&value[1]))
     {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in "
-                           "\"idempotency_trace_header\" directive, it must "
-                           "be the name of a header field that means nothing "
-                           "else, as \"Idempotent-Trace\", or \"off\"",
-                           &value[1]);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be the name of a header field that means nothing "
+                   "else, as \"Idempotent-Trace\", or \"off\"");
     }
 
     lcf->trace_header = value[1];
@@ -462,11 +432,9 @@ ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,
     }
 
     if (!valid || value[1].len > 2048) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_docs_url\" "
-                           "directive, it must be an http:// or https:// URL "
-                           "of at most 2048 characters", &value[1]);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be an http:// or https:// URL of at most 2048 "
+                   "characters");
     }
 
     lcf->docs_url = value[1];

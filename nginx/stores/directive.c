@@ -121,12 +121,10 @@ ngx_http_idempotency_store_name(ngx_conf_t *cf,
     }
 
     if (!valid || (name->len == 3 && ngx_strncmp(name->data, "off", 3) == 0)) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_store\" "
-                           "directive, a name must have 1 to %d letters, "
-                           "digits, \"_\", \"-\" or \".\", and not be \"off\"",
-                           name, NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, name,
+                   "a name must have 1 to %d letters, digits, \"_\", \"-\" or "
+                   "\".\", and not be \"off\"",
+                   NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX);
     }
 
     store = mcf->stores.elts;
@@ -173,11 +171,8 @@ ngx_http_idempotency_store_kind(ngx_conf_t *cf,
         scheme.len = p + 1 - uri->data;
     }
 
-    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                       "invalid value \"%V\" in \"idempotency_store\" "
-                       "directive, it must begin with %s", &scheme,
-                       NGX_HTTP_IDEMPOTENCY_STORE_SCHEMES);
-    return NGX_CONF_ERROR;
+    return ngx_http_idempotency_invalid(cf, &scheme, "it must begin with %s",
+                                        NGX_HTTP_IDEMPOTENCY_STORE_SCHEMES);
 }
 
 
@@ -229,11 +224,8 @@ ngx_http_idempotency_store_uri(ngx_conf_t *cf,
         ? store->kind->address(cf, store, &address) != NGX_OK
         : address.len != 0)
     {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_store\" "
-                           "directive, it must be %s", uri,
-                           store->kind->usage);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, uri, "it must be %s",
+                                            store->kind->usage);
     }
 
     p = end;
@@ -287,11 +279,8 @@ ngx_http_idempotency_store_option(ngx_conf_t *cf,
         return NGX_CONF_OK;
 
     case NGX_DECLINED:
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_store\" "
-                           "directive, options are %s", option,
-                           store->kind->options);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, option, "options are %s",
+                                            store->kind->options);
 
     case NGX_BUSY:
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
@@ -343,10 +332,9 @@ ngx_http_idempotency_store_size(ngx_conf_t *cf,
     }
 
     if (size < store->kind->min_size || size > store->kind->max_size) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_store\" "
-                           "directive, \"size\" must be a size from %s",
-                           option, store->kind->sizes);
+        (void) ngx_http_idempotency_invalid(cf, option,
+                                            "\"size\" must be a size from %s",
+                                            store->kind->sizes);
         return NGX_ERROR;
     }
 
@@ -377,10 +365,8 @@ ngx_http_idempotency_store_timeout(ngx_conf_t *cf,
     ms = ngx_parse_time(&value, 0);
 
     if (ms < 1 || ms > 60000) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_store\" "
-                           "directive, \"timeout\" must be a time from "
-                           "1ms to 60s", option);
+        (void) ngx_http_idempotency_invalid(cf, option,
+                   "\"timeout\" must be a time from 1ms to 60s");
         return NGX_ERROR;
     }
 

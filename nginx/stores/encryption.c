@@ -29,10 +29,8 @@ ngx_http_idempotency_encryption_option(ngx_conf_t *cf,
     /* "idem" takes the same URI, and must find the same file */
 
     if (option->len == 9 || option->data[9] != '/') {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_store\" "
-                           "directive, \"key_file\" must be an absolute path",
-                           option);
+        (void) ngx_http_idempotency_invalid(cf, option,
+                   "\"key_file\" must be an absolute path");
         return NGX_ERROR;
     }
 

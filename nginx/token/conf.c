@@ -64,11 +64,8 @@ ngx_http_idempotency_set_token(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     }
 
     if (ngx_strstr(value[1].data, "://")) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"%V\" directive, it must "
-                           "be a file: download the issuer's JWK set into one",
-                           &value[1], &cmd->name);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be a file: download the issuer's JWK set into one");
     }
 
     verifier = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_verifier_t));
@@ -101,36 +98,28 @@ static char *
 ngx_http_idempotency_token_option(ngx_conf_t *cf,
     ngx_http_idempotency_verifier_t *verifier, ngx_str_t *value)
 {
-    size_t      len;
-    ngx_str_t  *option;
+    ngx_str_t  text, *option;
 
     option = NULL;
-    len = 0;
 
-    if (ngx_strncmp(value->data, "issuer=", 7) == 0) {
+    if (ngx_http_idempotency_after(value, "issuer=", &text)) {
         option = &verifier->issuer;
-        len = 7;
 
-    } else if (ngx_strncmp(value->data, "audience=", 9) == 0) {
+    } else if (ngx_http_idempotency_after(value, "audience=", &text)) {
         option = &verifier->audience;
-        len = 9;
     }
 
     /* nginx keeps quotes inside a word, and no token would ever match them */
 
-    if (option == NULL || option->len || value->len == len
-        || ngx_strchr("\"'$", value->data[len]))
+    if (option == NULL || option->len || text.len == 0
+        || ngx_strchr("\"'$", text.data[0]))
     {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"idempotency_token\" "
-                           "directive, it must be \"issuer=TEXT\" or "
-                           "\"audience=TEXT\", each once, without quotes or a "
-                           "variable after \"=\"", value);
-        return NGX_CONF_ERROR;
+        return ngx_http_idempotency_invalid(cf, value,
+                   "it must be \"issuer=TEXT\" or \"audience=TEXT\", each "
+                   "once, without quotes or a variable after \"=\"");
     }
 
-    option->data = value->data + len;
-    option->len = value->len - len;
+    *option = text;
 
     return NGX_CONF_OK;
 }
@@ -212,16 +201,10 @@ ngx_http_idempotency_set_token_claim(ngx_conf_t *cf, ngx_command_t *cmd,
 
     value = cf->args->elts;
 
-    if (value[1].len < 2 || value[1].data[0] != '$') {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"%V\" directive, it must "
-                           "be a variable, such as \"$account\"",
-                           &value[1], &cmd->name);
-        return NGX_CONF_ERROR;
+    if (!ngx_http_idempotency_after(&value[1], "$", &name) || name.len == 0) {
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be a variable, such as \"$account\"");
     }
-
-    name.data = value[1].data + 1;
-    name.len = value[1].len - 1;
 
     index = ngx_http_get_variable_index(cf, &name);
     if (index == NGX_ERROR) {
@@ -246,7 +229,7 @@ ngx_http_idempotency_set_token_claim(ngx_conf_t *cf, ngx_command_t *cmd,
     }
 
     var->path = value[2];
-    var->pointer = ngx_http_idempotency_pointer(cf, cmd, &value[2]);
+    var->pointer = ngx_http_idempotency_pointer(cf, &value[2]);
 
     return var->pointer ? NGX_CONF_OK : NGX_CONF_ERROR;
 }

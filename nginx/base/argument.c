@@ -1,6 +1,6 @@
 
 /*
- * From a directive's argument to an expression or a JSON Pointer.
+ * Reading a directive's argument: an expression, a JSON Pointer, or a refusal.
  */
 
 #include "base.h"
@@ -39,9 +39,8 @@ ngx_http_idempotency_compile(ngx_conf_t *cf, ngx_str_t *text)
 ngx_http_idempotency_key_t *
 ngx_http_idempotency_compile_key(ngx_conf_t *cf, ngx_str_t *text)
 {
-    ngx_str_t                          name;
-    ngx_http_idempotency_key_t        *key;
-    ngx_http_compile_complex_value_t   ccv;
+    ngx_str_t                    name;
+    ngx_http_idempotency_key_t  *key;
 
     key = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_key_t));
     if (key == NULL) {
@@ -67,17 +66,9 @@ ngx_http_idempotency_compile_key(ngx_conf_t *cf, ngx_str_t *text)
         }
     }
 
-    ngx_memzero(&ccv, sizeof(ngx_http_compile_complex_value_t));
+    key->value = ngx_http_idempotency_compile(cf, text);
 
-    ccv.cf = cf;
-    ccv.value = text;
-    ccv.complex_value = &key->value;
-
-    if (ngx_http_compile_complex_value(&ccv) != NGX_OK) {
-        return NULL;
-    }
-
-    return key;
+    return key->value ? key : NULL;
 }
 
 
@@ -89,7 +80,7 @@ ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
 {
     ngx_uint_t  *p;
 
-    for (p = expression->value.flushes; p && *p != (ngx_uint_t) -1; p++) {
+    for (p = expression->value->flushes; p && *p != (ngx_uint_t) -1; p++) {
         if (*p == (ngx_uint_t) index) {
             return 1;
         }
@@ -173,8 +164,7 @@ ngx_http_idempotency_is_name(u_char ch)
 
 
 struct idem_pointer *
-ngx_http_idempotency_pointer(ngx_conf_t *cf, ngx_command_t *cmd,
-    ngx_str_t *text)
+ngx_http_idempotency_pointer(ngx_conf_t *cf, ngx_str_t *text)
 {
     int                   status;
     struct idem_bytes     bytes;
@@ -192,10 +182,9 @@ ngx_http_idempotency_pointer(ngx_conf_t *cf, ngx_command_t *cmd,
                               : idem_pointer_parse(bytes, &pointer);
 
     if (status != IDEM_OK) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "invalid value \"%V\" in \"%V\" directive, it must "
-                           "be a JSON Pointer (RFC 6901) that begins with "
-                           "\"/\", such as \"/order/id\"", text, &cmd->name);
+        (void) ngx_http_idempotency_invalid(cf, text,
+                   "it must be a JSON Pointer (RFC 6901) that begins with "
+                   "\"/\", such as \"/order/id\"");
         return NULL;
     }
 
@@ -210,4 +199,45 @@ static void
 ngx_http_idempotency_pointer_cleanup(void *data)
 {
     idem_pointer_free(data);
+}
+
+
+/* Refuses an argument of the current directive; fmt says what is right. */
+
+char *
+ngx_http_idempotency_invalid(ngx_conf_t *cf, ngx_str_t *value, const char *fmt,
+    ...)
+{
+    u_char   *p, cure[NGX_MAX_CONF_ERRSTR];
+    va_list   args;
+
+    va_start(args, fmt);
+    p = ngx_vslprintf(cure, cure + sizeof(cure), fmt, args);
+    va_end(args);
+
+    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                       "invalid value \"%V\" in \"%V\" directive, %*s", value,
+                       cf->args->elts, p - cure, cure);
+
+    return NGX_CONF_ERROR;
+}
+
+
+/* Does the word begin with the prefix?  Then *rest is what follows. */
+
+ngx_uint_t
+ngx_http_idempotency_after(ngx_str_t *word, char *prefix, ngx_str_t *rest)
+{
+    size_t  len;
+
+    len = ngx_strlen(prefix);
+
+    if (word->len < len || ngx_strncmp(word->data, prefix, len) != 0) {
+        return 0;
+    }
+
+    rest->data = word->data + len;
+    rest->len = word->len - len;
+
+    return 1;
 }
