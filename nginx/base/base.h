@@ -198,14 +198,10 @@ void ngx_http_idempotency_turn_leave(ngx_http_idempotency_ctx_t *ctx);
 /* user.c */
 
 struct passwd *ngx_http_idempotency_worker_user(ngx_conf_t *cf);
+ngx_int_t ngx_http_idempotency_as(ngx_conf_t *cf, struct passwd *user,
+    ngx_http_idempotency_as_pt handler, void *data);
 ngx_int_t ngx_http_idempotency_as_worker(ngx_conf_t *cf,
     ngx_http_idempotency_as_pt handler, void *data);
-ngx_int_t ngx_http_idempotency_check_as(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, struct passwd *user,
-    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store));
-ngx_int_t ngx_http_idempotency_check_as_worker(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_int_t (*check)(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store));
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_BASE_H_INCLUDED_ */

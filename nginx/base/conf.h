@@ -63,6 +63,7 @@ typedef struct {
     ngx_str_t                        name;
     size_t                           size;
     ngx_msec_t                       timeout;
+    ngx_uint_t                       options; /* a bit for each that was set */
 
     const ngx_http_idempotency_store_kind_t  *kind;
     ngx_str_t                        scheme;  /* with its ":" */
@@ -74,7 +75,6 @@ typedef struct {
     /* lmdb */
     ngx_str_t                        path;
     enum idem_lmdb_sync              sync;
-    ngx_uint_t                       sync_set;
 
     /* on a server: may hold a password, ends with a null byte */
     ngx_str_t                        uri;

@@ -10,18 +10,6 @@
 #include <grp.h>
 
 
-typedef struct {
-    ngx_http_idempotency_store_t  *store;
-    ngx_int_t                    (*check)(ngx_conf_t *cf,
-                                      ngx_http_idempotency_store_t *store);
-} ngx_http_idempotency_store_check_t;
-
-
-static ngx_int_t ngx_http_idempotency_as(ngx_conf_t *cf, struct passwd *user,
-    ngx_http_idempotency_as_pt handler, void *data);
-static ngx_int_t ngx_http_idempotency_run_check(ngx_conf_t *cf, void *data);
-
-
 /* The default is known only after all was read. */
 
 struct passwd *
@@ -49,7 +37,9 @@ ngx_http_idempotency_worker_user(ngx_conf_t *cf)
 }
 
 
-static ngx_int_t
+/* Calls the handler with the user's rights; only root can. */
+
+ngx_int_t
 ngx_http_idempotency_as(ngx_conf_t *cf, struct passwd *user,
     ngx_http_idempotency_as_pt handler, void *data)
 {
@@ -92,6 +82,8 @@ ngx_http_idempotency_as(ngx_conf_t *cf, struct passwd *user,
 }
 
 
+/* Calls the handler with a worker's rights, whoever reads the configuration. */
+
 ngx_int_t
 ngx_http_idempotency_as_worker(ngx_conf_t *cf,
     ngx_http_idempotency_as_pt handler, void *data)
@@ -121,37 +113,4 @@ ngx_http_idempotency_as_worker(ngx_conf_t *cf,
     }
 
     return ngx_http_idempotency_as(cf, &worker, handler, data);
-}
-
-
-ngx_int_t
-ngx_http_idempotency_check_as(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, struct passwd *user,
-    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store))
-{
-    ngx_http_idempotency_store_check_t  sc = { store, check };
-
-    return ngx_http_idempotency_as(cf, user, ngx_http_idempotency_run_check,
-                                   &sc);
-}
-
-
-ngx_int_t
-ngx_http_idempotency_check_as_worker(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store,
-    ngx_int_t (*check)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store))
-{
-    ngx_http_idempotency_store_check_t  sc = { store, check };
-
-    return ngx_http_idempotency_as_worker(cf, ngx_http_idempotency_run_check,
-                                          &sc);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_run_check(ngx_conf_t *cf, void *data)
-{
-    ngx_http_idempotency_store_check_t  *sc = data;
-
-    return sc->check(cf, sc->store);
 }

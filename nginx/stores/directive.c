@@ -1,6 +1,6 @@
 
 /*
- * "idempotency_store": its name, its URI and its options.
+ * "idempotency_store": its name and its URI.
  */
 
 
@@ -17,16 +17,8 @@ static char *ngx_http_idempotency_store_name(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf, ngx_str_t *name);
 static char *ngx_http_idempotency_store_kind(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, ngx_str_t *uri);
-static ngx_int_t ngx_http_idempotency_store_scheme(ngx_str_t *schemes,
-    ngx_str_t *uri, ngx_str_t *scheme);
 static char *ngx_http_idempotency_store_uri(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, ngx_str_t *uri);
-static char *ngx_http_idempotency_store_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
-static ngx_int_t ngx_http_idempotency_store_size(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
-static ngx_int_t ngx_http_idempotency_store_timeout(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
 
 
 static const ngx_http_idempotency_store_kind_t
@@ -45,10 +37,10 @@ ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_main_conf_t *mcf = conf;
 
-    char                           *rv;
-    ngx_str_t                      *value;
-    ngx_uint_t                      i;
-    ngx_http_idempotency_store_t   *store, **p;
+    char                          *rv;
+    ngx_str_t                     *value;
+    ngx_uint_t                     i;
+    ngx_http_idempotency_store_t  *store, **p;
 
     value = cf->args->elts;
 
@@ -63,6 +55,7 @@ ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     }
 
     store->name = value[1];
+    store->timeout = 1000;
     store->fd = NGX_INVALID_FILE;
 
     rv = ngx_http_idempotency_store_uri(cf, store, &value[2]);
@@ -77,15 +70,7 @@ ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         }
     }
 
-    if (store->size == 0) {
-        store->size = store->kind->default_size;
-    }
-
     store->size = ngx_align(store->size, ngx_pagesize);
-
-    if (store->timeout == 0) {
-        store->timeout = 1000;
-    }
 
     store->row = ngx_http_idempotency_add_row(cf, &store->name, NULL);
     if (store->row == NULL) {
@@ -147,18 +132,23 @@ static char *
 ngx_http_idempotency_store_kind(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, ngx_str_t *uri)
 {
+    char                                     **s;
     u_char                                    *p;
-    ngx_str_t                                  scheme;
+    ngx_str_t                                  scheme, rest;
     const ngx_http_idempotency_store_kind_t  **kind;
 
     for (kind = ngx_http_idempotency_store_kinds; *kind; kind++) {
 
-        if (ngx_http_idempotency_store_scheme((*kind)->schemes, uri,
-                                              &store->scheme)
-            == NGX_OK)
-        {
-            store->kind = *kind;
-            return NGX_CONF_OK;
+        for (s = (*kind)->schemes; *s; s++) {
+
+            if (ngx_http_idempotency_after(uri, *s, &rest)) {
+                store->kind = *kind;
+                store->size = (*kind)->default_size;
+                store->scheme.data = uri->data;
+                store->scheme.len = uri->len - rest.len;
+
+                return NGX_CONF_OK;
+            }
         }
     }
 
@@ -173,24 +163,6 @@ ngx_http_idempotency_store_kind(ngx_conf_t *cf,
 
     return ngx_http_idempotency_invalid(cf, &scheme, "it must begin with %s",
                                         NGX_HTTP_IDEMPOTENCY_STORE_SCHEMES);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_store_scheme(ngx_str_t *schemes, ngx_str_t *uri,
-    ngx_str_t *scheme)
-{
-    for ( /* void */ ; schemes->len; schemes++) {
-
-        if (uri->len >= schemes->len
-            && ngx_strncmp(uri->data, schemes->data, schemes->len) == 0)
-        {
-            *scheme = *schemes;
-            return NGX_OK;
-        }
-    }
-
-    return NGX_DECLINED;
 }
 
 
@@ -250,127 +222,4 @@ ngx_http_idempotency_store_uri(ngx_conf_t *cf,
     }
 
     return NGX_CONF_OK;
-}
-
-
-static char *
-ngx_http_idempotency_store_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option)
-{
-    ngx_int_t  rc;
-
-    rc = ngx_http_idempotency_store_size(cf, store, option);
-
-    if (rc == NGX_DECLINED) {
-        rc = ngx_http_idempotency_store_timeout(cf, store, option);
-    }
-
-    if (rc == NGX_DECLINED) {
-        rc = ngx_http_idempotency_encryption_option(cf, store, option);
-    }
-
-    if (rc == NGX_DECLINED && store->kind->option) {
-        rc = store->kind->option(cf, store, option);
-    }
-
-    switch (rc) {
-
-    case NGX_OK:
-        return NGX_CONF_OK;
-
-    case NGX_DECLINED:
-        return ngx_http_idempotency_invalid(cf, option, "options are %s",
-                                            store->kind->options);
-
-    case NGX_BUSY:
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "duplicate option \"%V\" in \"idempotency_store\" "
-                           "directive", option);
-        return NGX_CONF_ERROR;
-
-    default: /* NGX_ERROR: it has been said */
-        return NGX_CONF_ERROR;
-    }
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_store_size(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option)
-{
-    off_t       size;
-    ngx_str_t   value;
-    ngx_uint_t  tera;
-
-    if (store->kind->sizes == NULL
-        || option->len <= 5 || ngx_strncmp(option->data, "size=", 5) != 0)
-    {
-        return NGX_DECLINED;
-    }
-
-    if (store->size) {
-        return NGX_BUSY;
-    }
-
-    value.data = option->data + 5;
-    value.len = option->len - 5;
-
-    /* nginx has no suffix for it */
-
-    tera = value.data[value.len - 1] == 't' || value.data[value.len - 1] == 'T';
-    value.len -= tera;
-
-    size = ngx_parse_offset(&value);
-
-    if (tera && size > 0 && size <= store->kind->max_size >> 40
-        && value.data[value.len - 1] <= '9')
-    {
-        size <<= 40;
-
-    } else if (tera) {
-        size = NGX_ERROR;
-    }
-
-    if (size < store->kind->min_size || size > store->kind->max_size) {
-        (void) ngx_http_idempotency_invalid(cf, option,
-                                            "\"size\" must be a size from %s",
-                                            store->kind->sizes);
-        return NGX_ERROR;
-    }
-
-    store->size = (size_t) size;
-
-    return NGX_OK;
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_store_timeout(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option)
-{
-    ngx_int_t  ms;
-    ngx_str_t  value;
-
-    if (option->len <= 8 || ngx_strncmp(option->data, "timeout=", 8) != 0) {
-        return NGX_DECLINED;
-    }
-
-    if (store->timeout) {
-        return NGX_BUSY;
-    }
-
-    value.data = option->data + 8;
-    value.len = option->len - 8;
-
-    ms = ngx_parse_time(&value, 0);
-
-    if (ms < 1 || ms > 60000) {
-        (void) ngx_http_idempotency_invalid(cf, option,
-                   "\"timeout\" must be a time from 1ms to 60s");
-        return NGX_ERROR;
-    }
-
-    store->timeout = (ngx_msec_t) ms;
-
-    return NGX_OK;
 }

@@ -15,40 +15,6 @@ static void ngx_http_idempotency_free_keyring(void *data);
 
 
 ngx_int_t
-ngx_http_idempotency_encryption_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option)
-{
-    if (option->len < 9 || ngx_strncmp(option->data, "key_file=", 9) != 0) {
-        return NGX_DECLINED;
-    }
-
-    if (store->key_file.len) {
-        return NGX_BUSY;
-    }
-
-    /* "idem" takes the same URI, and must find the same file */
-
-    if (option->len == 9 || option->data[9] != '/') {
-        (void) ngx_http_idempotency_invalid(cf, option,
-                   "\"key_file\" must be an absolute path");
-        return NGX_ERROR;
-    }
-
-    store->key_file.len = option->len - 9;
-
-    store->key_file.data = ngx_pnalloc(cf->pool, store->key_file.len + 1);
-    if (store->key_file.data == NULL) {
-        return NGX_ERROR;
-    }
-
-    ngx_cpystrn(store->key_file.data, option->data + 9,
-                store->key_file.len + 1);
-
-    return NGX_OK;
-}
-
-
-ngx_int_t
 ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store)
 {

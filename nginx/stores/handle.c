@@ -30,7 +30,8 @@ int
 ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     ngx_log_t *log)
 {
-    int  status;
+    int   status;
+    char  why[NGX_HTTP_IDEMPOTENCY_WHY_MAX];
 
     if (store->env.store) {
         return IDEM_OK;
@@ -46,10 +47,17 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     store->env.store_timeout_ms = store->timeout;
     ngx_http_idempotency_meter_init(store);
 
-    status = store->kind->open(store, log);
+    why[0] = '\0';
+
+    status = store->kind->open(store, why, sizeof(why));
 
     if (status == IDEM_OK) {
         status = ngx_http_idempotency_encryption_open(store);
+
+    } else {
+        ngx_log_error(NGX_LOG_CRIT, log, 0,
+                      "idempotency store \"%V\" cannot be opened: %s",
+                      &store->name, *why ? why : idem_strerror(status));
     }
 
     if (status != IDEM_OK) {
@@ -87,9 +95,12 @@ ngx_int_t
 ngx_http_idempotency_store_usage(ngx_http_idempotency_store_t *store,
     uint64_t *used, uint64_t *limit)
 {
-    if (store->env.store == NULL || store->kind->room == NULL) {
+    if (store->env.store == NULL
+        || store->kind->room(idem_store_unwrap(store->env.store), used, limit)
+           != IDEM_OK)
+    {
         return NGX_DECLINED;
     }
 
-    return store->kind->room(store, used, limit);
+    return NGX_OK;
 }

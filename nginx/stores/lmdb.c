@@ -10,8 +10,6 @@
 
 static ngx_int_t ngx_http_idempotency_lmdb_address(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, ngx_str_t *address);
-static ngx_int_t ngx_http_idempotency_lmdb_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
 static ngx_int_t ngx_http_idempotency_lmdb_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
 static ngx_int_t ngx_http_idempotency_lmdb_twice(ngx_conf_t *cf,
@@ -20,17 +18,16 @@ static ngx_int_t ngx_http_idempotency_lmdb_make(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, struct passwd *user);
 static void ngx_http_idempotency_lmdb_options(
     ngx_http_idempotency_store_t *store, struct idem_lmdb_options *options);
-static ngx_int_t ngx_http_idempotency_lmdb_check(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store);
+static ngx_int_t ngx_http_idempotency_lmdb_check(ngx_conf_t *cf, void *data);
 static void ngx_http_idempotency_lmdb_told(void *data, const char *sentence);
 static ngx_int_t ngx_http_idempotency_lmdb_tell_again(ngx_shm_zone_t *zone,
     void *data);
 static ngx_uint_t ngx_http_idempotency_lmdb_same_file(ngx_log_t *a,
     ngx_log_t *b);
 static int ngx_http_idempotency_lmdb_open(ngx_http_idempotency_store_t *store,
-    ngx_log_t *log);
-static ngx_int_t ngx_http_idempotency_lmdb_room(
-    ngx_http_idempotency_store_t *store, uint64_t *used, uint64_t *limit);
+    char *why, size_t len);
+static int ngx_http_idempotency_lmdb_room(struct idem_store *store,
+    uint64_t *used, uint64_t *limit);
 
 
 /* For what a store has to say while the configuration is read. */
@@ -41,27 +38,21 @@ typedef struct {
 } ngx_http_idempotency_lmdb_check_t;
 
 
-static ngx_str_t  ngx_http_idempotency_lmdb_schemes[] = {
-    ngx_string("lmdb:"),
-    ngx_null_string
-};
-
+static char  *ngx_http_idempotency_lmdb_schemes[] = { "lmdb:", NULL };
 
 const ngx_http_idempotency_store_kind_t  ngx_http_idempotency_lmdb_store = {
-    ngx_http_idempotency_lmdb_schemes,
-    "\"lmdb:DIRECTORY\", or "
-    "\"lmdb:DIRECTORY?size=SIZE&sync=full|completion|process\"",
-    "\"size=SIZE\", \"sync=full\", \"sync=completion\", \"sync=process\", "
-    "\"timeout=TIME\" and \"key_file=FILE\"",
-    "1m to 16t",
-    (off_t) IDEM_LMDB_MIN_BYTES,
-    (off_t) IDEM_LMDB_MAX_BYTES,
-    IDEM_LMDB_DEFAULT_BYTES,
-    ngx_http_idempotency_lmdb_address,
-    ngx_http_idempotency_lmdb_option,
-    ngx_http_idempotency_lmdb_prepare,
-    ngx_http_idempotency_lmdb_open,
-    ngx_http_idempotency_lmdb_room
+    .type = NGX_HTTP_IDEMPOTENCY_LMDB,
+    .schemes = ngx_http_idempotency_lmdb_schemes,
+    .usage = "\"lmdb:DIRECTORY\", or "
+             "\"lmdb:DIRECTORY?size=SIZE&sync=full|completion|process\"",
+    .sizes = "1m to 16t",
+    .min_size = (off_t) IDEM_LMDB_MIN_BYTES,
+    .max_size = (off_t) IDEM_LMDB_MAX_BYTES,
+    .default_size = IDEM_LMDB_DEFAULT_BYTES,
+    .address = ngx_http_idempotency_lmdb_address,
+    .prepare = ngx_http_idempotency_lmdb_prepare,
+    .open = ngx_http_idempotency_lmdb_open,
+    .room = ngx_http_idempotency_lmdb_room
 };
 
 
@@ -75,13 +66,12 @@ ngx_http_idempotency_lmdb_address(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    store->path.len = address->len;
-    store->path.data = ngx_pnalloc(cf->pool, address->len + 1);
-    if (store->path.data == NULL) {
+    if (ngx_http_idempotency_format(cf->pool, &store->path, address->len, "%V",
+                                    address)
+        != NGX_OK)
+    {
         return NGX_ERROR;
     }
-
-    *ngx_cpymem(store->path.data, address->data, address->len) = '\0';
 
     if (ngx_conf_full_name(cf->cycle, &store->path, 0) != NGX_OK) {
         return NGX_ERROR;
@@ -95,42 +85,6 @@ ngx_http_idempotency_lmdb_address(ngx_conf_t *cf,
     }
 
     return NGX_OK;
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_lmdb_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option)
-{
-    ngx_uint_t                     i;
-
-    static struct {
-        ngx_str_t                  value;
-        enum idem_lmdb_sync        sync;
-    } syncs[] = {
-        { ngx_string("sync=full"), IDEM_LMDB_SYNC_FULL },
-        { ngx_string("sync=completion"), IDEM_LMDB_SYNC_COMPLETION },
-        { ngx_string("sync=process"), IDEM_LMDB_SYNC_PROCESS },
-    };
-
-    for (i = 0; i < sizeof(syncs) / sizeof(syncs[0]); i++) {
-
-        if (option->len == syncs[i].value.len
-            && ngx_strncmp(option->data, syncs[i].value.data, option->len)
-               == 0)
-        {
-            if (store->sync_set) {
-                return NGX_BUSY;
-            }
-
-            store->sync = syncs[i].sync;
-            store->sync_set = 1;
-
-            return NGX_OK;
-        }
-    }
-
-    return NGX_DECLINED;
 }
 
 
@@ -175,8 +129,8 @@ ngx_http_idempotency_lmdb_prepare(ngx_conf_t *cf,
 
     /* so that its files are its own */
 
-    return ngx_http_idempotency_check_as(cf, store, user,
-                                         ngx_http_idempotency_lmdb_check);
+    return ngx_http_idempotency_as(cf, user, ngx_http_idempotency_lmdb_check,
+                                   store);
 }
 
 
@@ -283,9 +237,10 @@ ngx_http_idempotency_lmdb_options(ngx_http_idempotency_store_t *store,
 
 
 static ngx_int_t
-ngx_http_idempotency_lmdb_check(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store)
+ngx_http_idempotency_lmdb_check(ngx_conf_t *cf, void *data)
 {
+    ngx_http_idempotency_store_t *store = data;
+
     int                                status;
     char                               why[NGX_HTTP_IDEMPOTENCY_WHY_MAX];
     struct idem_lmdb_options           options;
@@ -301,20 +256,13 @@ ngx_http_idempotency_lmdb_check(ngx_conf_t *cf,
 
     status = idem_lmdb_check(&options, why, sizeof(why));
 
-    if (status == IDEM_OK) {
-        return NGX_OK;
-    }
-
     if (status == IDEM_E_FULL) {
         ngx_conf_log_error(NGX_LOG_ERR, cf, 0,
                            "idempotency store \"%V\": %s", &store->name, why);
         return NGX_OK;
     }
 
-    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                       "idempotency store \"%V\" cannot be used: %s",
-                       &store->name, why);
-    return NGX_ERROR;
+    return ngx_http_idempotency_store_checked(cf, store, status, why);
 }
 
 
@@ -332,29 +280,22 @@ ngx_http_idempotency_lmdb_told(void *data, const char *sentence)
     ngx_http_idempotency_lmdb_check_t *check = data;
 
     size_t           len;
-    u_char          *p;
-    ngx_str_t        name, *text;
+    ngx_str_t        name, text;
     ngx_shm_zone_t  *zone;
 
     ngx_http_idempotency_store_report(check->store, sentence);
 
-    len = ngx_strlen(sentence);
+    len = sizeof("idempotency_told:") + check->store->name.len;
 
-    name.len = sizeof("idempotency_told:") - 1 + check->store->name.len;
-    name.data = ngx_pnalloc(check->cf->pool, name.len);
-    text = ngx_palloc(check->cf->pool, sizeof(ngx_str_t) + len);
-
-    if (name.data == NULL || text == NULL) {
+    if (ngx_http_idempotency_format(check->cf->pool, &name, len,
+                                    "idempotency_told:%V", &check->store->name)
+        != NGX_OK
+        || ngx_http_idempotency_format(check->cf->pool, &text,
+                                       ngx_strlen(sentence), "%s", sentence)
+           != NGX_OK)
+    {
         return;
     }
-
-    p = ngx_cpymem(name.data, "idempotency_told:",
-                   sizeof("idempotency_told:") - 1);
-    ngx_memcpy(p, check->store->name.data, check->store->name.len);
-
-    text->len = len;
-    text->data = (u_char *) (text + 1);
-    ngx_memcpy(text->data, sentence, len);
 
     zone = ngx_shared_memory_add(check->cf, &name, 8 * ngx_pagesize,
                                  &ngx_http_idempotency_module);
@@ -363,7 +304,7 @@ ngx_http_idempotency_lmdb_told(void *data, const char *sentence)
     }
 
     zone->init = ngx_http_idempotency_lmdb_tell_again;
-    zone->data = text;
+    zone->data = text.data;
     zone->noreuse = 1;
 }
 
@@ -371,14 +312,12 @@ ngx_http_idempotency_lmdb_told(void *data, const char *sentence)
 static ngx_int_t
 ngx_http_idempotency_lmdb_tell_again(ngx_shm_zone_t *zone, void *data)
 {
-    ngx_str_t   name, *text;
+    ngx_str_t   name;
     ngx_uint_t  use_stderr;
 
     if (ngx_http_idempotency_lmdb_same_file(ngx_cycle->log, zone->shm.log)) {
         return NGX_OK;
     }
-
-    text = zone->data;
 
     name.len = zone->shm.name.len - (sizeof("idempotency_told:") - 1);
     name.data = zone->shm.name.data + sizeof("idempotency_told:") - 1;
@@ -389,7 +328,7 @@ ngx_http_idempotency_lmdb_tell_again(ngx_shm_zone_t *zone, void *data)
     ngx_use_stderr = 0;
 
     ngx_log_error(NGX_LOG_ERR, zone->shm.log, 0,
-                  "idempotency store \"%V\": %V", &name, text);
+                  "idempotency store \"%V\": %s", &name, zone->data);
 
     ngx_use_stderr = use_stderr;
 
@@ -413,43 +352,32 @@ ngx_http_idempotency_lmdb_same_file(ngx_log_t *a, ngx_log_t *b)
 
 
 static int
-ngx_http_idempotency_lmdb_open(ngx_http_idempotency_store_t *store,
-    ngx_log_t *log)
+ngx_http_idempotency_lmdb_open(ngx_http_idempotency_store_t *store, char *why,
+    size_t len)
 {
-    int                       status;
-    char                      why[NGX_HTTP_IDEMPOTENCY_WHY_MAX];
     struct idem_lmdb_options  options;
 
     ngx_http_idempotency_lmdb_options(store, &options);
 
     options.loop = store->env.loop;
 
-    status = idem_lmdb_open(&options, &store->env.store, why, sizeof(why));
-
-    if (status != IDEM_OK) {
-        ngx_log_error(NGX_LOG_CRIT, log, 0,
-                      "idempotency store \"%V\" cannot be opened: %s",
-                      &store->name, why);
-    }
-
-    return status;
+    return idem_lmdb_open(&options, &store->env.store, why, len);
 }
 
 
-static ngx_int_t
-ngx_http_idempotency_lmdb_room(ngx_http_idempotency_store_t *store,
-    uint64_t *used, uint64_t *limit)
+static int
+ngx_http_idempotency_lmdb_room(struct idem_store *store, uint64_t *used,
+    uint64_t *limit)
 {
+    int                     status;
     struct idem_lmdb_usage  usage;
 
-    if (idem_lmdb_usage(idem_store_unwrap(store->env.store), &usage)
-        != IDEM_OK)
-    {
-        return NGX_DECLINED;
+    status = idem_lmdb_usage(store, &usage);
+
+    if (status == IDEM_OK) {
+        *used = usage.bytes_used;
+        *limit = usage.bytes_total;
     }
 
-    *used = usage.bytes_used;
-    *limit = usage.bytes_total;
-
-    return NGX_OK;
+    return status;
 }

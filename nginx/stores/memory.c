@@ -27,31 +27,25 @@ static ngx_int_t ngx_http_idempotency_adopt_fd(ngx_conf_t *cf,
 static ngx_int_t ngx_http_idempotency_map(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
 static void ngx_http_idempotency_unmap(void *data);
-static int ngx_http_idempotency_memory_open(
-    ngx_http_idempotency_store_t *store, ngx_log_t *log);
-static ngx_int_t ngx_http_idempotency_memory_room(
-    ngx_http_idempotency_store_t *store, uint64_t *used, uint64_t *limit);
+static int ngx_http_idempotency_memory_open(ngx_http_idempotency_store_t *store,
+    char *why, size_t len);
+static int ngx_http_idempotency_memory_room(struct idem_store *store,
+    uint64_t *used, uint64_t *limit);
 
 
-static ngx_str_t  ngx_http_idempotency_memory_schemes[] = {
-    ngx_string("memory:"),
-    ngx_null_string
-};
-
+static char  *ngx_http_idempotency_memory_schemes[] = { "memory:", NULL };
 
 const ngx_http_idempotency_store_kind_t  ngx_http_idempotency_memory_store = {
-    ngx_http_idempotency_memory_schemes,
-    "\"memory:\", or \"memory:?size=SIZE\"",
-    "\"size=SIZE\", \"timeout=TIME\" and \"key_file=FILE\"",
-    "1m to 256g",
-    (off_t) IDEM_MEMORY_MIN_BYTES,
-    (off_t) 1 << 38,
-    64 * 1024 * 1024,
-    NULL,
-    NULL,
-    ngx_http_idempotency_memory_prepare,
-    ngx_http_idempotency_memory_open,
-    ngx_http_idempotency_memory_room
+    .type = NGX_HTTP_IDEMPOTENCY_MEMORY,
+    .schemes = ngx_http_idempotency_memory_schemes,
+    .usage = "\"memory:\", or \"memory:?size=SIZE\"",
+    .sizes = "1m to 256g",
+    .min_size = (off_t) IDEM_MEMORY_MIN_BYTES,
+    .max_size = (off_t) 1 << 38,
+    .default_size = 64 * 1024 * 1024,
+    .prepare = ngx_http_idempotency_memory_prepare,
+    .open = ngx_http_idempotency_memory_open,
+    .room = ngx_http_idempotency_memory_room
 };
 
 
@@ -353,10 +347,9 @@ ngx_http_idempotency_unmap(void *data)
 
 
 static int
-ngx_http_idempotency_memory_open(ngx_http_idempotency_store_t *store,
-    ngx_log_t *log)
+ngx_http_idempotency_memory_open(ngx_http_idempotency_store_t *store, char *why,
+    size_t len)
 {
-    int                         status;
     struct idem_memory_options  options;
 
     ngx_memzero(&options, sizeof(struct idem_memory_options));
@@ -365,32 +358,23 @@ ngx_http_idempotency_memory_open(ngx_http_idempotency_store_t *store,
     options.len = store->size;
     options.loop = ngx_http_idempotency_loop();
 
-    status = idem_memory_open(&options, &store->env.store);
-
-    if (status != IDEM_OK) {
-        ngx_log_error(NGX_LOG_CRIT, log, 0,
-                      "idempotency store \"%V\" cannot be opened: %s",
-                      &store->name, idem_strerror(status));
-    }
-
-    return status;
+    return idem_memory_open(&options, &store->env.store);
 }
 
 
-static ngx_int_t
-ngx_http_idempotency_memory_room(ngx_http_idempotency_store_t *store,
-    uint64_t *used, uint64_t *limit)
+static int
+ngx_http_idempotency_memory_room(struct idem_store *store, uint64_t *used,
+    uint64_t *limit)
 {
+    int                       status;
     struct idem_memory_usage  usage;
 
-    if (idem_memory_usage(idem_store_unwrap(store->env.store), &usage)
-        != IDEM_OK)
-    {
-        return NGX_DECLINED;
+    status = idem_memory_usage(store, &usage);
+
+    if (status == IDEM_OK) {
+        *used = usage.bytes_used;
+        *limit = usage.bytes_total;
     }
 
-    *used = usage.bytes_used;
-    *limit = usage.bytes_total;
-
-    return NGX_OK;
+    return status;
 }

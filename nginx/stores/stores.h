@@ -14,10 +14,15 @@
 #define NGX_HTTP_IDEMPOTENCY_WHY_MAX         512
 
 
+#define NGX_HTTP_IDEMPOTENCY_MEMORY   0x01
+#define NGX_HTTP_IDEMPOTENCY_LMDB     0x02
+#define NGX_HTTP_IDEMPOTENCY_SERVER   0x04
+
+
 struct ngx_http_idempotency_store_kind_s {
-    ngx_str_t   *schemes;  /* up to an empty one */
-    char        *usage;    /* of the URI */
-    char        *options;
+    ngx_uint_t      type;        /* one of the above */
+    char          **schemes;     /* up to a NULL */
+    char           *usage;       /* of the URI */
     char        *sizes;    /* NULL: it has no "size" */
     off_t        min_size;
     off_t        max_size;
@@ -30,27 +35,18 @@ struct ngx_http_idempotency_store_kind_s {
     ngx_int_t  (*address)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store,
                    ngx_str_t *address);
 
-    /*
-     * An option that not every store has; NULL: there is none.  NGX_OK,
-     * NGX_DECLINED (no such option), NGX_BUSY (a duplicate), or NGX_ERROR,
-     * which it has logged.
-     */
-    ngx_int_t  (*option)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store,
-                   ngx_str_t *option);
-
     /* While the configuration is read; logs what is wrong. */
     ngx_int_t  (*prepare)(ngx_conf_t *cf,
                    ngx_http_idempotency_store_t *store);
 
-    /* Opens store->env.store in a worker; logs what is wrong. */
-    int        (*open)(ngx_http_idempotency_store_t *store, ngx_log_t *log);
+    /* Of a store on a server: is its URI of use?  As open() otherwise. */
+    int (*check)(ngx_http_idempotency_store_t *store, char *why, size_t len);
 
-    /*
-     * How full an open store is, in bytes, and its limit, or 0 if it has none;
-     * NULL: nobody can say.  NGX_OK or NGX_DECLINED.
-     */
-    ngx_int_t  (*room)(ngx_http_idempotency_store_t *store, uint64_t *used,
-                   uint64_t *limit);
+    /* Opens store->env.store in a worker.  A library status; it may fill why. */
+    int (*open)(ngx_http_idempotency_store_t *store, char *why, size_t len);
+
+    /* The bytes in use, and the limit or 0.  A library status. */
+    int (*room)(struct idem_store *store, uint64_t *used, uint64_t *limit);
 };
 
 
@@ -71,8 +67,6 @@ char *ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd,
 
 /* encryption.c */
 
-ngx_int_t ngx_http_idempotency_encryption_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
 ngx_int_t ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
 int ngx_http_idempotency_encryption_open(ngx_http_idempotency_store_t *store);
@@ -99,12 +93,13 @@ ngx_int_t ngx_http_idempotency_store_checked(ngx_conf_t *cf,
 
 struct idem_loop *ngx_http_idempotency_loop(void);
 
+/* options.c */
+
+char *ngx_http_idempotency_store_option(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store, ngx_str_t *option);
+
 /* server.c */
 
-ngx_int_t ngx_http_idempotency_server_address(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *address);
-ngx_int_t ngx_http_idempotency_server_address_if_any(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *address);
 ngx_int_t ngx_http_idempotency_server_option(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, ngx_str_t *option);
 
