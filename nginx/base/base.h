@@ -177,8 +177,6 @@ void ngx_http_idempotency_text_init(ngx_http_idempotency_text_t *text,
     ngx_pool_t *pool);
 void ngx_http_idempotency_print(ngx_http_idempotency_text_t *text,
     const char *fmt, ...);
-void ngx_http_idempotency_print_quoted(ngx_http_idempotency_text_t *text,
-    ngx_str_t *value);
 void ngx_http_idempotency_print_text(ngx_http_idempotency_text_t *text,
     ngx_str_t *value);
 void ngx_http_idempotency_print_json(ngx_http_idempotency_text_t *text,

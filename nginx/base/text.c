@@ -13,8 +13,15 @@
 #define NGX_HTTP_IDEMPOTENCY_TEXT_MAX    2048
 
 
+typedef uintptr_t (*ngx_http_idempotency_escape_pt)(u_char *dst, u_char *src,
+    size_t size);
+
+
 static ngx_int_t ngx_http_idempotency_text_grow(
     ngx_http_idempotency_text_t *text);
+static void ngx_http_idempotency_print_escaped(
+    ngx_http_idempotency_text_t *text, char *fmt, ngx_str_t *value,
+    ngx_http_idempotency_escape_pt escape);
 
 
 void
@@ -88,43 +95,6 @@ ngx_http_idempotency_print(ngx_http_idempotency_text_t *text,
 }
 
 
-/*
- * A string of JSON and a label's value of Prometheus are escaped alike where
- * there are no control characters, and a row's names have none.
- */
-
-void
-ngx_http_idempotency_print_quoted(ngx_http_idempotency_text_t *text,
-    ngx_str_t *value)
-{
-    u_char  *p, *last;
-    size_t   i;
-
-    if (ngx_http_idempotency_text_grow(text) != NGX_OK) {
-        return;
-    }
-
-    p = text->buf->last;
-    last = p;
-
-    *last++ = '"';
-
-    for (i = 0; i < value->len; i++) {
-
-        if (value->data[i] == '"' || value->data[i] == '\\') {
-            *last++ = '\\';
-        }
-
-        *last++ = value->data[i];
-    }
-
-    *last++ = '"';
-
-    text->buf->last = last;
-    text->len += last - p;
-}
-
-
 /* As a string of JSON, which is UTF-8: what is not becomes "?". */
 
 void
@@ -161,26 +131,16 @@ ngx_http_idempotency_print_text(ngx_http_idempotency_text_t *text,
 }
 
 
-/* Any text, as a string of JSON. */
+/*
+ * As a string of JSON.  Prometheus escapes a label's value alike where there
+ * are no control characters, and a row's names have none.
+ */
 
 void
 ngx_http_idempotency_print_json(ngx_http_idempotency_text_t *text,
     ngx_str_t *value)
 {
-    ngx_str_t  escaped;
-
-    escaped.len = value->len
-                  + ngx_escape_json(NULL, value->data, value->len);
-    escaped.data = ngx_pnalloc(text->pool, escaped.len);
-
-    if (escaped.data == NULL) {
-        text->failed = 1;
-        return;
-    }
-
-    (void) ngx_escape_json(escaped.data, value->data, value->len);
-
-    ngx_http_idempotency_print(text, "\"%V\"", &escaped);
+    ngx_http_idempotency_print_escaped(text, "\"%V\"", value, ngx_escape_json);
 }
 
 
@@ -188,20 +148,30 @@ void
 ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,
     ngx_str_t *value)
 {
+    ngx_http_idempotency_print_escaped(text, "%V", value, ngx_escape_html);
+}
+
+
+static void
+ngx_http_idempotency_print_escaped(ngx_http_idempotency_text_t *text, char *fmt,
+    ngx_str_t *value, ngx_http_idempotency_escape_pt escape)
+{
     ngx_str_t  escaped;
 
-    escaped.len = value->len
-                  + ngx_escape_html(NULL, value->data, value->len);
-    escaped.data = ngx_pnalloc(text->pool, escaped.len);
+    escaped = *value;
+    escaped.len += escape(NULL, value->data, value->len);
 
-    if (escaped.data == NULL) {
-        text->failed = 1;
-        return;
+    if (escaped.len > value->len) {
+        escaped.data = ngx_pnalloc(text->pool, escaped.len);
+        if (escaped.data == NULL) {
+            text->failed = 1;
+            return;
+        }
+
+        (void) escape(escaped.data, value->data, value->len);
     }
 
-    (void) ngx_escape_html(escaped.data, value->data, value->len);
-
-    ngx_http_idempotency_print(text, "%V", &escaped);
+    ngx_http_idempotency_print(text, fmt, &escaped);
 }
 
 

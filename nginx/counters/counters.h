@@ -157,8 +157,6 @@ void ngx_http_idempotency_note_time(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell);
 ngx_uint_t ngx_http_idempotency_sum(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell);
-ngx_uint_t ngx_http_idempotency_gauge(ngx_http_idempotency_row_t *row,
-    ngx_uint_t cell);
 ngx_msec_t ngx_http_idempotency_latest(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell);
 

@@ -253,12 +253,12 @@ ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
 
     ngx_http_idempotency_print(text, "{\"code\":\"%s\",\"server\":",
                                warning->code);
-    ngx_http_idempotency_print_quoted(text, &watch->server);
+    ngx_http_idempotency_print_json(text, &watch->server);
     ngx_http_idempotency_print(text, ",\"location\":");
     ngx_http_idempotency_print_text(text, &watch->location);
     ngx_http_idempotency_print(text, ",\"problem\":");
-    ngx_http_idempotency_print_quoted(text, &warning->problem);
+    ngx_http_idempotency_print_json(text, &warning->problem);
     ngx_http_idempotency_print(text, ",\"cure\":");
-    ngx_http_idempotency_print_quoted(text, &warning->cure);
+    ngx_http_idempotency_print_json(text, &warning->cure);
     ngx_http_idempotency_print(text, "}");
 }

@@ -367,15 +367,22 @@ ngx_http_idempotency_find_table(ngx_cycle_t *cycle)
 static void
 ngx_http_idempotency_reset_gauges(ngx_http_idempotency_slot_t *slot)
 {
-    ngx_uint_t  i;
+    ngx_uint_t  i, cell;
 
     for (i = 0; i < NGX_HTTP_IDEMPOTENCY_ROWS; i++) {
-        slot->rows[i][NGX_HTTP_IDEMPOTENCY_CELL_RUNNING] = 0;
+        cell = NGX_HTTP_IDEMPOTENCY_ROW_GAUGES;
+
+        while (cell < NGX_HTTP_IDEMPOTENCY_ROW_CELLS) {
+            slot->rows[i][cell++] = 0;
+        }
     }
 
     for (i = 0; i < NGX_HTTP_IDEMPOTENCY_STORES; i++) {
-        slot->stores[i][NGX_HTTP_IDEMPOTENCY_CELL_WAITING] = 0;
-        slot->stores[i][NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS] = 0;
+        cell = NGX_HTTP_IDEMPOTENCY_STORE_GAUGES;
+
+        while (cell < NGX_HTTP_IDEMPOTENCY_STORE_CELLS) {
+            slot->stores[i][cell++] = 0;
+        }
     }
 }
 
@@ -434,38 +441,28 @@ ngx_http_idempotency_note_time(ngx_http_idempotency_row_t *row,
 }
 
 
+/* Over all processes; of a gauge, over those that live. */
+
 ngx_uint_t
 ngx_http_idempotency_sum(ngx_http_idempotency_row_t *row, ngx_uint_t cell)
 {
-    ngx_uint_t  i, sum;
+    ngx_uint_t  i, n, sum, gauge;
 
+    gauge = row->zone.len ? cell >= NGX_HTTP_IDEMPOTENCY_ROW_GAUGES
+                          : cell >= NGX_HTTP_IDEMPOTENCY_STORE_GAUGES;
     sum = 0;
 
     for (i = 0; row->table && i < row->table->used; i++) {
-        sum += ngx_http_idempotency_cells(row, i)[cell];
-    }
+        n = ngx_http_idempotency_cells(row, i)[cell];
 
-    return sum;
-}
-
-
-ngx_uint_t
-ngx_http_idempotency_gauge(ngx_http_idempotency_row_t *row, ngx_uint_t cell)
-{
-    ngx_int_t   sum, n;
-    ngx_uint_t  i;
-
-    sum = 0;
-
-    for (i = 0; row->table && i < row->table->used; i++) {
-        n = (ngx_int_t) ngx_http_idempotency_cells(row, i)[cell];
-
-        if (n != 0 && ngx_http_idempotency_slot_lives(&row->table->slots[i])) {
+        if (!gauge
+            || (n && ngx_http_idempotency_slot_lives(&row->table->slots[i])))
+        {
             sum += n;
         }
     }
 
-    return (sum < 0) ? 0 : sum;
+    return (gauge && (ngx_int_t) sum < 0) ? 0 : sum;
 }
 
 

@@ -15,26 +15,28 @@ ngx_http_idempotency_policy_fields(ngx_http_idempotency_loc_conf_t *conf)
 }
 
 
-/* "idempotency_key" is "Idempotency-Key" */
+/* The fields of the key, each by fmt: "idempotency_key" is "Idempotency-Key". */
 
 void
-ngx_http_idempotency_policy_field(ngx_str_t *variable, u_char *name)
+ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf, char *fmt, char *separator)
 {
-    size_t      i;
-    ngx_uint_t  first;
+    u_char       ch, name[128];
+    size_t       n;
+    ngx_str_t   *variable;
+    ngx_uint_t   i;
 
-    first = 1;
+    variable = conf->key->headers.elts;
 
-    for (i = 0; i < ngx_min(variable->len, NGX_HTTP_IDEMPOTENCY_POLICY_FIELD);
-         i++)
-    {
-        name[i] = (variable->data[i] == '_') ? '-' : variable->data[i];
+    for (i = 0; i < conf->key->headers.nelts; i++) {
 
-        if (first) {
-            name[i] = ngx_toupper(name[i]);
+        for (n = 0; n < ngx_min(variable[i].len, sizeof(name)); n++) {
+            ch = (variable[i].data[n] == '_') ? '-' : variable[i].data[n];
+            name[n] = (n == 0 || name[n - 1] == '-') ? ngx_toupper(ch) : ch;
         }
 
-        first = (name[i] == '-');
+        ngx_http_idempotency_print(text, i ? separator : "");
+        ngx_http_idempotency_print(text, fmt, n, name);
     }
 }
 

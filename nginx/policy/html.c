@@ -64,8 +64,7 @@ static void
 ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    u_char       name[NGX_HTTP_IDEMPOTENCY_POLICY_FIELD];
-    ngx_str_t   *method, *variable, field;
+    ngx_str_t   *method;
     ngx_uint_t   i;
 
     ngx_http_idempotency_print(text, "<h2>Keys</h2>\n<p>");
@@ -87,18 +86,8 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
 
     } else if (ngx_http_idempotency_policy_fields(conf)) {
 
-        variable = conf->key->headers.elts;
-
-        for (i = 0; i < conf->key->headers.nelts; i++) {
-            field.data = name;
-            field.len = ngx_min(variable[i].len, sizeof(name));
-
-            ngx_http_idempotency_policy_field(&variable[i], name);
-
-            ngx_http_idempotency_print(text, "%s<code>%V</code>",
-                                       i ? ", " : ", in the header field ",
-                                       &field);
-        }
+        ngx_http_idempotency_print(text, ", in the header field ");
+        ngx_http_idempotency_policy_names(text, conf, "<code>%*s</code>", ", ");
     }
 
     ngx_http_idempotency_print(text, ": %s%ui to %ui visible ASCII characters"

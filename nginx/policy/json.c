@@ -87,10 +87,6 @@ static void
 ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    u_char       name[NGX_HTTP_IDEMPOTENCY_POLICY_FIELD];
-    ngx_str_t   *variable, field;
-    ngx_uint_t   i;
-
     if (conf->key_pointer) {
         ngx_http_idempotency_print(text, "\"member\":");
         ngx_http_idempotency_print_json(text, &conf->key_member);
@@ -100,16 +96,7 @@ ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
 
         ngx_http_idempotency_print(text, "\"fields\":[");
 
-        variable = conf->key->headers.elts;
-
-        for (i = 0; i < conf->key->headers.nelts; i++) {
-            field.data = name;
-            field.len = ngx_min(variable[i].len, sizeof(name));
-
-            ngx_http_idempotency_policy_field(&variable[i], name);
-
-            ngx_http_idempotency_print(text, "%s\"%V\"", i ? "," : "", &field);
-        }
+        ngx_http_idempotency_policy_names(text, conf, "\"%*s\"", ",");
 
         ngx_http_idempotency_print(text, "],");
     }

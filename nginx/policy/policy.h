@@ -10,15 +10,12 @@
 #include "../response/response.h"
 
 
-/* The longest name of a header field that is shown. */
-#define NGX_HTTP_IDEMPOTENCY_POLICY_FIELD  128
-
-
 /* facts.c */
 
 ngx_uint_t ngx_http_idempotency_policy_fields(
     ngx_http_idempotency_loc_conf_t *conf);
-void ngx_http_idempotency_policy_field(ngx_str_t *variable, u_char *name);
+void ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf, char *fmt, char *separator);
 ngx_uint_t ngx_http_idempotency_policy_answers(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t code);
 void ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,

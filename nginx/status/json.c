@@ -14,21 +14,21 @@
 
 static void ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store);
-static void ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row);
 static void ngx_http_idempotency_json_bytes(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store);
 static void ngx_http_idempotency_json_connections(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_store_t *store);
+static void ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_row_t *row);
 static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store);
 static void ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key);
 static void ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
-static void ngx_http_idempotency_json_results(
-    ngx_http_idempotency_text_t *text, ngx_http_idempotency_row_t *row,
-    char *name, ngx_uint_t cell);
+static void ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text,
+    char *member, ngx_http_idempotency_row_t *row, ngx_uint_t cell,
+    char **names);
 
 
 void
@@ -81,13 +81,13 @@ ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
     row = store->row;
 
     ngx_http_idempotency_print(text, "{\"store\":");
-    ngx_http_idempotency_print_quoted(text, &store->name);
+    ngx_http_idempotency_print_json(text, &store->name);
 
     ngx_http_idempotency_print(text, ",\"up\":%s,\"full\":%s,\"waiting\":%ui,"
                "\"leases_lost\":%ui",
                ngx_http_idempotency_store_up(store) ? "true" : "false",
                ngx_http_idempotency_store_full(store) ? "true" : "false",
-               ngx_http_idempotency_gauge(row,
+               ngx_http_idempotency_sum(row,
                                           NGX_HTTP_IDEMPOTENCY_CELL_WAITING),
                ngx_http_idempotency_sum(row,
                                         NGX_HTTP_IDEMPOTENCY_CELL_LOST));
@@ -128,14 +128,14 @@ static void
 ngx_http_idempotency_json_connections(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store)
 {
-    if (store->kind->sizes) {
+    if (store->kind->type != NGX_HTTP_IDEMPOTENCY_SERVER) {
         ngx_http_idempotency_print(text, ",\"connections\":null");
         return;
     }
 
     ngx_http_idempotency_print(text,
         ",\"connections\":{\"open\":%ui,\"again\":%ui}",
-        ngx_http_idempotency_gauge(store->row,
+        ngx_http_idempotency_sum(store->row,
                                    NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS),
         ngx_http_idempotency_sum(store->row,
                                  NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS));
@@ -152,18 +152,15 @@ ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
 
     for (op = 0; op < NGX_HTTP_IDEMPOTENCY_OPS; op++) {
 
-        ngx_http_idempotency_print(text, "%s\"%s\":{\"outcomes\":{",
+        ngx_http_idempotency_print(text, "%s\"%s\":{",
                                    op ? "," : "",
                                    ngx_http_idempotency_op_names[op]);
 
-        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_OUTCOMES; i++) {
-            ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",
-                ngx_http_idempotency_outcome_names[i],
-                ngx_http_idempotency_sum(row,
-                                    NGX_HTTP_IDEMPOTENCY_CELL_OP(op, i)));
-        }
+        ngx_http_idempotency_json_cells(text, "outcomes", row,
+                                        NGX_HTTP_IDEMPOTENCY_CELL_OP(op, 0),
+                                        ngx_http_idempotency_outcome_names);
 
-        ngx_http_idempotency_print(text, "},\"buckets\":[");
+        ngx_http_idempotency_print(text, "\"buckets\":[");
 
         for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BUCKETS; i++) {
             ngx_http_idempotency_print(text, "%s%ui", i ? "," : "",
@@ -193,12 +190,9 @@ ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
 {
     int64_t                        now;
     ngx_uint_t                     i;
-    ngx_http_idempotency_view_t    view;
     ngx_http_idempotency_round_t  *round;
 
-    ngx_http_idempotency_view(store, &view);
-
-    round = view.round;
+    round = ngx_http_idempotency_view(store);
 
     if (round == NULL) {
         ngx_http_idempotency_print(text, ",\"keys\":null");
@@ -210,7 +204,7 @@ ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text, ",\"keys\":{\"whole\":%s,\"age\":%M,"
                "\"running\":%uL,\"in_doubt\":%uL,\"done\":%uL,"
                "\"oldest_running\":%L,\"oldest_in_doubt\":%L,\"list\":[",
-               view.whole ? "true" : "false",
+               round->whole ? "true" : "false",
                round->began ? ngx_current_msec - round->began : 0,
                round->running, round->in_doubt, round->done,
                round->running ? now - round->oldest_running : 0,
@@ -261,49 +255,46 @@ static void
 ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row)
 {
-    ngx_uint_t  i;
-
     ngx_http_idempotency_print(text, "{\"store\":");
-    ngx_http_idempotency_print_quoted(text, &row->store);
+    ngx_http_idempotency_print_json(text, &row->store);
     ngx_http_idempotency_print(text, ",\"server\":");
-    ngx_http_idempotency_print_quoted(text, &row->zone);
+    ngx_http_idempotency_print_json(text, &row->zone);
 
-    ngx_http_idempotency_json_results(text, row, "requests",
-                                      NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS);
-    ngx_http_idempotency_json_results(text, row, "observed",
-                                      NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED);
+    ngx_http_idempotency_print(text, ",");
 
-    ngx_http_idempotency_print(text, ",\"executions\":{\"first\":%ui,"
-               "\"again\":%ui},\"asks\":{",
-               ngx_http_idempotency_sum(row, NGX_HTTP_IDEMPOTENCY_CELL_FIRST),
-               ngx_http_idempotency_sum(row, NGX_HTTP_IDEMPOTENCY_CELL_AGAIN));
+    ngx_http_idempotency_json_cells(text, "requests", row,
+                                    NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS,
+                                    ngx_http_idempotency_results);
+    ngx_http_idempotency_json_cells(text, "observed", row,
+                                    NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED,
+                                    ngx_http_idempotency_results);
+    ngx_http_idempotency_json_cells(text, "executions", row,
+                                    NGX_HTTP_IDEMPOTENCY_CELL_FIRST,
+                                    ngx_http_idempotency_attempt_names);
+    ngx_http_idempotency_json_cells(text, "asks", row,
+                                    NGX_HTTP_IDEMPOTENCY_CELL_ASKS,
+                                    ngx_http_idempotency_ask_names);
 
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_ASK_ANSWERS; i++) {
-        ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",
-               ngx_http_idempotency_ask_names[i],
+    ngx_http_idempotency_print(text, "\"in_flight\":%ui}",
                ngx_http_idempotency_sum(row,
-                                        NGX_HTTP_IDEMPOTENCY_CELL_ASKS + i));
-    }
-
-    ngx_http_idempotency_print(text, "},\"in_flight\":%ui}",
-               ngx_http_idempotency_gauge(row,
                                         NGX_HTTP_IDEMPOTENCY_CELL_RUNNING));
 }
 
 
+/* A member and its comma: an object of the cells that follow each other. */
+
 static void
-ngx_http_idempotency_json_results(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name, ngx_uint_t cell)
+ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text, char *member,
+    ngx_http_idempotency_row_t *row, ngx_uint_t cell, char **names)
 {
     ngx_uint_t  i;
 
-    ngx_http_idempotency_print(text, ",\"%s\":{", name);
+    ngx_http_idempotency_print(text, "\"%s\":{", member);
 
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
-        ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",
-                                   ngx_http_idempotency_results[i],
+    for (i = 0; names[i]; i++) {
+        ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "", names[i],
                                    ngx_http_idempotency_sum(row, cell + i));
     }
 
-    ngx_http_idempotency_print(text, "}");
+    ngx_http_idempotency_print(text, "},");
 }

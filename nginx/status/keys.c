@@ -167,7 +167,7 @@ ngx_http_idempotency_create_keys(ngx_http_idempotency_store_t *store)
 {
     ngx_http_idempotency_keys_t  *keys;
 
-    keys = ngx_calloc(sizeof(ngx_http_idempotency_keys_t), ngx_cycle->log);
+    keys = ngx_pcalloc(ngx_cycle->pool, sizeof(ngx_http_idempotency_keys_t));
     if (keys == NULL) {
         return NULL;
     }
@@ -274,6 +274,7 @@ ngx_http_idempotency_look_page(ngx_http_idempotency_keys_t *keys, int status)
         return;
     }
 
+    keys->current->whole = 1;
     keys->whole = keys->current;
     keys->current = &keys->rounds[keys->whole == &keys->rounds[0]];
     keys->ended = ngx_current_msec;
@@ -417,14 +418,14 @@ ngx_http_idempotency_look_place(ngx_http_idempotency_round_t *round,
 }
 
 
-void
-ngx_http_idempotency_view(ngx_http_idempotency_store_t *store,
-    ngx_http_idempotency_view_t *view)
+/* The last whole round, or what there is; NULL: the store cannot be listed. */
+
+ngx_http_idempotency_round_t *
+ngx_http_idempotency_view(ngx_http_idempotency_store_t *store)
 {
-    ngx_http_idempotency_keys_t  *keys;
+    if (store->keys == NULL) {
+        return NULL;
+    }
 
-    keys = store->keys;
-
-    view->whole = keys && keys->whole;
-    view->round = keys ? (keys->whole ? keys->whole : keys->current) : NULL;
+    return store->keys->whole ? store->keys->whole : store->keys->current;
 }

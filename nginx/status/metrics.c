@@ -9,66 +9,51 @@
 #include "status.h"
 
 
-typedef void (*ngx_http_idempotency_of_row_pt)(
-    ngx_http_idempotency_text_t *text, ngx_http_idempotency_row_t *row,
-    char *name);
-typedef void (*ngx_http_idempotency_of_store_pt)(
-    ngx_http_idempotency_text_t *text, ngx_http_idempotency_store_t *store,
-    char *name);
+/* Where the samples of one family and one row go. */
 
-
-/* One of of_row and of_store is there, and prints the samples of each. */
 typedef struct {
-    char                              *name;   /* without "_total" */
-    char                              *type;
-    char                              *unit;
-    char                              *help;
-    ngx_http_idempotency_of_row_pt     of_row;
-    ngx_http_idempotency_of_store_pt   of_store;
+    ngx_http_idempotency_text_t   *text;
+    ngx_http_idempotency_row_t    *row;
+    ngx_http_idempotency_store_t  *store;   /* if the row is a store's own */
+    u_char                         name[64];
+} ngx_http_idempotency_samples_t;
+
+
+typedef struct {
+    char          *name;         /* without "_total" */
+    char          *type;
+    char          *unit;
+    char          *help;
+
+    ngx_uint_t     by_server;    /* for each server block, not each store */
+    ngx_uint_t     store_type;   /* only for such stores; 0: for all */
+
+    /* a cell; or, from that one on, a cell for each value of a label */
+    ngx_uint_t     cell;
+    char          *label;
+    char         **values;
+
+    /* or samples of another kind */
+    void         (*print)(ngx_http_idempotency_samples_t *out);
 } ngx_http_idempotency_family_t;
 
 
 static void ngx_http_idempotency_print_family(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_main_conf_t *mcf,
     ngx_http_idempotency_family_t *family, ngx_uint_t open);
-static void ngx_http_idempotency_sample(ngx_http_idempotency_text_t *text,
-    char *name, ngx_http_idempotency_row_t *row);
-static void ngx_http_idempotency_by_kind(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name, ngx_uint_t cell);
-static void ngx_http_idempotency_requests(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name);
-static void ngx_http_idempotency_observed(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name);
-static void ngx_http_idempotency_asks(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name);
-static void ngx_http_idempotency_executions(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name);
-static void ngx_http_idempotency_in_flight(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name);
-static void ngx_http_idempotency_waiters(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
-static void ngx_http_idempotency_operations(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
+static void ngx_http_idempotency_samples(ngx_http_idempotency_samples_t *out,
+    ngx_http_idempotency_family_t *family);
+static void ngx_http_idempotency_sample(ngx_http_idempotency_samples_t *out,
+    const char *fmt, ...);
+static void ngx_http_idempotency_operations(
+    ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_operation_times(
-    ngx_http_idempotency_text_t *text, ngx_http_idempotency_store_t *store,
-    char *name);
-static void ngx_http_idempotency_leases_lost(
-    ngx_http_idempotency_text_t *text, ngx_http_idempotency_store_t *store,
-    char *name);
-static void ngx_http_idempotency_up(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
-static void ngx_http_idempotency_full(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
-static void ngx_http_idempotency_usage(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
-static void ngx_http_idempotency_connections(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
-static void ngx_http_idempotency_reconnects(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
-static void ngx_http_idempotency_keys(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
-static void ngx_http_idempotency_oldest(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name);
+    ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_up(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_full(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_usage(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_keys(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_oldest(ngx_http_idempotency_samples_t *out);
 
 
 /* Those of ngx_http_idempotency_bounds, in seconds. */
@@ -82,72 +67,78 @@ static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
 
     { "idempotency_requests", "counter", NULL,
       "Requests in guarded locations that have ended, by result.",
-      ngx_http_idempotency_requests, NULL },
+      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS,
+      .label = "result", .values = ngx_http_idempotency_results },
 
     { "idempotency_observed_requests", "counter", NULL,
       "Requests in observed locations that have ended, by what would have "
       "been their result.",
-      ngx_http_idempotency_observed, NULL },
+      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED,
+      .label = "result", .values = ngx_http_idempotency_results },
 
     { "idempotency_executions", "counter", NULL,
       "Executions begun, the first ones of a key and those after a doubt.",
-      ngx_http_idempotency_executions, NULL },
+      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_FIRST,
+      .label = "attempt", .values = ngx_http_idempotency_attempt_names },
 
     { "idempotency_asks", "counter", NULL,
       "Questions to the backend about keys in doubt, by answer.",
-      ngx_http_idempotency_asks, NULL },
+      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_ASKS,
+      .label = "answer", .values = ngx_http_idempotency_ask_names },
 
     { "idempotency_requests_in_flight", "gauge", NULL,
       "Guarded requests that are being served.",
-      ngx_http_idempotency_in_flight, NULL },
+      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_RUNNING },
 
     { "idempotency_waiters", "gauge", NULL,
       "Duplicates that wait for a request that is being executed.",
-      NULL, ngx_http_idempotency_waiters },
+      .cell = NGX_HTTP_IDEMPOTENCY_CELL_WAITING },
 
     { "idempotency_store_operations", "counter", NULL,
       "Operations on the store, by outcome.",
-      NULL, ngx_http_idempotency_operations },
+      .print = ngx_http_idempotency_operations },
 
     { "idempotency_store_operation_seconds", "histogram", "seconds",
       "How long operations on the store took, failed ones included.",
-      NULL, ngx_http_idempotency_operation_times },
+      .print = ngx_http_idempotency_operation_times },
 
     { "idempotency_leases_lost", "counter", NULL,
       "Executions whose key was taken over before they ended.",
-      NULL, ngx_http_idempotency_leases_lost },
+      .cell = NGX_HTTP_IDEMPOTENCY_CELL_LOST },
 
     { "idempotency_store_up", "gauge", NULL,
       "Whether the store worked when it was last used.",
-      NULL, ngx_http_idempotency_up },
+      .print = ngx_http_idempotency_up },
 
     { "idempotency_store_full", "gauge", NULL,
       "Whether the store has refused a write for want of room within the "
       "last minute.",
-      NULL, ngx_http_idempotency_full },
+      .print = ngx_http_idempotency_full },
 
     { "idempotency_store_bytes", "gauge", "bytes",
       "How much of its size the store uses.",
-      NULL, ngx_http_idempotency_usage },
+      .print = ngx_http_idempotency_usage },
 
     { "idempotency_store_connections", "gauge", NULL,
       "Connections to the servers of the store.",
-      NULL, ngx_http_idempotency_connections },
+      .store_type = NGX_HTTP_IDEMPOTENCY_SERVER,
+      .cell = NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS },
 
     { "idempotency_store_reconnects", "counter", NULL,
       "Connections that were made again after they had broken.",
-      NULL, ngx_http_idempotency_reconnects },
+      .store_type = NGX_HTTP_IDEMPOTENCY_SERVER,
+      .cell = NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS },
 
     { "idempotency_keys", "gauge", NULL,
       "Keys in the store, by state.",
-      NULL, ngx_http_idempotency_keys },
+      .print = ngx_http_idempotency_keys },
 
     { "idempotency_oldest_key_seconds", "gauge", "seconds",
       "Time since the longest silent key of that state was written or "
       "renewed.",
-      NULL, ngx_http_idempotency_oldest },
+      .print = ngx_http_idempotency_oldest },
 
-    { NULL, NULL, NULL, NULL, NULL, NULL }
+    { .name = NULL }
 };
 
 
@@ -172,337 +163,220 @@ ngx_http_idempotency_print_family(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_main_conf_t *mcf,
     ngx_http_idempotency_family_t *family, ngx_uint_t open)
 {
-    u_char                           name[64];
-    ngx_uint_t                       i, total;
-    ngx_http_idempotency_row_t     **row;
-    ngx_http_idempotency_store_t   **store;
+    char                             *name;
+    ngx_uint_t                        i;
+    ngx_http_idempotency_row_t      **row;
+    ngx_http_idempotency_store_t    **store;
+    ngx_http_idempotency_samples_t    out;
 
-    total = (ngx_strcmp(family->type, "counter") == 0);
+    out.text = text;
+    out.store = NULL;
 
-    ngx_snprintf(name, sizeof(name), "%s%s%Z", family->name,
-                 total ? "_total" : "");
+    ngx_snprintf(out.name, sizeof(out.name), "%s%s%Z", family->name,
+                 ngx_strcmp(family->type, "counter") == 0 ? "_total" : "");
 
-    ngx_http_idempotency_print(text, "# HELP %s %s\n# TYPE %s %s\n",
-                               open ? family->name : (char *) name,
-                               family->help,
-                               open ? family->name : (char *) name,
-                               family->type);
+    name = open ? family->name : (char *) out.name;
+
+    ngx_http_idempotency_print(text, "# HELP %s %s\n# TYPE %s %s\n", name,
+                               family->help, name, family->type);
 
     if (open && family->unit) {
-        ngx_http_idempotency_print(text, "# UNIT %s %s\n", family->name,
-                                   family->unit);
+        ngx_http_idempotency_print(text, "# UNIT %s %s\n", name, family->unit);
     }
 
     row = mcf->rows.elts;
 
-    for (i = 0; family->of_row && i < mcf->rows.nelts; i++) {
-
+    for (i = 0; family->by_server && i < mcf->rows.nelts; i++) {
         if (row[i]->zone.len) {
-            family->of_row(text, row[i], (char *) name);
+            out.row = row[i];
+            ngx_http_idempotency_samples(&out, family);
         }
     }
 
     store = mcf->stores.elts;
 
-    for (i = 0; family->of_store && i < mcf->stores.nelts; i++) {
-        family->of_store(text, store[i], (char *) name);
-    }
-}
-
-
-/* The name and the labels that all samples of a row have; more may follow. */
-
-static void
-ngx_http_idempotency_sample(ngx_http_idempotency_text_t *text, char *name,
-    ngx_http_idempotency_row_t *row)
-{
-    ngx_http_idempotency_print(text, "%s{store=", name);
-    ngx_http_idempotency_print_quoted(text, &row->store);
-
-    if (row->zone.len) {
-        ngx_http_idempotency_print(text, ",zone=");
-        ngx_http_idempotency_print_quoted(text, &row->zone);
-    }
-}
-
-
-static void
-ngx_http_idempotency_by_kind(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name, ngx_uint_t cell)
-{
-    ngx_uint_t  i;
-
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
-        ngx_http_idempotency_sample(text, name, row);
-        ngx_http_idempotency_print(text, ",result=\"%s\"} %ui\n",
-                                   ngx_http_idempotency_results[i],
-                                   ngx_http_idempotency_sum(row, cell + i));
-    }
-}
-
-
-static void
-ngx_http_idempotency_requests(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name)
-{
-    ngx_http_idempotency_by_kind(text, row, name,
-                                 NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS);
-}
-
-
-static void
-ngx_http_idempotency_observed(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name)
-{
-    ngx_http_idempotency_by_kind(text, row, name,
-                                 NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED);
-}
-
-
-static void
-ngx_http_idempotency_executions(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name)
-{
-    ngx_http_idempotency_sample(text, name, row);
-    ngx_http_idempotency_print(text, ",attempt=\"first\"} %ui\n",
-        ngx_http_idempotency_sum(row, NGX_HTTP_IDEMPOTENCY_CELL_FIRST));
-
-    ngx_http_idempotency_sample(text, name, row);
-    ngx_http_idempotency_print(text, ",attempt=\"again\"} %ui\n",
-        ngx_http_idempotency_sum(row, NGX_HTTP_IDEMPOTENCY_CELL_AGAIN));
-}
-
-
-static void
-ngx_http_idempotency_asks(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name)
-{
-    ngx_uint_t  i;
-
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_ASK_ANSWERS; i++) {
-        ngx_http_idempotency_sample(text, name, row);
-        ngx_http_idempotency_print(text, ",answer=\"%s\"} %ui\n",
-            ngx_http_idempotency_ask_names[i],
-            ngx_http_idempotency_sum(row, NGX_HTTP_IDEMPOTENCY_CELL_ASKS + i));
-    }
-}
-
-
-static void
-ngx_http_idempotency_in_flight(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_row_t *row, char *name)
-{
-    ngx_http_idempotency_sample(text, name, row);
-    ngx_http_idempotency_print(text, "} %ui\n",
-        ngx_http_idempotency_gauge(row, NGX_HTTP_IDEMPOTENCY_CELL_RUNNING));
-}
-
-
-static void
-ngx_http_idempotency_waiters(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
-{
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, "} %ui\n",
-        ngx_http_idempotency_gauge(store->row,
-                                   NGX_HTTP_IDEMPOTENCY_CELL_WAITING));
-}
-
-
-static void
-ngx_http_idempotency_operations(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
-{
-    ngx_uint_t  i, op;
-
-    for (op = 0; op < NGX_HTTP_IDEMPOTENCY_OPS; op++) {
-
-        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_OUTCOMES; i++) {
-            ngx_http_idempotency_sample(text, name, store->row);
-            ngx_http_idempotency_print(text,
-                ",operation=\"%s\",outcome=\"%s\"} %ui\n",
-                ngx_http_idempotency_op_names[op],
-                ngx_http_idempotency_outcome_names[i],
-                ngx_http_idempotency_sum(store->row,
-                                     NGX_HTTP_IDEMPOTENCY_CELL_OP(op, i)));
+    for (i = 0; !family->by_server && i < mcf->stores.nelts; i++) {
+        if (!family->store_type || family->store_type == store[i]->kind->type) {
+            out.store = store[i];
+            out.row = store[i]->row;
+            ngx_http_idempotency_samples(&out, family);
         }
     }
 }
 
 
 static void
-ngx_http_idempotency_operation_times(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
+ngx_http_idempotency_samples(ngx_http_idempotency_samples_t *out,
+    ngx_http_idempotency_family_t *family)
 {
-    char        *op_name;
-    ngx_uint_t   i, op, count, us;
+    ngx_uint_t  i, n;
+
+    if (family->print) {
+        family->print(out);
+
+    } else if (family->label) {
+        for (i = 0; family->values[i]; i++) {
+            n = ngx_http_idempotency_sum(out->row, family->cell + i);
+            ngx_http_idempotency_sample(out, ",%s=\"%s\"} %ui", family->label,
+                                        family->values[i], n);
+        }
+
+    } else {
+        n = ngx_http_idempotency_sum(out->row, family->cell);
+        ngx_http_idempotency_sample(out, "} %ui", n);
+    }
+}
+
+
+/* One line: the name, the labels of the row, and what fmt says. */
+
+static void
+ngx_http_idempotency_sample(ngx_http_idempotency_samples_t *out,
+    const char *fmt, ...)
+{
+    u_char   *p, rest[256];
+    va_list   args;
+
+    va_start(args, fmt);
+    p = ngx_vslprintf(rest, rest + sizeof(rest), fmt, args);
+    va_end(args);
+
+    ngx_http_idempotency_print(out->text, "%s{store=\"%V\"", out->name,
+                               &out->row->store);
+
+    if (out->row->zone.len) {
+        ngx_http_idempotency_print(out->text, ",zone=");
+        ngx_http_idempotency_print_json(out->text, &out->row->zone);
+    }
+
+    ngx_http_idempotency_print(out->text, "%*s\n", p - rest, rest);
+}
+
+
+static void
+ngx_http_idempotency_operations(ngx_http_idempotency_samples_t *out)
+{
+    ngx_uint_t  i, n, op;
 
     for (op = 0; op < NGX_HTTP_IDEMPOTENCY_OPS; op++) {
+        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_OUTCOMES; i++) {
+            n = ngx_http_idempotency_sum(out->row,
+                                         NGX_HTTP_IDEMPOTENCY_CELL_OP(op, i));
 
-        op_name = ngx_http_idempotency_op_names[op];
+            ngx_http_idempotency_sample(out,
+                                   ",operation=\"%s\",outcome=\"%s\"} %ui",
+                                   ngx_http_idempotency_op_names[op],
+                                   ngx_http_idempotency_outcome_names[i], n);
+        }
+    }
+}
+
+
+static void
+ngx_http_idempotency_operation_times(ngx_http_idempotency_samples_t *out)
+{
+    u_char      labels[256];
+    ngx_uint_t  i, op, count, us;
+
+    for (op = 0; op < NGX_HTTP_IDEMPOTENCY_OPS; op++) {
+        ngx_sprintf(labels, "store=\"%V\",operation=\"%s\"%Z", &out->row->store,
+                    ngx_http_idempotency_op_names[op]);
         count = 0;
 
         for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BUCKETS; i++) {
+            count += ngx_http_idempotency_sum(out->row,
+                                       NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(op, i));
 
-            count += ngx_http_idempotency_sum(store->row,
-                                     NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(op, i));
-
-            ngx_http_idempotency_print(text, "%s_bucket{store=", name);
-            ngx_http_idempotency_print_quoted(text, &store->name);
-            ngx_http_idempotency_print(text,
-                                       ",operation=\"%s\",le=\"%s\"} %ui\n",
-                                       op_name, ngx_http_idempotency_le[i],
-                                       count);
+            ngx_http_idempotency_print(out->text,
+                                       "%s_bucket{%s,le=\"%s\"} %ui\n",
+                                       out->name, labels,
+                                       ngx_http_idempotency_le[i], count);
         }
 
-        us = ngx_http_idempotency_sum(store->row,
+        us = ngx_http_idempotency_sum(out->row,
                                       NGX_HTTP_IDEMPOTENCY_CELL_SUM(op));
 
-        ngx_http_idempotency_print(text,
-            "%s_sum{store=\"%V\",operation=\"%s\"} %ui.%06ui\n"
-            "%s_count{store=\"%V\",operation=\"%s\"} %ui\n",
-            name, &store->name, op_name, us / 1000000, us % 1000000,
-            name, &store->name, op_name, count);
+        ngx_http_idempotency_print(out->text, "%s_sum{%s} %ui.%06ui\n",
+                                   out->name, labels, us / 1000000,
+                                   us % 1000000);
+        ngx_http_idempotency_print(out->text, "%s_count{%s} %ui\n", out->name,
+                                   labels, count);
     }
 }
 
 
 static void
-ngx_http_idempotency_leases_lost(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
+ngx_http_idempotency_up(ngx_http_idempotency_samples_t *out)
 {
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, "} %ui\n",
-        ngx_http_idempotency_sum(store->row, NGX_HTTP_IDEMPOTENCY_CELL_LOST));
+    ngx_http_idempotency_sample(out, "} %ui",
+                                ngx_http_idempotency_store_up(out->store));
 }
 
 
 static void
-ngx_http_idempotency_up(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
+ngx_http_idempotency_full(ngx_http_idempotency_samples_t *out)
 {
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, "} %ui\n",
-                               ngx_http_idempotency_store_up(store));
+    ngx_http_idempotency_sample(out, "} %ui",
+                                ngx_http_idempotency_store_full(out->store));
 }
 
 
 static void
-ngx_http_idempotency_full(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
-{
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, "} %ui\n",
-                               ngx_http_idempotency_store_full(store));
-}
-
-
-static void
-ngx_http_idempotency_usage(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
+ngx_http_idempotency_usage(ngx_http_idempotency_samples_t *out)
 {
     uint64_t  used, limit;
 
-    if (ngx_http_idempotency_store_usage(store, &used, &limit) != NGX_OK) {
+    if (ngx_http_idempotency_store_usage(out->store, &used, &limit) != NGX_OK) {
         return;
     }
 
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, ",kind=\"used\"} %uL\n", used);
+    ngx_http_idempotency_sample(out, ",kind=\"used\"} %uL", used);
 
-    if (limit == 0) {
-        return;
+    if (limit) {
+        ngx_http_idempotency_sample(out, ",kind=\"limit\"} %uL", limit);
     }
-
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, ",kind=\"limit\"} %uL\n", limit);
-}
-
-
-/* Of stores on servers: the others have a size. */
-
-static void
-ngx_http_idempotency_connections(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
-{
-    if (store->kind->sizes) {
-        return;
-    }
-
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, "} %ui\n",
-        ngx_http_idempotency_gauge(store->row,
-                                   NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS));
-}
-
-
-static void
-ngx_http_idempotency_reconnects(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
-{
-    if (store->kind->sizes) {
-        return;
-    }
-
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, "} %ui\n",
-        ngx_http_idempotency_sum(store->row,
-                                 NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS));
 }
 
 
 /* A part of them would be taken for all. */
 
 static void
-ngx_http_idempotency_keys(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
+ngx_http_idempotency_keys(ngx_http_idempotency_samples_t *out)
 {
-    ngx_http_idempotency_view_t  view;
+    ngx_http_idempotency_round_t  *round;
 
-    ngx_http_idempotency_view(store, &view);
+    round = ngx_http_idempotency_view(out->store);
 
-    if (!view.whole) {
+    if (round == NULL || !round->whole) {
         return;
     }
 
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, ",state=\"running\"} %uL\n",
-                               view.round->running);
-
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, ",state=\"in_doubt\"} %uL\n",
-                               view.round->in_doubt);
-
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, ",state=\"done\"} %uL\n",
-                               view.round->done);
+    ngx_http_idempotency_sample(out, ",state=\"running\"} %uL", round->running);
+    ngx_http_idempotency_sample(out, ",state=\"in_doubt\"} %uL",
+                                round->in_doubt);
+    ngx_http_idempotency_sample(out, ",state=\"done\"} %uL", round->done);
 }
 
 
 static void
-ngx_http_idempotency_oldest(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store, char *name)
+ngx_http_idempotency_oldest(ngx_http_idempotency_samples_t *out)
 {
-    int64_t                       age;
-    ngx_http_idempotency_view_t   view;
+    int64_t                        age, now;
+    ngx_http_idempotency_round_t  *round;
 
-    ngx_http_idempotency_view(store, &view);
+    round = ngx_http_idempotency_view(out->store);
 
-    if (!view.whole) {
+    if (round == NULL || !round->whole) {
         return;
     }
 
-    age = view.round->running
-          ? (int64_t) ngx_current_msec - view.round->oldest_running : 0;
+    now = ngx_current_msec;
 
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, ",state=\"running\"} %L.%03L\n",
-                               age / 1000, age % 1000);
+    age = round->running ? now - round->oldest_running : 0;
+    ngx_http_idempotency_sample(out, ",state=\"running\"} %L.%03L", age / 1000,
+                                age % 1000);
 
-    age = view.round->in_doubt
-          ? (int64_t) ngx_current_msec - view.round->oldest_in_doubt : 0;
-
-    ngx_http_idempotency_sample(text, name, store->row);
-    ngx_http_idempotency_print(text, ",state=\"in_doubt\"} %L.%03L\n",
-                               age / 1000, age % 1000);
+    age = round->in_doubt ? now - round->oldest_in_doubt : 0;
+    ngx_http_idempotency_sample(out, ",state=\"in_doubt\"} %L.%03L", age / 1000,
+                                age % 1000);
 }

@@ -32,16 +32,10 @@ typedef struct {
     int64_t                          oldest_running;   /* it was written then */
     int64_t                          oldest_in_doubt;
     ngx_msec_t                       began;
+    ngx_uint_t                       whole;     /* it came to its end */
     ngx_uint_t                       shown;
     ngx_http_idempotency_seen_key_t  keys[NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN];
 } ngx_http_idempotency_round_t;
-
-
-/* A store as the forms show it: the last whole round, or what there is. */
-typedef struct {
-    ngx_http_idempotency_round_t    *round;   /* NULL: it cannot be listed */
-    ngx_uint_t                       whole;
-} ngx_http_idempotency_view_t;
 
 
 /* handler.c */
@@ -59,8 +53,8 @@ void ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
 
 ngx_int_t ngx_http_idempotency_look(ngx_http_idempotency_main_conf_t *mcf,
     ngx_log_t *log, void (*done)(void));
-void ngx_http_idempotency_view(ngx_http_idempotency_store_t *store,
-    ngx_http_idempotency_view_t *view);
+ngx_http_idempotency_round_t *ngx_http_idempotency_view(
+    ngx_http_idempotency_store_t *store);
 
 /* metrics.c */
 
