@@ -86,7 +86,7 @@ struct ngx_http_idempotency_ctx_s {
     struct idem_id                   id;
     ngx_str_t                        scope;
     ngx_str_t                        label;
-    ngx_str_t                        key;
+    ngx_str_t                        key;      /* as sent: see client_key() */
 
     uint32_t                         attempt;
     ngx_uint_t                       status;   /* for the record */

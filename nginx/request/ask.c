@@ -179,6 +179,7 @@ ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
 {
     u_char           *p;
     size_t            len;
+    ngx_str_t         key;
     ngx_uint_t        keyed;
     ngx_table_elt_t  *h, *copy;
 
@@ -210,9 +211,9 @@ ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
     }
 
     if (!keyed
-        && ngx_http_idempotency_ask_field(sr, "Idempotency-Key", ctx->key.data,
-                                          ctx->key.len)
-           != NGX_OK)
+        && (ngx_http_idempotency_client_key(ctx, &key) != NGX_OK
+            || ngx_http_idempotency_ask_field(sr, "Idempotency-Key", key.data,
+                                              key.len) != NGX_OK))
     {
         return NGX_ERROR;
     }

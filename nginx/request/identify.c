@@ -85,14 +85,6 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         idem_store_prefetch(conf->store->env.store, &ctx->id);
     }
 
-    ctx->key.data = ngx_pnalloc(r->pool, key.len);
-    if (ctx->key.data == NULL) {
-        return NGX_ERROR;
-    }
-
-    ngx_memcpy(ctx->key.data, key.text, key.len);
-    ctx->key.len = key.len;
-
     ctx->scope = scope;
     ctx->has_id = 1;
 
@@ -109,6 +101,35 @@ ngx_http_idempotency_keyless(ngx_http_request_t *r,
     return !conf->required && conf->key && conf->key->early
            && ngx_http_idempotency_count_fields(r, conf->key->headers.elts)
               == 0;
+}
+
+
+/* Few requests need the key's text, so it is parsed again for those. */
+
+ngx_int_t
+ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *text)
+{
+    struct idem_key    key;
+    struct idem_bytes  bytes;
+
+    if (!ctx->has_id) {
+        return NGX_DECLINED;
+    }
+
+    if (ctx->conf->key_pointer) {
+        *text = ctx->key;
+        return NGX_OK;
+    }
+
+    bytes = ngx_http_idempotency_bytes(&ctx->key);
+
+    if (idem_key_parse(&ctx->conf->key_rules, bytes, &key) != IDEM_KEY_OK) {
+        return NGX_ERROR;
+    }
+
+    return ngx_http_idempotency_format(ctx->request->pool, text, key.len, "%*s",
+                                       (size_t) key.len, key.text);
 }
 
 
@@ -190,6 +211,8 @@ ngx_http_idempotency_key(ngx_http_request_t *r,
         return ngx_http_idempotency_key_invalid(ctx->conf, found, fault);
     }
 
+    ctx->key = value;
+
     return NGX_OK;
 }
 
@@ -225,7 +248,10 @@ ngx_http_idempotency_key_member(ngx_http_request_t *r,
         return ngx_http_idempotency_key_invalid(ctx->conf, found, fault);
     }
 
-    return NGX_OK;
+    /* the body is freed before anybody reads the key */
+
+    return ngx_http_idempotency_format(r->pool, &ctx->key, key->len, "%*s",
+                                       (size_t) key->len, key->text);
 }
 
 

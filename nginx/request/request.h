@@ -42,6 +42,8 @@ ngx_int_t ngx_http_idempotency_identify(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
 ngx_uint_t ngx_http_idempotency_keyless(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf);
+ngx_int_t ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *text);
 ngx_int_t ngx_http_idempotency_label(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 

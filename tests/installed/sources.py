@@ -52,7 +52,7 @@ def metrics():
 
 def variables():
     """Those in a table, and those that are added by their name."""
-    return set(re.findall(r'(?:\{|variable =) ngx_string\("(idempotency_\w+)"\)(?:, NULL,|;)', module_source()))
+    return set(re.findall(r'(?:\{|variable =) ngx_string\("(idempotency_\w+)"\)(?:,\s*ngx_|;)', module_source()))
 
 
 def results():
