@@ -56,7 +56,7 @@ typedef enum {
 } ngx_http_idempotency_stage_e;
 
 
-/* Text that grows in chunks; "failed" is looked at once, at the end. */
+/* Text that grows.  It starts with a pool alone; check "failed" at the end. */
 typedef struct {
     ngx_pool_t   *pool;
     ngx_chain_t  *first;
@@ -173,8 +173,6 @@ ngx_int_t ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
 
 /* text.c */
 
-void ngx_http_idempotency_text_init(ngx_http_idempotency_text_t *text,
-    ngx_pool_t *pool);
 void ngx_http_idempotency_print(ngx_http_idempotency_text_t *text,
     const char *fmt, ...);
 void ngx_http_idempotency_print_text(ngx_http_idempotency_text_t *text,

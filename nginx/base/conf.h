@@ -110,7 +110,7 @@ typedef struct {
 typedef struct {
     ngx_array_t                      stores;   /* ngx_http_idempotency_store_t * */
     ngx_array_t                      rows;     /* ngx_http_idempotency_row_t * */
-    ngx_shm_zone_t                  *zone;     /* NULL: there is no store */
+    ngx_http_idempotency_table_t    *table;    /* NULL: there is no store */
     ngx_str_t                        status_policy;  /* of the status page */
     ngx_int_t                        passage;  /* index of a variable */
     ngx_array_t                      policies;

@@ -45,7 +45,7 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_ARRIVED = 0,  /* at a guarded location */
     NGX_HTTP_IDEMPOTENCY_READING,      /* the request's body arrives */
     NGX_HTTP_IDEMPOTENCY_CLAIMING,     /* the guard is deciding */
-    NGX_HTTP_IDEMPOTENCY_ASKING,       /* the backend is, of a doubt */
+    NGX_HTTP_IDEMPOTENCY_ASKING,       /* the backend is being asked */
     NGX_HTTP_IDEMPOTENCY_EXECUTING,    /* the content handler runs */
     NGX_HTTP_IDEMPOTENCY_CAPTURING,    /* the header of its response was seen */
     NGX_HTTP_IDEMPOTENCY_COMMITTING,   /* the store is about to acknowledge */
@@ -130,34 +130,34 @@ struct ngx_http_idempotency_ctx_s {
     off_t                            skip;
     off_t                            rest;
 
-    unsigned                         counted:1;       /* as running */
-    unsigned                         body_failed:1;   /* it could not be hashed */
-    unsigned                         body_seen:1;     /* the filter saw all of it */
-    unsigned                         body_hashed:1;
-    unsigned                         has_id:1;
-    unsigned                         client_gone:1;   /* while it was not heeded */
-    unsigned                         started:1;       /* the content handler was */
-    unsigned                         upstreamed:1;    /* an upstream answers */
-    unsigned                         last_seen:1;     /* the response's last buffer */
-    unsigned                         not_kept:1;      /* its body is not recorded */
-    unsigned                         unproven:1;      /* for it may be cut short */
-    unsigned                         said_unproven:1; /* by an inner Idem */
-    unsigned                         cut:1;           /* it ended before its end */
-    unsigned                         reset:1;         /* the backend's connection */
-    unsigned                         malformed:1;     /* its body is */
-    unsigned                         error_page:1;    /* for 502 or 504 */
-    unsigned                         lost:1;          /* another owner's by now */
-    unsigned                         told:1;          /* the store, of the end */
-    unsigned                         late:1;          /* its header waits */
-    unsigned                         sent:1;          /* its header went on */
-    unsigned                         ranged:1;        /* skip and rest say of what */
-    unsigned                         discard:1;       /* nobody wants the rest */
-    unsigned                         page:1;          /* more tries only fetch one */
-    unsigned                         key_used:1;      /* the store has said so */
-    unsigned                         waiting:1;       /* for another execution */
-    unsigned                         relayed:1;       /* its client is an Idem */
-    unsigned                         asked:1;         /* the backend was */
-    unsigned                         refused:1;       /* by access control */
+    unsigned    counted:1;       /* as running */
+    unsigned    body_failed:1;   /* hashing failed */
+    unsigned    body_seen:1;     /* by the filter, whole */
+    unsigned    body_hashed:1;
+    unsigned    has_id:1;
+    unsigned    client_gone:1;   /* while it was not heeded */
+    unsigned    started:1;       /* the content handler ran */
+    unsigned    upstreamed:1;    /* an upstream answers */
+    unsigned    last_seen:1;     /* the response's last buffer */
+    unsigned    not_kept:1;      /* its body is not recorded */
+    unsigned    unproven:1;      /* the body may be cut short */
+    unsigned    said_unproven:1; /* an inner Idem says so */
+    unsigned    cut:1;           /* the response broke off */
+    unsigned    reset:1;         /* the backend reset its connection */
+    unsigned    malformed:1;     /* the body is malformed */
+    unsigned    error_page:1;    /* there is one for 502 or 504 */
+    unsigned    lost:1;          /* the key was taken over */
+    unsigned    told:1;          /* the store was told the end */
+    unsigned    late:1;          /* its header waits */
+    unsigned    sent:1;          /* its header went on */
+    unsigned    ranged:1;        /* skip and rest are set */
+    unsigned    discard:1;       /* nobody wants the rest */
+    unsigned    page:1;          /* further tries only fetch a page */
+    unsigned    key_used:1;      /* the store has reported a mismatch */
+    unsigned    waiting:1;       /* for another execution */
+    unsigned    relayed:1;       /* its client is an Idem */
+    unsigned    asked:1;         /* the backend answered the question */
+    unsigned    refused:1;       /* by access control */
 };
 
 

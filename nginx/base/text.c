@@ -24,17 +24,6 @@ static void ngx_http_idempotency_print_escaped(
     ngx_http_idempotency_escape_pt escape);
 
 
-void
-ngx_http_idempotency_text_init(ngx_http_idempotency_text_t *text,
-    ngx_pool_t *pool)
-{
-    ngx_memzero(text, sizeof(ngx_http_idempotency_text_t));
-
-    text->pool = pool;
-    text->last = &text->first;
-}
-
-
 static ngx_int_t
 ngx_http_idempotency_text_grow(ngx_http_idempotency_text_t *text)
 {
@@ -65,7 +54,7 @@ ngx_http_idempotency_text_grow(ngx_http_idempotency_text_t *text)
 
     cl->next = NULL;
 
-    *text->last = cl;
+    *(text->last ? text->last : &text->first) = cl;
     text->last = &cl->next;
     text->buf = cl->buf;
     text->failed = 0;

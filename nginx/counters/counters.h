@@ -149,8 +149,8 @@ void ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
 ngx_int_t ngx_http_idempotency_add_zone(ngx_conf_t *cf);
 ngx_http_idempotency_row_t *ngx_http_idempotency_add_row(ngx_conf_t *cf,
     ngx_str_t *store, ngx_str_t *zone);
-void ngx_http_idempotency_counters_begin(ngx_cycle_t *cycle);
-void ngx_http_idempotency_counters_end(ngx_cycle_t *cycle);
+void ngx_http_idempotency_counters_begin(ngx_http_idempotency_table_t *table);
+void ngx_http_idempotency_counters_end(ngx_http_idempotency_table_t *table);
 void ngx_http_idempotency_add(ngx_http_idempotency_row_t *row, ngx_uint_t cell,
     ngx_atomic_int_t n);
 void ngx_http_idempotency_note_time(ngx_http_idempotency_row_t *row,

@@ -204,7 +204,7 @@ ngx_http_idempotency_tell_doctor(ngx_http_request_t *r,
 
     /* one warning fits into one chunk, so one write() appends it whole */
 
-    ngx_http_idempotency_text_init(&text, r->pool);
+    text = (ngx_http_idempotency_text_t) { .pool = r->pool };
     ngx_http_idempotency_json_warning(&text, watch, kind);
 
     b = text.buf;

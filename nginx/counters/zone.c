@@ -24,12 +24,10 @@
 #define NGX_HTTP_IDEMPOTENCY_ZONE_MAX  255
 
 
-typedef struct {
-    ngx_uint_t                       used;
-    u_char                           len[2];
-    u_char                           store[NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX];
-    u_char                           zone[NGX_HTTP_IDEMPOTENCY_ZONE_MAX];
-} ngx_http_idempotency_name_t;
+/* "STORE ZONE" and a null byte; empty: the row is free. */
+
+typedef u_char  ngx_http_idempotency_name_t[NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX
+                                           + NGX_HTTP_IDEMPOTENCY_ZONE_MAX + 2];
 
 
 typedef struct {
@@ -58,10 +56,6 @@ static ngx_int_t ngx_http_idempotency_init_zone(ngx_shm_zone_t *zone,
     void *data);
 static void ngx_http_idempotency_take_row(ngx_http_idempotency_table_t *table,
     ngx_http_idempotency_row_t *row, ngx_log_t *log);
-static ngx_uint_t ngx_http_idempotency_is_row(
-    ngx_http_idempotency_name_t *name, ngx_http_idempotency_row_t *row);
-static ngx_http_idempotency_table_t *ngx_http_idempotency_find_table(
-    ngx_cycle_t *cycle);
 static void ngx_http_idempotency_reset_gauges(
     ngx_http_idempotency_slot_t *slot);
 static ngx_uint_t ngx_http_idempotency_slot_lives(
@@ -110,7 +104,6 @@ ngx_http_idempotency_add_zone(ngx_conf_t *cf)
 
     zone->init = ngx_http_idempotency_init_zone;
     zone->data = mcf;
-    mcf->zone = zone;
 
     return NGX_OK;
 }
@@ -209,11 +202,11 @@ ngx_http_idempotency_name_zone(ngx_conf_t *cf, ngx_str_t *server,
 static ngx_int_t
 ngx_http_idempotency_init_zone(ngx_shm_zone_t *zone, void *data)
 {
-    ngx_uint_t                         i;
-    ngx_slab_pool_t                   *pool;
-    ngx_http_idempotency_row_t       **row;
-    ngx_http_idempotency_table_t      *table;
-    ngx_http_idempotency_main_conf_t  *mcf;
+    ngx_uint_t                          i;
+    ngx_slab_pool_t                    *pool;
+    ngx_http_idempotency_row_t        **row;
+    ngx_http_idempotency_table_t       *table;
+    ngx_http_idempotency_main_conf_t   *mcf;
 
     mcf = zone->data;
     pool = (ngx_slab_pool_t *) zone->shm.addr;
@@ -235,6 +228,7 @@ ngx_http_idempotency_init_zone(ngx_shm_zone_t *zone, void *data)
         pool->data = table;
     }
 
+    mcf->table = table;
     row = mcf->rows.elts;
 
     for (i = 0; i < mcf->rows.nelts; i++) {
@@ -249,8 +243,10 @@ static void
 ngx_http_idempotency_take_row(ngx_http_idempotency_table_t *table,
     ngx_http_idempotency_row_t *row, ngx_log_t *log)
 {
-    ngx_uint_t                    i, n;
-    ngx_http_idempotency_name_t  *name;
+    ngx_uint_t                   i, n;
+    ngx_http_idempotency_name_t  wanted, *name;
+
+    ngx_sprintf(wanted, "%V %V%Z", &row->store, &row->zone);
 
     if (row->zone.len) {
         name = table->rows;
@@ -261,9 +257,9 @@ ngx_http_idempotency_take_row(ngx_http_idempotency_table_t *table,
         n = NGX_HTTP_IDEMPOTENCY_STORES;
     }
 
-    for (i = 0; i < n && name[i].used; i++) {
+    for (i = 0; i < n && name[i][0]; i++) {
 
-        if (ngx_http_idempotency_is_row(&name[i], row)) {
+        if (ngx_strcmp(name[i], wanted) == 0) {
             break;
         }
     }
@@ -278,43 +274,20 @@ ngx_http_idempotency_take_row(ngx_http_idempotency_table_t *table,
         return;
     }
 
-    if (!name[i].used) {
-        name[i].len[0] = (u_char) row->store.len;
-        name[i].len[1] = (u_char) row->zone.len;
-        ngx_memcpy(name[i].store, row->store.data, row->store.len);
-        ngx_memcpy(name[i].zone, row->zone.data, row->zone.len);
-        name[i].used = 1;
-    }
+    ngx_cpystrn(name[i], wanted, sizeof(wanted));
 
     row->index = i;
     row->table = table;
 }
 
 
-static ngx_uint_t
-ngx_http_idempotency_is_row(ngx_http_idempotency_name_t *name,
-    ngx_http_idempotency_row_t *row)
-{
-    return name->len[0] == row->store.len
-           && name->len[1] == row->zone.len
-           && ngx_memcmp(name->store, row->store.data, row->store.len) == 0
-           && ngx_memcmp(name->zone, row->zone.data, row->zone.len) == 0;
-}
-
-
 /* A process begins to count, and ends. */
 
 void
-ngx_http_idempotency_counters_begin(ngx_cycle_t *cycle)
+ngx_http_idempotency_counters_begin(ngx_http_idempotency_table_t *table)
 {
-    ngx_atomic_uint_t              used;
-    ngx_http_idempotency_slot_t   *slot;
-    ngx_http_idempotency_table_t  *table;
-
-    table = ngx_http_idempotency_find_table(cycle);
-    if (table == NULL) {
-        return;
-    }
+    ngx_atomic_uint_t             used;
+    ngx_http_idempotency_slot_t  *slot;
 
     slot = &table->slots[ngx_process_slot];
 
@@ -329,38 +302,13 @@ ngx_http_idempotency_counters_begin(ngx_cycle_t *cycle)
 
 
 void
-ngx_http_idempotency_counters_end(ngx_cycle_t *cycle)
+ngx_http_idempotency_counters_end(ngx_http_idempotency_table_t *table)
 {
-    ngx_http_idempotency_slot_t   *slot;
-    ngx_http_idempotency_table_t  *table;
-
-    table = ngx_http_idempotency_find_table(cycle);
-    if (table == NULL) {
-        return;
-    }
+    ngx_http_idempotency_slot_t  *slot;
 
     slot = &table->slots[ngx_process_slot];
 
     (void) ngx_atomic_cmp_set(&slot->pid, ngx_pid, 0);
-}
-
-
-static ngx_http_idempotency_table_t *
-ngx_http_idempotency_find_table(ngx_cycle_t *cycle)
-{
-    ngx_slab_pool_t                   *pool;
-    ngx_http_idempotency_main_conf_t  *mcf;
-
-    mcf = ngx_http_cycle_get_module_main_conf(cycle,
-                                              ngx_http_idempotency_module);
-
-    if (mcf == NULL || mcf->zone == NULL) {
-        return NULL;
-    }
-
-    pool = (ngx_slab_pool_t *) mcf->zone->shm.addr;
-
-    return pool->data;
 }
 
 

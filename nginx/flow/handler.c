@@ -12,8 +12,6 @@ static void ngx_http_idempotency_begin(ngx_http_request_t *r,
 static void ngx_http_idempotency_cleanup_request(void *data);
 static ngx_int_t ngx_http_idempotency_reenter(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-static ngx_uint_t ngx_http_idempotency_method_guarded(ngx_http_request_t *r,
-    ngx_http_idempotency_loc_conf_t *conf);
 static void ngx_http_idempotency_count_request(ngx_http_idempotency_ctx_t *ctx);
 
 
@@ -103,7 +101,7 @@ ngx_http_idempotency_handler(ngx_http_request_t *r)
         return ngx_http_idempotency_reenter(r, ctx);
     }
 
-    if (!ngx_http_idempotency_method_guarded(r, ctx->conf)
+    if (!ngx_http_idempotency_is_among(&r->method_name, ctx->conf->methods)
         || ngx_http_idempotency_keyless(r, ctx->conf))
     {
         return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
@@ -220,7 +218,8 @@ ngx_http_idempotency_reenter(ngx_http_request_t *r,
         ngx_http_idempotency_note_upstream(r, ctx);
 
         if (r->upstream_states
-            && !ngx_http_idempotency_method_guarded(r, ctx->conf))
+            && !ngx_http_idempotency_is_among(&r->method_name,
+                                              ctx->conf->methods))
         {
             /* "X-Accel-Redirect" and "error_page" ask with GET */
 
@@ -233,26 +232,6 @@ ngx_http_idempotency_reenter(ngx_http_request_t *r,
     default:
         return NGX_DECLINED;
     }
-}
-
-
-static ngx_uint_t
-ngx_http_idempotency_method_guarded(ngx_http_request_t *r,
-    ngx_http_idempotency_loc_conf_t *conf)
-{
-    ngx_str_t   *method;
-    ngx_uint_t   i;
-
-    method = conf->methods->elts;
-
-    for (i = 0; i < conf->methods->nelts; i++) {
-
-        if (ngx_http_idempotency_equal(&method[i], &r->method_name)) {
-            return 1;
-        }
-    }
-
-    return 0;
 }
 
 

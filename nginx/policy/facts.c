@@ -15,7 +15,7 @@ ngx_http_idempotency_policy_fields(ngx_http_idempotency_loc_conf_t *conf)
 }
 
 
-/* The fields of the key, each by fmt: "idempotency_key" is "Idempotency-Key". */
+/* The key's fields, each by fmt: "idempotency_key" is "Idempotency-Key". */
 
 void
 ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,

@@ -182,7 +182,7 @@ ngx_http_idempotency_policy_handler(ngx_http_request_t *r)
            > ngx_http_idempotency_quality(r,
                                       &ngx_http_idempotency_policy_html_type);
 
-    ngx_http_idempotency_text_init(&text, r->pool);
+    text = (ngx_http_idempotency_text_t) { .pool = r->pool };
 
     if (json) {
         docs_url = conf && conf->docs_url.len ? conf->docs_url

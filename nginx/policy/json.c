@@ -12,7 +12,6 @@ static void ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
 static void ngx_http_idempotency_policy_problems(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_loc_conf_t *conf,
     ngx_str_t *docs_url);
-static char *ngx_http_idempotency_policy_body(ngx_uint_t mode);
 
 
 void
@@ -51,8 +50,9 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
                                "\"wait_seconds\":%M.%03M,"
                                "\"retry_after_seconds\":%M,",
                                conf->scope_required ? "true" : "false",
-                               ngx_http_idempotency_policy_body(
-                                                            conf->body.mode),
+                               conf->body.mode == IDEM_BODY_JSON ? "json"
+                               : conf->body.mode == IDEM_BODY_OFF ? "off"
+                               : "raw",
                                conf->ttl / 1000, conf->ttl % 1000,
                                conf->wait / 1000, conf->wait % 1000,
                                (conf->retry_after + 999) / 1000);
@@ -111,23 +111,6 @@ ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
                                conf->key_format == IDEM_KEY_UUID
                                ? "uuid" : "any",
                                conf->key_min, conf->key_max);
-}
-
-
-static char *
-ngx_http_idempotency_policy_body(ngx_uint_t mode)
-{
-    switch (mode) {
-
-    case IDEM_BODY_JSON:
-        return "json";
-
-    case IDEM_BODY_OFF:
-        return "off";
-
-    default:
-        return "raw";
-    }
 }
 
 

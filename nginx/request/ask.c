@@ -19,7 +19,7 @@ static ngx_int_t ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
 static ngx_uint_t ngx_http_idempotency_ask_left_out(
     ngx_http_idempotency_ctx_t *ctx, ngx_table_elt_t *h);
 static ngx_int_t ngx_http_idempotency_ask_field(ngx_http_request_t *sr,
-    char *name, u_char *value, size_t len);
+    char *name, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_ask_variables(ngx_http_request_t *r,
     ngx_http_request_t *sr);
 static ngx_int_t ngx_http_idempotency_ask_done(ngx_http_request_t *r,
@@ -177,9 +177,8 @@ static ngx_int_t
 ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr)
 {
-    u_char           *p;
     size_t            len;
-    ngx_str_t         key;
+    ngx_str_t         key, attempt, line;
     ngx_uint_t        keyed;
     ngx_table_elt_t  *h, *copy;
 
@@ -212,36 +211,27 @@ ngx_http_idempotency_ask_fields(ngx_http_request_t *r,
 
     if (!keyed
         && (ngx_http_idempotency_client_key(ctx, &key) != NGX_OK
-            || ngx_http_idempotency_ask_field(sr, "Idempotency-Key", key.data,
-                                              key.len) != NGX_OK))
-    {
-        return NGX_ERROR;
-    }
-
-    p = ngx_pnalloc(r->pool, NGX_INT32_LEN);
-    if (p == NULL) {
-        return NGX_ERROR;
-    }
-
-    if (ngx_http_idempotency_ask_field(sr, "Idempotency-Attempt", p,
-                      ngx_sprintf(p, "%uD",
-                                  idem_guard_found(ctx->guard)->attempt)
-                      - p)
-        != NGX_OK)
+            || ngx_http_idempotency_ask_field(sr, "Idempotency-Key",
+                                              &key) != NGX_OK))
     {
         return NGX_ERROR;
     }
 
     len = ctx->method_name.len + 1 + r->unparsed_uri.len;
 
-    p = ngx_pnalloc(r->pool, len);
-    if (p == NULL) {
+    if (ngx_http_idempotency_format(r->pool, &line, len, "%V %V",
+                                    &ctx->method_name, &r->unparsed_uri)
+        != NGX_OK
+        || ngx_http_idempotency_format(r->pool, &attempt, NGX_INT32_LEN, "%uD",
+                                       idem_guard_found(ctx->guard)->attempt)
+           != NGX_OK
+        || ngx_http_idempotency_ask_field(sr, "Idempotency-Attempt", &attempt)
+           != NGX_OK)
+    {
         return NGX_ERROR;
     }
 
-    (void) ngx_sprintf(p, "%V %V", &ctx->method_name, &r->unparsed_uri);
-
-    return ngx_http_idempotency_ask_field(sr, "Idempotency-Ask", p, len);
+    return ngx_http_idempotency_ask_field(sr, "Idempotency-Ask", &line);
 }
 
 
@@ -266,12 +256,12 @@ ngx_http_idempotency_ask_left_out(ngx_http_idempotency_ctx_t *ctx,
 
 static ngx_int_t
 ngx_http_idempotency_ask_field(ngx_http_request_t *sr, char *name,
-    u_char *value, size_t len)
+    ngx_str_t *value)
 {
     ngx_table_elt_t  *h;
 
     h = ngx_http_idempotency_push(sr, &sr->headers_in.headers,
-                                  ngx_http_idempotency_field(name, value, len));
+                     ngx_http_idempotency_field(name, value->data, value->len));
     if (h == NULL) {
         return NGX_ERROR;
     }

@@ -21,13 +21,11 @@ static ngx_int_t ngx_http_idempotency_body_file(ngx_http_request_t *r,
 static ngx_http_request_body_filter_pt   ngx_http_next_request_body_filter;
 
 
-ngx_int_t
-ngx_http_idempotency_body_filter_init(ngx_conf_t *cf)
+void
+ngx_http_idempotency_body_filter_init(void)
 {
     ngx_http_next_request_body_filter = ngx_http_top_request_body_filter;
     ngx_http_top_request_body_filter = ngx_http_idempotency_request_body_filter;
-
-    return NGX_OK;
 }
 
 

@@ -287,23 +287,14 @@ ngx_http_idempotency_evaluate(ngx_http_request_t *r,
 static ngx_int_t
 ngx_http_idempotency_set_apart(ngx_http_request_t *r, ngx_str_t *scope)
 {
-    u_char  *p;
+    ngx_str_t  own;
 
-    p = ngx_pnalloc(r->pool, sizeof("refused") + scope->len);
-    if (p == NULL) {
-        return NGX_ERROR;
-    }
+    own = *scope;
 
-    ngx_memcpy(p, "refused", sizeof("refused"));
-
-    if (scope->len) {
-        ngx_memcpy(p + sizeof("refused"), scope->data, scope->len);
-    }
-
-    scope->data = p;
-    scope->len += sizeof("refused");
-
-    return NGX_OK;
+    return ngx_http_idempotency_format(r->pool, scope,
+                                       sizeof("refused") + own.len,
+                                       own.len ? "refused%Z%V" : "refused%Z",
+                                       &own);
 }
 
 

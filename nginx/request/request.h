@@ -20,7 +20,7 @@ void ngx_http_idempotency_ask_restore(ngx_http_idempotency_ctx_t *ctx);
 
 /* body.c */
 
-ngx_int_t ngx_http_idempotency_body_filter_init(ngx_conf_t *cf);
+void ngx_http_idempotency_body_filter_init(void);
 ngx_int_t ngx_http_idempotency_body_start(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 ngx_uint_t ngx_http_idempotency_body_too_long(ngx_http_request_t *r);

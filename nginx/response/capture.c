@@ -31,16 +31,14 @@ static void ngx_http_idempotency_commit_ended(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
 
-ngx_int_t
-ngx_http_idempotency_capture_init(ngx_conf_t *cf)
+void
+ngx_http_idempotency_capture_init(void)
 {
     ngx_http_idempotency_next_header_filter = ngx_http_top_header_filter;
     ngx_http_top_header_filter = ngx_http_idempotency_header_filter;
 
     ngx_http_idempotency_next_body_filter = ngx_http_top_body_filter;
     ngx_http_top_body_filter = ngx_http_idempotency_body_filter;
-
-    return NGX_OK;
 }
 
 

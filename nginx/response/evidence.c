@@ -293,12 +293,9 @@ ngx_http_idempotency_word(ngx_http_request_t *r,
 {
     u_char               ch, shown[33];
     ngx_uint_t           i;
-    struct idem_bytes    bytes;
     enum idem_judgement  judgement;
 
-    bytes = ngx_http_idempotency_bytes(word);
-
-    judgement = idem_judgement_parse(bytes);
+    judgement = idem_judgement_parse(ngx_http_idempotency_bytes(word));
 
     if (judgement != IDEM_JUDGED_NONE || word->len == 0 || conf->word_logged) {
         return judgement;

@@ -98,7 +98,7 @@ ngx_int_t
 ngx_http_idempotency_hold_last(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_buf_t  *b;
+    ngx_chain_t  *cl;
 
     if (ctx->tail) {
         ctx->tail->last_buf = 1;
@@ -106,15 +106,15 @@ ngx_http_idempotency_hold_last(ngx_http_request_t *r,
         return NGX_OK;
     }
 
-    b = ngx_calloc_buf(r->pool);
-    if (b == NULL) {
+    cl = ngx_http_idempotency_chain(r, NULL, 0);
+    if (cl == NULL) {
         return NGX_ERROR;
     }
 
-    b->last_buf = 1;
-    b->last_in_chain = 1;
+    *ctx->last_held = cl;
+    ctx->last_held = &cl->next;
 
-    return ngx_http_idempotency_hold_link(r, ctx, b);
+    return NGX_OK;
 }
 
 

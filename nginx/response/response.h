@@ -46,7 +46,7 @@ ngx_http_idempotency_ask_e ngx_http_idempotency_ask_understand(
 
 /* capture.c */
 
-ngx_int_t ngx_http_idempotency_capture_init(ngx_conf_t *cf);
+void ngx_http_idempotency_capture_init(void);
 void ngx_http_idempotency_settled(struct idem_guard *guard, void *host);
 
 /* evidence.c */

@@ -18,8 +18,6 @@ typedef struct {
 } ngx_http_idempotency_upstream_t;
 
 
-static void *ngx_http_idempotency_module_conf(ngx_conf_t *cf, char *name,
-    ngx_module_t **found);
 static char *ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf, ngx_http_core_loc_conf_t *clcf,
     ngx_http_idempotency_upstream_t *type);
@@ -53,7 +51,6 @@ char *
 ngx_http_idempotency_check(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    char                             *rv;
     ngx_http_core_loc_conf_t         *clcf;
     ngx_http_idempotency_upstream_t  *type;
 
@@ -68,9 +65,10 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
 
     for (type = ngx_http_idempotency_upstreams; type->module; type++) {
 
-        rv = ngx_http_idempotency_check_upstream(cf, conf, clcf, type);
-        if (rv != NGX_CONF_OK) {
-            return rv;
+        if (ngx_http_idempotency_check_upstream(cf, conf, clcf, type)
+            != NGX_CONF_OK)
+        {
+            return NGX_CONF_ERROR;
         }
     }
 
@@ -82,33 +80,20 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
 }
 
 
-/*
- * The modules' own structures are private, but each of them begins with a
- * ngx_http_upstream_conf_t.  A module that was not built in is not there.
- */
+/* NULL: nginx was built without it. */
 
-static void *
-ngx_http_idempotency_module_conf(ngx_conf_t *cf, char *name,
-    ngx_module_t **found)
+ngx_module_t *
+ngx_http_idempotency_find_module(ngx_conf_t *cf, char *name)
 {
-    ngx_uint_t            i;
-    ngx_module_t         *module;
-    ngx_http_conf_ctx_t  *ctx;
+    ngx_module_t  **module;
 
-    for (i = 0; cf->cycle->modules[i]; i++) {
-        module = cf->cycle->modules[i];
-
-        if (module->type == NGX_HTTP_MODULE
-            && ngx_strcmp(module->name, name) == 0)
-        {
-            ctx = cf->ctx;
-            *found = module;
-
-            return ctx->loc_conf[module->ctx_index];
+    for (module = cf->cycle->modules; *module; module++) {
+        if (ngx_strcmp((*module)->name, name) == 0) {
+            break;
         }
     }
 
-    return NULL;
+    return *module;
 }
 
 
@@ -121,7 +106,10 @@ ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
     ngx_module_t              *module;
     ngx_http_upstream_conf_t  *ucf;
 
-    ucf = ngx_http_idempotency_module_conf(cf, type->module, &module);
+    /* a module's own structure is private, but begins with this one */
+
+    module = ngx_http_idempotency_find_module(cf, type->module);
+    ucf = module ? ngx_http_conf_get_module_loc_conf(cf, (*module)) : NULL;
 
     if (ucf == NULL || ucf->upstream == NULL) {
 
@@ -179,10 +167,8 @@ ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
     ngx_module_t   *keepalive;
     ngx_command_t  *cmd;
 
-    keepalive = NULL;
-
-    (void) ngx_http_idempotency_module_conf(cf,
-                             "ngx_http_upstream_keepalive_module", &keepalive);
+    keepalive = ngx_http_idempotency_find_module(cf,
+                                          "ngx_http_upstream_keepalive_module");
 
     if (keepalive == NULL || ucf->upstream->srv_conf == NULL
         || ngx_strcmp(module->name, "ngx_http_uwsgi_module") == 0
@@ -223,14 +209,14 @@ ngx_http_idempotency_check_version(ngx_conf_t *cf,
 
     static ngx_http_handler_pt  handler;
 
-    plcf = ngx_http_idempotency_module_conf(cf, "ngx_http_proxy_module",
-                                            &proxy);
-    if (plcf == NULL) {
+    proxy = ngx_http_idempotency_find_module(cf, "ngx_http_proxy_module");
+    if (proxy == NULL) {
         return NGX_CONF_OK;
     }
 
     /* where the value lies in the private structure, its command says */
 
+    plcf = ngx_http_conf_get_module_loc_conf(cf, (*proxy));
     cmd = ngx_http_idempotency_command(proxy, "proxy_http_version");
 
     if (*(ngx_uint_t *) (plcf + cmd->offset) != NGX_HTTP_VERSION_10) {

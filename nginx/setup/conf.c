@@ -204,7 +204,6 @@ static char *
 ngx_http_idempotency_guard(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    char                      *rv;
     ngx_http_core_srv_conf_t  *cscf;
 
     if (conf->status) {
@@ -222,9 +221,8 @@ ngx_http_idempotency_guard(ngx_conf_t *cf,
         return NGX_CONF_OK;
     }
 
-    rv = ngx_http_idempotency_find_store(cf, conf);
-    if (rv != NGX_CONF_OK) {
-        return rv;
+    if (ngx_http_idempotency_find_store(cf, conf) != NGX_CONF_OK) {
+        return NGX_CONF_ERROR;
     }
 
     cscf = ngx_http_conf_get_module_srv_conf(cf, ngx_http_core_module);

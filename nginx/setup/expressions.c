@@ -15,7 +15,8 @@ static void ngx_http_idempotency_warn_of_name(ngx_conf_t *cf,
 static ngx_uint_t ngx_http_idempotency_has_text(ngx_str_t *expression);
 static ngx_uint_t ngx_http_idempotency_names_cookie(ngx_str_t *text);
 static char *ngx_http_idempotency_add_pointer(ngx_conf_t *cf,
-    struct idem_body_rules *rules, ngx_str_t *value);
+    struct idem_body_rules *rules, struct idem_pointer **list,
+    ngx_str_t *value);
 
 
 char *
@@ -283,30 +284,17 @@ ngx_http_idempotency_names_cookie(ngx_str_t *text)
 }
 
 
-/* not nginx's own slot: before 1.21.4 it cannot tell unset from NULL */
-
 char *
 ngx_http_idempotency_set_expression(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf)
 {
-    char  *p = conf;
-
-    ngx_str_t                  *value;
-    ngx_http_complex_value_t  **cv;
-
-    cv = (ngx_http_complex_value_t **) (p + cmd->offset);
-
-    if (*cv != NGX_CONF_UNSET_PTR) {
-        return "is duplicate";
-    }
+    ngx_str_t  *value;
 
     value = cf->args->elts;
 
     (void) ngx_http_idempotency_check_names(cf, cmd, &value[1]);
 
-    *cv = ngx_http_idempotency_compile(cf, &value[1]);
-
-    return *cv ? NGX_CONF_OK : NGX_CONF_ERROR;
+    return ngx_http_set_complex_value_slot(cf, cmd, conf);
 }
 
 
@@ -316,17 +304,19 @@ ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf, ngx_command_t *cmd,
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    char                    *rv;
-    ngx_str_t               *value;
-    ngx_uint_t               i;
-    struct idem_body_rules  *rules;
+    ngx_str_t                *value;
+    ngx_uint_t                i;
+    struct idem_pointer     **list;
+    struct idem_body_rules   *rules;
 
     if (lcf->body_rules != NGX_CONF_UNSET_PTR) {
         return "is duplicate";
     }
 
     rules = ngx_pcalloc(cf->pool, sizeof(struct idem_body_rules));
-    if (rules == NULL) {
+    list = ngx_palloc(cf->pool, cf->args->nelts * sizeof(*list));
+
+    if (rules == NULL || list == NULL) {
         return NGX_CONF_ERROR;
     }
 
@@ -348,9 +338,10 @@ ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf, ngx_command_t *cmd,
 
     for (i = 2; i < cf->args->nelts; i++) {
 
-        rv = ngx_http_idempotency_add_pointer(cf, rules, &value[i]);
-        if (rv != NGX_CONF_OK) {
-            return rv;
+        if (ngx_http_idempotency_add_pointer(cf, rules, list, &value[i])
+            != NGX_CONF_OK)
+        {
+            return NGX_CONF_ERROR;
         }
     }
 
@@ -362,12 +353,11 @@ ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf, ngx_command_t *cmd,
 
 static char *
 ngx_http_idempotency_add_pointer(ngx_conf_t *cf, struct idem_body_rules *rules,
-    ngx_str_t *value)
+    struct idem_pointer **list, ngx_str_t *value)
 {
-    size_t               *count;
     ngx_str_t             text;
     ngx_uint_t            only;
-    struct idem_pointer  *pointer, **pointers;
+    struct idem_pointer  *pointer;
 
     only = ngx_http_idempotency_after(value, "only=", &text);
 
@@ -385,25 +375,13 @@ ngx_http_idempotency_add_pointer(ngx_conf_t *cf, struct idem_body_rules *rules,
         return NGX_CONF_ERROR;
     }
 
-    count = only ? &rules->only_count : &rules->ignore_count;
-
-    pointers = ngx_palloc(cf->pool, (*count + 1) * sizeof(*pointers));
-    if (pointers == NULL) {
-        return NGX_CONF_ERROR;
-    }
-
-    if (*count) {
-        ngx_memcpy(pointers, only ? rules->only : rules->ignore,
-                   *count * sizeof(*pointers));
-    }
-
-    pointers[(*count)++] = pointer;
-
     if (only) {
-        rules->only = pointers;
+        list[rules->only_count++] = pointer;
+        rules->only = list;
 
     } else {
-        rules->ignore = pointers;
+        list[rules->ignore_count++] = pointer;
+        rules->ignore = list;
     }
 
     return NGX_CONF_OK;

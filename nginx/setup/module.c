@@ -98,21 +98,18 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
     ngx_http_idempotency_check_order(cf);
 
     if (ngx_http_idempotency_add_zone(cf) != NGX_OK
-        || ngx_http_idempotency_prepare_warnings(cf, mcf) != NGX_OK)
+        || ngx_http_idempotency_prepare_warnings(cf, mcf) != NGX_OK
+        || ngx_http_idempotency_add_handlers(cf) != NGX_OK)
     {
         return NGX_ERROR;
     }
 
-    if (ngx_http_idempotency_add_handlers(cf) != NGX_OK
-        || ngx_http_idempotency_body_filter_init(cf) != NGX_OK)
-    {
-        return NGX_ERROR;
-    }
-
+    ngx_http_idempotency_body_filter_init();
+    ngx_http_idempotency_capture_init();
     ngx_http_idempotency_client_init();
     ngx_http_idempotency_watch_upstreams(cf);
 
-    return ngx_http_idempotency_capture_init(cf);
+    return NGX_OK;
 }
 
 
@@ -139,13 +136,8 @@ ngx_http_idempotency_add_handlers(ngx_conf_t *cf)
         return NGX_ERROR;
     }
 
-    place = 0;
-
-    for (i = 0; cf->cycle->modules[i]; i++) {
-        place |= (ngx_strcmp(cf->cycle->modules[i]->name,
-                             "ngx_http_mirror_module")
-                  == 0);
-    }
+    place = (ngx_http_idempotency_find_module(cf,
+                                             "ngx_http_mirror_module") != NULL);
 
     h = handlers->elts;
 
@@ -172,8 +164,6 @@ ngx_http_idempotency_init_process(ngx_cycle_t *cycle)
 {
     ngx_http_idempotency_main_conf_t  *mcf;
 
-    ngx_http_idempotency_counters_begin(cycle);
-
     mcf = ngx_http_cycle_get_module_main_conf(cycle,
                                               ngx_http_idempotency_module);
 
@@ -184,6 +174,7 @@ ngx_http_idempotency_init_process(ngx_cycle_t *cycle)
     ngx_http_idempotency_start_verifiers(cycle, mcf);
 
     if (mcf->stores.nelts) {
+        ngx_http_idempotency_counters_begin(mcf->table);
         ngx_http_idempotency_keep_heap(cycle);
     }
 
@@ -221,7 +212,7 @@ ngx_http_idempotency_exit_process(ngx_cycle_t *cycle)
 
     mcf = ngx_http_cycle_get_module_main_conf(cycle,
                                               ngx_http_idempotency_module);
-    if (mcf == NULL) {
+    if (mcf == NULL || mcf->stores.nelts == 0) {
         return;
     }
 
@@ -231,5 +222,5 @@ ngx_http_idempotency_exit_process(ngx_cycle_t *cycle)
         ngx_http_idempotency_store_close(store[i]);
     }
 
-    ngx_http_idempotency_counters_end(cycle);
+    ngx_http_idempotency_counters_end(mcf->table);
 }

@@ -32,6 +32,7 @@ extern ngx_command_t  ngx_http_idempotency_commands[];
 
 char *ngx_http_idempotency_check(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
+ngx_module_t *ngx_http_idempotency_find_module(ngx_conf_t *cf, char *name);
 void ngx_http_idempotency_check_order(ngx_conf_t *cf);
 
 /* conf.c */

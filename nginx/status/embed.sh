@@ -8,6 +8,3 @@ echo
 echo 'static u_char  ngx_http_idempotency_page[] = {'
 od -An -v -tx1 "$1" | sed 's/[0-9a-f][0-9a-f]/0x&,/g'
 echo '};'
-echo
-echo 'static const size_t  ngx_http_idempotency_page_len ='
-echo '                                        sizeof(ngx_http_idempotency_page);'

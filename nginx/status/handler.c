@@ -313,7 +313,7 @@ ngx_http_idempotency_status_send(ngx_http_request_t *r,
 
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
-    ngx_http_idempotency_text_init(&text, r->pool);
+    text = (ngx_http_idempotency_text_t) { .pool = r->pool };
 
     switch (form) {
 

@@ -134,19 +134,15 @@ ngx_http_idempotency_look_at(ngx_http_idempotency_store_t *store,
         return;
     }
 
-    keys = store->keys;
-
-    if (keys == NULL) {
-        keys = ngx_http_idempotency_create_keys(store);
-        if (keys == NULL) {
-            return;
-        }
-
-        store->keys = keys;
+    if (store->keys == NULL) {
+        store->keys = ngx_http_idempotency_create_keys(store);
     }
 
-    if (keys->whole
-        && ngx_current_msec - keys->ended < NGX_HTTP_IDEMPOTENCY_LOOK_PAUSE)
+    keys = store->keys;
+
+    if (keys == NULL
+        || (keys->whole && ngx_current_msec - keys->ended
+                           < NGX_HTTP_IDEMPOTENCY_LOOK_PAUSE))
     {
         return;
     }
@@ -247,8 +243,7 @@ ngx_http_idempotency_look_done(struct idem_scan *scan)
 {
     ngx_http_idempotency_keys_t  *keys;
 
-    keys = (ngx_http_idempotency_keys_t *)
-           ((u_char *) scan - offsetof(ngx_http_idempotency_keys_t, scan));
+    keys = (ngx_http_idempotency_keys_t *) scan;
 
     keys->pending = 0;
     ngx_del_timer(&keys->event);
@@ -318,8 +313,7 @@ ngx_http_idempotency_look_found(struct idem_scan *scan,
     ngx_http_idempotency_round_t     *round;
     ngx_http_idempotency_seen_key_t  *key;
 
-    keys = (ngx_http_idempotency_keys_t *)
-           ((u_char *) scan - offsetof(ngx_http_idempotency_keys_t, scan));
+    keys = (ngx_http_idempotency_keys_t *) scan;
 
     round = keys->current;
 

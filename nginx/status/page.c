@@ -17,7 +17,7 @@ void
 ngx_http_idempotency_status_page(ngx_http_request_t *r,
     ngx_http_idempotency_text_t *text)
 {
-    text->len = ngx_http_idempotency_page_len;
+    text->len = sizeof(ngx_http_idempotency_page);
     text->first = ngx_http_idempotency_chain(r, ngx_http_idempotency_page,
                                              text->len);
     text->buf = text->first ? text->first->buf : NULL;
@@ -52,14 +52,14 @@ static ngx_int_t
 ngx_http_idempotency_status_hash(ngx_conf_t *cf, char *open, char *close,
     ngx_str_t *hash)
 {
-    u_char      *p, *last, digest[EVP_MAX_MD_SIZE];
-    unsigned     len;
-    ngx_str_t    plain;
+    u_char     *p, *last, digest[EVP_MAX_MD_SIZE];
+    unsigned    len;
+    ngx_str_t   plain;
 
     p = ngx_strnstr(ngx_http_idempotency_page, open,
-                    ngx_http_idempotency_page_len);
+                    sizeof(ngx_http_idempotency_page));
     last = ngx_strnstr(ngx_http_idempotency_page, close,
-                       ngx_http_idempotency_page_len);
+                       sizeof(ngx_http_idempotency_page));
 
     if (p == NULL || last == NULL) {
         return NGX_ERROR;

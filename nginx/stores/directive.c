@@ -37,16 +37,14 @@ ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_main_conf_t *mcf = conf;
 
-    char                          *rv;
     ngx_str_t                     *value;
     ngx_uint_t                     i;
     ngx_http_idempotency_store_t  *store, **p;
 
     value = cf->args->elts;
 
-    rv = ngx_http_idempotency_store_name(cf, mcf, &value[1]);
-    if (rv != NGX_CONF_OK) {
-        return rv;
+    if (ngx_http_idempotency_store_name(cf, mcf, &value[1]) != NGX_CONF_OK) {
+        return NGX_CONF_ERROR;
     }
 
     store = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_store_t));
@@ -58,15 +56,15 @@ ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     store->timeout = 1000;
     store->fd = NGX_INVALID_FILE;
 
-    rv = ngx_http_idempotency_store_uri(cf, store, &value[2]);
-    if (rv != NGX_CONF_OK) {
-        return rv;
+    if (ngx_http_idempotency_store_uri(cf, store, &value[2]) != NGX_CONF_OK) {
+        return NGX_CONF_ERROR;
     }
 
     for (i = 3; i < cf->args->nelts; i++) {
-        rv = ngx_http_idempotency_store_option(cf, store, &value[i]);
-        if (rv != NGX_CONF_OK) {
-            return rv;
+        if (ngx_http_idempotency_store_option(cf, store, &value[i])
+            != NGX_CONF_OK)
+        {
+            return NGX_CONF_ERROR;
         }
     }
 
@@ -170,13 +168,11 @@ static char *
 ngx_http_idempotency_store_uri(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, ngx_str_t *uri)
 {
-    char       *rv;
     u_char     *p, *last, *end;
     ngx_str_t   address, option;
 
-    rv = ngx_http_idempotency_store_kind(cf, store, uri);
-    if (rv != NGX_CONF_OK) {
-        return rv;
+    if (ngx_http_idempotency_store_kind(cf, store, uri) != NGX_CONF_OK) {
+        return NGX_CONF_ERROR;
     }
 
     p = uri->data + store->scheme.len;
@@ -213,9 +209,10 @@ ngx_http_idempotency_store_uri(ngx_conf_t *cf,
         option.data = p;
         option.len = end - p;
 
-        rv = ngx_http_idempotency_store_option(cf, store, &option);
-        if (rv != NGX_CONF_OK) {
-            return rv;
+        if (ngx_http_idempotency_store_option(cf, store, &option)
+            != NGX_CONF_OK)
+        {
+            return NGX_CONF_ERROR;
         }
 
         p = end;

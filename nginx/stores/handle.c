@@ -43,7 +43,7 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
         return store->failure;
     }
 
-    store->env.loop = ngx_http_idempotency_loop();
+    store->env.loop = &ngx_http_idempotency_loop;
     store->env.store_timeout_ms = store->timeout;
     ngx_http_idempotency_meter_init(store);
 

@@ -19,8 +19,8 @@ static int ngx_http_idempotency_fd_start(struct idem_fd *watch);
 static ngx_int_t ngx_http_idempotency_fd_interest(ngx_event_t *ev,
     ngx_int_t event, ngx_uint_t wanted);
 static void ngx_http_idempotency_fd_stop(struct idem_fd *watch);
-static void ngx_http_idempotency_readable(ngx_event_t *ev);
-static void ngx_http_idempotency_writable(ngx_event_t *ev);
+static void ngx_http_idempotency_fd_handler(ngx_event_t *ev);
+static void ngx_http_idempotency_fd_handler(ngx_event_t *ev);
 
 
 static const struct idem_loop_ops  ngx_http_idempotency_loop_ops = {
@@ -31,16 +31,9 @@ static const struct idem_loop_ops  ngx_http_idempotency_loop_ops = {
 };
 
 
-static struct idem_loop  ngx_http_idempotency_the_loop = {
+struct idem_loop  ngx_http_idempotency_loop = {
     &ngx_http_idempotency_loop_ops
 };
-
-
-struct idem_loop *
-ngx_http_idempotency_loop(void)
-{
-    return &ngx_http_idempotency_the_loop;
-}
 
 
 static uint64_t
@@ -153,9 +146,9 @@ ngx_http_idempotency_fd_start(struct idem_fd *watch)
     c->log = ngx_cycle->log;
 
     c->read->log = c->log;
-    c->read->handler = ngx_http_idempotency_readable;
+    c->read->handler = ngx_http_idempotency_fd_handler;
     c->write->log = c->log;
-    c->write->handler = ngx_http_idempotency_writable;
+    c->write->handler = ngx_http_idempotency_fd_handler;
 
     /* as nginx's own channel: a worker that ends does not miss it */
 
@@ -209,20 +202,10 @@ ngx_http_idempotency_fd_stop(struct idem_fd *watch)
 
 
 static void
-ngx_http_idempotency_readable(ngx_event_t *ev)
+ngx_http_idempotency_fd_handler(ngx_event_t *ev)
 {
     ngx_connection_t  *c = ev->data;
     struct idem_fd    *watch = c->data;
 
-    watch->ready(watch, IDEM_READABLE);
-}
-
-
-static void
-ngx_http_idempotency_writable(ngx_event_t *ev)
-{
-    ngx_connection_t  *c = ev->data;
-    struct idem_fd    *watch = c->data;
-
-    watch->ready(watch, IDEM_WRITABLE);
+    watch->ready(watch, ev->write ? IDEM_WRITABLE : IDEM_READABLE);
 }

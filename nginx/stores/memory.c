@@ -126,10 +126,9 @@ static ngx_int_t
 ngx_http_idempotency_create_fd(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store)
 {
-    int                status;
-    u_char             name[NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX + 64];
-    ngx_err_t          err;
-    struct idem_bytes  bytes;
+    int        status;
+    u_char     name[NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX + 64];
+    ngx_err_t  err;
 
     if (ngx_http_idempotency_check_memory(cf, store) != NGX_OK) {
         return NGX_ERROR;
@@ -169,9 +168,8 @@ ngx_http_idempotency_create_fd(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    bytes = ngx_http_idempotency_bytes(&store->name);
-
-    status = idem_memory_format(store->region, store->size, bytes);
+    status = idem_memory_format(store->region, store->size,
+                                ngx_http_idempotency_bytes(&store->name));
 
     if (status != IDEM_OK) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
@@ -356,7 +354,7 @@ ngx_http_idempotency_memory_open(ngx_http_idempotency_store_t *store, char *why,
 
     options.region = store->region;
     options.len = store->size;
-    options.loop = ngx_http_idempotency_loop();
+    options.loop = store->env.loop;
 
     return idem_memory_open(&options, &store->env.store);
 }

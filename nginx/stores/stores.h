@@ -42,13 +42,15 @@ struct ngx_http_idempotency_store_kind_s {
     /* Of a store on a server: is its URI of use?  As open() otherwise. */
     int (*check)(ngx_http_idempotency_store_t *store, char *why, size_t len);
 
-    /* Opens store->env.store in a worker.  A library status; it may fill why. */
+    /* Opens store->env.store in a worker.  A library status; may fill why. */
     int (*open)(ngx_http_idempotency_store_t *store, char *why, size_t len);
 
     /* The bytes in use, and the limit or 0.  A library status. */
     int (*room)(struct idem_store *store, uint64_t *used, uint64_t *limit);
 };
 
+
+extern struct idem_loop  ngx_http_idempotency_loop;
 
 extern const ngx_http_idempotency_store_kind_t
     ngx_http_idempotency_lmdb_store;
@@ -88,10 +90,6 @@ ngx_uint_t ngx_http_idempotency_store_log_level(
 void ngx_http_idempotency_store_report(void *data, const char *sentence);
 ngx_int_t ngx_http_idempotency_store_checked(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, int status, const char *why);
-
-/* loop.c */
-
-struct idem_loop *ngx_http_idempotency_loop(void);
 
 /* options.c */
 

@@ -21,8 +21,6 @@ typedef struct {
 } ngx_http_idempotency_cached_t;
 
 
-static void ngx_http_idempotency_cache_trim(
-    ngx_http_idempotency_cache_t *cache, size_t size);
 static void ngx_http_idempotency_cache_remove(
     ngx_http_idempotency_cache_t *cache, ngx_http_idempotency_cached_t *entry);
 static uint32_t ngx_http_idempotency_cache_hash(u_char *digest);
@@ -36,13 +34,6 @@ ngx_http_idempotency_cache_init(ngx_http_idempotency_cache_t *cache)
     ngx_queue_init(&cache->queue);
 
     cache->size = 0;
-}
-
-
-void
-ngx_http_idempotency_cache_clear(ngx_http_idempotency_cache_t *cache)
-{
-    ngx_http_idempotency_cache_trim(cache, 0);
 }
 
 
@@ -112,7 +103,7 @@ ngx_http_idempotency_cache_add(ngx_http_idempotency_cache_t *cache,
 }
 
 
-static void
+void
 ngx_http_idempotency_cache_trim(ngx_http_idempotency_cache_t *cache,
     size_t size)
 {

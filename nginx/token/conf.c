@@ -181,7 +181,7 @@ ngx_http_idempotency_verifier_cleanup(void *data)
         ngx_del_timer(&verifier->timer);
     }
 
-    ngx_http_idempotency_cache_clear(&verifier->cache);
+    ngx_http_idempotency_cache_trim(&verifier->cache, 0);
     ngx_http_idempotency_jwks_free(verifier->jwks);
     EVP_MD_free(verifier->sha256);
 }

@@ -228,7 +228,7 @@ ngx_http_idempotency_take_keys(ngx_http_idempotency_verifier_t *verifier,
 
     /* a key that was taken out takes its tokens with it */
 
-    ngx_http_idempotency_cache_clear(&verifier->cache);
+    ngx_http_idempotency_cache_trim(&verifier->cache, 0);
     ngx_http_idempotency_jwks_free(verifier->jwks);
 
     verifier->jwks = jwks;

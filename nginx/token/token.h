@@ -85,11 +85,12 @@ struct ngx_http_idempotency_verifier_s {
 /* cache.c */
 
 void ngx_http_idempotency_cache_init(ngx_http_idempotency_cache_t *cache);
-void ngx_http_idempotency_cache_clear(ngx_http_idempotency_cache_t *cache);
 ngx_http_idempotency_verified_t *ngx_http_idempotency_cache_find(
     ngx_http_idempotency_cache_t *cache, u_char *digest);
 void ngx_http_idempotency_cache_add(ngx_http_idempotency_cache_t *cache,
     u_char *digest, ngx_http_idempotency_verified_t *verified, ngx_log_t *log);
+void ngx_http_idempotency_cache_trim(ngx_http_idempotency_cache_t *cache,
+    size_t size);
 
 /* caller.c */
 
