@@ -90,6 +90,28 @@ ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
 }
 
 
+/* Is there a variable of this name? */
+
+ngx_uint_t
+ngx_http_idempotency_is_defined(ngx_conf_t *cf, ngx_str_t *name)
+{
+    ngx_uint_t                  i;
+    ngx_hash_key_t             *key;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+    key = cmcf->variables_keys->keys.elts;
+
+    for (i = 0; i < cmcf->variables_keys->keys.nelts; i++) {
+        if (ngx_http_idempotency_same_name(&key[i].key, name)) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
 /* The fields that "$http_..." and "${http_...}" name: their lines are counted. */
 
 static ngx_int_t

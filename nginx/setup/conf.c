@@ -37,21 +37,19 @@ ngx_http_idempotency_create_main_conf(ngx_conf_t *cf)
 
     if (ngx_array_init(&mcf->stores, cf->pool, 2,
                        sizeof(ngx_http_idempotency_store_t *))
-        != NGX_OK)
-    {
-        return NULL;
-    }
-
-    if (ngx_array_init(&mcf->policies, cf->pool, 2,
-                       sizeof(ngx_http_idempotency_policy_t *))
-        != NGX_OK)
-    {
-        return NULL;
-    }
-
-    if (ngx_array_init(&mcf->rows, cf->pool, 4,
-                       sizeof(ngx_http_idempotency_row_t *))
-        != NGX_OK)
+        != NGX_OK
+        || ngx_array_init(&mcf->policies, cf->pool, 2,
+                          sizeof(ngx_http_idempotency_policy_t *))
+           != NGX_OK
+        || ngx_array_init(&mcf->rows, cf->pool, 2,
+                          sizeof(ngx_http_idempotency_row_t *))
+           != NGX_OK
+        || ngx_array_init(&mcf->verifiers, cf->pool, 2,
+                          sizeof(ngx_http_idempotency_verifier_t *))
+           != NGX_OK
+        || ngx_array_init(&mcf->token_vars, cf->pool, 2,
+                          sizeof(ngx_http_idempotency_token_var_t))
+           != NGX_OK)
     {
         return NULL;
     }
@@ -76,7 +74,10 @@ ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf)
     ngx_str_set(&text, "$request_method $request_uri");
     mcf->fingerprint = ngx_http_idempotency_compile(cf, &text);
 
-    if (mcf->key == NULL || mcf->scope == NULL || mcf->fingerprint == NULL) {
+    if (mcf->key == NULL || mcf->scope == NULL || mcf->fingerprint == NULL
+        || ngx_http_idempotency_add_variables(cf, 1) != NGX_OK
+        || ngx_http_idempotency_add_caller(cf) != NGX_OK)
+    {
         return NGX_CONF_ERROR;
     }
 

@@ -53,9 +53,7 @@ ngx_module_t  ngx_http_idempotency_module = {
 static ngx_int_t
 ngx_http_idempotency_preconfiguration(ngx_conf_t *cf)
 {
-    if (ngx_http_idempotency_add_variables(cf) != NGX_OK
-        || ngx_http_idempotency_add_caller(cf) != NGX_OK)
-    {
+    if (ngx_http_idempotency_add_variables(cf, 0) != NGX_OK) {
         return NGX_ERROR;
     }
 

@@ -91,7 +91,8 @@ char *ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,
 
 /* variables.c */
 
-ngx_int_t ngx_http_idempotency_add_variables(ngx_conf_t *cf);
+ngx_int_t ngx_http_idempotency_add_variables(ngx_conf_t *cf,
+    ngx_uint_t yielding);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_SETUP_H_INCLUDED_ */

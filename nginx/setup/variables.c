@@ -70,19 +70,30 @@ static ngx_http_idempotency_variable_t  ngx_http_idempotency_vars[] = {
 };
 
 
+/*
+ * Those of version 0.1 are added before the configuration is read.  Each later
+ * one must yield: it is added afterwards, if its name is still free.
+ */
+
 ngx_int_t
-ngx_http_idempotency_add_variables(ngx_conf_t *cf)
+ngx_http_idempotency_add_variables(ngx_conf_t *cf, ngx_uint_t yielding)
 {
     ngx_http_variable_t              *var;
     ngx_http_idempotency_variable_t  *v;
 
     for (v = ngx_http_idempotency_vars; v->name.len; v++) {
+
+        if (v->yields != yielding
+            || (yielding && ngx_http_idempotency_is_defined(cf, &v->name)))
+        {
+            continue;
+        }
+
         var = ngx_http_add_variable(cf, &v->name, NGX_HTTP_VAR_NOCACHEABLE);
         if (var == NULL) {
             return NGX_ERROR;
         }
 
-        var->flags |= v->yields ? NGX_HTTP_VAR_CHANGEABLE : 0;
         var->get_handler = ngx_http_idempotency_variable;
         var->data = (uintptr_t) v;
     }

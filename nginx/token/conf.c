@@ -16,6 +16,8 @@ static ngx_http_idempotency_token_var_t *ngx_http_idempotency_add_token_var(
     ngx_conf_t *cf, ngx_str_t *name);
 
 
+/* After the configuration was read: it may have a variable of this name. */
+
 ngx_int_t
 ngx_http_idempotency_add_caller(ngx_conf_t *cf)
 {
@@ -26,14 +28,16 @@ ngx_http_idempotency_add_caller(ngx_conf_t *cf)
 
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
 
-    if (ngx_array_init(&mcf->verifiers, cf->pool, 1,
-                       sizeof(ngx_http_idempotency_verifier_t *))
-        != NGX_OK
-        || ngx_array_init(&mcf->token_vars, cf->pool, 2,
-                          sizeof(ngx_http_idempotency_token_var_t))
-           != NGX_OK
-        || ngx_http_idempotency_add_token_var(cf, &variable) == NULL)
-    {
+    if (!ngx_http_idempotency_is_defined(cf, &variable)) {
+        if (ngx_http_idempotency_add_token_var(cf, &variable) == NULL) {
+            return NGX_ERROR;
+        }
+
+    } else if (mcf->verifiers.nelts) {
+        ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
+                      "duplicate \"%V\" variable, \"idempotency_token\" sets "
+                      "it to the verified caller: give your own another name",
+                      &variable);
         return NGX_ERROR;
     }
 

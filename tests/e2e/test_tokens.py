@@ -19,6 +19,7 @@ from harness.idem import idem
 from harness.ports import free_port
 from harness.served import Served
 from harness.status import LOCATION, store
+from harness.stores import store_line
 from harness.tokens import ISSUER, Signer, b64, bearer, publish
 from harness.wait import wait_until
 
@@ -134,6 +135,32 @@ def test_a_scope_from_a_token_that_nobody_verifies_is_not_shared(nginx, tally, k
                         location @api {{ proxy_pass http://127.0.0.1:{tally.port}; }}""")
     assert [pay(gateway, key, SIGNER.token(sub=sub)).status for sub in "ab"] == [500, 500]
     assert tally.count() == 0 and 'has no "idempotency_token"' in gateway.log()
+
+
+OWN_VARIABLES = pytest.mark.parametrize("http,lines", [
+    ("map $http_x_user $NAME { default $http_x_user; }", ""),
+    ("", "set $NAME $http_x_user;"),
+    ("", "auth_request /auth; auth_request_set $NAME $http_x_user;"),
+], ids=["map", "set", "auth_request_set"])
+AUTH = "location = /auth { return 204; }"
+
+
+@OWN_VARIABLES
+@pytest.mark.parametrize("name", ["idempotency_caller", "idempotency_client_key", "idempotency_label"])
+def test_a_configuration_keeps_its_own_variable_of_a_name_that_0_1_left_free(guarded, tally, key, http, lines, name):
+    other = f"""location /other {{ idempotency keys; idempotency_label x; add_header X-Own "[${name}]";
+                                   proxy_pass http://127.0.0.1:{tally.port}; }}"""
+    gateway = guarded(f"{lines} idempotency_scope $NAME;".replace("NAME", name), AUTH + other,
+                      http=store_line() + http.replace("NAME", name))
+    assert [request(gateway, "/a", key, headers=[("X-User", user)]).replayed for user in "aba"] == [False, False, True]
+    assert request(gateway, "/other", key).all("X-Own") == ["[]"]
+
+
+@OWN_VARIABLES
+def test_no_variable_of_a_configuration_replaces_the_verified_caller(guarded, keys, http, lines):
+    http, lines = (text.replace("NAME", "idempotency_caller") for text in (http, lines))
+    code, said = guarded(f"idempotency_token {keys}; {lines}", AUTH, http=store_line() + http, run=False).test()
+    assert code != 0 and '"idempotency_caller" variable' in said and "another name" in said
 
 
 def test_a_remembered_token_expires_but_not_within_a_request(guarded, keys, key):
