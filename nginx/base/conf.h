@@ -163,6 +163,7 @@ typedef struct {
     ngx_http_idempotency_key_t      *scope;
     ngx_uint_t                       scope_required;
     ngx_http_idempotency_verifier_t *verifier; /* NULL: no tokens */
+    ngx_flag_t                       token_off;    /* "off" is written here */
     ngx_flag_t                       lacks_token;  /* the scope needs one */
     ngx_http_idempotency_watch_t    *watch;
 

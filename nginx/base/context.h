@@ -158,6 +158,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    relayed:1;       /* its client is an Idem */
     unsigned    asked:1;         /* the backend answered the question */
     unsigned    refused:1;       /* by access control */
+    unsigned    met_token:1;     /* a location on its way verifies tokens */
 };
 
 

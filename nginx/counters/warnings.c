@@ -50,7 +50,15 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
         ngx_string("it is a cookie that the backend renews, so a retry with "
                    "the new cookie is executed again"),
         ngx_string("use \"idempotency_scope $account required;\" with the "
-                   "account from \"auth_request\" (docs/callers.md)") }
+                   "account from \"auth_request\" (docs/callers.md)") },
+
+    [NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED] = {
+        "token-dropped",
+        ngx_string("requests come from a location whose \"idempotency_token\" "
+                   "does not apply here, so tokens are not verified, and a "
+                   "retry with a new token may be executed again"),
+        ngx_string("repeat \"idempotency_token\" and its scope in this "
+                   "location, or write \"idempotency_token off;\" in it") }
 };
 
 

@@ -72,6 +72,7 @@ ngx_http_idempotency_arrive(ngx_http_request_t *r)
 
     ctx->conf = conf;
     ctx->refused = !admitted;
+    ctx->met_token |= (conf->verifier != NULL);
 
     return NGX_DECLINED;
 }
@@ -105,6 +106,11 @@ ngx_http_idempotency_handler(ngx_http_request_t *r)
         || ngx_http_idempotency_keyless(r, ctx->conf))
     {
         return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
+    }
+
+    if (ctx->met_token && !ctx->conf->verifier && !ctx->conf->token_off) {
+        ngx_http_idempotency_warn(r, ctx->conf->watch,
+                                  NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED);
     }
 
     if (r->stream) {

@@ -64,6 +64,7 @@ ngx_http_idempotency_set_token(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "off") == 0) {
         lcf->verifier = NULL;
+        lcf->token_off = 1;
         return NGX_CONF_OK;
     }
 
@@ -294,6 +295,9 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
     ngx_conf_merge_ptr_value(conf->verifier, prev->verifier, NULL);
+
+    /* "if" and "limit_except" are part of their location */
+    conf->token_off |= clcf->noname && prev->token_off;
 
     if (conf->scope == mcf->scope || conf->scope == mcf->caller) {
 

@@ -130,6 +130,18 @@ def test_the_caller_stays_through_an_internal_redirect(nginx, tally, keys, key):
     assert [pay(gateway, key, SIGNER.token(sub=sub)).replayed for sub in "aba"] == [False, False, True]
 
 
+@pytest.mark.parametrize("there,warnings", [("", 1), ("idempotency_token KEYS;", 0), ("idempotency_token off;", 0)])
+def test_a_token_that_try_files_leaves_behind_is_warned_of(nginx, tally, keys, key, there, warnings):
+    gateway = nginx(f"""idempotency keys; location = /seen/json {{ idempotency_status; }}
+        location / {{ idempotency_token KEYS; try_files $uri @api; }}
+        location @api {{ {there} proxy_pass http://127.0.0.1:{tally.port}; }}""".replace("KEYS", str(keys)))
+    assert [pay(gateway, key, SIGNER.token(exp=None)).status for _ in range(2)] == [200, 200]
+    assert gateway.log().count('repeat "idempotency_token"') == warnings
+    with urllib.request.urlopen(f"http://127.0.0.1:{gateway.port}/seen/json") as status:
+        shown = json.load(status)["scope_warnings"]
+    assert [(each["code"], each["location"]) for each in shown] == [("token-dropped", "@api")] * warnings
+
+
 def test_a_scope_from_a_token_that_nobody_verifies_is_not_shared(nginx, tally, key):
     gateway = nginx(f"""location / {{ idempotency keys; idempotency_scope $idempotency_caller; try_files $uri @api; }}
                         location @api {{ proxy_pass http://127.0.0.1:{tally.port}; }}""")
