@@ -56,9 +56,10 @@ def test_the_flow_counts_answers_and_goes_on_and_no_step_does(uses, deed):
 def test_nginx_own_build_gets_every_source_under_a_name_of_its_own(tmp_path):
     """auto/make names an object by its source's last folder and file, and gives all addons one include path."""
     (tmp_path / "auto").mkdir()
-    (tmp_path / "auto" / "module").write_text("echo $ngx_module_srcs; echo $ngx_module_incs")
+    (tmp_path / "auto" / "module").write_text('echo "$ngx_module_srcs"; echo "$ngx_module_incs"; echo "$ngx_module_deps"')
     said = subprocess.check_output(["sh", "-ec", f"NGX_OBJS=. ngx_addon_dir={HOUSE}; . {HOUSE}/config"], cwd=tmp_path, text=True)
-    stubs, includes = ([tmp_path / word for word in line.split()] for line in said.splitlines())
+    # One line each: they go into a Makefile.
+    stubs, includes, _ = ([tmp_path / word for word in line.split()] for line in said.splitlines())
     assert {stub.parent.name for stub in stubs} == {"idempotency"} and len({stub.name for stub in stubs}) == len(stubs)
     assert {pathlib.Path(stub.read_text().split('"')[1]).resolve() for stub in stubs} >= \
         {*HOUSE.glob("*/*.c"), *HOUSE.parent.glob("src/stores/**/*.c")}
