@@ -12,8 +12,8 @@ from prefix import BUILD, ROOT
 
 TARBALL = f"idem-{VERSION}.tar.gz"
 WITHOUT_PACKAGES = ["packaging/release", "--no-packages", "build"]
-REPEATED_IN = ["CHANGELOG.md", "packaging/debian/changelog", "packaging/Containerfile", "helpers/go/idem.go", "helpers/java/pom.xml",
-               "helpers/node/package.json", "helpers/php/composer.json", "helpers/python/pyproject.toml"]
+REPEATED_IN = {"CHANGELOG.md", "packaging/debian/changelog", "packaging/Containerfile", "helpers/go/idem.go", "helpers/java/pom.xml",
+               "helpers/node/package.json", "helpers/php/composer.json", "helpers/python/pyproject.toml", "docs/helpers.md"}
 
 
 @pytest.fixture
@@ -50,7 +50,7 @@ def test_changed_and_new_files_are_refused_by_name(checkout):
 def test_each_file_with_another_version_is_named(checkout):
     checkout.replace("meson.build", VERSION, "99.0.0")
     checkout.commit()
-    assert re.findall(rf"^(\S+) has {VERSION}, but meson.build has 99.0.0: .*99.0.0", refusal(checkout), re.M) == REPEATED_IN
+    assert set(re.findall(rf"^(\S+) has {VERSION}, but meson.build has 99.0.0: .*99.0.0", refusal(checkout), re.M)) == REPEATED_IN
 
 
 @pytest.mark.parametrize("name, old, new, cure", [
