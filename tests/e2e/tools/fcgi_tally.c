@@ -30,7 +30,8 @@ main(int argc, char **argv)
 			_Exit(1);
 		if (query != NULL && strcmp(query, "slow") == 0) {
 			(void)close(creat("begun", 0600));
-			(void)usleep(500000);
+			while (access("begun", F_OK) == 0) /* until the test removes it */
+				(void)usleep(5000);
 		}
 		if (query != NULL)
 			(void)sscanf(query, "status=%d", &status);
