@@ -92,7 +92,7 @@ module_sources = files(
   'stores/log.c',
   'stores/loop.c',
   'stores/memory.c',
-  'stores/options.c',
+  'stores/parameters.c',
   'stores/server.c',
   'token/cache.c',
   'token/caller.c',

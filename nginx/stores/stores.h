@@ -91,7 +91,7 @@ void ngx_http_idempotency_store_report(void *data, const char *sentence);
 ngx_int_t ngx_http_idempotency_store_checked(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, int status, const char *why);
 
-/* options.c */
+/* parameters.c */
 
 char *ngx_http_idempotency_store_option(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, ngx_str_t *option);
