@@ -151,3 +151,12 @@ def test_each_failure_names_tests_that_exist():
 def test_files_that_are_named_exist(page):
     for name in re.findall(r"`((?:tests|src|include|nginx|examples|docs|scripts)/[\w./-]+)`", prose(page)):
         assert "NAME" in name or (ROOT / name).exists(), f"{page}: {name}"
+
+
+def test_the_map_has_every_folder():
+    house = read("CONTRIBUTING.md").split("```")[1]
+    blocks = {block.split("/")[0]: block for block in re.split(r"\n(?=\w)", house)}
+    folders = {path.parent.relative_to(ROOT).parts for pattern in ("*/*.*", "*/*/*.*", "src/stores/*/*.c") for path in ROOT.glob(pattern)
+               if path.suffix in (".c", ".h", ".py", ".md", ".go", ".conf")}
+    assert [folder for folder in folders if not folder[0].startswith((".", "build"))
+            and not (ROOT / folder[0] / "build.ninja").exists() and folder[-1] + "/" not in blocks.get(folder[0], "")] == []
