@@ -74,6 +74,59 @@ TEST(every_allocation_for_a_cluster_may_fail)
 	assert_all_may_fail_at(nomem, "redis+cluster://127.0.0.1:%u?connections=1", nomem->world.redis.port);
 }
 
+static void
+set_slot(const struct redis_server *server, const char *state, const struct redis_server *other)
+{
+	char id[64], slot[8];
+
+	(void)snprintf(id, sizeof id, "%s", redis_server_say(other, "CLUSTER MYID"));
+	(void)snprintf(slot, sizeof slot, "%s", redis_server_say(server, "CLUSTER KEYSLOT x"));
+	redis_server_await(server, "CLUSTER NODES", id);
+	redis_server_await(server, "CLUSTER INFO", "cluster_state:ok");
+	assert_string_equal(redis_server_say(server, "CLUSTER SETSLOT %s %s %s", slot, state, id), "OK");
+}
+
+static unsigned long
+calls_of(const struct redis_server *server, const char *name)
+{
+	const char *line = strstr(redis_server_say(server, "INFO commandstats"), name);
+
+	assert_non_null(line);
+	return strtoul(line + strlen(name) + strlen("calls="), NULL, 10);
+}
+
+/* A large response makes the link's buffer grow between ASKING and its command.  Both go out, or neither. */
+TEST(every_allocation_after_an_ask_may_fail)
+{
+	static const char large[300000] = "the answer";
+	char bus[8];
+	const char *const more[] = {"--cluster-enabled", "yes", "--cluster-port", bus, NULL};
+	struct redis_server target = {0}, *source;
+	struct nomem *nomem;
+
+	(void)snprintf(bus, sizeof bus, "%u", free_port());
+	nomem = nomem_new(true, more, "");
+	source = &nomem->world.redis;
+	(void)snprintf(bus, sizeof bus, "%u", free_port());
+	redis_server_start(&target, more);
+	assert_string_equal(redis_server_say(source, "CLUSTER ADDSLOTSRANGE 1 16383"), "OK");
+	assert_string_equal(redis_server_say(&target, "CLUSTER ADDSLOTS 0"), "OK");
+	assert_string_equal(redis_server_say(source, "CLUSTER MEET 127.0.0.1 %u %s", target.port, bus), "OK");
+	set_slot(&target, "IMPORTING", source);
+	set_slot(source, "MIGRATING", &target);
+	(void)snprintf(nomem->world.uri, sizeof nomem->world.uri,
+	               "redis+cluster://127.0.0.1:%u?connections=1&prefix={x}", source->port);
+	nomem->response = (struct idem_bytes){large, sizeof large};
+	nomem_open(nomem);
+	nomem_fail_each(nomem, nomem_claim, nomem_complete, 5);
+	nomem_replay(nomem);
+	assert_string_equal(redis_server_say(source, "DBSIZE"), "0");
+	assert_int_equal(calls_of(&target, "cmdstat_asking:"),
+	                 calls_of(&target, "cmdstat_eval:") + calls_of(&target, "cmdstat_evalsha:"));
+	nomem_free(nomem);
+	redis_server_free(&target);
+}
+
 TEST(every_allocation_for_sentinels_may_fail)
 {
 	struct nomem *nomem = nomem_new(true, NULL, "");

@@ -26,6 +26,7 @@ nomem_new(bool on_redis, const char *const *more, const char *options)
 	(void)snprintf(nomem->world.uri + len, sizeof nomem->world.uri - len, "%sconnections=1%s",
 	               on_redis ? "?" : "&", options);
 	nomem->world.timeout_ms = 2000 * TIMES;
+	nomem->response = bytes_of("the answer");
 	assert_ok(idem_poll_loop_new(&nomem->loop));
 	hasty_loop_init(&nomem->hasty, nomem->loop, TIMES);
 	return nomem;
@@ -118,7 +119,7 @@ act(struct nomem *nomem, enum idem_verb verb)
 		.fresh = actor_tag(),
 		.owner = nomem->claim.owner,
 		.attempt = nomem->claim.attempt,
-		.payload = verb == IDEM_COMPLETE ? bytes_of("the answer") : bytes_of(""),
+		.payload = verb == IDEM_COMPLETE ? nomem->response : bytes_of(""),
 	};
 	struct question question = {.nomem = nomem};
 	struct idem_io *io = &question.io;
@@ -132,8 +133,8 @@ act(struct nomem *nomem, enum idem_verb verb)
 	if (verb == IDEM_CLAIM || verb == IDEM_RENEW)
 		nomem->claim.owner = op.won;
 	if (op.verdict == IDEM_REPLAY) {
-		assert_int_equal(op.found.payload.len, 10);
-		assert_memory_equal(op.found.payload.data, "the answer", 10);
+		assert_int_equal(op.found.payload.len, nomem->response.len);
+		assert_memory_equal(op.found.payload.data, nomem->response.data, nomem->response.len);
 	}
 	nomem->store->ops->release(nomem->store, io);
 	return (int)op.verdict;

@@ -16,6 +16,7 @@ struct nomem {
 	struct request request;
 	struct claim claim;
 	struct idem_watch watch;
+	struct idem_bytes response; /* what a completion records; a test may set another one */
 	uint64_t next_key;
 	bool answered, changed;
 };
