@@ -33,6 +33,8 @@ want_filter(const struct arguments *arguments, struct argp_state *state)
 {
 	if (!arguments->filter_given)
 		argp_error(state, "all keys? Say which: --older 0 are all");
+	if (arguments->filter.label != NULL && arguments->filter.label[0] == '\0')
+		argp_error(state, "an empty --label matches all keys: give a text, or leave the option out");
 }
 
 static bool

@@ -147,6 +147,7 @@ def test_the_man_page_knows_each_option_and_is_well_formed():
     (("stats",), "Give its URI, or set IDEM_STORE_URI"),
     (("verify", "lmdb:/a", "lmdb:/b"), '"lmdb:/b" is one too many'),
     (("purge", "-s", "lmdb:/nowhere"), "all keys? Say which: --older 0 are all"),
+    (("purge", "-s", "lmdb:/nowhere", "--label", ""), "an empty --label matches all keys"),
     (("doctor",), "Give its URI or an nginx.conf, or set IDEM_STORE_URI"),
     (("doctor", "lmdb:/a", "lmdb:/b"), '"lmdb:/b" is one too many'),
     (("init",), "Give its URI, or set IDEM_STORE_URI"),
