@@ -210,18 +210,19 @@ client_close(struct client *client)
 	client->loop = NULL;
 }
 
-/* Which store: its URI, without user, password and options. */
-static void
-say_where(const struct client *client, const char *what)
+const char *
+public_uri(const char *uri)
 {
-	const char *rest = strstr(client->uri, "://"), *at;
+	static char text[4200];
+	const char *rest = strstr(uri, "://"), *at;
 	size_t len;
 
-	rest = rest != NULL ? rest + 3 : client->uri;
+	rest = rest != NULL ? rest + 3 : uri;
 	len = strcspn(rest, "?");
 	at = memrchr(rest, '@', len);
-	say("%.*s%.*s: %s", (int)(rest - client->uri), client->uri,
-	    (int)(at != NULL ? len - (size_t)(at + 1 - rest) : len), at != NULL ? at + 1 : rest, what);
+	(void)snprintf(text, sizeof text, "%.*s%.*s", (int)(rest - uri), uri,
+	               (int)(at != NULL ? len - (size_t)(at + 1 - rest) : len), at != NULL ? at + 1 : rest);
+	return text;
 }
 
 int
@@ -230,7 +231,7 @@ client_complain(const struct client *client, int status)
 	if (client->reason[0] != '\0')
 		say("%s", client->reason);
 	else
-		say_where(client, idem_strerror(status));
+		say("%s: %s", public_uri(client->uri), idem_strerror(status));
 	return EXIT_STORE;
 }
 

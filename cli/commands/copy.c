@@ -18,7 +18,7 @@ static void
 take_uri(const char *uri, struct argp_state *state)
 {
 	if (options.to != NULL)
-		argp_error(state, "two stores, please: \"%s\" is one too many", uri);
+		argp_error(state, "two stores, please: \"%s\" is one too many", public_uri(uri));
 	if (options.from == NULL)
 		options.from = uri;
 	else
@@ -32,7 +32,7 @@ check(const struct arguments *arguments, struct argp_state *state)
 	if (options.to == NULL)
 		argp_error(state, "from where, and to where? Give the URIs of two stores");
 	else if (strcmp(options.from, options.to) == 0)
-		argp_error(state, "\"%s\": it is one store, twice", options.from);
+		argp_error(state, "\"%s\": it is one store, twice", public_uri(options.from));
 }
 
 static void

@@ -36,7 +36,7 @@ static void
 take_store(struct arguments *arguments, char *uri, struct argp_state *state)
 {
 	if (arguments->uri_given)
-		argp_error(state, "one store, please: \"%s\" is one too many", uri);
+		argp_error(state, "one store, please: \"%s\" is one too many", public_uri(uri));
 	arguments->uri = uri;
 	arguments->uri_given = true;
 }
