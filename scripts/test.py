@@ -161,6 +161,7 @@ def main() -> int:
     if not (build / "build.ninja").exists():
         sys.exit(f"{build} is no build directory: run make first")
     os.chdir(pathlib.Path(__file__).resolve().parents[1])
+    os.environ.pop("IDEM_CASES", None)  # it would let a part of the cases pass for all
     parts = select(goals(str(build)), sys.argv[2:])
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: interrupted.set())

@@ -1,4 +1,5 @@
 """What programs are linked to does not change unnoticed."""
+import json
 import subprocess
 
 import interface
@@ -31,3 +32,9 @@ def test_each_header_compiles_alone(installed, compiler, header):
 
 def test_every_header_is_installed(installed):
     assert sorted(header.name for header in installed.headers.iterdir()) == HEADERS
+
+
+def test_every_test_in_c_is_built():
+    """tests/stores/meson.build finds its sources by name, so a renamed one would be left out in silence."""
+    built = {(BUILD / entry["file"]).resolve() for entry in json.loads((BUILD / "compile_commands.json").read_bytes())}
+    assert set(ROOT.glob("tests/**/test_*.c")) - built == set()
