@@ -57,7 +57,8 @@ def query(db: Any, statement: str, values: dict[str, Any]) -> Any:
     if hasattr(db, "cursor"):
         with db.cursor() as cursor:
             cursor.execute(re.sub(r":(\w+)", r"%(\1)s", statement), values)
-            return cursor.fetchone()[0]
+            row = cursor.fetchone()
+            return next(iter(row.values())) if isinstance(row, Mapping) else row[0]
     from sqlalchemy import text
     if is_session(db):
         db.flush()

@@ -21,6 +21,9 @@ def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem") -> Callable
             db = get_db()
             try:
                 refuse_autocommit(db)
+                if hasattr(db, "pgconn"):
+                    # psycopg's "with db.transaction()" commits, unless a statement has begun the transaction.
+                    db.execute("SHOW transaction_isolation", prepare=False)
                 with commit_refused(db):
                     response = make_response(current_app.ensure_sync(view)(*args, **kwargs))
                 if response.is_streamed:
