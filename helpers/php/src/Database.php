@@ -9,6 +9,8 @@ use PDO;
 /** @internal Calls finish() through PDO. */
 final class Database
 {
+    private const EARLY = 'idem: the work is rolled back, because it was answered early: return instead of exit or flush()';
+
     public function __construct(private readonly PDO $db, private readonly string $schema)
     {
         if (!preg_match('/\A[A-Za-z0-9_]+\z/', $schema)) {
@@ -20,7 +22,33 @@ final class Database
     }
 
     /** @param callable(): Record $work */
-    public function transact(callable $work): void
+    public static function transact(PDO $db, string $schema, callable $work): void
+    {
+        $earlierHeaders = headers_list();
+        $working = true;
+        // exit and flush() send the status at once. It must not report success for work that is rolled back.
+        header_register_callback(static function () use (&$working, $earlierHeaders): void {
+            if ($working) {
+                $working = false;
+                error_log(self::EARLY);
+                Record::discardHeaders($earlierHeaders);
+            }
+        });
+        try {
+            (new self($db, $schema))->run(static function () use ($work, &$working): Record {
+                $record = $work();
+                return $working ? $record : throw new \LogicException(self::EARLY);
+            });
+        } catch (\Throwable $error) {
+            Record::discardHeaders($earlierHeaders); // With display_errors, PHP answers an uncaught exception with 200.
+            throw $error;
+        } finally {
+            $working = false;
+        }
+    }
+
+    /** @param callable(): Record $work */
+    private function run(callable $work): void
     {
         $this->db->beginTransaction();
         try {

@@ -19,19 +19,10 @@ use Symfony\Component\HttpFoundation\Response;
  */
 function exactlyOnce(PDO $db, callable $work, string $schema = 'idem'): void
 {
-    $earlierHeaders = headers_list();
     $level = ob_get_level();
-    $working = true;
-    // exit and flush() send the status at once. It must not report success for work that is rolled back.
-    header_register_callback(static function () use (&$working, $earlierHeaders): void {
-        if ($working) {
-            error_log('idem: the work is rolled back, because it was answered early: return instead of exit or flush()');
-            Record::discardHeaders($earlierHeaders);
-        }
-    });
     ob_start(flags: PHP_OUTPUT_HANDLER_CLEANABLE | PHP_OUTPUT_HANDLER_REMOVABLE);
     try {
-        (new Database($db, $schema))->transact(static function () use ($db, $work, $level): Record {
+        Database::transact($db, $schema, static function () use ($db, $work, $level): Record {
             if (is_object($work($db))) {
                 throw new \LogicException('idem: use Idem\respond() for work that returns a response');
             }
@@ -41,16 +32,13 @@ function exactlyOnce(PDO $db, callable $work, string $schema = 'idem'): void
         for ($open = ob_get_level(); $open > $level; $open--) {
             ob_end_clean();
         }
-        Record::discardHeaders($earlierHeaders);
         throw $error;
-    } finally {
-        $working = false;
     }
     ob_end_flush();
 }
 
 /**
- * Commits the work together with the response that it returns. An exception or a 5xx rolls it back.
+ * Commits the work together with the response that it returns. An exception, a 5xx or exit rolls it back.
  *
  * @template T of Response|ResponseInterface
  * @param callable(PDO): T $work
@@ -58,7 +46,7 @@ function exactlyOnce(PDO $db, callable $work, string $schema = 'idem'): void
  */
 function respond(PDO $db, Request|RequestInterface $request, callable $work, string $schema = 'idem'): Response|ResponseInterface
 {
-    (new Database($db, $schema))->transact(static function () use ($db, $request, $work, &$response): Record {
+    Database::transact($db, $schema, static function () use ($db, $request, $work, &$response): Record {
         $response = $work($db);
         return Record::of($request, $response);
     });
