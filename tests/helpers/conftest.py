@@ -3,7 +3,6 @@ import functools
 
 import pytest
 
-from harness.wait import wait_until
 from installers import install
 from shop import Database, ServicePooler, Shop
 
@@ -58,5 +57,4 @@ def shop(name, open_shop, database):
     shop.begin_story()
     yield shop
     print(shop.log())
-    wait_until(lambda: not database.column("SELECT 1 FROM pg_stat_activity WHERE usename = 'service' AND state <> 'idle'"),
-               what="the end of the service's transactions")
+    database.wait_for_service()

@@ -86,6 +86,10 @@ class Database(Postgres):
     def charges(self):
         return self.column("SELECT id FROM charges")
 
+    def wait_for_service(self):
+        wait_until(lambda: not self.column("SELECT 1 FROM pg_stat_activity WHERE usename = 'service' AND state <> 'idle'"),
+                   what="the end of the service's transactions")
+
 
 class ServicePooler(Pooler):
     """Logs in as the service, and admits JDBC and lib/pq as docs/helpers.md says."""

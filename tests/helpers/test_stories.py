@@ -157,17 +157,38 @@ def test_a_schema_name_cannot_change_the_statement(shop):
     case("node-pg", "write", 500, "a streamed response"),
     case("node-pg", "file", 500, "a streamed response"),
     case("node-pg", "twice", 500, "answered twice"),
+    case("node-pg", "parallel", 500, "as asked"),
+    case("orm-knex", "parallel", 500, "as asked"),
+    case("orm-sequelize", "parallel", 500, "as asked"),
+    case("node-pg", "unawaited", 500, "division by zero"),
+    case("orm-knex", "unawaited", 500, "division by zero"),
+    case("orm-sequelize", "unawaited", 500, "division by zero"),
+    case("orm-knex", "rollback", 500, "already complete"),
+    case("flask-psycopg", "block", 500, "as asked"),
+    case("php-symfony", "exit", 500, "return instead of exit"),
     case("go-pq", "panic", 502, "as asked"),
     case("php-native", "exit", 500, "return instead of exit"),
 ])
 def test_a_common_mistake_commits_nothing(shop, do, status, message):
     assert_rolled_back(shop, shop.post("/echo", do=do), status)
     shop.wait_for_log(message)
+    shop.database.wait_for_service()
+    assert shop.database.charges() == []
+
+
+@services("php")
+def test_a_failed_commit_is_no_success_where_php_displays_errors(shop):
+    assert_rolled_back(shop, shop.post_held("commit", shop.cancel, display_errors=1))
 
 
 @services("node")
 def test_a_handler_may_answer_from_a_callback(shop):
     assert shop.post("/echo", b"late", do="later").body == b"late" and len(shop.database.charges()) == 1
+
+
+@services("flask-psycopg")
+def test_a_connection_may_return_rows_as_dictionaries(shop):
+    assert shop.post("/echo", do="dict").status == 201 and len(shop.database.charges()) == 1
 
 
 @services("django-rest")

@@ -65,9 +65,12 @@ async function echo(req, res, tx) {
   if (req.query.do === "stream") return Readable.from([req.body]).pipe(res);
   if (req.query.do === "file") return res.sendFile(__filename);
   if (req.query.do === "later") return setImmediate(() => res.send(req.body));
+  if (req.query.do === "parallel") await Promise.all([query(tx, INSERT).then(() => query(tx, INSERT)), Promise.reject(Error("as asked"))]);
+  if (req.query.do === "unawaited") query(tx, INSERT).then(() => query(tx, "SELECT 1 / 0")).catch(console.error);
   if (req.query.do === "write") res.write("first");
   if (req.query.do === "twice") res.send("first");
   res.send(bodyOf(req));
+  if (req.query.do === "rollback") await tx.rollback();
   if (req.query.do === "raise") throw new Error("as asked");
 }
 

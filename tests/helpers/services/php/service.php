@@ -48,6 +48,7 @@ function symfony(PDO $db, string $path, string $body): Response
         insertCharge($db);
         $response = match ($_GET['do']) {
             'raise' => throw new RuntimeException('as asked'),
+            'exit' => exit('sorry'),
             'stream' => new StreamedResponse(fn () => print $body),
             default => new Response($body, $_GET['status']),
         };
@@ -98,6 +99,7 @@ function uncast(PDO $db, string $body): void
     }
 }
 
+ini_set('display_errors', isset($_GET['display_errors']));
 $variant = getenv('VARIANT');
 $db = new PDO('pgsql:', options: [PDO::ATTR_EMULATE_PREPARES => $variant === 'emulated', PDO::ATTR_PERSISTENT => true]);
 $path = parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH);

@@ -62,6 +62,10 @@ def echo():
 
     @exactly_once(get_db, schema=request.args["schema"])
     def view():
+        if do == "block":
+            with get_db().transaction():
+                insert()
+            raise RuntimeError("as asked")
         insert()
         body = request.get_data(as_text=do == "text")
         response = Response(iter([body]) if do == "stream" else body, int(request.args["status"]))
@@ -69,6 +73,10 @@ def echo():
         response.set_cookie("b", "2")
         if do == "raise":
             raise RuntimeError("as asked")
+        if do == "dict" and VARIANT == "psycopg":
+            get_db().row_factory = importlib.import_module("psycopg.rows").dict_row
+        if do == "dict" and VARIANT == "psycopg2":
+            get_db().cursor_factory = importlib.import_module("psycopg2.extras").RealDictCursor
         if do == "commit":
             get_db().commit()
         return response
