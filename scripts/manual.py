@@ -13,8 +13,7 @@ import re
 import sys
 from collections.abc import Iterator
 
-HEADERS = pathlib.Path(__file__).resolve().parents[1] / "include" / "idem"
-HEADERS = sorted(HEADERS.glob("*.h"))
+HEADERS = sorted(pathlib.Path(__file__).resolve().parents[1].glob("include/idem/*.h"))
 # What pkg-config is asked for, by header; all others are in libidem.
 PACKAGES = {"microhttpd": "libidem\\-microhttpd", "postgres_transaction": "libidem libpq"}
 # Comments; what the compiler alone reads is taken out before.
