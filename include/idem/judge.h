@@ -81,8 +81,8 @@ struct idem_evidence {
  *                             CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE: unknown; others: executed
  *   status                    as the rules say
  *
- * With claim_sent, a 5xx that the rules would keep is unknown, and so are gRPC's UNKNOWN, INTERNAL and
- * DATA_LOSS: frameworks answer so when the transaction has failed.
+ * With claim_sent, a 5xx that the rules would keep is unknown, and so are gRPC's UNKNOWN, ABORTED,
+ * INTERNAL and DATA_LOSS: frameworks answer so when the transaction has failed.
  *
  * After an earlier doubt "not executed" becomes "unknown", and "refused" becomes "executed": the response is
  * kept, and no other request may take the key.

@@ -67,6 +67,7 @@ by_grpc_status(const struct idem_evidence *evidence)
 	case 14: /* UNAVAILABLE */
 		return IDEM_JUDGED_UNKNOWN;
 	case 2:  /* UNKNOWN */
+	case 10: /* ABORTED */
 	case 13: /* INTERNAL */
 	case 15: /* DATA_LOSS */
 		return evidence->claim_sent ? IDEM_JUDGED_UNKNOWN : IDEM_JUDGED_EXECUTED;

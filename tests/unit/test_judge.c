@@ -37,6 +37,8 @@ TEST(a_backend_with_the_claim_has_no_server_error_kept)
 	evidence.grpc = true;
 	evidence.grpc_status = 5; /* NOT_FOUND */
 	assert_judged(evidence, IDEM_JUDGED_EXECUTED);
+	evidence.grpc_status = 10; /* ABORTED */
+	assert_judged(evidence, IDEM_JUDGED_UNKNOWN);
 	evidence.grpc_status = 13; /* INTERNAL */
 	assert_judged(evidence, IDEM_JUDGED_UNKNOWN);
 	evidence.claim_sent = false;
