@@ -19,7 +19,7 @@
  *
  * Invariants.
  *
- *  - A guarded request is held until its body is whole.  Then its key is claimed, and only who has won the
+ *  - A guarded request is held until its body is whole.  Then its key is claimed, and only the winner of the
  *    claim runs the handler.
  *  - What the handler answers is sent after the store has acknowledged it: a retry will see the same bytes.
  *  - A handler that has begun and returns MHD_NO, or ends without an answer, leaves its key in doubt, which
@@ -29,7 +29,7 @@
  * Daemons.  With MHD_USE_THREAD_PER_CONNECTION the connection's own thread waits for the store.  In every
  * other mode one thread serves many connections, and must not wait: the daemon has to be started with
  * MHD_ALLOW_SUSPEND_RESUME, and a connection that waits is suspended.  Without it, guarded requests are
- * answered 500 and not executed.  Who polls by himself (MHD_get_fdset(), MHD_run()) sets settings.wake too.
+ * answered 500 and not executed.  With an external loop (MHD_get_fdset(), MHD_run()), set settings.wake.
  *
  * The handler runs on the daemon's thread, as it does without the adapter, and holds up what that thread
  * would serve meanwhile.
@@ -56,7 +56,7 @@ struct idem_mhd;
 
 /* ---- what a handler uses ---- */
 
-/* By which a handler answers its request. */
+/* A handler answers its request through this. */
 struct idem_mhd_reply;
 
 /*
@@ -110,7 +110,7 @@ IDEM_API int idem_mhd_claimed(const struct idem_mhd_reply *reply,
 
 /* ---- what a service uses ---- */
 
-/* Fill it by idem_mhd_settings_init(), and change what shall be otherwise. */
+/* Call idem_mhd_settings_init(), then change the members that you need. */
 struct idem_mhd_settings {
 	/* The service.  handler must be set; completed may be NULL, and is called for requests that the
 	 * handler was called for, as MHD_OPTION_NOTIFY_COMPLETED says. */
@@ -130,8 +130,8 @@ struct idem_mhd_settings {
 	struct idem_key_rules key_rules;
 
 	/*
-	 * Whose key it is: the caller's id, best one that does not change with a token.  *ret_scope comes
-	 * empty, and its bytes are read at once.  False: it cannot be told for the moment (503).  Default:
+	 * Returns the scope: an id of the caller that does not change with its token.  *ret_scope comes
+	 * empty, and its bytes are read at once.  False: the caller cannot be identified now (503).  Default:
 	 * NULL, which is the value of Authorization.  With scope_required a request whose scope is empty is
 	 * refused (400 scope-missing); default: false.
 	 */
@@ -144,7 +144,7 @@ struct idem_mhd_settings {
 	struct idem_body_rules body_rules;
 
 	uint64_t wait_ms;         /* how long a duplicate is held; default: 1 s */
-	uint64_t retry_after_ms;  /* what it is told then; rounded up to seconds; default: 1 s */
+	uint64_t retry_after_ms;  /* its Retry-After; rounded up to seconds; default: 1 s */
 	unsigned conflict_status; /* 409 or 429; default: 409 */
 
 	/* What is kept, by its status.  Default: idem_outcome_rules_default.  See idem_mhd_set_rules(). */
@@ -159,7 +159,7 @@ struct idem_mhd_settings {
 	 *   IDEM_OUTCOME_RELEASE   it was not done, and will not be: the handler is called
 	 *   IDEM_OUTCOME_DOUBT     that cannot be told (409 outcome-unknown)
 	 *
-	 * Default: NULL, it never can.  Not asked with retry_in_doubt of struct idem_options.
+	 * Default: NULL, the key stays in doubt.  Not asked with retry_in_doubt of struct idem_options.
 	 */
 	enum idem_outcome (*ask)(void *ask_cls, struct MHD_Connection *connection,
 	                         struct idem_mhd_reply *reply);
@@ -170,21 +170,20 @@ struct idem_mhd_settings {
 	bool pass_store_errors;
 
 	size_t max_request;  /* a longer body is answered 413; default: 1 MB, as client_max_body_size */
-	size_t max_response; /* of a longer answer status and fields alone are kept; default: 1 MB */
+	size_t max_response; /* a longer answer is recorded without its body; default: 1 MB */
 	const char *const *hide_fields; /* sent but not kept; ends in NULL; default: NULL, none */
 	bool label;           /* keep "METHOD PATH" with the key, in clear, for operators; default: false */
 	const char *docs_url; /* where clients can read about keys; default: NULL */
 
 	/*
-	 * For who polls by himself: called after a connection was resumed, on the handle's thread; wakes the
+	 * For an external loop: called after a connection was resumed, on the handle's thread; wakes the
 	 * loop so that it runs MHD_run() (a write to an eventfd).  It may be called until idem_close() has
 	 * returned. Default: NULL.
 	 */
 	void (*wake)(void *wake_cls);
 	void *wake_cls;
 
-	/* Told of trouble, as one sentence that names the cure, on whichever thread has it.  Default: NULL.
-	 */
+	/* Gets one sentence about a fault and its cure, on any thread.  Default: NULL. */
 	void (*report)(void *report_cls, const char *sentence);
 	void *report_cls;
 };
@@ -219,8 +218,8 @@ IDEM_API struct MHD_OptionItem *idem_mhd_options(struct idem_mhd *mhd);
 /*
  * Before MHD_stop_daemon(), which ends the process if a connection is suspended: from now on guarded requests
  * are refused (503), and those under way are waited for, up to wait_ms.  How many are left: 0, unless a
- * handler or the store takes longer.  May be called again.  Who polls by himself asks with 0 between his
- * turns of MHD_run().
+ * handler or the store takes longer.  May be called again.  An external loop passes 0 between its
+ * calls of MHD_run().
  */
 IDEM_API size_t idem_mhd_stop(struct idem_mhd *mhd, uint64_t wait_ms);
 

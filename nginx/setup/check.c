@@ -233,9 +233,9 @@ ngx_http_idempotency_check_version(ngx_conf_t *cf,
     if (clcf->handler == handler) {
         ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                       "\"proxy_pass\" speaks HTTP/1.0 in guarded location "
-                      "\"%V\", where a response that breaks off ends like a "
-                      "whole one, \"proxy_http_version 1.1\" has more of them "
-                      "kept", &clcf->name);
+                      "\"%V\", so a body without a length may be truncated and "
+                      "is not recorded; set \"proxy_http_version 1.1\"",
+                      &clcf->name);
     }
 
     return NGX_CONF_OK;
