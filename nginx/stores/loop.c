@@ -20,7 +20,6 @@ static ngx_int_t ngx_http_idempotency_fd_interest(ngx_event_t *ev,
     ngx_int_t event, ngx_uint_t wanted);
 static void ngx_http_idempotency_fd_stop(struct idem_fd *watch);
 static void ngx_http_idempotency_fd_handler(ngx_event_t *ev);
-static void ngx_http_idempotency_fd_handler(ngx_event_t *ev);
 
 
 static const struct idem_loop_ops  ngx_http_idempotency_loop_ops = {
