@@ -73,7 +73,7 @@ struct redis_uri {
 	struct address addresses[ADDRESSES_MAX];
 	size_t count;
 	const char *user, *password, *sentinel_user, *sentinel_password; /* NULL: none */
-	const char *master;                                              /* what the Sentinels swap it */
+	const char *master;                                              /* what the Sentinels call it */
 	unsigned database;
 	const char *prefix;
 	unsigned wait_replicas;
