@@ -52,8 +52,8 @@ IDEM_API int idem_store_check(const struct idem_store_options *options, char *wh
                               size_t cap) IDEM_MUST_CHECK;
 
 /*
- * "512", "64k", "16m", "1g": so many bytes.  len: of text.  False: it is none, or more than a size_t holds.
- * Any thread.
+ * "512", "64k", "16m", "1g", "2t": so many bytes.  len: of text.  False: it is none, or more than a size_t
+ * holds.  Any thread.
  */
 IDEM_API bool idem_size_parse(const char *text, size_t len, size_t *ret_size) IDEM_MUST_CHECK;
 

@@ -18,8 +18,8 @@
 bool
 idem_size_parse(const char *text, size_t len, size_t *ret_size)
 {
-	static const char units[] = "kmgKMG";
-	static const unsigned shifts[] = {10, 20, 30, 10, 20, 30};
+	static const char units[] = "kmgtKMGT";
+	static const unsigned shifts[] = {10, 20, 30, 40, 10, 20, 30, 40};
 	unsigned shift = 0;
 	size_t size = 0;
 	const char *unit = len > 0 && text[len - 1] != '\0' ? strchr(units, text[len - 1]) : NULL;
@@ -37,9 +37,9 @@ idem_size_parse(const char *text, size_t len, size_t *ret_size)
 			return false;
 		size = size * 10 + digit;
 	}
-	if (size > SIZE_MAX >> shift)
+	if (size > (uint64_t)SIZE_MAX >> shift)
 		return false;
-	*ret_size = size << shift;
+	*ret_size = (size_t)((uint64_t)size << shift);
 	return true;
 }
 

@@ -593,6 +593,8 @@ TEST(a_size_is_a_number_of_bytes_with_a_unit)
 	assert_int_equal(size, 65536);
 	assert_true(idem_size_parse("3G", 2, &size));
 	assert_int_equal(size, (size_t)3 << 30);
+	assert_true(idem_size_parse("1t", 2, &size));
+	assert_int_equal(size, UINT64_C(1) << 40);
 	assert_false(idem_size_parse("", 0, &size));
 	assert_false(idem_size_parse("m", 1, &size));
 	assert_false(idem_size_parse("-1", 2, &size));
