@@ -199,7 +199,8 @@ def main() -> None:
         for warm in set(rates) - replays:
             measure(urls[warm], PATHS[warm], f"{run}-warm-{warm}", 0, 1, connections)
         for warm in replays:
-            measure(servers.urls, PATHS[warm], run + "-few", 16, 1, connections)
+            # few connections: a worker lets only 16 duplicates of a key wait
+            measure(servers.urls, PATHS[warm], run + "-few", 16, 1, 16)
         for n in range(options.rounds):
             # the order turns round, so that no kind is always measured first
             for kind in (list(rates) if n % 2 == 0 else list(reversed(rates))):
