@@ -97,12 +97,15 @@ take_cell(struct swap *swap, const redisReply *reply)
 	return idem_keeper_keep_payload(&swap->base, reply->element[4]->str, reply->element[4]->len);
 }
 
-/* What one must be able to count on: others were told of it, or it is one's own, or it was to go and is gone.
+/*
+ * What the caller relies on: an end of a claim, its own claim, or that the cell it removes is gone.  That
+ * cell is also gone if another claim has replaced it.  A removal without a tag is only a look.
  */
 static bool
 must_last(const struct idem_io *io)
 {
-	bool is_removed = io->seen.state == IDEM_ABSENT && io->write.state == IDEM_ABSENT;
+	bool is_removed = io->write.state == IDEM_ABSENT &&
+	                  (io->seen.state == IDEM_ABSENT || !idem_tag_is_zero(&io->write.tag));
 
 	return io->applied || is_removed || io->seen.state == IDEM_STORED || io->seen.state == IDEM_DOUBT ||
 	       (io->seen.state == IDEM_LOCKED && idem_tag_same_owner(&io->seen.tag, &io->write.tag));

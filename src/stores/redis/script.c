@@ -68,7 +68,8 @@
 	"local ttl = redis.call('PTTL', KEYS[1])\n"                                                          \
 	"local is_locked = string.sub(there, 41, 46) == 'locked'\n"                                          \
 	"if not is_locked and string.sub(there, 138, 152) == '000000000000001' then owner = '' end\n"        \
-	"if owner ~= '' and (not is_locked or string.sub(there, 8, 31) == owner) then\n"                     \
+	"local removes = cell == '' and string.find(owner, '[^0]')\n"                                        \
+	"if owner ~= '' and (not is_locked or removes or string.sub(there, 8, 31) == owner) then\n"          \
 	"  if ttl <= 0 or type(redis.pcall('PEXPIRE', KEYS[1], ttl)) ~= 'number' then\n"                     \
 	"    redis.call('SET', KEYS[1], redis.call('GETRANGE', KEYS[1], '0', '-1'), 'KEEPTTL')\n"            \
 	"  end\n"                                                                                            \

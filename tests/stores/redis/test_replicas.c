@@ -87,6 +87,28 @@ TEST(a_claim_that_is_found_again_executes_when_replicas_have_it)
 	}
 }
 
+/* Until then a failover would bring the first claim back, and nobody would release it. */
+TEST(a_release_that_finds_the_next_claim_ends_when_replicas_have_that)
+{
+	struct pair pair;
+	struct actor *actor = &pair.scene.actor;
+	struct request request;
+	struct claim claim;
+
+	begin(&pair, users[0]);
+	request = scene_key(&pair.scene);
+	claim = scene_win(&pair.scene, &request);
+	redis_server_signal(&pair.replica, SIGSTOP);
+	assert_int_equal(actor_settle(actor, &request, &claim, IDEM_RELEASE, bytes_of("")), IDEM_E_INDOUBT);
+	assert_int_equal(actor_claim(actor, &request, NULL), IDEM_E_INDOUBT);
+	connect_anew(&pair);
+	assert_int_equal(actor_settle(actor, &request, &claim, IDEM_RELEASE, bytes_of("")),
+	                 IDEM_E_UNAVAILABLE);
+	go_on(&pair);
+	assert_int_equal(actor_settle(actor, &request, &claim, IDEM_RELEASE, bytes_of("")), IDEM_LOST);
+	end(&pair);
+}
+
 static void
 of_a_response(struct pair *pair)
 {
