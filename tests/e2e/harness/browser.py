@@ -14,6 +14,10 @@ from .wait import wait_until
 PROGRAM = "chromium-headless-shell"
 
 
+class Navigated(Exception):
+    """The next page replaced the one that was asked."""
+
+
 class Browser:
     """One page. What it complains of is collected in complaints."""
 
@@ -62,6 +66,8 @@ class Browser:
             assert time.monotonic() < deadline, f"the browser does not answer {method}"
             self.receive(1)
         answer = self.answers.pop(number)
+        if answer.get("error", {}).get("message", "").startswith(("Inspected target navigated", "Execution context was destroyed")):
+            raise Navigated(method)
         assert "result" in answer, answer
         return answer["result"]
 
@@ -104,7 +110,13 @@ class Browser:
         return answer["result"].get("value")
 
     def wait(self, expression, seconds=10):
-        return wait_until(lambda: self.value(f"Boolean({expression})"), seconds, expression)
+        def holds():
+            try:
+                return self.value(f"Boolean({expression})")
+            except Navigated:
+                return False
+
+        return wait_until(holds, seconds, expression)
 
     def text(self, selector):
         return self.value(f"document.querySelector({json.dumps(selector)}).innerText")
