@@ -44,12 +44,20 @@ ngx_int_t ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
 
 ngx_int_t ngx_http_idempotency_identify(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
+ngx_int_t ngx_http_idempotency_evaluate(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_key_t *expression, ngx_str_t *value);
+ngx_int_t ngx_http_idempotency_label(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+
+/* key.c */
+
+ngx_int_t ngx_http_idempotency_find_key(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
+    ngx_http_idempotency_finding_t *found);
 ngx_uint_t ngx_http_idempotency_keyless(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf);
 ngx_int_t ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *text);
-ngx_int_t ngx_http_idempotency_label(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
 
 /* location.c */
 

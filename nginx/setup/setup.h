@@ -48,8 +48,8 @@ char *ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_key_length(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
-char *ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd,
-    void *conf);
+ngx_uint_t ngx_http_idempotency_check_names(ngx_conf_t *cf,
+    ngx_command_t *cmd, ngx_str_t *text);
 char *ngx_http_idempotency_set_expression(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf,
@@ -62,6 +62,11 @@ void ngx_http_idempotency_read_foreign(ngx_conf_t *cf,
 ngx_module_t *ngx_http_idempotency_find_module(ngx_conf_t *cf, char *name);
 ngx_command_t *ngx_http_idempotency_command(ngx_module_t *module, char *name);
 ngx_int_t ngx_http_idempotency_find_variable(ngx_conf_t *cf, char *name);
+
+/* scope.c */
+
+char *ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
 
 /* statuses.c */
 
