@@ -132,7 +132,7 @@ module_link_args = ['-Wl,--version-script=' + exports, '-Wl,-z,nodelete']
 # objects are usable without that, too.  clang would need another linker, and builds with sanitizers are for tests.
 lto_args = []
 idem_for_nginx = idem_dep
-if cc.get_id() == 'gcc' and get_option('b_sanitize') == 'none'
+if cc.get_id() == 'gcc' and get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0', 'g', '1']
   lto_args = ['-flto=auto', '-ffat-lto-objects', '-fno-plt']
   idem_for_nginx = declare_dependency(
     link_with: static_library('idem_for_nginx', idem_sources,
