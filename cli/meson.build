@@ -60,6 +60,7 @@ executable('idem', [
     'init/schema.c',
     'io/find_nginx.c',
     'io/http_message.c',
+    'io/libcurl.c',
     'io/message.c',
     'io/progress.c',
     'io/secrets.c',
@@ -89,7 +90,7 @@ executable('idem', [
     'serve/upstream.c',
     'serve/words.c',
   ],
-  dependencies: idem_dep,
+  dependencies: [idem_dep, dependency('libcurl', version: '>= 7.85')],
   include_directories: include_directories('../src'),
   c_args: strict_args + [
     '-DIDEM_VERSION="@0@"'.format(meson.project_version()),
