@@ -50,6 +50,7 @@ if meson.is_subproject()
   subdir_done()
 endif
 
+subdir('src/tokens')
 subdir('nginx')
 subdir('cli')
 install_data('packaging/prometheus-alerts.yml', 'packaging/grafana-dashboard.json', 'packaging/idem.logrotate',

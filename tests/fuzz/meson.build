@@ -4,16 +4,16 @@ fuzz_sanitizers = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover
 
 maths = cc.find_library('m', required: false)
 
-foreach name : ['key', 'json', 'response']
+foreach name : ['key', 'json', 'response', 'keyset', 'token']
   test('fuzz ' + name, executable('replay_' + name, 'fuzz_' + name + '.c', 'replay.c',
-    dependencies: [idem_dep, maths],
+    dependencies: [tokens_dep, idem_dep, maths],
     c_args: ['-Wshadow', '-Wconversion']),
     args: meson.current_source_dir() / 'corpus' / name,
     suite: 'fuzz')
   if get_option('fuzz')
-    executable('fuzz_' + name, 'fuzz_' + name + '.c', idem_sources,
+    executable('fuzz_' + name, 'fuzz_' + name + '.c', idem_sources, token_sources,
       include_directories: public_include,
-      dependencies: [openssl, jansson, threads, maths],
+      dependencies: core_deps + redis_deps + postgres_deps,
       c_args: fuzz_sanitizers,
       link_args: fuzz_sanitizers)
   endif

@@ -1,0 +1,85 @@
+/* The encodings that tokens and keys share. */
+#include "jose.h"
+
+#include <stdio.h>
+
+struct idem_json_value *
+idem_jose_member(struct idem_jose_object *object, const char *name)
+{
+	struct idem_json_value *found = NULL, *end = idem_json_after(object->value);
+
+	if (object->value->type != IDEM_JSON_OBJECT)
+		return NULL;
+	for (struct idem_json_value *each = object->value + 1; each < end; each = idem_json_after(each + 1)) {
+		if (idem_jose_is(idem_json_text(object->json, each), name)) {
+			object->ambiguous |= found != NULL;
+			found = each + 1;
+		}
+	}
+	return found != NULL && found->type != IDEM_JSON_NULL ? found : NULL;
+}
+
+struct idem_bytes
+idem_jose_text(const struct idem_json *json, const struct idem_json_value *value)
+{
+	if (value == NULL || (value->type != IDEM_JSON_STRING && value->type != IDEM_JSON_INTEGER))
+		return (struct idem_bytes){NULL, 0};
+	return idem_json_text(json, value);
+}
+
+static int
+digit_value(char c)
+{
+	if (c >= 'A' && c <= 'Z')
+		return c - 'A';
+	if (c >= 'a' && c <= 'z')
+		return c - 'a' + 26;
+	if (c >= '0' && c <= '9')
+		return c - '0' + 52;
+	if (c == '-' || c == '+')
+		return 62;
+	return c == '_' || c == '/' ? 63 : -1;
+}
+
+/* RFC 7515 forbids padding, but AWS's load balancer writes it.  OpenSSL's decoder lacks the URL alphabet. */
+bool
+idem_jose_decode(struct idem_bytes text, uint8_t *out, size_t *ret_len)
+{
+	const char *p = text.data;
+	unsigned bits = 0, count = 0;
+	size_t len = 0;
+
+	for (int i = 0; i < 2 && text.len > 0 && p[text.len - 1] == '='; i++)
+		text.len--;
+	if (text.len % 4 == 1)
+		return false;
+	for (size_t i = 0; i < text.len; i++) {
+		int digit = digit_value(p[i]);
+
+		if (digit < 0)
+			return false;
+		bits = (bits << 6 | (unsigned)digit) & 0xffff;
+		count += 6;
+		if (count >= 8) {
+			count -= 8;
+			out[len++] = (uint8_t)(bits >> count);
+		}
+	}
+	*ret_len = len;
+	return true;
+}
+
+void
+idem_jose_show(struct idem_bytes id, char shown[IDEM_JOSE_SHOWN_LEN])
+{
+	const uint8_t *p = id.data;
+	size_t len = 0;
+
+	for (size_t i = 0; i < id.len && len + sizeof "%00" <= IDEM_JOSE_SHOWN_LEN; i++) {
+		if (p[i] > ' ' && p[i] < 0x7f && strchr("\"\\%<>&'", p[i]) == NULL)
+			shown[len++] = (char)p[i];
+		else
+			len += (size_t)snprintf(shown + len, sizeof "%00", "%%%02X", p[i]);
+	}
+	shown[len] = '\0';
+}

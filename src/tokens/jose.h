@@ -1,0 +1,44 @@
+/* The encodings that tokens and keys share: base64url, and members of JSON objects. */
+#ifndef IDEM_JOSE_H
+#define IDEM_JOSE_H
+
+#include <string.h>
+
+#include "../engine/json.h"
+
+/* Bytes of a key id as idem_jose_show() writes it, with the NUL. */
+#define IDEM_JOSE_SHOWN_LEN 200
+
+/* One object of a JSON text. */
+struct idem_jose_object {
+	const struct idem_json *json;
+	struct idem_json_value *value;
+	bool ambiguous; /* a member that was asked for stands twice */
+};
+
+/* NULL if the member is absent or null, or this is no object.  Members that nobody asks for may be anything.
+ */
+struct idem_json_value *idem_jose_member(struct idem_jose_object *object, const char *name);
+
+/* The text of a string or an integer.  Its data is NULL for any other value, and for NULL. */
+struct idem_bytes idem_jose_text(const struct idem_json *json, const struct idem_json_value *value);
+
+/* Decodes base64url or base64, padded or not, into out, which has room for text.len bytes. */
+bool idem_jose_decode(struct idem_bytes text, uint8_t *out, size_t *ret_len);
+
+/* Writes the beginning of a key id so that it is safe between quotes in a log, in JSON and on a terminal. */
+void idem_jose_show(struct idem_bytes id, char shown[IDEM_JOSE_SHOWN_LEN]);
+
+static inline bool
+idem_jose_equal(struct idem_bytes a, struct idem_bytes b)
+{
+	return a.data != NULL && b.data != NULL && a.len == b.len && memcmp(a.data, b.data, a.len) == 0;
+}
+
+static inline bool
+idem_jose_is(struct idem_bytes text, const char *word)
+{
+	return idem_jose_equal(text, (struct idem_bytes){word, strlen(word)});
+}
+
+#endif

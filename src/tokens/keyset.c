@@ -1,0 +1,274 @@
+/* Reads a set of keys, in whichever of its forms the text is. */
+#include "keyset.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <jansson.h>
+#include <openssl/core_names.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/rsa.h>
+
+#include "jwk.h"
+
+/* Limits the memory for a text such as [1,1,1,...]. */
+#define MAX_KEYS 4096
+
+/* Counted in bytes: some generators make a modulus of 2047 bits. */
+#define MIN_RSA_BYTES (2048 / 8)
+
+static int
+refuse(char *why, const char *reason)
+{
+	(void)snprintf(why, IDEM_KEYSET_MESSAGE_LEN, "%s", reason);
+	return IDEM_E_INVALID;
+}
+
+static int
+add_key(struct idem_keyset *set, char *why, struct idem_keyset_key **ret_key)
+{
+	if (set->count == MAX_KEYS)
+		return refuse(why, "it has more than 4096 keys");
+	if (set->count % 64 == 0) {
+		void *grown = realloc(set->keys, (set->count + 64) * sizeof *set->keys);
+
+		if (grown == NULL)
+			return IDEM_E_NOMEM;
+		set->keys = grown;
+	}
+	set->keys[set->count] = (struct idem_keyset_key){.algorithms = ~0U};
+	*ret_key = &set->keys[set->count++];
+	return IDEM_OK;
+}
+
+static int
+add_jwk(struct idem_keyset *set, const struct idem_json *json, struct idem_json_value *value, char *why)
+{
+	struct idem_jose_object jwk = {json, value, false};
+	struct idem_keyset_key *key;
+	int rc = add_key(set, why, &key);
+
+	return rc == IDEM_OK ? idem_jwk_read(&jwk, key) : rc;
+}
+
+static int
+add_jwks(struct idem_keyset *set, const struct idem_json *json, char *why)
+{
+	struct idem_jose_object root = {json, json->values, false};
+	struct idem_json_value *keys = idem_jose_member(&root, "keys");
+	int rc = IDEM_OK;
+
+	if (root.ambiguous)
+		return refuse(why, "it has \"keys\" twice");
+	if (keys == NULL && idem_jose_member(&root, "kty") != NULL)
+		return add_jwk(set, json, root.value, why);
+	if (keys == NULL && idem_jose_member(&root, "jwks_uri") != NULL)
+		return refuse(why, "it is the issuer's metadata, the keys are at its \"jwks_uri\"");
+	if (keys == NULL || keys->type != IDEM_JSON_ARRAY)
+		return refuse(why, "it must be a JWK set ({\"keys\": [...]}), one JWK, or PEM");
+	for (struct idem_json_value *each = keys + 1; rc == IDEM_OK && each < idem_json_after(keys);
+	     each = idem_json_after(each))
+		rc = add_jwk(set, json, each, why);
+	return rc;
+}
+
+/* jansson refuses too much to read the set, but it knows the line of a mistake. */
+static int
+refuse_syntax(struct idem_bytes text, char *why)
+{
+	json_error_t error = {.line = 1};
+
+	json_decref(json_loadb(text.data, text.len, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, &error));
+	(void)snprintf(why, IDEM_KEYSET_MESSAGE_LEN,
+	               "line %d is not JSON in UTF-8, it must be a JWK set, one JWK, or PEM", error.line);
+	return IDEM_E_INVALID;
+}
+
+/* Of a certificate only the key counts: issuers use them as containers, and let them expire. */
+static void
+read_der(const char *label, const uint8_t *der, long len, struct idem_keyset_key *key)
+{
+	if (strcmp(label, PEM_STRING_PUBLIC) == 0) {
+		key->material = d2i_PUBKEY(NULL, &der, len);
+	} else if (strcmp(label, PEM_STRING_RSA_PUBLIC) == 0) {
+		key->material = d2i_PublicKey(EVP_PKEY_RSA, NULL, &der, len);
+	} else if (strcmp(label, PEM_STRING_X509) == 0) {
+		X509 *certificate = d2i_X509(NULL, &der, len);
+
+		key->material = certificate != NULL ? X509_get_pubkey(certificate) : NULL;
+		X509_free(certificate);
+	} else {
+		key->skipped = strstr(label, "PRIVATE") != NULL ? "is a private key, give the public one"
+		                                                : "is neither a public key nor a certificate";
+	}
+}
+
+static int
+add_pem(struct idem_keyset *set, struct idem_bytes text, char *why)
+{
+	BIO *input = BIO_new_mem_buf(text.data, (int)text.len);
+	int rc = input != NULL ? IDEM_OK : IDEM_E_NOMEM;
+
+	while (rc == IDEM_OK && !BIO_eof(input)) {
+		char *label = NULL, *headers = NULL;
+		struct idem_keyset_key *key;
+		uint8_t *der = NULL;
+		long len = 0;
+		bool is_read = PEM_read_bio(input, &label, &headers, &der, &len) == 1;
+
+		if (!is_read && ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE)
+			break;
+		rc = add_key(set, why, &key);
+		if (rc == IDEM_OK && is_read)
+			read_der(label, der, len, key);
+		if (rc == IDEM_OK && key->material == NULL && key->skipped == NULL)
+			key->skipped = "is malformed PEM";
+		OPENSSL_free(label);
+		OPENSSL_free(headers);
+		OPENSSL_clear_free(der, (size_t)len);
+	}
+	BIO_free(input);
+	return rc;
+}
+
+static int
+add_keys(struct idem_keyset *set, struct idem_bytes text, char *why)
+{
+	size_t blanks = strspn(set->text, " \t\r\n");
+	bool has_pem = set->text[blanks] != '{' && strstr(set->text, "-----BEGIN ") != NULL;
+	struct idem_json json;
+	int rc;
+
+	if (blanks == text.len)
+		return refuse(why, "it is empty");
+	if (has_pem) {
+		rc = add_pem(set, text, why);
+		if (rc == IDEM_OK && set->count == 0)
+			return refuse(why,
+			              "its \"-----BEGIN ...-----\" must be a line of its own, not indented");
+		return rc;
+	}
+	rc = idem_json_read(set->text, text.len, &json);
+	if (rc != IDEM_OK)
+		return rc == IDEM_E_INVALID ? refuse_syntax(text, why) : rc;
+	rc = add_jwks(set, &json, why);
+	free(json.values);
+	return rc;
+}
+
+/* With the exponent 1, anybody could sign.  OpenSSL's own check takes milliseconds, for a test of primality.
+ */
+static const char *
+check_rsa(const EVP_PKEY *material)
+{
+	BIGNUM *exponent = NULL;
+	bool is_sound = EVP_PKEY_get_bn_param(material, OSSL_PKEY_PARAM_RSA_E, &exponent) &&
+	                BN_is_odd(exponent) && !BN_is_one(exponent);
+
+	BN_free(exponent);
+	if (EVP_PKEY_get_size(material) < MIN_RSA_BYTES)
+		return "is too short, RSA needs 2048 bits";
+	if (EVP_PKEY_get_bits(material) > OPENSSL_RSA_MAX_MODULUS_BITS)
+		return "is too long, RSA has at most 16384 bits";
+	return is_sound ? NULL : "has an invalid RSA exponent";
+}
+
+/* The reason to skip a key that was read, or NULL. */
+static const char *
+check_key(struct idem_keyset_key *key)
+{
+	idem_algorithms possible = idem_algorithms_for(key->material, &key->type);
+
+	if (possible == 0)
+		return "is not RSA, P-256, P-384, P-521, Ed25519 or Ed448";
+	if ((key->algorithms & possible) == 0)
+		return "has an \"alg\" that does not fit its type or curve";
+	/* "EdDSA" and "Ed25519" are two names for one algorithm (RFC 9864). */
+	key->algorithms = strncmp(key->type, "Ed", 2) == 0 ? possible : key->algorithms & possible;
+	key->is_secret = EVP_PKEY_is_a(key->material, "HMAC");
+	return strncmp(key->type, "RSA", 3) == 0 ? check_rsa(key->material) : NULL;
+}
+
+static int
+check_keys(struct idem_keyset *set, char *why)
+{
+	for (size_t i = 0; i < set->count; i++) {
+		struct idem_keyset_key *key = &set->keys[i];
+
+		if (key->skipped == NULL)
+			key->skipped = check_key(key);
+		set->usable += key->skipped == NULL;
+	}
+	if (set->usable > 0)
+		return IDEM_OK;
+	(void)refuse(why, "it has no key that can verify tokens");
+	for (size_t i = 0; i < set->count; i++) {
+		char text[IDEM_KEYSET_MESSAGE_LEN];
+		size_t len = strlen(why);
+
+		idem_keyset_describe(set, i, text);
+		if (len + strlen(text) + sizeof "; " > IDEM_KEYSET_MESSAGE_LEN)
+			break;
+		memcpy(why + len, i == 0 ? ": " : "; ", 2);
+		memcpy(why + len + 2, text, strlen(text) + 1);
+	}
+	return IDEM_E_INVALID;
+}
+
+int
+idem_keyset_parse(struct idem_bytes text, char why[IDEM_KEYSET_MESSAGE_LEN], struct idem_keyset **ret_set)
+{
+	struct idem_keyset *set;
+	int rc = IDEM_E_NOMEM;
+
+	if (text.len > IDEM_KEYSET_MAX_BYTES)
+		return refuse(why, "it must have at most 256 kB");
+	if (text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0)
+		text = (struct idem_bytes){(const char *)text.data + 3, text.len - 3};
+	set = calloc(1, sizeof *set);
+	if (set != NULL && (set->text = calloc(1, text.len + 1)) != NULL) {
+		set->text_len = text.len;
+		if (text.len > 0)
+			memcpy(set->text, text.data, text.len);
+		(void)ERR_set_mark();
+		rc = add_keys(set, text, why);
+		if (rc == IDEM_OK)
+			rc = check_keys(set, why);
+		(void)ERR_pop_to_mark();
+	}
+	if (rc == IDEM_E_NOMEM)
+		(void)refuse(why, "out of memory");
+	if (rc == IDEM_OK)
+		*ret_set = set;
+	else
+		idem_keyset_free(set);
+	return rc;
+}
+
+void
+idem_keyset_free(struct idem_keyset *set)
+{
+	if (set == NULL)
+		return;
+	for (size_t i = 0; i < set->count; i++)
+		EVP_PKEY_free(set->keys[i].material);
+	if (set->text != NULL)
+		OPENSSL_cleanse(set->text, set->text_len);
+	free(set->text);
+	free(set->keys);
+	free(set);
+}
+
+void
+idem_keyset_describe(const struct idem_keyset *set, size_t index, char text[IDEM_KEYSET_MESSAGE_LEN])
+{
+	const struct idem_keyset_key *key = &set->keys[index];
+	bool has_id = key->id.data != NULL;
+	char id[IDEM_JOSE_SHOWN_LEN];
+
+	idem_jose_show(key->id, id);
+	(void)snprintf(text, IDEM_KEYSET_MESSAGE_LEN, "key %zu%s%s%s%s %s", index + 1, has_id ? " (\"" : "",
+	               id, has_id ? "\")" : "", key->skipped != NULL ? "" : ":",
+	               key->skipped != NULL ? key->skipped : key->type);
+}
