@@ -10,12 +10,12 @@
 /* Each is a file in commands/. */
 extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
 	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve,
-	command_health;
+	command_health, command_fetch_jwks;
 
 static const struct command *const commands[] = {
-	&command_get,    &command_list, &command_stats, &command_resolve, &command_forget, &command_purge,
-	&command_doctor, &command_init, &command_copy,  &command_verify,  &command_key,    &command_serve,
-	&command_health, NULL,
+	&command_get,   &command_list,   &command_stats,  &command_resolve,    &command_forget,
+	&command_purge, &command_doctor, &command_init,   &command_copy,       &command_verify,
+	&command_key,   &command_serve,  &command_health, &command_fetch_jwks, NULL,
 };
 
 static void
@@ -26,7 +26,7 @@ help(FILE *out)
 	            "decide.\n\n",
 	            out);
 	for (size_t i = 0; commands[i] != NULL; i++)
-		(void)fprintf(out, "  %-9s %s\n", commands[i]->name, commands[i]->summary);
+		(void)fprintf(out, "  %-11s %s\n", commands[i]->name, commands[i]->summary);
 	(void)fputs("\n\"idem COMMAND --help\" says what a command takes. Exit codes: 0 done, 1 the answer "
 	            "is no,\n"
 	            "2 wrong arguments, 3 the store cannot be used.\n",

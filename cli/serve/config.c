@@ -224,6 +224,8 @@ static bool
 put_all(FILE *out, const struct plan *plan, const char *dir)
 {
 	put_main(out, plan, dir);
+	if (dir == NULL && !serve_put_jwks_comments(out, plan->serve))
+		return false;
 	(void)fputs("http {\n", out);
 	put_directory(out, plan, dir);
 	put_log(out, plan);

@@ -131,5 +131,6 @@ serve_complete(struct serve *serve)
 	}
 	return serve_read_upstreams(serve, &upstream) && note_without_effect(serve, &upstream) &&
 	       note_unused_places(serve) && set_defaults(serve) && serve_make_absolute(serve) &&
-	       are_clean(serve) && serve_choose_user(serve) && serve_choose_http2(serve);
+	       are_clean(serve) && serve_replace_jwks_urls(serve) && serve_choose_user(serve) &&
+	       serve_choose_http2(serve);
 }

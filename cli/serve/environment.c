@@ -80,7 +80,7 @@ read_variable(struct serve *serve, struct serve *said, const struct setting *set
 	if (value[strspn(value, " \t\r\n")] == '\0')
 		return take_empty(serve, setting, variable.name);
 	/* IDEM_SERVE_TLS_KEY_FILE is the key's file, and not a file with the name of that file. */
-	if (file && strcmp(setting->value, "FILE") != 0
+	if (file && strstr(setting->value, "FILE") == NULL
 	            ? secrets_remember(value) && serve_set_from_file(said, setting->name, value)
 	            : set_values(said, setting, value))
 		return true;

@@ -192,9 +192,9 @@ is_token(const char *name, const char *text)
 		say("--%s takes the name of a file, and not the JWK set itself", name);
 		return false;
 	}
-	if (text[0] != '\0' && strncmp(text, "http://", 7) != 0 && strncmp(text, "https://", 8) != 0)
+	if (text[0] != '\0')
 		return has_true_blanks(text);
-	say("--%s: \"%s\" does not begin with a file: download the issuer's JWK set into one", name, text);
+	say("--%s is empty: give the URL or the file of the issuer's JWK set", name);
 	return false;
 }
 
@@ -254,9 +254,15 @@ const struct setting serve_settings[] = {
 	{"scope", 0, "EXPRESSION", ONE(scope), is_scope, 1,
          "Whose keys they are; with \" required\" behind it, who leaves it empty is refused "
          "($http_authorization required)"},
-	{"token", 0, "FILE", ONE(token), is_token, 1,
-         "For JWTs that are renewed: the issuer's JWK set, also as 'FILE issuer=TEXT audience=TEXT'. Keys "
-         "then belong to a token's issuer and subject, unless --scope is given"},
+	{"token", 0, "URL|FILE", ONE(token), is_token, 1,
+         "Verify JWTs with this JWK set, also as 'URL issuer=TEXT audience=TEXT'. Keys then belong to a "
+         "token's issuer and subject, unless --scope is given"},
+	{"jwks-refresh", 0, "TIME", ONE(jwks_refresh), is_time, 2,
+         "Download the JWK set again after TIME (1m)"},
+	{"jwks-dir", 0, "DIRECTORY", ONE(jwks_dir), NULL, 2,
+         "Keep the JWK set in DIRECTORY, so that the gateway can restart while the issuer is down"},
+	{"jwks-ca", 0, "FILE", ONE(jwks_ca), NULL, 2,
+         "Trust the certificates in FILE for that download (the system's)"},
 	{"set", 0, "[PLACE ]NAME=VALUE", MANY(sets), is_set, 1,
          "Any other directive: ttl=7d for idempotency_ttl, or proxy_read_timeout=5m. It applies to the "
          "guarded paths, or to "
@@ -323,6 +329,7 @@ serve_free(struct serve *serve)
 		else
 			free(*(char **)serve_member(serve, &serve_settings[i]));
 	words_free(&serve->notes);
+	words_free(&serve->jwks_urls);
 	*serve = (struct serve){0};
 }
 

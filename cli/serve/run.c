@@ -179,6 +179,7 @@ serve_check(const struct serve *serve)
 	struct serve_output output;
 	char dir[PATH_MAX];
 	struct serve_state state = {.dir = dir};
+	struct serve_jwks *jwks = NULL;
 	int code = EXIT_NO;
 
 	serve_say_notes(serve);
@@ -186,8 +187,9 @@ serve_check(const struct serve *serve)
 		return EXIT_USAGE;
 	if (!serve_make_directory(dir))
 		return EXIT_NO;
-	if (serve_open_output(&output))
+	if (serve_open_output(&output) && serve_fetch_jwks(serve, dir, &jwks))
 		code = check_below(serve, dir);
+	serve_free_jwks(jwks);
 	if (code == EXIT_DONE && !(serve_follow(&state, serve) && serve_has_addresses(&state)))
 		code = EXIT_USAGE;
 	serve_free_state(&state);
@@ -205,6 +207,7 @@ struct service {
 	char dir[PATH_MAX], config[PATH_MAX + 16], next[PATH_MAX + 16];
 	pid_t nginx;
 	struct serve_state state;
+	struct serve_jwks *jwks;
 	uint64_t quit_at_ms; /* the end of --drain-delay; 0: it is not running */
 	bool ending;
 };
@@ -221,12 +224,13 @@ static void
 reload(struct service *service)
 {
 	struct serve next = {0};
+	struct serve_jwks *jwks = NULL;
 	bool good = service->load(service->data, &next);
 
 	if (good)
 		serve_say_notes(&next);
-	good = good && serve_make_way(&next) && prepare(&next, service->dir, service->next, "-tq") &&
-	       serve_follow(&service->state, &next);
+	good = good && serve_make_way(&next) && serve_fetch_jwks(&next, service->dir, &jwks) &&
+	       prepare(&next, service->dir, service->next, "-tq") && serve_follow(&service->state, &next);
 	if (good && !serve_has_addresses(&service->state)) {
 		say("a new upstream has no address");
 		good = false;
@@ -238,10 +242,13 @@ reload(struct service *service)
 	if (!good) {
 		say("the gateway goes on as it was");
 		(void)serve_follow(&service->state, service->serve);
+		serve_free_jwks(jwks);
 		serve_free(&next);
 		return;
 	}
 	hand_on(service, SIGHUP);
+	serve_free_jwks(service->jwks);
+	service->jwks = jwks;
 	serve_free(service->serve);
 	*service->serve = next;
 }
@@ -368,8 +375,11 @@ take_signal(struct service *service, int number)
 static struct timespec
 keep_time(struct service *service)
 {
+	uint64_t jwks_ms = serve_update_jwks(service->jwks, service->serve);
 	uint64_t wait_ms = serve_update_state(&service->state), now_ms = serve_now_ms();
 
+	if (jwks_ms < wait_ms)
+		wait_ms = jwks_ms;
 	if (service->quit_at_ms != 0 && service->quit_at_ms <= now_ms)
 		end(service);
 	if (service->quit_at_ms != 0 && service->quit_at_ms - now_ms < wait_ms)
@@ -431,6 +441,8 @@ run_nginx(struct service *service)
 	serve_say_notes(service->serve);
 	/* Only a warning: a certificate may have the address as its name. */
 	(void)serve_can_verify(service->serve);
+	if (!serve_fetch_jwks(service->serve, service->dir, &service->jwks))
+		return EXIT_NO;
 	if (!serve_make_way(service->serve) || !prepare_unheard(service))
 		return EXIT_USAGE;
 	if (!serve_follow(&service->state, service->serve))
@@ -447,7 +459,7 @@ run_nginx(struct service *service)
 		    "callers apart by another field, --scope '$http_authorization' lets all without it "
 		    "share keys");
 		say("keys belong to the Authorization field, so a retry with a renewed token is executed "
-		    "again: if clients renew their tokens, give the issuer's keys with --token FILE");
+		    "again: if clients renew their tokens, give the issuer's keys with --token URL");
 	}
 	return attend(service);
 }
@@ -479,6 +491,7 @@ serve_run(struct serve *serve, bool (*load)(void *data, struct serve *serve), vo
 	service.state.dir = service.dir;
 	if (serve_open_output(&output))
 		code = run_nginx(&service);
+	serve_free_jwks(service.jwks);
 	serve_free_state(&service.state);
 	serve_close_output(&output);
 	serve_remove_directory(service.dir);

@@ -32,8 +32,10 @@ struct serve {
 	bool below_home;    /* where the store is, because nobody said where */
 	char *scope;        /* see serve_read_scope(); NULL: it is among the sets, or the default */
 	bool default_scope; /* nobody said whose keys they are */
-	char *token;        /* "FILE [issuer=TEXT] [audience=TEXT]" */
-	char *observe;      /* "on", "off" */
+	char *token;        /* "FILE [PARAMETER=VALUE...]" */
+	char *jwks_dir, *jwks_ca, *jwks_refresh;
+	struct words jwks_urls; /* see serve_replace_jwks_urls() */
+	char *observe;          /* "on", "off" */
 	char *tls_cert, *tls_key, *upstream_ca, *upstream_host, *upstream_name;
 	char *upstream_idle, *upstream_timeout, *drain_delay,
 		*shutdown_timeout; /* times, as nginx has them */
@@ -269,6 +271,22 @@ uint64_t serve_update_state(struct serve_state *state);
 void serve_start_draining(struct serve_state *state);
 void serve_free_state(struct serve_state *state);
 uint64_t serve_now_ms(void);
+
+/* jwks.c */
+
+/* The key sets that are kept up to date; NULL: there are none. */
+struct serve_jwks;
+
+/* Replaces each URL of a key set with a file's name, and lists it in jwks_urls.  False, said why. */
+bool serve_replace_jwks_urls(struct serve *serve);
+/* Tells the reader of a printed configuration how to get those files.  False, said why. */
+bool serve_put_jwks_comments(FILE *out, const struct serve *serve);
+/* Downloads the sets and waits for that.  dir has nginx's configuration.  False, said why: a set has no file.
+ */
+bool serve_fetch_jwks(const struct serve *serve, const char *dir, struct serve_jwks **ret_all);
+/* Does what is due, without waiting.  Returns the milliseconds after which to call it again. */
+uint64_t serve_update_jwks(struct serve_jwks *all, const struct serve *serve);
+void serve_free_jwks(struct serve_jwks *all);
 
 /* directory.c */
 

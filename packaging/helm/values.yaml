@@ -34,7 +34,7 @@ options:
   # Without this or a CPU limit, there is a worker for each processor of the node.
   workers: 2
   # trusted-proxy: [10.0.0.0/8]
-  # token: /etc/idem/jwks.json
+  # token: https://login.example.com/.well-known/jwks.json
   # set: ["/orders ttl=7d"]
 
 # Where the pod listens, on port 8080 and, for probes and metrics, on 8081. Use "[::]" in an IPv6 cluster.

@@ -1,0 +1,72 @@
+/* idem fetch-jwks: keeps the file of "idempotency_token" up to date, from cron. */
+#include <unistd.h>
+
+#include "io/jwks_download.h"
+#include "io/message.h"
+#include "runner/command.h"
+#include "stores/address.h"
+
+static struct {
+	const char *url, *path, *ca_file;
+} options;
+
+static void
+take_argument(const char *text, struct argp_state *state)
+{
+	if (options.path != NULL)
+		argp_error(state, "too many arguments: give one URL and one FILE");
+	*(options.url == NULL ? &options.url : &options.path) = text;
+}
+
+static void
+check(const struct arguments *arguments, struct argp_state *state)
+{
+	(void)arguments;
+	if (options.path == NULL || !jwks_is_url(options.url) || jwks_is_url(options.path))
+		argp_error(state, "give the key set's https:// URL, and then the file to write");
+	else if (options.path[0] == '\0' || (options.path[0] == '-' && options.path[1] == '\0'))
+		argp_error(state, "FILE must be the name of a file");
+}
+
+static int
+run(struct context *context)
+{
+	struct jwks_download *download = jwks_download_start(options.url, options.ca_file, options.path);
+	enum jwks_result result = JWKS_PENDING;
+	char why[JWKS_WHY_LEN];
+
+	(void)context;
+	if (download == NULL)
+		return EXIT_NO;
+	while (result == JWKS_PENDING)
+		result = jwks_download_step(download, 1000, why);
+	jwks_download_free(download);
+	if (result == JWKS_UPDATED)
+		jwks_warn_of_plain_http(options.url);
+	if (result != JWKS_FAILED)
+		return EXIT_DONE;
+	say("cannot fetch signing keys from %s: %s", PUBLIC_ADDRESS(options.url), why);
+	if (access(options.path, F_OK) == 0)
+		say("%s keeps its keys", options.path);
+	return EXIT_NO;
+}
+
+const struct command command_fetch_jwks = {
+	.name = "fetch-jwks",
+	.summary = "download a token issuer's signing keys",
+	.usage = "URL FILE",
+	.help = "Downloads a token issuer's signing keys into FILE, for idempotency_token. URL is that of a "
+                "JWK "
+		"set or of an OpenID discovery document. FILE is replaced in one step, and only by a set "
+                "with a "
+		"usable key. A gateway notices the change within a second.\v"
+		"Prints nothing while the keys stay the same, so it suits cron. Exits with 1 if the download "
+		"fails.\n\n"
+		"Example:\n"
+		"  idem fetch-jwks https://login.example.com/.well-known/jwks.json jwks.json",
+	.options = {{"cacert", 0, "FILE", "Trust the certificates in FILE instead of the system's",
+                     .text = &options.ca_file}},
+	.take_argument = take_argument,
+	.check = check,
+	.run = run,
+};

@@ -1,0 +1,39 @@
+/* Downloads an issuer's signing keys into a file, which is only ever replaced by a usable key set. */
+#ifndef IDEM_CLI_JWKS_DOWNLOAD_H
+#define IDEM_CLI_JWKS_DOWNLOAD_H
+
+#include <stdbool.h>
+
+#define JWKS_TIMEOUT_S 10
+#define JWKS_WHY_LEN 1024
+
+enum jwks_result {
+	JWKS_PENDING,
+	JWKS_UPDATED,   /* the file has new keys, and they were listed on stderr */
+	JWKS_UNCHANGED, /* the file had these keys already; its modification time is now */
+	JWKS_FAILED     /* the file is as it was */
+};
+
+struct jwks_download;
+
+bool jwks_is_url(const char *text);
+
+/* Prints a warning if anybody on the network could replace the keys from this URL. */
+void jwks_warn_of_plain_http(const char *url);
+
+/*
+ * url is that of a key set, or of an OpenID discovery document that names one.  ca_file may be NULL.
+ * Returns NULL after printing why.
+ */
+struct jwks_download *jwks_download_start(const char *url, const char *ca_file, const char *path);
+
+/*
+ * Goes on, and waits at most wait_ms for the network.  A download ends within JWKS_TIMEOUT_S for each of its
+ * one or two documents.  After any result but JWKS_PENDING it can only be freed.  why is set for JWKS_FAILED.
+ */
+enum jwks_result jwks_download_step(struct jwks_download *download, int wait_ms, char why[JWKS_WHY_LEN]);
+
+/* Cancels it if it is pending.  Takes NULL. */
+void jwks_download_free(struct jwks_download *download);
+
+#endif

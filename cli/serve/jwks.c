@@ -1,0 +1,250 @@
+/*
+ * --token URL: nginx is given a file instead, and this process keeps that file up to date.
+ *
+ * Without --jwks-dir the file's name is relative, so nginx looks for it beside its configuration.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <openssl/sha.h>
+
+#include "io/jwks_download.h"
+#include "io/message.h"
+#include "io/secrets.h"
+#include "io/text.h"
+#include "serve/serve.h"
+#include "stores/address.h"
+
+#define DEFAULT_REFRESH_MS 60000
+#define RETRY_MS 10000
+#define REMIND_MS 600000
+#define POLL_MS 20
+
+struct serve_jwks {
+	struct serve_jwks *next;
+	char *url, *path;
+	struct jwks_download *download; /* NULL: none is running */
+	uint64_t due_ms;
+	uint64_t logged_ms; /* when a failure was last logged; 0: the last download worked */
+};
+
+/* ---- settings ---- */
+
+static bool
+name_file(const char *dir, const char *url, char **place)
+{
+	uint8_t digest[SHA256_DIGEST_LENGTH];
+	char hex[17];
+
+	if (SHA256((const uint8_t *)url, strlen(url), digest) == NULL)
+		return out_of_memory();
+	for (size_t i = 0; i < sizeof hex / 2; i++)
+		(void)snprintf(hex + 2 * i, 3, "%02x", digest[i]);
+	return set_text(place, "%s%sjwks-%s.json", dir != NULL ? dir : "", dir != NULL ? "/" : "", hex);
+}
+
+/* value points into *text, at the arguments of idempotency_token. */
+static bool
+replace_url(struct serve *serve, char **text, const char *value, bool quote)
+{
+	const char *word = value + strspn(value, " "), *start = word + strspn(word, "\"'");
+	const char *rest = word + strcspn(word, " ");
+	char *url = NULL, *file = NULL, *replaced = NULL;
+	size_t len;
+	FILE *out;
+	bool good;
+
+	if (!jwks_is_url(start))
+		return true;
+	out = open_memstream(&replaced, &len);
+	good = (out != NULL || out_of_memory()) &&
+	       set_text(&url, "%.*s", (int)(rest - start - (start - word)), start) && secrets_remember(url) &&
+	       name_file(serve->jwks_dir, url, &file) &&
+	       (words_have(&serve->jwks_urls, url) || words_add(&serve->jwks_urls, "%s", url));
+	if (good) {
+		(void)fprintf(out, "%.*s", (int)(word - *text), *text);
+		if (quote)
+			put_quoted(out, file, strlen(file));
+		else
+			(void)fputs(file, out);
+		(void)fputs(rest, out);
+	}
+	good = out != NULL && (fclose(out) == 0 || out_of_memory()) && good && set_text(text, "%s", replaced);
+	free(replaced);
+	free(file);
+	free(url);
+	return good;
+}
+
+bool
+serve_replace_jwks_urls(struct serve *serve)
+{
+	bool good = serve->token == NULL || replace_url(serve, &serve->token, serve->token, false);
+
+	for (size_t i = 0; good && i < serve->sets.count; i++) {
+		struct directive directive = serve_parse_directive(serve->sets.all[i]);
+
+		if (strcmp(directive.name, "idempotency_token") == 0)
+			good = replace_url(serve, &serve->sets.all[i], directive.value, true);
+	}
+	if (!good || serve->jwks_urls.count > 0 ||
+	    (serve->jwks_dir == NULL && serve->jwks_ca == NULL && serve->jwks_refresh == NULL))
+		return good;
+	return words_add(&serve->notes, "the --jwks options are ignored, because no --token is a URL");
+}
+
+bool
+serve_put_jwks_comments(FILE *out, const struct serve *serve)
+{
+	char *file = NULL;
+	bool good = true;
+
+	for (size_t i = 0; good && i < serve->jwks_urls.count; i++) {
+		good = name_file(serve->jwks_dir, serve->jwks_urls.all[i], &file);
+		if (good)
+			(void)fprintf(out, "# Use \"idem fetch-jwks\" to keep %s%s up to date with %s.\n",
+			              file, serve->jwks_dir == NULL ? ", beside this file," : "",
+			              PUBLIC_ADDRESS(serve->jwks_urls.all[i]));
+	}
+	free(file);
+	return good;
+}
+
+/* ---- downloads ---- */
+
+static uint64_t
+refresh_ms(const struct serve *serve)
+{
+	uint64_t ms;
+
+	return serve->jwks_refresh != NULL && read_time(serve->jwks_refresh, &ms) ? ms : DEFAULT_REFRESH_MS;
+}
+
+static void
+log_result(struct serve_jwks *one, enum jwks_result result, const char *why)
+{
+	uint64_t now_ms = serve_now_ms();
+
+	if (result != JWKS_FAILED) {
+		if (result == JWKS_UPDATED || one->logged_ms != 0)
+			say("fetched signing keys from %s", PUBLIC_ADDRESS(one->url));
+		one->logged_ms = 0;
+	} else if (one->logged_ms == 0 || now_ms - one->logged_ms >= REMIND_MS) {
+		say("cannot fetch signing keys from %s: %s%s", PUBLIC_ADDRESS(one->url), why,
+		    access(one->path, F_OK) == 0 ? "; the last good keys stay in use" : "");
+		one->logged_ms = now_ms;
+	}
+}
+
+static void
+step(struct serve_jwks *one, const struct serve *serve, int wait_ms)
+{
+	char why[JWKS_WHY_LEN] = "the download did not start";
+	uint64_t pause_ms = refresh_ms(serve);
+	enum jwks_result result;
+
+	if (one->download == NULL && one->due_ms > serve_now_ms())
+		return;
+	if (one->download == NULL)
+		one->download = jwks_download_start(one->url, serve->jwks_ca, one->path);
+	result = one->download != NULL ? jwks_download_step(one->download, wait_ms, why) : JWKS_FAILED;
+	if (result == JWKS_PENDING)
+		return;
+	jwks_download_free(one->download);
+	one->download = NULL;
+	one->due_ms = serve_now_ms() + (result == JWKS_FAILED && pause_ms > RETRY_MS ? RETRY_MS : pause_ms);
+	log_result(one, result, why);
+}
+
+uint64_t
+serve_update_jwks(struct serve_jwks *all, const struct serve *serve)
+{
+	uint64_t wait_ms = UINT64_MAX;
+
+	for (struct serve_jwks *one = all; one != NULL; one = one->next) {
+		uint64_t now_ms, left_ms;
+
+		step(one, serve, 0);
+		now_ms = serve_now_ms();
+		left_ms = one->download != NULL || one->due_ms < now_ms ? POLL_MS : one->due_ms - now_ms;
+		wait_ms = left_ms < wait_ms ? left_ms : wait_ms;
+	}
+	return wait_ms;
+}
+
+static bool
+make_directory(const char *dir)
+{
+	/* The workers may be another user, whatever our umask is. */
+	if (mkdir(dir, 0755) == 0 ? chmod(dir, 0755) == 0 : errno == EEXIST)
+		return true;
+	say("--jwks-dir: cannot create %s: %s", dir, strerror(errno));
+	return false;
+}
+
+static bool
+add(struct serve_jwks **all, const char *url, const char *dir)
+{
+	struct serve_jwks *one = calloc(1, sizeof *one);
+
+	if (one == NULL)
+		return out_of_memory();
+	one->next = *all;
+	*all = one;
+	jwks_warn_of_plain_http(url);
+	return set_text(&one->url, "%s", url) && name_file(dir, url, &one->path);
+}
+
+/* All are downloaded at once, so that slow issuers do not add up. */
+static void
+download_all(struct serve_jwks *all, const struct serve *serve)
+{
+	for (bool pending = true; pending;) {
+		pending = false;
+		for (struct serve_jwks *one = all; one != NULL; one = one->next) {
+			if (one->due_ms == 0)
+				step(one, serve, POLL_MS);
+			pending |= one->due_ms == 0;
+		}
+	}
+}
+
+bool
+serve_fetch_jwks(const struct serve *serve, const char *dir, struct serve_jwks **ret_all)
+{
+	struct serve_jwks *all = NULL;
+	bool good = serve->jwks_dir == NULL || serve->jwks_urls.count == 0 || make_directory(serve->jwks_dir);
+
+	for (size_t i = 0; good && i < serve->jwks_urls.count; i++)
+		good = add(&all, serve->jwks_urls.all[i], serve->jwks_dir != NULL ? serve->jwks_dir : dir);
+	if (good)
+		download_all(all, serve);
+	for (const struct serve_jwks *one = all; good && one != NULL; one = one->next) {
+		good = access(one->path, F_OK) == 0;
+		if (!good)
+			say("no token can be verified without these keys: check the URL%s",
+			    serve->jwks_dir == NULL
+			            ? "; with --jwks-dir, a gateway can restart while the issuer is down"
+			            : "");
+	}
+	if (good)
+		*ret_all = all;
+	else
+		serve_free_jwks(all);
+	return good;
+}
+
+void
+serve_free_jwks(struct serve_jwks *all)
+{
+	for (struct serve_jwks *next; all != NULL; all = next) {
+		next = all->next;
+		jwks_download_free(all->download);
+		free(all->url);
+		free(all->path);
+		free(all);
+	}
+}
