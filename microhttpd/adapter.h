@@ -13,7 +13,7 @@ struct idem_mhd {
 	struct idem_mhd_settings settings;
 	struct idem_judge_rules rules;
 	struct MHD_OptionItem options[3];
-	atomic_bool odd_word_reported;
+	atomic_bool odd_word_reported, no_record_reported;
 
 	pthread_mutex_t lock;
 	pthread_cond_t left;

@@ -169,7 +169,8 @@ judge(struct request *request)
 	const struct idem_mhd_reply *reply = &request->reply;
 	const struct idem_evidence evidence = {.earlier_doubt = idem_mhd_attempt(reply) > 1,
 	                                       .sent = true,
-	                                       .claim_sent = request->claim_sent,
+	                                       .claim_sent = request->claim_sent &&
+	                                                     idem_call_schema_version(request->call) != 2,
 	                                       .answered = reply->status != 0,
 	                                       .whole = true,
 	                                       .status = reply->status,
@@ -222,6 +223,19 @@ answer(struct request *request)
 	return request->reply.status != 0 ? idem_mhd_send_reply(request) : MHD_NO;
 }
 
+/* On schema 3 a 5xx of that handler would not be kept, although its work may be committed. */
+static void
+report_success_without_record(const struct request *request)
+{
+	if (request->claim_sent && idem_call_schema_version(request->call) >= 3 &&
+	    request->judgement == IDEM_JUDGED_EXECUTED && request->reply.status / 100 == 2 &&
+	    !atomic_exchange(&request->mhd->no_record_reported, true))
+		idem_mhd_trouble(
+			request->mhd,
+			"A handler took the claim and succeeded without committing idem.finish(), so it "
+			"can run twice. Finish every claim, or do not call idem_mhd_claimed().");
+}
+
 static enum MHD_Result
 settled(const struct turn *turn)
 {
@@ -239,6 +253,8 @@ settled(const struct turn *turn)
 		                 "not kept.");
 	else if (idem_call_verdict(request->call) == IDEM_REPLAY)
 		return idem_mhd_replay(request); /* the handler has recorded it in its own transaction */
+	else
+		report_success_without_record(request);
 	return answer(request);
 }
 

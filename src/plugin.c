@@ -161,6 +161,14 @@ idem_postgres_usage(struct idem_store *store, struct idem_postgres_usage *ret_us
 	return table != NULL ? table->usage(store, ret_usage) : IDEM_E_INVALID;
 }
 
+unsigned
+idem_postgres_schema_version(struct idem_store *store)
+{
+	const struct idem_postgres_plugin *table = loaded(&postgres);
+
+	return table != NULL ? table->schema_version(store) : 0;
+}
+
 int
 idem_postgres_finish_in_transaction(struct pg_conn *conn, const char *schema, const struct idem_claim *claim,
                                     const struct idem_response *response, char *why, size_t cap)

@@ -26,6 +26,7 @@ struct idem_postgres_plugin {
 	            size_t cap);
 	int (*check)(const struct idem_postgres_options *options, char *why, size_t cap);
 	int (*usage)(struct idem_store *store, struct idem_postgres_usage *ret_usage);
+	__typeof__(idem_postgres_schema_version) *schema_version;
 	__typeof__(idem_store_observe) *observe;
 	int (*finish_in_transaction)(struct pg_conn *conn, const char *schema, const struct idem_claim *claim,
 	                             const struct idem_response *response, char *why, size_t cap);

@@ -1,12 +1,31 @@
 /* idem init: what a store needs before its first request. */
 #include <stdio.h>
+#include <string.h>
 
+#include "client/postgres_server.h"
 #include "client/trial.h"
 #include "init/init.h"
 #include "io/message.h"
 #include "runner/command.h"
 
 static struct init_options options;
+
+static void
+take_schema_version(const char *text, struct argp_state *state)
+{
+	options.schema_version = strlen(text) == 1 ? text[0] - '0' : 0;
+	if (options.schema_version < postgres_oldest_schema_version ||
+	    options.schema_version > postgres_schema_version)
+		argp_error(state, "--schema-version must be %d or %d", postgres_oldest_schema_version,
+		           postgres_schema_version);
+}
+
+static void
+prepare(const struct arguments *arguments, struct argp_state *state)
+{
+	if (options.schema_version != 0 && store_kind(arguments->uri) != STORE_POSTGRES)
+		argp_error(state, "--schema-version applies only to PostgreSQL stores");
+}
 
 static bool
 key_file_is_good(const char *uri)
@@ -83,7 +102,10 @@ const struct command command_init = {
                     {"service", 0, "ROLE",
                      "PostgreSQL's role of services that record their responses in their own transactions",
                      .text = &options.service},
-                    {"upgrade", 0, NULL, "Bring an older PostgreSQL schema up to date",
+                    {"schema-version", 0, "N",
+                     "Version of the PostgreSQL schema: 3 (default), or 2 for services written for Idem 0.1",
+                     .take = take_schema_version},
+                    {"upgrade", 0, NULL, "Upgrade the PostgreSQL schema, and say what services must change",
                      .flag = &options.upgrade},
                     {"fast-path", 0, NULL,
                      "Add the optional fast path to a PostgreSQL schema, and keep its version",
@@ -92,5 +114,6 @@ const struct command command_init = {
                      "Print what would be run, for somebody who may run it: SQL, or an ACL line",
                      .flag = &options.print}},
 	.groups = {&store_place_argp},
+	.prepare = prepare,
 	.run = run,
 };

@@ -43,13 +43,8 @@ check_schema(struct findings *findings, struct postgres_server *server)
 	bool usable = is == SCHEMA_THERE && version >= postgres_oldest_schema_version &&
 	              version <= postgres_schema_version;
 
-	if (usable && version == postgres_schema_version)
+	if (usable)
 		found_ok(findings, "the schema \"%s\" is of version %d", server->schema, version);
-	else if (usable)
-		found_warning(findings, "idem init STORE --upgrade brings it up to date",
-		              "the schema \"%s\" is of version %d: its finish() changes text bodies, "
-		              "and a stalled backend can hold up other keys",
-		              server->schema, version);
 	else if (is == SCHEMA_THERE)
 		found_problem(findings,
 		              version < postgres_schema_version

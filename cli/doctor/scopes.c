@@ -19,16 +19,20 @@
 static void
 take_warning(struct findings *findings, json_t *warning)
 {
-	const char *server, *location, *problem, *cure;
+	const char *code, *server, *location, *problem, *cure;
 
-	if (json_unpack(warning, "{s:s, s:s, s:s, s:s}", "server", &server, "location", &location, "problem",
-	                &problem, "cure", &cure) == 0)
+	if (json_unpack(warning, "{s:s, s:s, s:s, s:s, s:s}", "code", &code, "server", &server, "location",
+	                &location, "problem", &problem, "cure", &cure) != 0)
+		found_problem(findings, "see its error log",
+		              "nginx has a warning that this idem cannot read");
+	else if (strcmp(code, "no-record") == 0)
+		found_warning(findings, cure,
+		              "location \"%s\" of server \"%s\" can execute a request twice: %s", location,
+		              server, problem);
+	else
 		found_problem(findings, cure,
 		              "the scope of location \"%s\" of server \"%s\" will not hold: %s", location,
 		              server, problem);
-	else
-		found_problem(findings, "see its error log",
-		              "nginx has a warning that this idem cannot read");
 }
 
 /* ---- from the master process ---- */

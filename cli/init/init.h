@@ -11,6 +11,7 @@ struct init_options {
 	const char *uri;
 	uint64_t timeout_ms;
 	const char *role, *service; /* NULL: not given */
+	int schema_version;         /* 0: not given */
 	bool upgrade, fast_path, print;
 };
 

@@ -1,4 +1,5 @@
 /* idem init: makes or upgrades the schema of a PostgreSQL store. */
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -6,6 +7,29 @@
 #include "init/init.h"
 #include "init/schema.h"
 #include "io/message.h"
+
+static const char *const changes_in_3[] = {
+	"services that call finish() must change for version 3:",
+	"  - cast a binary body ($4::bytea): a body without a type is text now",
+	"  - stop escaping backslashes in a text body",
+	"  - call confirm() to refuse an empty claim: finish() returns false instead of failing",
+	"  - commit within 2 s of finish(), or set idem.commit_timeout",
+	"  - call finish() in every handler that gets the claim: a 5xx without it is no longer replayed",
+	"  - restart, because prepared statements with finish() fail after the upgrade",
+};
+
+static void
+print_changes(const char *prefix)
+{
+	for (size_t i = 0; i < sizeof changes_in_3 / sizeof *changes_in_3; i++)
+		(void)printf("%s%s\n", prefix, changes_in_3[i]);
+}
+
+static int
+target_version(const struct init_options *options)
+{
+	return options->schema_version != 0 ? options->schema_version : postgres_schema_version;
+}
 
 static int
 print_schema(const struct init_options *options)
@@ -17,19 +41,55 @@ print_schema(const struct init_options *options)
 		say("%s", server.why);
 		return EXIT_STORE;
 	}
-	sql = schema_sql(&(struct schema_words){
-		.schema = server.schema,
-		.gateway = options->role,
-		.service = options->service,
-		.fast_path_only = options->fast_path && !options->upgrade,
-		.from_version = options->upgrade ? postgres_oldest_schema_version : 0});
+	sql = schema_sql(
+		&(struct schema_words){.schema = server.schema,
+	                               .gateway = options->role,
+	                               .service = options->service,
+	                               .fast_path_only = options->fast_path && !options->upgrade,
+	                               .from_version = options->upgrade ? target_version(options) - 1 : 0,
+	                               .to_version = target_version(options)});
 	if (sql == NULL) {
 		say("out of memory");
 		return EXIT_STORE;
 	}
+	if (options->upgrade && target_version(options) == 3)
+		print_changes("-- ");
 	(void)fputs(sql, stdout);
 	free(sql);
 	return EXIT_DONE;
+}
+
+/* After a failed upgrade: names what uses the functions that it replaces, or holds the view that it replaces.
+ */
+static bool
+name_blockers(const struct postgres_server *server)
+{
+	static const char statement[] =
+		"SELECT DISTINCT o.type || ' ' || o.identity || ' depends on finish(): drop it, and create "
+	        "it again "
+		"afterwards' FROM pg_depend d JOIN pg_proc p ON p.oid = d.refobjid "
+		"LEFT JOIN pg_rewrite r ON d.classid = 'pg_rewrite'::regclass AND r.oid = d.objid "
+		"AND r.rulename = '_RETURN', "
+		"pg_identify_object(CASE WHEN r.oid IS NULL THEN d.classid ELSE 'pg_class'::regclass END, "
+		"coalesce(r.ev_class, d.objid), d.objsubid) o "
+		"WHERE d.refclassid = 'pg_proc'::regclass AND d.deptype = 'n' AND p.proname = 'finish' "
+		"AND p.pronamespace = to_regnamespace(quote_ident($1)) "
+		"UNION SELECT format('the session with pid %s has a lock on %s: end its transaction', l.pid, "
+	        "c.relname) "
+		"FROM pg_locks l JOIN pg_class c ON c.oid = l.relation JOIN pg_database b ON b.oid = "
+	        "l.database "
+		"WHERE l.granted AND b.datname = current_database() AND c.relnamespace = "
+	        "to_regnamespace(quote_ident($1)) "
+		"AND (c.relname = 'cells_readable' OR c.relname = 'cells' AND l.mode = "
+	        "'AccessExclusiveLock') ORDER BY 1";
+	const char *const values[] = {server->schema};
+	PGresult *result = PQexecParams(server->connection, statement, 1, NULL, values, NULL, NULL, 0);
+	int count = PQntuples(result);
+
+	for (int row = 0; row < count; row++)
+		say("the upgrade is blocked: %s", PQgetvalue(result, row, 0));
+	PQclear(result);
+	return count > 0;
 }
 
 /* words: which part of the schema. */
@@ -44,24 +104,30 @@ run_schema(struct postgres_server *server, const struct init_options *options, s
 	words.service = options->service;
 	words.has_fast_path = server->has_fast_path;
 	sql = schema_sql(&words);
-	done = sql != NULL && postgres_server_run(server, sql);
-	if (sql == NULL)
+	if (sql == NULL) {
 		say("out of memory");
-	else if (!done)
+		return EXIT_STORE;
+	}
+	done = postgres_server_run(server, sql);
+	free(sql);
+	if (done)
+		return EXIT_DONE;
+	if (words.from_version > 0 && words.to_version == 3 && name_blockers(server))
+		say("%s: nothing was changed", server->why);
+	else
 		say("%s: nothing was changed; somebody who may do it can run what --print prints",
 		    server->why);
-	free(sql);
-	return done ? EXIT_DONE : EXIT_STORE;
+	return EXIT_STORE;
 }
 
 static int
 make_schema(struct postgres_server *server, const struct init_options *options)
 {
-	int code = run_schema(server, options, (struct schema_words){0});
+	int code = run_schema(server, options, (struct schema_words){.to_version = target_version(options)});
 
 	if (code != EXIT_DONE)
 		return code;
-	(void)printf("the schema \"%s\" is made, version %d\n", server->schema, postgres_schema_version);
+	(void)printf("the schema \"%s\" is made, version %d\n", server->schema, target_version(options));
 	if (options->role == NULL)
 		(void)puts("nobody else may use it yet: --role ROLE gives the gateways' role its rights");
 	return EXIT_DONE;
@@ -81,41 +147,69 @@ add_fast_path(struct postgres_server *server, const struct init_options *options
 }
 
 static int
+upgrade_schema(struct postgres_server *server, const struct init_options *options, int version)
+{
+	int target = target_version(options);
+	int code = run_schema(server, options,
+	                      (struct schema_words){.from_version = version,
+	                                            .to_version = target,
+	                                            .lock_timeout_ms = options->timeout_ms < INT_MAX
+	                                                                       ? (int)options->timeout_ms
+	                                                                       : INT_MAX});
+
+	if (code != EXIT_DONE)
+		return code;
+	(void)printf("the schema \"%s\" is brought from version %d to %d\n", server->schema, version, target);
+	if (version == 2) /* version 1 has no finish() */
+		print_changes("");
+	server->has_fast_path = true;
+	return EXIT_DONE;
+}
+
+/* False: said why. */
+static bool
+version_fits(const struct postgres_server *server, const struct init_options *options, int version)
+{
+	int target = target_version(options);
+
+	if (version < 1 || version > postgres_schema_version)
+		say("the schema \"%s\" is of version %d, and this program wants %d: use the Idem of that "
+		    "version, or make another one with ?schema=NAME and copy the keys",
+		    server->schema, version, target);
+	else if (version > target)
+		say("the schema \"%s\" has version %d and cannot be downgraded to %d: create another one "
+		    "with "
+		    "?schema=NAME, and move the keys with idem copy",
+		    server->schema, version, target);
+	else if (version < postgres_oldest_schema_version || version < options->schema_version)
+		say("the schema \"%s\" is of version %d, and this program wants %d: --upgrade brings it up "
+		    "to date",
+		    server->schema, version, target);
+	else
+		return true;
+	return false;
+}
+
+static int
 keep_schema(struct postgres_server *server, const struct init_options *options, int version)
 {
 	int code = EXIT_DONE;
 
-	if (version >= 1 && version < postgres_schema_version && options->upgrade) {
-		code = run_schema(server, options, (struct schema_words){.from_version = version});
+	if (options->upgrade && version >= 1 && version < target_version(options)) {
+		code = upgrade_schema(server, options, version);
 		if (code != EXIT_DONE)
 			return code;
-		(void)printf("the schema \"%s\" is brought from version %d to %d\n", server->schema, version,
-		             postgres_schema_version);
-		(void)puts("restart backends that call finish(); they must cast a binary body: $4::bytea");
-		version = postgres_schema_version;
-		server->has_fast_path = true;
+		version = target_version(options);
 	}
-	if (version >= 1 && version < postgres_oldest_schema_version) {
-		say("the schema \"%s\" is of version %d, and this program wants %d: "
-		    "--upgrade brings it up to date",
-		    server->schema, version, postgres_schema_version);
+	if (!version_fits(server, options, version))
 		return EXIT_NO;
-	}
-	if (version < 1 || version > postgres_schema_version) {
-		say("the schema \"%s\" is of version %d, and this program wants %d: use the Idem of that "
-		    "version, or "
-		    "make another one with ?schema=NAME and copy the keys",
-		    server->schema, version, postgres_schema_version);
-		return EXIT_NO;
-	}
 	if ((options->fast_path || options->upgrade) && !server->has_fast_path)
 		code = add_fast_path(server, options);
 	if (code == EXIT_DONE && (options->role != NULL || options->service != NULL))
-		code = run_schema(server, options, (struct schema_words){.rights_only = true});
+		code = run_schema(server, options,
+		                  (struct schema_words){.rights_only = true, .to_version = version});
 	if (code == EXIT_DONE)
 		(void)printf("the schema \"%s\" is there, version %d\n", server->schema, version);
-	if (code == EXIT_DONE && version < postgres_schema_version)
-		(void)printf("--upgrade brings it to version %d\n", postgres_schema_version);
 	return code;
 }
 

@@ -15,7 +15,7 @@
 extern const char schema_text[], schema_2_text[], schema_3_text[], schema_fast_text[];
 
 /* Each leads from the version that is its index to the next. */
-static const char *const steps[] = {schema_text, schema_2_text, schema_3_text, NULL};
+static const char *const steps[] = {schema_text, schema_2_text, schema_3_text};
 
 struct reader {
 	const struct schema_words *words;
@@ -85,6 +85,23 @@ take_if(struct reader *reader, const char *name, size_t len)
 static void read_all(struct reader *reader, const char *text);
 
 static void
+read_fast_path(struct reader *reader)
+{
+	if (!reader->words->rights_only || reader->words->has_fast_path)
+		read_all(reader, schema_fast_text);
+}
+
+/* The newest step ends with the fast path.  An older version gets it in place of the next step. */
+static void
+read_step(struct reader *reader, long version)
+{
+	if (version <= reader->words->to_version)
+		read_all(reader, steps[version - 1]);
+	else if (version == reader->words->to_version + 1)
+		read_fast_path(reader);
+}
+
+static void
 take_command(struct reader *reader, const char *line, size_t len)
 {
 	static const char begin[] = "\\if :{?", other[] = "\\ir postgres-", fast[] = "\\ir postgres-fast";
@@ -96,10 +113,9 @@ take_command(struct reader *reader, const char *line, size_t len)
 	else if (strncmp(line, "\\endif", 6) == 0)
 		reader->inside = reader->of_rights = false;
 	else if (strncmp(line, fast, strlen(fast)) == 0)
-		read_all(reader,
-		         reader->words->rights_only && !reader->words->has_fast_path ? "" : schema_fast_text);
+		read_fast_path(reader);
 	else if (strncmp(line, other, strlen(other)) == 0)
-		read_all(reader, steps[strtol(line + strlen(other), NULL, 10) - 1]);
+		read_step(reader, strtol(line + strlen(other), NULL, 10));
 }
 
 static void
@@ -127,14 +143,16 @@ read_part(struct reader *reader)
 	const struct schema_words *words = reader->words;
 
 	put_line(reader, begin, strlen(begin));
+	if (words->lock_timeout_ms > 0)
+		(void)fprintf(reader->out, "SET LOCAL lock_timeout = %d;\n", words->lock_timeout_ms);
 	if (words->rights_only) {
 		put_line(reader, search_path, strlen(search_path));
 		read_all(reader, schema_text);
 	} else if (words->fast_path_only) {
 		read_all(reader, schema_fast_text);
 	} else {
-		for (int version = words->from_version; steps[version] != NULL; version++)
-			read_all(reader, steps[version]);
+		for (size_t i = (size_t)words->from_version; i < sizeof steps / sizeof *steps; i++)
+			read_step(reader, (long)i + 1);
 	}
 	put_line(reader, commit, strlen(commit));
 }

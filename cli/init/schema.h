@@ -11,7 +11,9 @@ struct schema_words {
 	bool rights_only;    /* what gives the roles their rights, and nothing else */
 	bool has_fast_path;  /* for rights_only */
 	bool fast_path_only; /* what adds the fast path, and nothing else */
-	int from_version;    /* only what leads from this version to the newest; 0: a new schema */
+	int from_version;    /* only what leads on from this version; 0: a new schema */
+	int to_version;
+	int lock_timeout_ms; /* for a part of the schema; 0: as the session has it */
 };
 
 /* What any client of PostgreSQL can run; from malloc(3).  NULL: memory is short. */

@@ -201,6 +201,9 @@ IDEM_API int idem_abandon(struct idem_call *call) IDEM_MUST_CHECK;
  */
 IDEM_API int idem_call_claimed(const struct idem_call *call, struct idem_claim *ret_claim) IDEM_MUST_CHECK;
 
+/* idem_postgres_schema_version() at the time of the claim, for claim_sent in idem/judge.h.  Never fails. */
+IDEM_API unsigned idem_call_schema_version(const struct idem_call *call) IDEM_MUST_CHECK;
+
 /*
  * Resolve a call whose verdict is IDEM_IN_DOUBT, when somebody was asked who knows what became of the
  * operation: the service's own books, for one.  That may take any time: nothing is held meanwhile.

@@ -84,7 +84,8 @@ struct idem_evidence {
  *   status                    as the rules say
  *
  * With claim_sent, a 5xx that the rules would keep is unknown, and so are gRPC's UNKNOWN, ABORTED,
- * INTERNAL and DATA_LOSS: frameworks answer so when the transaction has failed.
+ * INTERNAL and DATA_LOSS: frameworks answer so when the transaction has failed.  Leave it false on version 2
+ * of the PostgreSQL schema (idem_postgres_schema_version()), where a backend may commit without finish().
  *
  * After an earlier doubt "not executed" becomes "unknown", and "refused" becomes "executed": the response is
  * kept, and no other request may take the key.

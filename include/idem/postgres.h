@@ -12,7 +12,7 @@
  *  - Behind a pooler that hands its connections out for a transaction (PgBouncer) nobody can LISTEN:
  *    whoever waits is woken a quarter of a second later.
  *
- * schema.sql makes the schema, with psql, once, by somebody who may; the store needs the right to call its
+ * Create the schema once, with "idem init" or postgres.sql.  The store needs the right to call its
  * functions and no other.  Every step is one call of a function, with unnamed parameters, and its own
  * transaction: nothing is kept in a session, no transaction is open while a request is executed.  What many
  * requests ask for at the same time is one call and one commit.
@@ -49,7 +49,7 @@ struct idem_postgres_options {
 	 *                   LISTEN; all but one are closed after 10 idle seconds
 	 *   password_file=PATH
 	 *                   an absolute path of a file with the password, which is read for each connection
-	 *   schema=NAME     that of schema.sql; "idem" if nothing is said
+	 *   schema=NAME     the schema's name; "idem" if nothing is said
 	 *
 	 * All hosts are asked at the same time; of those that can be written to, the one that was promoted
 	 * last is used.  Where the URI says nothing else, target_session_attrs is read-write, connect_timeout
@@ -111,6 +111,13 @@ struct idem_postgres_usage {
  * not said so yet); store must be a PostgreSQL store: IDEM_E_INVALID. */
 IDEM_API int idem_postgres_usage(struct idem_store *store,
                                  struct idem_postgres_usage *ret_usage) IDEM_MUST_CHECK;
+
+/*
+ * The version of the schema, 2 or 3, at the store's last answer: right after a claim, it is the version that
+ * the claim was made on.  0 before the first answer, and for another kind of store or an encrypting one.
+ * Sends nothing to the server.  Call it on the store's thread.
+ */
+IDEM_API unsigned idem_postgres_schema_version(struct idem_store *store) IDEM_MUST_CHECK;
 
 #ifdef __cplusplus
 }

@@ -27,11 +27,11 @@ struct pg_conn; /* libpq's PGconn */
 
 /*
  * Records the response under the claim, when the transaction that is open on conn is committed.  As the last
- * statement of it: from here to the COMMIT the key's row is locked, and the server ends a session that
- * stays idle for longer than the setting idem.commit_timeout (2 s).
+ * statement of it: from here to the COMMIT the key's row is locked.  On schema 3, the server ends a
+ * session that stays idle for longer than the setting idem.commit_timeout (2 s).
  *
- * schema: that of the store; NULL: "idem".  The role of conn needs the rights of "schema.sql -v
- * service=ROLE". Everything is the caller's, and read during the call only, which waits for the server.
+ * schema: that of the store; NULL: "idem".  The role of conn needs the rights of "idem init
+ * --service ROLE". Everything is the caller's, and read during the call only, which waits for the server.
  *
  * The record has the status (200 to 999), the reason, the header fields (but for those that
  * idem_response_field_left_out() names), the body, and the claim's label; label, trailers and host_flags of

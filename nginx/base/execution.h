@@ -122,6 +122,8 @@ typedef struct {
     ngx_msec_t                       linger_end;     /* 0: it does not linger */
 
     /* of the tries */
+    unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
+    unsigned    must_finish:1;   /* and the store has schema 3 or later */
     unsigned    paused:1;        /* r->aio is ours */
     unsigned    redirected:1;    /* the last hop has not reached a handler */
     unsigned    scripted:1;      /* it has passed an "if" */

@@ -31,6 +31,14 @@ static void ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
 
 static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
 
+    [NGX_HTTP_IDEMPOTENCY_NO_RECORD] = {
+        "no-record",
+        ngx_string("it sends the claim, but a handler succeeded without "
+                   "committing idem.finish()"),
+        ngx_string("call idem.finish() in every handler, or move that handler "
+                   "to a location that does not send $idempotency_claim "
+                   "(docs/embed.md)") },
+
     [NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES] = {
         "token-expires",
         ngx_string("it is a token that expires before its record does, so a "
@@ -191,8 +199,12 @@ ngx_http_idempotency_warn(ngx_http_request_t *r,
     log.handler = NULL;
 
     ngx_log_error(NGX_LOG_ERR, &log, 0,
-                  "idempotency: the scope of location \"%V\" of server \"%V\" "
-                  "will not hold: %V; %V", &watch->location, &watch->server,
+                  kind == NGX_HTTP_IDEMPOTENCY_NO_RECORD
+                  ? "idempotency: location \"%V\" of server \"%V\" can "
+                    "execute a request twice: %V; %V"
+                  : "idempotency: the scope of location \"%V\" of server "
+                    "\"%V\" will not hold: %V; %V",
+                  &watch->location, &watch->server,
                   &ngx_http_idempotency_warnings[kind].problem,
                   &ngx_http_idempotency_warnings[kind].cure);
 

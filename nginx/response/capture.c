@@ -147,7 +147,7 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
 static ngx_int_t
 ngx_http_idempotency_open_stream(ngx_http_idempotency_exec_t *ex)
 {
-    if (ex->evidence.claim_sent && !ex->peeked) {
+    if (ex->has_claim && !ex->peeked) {
 
         /* if the backend has recorded a response, the client must get that */
 

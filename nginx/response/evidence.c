@@ -8,6 +8,8 @@
 
 #include "response.h"
 
+#include <idem/postgres.h>
+
 
 static void ngx_http_idempotency_next_try(ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_note_fields(ngx_http_request_t *r,
@@ -16,6 +18,28 @@ static enum idem_judgement ngx_http_idempotency_configured(
     ngx_http_request_t *r, ngx_http_idempotency_exec_t *ex);
 static enum idem_judgement ngx_http_idempotency_word(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *word, char *source);
+
+
+/*
+ * The backend is given the claim.  Services that were written for schema 2 may
+ * commit without idem.finish(), so there a missing record proves nothing.
+ */
+
+void
+ngx_http_idempotency_note_claim(ngx_http_idempotency_exec_t *ex)
+{
+    unsigned  version;
+
+    if (ex->has_claim) {
+        return;
+    }
+
+    version = idem_postgres_schema_version(ex->conf->store->env.store);
+
+    ex->has_claim = 1;
+    ex->must_finish = (version >= 3);
+    ex->evidence.claim_sent = (version != 2);
+}
 
 
 /* The tries of ex->upstream, up to the first n of r->upstream_states. */

@@ -59,6 +59,7 @@ void ngx_http_idempotency_settled(struct idem_guard *guard, void *host);
 void ngx_http_idempotency_note_tries(ngx_http_idempotency_exec_t *ex,
     ngx_uint_t n);
 void ngx_http_idempotency_note_live_try(ngx_http_idempotency_exec_t *ex);
+void ngx_http_idempotency_note_claim(ngx_http_idempotency_exec_t *ex);
 void ngx_http_idempotency_note_handler(ngx_http_idempotency_exec_t *ex);
 void ngx_http_idempotency_note_answer(ngx_http_idempotency_exec_t *ex,
     ngx_http_upstream_t *u, ngx_uint_t status);

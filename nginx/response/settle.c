@@ -9,6 +9,8 @@
 
 static ngx_int_t ngx_http_idempotency_write_outcome(
     ngx_http_idempotency_exec_t *ex);
+static ngx_uint_t ngx_http_idempotency_succeeded(
+    ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex);
 
 
@@ -83,7 +85,7 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
 
         /* only the store knows what a backend with the claim has recorded */
 
-        if (!ex->evidence.claim_sent) {
+        if (!ex->has_claim) {
             ngx_http_idempotency_log_doubt(ex);
         }
 
@@ -161,7 +163,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
         return NGX_OK;
     }
 
-    if (ex->outcome == IDEM_JUDGED_UNKNOWN && ex->evidence.claim_sent) {
+    if (ex->outcome == IDEM_JUDGED_UNKNOWN && ex->has_claim) {
         ngx_http_idempotency_log_doubt(ex);
     }
 
@@ -178,6 +180,10 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
                       "idempotency: attempt %uD of key %s ended after its key "
                       "was taken over; its response is not kept",
                       ctx->attempt, id);
+
+    } else if (ex->must_finish && ngx_http_idempotency_succeeded(ex)) {
+        ngx_http_idempotency_warn(ex->request, ex->conf->watch,
+                                  NGX_HTTP_IDEMPOTENCY_NO_RECORD);
     }
 
     /* with its copy of the response, which need not wait for a slow client */
@@ -186,6 +192,20 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
     ctx->guard = NULL;
 
     return NGX_OK;
+}
+
+
+/* A redirect does not count: it may lead to a login, with nothing done. */
+
+static ngx_uint_t
+ngx_http_idempotency_succeeded(ngx_http_idempotency_exec_t *ex)
+{
+    struct idem_evidence  *e;
+
+    e = &ex->evidence;
+
+    return ex->outcome == IDEM_JUDGED_EXECUTED
+           && (e->grpc ? e->grpc_status == 0 : e->status / 100 == 2);
 }
 
 

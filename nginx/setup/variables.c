@@ -191,7 +191,7 @@ ngx_http_idempotency_get_claim(ngx_http_idempotency_ctx_t *ctx,
     idem_claim_encode(&claim, text);
 
     if (ctx->exec) {
-        ctx->exec->evidence.claim_sent = 1;
+        ngx_http_idempotency_note_claim(ctx->exec);
     }
 
     return ngx_http_idempotency_format(ctx->request->pool, value, sizeof(text),

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <idem/postgres.h>
+
 #include "handle.h"
 
 enum settling { FINISH, REFUSE, RELEASE, ABANDON };
@@ -28,6 +30,7 @@ struct idem_call {
 	bool key_used;
 	uint32_t attempt;
 	uint64_t lease_left_ms;
+	unsigned schema_version;
 	struct idem_claim claim;
 	int claim_status;        /* IDEM_OK: claim is set */
 	struct idem_bytes found; /* the guard's, as long as that lives */
@@ -74,6 +77,7 @@ decided(struct idem_guard *guard, void *host)
 		end(call, status, IDEM_UNDECIDED);
 		return;
 	}
+	call->schema_version = idem_postgres_schema_version(call->idem->env.store);
 	call->claim_status = idem_guard_claimed(guard, &call->claim);
 	if (idem_guard_verdict(guard) == IDEM_EXECUTE)
 		call->attempt = idem_guard_attempt(guard);
@@ -301,6 +305,12 @@ idem_call_claimed(const struct idem_call *call, struct idem_claim *ret_claim)
 	if (call->claim_status == IDEM_OK)
 		*ret_claim = call->claim;
 	return call->claim_status;
+}
+
+unsigned
+idem_call_schema_version(const struct idem_call *call)
+{
+	return call->schema_version;
 }
 
 /* Is it the time for what follows this verdict? */

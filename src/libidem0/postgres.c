@@ -8,6 +8,7 @@ const struct idem_postgres_plugin idem_plugin = {
 	.open = idem_postgres_open,
 	.check = idem_postgres_check,
 	.usage = idem_postgres_usage,
+	.schema_version = idem_postgres_schema_version,
 	.observe = idem_store_observe,
 	.finish_in_transaction = idem_postgres_finish_in_transaction,
 };

@@ -31,6 +31,8 @@ handle(void *cls, struct MHD_Connection *connection, const char *url, const char
 	}
 	if (strcmp(url, "/rolls-back") == 0 && idem_mhd_claimed(reply, &(struct idem_claim){0}) == IDEM_OK)
 		return idem_mhd_queue(reply, 500, "", 0);
+	if (strcmp(url, "/forgets") == 0 && idem_mhd_claimed(reply, &(struct idem_claim){0}) == IDEM_OK)
+		return idem_mhd_queue(reply, 200, "", 0);
 	if (!charge(cls, reply) || strcmp(url, "/fails") == 0)
 		return MHD_NO;
 	return idem_mhd_queue(reply, strcmp(url, "/refuses") == 0 ? 503 : 200, "other", 5);
@@ -99,5 +101,60 @@ TEST(what_a_handler_committed_is_what_everybody_gets)
 	tell_in("threads", &server, conn);
 	tell_in("pool", &server, conn);
 	PQfinish(conn);
+	postgres_server_free(&server);
+}
+
+static void
+count_report(void *count, const char *sentence)
+{
+	if (strstr(sentence, "without committing idem.finish()") != NULL)
+		atomic_fetch_add((atomic_int *)count, 1);
+}
+
+/* Whether the answer to a retry contains the text. */
+static bool
+retry_gets(uint16_t port, const char *url, const char *key, const char *text)
+{
+	char request[256], answer[2048];
+
+	(void)snprintf(request, sizeof request,
+	               "POST %s HTTP/1.1\r\nHost: a\r\nConnection: close\r\nIdempotency-Key: %s\r\n"
+	               "Content-Length: 0\r\n\r\n",
+	               url, key);
+	assert_true(client_exchange(port, request, answer, sizeof answer));
+	assert_true(client_exchange(port, request, answer, sizeof answer));
+	return strstr(answer, text) != NULL;
+}
+
+TEST(a_handler_need_not_finish_its_claim_until_schema_2_is_upgraded)
+{
+	static const char replayed[] = "Idempotent-Replayed: true";
+	struct idem_mhd_settings settings;
+	struct postgres_server server;
+	atomic_int reports = 0;
+	struct daemon daemon;
+	struct idem *idem;
+	char uri[200], why[512];
+
+	postgres_server_start(&server, NULL);
+	assert_true(postgres_server_make_schema_2(&server));
+	(void)snprintf(uri, sizeof uri, "postgres://gateway@/postgres?host=%s&port=%u", server.directory,
+	               server.port);
+	assert_ok(idem_open(uri, NULL, &idem, why, sizeof why));
+	idem_mhd_settings_init(&settings);
+	settings.handler = handle;
+	settings.report = count_report;
+	settings.report_cls = &reports;
+	assert_true(daemon_start(&daemon, "pool", 0, idem, &settings, NULL));
+	assert_true(retry_gets(daemon.port, "/rolls-back", "a", replayed));
+	assert_true(retry_gets(daemon.port, "/forgets", "b", replayed));
+	assert_int_equal(atomic_load(&reports), 0);
+
+	assert_true(postgres_server_upgrade_schema(&server));
+	assert_true(retry_gets(daemon.port, "/rolls-back", "c", "outcome-unknown"));
+	assert_true(retry_gets(daemon.port, "/forgets", "d", replayed));
+	assert_true(retry_gets(daemon.port, "/forgets", "e", replayed));
+	assert_int_equal(atomic_load(&reports), 1);
+	assert_true(daemon_stop(&daemon));
 	postgres_server_free(&server);
 }

@@ -1,16 +1,18 @@
-"""A service that calls idem.finish() gets the results that it got from the release, on the release's schema and on today's."""
+"""A service that calls idem.finish() gets the results that it got from the release, on the release's schema and on today's of that version."""
 import contextlib
 import functools
 
 import psycopg2
 import pytest
 
-from gateways import create_schema, gateway
+from gateways import RELEASE, create_schema, gateway, init_schema
 from harness.client import request
 from harness.gateway import settle
 from harness.postgres import postgres
 from harness.tally import Tally
 
+# "old": the release's own schema. Otherwise today's idem init creates that version: the release's, and each later one.
+SCHEMAS = ["old", *range({"0.1.0": 2, "0.2.0": 3}[RELEASE], 4)]
 FINISH = "SELECT finish(%(claim)s, 201, '{{}}', {})".format
 # What each handler does between its INSERT and its COMMIT; a number is a pause in seconds.
 HANDLERS = {
@@ -48,9 +50,9 @@ class Service(Tally):
 
 
 @functools.cache
-def observe(handler, gateway_age, schema_age, directory):
+def observe(handler, gateway_age, version, directory):
     """What a client gets for three tries, and how the service's transactions end."""
-    schema = create_schema(schema_age)
+    schema = create_schema("old") if version == "old" else init_schema(version)
     directives = "idempotency_in_doubt retry; proxy_set_header Idempotency-Claim $idempotency_claim;"
     with (contextlib.closing(Service(schema, HANDLERS[handler])) as service,
           gateway(gateway_age, directory, postgres().uri(schema), service, directives) as front):
@@ -58,7 +60,7 @@ def observe(handler, gateway_age, schema_age, directory):
     return [(each.status, each.body, each.replayed) for each in tries], service.ends
 
 
-@pytest.mark.parametrize("schema", ["old", "new"], ids="{}_schema".format)
+@pytest.mark.parametrize("schema", SCHEMAS, ids="schema_{}".format)
 @pytest.mark.parametrize("handler", HANDLERS)
 def test_a_handler_gets_the_same_results(handler, schema, tmp_path_factory):
     directory = tmp_path_factory.getbasetemp()

@@ -6,6 +6,7 @@ import tempfile
 import uuid
 
 from harness.gateway import MODULE, Gateway
+from harness.idem import idem
 from harness.postgres import postgres
 from releases import ROOT, SCHEMA
 
@@ -38,4 +39,10 @@ def create_schema(age):
     name = f"{age}_{uuid.uuid4().hex}"
     postgres().psql("-v", f"schema={name}", "-v", "gateway=gateway", "-v", "service=service",
                     "-f", (ORIGINAL if age == "old" else ROOT) / SCHEMA / "schema.sql")
+    return name
+
+
+def init_schema(version):
+    name = f"init_{uuid.uuid4().hex}"
+    idem("init", postgres().uri(name).replace("gateway@", "owner@"), "--schema-version", str(version), "--role", "gateway", "--service", "service")
     return name

@@ -77,7 +77,7 @@ def test_release(version, file, results):
 def test_each_difference_has_its_reason_and_its_tests():
     for kind, entries in DIFFERENCES.items():
         for entry in entries:
-            reason = {"accepted": "corrects", "open": "breaks", "added": "change", "reworded": "change"}[kind]
+            reason = {"accepted": "corrects", "open": "breaks", "conflict": "remedy", "added": "change", "reworded": "change"}[kind]
             assert set(entry) - {"error"} == {"change", reason, "tests"} and all(entry.values()), entry
     for test, _ in LISTED:
         version, file = test.partition("::")[0].split()

@@ -146,13 +146,21 @@ is_whole(const struct batch *batch)
 	"'synchronous_commit') OPERATOR(pg_catalog.=) 'remote_apply' THEN 'remote_apply' ELSE 'on' END,"     \
 	"true) IS NOT NULL THEN $14 END"
 
+/*
+ * Each answer tells the schema's version, so the first claim after an upgrade follows the new one.  Unlike a
+ * call of schema_version(), looking for a table of version 3 needs no privilege.
+ */
+#define SELECT_FROM_SCHEMA "SELECT *, pg_catalog.to_regclass('\"%1$s\".leases') IS NOT NULL FROM \"%1$s\""
+
+enum { FIELD_IS_VERSION_3 = CELL_FIELDS, SWAP_FIELDS };
+
 static int
 send(struct batch *batch)
 {
 	static const char text[] =
-		"SELECT * FROM \"%s\".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
+		SELECT_FROM_SCHEMA ".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
 	static const char fast_text[] =
-		"SELECT * FROM \"%s\".swap_fast($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13," PATIENCE ")";
+		SELECT_FROM_SCHEMA ".swap_fast($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13," PATIENCE ")";
 	struct parameter parameters[COLUMNS + 1];
 	unsigned char patience[4];
 
@@ -331,7 +339,7 @@ settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 static bool
 find_rows(const struct batch *batch, const PGresult *result, int rows[BATCH_MAX])
 {
-	if (PQnfields(result) != CELL_FIELDS || (!batch->fast && PQntuples(result) != (int)batch->count))
+	if (PQnfields(result) != SWAP_FIELDS || (!batch->fast && PQntuples(result) != (int)batch->count))
 		return false;
 	for (size_t i = 0; i < batch->count; i++)
 		rows[i] = -1;
@@ -360,6 +368,9 @@ answered(struct batch *batch, const PGresult *result)
 	}
 	if (PQntuples(result) > 0 && idem_postgres_get_int8(result, PQntuples(result) - 1, FIELD_AT, &at_us))
 		idem_postgres_link_set_clock(&batch->link, at_us);
+	if (PQntuples(result) > 0)
+		batch->store->hub.schema_version =
+			idem_postgres_is_true(result, 0, FIELD_IS_VERSION_3) ? 3 : 2;
 	batch->count = 0;
 	for (size_t i = 0; i < count; i++)
 		settle(batch, batch->calls[i], result, rows[i]);

@@ -202,6 +202,7 @@ struct hub {
 	struct postgres_uri uri;
 	struct lineage newest; /* that was ever used: older ones are not */
 	struct survey survey;
+	unsigned schema_version; /* as the last batch found it; 0: none was answered yet */
 };
 
 void idem_postgres_link_init(struct link *link, struct hub *hub, const struct connection_user *user,

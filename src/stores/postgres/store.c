@@ -109,3 +109,9 @@ idem_postgres_usage(struct idem_store *base, struct idem_postgres_usage *ret_usa
 	ret_usage->bytes_used = store->sweep.table_bytes;
 	return IDEM_OK;
 }
+
+unsigned
+idem_postgres_schema_version(struct idem_store *base)
+{
+	return base->ops == &protocol.ops ? ((const struct postgres_store *)base)->hub.schema_version : 0;
+}

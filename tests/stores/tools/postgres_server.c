@@ -298,6 +298,20 @@ postgres_server_make_schema_2(const struct postgres_server *server)
 	return run(server->directory, "/bin/sh", words, false);
 }
 
+bool
+postgres_server_upgrade_schema(const struct postgres_server *server)
+{
+	char port[16], file[sizeof IDEM_POSTGRES_SCHEMA + 16];
+	const char *const words[] = {"psql",     "-Xq1", "-v", "ON_ERROR_STOP=1", "-h", server->directory,
+	                             "-p",       port,   "-U", "owner",           "-f", file,
+	                             "postgres", NULL};
+
+	(void)snprintf(port, sizeof port, "%u", server->port);
+	(void)snprintf(file, sizeof file, "%.*spostgres-3.sql",
+	               (int)(sizeof IDEM_POSTGRES_SCHEMA - sizeof "schema.sql"), IDEM_POSTGRES_SCHEMA);
+	return run(server->directory, "psql", words, false);
+}
+
 static void
 take_port(struct postgres_server *server)
 {
