@@ -262,17 +262,24 @@ def test_during_a_replay_it_is_refused_or_whole_and_never_half(served, tally, ke
 
 def test_outages_leave_no_connection_and_no_descriptor_behind(served, key, outage):
     gateway = served(outage.server)
-    if STORE == "redis":  # PostgreSQL's second connection exists only for a while after a slow step
+    if STORE == "postgres":  # it gets a second connection only when the first one is slow
+        outage.server.slow_down()
+
+    def connect_all():
         wait_until(lambda: burst(gateway, key) and outage.server.connections() >= 2, what="all connections to be made")
+
+    connect_all()
     request(gateway, "/a", key)
     before = wait_until(lambda: steady(gateway, outage.server), what="the connections to be made")
+    assert before[0] >= 2
     for n in range(2):
         outage.begin()
         for _ in range(2):
             assert code(request(gateway, "/a", key)) == "store-unavailable"
         outage.end()
         recovered(gateway, f"{key}-{n}")
-    wait_until(lambda: (outage.server.connections(), descriptors(gateway)) == before, 5,
+        connect_all()
+    wait_until(lambda: burst(gateway, key) and (outage.server.connections(), descriptors(gateway)) == before, 5,
                f"{outage.server.connections(), descriptors(gateway)} to become {before}")
 
 
@@ -376,7 +383,7 @@ def wire(server):
 def test_over_a_wire_of_200_ms_all_is_as_it_was_but_for_the_time(served, tally, key, server, wire):
     wire.delay = 0.1
     one, other = (served(server, "idempotency_wait 30s;", port=wire.port, timeout="2s") for _ in range(2))
-    request(one, "/connect", key + "-one")
+    request(one, "/free")
     request(other, "/b", key + "-other")
     clients = [in_thread(lambda n=n: request(one, f"/b?len={n}", f"{key}-{n}")) for n in range(40)]
     _, seconds = timed(lambda: [join() for join in clients])

@@ -22,16 +22,39 @@ idem_postgres_now_ms(void)
 
 /* ---- statements ---- */
 
-/* False: there is none in time.  The answer is the last one, and may be NULL. */
-static bool
-ask(PGconn *conn, const char *statement, uint64_t until_ms, PGresult **answer)
-{
-	PGresult *next;
+/* What the statements of a login have found. */
+struct facts {
+	bool read_only;
+	struct lineage lineage;
+};
 
-	*answer = NULL;
-	if (PQsendQuery(conn, statement) == 0)
+/* Each statement has its own column names.  One that failed has none. */
+static void
+take_result(const PGresult *result, struct facts *facts)
+{
+	char timeline[9];
+
+	if (PQntuples(result) != 1)
+		return;
+	if (PQfnumber(result, "read_only") == 0) {
+		facts->read_only = strcmp(PQgetvalue(result, 0, 0), "on") == 0;
+	} else if (PQfnumber(result, "wal_file") == 1) {
+		/* The name of a WAL file begins with the timeline, in 8 hexadecimal digits. */
+		(void)snprintf(timeline, sizeof timeline, "%.8s", PQgetvalue(result, 0, 1));
+		facts->lineage.timeline = (uint32_t)strtoul(timeline, NULL, 16);
+		facts->lineage.system = strtoull(PQgetvalue(result, 0, 0), NULL, 10);
+	}
+}
+
+/* False: there is no answer in time. */
+static bool
+ask(PGconn *conn, const char *statements, uint64_t until_ms, struct facts *facts)
+{
+	if (PQsendQuery(conn, statements) == 0)
 		return false;
-	do {
+	for (;;) {
+		PGresult *result;
+
 		while (PQisBusy(conn) != 0) {
 			struct pollfd socket = {.fd = PQsocket(conn), .events = POLLIN};
 			uint64_t now = idem_postgres_now_ms();
@@ -40,60 +63,43 @@ ask(PGconn *conn, const char *statement, uint64_t until_ms, PGresult **answer)
 			    PQconsumeInput(conn) == 0)
 				return false;
 		}
-		next = PQgetResult(conn);
-		if (next != NULL) {
-			PQclear(*answer);
-			*answer = next;
-		}
-	} while (next != NULL);
-	return true;
+		result = PQgetResult(conn);
+		if (result == NULL)
+			return true;
+		take_result(result, facts);
+		PQclear(result);
+	}
 }
 
+/* Not every server or role can answer this.  Such a server is compared with no other. */
+#define ASK_LINEAGE                                                                                          \
+	"SELECT system_identifier, CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN "                       \
+	"pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()) END AS wal_file "                       \
+	"FROM pg_catalog.pg_control_system()"
+
 /*
- * What a role, a database or a server may have set, and what would end a statement of ours or have it made
- * again. Behind a pooler the session is somebody else's too, and is left as it is.  False: no answer.
+ * In one round trip, because a worker's first request waits for it.  False: no answer.
+ *
+ * It overrides the settings that would end or repeat our statements, except behind a pooler, where others
+ * share the session.  They are committed first, so that they outlast an error of the last statement.
  */
 static bool
-set_session(PGconn *conn, uint64_t until_ms, bool *ret_read_only)
+prepare_session(PGconn *conn, uint64_t until_ms, struct facts *facts)
 {
-	char statement[640];
-	PGresult *answer;
-	bool answered;
+	char statements[1024];
 
-	(void)snprintf(statement, sizeof statement,
-	               "SELECT pg_catalog.set_config(name, value, false) FROM (VALUES "
+	(void)snprintf(statements, sizeof statements,
+	               "BEGIN; SELECT pg_catalog.set_config(name, value, false) FROM (VALUES "
 	               "('statement_timeout', '0'), ('transaction_timeout', '0'), "
 	               "('default_transaction_isolation', 'read committed')) AS ours (name, value) "
 	               "WHERE pg_catalog.current_setting(name, true) IS NOT NULL "
 	               "AND pg_catalog.pg_backend_pid() OPERATOR(pg_catalog.=) %d; "
-	               "SELECT pg_catalog.current_setting('transaction_read_only')",
+	               "SELECT pg_catalog.current_setting('transaction_read_only') AS read_only; "
+	               "COMMIT; " ASK_LINEAGE,
 	               PQbackendPID(conn));
-	answered = ask(conn, statement, until_ms, &answer);
-	*ret_read_only = PQntuples(answer) == 1 && strcmp(PQgetvalue(answer, 0, 0), "on") == 0;
-	PQclear(answer);
-	return answered;
-}
-
-/* Not all that speak PostgreSQL's protocol know of timelines, or tell: those are compared with nobody. */
-static bool
-ask_lineage(PGconn *conn, uint64_t until_ms, struct lineage *lineage)
-{
-	/* The name of a WAL file begins with the timeline, in 8 hexadecimal digits. */
-	static const char statement[] =
-		"SELECT system_identifier, CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN "
-		"pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()) END "
-		"FROM pg_catalog.pg_control_system()";
-	char timeline[9];
-	PGresult *answer;
-	bool answered = ask(conn, statement, until_ms, &answer);
-
-	if (PQresultStatus(answer) == PGRES_TUPLES_OK && PQntuples(answer) == 1) {
-		(void)snprintf(timeline, sizeof timeline, "%.8s", PQgetvalue(answer, 0, 1));
-		lineage->timeline = (uint32_t)strtoul(timeline, NULL, 16);
-		lineage->system = strtoull(PQgetvalue(answer, 0, 0), NULL, 10);
-	}
-	PQclear(answer);
-	return answered;
+	return ask(conn, statements, until_ms, facts) &&
+	       (PQtransactionStatus(conn) != PQTRANS_INERROR ||
+	        ask(conn, "ROLLBACK; " ASK_LINEAGE, until_ms, facts));
 }
 
 /* ---- the connection ---- */
@@ -190,7 +196,7 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 	PGconn *conn = connect_to(login, NULL);
 	bool must_write = is_set(conn, "target_session_attrs", "read-write") ||
 	                  is_set(conn, "target_session_attrs", "primary");
-	bool read_only = false;
+	struct facts facts = {0};
 	uint64_t until_ms;
 
 	/* libpq believes what it is told at login, and a pooler repeats that long after a promotion. */
@@ -203,11 +209,10 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 	if (PQstatus(conn) != CONNECTION_OK) {
 		idem_postgres_explain_connection(conn, ret->why, sizeof ret->why);
 		ret->refused = was_refused(login, conn);
-	} else if (!set_session(conn, until_ms, &read_only) ||
-	           (!(read_only && must_write) && !ask_lineage(conn, until_ms, &ret->lineage))) {
+	} else if (!prepare_session(conn, until_ms, &facts)) {
 		(void)snprintf(ret->why, sizeof ret->why, "%s:%s: no answer in time", PQhost(conn),
 		               PQport(conn));
-	} else if (read_only && must_write) {
+	} else if (facts.read_only && must_write) {
 		(void)snprintf(ret->why, sizeof ret->why,
 		               "%s:%s: session is read-only: it is a standby, or "
 		               "default_transaction_read_only is on "
@@ -216,6 +221,7 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 		ret->unheard = false;
 	} else {
 		ret->conn = conn;
+		ret->lineage = facts.lineage;
 		ret->unheard = false;
 		ret->by_name =
 			PQhost(conn)[0] != '/' && PQhost(conn)[0] != '@' && !is_set(conn, "hostaddr", NULL);

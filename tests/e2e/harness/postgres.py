@@ -196,6 +196,11 @@ class Postgres:
         """As if its disk were full."""
         self.sql(FULL.format(schema="idem", size=-1))
 
+    def slow_down(self):
+        """Each batch of claims takes 20 ms longer."""
+        self.sql("""CREATE FUNCTION idem.slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.02); RETURN NULL; END';
+            CREATE TRIGGER is_slow BEFORE INSERT ON idem.cells EXECUTE FUNCTION idem.slow()""")
+
     def make_room(self):
         self.sql("DROP TRIGGER is_full ON idem.cells")
 
