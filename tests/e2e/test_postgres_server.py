@@ -4,7 +4,7 @@ import pytest
 from harness.client import Http1, request
 from harness.gateway import settle
 from harness.idem import idem
-from harness.load import PatientLoad
+from harness.load import PatientLoad, code
 from harness.on_server import refuses, works
 from harness.postgres import Pooler, Postgres, Standby
 from harness.ports import free_port
@@ -250,3 +250,19 @@ def test_a_worker_leaves_an_old_primary_when_the_newer_one_is_back(served, tally
     assert tally.count("/a") == 1
     assert "is an old primary" in idem("doctor", "--store", uri_of(server, new), code=1)
     new.stop()
+
+
+# The environment of idem serve
+
+
+def test_the_workers_take_a_password_from_the_environment(serve, tally, key, server):
+    server.sql("ALTER ROLE gateway PASSWORD 'hunter2'")
+    server.want_passwords()
+    served = serve("--store", f"postgres://gateway@127.0.0.1:{server.port}/postgres", env={"PGPASSWORD": "hunter2"}).ready()
+    assert request(served, "/a", key).status == 200 and "hunter2" not in served.said()
+
+
+def test_the_workers_do_not_fall_back_to_plain_text(serve, tally, key, server):
+    served = serve("--store", f"postgres://gateway@127.0.0.1:{server.port}/postgres", env={"PGSSLMODE": "verify-full"}).ready()
+    assert code(request(served, "/a", key)) == "store-unavailable" and tally.count() == 0
+    wait_until(lambda: "SSL" in served.said(), what="the cause")

@@ -7,11 +7,8 @@ import pytest
 from harness.client import request
 from harness.gateway import MODULE
 from harness.idem import IDEM, at_a_terminal, idem
-from harness.load import code
-from harness.postgres import Postgres
 from harness.redis import Redis
 from harness.tokens import Signer, bearer, publish
-from harness.wait import wait_until
 
 pytestmark = pytest.mark.disk_only
 
@@ -152,28 +149,7 @@ def test_abbreviations_keep_their_meaning():
     assert "idempotency_ttl 1h;" in idem("serve", *API, "--stor", "memory:", "--se", "ttl=1h", "--print-config")
 
 
-# libpq's variables
-
-
-@pytest.fixture
-def server():
-    server = Postgres()
-    server.need("idem")
-    yield server
-    server.stop()
-
-
-def test_the_workers_take_a_password_from_the_environment(serve, tally, key, server):
-    server.sql("ALTER ROLE gateway PASSWORD 'hunter2'")
-    server.want_passwords()
-    served = serve("--store", f"postgres://gateway@127.0.0.1:{server.port}/postgres", env={"PGPASSWORD": "hunter2"}).ready()
-    assert request(served, "/a", key).status == 200 and "hunter2" not in served.said()
-
-
-def test_the_workers_do_not_fall_back_to_plain_text(serve, tally, key, server):
-    served = serve("--store", f"postgres://gateway@127.0.0.1:{server.port}/postgres", env={"PGSSLMODE": "verify-full"}).ready()
-    assert code(request(served, "/a", key)) == "store-unavailable" and tally.count() == 0
-    wait_until(lambda: "SSL" in served.said(), what="the cause")
+# Other variables
 
 
 def test_the_systems_authorities_stay_the_default_for_the_upstream():
