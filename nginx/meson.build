@@ -55,6 +55,7 @@ module_sources = files(
   'request/key.c',
   'request/location.c',
   'request/nested.c',
+  'request/part.c',
   'request/passage.c',
   'request/try.c',
   'request/waiters.c',
@@ -114,6 +115,8 @@ module_sources = files(
   'token/jwt.c',
   'ngx_modules.c',
 )
+
+module_sources += module_engine_sources
 
 module_sources += custom_target('status page',
   input: 'status/page.html',

@@ -65,6 +65,12 @@ core_sources = files(
   'stores/wake.c',
 )
 
+# For nginx's module alone, so that the library needs no zlib.
+module_engine_sources = files(
+  'engine/form.c',
+  'engine/gzip.c',
+)
+
 # Linked into the library and into each plugin: it has no global state.
 shared_sources = files(
   'stores/address.c',

@@ -1,15 +1,14 @@
-/* idem key: a new key. */
+/* idem key: a new key, or the key that several parts make. */
 #include <stdio.h>
 
 #include "io/message.h"
 #include "runner/command.h"
 
 static int
-run(struct context *context)
+print_new(void)
 {
 	uint8_t b[16];
 
-	(void)context;
 	if (idem_random(NULL, b, sizeof b) != IDEM_OK) {
 		say("%s", idem_strerror(IDEM_E_RANDOM));
 		return EXIT_NO;
@@ -22,10 +21,26 @@ run(struct context *context)
 	return EXIT_DONE;
 }
 
+static int
+run(struct context *context)
+{
+	struct idem_key key;
+
+	if (context->arguments.part_count == 0)
+		return print_new();
+	if (!named_key(&context->arguments, &key))
+		return EXIT_USAGE;
+	(void)printf("%.*s\n", (int)key.len, key.text);
+	return EXIT_DONE;
+}
+
 const struct command command_key = {
 	.name = "key",
 	.summary = "make a new key",
 	.usage = "",
-	.help = "Makes a new key, a random UUID, for a client that has none (RFC 9562, version 4).",
+	.help = "Makes a new key, a random UUID, for a client that has none (RFC 9562, version 4). With "
+                "--part, "
+		"prints the key that the gateway makes of these parts.",
+	.groups = {&parts_argp},
 	.run = run,
 };

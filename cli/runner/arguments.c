@@ -17,6 +17,8 @@ enum {
 	OPTION_TIMEOUT = 256,
 	OPTION_SCOPE_FILE,
 	OPTION_ID,
+	OPTION_PART,
+	OPTION_NOCASE,
 	OPTION_STATE,
 	OPTION_OLDER,
 	OPTION_PREFIX,
@@ -169,30 +171,82 @@ id_in_scope(const struct arguments *arguments, const struct idem_key *key, struc
 	return made;
 }
 
+static bool
+is_accepted(enum idem_key_fault fault, const struct idem_key_rules *rules)
+{
+	char why[160];
+
+	if (fault == IDEM_KEY_OK)
+		return true;
+	(void)idem_key_fault_text(fault, rules, why, sizeof why);
+	say("%s", why);
+	return false;
+}
+
+/* Labels and logs show a key without its quotes, also if it has spaces. */
+static enum idem_key_fault
+parse_as_shown(const struct idem_key_rules *rules, const char *text, struct idem_key *ret_key)
+{
+	enum idem_key_fault fault = idem_key_parse(rules, (struct idem_bytes){text, strlen(text)}, ret_key);
+	char quoted[2 * IDEM_KEY_MAX + 2] = "\"";
+	size_t len = 1;
+
+	if (fault == IDEM_KEY_OK || strchr(text, ' ') == NULL)
+		return fault;
+	if (strlen(text) > IDEM_KEY_MAX)
+		return IDEM_KEY_TOO_LONG;
+	for (; *text != '\0'; text++) {
+		if (*text == '"' || *text == '\\')
+			quoted[len++] = '\\';
+		quoted[len++] = *text;
+	}
+	quoted[len++] = '"';
+	return idem_key_parse(rules, (struct idem_bytes){quoted, len}, ret_key);
+}
+
+bool
+named_key(const struct arguments *arguments, struct idem_key *ret_key)
+{
+	struct idem_key_rules rules = IDEM_KEY_RULES_DEFAULT;
+	struct idem_bytes parts[PARTS_MAX];
+	size_t count = arguments->part_count;
+	struct idem_key last;
+
+	if (arguments->nocase)
+		rules.format = IDEM_KEY_UUID_NOCASE;
+	if (count == 0)
+		return is_accepted(parse_as_shown(&rules, arguments->key, ret_key), &rules);
+	memcpy(parts, arguments->parts, sizeof parts);
+	if (arguments->nocase) {
+		if (!is_accepted(idem_key_from_text(&rules, parts[count - 1], &last), &rules))
+			return false;
+		parts[count - 1] = (struct idem_bytes){last.text, last.len};
+	}
+	return idem_key_join(parts, count, ret_key) == IDEM_OK || out_of_memory();
+}
+
 bool
 key_id(const struct arguments *arguments, struct idem_id *ret_id)
 {
-	static const struct idem_key_rules rules = IDEM_KEY_RULES_DEFAULT;
-	struct idem_bytes text = {arguments->key, strlen(arguments->key)};
-	enum idem_key_fault fault;
 	struct idem_key key;
-	char why[160];
 	size_t len;
 
-	if (arguments->is_id) {
-		if (read_hex(arguments->key, ret_id->b, sizeof ret_id->b, &len) && len == sizeof ret_id->b)
-			return true;
-		say("\"%s\" is no id: it has 64 hexadecimal digits, as the error log and \"idem list\" have "
-		    "it",
-		    arguments->key);
-		return false;
-	}
-	fault = idem_key_parse(&rules, text, &key);
-	if (fault == IDEM_KEY_OK)
-		return id_in_scope(arguments, &key, ret_id);
-	(void)idem_key_fault_text(fault, &rules, why, sizeof why);
-	say("%s", why);
+	if (!arguments->is_id)
+		return named_key(arguments, &key) && id_in_scope(arguments, &key, ret_id);
+	if (read_hex(arguments->key, ret_id->b, sizeof ret_id->b, &len) && len == sizeof ret_id->b)
+		return true;
+	say("\"%s\" is no id: it has 64 hexadecimal digits, as the error log and \"idem list\" have it",
+	    arguments->key);
 	return false;
+}
+
+static bool
+is_uuid_with_capitals(const char *text)
+{
+	static const struct idem_key_rules rules = {IDEM_KEY_LENIENT, IDEM_KEY_UUID, 1, IDEM_KEY_MAX};
+	struct idem_key key;
+
+	return strpbrk(text, "ABCDEF") != NULL && parse_as_shown(&rules, text, &key) == IDEM_KEY_OK;
 }
 
 void
@@ -208,7 +262,55 @@ say_no_such_key(const struct arguments *arguments)
 	else
 		say("no such key: it never came, or its time is over, or its scope is another one: say "
 		    "--scope, or search with \"idem list --label KEY\" and say --id");
+	if (!arguments->nocase && is_uuid_with_capitals(arguments->key))
+		say("if the gateway has \"idempotency_key_format uuid nocase\", say --nocase");
 }
+
+static void
+take_part(struct arguments *arguments, const char *text, struct argp_state *state)
+{
+	if (text[0] == '\0')
+		argp_error(state, "--part: no part of a key is empty");
+	else if (arguments->part_count == PARTS_MAX)
+		argp_error(state, "--part: a key has at most %d parts", PARTS_MAX);
+	else
+		arguments->parts[arguments->part_count++] = (struct idem_bytes){text, strlen(text)};
+}
+
+static error_t
+parse_parts(int key, char *argument, struct argp_state *state)
+{
+	struct arguments *arguments = state->input;
+
+	switch (key) {
+	case OPTION_PART:
+		take_part(arguments, argument, state);
+		return 0;
+	case OPTION_NOCASE:
+		arguments->nocase = true;
+		return 0;
+	case ARGP_KEY_END:
+		if (arguments->part_count == 1)
+			argp_error(state,
+			           "--part: give each part of the key; a key of one part is KEY itself");
+		if (arguments->part_count > 0 && (arguments->key != NULL || arguments->is_id))
+			argp_error(state, "--part stands in place of KEY: give one of them");
+		if (arguments->part_count > 0)
+			arguments->key = arguments->parts[arguments->part_count - 1].data;
+		return 0;
+	default:
+		return ARGP_ERR_UNKNOWN;
+	}
+}
+
+static const struct argp_option parts_options[] = {
+	{"part", OPTION_PART, "TEXT", 0,
+         "For a key of several parts: one part, in the order of idempotency_key; repeat it", 2},
+	{"nocase", OPTION_NOCASE, NULL, 0, "The gateway has \"idempotency_key_format uuid nocase\"", 2},
+	{0},
+};
+
+const struct argp parts_argp = {.options = parts_options, .parser = parse_parts};
 
 static error_t
 parse_key(int key, char *argument, struct argp_state *state)
@@ -216,6 +318,9 @@ parse_key(int key, char *argument, struct argp_state *state)
 	struct arguments *arguments = state->input;
 
 	switch (key) {
+	case ARGP_KEY_INIT:
+		state->child_inputs[0] = arguments;
+		return 0;
 	case 'c':
 		arguments->scope = argument;
 		return 0;
@@ -253,7 +358,9 @@ static const struct argp_option key_options[] = {
 	{0},
 };
 
-const struct argp key_argp = {.options = key_options, .parser = parse_key};
+static const struct argp_child key_children[] = {{.argp = &parts_argp}, {0}};
+
+const struct argp key_argp = {.options = key_options, .parser = parse_key, .children = key_children};
 
 /* ---- which keys ---- */
 

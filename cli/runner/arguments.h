@@ -7,24 +7,30 @@
 #include "client/filter.h"
 
 #define DEFAULT_TIMEOUT_MS 5000
+#define PARTS_MAX 8 /* as in nginx's idempotency_key */
 
 struct arguments {
 	char *uri;
 	uint64_t timeout_ms;
-	const char *key;
+	const char *key; /* KEY, or the last --part */
+	struct idem_bytes parts[PARTS_MAX];
+	size_t part_count;
 	const char *scope, *scope_file; /* NULL: not given */
 	struct filter filter;
-	bool uri_given, filter_given, is_id;
+	bool uri_given, filter_given, is_id, nocase;
 };
 
 /* Groups of options, whose input is a zeroed struct arguments. */
 extern const struct argp store_argp;       /* --store, --timeout */
 extern const struct argp store_place_argp; /* the same, and the argument STORE */
-extern const struct argp key_argp;         /* the argument KEY, --scope, --id */
+extern const struct argp key_argp;         /* the argument KEY, --scope, --id, and parts_argp */
+extern const struct argp parts_argp;       /* --part, --nocase */
 extern const struct argp filter_argp;      /* --state, --older, --scope, --prefix, --label */
 
 /* Reads --timeout. */
 void take_timeout(const char *text, struct argp_state *state);
+/* KEY, or the key that the parts make.  False, said why. */
+bool named_key(const struct arguments *arguments, struct idem_key *ret_key);
 /* The id of KEY in its scope.  False, said why. */
 bool key_id(const struct arguments *arguments, struct idem_id *ret_id);
 /* Says that KEY is not in the store, and what may be the reason. */

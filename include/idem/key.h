@@ -5,7 +5,7 @@
  * Source: draft-ietf-httpapi-idempotency-key-header, section 2.1, where the field
  * is a String of RFC 9651 ("8e03978e-..."), and the practice of most clients, who
  * send the bare characters.  Both spellings of the same characters are the same
- * key.
+ * key.  Only the quoted spelling can hold spaces.
  */
 #ifndef IDEM_KEY_H
 #define IDEM_KEY_H
@@ -27,8 +27,9 @@ enum idem_key_syntax {
 
 /* Which characters a key may have. */
 enum idem_key_format {
-	IDEM_KEY_ANY = 0, /* visible ASCII */
-	IDEM_KEY_UUID,    /* RFC 9562's text form, 8-4-4-4-12 hexadecimal digits */
+	IDEM_KEY_ANY = 0,     /* visible ASCII, and spaces within quotes */
+	IDEM_KEY_UUID,        /* RFC 9562's text form, 8-4-4-4-12 hexadecimal digits */
+	IDEM_KEY_UUID_NOCASE, /* the same, and the key is turned into lower case */
 };
 
 /* Which keys are taken.  IDEM_KEY_RULES_DEFAULT is a good start. */
@@ -41,10 +42,10 @@ struct idem_key_rules {
 
 /* Why a key was refused.  IDEM_KEY_OK is zero. */
 enum idem_key_fault {
-	IDEM_KEY_OK = 0,       /* it was not refused */
-	IDEM_KEY_EMPTY,        /* nothing, or only white space, or "" */
-	IDEM_KEY_BAD_BYTE,     /* a byte that is not visible ASCII (0x21 to 0x7E) */
-	IDEM_KEY_NOT_STRING,   /* strict syntax and no opening quote */
+	IDEM_KEY_OK = 0,     /* it was not refused */
+	IDEM_KEY_EMPTY,      /* nothing, or only white space, or "" */
+	IDEM_KEY_BAD_BYTE,   /* a byte that is not visible ASCII (0x21 to 0x7E), nor a space within quotes */
+	IDEM_KEY_NOT_STRING, /* strict syntax and no opening quote */
 	IDEM_KEY_UNTERMINATED, /* an opening quote without its closing one */
 	IDEM_KEY_BAD_ESCAPE,   /* a backslash before anything but \ or " */
 	IDEM_KEY_TRAILING,     /* something after the closing quote (parameters too) */
@@ -67,8 +68,8 @@ struct idem_key {
 
 /*
  * Parses one field value.  White space (SP, HTAB) around it is ignored.  Field lines
- * must have been counted before: a value that was combined from several is
- * not told apart from one.  *ret_key is untouched unless IDEM_KEY_OK is returned.
+ * must have been counted before, and idem_key_is_repeated() tells if a proxy has
+ * combined them.  *ret_key is untouched unless IDEM_KEY_OK is returned.
  */
 IDEM_API enum idem_key_fault idem_key_parse(const struct idem_key_rules *rules, struct idem_bytes field,
                                             struct idem_key *ret_key) IDEM_MUST_CHECK;
@@ -79,6 +80,23 @@ IDEM_API enum idem_key_fault idem_key_parse(const struct idem_key_rules *rules, 
  */
 IDEM_API enum idem_key_fault idem_key_from_text(const struct idem_key_rules *rules, struct idem_bytes text,
                                                 struct idem_key *ret_key) IDEM_MUST_CHECK;
+
+/*
+ * Is this field value one text several times, with commas between ("K,K" or "K, K")?  A proxy makes that of
+ * a field that was sent twice (RFC 9110, section 5.3).  idem_key_parse() takes K,K for another key, so a
+ * request that came once by each way would be executed twice: refuse it.
+ */
+IDEM_API bool idem_key_is_repeated(struct idem_bytes field);
+
+/*
+ * One key of several values, such as an event's source and id.  They may have any bytes and any length, and
+ * different lists give different keys.  The key is the values with spaces between them, and with %XX for '%'
+ * and for each byte that is not visible ASCII.  If that exceeds IDEM_KEY_MAX, its end is replaced by "%%"
+ * and the SHA-256 of the whole in hexadecimal.
+ * IDEM_OK, IDEM_E_INVALID (less than two values, or an empty one), or IDEM_E_NOMEM when OpenSSL fails.
+ */
+IDEM_API int idem_key_join(const struct idem_bytes *parts, size_t count,
+                           struct idem_key *ret_key) IDEM_MUST_CHECK;
 
 /*
  * Writes a whole English sentence for a fault that names the rule it breaks ("The

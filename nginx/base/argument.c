@@ -91,6 +91,26 @@ ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
 }
 
 
+/* Is the expression the key, or one of its parts? */
+
+ngx_uint_t
+ngx_http_idempotency_is_of_key(ngx_http_idempotency_key_t *key,
+    ngx_http_complex_value_t *expression)
+{
+    ngx_uint_t  i;
+
+    for (i = 0; i < key->nparts; i++) {
+        if (key->parts[i].expression
+            && key->parts[i].expression->value == expression)
+        {
+            return 1;
+        }
+    }
+
+    return key->value == expression;
+}
+
+
 /* Is there a variable of this name? */
 
 ngx_uint_t

@@ -24,6 +24,9 @@
  */
 #define NGX_HTTP_IDEMPOTENCY_JSON_MAX  (1024 * 1024)
 
+/* of one key */
+#define NGX_HTTP_IDEMPOTENCY_PARTS_MAX  8
+
 
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_REJECT = 0,
@@ -106,7 +109,9 @@ typedef struct {
 } ngx_http_idempotency_store_t;
 
 
-/* An expression for the key, or for whose it is. */
+typedef struct ngx_http_idempotency_part_s  ngx_http_idempotency_part_t;
+
+/* An expression for the key, or for whose it is; or the parts of a key. */
 typedef struct {
     ngx_http_complex_value_t        *value;
     ngx_array_t                      headers;  /* ngx_str_t: "x_y" for each
@@ -114,7 +119,22 @@ typedef struct {
     ngx_uint_t                       early;    /* value is one $http_... */
     ngx_int_t                        index;    /* of that variable */
     ngx_uint_t                       fields;   /* it has no other variables */
+
+    /* instead of all the above */
+    ngx_http_idempotency_part_t     *parts;    /* of all its alternatives */
+    ngx_uint_t                       nparts;
+    ngx_uint_t                       json;     /* one of them has a pointer */
 } ngx_http_idempotency_key_t;
+
+
+/* An expression, a member of a JSON body, or else a field of a form. */
+struct ngx_http_idempotency_part_s {
+    ngx_http_idempotency_key_t      *expression;
+    struct idem_pointer             *pointer;
+    ngx_str_t                        name;     /* of the member or the field */
+    ngx_uint_t                       count;    /* in an alternative's first
+                                                  part: how many it has */
+};
 
 
 typedef struct {
@@ -162,9 +182,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       status;   /* "idempotency_status" */
     ngx_http_idempotency_policy_t   *policy;   /* "idempotency_policy" */
 
-    ngx_http_idempotency_key_t      *key;      /* NULL if key_pointer is set */
-    struct idem_pointer             *key_pointer;
-    ngx_str_t                        key_member;   /* its text */
+    ngx_http_idempotency_key_t      *key;
     ngx_uint_t                       key_syntax;
     ngx_uint_t                       key_format;
     ngx_uint_t                       key_min;

@@ -186,7 +186,7 @@ ngx_http_idempotency_expand(ngx_http_idempotency_ctx_t *ctx,
     if (expression == ctx->first->fingerprint
         || expression == ctx->first->label
         || expression == ctx->first->scope->value
-        || (ctx->first->key && expression == ctx->first->key->value))
+        || ngx_http_idempotency_is_of_key(ctx->first->key, expression))
     {
         r->uri = ctx->uri;
         r->args = ctx->args;

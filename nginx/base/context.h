@@ -56,6 +56,8 @@ struct ngx_http_idempotency_ctx_s {
     ngx_queue_t                      waiter;   /* if waiting */
 
     struct idem_body                *body;     /* until the claim */
+    ngx_str_t                        text;     /* of it: see body_text() */
+    const char                      *packed;   /* why it cannot be unpacked */
     u_char                           body_sha256[IDEM_SHA256_LEN];
     struct idem_guard               *guard;
     ngx_http_idempotency_peek_t     *peek;
@@ -68,7 +70,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        args;
     ngx_str_t                        scope;
     ngx_str_t                        label;
-    ngx_str_t                        key;      /* as sent: see client_key() */
+    ngx_str_t                        key;      /* without quotes */
 
     /* a replay on the route of its execution: see response/route.c */
     ngx_http_idempotency_hop_t      *hop;
@@ -87,6 +89,8 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    body_failed:1;   /* hashing failed */
     unsigned    body_seen:1;     /* by the filter, whole */
     unsigned    body_hashed:1;
+    unsigned    unpacked:1;      /* body and text are those within gzip */
+    unsigned    repeated:1;      /* a field of the key reads "K,K" */
     unsigned    has_id:1;
     unsigned    counted:1;       /* as running */
     unsigned    waiting:1;       /* for another execution */

@@ -16,6 +16,8 @@ static void ngx_http_idempotency_stop(ngx_http_request_t *r,
     ngx_http_idempotency_finding_t *found);
 static void ngx_http_idempotency_claim(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static void ngx_http_idempotency_repeated(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static int ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_decided(struct idem_guard *guard, void *host);
@@ -40,7 +42,7 @@ ngx_http_idempotency_read_request(ngx_http_request_t *r,
 
     rc = ngx_http_idempotency_check_token(r, ctx->conf, &found);
 
-    if (rc == NGX_OK && ctx->conf->key && ctx->conf->key->early) {
+    if (rc == NGX_OK && ctx->conf->key->early) {
         /* a request that will be refused need not send its body first */
         rc = ngx_http_idempotency_identify(r, ctx, &found);
     }
@@ -121,7 +123,9 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
     rc = ngx_http_idempotency_store_open(ctx->conf->store, r->connection->log);
 
     if (rc == IDEM_OK) {
-        rc = ngx_http_idempotency_nested(r, ctx, ngx_http_idempotency_claim);
+        rc = ctx->repeated
+             ? ngx_http_idempotency_peek(ctx, ngx_http_idempotency_repeated)
+             : ngx_http_idempotency_nested(r, ctx, ngx_http_idempotency_claim);
     }
 
     if (rc == IDEM_OK) {
@@ -139,6 +143,38 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
     ngx_http_idempotency_resume(r, ctx,
         (rc == IDEM_PENDING) ? ngx_http_idempotency_park(r)
                              : ngx_http_idempotency_store_failed(r, ctx, rc));
+}
+
+
+/*
+ * "K,K" must not be executed beside K.  But versions before 0.3 take it for a
+ * key of its own, and the retry of what they have executed must find its cell.
+ */
+
+static void
+ngx_http_idempotency_repeated(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_int_t  rc;
+
+    if (ctx->peek->status != IDEM_OK) {
+        rc = ngx_http_idempotency_store_failed(r, ctx, ctx->peek->status);
+
+    } else if (ctx->peek->cell.state == IDEM_ABSENT) {
+        rc = ngx_http_idempotency_refuse(r, ctx, NGX_HTTP_IDEMPOTENCY_INVALID,
+                 IDEM_PROBLEM_KEY_INVALID,
+                 "The field that carries the key repeats itself after a "
+                 "comma, as if it was sent twice. Send it once, or in quotes.");
+
+    } else {
+        ctx->repeated = 0;
+        ctx->peek = NULL;
+
+        ngx_http_idempotency_claim(r, ctx);
+        return;
+    }
+
+    ngx_http_idempotency_resume(r, ctx, rc);
 }
 
 

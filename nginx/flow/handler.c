@@ -122,9 +122,7 @@ ngx_http_idempotency_after_access(ngx_http_request_t *r)
     }
 
     if (ctx->state == NGX_HTTP_IDEMPOTENCY_PASSING && ctx->keyless
-        && !ctx->has_id && conf->store
-        && (conf->key != ctx->conf->key
-            || conf->key_pointer != ctx->conf->key_pointer))
+        && !ctx->has_id && conf->store && conf->key != ctx->conf->key)
     {
         ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ROUTING);
 

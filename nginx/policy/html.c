@@ -79,10 +79,12 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text, " requests %s a key",
                                conf->required ? "need" : "may have");
 
-    if (conf->key_pointer) {
-        ngx_http_idempotency_print(text, ", in the member <code>");
-        ngx_http_idempotency_print_html(text, &conf->key_member);
-        ngx_http_idempotency_print(text, "</code> of their JSON body");
+    if (conf->key->nparts == 1) {
+        ngx_http_idempotency_print(text, ", in the %s <code>",
+                                   conf->key->json ? "member" : "field");
+        ngx_http_idempotency_print_html(text, &conf->key->parts->name);
+        ngx_http_idempotency_print(text, "</code> of their %s",
+                                   conf->key->json ? "JSON body" : "form");
 
     } else if (ngx_http_idempotency_policy_fields(conf)) {
 
@@ -94,7 +96,7 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
                                "%s. Make a new one for each operation, at "
                                "random, and send the same one with each retry "
                                "of it, and with the same request.</p>\n",
-                               conf->key_format == IDEM_KEY_UUID
+                               conf->key_format != IDEM_KEY_ANY
                                ? "a UUID, " : "",
                                conf->key_min, conf->key_max,
                                conf->key_syntax == IDEM_KEY_STRICT

@@ -87,9 +87,10 @@ static void
 ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    if (conf->key_pointer) {
-        ngx_http_idempotency_print(text, "\"member\":");
-        ngx_http_idempotency_print_json(text, &conf->key_member);
+    if (conf->key->nparts == 1) {
+        ngx_http_idempotency_print(text, "\"%s\":",
+                                   conf->key->json ? "member" : "form_field");
+        ngx_http_idempotency_print_json(text, &conf->key->parts->name);
         ngx_http_idempotency_print(text, ",");
 
     } else if (ngx_http_idempotency_policy_fields(conf)) {
@@ -108,7 +109,7 @@ ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
                                conf->required ? "true" : "false",
                                conf->key_syntax == IDEM_KEY_STRICT
                                ? "strict" : "lenient",
-                               conf->key_format == IDEM_KEY_UUID
+                               conf->key_format != IDEM_KEY_ANY
                                ? "uuid" : "any",
                                conf->key_min, conf->key_max);
 }

@@ -238,8 +238,7 @@ ngx_http_idempotency_ask_left_out(ngx_http_idempotency_ctx_t *ctx,
 
     /* a field of that name that is not the key tells of something else */
 
-    return ctx->conf->key == NULL
-           || !ngx_http_idempotency_is_among(&key, &ctx->conf->key->headers);
+    return !ngx_http_idempotency_is_among(&key, &ctx->conf->key->headers);
 }
 
 

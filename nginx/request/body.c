@@ -1,10 +1,11 @@
 
 /*
- * The request's body, hashed while it arrives.
+ * The request's body: hashed while it arrives, and unpacked if it holds a key.
  */
 
 
 #include "request.h"
+#include "../../src/engine/gzip.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_FILE_BUFFER  65536
@@ -16,6 +17,9 @@ static ngx_int_t ngx_http_idempotency_body_walk(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_body_file(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_buf_t *b);
+static ngx_int_t ngx_http_idempotency_body_read(ngx_http_request_t *r,
+    ngx_buf_t *b, off_t pos, u_char *buf, size_t size);
+static ngx_uint_t ngx_http_idempotency_body_is_encoded(ngx_http_request_t *r);
 
 
 static ngx_http_request_body_filter_pt   ngx_http_next_request_body_filter;
@@ -34,6 +38,8 @@ ngx_http_idempotency_body_start(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     struct idem_bytes  type;
+
+    ngx_http_idempotency_body_free(ctx);
 
     if (idem_body_new(&ctx->conf->body, &ctx->body) != IDEM_OK) {
         return NGX_ERROR;
@@ -160,6 +166,155 @@ ngx_http_idempotency_body_free(ngx_http_idempotency_ctx_t *ctx)
 {
     idem_body_free(ctx->body);
     ctx->body = NULL;
+
+    if (ctx->text.data) {
+        (void) ngx_pfree(ctx->request->pool, ctx->text.data);
+        ngx_str_null(&ctx->text);
+    }
+
+    ctx->packed = NULL;
+    ctx->unpacked = 0;
+}
+
+
+/* Sets ctx->text to the body, or to its first megabyte. */
+
+ngx_int_t
+ngx_http_idempotency_body_text(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    off_t         len;
+    size_t        size;
+    u_char       *p;
+    ngx_buf_t    *b;
+    ngx_chain_t  *cl, *bufs;
+
+    if (ctx->text.data) {
+        return NGX_OK;
+    }
+
+    bufs = r->request_body ? r->request_body->bufs : NULL;
+
+    for (len = 0, cl = bufs; cl; cl = cl->next) {
+        len += ngx_buf_size(cl->buf);
+    }
+
+    len = ngx_min(len, NGX_HTTP_IDEMPOTENCY_JSON_MAX);
+
+    ctx->text.data = ngx_pnalloc(r->pool, len);
+    if (ctx->text.data == NULL) {
+        return NGX_ERROR;
+    }
+
+    for (cl = bufs; cl; cl = cl->next) {
+        b = cl->buf;
+        p = ctx->text.data + ctx->text.len;
+        size = ngx_min(ngx_buf_size(b), len - (off_t) ctx->text.len);
+
+        if (ngx_buf_in_memory(b)) {
+            ngx_memcpy(p, b->pos, size);
+
+        } else if (size
+                   && ngx_http_idempotency_body_read(r, b, b->file_pos, p, size)
+                      != NGX_OK)
+        {
+            return NGX_ERROR;
+        }
+
+        ctx->text.len += size;
+    }
+
+    return NGX_OK;
+}
+
+
+/*
+ * Puts the unpacked body in the place of a compressed one, for the key and the
+ * fingerprint; or says in ctx->packed why not.  The backend gets it as it came.
+ * Only a body that is searched for a key may be unpacked: the fingerprints of
+ * others must stay those of their bytes, which earlier versions have recorded.
+ */
+
+ngx_int_t
+ngx_http_idempotency_body_unpack(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    int         status;
+    char       *text;
+    ngx_int_t   rc;
+    ngx_str_t   plain;
+
+    if (ctx->unpacked || ctx->packed
+        || !ngx_http_idempotency_body_is_encoded(r))
+    {
+        return NGX_OK;
+    }
+
+    if (ngx_http_idempotency_body_text(r, ctx) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    status = ngx_http_idempotency_body_too_long(r)
+             ? IDEM_E_FULL
+             : idem_gunzip(ngx_http_idempotency_bytes(&ctx->text),
+                           NGX_HTTP_IDEMPOTENCY_JSON_MAX, &text, &plain.len);
+
+    switch (status) {
+
+    case IDEM_OK:
+        break;
+
+    case IDEM_E_FULL:
+        ctx->packed = "The request body is not read, because it is above 1 MB "
+                      "when unpacked.";
+        return NGX_OK;
+
+    case IDEM_E_INVALID:
+        ctx->packed = "The request body is not read, because it has a "
+                      "Content-Encoding and is not valid gzip or deflate.";
+        return NGX_OK;
+
+    default:
+        return NGX_ERROR;
+    }
+
+    plain.data = (u_char *) text;
+    plain.data = ngx_pstrdup(r->pool, &plain);
+
+    ngx_free(text);
+
+    rc = plain.data ? ngx_http_idempotency_body_start(r, ctx) : NGX_ERROR;
+
+    if (rc != NGX_OK
+        || idem_body_add(ctx->body, plain.data, plain.len) != IDEM_OK
+        || idem_body_finish(ctx->body) != IDEM_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    ctx->text = plain;
+    ctx->unpacked = 1;
+
+    return NGX_OK;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_body_is_encoded(ngx_http_request_t *r)
+{
+    ngx_table_elt_t  *h;
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_key_is(h->key, "Content-Encoding")
+            && h->value.len
+            && !ngx_http_idempotency_key_is(h->value, "identity"))
+        {
+            return 1;
+        }
+    }
+
+    return 0;
 }
 
 
@@ -200,37 +355,48 @@ static ngx_int_t
 ngx_http_idempotency_body_file(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_buf_t *b)
 {
-    off_t     pos;
-    size_t    size;
-    u_char   *buf;
-    ssize_t   n;
+    off_t    pos;
+    size_t   size;
+    u_char  *buf;
 
     buf = ngx_palloc(r->pool, NGX_HTTP_IDEMPOTENCY_FILE_BUFFER);
     if (buf == NULL) {
         return NGX_ERROR;
     }
 
-    for (pos = b->file_pos; pos < b->file_last; pos += n) {
+    for (pos = b->file_pos; pos < b->file_last; pos += size) {
 
         size = (size_t) ngx_min(b->file_last - pos,
                                 NGX_HTTP_IDEMPOTENCY_FILE_BUFFER);
 
-        n = ngx_read_file(b->file, buf, size, pos);
-
-        if (n == NGX_ERROR) {
+        if (ngx_http_idempotency_body_read(r, b, pos, buf, size) != NGX_OK
+            || idem_body_add(ctx->body, buf, size) != IDEM_OK)
+        {
             return NGX_ERROR;
         }
+    }
 
-        if (n == 0) {
-            ngx_log_error(NGX_LOG_CRIT, r->connection->log, 0,
-                          "idempotency: the file of the request's body "
-                          "\"%V\" ends too early", &b->file->name);
-            return NGX_ERROR;
-        }
+    return NGX_OK;
+}
 
-        if (idem_body_add(ctx->body, buf, (size_t) n) != IDEM_OK) {
-            return NGX_ERROR;
-        }
+
+static ngx_int_t
+ngx_http_idempotency_body_read(ngx_http_request_t *r, ngx_buf_t *b, off_t pos,
+    u_char *buf, size_t size)
+{
+    ssize_t  n;
+
+    n = ngx_read_file(b->file, buf, size, pos);
+
+    if (n == NGX_ERROR) {
+        return NGX_ERROR;
+    }
+
+    if ((size_t) n != size) {
+        ngx_log_error(NGX_LOG_CRIT, r->connection->log, 0,
+                      "idempotency: the file of the request's body "
+                      "\"%V\" ends too early", &b->file->name);
+        return NGX_ERROR;
     }
 
     return NGX_OK;

@@ -1,22 +1,23 @@
 
 /*
- * Finds and validates the key of a request.
+ * Makes the key of a request from its parts, and validates it.
  */
 
 
 #include "request.h"
 
 
-static ngx_int_t ngx_http_idempotency_key(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
+static ngx_int_t ngx_http_idempotency_try_parts(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
+    struct idem_key *key, ngx_http_idempotency_finding_t *found);
+static ngx_int_t ngx_http_idempotency_join_parts(
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_part_t *part,
+    ngx_str_t *value, struct idem_key *key,
     ngx_http_idempotency_finding_t *found);
-static ngx_int_t ngx_http_idempotency_key_member(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
-    ngx_http_idempotency_finding_t *found);
-static ngx_int_t ngx_http_idempotency_key_missing(
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found,
-    const char *detail);
-static ngx_int_t ngx_http_idempotency_key_unread(ngx_http_request_t *r,
+static enum idem_key_fault ngx_http_idempotency_parse_part(
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_part_t *part,
+    ngx_str_t *value, struct idem_key *key);
+static ngx_int_t ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
 static ngx_int_t ngx_http_idempotency_key_invalid(
     ngx_http_idempotency_loc_conf_t *conf,
@@ -30,11 +31,33 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
     ngx_http_idempotency_finding_t *found)
 {
-    if (ctx->conf->key_pointer) {
-        return ngx_http_idempotency_key_member(r, ctx, key, found);
+    ngx_int_t                     rc;
+    ngx_uint_t                    i;
+    ngx_http_idempotency_part_t  *part, alone = { ctx->conf->key, .count = 1 };
+
+    part = ctx->conf->key->nparts ? ctx->conf->key->parts : &alone;
+
+    found->detail = NULL;
+    ctx->repeated = 0;
+
+    i = 0;
+
+    do {
+        rc = ngx_http_idempotency_try_parts(r, ctx, &part[i], key, found);
+        i += part[i].count;
+
+    } while (rc == NGX_DONE && i < ctx->conf->key->nparts);
+
+    if (rc != NGX_OK) {
+        return (rc == NGX_DONE) ? ngx_http_idempotency_key_missing(r, ctx, found)
+                                : rc;
     }
 
-    return ngx_http_idempotency_key(r, ctx, key, found);
+    ctx->key.data = (u_char *) key->text;
+    ctx->key.len = key->len;
+    ctx->key.data = ngx_pstrdup(r->pool, &ctx->key);
+
+    return ctx->key.data ? NGX_OK : NGX_ERROR;
 }
 
 
@@ -44,168 +67,168 @@ ngx_uint_t
 ngx_http_idempotency_keyless(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    return !conf->required && conf->key && conf->key->early
+    return !conf->required && conf->key->early
            && ngx_http_idempotency_count_fields(r, conf->key->headers.elts)
               == 0;
 }
 
 
-/* Few requests need the key's text, so it is parsed again for those. */
-
 ngx_int_t
 ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *text)
 {
-    struct idem_key    key;
-    struct idem_bytes  bytes;
-
     if (!ctx->has_id) {
         return NGX_DECLINED;
     }
 
-    if (ctx->conf->key_pointer) {
-        *text = ctx->key;
-        return NGX_OK;
-    }
-
-    bytes = ngx_http_idempotency_bytes(&ctx->key);
-
-    if (idem_key_parse(&ctx->conf->key_rules, bytes, &key) != IDEM_KEY_OK) {
-        return NGX_ERROR;
-    }
-
-    return ngx_http_idempotency_format(ctx->request->pool, text, key.len, "%*s",
-                                       (size_t) key.len, key.text);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_key(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
-    ngx_http_idempotency_finding_t *found)
-{
-    ngx_str_t                         value, *name;
-    ngx_uint_t                        i, n, fields;
-    struct idem_bytes                 bytes;
-    enum idem_key_fault               fault;
-    ngx_http_idempotency_loc_conf_t  *conf;
-
-    conf = ctx->conf;
-    fields = 0;
-
-    /* lines are counted before nginx combines them */
-
-    name = conf->key->headers.elts;
-
-    for (i = 0; i < conf->key->headers.nelts; i++) {
-
-        n = ngx_http_idempotency_count_fields(r, &name[i]);
-
-        if (n > 1) {
-            return ngx_http_idempotency_decline(found,
-                       NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
-                       "The field that carries the key was sent more than "
-                       "once. Send it in one field line.");
-        }
-
-        fields += n;
-    }
-
-    if (ngx_http_idempotency_evaluate(ctx, conf->key, &value) != NGX_OK) {
-        return NGX_ERROR;
-    }
-
-    /* what is constant around fields that were not sent is no key */
-
-    if (fields == 0 && (value.len == 0 || conf->key->fields)) {
-        return ngx_http_idempotency_key_missing(ctx, found, NULL);
-    }
-
-    bytes = ngx_http_idempotency_bytes(&value);
-
-    fault = idem_key_parse(&conf->key_rules, bytes, key);
-
-    if (fault != IDEM_KEY_OK) {
-        return ngx_http_idempotency_key_invalid(ctx->conf, found, fault);
-    }
-
-    ctx->key = value;
+    *text = ctx->key;
 
     return NGX_OK;
 }
 
 
+/* One alternative.  NGX_DONE: the request has none of its parts. */
+
 static ngx_int_t
-ngx_http_idempotency_key_member(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
-    ngx_http_idempotency_finding_t *found)
+ngx_http_idempotency_try_parts(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
+    struct idem_key *key, ngx_http_idempotency_finding_t *found)
 {
-    struct idem_bytes    text;
+    ngx_int_t            rc;
+    ngx_str_t            value[NGX_HTTP_IDEMPOTENCY_PARTS_MAX];
+    ngx_uint_t           i, absent, first_absent;
     enum idem_key_fault  fault;
 
-    switch (idem_body_member(ctx->body, ctx->conf->key_pointer, &text)) {
+    absent = 0;
+    first_absent = 0;
 
-    case IDEM_MEMBER_FOUND:
-        break;
+    for (i = 0; i < part->count; i++) {
+        rc = ngx_http_idempotency_read_part(r, ctx, &part[i], &value[i], found);
 
-    case IDEM_MEMBER_NOT_TEXT:
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                   IDEM_PROBLEM_KEY_INVALID,
-                   "The member of the request body that holds the key is "
-                   "neither a string nor an integer.");
+        if (rc != NGX_OK && rc != NGX_DONE) {
+            return rc;
+        }
 
-    default:
-        return ngx_http_idempotency_body_too_long(r)
-               ? ngx_http_idempotency_key_unread(r, ctx, found)
-               : ngx_http_idempotency_key_missing(ctx, found, NULL);
+        if (rc == NGX_DONE && absent++ == 0) {
+            first_absent = i;
+        }
     }
 
-    fault = idem_key_from_text(&ctx->conf->key_rules, text, key);
-
-    if (fault != IDEM_KEY_OK) {
-        return ngx_http_idempotency_key_invalid(ctx->conf, found, fault);
+    if (absent == part->count) {
+        return NGX_DONE;
     }
 
-    /* the body is freed before anybody reads the key */
+    if (absent) {
 
-    return ngx_http_idempotency_format(r->pool, &ctx->key, key->len, "%*s",
-                                       (size_t) key->len, key->text);
+        /* a later alternative might find a text that different requests share */
+
+        if (found->detail == NULL) {
+            ngx_snprintf((u_char *) found->text, sizeof(found->text),
+                         "The key has %ui parts, and the request lacks "
+                         "part %ui.%Z", part->count, first_absent + 1);
+            found->detail = found->text;
+        }
+
+        return ngx_http_idempotency_key_missing(r, ctx, found);
+    }
+
+    if (part->count > 1) {
+        return ngx_http_idempotency_join_parts(ctx->conf, part, value, key,
+                                               found);
+    }
+
+    fault = ngx_http_idempotency_parse_part(ctx->conf, part, value, key);
+
+    return fault ? ngx_http_idempotency_key_invalid(ctx->conf, found, fault)
+                 : NGX_OK;
 }
 
 
-/* A later location does not refuse what an earlier one has passed. */
+/* The last part is the id proper: rules other than the default apply to it. */
 
 static ngx_int_t
-ngx_http_idempotency_key_missing(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_finding_t *found, const char *detail)
+ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_part_t *part, ngx_str_t *value, struct idem_key *key,
+    ngx_http_idempotency_finding_t *found)
+{
+    ngx_uint_t           i, last;
+    struct idem_key      id;
+    struct idem_bytes    bytes[NGX_HTTP_IDEMPOTENCY_PARTS_MAX];
+    enum idem_key_fault  fault;
+
+    for (i = 0; i < part->count; i++) {
+
+        if (value[i].len == 0) {
+            return ngx_http_idempotency_decline(found,
+                       NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
+                       "A part of the key is empty.");
+        }
+
+        bytes[i] = ngx_http_idempotency_bytes(&value[i]);
+    }
+
+    last = part->count - 1;
+
+    fault = ngx_http_idempotency_parse_part(conf, &part[last], &value[last],
+                                            &id);
+
+    if (fault == IDEM_KEY_OK) {
+        bytes[last].data = id.text;
+        bytes[last].len = id.len;
+
+    } else if (fault == IDEM_KEY_EMPTY
+               || conf->key_format != IDEM_KEY_ANY
+               || conf->key_min > 1 || conf->key_max < IDEM_KEY_MAX
+               || (conf->key_syntax == IDEM_KEY_STRICT
+                   && part[last].expression))
+    {
+        return ngx_http_idempotency_key_invalid(conf, found, fault);
+    }
+
+    return (idem_key_join(bytes, part->count, key) == IDEM_OK) ? NGX_OK
+                                                               : NGX_ERROR;
+}
+
+
+static enum idem_key_fault
+ngx_http_idempotency_parse_part(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_part_t *part, ngx_str_t *value, struct idem_key *key)
+{
+    struct idem_bytes  bytes;
+
+    bytes = ngx_http_idempotency_bytes(value);
+
+    return part->expression ? idem_key_parse(&conf->key_rules, bytes, key)
+                            : idem_key_from_text(&conf->key_rules, bytes, key);
+}
+
+
+/*
+ * found->detail is set if the client may believe that it has sent a key.
+ * A later location does not refuse what an earlier one has passed.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_key_missing(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found)
 {
     ngx_http_idempotency_result_e  result;
 
     ctx->keyless |= !ctx->conf->required;
 
-    result = ctx->keyless ? NGX_HTTP_IDEMPOTENCY_BYPASS
-                          : NGX_HTTP_IDEMPOTENCY_MISSING;
-
-    return ngx_http_idempotency_decline(found, result, IDEM_PROBLEM_KEY_MISSING,
-                                        detail);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_key_unread(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found)
-{
-    if ((ctx->keyless || !ctx->conf->required)
+    if (ctx->keyless && found->detail
         && ngx_http_idempotency_log_due(&ctx->conf->watch->unread_logged))
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: a request passes unguarded, because no key "
-                      "is read from a body above 1 MB");
+                      "is read from it: %s", found->detail);
     }
 
-    return ngx_http_idempotency_key_missing(ctx, found,
-               "The key is a member of the request body, and a body above 1 MB "
-               "is not read as JSON.");
+    result = ctx->keyless ? NGX_HTTP_IDEMPOTENCY_BYPASS
+                          : NGX_HTTP_IDEMPOTENCY_MISSING;
+
+    return ngx_http_idempotency_decline(found, result, IDEM_PROBLEM_KEY_MISSING,
+                                        found->detail);
 }
 
 

@@ -34,6 +34,10 @@ ngx_int_t ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_fingerprint *fingerprint,
     struct idem_former_fingerprints *former);
 void ngx_http_idempotency_body_free(ngx_http_idempotency_ctx_t *ctx);
+ngx_int_t ngx_http_idempotency_body_text(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+ngx_int_t ngx_http_idempotency_body_unpack(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 
 /* execute.c */
 
@@ -80,6 +84,12 @@ ngx_int_t ngx_http_idempotency_tokens(ngx_http_request_t *r,
     const uint8_t *owner, ngx_str_t *value);
 int ngx_http_idempotency_nested(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_handler_pt done);
+
+/* part.c */
+
+ngx_int_t ngx_http_idempotency_read_part(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
+    ngx_str_t *value, ngx_http_idempotency_finding_t *found);
 
 /* passage.c */
 

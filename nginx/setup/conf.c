@@ -108,8 +108,6 @@ ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
      *     conf->row = NULL;
      *     conf->status = 0;
      *     conf->policy = NULL;
-     *     conf->key_pointer = NULL;
-     *     conf->key_member = { 0, NULL };
      *     conf->scope_required = 0;
      *     conf->trace_header = { 0, NULL };
      *     conf->docs_url = { 0, NULL };
@@ -304,11 +302,6 @@ ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
 
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
 
-    if (conf->key == NGX_CONF_UNSET_PTR) {
-        conf->key_pointer = prev->key_pointer;
-        conf->key_member = prev->key_member;
-    }
-
     ngx_conf_merge_ptr_value(conf->key, prev->key, mcf->key);
 
     if (conf->scope == NGX_CONF_UNSET_PTR) {
@@ -324,7 +317,7 @@ ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
         conf->body = *conf->body_rules;
     }
 
-    conf->body.keep_json = (conf->key_pointer != NULL);
+    conf->body.keep_json = conf->key->json;
     conf->body.json_max = NGX_HTTP_IDEMPOTENCY_JSON_MAX;
 }
 

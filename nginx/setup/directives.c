@@ -79,7 +79,7 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NULL },
 
     { ngx_string("idempotency_key"),
-      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
       ngx_http_idempotency_set_key,
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
@@ -93,8 +93,8 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       &ngx_http_idempotency_syntaxes },
 
     { ngx_string("idempotency_key_format"),
-      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
-      ngx_http_idempotency_set_choice,
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE12,
+      ngx_http_idempotency_set_key_format,
       NGX_HTTP_LOC_CONF_OFFSET,
       offsetof(ngx_http_idempotency_loc_conf_t, key_format),
       &ngx_http_idempotency_formats },

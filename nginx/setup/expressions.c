@@ -8,6 +8,8 @@
 #include "setup.h"
 
 
+static char *ngx_http_idempotency_set_part(ngx_conf_t *cf, ngx_command_t *cmd,
+    ngx_str_t *value, ngx_http_idempotency_part_t *part);
 static void ngx_http_idempotency_warn_of_name(ngx_conf_t *cf,
     ngx_command_t *cmd, ngx_str_t *name, ngx_str_t *rest);
 static char *ngx_http_idempotency_add_pointer(ngx_conf_t *cf,
@@ -20,34 +22,121 @@ ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    ngx_str_t  *value, text;
+    ngx_str_t                    *value;
+    ngx_uint_t                    i;
+    ngx_http_idempotency_key_t   *key;
+    ngx_http_idempotency_part_t  *first, *part;
 
     if (lcf->key != NGX_CONF_UNSET_PTR) {
         return "is duplicate";
     }
 
+    key = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_key_t));
+    first = ngx_pcalloc(cf->pool, cf->args->nelts * sizeof(*first));
+
+    if (key == NULL || first == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    key->parts = first;
     value = cf->args->elts;
 
-    if (ngx_http_idempotency_after(&value[1], "body=", &text)) {
-        lcf->key = NULL;
-        lcf->key_member = text;
-        lcf->key_pointer = ngx_http_idempotency_pointer(cf, &text);
+    for (i = 1; i < cf->args->nelts; i++) {
+        part = &key->parts[key->nparts];
 
-        return lcf->key_pointer ? NGX_CONF_OK : NGX_CONF_ERROR;
+        if (ngx_strcmp(value[i].data, "or") == 0) {
+
+            if (first->count == 0 || i + 1 == cf->args->nelts) {
+                return ngx_http_idempotency_invalid(cf, &value[i],
+                           "it must stand between two parts of a key");
+            }
+
+            first = part;
+            continue;
+        }
+
+        if (++first->count > NGX_HTTP_IDEMPOTENCY_PARTS_MAX) {
+            return ngx_http_idempotency_invalid(cf, &value[i],
+                       "a key has at most %d parts",
+                       NGX_HTTP_IDEMPOTENCY_PARTS_MAX);
+        }
+
+        if (ngx_http_idempotency_set_part(cf, cmd, &value[i], part)
+            != NGX_CONF_OK)
+        {
+            return NGX_CONF_ERROR;
+        }
+
+        key->json |= (part->pointer != NULL);
+        key->nparts++;
     }
 
-    if (ngx_http_script_variables_count(&value[1]) == 0) {
-        return ngx_http_idempotency_invalid(cf, &value[1],
-                   "it must be an expression with a variable, or "
-                   "\"body=POINTER\": a constant would be one key for all "
-                   "requests");
+    lcf->key = (key->nparts == 1 && first->expression) ? first->expression
+                                                       : key;
+
+    return NGX_CONF_OK;
+}
+
+
+static char *
+ngx_http_idempotency_set_part(ngx_conf_t *cf, ngx_command_t *cmd,
+    ngx_str_t *value, ngx_http_idempotency_part_t *part)
+{
+    if (ngx_http_idempotency_after(value, "body=", &part->name)) {
+        part->pointer = ngx_http_idempotency_pointer(cf, &part->name);
+
+        return part->pointer ? NGX_CONF_OK : NGX_CONF_ERROR;
     }
 
-    (void) ngx_http_idempotency_check_names(cf, cmd, &value[1]);
+    /* "form=$a" has always been an expression */
 
-    lcf->key = ngx_http_idempotency_compile_key(cf, &value[1]);
+    if (ngx_http_script_variables_count(value)) {
+        (void) ngx_http_idempotency_check_names(cf, cmd, value);
 
-    return lcf->key ? NGX_CONF_OK : NGX_CONF_ERROR;
+        part->expression = ngx_http_idempotency_compile_key(cf, value);
+
+        return part->expression ? NGX_CONF_OK : NGX_CONF_ERROR;
+    }
+
+    if (ngx_http_idempotency_after(value, "form=", &part->name)
+        && part->name.len)
+    {
+        return NGX_CONF_OK;
+    }
+
+    return ngx_http_idempotency_invalid(cf, value,
+               "it must be an expression with a variable, \"body=POINTER\" or "
+               "\"form=NAME\": a constant would be one key for all requests");
+}
+
+
+char *
+ngx_http_idempotency_set_key_format(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    char       *rv;
+    ngx_str_t  *value;
+
+    rv = ngx_http_idempotency_set_choice(cf, cmd, conf);
+
+    if (rv != NGX_CONF_OK || cf->args->nelts == 2) {
+        return rv;
+    }
+
+    value = cf->args->elts;
+
+    if (lcf->key_format != IDEM_KEY_UUID
+        || ngx_strcmp(value[2].data, "nocase") != 0)
+    {
+        return ngx_http_idempotency_invalid(cf, &value[2],
+                   "it must be \"nocase\" after \"uuid\", or nothing");
+    }
+
+    lcf->key_format = IDEM_KEY_UUID_NOCASE;
+
+    return NGX_CONF_OK;
 }
 
 

@@ -46,6 +46,8 @@ char *ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent,
 
 char *ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
+char *ngx_http_idempotency_set_key_format(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
 char *ngx_http_idempotency_set_key_length(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 ngx_uint_t ngx_http_idempotency_check_names(ngx_conf_t *cf,

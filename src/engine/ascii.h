@@ -22,4 +22,17 @@ idem_ascii_is(struct idem_bytes text, const char *name)
 	return i == text.len && name[i] == '\0';
 }
 
+/* Is the value of a Content-Type field this media type, with or without parameters?  type is in lower case.
+ */
+static inline bool
+idem_ascii_is_type(struct idem_bytes field, const char *type)
+{
+	const char *p = field.data;
+	size_t len = 0;
+
+	while (len < field.len && p[len] != ';' && p[len] != ' ' && p[len] != '\t')
+		len++;
+	return idem_ascii_is((struct idem_bytes){p, len}, type);
+}
+
 #endif

@@ -4,10 +4,11 @@
 
 #include <idem/key.h>
 
+#include "ascii.h"
 #include "hex.h"
 #include "sha256.h"
 
-/* RFC 5234's VCHAR.  A space is allowed in a String of RFC 9651, but not in a key. */
+/* RFC 5234's VCHAR. */
 static bool
 is_visible(unsigned char c)
 {
@@ -35,34 +36,36 @@ is_uuid(const char *text, size_t len)
 	return true;
 }
 
-/* text may be longer than a key can be. */
+/* The characters of text are allowed; there may be too many. */
 static enum idem_key_fault
-check(const struct idem_key_rules *rules, const char *text, size_t len)
+accept_text(const struct idem_key_rules *rules, const char *text, size_t len, struct idem_key *ret_key)
 {
+	bool nocase = rules->format == IDEM_KEY_UUID_NOCASE;
+
 	if (len == 0)
 		return IDEM_KEY_EMPTY;
-	for (size_t i = 0; i < len; i++)
-		if (!is_visible((unsigned char)text[i]))
-			return IDEM_KEY_BAD_BYTE;
 	if (len < rules->min_len)
 		return IDEM_KEY_TOO_SHORT;
 	if (len > rules->max_len || len > IDEM_KEY_MAX)
 		return IDEM_KEY_TOO_LONG;
-	if (rules->format == IDEM_KEY_UUID && !is_uuid(text, len))
+	if ((rules->format == IDEM_KEY_UUID || nocase) && !is_uuid(text, len))
 		return IDEM_KEY_NOT_UUID;
+	ret_key->len = len;
+	memcpy(ret_key->text, text, len);
+	for (size_t i = 0; nocase && i < len; i++)
+		ret_key->text[i] = idem_ascii_lower(text[i]);
 	return IDEM_KEY_OK;
 }
 
 enum idem_key_fault
 idem_key_from_text(const struct idem_key_rules *rules, struct idem_bytes text, struct idem_key *ret_key)
 {
-	enum idem_key_fault fault = check(rules, text.data, text.len);
+	const unsigned char *p = text.data;
 
-	if (fault != IDEM_KEY_OK)
-		return fault;
-	ret_key->len = text.len;
-	memcpy(ret_key->text, text.data, text.len);
-	return IDEM_KEY_OK;
+	for (size_t i = 0; i < text.len; i++)
+		if (!is_visible(p[i]))
+			return IDEM_KEY_BAD_BYTE;
+	return accept_text(rules, text.data, text.len, ret_key);
 }
 
 /*
@@ -75,7 +78,7 @@ parse_string(const struct idem_key_rules *rules, const char *p, size_t len, stru
 {
 	char text[IDEM_KEY_MAX + 1];
 	size_t n = 0, i;
-	enum idem_key_fault fault;
+	bool blank = true;
 
 	for (i = 1; i < len && p[i] != '"'; i++) {
 		char c = p[i];
@@ -86,9 +89,10 @@ parse_string(const struct idem_key_rules *rules, const char *p, size_t len, stru
 			c = p[++i];
 			if (c != '\\' && c != '"')
 				return IDEM_KEY_BAD_ESCAPE;
-		} else if (!is_visible((unsigned char)c)) {
+		} else if (c != ' ' && !is_visible((unsigned char)c)) {
 			return IDEM_KEY_BAD_BYTE;
 		}
+		blank = blank && c == ' ';
 		if (n < sizeof text)
 			text[n++] = c;
 	}
@@ -96,12 +100,7 @@ parse_string(const struct idem_key_rules *rules, const char *p, size_t len, stru
 		return IDEM_KEY_UNTERMINATED;
 	if (i + 1 != len)
 		return IDEM_KEY_TRAILING;
-	fault = check(rules, text, n);
-	if (fault != IDEM_KEY_OK)
-		return fault;
-	ret_key->len = n;
-	memcpy(ret_key->text, text, n);
-	return IDEM_KEY_OK;
+	return blank ? IDEM_KEY_EMPTY : accept_text(rules, text, n, ret_key);
 }
 
 static bool
@@ -129,6 +128,25 @@ idem_key_parse(const struct idem_key_rules *rules, struct idem_bytes field, stru
 	if (rules->syntax == IDEM_KEY_STRICT)
 		return IDEM_KEY_NOT_STRING;
 	return idem_key_from_text(rules, (struct idem_bytes){p, len}, ret_key);
+}
+
+bool
+idem_key_is_repeated(struct idem_bytes field)
+{
+	const char *p = field.data;
+
+	/* The first text may hold commas itself, so each comma is tried as its end. */
+	for (size_t len = 1; 2 * len < field.len; len++) {
+		size_t period = len + 1;
+
+		if (p[len] != ',')
+			continue;
+		while (period < field.len && is_blank(p[period]))
+			period++;
+		if ((field.len - len) % period == 0 && memcmp(p, p + period, field.len - period) == 0)
+			return true;
+	}
+	return false;
 }
 
 size_t
@@ -174,6 +192,73 @@ idem_key_fault_text(enum idem_key_fault fault, const struct idem_key_rules *rule
 	if (n < 0 || cap == 0)
 		return 0;
 	return (size_t)n < cap ? (size_t)n : cap - 1;
+}
+
+/* ---- keys of several parts ---- */
+
+/* A text of any length: its beginning, and its digest. */
+struct joined {
+	struct idem_key key;
+	size_t len;
+	struct idem_sha256 sha;
+	int status;
+};
+
+static void
+append(struct joined *joined, char c)
+{
+	if (joined->status == IDEM_OK)
+		joined->status = idem_sha256_add(&joined->sha, &c, 1);
+	if (joined->len++ < IDEM_KEY_MAX)
+		joined->key.text[joined->key.len++] = c;
+}
+
+static void
+append_escaped(struct joined *joined, struct idem_bytes part)
+{
+	static const char digits[] = "0123456789ABCDEF";
+	const unsigned char *p = part.data;
+
+	for (size_t i = 0; i < part.len; i++) {
+		if (is_visible(p[i]) && p[i] != '%') {
+			append(joined, (char)p[i]);
+			continue;
+		}
+		append(joined, '%');
+		append(joined, digits[p[i] >> 4]);
+		append(joined, digits[p[i] & 15]);
+	}
+}
+
+int
+idem_key_join(const struct idem_bytes *parts, size_t count, struct idem_key *ret_key)
+{
+	struct joined joined = {0};
+	uint8_t digest[IDEM_SHA256_LEN];
+
+	if (count < 2)
+		return IDEM_E_INVALID;
+	joined.status = idem_sha256_init(&joined.sha);
+	for (size_t i = 0; i < count; i++) {
+		if (parts[i].len == 0)
+			return IDEM_E_INVALID;
+		if (i > 0)
+			append(&joined, ' ');
+		append_escaped(&joined, parts[i]);
+	}
+	if (joined.status == IDEM_OK)
+		joined.status = idem_sha256_end(&joined.sha, digest);
+	if (joined.status != IDEM_OK)
+		return joined.status;
+	if (joined.len > IDEM_KEY_MAX) {
+		/* No escaped text has "%%", so no short key looks like this one. */
+		char *hex = joined.key.text + IDEM_KEY_MAX - 2 * sizeof digest;
+
+		hex[-2] = hex[-1] = '%';
+		idem_hex_write(digest, sizeof digest, hex);
+	}
+	*ret_key = joined.key;
+	return IDEM_OK;
 }
 
 /* ---- ids ---- */

@@ -18,7 +18,8 @@ struct idem_multipart {
 	uint64_t piece_len;
 	char delimiter[sizeof "\r\n--" + BOUNDARY_MAX];
 	size_t delimiter_len;
-	size_t matched; /* the content ends with so many bytes of the delimiter, which are not hashed yet */
+	size_t matched;   /* the content ends with so many bytes of the delimiter, which are not hashed yet */
+	const char *name; /* of the current part, within head; NULL: it has none, or is a file */
 	size_t head_len;
 	char head[HEAD_MAX + 1]; /* from behind a delimiter to the empty line */
 };
@@ -159,6 +160,23 @@ read_field(struct items *items, char *line)
 	return insert(items, (struct item){line, "", trim(value)});
 }
 
+/* RFC 7578, section 4.2. */
+static const char *
+field_name(const struct items *items)
+{
+	const char *name = NULL;
+
+	for (const struct item *item = items->each; item < items->each + items->count; item++) {
+		if (strcmp(item->field, "content-disposition") != 0)
+			continue;
+		if (strcmp(item->parameter, "filename") == 0 || strcmp(item->parameter, "filename*") == 0)
+			return NULL;
+		if (strcmp(item->parameter, "name") == 0)
+			name = item->value;
+	}
+	return name;
+}
+
 /* False: it is malformed. */
 static bool
 hash_head(struct idem_multipart *multipart)
@@ -182,6 +200,7 @@ hash_head(struct idem_multipart *multipart)
 		hash(multipart, item->value, strlen(item->value) + 1);
 	}
 	end_piece(multipart, 'h');
+	multipart->name = field_name(&items);
 	return true;
 }
 
@@ -236,19 +255,46 @@ add_to_content(struct idem_multipart *multipart, const char *data, size_t len)
 	return len;
 }
 
+/* How many bytes it took: at most those of one piece. */
+static size_t
+add_some(struct idem_multipart *multipart, const char *data, size_t len)
+{
+	if (multipart->in == CONTENT)
+		return add_to_content(multipart, data, len);
+	if (multipart->in == HEAD)
+		add_to_head(multipart, *data);
+	else if (*data != '\r' && *data != '\n' && *data != ' ' && *data != '\t')
+		multipart->status = IDEM_E_INVALID; /* a server may not take that for the end */
+	return 1;
+}
+
 void
 idem_multipart_add(struct idem_multipart *multipart, const char *data, size_t len)
 {
-	for (const char *end = data + len; data < end && multipart->status == IDEM_OK;) {
-		if (multipart->in == CONTENT)
-			data += add_to_content(multipart, data, (size_t)(end - data));
-		else if (multipart->in == HEAD)
-			add_to_head(multipart, *data++);
-		else if (*data == '\r' || *data == '\n' || *data == ' ' || *data == '\t')
-			data++;
-		else
-			multipart->status = IDEM_E_INVALID; /* a server may not take that for the end */
+	for (const char *end = data + len; data < end && multipart->status == IDEM_OK;)
+		data += add_some(multipart, data, (size_t)(end - data));
+}
+
+bool
+idem_multipart_next_field(struct idem_multipart *multipart, struct idem_bytes *rest, const char **ret_name,
+                          struct idem_bytes *ret_value)
+{
+	while (rest->len > 0 && multipart->status == IDEM_OK) {
+		bool in_field = multipart->in == CONTENT && multipart->name != NULL;
+		/* The piece begins with the line break that ended the header. */
+		size_t len = multipart->piece_len > 2 ? (size_t)multipart->piece_len - 2 : 0;
+		size_t taken = add_some(multipart, rest->data, rest->len);
+		const char *end = (const char *)rest->data + taken;
+
+		*rest = (struct idem_bytes){end, rest->len - taken};
+		if (in_field && multipart->in == HEAD) {
+			*ret_name = multipart->name;
+			*ret_value = (struct idem_bytes){len > 0 ? end - multipart->delimiter_len - len : end,
+			                                 len};
+			return true;
+		}
 	}
+	return false;
 }
 
 int

@@ -1,9 +1,11 @@
 """Reading the key: which are valid, which are the same, and what is answered to the others."""
+import hashlib
 import json
 
 import pytest
 
 from harness.client import Http1, request
+from harness.idem import Store, idem
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
 UUID = "8e03978e-40d5-43dd-bc93-6894a57f9324"
@@ -36,7 +38,7 @@ def test_an_optional_key_that_is_missing_lets_the_request_through_each_time(guar
 
 @pytest.mark.parametrize("required", ["on", "off"])
 @pytest.mark.parametrize("bad", ["", "   ", '""', "a b", "a\tb", "\xe9", '"a', '"a"b', '"a";v=1', '"a\\b"', "x" * 256,
-                                 "x" * 3000, '"a b"', "\x7f"])
+                                 "x" * 3000, '"  "', '"a\tb"', "\x7f"])
 def test_a_malformed_key_is_refused_and_never_shared(guarded, tally, required, bad):
     gateway = guarded(f"idempotency_required {required};")
     for version in (1, 2):
@@ -148,3 +150,69 @@ def test_a_key_composed_of_fields_that_were_not_sent_is_missing(guarded, tally):
     assert request(gateway, "/a", headers=[("X-A", "1")]).replayed
     assert not request(gateway, "/a", headers=[("X-B", "1")]).replayed
     assert tally.count("/a") == 2
+
+
+def released_id(key):
+    """The id that every version gives a key in the empty scope."""
+    scope = hashlib.sha256(b"S").digest()[:16]
+    return scope.hex() + hashlib.sha256(b"K" + scope + key.encode()).hexdigest()[:32]
+
+
+def test_a_quoted_key_may_have_spaces(guarded, tally):
+    gateway = guarded()
+    for replayed in (False, True):
+        for spelling in ('"order 42"', '"order  42"', '"order 42 "', "order42"):
+            response = request(gateway, "/a", spelling)
+            assert (response.status, response.replayed) == (200, replayed)
+    assert tally.count() == 4
+
+
+def test_letter_case_counts_unless_uuids_are_nocase(guarded):
+    shown = "add_header X-Id $idempotency_id;"
+    gateway = guarded("idempotency_key_format uuid;" + shown)
+    assert request(gateway, "/a", UUID.upper()).get("X-Id") == released_id(UUID.upper())
+    gateway = guarded("idempotency_key_format uuid nocase;" + shown)
+    assert request(gateway, "/a", UUID.upper()).get("X-Id") == released_id(UUID)
+    assert request(gateway, "/a", f'"{UUID.title()}"').replayed
+    problem(request(gateway, "/a", "ABC"), 400, "key-invalid")
+
+
+@pytest.mark.each_store
+def test_a_field_that_a_proxy_has_joined_never_runs_beside_its_key(guarded, tally, key):
+    gateway = guarded("idempotency_required off;")
+    for _ in range(2):
+        for joined in (f"{key},{key}", f"{key}, {key}", f"{key},{key},{key}", f'"{key}","{key}"', f"a,{key},a,{key}"):
+            problem(request(gateway, "/a", joined), 400, "key-invalid")
+        assert request(gateway, "/a", key).status == 200
+    assert tally.count() == 1
+
+
+@pytest.mark.each_store
+def test_keys_with_commas_keep_their_ids(guarded, tally, key):
+    gateway = guarded("add_header X-Id $idempotency_id;")
+    for text in (f"{key},other", f"{key},{key},other", f"{key},", f",{key}"):
+        assert request(gateway, "/a", text).get("X-Id") == released_id(text)
+    # the cell that an earlier version makes of K,K without the quotes
+    assert request(gateway, "/a", f'"{key},{key}"').get("X-Id") == released_id(f"{key},{key}")
+    assert request(gateway, "/a", f"{key},{key}").replayed
+    assert tally.count() == 5
+
+
+@pytest.mark.disk_only
+def test_the_commands_find_keys_of_several_parts_and_of_any_case(guarded):
+    gateway = guarded("idempotency_key body=/source body=/id or $http_idempotency_key; add_header X-Key $idempotency_client_key;")
+    store = Store(gateway)
+    for source in ('"my" shop\\', "https://shop.example/" + "\xe9" * 300):
+        shown = request(gateway, "/a", body=json.dumps({"source": source, "id": UUID}).encode()).get("X-Key")
+        assert idem("key", "--part", source, "--part", UUID) == shown + "\n"
+        assert json.loads(store("get", "--json", "--part", source, "--part", UUID.upper(), "--nocase"))["id"] == store.get(shown)["id"]
+        store("forget", "--yes", "--part", source, "--part", UUID)
+        store("get", shown, code=1)
+    request(gateway, "/a", '"order 42"')
+    assert store.get("order 42")["id"] == store.get('"order 42"')["id"] == released_id("order 42")
+    request(gateway, "/a", UUID)
+    store("get", UUID.upper(), code=1)
+    assert "say --nocase" in idem.said
+    assert store.get(UUID.upper(), "--nocase")["id"] == released_id(UUID)
+    for words in (["--part", "a"], ["--part", "a", "--part", ""], ["a", "--part", "a", "--part", "b"], ["--part", "a"] * 9):
+        store("get", *words, code=2)

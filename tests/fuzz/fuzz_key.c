@@ -1,6 +1,6 @@
 /*
- * Keys.  Input: a byte of rules, two of lengths, then the field's value.  Whatever comes in, a key is visible
- * ASCII within its limits, and each of its spellings is the same key.
+ * Keys.  Input: a byte of rules, two of lengths, then the field's value.  Whatever comes in, a key is
+ * printable ASCII within its limits, and each of its spellings is the same key.
  */
 #include "fuzz.h"
 
@@ -11,6 +11,8 @@ rules_of(const uint8_t *data)
 
 	rules.syntax = (data[0] & 1) != 0 ? IDEM_KEY_STRICT : IDEM_KEY_LENIENT;
 	rules.format = (data[0] & 2) != 0 ? IDEM_KEY_UUID : IDEM_KEY_ANY;
+	if ((data[0] & 4) != 0)
+		rules.format = IDEM_KEY_UUID_NOCASE;
 	rules.min_len = data[1] > 0 ? data[1] : 1;
 	rules.max_len = data[2] > rules.min_len ? data[2] : rules.min_len;
 	return rules;
@@ -21,7 +23,7 @@ require_key(const struct idem_key_rules *rules, const struct idem_key *key)
 {
 	require(key->len >= rules->min_len && key->len <= rules->max_len);
 	for (size_t i = 0; i < key->len; i++)
-		require(key->text[i] >= 0x21 && key->text[i] <= 0x7e);
+		require(key->text[i] >= 0x20 && key->text[i] <= 0x7e);
 }
 
 static void
@@ -47,6 +49,8 @@ require_one_key_for_all_spellings(struct idem_key_rules rules, const struct idem
 	quoted[n++] = '"';
 	rules.syntax = IDEM_KEY_STRICT;
 	require_same(idem_key_parse(&rules, (struct idem_bytes){quoted, n}, &again), key, &again);
+	if (memchr(key->text, ' ', key->len) != NULL)
+		return;
 	require_same(idem_key_from_text(&rules, bare, &again), key, &again);
 	rules.syntax = IDEM_KEY_LENIENT;
 	if (key->text[0] != '"')
@@ -62,6 +66,40 @@ require_a_sentence(enum idem_key_fault fault, const struct idem_key_rules *rules
 	require(len > 0 && len == strlen(text) && len < sizeof text - 1 && text[len - 1] == '.');
 	require(idem_key_fault_text(fault, rules, cut, sizeof cut) == strlen(cut));
 	require(idem_key_fault_text(fault, rules, cut, 0) == 0);
+}
+
+static void
+require_repetition_to_be_seen(struct idem_bytes text)
+{
+	char *twice = malloc(2 * text.len + 1);
+
+	require(twice != NULL);
+	memcpy(twice, text.data, text.len);
+	twice[text.len] = ',';
+	memcpy(twice + text.len + 1, text.data, text.len);
+	/* No field value begins with white space. */
+	if (text.len > 0 && twice[0] != ' ' && twice[0] != '\t')
+		require(idem_key_is_repeated((struct idem_bytes){twice, 2 * text.len + 1}));
+	require(!idem_key_is_repeated(text) || memchr(text.data, ',', text.len) != NULL);
+	free(twice);
+}
+
+/* The same bytes, divided at another place, are another key. */
+static void
+require_parts_to_stay_apart(const char *text, size_t len, size_t at)
+{
+	static const struct idem_key_rules rules = IDEM_KEY_RULES_DEFAULT;
+	struct idem_key keys[2];
+
+	if (at == 0 || at + 1 >= len)
+		return;
+	for (size_t i = 0; i < 2; i++) {
+		struct idem_bytes parts[] = {{text, at + i}, {text + at + i, len - at - i}};
+
+		require(idem_key_join(parts, 2, &keys[i]) == IDEM_OK);
+		require_key(&rules, &keys[i]);
+	}
+	require(keys[0].len != keys[1].len || memcmp(keys[0].text, keys[1].text, keys[0].len) != 0);
 }
 
 int
@@ -88,6 +126,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	if (idem_key_from_text(&rules, (struct idem_bytes){field, size - 3}, &key) == IDEM_KEY_OK)
 		require_key(&rules, &key);
+	require_repetition_to_be_seen((struct idem_bytes){field, size - 3});
+	require_parts_to_stay_apart(field, size - 3, data[1]);
 	free(field);
 	return 0;
 }

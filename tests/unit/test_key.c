@@ -44,7 +44,8 @@ TEST(malformed_keys_are_refused_each_for_its_own_reason)
 		{"a\x01", IDEM_KEY_BAD_BYTE},
 		{"\x7f", IDEM_KEY_BAD_BYTE},
 		{"\xc3\xa9", IDEM_KEY_BAD_BYTE},
-		{"\"a b\"", IDEM_KEY_BAD_BYTE},
+		{"\"a\tb\"", IDEM_KEY_BAD_BYTE},
+		{"\"  \"", IDEM_KEY_EMPTY},
 		{"\"\xc3\xa9\"", IDEM_KEY_BAD_BYTE},
 		{"\"a", IDEM_KEY_UNTERMINATED},
 		{"\"", IDEM_KEY_UNTERMINATED},
@@ -165,4 +166,27 @@ TEST(ids_are_the_same_in_every_version)
 	assert_string_equal(text, "5a6ea82770e648cde42318a8db3f84325ea006347bbe4415e4c774c956bfb4ba");
 	idem_id_text(&nobodys, text);
 	assert_string_equal(text, "8de0b3c47f112c59745f717a62693226cdb16172e46f683f94e0656aa2feb710");
+}
+
+TEST(joined_keys_are_the_same_in_every_version)
+{
+	char longer[300];
+	struct idem_bytes parts[] = {bytes_of("a b%\xc3\xa9"), bytes_of("7")};
+	struct idem_key key;
+
+	assert_int_equal(idem_key_join(parts, 2, &key), IDEM_OK);
+	assert_int_equal(key.len, strlen("a%20b%25%C3%A9 7"));
+	assert_memory_equal(key.text, "a%20b%25%C3%A9 7", key.len);
+
+	memset(longer, 'x', sizeof longer);
+	parts[0] = (struct idem_bytes){longer, sizeof longer};
+	assert_int_equal(idem_key_join(parts, 2, &key), IDEM_OK);
+	assert_int_equal(key.len, IDEM_KEY_MAX);
+	assert_memory_equal(key.text, longer, 189);
+	assert_memory_equal(key.text + 189,
+	                    "%%1d472a4999a5a5c215ea31275cc82be1813e95de2e2f00108f262866d7c792d1", 66);
+
+	assert_int_equal(idem_key_join(parts, 1, &key), IDEM_E_INVALID);
+	parts[1].len = 0;
+	assert_int_equal(idem_key_join(parts, 2, &key), IDEM_E_INVALID);
 }

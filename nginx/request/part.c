@@ -1,0 +1,182 @@
+
+/*
+ * Reads one part of a key: an expression, a member of a JSON body, or a field
+ * of a form.
+ */
+
+
+#include "request.h"
+#include "../../src/engine/form.h"
+
+
+static ngx_int_t ngx_http_idempotency_read_expression(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_key_t *expression,
+    ngx_str_t *value, ngx_http_idempotency_finding_t *found);
+static ngx_int_t ngx_http_idempotency_read_member(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_pointer *pointer,
+    ngx_str_t *value, ngx_http_idempotency_finding_t *found);
+static ngx_int_t ngx_http_idempotency_read_form(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *name, ngx_str_t *value,
+    ngx_http_idempotency_finding_t *found);
+
+
+/*
+ * NGX_OK: *value lasts as long as ctx->body.  NGX_DONE: the part is absent, and
+ * found->detail is set if it may be in a body that cannot be read.
+ * NGX_DECLINED, and *found says why; or NGX_ERROR.
+ */
+
+ngx_int_t
+ngx_http_idempotency_read_part(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
+    ngx_str_t *value, ngx_http_idempotency_finding_t *found)
+{
+    ngx_int_t  rc;
+
+    if (part->expression) {
+        return ngx_http_idempotency_read_expression(r, ctx, part->expression,
+                                                    value, found);
+    }
+
+    if (ngx_http_idempotency_body_unpack(r, ctx) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    rc = part->pointer
+         ? ngx_http_idempotency_read_member(r, ctx, part->pointer, value, found)
+         : ngx_http_idempotency_read_form(r, ctx, &part->name, value, found);
+
+    if (rc == NGX_DONE && ctx->packed) {
+        found->detail = ctx->packed;
+    }
+
+    return rc;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_read_expression(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_key_t *expression,
+    ngx_str_t *value, ngx_http_idempotency_finding_t *found)
+{
+    ngx_str_t        *name;
+    ngx_uint_t        i, n, fields;
+    ngx_table_elt_t  *h;
+
+    fields = 0;
+
+    /* lines are counted before nginx combines them */
+
+    name = expression->headers.elts;
+
+    for (i = 0; i < expression->headers.nelts; i++) {
+        n = 0;
+
+        ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+            if (ngx_http_idempotency_is_field(h, &name[i])) {
+                n++;
+                ctx->repeated |=
+                    idem_key_is_repeated(ngx_http_idempotency_bytes(&h->value));
+            }
+        }
+
+        if (n > 1) {
+            return ngx_http_idempotency_decline(found,
+                       NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
+                       "The field that carries the key was sent more than "
+                       "once. Send it in one field line.");
+        }
+
+        fields += n;
+    }
+
+    if (ngx_http_idempotency_evaluate(ctx, expression, value) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    /* what is constant around fields that were not sent is no key */
+
+    return (fields == 0 && (value->len == 0 || expression->fields)) ? NGX_DONE
+                                                                    : NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_read_member(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_pointer *pointer,
+    ngx_str_t *value, ngx_http_idempotency_finding_t *found)
+{
+    struct idem_bytes  text;
+
+    switch (idem_body_member(ctx->body, pointer, &text)) {
+
+    case IDEM_MEMBER_FOUND:
+        value->data = (u_char *) text.data;
+        value->len = text.len;
+        return NGX_OK;
+
+    case IDEM_MEMBER_NOT_TEXT:
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                   IDEM_PROBLEM_KEY_INVALID,
+                   "The member of the request body that holds the key is "
+                   "neither a string nor an integer.");
+
+    default:
+        if (ngx_http_idempotency_body_too_long(r)) {
+            found->detail = "The key is a member of the request body, and a "
+                            "body above 1 MB is not read as JSON.";
+        }
+
+        return NGX_DONE;
+    }
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_read_form(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *name, ngx_str_t *value,
+    ngx_http_idempotency_finding_t *found)
+{
+    char              *text;
+    struct idem_form   form;
+
+    if (r->headers_in.content_type == NULL) {
+        return NGX_DONE;
+    }
+
+    if (ngx_http_idempotency_body_text(r, ctx) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    form.type = ngx_http_idempotency_bytes(&r->headers_in.content_type->value);
+    form.body = ngx_http_idempotency_bytes(&ctx->text);
+    form.cut = ngx_http_idempotency_body_too_long(r);
+
+    switch (idem_form_field(&form, ngx_http_idempotency_bytes(name), &text,
+                            &value->len))
+    {
+    case IDEM_FORM_FOUND:
+        value->data = (u_char *) text;
+        value->data = ngx_pstrdup(r->pool, value);
+        ngx_free(text);
+
+        return value->data ? NGX_OK : NGX_ERROR;
+
+    case IDEM_FORM_ABSENT:
+        return NGX_DONE;
+
+    case IDEM_FORM_UNREAD:
+        found->detail = "The key is a field of the form, and only the first "
+                        "1 MB of a well-formed body is searched for it.";
+        return NGX_DONE;
+
+    case IDEM_FORM_AMBIGUOUS:
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                   IDEM_PROBLEM_KEY_INVALID,
+                   "The form field that holds the key has several values.");
+
+    default:
+        return NGX_ERROR;
+    }
+}
