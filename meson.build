@@ -51,6 +51,7 @@ if meson.is_subproject()
 endif
 
 subdir('src/tokens')
+subdir('contracts')
 subdir('nginx')
 subdir('cli')
 install_data('packaging/prometheus-alerts.yml', 'packaging/grafana-dashboard.json', 'packaging/idem.logrotate',

@@ -10,12 +10,13 @@
 /* Each is a file in commands/. */
 extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
 	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve,
-	command_health, command_fetch_jwks;
+	command_health, command_fetch_jwks, command_contract;
 
 static const struct command *const commands[] = {
-	&command_get,   &command_list,   &command_stats,  &command_resolve,    &command_forget,
-	&command_purge, &command_doctor, &command_init,   &command_copy,       &command_verify,
-	&command_key,   &command_serve,  &command_health, &command_fetch_jwks, NULL,
+	&command_get,    &command_list,       &command_stats,    &command_resolve,
+	&command_forget, &command_purge,      &command_doctor,   &command_init,
+	&command_copy,   &command_verify,     &command_key,      &command_serve,
+	&command_health, &command_fetch_jwks, &command_contract, NULL,
 };
 
 static void

@@ -30,6 +30,7 @@ executable('idem', [
     'client/redis_server.c',
     'client/transfer.c',
     'client/trial.c',
+    'commands/contract.c',
     'commands/copy.c',
     'commands/doctor.c',
     'commands/fetch_jwks.c',
@@ -93,7 +94,7 @@ executable('idem', [
     'serve/upstream.c',
     'serve/words.c',
   ],
-  dependencies: [idem_dep, tokens_dep, dependency('libcurl', version: '>= 7.85')],
+  dependencies: [idem_dep, contracts_dep, tokens_dep, dependency('libcurl', version: '>= 7.85')],
   include_directories: include_directories('../src'),
   c_args: strict_args + [
     '-DIDEM_VERSION="@0@"'.format(meson.project_version()),

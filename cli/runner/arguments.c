@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/namespace.h"
 #include "io/message.h"
 #include "io/secrets.h"
 #include "io/text.h"
@@ -16,6 +17,7 @@
 enum {
 	OPTION_TIMEOUT = 256,
 	OPTION_SCOPE_FILE,
+	OPTION_NAMESPACE,
 	OPTION_ID,
 	OPTION_PART,
 	OPTION_NOCASE,
@@ -150,13 +152,16 @@ trim_scope(const char *text, size_t len)
 }
 
 static bool
-id_in_scope(const struct arguments *arguments, const struct idem_key *key, struct idem_id *ret_id)
+id_in_scope(const struct arguments *arguments, struct idem_key *key, struct idem_id *ret_id)
 {
+	const char *space = arguments->key_space != NULL ? arguments->key_space : "";
 	const char *scope = arguments->scope != NULL ? arguments->scope : "";
 	size_t len = strlen(scope);
 	bool made = false;
 	char *text;
 
+	if (idem_key_add_namespace(key, (struct idem_bytes){space, strlen(space)}, NULL) != IDEM_OK)
+		return out_of_memory();
 	if (arguments->scope_file == NULL)
 		return idem_id_make((struct idem_bytes){scope, len}, key, ret_id) == IDEM_OK ||
 		       out_of_memory();
@@ -327,6 +332,9 @@ parse_key(int key, char *argument, struct argp_state *state)
 	case OPTION_SCOPE_FILE:
 		arguments->scope_file = argument;
 		return 0;
+	case OPTION_NAMESPACE:
+		arguments->key_space = argument;
+		return 0;
 	case OPTION_ID:
 		arguments->is_id = true;
 		return 0;
@@ -353,6 +361,8 @@ static const struct argp_option key_options[] = {
          2},
 	{"scope-file", OPTION_SCOPE_FILE, "FILE", 0,
          "The scope is in that file; \"-\": it comes on standard input", 2},
+	{"namespace", OPTION_NAMESPACE, "TEXT", 0,
+         "The value of idempotency_namespace for that request, such as its path under the contract acp", 2},
 	{"id", OPTION_ID, NULL, 0,
          "KEY is an id: 64 hexadecimal digits, as in the error log and from idem list", 2},
 	{0},
@@ -387,7 +397,7 @@ take_state(struct filter *filter, const char *text, struct argp_state *state)
 static void
 take_scope(struct arguments *arguments, struct argp_state *state)
 {
-	const struct idem_key any = {.len = 1, .text = "-"};
+	struct idem_key any = {.len = 1, .text = "-"};
 	struct idem_id id = {0};
 
 	if (arguments->scope == NULL && arguments->scope_file == NULL)

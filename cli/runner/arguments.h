@@ -16,6 +16,7 @@ struct arguments {
 	struct idem_bytes parts[PARTS_MAX];
 	size_t part_count;
 	const char *scope, *scope_file; /* NULL: not given */
+	const char *key_space;          /* likewise */
 	struct filter filter;
 	bool uri_given, filter_given, is_id, nocase;
 };

@@ -129,6 +129,8 @@ serve_is_repeatable(const struct directive *directive)
 		"include", "env",  "set",        "rewrite",   "idempotency_token_claim"};
 	const char *last = strrchr(directive->name, '_');
 
+	if (strcmp(directive->name, "idempotency_answer") == 0)
+		return true;
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (strcmp(names[i], directive->name) == 0)
 			return true;

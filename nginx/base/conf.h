@@ -43,6 +43,8 @@ typedef struct ngx_http_idempotency_table_s  ngx_http_idempotency_table_t;
 typedef struct ngx_http_idempotency_watch_s  ngx_http_idempotency_watch_t;
 typedef struct ngx_http_idempotency_shared_s  ngx_http_idempotency_shared_t;
 typedef struct ngx_http_idempotency_keys_s  ngx_http_idempotency_keys_t;
+typedef struct ngx_http_idempotency_answer_s  ngx_http_idempotency_answer_t;
+typedef struct ngx_http_idempotency_header_s  ngx_http_idempotency_header_t;
 
 
 /* One "idempotency_policy": where it is, and of which requests. */
@@ -229,6 +231,15 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_array_t                     *hide_headers;      /* ngx_str_t */
     ngx_str_t                        trace_header;      /* empty: none */
     ngx_str_t                        docs_url;
+
+    const struct contract           *contract; /* NULL: none */
+    ngx_http_idempotency_loc_conf_t *plain;    /* this level without it */
+    ngx_http_complex_value_t        *key_space;  /* NULL: no namespace */
+    ngx_uint_t                       key_space_body;
+    ngx_http_idempotency_header_t   *response_headers;
+
+    /* by code, then "default"; NULL: not set */
+    ngx_http_idempotency_answer_t   *answers[IDEM_PROBLEM_COUNT + 1];
 
     /* from other modules, also where nothing is guarded: setup/foreign.c */
     ngx_http_complex_value_t        *proxy_method;

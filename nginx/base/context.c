@@ -185,6 +185,7 @@ ngx_http_idempotency_expand(ngx_http_idempotency_ctx_t *ctx,
 
     if (expression == ctx->first->fingerprint
         || expression == ctx->first->label
+        || expression == ctx->first->key_space
         || expression == ctx->first->scope->value
         || ngx_http_idempotency_is_of_key(ctx->first->key, expression))
     {

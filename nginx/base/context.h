@@ -76,6 +76,8 @@ struct ngx_http_idempotency_ctx_s {
     ngx_http_idempotency_hop_t      *hop;
     ngx_uint_t                       hops_taken;
 
+    struct idem_problem             *problem;  /* Idem's own answer, or NULL */
+
     uint32_t                         attempt;
     ngx_msec_t                       wait_time;
     ngx_msec_t                       store_time;

@@ -6,6 +6,10 @@
 #include "policy.h"
 
 
+/* What text.c can print in one piece, less some room for the text around. */
+#define NGX_HTTP_IDEMPOTENCY_POLICY_BODY_MAX  2000
+
+
 /* Clients can be told of header fields, and not of other variables. */
 
 ngx_uint_t
@@ -70,6 +74,32 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
     default:
         return 0;
     }
+}
+
+
+/* An example of an answer's configured text; empty if that is too long. */
+
+ngx_str_t
+ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_answer_t *answer, ngx_uint_t code)
+{
+    ngx_str_t            body = ngx_string("");
+    struct idem_problem  problem = { .code = code, .status = answer->status };
+
+    if (ngx_http_idempotency_sample(text->pool, answer->text, &problem, &body)
+        != NGX_OK)
+    {
+        text->failed = 1;
+    }
+
+    if (body.len + ngx_max(ngx_escape_html(NULL, body.data, body.len),
+                           ngx_escape_json(NULL, body.data, body.len))
+        > NGX_HTTP_IDEMPOTENCY_POLICY_BODY_MAX)
+    {
+        body.len = 0;
+    }
+
+    return body;
 }
 
 

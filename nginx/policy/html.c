@@ -102,6 +102,15 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
                                conf->key_syntax == IDEM_KEY_STRICT
                                ? ", as an RFC 9651 String, within quotes"
                                : "");
+
+    if (conf->key_space) {
+        ngx_http_idempotency_print(text, "<p>Keys have namespaces, such as an "
+                                   "account or a path. The same key in another "
+                                   "namespace%s is another operation, and is "
+                                   "executed.</p>\n",
+                                   conf->key_space_body
+                                   ? ", or with another body," : "");
+    }
 }
 
 
@@ -187,7 +196,12 @@ static void
 ngx_http_idempotency_policy_table(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_uint_t  i;
+    ngx_str_t                      body;
+    ngx_uint_t                     i, texts, documents;
+    ngx_http_idempotency_answer_t  answer;
+
+    texts = 0;
+    documents = 0;
 
     ngx_http_idempotency_print(text, "<h2>Answers of its own</h2>\n<table>\n"
                                "<tr><th>code<th>status<th>meaning\n");
@@ -198,16 +212,36 @@ ngx_http_idempotency_policy_table(ngx_http_idempotency_text_t *text,
             continue;
         }
 
+        answer = ngx_http_idempotency_find_answer(conf, i);
+
         ngx_http_idempotency_print(text,
                                    "<tr id=\"%s\"><td><code>%s</code><td>%ui"
                                    "<td>%s. %s\n", idem_problem_name(i),
-                                   idem_problem_name(i),
-                                   ngx_http_idempotency_problem_status(conf, i),
+                                   idem_problem_name(i), answer.status,
                                    idem_problem_title(i),
                                    idem_problem_detail(i));
+
+        if (answer.text == NULL) {
+            documents++;
+            continue;
+        }
+
+        texts++;
+        body = ngx_http_idempotency_policy_body(text, &answer, i);
+
+        ngx_http_idempotency_print(text, "<br>Sent as ");
+        ngx_http_idempotency_print_html(text, &answer.type);
+        ngx_http_idempotency_print(text, "<br><code>");
+        ngx_http_idempotency_print_html(text, &body);
+        ngx_http_idempotency_print(text, "</code>\n");
     }
 
-    ngx_http_idempotency_print(text, "</table>\n<p>They are problem documents "
-                               "(RFC 9457) with the member <code>code</code>."
-                               "</p>\n");
+    ngx_http_idempotency_print(text, "</table>\n");
+
+    if (documents) {
+        ngx_http_idempotency_print(text, "<p>%s are problem documents "
+                                   "(RFC 9457) with the member "
+                                   "<code>code</code>.</p>\n",
+                                   texts ? "The others" : "They");
+    }
 }

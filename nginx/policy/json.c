@@ -57,6 +57,11 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
                                conf->wait / 1000, conf->wait % 1000,
                                (conf->retry_after + 999) / 1000);
 
+    if (conf->key_space) {
+        ngx_http_idempotency_print(text, "\"namespace\":{\"body\":%s},",
+                                   conf->key_space_body ? "true" : "false");
+    }
+
     ngx_http_idempotency_print(text, "\"not_kept_statuses\":[");
     ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_NOT_EXECUTED,
                                          "");
@@ -119,7 +124,9 @@ static void
 ngx_http_idempotency_policy_problems(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *docs_url)
 {
-    ngx_uint_t  i, n;
+    ngx_str_t                      body;
+    ngx_uint_t                     i, n;
+    ngx_http_idempotency_answer_t  answer;
 
     n = 0;
 
@@ -129,12 +136,24 @@ ngx_http_idempotency_policy_problems(ngx_http_idempotency_text_t *text,
             continue;
         }
 
+        answer = ngx_http_idempotency_find_answer(conf, i);
+
         ngx_http_idempotency_print(text,
                                    "%s{\"code\":\"%s\",\"status\":%ui,"
-                                   "\"title\":\"%s\",\"type\":\"%V#%s\"}",
+                                   "\"title\":\"%s\",\"type\":\"%V#%s\"",
                                    n++ ? "," : "", idem_problem_name(i),
-                                   ngx_http_idempotency_problem_status(conf, i),
-                                   idem_problem_title(i), docs_url,
-                                   idem_problem_name(i));
+                                   answer.status, idem_problem_title(i),
+                                   docs_url, idem_problem_name(i));
+
+        if (answer.text) {
+            body = ngx_http_idempotency_policy_body(text, &answer, i);
+
+            ngx_http_idempotency_print(text, ",\"content_type\":");
+            ngx_http_idempotency_print_json(text, &answer.type);
+            ngx_http_idempotency_print(text, ",\"example\":");
+            ngx_http_idempotency_print_text(text, &body);
+        }
+
+        ngx_http_idempotency_print(text, "}");
     }
 }

@@ -18,6 +18,8 @@ void ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf, char *fmt, char *separator);
 ngx_uint_t ngx_http_idempotency_policy_answers(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t code);
+ngx_str_t ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_answer_t *answer, ngx_uint_t code);
 void ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf, enum idem_judgement judgement,
     char *none);

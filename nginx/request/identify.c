@@ -26,8 +26,15 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
     conf = ctx->conf;
 
     rc = ngx_http_idempotency_find_key(r, ctx, &key, found);
+    if (rc == NGX_OK) {
+        rc = ngx_http_idempotency_namespace(ctx, &key);
+    }
+
     if (rc != NGX_OK) {
-        return rc;
+
+        /* NGX_AGAIN: this runs again, with the body */
+
+        return (rc == NGX_AGAIN) ? NGX_OK : rc;
     }
 
     if (ngx_http_idempotency_evaluate(ctx, conf->scope, &scope) != NGX_OK) {

@@ -78,6 +78,11 @@ ngx_uint_t ngx_http_idempotency_guards_method(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_disable_slices(ngx_http_request_t *r);
 
+/* namespace.c */
+
+ngx_int_t ngx_http_idempotency_namespace(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_key *key);
+
 /* nested.c */
 
 ngx_int_t ngx_http_idempotency_tokens(ngx_http_request_t *r,

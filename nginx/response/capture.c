@@ -46,10 +46,12 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
         return ngx_http_idempotency_ask_header(r, ctx->ask);
     }
 
-    if (ctx == NULL || r != r->main
-        || ctx->state == NGX_HTTP_IDEMPOTENCY_ANSWERED)
-    {
+    if (ctx == NULL || r != r->main) {
         return ngx_http_idempotency_next_header_filter(r);
+    }
+
+    if (ctx->state == NGX_HTTP_IDEMPOTENCY_ANSWERED) {
+        return ngx_http_idempotency_send_header(r);
     }
 
     ex = ctx->exec;
@@ -117,7 +119,7 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
     stream = ngx_http_idempotency_wants_stream(ex);
 
     if (ex->delivery == NGX_HTTP_IDEMPOTENCY_FORWARD) {
-        return ngx_http_idempotency_next_header_filter(r);
+        return ngx_http_idempotency_send_header(r);
     }
 
     /* an SSI include or "add_after_body" may send the request's body again */

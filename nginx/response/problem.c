@@ -1,15 +1,16 @@
 
 /*
- * The answers that Idem gives itself: problem documents.
+ * The answers that Idem gives itself: problem documents, or configured texts.
  */
 
 
 #include "response.h"
 
 
+static ngx_int_t ngx_http_idempotency_keep_problem(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem);
 static ngx_int_t ngx_http_idempotency_document(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
-    ngx_chain_t **out);
+    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t **out);
 static ngx_int_t ngx_http_idempotency_render(ngx_http_request_t *r,
     const struct idem_problem *problem, ngx_str_t *body);
 static ngx_int_t ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
@@ -40,12 +41,14 @@ ngx_http_idempotency_problem(ngx_http_request_t *r,
         judgement = IDEM_JUDGED_UNKNOWN;
     }
 
-    if (ngx_http_idempotency_tell_outcome(r, ctx, judgement) != NGX_OK) {
+    if (ngx_http_idempotency_tell_outcome(r, ctx, judgement) != NGX_OK
+        || ngx_http_idempotency_keep_problem(r, ctx, problem) != NGX_OK)
+    {
         return NGX_ERROR;
     }
 
     if (!ngx_http_idempotency_is_grpc(r)) {
-        return ngx_http_idempotency_document(r, ctx, problem, out);
+        return ngx_http_idempotency_document(r, ctx, out);
     }
 
     *out = ngx_http_idempotency_chain(r, NULL, 0);
@@ -54,26 +57,70 @@ ngx_http_idempotency_problem(ngx_http_request_t *r,
 }
 
 
+/* Completes the problem as ctx->problem, for variables that outlive the call. */
+
+static ngx_int_t
+ngx_http_idempotency_keep_problem(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem)
+{
+    size_t                len;
+    struct idem_problem  *kept;
+
+    len = problem->detail.len;
+
+    kept = ngx_palloc(r->pool, sizeof(struct idem_problem) + len
+                               + problem->original_location.len);
+    if (kept == NULL) {
+        return NGX_ERROR;
+    }
+
+    *kept = *problem;
+
+    kept->status = ngx_http_idempotency_problem_status(ctx->conf, kept->code);
+
+    if (len) {
+        kept->detail.data = memcpy(kept + 1, problem->detail.data, len);
+    }
+
+    if (problem->original_location.len) {
+        kept->original_location.data = memcpy((u_char *) (kept + 1) + len,
+                                              problem->original_location.data,
+                                              problem->original_location.len);
+    }
+
+    ctx->problem = kept;
+
+    return NGX_OK;
+}
+
+
 static ngx_int_t
 ngx_http_idempotency_document(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
-    ngx_chain_t **out)
+    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t **out)
 {
-    char                             *type;
-    ngx_int_t                         rc;
-    ngx_str_t                         docs_url, body;
-    struct idem_problem               full;
-    ngx_http_idempotency_loc_conf_t  *conf;
+    char                           *type;
+    ngx_int_t                       rc;
+    ngx_str_t                       docs_url, body;
+    struct idem_problem             full;
+    ngx_http_idempotency_answer_t   answer;
 
-    conf = ctx->conf;
-    full = *problem;
+    full = *ctx->problem;
+    answer = ngx_http_idempotency_find_answer(ctx->conf, full.code);
 
-    ngx_http_idempotency_docs_url(r, conf, &docs_url);
+    ngx_http_idempotency_docs_url(r, ctx->conf, &docs_url);
 
     full.docs_url = ngx_http_idempotency_bytes(&docs_url);
-    full.status = ngx_http_idempotency_problem_status(conf, full.code);
 
-    if (ngx_http_idempotency_wants_page(r)) {
+    if (answer.text) {
+        type = (char *) answer.type.data;
+        rc = ngx_http_idempotency_fill(r, answer.text, &body);
+
+    } else if (ngx_http_idempotency_add_field(r, "Content-Language", "en")
+               != NGX_OK)
+    {
+        return NGX_ERROR;
+
+    } else if (ngx_http_idempotency_wants_page(r)) {
         type = "text/html";
         rc = ngx_http_idempotency_problem_page(r, full.code, &body);
 
@@ -132,10 +179,6 @@ ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
     ngx_str_t *docs_url)
 {
     u_char  *p;
-
-    if (ngx_http_idempotency_add_field(r, "Content-Language", "en") != NGX_OK) {
-        return NGX_ERROR;
-    }
 
     if (docs_url->len) {
 
@@ -236,10 +279,43 @@ ngx_http_idempotency_docs_url(ngx_http_request_t *r,
 }
 
 
+/* The line for the code, completed by the line for "default". */
+
+ngx_http_idempotency_answer_t
+ngx_http_idempotency_find_answer(ngx_http_idempotency_loc_conf_t *conf,
+    enum idem_problem_code code)
+{
+    ngx_http_idempotency_answer_t   answer = { 0 };
+    ngx_http_idempotency_answer_t  *fallback;
+
+    if (conf->answers[code]) {
+        answer = *conf->answers[code];
+    }
+
+    fallback = conf->answers[NGX_HTTP_IDEMPOTENCY_DEFAULT_ANSWER];
+
+    if (fallback && !answer.off) {
+        answer.status = answer.status ? answer.status : fallback->status;
+        answer.headers = answer.headers ? answer.headers : fallback->headers;
+
+        if (answer.text == NULL) {
+            answer.type = fallback->type;
+            answer.text = fallback->text;
+        }
+    }
+
+    if (answer.status == 0) {
+        answer.status = (code == IDEM_PROBLEM_IN_PROGRESS)
+                        ? conf->conflict_status : idem_problem_status(code);
+    }
+
+    return answer;
+}
+
+
 ngx_uint_t
 ngx_http_idempotency_problem_status(ngx_http_idempotency_loc_conf_t *conf,
     enum idem_problem_code code)
 {
-    return (code == IDEM_PROBLEM_IN_PROGRESS) ? conf->conflict_status
-                                              : idem_problem_status(code);
+    return ngx_http_idempotency_find_answer(conf, code).status;
 }

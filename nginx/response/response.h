@@ -10,6 +10,7 @@
 
 #include "../stores/stores.h"
 #include "../token/token.h"
+#include "answer.h"
 
 
 /*

@@ -198,7 +198,7 @@ ngx_http_idempotency_send_held(ngx_http_request_t *r,
     r->allow_ranges &= (own && ngx_buf_size(out->buf) == ex->length);
     r->single_range = 1;
 
-    rc = ngx_http_idempotency_next_header_filter(r);
+    rc = ngx_http_idempotency_send_header(r);
 
     if (rc > NGX_OK) {
 

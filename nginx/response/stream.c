@@ -68,7 +68,7 @@ ngx_http_idempotency_stream_header(ngx_http_idempotency_exec_t *ex)
     }
 
     if (ex->client != NGX_HTTP_IDEMPOTENCY_GONE && !ex->lost) {
-        rc = ngx_http_idempotency_next_header_filter(r);
+        rc = ngx_http_idempotency_send_header(r);
 
         if (rc > NGX_OK || r->filter_finalize
             || (rc == NGX_ERROR && !c->error))

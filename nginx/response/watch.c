@@ -96,7 +96,11 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
 
     if (ngx_http_idempotency_scope_empty(r, ctx->conf->scope)) {
 
-        if (++watch->empty == NGX_HTTP_IDEMPOTENCY_OFTEN) {
+        /* where the body is part of the key, only its sender can repeat it */
+
+        if (!ctx->conf->key_space_body
+            && ++watch->empty == NGX_HTTP_IDEMPOTENCY_OFTEN)
+        {
             ngx_http_idempotency_warn(r, watch,
                                       NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY);
         }

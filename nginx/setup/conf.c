@@ -79,6 +79,8 @@ ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf)
 
     if (mcf->key == NULL || mcf->scope == NULL || mcf->fingerprint == NULL
         || ngx_http_idempotency_add_variables(cf, 1) != NGX_OK
+        || ngx_http_idempotency_add_answer_variables(cf) != NGX_OK
+        || ngx_http_idempotency_add_path_variable(cf) != NGX_OK
         || ngx_http_idempotency_add_caller(cf) != NGX_OK)
     {
         return NGX_CONF_ERROR;
@@ -144,10 +146,34 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
     ngx_http_idempotency_loc_conf_t  *prev = parent;
     ngx_http_idempotency_loc_conf_t  *conf = child;
 
-    if (ngx_http_idempotency_note_own(cf, prev, conf) != NGX_OK) {
+    if (ngx_http_idempotency_note_own(cf, prev, conf) != NGX_OK
+        || ngx_http_idempotency_merge_contract(cf, prev, conf) != NGX_OK)
+    {
         return NGX_CONF_ERROR;
     }
 
+    ngx_http_idempotency_read_foreign(cf, conf);
+
+    if (ngx_http_idempotency_merge_token(cf, prev, conf) != NGX_CONF_OK
+        || ngx_http_idempotency_merge_statuses(cf, prev, conf) != NGX_CONF_OK)
+    {
+        return NGX_CONF_ERROR;
+    }
+
+    conf->scope_owner = (conf->parent && conf->scope != prev->scope)
+                        ? conf : prev->scope_owner;
+
+    return ngx_http_idempotency_guard(cf, conf);
+}
+
+
+/* It checks nothing, because contract.c also calls it for copies. */
+
+void
+ngx_http_idempotency_inherit(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
     if (conf->enable == NGX_CONF_UNSET) {
         conf->enable = (prev->enable == NGX_CONF_UNSET) ? 0 : prev->enable;
         conf->store_name = prev->store_name;
@@ -198,19 +224,18 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
     ngx_conf_merge_ptr_value(conf->methods, prev->methods,
                              &ngx_http_idempotency_methods);
 
-    ngx_http_idempotency_merge_expressions(cf, prev, conf);
-    ngx_http_idempotency_read_foreign(cf, conf);
+    ngx_conf_merge_ptr_value(conf->outcome, prev->outcome, NULL);
+    ngx_conf_merge_ptr_value(conf->retryable, prev->retryable, NULL);
+    ngx_conf_merge_ptr_value(conf->unknown, prev->unknown, NULL);
+    ngx_conf_merge_ptr_value(conf->correctable, prev->correctable, NULL);
 
-    if (ngx_http_idempotency_merge_token(cf, prev, conf) != NGX_CONF_OK
-        || ngx_http_idempotency_merge_statuses(cf, prev, conf) != NGX_CONF_OK)
-    {
-        return NGX_CONF_ERROR;
+    if (conf->key_space == NGX_CONF_UNSET_PTR) {
+        conf->key_space_body = prev->key_space_body;
     }
 
-    conf->scope_owner = (conf->parent && conf->scope != prev->scope)
-                        ? conf : prev->scope_owner;
+    ngx_conf_merge_ptr_value(conf->key_space, prev->key_space, NULL);
 
-    return ngx_http_idempotency_guard(cf, conf);
+    ngx_http_idempotency_merge_expressions(cf, prev, conf);
 }
 
 

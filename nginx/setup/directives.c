@@ -78,6 +78,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idempotency_contract"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_contract,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, contract),
+      NULL },
+
     { ngx_string("idempotency_key"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
       ngx_http_idempotency_set_key,
@@ -139,6 +146,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       ngx_http_idempotency_set_token_claim,
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
+      NULL },
+
+    { ngx_string("idempotency_namespace"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE12,
+      ngx_http_idempotency_set_namespace,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, key_space),
       NULL },
 
     { ngx_string("idempotency_fingerprint"),
@@ -270,6 +284,20 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
     { ngx_string("idempotency_trace_header"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
       ngx_http_idempotency_set_trace,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      0,
+      NULL },
+
+    { ngx_string("idempotency_answer"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_2MORE,
+      ngx_http_idempotency_set_answer,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      0,
+      NULL },
+
+    { ngx_string("idempotency_response_header"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE23,
+      ngx_http_idempotency_set_response_header,
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
       NULL },

@@ -28,6 +28,17 @@ typedef struct {
 extern ngx_command_t  ngx_http_idempotency_commands[];
 
 
+/* answers.c */
+
+char *ngx_http_idempotency_set_answer(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_response_header(ngx_conf_t *cf,
+    ngx_command_t *cmd, void *conf);
+ngx_int_t ngx_http_idempotency_inherit_answers(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+ngx_int_t ngx_http_idempotency_add_answer_variables(ngx_conf_t *cf);
+
 /* check.c */
 
 char *ngx_http_idempotency_check(ngx_conf_t *cf,
@@ -41,6 +52,17 @@ char *ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf);
 void *ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf);
 char *ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent,
     void *child);
+void ngx_http_idempotency_inherit(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+
+/* contract.c */
+
+char *ngx_http_idempotency_set_contract(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+ngx_int_t ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
 
 /* expressions.c */
 
@@ -100,6 +122,10 @@ char *ngx_http_idempotency_set_stream(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_hide(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
+char *ngx_http_idempotency_set_namespace(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+ngx_int_t ngx_http_idempotency_add_path_variable(ngx_conf_t *cf);
+ngx_uint_t ngx_http_idempotency_is_token(ngx_str_t *s);
 char *ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,

@@ -5,6 +5,7 @@
 
 
 #include "setup.h"
+#include "../../contracts/contracts.h"
 
 
 static ngx_int_t ngx_http_idempotency_parse_status(ngx_str_t *value);
@@ -114,11 +115,6 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
     ngx_array_t              *correctable;
     struct idem_judge_rules  *rules;
 
-    ngx_conf_merge_ptr_value(conf->outcome, prev->outcome, NULL);
-    ngx_conf_merge_ptr_value(conf->retryable, prev->retryable, NULL);
-    ngx_conf_merge_ptr_value(conf->unknown, prev->unknown, NULL);
-    ngx_conf_merge_ptr_value(conf->correctable, prev->correctable, NULL);
-
     correctable = conf->correctable;
 
     rules = &conf->outcomes;
@@ -153,6 +149,13 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
                                          &rules->not_executed, "retryable")
            != NGX_OK)
     {
+        if (conf->contract) {
+            ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
+                          "a contract may have set one of these lists: see "
+                          "\"idem contract %s\", and set both",
+                          conf->contract->name);
+        }
+
         return NGX_CONF_ERROR;
     }
 

@@ -1,4 +1,4 @@
-"""The recipe of docs/outcomes.md, with deliveries as Stripe and Standard Webhooks send them."""
+"""The contracts for webhooks and the general recipe, with deliveries as each sender makes them."""
 import itertools
 import json
 import pathlib
@@ -6,55 +6,161 @@ import re
 
 import pytest
 
+from harness import status
 from harness.client import Http1
 from harness.gateway import ROOT
+from harness.stores import line_to, own_server
 from harness.wait import wait_until
 
-RECIPE = re.search(r"## Webhooks.*?```nginx location\n(.*?)```", pathlib.Path(ROOT, "docs/outcomes.md").read_text(), re.S)[1]
+RECIPE = re.search(r"### Other senders.*?```nginx location\n(.*?)```", pathlib.Path(ROOT, "docs/contracts.md").read_text(), re.S)[1]
 
 
-def stripe(event, now):
-    return {"id": event, "pending_webhooks": now}, [("Stripe-Signature", f"t={now},v1={now:064x}")]
+def standard(event, kind, now):
+    return {"type": kind}, [("webhook-id", event), ("webhook-timestamp", now), ("webhook-signature", f"v1,{now}")]
 
 
-def standard(event, now):
-    return {"type": "invoice.paid"}, [("webhook-id", event), ("webhook-timestamp", now), ("webhook-signature", f"v1,{now}")]
+def stripe(event, kind, now):
+    return {"id": event, "type": kind, "pending_webhooks": now}, [("Stripe-Signature", f"t={now},v1={now:064x}")]
 
 
-@pytest.fixture(params=[(stripe, "body=/id"), (standard, "$http_webhook_id")], ids=["Stripe", "Standard Webhooks"])
-def deliver(request, guarded):
-    """Sends an event, signed anew each time; script is what the tally does with this delivery."""
-    sender, key = request.param
-    gateway = guarded(RECIPE.replace("body=/id", key).replace(" 4s;", " 200ms;") + "set $args $http_x_script;")
-    clock, clients = itertools.count(1), []
+def github(event, kind, _):
+    return {"action": kind}, [("X-GitHub-Delivery", event), ("X-GitHub-Hook-ID", "1"), ("X-GitHub-Event", "issues")]
 
-    def send(event, script=""):
-        body, fields = sender(event, next(clock)) if event else ({"challenge": "c"}, [])
-        clients.append(Http1(gateway.port))
-        clients[-1].send("/hook", body=json.dumps(body).encode(), headers=[*fields, ("X-Script", script)])
-        return clients[-1]
 
-    yield send
-    for client in clients:
+def shopify(event, kind, now):
+    return {"id": 1}, [("X-Shopify-Event-Id", event), ("X-Shopify-Topic", f"orders/{kind}"), ("X-Shopify-Webhook-Id", now)]
+
+
+def binary(event, kind, now):
+    return {"id": 1}, [("ce-source", "/shop"), ("ce-id", event), ("ce-type", kind), ("ce-traceparent", now)]
+
+
+def structured(event, kind, now):
+    return {"source": "/shop", "id": event, "type": kind, "traceparent": str(now)}, []
+
+
+def batch(event, kind, _):
+    return [{"source": "/shop", "id": event, "type": "first"}, {"source": "/shop", "id": event + kind, "type": kind}], []
+
+
+def other(event, kind, _):
+    return {"order": {"id": event}, "status": kind}, []
+
+
+CONTRACTS = {standard: "standard-webhooks", stripe: "stripe-webhooks", github: "github-webhooks", shopify: "shopify-webhooks",
+             binary: "cloudevents", structured: "cloudevents", batch: "cloudevents", other: None}
+every_sender = pytest.mark.parametrize("sender", CONTRACTS, ids=lambda sender: sender.__name__)
+
+
+class Receiver:
+    def __init__(self, gateway, sender):
+        self.gateway, self.sender = gateway, sender
+        self.clock, self.clients = itertools.count(1), []
+
+    def post(self, body, fields, script="", url="a.example/hook"):
+        """script is what the tally does with this delivery."""
+        self.clients.append(Http1(self.gateway.port))
+        self.clients[-1].send(f"http://{url}", body=json.dumps(body).encode(), headers=[*fields, ("X-Script", script)])
+        return self.clients[-1]
+
+    def send(self, event, kind="paid", **more):
+        return self.post(*self.sender(event, kind, next(self.clock)), **more)
+
+    def deliver(self, *words, **more):
+        return self.send(*words, **more).read()
+
+
+@pytest.fixture
+def receiver(guarded):
+    receivers = []
+
+    def start(sender, extra="", **parts):
+        directives = f"idempotency_contract {CONTRACTS[sender]};" if CONTRACTS[sender] else RECIPE
+        gateway = guarded(f"{directives} {extra} set $args $http_x_script;", status.LOCATION, **parts)
+        receivers.append(Receiver(gateway, sender))
+        return receivers[-1]
+
+    yield start
+    for client in (client for each in receivers for client in each.clients):
         client.close()
 
 
-def test_an_event_runs_again_until_it_succeeds_and_then_no_more(deliver, tally):
-    failures = [f"status={status}" for status in (302, 400, 404, 422, 500, 503, 502, 400)] + ["rst=1"]
-    assert all(deliver("evt_1", script).read().status >= 300 for script in failures)
-    assert [deliver("evt_1").read().status for _ in range(3)] == [200] * 3
+@every_sender
+def test_an_event_runs_again_until_it_succeeds_and_then_no_more(receiver, tally, sender):
+    hook = receiver(sender)
+    failures = [f"status={code}" for code in (302, 400, 404, 422, 500, 503, 502, 400)] + ["rst=1"]
+    assert all(hook.deliver("evt_1", script=script).status >= 300 for script in failures)
+    assert [hook.deliver("evt_1").status for _ in range(3)] == [200] * 3
     assert tally.count() == len(failures) + 1
 
 
-def test_a_verification_request_passes(deliver, tally):
-    assert [deliver(None).read().status for _ in range(2)] == [200, 200] and tally.count() == 2
+@every_sender
+def test_no_distinct_event_is_swallowed(receiver, tally, sender):
+    hook = receiver(sender, workers=1)
+    events = [("1", kind, "a.example/hook") for kind in ("created", "paid", "cancelled")]
+    events += [("2", "paid", "a.example/hook"), ("1", "paid", "b.example/hook"), ("1", "paid", "a.example/hook?shop=2")]
+    events += [(str(number), "paid", "a.example/other") for number in range(12)]
+    for replayed in (False, True):
+        answers = [hook.deliver(event, kind, url=url) for event, kind, url in events]
+        assert {(each.status, each.replayed) for each in answers} == {(200, replayed)}
+    assert [hook.post({"challenge": "c"}, []).read().status for _ in range(2)] == [200, 200]
+    assert tally.count() == len(events) + 2
+    assert not re.search(r"\[(warn|error)\]", hook.gateway.log() + hook.gateway.read("stderr"))
 
 
-def test_a_delivery_during_the_first_one_is_not_acknowledged(deliver, tally):
-    first = deliver("evt_1", "gate=g&status=500")
+@pytest.mark.parametrize("sender", [binary, structured], ids=["binary", "structured"])
+def test_a_cloudevent_is_named_by_source_and_id(receiver, tally, sender):
+    hook = receiver(sender)
+    names = [("/a", "b c"), ("/a b", "c"), ("/b", "b c"), ("/a", "é" * 300)]
+    for source, name in names * 2:
+        body, fields = sender(name, "paid", 1)
+        fields = [(field, source if field == "ce-source" else value) for field, value in fields]
+        assert hook.post({**body, "source": source}, fields).read().status == 200
+    assert tally.count() == len(names)
+
+
+@pytest.mark.parametrize("script", ["status=401", "status=200", "rst=1", "gate=g"])
+@pytest.mark.parametrize("sender", [standard, stripe], ids=["header", "body"])
+def test_a_forgery_with_the_events_id_neither_blocks_it_nor_gets_its_response(receiver, tally, sender, script):
+    hook = receiver(sender)
+    hook.send("evt_1", "forged", script=script)
     wait_until(tally.count)
-    second = deliver("evt_1").read()
+    real = hook.deliver("evt_1")
+    assert (real.status, real.replayed) == (200, False)
+    assert hook.deliver("evt_1", "guessed", script="status=401").status == 401
+    tally.open("g")
+
+
+def test_an_event_waits_for_a_copy_with_a_bad_signature_and_then_runs(receiver, tally):
+    hook = receiver(github, "idempotency_wait 1m;")
+    forged = hook.send("1", script="gate=g&status=401")
+    wait_until(tally.count)
+    real = hook.send("1")
+    status.wait_for_waiters(hook.gateway, 1)
+    tally.open("g")
+    assert (forged.read().status, real.read().status, tally.count()) == (401, 200, 2)
+
+
+def test_a_delivery_during_the_first_one_is_not_acknowledged(receiver, tally):
+    hook = receiver(standard, "idempotency_wait 100ms;")
+    first = hook.send("evt_1", script="gate=g&status=500")
+    wait_until(tally.count)
+    second = hook.deliver("evt_1")
     assert second.status == 409 and second.get("Retry-After") == "1"
     tally.open("g")
     assert first.read().status == 500
-    assert deliver("evt_1").read().status == 200 and tally.count() == 2
+    assert hook.deliver("evt_1").status == 200 and tally.count() == 2
+
+
+def test_a_success_that_was_too_large_to_keep_is_still_acknowledged(receiver, tally):
+    hook = receiver(standard, "idempotency_max_response 1;")
+    assert [hook.deliver("evt_1").status for _ in range(2)] == [200, 200] and tally.count() == 1
+
+
+@pytest.mark.redis_only
+@pytest.mark.parametrize("sender, answer", [(github, 200), (standard, 503)], ids=["github", "standard"])
+def test_without_the_store_only_a_sender_that_retries_is_refused(receiver, sender, answer):
+    server = own_server()
+    hook = receiver(sender, http=line_to(server))
+    server.stop()
+    assert hook.deliver("1").status == answer

@@ -1,0 +1,22 @@
+#!/bin/sh
+# Prints the contracts as C, for contracts.c.
+#
+# Usage: embed.sh NAME.conf...
+set -eu
+
+if grep -nH '[\]' "$@" >&2; then
+	echo 'a contract must have no backslash' >&2
+	exit 1
+fi
+
+names=
+echo '/* Made of the files in contracts/; change those. */'
+echo 'const struct contract idem_contracts[] = {'
+for name in $(basename -s .conf "$@" | LC_ALL=C sort); do
+	names="${names:+$names, }$name"
+	echo "{\"$name\","
+	sed -e 's/"/\\"/g' -e '1{h;s/^# \(.*\)/"\1",/p;g;}' -e 's/.*/"&\\n"/' "$(dirname "$1")/$name.conf"
+	echo '},'
+done
+echo '{NULL, NULL, NULL}};'
+echo "const char idem_contract_names[] = \"$names\";"

@@ -1,0 +1,17 @@
+# Compiled into the module and into the command.  The library has no directives.
+contracts_dep = declare_dependency(
+  sources: ['contracts.c', custom_target(
+    input: [
+      'acp.conf',
+      'cloudevents.conf',
+      'draft.conf',
+      'github-webhooks.conf',
+      'shopify-webhooks.conf',
+      'standard-webhooks.conf',
+      'stripe-webhooks.conf',
+      'stripe.conf',
+    ],
+    output: 'idem_contract_texts.h',
+    command: [find_program('embed.sh'), '@INPUT@'],
+    capture: true)],
+  include_directories: include_directories('.'))

@@ -1,0 +1,129 @@
+
+/*
+ * Configured header fields.  They are set as a response is sent, so no record
+ * has them.
+ */
+
+
+#include "response.h"
+
+
+static ngx_uint_t ngx_http_idempotency_is_recorded(
+    ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_set_headers(ngx_http_request_t *r,
+    ngx_http_idempotency_header_t *header, ngx_uint_t recorded);
+static ngx_int_t ngx_http_idempotency_set_header(ngx_http_request_t *r,
+    ngx_str_t *name, ngx_str_t *value);
+
+
+/* Passes the header of an execution, a replay or a problem to the next filter. */
+
+ngx_int_t
+ngx_http_idempotency_send_header(ngx_http_request_t *r)
+{
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    ctx = ngx_http_idempotency_get_ctx(r);
+
+    if (ctx->conf->response_headers && !ctx->conf->observe
+        && ngx_http_idempotency_set_headers(r, ctx->conf->response_headers,
+                                        ngx_http_idempotency_is_recorded(ctx))
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    /* last, because they are the more specific */
+
+    if (ctx->problem
+        && ngx_http_idempotency_set_headers(r,
+               ngx_http_idempotency_find_answer(ctx->conf,
+                                                ctx->problem->code).headers, 0)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    return ngx_http_idempotency_next_header_filter(r);
+}
+
+
+/* Would a retry get this response again?  Of a stream that is not known yet. */
+
+static ngx_uint_t
+ngx_http_idempotency_is_recorded(ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_http_idempotency_exec_t  *ex;
+
+    ex = ctx->exec;
+
+    if (ex == NULL) {
+        return ctx->result == NGX_HTTP_IDEMPOTENCY_REPLAYED;
+    }
+
+    return ctx->problem == NULL && ex->state >= NGX_HTTP_IDEMPOTENCY_JUDGED
+           && ngx_http_idempotency_is_kept(ex->outcome);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_set_headers(ngx_http_request_t *r,
+    ngx_http_idempotency_header_t *header, ngx_uint_t recorded)
+{
+    ngx_str_t  value;
+
+    for ( /* void */ ; header; header = header->next) {
+
+        if (header->recorded && !recorded) {
+            continue;
+        }
+
+        if (ngx_http_complex_value(r, header->value, &value) != NGX_OK
+            || (value.len
+                && ngx_http_idempotency_set_header(r, &header->name, &value)
+                   != NGX_OK))
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+/* Replaces all fields of that name. */
+
+static ngx_int_t
+ngx_http_idempotency_set_header(ngx_http_request_t *r, ngx_str_t *name,
+    ngx_str_t *value)
+{
+    u_char             *p;
+    size_t              i;
+    ngx_table_elt_t    *h;
+    struct idem_field   field;
+
+    p = ngx_pstrdup(r->pool, value);
+    if (p == NULL) {
+        return NGX_ERROR;
+    }
+
+    /* a variable such as $uri can hold a line break */
+
+    for (i = 0; i < value->len; i++) {
+        if (p[i] < ' ' || p[i] == 0x7f) {
+            p[i] = ' ';
+        }
+    }
+
+    ngx_http_idempotency_each_field(h, &r->headers_out.headers) {
+        if (h->hash && ngx_http_idempotency_same_name(&h->key, name)) {
+            h->hash = 0;
+        }
+    }
+
+    field.name = ngx_http_idempotency_bytes(name);
+    field.value = (struct idem_bytes) { p, value->len };
+
+    return ngx_http_idempotency_push(r, &r->headers_out.headers, field)
+           ? NGX_OK : NGX_ERROR;
+}

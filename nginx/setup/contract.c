@@ -1,0 +1,191 @@
+
+/*
+ * "idempotency_contract": the directives of a file in contracts/, as if they
+ * were written in its place.  It differs from pasting them in two ways: a
+ * directive beside it wins, and it replaces an outer contract completely.
+ */
+
+
+#include "setup.h"
+#include "../../contracts/contracts.h"
+
+
+static ngx_int_t ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+static ngx_int_t ngx_http_idempotency_inherit_all(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+static ngx_int_t ngx_http_idempotency_apply_contract(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
+static ngx_int_t ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
+    struct contract_directive *directive,
+    ngx_http_idempotency_loc_conf_t *conf);
+
+
+char *
+ngx_http_idempotency_set_contract(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t  *value;
+
+    if (lcf->contract != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    lcf->contract = idem_contract_find((char *) value[1].data);
+
+    if (lcf->contract == NULL && ngx_strcmp(value[1].data, "off") != 0) {
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be \"off\" or one of %s", idem_contract_names);
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+/* Applies the level's contract, and inherits what is still unset. */
+
+ngx_int_t
+ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_uint_t                        named;
+    ngx_http_idempotency_loc_conf_t  *outer;
+
+    /* the "http" level is never merged itself */
+
+    ngx_conf_init_ptr_value(prev->contract, NULL);
+
+    if (prev->contract && prev->plain == NULL
+        && (ngx_http_idempotency_keep_plain(cf, NULL, prev) != NGX_OK
+            || ngx_http_idempotency_apply_contract(cf, prev) != NGX_OK))
+    {
+        return NGX_ERROR;
+    }
+
+    outer = prev->contract ? prev->plain : prev;
+    named = (conf->contract != NGX_CONF_UNSET_PTR);
+
+    ngx_conf_init_ptr_value(conf->contract, prev->contract);
+
+    if (conf->contract
+        && (ngx_http_idempotency_keep_plain(cf, outer, conf) != NGX_OK
+            || (named
+                && ngx_http_idempotency_apply_contract(cf, conf) != NGX_OK)))
+    {
+        return NGX_ERROR;
+    }
+
+    return ngx_http_idempotency_inherit_all(cf, named ? outer : prev, conf);
+}
+
+
+/* An inner level that names a contract, or "off", inherits from this copy. */
+
+static ngx_int_t
+ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    conf->plain = ngx_palloc(cf->pool, sizeof(ngx_http_idempotency_loc_conf_t));
+    if (conf->plain == NULL) {
+        return NGX_ERROR;
+    }
+
+    *conf->plain = *conf;
+
+    return prev ? ngx_http_idempotency_inherit_all(cf, prev, conf->plain)
+                : NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_inherit_all(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_http_idempotency_inherit(cf, prev, conf);
+
+    return ngx_http_idempotency_inherit_answers(cf, prev, conf);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_apply_contract(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_int_t                   rc;
+    const char                 *text;
+    struct contract_directive   directive;
+
+    rc = NGX_OK;
+    text = conf->contract->text;
+
+    while (rc == NGX_OK && idem_contract_next(&text, &directive)) {
+        rc = ngx_http_idempotency_apply_directive(cf, &directive, conf);
+    }
+
+    if (rc != NGX_OK || *text != '\0') {
+        ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
+                      "contract \"%s\" cannot be applied",
+                      conf->contract->name);
+        return NGX_ERROR;
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
+    struct contract_directive *directive, ngx_http_idempotency_loc_conf_t *conf)
+{
+    char               *rv;
+    ngx_str_t           words[CONTRACT_WORDS_MAX];
+    ngx_conf_t          line;
+    ngx_uint_t          i;
+    ngx_array_t         args;
+    ngx_command_t      *cmd;
+    struct idem_bytes  *word;
+
+    for (i = 0; i < directive->count; i++) {
+        word = &directive->words[i];
+
+        if (ngx_http_idempotency_format(cf->pool, &words[i], word->len, "%*s",
+                                        word->len, word->data)
+            != NGX_OK)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    for (cmd = ngx_http_idempotency_commands; cmd->name.len; cmd++) {
+        if (i && ngx_http_idempotency_equal(&cmd->name, &words[0])) {
+            break;
+        }
+    }
+
+    if (cmd->name.len == 0) {
+        return NGX_ERROR;
+    }
+
+    args = (ngx_array_t) ngx_http_idempotency_array(words);
+    args.nelts = directive->count;
+
+    line = *cf;
+    line.args = &args;
+
+    rv = cmd->set(&line, cmd, conf);
+
+    /* a duplicate is a directive that stands beside the contract */
+
+    return (rv == NGX_CONF_OK
+            || (rv != NGX_CONF_ERROR && ngx_strcmp(rv, "is duplicate") == 0))
+           ? NGX_OK : NGX_ERROR;
+}

@@ -1,0 +1,186 @@
+"""idempotency_contract: how it is inherited, and what the contracts for APIs promise. Webhooks are in test_webhooks.py."""
+import html
+import json
+import pathlib
+
+import pytest
+
+from harness.client import Http1, request
+from harness.gateway import ROOT
+from harness.idem import Store, idem
+from harness.stores import store_line
+from harness.tokens import Signer, bearer, publish
+from harness.wait import wait_until
+
+NAMES = sorted(path.stem for path in pathlib.Path(ROOT, "contracts").glob("*.conf"))
+
+
+def policy(gateway, path="/policy"):
+    return json.loads(request(gateway, path, method="GET", body=None, headers=[("Accept", "application/json")]).body)
+
+
+def during_the_first(gateway, tally, key):
+    with Http1(gateway.port) as first:
+        before = tally.count()
+        first.send("/?gate=g", key)
+        wait_until(lambda: tally.count() > before)
+        duplicate = request(gateway, "/?gate=g", key)
+        tally.open("g")
+        first.read()
+    return duplicate
+
+
+def test_the_command_lists_and_prints_every_contract():
+    assert [line.split()[0] for line in idem("contract").splitlines()] == NAMES
+    assert idem("contract", "acp") == pathlib.Path(ROOT, "contracts/acp.conf").read_text()
+    idem("contract", "paypal", code=2)
+    assert "the contracts are acp, cloudevents" in idem.said
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
+    tally.bodies["same"] = b"{}"
+
+    def story(directives):
+        gateway = guarded(directives + "set $args $http_x_script; add_header X-Id $idempotency_id always;",
+                          "location = /policy { idempotency_policy /; }", workers=1)
+        told = [policy(gateway)]
+        for key, script, amount in (("", "", 1), ("a", "", 1), ("a", "", 1), ("a", "", 2), ("b", "status=500", 1), ("b", "", 1),
+                                    ("c", "rst=1", 1), ("c", "", 1), ("d", "status=400", 1), ("d", "", 2), ("e" * 300, "", 1)):
+            names = ("Idempotency-Key", "Webhook-Id", "X-GitHub-Delivery", "X-Shopify-Event-Id", "Ce-Id", "Ce-Source")
+            body = {"id": key or None, "data": amount, "jsonrpc": "2.0", "method": "tools/call"}
+            answer = request(gateway, "/", body=json.dumps(body).encode(),
+                             headers=[("X-Script", script + "&is=same"), *((each, f'"{key}"') for each in names if key)])
+            told.append((answer.status, answer.body, sorted(field for field in answer.headers if field[0] != "Date")))
+        assert any(("Idempotent-Replayed", "true") in fields for _, _, fields in told[1:])
+        return told
+
+    assert story(f"idempotency_contract {name};") == story(idem("contract", name))
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_no_contract_says_who_the_caller_is(name):
+    directives = {line.split()[0] for line in idem("contract", name).splitlines() if line.startswith("idempotency")}
+    assert not {each for each in directives if "scope" in each or "token" in each}
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_directive_beside_the_contract_wins(guarded, key, order):
+    lines = ["idempotency_contract stripe;", """idempotency_required on; idempotency_key body=/key; idempotency_answer key-reused status=418;
+             idempotency_response_header Stripe-Should-Retry "";"""]
+    gateway = guarded("".join(lines[::order]))
+    body = json.dumps({"key": key}).encode()
+    assert json.loads(request(gateway, "/", key).body)["error"]["type"] == "invalid_request_error"
+    first = request(gateway, "/a", "echo", body=body)
+    assert (first.status, first.get("Stripe-Should-Retry"), first.get("Idempotency-Key")) == (200, None, "echo")
+    assert request(gateway, "/b", body=body).status == 418
+
+
+@pytest.mark.parametrize("level", ["http", "server"])
+def test_an_inner_contract_replaces_the_outer_one_and_keeps_other_directives(nginx, tally, level):
+    outer = "idempotency_ttl 9d; idempotency_contract stripe; idempotency_methods POST PUT; idempotency_answer key-invalid status=418;"
+    inner = {"same": "", "own": "idempotency_required on;", "off": "idempotency_contract off;", "draft": "idempotency_contract draft;",
+             "nested": "idempotency_contract acp; location /nested/ { idempotency_contract off; PASS }"}
+    locations = "".join(f"location /{name} {{ idempotency keys; {text} PASS }} location = /policy/{name} {{ idempotency_policy /{name}/; }}"
+                        for name, text in inner.items()).replace("PASS", f"proxy_pass http://127.0.0.1:{tally.port};")
+    gateway = nginx(locations, http=store_line() + outer) if level == "http" else nginx(outer + locations)
+
+    def facts(name):
+        told, invalid = policy(gateway, f"/policy/{name}"), request(gateway, f"/{name}/", '"open')
+        assert (told["expires_after_seconds"], invalid.status) == (9 * 86400, 418)
+        return told["methods"], told["key"]["required"], invalid.get("Content-Type"), invalid.get("Idempotency-Key")
+
+    assert facts("same") == (["POST", "PUT"], False, "application/json", '"open')
+    assert facts("own") == (["POST", "PUT"], True, "application/json", '"open')
+    assert facts("off") == facts("nested") == (["POST", "PUT"], True, "application/problem+json", None)
+    assert facts("draft") == (["POST", "PATCH"], True, "application/problem+json", None)
+
+
+@pytest.mark.parametrize("name", ["stripe", "acp", "standard-webhooks"])
+def test_a_token_or_an_outer_scope_still_names_the_caller(nginx, tally, tmp_path, key, name):
+    signer = Signer()
+    publish(tmp_path / "jwks.json", signer.jwk)
+    guard = f"idempotency keys; idempotency_contract {name}; proxy_pass http://127.0.0.1:{tally.port};"
+    gateway = nginx(f"""location /token {{ idempotency_token {tmp_path}/jwks.json; {guard} }}
+                        location /scope {{ idempotency_scope $http_x_user required; location /scope/ {{ {guard} }} }}""")
+
+    def send(path, *fields):
+        return request(gateway, path, key, headers=[("Webhook-Id", key), *fields])
+
+    assert [send("/token", *bearer(signer.token(sub=sub, jti=str(number)))).replayed for number, sub in enumerate("aba")] == [False, False, True]
+    assert [send("/scope/", ("X-User", user)).replayed for user in "aba"] == [False, False, True]
+    anonymous = send("/token")
+    assert (anonymous.status, anonymous.get("WWW-Authenticate")) == (401, "Bearer")
+    assert send("/scope/").status in (400, 401) and tally.count() == 4
+
+
+def test_stripe(guarded, tally, key):
+    gateway = guarded("idempotency_contract stripe; idempotency_wait 0;")
+
+    def told(answer):
+        error = json.loads(answer.body)["error"] if answer.get("Content-Type") == "application/json" else {}
+        return answer.status, answer.get("Stripe-Should-Retry"), error.get("type"), error.get("code")
+
+    first, again = (request(gateway, "/?status=500", key) for _ in range(2))
+    assert told(first) == told(again) == (500, "false", None, None) and again.replayed
+    assert first.all("Idempotency-Key") == again.all("Idempotency-Key") == [key]
+    assert told(request(gateway, "/other", key)) == (400, "false", "idempotency_error", None)
+    assert told(during_the_first(gateway, tally, "running")) == (409, "true", "idempotency_error", "idempotency_key_in_use")
+    assert told(request(gateway, "/?rst=1", "lost")) == (500, "false", "api_error", "idempotency_outcome_unknown")
+    assert told(request(gateway, "/?status=429", "limited")) == (429, None, None, None)
+    assert request(gateway, "/").status == 200
+    assert request(gateway, "/other", key, headers=[("Stripe-Account", "acct_1")]).status == 200
+
+
+def test_acp(guarded, tally, key):
+    gateway = guarded("idempotency_contract acp; idempotency_wait 0; rewrite ^ /index.php break;")
+
+    def told(answer):
+        error = json.loads(answer.body)
+        assert (sorted(error), error["type"], answer.get("Content-Type")) == (["code", "message", "type"], "invalid_request", "application/json")
+        return answer.status, error["code"]
+
+    assert told(request(gateway, "/a")) == (400, "idempotency_key_required")
+    assert request(gateway, "/a", key, body=b'{"a":1.0,"b":2}').get("Idempotency-Key") == key
+    again = request(gateway, "/a", key, body=b'{"b":2, "a":1}', headers=[("Request-Id", "second")])
+    assert again.replayed and (again.get("Idempotency-Key"), again.get("Request-Id")) == (key, "second")
+    assert told(request(gateway, "/a", key, body=b'{"a":1,"b":2,"c":null}')) == (422, "idempotency_conflict")
+    assert request(gateway, "/b", key).status == 200 and tally.count() == 2
+    running = during_the_first(gateway, tally, "running")
+    assert told(running) == (409, "idempotency_in_flight") and running.get("Retry-After") == "1"
+
+
+@pytest.mark.durable_only
+def test_the_command_finds_a_key_in_its_namespace_and_an_empty_one_changes_no_id(guarded, key):
+    gateway = guarded("idempotency_contract stripe;")
+    for account, words in (([], []), ([("Stripe-Account", "acct_1")], ["--namespace", "acct_1"])):
+        Store(gateway)("get", key, "--scope", "alice", *words, code=1)
+        request(gateway, "/", key, headers=[("Authorization", "alice"), *account])
+        assert Store(gateway).get(key, "--scope", "alice", *words)["state"] == "done"
+    assert len(Store(gateway).list("--scope", "alice")) == 2
+
+
+def test_acp_replays_a_4xx_and_executes_again_after_any_5xx(guarded, tally):
+    gateway = guarded("idempotency_contract acp;")
+    for script, executions in (("status=400", 1), ("status=405", 1), ("status=500", 2), ("status=503", 2), ("status=504", 2), ("rst=1", 2)):
+        before = tally.count()
+        assert len({request(gateway, f"/?{script}", script).status for _ in range(2)}) == 1
+        assert tally.count() - before == executions, script
+    assert request(gateway, "/", "status=400").status == 422
+
+
+def test_draft(guarded, tally, key):
+    gateway = guarded("idempotency_contract draft; idempotency_wait 0;")
+    answers = [request(gateway, "/"), request(gateway, "/", key), during_the_first(gateway, tally, f'"{key}"'), request(gateway, "/b", f'"{key}"')]
+    assert [(each.status, each.get("Content-Type")) for each in answers] == [(status, "application/problem+json") for status in (400, 400, 409, 422)]
+
+
+def test_the_policy_shows_the_answers_that_clients_get(guarded, key):
+    gateway = guarded("idempotency_contract stripe;", "location = /policy { idempotency_policy /; }")
+    request(gateway, "/a", key)
+    reused, told = request(gateway, "/b", key), policy(gateway)
+    problem = next(each for each in told["problems"] if each["code"] == "key-reused")
+    assert (problem["status"], problem["content_type"], problem["example"]) == (reused.status, reused.get("Content-Type"), reused.body.decode())
+    assert told["namespace"] == {"body": False}
+    page = html.unescape(request(gateway, "/policy", method="GET", body=None).body.decode())
+    assert reused.body.decode() in page and "namespace" in page and "RFC 9457" not in page
