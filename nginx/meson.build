@@ -116,8 +116,10 @@ module_sources = files(
   'token/caller.c',
   'token/conf.c',
   'token/file.c',
-  'token/jwks.c',
-  'token/jwt.c',
+  'token/report.c',
+  'token/shared.c',
+  'token/source.c',
+  'token/verify.c',
   'ngx_modules.c',
 )
 
@@ -154,7 +156,7 @@ endif
 
 nginx_module = shared_module('ngx_http_idempotency_module', module_sources,
   name_prefix: '',
-  dependencies: [idem_for_nginx, contracts_dep, nginx_dep, dependency('cjose', version: '>= 0.6.1')],
+  dependencies: [idem_for_nginx, contracts_dep, nginx_dep, tokens_dep],
   c_args: ['-D_GNU_SOURCE'] + lto_args,
   link_args: module_link_args + lto_args,
   link_depends: 'exports.map',

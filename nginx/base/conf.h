@@ -150,6 +150,8 @@ typedef struct {
                                          /* ngx_http_idempotency_policy_t * */
     ngx_array_t                      verifiers;
                                        /* ngx_http_idempotency_verifier_t * */
+    ngx_array_t                      key_files;
+                                       /* ngx_http_idempotency_key_file_t * */
     ngx_array_t                      token_vars;
                                         /* ngx_http_idempotency_token_var_t */
 

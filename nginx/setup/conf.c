@@ -50,6 +50,8 @@ ngx_http_idempotency_create_main_conf(ngx_conf_t *cf)
         || ngx_array_init(&mcf->verifiers, cf->pool, 2,
                           sizeof(ngx_http_idempotency_verifier_t *))
            != NGX_OK
+        || ngx_array_init(&mcf->key_files, cf->pool, 2, sizeof(void *))
+           != NGX_OK
         || ngx_array_init(&mcf->token_vars, cf->pool, 2,
                           sizeof(ngx_http_idempotency_token_var_t))
            != NGX_OK)

@@ -135,14 +135,14 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NULL },
 
     { ngx_string("idempotency_token"),
-      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE123,
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
       ngx_http_idempotency_set_token,
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
       NULL },
 
     { ngx_string("idempotency_token_claim"),
-      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE2,
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE23,
       ngx_http_idempotency_set_token_claim,
       NGX_HTTP_LOC_CONF_OFFSET,
       0,

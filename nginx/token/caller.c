@@ -9,48 +9,13 @@
 #include "token.h"
 
 
-typedef struct {
-    ngx_http_idempotency_verifier_t  *verifier;
-    ngx_http_idempotency_jwt_e        result;
-    ngx_http_idempotency_verified_t   verified;
-} ngx_http_idempotency_bearer_t;
-
-
 static ngx_http_idempotency_bearer_t *ngx_http_idempotency_bearer(
     ngx_http_request_t *r, ngx_http_idempotency_verifier_t *verifier);
 static void ngx_http_idempotency_bearer_mark(void *data);
-static ngx_http_idempotency_jwt_e ngx_http_idempotency_bearer_verify(
-    ngx_http_request_t *r, ngx_http_idempotency_verifier_t *verifier,
-    ngx_http_idempotency_verified_t *verified);
 static u_char *ngx_http_idempotency_bearer_value(
     ngx_http_idempotency_bearer_t *bearer, ngx_uint_t n);
-static ngx_uint_t ngx_http_idempotency_bearer_fills(ngx_http_request_t *r,
+static const char *ngx_http_idempotency_bearer_lacks(ngx_http_request_t *r,
     ngx_http_idempotency_bearer_t *bearer, ngx_http_idempotency_key_t *scope);
-
-
-static const char  *ngx_http_idempotency_jwt_details[] = {
-    [NGX_HTTP_IDEMPOTENCY_JWT_ABSENT] =
-        "The request has no bearer token.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_TOO_LONG] =
-        "The token is longer than 16 kB.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_MALFORMED] =
-        "The token is not a well-formed JWT, signed with RS, PS, ES or HS.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_EXPIRED] =
-        "The token has expired. Get a new one, and retry with the same key.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_EARLY] =
-        "The token is not valid yet.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_ISSUER] =
-        "The token is from another issuer.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_AUDIENCE] =
-        "The token is for another audience.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_ALGORITHM] =
-        "The token names an algorithm that its signing key is not for.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_SIGNATURE] =
-        "The token's signature is wrong.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_NO_CALLER] =
-        "The token lacks the claim that names the caller.",
-    [NGX_HTTP_IDEMPOTENCY_JWT_UNKNOWN_KEY] = NULL
-};
 
 
 /* NGX_OK; NGX_DECLINED, and *found says why; or NGX_ERROR. */
@@ -60,7 +25,6 @@ ngx_http_idempotency_check_token(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_finding_t *found)
 {
-    ngx_http_idempotency_jwt_e      result;
     ngx_http_idempotency_bearer_t  *bearer;
 
     if (conf->lacks_token && !conf->observe) {
@@ -79,26 +43,85 @@ ngx_http_idempotency_check_token(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    result = bearer->result;
+    found->detail = bearer->detail;
 
-    if (result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
-
-        if (ngx_http_idempotency_bearer_fills(r, bearer, conf->scope)) {
+    if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
+        found->detail = ngx_http_idempotency_bearer_lacks(r, bearer,
+                                                          conf->scope);
+        if (found->detail == NULL) {
             return NGX_OK;
         }
-
-        result = NGX_HTTP_IDEMPOTENCY_JWT_NO_CALLER;
     }
 
-    found->result = (result == NGX_HTTP_IDEMPOTENCY_JWT_ABSENT)
+    found->result = (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_ABSENT)
                     ? NGX_HTTP_IDEMPOTENCY_MISSING
                     : NGX_HTTP_IDEMPOTENCY_INVALID;
-    found->code = (result == NGX_HTTP_IDEMPOTENCY_JWT_UNKNOWN_KEY)
+    found->code = (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_UNKNOWN_KEY)
                   ? IDEM_PROBLEM_TOKEN_KEY_UNKNOWN
                   : IDEM_PROBLEM_TOKEN_INVALID;
-    found->detail = ngx_http_idempotency_jwt_details[result];
 
     return NGX_DECLINED;
+}
+
+
+/*
+ * 1: the location verifies tokens, and the request has no credential or one
+ * that is no JWT.  0: it has a JWT, good or bad, or none is verified.  Or
+ * NGX_ERROR.
+ */
+
+ngx_int_t
+ngx_http_idempotency_lacks_jwt(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_http_idempotency_bearer_t  *bearer;
+
+    if (conf->verifier == NULL) {
+        return 0;
+    }
+
+    bearer = ngx_http_idempotency_bearer(r, conf->verifier);
+    if (bearer == NULL) {
+        return NGX_ERROR;
+    }
+
+    return bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_ABSENT
+           || bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OPAQUE;
+}
+
+
+/*
+ * The JSON Pointer and the value of the n-th claim of a verified token that
+ * suggests a tenant.  NGX_DECLINED: there is none.
+ */
+
+ngx_int_t
+ngx_http_idempotency_token_tenant(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t n, ngx_keyval_t *claim)
+{
+    ngx_http_idempotency_bearer_t     *bearer;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    bearer = conf->verifier ? ngx_http_idempotency_bearer(r, conf->verifier)
+                            : NULL;
+
+    if (bearer == NULL || bearer->result != NGX_HTTP_IDEMPOTENCY_JWT_OK) {
+        return NGX_DECLINED;
+    }
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+
+    claim->key.data = ngx_http_idempotency_bearer_value(bearer,
+                                               mcf->token_vars.nelts + 2 * n);
+    if (claim->key.data == NULL) {
+        return NGX_DECLINED;
+    }
+
+    claim->key.len = ngx_strlen(claim->key.data);
+    claim->value.data = claim->key.data + claim->key.len + 1;
+    claim->value.len = ngx_strlen(claim->value.data);
+
+    return NGX_OK;
 }
 
 
@@ -131,7 +154,8 @@ ngx_http_idempotency_token_variable(ngx_http_request_t *r,
 
     if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
         v->data = ngx_http_idempotency_bearer_value(bearer, data);
-        v->len = ngx_strlen(v->data);
+        v->len = (*v->data == NGX_HTTP_IDEMPOTENCY_UNUSABLE)
+                 ? 0 : ngx_strlen(v->data);
         v->valid = 1;
         v->no_cacheable = 0;
         v->not_found = (v->len == 0);
@@ -147,6 +171,7 @@ static ngx_http_idempotency_bearer_t *
 ngx_http_idempotency_bearer(ngx_http_request_t *r,
     ngx_http_idempotency_verifier_t *verifier)
 {
+    ngx_str_t                       token;
     ngx_pool_cleanup_t             *cln;
     ngx_http_idempotency_bearer_t  *bearer;
 
@@ -168,8 +193,12 @@ ngx_http_idempotency_bearer(ngx_http_request_t *r,
     bearer = cln->data;
 
     bearer->verifier = verifier;
-    bearer->result = ngx_http_idempotency_bearer_verify(r, verifier,
-                                                        &bearer->verified);
+    bearer->detail = NULL;
+    bearer->result = ngx_http_idempotency_find_token(r, bearer, &token);
+
+    if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
+        bearer->result = ngx_http_idempotency_verify_token(r, bearer, &token);
+    }
 
     if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_ERROR) {
         return NULL;
@@ -188,99 +217,69 @@ ngx_http_idempotency_bearer_mark(void *data)
 }
 
 
-static ngx_http_idempotency_jwt_e
-ngx_http_idempotency_bearer_verify(ngx_http_request_t *r,
-    ngx_http_idempotency_verifier_t *verifier,
-    ngx_http_idempotency_verified_t *verified)
-{
-    u_char                            digest[IDEM_SHA256_LEN];
-    ngx_str_t                         token;
-    ngx_table_elt_t                  *h;
-    ngx_http_idempotency_jwt_e        rc;
-    ngx_http_idempotency_verified_t  *cached;
-
-    h = r->headers_in.authorization;
-
-    if (h == NULL || h->value.len < 7
-        || ngx_strncasecmp(h->value.data, (u_char *) "Bearer ", 7) != 0)
-    {
-        return NGX_HTTP_IDEMPOTENCY_JWT_ABSENT;
-    }
-
-    token.data = h->value.data + 7;
-    token.len = h->value.len - 7;
-
-    while (token.len && token.data[0] == ' ') {
-        token.data++;
-        token.len--;
-    }
-
-    if (token.len > NGX_HTTP_IDEMPOTENCY_JWT_MAX) {
-        return NGX_HTTP_IDEMPOTENCY_JWT_TOO_LONG;
-    }
-
-    if (!EVP_Digest(token.data, token.len, digest, NULL, verifier->sha256,
-                    NULL))
-    {
-        return NGX_HTTP_IDEMPOTENCY_JWT_ERROR;
-    }
-
-    cached = ngx_http_idempotency_cache_find(&verifier->cache, digest);
-
-    if (cached) {
-        *verified = *cached;
-        verified->values.data = ngx_pstrdup(r->pool, &cached->values);
-
-        return verified->values.data ? NGX_HTTP_IDEMPOTENCY_JWT_OK
-                                     : NGX_HTTP_IDEMPOTENCY_JWT_ERROR;
-    }
-
-    rc = ngx_http_idempotency_jwt_verify(r, verifier, &token, verified);
-
-    if (rc == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
-        ngx_http_idempotency_cache_add(&verifier->cache, digest, verified,
-                                       r->connection->log);
-    }
-
-    return rc;
-}
-
+/* NULL: there are not so many. */
 
 static u_char *
 ngx_http_idempotency_bearer_value(ngx_http_idempotency_bearer_t *bearer,
     ngx_uint_t n)
 {
-    u_char  *p;
+    u_char  *p, *last;
 
-    for (p = bearer->verified.values.data; n; n--) {
+    p = bearer->verified.values.data;
+    last = p + bearer->verified.values.len;
+
+    for ( /* void */ ; n && p < last; n--) {
         p += ngx_strlen(p) + 1;
     }
 
-    return p;
+    return (p < last) ? p : NULL;
 }
 
 
-/* All tokens that lack a claim of the scope would share their keys. */
+/*
+ * All tokens that lack a claim of the scope would share their keys.  A claim
+ * may be optional only beside another one, which is not the issuer.  Returns
+ * what is wrong, or NULL.
+ */
 
-static ngx_uint_t
-ngx_http_idempotency_bearer_fills(ngx_http_request_t *r,
+static const char *
+ngx_http_idempotency_bearer_lacks(ngx_http_request_t *r,
     ngx_http_idempotency_bearer_t *bearer, ngx_http_idempotency_key_t *scope)
 {
-    ngx_uint_t                         i;
+    u_char                             first;
+    ngx_uint_t                         i, present, absent;
     ngx_http_idempotency_main_conf_t  *mcf;
     ngx_http_idempotency_token_var_t  *var;
+
+    static const char  lacks[] =
+        "The token lacks the claim that names the caller.";
 
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
     var = mcf->token_vars.elts;
 
+    present = 0;
+    absent = 0;
+
     for (i = 0; i < mcf->token_vars.nelts; i++) {
 
-        if (ngx_http_idempotency_uses(scope, var[i].index)
-            && *ngx_http_idempotency_bearer_value(bearer, i) == '\0')
-        {
-            return 0;
+        if (!ngx_http_idempotency_uses(scope, var[i].index)) {
+            continue;
         }
+
+        first = *ngx_http_idempotency_bearer_value(bearer, i);
+
+        if (first == NGX_HTTP_IDEMPOTENCY_UNUSABLE) {
+            return "The token lacks the claim that names the caller as one "
+                   "string or integer, without control characters.";
+        }
+
+        if (first == '\0' && !var[i].optional) {
+            return lacks;
+        }
+
+        present |= (first != '\0' && !var[i].issuer);
+        absent |= (first == '\0');
     }
 
-    return 1;
+    return (absent && !present) ? lacks : NULL;
 }

@@ -9,11 +9,22 @@
 
 static char *ngx_http_idempotency_token_option(ngx_conf_t *cf,
     ngx_http_idempotency_verifier_t *verifier, ngx_str_t *value);
+static char *ngx_http_idempotency_add_source(ngx_conf_t *cf,
+    ngx_http_idempotency_verifier_t *verifier, ngx_str_t *value);
 static ngx_http_idempotency_verifier_t *ngx_http_idempotency_add_verifier(
     ngx_conf_t *cf, ngx_http_idempotency_verifier_t *verifier);
+static ngx_uint_t ngx_http_idempotency_same_verifier(
+    ngx_http_idempotency_verifier_t *a, ngx_http_idempotency_verifier_t *b);
 static void ngx_http_idempotency_verifier_cleanup(void *data);
 static ngx_http_idempotency_token_var_t *ngx_http_idempotency_add_token_var(
     ngx_conf_t *cf, ngx_str_t *name);
+static ngx_uint_t ngx_http_idempotency_scope_is_token(
+    ngx_http_idempotency_loc_conf_t *conf);
+static ngx_int_t ngx_http_idempotency_check_issuer(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location);
+static ngx_uint_t ngx_http_idempotency_meets_issuer(
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_verifier_t *other);
 
 
 /* After the configuration was read: it may have a variable of this name. */
@@ -70,7 +81,8 @@ ngx_http_idempotency_set_token(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     if (ngx_strstr(value[1].data, "://")) {
         return ngx_http_idempotency_invalid(cf, &value[1],
-                   "it must be a file: download the issuer's JWK set into one");
+                   "it must be a file: download the issuer's JWK set into one "
+                   "with \"idem fetch-jwks\"");
     }
 
     verifier = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_verifier_t));
@@ -78,9 +90,20 @@ ngx_http_idempotency_set_token(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         return NGX_CONF_ERROR;
     }
 
-    verifier->path = value[1];
+    verifier->file = ngx_http_idempotency_add_key_file(cf, &value[1]);
 
-    if (ngx_conf_full_name(cf->cycle, &verifier->path, 1) != NGX_OK) {
+    if (verifier->file == NULL
+        || ngx_array_init(&verifier->options, cf->pool, 2, sizeof(ngx_str_t))
+           != NGX_OK
+        || ngx_array_init(&verifier->audiences, cf->pool, 1,
+                          sizeof(struct idem_bytes))
+           != NGX_OK
+        || ngx_array_init(&verifier->sources, cf->pool, 1,
+                          sizeof(ngx_http_idempotency_source_t))
+           != NGX_OK
+        || ngx_array_init(&verifier->claim_scopes, cf->pool, 1, sizeof(void *))
+           != NGX_OK)
+    {
         return NGX_CONF_ERROR;
     }
 
@@ -103,34 +126,108 @@ static char *
 ngx_http_idempotency_token_option(ngx_conf_t *cf,
     ngx_http_idempotency_verifier_t *verifier, ngx_str_t *value)
 {
-    ngx_str_t  text, *option;
+    ngx_str_t           text, *option;
+    ngx_uint_t          is_issuer;
+    struct idem_bytes  *audience;
 
-    option = NULL;
+    option = ngx_array_push(&verifier->options);
+    if (option == NULL) {
+        return NGX_CONF_ERROR;
+    }
 
-    if (ngx_http_idempotency_after(value, "issuer=", &text)) {
-        option = &verifier->issuer;
+    *option = *value;
 
-    } else if (ngx_http_idempotency_after(value, "audience=", &text)) {
-        option = &verifier->audience;
+    if (ngx_http_idempotency_after(value, "header=", &text)
+        || ngx_http_idempotency_after(value, "cookie=", &text))
+    {
+        return ngx_http_idempotency_add_source(cf, verifier, value);
+    }
+
+    is_issuer = ngx_http_idempotency_after(value, "issuer=", &text);
+
+    if (!is_issuer && !ngx_http_idempotency_after(value, "audience=", &text)) {
+        return ngx_http_idempotency_invalid(cf, value,
+                   "it must be \"issuer=TEXT\" or \"audience=TEXT\", "
+                   "\"header=NAME\" or \"cookie=NAME\"");
     }
 
     /* nginx keeps quotes inside a word, and no token would ever match them */
 
-    if (option == NULL || option->len || text.len == 0
-        || ngx_strchr("\"'$", text.data[0]))
-    {
+    if (text.len == 0 || ngx_strchr("\"'$", text.data[0])) {
         return ngx_http_idempotency_invalid(cf, value,
-                   "it must be \"issuer=TEXT\" or \"audience=TEXT\", each "
-                   "once, without quotes or a variable after \"=\"");
+                   "it needs a text after \"=\", without quotes or a variable");
     }
 
-    *option = text;
+    if (is_issuer && verifier->issuer.len) {
+        return ngx_http_idempotency_invalid(cf, value,
+                   "\"issuer=\" may stand only once");
+    }
+
+    if (is_issuer) {
+        verifier->issuer = text;
+        return NGX_CONF_OK;
+    }
+
+    audience = ngx_array_push(&verifier->audiences);
+    if (audience == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    *audience = ngx_http_idempotency_bytes(&text);
 
     return NGX_CONF_OK;
 }
 
 
-/* Returns an equal one if there is any: they share keys and cache. */
+static char *
+ngx_http_idempotency_add_source(ngx_conf_t *cf,
+    ngx_http_idempotency_verifier_t *verifier, ngx_str_t *value)
+{
+    u_char                         *p;
+    ngx_str_t                       name;
+    ngx_http_idempotency_source_t  *source;
+
+    source = ngx_array_push(&verifier->sources);
+    if (source == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    source->cookie = ngx_http_idempotency_after(value, "cookie=", &name);
+
+    if (!source->cookie) {
+        (void) ngx_http_idempotency_after(value, "header=", &name);
+    }
+
+    source->name.len = name.len;
+    source->name.data = ngx_pstrdup(cf->pool, &name);
+    if (source->name.data == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    for (p = source->name.data; p < source->name.data + name.len; p++) {
+
+        if (!ngx_http_idempotency_is_name(*p) && *p != '-'
+            && !(source->cookie && ngx_strchr("!#%&*+.:^`|~", *p)))
+        {
+            break;
+        }
+
+        if (!source->cookie) {
+            *p = (*p == '-') ? '_' : ngx_tolower(*p);
+        }
+    }
+
+    if (name.len == 0 || p < source->name.data + name.len) {
+        return ngx_http_idempotency_invalid(cf, value,
+                   "it needs one name after \"=\", without quotes or a "
+                   "variable");
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+/* Returns an equal one if there is any: they share a cache. */
 
 static ngx_http_idempotency_verifier_t *
 ngx_http_idempotency_add_verifier(ngx_conf_t *cf,
@@ -146,11 +243,7 @@ ngx_http_idempotency_add_verifier(ngx_conf_t *cf,
     v = mcf->verifiers.elts;
 
     for (i = 0; i < mcf->verifiers.nelts; i++) {
-
-        if (ngx_http_idempotency_equal(&v[i]->path, &verifier->path)
-            && ngx_http_idempotency_equal(&v[i]->issuer, &verifier->issuer)
-            && ngx_http_idempotency_equal(&v[i]->audience, &verifier->audience))
-        {
+        if (ngx_http_idempotency_same_verifier(v[i], verifier)) {
             return v[i];
         }
     }
@@ -166,14 +259,34 @@ ngx_http_idempotency_add_verifier(ngx_conf_t *cf,
 
     ngx_http_idempotency_cache_init(&verifier->cache);
 
-    /* if this fails, so does the first reading of the file, with a message */
-
-    verifier->sha256 = EVP_MD_fetch(NULL, "SHA256", NULL);
-
     cln->handler = ngx_http_idempotency_verifier_cleanup;
     cln->data = verifier;
 
     return verifier;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_same_verifier(ngx_http_idempotency_verifier_t *a,
+    ngx_http_idempotency_verifier_t *b)
+{
+    ngx_str_t   *of_a, *of_b;
+    ngx_uint_t   i;
+
+    if (a->file != b->file || a->options.nelts != b->options.nelts) {
+        return 0;
+    }
+
+    of_a = a->options.elts;
+    of_b = b->options.elts;
+
+    for (i = 0; i < a->options.nelts; i++) {
+        if (!ngx_http_idempotency_equal(&of_a[i], &of_b[i])) {
+            return 0;
+        }
+    }
+
+    return 1;
 }
 
 
@@ -182,13 +295,7 @@ ngx_http_idempotency_verifier_cleanup(void *data)
 {
     ngx_http_idempotency_verifier_t  *verifier = data;
 
-    if (verifier->timer.timer_set) {
-        ngx_del_timer(&verifier->timer);
-    }
-
     ngx_http_idempotency_cache_trim(&verifier->cache, 0);
-    ngx_http_idempotency_jwks_free(verifier->jwks);
-    EVP_MD_free(verifier->sha256);
 }
 
 
@@ -200,7 +307,7 @@ ngx_http_idempotency_set_token_claim(ngx_conf_t *cf, ngx_command_t *cmd,
 {
     ngx_int_t                          index;
     ngx_str_t                         *value, name;
-    ngx_uint_t                         i;
+    ngx_uint_t                         i, optional;
     ngx_http_idempotency_main_conf_t  *mcf;
     ngx_http_idempotency_token_var_t  *var;
 
@@ -209,6 +316,13 @@ ngx_http_idempotency_set_token_claim(ngx_conf_t *cf, ngx_command_t *cmd,
     if (!ngx_http_idempotency_after(&value[1], "$", &name) || name.len == 0) {
         return ngx_http_idempotency_invalid(cf, &value[1],
                    "it must be a variable, such as \"$account\"");
+    }
+
+    optional = (cf->args->nelts == 4);
+
+    if (optional && ngx_strcmp(value[3].data, "optional") != 0) {
+        return ngx_http_idempotency_invalid(cf, &value[3],
+                                            "it must be \"optional\"");
     }
 
     index = ngx_http_get_variable_index(cf, &name);
@@ -222,6 +336,7 @@ ngx_http_idempotency_set_token_claim(ngx_conf_t *cf, ngx_command_t *cmd,
     for (i = 0; i < mcf->token_vars.nelts; i++) {
 
         if (var[i].index == index && var[i].pointer
+            && var[i].optional == optional
             && ngx_http_idempotency_equal(&var[i].path, &value[2]))
         {
             return NGX_CONF_OK;
@@ -234,6 +349,8 @@ ngx_http_idempotency_set_token_claim(ngx_conf_t *cf, ngx_command_t *cmd,
     }
 
     var->path = value[2];
+    var->optional = optional;
+    var->issuer = (ngx_strcmp(value[2].data, "/iss") == 0);
     var->pointer = ngx_http_idempotency_pointer(cf, &value[2]);
 
     return var->pointer ? NGX_CONF_OK : NGX_CONF_ERROR;
@@ -289,8 +406,6 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t  *mcf;
     ngx_http_idempotency_token_var_t  *var;
 
-    static ngx_str_t  authorization = ngx_string("authorization");
-
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
@@ -306,14 +421,20 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
         conf->scope = conf->verifier ? mcf->caller : mcf->scope;
     }
 
-    if (conf->verifier && conf->enable && clcf->name.len && !clcf->noname
-        && ngx_http_idempotency_is_among(&authorization, &conf->scope->headers))
-    {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "the scope of guarded location \"%V\" is the token "
-                      "itself, so a retry with a new token is executed again; "
-                      "use \"idempotency_scope $idempotency_caller;\"",
-                      &clcf->name);
+    if (conf->verifier && conf->enable && clcf->name.len && !clcf->noname) {
+
+        if (ngx_http_idempotency_scope_is_token(conf)) {
+            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                          "the scope of guarded location \"%V\" is the token "
+                          "itself, so a retry with a new token is executed "
+                          "again; use \"idempotency_scope "
+                          "$idempotency_caller;\"", &clcf->name);
+        }
+
+        if (ngx_http_idempotency_check_issuer(cf, conf, &clcf->name) != NGX_OK)
+        {
+            return NGX_CONF_ERROR;
+        }
     }
 
     if (conf->verifier || conf->status || conf->policy) {
@@ -340,4 +461,128 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     }
 
     return NGX_CONF_OK;
+}
+
+
+/* A cookie in a scope has a warning of its own. */
+
+static ngx_uint_t
+ngx_http_idempotency_scope_is_token(ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_uint_t                      i;
+    ngx_http_idempotency_source_t  *source;
+
+    static ngx_str_t  authorization = ngx_string("authorization");
+
+    source = conf->verifier->sources.elts;
+
+    for (i = 0; i < conf->verifier->sources.nelts; i++) {
+
+        if (!source[i].cookie
+            && ngx_http_idempotency_is_among(&source[i].name,
+                                             &conf->scope->headers))
+        {
+            return 1;
+        }
+    }
+
+    return i == 0
+           && ngx_http_idempotency_is_among(&authorization,
+                                            &conf->scope->headers);
+}
+
+
+/* A claim is unique only within its issuer: RFC 7519, section 4.1.2. */
+
+static ngx_int_t
+ngx_http_idempotency_check_issuer(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location)
+{
+    char                               *cause;
+    ngx_uint_t                          i, claims;
+    ngx_http_idempotency_loc_conf_t   **noted;
+    ngx_http_idempotency_verifier_t   **other;
+    ngx_http_idempotency_main_conf_t   *mcf;
+    ngx_http_idempotency_token_var_t   *var;
+
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+    var = mcf->token_vars.elts;
+    claims = 0;
+
+    for (i = 0; i < mcf->token_vars.nelts; i++) {
+
+        if (!ngx_http_idempotency_uses(conf->scope, var[i].index)) {
+            continue;
+        }
+
+        if (var[i].pointer == NULL || var[i].issuer) {
+            return NGX_OK;
+        }
+
+        claims++;
+    }
+
+    if (claims == 0) {
+        return NGX_OK;
+    }
+
+    cause = conf->verifier->issuer.len
+            ? NULL : "\"idempotency_token\" has no \"issuer=\"";
+
+    /* another variable, such as $host, may tell the locations apart */
+
+    if (claims == ngx_http_script_variables_count(&conf->scope->value->value)) {
+        other = mcf->verifiers.elts;
+
+        for (i = 0; cause == NULL && i < mcf->verifiers.nelts; i++) {
+            if (ngx_http_idempotency_meets_issuer(conf, other[i])) {
+                cause = "its store has that scope for another \"issuer=\" too";
+            }
+        }
+
+        noted = ngx_array_push(&conf->verifier->claim_scopes);
+        if (noted == NULL) {
+            return NGX_ERROR;
+        }
+
+        *noted = conf;
+    }
+
+    if (cause) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "the scope of guarded location \"%V\" is a claim, and "
+                      "%s, so callers of two issuers can get each other's "
+                      "responses; add $issuer to the scope, with "
+                      "\"idempotency_token_claim $issuer /iss;\"",
+                      location, cause);
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_meets_issuer(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_verifier_t *other)
+{
+    ngx_uint_t                         i;
+    ngx_http_idempotency_loc_conf_t  **each;
+
+    if (ngx_http_idempotency_equal(&conf->verifier->issuer, &other->issuer)) {
+        return 0;
+    }
+
+    each = other->claim_scopes.elts;
+
+    for (i = 0; i < other->claim_scopes.nelts; i++) {
+
+        if (ngx_http_idempotency_equal(&each[i]->store_name, &conf->store_name)
+            && ngx_http_idempotency_equal(&each[i]->scope->value->value,
+                                          &conf->scope->value->value))
+        {
+            return 1;
+        }
+    }
+
+    return 0;
 }

@@ -96,6 +96,8 @@ read_claims(struct idem_jwt *jwt)
 	if (!read_time(&claims, "exp", &jwt->expires) || !read_time(&claims, "nbf", &jwt->not_before) ||
 	    (iss != NULL && iss->type != IDEM_JSON_STRING) || claims.ambiguous)
 		return IDEM_JWT_MALFORMED;
+	if (jwt->subject.len > 0 && memchr(jwt->subject.data, '\0', jwt->subject.len) != NULL)
+		return IDEM_JWT_MALFORMED;
 	jwt->issued = jwt->not_before;
 	(void)read_time(&hints, "iat", &jwt->issued);
 	return IDEM_JWT_OK;

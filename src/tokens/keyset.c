@@ -247,12 +247,19 @@ idem_keyset_parse(struct idem_bytes text, char why[IDEM_KEYSET_MESSAGE_LEN], str
 }
 
 void
+idem_keyset_clear(struct idem_keyset *set)
+{
+	for (size_t i = 0; i < set->count; i++)
+		EVP_PKEY_free(set->keys[i].material);
+	set->count = set->usable = 0;
+}
+
+void
 idem_keyset_free(struct idem_keyset *set)
 {
 	if (set == NULL)
 		return;
-	for (size_t i = 0; i < set->count; i++)
-		EVP_PKEY_free(set->keys[i].material);
+	idem_keyset_clear(set);
 	if (set->text != NULL)
 		OPENSSL_cleanse(set->text, set->text_len);
 	free(set->text);

@@ -38,6 +38,9 @@ struct idem_keyset {
 int idem_keyset_parse(struct idem_bytes text, char why[IDEM_KEYSET_MESSAGE_LEN],
                       struct idem_keyset **ret_set) IDEM_MUST_CHECK;
 
+/* Removes all keys. */
+void idem_keyset_clear(struct idem_keyset *set);
+
 /* Takes NULL. */
 void idem_keyset_free(struct idem_keyset *set);
 

@@ -84,7 +84,8 @@ def test_a_caller_is_issuer_and_subject_together(guarded, tally, keys, key):
 def test_a_claim_of_64_bits_does_not_spoil_a_token(guarded, keys, key):
     gateway = guarded(f"idempotency_token {keys};")
     assert pay(gateway, key, SIGNER.token(permissions=2**64 - 1)).status == 200
-    assert "lacks the claim" in refusal(pay(gateway, key, SIGNER.token(sub=2**64 - 1)))
+    assert pay(gateway, key, SIGNER.token(sub=7, permissions=2**64 - 1)).status == 200
+    assert [pay(gateway, key, SIGNER.token(sub=2**64 - n)).replayed for n in (1, 2, 1)] == [False, False, True]
 
 
 def test_another_claim_can_be_the_scope(guarded, tally, keys, key):
@@ -302,10 +303,11 @@ def broken_files():
     def of(*jwks):
         return json.dumps({"keys": jwks})
 
-    return [("", "not JSON"), ('{"keys": [{"kty": "oct", "k": "hush', "not JSON"), ("-----BEGIN PUBLIC KEY-----", "JWK set"),
-            (json.dumps(SIGNER.jwk), "JWK set"), (of(), "no key"), (of(1), 'number 1 has no "kty"'),
-            (of(SIGNER.jwk, {"kty": "RSA", "e": "AQAB"}), "number 2 is incomplete"),
-            (of({**SIGNER.jwk, "x": SIGNER.jwk["y"]}), "malformed"), (of({"kty": "oct", "k": "hush!" * 12}), "malformed"),
+    return [(" \n", "is empty"), ('{"keys": [{"kty": "oct", "k": "hush', "not JSON"), ("<html>\n<p>hush", "line 1 is not JSON"),
+            ("-----BEGIN PUBLIC KEY-----\nhush\n", "malformed PEM"), ("  -----BEGIN PUBLIC KEY-----\n", "not indented"),
+            ('{"one": "-----BEGIN PUBLIC KEY-----"}', "JWK set"), ('{"jwks_uri": "hush"}', 'at its "jwks_uri"'),
+            (of(), "no key"), (of(1), 'key 1 has no "kty"'), (of(1, {"kty": "RSA", "e": "AQAB"}), 'key 2 needs "n"'),
+            (of({**SIGNER.jwk, "x": SIGNER.jwk["y"]}), "not a point"), (of({"kty": "oct", "k": "hush!" * 12}), "base64url"),
             (of({**SIGNER.jwk, "d": "AA"}), "private"), (of({"kty": "oct", "k": "hush"}), "too short"),
             (of(Signer("RS256", bits=1024).jwk), "too short"), (of(SIGNER.jwk) + " " * 300000, "at most 256 kB")]
 

@@ -10,7 +10,7 @@ if not get_option('nginx').disabled()
   shared_module('ngx_http_idempotency_module_late', 'late_store.c',
     name_prefix: '',
     objects: nginx_module.extract_all_objects(recursive: false),
-    dependencies: [idem_dep, nginx_dep, dependency('cjose')],
+    dependencies: [idem_dep, nginx_dep, tokens_dep],
     include_directories: include_directories('../../../nginx'),
     c_args: ['-D_GNU_SOURCE'],
     link_args: module_link_args + ['-fno-lto', '-Wl,--wrap=idem_memory_open'])
