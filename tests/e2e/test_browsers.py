@@ -1,11 +1,12 @@
 """The recipes of docs/browsers.md, in a real browser."""
 import pathlib
 import re
+import socket
 
 import pytest
 
 from harness.client import request
-from harness.gateway import ROOT
+from harness.gateway import ROOT, open_files
 from harness.ports import free_port
 from harness.stores import store_line
 from harness.wait import wait_until
@@ -37,7 +38,7 @@ def test_a_page_on_another_origin_reads_answers_replays_and_refusals(shop, brows
             await fetch("{api}/a?{script}", {{method: "POST", body, credentials: "{cookies}", headers: {{"Idempotency-Key": "{key}"}}}})
                 .then(answer => answer.headers.get("Idempotent-Replayed") ?? answer.status, String)); }})()""")
         browser.wait("seen.length === 3")
-        assert browser.value("seen") == [200, "true", 422]
+        assert browser.value("seen") == [200, "true", 422], browser.complaints
     assert tally.requests[-1].header("Cookie") == ["a=1"]
 
 
@@ -50,6 +51,13 @@ def test_a_person_whose_second_click_is_refused_gets_a_page(shop, browser, tally
     browser.value("document.forms[0].n.value = 2; document.forms[0].submit()")
     browser.wait("document.querySelector('h1')")
     assert browser.text("h1") == "This form was already sent" and tally.count("/a") == 1
+
+
+def test_the_browser_of_the_tests_does_not_watch_network_devices(shop, browser):
+    shop(CORS)
+    sockets = [line.split() for line in pathlib.Path("/proc/net/netlink").read_text().splitlines()[1:]]
+    watching = {f"socket:[{fields[9]}]" for fields in sockets if fields[1] == str(socket.NETLINK_ROUTE)}
+    assert not watching.intersection(link for pid in browser.processes() for link in open_files(pid).values())
 
 
 def test_programs_still_get_json(guarded):

@@ -1,5 +1,6 @@
 """A real browser without a window, told what to do through a pipe: Chromium's DevTools protocol."""
 import base64
+import contextlib
 import json
 import os
 import select
@@ -9,6 +10,7 @@ import subprocess
 import tempfile
 import time
 
+from .tools import tool
 from .wait import wait_until
 
 PROGRAM = "chromium-headless-shell"
@@ -27,8 +29,10 @@ class Browser:
         self.into, from_browser = os.pipe()
         options = ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--no-first-run", "--lang=en",
                    "--remote-debugging-pipe", f"--user-data-dir={self.profile.name}"]
+        # other tests add network devices meanwhile, which would fail its requests
+        preload = "LD_PRELOAD=" + tool("libsteady_network.so")
         # it reads from descriptor 3 and writes to 4
-        command = f"exec {shlex.join([PROGRAM, *options])} 3<&{to_browser} 4>&{from_browser}"
+        command = f"exec {shlex.join(['env', preload, PROGRAM, *options])} 3<&{to_browser} 4>&{from_browser}"
         self.process = subprocess.Popen(["bash", "-c", command], pass_fds=(to_browser, from_browser),
                                         start_new_session=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         os.close(to_browser)
@@ -52,6 +56,14 @@ class Browser:
             os.killpg(self.process.pid, signal.SIGKILL)
             self.process.wait()
         self.profile.cleanup()
+
+    def processes(self):
+        found = []
+        for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+            with contextlib.suppress(ProcessLookupError):
+                if os.getsid(pid) == self.process.pid:
+                    found.append(pid)
+        return found
 
     # the protocol: messages of JSON, each with a zero byte at its end
 
