@@ -9,6 +9,8 @@
 
 static void ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static ngx_uint_t ngx_http_idempotency_is_left_out(
+    ngx_http_idempotency_loc_conf_t *conf, struct idem_bytes field_name);
 static void ngx_http_idempotency_replay_length(ngx_http_request_t *r,
     struct idem_response *response);
 static ngx_int_t ngx_http_idempotency_replay_charset(ngx_http_request_t *r,
@@ -134,6 +136,10 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
 
     while (idem_response_next(&run, &field)) {
 
+        if (ngx_http_idempotency_is_left_out(ctx->conf, field.name)) {
+            continue;
+        }
+
         if (ngx_http_idempotency_replay_field(r, response, &field) != NGX_OK) {
             return NULL;
         }
@@ -147,6 +153,23 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
 
     return ngx_http_idempotency_chain(r, (u_char *) response->body.data,
                                       response->body.len);
+}
+
+
+/* A backend that writes its own record ignores "idempotency_hide_header". */
+
+static ngx_uint_t
+ngx_http_idempotency_is_left_out(ngx_http_idempotency_loc_conf_t *conf,
+    struct idem_bytes field_name)
+{
+    ngx_str_t  name;
+
+    name.data = (u_char *) field_name.data;
+    name.len = field_name.len;
+
+    return ngx_http_idempotency_is_among(&name, conf->hide_headers)
+           && !ngx_http_idempotency_same_name(&name, &conf->trace_header)
+           && !ngx_http_idempotency_key_is(field_name, "Content-Type");
 }
 
 

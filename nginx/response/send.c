@@ -19,6 +19,8 @@ static ngx_int_t ngx_http_idempotency_write_later(ngx_http_request_t *r);
 static void ngx_http_idempotency_write(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_replace_by_record(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
+static ngx_int_t ngx_http_idempotency_save_hidden(ngx_http_request_t *r,
+    ngx_http_idempotency_exec_t *ex, ngx_array_t *fields);
 static void ngx_http_idempotency_drop_response(ngx_http_idempotency_exec_t *ex);
 
 
@@ -320,7 +322,10 @@ static ngx_int_t
 ngx_http_idempotency_replace_by_record(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
 {
+    ngx_uint_t             i;
+    ngx_array_t            hidden;
     ngx_chain_t           *out;
+    struct idem_field     *field;
     struct idem_response   record;
 
     /* no backend can record a response without its body */
@@ -332,6 +337,13 @@ ngx_http_idempotency_replace_by_record(ngx_http_request_t *r,
                                               IDEM_PROBLEM_OUTCOME_UNKNOWN);
     }
 
+    if (ngx_array_init(&hidden, r->pool, 2, sizeof(struct idem_field)) != NGX_OK
+        || (r->headers_out.status == record.status
+            && ngx_http_idempotency_save_hidden(r, ex, &hidden) != NGX_OK))
+    {
+        return NGX_ERROR;
+    }
+
     ngx_http_idempotency_drop_response(ex);
 
     out = ngx_http_idempotency_restore(r, ex->ctx, &record);
@@ -339,9 +351,56 @@ ngx_http_idempotency_replace_by_record(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
+    field = hidden.elts;
+
+    for (i = 0; i < hidden.nelts; i++) {
+
+        if (ngx_http_idempotency_push(r, &r->headers_out.headers, field[i])
+            == NULL)
+        {
+            return NGX_ERROR;
+        }
+    }
+
     ex->unsent = record.body.len ? out : NULL;
 
     return ngx_http_idempotency_send_held(r, ex);
+}
+
+
+/*
+ * The fields of "idempotency_hide_header" are for the first client.  They come
+ * from the backend's answer, which has passed its middleware and
+ * "proxy_hide_header".
+ */
+
+static ngx_int_t
+ngx_http_idempotency_save_hidden(ngx_http_request_t *r,
+    ngx_http_idempotency_exec_t *ex, ngx_array_t *fields)
+{
+    ngx_table_elt_t    *h;
+    struct idem_field  *field;
+
+    ngx_http_idempotency_each_field(h, &r->headers_out.headers) {
+
+        if (h->hash == 0
+            || !ngx_http_idempotency_is_among(&h->key, ex->conf->hide_headers)
+            || idem_response_field_left_out(
+                                      ngx_http_idempotency_bytes(&h->key)))
+        {
+            continue;
+        }
+
+        field = ngx_array_push(fields);
+        if (field == NULL) {
+            return NGX_ERROR;
+        }
+
+        field->name = ngx_http_idempotency_bytes(&h->key);
+        field->value = ngx_http_idempotency_bytes(&h->value);
+    }
+
+    return NGX_OK;
 }
 
 
