@@ -8,6 +8,7 @@ import (
 	"log"
 	"net/http"
 	"regexp"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -22,10 +23,12 @@ type Options struct {
 
 var schemaName = regexp.MustCompile(`^\w+$`)
 
-const statement = `SELECT "%s".finish($1::text, $2::integer, $3::jsonb, $4::bytea)`
+// In version 2 of the schema, finish() has no result and refuses an empty claim.
+const statement = `SELECT "%s".finish($1::text, $2::integer, $3::jsonb, $4::bytea) WHERE $1::text <> ''`
 
 // Finish records the response to r in tx. Commit next, and answer after that. After an error, roll back.
-// If r has no claim, nothing is recorded.
+// If r has no claim, nothing is recorded. A Content-Encoding that body visibly lacks is left out, so header may be w.Header()
+// behind compressing middleware.
 func Finish(tx *sql.Tx, r *http.Request, status int, header http.Header, body []byte) (recorded bool, err error) {
 	return Options{}.Finish(tx, r, status, header, body)
 }
@@ -38,25 +41,27 @@ func (o Options) Finish(tx *sql.Tx, r *http.Request, status int, header http.Hea
 	if !schemaName.MatchString(o.Schema) {
 		return false, fmt.Errorf("%q is no schema name: use letters, digits and underscores", o.Schema)
 	}
-	fields, err := encodeHeader(header)
+	fields, err := encodeHeader(header, body)
 	if err != nil {
 		return false, err
 	}
 	claim := r.Header.Get("Idempotency-Claim")
-	row := tx.QueryRowContext(r.Context(), fmt.Sprintf(statement, o.Schema), claim, status, string(fields), body)
-	if err := row.Scan(&recorded); err != nil {
+	if _, err := tx.ExecContext(r.Context(), fmt.Sprintf(statement, o.Schema), claim, status, string(fields), body); err != nil {
 		return false, fmt.Errorf("recording the response: %w", err)
 	}
-	if !recorded { // Drivers hide the database's own warning.
+	if claim == "" {
 		log.Print("idem: the request has no claim, so a retry would repeat its work")
 	}
-	return recorded, nil
+	return claim != "", nil
 }
 
-func encodeHeader(header http.Header) ([]byte, error) {
+func encodeHeader(header http.Header, body []byte) ([]byte, error) {
 	fields := [][2]string{}
 	for name, values := range header {
 		for _, value := range values {
+			if strings.EqualFold(name, contentEncoding) && lacksEncoding(body, value) {
+				continue
+			}
 			if !utf8.ValidString(value) { // json.Marshal would replace its bytes.
 				return nil, fmt.Errorf("the header field %q is not in UTF-8", name)
 			}

@@ -1,25 +1,25 @@
 // Transactions of pg, Sequelize and Knex.
 "use strict";
+const { isObject, refuse } = require("./arguments");
+const { guarded } = require("./guard");
+const { apart, joiningNested } = require("./nested");
 
 const NO_ACTIVE_TRANSACTION = "25P01";
-const isPool = (db) => "idleCount" in db;
+const isPool = (db) => isObject(db) && "idleCount" in db;
 const ignore = () => {};
-
-// After a failed query that nobody awaited, COMMIT alone would roll back and report no error.
-const COMMIT = "SELECT 1; COMMIT";
 
 // Commits if work(tx) resolves, and rolls back if it rejects.
 async function inTransaction(db, work) {
-  if (typeof db.transaction === "function" && !db.isTransaction) return inManagedTransaction(db, work);
-  if (!isPool(db)) throw new TypeError("idem: pass a Pool of pg, or an instance of Sequelize or Knex");
+  if (db?.Sequelize || (db?.transactionProvider && !db.isTransaction)) return inManagedTransaction(db, work);
+  if (!isPool(db)) refuse("db", "a Pool of pg, or an instance of Sequelize or Knex", db);
   const client = await db.connect();
   let committed = false;
   // Without a listener, a lost connection ends the process. The next query reports it.
   client.on("error", ignore);
   try {
     await client.query("BEGIN");
-    await work(client);
-    await client.query(COMMIT);
+    const commit = await guarded(client, { ours: true }, () => work(client));
+    await client.query(commit);
     committed = true;
   } finally {
     // Closing rolls back. After ROLLBACK, what still runs of a failed Promise.all() would work in autocommit mode.
@@ -30,18 +30,23 @@ async function inTransaction(db, work) {
 
 async function inManagedTransaction(db, work) {
   async function workAndCommit(tx) {
-    await work(tx);
-    const sql = `${COMMIT} AND CHAIN`; // It leaves an empty transaction for the library to end.
+    const client = tx.sequelize ? tx.connection : await tx.client.acquireConnection();
+    const commit = await guarded(client, { ours: false }, () => joiningNested(db, tx, () => work(tx)));
+    const sql = `${commit} AND CHAIN`; // It leaves an empty transaction for the library to end.
     await (tx.sequelize ? db.query(sql, { transaction: tx }) : tx.raw(sql));
   }
   let committed;
-  await db.transaction((tx) => (committed = workAndCommit(tx)));
+  await apart(() => db.transaction((tx) => (committed = workAndCommit(tx))));
   await committed; // Knex also resolves when the handler rolls back.
 }
 
+// Has a handler ended its transaction of Sequelize or Knex? A commit would have failed.
+const isRolledBack = (tx) => Boolean(tx.finished || tx.isCompleted?.());
+
 async function isTransaction(tx) {
-  if (tx.sequelize || tx.isTransaction) return true;
-  if (tx.transaction || isPool(tx)) return false;
+  if (tx?.isTransaction || (tx?.sequelize && tx.commit)) return true;
+  if (tx?.transaction || isPool(tx)) return false;
+  if (typeof tx?.query !== "function") refuse("tx", "a client of pg, or a transaction of Sequelize or Knex", tx);
   try {
     await tx.query("SAVEPOINT idem; RELEASE idem");
     return true;
@@ -51,11 +56,10 @@ async function isTransaction(tx) {
   }
 }
 
-async function queryRow(tx, sql, values) {
+async function query(tx, sql, values) {
   // The claim is a secret, so Sequelize must not log it.
-  if (tx.sequelize) return tx.sequelize.query(sql, { bind: values, transaction: tx, plain: true, logging: false });
-  const result = await (tx.isTransaction ? tx.raw(sql.replace(/\$\d/g, "?"), values) : tx.query(sql, values));
-  return result.rows[0];
+  if (tx.sequelize) return tx.sequelize.query(sql, { bind: values, transaction: tx, logging: false });
+  return tx.isTransaction ? tx.raw(sql.replace(/\$\d/g, "?"), values) : tx.query(sql, values);
 }
 
-module.exports = { inTransaction, isTransaction, queryRow };
+module.exports = { inTransaction, isRolledBack, isTransaction, query };

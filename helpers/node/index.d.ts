@@ -1,4 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
+// @ts-ignore: without the types of Express, these two are "any".
+import type { Request, Response } from "express";
 
 export interface Options {
   /** The name of Idem's schema. The default is "idem". */
@@ -22,7 +24,7 @@ export type Database<Tx> =
  * Makes a handler for Express that commits the work together with its response, and answers after that.
  * An exception or a 5xx rolls the work back. Exceptions go to `next`.
  */
-export function exactlyOnce<Tx, Req extends IncomingMessage, Res extends ServerResponse>(
+export function exactlyOnce<Tx, Req extends IncomingMessage = Request, Res extends ServerResponse = Response>(
   db: Database<Tx>,
   handler: (req: Req, res: Res, tx: Tx) => unknown,
   options?: Options,
@@ -34,7 +36,7 @@ export function exactlyOnce<Tx, Req extends IncomingMessage, Res extends ServerR
  */
 export function finish(
   tx: object,
-  req: { headers: IncomingHttpHeaders },
+  req: { headers: IncomingHttpHeaders | Iterable<[string, string]> },
   response: RecordedResponse,
   options?: Options,
 ): Promise<boolean>;

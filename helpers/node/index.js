@@ -1,22 +1,18 @@
 // Records an HTTP response for Idem in the PostgreSQL transaction of the work. index.d.ts describes the functions.
 "use strict";
-const { inTransaction, isTransaction, queryRow } = require("./database");
+const { claimOf, refuse, schemaOf, valuesOf } = require("./arguments");
+const { inTransaction, isRolledBack, isTransaction, query } = require("./database");
 const { hold } = require("./response");
 
-function statement({ schema = "idem" } = {}) {
-  if (!/^\w+$/.test(schema)) {
-    throw new TypeError(`idem: ${JSON.stringify(schema)} is no schema name: use letters, digits and underscores`);
-  }
-  return `SELECT "${schema}".finish($1::text, $2::integer, $3::jsonb, $4::bytea) AS recorded`;
-}
+// In version 2 of the schema, finish() has no result and refuses an empty claim.
+const statement = (options) =>
+  `SELECT "${schemaOf(options)}".finish($1::text, $2::integer, $3::jsonb, $4::bytea) WHERE $5::text <> ''`;
 
-async function record(tx, sql, req, { status, headers = {}, body = "" }) {
-  const claim = req.headers["idempotency-claim"] ?? null;
-  const fields = JSON.stringify(Symbol.iterator in headers ? [...headers] : headers);
-  const { recorded } = await queryRow(tx, sql, [claim, status, fields, Buffer.from(body)]);
-  // Drivers hide the database's own warning.
-  if (!recorded) process.emitWarning("idem: the request has no claim, so a retry would repeat its work");
-  return recorded;
+async function record(tx, sql, req, response) {
+  const claim = claimOf(req);
+  await query(tx, sql, [claim, ...valuesOf(response), claim]);
+  if (!claim) process.emitWarning("idem: the request has no claim, so a retry would repeat its work");
+  return Boolean(claim);
 }
 
 async function finish(tx, req, response, options) {
@@ -26,9 +22,10 @@ async function finish(tx, req, response, options) {
   return record(tx, statement(options), req, response);
 }
 
-const ROLL_BACK = new Error("idem: the response is a 5xx");
+const ROLL_BACK = new Error("idem: the response needs no commit");
 
 function exactlyOnce(db, handler, options) {
+  if (typeof handler !== "function") refuse("handler", "a function", handler);
   const sql = statement(options);
   return async (req, res, next) => {
     const held = hold(res);
@@ -36,7 +33,7 @@ function exactlyOnce(db, handler, options) {
       await inTransaction(db, async (tx) => {
         await handler(req, res, tx);
         const response = await held.response();
-        if (response.status >= 500) throw ROLL_BACK;
+        if (response.status >= (isRolledBack(tx) ? 400 : 500)) throw ROLL_BACK;
         await record(tx, sql, req, response);
       }).catch((error) => {
         if (error !== ROLL_BACK) throw error;

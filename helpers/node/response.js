@@ -1,11 +1,23 @@
 // Holds a ServerResponse back until its transaction has ended.
 "use strict";
+const { bytesOf } = require("./arguments");
+
+// writeHead() takes an object, pairs, or names and values in turn. They replace earlier headers of those names.
+function setHeaders(res, headers) {
+  let list = Array.isArray(headers) ? headers : Object.entries(headers);
+  if (Array.isArray(list[0])) list = list.flat();
+  for (let i = 0; i < list.length; i += 2) res.removeHeader(list[i]);
+  for (let i = 0; i < list.length; i += 2) {
+    res.setHeader(list[i], res.hasHeader(list[i]) ? [res.getHeader(list[i]), list[i + 1]].flat() : list[i + 1]);
+  }
+}
 
 function hold(res) {
   const { end, write, writeHead, flushHeaders } = res;
   const restore = () => Object.assign(res, { end, write, writeHead, flushHeaders });
   const earlierHeaders = structuredClone(res.getHeaders());
-  let endArguments, failure, settle;
+  const chunks = [];
+  let ended, whenSent, failure, settle;
   const settled = new Promise((resolve) => (settle = resolve));
 
   // It does not throw: an exception in a stream's callback would end the process.
@@ -16,10 +28,34 @@ function hold(res) {
   }
   const refuseStream = () => fail("a streamed response cannot be recorded: use res.send(), res.json() or res.end()");
 
-  res.write = res.writeHead = res.flushHeaders = refuseStream;
+  // Returns the call's callback.
+  function take(args) {
+    const [chunk, encoding] = args.filter((argument) => typeof argument !== "function");
+    if (ended) fail("the handler has answered twice");
+    try {
+      if (chunk !== undefined && chunk !== null) chunks.push(bytesOf(chunk, encoding));
+    } catch (error) {
+      fail(error);
+    }
+    return args.find((argument) => typeof argument === "function");
+  }
+
+  res.flushHeaders = refuseStream;
+  res.writeHead = (status, reason, headers) => {
+    if (ended) return fail("the handler has answered twice");
+    res.statusCode = status;
+    if (typeof reason === "string") res.statusMessage = reason;
+    setHeaders(res, (typeof reason === "string" ? headers : (headers ?? reason)) ?? {});
+    return res;
+  };
+  res.write = (...args) => {
+    const callback = take(args);
+    if (callback) process.nextTick(callback);
+    return true;
+  };
   res.end = (...args) => {
-    if (endArguments) return fail("the handler has answered twice");
-    endArguments = args;
+    whenSent = take(args);
+    ended = true;
     settle();
     return res;
   };
@@ -35,18 +71,22 @@ function hold(res) {
     // Resolves when the handler has ended the response.
     async response() {
       await settled;
-      if (failure) throw new Error(`idem: ${failure}`);
-      const [chunk, encoding] = endArguments.filter((argument) => typeof argument !== "function");
-      return { status: res.statusCode, headers: res.getHeaders(), body: Buffer.from(chunk ?? "", encoding) };
+      if (failure) throw typeof failure === "string" ? new Error(`idem: ${failure}`) : failure;
+      const headers = Object.entries(res.getHeaders())
+        // Middleware that has announced an encoding applies it to what send() passes on, and not to the record.
+        .filter(([name, value]) => name !== "content-encoding" || value !== earlierHeaders[name])
+        .map(([name, value]) => [name, [value].flat().map(String)]); // As Node sends them.
+      return { status: Number(res.statusCode), headers, body: Buffer.concat(chunks) };
     },
     send() {
-      restore().end(...endArguments);
+      restore().end(Buffer.concat(chunks), whenSent);
     },
     // The error's response must not carry the status or the cookies of work that was rolled back.
     discard() {
       restore().off("pipe", unpipe);
       if (res.headersSent) return;
       res.statusCode = 500;
+      res.statusMessage = undefined;
       for (const name of res.getHeaderNames()) res.removeHeader(name);
       for (const [name, value] of Object.entries(earlierHeaders)) res.setHeader(name, value);
     },

@@ -12,7 +12,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 VERSION = "0.3.0"
 JAR = f"idem-transaction-{VERSION}.jar"
-CLASSPATH = ":".join([".", JAR, *(f"/usr/share/java/{name}.jar" for name in ("postgresql", "HikariCP", "slf4j-api"))])
+TOMCAT = ("tomcat10-embed-core", "jakarta-annotation-api")
+CLASSPATH = ":".join([".", JAR, *(f"/usr/share/java/{name}.jar" for name in ("postgresql", "HikariCP", "slf4j-api", *TOMCAT))])
 QUICK_JVM = "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 
 
@@ -45,7 +46,7 @@ def java(helper, dist, service):
     run(helper, QUICK_JVM, "mvn", "--offline", "--batch-mode", f"-Dmaven.repo.local={dist}/repository",
         "-Dpostgresql.version=debian", "compile", "jar:jar")
     shutil.copy(helper / "target" / JAR, service)
-    run(service, QUICK_JVM, "javac", "-cp", CLASSPATH, "Service.java")
+    run(service, QUICK_JVM, "javac", "-cp", CLASSPATH, "Service.java", "Middleware.java")
 
 
 def go(helper, dist, service):
@@ -59,6 +60,12 @@ def go(helper, dist, service):
         "-buildvcs=false")
 
 
+def go_middleware(helper, dist, service):
+    """Debian's libraries name versions that it does not have, so this build does without modules."""
+    shutil.copytree(helper, dist / "src/idem.invalid/idem")
+    run(service, "GO111MODULE=off", f"GOPATH={dist}:/usr/share/gocode", "go", "build", "-tags=nomsgpack", "-o", "service", "./middleware")
+
+
 def php(helper, dist, service):
     composer = [f"COMPOSER_HOME={helper.parent}/home", "composer", "--no-interaction"]
     run(helper, *composer, "archive", "--format=zip", "--dir", dist)
@@ -67,7 +74,7 @@ def php(helper, dist, service):
 
 def install(installer, directory):
     """Returns the directory of the service. The helper's source is gone by then."""
-    language = installer.__name__.removesuffix("_all")
+    language = installer.__name__.partition("_")[0]
     helper = shutil.copytree(ROOT / "helpers" / language, directory / "helper")
     service = shutil.copytree(HERE / "services" / language, directory / "service")
     (directory / "dist").mkdir()

@@ -6,6 +6,7 @@
     /uncast    (Node, Go, PHP) records the request's body without the helper; answers 400 with the SQLSTATE of an error
 """
 import pathlib
+import re
 import socket
 import subprocess
 import sys
@@ -33,11 +34,21 @@ PROGRAMS = {
     "go": (installers.go, ["./service"], "pq"),
     "php": (installers.php, ["php", "-d", "log_errors=1", "-S", "127.0.0.1:{port}", "service.php"], "native emulated symfony psr7"),
 }
-SERVICES = [f"{program}-{variant}" for program, (*_, variants) in PROGRAMS.items() for variant in variants.split()]
+# These have the routes of test_middleware.py instead.
+MIDDLEWARE = {
+    "under_python": (installers.python, [sys.executable, "middleware_service.py"], "flask django fastapi"),
+    "under_node": (installers.node, ["node", "middleware.js"], "express"),
+    "under_java": (installers.java, [installers.QUICK_JVM, "java", "-cp", installers.CLASSPATH, "Middleware"], "tomcat"),
+    "under_go": (installers.go_middleware, ["./service"], "gorilla gin finish"),
+    "under_php": (installers.php, ["php", "-d", "log_errors=1", "-S", "127.0.0.1:{port}", "middleware.php"], "plain symfony"),
+}
+SERVICES, UNDER_MIDDLEWARE = ([f"{program}-{variant}" for program, (*_, variants) in programs.items() for variant in variants.split()]
+                              for programs in (PROGRAMS, MIDDLEWARE))
 # Node and Java are left to the sweep: npm and Maven need 400 more Debian packages.
 IN_MAKE_TEST = ("flask-psycopg2", "go-pq", "php-native")
 
 OTHER_SCHEMA = "other"
+OLD_SCHEMA = "old"
 
 # A service's transaction passes three points at which a test can hold it: "work", "finish" and "commit".
 TABLES = """
@@ -65,6 +76,13 @@ def services(*only, but=()):
     return pytest.mark.parametrize("name", [case(name) for name in SERVICES if name.startswith(only or "") and not name.startswith(but)])
 
 
+def cors_recipe():
+    """The lines of docs/browsers.md for http{} and for server{}, with the remedy for session cookies."""
+    page = (installers.ROOT / "docs/browsers.md").read_text("utf-8")
+    origins, server = re.search(r"```nginx http\n(.*?)server {\s*listen \d+;(.*?)location", page, re.S).groups()
+    return origins, server + "idempotency_hide_header Set-Cookie;"
+
+
 def connect(server, user):
     return psycopg2.connect(host=server.host, port=server.port, user=user, dbname="postgres")
 
@@ -74,6 +92,7 @@ class Database(Postgres):
         super().__init__()
         self.need("idem")
         self.need(OTHER_SCHEMA)
+        self.need(OLD_SCHEMA, version=2)
         self.sql(TABLES)
         self.connection = connect(self, "owner")
         self.connection.autocommit = True
@@ -104,17 +123,21 @@ class ServicePooler(Pooler):
 class Shop:
     def __init__(self, name, installed, database, directory):
         program, self.variant = name.split("-")
-        installer, self.command, _ = PROGRAMS[program]
+        installer, self.command, _ = {**PROGRAMS, **MIDDLEWARE}[program]
         self.name, self.home, self.database = name, installed(installer), database
         self.port, self.process, self.server = free_port(), None, None
         self.output = directory / "service.log"
         self.output.touch()
         guard = f"""idempotency_required off; idempotency_in_doubt retry; idempotency_wait 60s;
             proxy_set_header Idempotency-Claim $idempotency_claim; proxy_pass http://127.0.0.1:{self.port};"""
+        origins, cors = cors_recipe() if program in MIDDLEWARE else ("", "")
         self.gateway = Gateway(
-            directory, f"location / {{ idempotency keys; {guard} }} location /echo {{ idempotency other; {guard} }}", workers=1,
-            http=f"""idempotency_store keys {database.uri("idem")} timeout=10s;
-                     idempotency_store other {database.uri(OTHER_SCHEMA)} timeout=10s;""").start()
+            directory, f"""{cors} location / {{ idempotency keys; {guard} }}
+                location /echo {{ if ($arg_schema = {OLD_SCHEMA}) {{ rewrite ^ /old last; }} idempotency other; {guard} }}
+                location /old {{ rewrite ^ /echo break; idempotency old; {guard} }}""", workers=1,
+            http=f"""{origins} idempotency_store keys {database.uri("idem")} timeout=10s;
+                     idempotency_store other {database.uri(OTHER_SCHEMA)} timeout=10s;
+                     idempotency_store old {database.uri(OLD_SCHEMA)} timeout=10s;""").start()
 
     def begin_story(self):
         self.key = str(uuid.uuid4())

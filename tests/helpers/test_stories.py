@@ -154,7 +154,7 @@ def test_a_schema_name_cannot_change_the_statement(shop):
     case("flask-sqlalchemy", "commit", 500, "call flush() instead of commit()"),
     case("fastapi-psycopg2", "commit", 500, "call flush() instead of commit()"),
     case("django-plain", "commit", 500, "forbidden when an 'atomic' block is active"),
-    case("node-pg", "write", 500, "a streamed response"),
+    case("node-pg", "flush", 500, "a streamed response"),
     case("node-pg", "file", 500, "a streamed response"),
     case("node-pg", "twice", 500, "answered twice"),
     case("node-pg", "parallel", 500, "as asked"),

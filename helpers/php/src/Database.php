@@ -11,6 +11,17 @@ final class Database
 {
     private const EARLY = 'idem: the work is rolled back, because it was answered early: return instead of exit or flush()';
 
+    // COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back
+    // instead. It never outlives its transaction, which makes it safe behind PgBouncer.
+    private const COMMITTED = 'idem: the handler must not commit: the helper commits the work together with its response';
+    private const DECLARE_GUARD = "DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('" . self::COMMITTED . "')";
+    // The work may have rolled back and begun again.
+    private const CLOSE_GUARD = <<<'SQL'
+        DO $$ DECLARE guard refcursor := 'idem_guard';
+        BEGIN IF EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN CLOSE guard; END IF; END $$
+        SQL;
+    private const ISOLATION_LEVELS = ['read committed', 'repeatable read', 'serializable'];
+
     public function __construct(private readonly PDO $db, private readonly string $schema)
     {
         if (!preg_match('/\A[A-Za-z0-9_]+\z/', $schema)) {
@@ -21,9 +32,15 @@ final class Database
         }
     }
 
-    /** @param callable(): Record $work */
-    public static function transact(PDO $db, string $schema, callable $work): void
+    /**
+     * @param callable(): Record $work
+     * @param callable(): bool $rewind prepares a second run of the work, if that is possible
+     */
+    public static function transact(PDO $db, string $schema, ?string $isolation, callable $work, callable $rewind): void
     {
+        if ($isolation !== null && !in_array(strtolower($isolation), self::ISOLATION_LEVELS, true)) {
+            throw new \InvalidArgumentException('idem: isolation must be one of: ' . implode(', ', self::ISOLATION_LEVELS));
+        }
         $earlierHeaders = headers_list();
         $working = true;
         // exit and flush() send the status at once. It must not report success for work that is rolled back.
@@ -34,11 +51,23 @@ final class Database
                 Record::discardHeaders($earlierHeaders);
             }
         });
+        $unanswered = static function () use ($work, &$working): Record {
+            $record = $work();
+            return $working ? $record : throw new \LogicException(self::EARLY);
+        };
         try {
-            (new self($db, $schema))->run(static function () use ($work, &$working): Record {
-                $record = $work();
-                return $working ? $record : throw new \LogicException(self::EARLY);
-            });
+            $database = new self($db, $schema);
+            try {
+                $database->run($unanswered, $isolation, guarded: true);
+            } catch (\Throwable $error) {
+                if (!self::cameTooLate($error) || !$working || !$rewind()) {
+                    throw $error;
+                }
+                // It has failed at its first statement, and runs again as a retry would run it.
+                error_log('idem: the work sets the isolation level, so it runs again without the guard against commits: pass isolation:');
+                Record::restoreHeaders($earlierHeaders);
+                $database->run($unanswered, $isolation, guarded: false);
+            }
         } catch (\Throwable $error) {
             Record::discardHeaders($earlierHeaders); // With display_errors, PHP answers an uncaught exception with 200.
             throw $error;
@@ -47,13 +76,32 @@ final class Database
         }
     }
 
+    /** Has the guard taken the transaction's snapshot before the work's SET TRANSACTION? */
+    private static function cameTooLate(?\Throwable $error): bool
+    {
+        return $error !== null && ($error->getCode() === '25001' || self::cameTooLate($error->getPrevious()));
+    }
+
     /** @param callable(): Record $work */
-    private function run(callable $work): void
+    private function run(callable $work, ?string $isolation, bool $guarded): void
     {
         $this->db->beginTransaction();
         try {
+            if ($isolation !== null) {
+                $this->db->exec("SET TRANSACTION ISOLATION LEVEL $isolation");
+            }
+            if ($guarded) {
+                $this->db->exec(self::DECLARE_GUARD);
+            }
             $record = $work();
             if ($record->status < 500) {
+                if (!$this->db->inTransaction()) {
+                    if ($record->status < 400 || !$guarded) {
+                        throw new \LogicException('idem: the work must not commit, and must answer with an error after a rollback');
+                    }
+                    $this->db->beginTransaction();
+                }
+                $this->db->exec(self::CLOSE_GUARD);
                 $this->finish($record);
                 $this->db->commit();
             }
@@ -71,18 +119,21 @@ final class Database
         }
         // PDO cannot deallocate a named statement that has failed, and PgBouncer would pass it on to the next client.
         $unnamed = PHP_VERSION_ID >= 80400 ? \Pdo\Pgsql::ATTR_DISABLE_PREPARES : PDO::PGSQL_ATTR_DISABLE_PREPARES;
-        $statement = $this->db->prepare("SELECT \"$this->schema\".finish(?::text, ?::integer, ?::jsonb, ?::bytea)", [$unnamed => true]);
+        // In version 2 of the schema, finish() has no result and refuses an empty claim.
+        $sql = "SELECT \"$this->schema\".finish(?::text, ?::integer, ?::jsonb, ?::bytea) WHERE ?::text <> ''";
+        $statement = $this->db->prepare($sql, [$unnamed => true]);
         $statement->bindValue(1, $record->claim);
         $statement->bindValue(2, $record->status, PDO::PARAM_INT);
         $statement->bindValue(3, json_encode($record->headers, JSON_THROW_ON_ERROR));
         $statement->bindValue(4, $record->body, PDO::PARAM_LOB);
+        $statement->bindValue(5, $record->claim);
         if (!$statement->execute()) { // With emulated prepares, PDO throws nothing if it cannot quote a string.
             throw new \PDOException('idem: finish() was not called: is the claim valid text?');
         }
-        $recorded = $statement->fetchColumn();
-        if (!$recorded) { // PDO hides the database's own warning.
+        $recorded = ($record->claim ?? '') !== '';
+        if (!$recorded) {
             error_log('idem: the request has no claim, so a retry would repeat its work');
         }
-        return (bool) $recorded;
+        return $recorded;
     }
 }

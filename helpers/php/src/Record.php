@@ -6,6 +6,7 @@ namespace Idem;
 
 use Psr\Http\Message\RequestInterface;
 use Psr\Http\Message\ResponseInterface;
+use Symfony\Component\HttpFoundation\BinaryFileResponse;
 use Symfony\Component\HttpFoundation\Request;
 use Symfony\Component\HttpFoundation\Response;
 
@@ -25,12 +26,14 @@ final class Record
 
     public static function of(Request|RequestInterface $request, Response|ResponseInterface $response): self
     {
+        $claim = $request instanceof Request ? $request->headers->get('Idempotency-Claim') : $request->getHeaderLine('Idempotency-Claim');
         if ($response instanceof Response) {
-            $claim = $request->headers->get('Idempotency-Claim');
+            if (!$request instanceof Request) {
+                throw new \TypeError('idem: for a response of Symfony, request must be one of Symfony, not ' . get_debug_type($request));
+            }
             $headers = $response->prepare($request)->headers->allPreserveCase();
-            $body = $response->getContent();
+            $body = $response instanceof BinaryFileResponse ? $response->getFile()->getContent() : $response->getContent();
         } else {
-            $claim = $request->getHeaderLine('Idempotency-Claim');
             $headers = $response->getHeaders();
             $body = false;
             if ($response->getBody()->isSeekable()) {
@@ -44,8 +47,12 @@ final class Record
         return new self($claim, $response->getStatusCode(), $headers, $body);
     }
 
-    /** Takes the body from the output buffer of that level. */
-    public static function ofOutput(int $level): self
+    /**
+     * Takes the body from the output buffer of that level.
+     *
+     * @param list<string> $earlier the headers from before the work
+     */
+    public static function ofOutput(int $level, array $earlier): self
     {
         if (headers_sent() || ob_get_level() !== $level) {
             throw new \LogicException(self::STREAMED);
@@ -53,6 +60,10 @@ final class Record
         $headers = [];
         foreach (headers_list() as $line) {
             [$name, $value] = explode(':', $line, 2);
+            // An outer buffer that has announced an encoding applies it later, and not to the record.
+            if (strcasecmp($name, 'Content-Encoding') === 0 && in_array($line, $earlier, true)) {
+                continue;
+            }
             $headers[ucwords(strtolower($name), '-')][] = trim($value);
         }
         if (ini_get('default_mimetype')) { // PHP adds it only while it sends.
@@ -71,11 +82,17 @@ final class Record
         if (headers_sent()) {
             return;
         }
+        self::restoreHeaders($earlier);
+        // Unlike http_response_code(), this also replaces a status that header('HTTP/1.1 ...') has set.
+        header('Cache-Control: no-store', true, 500);
+    }
+
+    /** @param list<string> $earlier */
+    public static function restoreHeaders(array $earlier): void
+    {
         header_remove();
         foreach ($earlier as $line) {
             header($line, false);
         }
-        // Unlike http_response_code(), this also replaces a status that header('HTTP/1.1 ...') has set.
-        header('Cache-Control: no-store', true, 500);
     }
 }

@@ -16,18 +16,20 @@ use Symfony\Component\HttpFoundation\Response;
  * Commits the work together with its response, and answers after that. An exception, a 5xx or exit rolls it back.
  *
  * @param callable(PDO): void $work answers with http_response_code(), header() and echo
+ * @param ?string $isolation the transaction's level, such as 'serializable'
  */
-function exactlyOnce(PDO $db, callable $work, string $schema = 'idem'): void
+function exactlyOnce(PDO $db, callable $work, string $schema = 'idem', ?string $isolation = null): void
 {
     $level = ob_get_level();
+    $earlierHeaders = headers_list();
     ob_start(flags: PHP_OUTPUT_HANDLER_CLEANABLE | PHP_OUTPUT_HANDLER_REMOVABLE);
     try {
-        Database::transact($db, $schema, static function () use ($db, $work, $level): Record {
+        Database::transact($db, $schema, $isolation, static function () use ($db, $work, $level, $earlierHeaders): Record {
             if (is_object($work($db))) {
                 throw new \LogicException('idem: use Idem\respond() for work that returns a response');
             }
-            return Record::ofOutput($level + 1);
-        });
+            return Record::ofOutput($level + 1, $earlierHeaders);
+        }, static fn (): bool => ob_get_level() === $level + 1 && ob_clean());
     } catch (\Throwable $error) {
         for ($open = ob_get_level(); $open > $level; $open--) {
             ob_end_clean();
@@ -42,13 +44,29 @@ function exactlyOnce(PDO $db, callable $work, string $schema = 'idem'): void
  *
  * @template T of Response|ResponseInterface
  * @param callable(PDO): T $work
+ * @param ?string $isolation the transaction's level, such as 'serializable'
  * @return T for the framework to send
  */
-function respond(PDO $db, Request|RequestInterface $request, callable $work, string $schema = 'idem'): Response|ResponseInterface
-{
-    Database::transact($db, $schema, static function () use ($db, $request, $work, &$response): Record {
+function respond(
+    PDO $db,
+    Request|RequestInterface $request,
+    callable $work,
+    string $schema = 'idem',
+    ?string $isolation = null,
+): Response|ResponseInterface {
+    $body = $request instanceof RequestInterface ? $request->getBody() : null;
+    $start = $body?->isSeekable() ? $body->tell() : null;
+    Database::transact($db, $schema, $isolation, static function () use ($db, $request, $work, &$response): Record {
         $response = $work($db);
+        if (!$response instanceof Response && !$response instanceof ResponseInterface) {
+            throw new \TypeError('idem: the work must return a response of Symfony or PSR-7, not ' . get_debug_type($response));
+        }
         return Record::of($request, $response);
+    }, static function () use ($body, $start): bool {
+        if ($start !== null) {
+            $body->seek($start);
+        }
+        return $body === null || $start !== null;
     });
     return $response;
 }

@@ -3,13 +3,12 @@ import inspect
 import json
 import logging
 import re
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 CLAIM_HEADER = "Idempotency-Claim"
 STREAMED = "a streamed response cannot be recorded: return the whole body"
-IDLE = 0  # libpq's PQTRANS_IDLE
+IDLE, FAILED = 0, 3  # libpq's PQTRANS_IDLE and PQTRANS_INERROR
 
 Headers = Mapping[str, str] | Iterable[tuple[str, str]]
 log = logging.getLogger("idem_transaction")
@@ -25,19 +24,43 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
     db is a connection of psycopg2 or psycopg, or a Session or Connection of SQLAlchemy. claim is the request's CLAIM_HEADER;
     without one nothing is recorded, and the result is False. Text is recorded as UTF-8. After an exception, roll back.
     """
+    require("schema", schema, str, "a str")
     if not re.fullmatch(r"\w+", schema, re.ASCII):
         raise ValueError(f"{schema!r} is no schema name: use letters, digits and underscores")
+    require("claim", claim, str | None, "a str or None")
+    require("status", status, int, "an int")
+    require("body", body, bytes | bytearray | memoryview | str | None, "bytes or a str")
+    fields = encode_headers(headers)
     refuse_autocommit(db)
-    recorded = query(db, f'''SELECT "{schema}".finish(
-        CAST(:claim AS text), CAST(:status AS integer), CAST(:headers AS jsonb), CAST(:body AS bytea))''', {
+    # In version 2 of the schema, finish() has no result and refuses an empty claim.
+    query(db, f'''SELECT "{schema}".finish(CAST(:claim AS text), CAST(:status AS integer), CAST(:headers AS jsonb), CAST(:body AS bytea))
+        WHERE length(CAST(:claim AS text)) > 0''', {
         "claim": claim,
         "status": int(status),
-        "headers": json.dumps(list(headers.items() if isinstance(headers, Mapping) else headers)),
+        "headers": fields,
         "body": body.encode() if isinstance(body, str) else body,
     })
-    if not recorded:  # Drivers hide the database's own warning.
+    if not claim:
         log.warning("idem: the request has no claim, so a retry would repeat its work")
-    return bool(recorded)
+    return bool(claim)
+
+
+def require(name: str, value: object, types: Any, wanted: str) -> None:
+    if isinstance(value, bool) or not isinstance(value, types):
+        raise TypeError(f"{name} must be {wanted}, not {type(value).__name__}")
+
+
+def encode_headers(headers: Headers) -> str:
+    require("headers", headers, Iterable, "a mapping or pairs")
+    if isinstance(headers, str | bytes):
+        raise TypeError(f"headers must be a mapping or pairs, not {type(headers).__name__}")
+    fields = list(headers.items() if isinstance(headers, Mapping) else headers)
+    for field in fields:
+        if not isinstance(field, tuple | list) or len(field) != 2:
+            raise TypeError("each item of headers must be a pair of name and value")
+        require("the name of a header", field[0], str, "a str")
+        require(f"the header {field[0]}", field[1], str | int | float, "a str or a number")
+    return json.dumps(fields)
 
 
 def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: bytes, schema: str) -> None:
@@ -53,46 +76,40 @@ def is_session(db: Any) -> bool:
     return hasattr(db, "flush")
 
 
-def query(db: Any, statement: str, values: dict[str, Any]) -> Any:
+def query(db: Any, statement: str, values: dict[str, Any]) -> None:
     if hasattr(db, "cursor"):
         with db.cursor() as cursor:
             cursor.execute(re.sub(r":(\w+)", r"%(\1)s", statement), values)
-            row = cursor.fetchone()
-            return next(iter(row.values())) if isinstance(row, Mapping) else row[0]
+        return
     from sqlalchemy import text
     if is_session(db):
         db.flush()
-    return db.execute(text(statement), values).scalar_one()
+    db.execute(text(statement), values).close()
+
+
+def transaction_status(connection: Any) -> int | None:
+    """As libpq tells it. For asyncpg only IDLE is known, and for other drivers nothing."""
+    if hasattr(connection, "is_in_transaction"):
+        return None if connection.is_in_transaction() else IDLE
+    return getattr(getattr(connection, "info", None), "transaction_status", None)
+
+
+def refuse_unsupported(db: Any) -> None:
+    if inspect.iscoroutinefunction(getattr(db, "commit", None)):
+        raise UsageError("this connection is asynchronous: with SQLAlchemy, use await session.run_sync(finish, ...)")
+    if not any(hasattr(db, name) for name in ("autocommit", "flush", "exec_driver_sql")):
+        raise TypeError("db must be a connection of psycopg2, psycopg or Django, or a Session or Connection of SQLAlchemy, "
+                        f"not {type(db).__name__}")
 
 
 def refuse_autocommit(db: Any) -> None:
-    if inspect.iscoroutinefunction(getattr(db, "commit", None)):
-        raise UsageError("this connection is asynchronous: with SQLAlchemy, use await session.run_sync(finish, ...)")
+    refuse_unsupported(db)
     if hasattr(db, "in_atomic_block"):  # Django's wrapper
         autocommit = db.get_autocommit()
     elif hasattr(db, "cursor"):
-        autocommit = db.autocommit and db.info.transaction_status == IDLE
+        autocommit = db.autocommit and transaction_status(db) == IDLE
     else:
         connection = db.connection() if is_session(db) else db
         autocommit = connection.connection.autocommit or not connection.in_transaction()
     if autocommit:
         raise UsageError("the connection is in autocommit mode: turn that off, and do the work in one transaction")
-
-
-@contextmanager
-def commit_refused(db: Any) -> Iterator[None]:
-    """Views often end with session.commit(), which would commit the work without its response."""
-    if not is_session(db):
-        yield
-        return
-    from sqlalchemy import event
-
-    def refuse(session: Any) -> None:
-        if not session.in_nested_transaction():
-            raise UsageError("exactly_once() commits the session: call flush() instead of commit()")
-
-    event.listen(db, "before_commit", refuse)
-    try:
-        yield
-    finally:
-        event.remove(db, "before_commit", refuse)

@@ -5,36 +5,83 @@ from collections.abc import Callable
 from typing import Any
 
 from django.db import DEFAULT_DB_ALIAS, connections, transaction
-from django.http import HttpRequest, HttpResponse
+from django.http import FileResponse, HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase
 
-from ._database import CLAIM_HEADER, STREAMED, UsageError, finish
+from ._database import CLAIM_HEADER, FAILED, STREAMED, UsageError, finish, require, transaction_status
+from ._guard import Guard, execute
 
 View = Callable[..., Any]
 
 
 def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Callable[[View], View]:
-    """Commits a view's work together with its response. An exception or a 5xx rolls it back."""
+    """Commits the work of a view, or of a view's method, together with its response. An exception or a 5xx rolls it back."""
     def decorate(view: View) -> View:
         if asyncio.iscoroutinefunction(view):
             raise UsageError("Django has no transactions in asynchronous views: use def instead of async def")
+        if isinstance(view, type) and hasattr(view, "as_view"):
+            raise TypeError(f"exactly_once() cannot decorate the class {view.__name__}: decorate its method, such as post()")
 
         @functools.wraps(view)
-        def guarded(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
+        def guarded(*args: Any, **kwargs: Any) -> HttpResponse:
+            request = _find_request(*args[:2], kwargs.get("request"))
+            db = connections[using]
+            guard = Guard(functools.partial(_execute, db), lambda: db.connection)
+
+            def watch(proceed: View, statement: object, *rest: Any) -> Any:
+                guard.before(statement)
+                return proceed(statement, *rest)
+
             with transaction.atomic(using):
-                response = view(request, *args, **kwargs)
-                # REST framework turns exceptions into responses.
-                if response.status_code >= 500 or getattr(response, "exception", False):
-                    transaction.set_rollback(True, using)
-                    return response
-                if response.streaming:
-                    raise UsageError(STREAMED)
-                if hasattr(response, "render"):
-                    response = response.render()
+                with db.execute_wrapper(watch):
+                    response = view(*args, **kwargs)
+                    require("the result of the view", response, HttpResponseBase, "a response")
+                    # REST framework turns exceptions into responses.
+                    if response.status_code >= 500 or getattr(response, "exception", False):
+                        transaction.set_rollback(True, using)
+                        return response
+                    response, body = _render(request, response)
                 cookies = [("Set-Cookie", cookie.OutputString()) for cookie in response.cookies.values()]
-                finish(connections[using], request.headers.get(CLAIM_HEADER), response.status_code,
-                       [*response.items(), *cookies], response.content, schema=schema)
+                record = functools.partial(finish, db, request.headers.get(CLAIM_HEADER), response.status_code,
+                                           [*response.items(), *cookies], body, schema=schema)
+                if not transaction.get_rollback(using):
+                    guard.close()
+                    record()
+                    return response
+                if transaction_status(db.connection) == FAILED and response.status_code < 400:
+                    raise UsageError("the view has caught a database error, so its work is lost: put atomic() around that statement")
+            with transaction.atomic(using):  # The view has asked for the rollback.
+                record()
             return response
 
         return guarded
 
     return decorate
+
+
+def _find_request(*candidates: Any) -> Any:
+    """A method gets its view first, whose headers in REST framework are those of the response."""
+    for candidate in candidates:
+        if isinstance(getattr(candidate, "_request", candidate), HttpRequest):
+            return candidate
+    raise TypeError("exactly_once() found no request among the arguments: decorate a view, or a method such as post() or create()")
+
+
+def _execute(db: Any, statement: str) -> None:
+    with db.wrap_database_errors:
+        execute(db.connection, statement)
+
+
+def _render(request: Any, response: Any) -> tuple[Any, bytes]:
+    view = getattr(request, "parser_context", {}).get("view")
+    if view is not None:  # REST framework would choose the renderer after the method.
+        response = view.finalize_response(request, response)
+    if isinstance(response, FileResponse) and response.file_to_stream is not None:
+        body = response.getvalue()
+        response.streaming_content = [body]
+        return response, body
+    if response.streaming:
+        raise UsageError(STREAMED)
+    if hasattr(response, "render"):
+        response = response.render()
+    return response, response.content

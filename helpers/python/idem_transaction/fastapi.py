@@ -1,12 +1,22 @@
 """Exactly once for routes of FastAPI."""
-from collections.abc import Callable, Coroutine
+import pathlib
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager
 from typing import Any
+from weakref import WeakKeyDictionary
 
-from anyio import CancelScope, CapacityLimiter, to_thread
+from anyio import CancelScope, CapacityLimiter, Semaphore, move_on_after, to_thread
+from anyio.lowlevel import RunVar
 from fastapi import Request, Response
+from fastapi.responses import FileResponse
 from fastapi.routing import APIRoute
+from sqlalchemy.orm import Session
+from sqlalchemy.pool import QueuePool
 
-from ._database import CLAIM_HEADER, STREAMED, UsageError, commit_refused, conclude, refuse_autocommit
+from ._database import CLAIM_HEADER, STREAMED, UsageError, conclude, require
+from ._guard import AlchemyGuard
+
+_admissions = RunVar("idem_admissions")  # for each pool, a Semaphore
 
 
 def exactly_once(sessions: Callable[[], Any], *, schema: str = "idem") -> type[APIRoute]:
@@ -14,24 +24,28 @@ def exactly_once(sessions: Callable[[], Any], *, schema: str = "idem") -> type[A
 
     sessions makes a Session or an AsyncSession of SQLAlchemy. The route gets it by Depends(transaction).
     """
+    require("sessions", sessions, Callable, "a sessionmaker")
+
     class Route(APIRoute):
         def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
             handler = super().get_route_handler()
 
             async def guarded(request: Request) -> Response:
                 db = request.state.idem_transaction = sessions()
-                try:
-                    await _call(db, refuse_autocommit)
-                    with commit_refused(getattr(db, "sync_session", db)):
+                session = getattr(db, "sync_session", db)
+                require("the result of sessions()", session, Session, "a Session or an AsyncSession")
+                async with _admitted(session.get_bind().engine.pool):
+                    guard = AlchemyGuard(session)
+                    try:
+                        if session.in_transaction():
+                            await _call(db, lambda _: guard.watch(session.connection()))
                         response = await handler(request)
-                    if not hasattr(response, "body"):
-                        raise UsageError(STREAMED)
-                    await _call(db, conclude, request.headers.get(CLAIM_HEADER), response.status_code,
-                                response.headers.items(), response.body, schema)
-                    return response
-                finally:
-                    with CancelScope(shield=True):
-                        await _call(db, lambda session: session.close())
+                        await _call(db, _conclude, guard, request.headers.get(CLAIM_HEADER), response, await _body(response), schema)
+                        return response
+                    finally:
+                        guard.detach()
+                        with CancelScope(shield=True):
+                            await _call(db, lambda _: session.close())
 
             return guarded
 
@@ -43,6 +57,46 @@ async def transaction(request: Request) -> Any:
     if not hasattr(request.state, "idem_transaction"):
         raise UsageError("this route has no transaction: add it to an APIRouter(route_class=exactly_once(...))")
     return request.state.idem_transaction
+
+
+@asynccontextmanager
+async def _admitted(pool: Any) -> AsyncIterator[None]:
+    """Admits one request less than the pool has connections.
+
+    A login with a session of its own keeps a connection until the response is sent. If logins had all of them, each request would
+    wait for a second one.
+    """
+    if not isinstance(pool, QueuePool) or pool._max_overflow < 0:
+        yield
+        return
+    admissions = _admissions.get(None)
+    if admissions is None:
+        _admissions.set(admissions := WeakKeyDictionary())
+    admission = admissions.setdefault(pool, Semaphore(max(1, pool.size() + pool._max_overflow - 1)))
+    admitted = False
+    with move_on_after(pool.timeout()):
+        await admission.acquire()
+        admitted = True
+    if not admitted:
+        raise TimeoutError(f"idem: the pool had no connection for {pool.timeout()} seconds")
+    try:
+        yield
+    finally:
+        admission.release()
+
+
+async def _body(response: Response) -> bytes:
+    if isinstance(response, FileResponse):
+        return await to_thread.run_sync(pathlib.Path(response.path).read_bytes, limiter=CapacityLimiter(1))
+    if not hasattr(response, "body"):
+        raise UsageError(STREAMED)
+    return response.body
+
+
+def _conclude(session: Any, guard: AlchemyGuard, claim: str | None, response: Response, body: bytes, schema: str) -> None:
+    if response.status_code < 500:
+        guard.close()
+    conclude(session, claim, response.status_code, response.headers.items(), body, schema)
 
 
 async def _call(db: Any, function: Callable[..., None], *args: Any) -> None:

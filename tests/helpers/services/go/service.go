@@ -58,14 +58,32 @@ func main() {
 }
 
 func echo(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
+	body := must(io.ReadAll(r.Body))
+	switch r.FormValue("do") {
+	case "isolation":
+		if _, err := tx.Exec("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"); err != nil {
+			return err
+		}
+	case "savepoint":
+		must(tx.Exec("SAVEPOINT a; " + insert + "; ROLLBACK TO a"))
+	}
 	must(tx.Exec(insert))
 	http.SetCookie(w, &http.Cookie{Name: "a", Value: "1"})
 	http.SetCookie(w, &http.Cookie{Name: "b", Value: "2"})
 	w.WriteHeader(must(strconv.Atoi(r.FormValue("status"))))
-	must(io.Copy(w, r.Body))
+	must(w.Write(body))
 	switch r.FormValue("do") {
 	case "raise":
 		return errors.New("as asked")
+	case "commit":
+		return tx.Commit()
+	case "sql":
+		_, err := tx.Exec("COMMIT")
+		return err
+	case "rollback":
+		return tx.Rollback()
+	case "caught":
+		_ = tx.Commit()
 	case "panic":
 		panic("as asked")
 	case "stream":

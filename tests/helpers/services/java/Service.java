@@ -51,7 +51,32 @@ public final class Service {
 
     private static Response echo(HttpExchange exchange) throws Exception {
         return new Idem(argument(exchange, "schema")).exactlyOnce(pool, exchange.getRequestHeaders()::getFirst, connection -> {
+            switch (argument(exchange, "do")) {
+                case "isolation" -> connection.createStatement().execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
+                case "set_session" -> connection.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+                case "again" -> {
+                    insertCharge(connection);
+                    connection.rollback();
+                }
+                case "savepoint" -> {
+                    var savepoint = connection.setSavepoint();
+                    insertCharge(connection);
+                    connection.rollback(savepoint);
+                }
+                default -> { }
+            }
             insertCharge(connection);
+            switch (argument(exchange, "do")) {
+                case "commit" -> connection.commit();
+                case "rollback" -> connection.rollback();
+                case "autocommit" -> connection.setAutoCommit(true);
+                case "sql" -> connection.createStatement().execute("COMMIT");
+                case "below" -> ((Connection) connection.unwrap(org.postgresql.PGConnection.class)).commit();
+                case "dict" -> {
+                    return null;
+                }
+                default -> { }
+            }
             byte[] body = exchange.getRequestBody().readAllBytes();
             if (argument(exchange, "do").equals("raise")) {
                 throw new IllegalStateException("as asked");

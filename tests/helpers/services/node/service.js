@@ -60,24 +60,37 @@ const { db, query, transact, withoutTransaction = (work) => work(db) } = {
 const bodyOf = (req) => (req.query.do === "text" ? req.body.toString() : req.body);
 
 async function echo(req, res, tx) {
-  await query(tx, INSERT);
+  if (req.query.do === "isolation") await query(tx, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
+  if (req.query.do === "savepoint") for (const sql of ["SAVEPOINT a", INSERT, "ROLLBACK TO a"]) await query(tx, sql);
+  if (req.query.do === "again") for (const sql of [INSERT, "ROLLBACK"]) await query(tx, sql);
+  if (req.query.do === "nested") await transact((inner) => query(inner, INSERT));
+  else await query(tx, INSERT);
+  if (req.query.do === "sql") await query(tx, "COMMIT");
+  if (req.query.do === "script") await query(tx, `BEGIN; ${INSERT}; COMMIT`).catch(() => query(tx, INSERT));
+  if (req.query.do === "caught") await Promise.allSettled(["COMMIT", INSERT].map(async (sql) => query(tx, sql)));
+  if (req.query.do === "commit") await tx.commit();
+  if (req.query.do === "head") return res.writeHead(201, { "Set-Cookie": ["a=1", "b=2"] }).end(req.body);
+  if (req.query.do === "list") return res.writeHead(201, "Made", ["Set-Cookie", "a=1", "Set-Cookie", "b=2"]).end(req.body);
   res.status(Number(req.query.status)).cookie("a", "1").cookie("b", "2");
+  if (req.query.do === "array") return res.end([1, 2]);
+  if (req.query.do === "flush") res.flushHeaders();
   if (req.query.do === "stream") return Readable.from([req.body]).pipe(res);
   if (req.query.do === "file") return res.sendFile(__filename);
   if (req.query.do === "later") return setImmediate(() => res.send(req.body));
   if (req.query.do === "parallel") await Promise.all([query(tx, INSERT).then(() => query(tx, INSERT)), Promise.reject(Error("as asked"))]);
   if (req.query.do === "unawaited") query(tx, INSERT).then(() => query(tx, "SELECT 1 / 0")).catch(console.error);
-  if (req.query.do === "write") res.write("first");
+  if (req.query.do === "write") return res.write(req.body.subarray(0, 1), () => res.end(req.body.subarray(1)));
   if (req.query.do === "twice") res.send("first");
   res.send(bodyOf(req));
-  if (req.query.do === "rollback") await tx.rollback();
+  if (req.query.do === "rollback") await (tx.rollback?.() ?? query(tx, "ROLLBACK"));
   if (req.query.do === "raise") throw new Error("as asked");
 }
 
 app.post("/echo", (req, res, next) => exactlyOnce(db, echo, { schema: req.query.schema })(req, res, next));
 
 app.post("/finish", (req, res, next) => {
-  const record = (tx) => finish(tx, req, { status: 201, body: "recorded" });
+  const request = req.query.fetch ? { headers: new Headers(req.headers) } : req;
+  const record = (tx) => finish(tx, request, { status: 201, body: "recorded", ...JSON.parse(req.query.wrong ?? "{}") });
   const done = req.query.autocommit ? withoutTransaction(record) : transact((tx) => query(tx, INSERT).then(() => record(tx)));
   done.then(() => res.send("answered"), next);
 });

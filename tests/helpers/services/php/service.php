@@ -2,7 +2,7 @@
 
 // Plain PHP with native or emulated prepares, Symfony's responses, or those of PSR-7.
 
-use Symfony\Component\HttpFoundation\{Cookie, JsonResponse, Request, Response, StreamedResponse};
+use Symfony\Component\HttpFoundation\{BinaryFileResponse, Cookie, JsonResponse, Request, Response, StreamedResponse};
 
 require 'vendor/autoload.php';
 require 'Nyholm/Psr7/autoload.php';
@@ -11,6 +11,28 @@ require 'Symfony/Component/HttpFoundation/autoload.php';
 function insertCharge(PDO $db): int
 {
     return $db->query('INSERT INTO charges (amount) VALUES (10) RETURNING id')->fetchColumn();
+}
+
+/** The charge of /echo, with what ?do= asks of the transaction. */
+function work(PDO $db): void
+{
+    match ($_GET['do']) {
+        'isolation' => $db->exec('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE'),
+        'savepoint' => $db->exec('SAVEPOINT a; INSERT INTO charges (amount) VALUES (1); ROLLBACK TO a'),
+        'again' => insertCharge($db) && $db->rollBack() && $db->beginTransaction(),
+        default => null,
+    };
+    insertCharge($db);
+    try {
+        match ($_GET['do']) {
+            'commit', 'caught' => $db->commit(),
+            'rollback' => $db->rollBack(),
+            'sql' => $db->exec('COMMIT'),
+            default => null,
+        };
+    } catch (PDOException $error) {
+        $_GET['do'] === 'caught' || throw $error;
+    }
 }
 
 function plain(PDO $db, string $path, string $body): void
@@ -24,7 +46,7 @@ function plain(PDO $db, string $path, string $body): void
         return;
     }
     Idem\exactlyOnce($db, function (PDO $db) use ($body) {
-        insertCharge($db);
+        work($db);
         header("HTTP/1.1 $_GET[status] As asked");
         setcookie('a', '1');
         setcookie('b', '2');
@@ -35,7 +57,7 @@ function plain(PDO $db, string $path, string $body): void
             'exit' => exit,
             default => null,
         };
-    }, $_GET['schema']);
+    }, $_GET['schema'], $_GET['do'] === 'set_session' ? 'serializable' : null);
 }
 
 function symfony(PDO $db, string $path, string $body): Response
@@ -45,8 +67,12 @@ function symfony(PDO $db, string $path, string $body): Response
         return Idem\respond($db, $request, fn (PDO $db) => new JsonResponse(['id' => insertCharge($db)], 201));
     }
     return Idem\respond($db, $request, function (PDO $db) use ($body) {
-        insertCharge($db);
+        work($db);
+        if ($_GET['do'] === 'dict') {
+            return [];
+        }
         $response = match ($_GET['do']) {
+            'file' => new BinaryFileResponse(file_put_contents('answer', $body) ? 'answer' : '', 200, ['Content-Type' => 'text/plain']),
             'raise' => throw new RuntimeException('as asked'),
             'exit' => exit('sorry'),
             'stream' => new StreamedResponse(fn () => print $body),

@@ -1,9 +1,11 @@
 """FastAPI with SQLAlchemy. In the variant "asyncpg", /charges has an AsyncSession."""
+import contextlib
 import os
+import pathlib
 
 import uvicorn
 from fastapi import APIRouter, Depends, FastAPI, Header, Request, Response
-from fastapi.responses import StreamingResponse
+from fastapi.responses import FileResponse, StreamingResponse
 from idem_transaction import finish
 from idem_transaction.fastapi import exactly_once, transaction
 from sqlalchemy import create_engine, text
@@ -16,7 +18,8 @@ app = FastAPI()
 engine = create_engine("postgresql://")
 
 if os.environ["VARIANT"] == "asyncpg":
-    router = APIRouter(route_class=exactly_once(sessionmaker(create_async_engine("postgresql+asyncpg://"), class_=AsyncSession)))
+    sessions = sessionmaker(create_async_engine("postgresql+asyncpg://"), class_=AsyncSession)
+    router = APIRouter(route_class=exactly_once(sessions))
 
     @router.post("/charges", status_code=201)
     async def create_charge_async(amount: int, db: AsyncSession = Depends(transaction)):
@@ -25,6 +28,7 @@ if os.environ["VARIANT"] == "asyncpg":
         await db.flush()
         return {"id": charge.id}
 else:
+    sessions = sessionmaker(engine)
     router = APIRouter(route_class=exactly_once(sessionmaker(engine)))
 
     @router.post("/charges", status_code=201)
@@ -37,9 +41,31 @@ else:
 app.include_router(router)
 
 
-async def echo(request: Request, do: str, status: int, db: Session = Depends(transaction)):
-    db.add(Charge(amount=10))
+async def echo(request: Request, do: str, status: int, db=Depends(transaction)):
     body = await request.body()
+    return await db.run_sync(respond, do, status, body) if isinstance(db, AsyncSession) else respond(db, do, status, body)
+
+
+def respond(db, do, status, body):
+    def sql(statement):
+        db.flush()
+        db.execute(text(statement))
+
+    if do == "isolation":
+        sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+    if do == "again":
+        sql("INSERT INTO charges (amount) VALUES (1)")
+        db.rollback()
+    if do == "savepoint":
+        savepoint = db.begin_nested()
+        sql("INSERT INTO charges (amount) VALUES (1)")
+        savepoint.rollback()
+    if do == "autocommit":
+        db.connection(execution_options={"isolation_level": "AUTOCOMMIT"})
+    db.add(Charge(amount=10))
+    if do == "file":
+        pathlib.Path("answer").write_bytes(body)
+        return FileResponse("answer")
     response = StreamingResponse(iter([body])) if do == "stream" else Response(body.decode() if do == "text" else body, status)
     response.headers["Content-Type"] = "text/plain"
     response.set_cookie("a", "1")
@@ -48,12 +74,27 @@ async def echo(request: Request, do: str, status: int, db: Session = Depends(tra
         raise RuntimeError("as asked")
     if do == "commit":
         db.commit()
+    if do == "rollback":
+        db.flush()
+        db.rollback()
+    if do == "below":
+        db.flush()
+        db.connection().connection.commit()
+    if do == "connection":
+        db.flush()
+        db.connection().get_transaction().commit()
+    if do == "sql":
+        sql("COMMIT")
+    if do == "caught":
+        for statement in ("COMMIT", "INSERT INTO charges (amount) VALUES (1)"):
+            with contextlib.suppress(Exception):
+                sql(statement)
     return response
 
 
 @app.post("/echo")
 async def echo_in_schema(request: Request, schema: str):
-    return await exactly_once(sessionmaker(engine), schema=schema)("/echo", echo).get_route_handler()(request)
+    return await exactly_once(sessions, schema=schema)("/echo", echo).get_route_handler()(request)
 
 
 @app.post("/finish")

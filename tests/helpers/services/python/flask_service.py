@@ -1,10 +1,14 @@
 """Flask, with psycopg2, psycopg or SQLAlchemy."""
+import contextlib
 import importlib
+import io
+import json
 import os
 
-from flask import Flask, Response, g, request
+from flask import Flask, Response, g, request, send_file
 from idem_transaction import finish
 from idem_transaction.flask import exactly_once
+from werkzeug.exceptions import Conflict
 
 app = Flask(__name__)
 VARIANT = os.environ["VARIANT"]
@@ -12,6 +16,7 @@ VARIANT = os.environ["VARIANT"]
 if VARIANT == "sqlalchemy":
     from flask_sqlalchemy import SQLAlchemy
     from models import Charge
+    from sqlalchemy import text
 
     app.config["SQLALCHEMY_DATABASE_URI"] = "postgresql://"
     db = SQLAlchemy(app)
@@ -28,6 +33,14 @@ if VARIANT == "sqlalchemy":
     def insert():
         db.session.begin_nested().commit()  # A savepoint is no commit of the work.
         db.session.add(Charge(amount=10))
+
+    def sql(statement):
+        db.session.flush()
+        db.session.execute(text(statement))
+
+    def commit_below():
+        db.session.flush()
+        db.session.connection().connection.commit()
 
     def set_autocommit():
         db.session.connection(execution_options={"isolation_level": "AUTOCOMMIT"})
@@ -52,6 +65,13 @@ else:
             cursor.execute("INSERT INTO charges (amount) VALUES (10) RETURNING id")
             return cursor.fetchone()[0]
 
+    def sql(statement):
+        get_db().cursor().execute(statement)
+
+    def commit_below():
+        with get_db():
+            pass
+
     def set_autocommit():
         get_db().autocommit = True
 
@@ -66,8 +86,23 @@ def echo():
             with get_db().transaction():
                 insert()
             raise RuntimeError("as asked")
-        insert()
         body = request.get_data(as_text=do == "text")
+        if do == "isolation":
+            sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+        if do == "set_session":
+            get_db().set_session(isolation_level="SERIALIZABLE")
+        if do == "again":
+            insert()
+            sql("SELECT 1")
+            get_db().rollback()
+        if do == "savepoint":
+            for statement in ("SAVEPOINT a", "INSERT INTO charges (amount) VALUES (1)", "ROLLBACK TO a"):
+                sql(statement)
+        insert()
+        if do == "conflict":
+            return Conflict("taken")
+        if do == "file":
+            return send_file(io.BytesIO(body), "text/plain")
         response = Response(iter([body]) if do == "stream" else body, int(request.args["status"]))
         response.set_cookie("a", "1")
         response.set_cookie("b", "2")
@@ -79,6 +114,18 @@ def echo():
             get_db().cursor_factory = importlib.import_module("psycopg2.extras").RealDictCursor
         if do == "commit":
             get_db().commit()
+        if do == "rollback":
+            get_db().rollback()
+        if do == "below":
+            commit_below()
+        if do == "connection":
+            db.session.flush()
+            db.session.connection().get_transaction().commit()
+        if do == "sql":
+            sql("COMMIT")
+        if do == "caught":
+            with contextlib.suppress(Exception):
+                sql("COMMIT")
         return response
 
     return view()
@@ -90,7 +137,8 @@ def manual():
         set_autocommit()
     else:
         insert()
-    finish(get_db(), request.headers.get("Idempotency-Claim"), 201, {}, "recorded")
+    arguments = {"db": get_db(), "claim": request.headers.get("Idempotency-Claim"), "status": 201, "headers": {}, "body": "recorded"}
+    finish(**{**arguments, **json.loads(request.args.get("wrong", "{}"))})
     get_db().commit()
     return "answered"
 

@@ -3,8 +3,8 @@ package idem;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.util.Objects;
 import java.util.function.UnaryOperator;
 import javax.sql.DataSource;
 import org.postgresql.PGConnection;
@@ -31,7 +31,8 @@ public final class Idem {
         if (!schema.matches("\\w+")) {
             throw new IllegalArgumentException('"' + schema + "\" is no schema name: use letters, digits and underscores");
         }
-        sql = "SELECT \"" + schema + "\".finish(?::text, ?::integer, to_jsonb(?::text[]), ?::bytea)";
+        // In version 2 of the schema, finish() has no result and refuses an empty claim.
+        sql = "SELECT \"" + schema + "\".finish(?::text, ?::integer, to_jsonb(?::text[]), ?::bytea) WHERE ?::text <> ''";
     }
 
     /**
@@ -43,8 +44,10 @@ public final class Idem {
     public <E extends Exception> Response exactlyOnce(DataSource pool, UnaryOperator<String> requestHeader, Work<E> work)
             throws SQLException, E {
         try (Connection connection = pool.getConnection(); Transaction transaction = new Transaction(connection)) {
-            Response response = work.run(connection);
+            Guard guard = new Guard(connection);
+            Response response = Objects.requireNonNull(work.run(guard.connection()), "idem: the work must return a Response, not null");
             if (response.status() < 500) {
+                guard.close();
                 finish(connection, requestHeader, response);
                 transaction.commit();
             }
@@ -61,22 +64,22 @@ public final class Idem {
         if (connection.getAutoCommit()) {
             throw new IllegalStateException("the connection is in autocommit mode: call setAutoCommit(false) before the work");
         }
-        String[][] fields = response.headers().entrySet().stream()
+        String claim = Objects.requireNonNullElse(requestHeader.apply("Idempotency-Claim"), "");
+        String[][] fields = Objects.requireNonNull(response.headers(), "idem: headers must be a Map, not null").entrySet().stream()
                 .flatMap(field -> field.getValue().stream().map(value -> new String[] {field.getKey(), value}))
                 .toArray(String[][]::new);
         try (PreparedStatement statement = connection.prepareStatement(sql)) {
             statement.unwrap(PGStatement.class).setPrepareThreshold(0);
-            statement.setString(1, requestHeader.apply("Idempotency-Claim"));
+            statement.setString(1, claim);
             statement.setInt(2, response.status());
             statement.setArray(3, connection.createArrayOf("text", fields));
             statement.setBytes(4, response.body());
-            ResultSet row = statement.executeQuery();
-            row.next();
-            boolean recorded = row.getBoolean(1);
-            if (!recorded) { // JDBC does not log the database's own warning.
+            statement.setString(5, claim);
+            statement.execute();
+            if (claim.isEmpty()) {
                 LOG.log(Level.WARNING, "idem: the request has no claim, so a retry would repeat its work");
             }
-            return recorded;
+            return !claim.isEmpty();
         }
     }
 

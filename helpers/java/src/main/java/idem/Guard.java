@@ -1,0 +1,98 @@
+package idem;
+
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import org.postgresql.PGConnection;
+import org.postgresql.PGStatement;
+import org.postgresql.core.BaseConnection;
+
+/**
+ * Keeps the work from committing without its response.
+ *
+ * <p>COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back
+ * instead. It never outlives its transaction, which makes it safe behind PgBouncer.
+ */
+final class Guard {
+    private static final String EARLY = "idem: the handler must not commit: the helper commits the work together with its response";
+
+    /** DECLARE takes the transaction's snapshot, after which the isolation level is fixed. These statements take none. */
+    private static final Pattern PREAMBLE =
+            Pattern.compile("(?:\\s|--[^\\n]*\\n|/\\*[^*]*\\*/)*+(?:SET|SHOW|LOCK)\\b", Pattern.CASE_INSENSITIVE);
+
+    private final Connection connection;
+    private final Connection watched;
+    private boolean declared;
+
+    Guard(Connection connection) {
+        this.connection = connection;
+        watched = watch(connection, Connection.class);
+    }
+
+    /** The connection for the work. The cursor is declared before its first statement that takes a snapshot. */
+    Connection connection() {
+        return watched;
+    }
+
+    /** Allows the commit. It fails if the work has ended the transaction in SQL. */
+    void close() throws SQLException {
+        if (declared) {
+            execute("CLOSE idem_guard");
+        }
+    }
+
+    private <T> T watch(T target, Class<T> type) {
+        // Without a pool, programs cast to the driver's interfaces.
+        Class<?>[] interfaces = Stream.of(type, PGConnection.class, BaseConnection.class, PGStatement.class)
+                .filter(candidate -> candidate.isInstance(target)).toArray(Class<?>[]::new);
+        return type.cast(Proxy.newProxyInstance(Guard.class.getClassLoader(), interfaces,
+                (proxy, method, arguments) -> method.getName().equals("equals") ? proxy == arguments[0] : call(target, method, arguments)));
+    }
+
+    private Object call(Object target, Method method, Object[] arguments) throws Throwable {
+        Object first = arguments == null ? null : arguments[0];
+        switch (method.getName()) {
+            case "commit" -> throw new SQLException(EARLY, "2D000");
+            case "setAutoCommit" -> {
+                if (Boolean.TRUE.equals(first)) { // That commits, too.
+                    throw new SQLException(EARLY, "2D000");
+                }
+            }
+            case "getConnection" -> {
+                return watched;
+            }
+            case "rollback" -> declared &= first != null;
+            case "setSavepoint", "getCopyAPI", "getLargeObjectAPI" -> declare();
+            case "prepareStatement", "prepareCall", "addBatch", "execute", "executeQuery", "executeUpdate", "executeLargeUpdate" -> {
+                if (first instanceof String sql && !PREAMBLE.matcher(sql).lookingAt()) {
+                    declare();
+                }
+            }
+            default -> { }
+        }
+        try {
+            Object result = method.invoke(target, arguments);
+            return method.getName().equals("createStatement") ? watch((Statement) result, Statement.class) : result;
+        } catch (InvocationTargetException error) {
+            throw error.getCause();
+        }
+    }
+
+    private void declare() throws SQLException {
+        if (!declared) {
+            execute("DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('" + EARLY + "')");
+            declared = true;
+        }
+    }
+
+    private void execute(String sql) throws SQLException {
+        try (Statement statement = connection.createStatement()) {
+            statement.execute(sql);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+// Keeps a handler from committing its work without the response.
+//
+// COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
+// It never outlives its transaction, which makes it safe behind PgBouncer.
+"use strict";
+
+const EARLY = "idem: the handler must not commit: the helper commits the work together with its response";
+const DECLARE = `DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('${EARLY}')`;
+
+// DECLARE takes the transaction's snapshot, after which the isolation level is fixed. These statements take none.
+const PREAMBLE = /^(?:\s|--[^\n]*\n|\/\*[^*]*\*\/)*(?:SET|SHOW|LOCK|(?=BEGIN[^;]*;?\s*$)BEGIN)\b/i;
+const COMMIT = /^\s*(?:COMMIT|END)\b/i;
+const ROLLBACK = /^\s*(?:ROLLBACK|ABORT)(?:\s+(?:WORK|TRANSACTION))?\s*;?\s*$/i;
+const ignore = () => {};
+
+// Runs work(), and guards a client of pg from its first query that takes a snapshot. Returns the SQL that commits.
+// If the client is ours, the work may roll back and go on in a new transaction. Sequelize and Knex return theirs to the pool then.
+async function guarded(client, { ours }, work) {
+  const query = client.query;
+  const wasOwnProperty = Object.hasOwn(client, "query");
+  let declared = false;
+  let refused = false;
+  let attached = true;
+
+  // After the failed COMMIT, the connection is in autocommit mode.
+  const notice = (error) => (refused ||= Boolean(error.message?.includes(EARLY)));
+  // If it fails, so does the query behind it.
+  const enqueue = (sql) => query.call(client, sql).catch(ignore);
+
+  function detach() {
+    if (!attached) return;
+    attached = false;
+    if (wasOwnProperty) client.query = query;
+    else delete client.query;
+    client.connection?.off("errorMessage", notice);
+  }
+
+  client.connection?.on("errorMessage", notice);
+  client.query = (...args) => {
+    const sql = args[0]?.text ?? args[0];
+    if (ROLLBACK.test(sql)) {
+      const result = query.apply(client, args);
+      declared = false;
+      if (ours) enqueue("BEGIN");
+      else detach();
+      return result;
+    }
+    if (refused) throw new Error(EARLY);
+    if (!declared && !PREAMBLE.test(sql)) {
+      declared = true;
+      enqueue(DECLARE);
+    }
+    refused = COMMIT.test(sql); // At once, because more queries may be queued before its error arrives.
+    if (!ours && sql === "COMMIT;") detach(); // The library's own.
+    return query.apply(client, args);
+  };
+
+  await work().finally(detach);
+  if (refused) throw new Error(EARLY);
+  // After a failed query that nobody awaited, COMMIT alone would roll back and report no error.
+  return `${declared ? "CLOSE idem_guard" : "SELECT 1"}; COMMIT`;
+}
+
+module.exports = { guarded };
