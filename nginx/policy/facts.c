@@ -13,9 +13,9 @@
 /* Clients can be told of header fields, and not of other variables. */
 
 ngx_uint_t
-ngx_http_idempotency_policy_fields(ngx_http_idempotency_loc_conf_t *conf)
+ngx_http_idempotency_policy_fields(ngx_http_idempotency_key_t *key)
 {
-    return conf->key->fields && conf->key->headers.nelts;
+    return key->fields && key->headers.nelts;
 }
 
 
@@ -23,16 +23,16 @@ ngx_http_idempotency_policy_fields(ngx_http_idempotency_loc_conf_t *conf)
 
 void
 ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_loc_conf_t *conf, char *fmt, char *separator)
+    ngx_http_idempotency_key_t *key, char *fmt, char *separator)
 {
     u_char       ch, name[128];
     size_t       n;
     ngx_str_t   *variable;
     ngx_uint_t   i;
 
-    variable = conf->key->headers.elts;
+    variable = key->headers.elts;
 
-    for (i = 0; i < conf->key->headers.nelts; i++) {
+    for (i = 0; i < key->headers.nelts; i++) {
 
         for (n = 0; n < ngx_min(variable[i].len, sizeof(name)); n++) {
             ch = (variable[i].data[n] == '_') ? '-' : variable[i].data[n];

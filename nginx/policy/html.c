@@ -9,6 +9,8 @@
 
 static void ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf);
+static ngx_uint_t ngx_http_idempotency_policy_parts(
+    ngx_http_idempotency_text_t *text, ngx_http_idempotency_key_t *key);
 static void ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf);
 static void ngx_http_idempotency_policy_time(ngx_http_idempotency_text_t *text,
@@ -65,7 +67,9 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
     ngx_str_t   *method;
-    ngx_uint_t   i;
+    ngx_uint_t   i, several;
+
+    several = 0;
 
     ngx_http_idempotency_print(text, "<h2>Keys</h2>\n<p>");
 
@@ -79,23 +83,21 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text, " requests %s a key",
                                conf->required ? "need" : "may have");
 
-    if (conf->key->nparts == 1) {
-        ngx_http_idempotency_print(text, ", in the %s <code>",
-                                   conf->key->json ? "member" : "field");
-        ngx_http_idempotency_print_html(text, &conf->key->parts->name);
-        ngx_http_idempotency_print(text, "</code> of their %s",
-                                   conf->key->json ? "JSON body" : "form");
+    if (conf->key->nparts) {
+        several = ngx_http_idempotency_policy_parts(text, conf->key);
 
-    } else if (ngx_http_idempotency_policy_fields(conf)) {
+    } else if (ngx_http_idempotency_policy_fields(conf->key)) {
 
         ngx_http_idempotency_print(text, ", in the header field ");
-        ngx_http_idempotency_policy_names(text, conf, "<code>%*s</code>", ", ");
+        ngx_http_idempotency_policy_names(text, conf->key, "<code>%*s</code>",
+                                          ", ");
     }
 
-    ngx_http_idempotency_print(text, ": %s%ui to %ui visible ASCII characters"
+    ngx_http_idempotency_print(text, "%s%s%ui to %ui visible ASCII characters"
                                "%s. Make a new one for each operation, at "
                                "random, and send the same one with each retry "
                                "of it, and with the same request.</p>\n",
+                               several ? ". The last part should have " : ": ",
                                conf->key_format != IDEM_KEY_ANY
                                ? "a UUID, " : "",
                                conf->key_min, conf->key_max,
@@ -111,6 +113,45 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
                                    conf->key_space_body
                                    ? ", or with another body," : "");
     }
+}
+
+
+/* Returns whether an alternative has several parts. */
+
+static ngx_uint_t
+ngx_http_idempotency_policy_parts(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_key_t *key)
+{
+    ngx_uint_t                    i, several;
+    ngx_http_idempotency_part_t  *part;
+
+    several = 0;
+
+    for (i = 0; i < key->nparts; i++) {
+        part = &key->parts[i];
+        several |= (part->count > 1);
+
+        ngx_http_idempotency_print(text, i == 0 ? ", in "
+                                         : part->count ? ", or in " : " and ");
+
+        if (part->expression == NULL) {
+            ngx_http_idempotency_print(text, "the %s <code>",
+                                       part->pointer ? "member" : "field");
+            ngx_http_idempotency_print_html(text, &part->name);
+            ngx_http_idempotency_print(text, "</code> of their %s",
+                                       part->pointer ? "JSON body" : "form");
+
+        } else if (ngx_http_idempotency_policy_fields(part->expression)) {
+            ngx_http_idempotency_print(text, "the header field ");
+            ngx_http_idempotency_policy_names(text, part->expression,
+                                              "<code>%*s</code>", ", ");
+
+        } else {
+            ngx_http_idempotency_print(text, "another part of the request");
+        }
+    }
+
+    return several;
 }
 
 

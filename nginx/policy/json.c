@@ -9,6 +9,8 @@
 
 static void ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf);
+static ngx_uint_t ngx_http_idempotency_policy_part(
+    ngx_http_idempotency_text_t *text, ngx_http_idempotency_part_t *part);
 static void ngx_http_idempotency_policy_problems(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_loc_conf_t *conf,
     ngx_str_t *docs_url);
@@ -92,19 +94,23 @@ static void
 ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    if (conf->key->nparts == 1) {
-        ngx_http_idempotency_print(text, "\"%s\":",
-                                   conf->key->json ? "member" : "form_field");
-        ngx_http_idempotency_print_json(text, &conf->key->parts->name);
+    ngx_uint_t                    i;
+    ngx_http_idempotency_part_t  *part, alone = { .expression = conf->key };
+
+    part = conf->key->nparts ? conf->key->parts : &alone;
+
+    if (conf->key->nparts > 1) {
+
+        for (i = 0; i < conf->key->nparts; i++) {
+            ngx_http_idempotency_print(text, i == 0 ? "\"alternatives\":[[{"
+                                             : part[i].count ? "}],[{" : "},{");
+            (void) ngx_http_idempotency_policy_part(text, &part[i]);
+        }
+
+        ngx_http_idempotency_print(text, "}]],");
+
+    } else if (ngx_http_idempotency_policy_part(text, part)) {
         ngx_http_idempotency_print(text, ",");
-
-    } else if (ngx_http_idempotency_policy_fields(conf)) {
-
-        ngx_http_idempotency_print(text, "\"fields\":[");
-
-        ngx_http_idempotency_policy_names(text, conf, "\"%*s\"", ",");
-
-        ngx_http_idempotency_print(text, "],");
     }
 
     ngx_http_idempotency_print(text,
@@ -117,6 +123,31 @@ ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
                                conf->key_format != IDEM_KEY_ANY
                                ? "uuid" : "any",
                                conf->key_min, conf->key_max);
+}
+
+
+/* Prints one member and returns true, unless clients cannot be told. */
+
+static ngx_uint_t
+ngx_http_idempotency_policy_part(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_part_t *part)
+{
+    if (part->expression == NULL) {
+        ngx_http_idempotency_print(text, "\"%s\":",
+                                   part->pointer ? "member" : "form_field");
+        ngx_http_idempotency_print_json(text, &part->name);
+        return 1;
+    }
+
+    if (!ngx_http_idempotency_policy_fields(part->expression)) {
+        return 0;
+    }
+
+    ngx_http_idempotency_print(text, "\"fields\":[");
+    ngx_http_idempotency_policy_names(text, part->expression, "\"%*s\"", ",");
+    ngx_http_idempotency_print(text, "]");
+
+    return 1;
 }
 
 

@@ -12,10 +12,9 @@
 
 /* facts.c */
 
-ngx_uint_t ngx_http_idempotency_policy_fields(
-    ngx_http_idempotency_loc_conf_t *conf);
+ngx_uint_t ngx_http_idempotency_policy_fields(ngx_http_idempotency_key_t *key);
 void ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_loc_conf_t *conf, char *fmt, char *separator);
+    ngx_http_idempotency_key_t *key, char *fmt, char *separator);
 ngx_uint_t ngx_http_idempotency_policy_answers(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t code);
 ngx_str_t ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,

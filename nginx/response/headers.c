@@ -121,6 +121,15 @@ ngx_http_idempotency_set_header(ngx_http_request_t *r, ngx_str_t *name,
         }
     }
 
+    /* nginx writes these two even if they are not in the list */
+
+    if (ngx_http_idempotency_key_is(*name, "Location")) {
+        ngx_http_clear_location(r);
+
+    } else if (ngx_http_idempotency_key_is(*name, "Last-Modified")) {
+        ngx_http_clear_last_modified(r);
+    }
+
     field.name = ngx_http_idempotency_bytes(name);
     field.value = (struct idem_bytes) { p, value->len };
 

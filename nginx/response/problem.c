@@ -135,6 +135,10 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
 
     ngx_http_idempotency_set_content(r, full.status, type, body.len);
 
+    /* a configured 200 must not become 304 or 412 */
+
+    r->disable_not_modified = 1;
+
     if (full.status == 422) {
 
         /* nginx has no words for it; RFC 9110, section 15.5.21 */

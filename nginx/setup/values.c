@@ -401,13 +401,13 @@ ngx_http_idempotency_add_path_variable(ngx_conf_t *cf)
 {
     ngx_http_variable_t  *var;
 
-    static ngx_str_t  name = ngx_string("idempotency_path");
+    static ngx_str_t  variable = ngx_string("idempotency_path");
 
-    if (ngx_http_idempotency_is_defined(cf, &name)) {
+    if (ngx_http_idempotency_is_defined(cf, &variable)) {
         return NGX_OK;
     }
 
-    var = ngx_http_add_variable(cf, &name, 0);
+    var = ngx_http_add_variable(cf, &variable, 0);
     if (var == NULL) {
         return NGX_ERROR;
     }

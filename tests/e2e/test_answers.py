@@ -88,6 +88,17 @@ def test_an_answer_without_content_keeps_the_connection_in_step(guarded, key):
             assert client.read().status == 204
 
 
+def test_an_answer_with_200_ignores_preconditions(guarded):
+    gateway = guarded("idempotency_answer default status=200 1;")
+    assert [request(gateway, "/", headers=[field]).body for field in (("If-Match", '"a"'), ("If-None-Match", "*"))] == [b"1", b"1"]
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_response_header_replaces_a_location_that_nginx_has_rewritten(guarded, key, version):
+    gateway = guarded("proxy_redirect /a /b; idempotency_response_header Location /c;")
+    assert [request(gateway, "/?status=201&h=Location:/a", key, version).all("Location") for _ in range(2)] == [["/c"]] * 2
+
+
 def test_the_location_of_a_response_that_was_not_kept_is_a_variable(guarded, key):
     gateway = guarded("""idempotency_max_response 1;
         idempotency_answer response-not-kept status=303 "header=Location: $idempotency_answer_location" type=text/plain "";""")

@@ -184,3 +184,10 @@ def test_the_policy_shows_the_answers_that_clients_get(guarded, key):
     assert told["namespace"] == {"body": False}
     page = html.unescape(request(gateway, "/policy", method="GET", body=None).body.decode())
     assert reused.body.decode() in page and "namespace" in page and "RFC 9457" not in page
+
+
+def test_the_policy_names_every_place_of_a_key(guarded):
+    gateway = guarded("idempotency_contract cloudevents;", "location = /policy { idempotency_policy /; }")
+    assert policy(gateway)["key"]["alternatives"][:2] == [[{"fields": ["Ce-Source"]}, {"fields": ["Ce-Id"]}], [{"member": "/source"}, {"member": "/id"}]]
+    page = request(gateway, "/policy", method="GET", body=None).body.decode()
+    assert "<code>Ce-Source</code> and the header field <code>Ce-Id</code>, or in the member <code>/source</code>" in page

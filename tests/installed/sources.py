@@ -52,7 +52,8 @@ def metrics():
 
 def variables():
     """Those in a table, and those that are added by their name."""
-    return set(re.findall(r'(?:\{|variable =) ngx_string\("(idempotency_\w+)"\)(?:,\s*ngx_|;)', module_source()))
+    return set(re.findall(r'ngx_string\("(idempotency_answer_\w+)"\)', module_source())) | \
+        set(re.findall(r'(?:\{|variable =) ngx_string\("(idempotency_\w+)"\)(?:,\s*ngx_|;)', module_source()))
 
 
 def results():
