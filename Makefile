@@ -17,21 +17,21 @@ SHELL := scripts/env
 all: build
 
 help:
-	@echo 'make           build the library, the nginx module and the demo in $(BUILD)/'
-	@echo 'make demo      tell the story of a double charge, and of how it is prevented; STORE=redis: with a store that can be stopped'
-	@echo 'make check     run the core of the tests, before each commit; a minute'
-	@echo 'make test      test the module, the command and the library, over every store; some minutes'
-	@echo 'make test-extra  run the tests that need root or more tools: a browser, Go, PHP, Prometheus, Doxygen'
-	@echo 'make sweep     run the rest: every story over every store, sanitizers, other versions; PARTS=...: only those'
-	@echo 'make lint      check layout, warnings and static analysis'
-	@echo 'make bench     measure requests per second, and memory'
-	@echo 'make bundle    pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
-	@echo 'make deb       build Debian packages in $(BUILD)/packages/'
-	@echo 'make release   make the source tarball, the bundle, the Debian packages and their checksums in $(BUILD)/release/; publishes nothing'
-	@echo 'make reference  the library, function by function, as HTML in $(BUILD)/reference/'
-	@echo 'make install   install below PREFIX ($(PREFIX)); DESTDIR is respected'
-	@echo 'make uninstall remove what the last "make install" installed'
-	@echo 'make clean     remove what was built'
+	@echo 'make            build the library, the nginx module, the command and the demo in $(BUILD)/'
+	@echo 'make demo       show a double charge, and Idem preventing it; STORE=redis adds an outage'
+	@echo 'make check      run the core tests, in about a minute'
+	@echo 'make test       test the module, the command and the library with every store, in a few minutes'
+	@echo 'make test-extra run the tests that need root or more tools: a browser, Go, PHP, Prometheus, Doxygen'
+	@echo 'make sweep      run all other tests: sanitizers, packages, newer servers; PARTS=... selects some'
+	@echo 'make lint       run the formatters, the compilers and static analysis'
+	@echo 'make bench      measure throughput, latency and memory'
+	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
+	@echo 'make deb        build Debian packages in $(BUILD)/packages/'
+	@echo 'make release    write the source tarball, the bundle, the Debian packages and checksums to $(BUILD)/release/'
+	@echo 'make reference  generate the HTML reference of the library in $(BUILD)/reference/'
+	@echo 'make install    install under PREFIX ($(PREFIX)), and under DESTDIR if it is set'
+	@echo 'make uninstall  remove what the last "make install" installed'
+	@echo 'make clean      remove the build directories'
 
 build:
 	@$(NEED) build

@@ -12,25 +12,34 @@ extern const struct command command_get, command_list, command_stats, command_re
 	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve,
 	command_health, command_fetch_jwks, command_contract;
 
-static const struct command *const commands[] = {
-	&command_get,    &command_list,       &command_stats,    &command_resolve,
-	&command_forget, &command_purge,      &command_doctor,   &command_init,
-	&command_copy,   &command_verify,     &command_key,      &command_serve,
-	&command_health, &command_fetch_jwks, &command_contract, NULL,
+/* Each list ends with NULL. */
+static const struct {
+	const char *title;
+	const struct command *commands[8];
+} groups[] = {
+	{"Gateways and APIs",
+         {&command_serve, &command_health, &command_contract, &command_fetch_jwks, &command_key}},
+	{"Keys",
+         {&command_get, &command_list, &command_stats, &command_resolve, &command_forget, &command_purge}},
+	{"Stores", {&command_init, &command_doctor, &command_verify, &command_copy}},
 };
+
+enum { GROUPS = sizeof groups / sizeof *groups };
 
 static void
 help(FILE *out)
 {
 	(void)fputs("Usage: idem COMMAND [OPTION...]\n"
-	            "Makes an HTTP API idempotent, looks into its store, and mends what only people can "
-	            "decide.\n\n",
+	            "Runs a gateway that makes an HTTP API idempotent, and maintains its store.\n",
 	            out);
-	for (size_t i = 0; commands[i] != NULL; i++)
-		(void)fprintf(out, "  %-11s %s\n", commands[i]->name, commands[i]->summary);
-	(void)fputs("\n\"idem COMMAND --help\" says what a command takes. Exit codes: 0 done, 1 the answer "
-	            "is no,\n"
-	            "2 wrong arguments, 3 the store cannot be used.\n",
+	for (size_t i = 0; i < GROUPS; i++) {
+		(void)fprintf(out, "\n%s:\n", groups[i].title);
+		for (const struct command *const *each = groups[i].commands; *each != NULL; each++)
+			(void)fprintf(out, "  %-11s %s\n", (*each)->name, (*each)->summary);
+	}
+	(void)fputs("\nExample: idem serve --upstream http://127.0.0.1:9000\n\n"
+	            "\"idem COMMAND --help\" lists a command's options. Exit codes: 0 success,\n"
+	            "1 not found or failed, 2 invalid arguments, 3 the store cannot be used.\n",
 	            out);
 }
 
@@ -39,13 +48,14 @@ run(const char *name, int argc, char **argv)
 {
 	char whole[32];
 
-	for (size_t i = 0; commands[i] != NULL; i++)
-		if (strcmp(commands[i]->name, name) == 0) {
-			(void)snprintf(whole, sizeof whole, "idem %s", name);
-			argv[0] = whole;
-			return command_run(commands[i], argc, argv);
-		}
-	say("\"%s\": there is no such command; \"idem --help\" lists them", name);
+	for (size_t i = 0; i < GROUPS; i++)
+		for (const struct command *const *each = groups[i].commands; *each != NULL; each++)
+			if (strcmp((*each)->name, name) == 0) {
+				(void)snprintf(whole, sizeof whole, "idem %s", name);
+				argv[0] = whole;
+				return command_run(*each, argc, argv);
+			}
+	say("unknown command \"%s\"; \"idem --help\" lists the commands", name);
 	return EXIT_USAGE;
 }
 
@@ -55,7 +65,7 @@ finish(int code)
 {
 	if (fflush(stdout) == 0 && ferror(stdout) == 0)
 		return code;
-	say("standard output cannot be written");
+	say("cannot write to standard output");
 	return code != EXIT_DONE ? code : EXIT_NO;
 }
 

@@ -47,11 +47,10 @@ load(struct plugin *plugin, char *why, size_t cap)
 	void *handle;
 
 	if (!find(plugin->file, path, sizeof path))
-		return idem_say(why, cap, IDEM_E_UNAVAILABLE, "%s: cannot tell where libidem.so is",
-		                plugin->file);
+		return idem_say(why, cap, IDEM_E_UNAVAILABLE, "%s: cannot locate libidem.so", plugin->file);
 	if (access(path, F_OK) != 0 && errno == ENOENT)
 		return idem_say(why, cap, IDEM_E_UNAVAILABLE,
-		                "%s is not there: a %s store needs it: install the package %s", path,
+		                "%s is missing, and a %s store needs it: install the package %s", path,
 		                plugin->store, plugin->package);
 	/* Its threads may still be at work when somebody unloads it. */
 	handle = dlopen(path, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
@@ -59,12 +58,13 @@ load(struct plugin *plugin, char *why, size_t cap)
 		table = dlsym(handle, "idem_plugin");
 	if (table == NULL)
 		return idem_say(why, cap, IDEM_E_UNAVAILABLE,
-		                "%s: reinstall the package %s, with what it depends on", dlerror(),
+		                "%s: reinstall the package %s and its dependencies", dlerror(),
 		                plugin->package);
 	if (strcmp(*(const char *const *)table, IDEM_VERSION) != 0)
 		return idem_say(
 			why, cap, IDEM_E_VERSION,
-			"%s is of version %s, and libidem of %s: install the package %s of the same version",
+			"%s has version %s, but libidem has %s: install the matching version of the package "
+			"%s",
 			path, *(const char *const *)table, IDEM_VERSION, plugin->package);
 	plugin->table = table;
 	return IDEM_OK;

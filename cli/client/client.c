@@ -36,20 +36,20 @@ become_owner(const char *path)
 
 	/* Of two stores, the first may have made us somebody who may not see the second. */
 	if (seteuid(getuid()) == -1 || setegid(getgid()) == -1) {
-		say("%s: cannot act as root again: %s", path, strerror(errno));
+		say("%s: cannot switch back to root: %s", path, strerror(errno));
 		return false;
 	}
 	if (stat(path, &st) == -1) {
 		say("%s: %s: %s", path, strerror(errno),
-		    errno == EACCES ? "run it as the user to whom the store belongs, or as root"
-		                    : "there is no LMDB store; \"idem init\" makes one");
+		    errno == EACCES ? "run idem as the store's owner or as root"
+		                    : "no LMDB store found; create one with \"idem init\"");
 		return false;
 	}
 	if (geteuid() != 0 || st.st_uid == 0)
 		return true;
 	if (setegid(st.st_gid) == 0 && seteuid(st.st_uid) == 0)
 		return true;
-	say("%s: cannot act as its owner: %s", path, strerror(errno));
+	say("%s: cannot switch to the store's owner: %s", path, strerror(errno));
 	return false;
 }
 
@@ -91,7 +91,7 @@ can_be_looked_into(struct client *client, const struct idem_store_options *optio
 	int rc;
 
 	if (store_kind(client->uri) == STORE_MEMORY) {
-		say("memory: a memory store is inside its nginx, and nobody else can look into it");
+		say("memory: a memory store exists only inside its nginx; use the status page to inspect it");
 		return false;
 	}
 	rc = idem_store_check(options, client->reason, sizeof client->reason);
@@ -111,7 +111,7 @@ take_keyring(char *uri, struct idem_keyring **ret_keyring)
 	int rc;
 
 	if (seteuid(getuid()) == -1) {
-		say("cannot act as root again: %s", strerror(errno));
+		say("cannot switch back to root: %s", strerror(errno));
 		return false;
 	}
 	rc = idem_take_keyring(uri, ret_keyring, why, sizeof why);
@@ -119,7 +119,7 @@ take_keyring(char *uri, struct idem_keyring **ret_keyring)
 		say("%s", why);
 	if (seteuid(acting) == 0)
 		return rc == IDEM_OK;
-	say("cannot act as user %u again: %s", (unsigned)acting, strerror(errno));
+	say("cannot switch back to user %u: %s", (unsigned)acting, strerror(errno));
 	return false;
 }
 
@@ -228,13 +228,13 @@ client_tell_encrypted(const struct client *client, const struct idem_cell *cell)
 	if (name == NULL)
 		return false;
 	if (client->keyring == NULL)
-		say("its record is encrypted with key %.*s: add key_file=FILE to the store's URI",
+		say("the record is encrypted with key %.*s: add key_file=FILE to the store's URI",
 		    IDEM_KEY_NAME_LEN, name);
 	else if (idem_keyring_find(client->keyring, name) == NULL)
-		say("its record is encrypted with key %.*s, which is not in key_file", IDEM_KEY_NAME_LEN,
+		say("the record is encrypted with key %.*s, which is not in key_file", IDEM_KEY_NAME_LEN,
 		    name);
 	else
-		say("its record cannot be decrypted: it was changed or moved in the store");
+		say("the record cannot be decrypted: it was changed or moved in the store");
 	return true;
 }
 
@@ -378,7 +378,7 @@ bool
 client_tell_unreadable(const struct client *client)
 {
 	if (client->unreadable > 0)
-		say("%" PRIu64 " keys cannot be read and were left out: see \"idem verify\"",
+		say("%" PRIu64 " keys cannot be read and were skipped: run \"idem verify\"",
 		    client->unreadable);
 	return client->unreadable > 0;
 }

@@ -17,7 +17,7 @@ fall(int number)
 {
 	static char begin[] = "idem: ";
 	static char end[] =
-		": the command fell while it was open: if \"idem verify\" does too, it is damaged: "
+		": crashed while reading the store; if \"idem verify\" crashes too, the store is damaged: "
 		"restore a backup\n";
 	const struct iovec words[] = {
 		{begin, sizeof begin - 1}, {files, strlen(files)}, {end, sizeof end - 1}};

@@ -19,8 +19,8 @@ label_has(const struct idem_cell *cell, const char *text)
 	    memcmp(label.data, IDEM_LABEL_ENCRYPTED, label.len) != 0)
 		return memmem(label.data, label.len, text, strlen(text)) != NULL;
 	if (!told)
-		say("--label: keys whose labels are encrypted are left out; select them by --scope, --state "
-		    "or --older");
+		say("--label: keys with encrypted labels are skipped; select them by --scope, --state or "
+		    "--older");
 	told = true;
 	return false;
 }

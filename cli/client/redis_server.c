@@ -67,7 +67,7 @@ await(struct redis_server *server, ssize_t wants)
 	while (rc == -1 && errno == EINTR);
 	if (rc > 0)
 		return true;
-	return fail(server, rc == 0 ? "it does not answer in time" : strerror(errno));
+	return fail(server, rc == 0 ? "no answer in time" : strerror(errno));
 }
 
 /* After a step that did not get on: is it to be tried again? */
@@ -77,7 +77,7 @@ go_on(struct redis_server *server, ssize_t rc)
 	if (rc == STREAM_WANTS_READ || rc == STREAM_WANTS_WRITE)
 		return await(server, rc);
 	if (rc == STREAM_ENDED || rc == STREAM_SHUT)
-		return fail(server, "it closed the connection");
+		return fail(server, "the server closed the connection");
 	return false; /* why was said */
 }
 
@@ -170,7 +170,7 @@ authenticate(struct redis_server *server, const char *user, const char *password
 	const char *const alone[] = {"AUTH", password, NULL};
 
 	return password == NULL || tell(server, user != NULL ? with_user : alone) ||
-	       fail(server, "it does not take the user and password of the URI");
+	       fail(server, "the server rejected the URI's user or password");
 }
 
 static bool

@@ -96,7 +96,7 @@ judge(const struct item *item, const struct idem_cell *there)
 	}
 	if (options->replace)
 		return &counts->replaced;
-	say_id(&item->id, "another one is there, and stays");
+	say_id(&item->id, "skipped: TO has a conflicting key");
 	counts->conflicts++;
 	return NULL;
 }

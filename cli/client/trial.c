@@ -63,7 +63,7 @@ step(struct trial *trial, enum idem_verb verb, enum idem_verdict expected)
 	rc = op.status;
 	if (rc == IDEM_OK &&
 	    (op.verdict != expected || (expected == IDEM_REPLAY && !is_response(op.found.payload)))) {
-		(void)snprintf(trial->client->reason, REASON_MAX, "the store does not keep what it is given");
+		(void)snprintf(trial->client->reason, REASON_MAX, "the store did not return the test record");
 		rc = IDEM_E_CORRUPT;
 	}
 	if (rc == IDEM_OK && expected == IDEM_EXECUTE) {
@@ -106,14 +106,15 @@ try_key(struct client *client, const struct idem_id *id, char why[TRIAL_WHY_MAX]
 	prepare(&trial);
 	rc = step(&trial, IDEM_CLAIM, IDEM_EXECUTE);
 	if (rc != IDEM_OK)
-		return fail(client, rc, "no key can be written", why);
+		return fail(client, rc, "cannot claim a test key", why);
 	rc = step(&trial, IDEM_COMPLETE, IDEM_RECORDED);
 	if (rc != IDEM_OK)
-		(void)fail(client, rc, "no response can be recorded", why);
+		(void)fail(client, rc, "cannot record a test response", why);
 	else if ((rc = step(&trial, IDEM_CLAIM, IDEM_REPLAY)) != IDEM_OK)
-		(void)fail(client, rc, "no response can be replayed", why);
+		(void)fail(client, rc, "cannot replay a test response", why);
 	removed = remove_key(client, id);
-	return rc == IDEM_OK && removed != IDEM_OK ? fail(client, removed, "no key can be removed", why) : rc;
+	return rc == IDEM_OK && removed != IDEM_OK ? fail(client, removed, "cannot delete a test key", why)
+	                                           : rc;
 }
 
 int
@@ -125,7 +126,7 @@ trial_run(struct client *client, char why[TRIAL_WHY_MAX])
 	int rc = idem_random(NULL, id.b, sizeof id.b);
 
 	if (rc != IDEM_OK)
-		return fail(client, rc, "no key can be made", why);
+		return fail(client, rc, "cannot generate a test key", why);
 	rc = try_key(client, &id, why);
 	while (rc == IDEM_OK && is_redis && redis_id_on_next_master(client->store, &slot, &id))
 		rc = try_key(client, &id, why);

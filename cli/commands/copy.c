@@ -19,7 +19,7 @@ static void
 take_uri(const char *uri, struct argp_state *state)
 {
 	if (options.to != NULL)
-		argp_error(state, "two stores, please: \"%s\" is one too many", PUBLIC_ADDRESS(uri));
+		argp_error(state, "unexpected argument \"%s\": give exactly two stores", PUBLIC_ADDRESS(uri));
 	if (options.from == NULL)
 		options.from = uri;
 	else
@@ -31,9 +31,10 @@ check(const struct arguments *arguments, struct argp_state *state)
 {
 	(void)arguments;
 	if (options.to == NULL)
-		argp_error(state, "from where, and to where? Give the URIs of two stores");
+		argp_error(state, "missing argument: give the URIs of the source and the destination");
 	else if (strcmp(options.from, options.to) == 0)
-		argp_error(state, "\"%s\": it is one store, twice", PUBLIC_ADDRESS(options.from));
+		argp_error(state, "\"%s\": the source and the destination are the same store",
+		           PUBLIC_ADDRESS(options.from));
 }
 
 static void
@@ -50,13 +51,12 @@ print(const struct transfer_counts *counts, bool dry_run)
 	             " were there\n",
 	             counts->copied, dry_run ? "to be " : "", counts->updated, counts->replaced,
 	             counts->present);
-	print_rest(counts->running, "left out, for their requests are being executed: run it again");
-	print_rest(counts->changed, "changed meanwhile: run it again");
+	print_rest(counts->running, "skipped because they are running: run the command again");
+	print_rest(counts->changed, "changed during the copy: run the command again");
 	print_rest(counts->conflicts,
-	           "left out, for TO has another one: forget the wrong one, or say --replace");
-	print_rest(counts->undecrypted,
-	           "could not be decrypted, and were copied as they are: see idem verify");
-	print_rest(counts->unreadable, "cannot be read: see idem verify");
+	           "skipped because TO has a conflicting key: forget the wrong one, or pass --replace");
+	print_rest(counts->undecrypted, "could not be decrypted, and were copied unchanged: run idem verify");
+	print_rest(counts->unreadable, "cannot be read: run idem verify");
 }
 
 static bool
@@ -88,7 +88,7 @@ copy(struct client *from, struct client *to)
 
 	if (rc != IDEM_OK)
 		return EXIT_STORE;
-	progress_begin(&progress, options.transfer.dry_run ? "looked at" : "copied", total);
+	progress_begin(&progress, options.transfer.dry_run ? "checked" : "copied", total);
 	rc = transfer_run(from, to, &options.transfer, &progress, &counts);
 	progress_end(&progress);
 	counts.unreadable += from->unreadable;
@@ -107,8 +107,9 @@ would_expose(const struct client *from, const struct client *to)
 {
 	if (from->keyring == NULL || to->keyring != NULL)
 		return false;
-	say("FROM has a key_file and TO has none: give TO one too (with the line decrypt-only for a copy in "
-	    "plain text), or give neither one, to copy the records as they are");
+	say("FROM has a key_file and TO has none, so the copy would be unencrypted: give both a key_file "
+	    "(with the line decrypt-only in TO's, if you want that), or give neither one to copy the "
+	    "records unchanged");
 	return true;
 }
 
@@ -135,24 +136,23 @@ const struct command command_copy = {
 	.name = "copy",
 	.summary = "copy keys to another store",
 	.usage = "FROM TO",
-	.help = "Copies the keys of a store to another one, all of them or those that are asked for, with "
-		"their responses and the rest of their times. Both may be in use meanwhile. Another run "
-		"copies what has come or changed since; one that was interrupted is continued so too.\vA key "
-		"whose request is being executed is left out and counted. A key that TO has too, by another "
-		"execution, stays as it is there, and its id is said. TO must be there: see idem init. Exits "
-		"with 0 if all that was to be copied is in TO, 1 if something is left, and 3 if a store "
-		"cannot be used.",
-	.options = {{"dry-run", 'n', NULL, "Say what would be done, and write nothing",
+	.help = "Copies keys, with their responses and remaining times, from one store to another. Both may "
+		"be in use. Another run copies only new and changed keys, so it also resumes an interrupted "
+		"copy.\v"
+		"Running keys are skipped and counted. If TO holds a different execution of a key, its id "
+		"is printed and the key is skipped. Create TO first with idem init. Exits with 0 if "
+		"everything was copied, 1 if keys remain, and 3 if a store cannot be used.\n\n"
+		"Example:\n"
+		"  idem copy --dry-run lmdb:/var/lib/idem redis://10.0.0.5",
+	.options = {{"dry-run", 'n', NULL, "Print what would be copied, and write nothing",
                      .flag = &options.transfer.dry_run},
-                    {"running", 0, NULL,
-                     "Also the keys whose requests are being executed, with the rest of their leases: for "
-                     "when no gateway uses FROM any more",
+                    {"running", 0, NULL, "Copy running keys too; use this only when no gateway uses FROM",
                      .flag = &options.transfer.running},
-                    {"replace", 0, NULL,
-                     "Where a key of TO is another one, write over it: for while no gateway uses TO",
+                    {"replace", 0, NULL, "Overwrite conflicting keys; use this only when no gateway uses TO",
                      .flag = &options.transfer.replace},
-                    {"timeout", 0, "TIME", "How long to wait for a server (5s)", .take = take_timeout},
-                    {"json", 0, NULL, "Say what was done as a line of JSON", .flag = &options.json}},
+                    {"timeout", 0, "TIME", "Wait at most TIME for a server (default: 5s)",
+                     .take = take_timeout},
+                    {"json", 0, NULL, "Print the counts as one line of JSON", .flag = &options.json}},
 	.groups = {&filter_argp},
 	.take_argument = take_uri,
 	.check = check,

@@ -14,7 +14,7 @@ static void
 check(const struct arguments *arguments, struct argp_state *state)
 {
 	if (arguments->uri == NULL || arguments->uri[0] == '\0')
-		argp_error(state, "which store? Give its URI or an nginx.conf, or set IDEM_STORE_URI");
+		argp_error(state, "no store given: pass its URI or an nginx.conf, or set IDEM_STORE_URI");
 }
 
 static int
@@ -40,16 +40,19 @@ run(struct context *context)
 
 const struct command command_doctor = {
 	.name = "doctor",
-	.summary = "look for what is wrong with a store, or could be",
+	.summary = "check a store or a gateway for problems",
 	.usage = "[STORE|FILE|URL]",
-	.help = "Looks for what is wrong with a store, or with each store of an nginx.conf, or could be: a "
-		"line each, with the cure. Given an nginx.conf, or the http:// URL of a status page, it "
-		"reports the scopes that the running nginx has warned of. A throwaway key is claimed, "
-		"recorded, replayed and removed; nothing else is changed.\vExits with 0 if there is no "
-		"problem, 1 if there is one, "
-		"and 3 if a store cannot be used.",
+	.help = "Checks a store, or every store in an nginx.conf, and prints one line per finding with its "
+		"fix. Given an nginx.conf or the http:// URL of a status page, it also reports the warnings "
+		"of the running nginx. It claims, records, replays and deletes a test key, and changes "
+		"nothing else.\v"
+		"Exits with 0 if there is no problem, 1 if there is one, and 3 if a store cannot be "
+		"used.\n\n"
+		"Examples:\n"
+		"  idem doctor redis://10.0.0.5\n"
+		"  sudo idem doctor /etc/nginx/nginx.conf",
 	.options = {{"nginx", 0, "PROGRAM",
-                     "Which nginx reads the configuration (the one in PATH, else in an sbin directory)",
+                     "Read the configuration with PROGRAM (default: nginx from PATH or an sbin directory)",
                      .text = &options.nginx}},
 	.groups = {&store_place_argp},
 	.check = check,

@@ -13,11 +13,11 @@ forget(struct context *context, const struct idem_cell *cell)
 	struct idem_cell nothing = {.state = IDEM_ABSENT};
 
 	if (show_lease_left_ms(cell) > 0 && !options.running) {
-		say("its request is being executed: a retry would be executed beside it; say --even-running "
-		    "if that is what you want");
+		say("the key is running, so a retry would be executed in parallel; pass --even-running to "
+		    "forget it anyway");
 		return EXIT_NO;
 	}
-	if (!agreed(options.yes, "Forget this key, which is %s? The next request with it is executed.",
+	if (!agreed(options.yes, "Forget this key, which is %s? Its next request will be executed.",
 	            show_state(cell)))
 		return EXIT_NO;
 	return command_replace_cell(context, cell, &nothing, "forgotten");
@@ -31,15 +31,18 @@ run(struct context *context)
 
 const struct command command_forget = {
 	.name = "forget",
-	.summary = "forget a key",
+	.summary = "delete a key",
 	.usage = "KEY",
-	.help = "Forgets a key, with the response that is recorded for it: the next request with it is "
-		"executed, whatever was before.\vExits with 1 if there is no such key or it was not agreed, "
-		"and 3 if the store cannot be used.",
-	.options = {{"yes", 'y', NULL, "Do not ask", .flag = &options.yes},
+	.help = "Deletes a key and its recorded response. The next request with this key is executed, even "
+		"if an earlier one was.\v"
+		"Exits with 1 if the key does not exist or you do not confirm, and 3 if the store cannot be "
+		"used.\n\n"
+		"Example:\n"
+		"  idem forget -s lmdb:/var/lib/idem --scope-file scope.txt 7f3c9a",
+	.options = {{"yes", 'y', NULL, "Skip the confirmation", .flag = &options.yes},
                     {"even-running", 0, NULL,
-                     "Also a key whose request is being executed: a retry is executed beside it, if it comes "
-                     "before that request renews its lease",
+                     "Delete a running key too. A retry that arrives before its lease is renewed is "
+                     "executed in parallel",
                      .flag = &options.running}},
 	.groups = {&store_argp, &key_argp},
 	.opens_store = true,

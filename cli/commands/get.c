@@ -44,7 +44,7 @@ show(struct context *context, const struct idem_cell *cell)
 	rc = idem_response_decode(cell->payload, &response);
 	if (rc == IDEM_OK)
 		return print(&context->id, cell, &response) ? EXIT_DONE : EXIT_STORE;
-	say("its record cannot be read: %s", idem_strerror(rc));
+	say("cannot read the record: %s", idem_strerror(rc));
 	return EXIT_STORE;
 }
 
@@ -104,8 +104,8 @@ look_among_labels(struct client *client, const char *key, struct idem_id *id)
 	if (rc != IDEM_OK)
 		return client_complain(client, rc);
 	if (search.count > 1) {
-		say("several keys have that label, as when a retry came with another scope: \"idem list "
-		    "--label KEY\" lists them, and \"idem get --id ID\" shows one");
+		say("several keys have that label, perhaps because a retry had another scope: list them "
+		    "with \"idem list --label KEY\", and show one with \"idem get --id ID\"");
 		return EXIT_NO;
 	}
 	if (search.count == 1)
@@ -126,14 +126,16 @@ run(struct context *context)
 
 const struct command command_get = {
 	.name = "get",
-	.summary = "show a key, and the response that is recorded for it",
+	.summary = "show a key and its recorded response",
 	.usage = "KEY",
-	.help = "Shows what a store knows of a key: whether its request is running, done or in doubt, and "
-		"the response that is recorded. Without a scope, KEY is also looked for in the "
-		"labels.\vExits with 1 if there is no such key, and 3 if the store cannot be used or the "
-		"response cannot be decrypted.",
-	.options = {{"json", 0, NULL, "As one line of JSON", .flag = &options.json},
-                    {"no-body", 0, NULL, "Leave the body out: it may be somebody's personal data",
+	.help = "Shows whether a key is running, done or in doubt, and its recorded response. Without a "
+		"scope, it also searches the labels for KEY.\v"
+		"Exits with 1 if the key does not exist, and 3 if the store cannot be used or the response "
+		"cannot be decrypted.\n\n"
+		"Example:\n"
+		"  idem get -s lmdb:/var/lib/idem --scope-file scope.txt 7f3c9a",
+	.options = {{"json", 0, NULL, "Print one line of JSON", .flag = &options.json},
+                    {"no-body", 0, NULL, "Omit the body, which can contain personal data",
                      .flag = &options.no_body}},
 	.groups = {&store_argp, &key_argp},
 	.opens_store = true,

@@ -100,6 +100,8 @@ const struct command command_health = {
 	.summary = "ask whether the running gateway is ready",
 	.help = "Asks each \"idem serve\" of this user whether it is ready, as /readyz would. It needs no "
 		"status listener.\v"
-		"Exits with 0 if at least one runs and all are ready, and with 1 otherwise.",
+		"Exits with 0 if at least one runs and all are ready, and with 1 otherwise.\n\n"
+		"Example:\n"
+		"  docker exec gateway idem health",
 	.run = run,
 };

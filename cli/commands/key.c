@@ -36,11 +36,12 @@ run(struct context *context)
 
 const struct command command_key = {
 	.name = "key",
-	.summary = "make a new key",
+	.summary = "print a new idempotency key",
 	.usage = "",
-	.help = "Makes a new key, a random UUID, for a client that has none (RFC 9562, version 4). With "
-                "--part, "
-		"prints the key that the gateway makes of these parts.",
+	.help = "Prints a new idempotency key, a random UUID. With --part, prints the key that the gateway "
+		"builds from these parts.\v"
+		"Example:\n"
+		"  curl -H \"Idempotency-Key: $(idem key)\" -d amount=10 localhost:8080/charges",
 	.groups = {&parts_argp},
 	.run = run,
 };

@@ -34,7 +34,7 @@ take_limit(const char *text, struct argp_state *state)
 
 	options.limit = strtoull(text, &end, 10);
 	if (text[0] < '1' || text[0] > '9' || *end != '\0')
-		argp_error(state, "--limit: \"%s\" is no number above 0", text);
+		argp_error(state, "--limit: \"%s\" is not a positive number", text);
 }
 
 static bool
@@ -159,17 +159,18 @@ run(struct context *context)
 
 const struct command command_list = {
 	.name = "list",
-	.summary = "list keys, by state, age or scope",
+	.summary = "list keys by state, age or scope",
 	.usage = "[STORE]",
-	.help = "Lists the keys of a store, by their ids: which are running, done or in doubt, and for how "
-		"long.\vA store is read page by page, while it is used. Keys that come or go meanwhile may "
-		"be listed or not, and one can be listed twice. The order is the store's. --follow reads all "
-		"of the store once a second: what comes and changes again within that time is seen once, or "
-		"not at all, and a renewed lease is no change. Exits with 3 if the store cannot be used.",
-	.options = {{"follow", 'f', NULL, "Then go on with those that come or change, until interrupted",
+	.help = "Lists the ids of a store's keys, with their state and age.\v"
+		"The list is unsorted and is not a snapshot: it can miss a key that is added or deleted "
+		"meanwhile, and it can show a key twice. --follow reads the whole store every second, so it "
+		"can miss shorter states. Exits with 3 if the store cannot be used.\n\n"
+		"Example:\n"
+		"  idem list lmdb:/var/lib/idem --state in_doubt",
+	.options = {{"follow", 'f', NULL, "Then print new and changed keys until interrupted",
                      .flag = &options.follow},
-                    {"limit", 'n', "NUMBER", "Not more than so many", .take = take_limit},
-                    {"json", 0, NULL, "A line of JSON for each", .flag = &options.json}},
+                    {"limit", 'n', "NUMBER", "List at most NUMBER keys", .take = take_limit},
+                    {"json", 0, NULL, "Print one line of JSON per key", .flag = &options.json}},
 	.groups = {&store_place_argp, &filter_argp},
 	.opens_store = true,
 	.prepare = hold_stops,

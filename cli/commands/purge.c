@@ -32,9 +32,9 @@ static void
 want_filter(const struct arguments *arguments, struct argp_state *state)
 {
 	if (!arguments->filter_given)
-		argp_error(state, "all keys? Say which: --older 0 are all");
+		argp_error(state, "no filter given; pass --older 0 to select all keys");
 	if (arguments->filter.label != NULL && arguments->filter.label[0] == '\0')
-		argp_error(state, "an empty --label matches all keys: give a text, or leave the option out");
+		argp_error(state, "an empty --label matches all keys: give a text, or omit the option");
 }
 
 static bool
@@ -85,7 +85,7 @@ remove_all(struct client *client, struct purge *purge)
 static int
 purge_all(struct client *client, struct purge *purge)
 {
-	int rc = client_scan(client, "looked at", collect, purge);
+	int rc = client_scan(client, "checked", collect, purge);
 
 	if (rc != IDEM_OK)
 		client_complain(client, rc);
@@ -93,7 +93,7 @@ purge_all(struct client *client, struct purge *purge)
 		return EXIT_STORE;
 	if (!options.yes && isatty(STDIN_FILENO) == 0)
 		say("%zu keys would be forgotten", purge->found.count);
-	if (!agreed(options.yes, "Forget %zu keys? The next requests with them are executed.",
+	if (!agreed(options.yes, "Forget %zu keys? Their next requests will be executed.",
 	            purge->found.count))
 		return EXIT_NO;
 	remove_all(client, purge);
@@ -115,13 +115,14 @@ run(struct context *context)
 
 const struct command command_purge = {
 	.name = "purge",
-	.summary = "forget many keys, by state, age or scope",
+	.summary = "delete keys by state, age or scope",
 	.usage = "[STORE]",
-	.help = "Forgets many keys, with the responses that are recorded for them: the next requests with "
-		"them are executed. None is forgotten whose request is being executed, or that has changed "
-		"since it was counted.\vExits with 1 if it was not agreed, and 3 if the store cannot be "
-		"used.",
-	.options = {{"yes", 'y', NULL, "Do not ask", .flag = &options.yes}},
+	.help = "Deletes the matching keys and their recorded responses, so their next requests are "
+		"executed. It skips running keys, and keys that changed after they were counted.\v"
+		"Exits with 1 if you do not confirm, and 3 if the store cannot be used.\n\n"
+		"Example:\n"
+		"  idem purge lmdb:/var/lib/idem --state done --older 7d",
+	.options = {{"yes", 'y', NULL, "Skip the confirmation", .flag = &options.yes}},
 	.groups = {&store_place_argp, &filter_argp},
 	.opens_store = true,
 	.prepare = want_filter,

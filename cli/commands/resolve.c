@@ -18,7 +18,7 @@ static void
 take_ttl(const char *text, struct argp_state *state)
 {
 	if (!read_time(text, &options.ttl_ms) || options.ttl_ms == 0)
-		argp_error(state, "--ttl: \"%s\" is no time, as 90s, 15m, 24h or 7d are", text);
+		argp_error(state, "--ttl: \"%s\" is not a time, such as 90s, 15m, 24h or 7d", text);
 }
 
 static void
@@ -26,7 +26,7 @@ check(const struct arguments *arguments, struct argp_state *state)
 {
 	(void)arguments;
 	if ((options.done != NULL) == options.retry)
-		argp_error(state, "was it executed? Say --done FILE or --retry");
+		argp_error(state, "pass --done FILE if the request was executed, or --retry if it was not");
 }
 
 /* Its status and the first line of its body. */
@@ -39,7 +39,7 @@ preview(const char *name, struct idem_bytes record)
 	size_t len = 0;
 
 	if (idem_response_decode(record, &response) != IDEM_OK) {
-		say("%s: it cannot be read", name);
+		say("%s: cannot read the response", name);
 		return;
 	}
 	body = response.body.data;
@@ -54,8 +54,8 @@ is_final(enum idem_judgement judgement)
 {
 	if (judgement == IDEM_JUDGED_EXECUTED || judgement == IDEM_JUDGED_REFUSED)
 		return true;
-	say("that is no final answer, and a gateway would not keep it: save the response of the execution, "
-	    "or say --force");
+	say("this response is not a final outcome, and a gateway would not record it: give the execution's "
+	    "response, or pass --force");
 	return false;
 }
 
@@ -65,7 +65,7 @@ resolve_done(struct context *context, const struct idem_cell *cell)
 	struct idem_cell write = *cell;
 	struct idem_bytes text;
 	size_t len;
-	char *bytes = read_file(options.done, IDEM_PAYLOAD_MAX, "it is too long", &text.len);
+	char *bytes = read_file(options.done, IDEM_PAYLOAD_MAX, "the response is too large", &text.len);
 	enum idem_judgement judgement;
 	void *record;
 	int code = EXIT_NO;
@@ -83,7 +83,9 @@ resolve_done(struct context *context, const struct idem_cell *cell)
 	preview(options.done, write.payload);
 	if (!options.force && !is_final(judgement))
 		code = EXIT_USAGE;
-	else if (agreed(options.yes, "Its request was executed, and retries are to get the response in %s?",
+	else if (agreed(options.yes,
+	                "Mark the request as executed, and replay the response in %s to "
+	                "retries?",
 	                options.done))
 		code = command_replace_cell(context, cell, &write, "resolved");
 	free(record);
@@ -112,7 +114,7 @@ resolve(struct context *context, const struct idem_cell *cell)
 	if (cell->state == IDEM_STORED && options.replace) {
 		preview("recorded so far", cell->payload);
 	} else if (strcmp(show_state(cell), "in_doubt") != 0) {
-		say("it is not in doubt: it is %s%s", show_state(cell),
+		say("the key is not in doubt: it is %s%s", show_state(cell),
 		    cell->state == IDEM_STORED ? "; --replace corrects a wrong resolution" : "");
 		return EXIT_NO;
 	}
@@ -120,7 +122,7 @@ resolve(struct context *context, const struct idem_cell *cell)
 		return may_record(&context->client, cell) ? resolve_done(context, cell) : EXIT_STORE;
 	if (cell->state == IDEM_STORED)
 		say("if that response came from the backend, the request will be executed a second time");
-	return agreed(options.yes, "Its request was not executed, and the next retry is to be?")
+	return agreed(options.yes, "Mark the request as not executed, and execute the next retry?")
 	               ? command_replace_cell(context, cell, &nothing, "resolved")
 	               : EXIT_NO;
 }
@@ -133,26 +135,31 @@ run(struct context *context)
 
 const struct command command_resolve = {
 	.name = "resolve",
-	.summary = "end the doubt about a key: it was executed, or it was not",
+	.summary = "resolve a key in doubt as executed or not executed",
 	.usage = "KEY",
-	.help = "Ends the doubt about a key, after somebody has looked in the backend whether its request "
-		"was executed.\vExits with 1 if the key is not in doubt or it was not agreed, and 3 if the "
-		"store cannot be used.",
+	.help = "Resolves a key in doubt, after you have checked in the backend whether its request was "
+		"executed.\v"
+		"Exits with 1 if the key is not in doubt or you do not confirm, and 3 if the store cannot "
+		"be used.\n\n"
+		"Examples:\n"
+		"  idem resolve -s lmdb:/var/lib/idem --done response.txt --id ID\n"
+		"  idem resolve -s lmdb:/var/lib/idem --retry --id ID",
 	.options = {{"done", 0, "FILE",
-                     "It was executed: retries get the response in FILE, as curl -i prints one; \"-\": "
-                     "standard input",
+                     "The request was executed: replay the response in FILE, in the format of curl -i "
+                     "(\"-\" for standard input)",
                      .text = &options.done},
                     {"retry", 0, NULL,
-                     "It was not executed: the key is forgotten, and the next request with it is executed, "
-                     "whatever its body, as attempt 1",
+                     "The request was not executed: delete the key, so that its next request is executed, "
+                     "whatever its body",
                      .flag = &options.retry},
-                    {"ttl", 0, "TIME", "With --done: how long the response is kept (24h)", .take = take_ttl},
+                    {"ttl", 0, "TIME", "With --done: keep the response for TIME (default: 24h)",
+                     .take = take_ttl},
                     {"force", 0, NULL,
-                     "With --done: take a response that is no final answer, such as 401 or 502",
+                     "With --done: accept a response that is not a final outcome, such as 401 or 502",
                      .flag = &options.force},
-                    {"replace", 0, NULL, "Correct a key that is done: its recorded response is lost",
+                    {"replace", 0, NULL, "Also accept a key that is done, and discard its recorded response",
                      .flag = &options.replace},
-                    {"yes", 'y', NULL, "Do not ask", .flag = &options.yes}},
+                    {"yes", 'y', NULL, "Skip the confirmation", .flag = &options.yes}},
 	.groups = {&store_argp, &key_argp},
 	.opens_store = true,
 	.check = check,

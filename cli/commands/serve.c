@@ -17,7 +17,7 @@ take_argument(const char *text, struct argp_state *state)
 {
 	const char *shown = PUBLIC_ADDRESS(text);
 
-	argp_error(state, "\"%s\" stands alone: say --upstream %s if that is where the API is", shown, shown);
+	argp_error(state, "unexpected argument \"%s\"; if that is the API, pass --upstream %s", shown, shown);
 }
 
 static void
@@ -26,7 +26,7 @@ take_config(const char *text, struct argp_state *state)
 	if (options.config != NULL && strcmp(options.config, text) != 0 &&
 	    !words_add(&options.serve.notes, "--config is given more than once, and %s is not read",
 	               options.config))
-		argp_failure(state, EXIT_NO, 0, "the options cannot be read");
+		argp_failure(state, EXIT_NO, 0, "cannot read the options");
 	options.config = text;
 }
 
@@ -79,22 +79,25 @@ const struct command command_serve = {
 	.name = "serve",
 	.summary = "run a gateway in front of an API",
 	.usage = "--upstream URL",
-	.help = "Serves an HTTP API that executes a request with an Idempotency-Key once: nginx with Idem's "
-		"module, in the foreground, in front of the API.\vEach option can also come from the "
-		"environment: --upstream-host is IDEM_SERVE_UPSTREAM_HOST, and "
-		"IDEM_SERVE_UPSTREAM_HOST_FILE names a file with its value. Several values stand on separate "
-		"lines.\n\n"
-		"SIGHUP reads the files again; SIGTERM, SIGINT "
-		"and SIGQUIT end when the requests that are under way have ended, or at once the second "
-		"time. Exits with 1 if nginx failed, and 2 if it does not take what it is asked for.",
+	.help = "Runs a gateway in front of an HTTP API. It executes the first request with each "
+		"Idempotency-Key, and replays the response to retries. The gateway is nginx with Idem's "
+		"module, and runs in the foreground.\v"
+		"Each option can also come from the environment: --upstream-host is "
+		"IDEM_SERVE_UPSTREAM_HOST, and IDEM_SERVE_UPSTREAM_HOST_FILE names a file with its value. "
+		"Put several values on separate lines.\n\n"
+		"SIGHUP reloads the files. SIGTERM, SIGINT and SIGQUIT stop the gateway when running "
+		"requests have finished, and a second signal stops it at once. Exits with 1 if nginx fails, "
+		"and 2 if the configuration is invalid.\n\n"
+		"Examples:\n"
+		"  idem serve --upstream http://127.0.0.1:9000\n"
+		"  idem serve -u http://api:9000 --guard /charges --store redis://10.0.0.5",
 	.options = {{"config", 'c', "FILE",
-                     "Reads options from FILE, one on each line: \"listen 8443\". The command line and the "
+                     "Read options from FILE, one per line, as in \"listen 8443\". The command line and the "
                      "environment override it",
                      .take = take_config},
-                    {"print-config", 0, NULL, "Print the configuration of nginx, and do nothing else",
+                    {"print-config", 0, NULL, "Print the nginx configuration and exit",
                      .flag = &options.print_config},
-                    {"check", 0, NULL, "Let nginx look at its configuration, and do nothing else",
-                     .flag = &options.check}},
+                    {"check", 0, NULL, "Validate the configuration and exit", .flag = &options.check}},
 	.own_group = serve_argp,
 	.own_input = &options.serve,
 	.take_argument = take_argument,

@@ -78,11 +78,14 @@ run(struct context *context)
 
 const struct command command_stats = {
 	.name = "stats",
-	.summary = "count keys, by state",
+	.summary = "count keys by state",
 	.usage = "[STORE]",
-	.help = "Counts the keys of a store: those whose requests are running, done, or in doubt.\vAll of "
-		"the store is read. Exits with 1 if a key cannot be read, and 3 if the store cannot be used.",
-	.options = {{"json", 'j', NULL, "As one line of JSON", .flag = &options.json}},
+	.help = "Counts a store's keys by state: running, done and in doubt.\v"
+		"It reads the whole store. Exits with 1 if a key cannot be read, and 3 if the store cannot "
+		"be used.\n\n"
+		"Example:\n"
+		"  idem stats lmdb:/var/lib/idem",
+	.options = {{"json", 'j', NULL, "Print one line of JSON", .flag = &options.json}},
 	.groups = {&store_place_argp},
 	.opens_store = true,
 	.run = run,

@@ -117,7 +117,8 @@ verify(struct check *check)
 		progress_end(&check->progress);
 		if (rc != IDEM_OK) {
 			(void)printf("%s%s\n", why,
-			             rc == IDEM_E_CORRUPT ? " — restore it, or begin with an empty directory"
+			             rc == IDEM_E_CORRUPT ? " — restore a backup, or start with an empty "
+			                                    "directory"
 			                                  : "");
 			return rc == IDEM_E_CORRUPT ? EXIT_NO : EXIT_STORE;
 		}
@@ -150,11 +151,13 @@ run(struct context *context)
 
 const struct command command_verify = {
 	.name = "verify",
-	.summary = "check that each record can be read",
+	.summary = "check that every record can be read",
 	.usage = "[STORE]",
-	.help = "Reads each record of a store, and says which cannot be read; of an LMDB store every "
-		"invariant is checked too. Encrypted responses are decrypted, and counted for each "
-		"encryption key.\vExits with 1 if something is wrong, and 3 if the store cannot be used.",
+	.help = "Reads every record and reports the unreadable ones. It also checks the structure of an "
+		"LMDB store, and counts the records of each encryption key.\v"
+		"Exits with 1 if it finds damage, and 3 if the store cannot be used.\n\n"
+		"Example:\n"
+		"  idem verify lmdb:/var/lib/idem",
 	.groups = {&store_place_argp},
 	.opens_store = true,
 	.run = run,

@@ -76,10 +76,10 @@ found_clock(struct findings *findings, int64_t server_ms)
 	(void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail for this clock */
 	ahead_ms = server_ms - ((int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000);
 	if (llabs(ahead_ms) < 2000)
-		found_ok(findings, "the server's clock is this machine's, to %" PRId64 " ms",
+		found_ok(findings, "the server's clock matches this machine's within %" PRId64 " ms",
 		         (int64_t)llabs(ahead_ms));
 	else
-		found_warning(findings, "no harm is done, but logs are hard to compare: see to NTP",
+		found_warning(findings, "this is harmless, but makes logs hard to compare: check NTP",
 		              "the server's clock is %" PRId64 " s %s of this machine's",
 		              (int64_t)llabs(ahead_ms) / 1000, ahead_ms > 0 ? "ahead" : "behind");
 }

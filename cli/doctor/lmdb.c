@@ -42,12 +42,12 @@ check_mode(struct findings *findings, const char *path)
 	if (stat(path, &st) != 0)
 		return;
 	if ((st.st_mode & (S_IRWXG | S_IRWXO)) == 0)
-		found_ok(findings, "%s is its owner's alone", path);
+		found_ok(findings, "%s is accessible only to its owner", path);
 	else if ((st.st_mode & S_ISVTX) != 0 && stat_in(path, "data.mdb", &data) == 0 &&
 	         (data.st_mode & (S_IRWXG | S_IRWXO)) == 0)
 		found_ok(findings, "%s is shared, but only its owner can read or remove data.mdb", path);
 	else
-		found_warning(findings, "it holds responses, and the owner alone needs it: chmod 700",
+		found_warning(findings, "it holds responses, so restrict it to its owner: chmod 700",
 		              "%s has mode %03o", path, st.st_mode & 0777u);
 }
 
@@ -65,8 +65,9 @@ check_owner(struct findings *findings, const char *path)
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
 		if (stat_in(path, names[i], &st) == 0 && st.st_uid != model.st_uid) {
 			found_problem(findings,
-			              shared ? "gateways may be shut out: chown it as data.mdb"
-			                     : "gateways may be shut out: chown it as its directory",
+			              shared ? "gateways may be locked out: give it the owner of data.mdb"
+			                     : "gateways may be locked out: give it the owner of its "
+			                       "directory",
 			              "%s/%s belongs to uid %u, and %s to uid %u", path, names[i],
 			              (unsigned)st.st_uid, shared ? names[0] : "its directory",
 			              (unsigned)model.st_uid);
@@ -90,10 +91,10 @@ check_kind(struct findings *findings, const char *path)
 	kind = (unsigned)fs.f_type;
 	if (kind == NFS_SUPER_MAGIC || kind == SMB_SUPER_MAGIC || kind == SMB_NEW_MAGIC || kind == CIFS_MAGIC)
 		found_warning(findings,
-		              "locks do not work there between machines: use a local disk, or another store",
+		              "locks do not work across machines: use a local disk or another store",
 		              "%s is on a network file system", path);
 	else if (kind == TMPFS_MAGIC || kind == RAMFS_MAGIC)
-		found_warning(findings, "a reboot forgets every key: use a disk", "%s is in memory", path);
+		found_warning(findings, "a reboot loses all keys: use a disk", "%s is in memory", path);
 	else
 		found_ok(findings, "%s is on a local file system", path);
 }
@@ -117,7 +118,7 @@ check_disk(struct findings *findings, const char *path, const struct idem_lmdb_u
 	size_text(left, has);
 	size_text(idem_lmdb_room_kept(usage->bytes_total, (unsigned)sysconf(_SC_PAGESIZE)), kept);
 	if (left < more)
-		found_warning(findings, "make room, or give a smaller size",
+		found_warning(findings, "free disk space, or set a smaller size",
 		              "data.mdb may grow by %s, and its disk has %s: new keys are refused when "
 		              "less than %s are free",
 		              grows, has, kept);
@@ -131,12 +132,13 @@ check_room(struct findings *findings, const struct idem_lmdb_usage *usage)
 	uint64_t percent = usage->bytes_total > 0 ? usage->bytes_used * 100 / usage->bytes_total : 100;
 
 	if (percent >= 93)
-		found_problem(findings, "give it a larger size and reload",
-		              "it is full: new keys are refused (%" PRIu64 "%% used)", percent);
+		found_problem(findings, "set a larger size and reload",
+		              "the store is full: new keys are refused (%" PRIu64 "%% used)", percent);
 	else if (percent >= 75)
-		found_warning(findings, "give it a larger size soon", "%" PRIu64 "%% of it is used", percent);
+		found_warning(findings, "set a larger size soon", "%" PRIu64 "%% of the store is used",
+		              percent);
 	else
-		found_ok(findings, "%" PRIu64 "%% of it is used", percent);
+		found_ok(findings, "%" PRIu64 "%% of the store is used", percent);
 }
 
 /* ---- inside ---- */
@@ -157,12 +159,12 @@ check_readers(struct findings *findings, struct client *client)
 		idem_lmdb_read((struct lmdb_store *)idem_store_unwrap(client->store), look_at_readers, &info);
 
 	if (rc != IDEM_OK)
-		found_problem(findings, NULL, "its readers cannot be counted: %s", idem_strerror(rc));
+		found_problem(findings, NULL, "cannot count the readers: %s", idem_strerror(rc));
 	else if (info.me_numreaders / 4 * 5 >= info.me_maxreaders)
-		found_warning(findings, "more processes than that cannot read: use fewer workers",
-		              "%u of %u slots for readers are taken", info.me_numreaders, info.me_maxreaders);
+		found_warning(findings, "further processes cannot read the store: use fewer workers",
+		              "%u of %u reader slots are in use", info.me_numreaders, info.me_maxreaders);
 	else
-		found_ok(findings, "%u of %u slots for readers are taken", info.me_numreaders,
+		found_ok(findings, "%u of %u reader slots are in use", info.me_numreaders,
 		         info.me_maxreaders);
 }
 
@@ -199,10 +201,9 @@ check_emptiness(struct findings *findings, const char *path)
 
 	if (find_neighbour(path, name))
 		found_warning(findings, "if you expected keys in it, correct the path",
-		              "it is empty, and beside it is another store, \"%s\"", name);
+		              "the store is empty, and there is another store next to it: \"%s\"", name);
 	else
-		found_ok(findings,
-		         "it is empty, as a new store is; if you expected keys in it, correct the path");
+		found_ok(findings, "the store is empty; if you expected keys in it, correct the path");
 }
 
 static void
@@ -214,7 +215,7 @@ check_inside(struct findings *findings, struct client *client, const char *path)
 	int rc = idem_lmdb_usage(idem_store_unwrap(client->store), &usage);
 
 	if (rc != IDEM_OK) {
-		found_problem(findings, NULL, "its size cannot be read: %s", idem_strerror(rc));
+		found_problem(findings, NULL, "cannot read the store's size: %s", idem_strerror(rc));
 		return;
 	}
 	check_room(findings, &usage);
@@ -226,9 +227,9 @@ check_inside(struct findings *findings, struct client *client, const char *path)
 	rc = idem_lmdb_verify(idem_store_unwrap(client->store), progress_told, &progress, why, sizeof why);
 	progress_end(&progress);
 	if (rc == IDEM_OK)
-		found_ok(findings, "%" PRIu64 " keys are kept, and every checksum is right", usage.cells);
+		found_ok(findings, "%" PRIu64 " keys are stored, and all checksums are correct", usage.cells);
 	else
-		found_problem(findings, "restore it, or begin with an empty directory", "%s",
+		found_problem(findings, "restore a backup, or start with an empty directory", "%s",
 		              why[0] != '\0' ? why : idem_strerror(rc));
 }
 
@@ -242,7 +243,7 @@ doctor_lmdb(struct findings *findings, const char *uri, uint64_t timeout_ms)
 	(void)snprintf(path, sizeof path, "%.*s", (int)strcspn(rest, "?"), rest);
 	if (access(path, F_OK) != 0) {
 		findings->unusable++;
-		found_problem(findings, "idem init STORE makes it", "%s: %s", path, strerror(errno));
+		found_problem(findings, "create it with idem init STORE", "%s: %s", path, strerror(errno));
 		return;
 	}
 	/* First: with the files of another one it cannot even be opened. */

@@ -31,7 +31,7 @@ check_key_file(struct findings *findings, const char *uri)
 		doctor_keyring(findings, keyring);
 	} else {
 		findings->unusable++;
-		found_problem(findings, NULL, "key_file cannot be used, as was said");
+		found_problem(findings, NULL, "cannot use key_file; the reason is above");
 	}
 	idem_keyring_free(keyring);
 }
@@ -49,17 +49,17 @@ doctor_memory(struct findings *findings, const char *uri, uint64_t timeout_ms)
 	idem_memory_room(&room);
 	size_text(room.bytes_total, has);
 	if (size != NULL && !read_size(size + strlen("size="), &bytes)) {
-		found_problem(findings, "8m and 1g are sizes", "\"%s\" has no good size", uri);
+		found_problem(findings, "write a size such as 8m or 1g", "\"%s\" has an invalid size", uri);
 		return;
 	}
 	size_text(bytes, wants);
 	if (bytes > room.bytes_total)
-		found_problem(findings, "nginx will not start: give it a smaller size",
-		              "the memory store wants %s, and the machine has %s", wants, has);
+		found_problem(findings, "nginx will not start: set a smaller size",
+		              "the memory store needs %s, and the machine has %s", wants, has);
 	else if (bytes > room.bytes_total / 2)
-		found_warning(findings, "all of it is taken at once: leave room for the rest",
-		              "the memory store wants %s, and the machine has %s", wants, has);
+		found_warning(findings, "it is allocated at startup: leave room for other processes",
+		              "the memory store needs %s, and the machine has %s", wants, has);
 	else
 		found_ok(findings,
-		         "the machine has the memory of a memory store; how full it is nginx alone can tell");
+		         "the machine has enough memory for the store; the status page shows how full it is");
 }

@@ -72,12 +72,13 @@ check_encryption(struct findings *findings, struct client *client)
 
 	doctor_keyring(findings, client->keyring);
 	if (rc != IDEM_OK && client->keyring != NULL)
-		found_problem(findings, "idem verify reads them all",
+		found_problem(findings, "run idem verify to check all records",
 		              "a sample of the responses cannot be decrypted: %s", idem_strerror(rc));
 	for (const struct key_use *use = census.uses; use < census.uses + census.count; use++)
 		if (key_census_key(&census, use) == NULL)
 			found_problem(findings,
-			              "give a key_file that has it, or their retries get response-not-kept",
+			              "add it to key_file, or retries of these requests get "
+			              "response-not-kept",
 			              "responses are encrypted with key %s, which is missing", use->name);
 	key_census_end(&census);
 }
@@ -89,11 +90,11 @@ doctor_open(struct findings *findings, struct client *client, const char *uri, u
 
 	if (!client_open(client, uri, timeout_ms)) {
 		findings->unusable++;
-		found_problem(findings, NULL, "the store cannot be opened, as was said");
+		found_problem(findings, NULL, "cannot open the store; the reason is above");
 		return false;
 	}
 	if (trial_run(client, why) == IDEM_OK) {
-		found_ok(findings, "a key was written and removed: its claim, record and replay work");
+		found_ok(findings, "a test key was claimed, recorded, replayed and deleted");
 		check_encryption(findings, client);
 		return true;
 	}

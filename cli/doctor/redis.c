@@ -15,7 +15,7 @@
 static void
 found_hidden(struct findings *findings, const char *what, const char *field)
 {
-	found_warning(findings, "look it up where the server is managed",
+	found_warning(findings, "check it in the server's management console",
 	              "%s cannot be checked: INFO does not show %s", what, field);
 }
 
@@ -40,12 +40,12 @@ check_version(struct findings *findings, const char *info)
 	char version[VALUE_MAX];
 
 	if (!idem_redis_info_text(info, "redis_version", version))
-		found_hidden(findings, "its version", "redis_version");
+		found_hidden(findings, "the version", "redis_version");
 	else if (strtoul(version, NULL, 10) < 7)
 		found_problem(findings, "the store needs 7.0 or newer, or Valkey",
-		              "it is no Redis of version 7.0");
+		              "the server is older than Redis 7.0");
 	else
-		found_ok(findings, "it is Redis %s, or what says so", version);
+		found_ok(findings, "the server reports Redis %s", version);
 }
 
 static void
@@ -67,7 +67,7 @@ check_policy(struct findings *findings, const struct redis_uri *uri, const char 
 		              policy);
 	else
 		found_problem(findings,
-		              "keys that are promised are dropped: set it to noeviction, or add "
+		              "eviction lets requests be executed again: set it to noeviction, or add "
 		              "evicting=refuse to the URI",
 		              "maxmemory-policy is %s", policy);
 }
@@ -79,13 +79,13 @@ check_evictions(struct findings *findings, const char *info)
 	uint64_t evicted;
 
 	if (!idem_redis_info_number(info, "evicted_keys", &evicted))
-		found_hidden(findings, "whether it has evicted keys", "evicted_keys");
+		found_hidden(findings, "whether the server has evicted keys", "evicted_keys");
 	else if (evicted > 0)
 		found_warning(findings,
 		              "their requests can be executed again; CONFIG RESETSTAT clears the count",
-		              "it has evicted %" PRIu64 " keys", evicted);
+		              "the server has evicted %" PRIu64 " keys", evicted);
 	else
-		found_ok(findings, "it has evicted no key");
+		found_ok(findings, "the server has evicted no keys");
 }
 
 static void
@@ -96,18 +96,18 @@ check_room(struct findings *findings, const char *info)
 
 	if (!idem_redis_info_number(info, "used_memory", &bytes) ||
 	    !idem_redis_info_number(info, "maxmemory", &of)) {
-		found_hidden(findings, "how full it is", "used_memory and maxmemory");
+		found_hidden(findings, "memory usage", "used_memory and maxmemory");
 		return;
 	}
 	size_text(of, text);
 	if (of == 0)
-		found_warning(findings, "the system ends a server that takes too much: set maxmemory",
+		found_warning(findings, "the kernel kills a server that uses too much memory: set maxmemory",
 		              "maxmemory is not set");
 	else if (bytes >= of)
-		found_problem(findings, "give it more maxmemory", "it is full: its maxmemory is %s", text);
+		found_problem(findings, "raise maxmemory", "the server is full: its maxmemory is %s", text);
 	else if (bytes / 3 * 4 >= of)
-		found_warning(findings, "give it more maxmemory soon",
-		              "more than 3/4 of its maxmemory, %s, is used", text);
+		found_warning(findings, "raise maxmemory soon", "more than 3/4 of its maxmemory, %s, is used",
+		              text);
 	else
 		found_ok(findings, "%" PRIu64 "%% of its maxmemory, %s, is used", bytes * 100 / of, text);
 }
@@ -118,12 +118,12 @@ check_fsync(struct findings *findings, struct redis_server *server)
 	char when[VALUE_MAX];
 
 	if (!setting(server, "appendfsync", when))
-		found_warning(findings, "ask redis-cli CONFIG GET appendfsync: it should be always",
-		              "appendonly is yes; how soon it is on the disk this user may not ask");
+		found_warning(findings, "run redis-cli CONFIG GET appendfsync, which should print always",
+		              "appendonly is yes; cannot read appendfsync: permission denied");
 	else if (strcmp(when, "always") == 0)
 		found_ok(findings, "appendonly is yes, and appendfsync always");
 	else
-		found_warning(findings, "a power cut loses what was not on the disk yet: set it to always",
+		found_warning(findings, "a power cut loses the latest writes: set it to always",
 		              "appendonly is yes, and appendfsync %s", when);
 }
 
@@ -133,14 +133,16 @@ check_disk(struct findings *findings, struct redis_server *server, const char *i
 	char appends[VALUE_MAX], save[VALUE_MAX];
 
 	if (!idem_redis_info_text(info, "aof_enabled", appends))
-		found_hidden(findings, "whether it keeps its keys on a disk", "aof_enabled");
+		found_hidden(findings, "persistence", "aof_enabled");
 	else if (strcmp(appends, "1") == 0)
 		check_fsync(findings, server);
 	else if (setting(server, "save", save) && save[0] == '\0')
-		found_problem(findings, "a restart forgets every key: set appendonly yes, appendfsync always",
-		              "nothing is kept on a disk");
+		found_problem(findings, "a restart loses all keys: set appendonly yes and appendfsync always",
+		              "persistence is off");
 	else
-		found_warning(findings, "a crash loses all since the last snapshot: set appendonly yes",
+		found_warning(findings,
+		              "a crash loses all writes since the last snapshot: set appendonly "
+		              "yes",
 		              "appendonly is no");
 }
 
@@ -155,11 +157,11 @@ check_promise(struct findings *findings, const struct redis_uri *uri, const char
 		return;
 	if (idem_redis_info_text(info, "aof_enabled", value) && strcmp(value, "0") == 0)
 		found_warning(findings,
-		              "set appendonly yes and appendfsync always, or never restart it by itself",
+		              "set appendonly yes and appendfsync always, or disable automatic restarts",
 		              "if it restarts before a replica takes over, its replicas forget what it has "
 		              "forgotten");
 	if (uri->plan == PLAN_CLUSTER && !idem_redis_info_text(info, "min_slaves_good_slaves", value))
-		found_warning(findings, "set it to what wait_replicas says",
+		found_warning(findings, "set it to the count in wait_replicas",
 		              "min-replicas-to-write is not set: a slot that moves here while no replica is "
 		              "connected is lost with it");
 }
@@ -171,22 +173,23 @@ check_replicas(struct findings *findings, const struct redis_uri *uri, const cha
 	unsigned long replicas;
 
 	if (!idem_redis_info_text(info, "connected_slaves", text)) {
-		found_hidden(findings, "its replicas", "connected_slaves");
+		found_hidden(findings, "replication", "connected_slaves");
 		return;
 	}
 	replicas = strtoul(text, NULL, 10);
 	if (replicas < uri->wait_replicas)
-		found_problem(findings, "bring replicas back, or ask for fewer: keys are refused",
-		              "wait_replicas wants %u, and %lu are connected", uri->wait_replicas, replicas);
+		found_problem(findings, "keys are refused: reconnect the replicas, or lower wait_replicas",
+		              "wait_replicas needs %u, and %lu are connected", uri->wait_replicas, replicas);
 	else if (replicas > uri->wait_replicas)
-		found_warning(findings, "one that is promoted can lack keys: let wait_replicas name all",
-		              "%lu replicas are connected, and wait_replicas wants %u", replicas,
+		found_warning(findings,
+		              "a promoted replica can lack keys: set wait_replicas to the number "
+		              "of replicas",
+		              "%lu replicas are connected, and wait_replicas waits for %u", replicas,
 		              uri->wait_replicas);
 	else if (replicas == 0 && uri->plan != PLAN_SINGLE)
-		found_warning(findings, "nobody takes over from it: give it a replica",
-		              "no replica is connected");
+		found_warning(findings, "no failover is possible: add a replica", "no replica is connected");
 	else
-		found_ok(findings, "%lu replicas are connected, and wait_replicas wants as many", replicas);
+		found_ok(findings, "%lu replicas are connected, and wait_replicas waits for all", replicas);
 }
 
 static void
@@ -195,10 +198,10 @@ check_following(struct findings *findings, const char *info)
 	char link[VALUE_MAX];
 
 	if (idem_redis_info_text(info, "master_link_status", link) && strcmp(link, "up") == 0)
-		found_ok(findings, "it follows its master");
+		found_ok(findings, "the replica is connected to its master");
 	else
-		found_warning(findings, "it has not what came since: see its log, and the network",
-		              "it is a replica, and not connected to its master");
+		found_warning(findings, "the replica is out of date: check its log and the network",
+		              "the replica is not connected to its master");
 }
 
 /* Is it what others say that it is? */
@@ -209,15 +212,15 @@ check_role(struct findings *findings, const struct redis_uri *uri, const char *i
 	bool is_master;
 
 	if (!idem_redis_info_text(info, "role", role)) {
-		found_hidden(findings, "its role and its replicas", "role");
+		found_hidden(findings, "role and replication", "role");
 		return;
 	}
 	is_master = strcmp(role, "master") == 0;
 	if (!is_master && uri->plan == PLAN_SINGLE)
-		found_problem(findings, "give the address of its master", "it is a replica");
+		found_problem(findings, "use the master's address", "the server is a replica");
 	else if (is_master != (part == PART_MASTER))
-		found_problem(findings, "nothing is wrong if that has just changed: look again",
-		              "it says that it is a %s, and the others that it is %s",
+		found_problem(findings, "this is normal during a failover: check again",
+		              "the server reports that it is a %s, but the others list it as %s",
 		              is_master ? "master" : "replica", is_master ? "a replica" : "the master");
 	else if (is_master)
 		check_replicas(findings, uri, info);
@@ -236,20 +239,22 @@ check_certificate(struct findings *findings, const struct redis_uri *uri, const 
 		return;
 	if (uri->verify == VERIFY_NONE) {
 		found_warning(findings,
-		              "whoever intercepts the connection gets the password and the responses: give "
-		              "ca=FILE if you can",
-		              "its certificate is not checked: the URI says verify=none");
+		              "an attacker on the network can read the password and the responses: set "
+		              "ca=FILE",
+		              "the server's certificate is not verified, because the URI has verify=none");
 		return;
 	}
 	certificate = SSL_get1_peer_certificate(server->stream.tls);
 	if (certificate == NULL ||
 	    ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(certificate)) != 1)
-		found_warning(findings, "look at it with openssl s_client", "its certificate has no end");
+		found_warning(findings, "inspect it with openssl s_client",
+		              "the server's certificate has "
+		              "no expiry date");
 	else if (days < DAYS_MIN)
-		found_warning(findings, "give it a new one: keys are refused from then on",
-		              "its certificate ends in %d days", days);
+		found_warning(findings, "renew it, or keys will be refused",
+		              "the server's certificate expires in %d days", days);
 	else
-		found_ok(findings, "its certificate is good for %d days", days);
+		found_ok(findings, "the server's certificate is valid for %d days", days);
 	X509_free(certificate);
 }
 
@@ -261,7 +266,7 @@ check_clock(struct findings *findings, const char *info)
 	if (idem_redis_info_text(info, "server_time_usec", text))
 		found_clock(findings, (int64_t)(strtoull(text, NULL, 10) / 1000));
 	else
-		found_hidden(findings, "its clock", "server_time_usec");
+		found_hidden(findings, "the clock", "server_time_usec");
 }
 
 /* Each server has its own users, and a replica will need the rights after a failover. */
@@ -277,8 +282,8 @@ check_rights(struct findings *findings, const struct redis_uri *uri, struct redi
 	reply = redis_server_ask(server, words);
 	if (reply == NULL || reply->type != REDIS_REPLY_STRING)
 		found_warning(findings, "compare them with idem init --print",
-		              "the user's rights cannot be checked: %s",
-		              reply == NULL ? server->why : "the server does not tell a script");
+		              "the user's permissions cannot be checked: %s",
+		              reply == NULL ? server->why : "the server does not show them to scripts");
 	else if (reply->len > 0)
 		found_warning(findings, "idem init --print shows what to grant", "the user lacks%s",
 		              reply->str);
@@ -295,7 +300,7 @@ check_server(struct findings *findings, const struct redis_uri *uri, struct redi
 	if (info == NULL || info->type != REDIS_REPLY_STRING) {
 		found_warning(
 			findings, "grant the user +info",
-			"its settings cannot be asked for, so whether it evicts keys cannot be checked: %s",
+			"cannot read the server's settings, so whether it evicts keys cannot be checked: %s",
 			server->why);
 	} else {
 		check_version(findings, info->str);
@@ -327,10 +332,10 @@ doctor_redis_server(struct findings *findings, const struct redis_access *access
 		check_server(findings, &access->uri, &server, part);
 		redis_server_close(&server);
 	} else if (part == PART_MASTER) {
-		found_problem(findings, "bring it back: its keys are refused",
-		              "the master cannot be asked: %s", server.why);
+		found_problem(findings, "its keys are refused: restore the server",
+		              "cannot query the master: %s", server.why);
 	} else {
-		found_warning(findings, "bring it back, or take it out", "the replica cannot be asked: %s",
+		found_warning(findings, "restore it, or remove it", "cannot query the replica: %s",
 		              server.why);
 	}
 	findings->part = whole;

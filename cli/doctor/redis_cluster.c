@@ -18,7 +18,7 @@ check_state(struct findings *findings, struct redis_server *node)
 	else if (strcmp(state, "ok") == 0)
 		found_ok(findings, "the cluster has a master for every slot");
 	else
-		found_problem(findings, "see redis-cli --cluster check: keys are refused",
+		found_problem(findings, "keys are refused: run redis-cli --cluster check",
 		              "the state of the cluster is %s", state);
 	freeReplyObject(reply);
 }
@@ -33,7 +33,8 @@ check_reset(struct findings *findings, struct redis_server *node)
 
 	if (reply != NULL && reply->type == REDIS_REPLY_INTEGER)
 		found_warning(findings,
-		              "on each node, give it -cluster +cluster|slots +cluster|nodes +cluster|info",
+		              "on each node, set its ACL to -cluster +cluster|slots +cluster|nodes "
+		              "+cluster|info",
 		              "the user may run CLUSTER RESET");
 	freeReplyObject(reply);
 }
@@ -62,7 +63,7 @@ look_at(struct findings *findings, const struct redis_access *access, const stru
 	if (flags == NULL || *flags == '\0')
 		return;
 	if (strstr(flags, "noaddr") != NULL || !read_address(where, asked, &address))
-		found_warning(findings, "let the others forget it: CLUSTER FORGET",
+		found_warning(findings, "remove it with CLUSTER FORGET on the other nodes",
 		              "the node %s has no address", id);
 	else
 		doctor_redis_server(findings, access, &address,
@@ -78,7 +79,9 @@ look_at_all(struct findings *findings, const struct redis_access *access, const 
 	char *line, *rest;
 
 	if (reply == NULL || reply->type != REDIS_REPLY_STRING)
-		found_warning(findings, "grant the user +cluster|nodes", "its nodes cannot be asked for: %s",
+		found_warning(findings, "grant the user +cluster|nodes",
+		              "cannot list the cluster's nodes: "
+		              "%s",
 		              node->why);
 	else
 		for (line = strtok_r(reply->str, "\r\n", &rest); line != NULL;
@@ -103,7 +106,7 @@ doctor_redis_cluster(struct findings *findings, const struct redis_access *acces
 			redis_server_close(&node);
 			return;
 		}
-		found_warning(findings, "bring it back, or take it out of the URI",
-		              "%s:%u cannot be asked: %s", address->host, address->port, node.why);
+		found_warning(findings, "restore it, or remove it from the URI", "cannot query %s:%u: %s",
+		              address->host, address->port, node.why);
 	}
 }

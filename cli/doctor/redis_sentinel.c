@@ -40,7 +40,9 @@ ask_master(struct redis_server *sentinel, const char *name, struct address *ret)
 	            make_address(ret, reply->element[0]->str, reply->element[1]->str);
 
 	if (reply != NULL && !told)
-		(void)snprintf(sentinel->why, sizeof sentinel->why, "it does not know the master \"%s\"",
+		(void)snprintf(sentinel->why, sizeof sentinel->why,
+		               "the Sentinel does not know the master "
+		               "\"%s\"",
 		               name);
 	freeReplyObject(reply);
 	return told;
@@ -53,9 +55,9 @@ check_quorum(struct findings *findings, struct redis_server *sentinel, const cha
 	redisReply *reply = redis_server_ask(sentinel, words);
 
 	if (reply != NULL)
-		found_ok(findings, "enough Sentinels agree on it to replace a master that is gone");
+		found_ok(findings, "enough Sentinels are reachable for a failover");
 	else
-		found_problem(findings, "a master that is gone is not replaced: bring Sentinels back", "%s",
+		found_problem(findings, "no failover is possible: restore the missing Sentinels", "%s",
 		              sentinel->why);
 	freeReplyObject(reply);
 }
@@ -68,7 +70,7 @@ look_at_replicas(struct findings *findings, const struct redis_access *access, s
 	struct address address;
 
 	if (reply == NULL)
-		found_warning(findings, "grant its user +sentinel", "its replicas cannot be asked for: %s",
+		found_warning(findings, "grant its user +sentinel", "cannot list the replicas: %s",
 		              sentinel->why);
 	for (size_t i = 0; reply != NULL && i < reply->elements; i++)
 		if (make_address(&address, member(reply->element[i], "ip"),
@@ -90,13 +92,15 @@ hear(struct findings *findings, const struct redis_access *access, struct redis_
 	struct address master;
 
 	if (!ask_master(sentinel, access->uri.master, &master)) {
-		found_problem(findings, "see the name in the URI, and sentinel.conf", "%s", sentinel->why);
+		found_problem(findings, "compare the name in the URI with sentinel.conf", "%s",
+		              sentinel->why);
 		return;
 	}
 	check_quorum(findings, sentinel, access->uri.master);
 	if (told->known && !idem_redis_address_same(&told->master, &master))
-		found_problem(findings, "nothing is wrong if that has just changed: look again",
-		              "it names another master than the others: %s:%u", master.host, master.port);
+		found_problem(findings, "this is normal during a failover: check again",
+		              "this Sentinel names a different master than the others: %s:%u", master.host,
+		              master.port);
 	if (told->known)
 		return;
 	*told = (struct told){master, true};
@@ -120,8 +124,8 @@ doctor_redis_sentinels(struct findings *findings, const struct redis_access *acc
 			hear(findings, access, &sentinel, &told);
 			redis_server_close(&sentinel);
 		} else {
-			found_warning(findings, "bring it back, or take it out of the URI",
-			              "it cannot be asked: %s", sentinel.why);
+			found_warning(findings, "restore it, or remove it from the URI",
+			              "cannot query the Sentinel: %s", sentinel.why);
 		}
 		findings->part = NULL;
 	}

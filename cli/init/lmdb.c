@@ -26,7 +26,7 @@ find_user(const char *role, uid_t *ret_user, gid_t *ret_group)
 	errno = 0;
 	user = getpwnam(role);
 	if (user == NULL) {
-		say("\"%s\": %s", role, errno != 0 ? strerror(errno) : "this machine has no such user");
+		say("\"%s\": %s", role, errno != 0 ? strerror(errno) : "no such user");
 		return false;
 	}
 	*ret_user = user->pw_uid;
@@ -52,7 +52,7 @@ make_directory(const char *path, const char *role)
 		return true;
 	if ((!made || chown(path, user, group) == 0) && setegid(group) == 0 && seteuid(user) == 0)
 		return true;
-	say("%s: it cannot be given to \"%s\": %s", path, role, strerror(errno));
+	say("%s: cannot change its owner to \"%s\": %s", path, role, strerror(errno));
 	return false;
 }
 
@@ -69,7 +69,7 @@ make_environment(const struct init_options *options, const char *path)
 	if (rc == IDEM_OK) {
 		(void)printf("%s is made\n", path);
 		if (options->role == NULL && geteuid() == 0)
-			(void)puts("root alone may use it yet: --role USER gives it to the gateways' user");
+			(void)puts("only root can use it: pass --role USER to give it to the gateways' user");
 		return EXIT_DONE;
 	}
 	say("%s", why[0] != '\0' ? why : idem_strerror(rc));
@@ -98,7 +98,7 @@ may_be_given(const char *path, int directory, uid_t user)
 
 	if (fstat(directory, &st) == -1 || st.st_uid == 0 || st.st_uid == user)
 		return true;
-	say("%s: user id %u has it, and may be using it: chown -R it when nobody does", path,
+	say("%s: it belongs to user id %u and may be in use: stop its gateways, then run chown -R", path,
 	    (unsigned)st.st_uid);
 	return false;
 }
@@ -121,7 +121,7 @@ give_environment(const char *path, const char *role)
 	if (may_be_given(path, directory, user)) {
 		given = give_files(directory, user, group);
 		if (!given)
-			say("%s: it cannot be given to \"%s\": %s", path, role, strerror(errno));
+			say("%s: cannot change its owner to \"%s\": %s", path, role, strerror(errno));
 	}
 	(void)close(directory);
 	return given;
@@ -149,7 +149,7 @@ init_lmdb(const struct init_options *options)
 	char path[4096], data[4200];
 
 	if (options->print) {
-		say("of an LMDB store there is nothing to print: it is a directory");
+		say("--print does not apply to an LMDB store, which is only a directory");
 		return EXIT_USAGE;
 	}
 	(void)snprintf(path, sizeof path, "%.*s", (int)strcspn(rest, "?"), rest);

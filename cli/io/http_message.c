@@ -56,14 +56,14 @@ read_status(struct message *message)
 	const char *text, *space;
 
 	if (!take_line(message, &line))
-		return complain(message, "it has no status line, as \"HTTP/1.1 201 Created\"");
+		return complain(message, "expected a status line, such as \"HTTP/1.1 201 Created\"");
 	text = line.data;
 	space = line.len > 0 ? memchr(text, ' ', line.len) : NULL;
 	if (line.len < 5 || memcmp(text, "HTTP/", 5) != 0 || space == NULL || text + line.len - space < 4)
-		return complain(message, "it is no status line, as \"HTTP/1.1 201 Created\" is");
+		return complain(message, "invalid status line; write it like \"HTTP/1.1 201 Created\"");
 	for (int i = 1; i <= 3; i++)
 		if (space[i] < '0' || space[i] > '9')
-			return complain(message, "its status is no number of three digits");
+			return complain(message, "the status is not a three-digit number");
 	message->response.status =
 		(unsigned)(100 * (space[1] - '0') + 10 * (space[2] - '0') + (space[3] - '0'));
 	message->response.reason = (struct idem_bytes){space + 1, (size_t)(text + line.len - space - 1)};
@@ -124,12 +124,12 @@ read_field(struct message *message, struct idem_bytes line)
 	struct idem_field field;
 
 	if (colon == NULL || !is_token(text, (size_t)(colon - text)))
-		return complain(message, "it is no header field, as \"Content-Type: text/plain\" is");
+		return complain(message, "invalid header; write it like \"Content-Type: text/plain\"");
 	field.name = (struct idem_bytes){text, (size_t)(colon - text)};
 	field.value = trimmed(colon + 1, line.len - field.name.len - 1);
 	if (memchr(field.value.data, '\0', field.value.len) != NULL ||
 	    memchr(field.value.data, '\r', field.value.len) != NULL)
-		return complain(message, "a header field has a NUL or a CR in it");
+		return complain(message, "a header contains a NUL or a CR");
 	if (is_named(&field, "Content-Length")) {
 		message->has_length = true;
 		message->length = read_length(field.value);
@@ -142,7 +142,7 @@ read_field(struct message *message, struct idem_bytes line)
 	if (idem_response_field_left_out(field.name))
 		return true;
 	if (message->response.field_count == FIELDS_MAX)
-		return complain(message, "there are too many header fields");
+		return complain(message, "too many headers");
 	message->fields[message->response.field_count++] = field;
 	return true;
 }
@@ -164,7 +164,7 @@ read_head(struct message *message)
 		if (!read_field(message, line))
 			return false;
 	}
-	return complain(message, "no empty line ends the header fields");
+	return complain(message, "expected an empty line after the headers");
 }
 
 /* curl prints the heads of a proxy, of interim responses, of redirects and of refusals that it answered, too.
@@ -199,9 +199,10 @@ read_message(struct message *message)
 			return false;
 	while (another_follows(message));
 	if (message->response.status < 200)
-		return complain(message, "a response of that status is not the last one, and none follows");
+		return complain(message, "this is an interim response, and no final response follows");
 	if (!message->is_coded && message->rest.len < message->length) {
-		say("%s: it is cut short: its Content-Length is %" PRIu64 ", and its body has %zu bytes",
+		say("%s: the response is truncated: its Content-Length is %" PRIu64
+		    ", and its body has %zu bytes",
 		    message->name, message->length, message->rest.len);
 		return false;
 	}
@@ -229,7 +230,7 @@ http_message_record(const char *name, struct idem_bytes text, struct idem_bytes 
 	message.response.label = label;
 	head = idem_response_head_len(&message.response);
 	if (head == 0) {
-		say("%s: its reason phrase, a header field or its body is too long to be kept", name);
+		say("%s: the reason phrase, a header or the body is too long to record", name);
 		return NULL;
 	}
 	*ret_len = head + message.response.body.len;

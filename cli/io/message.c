@@ -29,7 +29,7 @@ agreed(bool yes, const char *format, ...)
 	if (yes)
 		return true;
 	if (isatty(STDIN_FILENO) == 0) {
-		say("nobody is here to ask: say --yes if that is what you want");
+		say("no terminal; pass --yes");
 		return false;
 	}
 	va_start(arguments, format);

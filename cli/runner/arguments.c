@@ -35,7 +35,7 @@ take_timeout(const char *text, struct argp_state *state)
 	struct arguments *arguments = state->input;
 
 	if (!read_time(text, &arguments->timeout_ms) || arguments->timeout_ms == 0)
-		argp_error(state, "--timeout: \"%s\" is no time, as 500ms or 5s are", text);
+		argp_error(state, "--timeout: \"%s\" is not a time, such as 500ms or 5s", text);
 }
 
 /* The environment's is the one that is meant if nothing is said. */
@@ -45,9 +45,10 @@ take_store(struct arguments *arguments, char *uri, struct argp_state *state)
 	/* After --scope Bearer TOKEN without quotes, this word is the token. */
 	if (arguments->scope != NULL && strchr(uri, ':') == NULL)
 		argp_error(state,
-		           "a word after --scope is no store's URI: put a scope with spaces in quotes");
+		           "the argument after --scope is not a store's URI: put a scope with spaces in "
+		           "quotes");
 	if (arguments->uri_given)
-		argp_error(state, "one store, please: \"%s\" is one too many", PUBLIC_ADDRESS(uri));
+		argp_error(state, "unexpected argument \"%s\": give only one store", PUBLIC_ADDRESS(uri));
 	arguments->uri = uri;
 	arguments->uri_given = true;
 }
@@ -62,11 +63,11 @@ take_gateways_store(struct arguments *arguments, const struct argp_state *state)
 	arguments->uri = getenv("IDEM_SERVE_STORE");
 	if (arguments->uri != NULL &&
 	    !(serve_has_form("store", arguments->uri) && secrets_remember(arguments->uri)))
-		argp_failure(state, EXIT_USAGE, 0, "IDEM_SERVE_STORE cannot be read");
+		argp_failure(state, EXIT_USAGE, 0, "cannot read IDEM_SERVE_STORE");
 	if (arguments->uri != NULL || file == NULL || file[0] == '\0')
 		return;
 	if (!secrets_remember(file) || !serve_set_from_file(&gateway, "store", file))
-		argp_failure(state, EXIT_USAGE, 0, "IDEM_SERVE_STORE_FILE cannot be read");
+		argp_failure(state, EXIT_USAGE, 0, "cannot read IDEM_SERVE_STORE_FILE");
 	arguments->uri = gateway.store;
 }
 
@@ -80,7 +81,7 @@ want_store(struct arguments *arguments, const char *how, const struct argp_state
 	if (arguments->uri == NULL)
 		take_gateways_store(arguments, state);
 	if (arguments->uri == NULL || arguments->uri[0] == '\0')
-		argp_error(state, "which store? %s, or set IDEM_STORE_URI", how);
+		argp_error(state, "no store given: %s, or set IDEM_STORE_URI", how);
 	if (idem_take_timeout(arguments->uri, &timeout_ms, why, sizeof why) != IDEM_OK)
 		argp_error(state, "%s", why);
 	if (arguments->timeout_ms == 0)
@@ -103,7 +104,7 @@ parse_store(int key, char *argument, struct argp_state *state)
 		take_timeout(argument, state);
 		return 0;
 	case ARGP_KEY_SUCCESS:
-		want_store(arguments, "Say --store URI", state);
+		want_store(arguments, "pass --store URI", state);
 		return 0;
 	default:
 		return ARGP_ERR_UNKNOWN;
@@ -111,12 +112,12 @@ parse_store(int key, char *argument, struct argp_state *state)
 }
 
 static const struct argp_option store_options[] = {
-	{NULL, 0, NULL, 0, "Which store:", 1},
+	{NULL, 0, NULL, 0, "Store:", 1},
 	{"store", 's', "URI", 0,
-         "The store, as nginx.conf has it, with ?key_file=FILE if it is encrypted; the environment variable "
-         "IDEM_STORE_URI is the default",
+         "Use this store, as the gateways name it, with ?key_file=FILE if it is encrypted (default: "
+         "$IDEM_STORE_URI)",
          1},
-	{"timeout", OPTION_TIMEOUT, "TIME", 0, "How long to wait for a server (5s)", 1},
+	{"timeout", OPTION_TIMEOUT, "TIME", 0, "Wait at most TIME for a server (default: 5s)", 1},
 	{0},
 };
 
@@ -128,7 +129,7 @@ parse_place(int key, char *argument, struct argp_state *state)
 		take_store(state->input, argument, state);
 		return 0;
 	case ARGP_KEY_SUCCESS:
-		want_store(state->input, "Give its URI", state);
+		want_store(state->input, "pass its URI", state);
 		return 0;
 	default:
 		return parse_store(key, argument, state);
@@ -165,11 +166,11 @@ id_in_scope(const struct arguments *arguments, struct idem_key *key, struct idem
 	if (arguments->scope_file == NULL)
 		return idem_id_make((struct idem_bytes){scope, len}, key, ret_id) == IDEM_OK ||
 		       out_of_memory();
-	text = read_file(arguments->scope_file, SCOPE_MAX, "it is too long for a scope", &len);
+	text = read_file(arguments->scope_file, SCOPE_MAX, "the file is too large for a scope", &len);
 	if (text == NULL)
 		return false;
 	if (len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0))
-		say("%s: it is UTF-16: save the file as UTF-8", arguments->scope_file);
+		say("%s: the file is UTF-16: save it as UTF-8", arguments->scope_file);
 	else
 		made = idem_id_make(trim_scope(text, len), key, ret_id) == IDEM_OK || out_of_memory();
 	free(text);
@@ -240,7 +241,7 @@ key_id(const struct arguments *arguments, struct idem_id *ret_id)
 		return named_key(arguments, &key) && id_in_scope(arguments, &key, ret_id);
 	if (read_hex(arguments->key, ret_id->b, sizeof ret_id->b, &len) && len == sizeof ret_id->b)
 		return true;
-	say("\"%s\" is no id: it has 64 hexadecimal digits, as the error log and \"idem list\" have it",
+	say("\"%s\" is not an id: an id has 64 hexadecimal digits, as in the error log and \"idem list\"",
 	    arguments->key);
 	return false;
 }
@@ -261,21 +262,21 @@ say_no_such_key(const struct arguments *arguments)
 	size_t len;
 
 	if (arguments->is_id)
-		say("no such key: it never came, or its time is over");
+		say("no such key: it was never used, or has expired");
 	else if (read_hex(arguments->key, id.b, sizeof id.b, &len) && len == sizeof id.b)
-		say("no such key: if it is an id, as \"idem list\" has it, say --id");
+		say("no such key: if this is an id from \"idem list\", pass --id");
 	else
-		say("no such key: it never came, or its time is over, or its scope is another one: say "
-		    "--scope, or search with \"idem list --label KEY\" and say --id");
+		say("no such key: it was never used, has expired, or has another scope: pass --scope, or "
+		    "search with \"idem list --label KEY\" and pass --id");
 	if (!arguments->nocase && is_uuid_with_capitals(arguments->key))
-		say("if the gateway has \"idempotency_key_format uuid nocase\", say --nocase");
+		say("if the gateway has \"idempotency_key_format uuid nocase\", pass --nocase");
 }
 
 static void
 take_part(struct arguments *arguments, const char *text, struct argp_state *state)
 {
 	if (text[0] == '\0')
-		argp_error(state, "--part: no part of a key is empty");
+		argp_error(state, "--part: a part cannot be empty");
 	else if (arguments->part_count == PARTS_MAX)
 		argp_error(state, "--part: a key has at most %d parts", PARTS_MAX);
 	else
@@ -297,9 +298,9 @@ parse_parts(int key, char *argument, struct argp_state *state)
 	case ARGP_KEY_END:
 		if (arguments->part_count == 1)
 			argp_error(state,
-			           "--part: give each part of the key; a key of one part is KEY itself");
+			           "--part: give every part of the key; pass a key of one part as KEY");
 		if (arguments->part_count > 0 && (arguments->key != NULL || arguments->is_id))
-			argp_error(state, "--part stands in place of KEY: give one of them");
+			argp_error(state, "--part replaces KEY: give only one of them");
 		if (arguments->part_count > 0)
 			arguments->key = arguments->parts[arguments->part_count - 1].data;
 		return 0;
@@ -310,8 +311,12 @@ parse_parts(int key, char *argument, struct argp_state *state)
 
 static const struct argp_option parts_options[] = {
 	{"part", OPTION_PART, "TEXT", 0,
-         "For a key of several parts: one part, in the order of idempotency_key; repeat it", 2},
-	{"nocase", OPTION_NOCASE, NULL, 0, "The gateway has \"idempotency_key_format uuid nocase\"", 2},
+         "Give one part of a key that has several, in the order of idempotency_key. Repeat it for each part",
+         2},
+	{"nocase", OPTION_NOCASE, NULL, 0,
+         "Ignore the key's case, as \"idempotency_key_format uuid "
+         "nocase\" does",
+         2},
 	{0},
 };
 
@@ -340,13 +345,13 @@ parse_key(int key, char *argument, struct argp_state *state)
 		return 0;
 	case ARGP_KEY_ARG:
 		if (arguments->key != NULL)
-			argp_error(state, "one KEY, please: the second is one too many; put a scope with "
-			                  "spaces in quotes");
+			argp_error(state, "too many arguments: give one KEY, and put a scope with spaces "
+			                  "in quotes");
 		arguments->key = argument;
 		return 0;
 	case ARGP_KEY_END:
 		if (arguments->key == NULL)
-			argp_error(state, "which key?");
+			argp_error(state, "no KEY given");
 		return 0;
 	default:
 		return ARGP_ERR_UNKNOWN;
@@ -354,17 +359,18 @@ parse_key(int key, char *argument, struct argp_state *state)
 }
 
 static const struct argp_option key_options[] = {
-	{NULL, 0, NULL, 0, "Which key:", 2},
+	{NULL, 0, NULL, 0, "Key:", 2},
 	{"scope", 'c', "TEXT", 0,
-         "Whose key: what idempotency_scope came to for that request; by default its Authorization field, "
-         "whole. Others see a process's arguments: --scope-file keeps a secret",
+         "Give the key's scope: the value of idempotency_scope for its request, by default the whole "
+         "Authorization header. Other users can see arguments, so use --scope-file for credentials",
          2},
-	{"scope-file", OPTION_SCOPE_FILE, "FILE", 0,
-         "The scope is in that file; \"-\": it comes on standard input", 2},
+	{"scope-file", OPTION_SCOPE_FILE, "FILE", 0, "Read the scope from FILE (\"-\" for standard input)",
+         2},
 	{"namespace", OPTION_NAMESPACE, "TEXT", 0,
-         "The value of idempotency_namespace for that request, such as its path under the contract acp", 2},
+         "Give the value of idempotency_namespace for the request, such as its path under the contract acp",
+         2},
 	{"id", OPTION_ID, NULL, 0,
-         "KEY is an id: 64 hexadecimal digits, as in the error log and from idem list", 2},
+         "Treat KEY as an id: 64 hexadecimal digits, as in the error log and idem list", 2},
 	{0},
 };
 
@@ -379,17 +385,14 @@ take_prefix(struct filter *filter, const char *text, struct argp_state *state)
 {
 	if (!read_hex(text, filter->prefix, sizeof filter->prefix, &filter->prefix_len) ||
 	    filter->prefix_len == 0)
-		argp_error(
-			state,
-			"--prefix: \"%s\" is no beginning of an id: an even number of hexadecimal digits is",
-			text);
+		argp_error(state, "--prefix: \"%s\" is not an even number of hexadecimal digits", text);
 }
 
 static void
 take_state(struct filter *filter, const char *text, struct argp_state *state)
 {
 	if (strcmp(text, "running") != 0 && strcmp(text, "done") != 0 && strcmp(text, "in_doubt") != 0)
-		argp_error(state, "--state: \"%s\" is none of running, done and in_doubt", text);
+		argp_error(state, "--state: \"%s\" is not running, done or in_doubt", text);
 	filter->state = text;
 }
 
@@ -403,9 +406,9 @@ take_scope(struct arguments *arguments, struct argp_state *state)
 	if (arguments->scope == NULL && arguments->scope_file == NULL)
 		return;
 	if (arguments->filter.prefix_len > 0)
-		argp_error(state, "--scope and --prefix say the same twice: give one of them");
+		argp_error(state, "--scope and --prefix cannot be combined: give one of them");
 	if (!id_in_scope(arguments, &any, &id))
-		argp_failure(state, EXIT_USAGE, 0, "the scope cannot be read");
+		argp_failure(state, EXIT_USAGE, 0, "cannot read the scope");
 	arguments->filter.prefix_len = IDEM_ID_LEN / 2;
 	memcpy(arguments->filter.prefix, id.b, IDEM_ID_LEN / 2);
 }
@@ -422,7 +425,8 @@ parse_filter(int key, char *argument, struct argp_state *state)
 		break;
 	case OPTION_OLDER:
 		if (!read_time(argument, &filter->older_ms))
-			argp_error(state, "--older: \"%s\" is no time, as 90s, 15m, 24h or 7d are", argument);
+			argp_error(state, "--older: \"%s\" is not a time, such as 90s, 15m, 24h or 7d",
+			           argument);
 		break;
 	case OPTION_PREFIX:
 		take_prefix(filter, argument, state);
@@ -447,16 +451,17 @@ parse_filter(int key, char *argument, struct argp_state *state)
 }
 
 static const struct argp_option filter_options[] = {
-	{NULL, 0, NULL, 0, "Which keys:", 2},
-	{"state", OPTION_STATE, "STATE", 0, "Only those: running, done, or in_doubt", 2},
+	{NULL, 0, NULL, 0, "Filters:", 2},
+	{"state", OPTION_STATE, "STATE", 0, "Select keys in this state: running, done or in_doubt", 2},
 	{"older", OPTION_OLDER, "TIME", 0,
-         "Only those that have not changed for so long, as 90s, 15m, 24h or 7d", 2},
-	{"scope", 'c', "TEXT", 0, "Only those of that scope (by default, an Authorization field)", 2},
-	{"scope-file", OPTION_SCOPE_FILE, "FILE", 0,
-         "The scope is in that file; \"-\": it comes on standard input", 2},
+         "Select keys that have not changed for TIME, such as 90s, 15m, 24h or 7d", 2},
+	{"scope", 'c', "TEXT", 0, "Select keys with this scope, which by default is an Authorization header",
+         2},
+	{"scope-file", OPTION_SCOPE_FILE, "FILE", 0, "Read the scope from FILE (\"-\" for standard input)",
+         2},
 	{"prefix", OPTION_PREFIX, "HEX", 0,
-         "Only those whose ids begin so; the first 32 digits are the scope's", 2},
-	{"label", OPTION_LABEL, "TEXT", 0, "Only those whose label has that in it", 2},
+         "Select keys whose id starts with HEX; the first 32 digits identify the scope", 2},
+	{"label", OPTION_LABEL, "TEXT", 0, "Select keys whose label contains TEXT", 2},
 	{0},
 };
 

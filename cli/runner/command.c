@@ -5,6 +5,9 @@
 
 #include "io/message.h"
 
+/* In --help, a command's own options come after its groups. */
+#define OWN_GROUP 9
+
 /* argp takes a key for a short option if it is a character. */
 static int
 key_of(const struct command *command, int number)
@@ -57,14 +60,15 @@ bool
 command_parse(struct context *context)
 {
 	const struct command *command = context->command;
-	struct argp_option options[OPTIONS_MAX + 1] = {0};
+	struct argp_option options[OPTIONS_MAX + 2] = {{.doc = "Options:", .group = OWN_GROUP}};
 	struct argp_child groups[GROUPS_MAX + 1] = {0};
 	const struct argp argp = {options, parse, command->usage, command->help, groups, NULL, NULL};
 
 	for (int i = 0; i < OPTIONS_MAX && command->options[i].name != NULL; i++) {
 		const struct command_option *own = &command->options[i];
 
-		options[i] = (struct argp_option){own->name, key_of(command, i), own->value, 0, own->help, 0};
+		options[i + 1] =
+			(struct argp_option){own->name, key_of(command, i), own->value, 0, own->help, 0};
 	}
 	for (int i = 0; i < GROUPS_MAX; i++)
 		groups[i].argp = command->groups[i];
@@ -118,7 +122,7 @@ command_replace_cell(struct context *context, const struct idem_cell *seen, stru
 	if (rc != IDEM_OK)
 		return client_complain(&context->client, rc);
 	if (!applied) {
-		say("it has changed meanwhile, and was not %s: look again", done);
+		say("the key changed meanwhile, and was not %s: check it again", done);
 		return EXIT_NO;
 	}
 	(void)puts(done);

@@ -121,8 +121,8 @@ serve_complete(struct serve *serve)
 
 	if (serve->upstreams.count == 0) {
 		serve_say_notes(serve); /* a misspelt variable may be the cause */
-		say("where is the API? Say --upstream http://HOST:PORT, or set IDEM_SERVE_UPSTREAM; \"idem "
-		    "serve --help\" lists the options");
+		say("no upstream given: pass --upstream http://HOST:PORT, or set IDEM_SERVE_UPSTREAM; "
+		    "\"idem serve --help\" lists the options");
 		return false;
 	}
 	if ((serve->tls_cert == NULL) != (serve->tls_key == NULL)) {

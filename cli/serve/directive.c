@@ -103,13 +103,12 @@ serve_is_directive(const char *text)
 
 	if (directive.name[0] == '\0' || !is_one_directive(directive.value))
 		/* The value may be a backend's API key. */
-		say("--set: \"%.*s%s\" is not of the form NAME=VALUE, or it is more than one directive; a "
-		    "path, or one of "
-		    "main, events, http, upstream, server and status, may stand before it",
+		say("--set: \"%.*s%s\" is not of the form NAME=VALUE, or it is more than one directive; "
+		    "before it you may put a path, or one of main, events, http, upstream, server and status",
 		    (int)shown, text, text[shown] != '\0' ? "..." : "");
 	else if (directive.level != LEVEL_ROUTE &&
 	         (directive.own || strcmp(directive.name, "idempotency") == 0))
-		say("--set: %s belongs to guarded paths: leave out \"%.*s\", or give a path instead",
+		say("--set: %s applies only to guarded paths: omit \"%.*s\", or give a path instead",
 		    directive.name, (int)shown, text);
 	/* Without a place it was always accepted, and can work in a printed configuration. */
 	else if (strcmp(directive.name, "include") == 0 &&
@@ -196,9 +195,9 @@ ends_in_required(const char *text, size_t len)
 static bool
 refuse_scope(const char *word)
 {
-	say("--scope: invalid value \"%s\" in \"idempotency_scope\" directive, "
-	    "it must be \"required\" after an expression, or nothing; "
-	    "an expression with other words in it: --set 'scope=\"EXPRESSION\"'",
+	say("--scope: invalid value \"%s\" in \"idempotency_scope\" directive, it must be \"required\" "
+	    "after an expression, or nothing; for an expression with spaces, use --set "
+	    "'scope=\"EXPRESSION\"'",
 	    word);
 	return false;
 }

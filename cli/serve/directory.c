@@ -58,5 +58,5 @@ void
 serve_remove_directory(const char *dir)
 {
 	if (nftw(dir, remove_one, 8, FTW_DEPTH | FTW_PHYS) != 0)
-		say("%s cannot be removed: %s", dir, strerror(errno));
+		say("cannot remove %s: %s", dir, strerror(errno));
 }

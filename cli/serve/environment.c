@@ -65,7 +65,7 @@ take_empty(struct serve *serve, const struct setting *setting, const char *name)
 {
 	if (strcmp(setting->name, "store") != 0)
 		return words_add(&serve->notes, "%s is empty, and is ignored", name);
-	say("%s is empty: set it, or unset it to keep the keys on this machine alone", name);
+	say("%s is empty: set it, or unset it to use a local store", name);
 	return false;
 }
 
@@ -84,7 +84,7 @@ read_variable(struct serve *serve, struct serve *said, const struct setting *set
 	            ? secrets_remember(value) && serve_set_from_file(said, setting->name, value)
 	            : set_values(said, setting, value))
 		return true;
-	say("that was in %s", variable.name);
+	say("the error is in %s", variable.name);
 	return false;
 }
 
@@ -151,7 +151,7 @@ serve_note_environment(struct serve *serve)
 		if (strncmp(*entry, PREFIX, sizeof PREFIX - 1) == 0 && !is_known(*entry))
 			good = words_add(
 				&serve->notes,
-				"%.*s is ignored: there is no such option; \"idem serve --help\" lists them",
+				"%.*s is ignored: unknown option; \"idem serve --help\" lists the options",
 				(int)strspn(*entry, VARIABLE_LETTERS), *entry);
 	for (const struct setting *setting = serve_settings; good && setting->name != NULL; setting++) {
 		struct variable wrong = variable_of("IDEM_", setting, ""),

@@ -70,14 +70,13 @@ is_one_word(const char *name, const char *value)
 	static const char *const names[] = {"guard", "policy", "store"};
 
 	if (value[0] != '\0' && value[strlen(value) - 1] == ';') {
-		say("\"%s\": no \";\" ends a line here; if it is part of the value, put that into quotes",
+		say("\"%s\": lines do not end with \";\"; if it is part of the value, quote the value",
 		    value);
 		return false;
 	}
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (strcmp(names[i], name) == 0 && strchr(value, ' ') != NULL) {
-			say("\"%s\" takes one word, and not \"%s\"; a value with blanks stands in quotes",
-			    name, value);
+			say("\"%s\" takes one word, not \"%s\"; quote a value that has spaces", name, value);
 			return false;
 		}
 	return true;
@@ -91,7 +90,7 @@ read_line(char *line, struct serve *serve)
 	bool quoted;
 
 	if (!cut_comment(line)) {
-		say("a quote is not closed");
+		say("unclosed quote");
 		return false;
 	}
 	name = trim(line);
@@ -116,7 +115,8 @@ read_line(char *line, struct serve *serve)
 static void
 cannot_read(const char *name)
 {
-	say("%s: %s: --config names a file that whoever runs \"idem serve\" can read", name, strerror(errno));
+	say("%s: %s: the user of \"idem serve\" must be able to read the --config file", name,
+	    strerror(errno));
 }
 
 /* Windows begins a file with a mark, and may save it in an encoding of two bytes for each character. */
@@ -133,10 +133,10 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 
 		good = strlen(line) == (size_t)len;
 		if (!good)
-			say("there is a NUL byte in it: save the file as UTF-8");
+			say("the file contains a NUL byte: save it as UTF-8");
 		good = good && read_line(line + skipped, serve);
 		if (!good)
-			say("that was in %s, line %u", name, number);
+			say("the error is in %s, line %u", name, number);
 	}
 	if (good && ferror(file)) {
 		cannot_read(name);
@@ -160,8 +160,8 @@ serve_read_file(const char *name, struct serve *serve)
 	}
 	good = read_lines(file, name, &said);
 	if (good && serve_has_secret(&said) && fstat(fileno(file), &st) == 0 && (st.st_mode & S_IROTH) != 0)
-		say("%s holds a password, and its mode lets every user read it: allow only the user who runs "
-		    "\"idem serve\"",
+		say("%s holds a password, and every user can read it: restrict it to the user of \"idem "
+		    "serve\"",
 		    name);
 	good = good && serve_join(serve, &said, name);
 	(void)fclose(file);

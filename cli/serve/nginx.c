@@ -77,11 +77,11 @@ serve_choose_http2(struct serve *serve)
 
 	serve->http2_form = HTTP2_OFF;
 	if (grpc && off) {
-		say("--http2: gRPC clients need it: leave out --http2 off");
+		say("--http2: gRPC needs HTTP/2: remove --http2 off");
 		return false;
 	}
 	if (wanted && !grpc && serve->tls_cert == NULL) {
-		say("--http2: clients speak it over TLS alone: say --tls-cert and --tls-key too");
+		say("--http2: HTTP/2 needs TLS: also pass --tls-cert and --tls-key");
 		return false;
 	}
 	if (off || (!grpc && serve->tls_cert == NULL))
@@ -92,7 +92,7 @@ serve_choose_http2(struct serve *serve)
 		return true;
 	}
 	if (wanted)
-		say("--http2: %s was built without it (--with-http_v2_module)", serve->nginx);
+		say("--http2: %s was built without HTTP/2 (--with-http_v2_module)", serve->nginx);
 	return !wanted;
 }
 

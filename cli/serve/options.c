@@ -18,7 +18,7 @@ serve_is_clean(const char *name, const char *text)
 {
 	for (const char *p = text; *p != '\0'; p++)
 		if ((unsigned char)*p < 0x20 || *p == 0x7f) {
-			say("--%s: there is a control character in it", name);
+			say("--%s: the value contains a control character", name);
 			return false;
 		}
 	return true;
@@ -39,9 +39,7 @@ has_true_blanks(const char *text)
 
 	for (size_t i = 0; i < sizeof others / sizeof *others; i++)
 		if (strstr(text, others[i]) != NULL) {
-			say("\"%s\": there is an invisible character in it, or a blank that is no space: "
-			    "type it again",
-			    text);
+			say("\"%s\" contains an invisible character or a special space: type it again", text);
 			return false;
 		}
 	return true;
@@ -72,7 +70,7 @@ is_time(const char *name, const char *text)
 
 	if (read_time(text, &ms) && ms > 0)
 		return true;
-	say("--%s: \"%s\" is no time, as 30s or 5m are", name, text);
+	say("--%s: \"%s\" is not a time, such as 30s or 5m", name, text);
 	return false;
 }
 
@@ -112,7 +110,7 @@ is_workers(const char *name, const char *text)
 
 	if (strcmp(text, "auto") == 0 || (text[0] >= '1' && text[0] <= '9' && *end == '\0' && count <= 1024))
 		return true;
-	say("--%s: \"%s\" is no number from 1 to 1024", name, text);
+	say("--%s: \"%s\" is not a number from 1 to 1024", name, text);
 	return false;
 }
 
@@ -132,7 +130,7 @@ is_status(const char *name, const char *text)
 {
 	if (strchr(text, ':') != NULL)
 		return is_listen(name, text);
-	say("--%s: \"%s\" is not of the form ADDRESS:PORT: 127.0.0.1:%s is for this machine alone", name,
+	say("--%s: \"%s\" is not of the form ADDRESS:PORT: use 127.0.0.1:%s to allow only this machine", name,
 	    text, text);
 	return false;
 }
@@ -143,17 +141,16 @@ is_path(const char *name, const char *text)
 {
 	if (strpbrk(text, "#*{$,;") != NULL || strstr(text, ":/") != NULL || strstr(text, "//") != NULL ||
 	    strstr(text, "/:") != NULL)
-		say("--%s: \"%s\" is no pattern, list or comment: it guards only paths that begin with "
-		    "exactly these characters",
+		say("--%s: \"%s\" is taken literally, not as a pattern, list or comment: it guards only "
+		    "paths that begin with exactly these characters",
 		    name, text);
 	if (text[0] != '/')
 		say("--%s: \"%s\" does not begin with /", name, text);
 	else if (strstr(text, " /") != NULL || text[strlen(text) - 1] == ' ')
-		say("--%s: \"%s\" is not one path: there is a blank before a slash, or at the end", name,
-		    text);
+		say("--%s: \"%s\" is not one path: it has a space before a slash or at the end", name, text);
 	else if (strpbrk(text, "?%") != NULL || text[strlen(text) - 1] == '*')
-		say("--%s: \"%s\" begins no path: nginx decodes %%20 before it compares, cuts off what "
-		    "follows ?, and knows no *",
+		say("--%s: \"%s\" can never match: nginx decodes %%20 before it compares, ignores the "
+		    "query, and has no * wildcard",
 		    name, text);
 	else
 		return has_true_blanks(text);
@@ -171,7 +168,7 @@ is_store(const char *name, const char *text)
 			say("--%s: %s", name, cure);
 		return cure == NULL && has_true_blanks(text);
 	}
-	say("--%s: \"%s\": options stand in the URI, without blanks: lmdb:/var/lib/idem?size=1g", name,
+	say("--%s: \"%s\": put options into the URI, without spaces, as in lmdb:/var/lib/idem?size=1g", name,
 	    PUBLIC_ADDRESS(text));
 	return false;
 }
@@ -189,7 +186,7 @@ static bool
 is_token(const char *name, const char *text)
 {
 	if (text[0] == '{') { /* it may hold secret keys */
-		say("--%s takes the name of a file, and not the JWK set itself", name);
+		say("--%s takes the URL or the file of a JWK set, not its content", name);
 		return false;
 	}
 	if (text[0] != '\0')
@@ -227,88 +224,94 @@ is_host(const char *name, const char *text)
 {
 	if (text[0] != '\0' && strpbrk(text, " /;{}\"'\\?#$@") == NULL)
 		return has_true_blanks(text);
-	say("--%s: \"%s\" is no host name, as api.example.com is", name, text);
+	say("--%s: \"%s\" is not a host name, such as api.example.com", name, text);
 	return false;
 }
 
 /* ---- options ---- */
+
+/* The groups of --help.  argp sorts 0 first, without a heading. */
+enum { BASICS = 1, CALLERS, BACKEND, TLS, PROCESS, GROUPS = PROCESS };
+
+static const char *const headings[GROUPS] = {
+	"Basics:", "Callers:", "Backend:", "TLS for clients:", "Operation:"};
 
 #define ONE(member) offsetof(struct serve, member), ONE
 #define MANY(member) offsetof(struct serve, member), MANY
 #define LIST(member) offsetof(struct serve, member), LIST
 
 const struct setting serve_settings[] = {
-	{"upstream", 'u', "URL", LIST(upstreams), is_upstream, 1,
-         "The API: http://HOST[:PORT][/PATH], https://..., grpc://..., grpcs://..., or http://unix:PATH. "
-         "Given more than once, "
-         "requests are spread over all"},
-	{"listen", 0, "[ADDRESS:]PORT", LIST(listens), is_listen, 1,
-         "Where to listen (8080). May be given more than once"},
-	{"store", 0, "URI", ONE(store), is_store, 1,
-         "Where keys are kept, as idempotency_store in nginx.conf has it (lmdb:/var/lib/idem; below "
-         "~/.local/state for others than root)"},
-	{"store-file", 0, "FILE", ONE(store_file), NULL, 1,
+	{"upstream", 'u', "URL", LIST(upstreams), is_upstream, BASICS,
+         "Forward requests to URL: http://HOST[:PORT][/PATH], https://..., grpc://..., grpcs://... or "
+         "http://unix:PATH. Repeat it to balance over several backends"},
+	{"listen", 0, "[ADDRESS:]PORT", LIST(listens), is_listen, BASICS,
+         "Listen on this address (default: 8080). Can be repeated"},
+	{"store", 0, "URI", ONE(store), is_store, BASICS,
+         "Keep keys in this store (default: lmdb:/var/lib/idem for root, lmdb:~/.local/state/idem for "
+         "other users)"},
+	{"store-file", 0, "FILE", ONE(store_file), NULL, BASICS,
          "Read the value of --store, which may hold a password, from FILE"},
-	{"guard", 0, "PREFIX", LIST(guards), is_path, 1,
-         "Guards what begins so, and passes on the rest (/). May be given more than once"},
-	{"scope", 0, "EXPRESSION", ONE(scope), is_scope, 1,
-         "Whose keys they are; with \" required\" behind it, who leaves it empty is refused "
-         "($http_authorization required)"},
-	{"token", 0, "URL|FILE", ONE(token), is_token, 1,
-         "Verify JWTs with this JWK set, also as 'URL issuer=TEXT audience=TEXT'. Keys then belong to a "
-         "token's issuer and subject, unless --scope is given"},
-	{"jwks-refresh", 0, "TIME", ONE(jwks_refresh), is_time, 2,
-         "Download the JWK set again after TIME (1m)"},
-	{"jwks-dir", 0, "DIRECTORY", ONE(jwks_dir), NULL, 2,
+	{"guard", 0, "PREFIX", LIST(guards), is_path, BASICS,
+         "Guard paths under PREFIX, and forward the others unguarded (default: /). Can be repeated"},
+	{"scope", 0, "EXPRESSION", ONE(scope), is_scope, CALLERS,
+         "Identify the caller by an nginx expression. With \" required\" after it, requests that leave it "
+         "empty are refused (default: $http_authorization required)"},
+	{"token", 0, "URL|FILE", ONE(token), is_token, CALLERS,
+         "Verify JWTs with this JWK set, also as 'URL issuer=TEXT audience=TEXT'. The caller is then the "
+         "token's issuer and subject, unless you pass --scope"},
+	{"jwks-refresh", 0, "TIME", ONE(jwks_refresh), is_time, CALLERS,
+         "Download the JWK set again after TIME (default: 1m)"},
+	{"jwks-dir", 0, "DIRECTORY", ONE(jwks_dir), NULL, CALLERS,
          "Keep the JWK set in DIRECTORY, so that the gateway can restart while the issuer is down"},
-	{"jwks-ca", 0, "FILE", ONE(jwks_ca), NULL, 2,
-         "Trust the certificates in FILE for that download (the system's)"},
-	{"set", 0, "[PLACE ]NAME=VALUE", MANY(sets), is_set, 1,
-         "Any other directive: ttl=7d for idempotency_ttl, or proxy_read_timeout=5m. It applies to the "
-         "guarded paths, or to "
-         "PLACE: a path, as in '/hooks required=off', or one of main, events, http, upstream, server and "
-         "status"},
-	{"set-file", 0, "FILE", MANY(set_files), NULL, 1,
-         "Read values of --set, which may hold secrets, from FILE, one on each line"},
-	{"trusted-proxy", 0, "CIDR", LIST(trusted), is_cidr, 1,
+	{"jwks-ca", 0, "FILE", ONE(jwks_ca), NULL, CALLERS,
+         "Trust the certificates in FILE for that download (default: the system's)"},
+	{"set", 0, "[PLACE ]NAME=VALUE", MANY(sets), is_set, BASICS,
+         "Add a directive, such as ttl=7d for idempotency_ttl, or proxy_read_timeout=5m. It applies to the "
+         "guarded paths, or to PLACE: a path, as in '/hooks required=off', or one of main, events, http, "
+         "upstream, server and status"},
+	{"set-file", 0, "FILE", MANY(set_files), NULL, BASICS,
+         "Read values of --set, which may hold secrets, from FILE, one per line"},
+	{"trusted-proxy", 0, "CIDR", LIST(trusted), is_cidr, CALLERS,
          "Keep the X-Forwarded-* headers of balancers in CIDR, drop those of other peers, and log the "
-         "client's address. May be given more than once"},
-	{"status", 0, "ADDRESS:PORT", ONE(status), is_status, 1,
-         "Where the status page, the metrics, /healthz and /readyz are, for whoever reaches that address: "
-         "127.0.0.1:8081"},
-	{"policy", 0, "PATH", ONE(policy), is_path, 1,
-         "Where clients can read what is guarded, and for how long keys are kept: /idempotency"},
-	{"observe", 0, "on|off", ONE(observe), is_switch, 1,
-         "Only count and log what would have been answered, and pass every request on (off)"},
-	{"tls-cert", 0, "FILE", ONE(tls_cert), NULL, 2,
-         "Listen with TLS: the certificate, and those that lead to its root"},
-	{"tls-key", 0, "FILE", ONE(tls_key), NULL, 2, "The certificate's private key"},
-	{"http2", 0, "on|off", ONE(http2), is_switch, 2,
-         "Offer HTTP/2 to clients that come with TLS (on, if this nginx has it)"},
-	{"upstream-ca", 0, "FILE", ONE(upstream_ca), NULL, 2,
-         "Whom an https:// upstream's certificate is to be from (/etc/ssl/certs/ca-certificates.crt)"},
-	{"upstream-host", 0, "HOST", ONE(upstream_host), is_host, 2,
-         "The Host field that the API is sent (the client's)"},
-	{"upstream-name", 0, "NAME", ONE(upstream_name), is_host, 2,
-         "The name in an https:// upstream's certificate (that of its URL; for an address, --upstream-host)"},
-	{"upstream-idle", 0, "TIME", ONE(upstream_idle), is_time, 2,
-         "For how long an idle connection to the API is kept: for less than the API itself keeps it (1s)"},
-	{"upstream-timeout", 0, "TIME", ONE(upstream_timeout), is_time, 2,
-         "Give up on a request or a WebSocket when the API has been silent for TIME (60s)"},
-	{"drain-delay", 0, "TIME", ONE(drain_delay), is_delay, 3,
-         "Keep serving for TIME after SIGTERM, while /readyz tells the balancer to stop sending (0)"},
-	{"shutdown-timeout", 0, "TIME", ONE(shutdown_timeout), is_time, 3,
-         "Cuts off requests that are still under way so long after a reload or the signal to end (never)"},
-	{"log-format", 0, "text|json", ONE(log_format), is_log_format, 3,
-         "How requests are logged on standard output (text)"},
-	{"workers", 0, "NUMBER", ONE(workers), is_workers, 3,
-         "Processes of nginx (one for each processor that affinity and the cgroup allow)"},
-	{"user", 0, "NAME", ONE(user), NULL, 3,
-         "Who the workers are, if root starts them (the owner of the store, else who nginx is on this "
-         "system)"},
-	{"nginx", 0, "PROGRAM", ONE(nginx), NULL, 3,
-         "The nginx that runs (the one in PATH, else in an sbin directory)"},
-	{"module", 0, "FILE", ONE(module), NULL, 3, "The module that it loads (the installed one)"},
+         "client's address. Can be repeated"},
+	{"status", 0, "ADDRESS:PORT", ONE(status), is_status, PROCESS,
+         "Serve the status page, the metrics, /healthz and /readyz at this address, without authentication"},
+	{"policy", 0, "PATH", ONE(policy), is_path, BASICS,
+         "Publish at PATH which requests are guarded and how long keys are kept"},
+	{"observe", 0, "on|off", ONE(observe), is_switch, BASICS,
+         "Forward every request, and only log and count what Idem would have answered (default: off)"},
+	{"tls-cert", 0, "FILE", ONE(tls_cert), NULL, TLS, "Listen with TLS, using this certificate chain"},
+	{"tls-key", 0, "FILE", ONE(tls_key), NULL, TLS, "Use this private key for the certificate"},
+	{"http2", 0, "on|off", ONE(http2), is_switch, TLS,
+         "Offer HTTP/2 to TLS clients (default: on, if nginx supports it)"},
+	{"upstream-ca", 0, "FILE", ONE(upstream_ca), NULL, BACKEND,
+         "Trust the certificates in FILE for an https:// upstream (default: "
+         "/etc/ssl/certs/ca-certificates.crt)"},
+	{"upstream-host", 0, "HOST", ONE(upstream_host), is_host, BACKEND,
+         "Send this Host header to the API (default: the client's)"},
+	{"upstream-name", 0, "NAME", ONE(upstream_name), is_host, BACKEND,
+         "Expect NAME in an https:// upstream's certificate (default: the host in its URL or, for an "
+         "address, --upstream-host)"},
+	{"upstream-idle", 0, "TIME", ONE(upstream_idle), is_time, BACKEND,
+         "Close idle connections to the API after TIME; choose less than the API's own idle timeout "
+         "(default: 1s)"},
+	{"upstream-timeout", 0, "TIME", ONE(upstream_timeout), is_time, BACKEND,
+         "Give up on a request or a WebSocket when the API has been silent for TIME (default: 60s)"},
+	{"drain-delay", 0, "TIME", ONE(drain_delay), is_delay, PROCESS,
+         "Keep serving for TIME after SIGTERM, while /readyz tells the balancer to stop sending (default: "
+         "0)"},
+	{"shutdown-timeout", 0, "TIME", ONE(shutdown_timeout), is_time, PROCESS,
+         "Abort requests that still run TIME after a reload or a stop signal (default: never)"},
+	{"log-format", 0, "text|json", ONE(log_format), is_log_format, PROCESS,
+         "Log requests to standard output in this format (default: text)"},
+	{"workers", 0, "NUMBER", ONE(workers), is_workers, PROCESS,
+         "Run NUMBER workers (default: one per processor that the affinity and the cgroup allow)"},
+	{"user", 0, "NAME", ONE(user), NULL, PROCESS,
+         "Run the workers as this user if root starts the gateway (default: the store's owner, or else "
+         "nginx's usual user)"},
+	{"nginx", 0, "PROGRAM", ONE(nginx), NULL, PROCESS,
+         "Run this nginx (default: the one in PATH or an sbin directory)"},
+	{"module", 0, "FILE", ONE(module), NULL, PROCESS, "Load this module (default: the installed one)"},
 	{0},
 };
 
@@ -358,7 +361,7 @@ static const char *const abbreviations[][2] = {{"sto", "store"}, {"stor", "store
 enum { ABBREVIATIONS = sizeof abbreviations / sizeof *abbreviations };
 
 /* The settings as argp wants them. */
-static struct argp_option options[SETTINGS + ABBREVIATIONS + 1];
+static struct argp_option options[SETTINGS + ABBREVIATIONS + GROUPS + 1];
 
 static bool
 take_option(struct serve *serve, const struct setting *setting, const char *text)
@@ -396,6 +399,9 @@ serve_argp(void)
 		options[SETTINGS + i].name = abbreviations[i][0];
 		options[SETTINGS + i].flags = OPTION_HIDDEN;
 	}
+	for (int i = 0; i < GROUPS; i++)
+		options[SETTINGS + ABBREVIATIONS + i] =
+			(struct argp_option){.doc = headings[i], .group = i + 1};
 	return &argp;
 }
 
@@ -411,13 +417,13 @@ serve_set_once(struct serve *serve, const char *name, const char *text)
 	/* A line that is nothing like an option may be a URI, or a key from a file given by mistake. */
 	if (setting == NULL &&
 	    (strlen(name) > 24 || name[strcspn(name, "/@")] != '\0' || strcspn(name, ":") + 1 < strlen(name)))
-		say("there is no such option: write NAME VALUE; \"idem serve --help\" lists the names");
+		say("unknown option: write NAME VALUE; \"idem serve --help\" lists the names");
 	else if (setting == NULL)
-		say("\"%s\": there is no such option; \"idem serve --help\" lists them", name);
+		say("unknown option \"%s\"; \"idem serve --help\" lists the options", name);
 	else if (text[0] == '\0')
 		say("\"%s\" has no value", name);
 	else if (before != NULL && strcmp(before, text) != 0)
-		say("\"%s\" is duplicate: it was \"%s\" before, and has one value", name, before);
+		say("\"%s\" is duplicate: it takes one value, and is already set to \"%s\"", name, before);
 	else
 		return set_option(serve, setting, text);
 	return false;

@@ -70,7 +70,7 @@ become_nginx(const struct serve *serve, const char *dir, const char *config, con
 	(void)setpgid(0, 0);
 	/* It has a default.  NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker) */
 	(void)execvp(serve->nginx, argv);
-	say("%s: %s: is nginx installed? --nginx PROGRAM says where", serve->nginx, strerror(errno));
+	say("%s: %s: install nginx, or pass --nginx PROGRAM", serve->nginx, strerror(errno));
 	_exit(NO_NGINX);
 }
 
@@ -133,7 +133,7 @@ has_module(const struct serve *serve)
 {
 	if (access(serve->module, R_OK) == 0)
 		return true;
-	say("%s: %s: --module FILE says where ngx_http_idempotency_module.so is", serve->module,
+	say("%s: %s: pass the path of ngx_http_idempotency_module.so as --module FILE", serve->module,
 	    strerror(errno));
 	return false;
 }
@@ -148,7 +148,7 @@ prepare(const struct serve *serve, const char *dir, const char *path, const char
 		return false;
 	code = test_config(serve, dir, path, test);
 	if (code != 0 && code != NO_NGINX)
-		say("nginx does not take this configuration; \"idem serve --print-config\" shows it");
+		say("nginx rejected the configuration; \"idem serve --print-config\" shows it");
 	return code == 0;
 }
 
@@ -163,7 +163,7 @@ check_below(const struct serve *serve, const char *dir)
 	tried.store = serve_store_to_try(serve, dir);
 	/* nginx tells of each new store, and names this one. */
 	if (tried.store != NULL && strcmp(tried.store, serve->store) != 0)
-		say("%s is not there yet: another new store is tried out in its place",
+		say("%s does not exist yet, so a temporary store is checked instead",
 		    PUBLIC_ADDRESS(serve->store));
 	if (tried.store != NULL)
 		code = prepare(&tried, dir, config, "-t") ? EXIT_DONE : EXIT_USAGE;
@@ -216,7 +216,7 @@ static void
 hand_on(const struct service *service, int number)
 {
 	if (kill(service->nginx, number) == -1)
-		say("nginx cannot be told: %s", strerror(errno));
+		say("cannot signal nginx: %s", strerror(errno));
 }
 
 /* What was served goes on to be served if the new configuration is not right. */
@@ -240,7 +240,7 @@ reload(struct service *service)
 		good = false;
 	}
 	if (!good) {
-		say("the gateway goes on as it was");
+		say("the reload failed; the old configuration stays in use");
 		(void)serve_follow(&service->state, service->serve);
 		serve_free_jwks(jwks);
 		serve_free(&next);
@@ -317,7 +317,7 @@ enum { GOES_ON = -1 };
 static int
 nginx_failed(const struct service *service)
 {
-	say("nginx has ended by itself; what it said is above");
+	say("nginx exited unexpectedly; its messages are above");
 	(void)kill(-service->nginx, SIGQUIT);
 	return EXIT_NO;
 }
@@ -355,7 +355,7 @@ take_signal(struct service *service, int number)
 		return nginx_failed(service);
 	case SIGHUP:
 		if (service->ending)
-			say("the gateway is ending, and does not reload");
+			say("the gateway is stopping, and does not reload");
 		else
 			reload(service);
 		return GOES_ON;
@@ -452,14 +452,16 @@ run_nginx(struct service *service)
 	service->nginx = start_nginx(service->serve, service->dir, service->config, NULL, STDERR_FILENO);
 	if (service->nginx == -1)
 		return EXIT_NO;
-	say("%s for %s, keys in %s; Ctrl-C ends", service->serve->listens.all[0],
-	    service->serve->upstreams.all[0], PUBLIC_ADDRESS(service->serve->store));
+	say("listening on %s, forwarding to %s, keys in %s; press Ctrl-C to stop",
+	    service->serve->listens.all[0], service->serve->upstreams.all[0],
+	    PUBLIC_ADDRESS(service->serve->store));
 	if (service->serve->default_scope) {
-		say("who does not send Authorization is refused; --scope '$http_x_api_key required' tells "
-		    "callers apart by another field, --scope '$http_authorization' lets all without it "
-		    "share keys");
-		say("keys belong to the Authorization field, so a retry with a renewed token is executed "
-		    "again: if clients renew their tokens, give the issuer's keys with --token URL");
+		say("requests without Authorization are refused; pass --scope '$http_x_api_key required' "
+		    "to identify callers by another header, or --scope '$http_authorization' to let "
+		    "anonymous callers share keys");
+		say("callers are identified by the Authorization header, so a retry with a renewed token "
+		    "is executed again: if clients renew their tokens, give the issuer's keys with --token "
+		    "URL");
 	}
 	return attend(service);
 }

@@ -35,7 +35,7 @@ serve_has_form(const char *name, const char *line)
 	struct directive directive = serve_parse_directive(line);
 
 	if (strcmp(name, "store") == 0 && (scheme_len == 0 || line[scheme_len] != ':'))
-		say("a line does not begin as a store's URI does, for example with redis://");
+		say("a line is not a store's URI, such as redis://HOST");
 	else if (strcmp(name, "set") == 0 && (directive.name[0] == '\0' || directive.value[0] == '='))
 		say("a line is not of the form [PLACE ]NAME=VALUE");
 	else
@@ -71,17 +71,17 @@ bool
 serve_set_from_file(struct serve *serve, const char *name, const char *path)
 {
 	size_t len;
-	char *text = read_file(path, VALUE_FILE_MAX, "it is longer than 64 kB", &len);
+	char *text = read_file(path, VALUE_FILE_MAX, "the file is larger than 64 kB", &len);
 	bool good = text != NULL && memchr(text, '\0', len) == NULL;
 
 	if (good) {
 		text[len] = '\0'; /* read_file() refuses a file that fills its buffer */
 		good = set_from_lines(serve, name, text + byte_order_mark_len(text, len));
 	} else if (text != NULL) {
-		say("there is a NUL byte in it: save the file as UTF-8");
+		say("the file contains a NUL byte: save it as UTF-8");
 	}
 	if (!good)
-		say("that was in %s, which should hold the value of --%s", path, name);
+		say("the error is in %s, which should hold the value of --%s", path, name);
 	free(text);
 	return good;
 }

@@ -48,7 +48,7 @@ serve_choose_store(struct serve *serve)
 		return set_text(&serve->store, "lmdb:%s/idem", state);
 	if (home != NULL && home[0] == '/')
 		return set_text(&serve->store, "lmdb:%s/.local/state/idem", home);
-	say("where are keys to be kept? Say --store lmdb:DIRECTORY");
+	say("no default directory for the store: pass --store lmdb:DIRECTORY");
 	return false;
 }
 
@@ -65,7 +65,7 @@ serve_make_way(const struct serve *serve)
 		*p = '\0';
 		rc = mkdir(path, 0700);
 		if (rc == -1 && errno != EEXIST) {
-			say("%s: %s; --store lmdb:DIRECTORY says where else keys are to be kept", path,
+			say("%s: %s; choose another directory with --store lmdb:DIRECTORY", path,
 			    strerror(errno));
 			return false;
 		}
@@ -137,7 +137,7 @@ serve_leaves_store(const struct serve *serve)
 
 	if (uid == 0 || owner == NULL || owner->pw_uid == uid)
 		return true;
-	say("%s belongs to %s, and another gateway may be using it: say --user %s to share it, or another "
+	say("%s belongs to %s, and another gateway may be using it: pass --user %s to share it, or another "
 	    "--store",
 	    PUBLIC_ADDRESS(serve->store), owner->pw_name, owner->pw_name);
 	return false;

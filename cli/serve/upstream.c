@@ -23,9 +23,7 @@ serve_read_upstream(const char *url, struct serve_upstream *ret)
 		}
 	}
 	if (rest == NULL) {
-		say("--upstream: \"%s\" begins with neither http:// nor https://, nor with grpc:// or "
-		    "grpcs://",
-		    url);
+		say("--upstream: \"%s\" must begin with http://, https://, grpc:// or grpcs://", url);
 		return false;
 	}
 	ret->server = rest;
@@ -35,8 +33,7 @@ serve_read_upstream(const char *url, struct serve_upstream *ret)
 	while (ret->path_len > 0 && ret->path[ret->path_len - 1] == '/')
 		ret->path_len--;
 	if (ret->grpc && ret->path_len > 0) {
-		say("--upstream: \"%s\" has a path, but in gRPC the path names the method: leave it out",
-		    url);
+		say("--upstream: \"%s\" has a path, but in gRPC the path names the method: remove it", url);
 		return false;
 	}
 	if (ret->server_len > 0 && ret->server_len < 256 && strpbrk(rest, " \t;{}\"'\\?#$@") == NULL)
@@ -163,7 +160,7 @@ serve_can_verify(const struct serve *serve)
 		if (strstr(serve->sets.all[i], "_ssl_name=") != NULL ||
 		    strstr(serve->sets.all[i], "_ssl_verify=off") != NULL)
 			return true;
-	say("--upstream: \"%s\" has no name, and nginx does not check the addresses in a certificate: say "
+	say("--upstream: \"%s\" has no name, and nginx does not check the addresses in a certificate: pass "
 	    "--upstream-name NAME",
 	    serve->upstreams.all[0]);
 	return false;

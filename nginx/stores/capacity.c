@@ -343,10 +343,10 @@ ngx_http_idempotency_advise(ngx_http_idempotency_store_t *store,
         fmt = "set \"maxmemory %uL%cb\" on the server";
 
     } else if (store->kind->type == NGX_HTTP_IDEMPOTENCY_MEMORY) {
-        fmt = "set \"size=%uL%c\" and restart nginx, which forgets all keys";
+        fmt = "set \"size=%uL%c\" and restart nginx, which loses all keys";
 
     } else if (cap->limit < store->size) {
-        fmt = "make room on its disk and set \"size=%uL%c\"";
+        fmt = "free space on its disk and set \"size=%uL%c\"";
 
     } else {
         fmt = "set \"size=%uL%c\"";

@@ -185,9 +185,9 @@ ngx_http_idempotency_lmdb_twice(ngx_conf_t *cf,
             && ngx_file_uniq(&ofi) == ngx_file_uniq(&fi))
         {
             ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                               "idempotency stores \"%V\" and \"%V\" have the "
-                               "same directory \"%V\", give each its own or "
-                               "use one of them for both", &other[i]->name,
+                               "idempotency stores \"%V\" and \"%V\" have "
+                               "the same directory \"%V\", use two "
+                               "directories or one store", &other[i]->name,
                                &store->name, &store->path);
             return NGX_ERROR;
         }
@@ -213,7 +213,7 @@ ngx_http_idempotency_lmdb_make(ngx_conf_t *cf,
 
         ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
                            "mkdir() \"%V\" for idempotency store \"%V\" "
-                           "failed, make the directory above it, or choose "
+                           "failed, create its parent directory or choose "
                            "another path",
                            ngx_http_idempotency_public(&store->path),
                            &store->name);

@@ -242,9 +242,9 @@ ngx_http_idempotency_adopt_fd(ngx_conf_t *cf,
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                            "the size of idempotency store \"%V\" cannot be "
                            "changed from %OK to %uzK while nginx runs, "
-                           "because every key in it would be forgotten; keep "
-                           "\"size=%OK\", or use a store of another name, "
-                           "or stop nginx and start it again",
+                           "because it would lose all keys; keep "
+                           "\"size=%OK\", rename the store, or stop and start "
+                           "nginx",
                            &store->name, st.st_size / 1024,
                            store->size / 1024, st.st_size / 1024);
         return NGX_ERROR;
@@ -274,8 +274,7 @@ ngx_http_idempotency_adopt_fd(ngx_conf_t *cf,
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                            "idempotency store \"%V\" was made by another "
                            "version of this module and cannot be used by this "
-                           "one: %s; use a store of another name, or stop "
-                           "nginx and start it again",
+                           "one: %s; rename the store, or stop and start nginx",
                            &store->name, idem_strerror(status));
         return NGX_ERROR;
     }

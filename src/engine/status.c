@@ -8,7 +8,7 @@ idem_strerror(int status)
 	case IDEM_OK:
 		return "success";
 	case IDEM_PENDING:
-		return "the answer comes later";
+		return "the operation is pending";
 	case IDEM_E_NOMEM:
 		return "out of memory";
 	case IDEM_E_INVALID:
@@ -18,19 +18,19 @@ idem_strerror(int status)
 	case IDEM_E_UNAVAILABLE:
 		return "the store cannot be reached";
 	case IDEM_E_INDOUBT:
-		return "the store did not say whether it has written";
+		return "the store did not confirm the write";
 	case IDEM_E_CORRUPT:
-		return "the bytes are damaged or not Idem's";
+		return "the data is damaged or was not written by Idem";
 	case IDEM_E_VERSION:
-		return "the bytes are of another version of Idem";
+		return "the data was written by another version of Idem";
 	case IDEM_E_RANDOM:
-		return "the system gave no random bytes";
+		return "cannot get random bytes from the system";
 	case IDEM_E_SYSTEM:
 		return "a system call failed";
 	case IDEM_E_LOST:
 		return "the claim is lost or finished";
 	case IDEM_E_FORKED:
-		return "it was opened before fork(): each process opens its own";
+		return "the handle was opened before fork(): open one in each process";
 	case IDEM_E_ENCRYPTED:
 		return "not possible with records that are encrypted by key_file";
 	default:

@@ -84,17 +84,16 @@ read_lmdb(const char *rest, struct idem_lmdb_options *lmdb, char *path, char *wh
 		size_t len = strcspn(option, "&");
 
 		if (!option_parse(option, len, lmdb)) {
-			(void)snprintf(
-				why, cap,
-				"\"%s\": no option of an LMDB store: \"size=SIZE\", \"key_file=FILE\" and "
-				"\"sync=full|completion|process\" are",
-				idem_address_public(option, len, shown));
+			(void)snprintf(why, cap,
+			               "\"%s\": invalid option; an LMDB store takes \"size=SIZE\", "
+			               "\"key_file=FILE\" and \"sync=full|completion|process\"",
+			               idem_address_public(option, len, shown));
 			return IDEM_E_INVALID;
 		}
 		option += len + (option[len] == '&');
 	}
 	if (path_len == 0 || path_len > PATH_MAX_LEN) {
-		(void)snprintf(why, cap, "lmdb: say where: lmdb:/DIRECTORY");
+		(void)snprintf(why, cap, "lmdb: the directory is missing: write lmdb:/DIRECTORY");
 		return IDEM_E_INVALID;
 	}
 	memcpy(path, rest, path_len);
@@ -206,7 +205,7 @@ kind_of(const char *uri, const char **ret_rest, char *why, size_t cap)
 	}
 	shown = PUBLIC_ADDRESS(uri);
 	(void)snprintf(why, cap,
-	               "\"%.*s\": no store begins so: give a URI as lmdb:/var/lib/idem, redis://HOST or "
+	               "\"%.*s\": unknown URI scheme; use lmdb:/var/lib/idem, redis://HOST or "
 	               "postgres://HOST/DATABASE",
 	               (int)strcspn(shown, ":"), shown);
 	return NULL;
@@ -279,7 +278,7 @@ idem_store_open(const struct idem_store_options *options, struct idem_store **re
 	if (cap > 0)
 		why[0] = '\0';
 	if (options->uri == NULL || options->loop == NULL) {
-		(void)snprintf(why, cap, "a store needs a URI and a loop");
+		(void)snprintf(why, cap, "a store needs a URI and an event loop");
 		return IDEM_E_INVALID;
 	}
 	return check_or_open(options, ret_store, why, cap);

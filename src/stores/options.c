@@ -60,8 +60,7 @@ check_nesting(const char *uri, char *why, size_t cap)
 {
 	const char *cure = idem_address_nested_option(uri);
 
-	return cure != NULL ? idem_say(why, cap, IDEM_E_INVALID, "a mistake in the URI of a store: %s", cure)
-	                    : IDEM_OK;
+	return cure != NULL ? idem_say(why, cap, IDEM_E_INVALID, "invalid store URI: %s", cure) : IDEM_OK;
 }
 
 int

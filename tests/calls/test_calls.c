@@ -592,14 +592,14 @@ expect_refusal(const char *uri, const char *sentence)
 
 TEST(a_uri_that_makes_no_sense_is_refused)
 {
-	expect_refusal("mysql://alice:secret@host", "\"mysql\": no store begins so");
-	expect_refusal("", "\"\": no store begins so");
-	expect_refusal("lmdb:", "say where: lmdb:/DIRECTORY");
-	expect_refusal("lmdb:/tmp/x?size=big", "\"size=big\": no option of an LMDB store");
+	expect_refusal("mysql://alice:secret@host", "\"mysql\": unknown URI scheme");
+	expect_refusal("", "\"\": unknown URI scheme");
+	expect_refusal("lmdb:", "write lmdb:/DIRECTORY");
+	expect_refusal("lmdb:/tmp/x?size=big", "\"size=big\": invalid option; an LMDB store takes");
 	expect_refusal("lmdb:/tmp/x?timeout=soon", "\"timeout=soon\": it must be a time from 1ms to 60s");
 	expect_refusal("redis://a/?prefix=b&timeout=61s&db=1", "\"timeout=61s\": it must be a time");
-	expect_refusal("lmdb:/tmp/x?sync=never", "\"sync=never\": no option of an LMDB store");
-	expect_refusal("lmdb:/tmp/x?colour=red", "\"colour=red\": no option of an LMDB store");
+	expect_refusal("lmdb:/tmp/x?sync=never", "\"sync=never\": invalid option; an LMDB store takes");
+	expect_refusal("lmdb:/tmp/x?colour=red", "\"colour=red\": invalid option; an LMDB store takes");
 	expect_refusal("memory:?size=", "a memory store has one option");
 	expect_refusal("memory:?size=1k", "at least 1m");
 	expect_refusal("redis://", "");

@@ -265,7 +265,7 @@ def test_encrypted_labels_are_shown_by_get_alone(guarded, keys, tmp_path):
     request(gateway, "/lost?drop=1", "lost")
     store = keys.store(gateway)
     store("purge", "--label", "crypt", "--yes", code=None)
-    assert "labels are encrypted are left out" in idem.said
+    assert "encrypted labels are skipped" in idem.said
     assert [found["label"] for found in store.list()] == ["encrypted"] * 2
     assert [store.get(key)["label"] for key in ("done", "lost")] == ["label/pay", "label/lost"]
     assert b"label/" not in copied_bytes(uri(gateway), tmp_path / "copy")

@@ -26,7 +26,7 @@ from harness.wait import wait_until
 CLI = os.path.join(ROOT, "cli")
 WITH_A_STORE = pytest.mark.durable_only
 WITHOUT_A_STORE = pytest.mark.memory_only("the command line alone")
-COMMANDS = ("copy", "doctor", "forget", "get", "health", "init", "key", "list", "purge", "resolve", "serve", "stats", "verify")
+COMMANDS = ("copy", "doctor", "fetch-jwks", "forget", "get", "health", "init", "key", "list", "purge", "resolve", "serve", "stats", "verify")
 
 
 # What it is
@@ -36,7 +36,8 @@ COMMANDS = ("copy", "doctor", "forget", "get", "health", "init", "key", "list", 
 @WITHOUT_A_STORE
 def test_each_command_says_what_it_takes(command):
     text = idem(command, "--help")
-    assert f"Usage: idem {command}" in text and len(text.splitlines()) > 4
+    assert f"Usage: idem {command}" in text and "\n Options:\n" in text
+    assert re.search(rf"^Examples?:\n  .*idem {command}\b", text, re.M)
 
 
 @WITHOUT_A_STORE
@@ -114,7 +115,7 @@ def test_the_completion_of_zsh_knows_each_option(zsh, command):
 @WITHOUT_A_STORE
 @pytest.mark.extra
 def test_the_completion_of_zsh_knows_each_command(zsh):
-    assert zsh("idem ", r"^(\w+) +-- ", {*COMMANDS, "help"}) == {*COMMANDS, "help"}
+    assert zsh("idem ", r"^([\w-]+) +-- ", {*COMMANDS, "help"}) == {*COMMANDS, "help"}
 
 
 @WITHOUT_A_STORE
@@ -131,39 +132,39 @@ def test_the_man_page_knows_each_option_and_is_well_formed():
 
 @pytest.mark.parametrize("words,said", [
     ((), "Usage: idem COMMAND"),
-    (("nonsense",), '"nonsense": there is no such command'),
-    (("get", "-s", "lmdb:/nowhere"), "which key?"),
-    (("get", "-s", "lmdb:/nowhere", "one", "two"), "one too many"),
-    (("get", "key"), "Say --store URI, or set IDEM_STORE_URI"),
+    (("nonsense",), 'unknown command "nonsense"'),
+    (("get", "-s", "lmdb:/nowhere"), "no KEY given"),
+    (("get", "-s", "lmdb:/nowhere", "one", "two"), "give one KEY"),
+    (("get", "key"), "pass --store URI, or set IDEM_STORE_URI"),
     (("get", "-s", "lmdb:/nowhere", ""), "empty"),
     (("get", "-s", "lmdb:/nowhere", "--id", "abc"), "64 hexadecimal digits"),
-    (("get", "-s", "lmdb:/nowhere", "--timeout", "soon", "key"), '"soon" is no time'),
+    (("get", "-s", "lmdb:/nowhere", "--timeout", "soon", "key"), '"soon" is not a time'),
     (("get", "-s", "lmdb:/nowhere", "--nonsense", "key"), "nonsense"),
     (("get", "-s", "lmdb:/nowhere", "--scope-file", "/nowhere/scope", "key"), "/nowhere/scope: No such file"),
-    (("list", "-s", "lmdb:/nowhere", "--state", "dead"), '"dead" is none of'),
-    (("list", "-s", "lmdb:/nowhere", "--older", "-1"), '"-1" is no time'),
-    (("list", "-s", "lmdb:/nowhere", "--limit", "0"), '"0" is no number above 0'),
-    (("list", "-s", "lmdb:/nowhere", "--prefix", "xyz"), '"xyz" is no beginning of an id'),
+    (("list", "-s", "lmdb:/nowhere", "--state", "dead"), '"dead" is not running'),
+    (("list", "-s", "lmdb:/nowhere", "--older", "-1"), '"-1" is not a time'),
+    (("list", "-s", "lmdb:/nowhere", "--limit", "0"), '"0" is not a positive number'),
+    (("list", "-s", "lmdb:/nowhere", "--prefix", "xyz"), '"xyz" is not an even number'),
     (("list", "-s", "lmdb:/nowhere", "--prefix", "00", "--scope", "me"), "give one of them"),
-    (("list", "-s", "lmdb:/nowhere", "more"), '"more" is one too many'),
-    (("stats",), "Give its URI, or set IDEM_STORE_URI"),
-    (("verify", "lmdb:/a", "lmdb:/b"), '"lmdb:/b" is one too many'),
-    (("purge", "-s", "lmdb:/nowhere"), "all keys? Say which: --older 0 are all"),
+    (("list", "-s", "lmdb:/nowhere", "more"), 'unexpected argument "more"'),
+    (("stats",), "pass its URI, or set IDEM_STORE_URI"),
+    (("verify", "lmdb:/a", "lmdb:/b"), 'unexpected argument "lmdb:/b"'),
+    (("purge", "-s", "lmdb:/nowhere"), "pass --older 0 to select all keys"),
     (("purge", "-s", "lmdb:/nowhere", "--label", ""), "an empty --label matches all keys"),
-    (("doctor",), "Give its URI or an nginx.conf, or set IDEM_STORE_URI"),
-    (("doctor", "lmdb:/a", "lmdb:/b"), '"lmdb:/b" is one too many'),
-    (("init",), "Give its URI, or set IDEM_STORE_URI"),
-    (("init", "lmdb:/a", "lmdb:/b"), '"lmdb:/b" is one too many'),
-    (("init", "--print", "lmdb:/a"), "there is nothing to print"),
-    (("copy", "lmdb:/nowhere"), "Give the URIs of two stores"),
-    (("copy", "redis://u:secret@a", "redis://u:secret@a"), '"redis://a": it is one store, twice'),
-    (("copy", "lmdb:/a", "lmdb:/b", "redis://u:secret@a"), '"redis://a" is one too many'),
-    (("verify", "lmdb:/a", "postgres://a/b?password=secret"), '"postgres://a/b" is one too many'),
-    (("copy", "lmdb:/nowhere", "lmdb:/nowhere"), '"lmdb:/nowhere": it is one store, twice'),
-    (("copy", "lmdb:/a", "lmdb:/b", "lmdb:/c"), '"lmdb:/c" is one too many'),
-    (("copy", "--timeout", "0", "lmdb:/a", "lmdb:/b"), '"0" is no time'),
-    (("resolve", "-s", "lmdb:/nowhere", "key"), "Say --done FILE or --retry"),
-    (("resolve", "-s", "lmdb:/nowhere", "--retry", "--done", "-", "key"), "Say --done FILE or --retry"),
+    (("doctor",), "pass its URI or an nginx.conf, or set IDEM_STORE_URI"),
+    (("doctor", "lmdb:/a", "lmdb:/b"), 'unexpected argument "lmdb:/b"'),
+    (("init",), "pass its URI, or set IDEM_STORE_URI"),
+    (("init", "lmdb:/a", "lmdb:/b"), 'unexpected argument "lmdb:/b"'),
+    (("init", "--print", "lmdb:/a"), "does not apply to an LMDB store"),
+    (("copy", "lmdb:/nowhere"), "give the URIs of the source and the destination"),
+    (("copy", "redis://u:secret@a", "redis://u:secret@a"), '"redis://a": the source and the destination are the same store'),
+    (("copy", "lmdb:/a", "lmdb:/b", "redis://u:secret@a"), 'unexpected argument "redis://a"'),
+    (("verify", "lmdb:/a", "postgres://a/b?password=secret"), 'unexpected argument "postgres://a/b"'),
+    (("copy", "lmdb:/nowhere", "lmdb:/nowhere"), '"lmdb:/nowhere": the source and the destination are the same store'),
+    (("copy", "lmdb:/a", "lmdb:/b", "lmdb:/c"), 'unexpected argument "lmdb:/c"'),
+    (("copy", "--timeout", "0", "lmdb:/a", "lmdb:/b"), '"0" is not a time'),
+    (("resolve", "-s", "lmdb:/nowhere", "key"), "pass --done FILE if"),
+    (("resolve", "-s", "lmdb:/nowhere", "--retry", "--done", "-", "key"), "pass --done FILE if"),
 ])
 @WITHOUT_A_STORE
 def test_wrong_arguments_are_told_with_what_would_be_right(words, said):
@@ -180,10 +181,10 @@ def test_each_command_refuses_what_it_does_not_know(command, words):
 
 
 @pytest.mark.parametrize("where,said", [
-    ("lmdb:/nowhere/keys", "/nowhere/keys/data.mdb: No such file or directory: there is no LMDB store; \"idem init\" makes one"),
-    ("lmdb:/tmp?sync=often", '"sync=often": no option of an LMDB store'),
-    ("memory:?size=8m", "a memory store is inside its nginx"),
-    ("mysql://alice:secret@localhost", '"mysql": no store begins so'),
+    ("lmdb:/nowhere/keys", "/nowhere/keys/data.mdb: No such file or directory: no LMDB store found; create one with \"idem init\""),
+    ("lmdb:/tmp?sync=often", '"sync=often": invalid option; an LMDB store takes'),
+    ("memory:?size=8m", "a memory store exists only inside its nginx"),
+    ("mysql://alice:secret@localhost", '"mysql": unknown URI scheme'),
     ("unix:/nowhere/redis.sock", "/nowhere/redis.sock"),
     ("postgres://gateway@/postgres?host=/nowhere", "/nowhere"),
     ("redis://127.0.0.1?nonsense=1", "an unknown option in the URI"),
@@ -240,7 +241,7 @@ def test_a_key_belongs_to_its_scope(guarded, key, tmp_path):
     store = Store(gateway)
     request(gateway, "/a", key, headers=[("Authorization", "Bearer secret")])
     store("get", key, code=1)
-    assert "its scope is another one" in idem.said
+    assert "has another scope" in idem.said
     found = store.get(key, "--scope", "Bearer secret")
     (tmp_path / "scope").write_text("Bearer secret\n", encoding="ascii")
     assert store.get(key, "--scope-file", str(tmp_path / "scope"))["id"] == found["id"]
@@ -260,7 +261,7 @@ def test_the_store_may_be_the_argument_of_what_takes_no_other(guarded, key):
     for command in ("list", "stats", "verify"):
         assert idem(command, store.uri).split("  ")[0] == store(command).split("  ")[0]
     assert idem("purge", store.uri, "--older", "0", "--yes") == "1 keys forgotten\n"
-    assert "a key was written and removed" in idem("doctor", "--store", store.uri, code=None)
+    assert "a test key was claimed, recorded, replayed and deleted" in idem("doctor", "--store", store.uri, code=None)
 
 
 @WITH_A_STORE
@@ -271,7 +272,7 @@ def test_who_gives_an_id_for_a_key_is_told(guarded, key):
     (found,) = store.list()
     for words in (("get",), ("forget", "--yes"), ("resolve", "--retry", "--yes")):
         store(*words, found["id"], code=1)
-        assert "say --id" in idem.said
+        assert "pass --id" in idem.said
 
 
 @WITH_A_STORE
@@ -441,7 +442,7 @@ def test_no_command_minds_an_empty_store(guarded, key):
         assert "no such key" in idem.said
     assert store("purge", "--older", "0", "--yes") == "0 keys forgotten\n"
     assert idem("copy", store.uri, other.uri) == "0 keys copied, 0 updated, 0 replaced; 0 were there\n"
-    assert "a key was written and removed" in idem("doctor", store.uri, code=None)
+    assert "a test key was claimed, recorded, replayed and deleted" in idem("doctor", store.uri, code=None)
 
 
 @WITH_A_STORE
@@ -501,7 +502,7 @@ def test_very_many_keys_need_little_memory(many, guarded, tmp_path):
     assert many("verify", **within(ROOM)) == f"{MANY} keys, {MANY} responses, 0 cannot be read\n"
     assert len(many("list", "--limit", "10", **within(ROOM)).splitlines()) == 11
     assert many.get("one", **within(ROOM))["response"]["body_length"] == BODY
-    assert "a key was written and removed" in idem("doctor", many.uri, code=None, **within(ROOM))
+    assert "a test key was claimed, recorded, replayed and deleted" in idem("doctor", many.uri, code=None, **within(ROOM))
     other = Store(guarded(http=store_line(size="256m", name="keys", directory=str(tmp_path))))
     told = f"{MANY} keys copied, 0 updated, 0 replaced; 0 were there\n"
     assert idem("copy", "--dry-run", many.uri, other.uri, **within(ROOM)) == told.replace("copied", "to be copied")
@@ -564,7 +565,7 @@ def test_no_command_minds_a_million_keys(million, guarded, tmp_path):
     assert purge == "0 keys forgotten\n"
     assert verify == "999999 keys, 999999 responses, 0 cannot be read\n"
     assert copy.startswith("999999 keys to be copied, ")
-    assert "a key was written and removed" in doctor
+    assert "a test key was claimed, recorded, replayed and deleted" in doctor
     _, seen = at_a_terminal("verify", "--store", million.uri)
     assert re.search(r"#+ *\] read: \d+ of 999999, \d+ a second", seen)
     assert STORE != "lmdb" or re.search(r"#+ *\] checked: \d+ of 999999, \d+ a second", seen)
@@ -628,7 +629,7 @@ def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, 
     assert request(gateway, "/a?drop=1", key).status == 409
     assert request(gateway, "/a?drop=1", key).status == 409
     store("resolve", "--retry", key, code=1, stdin=subprocess.DEVNULL)
-    assert "say --yes" in idem.said and request(gateway, "/a?drop=1", key).status == 409
+    assert "pass --yes" in idem.said and request(gateway, "/a?drop=1", key).status == 409
     assert store("resolve", "--retry", "--yes", key) == "resolved\n"
     assert tally.count("/a") == 1
     request(gateway, "/a?drop=1", key, body=b"another")
@@ -680,13 +681,13 @@ def test_a_body_is_taken_as_it_is(guarded, key, fields, body):
 
 @WITH_A_STORE
 @pytest.mark.parametrize("text,said", [
-    (b"", "no status line"), (b"nonsense\n\n", "line 1: it is no status line"), (b"HTTP/1.1 abc Fine\n\n", "three digits"),
-    (b"HTTP/1.1 100 Continue\n\n", "none follows"),
-    (b"HTTP/1.1 200 Connection established\n\nHTTP/1.1 2", "it has no status line"),
-    (b"HTTP/1.1 200 OK\ncontent-length: 10\n\n{\"id\":", "it is cut short: its Content-Length is 10, and its body has 6 bytes"),
-    (b"HTTP/1.1 200 OK\nno field\n\n", "line 2: it is no header field"), (b"HTTP/1.1 200 OK\nA: b\n", "no empty line"),
-    (b"HTTP/1.1 200 OK\nA: b\x00c\n\n", "line 2: a header field has a NUL"),
-    (b"HTTP/1.1 200 OK\n" + b"A: b\n" * 300 + b"\n", "too many header fields"),
+    (b"", "status line"), (b"nonsense\n\n", "line 1: invalid status line"), (b"HTTP/1.1 abc Fine\n\n", "three-digit"),
+    (b"HTTP/1.1 100 Continue\n\n", "no final response follows"),
+    (b"HTTP/1.1 200 Connection established\n\nHTTP/1.1 2", "expected a status line"),
+    (b"HTTP/1.1 200 OK\ncontent-length: 10\n\n{\"id\":", "the response is truncated: its Content-Length is 10, and its body has 6 bytes"),
+    (b"HTTP/1.1 200 OK\nno field\n\n", "line 2: invalid header"), (b"HTTP/1.1 200 OK\nA: b\n", "expected an empty line"),
+    (b"HTTP/1.1 200 OK\nA: b\x00c\n\n", "line 2: a header contains a NUL"),
+    (b"HTTP/1.1 200 OK\n" + b"A: b\n" * 300 + b"\n", "too many headers"),
 ])
 def test_a_file_that_is_no_response_changes_nothing(guarded, key, text, said):
     gateway = guarded()
@@ -723,7 +724,7 @@ def test_only_doubt_is_resolved(guarded, tally, key):
     assert "no such key" in idem.said
     request(gateway, "/a", key)
     store("resolve", "--retry", "--yes", key, code=1)
-    assert "it is not in doubt: it is done" in idem.said
+    assert "the key is not in doubt: it is done" in idem.said
     assert request(gateway, "/a", key).replayed and tally.count("/a") == 1
 
 
@@ -786,8 +787,8 @@ def test_at_a_terminal_it_asks_before_anything_is_changed(guarded, tally, tmp_pa
     for n, (words, question) in enumerate({
             ("forget", "done"): "Forget this key, which is done?",
             ("purge", "--state", "done"): "Forget 1 keys?",
-            ("resolve", "--retry", "lost"): "was not executed, and the next retry is to be?",
-            ("resolve", "--done", str(tmp_path / "response"), "lost"): "retries are to get the response in"}.items()):
+            ("resolve", "--retry", "lost"): "as not executed, and execute the next retry?",
+            ("resolve", "--done", str(tmp_path / "response"), "lost"): "replay the response in"}.items()):
         request(gateway, "/a", "done")
         request(gateway, "/a?drop=1", "lost")
         before, executed = [each["state"] for each in store.list()], tally.count()
@@ -808,7 +809,7 @@ def test_a_response_that_comes_on_standard_input_wants_a_yes(guarded, key):
     request(gateway, "/a?drop=1", key)
     response = b"HTTP/1.1 201 Created\n\n"
     store("resolve", "--done", "-", key, code=1, input=response)
-    assert "say --yes" in idem.said and store.get(key)["state"] == "in_doubt"
+    assert "pass --yes" in idem.said and store.get(key)["state"] == "in_doubt"
     assert store("resolve", "--done", "-", "--yes", key, input=response) == "resolved\n"
 
 
@@ -852,7 +853,7 @@ def test_the_files_stay_their_owners(guarded, key):
 def test_who_may_not_look_into_a_store_is_told_who_may(guarded):
     store = Store(guarded())
     store("list", code=3, user="nobody", group="nogroup", extra_groups=[])
-    assert "Permission denied: run it as the user to whom the store belongs, or as root" in idem.said
+    assert "Permission denied: run idem as the store's owner or as root" in idem.said
 
 
 def parents(directory):

@@ -93,7 +93,7 @@ def test_a_request_that_is_executed_is_left_out_until_it_has_ended(pair, tally):
     running = threading.Thread(target=request, args=(before, "/a?gate=hold", "running"))
     running.start()
     wait_until(lambda: tally.count("/a") == 1)
-    assert copy(old, new, code=1) == said() + "1 left out, for their requests are being executed: run it again\n"
+    assert copy(old, new, code=1) == said() + "1 skipped because they are running: run the command again\n"
     assert new.list() == []
     tally.open("hold")
     running.join()
@@ -114,7 +114,7 @@ def test_a_lease_goes_on_at_the_other_store(guarded, tally):
     def renewed():
         told = copy(old, new, "--running", code=None)
         # One that meets the renewal itself asks to be run again, and nothing else may fail.
-        assert idem.code == (1 if told.endswith("1 changed meanwhile: run it again\n") else 0), told
+        assert idem.code == (1 if told.endswith("1 changed during the copy: run the command again\n") else 0), told
         return told == said(updated=1)
 
     wait_until(renewed, what="the lease to be renewed")
@@ -130,10 +130,10 @@ def test_another_execution_of_a_key_is_never_written_over_unasked(pair):
     before, after, old, new = pair
     first, second = (request(gateway, "/a", "both") for gateway in (before, after))
     assert first.body != second.body
-    assert copy(old, new, code=1) == said() + ("1 left out, for TO has another one: forget the wrong one, or say "
+    assert copy(old, new, code=1) == said() + ("1 skipped because TO has a conflicting key: forget the wrong one, or pass "
                                                "--replace\n")
     told = idem.said
-    assert f"{old.get('both')['id']}: another one is there, and stays" in told
+    assert f"{old.get('both')['id']}: skipped: TO has a conflicting key" in told
     assert request(after, "/a", "both").body == second.body
     assert copy(old, new, "--replace") == said(replaced=1)
     assert request(after, "/a", "both").body == first.body
@@ -176,8 +176,8 @@ def test_only_those_that_are_asked_for_are_copied(guarded, tally):
     assert new.get("lost")["state"] == "in_doubt" and len(new.list()) == 2
     # what was not asked for is not counted, running or not
     assert copy(old, new, "--label", "/a", "--dry-run") == said(copied=1, present=1).replace("copied", "to be copied")
-    assert copy(old, new, "--label", "/run", code=1) == said() + ("1 left out, for their requests are being executed: "
-                                                                  "run it again\n")
+    assert copy(old, new, "--label", "/run", code=1) == said() + ("1 skipped because they are running: "
+                                                                  "run the command again\n")
     assert copy(old, new, "--prefix", old.get("done")["id"]) == said(copied=1)
     tally.open("hold")
     running.join()
@@ -253,7 +253,7 @@ def test_a_store_that_is_not_there_is_told(pair):
     idem("copy", old.uri, "unix:/nowhere/redis.sock", code=3)
     assert "/nowhere/redis.sock" in idem.said
     idem("copy", "lmdb:/nowhere", old.uri, code=3)
-    assert "there is no LMDB store" in idem.said
+    assert "no LMDB store found" in idem.said
 
 
 @pytest.mark.disk_only
@@ -267,8 +267,8 @@ def test_a_damaged_record_is_said_and_the_others_are_copied(pair):
         damaged = data.read().replace(b"1" * 64, b"2" * 64)  # also in pages that are not used any more
         data.seek(0)
         data.write(damaged)
-    assert copy(old, new, code=1) == said(copied=2) + "1 cannot be read: see idem verify\n"
-    assert "the bytes are damaged" in idem.said
+    assert copy(old, new, code=1) == said(copied=2) + "1 cannot be read: run idem verify\n"
+    assert "the data is damaged" in idem.said
 
 
 @pytest.mark.server_only

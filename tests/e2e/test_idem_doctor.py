@@ -28,7 +28,7 @@ def doctor(what, *words, code=0, **more):
 
 def its_version():
     """What the doctor says of the redis-server in PATH."""
-    return "it is Redis " + shared_redis().info("redis_version")
+    return "the server reports Redis " + shared_redis().info("redis_version")
 
 
 def has(lines, text):
@@ -44,7 +44,7 @@ def test_a_store_that_works_has_no_problem_and_keeps_its_keys(guarded):
     request(gateway, "/a", "key")
     before = store.list()
     found = doctor(store.uri, code=None)
-    assert has(found["ok"], "a key was written and removed")
+    assert has(found["ok"], "a test key was claimed, recorded, replayed and deleted")
     assert [each["id"] for each in store.list()] == [each["id"] for each in before]
     assert request(gateway, "/a", "key").replayed
 
@@ -85,9 +85,9 @@ def test_who_may_not_do_what_nginx_does_is_told_who_may():
 
 @pytest.mark.memory_only("it needs no store")
 def test_a_memory_store_that_no_machine_has_room_for_is_a_problem():
-    assert has(doctor("memory:?size=8m")["ok"], "the machine has the memory")
-    assert has(doctor("memory:?size=9000g", code=1)["problem"], "nginx will not start: give it a smaller size")
-    assert has(doctor("memory:?size=much", code=1)["problem"], "has no good size")
+    assert has(doctor("memory:?size=8m")["ok"], "the machine has enough memory")
+    assert has(doctor("memory:?size=9000g", code=1)["problem"], "nginx will not start: set a smaller size")
+    assert has(doctor("memory:?size=much", code=1)["problem"], "has an invalid size")
 
 
 # LMDB
@@ -106,7 +106,7 @@ def kept(guarded):
 
 @pytest.mark.disk_only
 def test_a_directory_that_others_may_read_is_warned_of(kept):
-    assert has(doctor(kept.uri)["ok"], "is its owner's alone")
+    assert has(doctor(kept.uri)["ok"], "is accessible only to its owner")
     os.chmod(directory(kept), 0o755)
     assert has(doctor(kept.uri)["warning"], "has mode 755 — it holds responses")
 
@@ -116,14 +116,14 @@ def test_a_directory_that_others_may_read_is_warned_of(kept):
 def test_files_of_another_owner_are_a_problem(kept):
     assert has(doctor(kept.uri)["ok"], "belong to the owner of the directory")
     os.chown(directory(kept) + "/idem.run", 65534, 65534)
-    assert has(doctor(kept.uri, code=1)["problem"], "chown it as its directory")
+    assert has(doctor(kept.uri, code=1)["problem"], "give it the owner of its directory")
 
 
 @pytest.mark.disk_only
 def test_a_store_that_may_outgrow_its_disk_is_warned_of(guarded, tmp_path):
     more = shutil.disk_usage(tmp_path).free // (1 << 30) + 100
     gateway = guarded(http=f"idempotency_store keys lmdb:{{dir}}/keys.idem?size={more}g;")
-    assert has(doctor(Store(gateway).uri)["warning"], "make room, or give a smaller size")
+    assert has(doctor(Store(gateway).uri)["warning"], "free disk space, or set a smaller size")
 
 
 @pytest.mark.disk_only
@@ -132,7 +132,7 @@ def test_how_much_of_a_disk_is_kept_is_told_where_it_refuses_keys(guarded, small
     """df shows that 31 MB are free, and the store is a new one."""
     gateway = guarded(http=f"idempotency_store keys lmdb:{small_disk}/keys?size=1g;", workers=1)
     assert request(gateway, "/a", "key").status == 503
-    kept = r"no space left for them: 3\d MB are free, and 64 MB are kept for the responses"
+    kept = r"no space left for them: 3\d MB are free, and 64 MB are reserved for the responses"
     assert re.search(kept, gateway.log()) and "so a new, empty one was made" in gateway.log()
     assert re.search(kept, " ".join(doctor(Store(gateway).uri, code=3)["problem"]))
     subprocess.run(["mount", "-o", "remount,size=128m", small_disk], check=True)  # room is made
@@ -146,12 +146,12 @@ def test_damage_is_a_problem(guarded, key):
     store = Store(gateway)
     request(gateway, "/a?h=X-Y:" + "y" * 64, key)
     gateway.stop()
-    assert has(doctor(store.uri)["ok"], "every checksum is right")
+    assert has(doctor(store.uri)["ok"], "all checksums are correct")
     with open(directory(store) + "/data.mdb", "r+b") as data:
         damaged = data.read().replace(b"y" * 64, b"Y" * 64)
         data.seek(0)
         data.write(damaged)
-    assert has(doctor(store.uri, code=1)["problem"], "restore it")
+    assert has(doctor(store.uri, code=1)["problem"], "restore a backup")
 
 
 @pytest.mark.disk_only
@@ -203,8 +203,8 @@ def server_doctor(server, options="", code=0):
 def test_what_redis_forgets_is_found():
     server = Redis("--save", "", "--appendonly", "no", "--maxmemory-policy", "allkeys-lru")
     found = server_doctor(server, code=1)
-    assert has(found["problem"], "maxmemory-policy is allkeys-lru — keys that are promised are dropped")
-    assert has(found["problem"], "nothing is kept on a disk — a restart forgets every key")
+    assert has(found["problem"], "maxmemory-policy is allkeys-lru — eviction lets requests be executed again")
+    assert has(found["problem"], "persistence is off — a restart loses all keys")
     assert has(found["warning"], "maxmemory is not set")
     server.cli("CONFIG", "SET", "maxmemory-policy", "noeviction")
     server.cli("CONFIG", "SET", "save", "60 1")
@@ -224,11 +224,11 @@ def test_what_redis_forgets_is_found():
 @pytest.mark.redis_only
 def test_replicas_that_nobody_waits_for_are_warned_of():
     server = Redis()
-    assert has(server_doctor(server, "?wait_replicas=1,100", code=3)["problem"], "no key can be written")
+    assert has(server_doctor(server, "?wait_replicas=1,100", code=3)["problem"], "cannot claim a test key")
     replica = Redis("--replicaof", server.host, str(server.port))
     wait_until(lambda: "state=online" in server.cli("INFO", "replication"), what="the replica")
-    assert has(server_doctor(server, code=None)["warning"], "1 replicas are connected, and wait_replicas wants 0")
-    assert has(server_doctor(server, "?wait_replicas=1,1000", code=None)["ok"], "wait_replicas wants as many")
+    assert has(server_doctor(server, code=None)["warning"], "1 replicas are connected, and wait_replicas waits for 0")
+    assert has(server_doctor(server, "?wait_replicas=1,1000", code=None)["ok"], "wait_replicas waits for all")
     replica.stop()
 
 
@@ -237,7 +237,7 @@ def test_rights_that_are_missing_are_found():
     server = Redis()
     server.cli("ACL", "SETUSER", "me", "on", ">secret", "~idem:*", "&idem:*", "-@all", "+info", "+ping")
     found = doctor(f"redis://me:secret@{server.host}:{server.port}", code=3)
-    assert has(found["problem"], "no key can be written") and "secret" not in str(found)
+    assert has(found["problem"], "cannot claim a test key") and "secret" not in str(found)
 
 
 @pytest.mark.redis_only
@@ -274,39 +274,39 @@ def test_sentinels_and_each_server_that_they_watch_are_looked_at(watched):
         server.cli("CONFIG", "SET", "appendfsync", "always")
         server.cli("CONFIG", "SET", "maxmemory", "1gb")
     found = doctor(uri)
-    assert found["warning"] == [] and has(found["ok"], "a key was written and removed")
+    assert found["warning"] == [] and has(found["ok"], "a test key was claimed, recorded, replayed and deleted")
     for sentinel in watched.sentinels:
-        assert has(found["ok"], f"Sentinel {named(sentinel)}: enough Sentinels agree on it")
-    assert has(of(found, "ok", master), "2 replicas are connected, and wait_replicas wants as many")
+        assert has(found["ok"], f"Sentinel {named(sentinel)}: enough Sentinels are reachable")
+    assert has(of(found, "ok", master), "2 replicas are connected, and wait_replicas waits for all")
     for server in watched.servers:
         for what in (its_version(), "maxmemory-policy is noeviction", "appendfsync always", "the server's clock"):
             assert has(of(found, "ok", server), what)
     for server in (replica, other):
-        assert has(of(found, "ok", server), "it follows its master")
+        assert has(of(found, "ok", server), "the replica is connected to its master")
     # each has its own faults
     replica.cli("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
     other.cli("CONFIG", "SET", "appendonly", "no")
     found = doctor(uri, code=1)
-    assert has(of(found, "problem", replica), "maxmemory-policy is allkeys-lru — keys that are promised are dropped")
-    assert has(of(found, "problem", other), "nothing is kept on a disk") and len(found["problem"]) == 2
-    assert has(doctor(uri.split("?", maxsplit=1)[0], code=1)["warning"], "2 replicas are connected, and wait_replicas wants 0")
+    assert has(of(found, "problem", replica), "maxmemory-policy is allkeys-lru — eviction lets requests be executed again")
+    assert has(of(found, "problem", other), "persistence is off") and len(found["problem"]) == 2
+    assert has(doctor(uri.split("?", maxsplit=1)[0], code=1)["warning"], "2 replicas are connected, and wait_replicas waits for 0")
     # who is gone is told, and the rest is looked at
     other.kill()
     watched.sentinels[0].kill()
     watched.sentinels[1].kill()
     wait_until(lambda: watched.sentinels[2].cli("SENTINEL", "CKQUORUM", "main").startswith("NOQUORUM"), what="no quorum")
     found = doctor(uri, code=3)
-    assert has(found["problem"], "no key can be written") and has(found["problem"], "wait_replicas wants 2, and 1 are connected")
-    assert has(of(found, "warning", other), "the replica cannot be asked: Connection refused — bring it back, or take it out")
-    assert has(found["warning"], f"Sentinel {named(watched.sentinels[0])}: it cannot be asked: Connection refused — bring it back")
+    assert has(found["problem"], "cannot claim a test key") and has(found["problem"], "wait_replicas needs 2, and 1 are connected")
+    assert has(of(found, "warning", other), "cannot query the replica: Connection refused — restore it, or remove it")
+    assert has(found["warning"], f"Sentinel {named(watched.sentinels[0])}: cannot query the Sentinel: Connection refused — bring it back")
     assert has(found["problem"], f"Sentinel {named(watched.sentinels[2])}: NOQUORUM")
-    assert has(found["problem"], "a master that is gone is not replaced: bring Sentinels back")
-    assert has(of(found, "ok", replica), "it follows its master")
+    assert has(found["problem"], "no failover is possible: restore the missing Sentinels")
+    assert has(of(found, "ok", replica), "the replica is connected to its master")
     # one that nobody replaces, because there is no quorum
     master.kill()
     found = doctor(uri, "--timeout", "2s", code=3)
-    assert has(of(found, "problem", master), "the master cannot be asked: Connection refused — bring it back: its keys are refused")
-    assert has(of(found, "warning", replica), "it is a replica, and not connected to its master")
+    assert has(of(found, "problem", master), "cannot query the master: Connection refused — its keys are refused: restore the server")
+    assert has(of(found, "warning", replica), "the replica is not connected to its master")
 
 
 @pytest.mark.redis_only
@@ -314,16 +314,16 @@ def test_a_server_that_is_not_what_others_say_is_a_problem(watched):
     uri = watched.line().split()[2]
     replica = watched.servers[1]
     replica.cli("REPLICAOF", "NO", "ONE")  # the Sentinels mend that, but not at once
-    assert has(of(doctor(uri, code=1), "problem", replica), "it says that it is a master, and the others that it is a replica")
+    assert has(of(doctor(uri, code=1), "problem", replica), "the server reports that it is a master, but the others list it as a replica")
     found = doctor(f"redis://{named(watched.servers[2])}", "--timeout", "1s", code=3)
-    assert has(found["problem"], "it is a replica — give the address of its master")
+    assert has(found["problem"], "the server is a replica — use the master's address")
 
 
 @pytest.mark.redis_only
 def test_a_name_that_no_sentinel_knows_is_a_problem(watched):
     uri = watched.line().split()[2].replace("/main", "/other")
     found = doctor(uri, "--timeout", "2s", code=3)
-    assert has(found["problem"], 'it does not know the master "other" — see the name in the URI, and sentinel.conf')
+    assert has(found["problem"], 'the Sentinel does not know the master "other" — compare the name in the URI with sentinel.conf')
 
 
 @pytest.mark.redis_only
@@ -335,9 +335,9 @@ def test_each_node_of_a_cluster_is_looked_at():
         assert has(found["ok"], "the cluster has a master for every slot")
         masters = cluster.masters()
         for server in cluster.servers:
-            assert has(of(found, "problem", server), "nothing is kept on a disk — a restart forgets every key")
+            assert has(of(found, "problem", server), "persistence is off — a restart loses all keys")
             assert has(of(found, "ok", server), its_version()) and has(of(found, "ok", server), "the server's clock")
-            role = "1 replicas are connected" if server in masters else "it follows its master"
+            role = "1 replicas are connected" if server in masters else "the replica is connected to its master"
             assert has(of(found, "ok", server), role)
         # a replica of the second master, and the node that is asked first, are gone
         gone = [server for server in cluster.servers if server not in masters][0]
@@ -345,13 +345,13 @@ def test_each_node_of_a_cluster_is_looked_at():
         wait_until(lambda: any("connected_slaves:0" in server.cli("INFO", "replication") for server in masters),
                    what="its master to miss it")
         found = doctor(uri.split("?", maxsplit=1)[0], code=1)
-        assert has(of(found, "warning", gone), "the replica cannot be asked: Connection refused")
-        assert has(found["warning"], "no replica is connected — nobody takes over from it: give it a replica")
+        assert has(of(found, "warning", gone), "cannot query the replica: Connection refused")
+        assert has(found["warning"], "no replica is connected — no failover is possible: add a replica")
         seed = cluster.servers[0]
         assert seed in masters
         seed.kill()
         found = doctor(uri, "--timeout", "2s", code=None)
-        assert has(found["warning"], f"{named(seed)} cannot be asked: Connection refused")
+        assert has(found["warning"], f"cannot query {named(seed)}: Connection refused")
         assert has(sum((of(found, grade, cluster.servers[1]) for grade in found), []), its_version())
     finally:
         cluster.stop()
@@ -375,9 +375,9 @@ def test_a_server_with_tls_is_looked_at_and_so_is_its_certificate(tmp_path, days
     found = doctor(uri)
     assert has(found["ok"], "appendfsync always") and has(found["ok"], its_version())
     if days < 14:
-        assert has(found["warning"], "its certificate ends in ") and has(found["warning"], "days — give it a new one")
+        assert has(found["warning"], "certificate expires in ") and has(found["warning"], "days — renew it")
     else:
-        assert found["warning"] == [] and has(found["ok"], "its certificate is good for ")
+        assert found["warning"] == [] and has(found["ok"], "certificate is valid for ")
     # one that is not trusted: why is said
     assert has(doctor(f"rediss://127.0.0.1:{port}", code=3)["problem"], "its certificate is not to be trusted")
     server.stop()
@@ -390,7 +390,7 @@ def test_a_password_is_used_and_never_shown():
     found = doctor(f"redis://:swordfish@{server.host}:{server.port}", code=1)
     assert has(found["ok"], its_version())
     found = doctor(f"redis://:wrongfish@{server.host}:{server.port}", code=3)
-    assert has(found["problem"], "it does not take the user and password of the URI")
+    assert has(found["problem"], "the server rejected the URI's user or password")
     assert "fish" not in str(found) + idem.said
     server.stop()
 

@@ -184,7 +184,7 @@ def test_a_directory_is_made_for_its_owner_alone(guarded, tmp_path):
     idem("init", f"lmdb:{tmp_path}/no/parent", code=3)
     assert f"{tmp_path}/no/parent: No such file" in idem.said
     idem("init", f"lmdb:{tmp_path}/more", "--role", "nobody-at-all", code=3)
-    assert "this machine has no such user" in idem.said
+    assert "no such user" in idem.said
 
 
 @pytest.fixture
@@ -209,15 +209,15 @@ def test_a_directory_is_made_for_the_user_of_the_gateways(place):
 @pytest.mark.disk_only
 @pytest.mark.root
 def test_a_store_that_is_there_is_given_to_the_user_of_the_gateways(place):
-    assert "--role USER gives it to the gateways' user" in idem("init", f"lmdb:{place}")
+    assert "--role USER to give it to the gateways' user" in idem("init", f"lmdb:{place}")
     assert owners_of(place) == {"root"}
     for _ in range(2):
         assert idem("init", f"lmdb:{place}", "--role", "www-data") == f"{place} is there\n"
         assert owners_of(place) == {"www-data"}
     idem("init", f"lmdb:{place}", "--role", "nobody", code=3)
-    assert "user id 33 has it, and may be using it" in idem.said
+    assert "belongs to user id 33 and may be in use" in idem.said
     idem("init", f"lmdb:{place}", "--role", "nobody-at-all", code=3)
-    assert "this machine has no such user" in idem.said and owners_of(place) == {"www-data"}
+    assert "no such user" in idem.said and owners_of(place) == {"www-data"}
 
 
 @pytest.mark.disk_only

@@ -212,7 +212,7 @@ def test_the_commands_find_keys_of_several_parts_and_of_any_case(guarded):
     assert store.get("order 42")["id"] == store.get('"order 42"')["id"] == released_id("order 42")
     request(gateway, "/a", UUID)
     store("get", UUID.upper(), code=1)
-    assert "say --nocase" in idem.said
+    assert "pass --nocase" in idem.said
     assert store.get(UUID.upper(), "--nocase")["id"] == released_id(UUID)
     for words in (["--part", "a"], ["--part", "a", "--part", ""], ["a", "--part", "a", "--part", "b"], ["--part", "a"] * 9):
         store("get", *words, code=2)

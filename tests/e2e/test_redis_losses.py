@@ -112,7 +112,7 @@ def test_evicted_keys_are_reported(served, redis, key):
         request(gateway, "/a?len=100000", f"{key}-large-{n}")
     logged(gateway, "it has evicted ")
     assert losses(gateway) == {"evicted"}
-    assert re.search(r"(?m)^warning +it has evicted \d+ keys", doctor(uri_of(server), 1))
+    assert re.search(r"(?m)^warning +the server has evicted \d+ keys", doctor(uri_of(server), 1))
 
 
 @pytest.mark.parametrize("hidden", [[], ["maxmemory_policy"]], ids=["known policy", "hidden policy"])
@@ -200,7 +200,7 @@ def test_a_flush_is_reported_though_the_keys_are_recorded_again(served, redis, k
     record(gateway, key)
     server.cli("FLUSHDB")
     record(other, key)
-    logged(gateway, "a response that it had recorded is gone after a flush")
+    logged(gateway, "a recorded response disappeared after a flush")
 
 
 @pytest.mark.sweep
@@ -374,7 +374,7 @@ def test_a_gateway_follows_the_name_of_its_sentinel(served, redis, stack, name, 
     name.move("127.0.0.2")
     moves_to(masters[1], gateway, key + "-moving")
     logged(gateway, LOST)
-    assert "cannot ask the Sentinel" not in gateway.log()
+    assert "cannot query the Sentinel" not in gateway.log()
 
 
 # A server that cannot record

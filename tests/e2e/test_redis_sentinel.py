@@ -151,7 +151,7 @@ def test_sentinels_that_are_gone_are_passed_over(guarded, tally, key, watched):
 def test_a_name_that_no_sentinel_knows_is_told(guarded, tally, key, watched):
     gateway = guarded(http=watched.line().replace("/main", "/other"), workers=1)
     assert code(request(gateway, "/a", key)) == "store-unavailable" and tally.count("/a") == 0
-    wait_until(lambda: "a Sentinel does not know the master of this name: see the URI" in gateway.log(), 5)
+    wait_until(lambda: "a Sentinel does not know this master: check the name in the URI" in gateway.log(), 5)
 
 
 @pytest.fixture
@@ -178,4 +178,4 @@ def test_the_password_of_the_sentinels_comes_from_its_own_file(guarded, key, loc
 def test_a_sentinel_that_wants_a_password_names_the_option_for_it(guarded, key, locked_sentinel):
     gateway = guarded(http=f"idempotency_store keys {locked_sentinel} timeout=10s;", workers=1)
     assert code(request(gateway, "/a", key)) == "store-unavailable"
-    assert "it wants a password: give sentinel_password=" in gateway.log()
+    assert "the server requires a password: add sentinel_password=" in gateway.log()

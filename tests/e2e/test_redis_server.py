@@ -83,7 +83,7 @@ def test_a_replica_is_not_written_to_and_is_used_when_it_is_a_master(served, red
 def test_a_password_is_wanted_and_must_be_right_and_is_never_told(served, redis, tally, key):
     server = redis()
     server.cli("CONFIG", "SET", "requirepass", "s3cret")
-    for n, (who, why) in enumerate([("", "it wants a password: give USER:PASSWORD@ in the URI"),
+    for n, (who, why) in enumerate([("", "the server requires a password: add USER:PASSWORD@ to the URI"),
                                     (":wr0ng@", "it does not take the password"),
                                     ("nobody:s3cret@", "it does not take the password")]):
         gateway = served(uri_of(server, who))
@@ -192,7 +192,7 @@ def test_what_somebody_else_has_put_where_a_cell_belongs_is_left_alone(served, r
         server.cli(*command)
         assert code(request(gateway, "/a", key)) == "store-unavailable" and tally.count("/a") == 1
         assert server.cli("EXISTS", name) == "1"
-    assert "give the store a prefix of its own" in gateway.log()
+    assert "give the store its own prefix" in gateway.log()
 
 
 def test_what_cannot_be_read_is_counted_by_every_command_and_never_left_out_in_silence(served, redis, tally, key, tmp_path):
@@ -207,13 +207,13 @@ def test_what_cannot_be_read_is_counted_by_every_command_and_never_left_out_in_s
     ids = [name.removeprefix("idem:").replace(":", "") for name in (damaged, newer)]
     for command in ("list", "stats"):
         idem(command, "--store", store, code=1)
-        assert "2 keys cannot be read and were left out" in idem.said and all(one in idem.said for one in ids)
+        assert "2 keys cannot be read and were skipped" in idem.said and all(one in idem.said for one in ids)
     assert "2 keys, 2 responses, 2 cannot be read" in idem("verify", "--store", store, code=1)
     assert all(one in idem.said for one in ids)
     other = uri_of(redis())
     for copied in (2, 0):
         told = idem("copy", store, other, code=1)
-        assert told.startswith(f"{copied} keys copied") and re.search(r"^2 .*cannot be read: see idem verify", told, re.M)
+        assert told.startswith(f"{copied} keys copied") and re.search(r"^2 .*cannot be read: run idem verify", told, re.M)
 
 
 # The least rights
@@ -253,8 +253,8 @@ def test_without_a_right_that_is_needed_nothing_is_executed_twice_and_the_log_sa
     wait_until(lambda: "grant the user ~idem:* &idem:* +eval +evalsha +exists +getrange +set +del " in gateway.log(), 5)
 
 
-@pytest.mark.parametrize("lacking, what", [("+set", "no key can be written"), ("+time", "no key can be written"),
-                                           ("+pttl", "no response can be replayed"), ("+del", "no key can be removed")])
+@pytest.mark.parametrize("lacking, what", [("+set", "cannot claim a test key"), ("+time", "cannot claim a test key"),
+                                           ("+pttl", "cannot replay a test response"), ("+del", "cannot delete a test key")])
 def test_init_and_doctor_fail_without_a_right_that_a_request_needs(redis, lacking, what):
     server = redis()
     allow(server, [right for right in KEYS + SCRIPT + HINTS + ABOUT if right != lacking])
@@ -270,7 +270,7 @@ def test_without_the_right_to_channels_duplicates_ask_by_themselves_and_the_log_
     allow(server, [right for right in KEYS + SCRIPT + HINTS + ABOUT if right != lacking])
     gateway = served(uri_of(server, "idem:s3cret@"), "idempotency_wait 10s;")
     works(gateway, tally, key)
-    assert "duplicates that wait ask once a second and are not woken" in gateway.log()
+    assert "waiting duplicates get no notifications and poll once a second" in gateway.log()
 
 
 def test_without_the_right_to_ask_it_of_itself_a_server_is_used(served, redis, tally, key):
@@ -337,7 +337,7 @@ def test_a_self_signed_certificate_is_accepted_only_on_request(served, secured, 
     refuses(served(uri_of(server, scheme="rediss")), tally, key, "accept any certificate with verify=none")
     uri = uri_of(server, more="?verify=none", scheme="rediss")
     works(served(uri), tally, key)
-    assert re.search(r"(?m)^warning +its certificate is not checked", idem("doctor", uri, code=None))
+    assert re.search(r"(?m)^warning +the server's certificate is not verified", idem("doctor", uri, code=None))
 
 
 def test_a_certificate_that_cannot_be_read_is_refused_when_nginx_is_tested(guarded, redis):

@@ -94,7 +94,7 @@ def test_a_reload_that_would_forget_every_key_is_refused(guarded, tally, key):
     good = gateway.parts["http"]
     gateway.parts["http"] = good.replace("8m", "4m")
     assert gateway.reload() == "refused"
-    assert "every key in it would be forgotten" in gateway.log() and 'keep "size=8192K"' in gateway.log()
+    assert "it would lose all keys" in gateway.log() and 'keep "size=8192K"' in gateway.log()
     assert request(gateway, "/a", key).same_as(first)
     gateway.parts["http"] = good
     assert gateway.reload() == "reloaded"

@@ -33,7 +33,7 @@ def test_a_request_is_executed_once_and_logged(serve, tally, key, tmp_path):
     assert re.fullmatch(r'\S+ 127.0.0.1 "POST /charges HTTP/1.1" 200 \d+ [\d.]+s executed id=\w{64} "\S+ POST /charges"', executed)
     assert " replayed " in replayed
     assert served.end() == 0 and not alive(served.master) and left_in(tmp_path) == []
-    assert f"idem: 127.0.0.1:{served.port} for http://127.0.0.1:{tally.port}, keys in lmdb:" in served.said()
+    assert f"idem: listening on 127.0.0.1:{served.port}, forwarding to http://127.0.0.1:{tally.port}, keys in lmdb:" in served.said()
     assert idem("get", "--store", f"lmdb:{tmp_path}/keys", key).splitlines()[2] == "state    done"
 
 
@@ -44,7 +44,7 @@ def test_requests_and_what_nginx_says_share_a_file(serve, key):
     with open(served.out, encoding="utf-8") as text:
         lines = text.read().splitlines()
     assert [line.split()[8] for line in lines if "POST /charges" in line] == ["executed"]
-    assert "Ctrl-C ends" in "".join(lines) and lines[-1].endswith(" exit")
+    assert "press Ctrl-C to stop" in "".join(lines) and lines[-1].endswith(" exit")
 
 
 def test_logs_are_lines_of_json(serve, key):
@@ -112,7 +112,7 @@ def test_who_does_not_say_who_calls_is_refused(serve, tally, key, words):
     served = serve(*words, scope=None).ready()
     assert json.loads(request(served, "/a", key).body)["code"] == "scope-missing" and tally.count() == 0
     assert request(served, "/a", key, headers=[("Authorization", "me")]).status == 200
-    assert served.end() == 0 and ("who does not send Authorization is refused" in served.said()) == (not words)
+    assert served.end() == 0 and ("requests without Authorization are refused" in served.said()) == (not words)
 
 
 def test_the_upstream_is_asked_what_became_of_a_key(serve, tally, key):
@@ -189,7 +189,7 @@ def test_it_does_not_outlive_nginx(serve):
     served = serve().ready()
     workers = children(served.master)
     os.kill(served.master, signal.SIGKILL)
-    assert served.process.wait(30) == 1 and "nginx has ended by itself" in served.said()
+    assert served.process.wait(30) == 1 and "nginx exited unexpectedly" in served.said()
     wait_until(lambda: not any(alive(worker) for worker in workers), what="its workers to end")
 
 
@@ -207,10 +207,10 @@ def test_a_reload_reads_the_file_again(serve, tally, tmp_path):
 
 
 @pytest.mark.parametrize("line,said", [
-    ("guards /x", '"guards": there is no such option'),
+    ("guards /x", 'unknown option "guards"'),
     ("guard", '"guard" has no value'),
     ("set ttl=soon", '"idempotency_ttl" directive'),
-    ("workers many", '"many" is no number'),
+    ("workers many", '"many" is not a number'),
 ])
 def test_a_file_that_is_not_right_changes_nothing(serve, tally, tmp_path, line, said):
     conf = tmp_path / "idem.conf"
@@ -218,7 +218,7 @@ def test_a_file_that_is_not_right_changes_nothing(serve, tally, tmp_path, line, 
     served = serve("--config", str(conf), upstream=None).ready()
     conf.write_text(conf.read_text() + line + "\n")
     served.process.send_signal(signal.SIGHUP)
-    wait_until(lambda: "the gateway goes on as it was" in served.said())
+    wait_until(lambda: "the old configuration stays in use" in served.said())
     assert said in served.said()
     assert request(served, "/a", "k").status == 200 and served.end() == 0
 
@@ -382,7 +382,7 @@ def test_each_nginx_is_told_of_http2_as_it_understands_it(tmp_path, told, direct
     assert "http2" not in idem(*words, *tls, "--http2", "off") and "http2" not in idem(*words)
     if not arguments:
         idem(*words, *tls, "--http2", "on", code=2)
-        assert "was built without it" in idem.said
+        assert "was built without HTTP/2" in idem.said
 
 
 @pytest.mark.parametrize("trusted", [True, False])
@@ -503,13 +503,13 @@ def test_times_are_those_that_are_asked_for(tmp_path):
 def test_a_module_that_is_not_there_can_be_named(tmp_path):
     for words in ((), ("--check",)):
         idem("serve", "-u", "http://a", "--module", "/nowhere/module.so", "--store", f"lmdb:{tmp_path}/keys", *words, code=2)
-        assert "/nowhere/module.so: No such file or directory: --module FILE says where" in idem.said
+        assert "/nowhere/module.so: No such file or directory: pass the path of" in idem.said
         assert "dlopen" not in idem.said
 
 
 @pytest.mark.parametrize("words,said", [
-    ((), "where is the API? Say --upstream http://HOST:PORT"),
-    (("-u", "127.0.0.1:9000"), "begins with neither http:// nor https://"),
+    ((), "no upstream given: pass --upstream http://HOST:PORT"),
+    (("-u", "127.0.0.1:9000"), "must begin with http://, https://"),
     (("-u", "http://"), "is not of the form http://HOST[:PORT][/PATH]"),
     (("-u", "http://a b"), "is not of the form"),
     (("-u", "http://a;}"), "is not of the form"),
@@ -517,11 +517,11 @@ def test_a_module_that_is_not_there_can_be_named(tmp_path):
     (("-u", "http://a", "-u", "https://b"), "must have the same scheme and path"),
     (("-u", "http://a/v1", "-u", "http://a/v2"), "must have the same scheme and path"),
     (("-u", "http://a", "--tls-cert", "x"), "TLS needs both"),
-    (("-u", "http://a", "--http2", "on"), "clients speak it over TLS alone: say --tls-cert"),
+    (("-u", "http://a", "--http2", "on"), "HTTP/2 needs TLS: also pass --tls-cert"),
     (("-u", "http://a", "--http2", "maybe"), '"maybe" is neither on nor off'),
     (("-u", "http://a", "--log-format", "xml"), '"xml" is neither text nor json'),
-    (("-u", "http://a", "--workers", "0"), '"0" is no number from 1 to 1024'),
-    (("-u", "http://a", "--status", "8081"), "127.0.0.1:8081 is for this machine alone"),
+    (("-u", "http://a", "--workers", "0"), '"0" is not a number from 1 to 1024'),
+    (("-u", "http://a", "--status", "8081"), "use 127.0.0.1:8081 to allow only this machine"),
     (("-u", "http://a", "--guard", "x"), '--guard: "x" does not begin with /'),
     (("-u", "http://a", "--policy", "x"), '--policy: "x" does not begin with /'),
     (("-u", "http://a", "--observe", "yes"), '--observe: "yes" is neither on nor off'),
@@ -530,11 +530,11 @@ def test_a_module_that_is_not_there_can_be_named(tmp_path):
     (("-u", "http://a", "--set", "ttl=1h; user root"), "more than one directive"),
     (("-u", "http://a", "--set", "ttl=1h }"), "more than one directive"),
     (("-u", "http://a", "--set", "label='open"), "more than one directive"),
-    (("-u", "http://a", "--scope", "a\nb"), "--scope: there is a control character"),
+    (("-u", "http://a", "--scope", "a\nb"), "--scope: the value contains a control character"),
     (("-u", "http://a", "--config", "/nowhere/idem.conf"), "/nowhere/idem.conf: No such file"),
-    (("-u", "http://a", "--shutdown-timeout", "soon"), '--shutdown-timeout: "soon" is no time, as 30s or 5m are'),
-    (("-u", "http://a", "--upstream-idle", "0"), '--upstream-idle: "0" is no time, as 30s or 5m are'),
-    (("http://127.0.0.1:9000",), "say --upstream http://127.0.0.1:9000 if that is where the API is"),
+    (("-u", "http://a", "--shutdown-timeout", "soon"), '--shutdown-timeout: "soon" is not a time, such as 30s or 5m'),
+    (("-u", "http://a", "--upstream-idle", "0"), '--upstream-idle: "0" is not a time, such as 30s or 5m'),
+    (("http://127.0.0.1:9000",), "if that is the API, pass --upstream http://127.0.0.1:9000"),
 ])
 def test_words_that_make_no_sense_are_told(tmp_path, words, said):
     idem("serve", *words, "--print-config", code=2, env={"HOME": str(tmp_path)})
@@ -543,8 +543,8 @@ def test_words_that_make_no_sense_are_told(tmp_path, words, said):
 
 def test_without_nginx_it_says_where_to_look(tmp_path):
     idem("serve", "-u", "http://127.0.0.1:9", "--nginx", "/nowhere/nginx", "--store", f"lmdb:{tmp_path}/keys", code=2)
-    assert "/nowhere/nginx: No such file or directory: is nginx installed? --nginx PROGRAM says where" in idem.said
-    assert "does not take this configuration" not in idem.said
+    assert "/nowhere/nginx: No such file or directory: install nginx, or pass --nginx PROGRAM" in idem.said
+    assert "rejected the configuration" not in idem.said
 
 
 def test_quotes_and_backslashes_stay_what_they_are(tmp_path):

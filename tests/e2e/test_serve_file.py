@@ -88,30 +88,30 @@ def test_a_file_means_the_same_however_it_was_saved(told):
     ("scope required", 'invalid value "required" in "idempotency_scope" directive'),
     ("scope http_x_api_key required", '"required" needs a variable, which begins with $'),
     ('scope "shop" required', '"required" needs a variable, which begins with $'),
-    ("scope $http_x_api_key;", 'no ";" ends a line here'),
-    ('scope "$http_x_api_key', "a quote is not closed"),
-    ("scope $http_x_api_key\u00a0required", "there is an invisible character in it"),
-    ("guard /orders;", 'no ";" ends a line here'),
+    ("scope $http_x_api_key;", 'lines do not end with ";"'),
+    ('scope "$http_x_api_key', "unclosed quote"),
+    ("scope $http_x_api_key\u00a0required", "contains an invisible character"),
+    ("guard /orders;", 'lines do not end with ";"'),
     ("guard /orders // the payments", "is not one path"),
-    ("guard /orders POST", '"guard" takes one word, and not "/orders POST"'),
-    ("guard /orders\u00a0", "there is an invisible character in it"),
-    ("guard\u00a0/orders", "there is an invisible character in it"),
-    ("guard /orders/*", "begins no path"),
+    ("guard /orders POST", '"guard" takes one word, not "/orders POST"'),
+    ("guard /orders\u00a0", "contains an invisible character"),
+    ("guard\u00a0/orders", "contains an invisible character"),
+    ("guard /orders/*", "can never match"),
     ("guard orders", "does not begin with /"),
     ("guard # /orders", '"guard" has no value'),
-    ("guard /orders\rguard /refunds", "there is a control character in it"),
-    ("guard /orders\0", "save the file as UTF-8"),
-    ("store lmdb:/keys size=1g", "options stand in the URI, without blanks: lmdb:/var/lib/idem?size=1g"),
+    ("guard /orders\rguard /refunds", "contains a control character"),
+    ("guard /orders\0", "save it as UTF-8"),
+    ("store lmdb:/keys size=1g", "without spaces, as in lmdb:/var/lib/idem?size=1g"),
     ("store lmdb:/keys ; on the large disk", '"store" takes one word'),
     ("store lmdb:/a\nstore lmdb:/b", '"store" is duplicate: it was "lmdb:/a" before'),
-    ("upstream localhost", "begins with neither http:// nor https://"),
+    ("upstream localhost", "must begin with http:"),
     ("set ttl=7d\\", "it is more than one directive"),
     ('set label=a"b;c"', "it is more than one directive"),
-    ("; guard /orders", '";": there is no such option'),
+    ("; guard /orders", 'unknown option ";"'),
 ])
 def test_a_line_that_means_something_else_is_refused_by_name(told, tmp_path, line, said):
     told(API + line, exit_code=2)
-    assert said in idem.said and f"that was in {tmp_path}/idem.conf, line {2 + line.count(chr(10))}" in idem.said
+    assert said in idem.said and f"the error is in {tmp_path}/idem.conf, line {2 + line.count(chr(10))}" in idem.said
 
 
 def test_a_scope_is_refused_in_the_words_of_nginx(tmp_path):
@@ -199,7 +199,7 @@ def test_directives_that_may_be_repeated_are_joined(told):
 def test_a_file_that_cannot_be_read_is_told_with_the_cure(tmp_path):
     for name, why in ((tmp_path / "none", "No such file or directory"), (tmp_path, "Is a directory")):
         idem("serve", "--config", str(name), "--print-config", code=2)
-        assert f"{name}: {why}: --config names a file" in idem.said
+        assert f"{name}: {why}: the user of" in idem.said
 
 
 # The unit of systemd
@@ -283,7 +283,7 @@ def test_half_an_answer_is_no_answer(tmp_path, key, family, words):
                                   "/orders$", "//orders", '"/a # b"'])
 def test_a_path_that_looks_like_a_pattern_is_warned_of(told, path):
     assert 'location "%s" {' % path.strip('"') in told(f"{API}guard {path}\n", exit_code=None)
-    assert idem.code == 0 and "is no pattern, list or comment" in idem.said
+    assert idem.code == 0 and "is taken literally" in idem.said
 
 
 def test_a_backend_may_be_spoken_to_in_http_1_0(told):

@@ -133,7 +133,7 @@ def test_a_reload_with_a_misspelt_name_keeps_the_old_one(serve, tally, tmp_path)
     conf.write_text(f"upstream http://local..host:{tally.port}\n")
     for count in (1, 2):
         served.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: served.said().count("goes on as it was") == count or "reconfiguring" in served.said())
+        wait_until(lambda: served.said().count("the old configuration stays in use") == count or "reconfiguring" in served.said())
         assert "reconfiguring" not in served.said() and request(served, "/a", "1").status == 200
 
 

@@ -85,7 +85,7 @@ def test_a_post_is_executed_once_and_the_command_sees_it(nginx, installed, tally
 
     assert installed("idem", "list", "--store", "lmdb:/var/lib/idem").count("done") == 1
     doctor = installed("idem", "doctor", "/etc/nginx/nginx.conf")
-    assert "a key was written and removed" in doctor and "problem" not in doctor
+    assert "a test key was claimed, recorded, replayed and deleted" in doctor and "problem" not in doctor
 
 
 def test_the_man_page_is_there(installed):

@@ -74,7 +74,7 @@ def test_built_installed_and_loaded_it_executes_a_charge_once(person, tally):
     person(commands(PAGE, "make PREFIX=/usr") + commands(PAGE, "ln -s"))
     assert person("find . ! -user new") == ""
     with charged_once(person, tally, "source"):
-        assert "a key was written and removed" in person(commands(PAGE, "idem doctor"))
+        assert "a test key was claimed, recorded, replayed and deleted" in person(commands(PAGE, "idem doctor"))
     person("idem serve --upstream http://127.0.0.1:9000 --check")
 
 

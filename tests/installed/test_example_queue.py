@@ -83,6 +83,6 @@ def open_waits(pid):
 def test_a_store_that_is_not_there_is_told_and_nothing_is_done(example, tmp_path):
     run = subprocess.run([example("consumer"), "mysql://alice:secret@host", str(tmp_path / "ledger")], input="m-1 pay 1\n",
                          capture_output=True, text=True, timeout=60, check=False)
-    assert run.returncode == 1 and '"mysql": no store begins so' in run.stderr and "secret" not in run.stderr
+    assert run.returncode == 1 and '"mysql": unknown URI scheme' in run.stderr and "secret" not in run.stderr
     assert consume(example("consumer"), "redis://127.0.0.1:1", str(tmp_path / "ledger"), ["m-1 pay 1"]) == {"m-1 later": 1}
     assert not (tmp_path / "ledger").exists()

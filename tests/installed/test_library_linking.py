@@ -67,7 +67,7 @@ def test_a_plugin_of_another_version_is_refused(installed, once, tmp_path):
     subprocess.run(["cc", "-shared", "-fPIC", source, "-o", tmp_path / "libidem0" / "libidem-postgres.so"], check=True)
     run = installed.run(once, "postgres://127.0.0.1/idem", libraries=tmp_path)
     assert run.returncode == 1
-    assert "is of version 9.9.9, and libidem of " in run.stderr
+    assert "has version 9.9.9, but libidem has " in run.stderr
     assert "install the package libidem0-postgres of the same version" in run.stderr
 
 

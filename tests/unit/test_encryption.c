@@ -288,7 +288,7 @@ TEST_F(a_broken_key_file_is_refused_and_not_quoted)
 		{"g", 64, "line 1 is not a key"},
 		{KEY_A "\n\nencrypt-label", 1, "line 3 is not a key"},
 		{KEY_A "\n", IDEM_KEYRING_MAX + 1, "more than 32 keys"},
-		{"#", 65537, "longer than 64 kB"},
+		{"#", 65537, "larger than 64 kB"},
 	};
 	struct idem_keyring *keyring = NULL;
 

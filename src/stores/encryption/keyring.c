@@ -17,7 +17,7 @@
 
 #define FILE_MAX 65536
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
-#define HOW_TO_MAKE "\"openssl rand -hex 32\" makes a key"
+#define HOW_TO_MAKE "generate a key with \"openssl rand -hex 32\""
 
 /* ---- one line ---- */
 
@@ -164,7 +164,9 @@ load(struct idem_keyring *keyring, const char *path, char *text, char *why, size
 		return idem_say(why, cap, IDEM_E_SYSTEM, "user %u cannot read it: %s", (unsigned)geteuid(),
 		                strerror(error));
 	if (len > FILE_MAX)
-		return idem_say(why, cap, IDEM_E_INVALID, "it is longer than 64 kB, so it is no key file");
+		return idem_say(why, cap, IDEM_E_INVALID,
+		                "it is larger than 64 kB, so it cannot be a key "
+		                "file");
 	keyring->world_readable = (st.st_mode & S_IROTH) != 0;
 	return parse(keyring, text, (size_t)len, why, cap);
 }

@@ -27,20 +27,19 @@ report_full(struct lmdb_env *env)
 	if (env->room.disk && env->room.for_others > 0)
 		(void)idem_say(why, sizeof why, 0,
 		               "%s: new keys are refused: a store without a size leaves the last %" PRIu64
-		               " MB of its file system to others: free some space, or give it a size",
+		               " MB of its file system free: free some space, or set a size",
 		               env->path, env->room.disk_bytes >> 20);
 	else if (env->room.disk)
 		(void)idem_say(
 			why, sizeof why, 0,
 			"%s: new keys are refused: its file system has no space left for them: %" PRIu64
 			" MB are free, and %" PRIu64
-			" MB are kept for the responses of requests that are being executed: free some",
+			" MB are reserved for the responses of running requests: free some space",
 			env->path, env->room.disk_bytes >> 20, env->room.for_new >> 20);
 	else
 		(void)idem_say(why, sizeof why, 0,
-		               "%s: new keys are refused: the store is full: raise its size from %zum, "
-		               "or keep keys for "
-		               "a shorter time",
+		               "%s: new keys are refused: the store is full: raise its size from %zum, or "
+		               "lower the ttl",
 		               env->path, info.me_mapsize >> 20);
 	idem_lmdb_report(env, TROUBLE_FULL, why);
 }

@@ -67,9 +67,8 @@ check_data(struct lmdb_env *env, bool create, bool alone, bool *ret_new, char *w
 		return (uint64_t)st.st_size < floor ? say_cut_short(env, why, cap) : IDEM_OK;
 	if (!alone)
 		return idem_say(why, cap, IDEM_E_UNAVAILABLE,
-		                "%s/data.mdb: it was replaced while other processes use it: they will "
-		                "notice, or stop "
-		                "them",
+		                "%s/data.mdb: it was replaced while other processes use it: wait until they "
+		                "notice, or stop them",
 		                env->path);
 	return IDEM_OK;
 }
@@ -231,14 +230,13 @@ say_not_started(const struct lmdb_env *env, int rc, int status, char *why, size_
 		                "%s/data.mdb: it is not Idem's: choose another directory", env->path);
 	if (rc == MDB_VERSION_MISMATCH)
 		return idem_say(why, cap, IDEM_E_VERSION,
-		                "%s/data.mdb: it is of another version of Idem, this one writes format "
-		                "%d: use the one "
-		                "that wrote it, or choose another directory",
+		                "%s/data.mdb: it is of another version of Idem; this version uses format "
+		                "%d: run the version that wrote it, or choose another directory",
 		                env->path, IDEM_LMDB_VERSION);
 	if (rc == MDB_INVALID) /* idem_lmdb_meta_get() */
 		return idem_say(why, cap, IDEM_E_CORRUPT,
-		                "%s/data.mdb: it is another store than the one that was in use: put that one "
-		                "back, or stop all processes that use it, and start them again",
+		                "%s/data.mdb: it is another store than the one that was in use: restore "
+		                "that file, or restart all processes that use it",
 		                env->path);
 	return idem_lmdb_why(why, cap, env->path, "data.mdb", rc);
 }
@@ -368,8 +366,8 @@ check_lock(const struct lmdb_env *env, bool alone, char *why, size_t cap)
 		return IDEM_OK;
 	return idem_say(
 		why, cap, IDEM_E_UNAVAILABLE,
-		"%s/lock.mdb: it was removed while it was in use: stop all processes that use it, and start "
-		"them again",
+		"%s/lock.mdb: it was removed while it was in use: stop all processes that use it, then "
+		"start them again",
 		env->path);
 }
 
@@ -415,9 +413,8 @@ tell_begun(struct lmdb_env *env)
 	(void)idem_say(
 		env->report, sizeof env->report, 0,
 		"%s: there was no store, so a new, empty one was made: this is normal on a first start; if "
-		"you "
-		"expected keys there, correct the path, or retries of requests that were executed before are "
-		"executed again",
+		"you expected keys there, correct the path, or retries of earlier requests are executed "
+		"again",
 		env->path);
 	atomic_fetch_add(&env->report_count, 1);
 	(void)pthread_mutex_unlock(&env->lock);

@@ -117,7 +117,7 @@ open_new(const struct idem_lmdb_options *options, struct lmdb_env **ret_env, cha
 	if (rc == IDEM_OK) {
 		rc = idem_lmdb_writer_start(env);
 		if (rc != IDEM_OK) {
-			(void)idem_say(why, cap, rc, "%s: its thread cannot be started: %s", env->path,
+			(void)idem_say(why, cap, rc, "%s: cannot start the writer thread: %s", env->path,
 			               idem_strerror(rc));
 			idem_lmdb_env_close(env);
 		}
@@ -160,10 +160,10 @@ static int
 share(struct lmdb_env *env, const struct idem_lmdb_options *options, char *why, size_t cap)
 {
 	if (env->sync != options->sync)
-		return idem_say(
-			why, cap, IDEM_E_INVALID,
-			"%s: this process uses it with another sync already: give all its stores the same",
-			options->path);
+		return idem_say(why, cap, IDEM_E_INVALID,
+		                "%s: this process already uses it with another sync mode: set the same mode "
+		                "everywhere",
+		                options->path);
 	return raise_size(env, options->size, why, cap);
 }
 

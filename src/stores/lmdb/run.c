@@ -89,9 +89,8 @@ set_aside(struct lmdb_env *env, char *why, size_t cap)
 	if (rename(from, to) == -1)
 		return errno == ENOENT ? IDEM_OK : idem_lmdb_why(why, cap, env->path, "data.mdb", errno);
 	(void)idem_say(env->report, sizeof env->report, 0,
-	               "%s: the machine stopped while the store was used with sync=process: it begins "
-	               "empty, and what "
-	               "was left of its keys is in %s",
+	               "%s: the machine stopped while the store was used with sync=process: the store "
+	               "starts empty, and the old file was moved to %s",
 	               env->path, name);
 	atomic_fetch_add(&env->report_count, 1);
 	return IDEM_OK;
@@ -149,19 +148,19 @@ join(const struct lmdb_env *env, char *why, size_t cap)
 
 	if (memcmp(run->magic, RUN_MAGIC, sizeof run->magic) != 0 || run->version != RUN_VERSION)
 		return idem_say(why, cap, IDEM_E_VERSION,
-		                "%s/idem.run: used at the moment by another version of Idem: stop its "
+		                "%s/idem.run: another version of Idem is using the store: stop its "
 		                "processes first",
 		                env->path);
 	if (run->relaxed != (env->sync == IDEM_LMDB_SYNC_PROCESS))
 		return idem_say(why, cap, IDEM_E_INVALID,
-		                "%s: other processes use it with %s: give all of them the same sync, or "
-		                "stop those first",
-		                env->path, run->relaxed ? "sync=process" : "another sync than process");
+		                "%s: other processes use it with %s: set the same sync mode everywhere, or "
+		                "stop them first",
+		                env->path, run->relaxed ? "sync=process" : "a sync mode other than process");
 	if (atomic_load(&run->index_session) == 0)
 		return idem_say(
 			why, cap, IDEM_E_UNAVAILABLE,
-			"%s/idem.run: the disk failed to write it: it is made anew as soon as no process "
-			"uses the directory",
+			"%s/idem.run: the disk failed to write it: it is recreated once no process uses the "
+			"directory",
 			env->path);
 	return IDEM_OK;
 }

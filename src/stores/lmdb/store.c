@@ -415,7 +415,10 @@ check_options(const struct idem_lmdb_options *options, char *why, size_t cap)
 		return idem_say(why, cap, IDEM_E_INVALID, "no path was given");
 	if (options->sync != IDEM_LMDB_SYNC_FULL && options->sync != IDEM_LMDB_SYNC_COMPLETION &&
 	    options->sync != IDEM_LMDB_SYNC_PROCESS)
-		return idem_say(why, cap, IDEM_E_INVALID, "%s: the sync is none of the three", options->path);
+		return idem_say(why, cap, IDEM_E_INVALID,
+		                "%s: the sync mode must be full, completion or "
+		                "process",
+		                options->path);
 	if (options->size != 0 &&
 	    (options->size < IDEM_LMDB_MIN_BYTES || options->size > IDEM_LMDB_MAX_BYTES))
 		return idem_say(why, cap, IDEM_E_INVALID, "%s: the size must be from 1m to 16t",
@@ -436,7 +439,7 @@ start_bell(struct lmdb_store *store, char *why, size_t cap)
 		return IDEM_OK;
 	if (store->bell.fd >= 0)
 		(void)close(store->bell.fd);
-	return idem_say(why, cap, rc, "%s: no descriptor for its answers: allow more open files",
+	return idem_say(why, cap, rc, "%s: cannot create a file descriptor: raise the limit of open files",
 	                store->env->path);
 }
 
@@ -485,7 +488,7 @@ idem_lmdb_open(const struct idem_lmdb_options *options, struct idem_store **ret_
 	int rc = check_options(options, why, cap);
 
 	if (rc == IDEM_OK && options->loop == NULL)
-		rc = idem_say(why, cap, IDEM_E_INVALID, "%s: no loop was given", options->path);
+		rc = idem_say(why, cap, IDEM_E_INVALID, "%s: no event loop was given", options->path);
 	if (rc == IDEM_OK)
 		rc = idem_lmdb_env_get(options, &env, why, cap);
 	if (rc != IDEM_OK)

@@ -57,18 +57,18 @@ check_cell(struct census *census, const MDB_val *key, const MDB_val *value)
 	MDB_val payload;
 
 	if (idem_lmdb_read_cell(key, value, now_ms, &found) != 0)
-		return wrong(census, "the length or the checksum of a cell is wrong");
+		return wrong(census, "a record has a wrong length or checksum");
 	if (kept->state < IDEM_LOCKED || kept->state > IDEM_DOUBT)
-		return wrong(census, "a cell is in no known state");
+		return wrong(census, "a record has an unknown state");
 	due_ms = idem_lmdb_due(&found.place);
 	if (due_ms < PLACE_DUE_MAX && kept->stamp_ms + kept->retain_ms > due_ms)
-		return wrong(census, "a cell would be removed too early");
+		return wrong(census, "a record is scheduled to expire too early");
 	if (idem_lmdb_tag(&found.place) != idem_lmdb_tag_of(env, &kept->id))
-		return wrong(census, "a cell has the tag of another key");
+		return wrong(census, "a record has the tag of another key");
 	if (due_ms > now_ms && is_lost(census, &found.place))
-		return wrong(census, "a cell is not in the index");
+		return wrong(census, "a record is missing from the index");
 	if (idem_lmdb_payload(env, census->txn, kept, &payload) != 0)
-		return wrong(census, "the response of a cell is missing or damaged");
+		return wrong(census, "a record's response is missing or damaged");
 	return IDEM_OK;
 }
 
@@ -143,7 +143,7 @@ check_counts(struct lmdb_store *store, MDB_txn *txn, void *data)
 		rc = count_payloads(store->env, txn, &count);
 	if (rc != 0)
 		return wrong(census, mdb_strerror(rc));
-	return payloads.ms_entries == count ? IDEM_OK : wrong(census, "there are responses of no cell");
+	return payloads.ms_entries == count ? IDEM_OK : wrong(census, "some responses belong to no record");
 }
 
 int
@@ -155,7 +155,7 @@ idem_lmdb_verify(struct idem_store *base, void (*told)(void *told_data, uint64_t
 	int rc;
 
 	if (store == NULL)
-		return idem_say(buf, cap, IDEM_E_INVALID, "it is no LMDB store");
+		return idem_say(buf, cap, IDEM_E_INVALID, "not an LMDB store");
 	census.env = store->env;
 	do {
 		rc = idem_lmdb_read(store, check_cells, &census);

@@ -49,19 +49,18 @@ cure(int rc)
 	case ENOENT:
 		return "make the directory above it, or choose another path";
 	case ENOTDIR:
-		return "a file is where a directory should be: choose another path";
+		return "a part of the path is a file, not a directory: choose another path";
 	case ENOSPC:
 	case EDQUOT:
 	case EFBIG:
 		return "free some space on its file system";
 	case ENOMEM:
-		return "it can be mapped when the process may use address space of one and a half times its "
-		       "size";
+		return "mapping the store needs address space of 1.5 times its size: raise ulimit -v";
 	case EMFILE:
 	case ENFILE:
-		return "allow more open files";
+		return "raise the limit of open files";
 	case ENOTRECOVERABLE:
-		return "it was overwritten: stop all processes that use the directory, and start them again";
+		return "it was overwritten: stop all processes that use the directory, then start them again";
 	case MDB_INVALID:
 		return "it is no file of LMDB's, or its beginning was overwritten: restore a backup, or move "
 		       "it away "
@@ -71,12 +70,12 @@ cure(int rc)
 	case MDB_INCOMPATIBLE:
 		return "it is damaged: restore a backup, or move it away and lose its keys";
 	case MDB_VERSION_MISMATCH:
-		return "it is of another version of LMDB: use the one that wrote it, or move it away and "
-		       "lose its keys";
+		return "another version of LMDB wrote it: use that version, or move it away and lose its "
+		       "keys";
 	case MDB_READERS_FULL:
-		return "too many processes read it at once";
+		return "all reader slots are in use: run fewer processes";
 	default:
-		return "see the system's log";
+		return "see the system log";
 	}
 }
 
@@ -112,7 +111,7 @@ idem_lmdb_why(char *why, size_t cap, const char *path, const char *file, int rc)
 		return idem_say(
 			why, cap, IDEM_E_UNAVAILABLE,
 			"%s%s%s: permission denied: give the directory and all files in it to user id %u "
-			"(chown -R), and the right to write (chmod -R u+rwX)",
+			"(chown -R), and make them writable (chmod -R u+rwX)",
 			path, slash, file, (unsigned)geteuid());
 	return idem_say(why, cap, idem_lmdb_status(rc), "%s%s%s: %s: %s", PUBLIC_ADDRESS(path), slash, file,
 	                mdb_strerror(rc), cure(rc));

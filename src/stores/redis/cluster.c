@@ -168,8 +168,10 @@ take_map(struct redis_store *store, const redisReply *reply, const struct addres
 		idem_redis_seed_open(&cluster->seed, store);
 	} else {
 		idem_report(&store->hub.keeper.reporter, TROUBLE_SERVER,
-		            "the cluster has no map of its slots: %s",
-		            reply->type == REDIS_REPLY_ERROR ? reply->str : "is it complete?");
+		            "cannot read the cluster's slot map: %s",
+		            reply->type == REDIS_REPLY_ERROR ? reply->str
+		                                             : "check that all slots are "
+		                                               "assigned");
 		idem_redis_cluster_ask(store);
 	}
 	idem_redis_hints_move(&store->hints);
@@ -216,7 +218,8 @@ idem_redis_cluster_offer(struct redis_store *store, const redisReply *reply, con
 	if (has_node)
 		idem_keeper_server_changed(
 			&store->hub.keeper, seed->base.server,
-			"its cluster shares no node with the first: let all gateways use one cluster");
+			"the cluster shares no node with the previous one: point all gateways to one "
+			"cluster");
 	idem_redis_hints_leave(&store->hints);
 	take_map(store, reply, &seed->address);
 }

@@ -29,9 +29,8 @@ warn_of_replicas(struct link *link, const char *info)
 		return;
 	if (idem_redis_info_is(info, "aof_enabled", "0"))
 		idem_report(&hub->keeper.reporter, TROUBLE_RESTART,
-		            "%s: if it restarts before a replica takes over, it forgets keys that its "
-		            "replicas have, "
-		            "and they forget them, too: set appendonly yes and appendfsync always",
+		            "%s: if it restarts before a replica takes over, it loses its keys, and its "
+		            "replicas then lose them too: set appendonly yes and appendfsync always",
 		            link->base.server);
 	if (hub->uri.plan == PLAN_CLUSTER && idem_redis_info_field(info, "min_slaves_good_slaves") == NULL)
 		idem_report(&hub->keeper.reporter, TROUBLE_SLOTS,
@@ -59,9 +58,11 @@ find_fault(const struct link *link, const char *info)
 	uint64_t version;
 
 	if (link->kind == LINK_FOR_SENTINEL)
-		return info[0] == '\0' || is_in_mode(info, "sentinel") ? NULL : "it is no Sentinel";
+		return info[0] == '\0' || is_in_mode(info, "sentinel") ? NULL
+		                                                       : "the server is not a "
+		                                                         "Sentinel";
 	if (idem_redis_info_number(info, "redis_version", &version) && version < VERSION_MIN)
-		return "it is no Redis of version 7.0 or newer";
+		return "the server is not Redis 7.0 or newer";
 	if (is_in_mode(info, "sentinel"))
 		return "it is a Sentinel: write redis+sentinel://HOST/NAME";
 	if (is_in_mode(info, "cluster") && !in_cluster)
@@ -106,7 +107,7 @@ told_of_itself(struct command *command, const redisReply *reply)
 	if (reply->type == REDIS_REPLY_STRING)
 		take_info(link, reply->str);
 	else if (reply->type != REDIS_REPLY_ERROR)
-		idem_connection_fail(&link->base, "it does not answer INFO as Redis does");
+		idem_connection_fail(&link->base, "the server's reply to INFO is not from Redis");
 	else if (idem_redis_is_forbidden(reply->str))
 		take_info(link, "");
 	else if (strncmp(reply->str, "NOAUTH", 6) == 0)
@@ -127,8 +128,8 @@ selected(struct command *command, const redisReply *reply)
 		idem_redis_login_refused(link, reply->str);
 		return;
 	}
-	(void)snprintf(why, sizeof why, "it refuses the database %u of the URI: %s", link->hub->uri.database,
-	               reply->str);
+	(void)snprintf(why, sizeof why, "the server rejected the URI's database %u: %s",
+	               link->hub->uri.database, reply->str);
 	idem_connection_fail(&link->base, why);
 }
 

@@ -68,7 +68,9 @@ is_up(struct connection *connection)
 
 	hints->subscribed = hints->acknowledged = 0;
 	hints->refused = false;
-	idem_recovered(&connection->keeper->reporter, TROUBLE_HINTS, "duplicates that wait are woken again");
+	idem_recovered(&connection->keeper->reporter, TROUBLE_HINTS,
+	               "notifications for waiting duplicates "
+	               "work again");
 	for_each(hints, subscribe);
 }
 
@@ -95,7 +97,8 @@ static void
 acknowledged(struct hints *hints, struct subscription *sub)
 {
 	if (hints->refused) {
-		idem_connection_fail(&hints->link.base, "others were refused: all are asked for anew");
+		idem_connection_fail(&hints->link.base, "other subscriptions were rejected: subscribing to "
+		                                        "all again");
 		return;
 	}
 	hints->acknowledged++;
@@ -114,8 +117,8 @@ pushed(struct link *link, const redisReply *reply)
 		hints->refused |= hints->subscribed > hints->acknowledged; /* nobody can tell which */
 		idem_report(
 			&link->hub->keeper.reporter, TROUBLE_HINTS,
-			"duplicates that wait ask once a second and are not woken: %s: grant the user &%s* "
-			"+subscribe +unsubscribe +ping",
+			"waiting duplicates get no notifications and poll once a second: %s: grant the user "
+			"&%s* +subscribe +unsubscribe +ping",
 			reply->str, link->hub->uri.prefix);
 		return;
 	}
@@ -132,7 +135,7 @@ pushed(struct link *link, const redisReply *reply)
 
 static const struct connection_user hints_user = {
 	.trouble = TROUBLE_HINTS,
-	.outage = "duplicates that wait ask once a second and are not woken:",
+	.outage = "waiting duplicates get no notifications and poll once a second:",
 	.up = is_up,
 	.down = is_down};
 

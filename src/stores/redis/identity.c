@@ -40,8 +40,8 @@ process_changed(struct node *node, const struct identity *now, const char *info)
 	if (!related && ran_side_by_side(node, info)) {
 		(void)snprintf(
 			evidence, sizeof evidence,
-			"its run_id was %.8s and is now %.8s, and it was no replica of the first: let all "
-			"gateways use one server",
+			"its run_id was %.8s and is now %.8s, and it was not a replica of the previous "
+			"server: point all gateways to one server",
 			node->identity.process, now->process);
 		idem_keeper_server_changed(keeper, server, evidence);
 	} else if (!idem_redis_has_witness(node) && now->emptied) {

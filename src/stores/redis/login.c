@@ -19,16 +19,17 @@ why_refused(const struct link *link, const char *error)
 	bool is_sentinel = link->kind == LINK_FOR_SENTINEL;
 
 	if (strncmp(error, "NOAUTH", 6) == 0)
-		return is_sentinel ? "it wants a password: give sentinel_password=PASSWORD in the URI"
-		                   : "it wants a password: give USER:PASSWORD@ in the URI";
+		return is_sentinel ? "the server requires a password: add sentinel_password=PASSWORD to the "
+		                     "URI"
+		                   : "the server requires a password: add USER:PASSWORD@ to the URI";
 	if (strncmp(error, "WRONGPASS", 9) == 0 && login_of(link)->password_file != NULL)
 		return is_sentinel ? NOT_TAKEN "sentinel_password_file and sentinel_user"
 		                   : NOT_TAKEN "password_file and the user in the URI";
 	if (strncmp(error, "WRONGPASS", 9) == 0)
 		return NOT_TAKEN "those in the URI";
 	if (strncmp(error, "ERR AUTH <password> called without", 34) == 0)
-		return "it has no password, and the URI gives one: take it away, or set requirepass";
-	return "it refuses AUTH: is it renamed?";
+		return "it has no password, and the URI gives one: remove it, or set requirepass";
+	return "the server rejected AUTH: check that the command is not renamed";
 }
 
 /* A link that takes turns among the URI's addresses backs off only after a round of refusals. */

@@ -26,7 +26,9 @@ report_unchecked(struct link *link, const redisReply *reply)
 {
 	idem_report(&link->hub->keeper.reporter, TROUBLE_UNCHECKED,
 	            "%s: whether it can record responses cannot be checked: %s", link->base.server,
-	            reply->type == REDIS_REPLY_ERROR ? reply->str : "it does not tell a script its rights");
+	            reply->type == REDIS_REPLY_ERROR ? reply->str
+	                                             : "the server does not show permissions "
+	                                               "to scripts");
 }
 
 static void

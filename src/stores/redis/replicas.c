@@ -91,7 +91,7 @@ awaited(struct command *command, const redisReply *reply)
 	free(await);
 	if (enough)
 		idem_recovered(&hub->keeper.reporter, TROUBLE_REPLICAS,
-		               "enough replicas have what is written");
+		               "enough replicas acknowledge writes again");
 	else if (reply != NULL && reply->type == REDIS_REPLY_INTEGER)
 		idem_report(
 			&hub->keeper.reporter, TROUBLE_REPLICAS,

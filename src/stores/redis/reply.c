@@ -23,8 +23,8 @@ report_server(struct swap *swap, unsigned kind, const char *error)
 	if (kind == TROUBLE_FULL)
 		idem_report(
 			&swap->base.keeper->reporter, kind,
-			"%s: new keys are refused: the server is at its maxmemory: raise it, or keep keys "
-			"for a shorter time",
+			"%s: new keys are refused: the server is at its maxmemory: raise it, or lower the "
+			"ttl",
 			swap->sent_on->base.server);
 	else if (idem_redis_is_denied(error))
 		idem_report(&swap->base.keeper->reporter, kind,
@@ -34,7 +34,7 @@ report_server(struct swap *swap, unsigned kind, const char *error)
 		idem_report(&swap->base.keeper->reporter, kind, "%s: %s", swap->sent_on->base.server, error);
 }
 
-static const char damaged[] = "is a damaged cell: look at it, and delete it";
+static const char damaged[] = "is a damaged cell: inspect it, then delete it";
 
 static void
 report_cell(struct swap *swap, const char *what)
@@ -56,11 +56,11 @@ refused(struct swap *swap, struct link *link, const char *error)
 		report_server(swap, TROUBLE_FULL, error);
 		idem_redis_swap_finish(swap, IDEM_E_FULL);
 	} else if (begins(error, "WRONGTYPE")) {
-		report_cell(swap, "is no cell, but of another type: give the store a prefix of its own");
+		report_cell(swap, "is no cell, but has another type: give the store its own prefix");
 		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
 	} else if (begins(error, "READONLY")) {
 		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
-		idem_connection_fail(&link->base, "it is a replica now: give the address of its master");
+		idem_connection_fail(&link->base, "it is a replica now: use the master's address");
 	} else {
 		report_server(swap, TROUBLE_REFUSED, error);
 		idem_redis_route_doubt(swap->store);
@@ -111,7 +111,7 @@ static void
 report_untold(struct swap *swap, const char *error)
 {
 	idem_report(&swap->base.keeper->reporter, TROUBLE_HINTS,
-	            "%s: duplicates that wait ask once a second and are not woken: %s",
+	            "%s: waiting duplicates get no notifications and poll once a second: %s",
 	            swap->sent_on->base.server, error);
 }
 
@@ -121,7 +121,7 @@ applied(struct swap *swap, const redisReply *reply)
 	swap->base.io->applied = true;
 	idem_redis_witness_forget(swap);
 	idem_recovered(&swap->base.keeper->reporter, TROUBLE_FULL, "new keys are taken again");
-	idem_recovered(&swap->base.keeper->reporter, TROUBLE_REFUSED, "commands are carried out again");
+	idem_recovered(&swap->base.keeper->reporter, TROUBLE_REFUSED, "commands succeed again");
 	if (reply->elements > 2 && is_text(reply->element[2]))
 		report_untold(swap, reply->element[2]->str);
 	idem_redis_swap_settle(swap, SWAP_HELD);
@@ -169,10 +169,11 @@ foreign(struct swap *swap, const redisReply *reply)
 		report_cell(swap, damaged);
 		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
 	} else if (has_version(there)) {
-		report_cell(swap, "is a cell of another version of Idem: let all hosts have the same");
+		report_cell(swap, "was written by another version of Idem: run the same version on all "
+		                  "hosts");
 		idem_redis_swap_finish(swap, IDEM_E_VERSION);
 	} else {
-		report_cell(swap, "is no cell: give the store a prefix of its own");
+		report_cell(swap, "is no cell: give the store its own prefix");
 		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
 	}
 }
@@ -216,8 +217,8 @@ step_done(struct swap *swap, struct link *link, const redisReply *reply)
 		break;
 	case STEP_NO_ROOM:
 		refuse_new_key(swap, IDEM_E_FULL,
-		               "the server uses " REFUSE_PERCENT " % of its maxmemory and would soon evict: "
-		               "raise maxmemory, or keep keys for a shorter time");
+		               "the server uses " REFUSE_PERCENT " % of its maxmemory and would soon "
+		               "evict: raise maxmemory, or lower the ttl");
 		break;
 	case STEP_ROOM_UNKNOWN:
 		refuse_new_key(swap, IDEM_E_UNAVAILABLE,
@@ -256,6 +257,6 @@ idem_redis_swap_replied(struct command *command, const redisReply *reply)
 		step_done(swap, link, reply);
 	} else {
 		idem_redis_swap_finish(swap, IDEM_E_INDOUBT);
-		idem_connection_fail(&link->base, "its replies are not to our commands");
+		idem_connection_fail(&link->base, "the server's replies do not match the commands");
 	}
 }

@@ -113,8 +113,8 @@ answered(struct command *command, const redisReply *reply)
 		idem_report(&hub->keeper.reporter, TROUBLE_SERVER, "%s",
 		            reply->type == REDIS_REPLY_ERROR
 		                    ? reply->str
-		                    : "a Sentinel does not know the master of this name: see the URI");
-		idem_connection_fail(&sentinel->link.base, "it does not know the master");
+		                    : "a Sentinel does not know this master: check the name in the URI");
+		idem_connection_fail(&sentinel->link.base, "the Sentinel does not know the master");
 		return;
 	}
 	if (subscribe(sentinel) != IDEM_OK) {
@@ -151,7 +151,7 @@ is_down(struct connection *connection)
 }
 
 static const struct connection_user sentinel_user = {
-	.trouble = TROUBLE_SENTINEL, .outage = "cannot ask the Sentinel", .up = is_up, .down = is_down};
+	.trouble = TROUBLE_SENTINEL, .outage = "cannot query the Sentinel", .up = is_up, .down = is_down};
 
 void
 idem_redis_sentinel_ask(struct redis_store *store)

@@ -108,7 +108,7 @@ tls_reason(void)
 	/* For a file that cannot be opened, the later errors only name a part of OpenSSL. */
 	if (ERR_SYSTEM_ERROR(ERR_peek_error()))
 		return strerror(ERR_GET_REASON(ERR_peek_error()));
-	return reason != NULL ? reason : "of an unknown cause";
+	return reason != NULL ? reason : "unknown cause";
 }
 
 static int
@@ -243,11 +243,11 @@ cure_for(long verified)
 	switch (verified) {
 	case X509_V_ERR_HOSTNAME_MISMATCH:
 	case X509_V_ERR_IP_ADDRESS_MISMATCH:
-		return ": give the name that it has as server_name=NAME";
+		return ": set server_name=NAME to the name in it";
 	case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
 	case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
 	case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
-		return ": give its authority as ca=FILE, or accept any certificate with verify=none";
+		return ": set ca=FILE to its authority, or accept any certificate with verify=none";
 	default:
 		return "";
 	}

@@ -176,9 +176,9 @@ take_addresses(struct parse *parse, const char *hosts)
 		size_t len = strcspn(hosts, ",");
 
 		if (uri->count == ADDRESSES_MAX)
-			return wrong(parse, "too many hosts", "16 are enough to find the others by");
+			return wrong(parse, "too many hosts", "give at most 16; the others are discovered");
 		if (!idem_redis_address_parse(&uri->addresses[uri->count], hosts, len, port))
-			return wrong(parse, "no good host",
+			return wrong(parse, "invalid host",
 			             "write HOST, HOST:PORT or [IPV6]:PORT, and nothing else");
 		uri->count++;
 		if (hosts[len] == '\0')
@@ -187,7 +187,7 @@ take_addresses(struct parse *parse, const char *hosts)
 	}
 	if (uri->plan == PLAN_SINGLE && uri->count > 1)
 		return wrong(parse, "several hosts",
-		             "one server has one; write redis+sentinel:// or redis+cluster:// for many");
+		             "give one, or write redis+sentinel:// or redis+cluster://");
 	return IDEM_OK;
 }
 
@@ -200,7 +200,7 @@ take_credentials(struct parse *parse, char *text)
 	if (colon != NULL)
 		*colon++ = '\0';
 	if (!decode(text) || (colon != NULL && !decode(colon)))
-		return wrong(parse, "no good user or password",
+		return wrong(parse, "invalid user or password",
 		             "write \"%\" as %25, and other bytes as % and two hexadecimal digits");
 	parse->lacks_colon = colon == NULL;
 	parse->uri->login.user = *text != '\0' ? text : NULL;
@@ -214,11 +214,11 @@ take_database(struct parse *parse, const char *text)
 	uint64_t value;
 
 	if (parse->uri->plan == PLAN_CLUSTER)
-		return wrong(parse, "a database", "a cluster has but one");
+		return wrong(parse, "a database", "a cluster has only database 0");
 	if (parse->has_database)
 		return wrong(parse, "two databases", "give one, as in redis://HOST/0 or db=0");
 	if (!number(text, strlen(text), 1000000, &value))
-		return wrong(parse, "no good database", "it is a number, as in redis://HOST/0");
+		return wrong(parse, "invalid database", "give a number, as in redis://HOST/0");
 	parse->has_database = true;
 	parse->uri->database = (unsigned)value;
 	return IDEM_OK;
@@ -236,8 +236,7 @@ take_path(struct parse *parse, char *path)
 	if (slash != NULL)
 		*slash++ = '\0';
 	if (!decode(path) || *path == '\0')
-		return wrong(parse, "no name",
-		             "Sentinels know a master by one: redis+sentinel://HOST,HOST/NAME");
+		return wrong(parse, "missing master name", "write redis+sentinel://HOST,HOST/NAME");
 	parse->uri->master = path;
 	return slash == NULL || *slash == '\0' ? IDEM_OK : take_database(parse, slash);
 }
@@ -270,9 +269,11 @@ take_socket(struct parse *parse, char *path)
 	if (strncmp(path, "//", 2) == 0)
 		path += 2;
 	if (!decode(path) || *path != '/')
-		return wrong(parse, "no path", "write unix:/PATH/OF/THE/SOCKET");
+		return wrong(parse, "missing path", "write unix:/PATH/OF/THE/SOCKET");
 	if (strlen(path) > 107)
-		return wrong(parse, "a path that is too long", "that of a Unix socket has at most 107 bytes");
+		return wrong(parse, "a path that is too long",
+		             "a Unix socket's path can have at most 107 "
+		             "bytes");
 	(void)snprintf(address->host, sizeof address->host, "%s", path);
 	parse->uri->count = 1;
 	return IDEM_OK;
@@ -298,8 +299,9 @@ take_wait(struct parse *parse, const char *value)
 
 	if (value[len] == '\0' || !number(value, len, WAIT_REPLICAS_MAX, &replicas) || replicas == 0 ||
 	    !number(value + len + 1, strlen(value + len + 1), WAIT_MS_MAX, &ms) || ms == 0)
-		return wrong(parse, "no good wait_replicas",
-		             "write how many, and for how long in milliseconds, as in wait_replicas=1,500");
+		return wrong(parse, "invalid wait_replicas",
+		             "give the number of replicas and a timeout in milliseconds, as in "
+		             "wait_replicas=1,500");
 	parse->uri->wait_replicas = (unsigned)replicas;
 	parse->uri->wait_ms = ms;
 	return IDEM_OK;
@@ -311,7 +313,7 @@ take_connections(struct parse *parse, const char *value)
 	uint64_t count;
 
 	if (!number(value, strlen(value), CONNECTIONS_MAX, &count) || count == 0)
-		return wrong(parse, "no good connections", "it is a number from 1 to 16");
+		return wrong(parse, "invalid connections", "give a number from 1 to 16");
 	parse->uri->connections = (unsigned)count;
 	return IDEM_OK;
 }
@@ -320,7 +322,7 @@ static int
 take_prefix(struct parse *parse, const char *value)
 {
 	if (*value == '\0' || strlen(value) > PREFIX_MAX)
-		return wrong(parse, "no good prefix", "it has 1 to 128 bytes");
+		return wrong(parse, "invalid prefix", "it must have 1 to 128 bytes");
 	parse->uri->prefix = value;
 	return IDEM_OK;
 }
@@ -330,7 +332,7 @@ take_evicting(struct parse *parse, const char *value)
 {
 	parse->uri->refuses_before_eviction = strcmp(value, "refuse") == 0;
 	if (!parse->uri->refuses_before_eviction && strcmp(value, "warn") != 0)
-		return wrong(parse, "no good evicting", "it is warn or refuse");
+		return wrong(parse, "invalid evicting", "it must be warn or refuse");
 	return IDEM_OK;
 }
 
@@ -341,13 +343,13 @@ take_verify(struct parse *parse, const char *value)
 		[VERIFY_FULL] = "full", [VERIFY_CA] = "ca", [VERIFY_NONE] = "none"};
 
 	if (!parse->uri->tls)
-		return wrong(parse, "verify", "it is for TLS: write rediss:// for redis://");
+		return wrong(parse, "verify", "it needs TLS: use rediss:// instead of redis://");
 	for (enum verify verify = VERIFY_FULL; verify <= VERIFY_NONE; verify++)
 		if (strcmp(value, names[verify]) == 0) {
 			parse->uri->verify = verify;
 			return IDEM_OK;
 		}
-	return wrong(parse, "no good verify", "it is full, ca or none");
+	return wrong(parse, "invalid verify", "it must be full, ca or none");
 }
 
 /* Two would leave it to us which one is meant. */
@@ -357,7 +359,7 @@ take_text(struct parse *parse, const char **text, const char *name, const char *
 	if (*text != NULL)
 		return wrong_option(parse, name, "given twice", "give it once, before \"@\" or as an option");
 	if (*value == '\0' && strstr(name, "password") == NULL)
-		return wrong_option(parse, name, "without a value", "give one, or leave it away");
+		return wrong_option(parse, name, "without a value", "give one, or omit the option");
 	*text = value;
 	return IDEM_OK;
 }
@@ -393,7 +395,7 @@ take_option(struct parse *parse, char *option)
 	if (value != NULL)
 		*value++ = '\0';
 	if (value == NULL || !decode(value))
-		return wrong(parse, "no good option", "write NAME=VALUE, with \"%\" as %25");
+		return wrong(parse, "invalid option", "write NAME=VALUE, with \"%\" as %25");
 	for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
 		if (strcmp(option, options[i].name) != 0)
 			continue;
@@ -405,8 +407,8 @@ take_option(struct parse *parse, char *option)
 		return options[i].take(parse, value);
 	}
 	return wrong(parse, "an unknown option",
-	             "there are prefix, wait_replicas, connections, db, user, password, sentinel_user, "
-	             "sentinel_password, ca, cert and key; also evicting, password_file, "
+	             "the options are prefix, wait_replicas, connections, db, user, password, "
+	             "sentinel_user, sentinel_password, ca, cert, key, evicting, password_file, "
 	             "sentinel_password_file, server_name and verify");
 }
 
@@ -440,7 +442,8 @@ static int
 check_password_file(const struct parse *parse, const struct login *login)
 {
 	if (login->password_file != NULL && login->password != NULL)
-		return wrong_option(parse, login->file_option, "beside a password", "give one of them");
+		return wrong_option(parse, login->file_option, "together with a password",
+		                    "give one of them");
 	if (login->password_file != NULL && login->password_file[0] != '/')
 		return wrong_option(parse, login->file_option, "without an absolute path",
 		                    "begin it with \"/\"");
@@ -460,7 +463,7 @@ check_logins(const struct parse *parse)
 	if (uri->sentinel_login.user != NULL && !has_password(&uri->sentinel_login))
 		return wrong(parse, "a sentinel_user without a sentinel_password", "give both");
 	if (has_password(&uri->sentinel_login) && uri->plan != PLAN_SENTINEL)
-		return wrong(parse, "a sentinel_password", "there is no Sentinel");
+		return wrong(parse, "a sentinel_password", "it needs redis+sentinel://");
 	rc = check_password_file(parse, &uri->login);
 	return rc == IDEM_OK ? check_password_file(parse, &uri->sentinel_login) : rc;
 }
@@ -471,18 +474,18 @@ check_tls(const struct parse *parse)
 	const struct redis_uri *uri = parse->uri;
 
 	if (!uri->tls && (uri->ca != NULL || uri->cert != NULL || uri->key != NULL))
-		return wrong(parse, "ca, cert or key", "they are for TLS: write rediss:// for redis://");
+		return wrong(parse, "ca, cert or key", "they need TLS: use rediss:// instead of redis://");
 	if (!uri->tls && uri->server_name != NULL)
-		return wrong(parse, "server_name", "it is for TLS: write rediss:// for redis://");
+		return wrong(parse, "server_name", "it needs TLS: use rediss:// instead of redis://");
 	if (uri->server_name != NULL && strlen(uri->server_name) > HOST_MAX)
-		return wrong(parse, "no good server_name", "it has at most 255 bytes");
+		return wrong(parse, "invalid server_name", "it can have at most 255 bytes");
 	if ((uri->cert == NULL) != (uri->key == NULL))
-		return wrong(parse, "one of cert and key", "give both, or none");
+		return wrong(parse, "only one of cert and key", "give both, or none");
 	if (uri->verify == VERIFY_CA && uri->ca == NULL)
 		return wrong(parse, "verify=ca without ca",
 		             "anybody can get a certificate that the system trusts: give ca=FILE too");
 	if (uri->verify == VERIFY_NONE && uri->ca != NULL)
-		return wrong(parse, "verify=none beside ca",
+		return wrong(parse, "verify=none together with ca",
 		             "write verify=ca to check the authority but not the name");
 	return IDEM_OK;
 }
@@ -523,8 +526,8 @@ idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t 
 	uri->text = strdup(text);
 	if (uri->text == NULL)
 		return IDEM_E_NOMEM;
-	(void)wrong(&parse, "no known scheme",
-	            "it begins with redis://, rediss://, redis+sentinel://, redis+cluster:// or unix:");
+	(void)wrong(&parse, "unknown scheme",
+	            "use redis://, rediss://, redis+sentinel://, redis+cluster:// or unix:");
 	for (size_t i = 0; i < sizeof schemes / sizeof *schemes; i++)
 		if (strncmp(text, schemes[i].name, strlen(schemes[i].name)) == 0) {
 			idem_say(why, cap, 0, "%s", "");

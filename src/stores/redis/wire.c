@@ -256,11 +256,10 @@ hand_over(struct link *link, const redisReply *reply)
 	} else {
 		command = take_command(link);
 		if (command == NULL) {
-			idem_connection_fail(
-				&link->base,
-				reply->type == REDIS_REPLY_ERROR
-					? reply->str
-					: "a reply that nobody asked for; is it a Redis server?");
+			idem_connection_fail(&link->base,
+			                     reply->type == REDIS_REPLY_ERROR
+			                             ? reply->str
+			                             : "unexpected reply; check that the server is Redis");
 			return false;
 		}
 		command->replied(command, reply);
@@ -279,7 +278,7 @@ read_replies(struct link *link)
 			idem_connection_fail(&link->base,
 			                     link->reader->err == REDIS_ERR_OOM
 			                             ? "out of memory"
-			                             : "no Redis server: its reply makes no sense");
+			                             : "invalid reply; check that the server is Redis");
 			return false;
 		}
 		if (reply == NULL)
@@ -335,7 +334,7 @@ ping(struct link *link)
 
 	if (idem_keeper_now_ms(link->base.keeper) - link->heard_ms >
 	    PING_MS + link->hub->keeper.options.timeout_ms) {
-		idem_connection_fail(&link->base, "it does not answer");
+		idem_connection_fail(&link->base, "the server does not answer");
 		return;
 	}
 	idem_connection_arm(&link->base, PING_MS);

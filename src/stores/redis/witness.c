@@ -86,7 +86,7 @@ report_loss(struct node *node, const char *when)
 
 	for (size_t i = 0; i < WITNESSES; i++)
 		node->witnesses[i].until_ms = 0;
-	(void)snprintf(evidence, sizeof evidence, "a response that it had recorded is gone %s", when);
+	(void)snprintf(evidence, sizeof evidence, "a recorded response disappeared %s", when);
 	idem_keeper_data_lost(&node->store->hub.keeper, node->links[0].base.server, evidence);
 }
 
@@ -116,7 +116,7 @@ idem_redis_witnesses_conclude(struct node *node, bool sees_flushes)
 			witness->until_ms = 0;
 	}
 	if (!sees_flushes && gone == WITNESSES - 1)
-		report_loss(node, "with all others that were checked");
+		report_loss(node, "along with all others that were checked");
 }
 
 /* A cell with another tag is of a second execution.  An error, such as MOVED, is left to the next survey. */

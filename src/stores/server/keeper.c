@@ -12,7 +12,7 @@ idem_keeper_open(const struct protocol *protocol, const struct keeper_options *o
 
 	(void)idem_say(why, cap, 0, "%s", "");
 	if (options->loop == NULL)
-		return idem_say(why, cap, IDEM_E_INVALID, "a %s store needs a loop", protocol->title);
+		return idem_say(why, cap, IDEM_E_INVALID, "a %s store needs an event loop", protocol->title);
 	keeper = calloc(1, protocol->store_size);
 	if (keeper == NULL)
 		return IDEM_E_NOMEM;

@@ -40,7 +40,7 @@ TEST(a_missing_parent_and_a_file_are_no_directory)
 	(void)strncat(bench.world.path, "/no/more", sizeof bench.world.path - strlen(bench.world.path) - 1);
 	assert_refused(&bench, IDEM_E_UNAVAILABLE, "make the directory above it");
 	(void)snprintf(bench.world.path, sizeof bench.world.path, "%s/store/data.mdb", bench.world.parent);
-	assert_refused(&bench, IDEM_E_UNAVAILABLE, "a file is where a directory should be");
+	assert_refused(&bench, IDEM_E_UNAVAILABLE, "a part of the path is a file");
 	(void)snprintf(bench.world.path, sizeof bench.world.path, "%s/store", bench.world.parent);
 	bench_open(&bench);
 	assert_whole(&bench);
@@ -77,7 +77,7 @@ open_without_the_right_to_write(struct bench *bench)
 	    idem_lmdb_open(&options, &store, why, sizeof why) != IDEM_E_UNAVAILABLE)
 		return 2;
 	if (strstr(why, options.path) == NULL ||
-	    strstr(why, "and the right to write (chmod -R u+rwX)") == NULL)
+	    strstr(why, "and make them writable (chmod -R u+rwX)") == NULL)
 		return 3;
 	if (chmod(options.path, 0700) != 0 || idem_lmdb_open(&options, &store, why, sizeof why) != IDEM_OK)
 		return 4;

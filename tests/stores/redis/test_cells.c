@@ -246,7 +246,7 @@ TEST(of_another_type_is_an_error_that_names_the_key)
 		freeReplyObject(command(cells, makers[i], cells->name));
 		open_anew(cells);
 		assert_int_equal(ask(cells), IDEM_E_CORRUPT);
-		assert_reported(cells, "of another type: give the store a prefix of its own");
+		assert_reported(cells, "has another type: give the store its own prefix");
 		assert_int_equal(number(cells, "EXISTS"), 1);
 	}
 	cells_free(cells);
@@ -276,7 +276,7 @@ TEST(a_string_of_another_program_is_an_error_that_names_the_key)
 
 	for (size_t i = 0; i < sizeof values / sizeof *values; i++)
 		assert_error(cells, values[i], strlen(values[i]), IDEM_E_CORRUPT,
-		             "is no cell: give the store a prefix of its own");
+		             "is no cell: give the store its own prefix");
 	assert_error(cells, zeros, sizeof zeros, IDEM_E_CORRUPT, "is no cell");
 	cells_free(cells);
 }
@@ -341,7 +341,7 @@ TEST(a_damaged_head_is_never_an_answer)
 	value[HEAD_LEN - 1] = ' ';
 	put(cells, value, HEAD_LEN + 10);
 	assert_int_equal(ask(cells), IDEM_E_CORRUPT);
-	assert_reported(cells, "is a damaged cell: look at it, and delete it");
+	assert_reported(cells, "is a damaged cell: inspect it, then delete it");
 	free(value);
 	cells_free(cells);
 }

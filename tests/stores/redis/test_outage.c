@@ -384,7 +384,7 @@ TEST(a_master_that_becomes_a_replica_is_left)
 	assert_int_equal(settle(&scene, &request, &claim, IDEM_COMPLETE), IDEM_E_UNAVAILABLE);
 	assert_int_equal(scene_claim(&scene), IDEM_E_UNAVAILABLE);
 	assert_refuses(&scene);
-	scene_assert_reported(&scene, "it is a replica now: give the address of its master");
+	scene_assert_reported(&scene, "it is a replica now: use the master's address");
 	(void)redis_server_say(&scene.world.redis, "REPLICAOF NO ONE");
 	assert_recovers(&scene);
 	assert_int_equal(settle(&scene, &request, &claim, IDEM_COMPLETE), IDEM_RECORDED);
@@ -401,7 +401,7 @@ TEST(what_the_server_refuses_for_a_while_is_told_and_taken_back)
 	scene_assert_reported(&scene, "NOREPLICAS Not enough good replicas to write");
 	(void)redis_server_say(&scene.world.redis, "CONFIG SET min-replicas-to-write 0");
 	assert_int_equal(scene_claim(&scene), IDEM_EXECUTE);
-	scene_assert_reported(&scene, "commands are carried out again");
+	scene_assert_reported(&scene, "commands succeed again");
 	scene_free(&scene);
 }
 
@@ -413,7 +413,8 @@ TEST(a_database_that_is_not_there_is_named)
 
 	begin(&scene, NULL, "?db=99");
 	assert_refuses(&scene);
-	scene_assert_reported(&scene, "it refuses the database 99 of the URI: ERR DB index is out of range");
+	scene_assert_reported(&scene,
+	                      "the server rejected the URI's database 99: ERR DB index is out of range");
 	scene_free(&scene);
 }
 
@@ -438,12 +439,12 @@ TEST(whom_the_server_does_not_let_in_is_told_why_and_no_password)
 	static const char *const secured[] = {"--requirepass", "sesame", NULL};
 	static const char *const mute[] = {"--rename-command", "AUTH", "", NULL};
 
-	is_refused(secured, "", "it wants a password: give USER:PASSWORD@ in the URI");
+	is_refused(secured, "", "the server requires a password: add USER:PASSWORD@ to the URI");
 	is_refused(secured, "?password=swordfish", "it does not take the password");
 	is_refused(secured, "?user=alice&password=sesame", "it does not take the password");
 	is_refused(NULL, "?password=swordfish", "it has no password, and the URI gives one");
-	is_refused(mute, "?password=swordfish", "it refuses AUTH");
-	is_refused(mute, "?user=alice&password=swordfish", "it refuses AUTH");
+	is_refused(mute, "?password=swordfish", "the server rejected AUTH");
+	is_refused(mute, "?user=alice&password=swordfish", "the server rejected AUTH");
 }
 
 TEST(a_right_that_is_missing_is_named)
@@ -462,7 +463,7 @@ TEST(a_right_that_is_missing_is_named)
 	(void)redis_server_say(&scene.world.redis, "ACL SETUSER bob %.*s", (int)strcspn(rights, "\n"),
 	                       rights);
 	assert_recovers(&scene);
-	scene_assert_reported(&scene, "commands are carried out again");
+	scene_assert_reported(&scene, "commands succeed again");
 	scene_free(&scene);
 }
 
@@ -482,7 +483,7 @@ TEST(who_may_not_listen_works_and_is_told)
 	watch.id = request.id;
 	assert_ok(store->ops->watch(store, &watch));
 	(void)scene_win(&scene, &request);
-	scene_await_report(&scene, "duplicates that wait ask once a second and are not woken: NOPERM");
+	scene_await_report(&scene, "waiting duplicates get no notifications and poll once a second: NOPERM");
 	scene_assert_reported(&scene, "grant the user &idem:* +subscribe");
 	assert_int_equal(scene_claim(&scene), IDEM_EXECUTE);
 	store->ops->unwatch(store, &watch);
@@ -545,13 +546,13 @@ of_a_stranger_it_is_said(const char *words, const char *sentence)
 TEST(a_server_that_is_none_is_told_from_one)
 {
 	of_a_stranger_it_is_said("HTTP/1.1 400 Bad Request\r\n\r\n",
-	                         "no Redis server: its reply makes no sense");
-	of_a_stranger_it_is_said("220 mail.example ESMTP\r\n", "no Redis server: its reply makes no sense");
-	of_a_stranger_it_is_said("+OK\r\n", "it does not answer INFO as Redis does");
-	of_a_stranger_it_is_said("*-1\r\n", "it does not answer INFO as Redis does");
-	of_a_stranger_it_is_said("$-1\r\n", "it does not answer INFO as Redis does");
-	of_a_stranger_it_is_said("$21\r\nredis_version:6.2.14\n\r\n",
-	                         "it is no Redis of version 7.0 or newer");
+	                         "invalid reply; check that the server is Redis");
+	of_a_stranger_it_is_said("220 mail.example ESMTP\r\n",
+	                         "invalid reply; check that the server is Redis");
+	of_a_stranger_it_is_said("+OK\r\n", "the server's reply to INFO is not from Redis");
+	of_a_stranger_it_is_said("*-1\r\n", "the server's reply to INFO is not from Redis");
+	of_a_stranger_it_is_said("$-1\r\n", "the server's reply to INFO is not from Redis");
+	of_a_stranger_it_is_said("$21\r\nredis_version:6.2.14\n\r\n", "the server is not Redis 7.0 or newer");
 	/* As Redis says it, and as Valkey does. */
 	of_a_stranger_it_is_said("$40\r\nredis_version:7.2.0\nredis_mode:sentinel\n\r\n",
 	                         "it is a Sentinel: write redis+sentinel://HOST/NAME");
@@ -560,10 +561,10 @@ TEST(a_server_that_is_none_is_told_from_one)
 	of_a_stranger_it_is_said("$40\r\nredis_version:7.2.4\nserver_mode:cluster\n\r\n",
 	                         "it is a node of a cluster: write redis+cluster://HOST");
 	of_a_stranger_it_is_said("$999999999999\r\n", "");
-	of_a_stranger_it_is_said("*2147483647\r\n", HIREDIS_MAJOR < 1 ? "out of memory" : "makes no sense");
+	of_a_stranger_it_is_said("*2147483647\r\n", HIREDIS_MAJOR < 1 ? "out of memory" : "invalid reply");
 	of_a_stranger_it_is_said("-ERR go away\r\n", "ERR go away");
 	of_a_stranger_it_is_said("$", "no answer in time");
 	/* One that answers more than it was asked. */
 	of_a_stranger_it_is_said("$20\r\nredis_version:7.2.0\n\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n",
-	                         "a reply that nobody asked for");
+	                         "unexpected reply");
 }

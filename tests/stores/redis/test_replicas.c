@@ -163,7 +163,7 @@ TEST(a_key_is_let_go_when_replicas_have_let_it_go)
 
 TEST(a_master_whose_replicas_can_forget_with_it_is_reported)
 {
-	static const char what[] = "forgets keys that its replicas have";
+	static const char what[] = "its replicas then lose them too";
 	struct pair pair;
 
 	begin(&pair, users[0]);

@@ -90,12 +90,12 @@ TEST(a_scheme_says_how_to_find_the_server_and_whether_by_tls)
 		idem_redis_uri_free(&uri);
 		assert_taken(text);
 	}
-	assert_refused("", "no known scheme");
-	assert_refused("h", "no known scheme");
-	assert_refused("redis:h", "no known scheme");
-	assert_refused("http://h", "no known scheme");
-	assert_refused("redis+unix:/h", "no known scheme");
-	assert_refused(" redis://h", "no known scheme");
+	assert_refused("", "unknown scheme");
+	assert_refused("h", "unknown scheme");
+	assert_refused("redis:h", "unknown scheme");
+	assert_refused("http://h", "unknown scheme");
+	assert_refused("redis+unix:/h", "unknown scheme");
+	assert_refused(" redis://h", "unknown scheme");
 }
 
 static void
@@ -124,20 +124,20 @@ TEST(a_host_is_a_name_or_an_address_and_may_have_a_port)
 	(void)snprintf(text, sizeof text, "redis://%s", name);
 	assert_address(text, name, 6379);
 	(void)snprintf(text, sizeof text, "redis://a%s", name);
-	assert_refused(text, "no good host");
-	assert_refused("redis://", "no good host");
-	assert_refused("redis:///0", "no good host");
-	assert_refused("redis://:6379", "no good host");
-	assert_refused("redis://h:", "no good host");
-	assert_refused("redis://h:0", "no good host");
-	assert_refused("redis://h:65536", "no good host");
-	assert_refused("redis://h:18446744073709551617", "no good host");
-	assert_refused("redis://h:-1", "no good host");
-	assert_refused("redis://h:6379x", "no good host");
-	assert_refused("redis://::1", "no good host");
-	assert_refused("redis://[::1", "no good host");
-	assert_refused("redis://[]", "no good host");
-	assert_refused("redis://[::1]6379", "no good host");
+	assert_refused(text, "invalid host");
+	assert_refused("redis://", "invalid host");
+	assert_refused("redis:///0", "invalid host");
+	assert_refused("redis://:6379", "invalid host");
+	assert_refused("redis://h:", "invalid host");
+	assert_refused("redis://h:0", "invalid host");
+	assert_refused("redis://h:65536", "invalid host");
+	assert_refused("redis://h:18446744073709551617", "invalid host");
+	assert_refused("redis://h:-1", "invalid host");
+	assert_refused("redis://h:6379x", "invalid host");
+	assert_refused("redis://::1", "invalid host");
+	assert_refused("redis://[::1", "invalid host");
+	assert_refused("redis://[]", "invalid host");
+	assert_refused("redis://[::1]6379", "invalid host");
 	assert_refused("redis://a,b", "several hosts");
 }
 
@@ -157,15 +157,15 @@ TEST(sentinels_and_clusters_have_several_hosts)
 	assert_taken("redis+cluster://a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p");
 	assert_taken("redis+cluster://a/");
 	assert_refused("redis+cluster://a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p,q", "too many hosts");
-	assert_refused("redis+cluster://a,", "no good host");
-	assert_refused("redis+cluster://a,,b", "no good host");
+	assert_refused("redis+cluster://a,", "invalid host");
+	assert_refused("redis+cluster://a,,b", "invalid host");
 	assert_refused("redis+cluster://a/0", "a database");
 	assert_refused("redis+cluster://a?db=0", "a database");
-	assert_refused("redis+sentinel://a", "no name");
-	assert_refused("redis+sentinel://a/", "no name");
-	assert_refused("redis+sentinel://a//0", "no name");
-	assert_refused("redis+sentinel://a/m/x", "no good database");
-	assert_refused("redis+sentinel://a/%zz", "no name");
+	assert_refused("redis+sentinel://a", "missing master name");
+	assert_refused("redis+sentinel://a/", "missing master name");
+	assert_refused("redis+sentinel://a//0", "missing master name");
+	assert_refused("redis+sentinel://a/m/x", "invalid database");
+	assert_refused("redis+sentinel://a/%zz", "missing master name");
 }
 
 TEST(a_socket_is_a_path)
@@ -182,10 +182,10 @@ TEST(a_socket_is_a_path)
 	assert_address(text, path, 0);
 	(void)snprintf(text, sizeof text, "unix:%sa", path);
 	assert_refused(text, "a path that is too long");
-	assert_refused("unix:", "no path");
-	assert_refused("unix:a", "no path");
-	assert_refused("unix://a/b", "no path");
-	assert_refused("unix:/a%00b", "no path");
+	assert_refused("unix:", "missing path");
+	assert_refused("unix:a", "missing path");
+	assert_refused("unix://a/b", "missing path");
+	assert_refused("unix:/a%00b", "missing path");
 	assert_refused("unix:/a?ca=/b", "ca, cert or key");
 	assert_refused("unix:/a?sentinel_password=swordfish", "a sentinel_password");
 }
@@ -199,12 +199,12 @@ TEST(a_database_is_a_number_and_there_is_one)
 	uri = parsed("unix:/a?db=7");
 	assert_int_equal(uri.database, 7);
 	idem_redis_uri_free(&uri);
-	assert_refused("redis://h/x", "no good database");
-	assert_refused("redis://h/-1", "no good database");
-	assert_refused("redis://h/1/2", "no good database");
-	assert_refused("redis://h/1000001", "no good database");
-	assert_refused("redis://h/99999999999999999999", "no good database");
-	assert_refused("redis://h?db=", "no good database");
+	assert_refused("redis://h/x", "invalid database");
+	assert_refused("redis://h/-1", "invalid database");
+	assert_refused("redis://h/1/2", "invalid database");
+	assert_refused("redis://h/1000001", "invalid database");
+	assert_refused("redis://h/99999999999999999999", "invalid database");
+	assert_refused("redis://h?db=", "invalid database");
 	assert_refused("redis://h/1?db=1", "two databases");
 	assert_refused("redis://h?db=1&db=2", "db given twice");
 }
@@ -238,13 +238,13 @@ TEST(a_user_and_a_password_are_percent_encoded)
 	assert_refused("redis://u@h", "a user without a password");
 	assert_refused("redis://@h", "a user without a password");
 	assert_refused("unix:/a?user=u", "a user without a password");
-	assert_refused("redis://u:swordfish%@h", "no good user or password");
-	assert_refused("redis://u:swordfish%4@h", "no good user or password");
-	assert_refused("redis://u:swordfish%4g@h", "no good user or password");
-	assert_refused("redis://u:swordfish%00@h", "no good user or password");
-	assert_refused("redis://u%:swordfish@h", "no good user or password");
-	assert_refused("redis://u:swordfish/x@h", "no good host");
-	assert_refused("redis://u:swordfish?x@h", "no good host");
+	assert_refused("redis://u:swordfish%@h", "invalid user or password");
+	assert_refused("redis://u:swordfish%4@h", "invalid user or password");
+	assert_refused("redis://u:swordfish%4g@h", "invalid user or password");
+	assert_refused("redis://u:swordfish%00@h", "invalid user or password");
+	assert_refused("redis://u%:swordfish@h", "invalid user or password");
+	assert_refused("redis://u:swordfish/x@h", "invalid host");
+	assert_refused("redis://u:swordfish?x@h", "invalid host");
 	assert_refused("redis://u:swordfish@h?user=v", "user given twice");
 	assert_refused("redis://u:swordfish@h?password=swordfish", "password given twice");
 	assert_refused("redis://h?password=swordfish&password=swordfish", "password given twice");
@@ -272,17 +272,17 @@ TEST(sentinels_have_a_user_and_a_password_of_their_own)
 
 TEST(an_option_is_known_and_given_once)
 {
-	assert_refused("redis://h?", "no good option");
-	assert_refused("redis://h?prefix", "no good option");
-	assert_refused("redis://h?prefix=a&", "no good option");
-	assert_refused("redis://h?&prefix=a", "no good option");
-	assert_refused("redis://h?prefix=%", "no good option");
+	assert_refused("redis://h?", "invalid option");
+	assert_refused("redis://h?prefix", "invalid option");
+	assert_refused("redis://h?prefix=a&", "invalid option");
+	assert_refused("redis://h?&prefix=a", "invalid option");
+	assert_refused("redis://h?prefix=%", "invalid option");
 	assert_refused("redis://h?=a", "an unknown option");
 	assert_refused("redis://h?Prefix=a", "an unknown option");
 	assert_refused("redis://h?timeout=1", "an unknown option");
 	assert_refused("redis://h?passwd=swordfish", "an unknown option");
 	assert_refused("redis://h?password=a&swordfish=b", "an unknown option");
-	assert_refused("redis://h?password=a&swordfish", "no good option");
+	assert_refused("redis://h?password=a&swordfish", "invalid option");
 	assert_refused("redis://h?prefix=a&prefix=a", "prefix given twice");
 	assert_refused("redis://h?connections=1&connections=1", "connections given twice");
 	assert_refused("redis://h?wait_replicas=1,5&wait_replicas=1,5", "wait_replicas given twice");
@@ -290,16 +290,16 @@ TEST(an_option_is_known_and_given_once)
 
 TEST(options_that_contradict_each_other_are_refused)
 {
-	assert_refused("redis://h?evicting=no", "no good evicting");
-	assert_refused("redis://:p@h?password_file=/f", "password_file beside a password");
+	assert_refused("redis://h?evicting=no", "invalid evicting");
+	assert_refused("redis://:p@h?password_file=/f", "password_file together with a password");
 	assert_refused("redis://h?password_file=swordfish", "password_file without an absolute path");
 	assert_refused("redis://h?sentinel_password_file=/f", "a sentinel_password");
 	assert_refused("redis://h?verify=none", "verify in");
 	assert_refused("redis://h?server_name=n", "server_name in");
-	assert_refused("rediss://h?verify=off", "no good verify");
+	assert_refused("rediss://h?verify=off", "invalid verify");
 	assert_refused("rediss://h?verify=ca", "verify=ca without ca");
-	assert_refused("rediss://h?verify=none&ca=/f", "verify=none beside ca");
-	assert_refused("redis://h?prefix=shop:?key_file=/k", "a mistake");
+	assert_refused("rediss://h?verify=none&ca=/f", "verify=none together with ca");
+	assert_refused("redis://h?prefix=shop:?key_file=/k", "invalid store URI");
 }
 
 TEST(a_prefix_has_bytes_but_not_too_many)
@@ -314,8 +314,8 @@ TEST(a_prefix_has_bytes_but_not_too_many)
 	(void)snprintf(text, sizeof text, "redis://h?prefix=%s", prefix);
 	assert_taken(text);
 	(void)snprintf(text, sizeof text, "redis://h?prefix=%sa", prefix);
-	assert_refused(text, "no good prefix");
-	assert_refused("redis://h?prefix=", "no good prefix");
+	assert_refused(text, "invalid prefix");
+	assert_refused("redis://h?prefix=", "invalid prefix");
 }
 
 TEST(connections_are_few)
@@ -325,10 +325,10 @@ TEST(connections_are_few)
 	assert_int_equal(uri.connections, 16);
 	idem_redis_uri_free(&uri);
 	assert_taken("redis://h?connections=1");
-	assert_refused("redis://h?connections=0", "no good connections");
-	assert_refused("redis://h?connections=17", "no good connections");
-	assert_refused("redis://h?connections=x", "no good connections");
-	assert_refused("redis://h?connections=", "no good connections");
+	assert_refused("redis://h?connections=0", "invalid connections");
+	assert_refused("redis://h?connections=17", "invalid connections");
+	assert_refused("redis://h?connections=x", "invalid connections");
+	assert_refused("redis://h?connections=", "invalid connections");
 }
 
 TEST(replicas_are_waited_for_in_less_than_the_timeout)
@@ -339,19 +339,19 @@ TEST(replicas_are_waited_for_in_less_than_the_timeout)
 	assert_int_equal(uri.wait_replicas, 100);
 	assert_int_equal(uri.wait_ms, 60000);
 	idem_redis_uri_free(&uri);
-	assert_refused("redis://h?wait_replicas=", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas=1", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas=1,", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas=,5", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas=0,5", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas=1,0", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas=101,5", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas=1,60001", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas=1,5,6", "no good wait_replicas");
-	assert_refused("redis://h?wait_replicas= 1,5", "no good wait_replicas");
+	assert_refused("redis://h?wait_replicas=", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas=1", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas=1,", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas=,5", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas=0,5", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas=1,0", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas=101,5", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas=1,60001", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas=1,5,6", "invalid wait_replicas");
+	assert_refused("redis://h?wait_replicas= 1,5", "invalid wait_replicas");
 	assert_taken("redis://h?wait_replicas=1,999");
 	assert_refused("redis://h?wait_replicas=1,1000",
-	               "wait_replicas waits for 1000 ms, and the store's timeout is 1000 ms: make ");
+	               "wait_replicas waits for 1000 ms, and the store's timeout is 1000 ms: raise ");
 	assert_int_equal(check("redis://h?wait_replicas=1,500", 500, why, sizeof why), IDEM_E_INVALID);
 	assert_int_equal(check("redis://h?wait_replicas=1,500", 501, why, sizeof why), IDEM_OK);
 }
@@ -389,7 +389,7 @@ TEST(a_sentence_ends_where_its_room_does)
 	char why[9] = "xxxxxxxx";
 
 	assert_int_equal(check("redis://", 0, why, 8), IDEM_E_INVALID);
-	assert_string_equal(why, "no good");
+	assert_string_equal(why, "invalid");
 	assert_int_equal(why[8], '\0');
 	assert_int_equal(check("redis://", 0, NULL, 0), IDEM_E_INVALID);
 	assert_int_equal(check("redis://h", 0, NULL, 0), IDEM_OK);

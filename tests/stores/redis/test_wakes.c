@@ -193,7 +193,8 @@ TEST(who_may_listen_at_last_hears_of_all_that_is_watched)
 	late = scene_key(&stage.scene);
 	assert_int_equal(actor_claim(&stage.scene.actor, &early, &claim), IDEM_EXECUTE);
 	listen_to(&stage, &first, &early);
-	scene_await_report(&stage.scene, "duplicates that wait ask once a second and are not woken: NOPERM");
+	scene_await_report(&stage.scene,
+	                   "waiting duplicates get no notifications and poll once a second: NOPERM");
 	(void)redis_server_say(&stage.scene.world.redis, "ACL SETUSER bob allchannels");
 	listen_to(&stage, &second, &late);
 	await_hint(&stage, &first); /* it may have missed something */
