@@ -74,6 +74,7 @@ executable('idem', [
     'runner/command.c',
     'serve/builtin.c',
     'serve/config.c',
+    'serve/contract.c',
     'serve/defaults.c',
     'serve/directive.c',
     'serve/directory.c',

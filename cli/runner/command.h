@@ -22,7 +22,7 @@ struct command_option {
 	const char *name;
 	char letter;       /* 0: none */
 	const char *value; /* its name in --help; NULL for a flag */
-	const char *help;
+	const char *help;  /* NULL: a hidden abbreviation, which a newer option has made ambiguous */
 	bool *flag;
 	const char **text;
 	void (*take)(const char *text, struct argp_state *state);

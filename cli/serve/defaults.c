@@ -17,8 +17,10 @@ static bool
 has_default_scope(const struct serve *serve)
 {
 	const char *token = serve_find_set(serve, "idempotency_token");
+	struct directive contract = serve_find_directive(serve, "idempotency_contract");
 
-	return serve->scope == NULL && serve_find_set(serve, "idempotency_scope") == NULL &&
+	return !serve_is_for_webhooks(&contract) && serve->scope == NULL &&
+	       serve_find_set(serve, "idempotency_scope") == NULL &&
 	       (token != NULL ? strcmp(token, "off") == 0 : serve->token == NULL);
 }
 
@@ -129,8 +131,8 @@ serve_complete(struct serve *serve)
 		say("TLS needs both --tls-cert and --tls-key");
 		return false;
 	}
-	return serve_read_upstreams(serve, &upstream) && note_without_effect(serve, &upstream) &&
-	       note_unused_places(serve) && set_defaults(serve) && serve_make_absolute(serve) &&
-	       are_clean(serve) && serve_replace_jwks_urls(serve) && serve_choose_user(serve) &&
-	       serve_choose_http2(serve);
+	return serve_read_upstreams(serve, &upstream) && serve_add_contracts(serve) &&
+	       note_without_effect(serve, &upstream) && note_unused_places(serve) && set_defaults(serve) &&
+	       serve_make_absolute(serve) && are_clean(serve) && serve_replace_jwks_urls(serve) &&
+	       serve_choose_user(serve) && serve_choose_http2(serve);
 }

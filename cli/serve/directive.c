@@ -158,17 +158,23 @@ serve_set_the_same(const struct directive *one, const struct directive *other)
 	       (!serve_is_repeatable(one) || (len == other_len && strncasecmp(word, other_word, len) == 0));
 }
 
-const char *
-serve_find_set(const struct serve *serve, const char *name)
+struct directive
+serve_find_directive(const struct serve *serve, const char *name)
 {
 	for (size_t i = 0; i < serve->sets.count; i++) {
 		struct directive directive = serve_parse_directive(serve->sets.all[i]);
 
 		if (directive.level == LEVEL_ROUTE && directive.path_len == 0 &&
 		    strcmp(directive.name, name) == 0)
-			return directive.value;
+			return directive;
 	}
-	return NULL;
+	return (struct directive){0};
+}
+
+const char *
+serve_find_set(const struct serve *serve, const char *name)
+{
+	return serve_find_directive(serve, name).value;
 }
 
 /* ---- --scope ---- */

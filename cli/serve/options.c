@@ -253,6 +253,9 @@ const struct setting serve_settings[] = {
          "Read the value of --store, which may hold a password, from FILE"},
 	{"guard", 0, "PREFIX", LIST(guards), is_path, BASICS,
          "Guard paths under PREFIX, and forward the others unguarded (default: /). Can be repeated"},
+	{"contract", 0, "[PATH ]NAME", LIST(contracts), serve_is_contract, BASICS,
+         "Behave as the clients of this contract expect, on all guarded paths or under PATH. \"idem "
+         "contract\" lists the names. Can be repeated"},
 	{"scope", 0, "EXPRESSION", ONE(scope), is_scope, CALLERS,
          "Identify the caller by an nginx expression. With \" required\" after it, requests that leave it "
          "empty are refused (default: $http_authorization required)"},

@@ -87,6 +87,11 @@ plan_find(const struct plan *plan, const struct block *block, const char *name)
 static bool
 is_overridden(const struct plan *plan, const struct block *block, const struct directive *directive)
 {
+	const struct directive *contract = plan_find(plan, block, "idempotency_contract");
+
+	if (contract != NULL && specificity(contract) > specificity(directive) &&
+	    serve_contract_sets(contract, directive))
+		return true;
 	for (const struct directive *other = plan->all; specificity(other) > specificity(directive); other++)
 		if (plan_applies(other, block) && serve_set_the_same(other, directive))
 			return true;

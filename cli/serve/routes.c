@@ -80,7 +80,8 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 		put_token(out, serve->token);
 	if (serve->scope != NULL && (scope == NULL || scope->path_len == 0))
 		put_scope(out, serve->scope);
-	else if (scope == NULL && !has_token)
+	else if (scope == NULL && !has_token &&
+	         !serve_is_for_webhooks(plan_find(plan, route, "idempotency_contract")))
 		put_scope(out, DEFAULT_SCOPE);
 }
 

@@ -25,6 +25,7 @@ struct serve {
 	struct words listens;   /* [ADDRESS:]PORT */
 	struct words guards;    /* prefixes of paths */
 	struct words sets;      /* [PLACE ]NAME=VALUE */
+	struct words contracts; /* [PATH ]NAME; serve_add_contracts() copies them to the sets */
 	struct words trusted;   /* addresses and CIDRs of balancers */
 	struct words set_files; /* empty after serve_read_value_files(), as is store_file */
 	struct words notes;     /* settings that have no effect; serve_say_notes() logs them */
@@ -162,6 +163,9 @@ bool serve_set_the_same(const struct directive *one, const struct directive *oth
 /* The value of the directive that is set for every guarded route, or NULL. */
 const char *serve_find_set(const struct serve *serve, const char *name);
 
+/* The directive that is set for every guarded route; its name is empty if there is none. */
+struct directive serve_find_directive(const struct serve *serve, const char *name);
+
 /* Whose keys they are; all points into its text. */
 struct serve_scope {
 	const char *expression;
@@ -175,6 +179,17 @@ struct serve_scope {
  * refuses them, but that an expression may be several variables with blanks between them.  False, said why.
  */
 bool serve_read_scope(const char *text, struct serve_scope *ret);
+
+/* contract.c */
+
+/* Checks the value of --contract.  False, said why. */
+bool serve_is_contract(const char *option, const char *text);
+/* False, said why. */
+bool serve_add_contracts(struct serve *serve);
+/* For these two, contract may be any directive, or NULL. */
+bool serve_contract_sets(const struct directive *contract, const struct directive *directive);
+/* Such a contract counts the body as a part of the key, so it needs no caller to keep requests apart. */
+bool serve_is_for_webhooks(const struct directive *contract);
 
 /* nginx.c */
 

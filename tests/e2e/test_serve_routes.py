@@ -44,6 +44,34 @@ def test_a_route_without_tokens_still_needs_a_caller(serve, key, tmp_path):
     assert request(served, "/keys", key, headers=bearer("opaque")).status == 200
 
 
+def test_each_route_has_its_own_contract(serve, tally, key):
+    """The hooks' contract overrides the general key, and its senders have no credentials."""
+    served = serve("--contract", "stripe", "--contract", "/hooks standard-webhooks", "--contract", "/plain off",
+                   *sets("key=$http_request_id"), scope=None).ready()
+    caller = [("Authorization", "me"), ("Request-Id", key)]
+    assert [request(served, "/v1", headers=caller, body=body).status for body in (b"one", b"two")] == [200, 400]
+    assert code(request(served, "/plain", headers=caller)) == "key-reused"
+    assert request(served, "/v1", headers=caller[1:]).status == 401
+    assert [request(served, "/hooks", headers=[("Webhook-Id", key)]).replayed for _ in range(2)] == [False, True]
+
+
+def test_a_setting_beside_a_contract_wins():
+    printed = idem("serve", "-u", "http://a", "--contract", "/hooks github-webhooks", *sets("ttl=1h", "/hooks wait=2s"), "--print-config")
+    hooks = printed.split('location "/hooks"')[1].split("}")[0]
+    assert "idempotency_wait 2s;" in hooks and "idempotency_ttl" not in hooks
+
+
+@pytest.mark.parametrize("words, fix", [(("--token", "/jwks"), "/hooks token=off"), (("--scope", "$http_a required"), "/hooks scope=$host")])
+def test_webhooks_that_would_need_the_credentials_of_the_api_get_a_warning(words, fix):
+    words = ("serve", "-u", "http://a", "--contract", "/hooks stripe-webhooks", "--print-config", *words)
+    assert f"add --set '{fix}'" in idem(*words) and "webhooks to" not in idem(*words, *sets(fix))
+
+
+@pytest.mark.parametrize("value", ["strype", "/hooks", "hooks stripe", "/a b stripe", ""])
+def test_an_invalid_contract_is_refused(value):
+    idem("serve", "-u", "http://a", "--contract", value, "--print-config", code=2)
+
+
 def test_directives_stand_at_every_level(serve, tally, key, tmp_path):
     (tmp_path / "maps.conf").write_text("map $http_x_plan $plan { gold first; default second; }\n")
     status = free_port()

@@ -146,6 +146,10 @@ def test_a_bad_variable_is_refused_by_name(env, said):
 
 
 def test_abbreviations_keep_their_meaning():
+    for word in ("--co", "--con"):
+        assert "idempotency_ttl 1h;" in idem("serve", *API, word, "/dev/stdin", "--print-config", input=b"set ttl=1h")
+    for word in ("--n", "--no"):
+        idem("get", word, "-s", "lmdb:/nowhere", "key", code=3)
     assert "idempotency_ttl 1h;" in idem("serve", *API, "--stor", "memory:", "--se", "ttl=1h", "--print-config")
 
 
