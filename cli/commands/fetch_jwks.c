@@ -1,10 +1,12 @@
 /* idem fetch-jwks: keeps the file of "idempotency_token" up to date, from cron. */
-#include <unistd.h>
+#include <stdlib.h>
+#include <sys/stat.h>
 
 #include "io/jwks_download.h"
 #include "io/message.h"
+#include "io/text.h"
 #include "runner/command.h"
-#include "stores/address.h"
+#include "tokens/keyset.h"
 
 static struct {
 	const char *url, *path, *ca_file;
@@ -28,10 +30,41 @@ check(const struct arguments *arguments, struct argp_state *state)
 		argp_error(state, "FILE must be the name of a file");
 }
 
+/* A mistyped name must not destroy another file, or a secret that somebody has put there by hand. */
+static bool
+may_replace(const char *path)
+{
+	char why[IDEM_KEYSET_MESSAGE_LEN];
+	struct idem_keyset *set = NULL;
+	struct stat file;
+	size_t len;
+	char *text;
+	bool is_public;
+
+	if (stat(path, &file) == -1 || !S_ISREG(file.st_mode) || file.st_size == 0)
+		return true;
+	text = read_file(path, 2 * (size_t)IDEM_KEYSET_MAX_BYTES, "the file is too large to be a key set",
+	                 &len);
+	if (text == NULL)
+		return false;
+	is_public = idem_keyset_parse((struct idem_bytes){text, len}, why, &set) == IDEM_OK;
+	for (size_t i = 0; is_public && i < set->count; i++)
+		is_public = !set->keys[i].is_secret;
+	if (!is_public)
+		say("%s holds something other than public keys, and is not overwritten: remove it, or give "
+		    "another FILE",
+		    path);
+	idem_keyset_free(set);
+	free(text);
+	return is_public;
+}
+
 static int
 run(struct context *context)
 {
-	struct jwks_download *download = jwks_download_start(options.url, options.ca_file, options.path);
+	struct jwks_download *download =
+		may_replace(options.path) ? jwks_download_start(options.url, options.ca_file, options.path)
+					  : NULL;
 	enum jwks_result result = JWKS_PENDING;
 	char why[JWKS_WHY_LEN];
 
@@ -45,9 +78,7 @@ run(struct context *context)
 		jwks_warn_of_plain_http(options.url);
 	if (result != JWKS_FAILED)
 		return EXIT_DONE;
-	say("cannot fetch signing keys from %s: %s", PUBLIC_ADDRESS(options.url), why);
-	if (access(options.path, F_OK) == 0)
-		say("%s keeps its keys", options.path);
+	jwks_log_failure(options.url, options.path, why);
 	return EXIT_NO;
 }
 
@@ -56,9 +87,9 @@ const struct command command_fetch_jwks = {
 	.summary = "download a token issuer's signing keys",
 	.usage = "URL FILE",
 	.help = "Downloads a token issuer's signing keys into FILE, for idempotency_token. URL is that of a "
-                "JWK "
+		"JWK "
 		"set or of an OpenID discovery document. FILE is replaced in one step, and only by a set "
-                "with a "
+		"with a "
 		"usable key. A gateway notices the change within a second.\v"
 		"Prints nothing while the keys stay the same, so it suits cron. Exits with 1 if the download "
 		"fails.\n\n"

@@ -8,10 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "io/libcurl.h"
 #include "io/message.h"
+#include "io/show.h"
 #include "io/text.h"
 #include "stores/address.h"
 #include "tokens/keyset.h"
@@ -77,6 +79,22 @@ jwks_warn_of_plain_http(const char *url)
 	curl_url_cleanup(parts);
 }
 
+void
+jwks_log_failure(const char *url, const char *path, const char *why)
+{
+	char age[TIME_TEXT_LEN];
+	struct stat file;
+	time_t now = time(NULL);
+
+	say("cannot update the signing keys from %s: %s", PUBLIC_ADDRESS(url), why);
+	if (stat(path, &file) == -1 || !S_ISREG(file.st_mode) || file.st_size == 0)
+		return;
+	show_time(now > file.st_mtime ? (uint64_t)(now - file.st_mtime) * 1000 : 0, age);
+	say("%s stays in use, and was last fetched %s ago; keys that were withdrawn since then are still "
+	    "trusted",
+	    path, age);
+}
+
 /* ---- the file ---- */
 
 static bool
@@ -135,7 +153,7 @@ install(const struct jwks_download *download, const struct idem_keyset *set, cha
 	char target[PATH_MAX], text[IDEM_KEYSET_MESSAGE_LEN];
 	const char *path = realpath(download->path, target) != NULL ? target : download->path;
 	struct stat old;
-	bool exists = stat(path, &old) == 0;
+	bool exists = lstat(path, &old) == 0;
 
 	for (size_t i = 0; i < set->count; i++)
 		if (set->keys[i].skipped == NULL && set->keys[i].is_secret)
@@ -256,7 +274,8 @@ finish(struct jwks_download *download, CURLcode code, char why[JWKS_WHY_LEN])
 		return fail(why, "%s",
 		            download->error[0] != '\0' ? download->error : curl_easy_strerror(code));
 	if (curl_easy_getinfo(download->curl, CURLINFO_RESPONSE_CODE, &status) != CURLE_OK || status != 200)
-		return fail(why, "the server answered with status %ld", status);
+		return fail(why, "%s answered with status %ld",
+		            download->discovered ? "its jwks_uri" : "the server", status);
 	if (idem_keyset_parse((struct idem_bytes){download->body, download->len}, reason, &set) != IDEM_OK)
 		return discover(download, reason, why);
 	result = install(download, set, why);

@@ -33,6 +33,9 @@ struct jwks_download *jwks_download_start(const char *url, const char *ca_file, 
  */
 enum jwks_result jwks_download_step(struct jwks_download *download, int wait_ms, char why[JWKS_WHY_LEN]);
 
+/* Prints why a download has failed, and how old the file is. */
+void jwks_log_failure(const char *url, const char *path, const char *why);
+
 /* Cancels it if it is pending.  Takes NULL. */
 void jwks_download_free(struct jwks_download *download);
 

@@ -21,6 +21,7 @@
 #define DEFAULT_REFRESH_MS 60000
 #define RETRY_MS 10000
 #define REMIND_MS 600000
+#define MOMENT_MS 2000
 #define POLL_MS 20
 
 struct serve_jwks {
@@ -65,7 +66,7 @@ replace_url(struct serve *serve, char **text, const char *value, bool quote)
 	       name_file(serve->jwks_dir, url, &file) &&
 	       (words_have(&serve->jwks_urls, url) || words_add(&serve->jwks_urls, "%s", url));
 	if (good) {
-		(void)fprintf(out, "%.*s", (int)(word - *text), *text);
+		(void)fprintf(out, "%.*s", (int)(value - *text), *text);
 		if (quote)
 			put_quoted(out, file, strlen(file));
 		else
@@ -123,6 +124,16 @@ refresh_ms(const struct serve *serve)
 	return serve->jwks_refresh != NULL && read_time(serve->jwks_refresh, &ms) ? ms : DEFAULT_REFRESH_MS;
 }
 
+static bool
+make_directory(const char *dir)
+{
+	/* The workers may be another user, whatever our umask is. */
+	if (mkdir(dir, 0755) == 0 ? chmod(dir, 0755) == 0 : errno == EEXIST)
+		return true;
+	say("--jwks-dir: cannot create %s: %s", dir, strerror(errno));
+	return false;
+}
+
 static void
 log_result(struct serve_jwks *one, enum jwks_result result, const char *why)
 {
@@ -133,8 +144,7 @@ log_result(struct serve_jwks *one, enum jwks_result result, const char *why)
 			say("fetched signing keys from %s", PUBLIC_ADDRESS(one->url));
 		one->logged_ms = 0;
 	} else if (one->logged_ms == 0 || now_ms - one->logged_ms >= REMIND_MS) {
-		say("cannot fetch signing keys from %s: %s%s", PUBLIC_ADDRESS(one->url), why,
-		    access(one->path, F_OK) == 0 ? "; the last good keys stay in use" : "");
+		jwks_log_failure(one->url, one->path, why);
 		one->logged_ms = now_ms;
 	}
 }
@@ -148,7 +158,7 @@ step(struct serve_jwks *one, const struct serve *serve, int wait_ms)
 
 	if (one->download == NULL && one->due_ms > serve_now_ms())
 		return;
-	if (one->download == NULL)
+	if (one->download == NULL && (serve->jwks_dir == NULL || make_directory(serve->jwks_dir)))
 		one->download = jwks_download_start(one->url, serve->jwks_ca, one->path);
 	result = one->download != NULL ? jwks_download_step(one->download, wait_ms, why) : JWKS_FAILED;
 	if (result == JWKS_PENDING)
@@ -176,16 +186,6 @@ serve_update_jwks(struct serve_jwks *all, const struct serve *serve)
 }
 
 static bool
-make_directory(const char *dir)
-{
-	/* The workers may be another user, whatever our umask is. */
-	if (mkdir(dir, 0755) == 0 ? chmod(dir, 0755) == 0 : errno == EEXIST)
-		return true;
-	say("--jwks-dir: cannot create %s: %s", dir, strerror(errno));
-	return false;
-}
-
-static bool
 add(struct serve_jwks **all, const char *url, const char *dir)
 {
 	struct serve_jwks *one = calloc(1, sizeof *one);
@@ -198,22 +198,25 @@ add(struct serve_jwks **all, const char *url, const char *dir)
 	return set_text(&one->url, "%s", url) && name_file(dir, url, &one->path);
 }
 
-/* All are downloaded at once, so that slow issuers do not add up. */
+/* All run at once, so that slow issuers do not add up.  A set that has a file gets only a moment. */
 static void
-download_all(struct serve_jwks *all, const struct serve *serve)
+download_all(struct serve_jwks *all, const struct serve *serve, bool patient)
 {
-	for (bool pending = true; pending;) {
-		pending = false;
+	uint64_t hurry_ms = patient ? UINT64_MAX : serve_now_ms() + MOMENT_MS;
+
+	for (bool waiting = true; waiting && !serve_is_told_to_end();) {
+		waiting = false;
 		for (struct serve_jwks *one = all; one != NULL; one = one->next) {
 			if (one->due_ms == 0)
 				step(one, serve, POLL_MS);
-			pending |= one->due_ms == 0;
+			waiting |= one->due_ms == 0 &&
+			           (serve_now_ms() < hurry_ms || access(one->path, F_OK) != 0);
 		}
 	}
 }
 
 bool
-serve_fetch_jwks(const struct serve *serve, const char *dir, struct serve_jwks **ret_all)
+serve_fetch_jwks(const struct serve *serve, const char *dir, bool patient, struct serve_jwks **ret_all)
 {
 	struct serve_jwks *all = NULL;
 	bool good = serve->jwks_dir == NULL || serve->jwks_urls.count == 0 || make_directory(serve->jwks_dir);
@@ -221,10 +224,10 @@ serve_fetch_jwks(const struct serve *serve, const char *dir, struct serve_jwks *
 	for (size_t i = 0; good && i < serve->jwks_urls.count; i++)
 		good = add(&all, serve->jwks_urls.all[i], serve->jwks_dir != NULL ? serve->jwks_dir : dir);
 	if (good)
-		download_all(all, serve);
+		download_all(all, serve, patient);
 	for (const struct serve_jwks *one = all; good && one != NULL; one = one->next) {
 		good = access(one->path, F_OK) == 0;
-		if (!good)
+		if (!good && !serve_is_told_to_end())
 			say("no token can be verified without these keys: check the URL%s",
 			    serve->jwks_dir == NULL
 			            ? "; with --jwks-dir, a gateway can restart while the issuer is down"

@@ -151,7 +151,8 @@ serve_make_absolute(struct serve *serve)
 	return make_absolute(&serve->tls_cert, 0) && make_absolute(&serve->tls_key, 0) &&
 	       make_absolute(&serve->upstream_ca, 0) && make_absolute(&serve->module, 0) &&
 	       make_absolute(&serve->jwks_dir, 0) &&
-	       (serve->token == NULL || jwks_is_url(serve->token) || make_absolute(&serve->token, 0)) &&
+	       (serve->token == NULL || jwks_is_url(serve->token + strspn(serve->token, " \"'")) ||
+	        make_absolute(&serve->token, 0)) &&
 	       (strncmp(serve->store, lmdb, sizeof lmdb - 1) != 0 ||
 	        make_absolute(&serve->store, sizeof lmdb - 1));
 }

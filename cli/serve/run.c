@@ -187,7 +187,7 @@ serve_check(const struct serve *serve)
 		return EXIT_USAGE;
 	if (!serve_make_directory(dir))
 		return EXIT_NO;
-	if (serve_open_output(&output) && serve_fetch_jwks(serve, dir, &jwks))
+	if (serve_open_output(&output) && serve_fetch_jwks(serve, dir, true, &jwks))
 		code = check_below(serve, dir);
 	serve_free_jwks(jwks);
 	if (code == EXIT_DONE && !(serve_follow(&state, serve) && serve_has_addresses(&state)))
@@ -229,7 +229,7 @@ reload(struct service *service)
 
 	if (good)
 		serve_say_notes(&next);
-	good = good && serve_make_way(&next) && serve_fetch_jwks(&next, service->dir, &jwks) &&
+	good = good && serve_make_way(&next) && serve_fetch_jwks(&next, service->dir, false, &jwks) &&
 	       prepare(&next, service->dir, service->next, "-tq") && serve_follow(&service->state, &next);
 	if (good && !serve_has_addresses(&service->state)) {
 		say("a new upstream has no address");
@@ -421,8 +421,8 @@ prepare_unheard(const struct service *service)
 	       write_file(service->serve, service->dir, service->config);
 }
 
-static bool
-is_told_to_end(void)
+bool
+serve_is_told_to_end(void)
 {
 	sigset_t pending;
 
@@ -441,13 +441,13 @@ run_nginx(struct service *service)
 	serve_say_notes(service->serve);
 	/* Only a warning: a certificate may have the address as its name. */
 	(void)serve_can_verify(service->serve);
-	if (!serve_fetch_jwks(service->serve, service->dir, &service->jwks))
-		return EXIT_NO;
+	if (!serve_fetch_jwks(service->serve, service->dir, false, &service->jwks))
+		return serve_is_told_to_end() ? EXIT_DONE : EXIT_NO;
 	if (!serve_make_way(service->serve) || !prepare_unheard(service))
 		return EXIT_USAGE;
 	if (!serve_follow(&service->state, service->serve))
 		return EXIT_NO;
-	if (is_told_to_end())
+	if (serve_is_told_to_end())
 		return EXIT_DONE;
 	service->nginx = start_nginx(service->serve, service->dir, service->config, NULL, STDERR_FILENO);
 	if (service->nginx == -1)

@@ -296,9 +296,11 @@ struct serve_jwks;
 bool serve_replace_jwks_urls(struct serve *serve);
 /* Tells the reader of a printed configuration how to get those files.  False, said why. */
 bool serve_put_jwks_comments(FILE *out, const struct serve *serve);
-/* Downloads the sets and waits for that.  dir has nginx's configuration.  False, said why: a set has no file.
+/*
+ * Downloads the sets.  Unless "patient", it waits only a moment for those that have a file.  dir has nginx's
+ * configuration.  False: a set has no file; that was logged, unless a stop signal has ended the wait.
  */
-bool serve_fetch_jwks(const struct serve *serve, const char *dir, struct serve_jwks **ret_all);
+bool serve_fetch_jwks(const struct serve *serve, const char *dir, bool patient, struct serve_jwks **ret_all);
 /* Does what is due, without waiting.  Returns the milliseconds after which to call it again. */
 uint64_t serve_update_jwks(struct serve_jwks *all, const struct serve *serve);
 void serve_free_jwks(struct serve_jwks *all);
@@ -330,6 +332,8 @@ bool serve_print_config(const struct serve *serve);
 
 /* Call it before the settings are read, which can take long. */
 void serve_expect_signals(void);
+/* Whether a stop signal is pending. */
+bool serve_is_told_to_end(void);
 /*
  * Runs nginx until it ends: an exit code.  load() asks for everything anew, for a reload.
  */

@@ -3,6 +3,8 @@ import gzip
 import http.server
 import json
 import os
+import re
+import shutil
 import signal
 import ssl
 import threading
@@ -136,8 +138,16 @@ def test_a_bad_download_leaves_the_last_good_keys(issuer, file, name):
     os.utime(file, (1, 1))
     issuer.pages["/jwks"], reason = BAD[name]
     said = fetch(issuer.url.replace("//", "//me:zqx@") + "?api_key=zqx", file, code=1)
-    assert reason in said and "keeps its keys" in said and "zqx" not in said
+    assert reason in said and re.search(r"last fetched \d+ d", said) and "zqx" not in said
     assert (file.read_bytes(), file.stat().st_mtime, os.listdir(file.parent)) == (before, 1, [file.name])
+
+
+@pytest.mark.parametrize("content", [b"events {}", jwks(Signer("HS256"))], ids=["another file", "a secret"])
+def test_a_file_that_has_no_public_keys_is_not_overwritten(issuer, file, content):
+    file.write_bytes(content)
+    assert "is not overwritten" in fetch(issuer.url, file, code=1) and file.read_bytes() == content
+    file.write_bytes(b"")
+    fetch(issuer.url, file)
 
 
 def test_a_discovery_document_that_names_itself_ends(issuer, file):
@@ -170,6 +180,8 @@ def test_wrong_arguments_are_explained(issuer, file):
     for words in ([], [issuer.url], [file, issuer.url], [issuer.url, "-"], [issuer.url, file, file]):
         assert "--help" in fetch(*words, code=2)
     assert "not a regular file" in fetch(issuer.url, file.parent, code=1)
+    file.with_name("link").symlink_to("missing")
+    assert "not a regular file" in fetch(issuer.url, file.with_name("link"), code=1)
     assert "cannot write" in fetch(issuer.url, file / "below", code=1)
 
 
@@ -185,7 +197,7 @@ def test_a_gateway_follows_a_rotation_and_outlasts_an_outage(serve, tally, certi
         assert code(request(served, "/a", key, headers=bearer(ONE.token(aud="other")))) == "token-invalid"
         failure = issuer.pages["/jwks"] = (500, {}, b"")
         wait_until(lambda: issuer.asked.count(failure) >= 3, what="failed downloads")
-        assert status(served, ONE, key) == 200 and served.said().count("status 500; the last good keys stay in use") == 1
+        assert status(served, ONE, key) == 200 and served.said().count("status 500") == 1
         issuer.pages["/jwks"] = jwks(TWO)
         wait_until(lambda: [status(served, signer, key) == 200 for signer in (TWO, ONE)] == [True, False], what="the rotation")
     assert tally.count("/a") == 1
@@ -196,7 +208,7 @@ def test_an_issuer_that_hangs_delays_neither_requests_nor_the_end(serve, issuer,
     issuer.pages["/jwks"] = HANG
     wait_until(lambda: HANG in issuer.asked, what="a download that hangs")
     assert status(served, ONE, key) == 200
-    assert served.end() == 0 and "cannot fetch" not in served.said()
+    assert served.end() == 0 and "cannot update" not in served.said()
 
 
 def test_a_gateway_starts_without_its_issuer_only_from_saved_keys(serve, issuer, tmp_path, key):
@@ -206,7 +218,26 @@ def test_a_gateway_starts_without_its_issuer_only_from_saved_keys(serve, issuer,
     lacking = serve("--token", issuer.url, scope=None)
     assert lacking.process.wait(30) == 1 and "status 404" in lacking.said() and "--jwks-dir" in lacking.said()
     served = serve(*saved, scope=None).ready()
-    assert status(served, ONE, key) == 200 and "the last good keys stay in use" in served.said()
+    assert status(served, ONE, key) == 200 and "stays in use" in served.said()
+
+
+def test_a_directory_that_was_deleted_is_made_again(serve, issuer, tmp_path):
+    saved = tmp_path / "saved"
+    serve("--token", f' "{issuer.url}" audience=payments', "--jwks-dir", str(saved), "--jwks-refresh", "100ms", scope=None).ready()
+    shutil.rmtree(saved)
+    wait_until(lambda: list(saved.glob("*.json")), what="the keys")
+
+
+def test_an_issuer_that_hangs_delays_neither_a_start_from_saved_keys_nor_a_signal(serve, issuer, tmp_path):
+    """Neither gateway waits for the timeout, which it would log."""
+    saved = ("--token", issuer.url, "--jwks-dir", str(tmp_path / "saved"))
+    assert serve(*saved, scope=None).ready().end() == 0
+    issuer.pages["/jwks"] = HANG
+    starting = serve("--token", issuer.url, scope=None)
+    wait_until(lambda: HANG in issuer.asked, what="a download that hangs")
+    assert starting.end() == 0 and "cannot update" not in starting.said()
+    served = serve(*saved, scope=None).ready()
+    assert served.end() == 0 and "cannot update" not in served.said()
 
 
 def test_each_route_can_have_an_issuer_and_a_reload_can_change_it(serve, issuer, tmp_path, key):
