@@ -10,6 +10,7 @@ core_sources = files(
   'engine/forks.c',
   'engine/guard.c',
   'engine/guard_former.c',
+  'engine/guard_former_id.c',
   'engine/guard_meter.c',
   'engine/guard_op.c',
   'engine/guard_resolve.c',

@@ -147,6 +147,20 @@ IDEM_API int idem_guard_new(struct idem_guard_env *env, const struct idem_guard_
 IDEM_API void idem_guard_set_former(struct idem_guard *guard, const struct idem_former_fingerprints *former);
 
 /*
+ * Before begin(), for a host that has changed its scopes: id is the same key in the caller's former scope,
+ * and is copied.  While the request's own id has no cell, a cell there decides the verdict, also for waits
+ * and resolutions.  Locks and records are written only under the request's own id.  A former lock whose lease
+ * is over is put in doubt before it is replaced, so that its owner can no longer commit.
+ *
+ * A new key costs one more read.  Looking and claiming are not one atomic step: another host that claims the
+ * former id between them, or later, executes the request too.
+ */
+IDEM_API void idem_guard_set_former_id(struct idem_guard *guard, const struct idem_id *id);
+
+/* The id of the cell that the verdict is about: the request's own, or the former.  Owned by the guard. */
+IDEM_API const struct idem_id *idem_guard_found_id(const struct idem_guard *guard);
+
+/*
  * Claims the key.  Once.  IDEM_OK: decided already, look at the status and verdict; events->decided
  * will not be called.  IDEM_PENDING: it will.  Nothing else is returned.
  */

@@ -63,7 +63,8 @@ phase_after_failure(const struct idem_guard *guard)
 static bool
 may_have_won(const struct idem_guard *guard)
 {
-	return guard->op.status == IDEM_E_INDOUBT && guard->op.verb != IDEM_RESOLVE_DONE;
+	return guard->op.status == IDEM_E_INDOUBT && guard->op.verb != IDEM_RESOLVE_DONE &&
+	       guard->former_id.stage == IDEM_FORMER_SWAP;
 }
 
 static int

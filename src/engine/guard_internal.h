@@ -18,12 +18,31 @@ enum idem_guard_phase {
 	IDEM_GUARD_OVER,       /* nothing will happen any more */
 };
 
+/* Which io stands for the swap that was asked for: see guard_former_id.c. */
+enum idem_former_stage {
+	IDEM_FORMER_SWAP,  /* that swap, under the request's own id */
+	IDEM_FORMER_LOOK,  /* is there a former cell? */
+	IDEM_FORMER_OWN,   /* there is: a read of the request's own, which goes first */
+	IDEM_FORMER_READ,  /* it has none: a read of the former cell, for the answer */
+	IDEM_FORMER_FENCE, /* the former lock is ended, before it is replaced */
+};
+
+struct idem_former_id {
+	bool set;
+	enum idem_former_stage stage;
+	struct idem_id id;
+	struct idem_cell cell;  /* as the look has found it, without its payload */
+	struct idem_tag expect; /* these two: the swap that was asked for */
+	struct idem_cell write;
+};
+
 struct idem_guard {
 	struct idem_guard_env *env;
 	const struct idem_guard_events *events;
 	void *host;
 	uint64_t wait_ms; /* at most, for another's execution */
 	struct idem_former_fingerprints former;
+	struct idem_former_id former_id;
 
 	enum idem_guard_phase phase;
 	bool detached; /* the host has called free() */
@@ -96,6 +115,14 @@ void idem_guard_timer_stop(struct idem_guard *guard);
  * response must be read first, and guard->io is that read.
  */
 bool idem_guard_match_former(struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/* guard_former_id.c: the key under a former scope */
+
+/* guard->io is a new swap.  That of a claim or resolution is put off for a look under the former id. */
+void idem_guard_former_id_begin(struct idem_guard *guard);
+
+/* True: guard->io is the next io.  False: its result answers the swap that was put off. */
+bool idem_guard_former_id_step(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 /* guard_meter.c: telling the host's meter, if there is one */
 

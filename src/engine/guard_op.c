@@ -115,14 +115,19 @@ static bool
 step(struct idem_guard *guard)
 {
 	struct idem_io *io = &guard->io;
+	bool another = false;
 
 	if (guard->phase == IDEM_GUARD_CLAIMING && io->status == IDEM_OK) {
 		if (!io->applied && io->seen.state != IDEM_ABSENT)
 			guard->key_used = true;
-		if (guard->former.count > 0 && idem_guard_match_former(guard))
+		if (idem_guard_former_id_step(guard))
 			return true;
+		another = guard->former.count > 0 && idem_guard_match_former(guard);
 	}
-	return idem_step(&guard->op, io, io);
+	if (!another && !idem_step(&guard->op, io, io))
+		return false;
+	idem_guard_former_id_begin(guard);
+	return true;
 }
 
 /* Looks at a finished io.  IDEM_OK: the op has ended; IDEM_PENDING: later; 2: another io is due. */
@@ -220,6 +225,7 @@ idem_guard_op_repeat(struct idem_guard *guard, void (*op_ended)(struct idem_guar
 		return end(guard, IDEM_E_RANDOM);
 	if (!idem_step(op, NULL, &guard->io))
 		return end(guard, op->status);
+	idem_guard_former_id_begin(guard);
 	return perform(guard);
 }
 

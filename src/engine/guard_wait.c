@@ -30,7 +30,7 @@ start_watching(struct idem_guard *guard)
 
 	if (store->ops->watch == NULL)
 		return;
-	guard->watch.id = guard->op.id;
+	guard->watch.id = *idem_guard_found_id(guard);
 	guard->watch.changed = changed;
 	guard->watching = store->ops->watch(store, &guard->watch) == IDEM_OK;
 	/* It may have changed between the claim and the watch. */

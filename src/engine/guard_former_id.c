@@ -1,0 +1,136 @@
+/*
+ * Lets the cell under a former id stand in for the request's own, while that does not exist.
+ *
+ * Each swap that idem_step() asks for becomes a few, and gets the answer that one cell would have given. What
+ * replaces the former cell is written under the request's own id.
+ */
+#include <string.h>
+
+#include "guard_internal.h"
+
+void
+idem_guard_set_former_id(struct idem_guard *guard, const struct idem_id *id)
+{
+	guard->former_id.set = memcmp(id->b, guard->op.id.b, IDEM_ID_LEN) != 0;
+	guard->former_id.id = *id;
+}
+
+const struct idem_id *
+idem_guard_found_id(const struct idem_guard *guard)
+{
+	return guard->former_id.stage == IDEM_FORMER_READ ? &guard->former_id.id : &guard->op.id;
+}
+
+static bool
+tags_equal(const struct idem_tag *a, const struct idem_tag *b)
+{
+	return memcmp(a->b, b->b, IDEM_TAG_LEN) == 0;
+}
+
+/* Fills in guard->io with the swap that was asked for.  True, as another io is due. */
+static bool
+prepare(struct idem_guard *guard, enum idem_former_stage stage, const struct idem_id *id)
+{
+	struct idem_former_id *former = &guard->former_id;
+	struct idem_io *io = &guard->io;
+
+	former->stage = stage;
+	io->id = *id;
+	io->expect = former->expect;
+	io->write = former->write;
+	io->want_payload = stage != IDEM_FORMER_LOOK;
+	io->status = IDEM_PENDING;
+	io->applied = false;
+	return true;
+}
+
+/* A swap that never happens: no cell has this tag. */
+static bool
+prepare_read(struct idem_guard *guard, enum idem_former_stage stage, const struct idem_id *id)
+{
+	struct idem_io *io = &guard->io;
+
+	(void)prepare(guard, stage, id);
+	memset(&io->expect, 0xff, sizeof io->expect);
+	io->write = (struct idem_cell){.state = IDEM_ABSENT, .fingerprint = io->write.fingerprint};
+	return true;
+}
+
+/*
+ * The only write under the former id: a lock whose lease is over becomes the doubt that it stands for.  Its
+ * owner could otherwise still commit (idem/claim.h), beside the execution that takes its place.
+ */
+static bool
+prepare_fence(struct idem_guard *guard)
+{
+	const struct idem_cell *lock = &guard->former_id.cell;
+	struct idem_io *io = &guard->io;
+
+	(void)prepare(guard, IDEM_FORMER_FENCE, &guard->former_id.id);
+	io->write = (struct idem_cell){
+		.tag = guard->op.fresh,
+		.state = IDEM_DOUBT,
+		.attempt = lock->attempt,
+		.retain_ms = lock->retain_ms > lock->age_ms ? lock->retain_ms - lock->age_ms : 1,
+		.fingerprint = lock->fingerprint,
+		.payload = guard->op.label,
+	};
+	return true;
+}
+
+static bool
+prepare_replacement(struct idem_guard *guard)
+{
+	(void)prepare(guard, IDEM_FORMER_SWAP, &guard->op.id);
+	memset(&guard->io.expect, 0, sizeof guard->io.expect);
+	return true;
+}
+
+void
+idem_guard_former_id_begin(struct idem_guard *guard)
+{
+	struct idem_former_id *former = &guard->former_id;
+
+	if (!former->set || guard->phase != IDEM_GUARD_CLAIMING)
+		return;
+	former->expect = guard->io.expect;
+	former->write = guard->io.write;
+	(void)prepare_read(guard, IDEM_FORMER_LOOK, &former->id);
+}
+
+static bool
+after_own_read(struct idem_guard *guard)
+{
+	struct idem_former_id *former = &guard->former_id;
+	const struct idem_cell *own = &guard->io.seen;
+
+	if (own->state != IDEM_ABSENT)
+		return tags_equal(&own->tag, &former->expect) &&
+		       prepare(guard, IDEM_FORMER_SWAP, &guard->op.id);
+	if (!tags_equal(&former->cell.tag, &former->expect))
+		return prepare_read(guard, IDEM_FORMER_READ, &former->id);
+	return former->cell.state == IDEM_LOCKED ? prepare_fence(guard) : prepare_replacement(guard);
+}
+
+bool
+idem_guard_former_id_step(struct idem_guard *guard)
+{
+	struct idem_former_id *former = &guard->former_id;
+	const struct idem_io *io = &guard->io;
+
+	switch (former->stage) {
+	case IDEM_FORMER_LOOK:
+		former->cell = io->seen;
+		return io->seen.state == IDEM_ABSENT ? prepare(guard, IDEM_FORMER_SWAP, &guard->op.id)
+		                                     : prepare_read(guard, IDEM_FORMER_OWN, &guard->op.id);
+	case IDEM_FORMER_OWN:
+		return after_own_read(guard);
+	case IDEM_FORMER_FENCE:
+		/* The second case: it was applied before, and that answer was lost. */
+		return io->applied || tags_equal(&io->seen.tag, &io->write.tag)
+		               ? prepare_replacement(guard)
+		               : prepare_read(guard, IDEM_FORMER_LOOK, &former->id);
+	default:
+		return false;
+	}
+}
