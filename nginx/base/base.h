@@ -168,6 +168,8 @@ ngx_uint_t ngx_http_idempotency_has_own_scope(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_loc_conf_t *later);
 ngx_int_t ngx_http_idempotency_expand(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_complex_value_t *expression, ngx_str_t *value);
+ngx_int_t ngx_http_idempotency_evaluate(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_key_t *expression, ngx_str_t *value);
 void ngx_http_idempotency_unpause(ngx_http_idempotency_exec_t *ex);
 ngx_int_t ngx_http_idempotency_decline(ngx_http_idempotency_finding_t *found,
     ngx_http_idempotency_result_e result, enum idem_problem_code code,

@@ -126,6 +126,11 @@ typedef struct {
     ngx_http_idempotency_part_t     *parts;    /* of all its alternatives */
     ngx_uint_t                       nparts;
     ngx_uint_t                       json;     /* one of them has a pointer */
+
+    /* of a scope that a directive has set */
+    ngx_str_t                        text;
+    ngx_uint_t                       required;
+    ngx_uint_t                       verified;
 } ngx_http_idempotency_key_t;
 
 
@@ -155,7 +160,10 @@ typedef struct {
     ngx_array_t                      token_vars;
                                         /* ngx_http_idempotency_token_var_t */
 
+    ngx_array_t                      scopes[2];  /* see scope/scope.h */
+
     /* warnings about scopes */
+    ngx_atomic_t                    *tenants;  /* see response/tenants.c */
     ngx_http_idempotency_watch_t    *watches;
     ngx_shm_t                        said;
     ngx_fd_t                         doctor;
@@ -198,6 +206,10 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_http_idempotency_key_t      *scope;
     ngx_uint_t                       scope_required;
+    ngx_http_idempotency_key_t      *fallback_scope;  /* or NULL */
+    ngx_http_idempotency_key_t      *former_scope;    /* or NULL */
+    ngx_uint_t                       scope_origin;    /* see scope/scope.h */
+    ngx_uint_t                       former_origin;
     ngx_http_idempotency_loc_conf_t *scope_owner;  /* the location, or NULL */
     ngx_http_idempotency_verifier_t *verifier; /* NULL: no tokens */
     ngx_flag_t                       token_off;    /* "off" is written here */

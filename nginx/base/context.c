@@ -187,6 +187,10 @@ ngx_http_idempotency_expand(ngx_http_idempotency_ctx_t *ctx,
         || expression == ctx->first->label
         || expression == ctx->first->key_space
         || expression == ctx->first->scope->value
+        || (ctx->first->fallback_scope
+            && expression == ctx->first->fallback_scope->value)
+        || (ctx->first->former_scope
+            && expression == ctx->first->former_scope->value)
         || ngx_http_idempotency_is_of_key(ctx->first->key, expression))
     {
         r->uri = ctx->uri;
@@ -200,6 +204,30 @@ ngx_http_idempotency_expand(ngx_http_idempotency_ctx_t *ctx,
     r->args = args;
 
     return rc;
+}
+
+
+/* A variable alone is not copied, as it would be for an expression. */
+
+ngx_int_t
+ngx_http_idempotency_evaluate(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_key_t *expression, ngx_str_t *value)
+{
+    ngx_http_variable_value_t  *vv;
+
+    if (!expression->early) {
+        return ngx_http_idempotency_expand(ctx, expression->value, value);
+    }
+
+    vv = ngx_http_get_flushed_variable(ctx->request, expression->index);
+    if (vv == NULL) {
+        return NGX_ERROR;
+    }
+
+    value->data = vv->data;
+    value->len = vv->not_found ? 0 : vv->len;
+
+    return NGX_OK;
 }
 
 

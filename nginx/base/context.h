@@ -64,6 +64,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        tokens;   /* of guards around it */
     struct idem_claim               *outer;    /* the first of their claims */
     struct idem_id                   id;
+    struct idem_id                  *former_id;  /* in the former scope */
     ngx_http_idempotency_loc_conf_t *first;    /* these four: see expand() */
     ngx_str_t                        method;
     ngx_str_t                        uri;
@@ -87,6 +88,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    refused:1;       /* by access control */
     unsigned    keyless:1;       /* a location has passed it without a key */
     unsigned    met_token:1;     /* a location on its way verifies tokens */
+    unsigned    fallback:1;      /* the fallback scope names its caller */
     unsigned    relayed:1;       /* its client is an Idem */
     unsigned    body_failed:1;   /* hashing failed */
     unsigned    body_seen:1;     /* by the filter, whole */

@@ -101,9 +101,25 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES,
     NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY,
     NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED,
+    NGX_HTTP_IDEMPOTENCY_SCOPE_SIGNED,
+    NGX_HTTP_IDEMPOTENCY_HOST_IGNORED,
+    NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED,
     NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED,
     NGX_HTTP_IDEMPOTENCY_WARNINGS
 } ngx_http_idempotency_warning_e;
+
+
+/* Slots of mcf->tenants. */
+#define NGX_HTTP_IDEMPOTENCY_TENANTS  65536
+
+
+/* One warning about one location, in shared memory. */
+
+typedef struct {
+    ngx_atomic_t                     taken;    /* by the worker that gives it */
+    ngx_atomic_t                     given;    /* subject is complete */
+    u_char                           subject[112];  /* ends with a null byte */
+} ngx_http_idempotency_said_t;
 
 
 /* What was seen of the scopes of one guarded location. */
@@ -112,7 +128,7 @@ struct ngx_http_idempotency_watch_s {
     ngx_http_idempotency_watch_t    *next;
     ngx_str_t                        server;
     ngx_str_t                        location;
-    ngx_atomic_t                    *said;     /* shared: one for each warning */
+    ngx_http_idempotency_said_t     *said;     /* one for each warning */
 
     /* a worker's own */
     ngx_uint_t                       executions;
@@ -154,6 +170,9 @@ ngx_int_t ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf);
 void ngx_http_idempotency_warn(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind);
+void ngx_http_idempotency_warn_about(ngx_http_request_t *r,
+    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind,
+    ngx_str_t *subject);
 void ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_main_conf_t *mcf);
 

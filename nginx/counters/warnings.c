@@ -14,6 +14,11 @@
 /* Of the name of a location, so much is shown. */
 #define NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN  255
 
+#define NGX_HTTP_IDEMPOTENCY_KEEP_FORMER                                      \
+    ", and keep the old scope as \"idempotency_former_scope\" for one ttl"
+
+
+/* In problem and cure, "%s" stands for the subject. */
 
 typedef struct {
     char       *code;
@@ -22,7 +27,18 @@ typedef struct {
 } ngx_http_idempotency_warning_t;
 
 
+/* A warning with its subject filled in. */
+
+typedef struct {
+    ngx_str_t   problem;
+    ngx_str_t   cure;
+    u_char      text[1024];
+} ngx_http_idempotency_wording_t;
+
+
 static void ngx_http_idempotency_warnings_cleanup(void *data);
+static void ngx_http_idempotency_word(ngx_http_idempotency_watch_t *watch,
+    ngx_uint_t kind, ngx_http_idempotency_wording_t *wording);
 static void ngx_http_idempotency_tell_doctor(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, ngx_uint_t kind);
 static void ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
@@ -44,29 +60,58 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
         ngx_string("it is a token that expires before its record does, so a "
                    "retry with a new token is executed again"),
         ngx_string("use \"idempotency_token /path/to/jwks.json;\" and no "
-                   "\"idempotency_scope\" (idem serve: --token)") },
+                   "\"idempotency_scope\" (idem serve: --token)"
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY] = {
         "often-empty",
         ngx_string("it is often empty, so callers with equal keys get each "
                    "other's responses"),
         ngx_string("use \"idempotency_scope $account required;\" with a "
-                   "variable that names each caller (docs/callers.md)") },
+                   "variable that names each caller (docs/callers.md)"
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED] = {
         "cookie-renewed",
         ngx_string("it is a cookie that the backend renews, so a retry with "
                    "the new cookie is executed again"),
         ngx_string("use \"idempotency_scope $account required;\" with the "
-                   "account from \"auth_request\" (docs/callers.md)") },
+                   "account from \"auth_request\" (docs/callers.md)"
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+
+    [NGX_HTTP_IDEMPOTENCY_SCOPE_SIGNED] = {
+        "request-signed",
+        ngx_string("it is the signature of one request, so a retry that is "
+                   "signed anew is executed again"),
+        ngx_string("use \"idempotency_scope $account required;\" with the "
+                   "signer from \"auth_request\" (docs/callers.md)"
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+
+    [NGX_HTTP_IDEMPOTENCY_HOST_IGNORED] = {
+        "host-ignored",
+        ngx_string("it ignores the host, so a request for \"%s\" has met the "
+                   "record of another host, and was not executed"),
+        ngx_string("if these are tenants, use \"idempotency_scope\" with "
+                   "$host in it (docs/callers.md)"
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+
+    [NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED] = {
+        "claim-ignored",
+        ngx_string("it ignores the JWT claim \"%s\", of which one caller has "
+                   "two values, so tenants with equal keys get each other's "
+                   "responses"),
+        ngx_string("use \"idempotency_token_claim $tenant %s optional;\" and "
+                   "add $tenant to \"idempotency_scope\" (docs/callers.md)"
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED] = {
         "token-dropped",
         ngx_string("requests come from a location whose \"idempotency_token\" "
                    "does not apply here, so tokens are not verified, and a "
                    "retry with a new token may be executed again"),
-        ngx_string("repeat \"idempotency_token\" and its scope in this "
-                   "location, or write \"idempotency_token off;\" in it") }
+        ngx_string("write \"idempotency_token off;\" in this location, or "
+                   "repeat \"idempotency_token\" and its scope in it"
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) }
 };
 
 
@@ -115,8 +160,9 @@ ngx_int_t
 ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf)
 {
-    ngx_atomic_t                  *said;
+    size_t                         tenants;
     ngx_pool_cleanup_t            *cln;
+    ngx_http_idempotency_said_t   *said;
     ngx_http_idempotency_watch_t  *watch;
 
     static ngx_str_t  host = ngx_string("host");
@@ -129,8 +175,11 @@ ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
     mcf->host = ngx_http_get_variable_index(cf, &host);
     mcf->server_name = ngx_http_get_variable_index(cf, &server_name);
 
+    tenants = NGX_HTTP_IDEMPOTENCY_TENANTS * sizeof(uint64_t);
+    mcf->said.size = tenants;
+
     for (watch = mcf->watches; watch; watch = watch->next) {
-        mcf->said.size += NGX_HTTP_IDEMPOTENCY_WARNINGS * sizeof(ngx_atomic_t);
+        mcf->said.size += NGX_HTTP_IDEMPOTENCY_WARNINGS * sizeof(*said);
     }
 
     mcf->said.log = cf->log;
@@ -142,7 +191,8 @@ ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    said = (ngx_atomic_t *) mcf->said.addr;
+    mcf->tenants = (ngx_atomic_t *) mcf->said.addr;
+    said = (ngx_http_idempotency_said_t *) (mcf->said.addr + tenants);
 
     for (watch = mcf->watches; watch; watch = watch->next) {
         watch->said = said;
@@ -184,11 +234,41 @@ void
 ngx_http_idempotency_warn(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind)
 {
-    ngx_log_t  log;
+    static ngx_str_t  nothing = ngx_null_string;
 
-    if (watch->said[kind] || !ngx_atomic_cmp_set(&watch->said[kind], 0, 1)) {
+    ngx_http_idempotency_warn_about(r, watch, kind, &nothing);
+}
+
+
+/* The subject is a request's text.  It is cut, and odd bytes become "?". */
+
+void
+ngx_http_idempotency_warn_about(ngx_http_request_t *r,
+    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind,
+    ngx_str_t *subject)
+{
+    u_char                           ch;
+    size_t                           i;
+    ngx_log_t                        log;
+    ngx_http_idempotency_said_t     *said;
+    ngx_http_idempotency_wording_t   wording;
+
+    said = &watch->said[kind];
+
+    if (said->taken || !ngx_atomic_cmp_set(&said->taken, 0, 1)) {
         return;
     }
+
+    for (i = 0; i < subject->len && i < sizeof(said->subject) - 1; i++) {
+        ch = subject->data[i];
+
+        said->subject[i] = (ngx_http_idempotency_is_name(ch)
+                            || (ch && ngx_strchr("-./:~", ch))) ? ch : '?';
+    }
+
+    (void) ngx_atomic_fetch_add(&said->given, 1);
+
+    ngx_http_idempotency_word(watch, kind, &wording);
 
     /*
      * An error, because a stock "error_log" shows nothing less.  Without the
@@ -205,10 +285,32 @@ ngx_http_idempotency_warn(ngx_http_request_t *r,
                   : "idempotency: the scope of location \"%V\" of server "
                     "\"%V\" will not hold: %V; %V",
                   &watch->location, &watch->server,
-                  &ngx_http_idempotency_warnings[kind].problem,
-                  &ngx_http_idempotency_warnings[kind].cure);
+                  &wording.problem, &wording.cure);
 
     ngx_http_idempotency_tell_doctor(r, watch, kind);
+}
+
+
+static void
+ngx_http_idempotency_word(ngx_http_idempotency_watch_t *watch, ngx_uint_t kind,
+    ngx_http_idempotency_wording_t *wording)
+{
+    u_char                          *p, *last, *subject;
+    ngx_http_idempotency_warning_t  *warning;
+
+    warning = &ngx_http_idempotency_warnings[kind];
+    subject = watch->said[kind].subject;
+
+    p = wording->text;
+    last = p + sizeof(wording->text);
+
+    wording->problem.data = p;
+    p = ngx_slprintf(p, last, (char *) warning->problem.data, subject);
+    wording->problem.len = p - wording->problem.data;
+
+    wording->cure.data = p;
+    p = ngx_slprintf(p, last, (char *) warning->cure.data, subject);
+    wording->cure.len = p - wording->cure.data;
 }
 
 
@@ -254,7 +356,7 @@ ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
 
         for (kind = 0; kind < NGX_HTTP_IDEMPOTENCY_WARNINGS; kind++) {
 
-            if (watch->said[kind]) {
+            if (watch->said[kind].given) {
                 ngx_http_idempotency_print(text, n++ ? "," : "");
                 ngx_http_idempotency_json_warning(text, watch, kind);
             }
@@ -267,18 +369,18 @@ static void
 ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_watch_t *watch, ngx_uint_t kind)
 {
-    ngx_http_idempotency_warning_t  *warning;
+    ngx_http_idempotency_wording_t  wording;
 
-    warning = &ngx_http_idempotency_warnings[kind];
+    ngx_http_idempotency_word(watch, kind, &wording);
 
     ngx_http_idempotency_print(text, "{\"code\":\"%s\",\"server\":",
-                               warning->code);
+                               ngx_http_idempotency_warnings[kind].code);
     ngx_http_idempotency_print_json(text, &watch->server);
     ngx_http_idempotency_print(text, ",\"location\":");
     ngx_http_idempotency_print_text(text, &watch->location);
     ngx_http_idempotency_print(text, ",\"problem\":");
-    ngx_http_idempotency_print_json(text, &warning->problem);
+    ngx_http_idempotency_print_json(text, &wording.problem);
     ngx_http_idempotency_print(text, ",\"cure\":");
-    ngx_http_idempotency_print_json(text, &warning->cure);
+    ngx_http_idempotency_print_json(text, &wording.cure);
     ngx_http_idempotency_print(text, "}");
 }

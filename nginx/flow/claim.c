@@ -40,7 +40,13 @@ ngx_http_idempotency_read_request(ngx_http_request_t *r,
 
     ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_READING);
 
-    rc = ngx_http_idempotency_check_token(r, ctx->conf, &found);
+    rc = ngx_http_idempotency_falls_back(ctx, ctx->conf, &ctx->scope);
+
+    ctx->fallback = (rc == NGX_OK);
+
+    if (rc == NGX_DECLINED) {
+        rc = ngx_http_idempotency_check_token(r, ctx->conf, &found);
+    }
 
     if (rc == NGX_OK && ctx->conf->key->early) {
         /* a request that will be refused need not send its body first */
@@ -124,7 +130,8 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
 
     if (rc == IDEM_OK) {
         rc = ctx->repeated
-             ? ngx_http_idempotency_peek(ctx, ngx_http_idempotency_repeated)
+             ? ngx_http_idempotency_peek(ctx, &ctx->id,
+                                         ngx_http_idempotency_repeated)
              : ngx_http_idempotency_nested(r, ctx, ngx_http_idempotency_claim);
     }
 
@@ -159,6 +166,14 @@ ngx_http_idempotency_repeated(ngx_http_request_t *r,
 
     if (ctx->peek->status != IDEM_OK) {
         rc = ngx_http_idempotency_store_failed(r, ctx, ctx->peek->status);
+
+    } else if (ctx->peek->cell.state == IDEM_ABSENT
+               && ngx_http_idempotency_may_peek_former(ctx))
+    {
+        rc = (ngx_http_idempotency_peek(ctx, ctx->former_id,
+                                        ngx_http_idempotency_repeated)
+              == IDEM_PENDING)
+             ? NGX_AGAIN : NGX_ERROR;
 
     } else if (ctx->peek->cell.state == IDEM_ABSENT) {
         rc = ngx_http_idempotency_refuse(r, ctx, NGX_HTTP_IDEMPOTENCY_INVALID,
@@ -212,6 +227,10 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     }
 
     idem_guard_set_former(ctx->guard, &former);
+
+    if (ctx->former_id && ctx->outer == NULL) {
+        idem_guard_set_former_id(ctx->guard, ctx->former_id);
+    }
 
     ctx->counted = 1;
     ngx_http_idempotency_add(conf->row, NGX_HTTP_IDEMPOTENCY_CELL_RUNNING, 1);

@@ -71,6 +71,10 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
     ctx->wait_time = (ngx_msec_t) idem_guard_waited_ms(ctx->guard);
     ctx->store_time = (ngx_msec_t) idem_guard_store_ms(ctx->guard);
 
+    /* the log must name the key that an operator can look up and resolve */
+
+    ctx->id = *idem_guard_found_id(ctx->guard);
+
     status = idem_guard_status(ctx->guard);
 
     if (status == IDEM_E_FULL && ctx->ask
@@ -94,6 +98,7 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
         return ngx_http_idempotency_execute(r, ctx);
 
     case IDEM_REPLAY:
+        ngx_http_idempotency_watch_tenants(r, ctx);
         return ngx_http_idempotency_found_record(r, ctx);
 
     case IDEM_IN_PROGRESS:
@@ -110,6 +115,7 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
                                            IDEM_PROBLEM_IN_PROGRESS, NULL);
 
     case IDEM_MISMATCH:
+        ngx_http_idempotency_watch_tenants(r, ctx);
         return ngx_http_idempotency_mismatch(r, ctx);
 
     case IDEM_IN_DOUBT:
@@ -199,8 +205,7 @@ static ngx_int_t
 ngx_http_idempotency_retrace(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *record)
 {
-    ngx_int_t                rc;
-    struct idem_fingerprint  scope;
+    ngx_int_t  rc;
 
     static time_t  logged;
 
@@ -220,7 +225,8 @@ ngx_http_idempotency_retrace(ngx_http_request_t *r,
             }
         }
 
-        if (ngx_http_idempotency_hop_scope(ctx, &scope) != NGX_OK) {
+        rc = ngx_http_idempotency_same_caller(ctx, ctx->hop);
+        if (rc == NGX_ERROR) {
             return NGX_ERROR;
         }
 
@@ -236,7 +242,7 @@ ngx_http_idempotency_retrace(ngx_http_request_t *r,
                    ? NGX_HTTP_UNAUTHORIZED : NGX_HTTP_FORBIDDEN;
         }
 
-        if (ngx_memcmp(&scope, &ctx->hop->scope, sizeof(scope))) {
+        if (rc == NGX_DECLINED) {
             break;
         }
     }
@@ -245,7 +251,8 @@ ngx_http_idempotency_retrace(ngx_http_request_t *r,
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: two callers share a key, because only a "
                       "later location tells them apart; set its scope where "
-                      "the key is claimed, or guard only the later location");
+                      "the key is claimed, or guard only the later location, "
+                      "and keep the old scope as \"idempotency_former_scope\"");
     }
 
     return ngx_http_idempotency_mismatch(r, ctx);

@@ -7,8 +7,8 @@
 #include "request.h"
 
 
-static ngx_int_t ngx_http_idempotency_set_apart(ngx_http_request_t *r,
-    ngx_str_t *scope);
+static ngx_int_t ngx_http_idempotency_make_id(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t scope, struct idem_key *key, struct idem_id *id);
 
 
 /* NGX_OK: ctx->id is set; NGX_DECLINED, and *found says why; or NGX_ERROR. */
@@ -18,9 +18,8 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found)
 {
     ngx_int_t                         rc;
-    ngx_str_t                         scope;
+    ngx_str_t                         former;
     struct idem_key                   key;
-    struct idem_bytes                 bytes;
     ngx_http_idempotency_loc_conf_t  *conf;
 
     conf = ctx->conf;
@@ -37,30 +36,14 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         return (rc == NGX_AGAIN) ? NGX_OK : rc;
     }
 
-    if (ngx_http_idempotency_evaluate(ctx, conf->scope, &scope) != NGX_OK) {
-        return NGX_ERROR;
+    rc = ngx_http_idempotency_find_scope(ctx, found);
+    if (rc != NGX_OK) {
+        return rc;
     }
 
-    if (scope.len == 0 && conf->scope_required) {
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
-                                            IDEM_PROBLEM_SCOPE_MISSING, NULL);
-    }
-
-    /* a "map" or "set" hides from check_token() which claim is needed */
-
-    if (scope.len == 0 && conf->verifier) {
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                   IDEM_PROBLEM_TOKEN_INVALID,
-                   "The token names no caller: its scope is empty.");
-    }
-
-    if (ctx->refused && ngx_http_idempotency_set_apart(r, &scope) != NGX_OK) {
-        return NGX_ERROR;
-    }
-
-    bytes = ngx_http_idempotency_bytes(&scope);
-
-    if (idem_id_make(bytes, &key, &ctx->id) != IDEM_OK) {
+    if (ngx_http_idempotency_make_id(ctx, ctx->scope, &key, &ctx->id)
+        != NGX_OK)
+    {
         return NGX_ERROR;
     }
 
@@ -68,10 +51,40 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         idem_store_prefetch(conf->store->env.store, &ctx->id);
     }
 
-    ctx->scope = scope;
     ctx->has_id = 1;
 
-    return NGX_OK;
+    rc = ngx_http_idempotency_former_scope(ctx, conf, &former);
+    if (rc != NGX_OK) {
+        return (rc == NGX_DECLINED) ? NGX_OK : NGX_ERROR;
+    }
+
+    ctx->former_id = ngx_palloc(r->pool, sizeof(struct idem_id));
+    if (ctx->former_id == NULL) {
+        return NGX_ERROR;
+    }
+
+    return ngx_http_idempotency_make_id(ctx, former, &key, ctx->former_id);
+}
+
+
+/*
+ * Who was refused and led on by "error_page" has keys of its own: it neither
+ * sees nor spoils those of who is let in.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_make_id(ngx_http_idempotency_ctx_t *ctx, ngx_str_t scope,
+    struct idem_key *key, struct idem_id *id)
+{
+    if (ctx->refused
+        && ngx_http_idempotency_set_apart(ctx, "refused", &scope) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    return (idem_id_make(ngx_http_idempotency_bytes(&scope), key, id)
+            == IDEM_OK)
+           ? NGX_OK : NGX_ERROR;
 }
 
 
@@ -102,47 +115,4 @@ ngx_http_idempotency_label(ngx_http_request_t *r,
     }
 
     return NGX_OK;
-}
-
-
-/* A variable alone is not copied, as it would be for an expression. */
-
-ngx_int_t
-ngx_http_idempotency_evaluate(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_str_t *value)
-{
-    ngx_http_variable_value_t  *vv;
-
-    if (!expression->early) {
-        return ngx_http_idempotency_expand(ctx, expression->value, value);
-    }
-
-    vv = ngx_http_get_flushed_variable(ctx->request, expression->index);
-    if (vv == NULL) {
-        return NGX_ERROR;
-    }
-
-    value->data = vv->data;
-    value->len = vv->not_found ? 0 : vv->len;
-
-    return NGX_OK;
-}
-
-
-/*
- * Who was refused and led on by "error_page" has keys of its own: it neither
- * sees nor spoils those of who is let in.  No field of a request has a NUL.
- */
-
-static ngx_int_t
-ngx_http_idempotency_set_apart(ngx_http_request_t *r, ngx_str_t *scope)
-{
-    ngx_str_t  own;
-
-    own = *scope;
-
-    return ngx_http_idempotency_format(r->pool, scope,
-                                       sizeof("refused") + own.len,
-                                       own.len ? "refused%Z%V" : "refused%Z",
-                                       &own);
 }

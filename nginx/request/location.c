@@ -40,6 +40,17 @@ ngx_http_idempotency_choose_conf(ngx_http_request_t *r,
         mixed->scope_owner = conf->scope_owner;
         mixed->scope = conf->scope;
         mixed->scope_required = conf->scope_required;
+        mixed->scope_origin = conf->scope_origin;
+
+        if (conf->fallback_scope || conf->verifier) {
+            mixed->fallback_scope = conf->fallback_scope;
+        }
+
+        if (conf->former_scope) {
+            mixed->former_scope = conf->former_scope;
+            mixed->former_origin = conf->former_origin;
+        }
+
         mixed->verifier = conf->verifier ? conf->verifier : mixed->verifier;
         mixed->lacks_token = (conf->lacks_token && mixed->verifier == NULL);
 

@@ -26,7 +26,7 @@ static ngx_int_t ngx_http_idempotency_token(const uint8_t *owner,
     u_char *token);
 static ngx_str_t ngx_http_idempotency_find_tokens(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_nested_found(
-    ngx_http_idempotency_ctx_t *ctx, struct idem_cell *seen);
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_peek_t *peek);
 
 
 /* The field for an execution: the tokens of the guards before, and its own. */
@@ -89,23 +89,44 @@ int
 ngx_http_idempotency_nested(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_handler_pt done)
 {
-    if (ctx->peek == NULL) {
+    ngx_int_t                     rc;
+    struct idem_id               *id;
+    ngx_http_idempotency_peek_t  *peek;
+
+    peek = ctx->peek;
+    id = &ctx->id;
+
+    if (peek == NULL) {
         ctx->tokens = ngx_http_idempotency_find_tokens(r);
 
-    } else if (ctx->peek->status != IDEM_OK
-               || ctx->peek->cell.state != IDEM_LOCKED)
-    {
-        return ctx->peek->status;
+    } else if (peek->status != IDEM_OK) {
+        return peek->status;
 
-    } else if (ngx_http_idempotency_nested_found(ctx, &ctx->peek->cell)
-               != NGX_OK)
-    {
-        return IDEM_E_NOMEM;
+    } else {
+        rc = (peek->cell.state == IDEM_LOCKED)
+             ? ngx_http_idempotency_nested_found(ctx, peek) : NGX_DECLINED;
+
+        if (rc == NGX_ERROR) {
+            return IDEM_E_NOMEM;
+        }
+
+        if (rc == NGX_DECLINED) {
+
+            if (ctx->outer || !ngx_http_idempotency_may_peek_former(ctx)) {
+                return IDEM_OK;
+            }
+
+            /* the outer guard may still have the former scope */
+
+            ctx->tokens = ngx_http_idempotency_find_tokens(r);
+            id = ctx->former_id;
+        }
     }
 
     /* a derived key may be claimed already, by the second guard of three */
 
-    return ctx->tokens.len ? ngx_http_idempotency_peek(ctx, done) : IDEM_OK;
+    return ctx->tokens.len ? ngx_http_idempotency_peek(ctx, id, done)
+                           : IDEM_OK;
 }
 
 
@@ -139,18 +160,21 @@ ngx_http_idempotency_find_tokens(ngx_http_request_t *r)
 }
 
 
-/* A claim under which a request is executed: this one? */
+/* A claim under which a request is executed: this one?  NGX_DECLINED: no. */
 
 static ngx_int_t
 ngx_http_idempotency_nested_found(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_cell *seen)
+    ngx_http_idempotency_peek_t *peek)
 {
     u_char                       token[NGX_HTTP_IDEMPOTENCY_TOKEN_LEN];
     u_char                      *p;
     size_t                       step;
     ngx_uint_t                   i, differ;
+    struct idem_cell            *seen;
     struct idem_bytes            bytes;
     struct idem_fingerprint      digest;
+
+    seen = &peek->cell;
 
     if (ngx_http_idempotency_token(seen->tag.b, token) != NGX_OK) {
         return NGX_ERROR;
@@ -158,7 +182,7 @@ ngx_http_idempotency_nested_found(ngx_http_idempotency_ctx_t *ctx,
 
     do {
         if (ctx->tokens.len == 0) {
-            return NGX_OK;
+            return NGX_DECLINED;
         }
 
         p = ctx->tokens.data;
@@ -182,7 +206,7 @@ ngx_http_idempotency_nested_found(ngx_http_idempotency_ctx_t *ctx,
             return NGX_ERROR;
         }
 
-        ctx->outer->id = ctx->id;
+        ctx->outer->id = peek->io.id;
         ctx->outer->attempt = seen->attempt;
         ctx->outer->ttl_ms = seen->retain_ms - seen->lease_ms;
         ngx_memcpy(ctx->outer->owner, seen->tag.b, IDEM_TAG_OWNER_LEN);

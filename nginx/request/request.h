@@ -48,8 +48,6 @@ ngx_int_t ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
 
 ngx_int_t ngx_http_idempotency_identify(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
-ngx_int_t ngx_http_idempotency_evaluate(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_str_t *value);
 ngx_int_t ngx_http_idempotency_label(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 

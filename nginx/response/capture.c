@@ -157,7 +157,8 @@ ngx_http_idempotency_open_stream(ngx_http_idempotency_exec_t *ex)
         ex->request->allow_ranges = 0;
         ex->request->main_filter_need_in_memory = 1;
 
-        return (ngx_http_idempotency_peek(ex->ctx, ngx_http_idempotency_peeked)
+        return (ngx_http_idempotency_peek(ex->ctx, &ex->ctx->id,
+                                          ngx_http_idempotency_peeked)
                 == IDEM_PENDING)
                ? NGX_OK : NGX_ERROR;
     }

@@ -8,8 +8,8 @@
 #define _NGX_HTTP_IDEMPOTENCY_RESPONSE_H_INCLUDED_
 
 
+#include "../scope/scope.h"
 #include "../stores/stores.h"
-#include "../token/token.h"
 #include "answer.h"
 
 
@@ -138,8 +138,8 @@ ngx_int_t ngx_http_idempotency_add_hop(ngx_http_idempotency_exec_t *ex,
 ngx_int_t ngx_http_idempotency_extend_hop(ngx_http_idempotency_exec_t *ex,
     ngx_uint_t denied);
 void ngx_http_idempotency_keep_hop(ngx_http_idempotency_exec_t *ex);
-ngx_int_t ngx_http_idempotency_hop_scope(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_fingerprint *digest);
+ngx_int_t ngx_http_idempotency_same_caller(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_hop_t *hop);
 ngx_uint_t ngx_http_idempotency_ends_hop(ngx_http_request_t *r,
     ngx_http_idempotency_hop_t *hop);
 ngx_int_t ngx_http_idempotency_record_route(ngx_http_idempotency_exec_t *ex,
@@ -169,6 +169,11 @@ ngx_int_t ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex);
 ngx_uint_t ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex);
 ngx_int_t ngx_http_idempotency_stream_header(ngx_http_idempotency_exec_t *ex);
 ngx_int_t ngx_http_idempotency_stream_body(ngx_http_idempotency_exec_t *ex);
+
+/* tenants.c */
+
+void ngx_http_idempotency_watch_tenants(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 
 /* trace.c */
 

@@ -15,6 +15,10 @@
 static ngx_http_idempotency_hop_t *ngx_http_idempotency_last_hop(
     ngx_http_idempotency_exec_t *ex);
 static ngx_uint_t ngx_http_idempotency_used_upstream(ngx_http_request_t *r);
+static ngx_http_idempotency_loc_conf_t *ngx_http_idempotency_hop_conf(
+    ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_hop_scope(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_fingerprint *digest);
 static int ngx_http_idempotency_hop_location(ngx_http_request_t *r,
     struct idem_fingerprint *digest);
 
@@ -144,31 +148,77 @@ ngx_http_idempotency_keep_hop(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/* The current location's scope, if it has its own; else the claim's. */
+/* The current location, if it has its own scope; else the claim's. */
 
-ngx_int_t
-ngx_http_idempotency_hop_scope(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_fingerprint *digest)
+static ngx_http_idempotency_loc_conf_t *
+ngx_http_idempotency_hop_conf(ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_str_t                         scope;
     ngx_http_idempotency_loc_conf_t  *conf;
 
     conf = ngx_http_get_module_loc_conf(ctx->request,
                                         ngx_http_idempotency_module);
 
-    if (!ngx_http_idempotency_has_own_scope(ctx, conf)) {
-        conf = ctx->conf;
+    return ngx_http_idempotency_has_own_scope(ctx, conf) ? conf : ctx->conf;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_hop_scope(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_fingerprint *digest)
+{
+    ngx_int_t                         rc;
+    ngx_str_t                         scope;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ngx_http_idempotency_hop_conf(ctx);
+
+    rc = ngx_http_idempotency_falls_back(ctx, conf, &scope);
+
+    if (rc == NGX_DECLINED) {
+        rc = ngx_http_idempotency_expand(ctx, conf->scope->value, &scope);
     }
 
-    if (ngx_http_idempotency_expand(ctx, conf->scope->value, &scope) != NGX_OK
-        || idem_fingerprint_make(ngx_http_idempotency_bytes(&scope), NULL,
-                                 digest)
-           != IDEM_OK)
+    return (rc == NGX_OK
+            && idem_fingerprint_make(ngx_http_idempotency_bytes(&scope), NULL,
+                                     digest)
+               == IDEM_OK)
+           ? NGX_OK : NGX_ERROR;
+}
+
+
+/* NGX_DECLINED: the hop was taken by another caller, in either scope. */
+
+ngx_int_t
+ngx_http_idempotency_same_caller(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_hop_t *hop)
+{
+    ngx_int_t                rc;
+    ngx_str_t                former;
+    struct idem_fingerprint  digest;
+
+    if (ngx_http_idempotency_hop_scope(ctx, &digest) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    if (ngx_memcmp(&digest, &hop->scope, sizeof(digest)) == 0) {
+        return NGX_OK;
+    }
+
+    rc = ngx_http_idempotency_former_scope(ctx,
+                                  ngx_http_idempotency_hop_conf(ctx), &former);
+    if (rc != NGX_OK) {
+        return rc;
+    }
+
+    if (idem_fingerprint_make(ngx_http_idempotency_bytes(&former), NULL,
+                              &digest)
+        != IDEM_OK)
     {
         return NGX_ERROR;
     }
 
-    return NGX_OK;
+    return ngx_memcmp(&digest, &hop->scope, sizeof(digest)) ? NGX_DECLINED
+                                                            : NGX_OK;
 }
 
 

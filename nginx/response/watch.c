@@ -13,7 +13,7 @@
 #define NGX_HTTP_IDEMPOTENCY_WINDOW  100
 #define NGX_HTTP_IDEMPOTENCY_OFTEN   10
 
-/* After the first window, one scope of so many is searched for a token. */
+/* After the first window, one scope of so many is searched. */
 #define NGX_HTTP_IDEMPOTENCY_SAMPLE  61
 
 /* A shorter cookie may be part of a scope by chance. */
@@ -24,6 +24,7 @@ static ngx_uint_t ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_uint_t ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *scope);
+static ngx_uint_t ngx_http_idempotency_scope_signed(ngx_str_t *scope);
 static ngx_uint_t ngx_http_idempotency_scope_expires(ngx_str_t *scope,
     ngx_msec_t ttl);
 static ngx_uint_t ngx_http_idempotency_renews(ngx_http_request_t *r,
@@ -47,6 +48,8 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
     if (r->headers_out.status >= NGX_HTTP_BAD_REQUEST) {
         return;
     }
+
+    ngx_http_idempotency_watch_tenants(r, ctx);
 
     conf = ctx->conf;
     scoped = !ctx->refused && ngx_http_idempotency_watch_scope(r, ctx);
@@ -94,7 +97,9 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
         watch->empty = 0;
     }
 
-    if (ngx_http_idempotency_scope_empty(r, ctx->conf->scope)) {
+    if (!ctx->fallback
+        && ngx_http_idempotency_scope_empty(r, ctx->conf->scope))
+    {
 
         /* where the body is part of the key, only its sender can repeat it */
 
@@ -108,9 +113,14 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
         return 0;
     }
 
-    if ((n < NGX_HTTP_IDEMPOTENCY_WINDOW
-         || n % NGX_HTTP_IDEMPOTENCY_SAMPLE == 0)
-        && ngx_http_idempotency_scope_expires(&ctx->scope, ctx->conf->ttl))
+    if (n >= NGX_HTTP_IDEMPOTENCY_WINDOW && n % NGX_HTTP_IDEMPOTENCY_SAMPLE) {
+        return 1;
+    }
+
+    if (ngx_http_idempotency_scope_signed(&ctx->scope)) {
+        ngx_http_idempotency_warn(r, watch, NGX_HTTP_IDEMPOTENCY_SCOPE_SIGNED);
+
+    } else if (ngx_http_idempotency_scope_expires(&ctx->scope, ctx->conf->ttl))
     {
         ngx_http_idempotency_warn(r, watch, NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES);
     }
@@ -155,6 +165,35 @@ ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     }
 
     return empty;
+}
+
+
+/*
+ * It has a parameter that changes with each request, as in SigV4, OAuth 1,
+ * Digest and Hawk.  In base64, nothing but "=" follows a "=".
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_scope_signed(ngx_str_t *scope)
+{
+    u_char     *p, *last;
+    ngx_str_t  *name;
+
+    static ngx_str_t  names[] = {
+        ngx_string("signature="), ngx_string("nonce="), ngx_null_string
+    };
+
+    last = scope->data + scope->len;
+
+    for (name = names; name->len && scope->len; name++) {
+        p = ngx_strlcasestrn(scope->data, last, name->data, name->len - 1);
+
+        if (p && p + name->len < last && p[name->len] != '=') {
+            return 1;
+        }
+    }
+
+    return 0;
 }
 
 

@@ -165,7 +165,11 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
     conf->scope_owner = (conf->parent && conf->scope != prev->scope)
                         ? conf : prev->scope_owner;
 
-    return ngx_http_idempotency_guard(cf, conf);
+    if (ngx_http_idempotency_guard(cf, conf) != NGX_CONF_OK) {
+        return NGX_CONF_ERROR;
+    }
+
+    return ngx_http_idempotency_merge_scopes(cf, prev, conf);
 }
 
 

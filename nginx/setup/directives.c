@@ -128,10 +128,24 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NULL },
 
     { ngx_string("idempotency_scope"),
-      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE12,
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE123,
       ngx_http_idempotency_set_scope,
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
+      NULL },
+
+    { ngx_string("idempotency_fallback_scope"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_fallback_scope,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, fallback_scope),
+      NULL },
+
+    { ngx_string("idempotency_former_scope"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE123,
+      ngx_http_idempotency_set_former_scope,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, former_scope),
       NULL },
 
     { ngx_string("idempotency_token"),

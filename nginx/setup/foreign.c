@@ -49,6 +49,38 @@ ngx_http_idempotency_read_foreign(ngx_conf_t *cf,
 }
 
 
+/* Does the location have "auth_request", and set this variable after it? */
+
+ngx_uint_t
+ngx_http_idempotency_auth_sets(ngx_conf_t *cf, ngx_int_t index)
+{
+    u_char      *var;
+    ngx_uint_t   i;
+
+    struct {
+        ngx_str_t     uri;
+        ngx_array_t  *vars;    /* each begins with its index */
+    } *arcf;
+
+    arcf = ngx_http_idempotency_setting(cf, "ngx_http_auth_request_module",
+                                        "auth_request");
+
+    if (arcf == NULL || arcf->uri.len == 0 || arcf->vars == NULL) {
+        return 0;
+    }
+
+    var = arcf->vars->elts;
+
+    for (i = 0; i < arcf->vars->nelts; i++, var += arcf->vars->size) {
+        if (*(ngx_int_t *) var == index) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
 /* Where a directive keeps its value; NULL: nginx lacks the module. */
 
 static void *

@@ -7,6 +7,11 @@
 #include "setup.h"
 
 
+static ngx_http_idempotency_key_t *ngx_http_idempotency_read_scope(
+    ngx_conf_t *cf);
+static ngx_uint_t ngx_http_idempotency_origin(ngx_conf_t *cf,
+    ngx_http_idempotency_key_t *scope);
+static ngx_uint_t ngx_http_idempotency_is_place(ngx_str_t *name);
 static ngx_uint_t ngx_http_idempotency_has_text(ngx_str_t *expression);
 static ngx_uint_t ngx_http_idempotency_names_cookie(ngx_str_t *text);
 
@@ -24,16 +29,12 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     value = cf->args->elts;
 
-    if (cf->args->nelts == 3) {
-
-        if (ngx_strcmp(value[2].data, "required") != 0) {
-            return ngx_http_idempotency_invalid(cf, &value[2],
-                       "it must be \"required\" after an expression, or "
-                       "nothing");
-        }
-
-        lcf->scope_required = 1;
+    lcf->scope = ngx_http_idempotency_read_scope(cf);
+    if (lcf->scope == NULL) {
+        return NGX_CONF_ERROR;
     }
+
+    lcf->scope_required = lcf->scope->required;
 
     if (ngx_http_script_variables_count(&value[1]) == 0) {
         ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
@@ -48,7 +49,9 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
                            "scope \"%V\" is never empty, so \"required\" "
                            "refuses nobody; write variables alone, and "
-                           "\"required\" as a second word", &value[1]);
+                           "\"required\" as a second word, and keep this as "
+                           "\"idempotency_former_scope\" for one ttl",
+                           &value[1]);
     }
 
     if (!ngx_http_idempotency_check_names(cf, cmd, &value[1])
@@ -57,13 +60,230 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
                            "a cookie in \"idempotency_scope\" directive: when "
                            "the backend renews it, a retry is executed again; "
-                           "take the account from \"auth_request\" "
+                           "take the account from \"auth_request\", and keep "
+                           "this as \"idempotency_former_scope\" for one ttl "
                            "(docs/callers.md)");
     }
 
-    lcf->scope = ngx_http_idempotency_compile_key(cf, &value[1]);
+    return NGX_CONF_OK;
+}
 
-    return lcf->scope ? NGX_CONF_OK : NGX_CONF_ERROR;
+
+char *
+ngx_http_idempotency_set_fallback_scope(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    u_char     *p;
+    ngx_str_t  *value, name;
+
+    if (lcf->fallback_scope != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    if (ngx_strcmp(value[1].data, "off") == 0) {
+        lcf->fallback_scope = NULL;
+        return NGX_CONF_OK;
+    }
+
+    for (p = value[1].data; (p = (u_char *) ngx_strchr(p, '$')); /* void */) {
+        p = ngx_http_idempotency_skip_variable(p, &name);
+
+        if (!ngx_http_idempotency_is_place(&name)) {
+            (void) ngx_http_idempotency_check_names(cf, cmd, &value[1]);
+
+            lcf->fallback_scope = ngx_http_idempotency_read_scope(cf);
+
+            return lcf->fallback_scope ? NGX_CONF_OK : NGX_CONF_ERROR;
+        }
+    }
+
+    return ngx_http_idempotency_invalid(cf, &value[1],
+               "it must be \"off\" or have a variable that names the caller, "
+               "such as \"$http_x_api_key\": anonymous callers would share "
+               "their keys");
+}
+
+
+char *
+ngx_http_idempotency_set_former_scope(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t  *value;
+
+    if (lcf->former_scope != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "off") == 0) {
+        lcf->former_scope = NULL;
+        return NGX_CONF_OK;
+    }
+
+    /* no warnings: it must repeat the old scope with all its faults */
+
+    lcf->former_scope = ngx_http_idempotency_read_scope(cf);
+
+    return lcf->former_scope ? NGX_CONF_OK : NGX_CONF_ERROR;
+}
+
+
+/* EXPRESSION [required] [verified] */
+
+static ngx_http_idempotency_key_t *
+ngx_http_idempotency_read_scope(ngx_conf_t *cf)
+{
+    ngx_str_t                   *value, text;
+    ngx_uint_t                   i;
+    ngx_http_idempotency_key_t  *scope;
+
+    value = cf->args->elts;
+    text = value[1];
+
+    scope = ngx_http_idempotency_compile_key(cf, &text);
+    if (scope == NULL) {
+        return NULL;
+    }
+
+    scope->text = value[1];
+
+    for (i = 2; i < cf->args->nelts; i++) {
+
+        if (ngx_strcmp(value[i].data, "required") == 0 && !scope->required) {
+            scope->required = 1;
+
+        } else if (ngx_strcmp(value[i].data, "verified") == 0
+                   && !scope->verified)
+        {
+            scope->verified = 1;
+
+        } else {
+            (void) ngx_http_idempotency_invalid(cf, &value[i],
+                       "it must be \"required\" or \"verified\" after an "
+                       "expression, each at most once");
+            return NULL;
+        }
+    }
+
+    return scope;
+}
+
+
+/* After the scope, the token and the store were merged. */
+
+char *
+ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    char                              *lacking;
+    ngx_uint_t                         own_fallback, own_former;
+    ngx_http_core_loc_conf_t          *clcf;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    ngx_str_set(&mcf->scope->text, "$http_authorization");
+    ngx_str_set(&mcf->caller->text, "$idempotency_caller");
+
+    own_fallback = conf->fallback_scope
+                   && conf->fallback_scope != NGX_CONF_UNSET_PTR;
+    own_former = (conf->former_scope != NGX_CONF_UNSET_PTR);
+
+    ngx_conf_merge_ptr_value(conf->fallback_scope, prev->fallback_scope, NULL);
+    ngx_conf_merge_ptr_value(conf->former_scope, prev->former_scope, NULL);
+
+    conf->scope_origin = ngx_http_idempotency_origin(cf, conf->scope);
+
+    if (conf->former_scope) {
+        conf->former_origin = ngx_http_idempotency_origin(cf,
+                                                          conf->former_scope);
+    }
+
+    lacking = own_fallback ? "fallback"
+              : (conf->former_origin == NGX_HTTP_IDEMPOTENCY_FROM_TOKEN
+                 && (own_former || !conf->token_off)) ? "former" : NULL;
+
+    if (lacking && conf->verifier == NULL && conf->store && clcf->handler) {
+        ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
+                      "the %s scope of guarded location \"%V\" needs "
+                      "\"idempotency_token\"", lacking, &clcf->name);
+        return NGX_CONF_ERROR;
+    }
+
+    return ngx_http_idempotency_note_scopes(cf, conf);
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_origin(ngx_conf_t *cf, ngx_http_idempotency_key_t *scope)
+{
+    ngx_str_t                         *name, rest;
+    ngx_uint_t                        *index, i, auth, unknown;
+    ngx_http_core_main_conf_t         *cmcf;
+    ngx_http_idempotency_main_conf_t  *mcf;
+    ngx_http_idempotency_token_var_t  *var;
+
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+    var = mcf->token_vars.elts;
+
+    for (i = 0; i < mcf->token_vars.nelts; i++) {
+        if (ngx_http_idempotency_uses(scope, var[i].index)) {
+            return NGX_HTTP_IDEMPOTENCY_FROM_TOKEN;
+        }
+    }
+
+    auth = 0;
+    unknown = 0;
+
+    for (index = scope->value->flushes;
+         index && *index != (ngx_uint_t) -1;
+         index++)
+    {
+        name = &((ngx_http_variable_t *) cmcf->variables.elts)[*index].name;
+
+        if (ngx_http_idempotency_auth_sets(cf, *index)) {
+            auth = 1;
+
+        } else if (!ngx_http_idempotency_after(name, "http_", &rest)
+                   && !ngx_http_idempotency_after(name, "cookie_", &rest)
+                   && !ngx_http_idempotency_after(name, "arg_", &rest)
+                   && !ngx_http_idempotency_after(name, "remote_", &rest)
+                   && !ngx_http_idempotency_is_place(name))
+        {
+            unknown = 1;
+        }
+    }
+
+    /* a client that adds its own text to an account still has that account */
+
+    return auth ? NGX_HTTP_IDEMPOTENCY_FROM_AUTH
+                : unknown ? NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
+                          : NGX_HTTP_IDEMPOTENCY_FROM_CLIENT;
+}
+
+
+/* The variable says where a request goes, and not who sends it. */
+
+static ngx_uint_t
+ngx_http_idempotency_is_place(ngx_str_t *name)
+{
+    static ngx_str_t    names[] = {
+        ngx_string("host"), ngx_string("http_host"), ngx_string("server_name"),
+        ngx_string("uri"), ngx_string("request_uri")
+    };
+    static ngx_array_t  places = ngx_http_idempotency_array(names);
+
+    return ngx_http_idempotency_is_among(name, &places);
 }
 
 
@@ -72,18 +292,13 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 static ngx_uint_t
 ngx_http_idempotency_has_text(ngx_str_t *expression)
 {
-    char  *p;
+    u_char     *p;
+    ngx_str_t   name;
 
-    p = (char *) expression->data;
+    p = expression->data;
 
     while (*p == '$') {
-        p += (p[1] == '{') ? 2 : 1;
-
-        while (ngx_http_idempotency_is_name(*p)) {
-            p++;
-        }
-
-        p += (*p == '}');
+        p = ngx_http_idempotency_skip_variable(p, &name);
     }
 
     return *p != '\0';

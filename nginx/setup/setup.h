@@ -86,11 +86,24 @@ void ngx_http_idempotency_read_foreign(ngx_conf_t *cf,
 ngx_module_t *ngx_http_idempotency_find_module(ngx_conf_t *cf, char *name);
 ngx_command_t *ngx_http_idempotency_command(ngx_module_t *module, char *name);
 ngx_int_t ngx_http_idempotency_find_variable(ngx_conf_t *cf, char *name);
+ngx_uint_t ngx_http_idempotency_auth_sets(ngx_conf_t *cf, ngx_int_t index);
+
+/* overlap.c */
+
+char *ngx_http_idempotency_note_scopes(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
 
 /* scope.c */
 
 char *ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
+char *ngx_http_idempotency_set_fallback_scope(ngx_conf_t *cf,
+    ngx_command_t *cmd, void *conf);
+char *ngx_http_idempotency_set_former_scope(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
 
 /* statuses.c */
 

@@ -1,6 +1,6 @@
 
 /*
- * Reads the cell of a request's key, without its payload and without a claim.
+ * Reads a cell for a request, without its payload and without a claim.
  */
 
 
@@ -17,7 +17,7 @@ static void ngx_http_idempotency_peek_handler(ngx_event_t *ev);
  */
 
 int
-ngx_http_idempotency_peek(ngx_http_idempotency_ctx_t *ctx,
+ngx_http_idempotency_peek(ngx_http_idempotency_ctx_t *ctx, struct idem_id *id,
     ngx_http_idempotency_handler_pt done)
 {
     struct idem_store            *store;
@@ -39,7 +39,7 @@ ngx_http_idempotency_peek(ngx_http_idempotency_ctx_t *ctx,
 
     /* a swap that never happens: no cell has this tag */
 
-    peek->io.id = ctx->id;
+    peek->io.id = *id;
     peek->io.write.state = IDEM_DOUBT;
     peek->io.done = ngx_http_idempotency_peek_answered;
     ngx_memset(&peek->io.expect, 0xff, sizeof(struct idem_tag));

@@ -143,7 +143,7 @@ ngx_int_t ngx_http_idempotency_server_option(ngx_conf_t *cf,
 /* peek.c */
 
 int ngx_http_idempotency_peek(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_handler_pt done);
+    struct idem_id *id, ngx_http_idempotency_handler_pt done);
 void ngx_http_idempotency_peek_cancel(ngx_http_idempotency_ctx_t *ctx);
 
 

@@ -1,0 +1,177 @@
+
+/*
+ * Evaluates the scopes of a request.
+ */
+
+
+#include "scope.h"
+
+
+static ngx_uint_t ngx_http_idempotency_is_complete(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *fallback);
+static ngx_uint_t ngx_http_idempotency_covers_bearer(ngx_http_request_t *r,
+    ngx_str_t *scope);
+
+
+/* NGX_OK: ctx->scope is set; NGX_DECLINED, and *found says why; NGX_ERROR. */
+
+ngx_int_t
+ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_finding_t *found)
+{
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ctx->conf;
+
+    if (ctx->fallback) {
+        return NGX_OK;
+    }
+
+    if (ngx_http_idempotency_evaluate(ctx, conf->scope, &ctx->scope)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    if (ctx->scope.len == 0 && conf->scope_required) {
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
+                                            IDEM_PROBLEM_SCOPE_MISSING, NULL);
+    }
+
+    /* a "map" or "set" hides from check_token() which claim is needed */
+
+    if (ctx->scope.len == 0 && conf->verifier) {
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                   IDEM_PROBLEM_TOKEN_INVALID,
+                   "The token names no caller: its scope is empty.");
+    }
+
+    return ngx_http_idempotency_keep_apart(ctx, conf->scope, conf->scope_origin,
+                                           &ctx->scope);
+}
+
+
+/*
+ * NGX_OK: the request has no JWT, and *scope names its caller instead.
+ * NGX_DECLINED: it needs a valid token, if the location verifies tokens.
+ */
+
+ngx_int_t
+ngx_http_idempotency_falls_back(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *scope)
+{
+    ngx_int_t  rc;
+
+    if (conf->fallback_scope == NULL) {
+        return NGX_DECLINED;
+    }
+
+    rc = ngx_http_idempotency_lacks_jwt(ctx->request, conf);
+    if (rc != 1) {
+        return (rc == NGX_ERROR) ? NGX_ERROR : NGX_DECLINED;
+    }
+
+    if (ngx_http_idempotency_evaluate(ctx, conf->fallback_scope, scope)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    if (scope->len == 0
+        || !ngx_http_idempotency_is_complete(ctx->request, conf->fallback_scope)
+        || !ngx_http_idempotency_covers_bearer(ctx->request, scope))
+    {
+        return NGX_DECLINED;
+    }
+
+    return ngx_http_idempotency_keep_apart(ctx, conf->fallback_scope,
+                                           NGX_HTTP_IDEMPOTENCY_FROM_CLIENT,
+                                           scope);
+}
+
+
+/* Every variable has a value, and that is more than a scheme. */
+
+static ngx_uint_t
+ngx_http_idempotency_is_complete(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *fallback)
+{
+    ngx_uint_t                 *index;
+    ngx_http_variable_value_t  *value;
+
+    for (index = fallback->value->flushes;
+         index && *index != (ngx_uint_t) -1;
+         index++)
+    {
+        value = ngx_http_get_indexed_variable(r, *index);
+
+        if (value == NULL || value->not_found || value->len == 0
+            || ngx_http_idempotency_key_is(*value, "Bearer")
+            || ngx_http_idempotency_key_is(*value, "Basic"))
+        {
+            return 0;
+        }
+    }
+
+    return 1;
+}
+
+
+/*
+ * A bearer token that is no JWT is either the API key, or a broken JWT, or the
+ * name of a caller whom the scope would merge with others.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_covers_bearer(ngx_http_request_t *r, ngx_str_t *scope)
+{
+    u_char           *p, *last;
+    ngx_table_elt_t  *h;
+
+    h = r->headers_in.authorization;
+
+    if (h == NULL || h->value.len < 7
+        || ngx_strncasecmp(h->value.data, (u_char *) "Bearer ", 7) != 0)
+    {
+        return 1;
+    }
+
+    last = h->value.data + h->value.len;
+
+    for (p = h->value.data + 7; p < last && *p == ' '; p++) {
+        /* void */
+    }
+
+    return memmem(scope->data, scope->len, p, last - p) != NULL;
+}
+
+
+/* NGX_DECLINED: there is none, or it would have refused this request. */
+
+ngx_int_t
+ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *scope)
+{
+    ngx_uint_t  token;
+
+    if (conf->former_scope == NULL) {
+        return NGX_DECLINED;
+    }
+
+    if (ngx_http_idempotency_evaluate(ctx, conf->former_scope, scope)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    token = (conf->former_origin == NGX_HTTP_IDEMPOTENCY_FROM_TOKEN);
+
+    if ((token && (ctx->fallback || conf->verifier == NULL))
+        || (scope->len == 0 && (token || conf->former_scope->required)))
+    {
+        return NGX_DECLINED;
+    }
+
+    return ngx_http_idempotency_keep_apart(ctx, conf->former_scope,
+                                           conf->former_origin, scope);
+}
