@@ -10,7 +10,7 @@
 /* Each is a file in commands/. */
 extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
 	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve,
-	command_health, command_fetch_jwks, command_contract;
+	command_health, command_fetch_jwks, command_contract, command_check;
 
 /* Each list ends with NULL. */
 static const struct {
@@ -18,7 +18,8 @@ static const struct {
 	const struct command *commands[8];
 } groups[] = {
 	{"Gateways and APIs",
-         {&command_serve, &command_health, &command_contract, &command_fetch_jwks, &command_key}},
+         {&command_check, &command_serve, &command_health, &command_contract, &command_fetch_jwks,
+          &command_key}},
 	{"Keys",
          {&command_get, &command_list, &command_stats, &command_resolve, &command_forget, &command_purge}},
 	{"Stores", {&command_init, &command_doctor, &command_verify, &command_copy}},
@@ -39,7 +40,8 @@ help(FILE *out)
 	}
 	(void)fputs("\nExample: idem serve --upstream http://127.0.0.1:9000\n\n"
 	            "\"idem COMMAND --help\" lists a command's options. Exit codes: 0 success,\n"
-	            "1 not found or failed, 2 invalid arguments, 3 the store cannot be used.\n",
+	            "1 not found or failed, 2 invalid arguments, 3 the store or the API cannot be\n"
+	            "used, 4 a check cannot be told.\n",
 	            out);
 }
 

@@ -17,7 +17,10 @@ directive_names = custom_target(
     '-e', '/^ *[{] ngx_string[(]"idempotency_/ { s//"/; s/[)].*/,/p }',
     '@INPUT@'])
 
+subdir('check')
+
 executable('idem', [
+    check_sources,
     directive_names,
     schema,
     'client/batch.c',
@@ -30,6 +33,7 @@ executable('idem', [
     'client/redis_server.c',
     'client/transfer.c',
     'client/trial.c',
+    'commands/check.c',
     'commands/contract.c',
     'commands/copy.c',
     'commands/doctor.c',

@@ -1,0 +1,53 @@
+/* Waiting that a signal cuts short. */
+#include "check/clock.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <stddef.h>
+#include <time.h>
+
+static volatile sig_atomic_t caught;
+
+static void
+note(int number)
+{
+	caught = number;
+}
+
+void
+clock_catch_signals(void)
+{
+	static const int numbers[] = {SIGINT, SIGTERM, SIGHUP};
+	const struct sigaction action = {.sa_handler = note, .sa_flags = (int)SA_RESETHAND};
+	struct sigaction before;
+
+	/* sigaction() cannot fail for these numbers.  What nohup has ignored stays ignored. */
+	for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+		if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
+			(void)sigaction(numbers[i], &action, NULL);
+}
+
+int
+clock_interrupted(void)
+{
+	return caught;
+}
+
+uint64_t
+clock_ms(void)
+{
+	struct timespec now = {0};
+
+	(void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail for this clock */
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+void
+clock_sleep(uint64_t ms)
+{
+	uint64_t now = clock_ms(), end = now + ms;
+
+	/* In slices, because the signal may arrive between the test and poll(). */
+	for (; now < end && caught == 0; now = clock_ms())
+		(void)poll(NULL, 0, end - now < 100 ? (int)(end - now) : 100);
+}

@@ -1,0 +1,15 @@
+/* Waiting that a signal cuts short. */
+#ifndef IDEM_CLI_CHECK_CLOCK_H
+#define IDEM_CLI_CHECK_CLOCK_H
+
+#include <stdint.h>
+
+/* From now on SIGINT, SIGTERM and SIGHUP only set clock_interrupted(). */
+void clock_catch_signals(void);
+/* The signal that has arrived, or 0. */
+int clock_interrupted(void);
+
+uint64_t clock_ms(void);
+void clock_sleep(uint64_t ms);
+
+#endif

@@ -1,0 +1,166 @@
+/* What responses reveal about executions.  Headers other than Location never count: most are volatile. */
+#include "check/compare.h"
+
+#include <string.h>
+
+#include "check/mask.h"
+
+/* JSON-RPC, GraphQL and others report errors with a 200. */
+static bool
+reports_error(const struct reply *reply)
+{
+	const struct fields *fields = &reply->fields;
+
+	for (const struct field *field = fields->at; field < fields->at + fields->count; field++) {
+		const char *top = pool_copy(field->name,
+		                            field->name[0] != '\0' ? 1 + strcspn(field->name + 1, "/") : 0);
+		bool is_set =
+			field->is_string ? field->value[0] != '\0' : strchr("nf0", field->value[0]) == NULL;
+
+		if (strcmp(top, "/error") == 0 || strcmp(top, "/errors") == 0 ||
+		    strcmp(field->name, "/result/isError") == 0) {
+			if (is_set)
+				return true;
+		} else if ((strcmp(field->name, "/ok") == 0 || strcmp(field->name, "/success") == 0) &&
+		           strcmp(field->value, "false") == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+bool
+is_accepted(const struct baseline *baseline, const struct reply *reply)
+{
+	const struct reply *first = baseline->first;
+
+	/* A form's success is often a redirect. */
+	if (reply->status / 100 != 2 &&
+	    !((reply->status == 302 || reply->status == 303) && reply->status == first->status))
+		return false;
+	return !reports_error(reply) || (!fields_have(&reply->fields, "/jsonrpc") && reports_error(first));
+}
+
+bool
+is_refused(const struct baseline *baseline, const struct reply *reply)
+{
+	return reply->status != 0 && reply->status < 500 && reply->status != 408 && reply->status != 429 &&
+	       !is_accepted(baseline, reply);
+}
+
+/* Describes this exchange rather than what it did. */
+static bool
+is_volatile(const struct reply *reply, const char *name)
+{
+	return name_has_word(
+		       name,
+		       "request req response trace span correlation debug log meta nonce server instance "
+		       "host node worker at time timestamp ts date now duration elapsed took latency "
+		       "replayed cached idempotency idempotent") ||
+	       (strcmp(name, "/id") == 0 && fields_have(&reply->fields, "/jsonrpc"));
+}
+
+static bool
+is_identifier(const char *name)
+{
+	return name_has_word(name_leaf(name), "id uuid guid");
+}
+
+static bool
+equal(const char *a, const char *b)
+{
+	return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+/* Without the query, which may be signed anew for each response. */
+static const char *
+resource_of(const struct reply *reply)
+{
+	return reply->location != NULL && reply->status != 302
+	               ? pool_copy(reply->location, strcspn(reply->location, "?#"))
+	               : NULL;
+}
+
+static bool
+equal_bytes(const struct reply *a, const struct reply *b)
+{
+	return a->fields.text.len == b->fields.text.len && equal(a->location, b->location) &&
+	       memcmp(a->fields.text.data, b->fields.text.data, a->fields.text.len) == 0;
+}
+
+static bool
+has_more(const struct reply *reply, const struct reply *than)
+{
+	for (size_t i = 0; i < reply->fields.count; i++)
+		if (!is_volatile(reply, reply->fields.at[i].name) &&
+		    fields_find(&than->fields, reply->fields.at[i].name) == NULL)
+			return true;
+	return reply->fields.partial;
+}
+
+/* The first name of each kind. */
+struct tally {
+	const char *same_id, *other_id, *same_value, *other_value;
+};
+
+/* values: of a, b, and the baseline's two responses. */
+static void
+tally_value(struct tally *tally, const char *name, bool identifier, const char *const values[4],
+            bool has_second)
+{
+	bool varies = has_second && !equal(values[2], values[3]);
+	const char **note;
+
+	if (equal(values[0], values[1]) && (!varies || values[0] == NULL))
+		return;
+	if (equal(values[0], values[1]))
+		note = identifier ? &tally->same_id : &tally->same_value;
+	else if (identifier && values[0] != NULL && values[1] != NULL && (varies || !has_second))
+		note = &tally->other_id;
+	else
+		note = &tally->other_value;
+	if (*note == NULL)
+		*note = name;
+}
+
+struct likeness
+compare(const struct baseline *baseline, const struct reply *a, const struct reply *b)
+{
+	const struct reply *const replies[4] = {a, b, baseline->first, baseline->second};
+	bool has_second = is_accepted(baseline, baseline->second);
+	struct tally tally = {0};
+	const char *values[4];
+
+	if (!is_accepted(baseline, a) || !is_accepted(baseline, b))
+		return (struct likeness){LIKE_UNCLEAR, "status"};
+	for (const struct field *field = a->fields.at; field < a->fields.at + a->fields.count; field++) {
+		if (is_volatile(a, field->name))
+			continue;
+		for (size_t i = 0; i < 4; i++)
+			values[i] = fields_value(&replies[i]->fields, field->name);
+		tally_value(&tally, field->name[0] != '\0' ? field->name : "body", is_identifier(field->name),
+		            values, has_second);
+	}
+	for (size_t i = 0; i < 4; i++)
+		values[i] = resource_of(replies[i]);
+	tally_value(&tally, "Location", true, values, has_second);
+
+	if (tally.other_id != NULL)
+		return (struct likeness){tally.same_id == NULL ? LIKE_DIFFERENT : LIKE_UNCLEAR,
+		                         masked(tally.other_id)};
+	if (tally.same_id != NULL)
+		return (struct likeness){LIKE_SAME, masked(tally.same_id)};
+	if (tally.other_value != NULL)
+		return (struct likeness){LIKE_UNCLEAR, masked(tally.other_value)};
+	if (tally.same_value != NULL)
+		return (struct likeness){LIKE_SAME, masked(tally.same_value)};
+	/* The second response lies between the first and any retry, so a mere clock cannot look like this. */
+	if (equal_bytes(a, b) && has_second && !equal_bytes(baseline->first, baseline->second))
+		return (struct likeness){LIKE_SAME, "body"};
+	if (equal_bytes(a, b))
+		return (struct likeness){LIKE_CONSTANT, "body"};
+	if (a->fields.format == FORMAT_JSON && b->fields.format == FORMAT_JSON && !a->fields.partial &&
+	    !has_more(b, a))
+		return (struct likeness){LIKE_CONSTANT, "body, apart from volatile members"};
+	return (struct likeness){LIKE_UNCLEAR, "body"};
+}

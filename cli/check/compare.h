@@ -1,0 +1,30 @@
+/* What responses reveal about executions. */
+#ifndef IDEM_CLI_CHECK_COMPARE_H
+#define IDEM_CLI_CHECK_COMPARE_H
+
+#include "check/http.h"
+
+/* The responses to one request with two new keys.  They show what differs between two executions. */
+struct baseline {
+	const struct reply *first, *second;
+};
+
+struct likeness {
+	enum {
+		LIKE_UNCLEAR,   /* they differ, but perhaps only in a timestamp or the current state */
+		LIKE_CONSTANT,  /* they are equal, and so may the responses of two executions be */
+		LIKE_SAME,      /* they agree in what tells two executions apart */
+		LIKE_DIFFERENT, /* they name two resources */
+	} kind;
+	const char *where; /* "/id", "Location", "body"; fit to print */
+};
+
+/* Whether it succeeded as the first request did. */
+bool is_accepted(const struct baseline *baseline, const struct reply *reply);
+/* Whether the API turned it down for good: no rate limit, no server error. */
+bool is_refused(const struct baseline *baseline, const struct reply *reply);
+
+/* LIKE_UNCLEAR unless both were accepted. */
+struct likeness compare(const struct baseline *baseline, const struct reply *a, const struct reply *b);
+
+#endif

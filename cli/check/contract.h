@@ -1,0 +1,35 @@
+/* What a named contract expects of an API, read from the contract's directives. */
+#ifndef IDEM_CLI_CHECK_CONTRACT_H
+#define IDEM_CLI_CHECK_CONTRACT_H
+
+#include <idem/problem.h>
+
+#include "check/http.h"
+
+#define PLACES_MAX 8
+
+/* All zero: no contract, so every dialect is right. */
+struct terms {
+	const char *name;
+	const char *methods;             /* with spaces between them; NULL: any */
+	struct place places[PLACES_MAX]; /* of the key */
+	size_t place_count;
+	enum { KEY_MAY_BE_REQUIRED, KEY_REQUIRED, KEY_OPTIONAL } requirement;
+	bool quoted_key;
+	bool events;   /* deliveries of a sender, which accepts any refusal */
+	bool json_rpc; /* the request must be a JSON-RPC call */
+	struct answer {
+		unsigned status;
+		const char *text; /* NULL: any */
+	} answers[IDEM_PROBLEM_COUNT];
+};
+
+/* False: there is no contract of that name. */
+bool terms_read(const char *name, struct terms *ret_terms);
+/* "acp, cloudevents, ..." */
+const char *terms_names(void);
+
+/* How a refusal differs from the contract's: "stripe wants 400".  NULL: it does not. */
+const char *terms_breach(const struct terms *terms, enum idem_problem_code code, const struct reply *refusal);
+
+#endif

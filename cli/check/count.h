@@ -1,0 +1,10 @@
+/* Runs the command of --count. */
+#ifndef IDEM_CLI_CHECK_COUNT_H
+#define IDEM_CLI_CHECK_COUNT_H
+
+#include <stdint.h>
+
+/* Runs it with /bin/sh, and reads the number that it prints.  Returns NULL, or what went wrong. */
+const char *count_run(const char *command, uint64_t timeout_ms, long long *ret_count);
+
+#endif

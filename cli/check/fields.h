@@ -1,0 +1,47 @@
+/* The named values of a JSON text or of a form, and edits that leave all other bytes alone. */
+#ifndef IDEM_CLI_CHECK_FIELDS_H
+#define IDEM_CLI_CHECK_FIELDS_H
+
+#include <stdbool.h>
+
+#include "check/pool.h"
+
+struct field {
+	const char *name;              /* a JSON Pointer, or the name in the form */
+	const char *value;             /* unescaped */
+	bool is_string;                /* false: a number, true, false or null; a form has strings only */
+	size_t name_start, start, end; /* in the text; start and end include a string's quotes */
+};
+
+struct fields {
+	enum { FORMAT_OTHER, FORMAT_JSON, FORMAT_FORM } format;
+	struct text text;
+	struct field *at;
+	size_t count;
+	bool partial; /* there were too many, or their names were too long */
+};
+
+/* The scalars of a JSON text.  FORMAT_OTHER: it is none. */
+struct fields fields_of_json(struct text text);
+/* The fields of a query or of an application/x-www-form-urlencoded body. */
+struct fields fields_of_form(struct text text);
+
+/* NULL: there is none of that name. */
+const struct field *fields_find(const struct fields *fields, const char *name);
+/* The same for its value. */
+const char *fields_value(const struct fields *fields, const char *name);
+/* Whether the name is that of a field, or of an object or array with fields in it. */
+bool fields_have(const struct fields *fields, const char *name);
+
+/* Returns the text with another value, which needs no escaping, or without the field if value is NULL. */
+struct text fields_replace(const struct fields *fields, const struct field *field, const char *value);
+
+/* Whether one of the words, which spaces separate, is a word of the name: "id" is in "/orderId/0". */
+bool name_has_word(const char *name, const char *words);
+/* The part of a JSON Pointer after its last "/". */
+const char *name_leaf(const char *name);
+
+/* Decodes %XX, and "+" if plus is set. */
+char *percent_decoded(const char *text, size_t len, bool plus);
+
+#endif

@@ -1,0 +1,453 @@
+/* Draws a verdict from a trial. */
+#include "check/judge.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define FINDING(which, ...) ((struct finding){.verdict = (which), .evidence = pool_printf(__VA_ARGS__)})
+
+/* What one step shows, for its first reply. */
+struct facts {
+	const struct reply *reply;
+	const char *got;
+	bool accepted, refused;
+	bool denied; /* refused for its credentials, which may have expired meanwhile */
+	int executions;
+	struct likeness like; /* compared with the first response */
+};
+
+const char *
+reply_text(const struct trial *trial, const struct reply *reply)
+{
+	if (reply->status == 0)
+		return pool_printf("no response (%s)", reply->error);
+	return pool_printf("%u%s", reply->status,
+	                   reply->status == 429 ? " (rate limit)"
+	                   : reply->status / 100 == 2 && !is_accepted(&trial->baseline, reply)
+	                           ? " with an error"
+	                           : "");
+}
+
+static struct facts
+facts_of(const struct trial *trial, const struct step *step)
+{
+	const struct baseline *baseline = &trial->baseline;
+	const struct reply *reply = &step->replies[0];
+
+	return (struct facts){reply,
+	                      reply_text(trial, reply),
+	                      is_accepted(baseline, reply),
+	                      is_refused(baseline, reply),
+	                      reply->status == 401 || reply->status == 403,
+	                      trial_executions(trial, step),
+	                      compare(baseline, baseline->first, reply)};
+}
+
+/* A count overrules the responses, whose identifiers may mean something else. */
+static bool
+was_executed(const struct facts *facts)
+{
+	return facts->executions > 0 ||
+	       (facts->executions == NOT_COUNTED && facts->like.kind == LIKE_DIFFERENT);
+}
+
+static const char *
+proof(const struct facts *facts)
+{
+	return facts->executions > 0 ? "the count rose" : pool_printf("a new %s", facts->like.where);
+}
+
+/* Where two of the step's responses name different resources, or NULL. */
+static const char *
+difference_in(const struct trial *trial, const struct step *step)
+{
+	for (size_t i = 0; i < step->count; i++)
+		for (size_t j = 0; j < i; j++) {
+			struct likeness like =
+				compare(&trial->baseline, &step->replies[j], &step->replies[i]);
+
+			if (like.kind == LIKE_DIFFERENT)
+				return like.where;
+		}
+	return NULL;
+}
+
+/* Whether the last new key succeeded, so that an earlier 500 was no outage. */
+static bool
+still_works(const struct trial *trial)
+{
+	for (size_t i = 0; i < trial->race.count; i++)
+		if (is_accepted(&trial->baseline, &trial->race.replies[i]))
+			return true;
+	return false;
+}
+
+static struct finding
+breach(const char *evidence, const char *wanted)
+{
+	struct finding finding = FINDING(FAILED, "%s, but %s", evidence, wanted);
+
+	finding.breaks_contract = true;
+	return finding;
+}
+
+/* A refusal passes unless the contract wants another one. */
+static struct finding
+refusal(const struct trial *trial, const char *what, const struct facts *facts, enum idem_problem_code code)
+{
+	const char *wanted = terms_breach(&trial->plan->options->terms, code, facts->reply);
+	const char *evidence = pool_printf("%s was refused with %s", what, facts->got);
+
+	return wanted != NULL ? breach(evidence, wanted) : FINDING(PASSED, "%s", evidence);
+}
+
+/* ---- one key, one execution ---- */
+
+static struct finding
+judge_new_key(const struct trial *trial)
+{
+	struct facts facts = facts_of(trial, &trial->second);
+
+	if (!facts.accepted)
+		return FINDING(UNTOLD,
+		               "the request got %s with a second key; check one that can succeed many times",
+		               facts.got);
+	if (was_executed(&facts))
+		return FINDING(PASSED, "a second key got %s and was executed: %s", facts.got, proof(&facts));
+	if (facts.reply->marked)
+		return FINDING(FAILED, "a second key got %s, marked as a replay", facts.got);
+	return FINDING(UNTOLD, "a second key got %s, but %s", facts.got,
+	               facts.executions == 0 ? "had no effect" : "its response does not show an execution");
+}
+
+static struct finding
+judge_repeat(const struct trial *trial, const struct step *step, const char *what)
+{
+	struct facts facts = facts_of(trial, step);
+
+	if (was_executed(&facts))
+		return FINDING(FAILED, "%s got %s and was executed again: %s", what, facts.got,
+		               proof(&facts));
+	if (!facts.accepted && (step != &trial->retry || !facts.refused || facts.denied))
+		return FINDING(UNTOLD, "%s got %s", what, facts.got);
+	if (facts.executions == 0)
+		return FINDING(PASSED, "%s got %s and had no effect", what, facts.got);
+	return FINDING(UNTOLD, "%s got %s%s; executions were not counted", what, facts.got,
+	               facts.like.kind == LIKE_SAME ? pool_printf(" with the first %s", facts.like.where)
+	                                            : "");
+}
+
+static struct finding
+judge_retry(const struct trial *trial)
+{
+	return judge_repeat(trial, &trial->retry, "the retry");
+}
+
+static struct finding
+judge_renewed(const struct trial *trial)
+{
+	return judge_repeat(trial, &trial->renewed, "the retry with --renewed");
+}
+
+static struct finding
+judge_replay(const struct trial *trial)
+{
+	const struct terms *terms = &trial->plan->options->terms;
+	struct facts facts = facts_of(trial, &trial->retry);
+	const char *mark = facts.reply->marked ? ", marked as a replay" : "";
+
+	/* Some APIs refuse a retry to say that the request is done.  No contract does. */
+	if ((facts.reply->status == 500 && still_works(trial)) ||
+	    (facts.refused && !facts.denied && terms->name != NULL && trial->baseline.first->status != 202))
+		return FINDING(FAILED, "the retry got %s instead of the first result", facts.got);
+	if (!facts.accepted)
+		return FINDING(UNTOLD, "the retry got %s instead of the first result", facts.got);
+	if (trial->retry.stale_id)
+		return FINDING(
+			FAILED,
+			"the response to the retry has another call's id, so a JSON-RPC client ignores it");
+	if (facts.like.kind == LIKE_SAME)
+		return FINDING(PASSED, "the retry got %s with the first %s%s", facts.got, facts.like.where,
+		               mark);
+	if (was_executed(&facts) && facts.like.kind != LIKE_CONSTANT)
+		return FINDING(FAILED, "the retry got %s with another %s", facts.got, facts.like.where);
+	if (facts.like.kind == LIKE_CONSTANT && (facts.executions == 0 || facts.reply->marked))
+		return FINDING(PASSED, "the retry got %s with an equal %s%s", facts.got, facts.like.where,
+		               mark);
+	if (facts.like.kind == LIKE_CONSTANT)
+		return FINDING(UNTOLD, "the retry got %s with an equal %s, as a second execution might",
+		               facts.got, facts.like.where);
+	if (facts.executions == 0 && terms->events)
+		return FINDING(PASSED, "the retry was acknowledged with %s", facts.got);
+	return FINDING(UNTOLD, "the retry got %s with another %s, which may be volatile%s", facts.got,
+	               facts.like.where, mark);
+}
+
+/* "1 x 201, 4 x 409" */
+static const char *
+statuses_of(const struct step *step)
+{
+	const char *text = "";
+
+	for (size_t i = 0; i < step->count; i++) {
+		unsigned status = step->replies[i].status;
+		size_t earlier = 0, all = 0;
+
+		for (size_t j = 0; j < step->count; j++) {
+			all += step->replies[j].status == status;
+			earlier += j < i && step->replies[j].status == status;
+		}
+		if (earlier == 0)
+			text = pool_printf("%s%s%zu x %s", text, i > 0 ? ", " : "", all,
+			                   status != 0 ? pool_printf("%u", status) : "no response");
+	}
+	return text;
+}
+
+static struct finding
+judge_race(const struct trial *trial)
+{
+	const struct step *step = &trial->race;
+	const char *what = pool_printf("%zu duplicates at once (%s)", step->count, statuses_of(step));
+	const char *difference = difference_in(trial, step), *wanted = NULL;
+	int executions = trial_executions(trial, step), raced = 0, accepted = 0;
+
+	if (executions > 1)
+		return FINDING(FAILED, "%s were executed %d times", what, executions);
+	if (executions == NOT_COUNTED && difference != NULL)
+		return FINDING(FAILED, "%s were executed more than once: their %s differs", what, difference);
+	for (const struct reply *reply = step->replies; reply < step->replies + step->count; reply++) {
+		bool refused = is_refused(&trial->baseline, reply);
+
+		accepted += is_accepted(&trial->baseline, reply);
+		raced += reply->raced && (is_accepted(&trial->baseline, reply) || refused);
+		if (wanted == NULL && refused)
+			wanted = terms_breach(&trial->plan->options->terms, IDEM_PROBLEM_IN_PROGRESS, reply);
+	}
+	if (accepted == 0 || executions == 0)
+		return FINDING(UNTOLD, "of %s, none %s", what, accepted == 0 ? "succeeded" : "had an effect");
+	if (wanted != NULL)
+		return breach(pool_printf("some of %s were refused", what), wanted);
+	if (raced < 2)
+		return FINDING(UNTOLD, "of %s, no two were handled at the same time", what);
+	if (executions == NOT_COUNTED)
+		return FINDING(UNTOLD, "%s showed no second result; executions were not counted", what);
+	return FINDING(PASSED, "%s were executed once", what);
+}
+
+static struct finding
+judge_hang_up(const struct trial *trial)
+{
+	const struct step *retries = &trial->after_hang_up;
+	const struct reply *lost = &trial->hang_up.replies[0];
+	int before = trial_executions(trial, &trial->hang_up), executions = trial_executions(trial, retries);
+	const char *difference = difference_in(trial, retries), *what;
+
+	if (!lost->hung_up)
+		return FINDING(UNTOLD, "the request got %s before its client could hang up",
+		               reply_text(trial, lost));
+	if (retries->count == 0)
+		return FINDING(
+			UNTOLD,
+			"a request whose client hung up at once had no effect, and the API is too fast "
+			"to hang up later");
+	what = pool_printf("the client hung up %s, and its retry got %s",
+	                   trial->hang_up_ms > 0 ? pool_printf("after %" PRIu64 " ms", trial->hang_up_ms)
+	                                         : "at once",
+	                   reply_text(trial, retries->replies));
+	executions += before > 0 ? before : 0;
+	if (executions > 1)
+		return FINDING(FAILED, "%s: executed %d times", what, executions);
+	if (executions == NOT_COUNTED && difference != NULL)
+		return FINDING(FAILED, "%s; a second retry got a new %s", what, difference);
+	if (!is_accepted(&trial->baseline, retries->replies))
+		return FINDING(UNTOLD, "%s", what);
+	if (executions == 1)
+		return FINDING(PASSED, "%s: executed once", what);
+	return FINDING(UNTOLD, "%s; %s", what,
+	               executions == 0 ? "neither had an effect" : "executions were not counted");
+}
+
+/* ---- misused keys ---- */
+
+static struct finding
+judge_other_body(const struct trial *trial)
+{
+	struct facts facts = facts_of(trial, &trial->other_body.reused);
+	struct facts fresh = facts_of(trial, &trial->other_body.fresh);
+	const char *what = pool_printf("the used key with %s", trial->plan->change);
+
+	if (was_executed(&facts))
+		return FINDING(FAILED, "%s got %s and was executed: %s", what, facts.got, proof(&facts));
+	if (facts.like.kind == LIKE_SAME || (facts.accepted && facts.reply->marked))
+		return FINDING(FAILED, "%s got the first response, so the change was lost unnoticed", what);
+	/* A redirect may lead to an error, and an accepted job may be refused later. */
+	if (facts.like.kind == LIKE_CONSTANT && facts.reply->status < 300 && facts.reply->status != 202)
+		return FINDING(FAILED, "%s got %s instead of a refusal", what, facts.got);
+	if (!facts.refused)
+		return FINDING(UNTOLD, "%s got %s%s", what, facts.got,
+		               facts.accepted ? ", which may or may not be a refusal" : "");
+	if (!fresh.accepted)
+		return FINDING(UNTOLD, "%s got %s, but a new key got %s too%s", what, facts.got, fresh.got,
+		               fresh.refused ? "; give a valid body with --other-data" : "");
+	return refusal(trial, what, &facts, IDEM_PROBLEM_KEY_REUSED);
+}
+
+static bool
+both_broke(const struct trial *trial, const struct step *step)
+{
+	return step->replies[0].status == 500 && step->replies[1].status == 500 && still_works(trial);
+}
+
+/* Only if the same request succeeds with a good key is the key the reason. */
+static bool
+refused_for_other_reasons(const struct trial *trial, const struct facts *facts)
+{
+	return facts->refused && (facts->denied || !is_accepted(&trial->baseline, trial->baseline.second));
+}
+
+static struct finding
+judge_missing_key(const struct trial *trial)
+{
+	const struct terms *terms = &trial->plan->options->terms;
+	const struct step *step = &trial->missing;
+	const char *what = "a request without a key", *difference = difference_in(trial, step);
+	struct facts facts = facts_of(trial, step);
+
+	if (refused_for_other_reasons(trial, &facts))
+		return FINDING(UNTOLD, "%s got %s, perhaps for another reason", what, facts.got);
+	if (both_broke(trial, step))
+		return FINDING(FAILED, "%s got 500, twice", what);
+	if (facts.refused && facts.executions > 0)
+		return FINDING(FAILED, "%s got %s, but was executed", what, facts.got);
+	if (facts.refused && terms->requirement == KEY_OPTIONAL)
+		return breach(pool_printf("%s was refused with %s", what, facts.got),
+		              pool_printf("keys are optional in the contract %s", terms->name));
+	if (facts.refused)
+		return refusal(trial, what, &facts, IDEM_PROBLEM_KEY_MISSING);
+	if (facts.accepted && terms->requirement == KEY_REQUIRED)
+		return breach(pool_printf("%s got %s", what, facts.got),
+		              pool_printf("the contract %s requires a key", terms->name));
+	if (facts.accepted &&
+	    (facts.executions == 2 || (facts.executions == NOT_COUNTED && difference != NULL)))
+		return FINDING(PASSED, "two requests without a key were both executed: keys are optional");
+	return FINDING(UNTOLD, "two requests without a key (%s) did not show two executions",
+	               statuses_of(step));
+}
+
+/* No contract says how to refuse it. */
+static struct finding
+judge_malformed_key(const struct trial *trial)
+{
+	const struct step *step = &trial->malformed;
+	const char *what = pool_printf("a key of %zu characters", strlen(step->key));
+	const char *difference = difference_in(trial, step);
+	struct facts facts = facts_of(trial, step);
+
+	if (refused_for_other_reasons(trial, &facts))
+		return FINDING(UNTOLD, "%s got %s, perhaps for another reason", what, facts.got);
+	if (both_broke(trial, step))
+		return FINDING(FAILED, "%s got 500, twice", what);
+	if (facts.refused && facts.executions > 0)
+		return FINDING(FAILED, "%s got %s, but was executed", what, facts.got);
+	if (facts.refused)
+		return FINDING(PASSED, "%s was refused with %s", what, facts.got);
+	if (facts.executions > 1 || (facts.executions == NOT_COUNTED && difference != NULL))
+		return FINDING(FAILED, "%s got %s, and its retry was executed again", what, facts.got);
+	if (facts.executions == 1 && facts.accepted && is_accepted(&trial->baseline, &step->replies[1]))
+		return FINDING(PASSED, "%s got %s, and its retry had no effect", what, facts.got);
+	return FINDING(UNTOLD, "%s and its retry got %s%s", what, statuses_of(step),
+	               facts.accepted && facts.executions == NOT_COUNTED ? "; executions were not counted"
+	                                                                 : "");
+}
+
+/* ---- callers ---- */
+
+static bool
+got_first_response(const struct facts *facts)
+{
+	return facts->accepted && facts->executions <= 0 &&
+	       (facts->like.kind == LIKE_SAME || facts->reply->marked ||
+	        (facts->like.kind == LIKE_CONSTANT && facts->executions == 0));
+}
+
+/* The count may cover only the first caller's account. */
+static bool
+got_own_response(const struct facts *facts)
+{
+	return facts->accepted && !facts->reply->marked && facts->like.kind != LIKE_SAME &&
+	       (facts->executions > 0 || facts->like.kind == LIKE_DIFFERENT);
+}
+
+static struct finding
+judge_no_credentials(const struct trial *trial)
+{
+	struct facts facts = facts_of(trial, &trial->anonymous.reused),
+		     fresh = facts_of(trial, &trial->anonymous.fresh);
+	const char *what = "the retry without credentials";
+
+	if (facts.refused)
+		return FINDING(PASSED, "%s was refused with %s", what, facts.got);
+	if (got_own_response(&facts))
+		return FINDING(PASSED, "%s was executed as another caller's request: %s", what,
+		               proof(&facts));
+	if (facts.accepted && fresh.refused)
+		return FINDING(FAILED, "%s got %s, though a new key without them gets %s", what,
+		               got_first_response(&facts) ? "the first response" : facts.got, fresh.got);
+	if (got_first_response(&facts) && fresh.accepted)
+		return FINDING(UNTOLD, "%s got the first response, but the API does not demand them at all",
+		               what);
+	return FINDING(UNTOLD, "%s got %s, which may or may not be the first response", what, facts.got);
+}
+
+static struct finding
+judge_other_caller(const struct trial *trial)
+{
+	const struct variant *steps = &trial->other_caller;
+	struct facts facts = facts_of(trial, &steps->reused), fresh = facts_of(trial, &steps->fresh);
+	const char *what = "the other caller with the same key";
+	/* Where each caller has its own numbers, two executions can have equal responses. */
+	bool in_step = facts.executions == NOT_COUNTED && !facts.reply->marked &&
+	               compare(&trial->baseline, trial->baseline.second, fresh.reply).kind == LIKE_SAME;
+
+	if (got_own_response(&facts))
+		return FINDING(PASSED, "%s got %s and its own execution: %s", what, facts.got, proof(&facts));
+	if (got_first_response(&facts) && !in_step &&
+	    (facts.like.kind != LIKE_CONSTANT || fresh.executions != 0))
+		return FINDING(FAILED, "%s got the first caller's response", what);
+	if (facts.refused && fresh.accepted)
+		return FINDING(PASSED, "%s was refused with %s", what, facts.got);
+	if (facts.refused)
+		return FINDING(UNTOLD, "%s got %s, but %s with a new key too: check --other-caller", what,
+		               facts.got, fresh.got);
+	return FINDING(UNTOLD, "%s got %s%s", what, facts.got,
+	               facts.accepted ? ", which may or may not be the first caller's response" : "");
+}
+
+struct finding
+judge(const struct trial *trial, enum rule rule)
+{
+	const struct {
+		struct finding (*judge)(const struct trial *trial);
+		const struct step *step;
+	} table[RULE_COUNT] = {
+		[RULE_NEW_KEY] = {judge_new_key, &trial->second},
+		[RULE_RETRY] = {judge_retry, &trial->retry},
+		[RULE_REPLAY] = {judge_replay, &trial->retry},
+		[RULE_RACE] = {judge_race, &trial->race},
+		[RULE_HANG_UP] = {judge_hang_up, &trial->hang_up},
+		[RULE_OTHER_BODY] = {judge_other_body, &trial->other_body.reused},
+		[RULE_MISSING_KEY] = {judge_missing_key, &trial->missing},
+		[RULE_MALFORMED_KEY] = {judge_malformed_key, &trial->malformed},
+		[RULE_NO_CREDENTIALS] = {judge_no_credentials, &trial->anonymous.reused},
+		[RULE_OTHER_CALLER] = {judge_other_caller, &trial->other_caller.reused},
+		[RULE_RENEWED] = {judge_renewed, &trial->renewed},
+	};
+	struct finding finding =
+		table[rule].step->count > 0
+			? table[rule].judge(trial)
+			: FINDING(UNTOLD, "the API accepts only the key that the request's signature covers");
+
+	finding.step = table[rule].step;
+	return finding;
+}

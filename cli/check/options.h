@@ -1,0 +1,28 @@
+/* The command line of idem check, most of which is curl's. */
+#ifndef IDEM_CLI_CHECK_OPTIONS_H
+#define IDEM_CLI_CHECK_OPTIONS_H
+
+#include <argp.h>
+
+#include "check/contract.h"
+
+struct check_options {
+	struct request request;
+	struct transport transport;
+	struct terms terms;
+	struct place key_place; /* of --key-in */
+	struct headers other_caller, renewed;
+	struct text other_body; /* data is NULL: not given */
+	const char *count_command;
+	uint64_t settle_ms;
+	bool yes, json;
+
+	/* While the options are read. */
+	bool has_data, has_json_data;
+	const char *url_credentials;
+};
+
+/* Its input is a zeroed struct check_options.  It hides credentials from mask.h and from the process list. */
+const struct argp *check_argp(void);
+
+#endif

@@ -1,0 +1,109 @@
+"""idem check against Idem itself, and what --contract demands of other APIs."""
+import hashlib
+import hmac
+import json
+import pathlib
+
+import pytest
+
+from harness.check import ALICE, CALLERS, CHARGE, Report, check, run, shop
+from harness.gateway import ROOT
+
+pytestmark = pytest.mark.memory_only("a client cannot tell the stores apart")
+assert shop
+
+EVENT = ("--json", '{"id":"evt_1","source":"/shop","type":"paid","data":{"amount":1}}')
+REQUESTS = {
+    "acp": (*ALICE, *CHARGE),
+    "cloudevents": EVENT,
+    "draft": (*ALICE, *CHARGE),
+    "github-webhooks": (*EVENT, "-H", "X-GitHub-Delivery: 1"),
+    "jsonrpc": (*ALICE, "--json", '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"pay","arguments":{"amount":1}}}'),
+    "shopify-webhooks": EVENT,
+    "standard-webhooks": (*EVENT, "-H", "webhook-id: msg_1"),
+    "stripe": (*ALICE, "-d", "amount=100"),
+    "stripe-webhooks": EVENT,
+}
+
+
+@pytest.fixture
+def behind_idem(shop, nginx):
+    """Checks an API that guards nothing itself, behind a gateway with these directives."""
+
+    def start(directives, *words, **settings):
+        api = shop(**{"fault": "no guard", "missing": None, "callers": None, **settings})
+        gateway = nginx(f"location / {{ idempotency keys; {directives} proxy_http_version 1.1; "
+                        f"proxy_pass http://127.0.0.1:{api.server_port}; }}")
+        return Report(f"http://127.0.0.1:{gateway.port}/charges", *words, count=api.count)
+
+    return start
+
+
+@pytest.mark.parametrize("directives,work", [("", 0.06), ("idempotency_wait 0;", 0.06), ("idempotency_required off;", 0)])
+def test_idem_passes(behind_idem, directives, work):
+    report = behind_idem(directives, *ALICE, *CHARGE, *CALLERS[:2], work=work)
+    assert report.json["verdict"] == "passed" and report.not_tried == {"renewed"}, report
+
+
+@pytest.mark.parametrize("directives,words,failed", [
+    ("idempotency_scope $http_authorization;", CALLERS, {"renewed"}),
+    ("idempotency_scope $host;", CALLERS, {"other-caller", "no-credentials"}),
+    ("idempotency_fingerprint_body off;", (), {"other-body"}),
+])
+def test_a_careless_configuration_of_idem_fails(behind_idem, directives, words, failed):
+    callers = {"Bearer alice-token": 1, "Bearer alice-renewed": 1, "Bearer bob-token": 2}
+    assert behind_idem(directives, *ALICE, *CHARGE, *words, callers=callers, work=0).failed == failed
+
+
+@pytest.mark.parametrize("name", [
+    pytest.param(path.stem, marks=pytest.mark.sweep if path.stem.endswith("-webhooks") else ())
+    for path in sorted(pathlib.Path(ROOT, "contracts").glob("*.conf"))])
+def test_idem_passes_with_each_contract(behind_idem, name):
+    def json_rpc(number, request):
+        return {"jsonrpc": "2.0", "id": json.loads(request.body)["id"], "result": {"content": [{"text": f"charge {number}"}]}}
+
+    report = behind_idem(f"idempotency_contract {name}; idempotency_wait 0;", "--contract", name, *REQUESTS[name],
+                         **({"result": json_rpc, "status": 200} if name == "jsonrpc" else {}))
+    assert report.json["verdict"] == "passed" and report.json["contract"] == name, report
+    assert ("other-body" in report.not_tried) == (EVENT[1] in REQUESTS[name])
+
+
+def test_idem_without_the_contract_breaks_it(behind_idem):
+    report = behind_idem("idempotency_wait 0;", "--contract", "stripe", *REQUESTS["stripe"], work=0.3)
+    assert report.failed == {"race", "other-body", "missing-key"}, report
+    assert report.evidence["other-body"].endswith("refused with 422, but the contract stripe wants 400")
+    assert report.evidence["race"].endswith("wants the member /error")
+
+
+@pytest.mark.parametrize("name,settings,rule,said", [
+    ("acp", {"missing": None}, "missing-key", "requires a key"),
+    ("acp", {"error": {"type": "invalid_request", "code": "no", "message": ""}}, "other-body", '"idempotency_conflict" in /code'),
+    ("stripe", {"reused": 400, "error": {"error": {"type": "card_error"}}}, "other-body", '"idempotency_error" in /error/type'),
+    ("draft", {"reused": 409}, "other-body", "wants 422"),
+])
+def test_a_contract_demands_its_own_dialect(shop, name, settings, rule, said):
+    report = check(shop(work=0, **settings), "--contract", name, *ALICE, *CHARGE, counted=False)
+    assert rule in report.failed and said in report.evidence[rule]
+
+
+@pytest.mark.parametrize("missing", [400, None])
+def test_the_draft_has_quoted_keys_and_leaves_it_to_the_api_to_require_them(shop, missing):
+    api = shop(missing=missing, work=0)
+    assert check(api, "--contract", "draft", *ALICE, *CHARGE).json["verdict"] == "passed"
+    assert api.key_of(api.requests[0]).startswith('"')
+
+
+def sign(key, body):
+    return hmac.new(b"secret", key.encode() + body, hashlib.sha256).hexdigest()
+
+
+@pytest.mark.parametrize("fault", [None, "no guard"])
+def test_a_signed_key_tells_only_about_retries(shop, fault):
+    api = shop(work=0, callers=None, fault=fault, key_of=lambda request: request.headers["webhook-id"],
+               intercept=lambda request: request.headers["webhook-signature"] != sign(api.key_of(request), request.body) and (401, {}))
+    words = ("--contract", "standard-webhooks", *REQUESTS["standard-webhooks"], "-H")
+    report = check(api, *words, "webhook-signature: " + sign("msg_1", EVENT[1].encode()))
+    assert (report.failed if fault else report.passed) == {"retry", "replay"}
+    assert report.untold == {"new-key", "race", "hang-up"} and "signature" in report.evidence["race"]
+    assert all(json.loads(request.body) == json.loads(EVENT[1]) for request in api.requests)
+    assert "signature, which may have expired" in run(api.url, *words, "webhook-signature: old", "--yes", code=3)
