@@ -6,10 +6,11 @@
  *   GET  /account            {"balance":10000,"charges":0}
  *   POST /charges            {"amount":1000} -> 201 {"id":"ch_...","amount":1000,"balance":9000}
  *   GET  /charges            Idempotency-Key: K -> 201 and the charge of that key, or 404
- *   X-Demo-Fault: slow=S     the charge is made at once, and answered after S seconds
+ *   X-Demo-Fault: slow=S     the charge is made at once, and answered after S seconds, such as 2 or 0.1
  *   X-Demo-Fault: lose       the charge is made, and the connection closed without an answer
  */
 #include <inttypes.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -17,7 +18,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #include <jansson.h>
 #include <microhttpd.h>
@@ -170,6 +170,13 @@ number(const char *text, long max)
 	return end == text || *end != '\0' || value < 0 || value > max ? -1 : value;
 }
 
+static void
+wait_seconds(double seconds)
+{
+	if (seconds > 0 && seconds <= 60)
+		(void)poll(NULL, 0, (int)(seconds * 1000));
+}
+
 static const char *
 field(struct MHD_Connection *connection, const char *name)
 {
@@ -214,7 +221,7 @@ make_charge(struct account *account, struct MHD_Connection *connection, const st
 	if (fault != NULL && strcmp(fault, "lose") == 0)
 		return MHD_NO;
 	if (fault != NULL && strncmp(fault, "slow=", 5) == 0)
-		(void)sleep(number(fault + 5, 60) > 0 ? (unsigned)number(fault + 5, 60) : 0);
+		wait_seconds(strtod(fault + 5, NULL));
 	return answer_charge(connection, charge);
 }
 

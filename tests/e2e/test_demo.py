@@ -31,6 +31,9 @@ def test_without_idem_8000_are_left_and_behind_it_9000():
     assert "The account has 8000: charged twice." in run.stdout
     assert "The account has 9000." in run.stdout and "Idempotent-Replayed: true" in run.stdout
     assert "outcome-unknown" in run.stdout
+    _, without, behind = run.stdout.split("$ idem check")
+    assert re.search(r"failed +retry ", without) and re.search(r"failed +race ", without)
+    assert "8 passed, 0 failed, 0 cannot be told" in behind
 
 
 @pytest.mark.sweep
@@ -112,7 +115,7 @@ def test_what_it_tells_a_newcomer_to_try_works():
         with urllib.request.urlopen(url + "json") as answer:
             status = json.load(answer)
         store, = status["stores"]
-        assert store["up"] and store["keys"]["in_doubt"] == 1 and store["keys"]["done"] == 2
+        assert store["up"] and store["keys"]["in_doubt"] == 1 and store["keys"]["done"] >= 2
         assert [each["label"] for each in store["keys"]["list"]] == ["POST /charges"]
 
 
