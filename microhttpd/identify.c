@@ -59,7 +59,7 @@ read_key(struct request *request, struct idem_key *ret_key)
 			refuse(request, IDEM_PROBLEM_KEY_MISSING, NULL);
 		return false;
 	}
-	if (search.lines > 1) {
+	if (search.lines > 1 || idem_key_is_repeated(search.value)) {
 		refuse(request, IDEM_PROBLEM_KEY_INVALID,
 		       "The field that carries the key was sent more than once. Send it in one field line.");
 		return false;
