@@ -6,6 +6,7 @@ contracts_dep = declare_dependency(
       'cloudevents.conf',
       'draft.conf',
       'github-webhooks.conf',
+      'jsonrpc.conf',
       'shopify-webhooks.conf',
       'standard-webhooks.conf',
       'stripe-webhooks.conf',

@@ -70,6 +70,7 @@ core_sources = files(
 module_engine_sources = files(
   'engine/form.c',
   'engine/gzip.c',
+  'engine/jsonrpc.c',
 )
 
 # Linked into the library and into each plugin: it has no global state.

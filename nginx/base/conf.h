@@ -203,6 +203,7 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_flag_t                       required;
     ngx_array_t                     *methods;  /* ngx_str_t */
+    ngx_array_t                     *jsonrpc;  /* struct idem_bytes, or NULL */
 
     ngx_http_idempotency_key_t      *scope;
     ngx_uint_t                       scope_required;

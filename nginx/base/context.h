@@ -72,6 +72,8 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        scope;
     ngx_str_t                        label;
     ngx_str_t                        key;      /* without quotes */
+    ngx_str_t                        call_id;  /* of JSON-RPC, as spelled */
+    ngx_str_t                        progress_token;
 
     /* a replay on the route of its execution: see response/route.c */
     ngx_http_idempotency_hop_t      *hop;

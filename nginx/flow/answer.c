@@ -154,6 +154,22 @@ ngx_http_idempotency_replay(ngx_http_request_t *r,
     ngx_chain_t          *out;
     struct idem_problem   problem;
 
+    switch (ngx_http_idempotency_adapt_record(r, ctx, response)) {
+
+    case NGX_OK:
+        break;
+
+    case NGX_DECLINED:
+        return ngx_http_idempotency_refuse(r, ctx,
+                   NGX_HTTP_IDEMPOTENCY_IN_DOUBT, IDEM_PROBLEM_OUTCOME_UNKNOWN,
+                   "The first call with this key ended without a result. Find "
+                   "out by other means whether it was executed.");
+
+    default:
+        ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ANSWERED);
+        return NGX_HTTP_INTERNAL_SERVER_ERROR;
+    }
+
     if (!response->body_kept) {
         ngx_http_idempotency_not_kept(r, ctx, response, &problem);
 

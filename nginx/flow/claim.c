@@ -48,7 +48,7 @@ ngx_http_idempotency_read_request(ngx_http_request_t *r,
         rc = ngx_http_idempotency_check_token(r, ctx->conf, &found);
     }
 
-    if (rc == NGX_OK && ctx->conf->key->early) {
+    if (rc == NGX_OK && ctx->conf->key->early && ctx->conf->jsonrpc == NULL) {
         /* a request that will be refused need not send its body first */
         rc = ngx_http_idempotency_identify(r, ctx, &found);
     }

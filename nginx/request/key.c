@@ -40,6 +40,14 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     found->detail = NULL;
     ctx->repeated = 0;
 
+    if (ctx->conf->jsonrpc) {
+        rc = ngx_http_idempotency_read_call(r, ctx, found);
+
+        if (rc != NGX_OK) {
+            return rc;
+        }
+    }
+
     i = 0;
 
     do {
@@ -48,9 +56,16 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
 
     } while (rc == NGX_DONE && i < ctx->conf->key->nparts);
 
+    if (rc == NGX_DONE) {
+        return ngx_http_idempotency_key_missing(r, ctx, found);
+    }
+
     if (rc != NGX_OK) {
-        return (rc == NGX_DONE) ? ngx_http_idempotency_key_missing(r, ctx, found)
-                                : rc;
+        return rc;
+    }
+
+    if (ctx->call_id.len && !ctx->conf->observe) {
+        ngx_http_idempotency_limit_codings(r);
     }
 
     ctx->key.data = (u_char *) key->text;
@@ -120,7 +135,7 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
 
     if (absent) {
 
-        /* a later alternative might find a text that different requests share */
+        /* a later alternative might find a text that requests share */
 
         if (found->detail == NULL) {
             ngx_snprintf((u_char *) found->text, sizeof(found->text),

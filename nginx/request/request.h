@@ -51,6 +51,14 @@ ngx_int_t ngx_http_idempotency_identify(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_label(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
+/* jsonrpc.c */
+
+ngx_int_t ngx_http_idempotency_read_call(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
+ngx_int_t ngx_http_idempotency_call_id(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *value);
+void ngx_http_idempotency_limit_codings(ngx_http_request_t *r);
+
 /* key.c */
 
 ngx_int_t ngx_http_idempotency_find_key(ngx_http_request_t *r,

@@ -78,6 +78,14 @@ ngx_http_idempotency_keep_problem(ngx_http_request_t *r,
 
     kept->status = ngx_http_idempotency_problem_status(ctx->conf, kept->code);
 
+    /* without an id, only the status tells a client that its call has failed */
+
+    if (ctx->conf->jsonrpc && ctx->call_id.len == 0
+        && kept->status < NGX_HTTP_BAD_REQUEST)
+    {
+        kept->status = idem_problem_status(kept->code);
+    }
+
     if (len) {
         kept->detail.data = memcpy(kept + 1, problem->detail.data, len);
     }

@@ -76,6 +76,11 @@ ngx_int_t ngx_http_idempotency_grpc_problem(ngx_http_request_t *r,
 void ngx_http_idempotency_watch_input(ngx_http_upstream_t *u,
     ngx_http_idempotency_exec_t *ex);
 
+/* jsonrpc.c */
+
+ngx_int_t ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
+
 /* outcome.c */
 
 void ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex);

@@ -331,6 +331,7 @@ ngx_http_idempotency_replace_by_record(ngx_http_request_t *r,
     /* no backend can record a response without its body */
 
     if (ngx_http_idempotency_read_record(r, ex->ctx, &record) != IDEM_OK
+        || ngx_http_idempotency_adapt_record(r, ex->ctx, &record) != NGX_OK
         || !record.body_kept)
     {
         return ngx_http_idempotency_replace_by_problem(ex,

@@ -227,6 +227,7 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_str_value(conf->docs_url, prev->docs_url, "");
 
     ngx_conf_merge_ptr_value(conf->hide_headers, prev->hide_headers, NULL);
+    ngx_conf_merge_ptr_value(conf->jsonrpc, prev->jsonrpc, NULL);
     ngx_conf_merge_ptr_value(conf->methods, prev->methods,
                              &ngx_http_idempotency_methods);
 

@@ -127,6 +127,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idempotency_jsonrpc"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
+      ngx_http_idempotency_set_jsonrpc,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, jsonrpc),
+      NULL },
+
     { ngx_string("idempotency_scope"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE123,
       ngx_http_idempotency_set_scope,

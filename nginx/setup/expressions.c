@@ -279,6 +279,57 @@ ngx_http_idempotency_set_key_length(ngx_conf_t *cf, ngx_command_t *cmd,
 
 
 char *
+ngx_http_idempotency_set_jsonrpc(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t          *value;
+    ngx_uint_t          i;
+    struct idem_bytes  *method;
+
+    if (lcf->jsonrpc != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "off") == 0) {
+        lcf->jsonrpc = NULL;
+        return NGX_CONF_OK;
+    }
+
+    lcf->jsonrpc = ngx_array_create(cf->pool, cf->args->nelts - 1,
+                                    sizeof(struct idem_bytes));
+    if (lcf->jsonrpc == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    for (i = 1; i < cf->args->nelts; i++) {
+
+        /* no call would match these, and all would pass unguarded */
+
+        if (value[i].len == 0 || ngx_strcmp(value[i].data, "on") == 0
+            || ngx_strcmp(value[i].data, "off") == 0
+            || strpbrk((char *) value[i].data, "*$, ") != NULL)
+        {
+            return ngx_http_idempotency_invalid(cf, &value[i],
+                       "it must be the whole name of a method to guard, such "
+                       "as \"tools/call\", or \"off\" alone");
+        }
+
+        method = ngx_array_push(lcf->jsonrpc);
+        if (method == NULL) {
+            return NGX_CONF_ERROR;
+        }
+
+        *method = ngx_http_idempotency_bytes(&value[i]);
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+char *
 ngx_http_idempotency_set_expression(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf)
 {

@@ -63,6 +63,9 @@ static ngx_http_idempotency_variable_t  ngx_http_idempotency_vars[] = {
     { ngx_string("idempotency_client_key"),
       ngx_http_idempotency_client_key, 1 },
 
+    { ngx_string("idempotency_jsonrpc_id"),
+      ngx_http_idempotency_call_id, 1 },
+
     { ngx_string("idempotency_label"),
       ngx_http_idempotency_get_label, 1 },
 

@@ -7,7 +7,6 @@ import zlib
 import pytest
 
 from harness.client import request
-from harness.idem import Store, idem
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
 

@@ -1,0 +1,135 @@
+
+/*
+ * "idempotency_jsonrpc": which messages are guarded, and under which id each
+ * expects its answer.  See response/jsonrpc.c for the replay.
+ */
+
+
+#include "request.h"
+#include "../../src/engine/jsonrpc.h"
+
+
+static ngx_int_t ngx_http_idempotency_keep_text(ngx_http_request_t *r,
+    struct idem_bytes bytes, ngx_str_t *text);
+
+
+/*
+ * NGX_OK: the request needs a key.  So does one that cannot be read, since the
+ * backend may read it; found->detail then says so.  NGX_DECLINED, and *found
+ * says why; or NGX_ERROR.
+ */
+
+ngx_int_t
+ngx_http_idempotency_read_call(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found)
+{
+    int                        status;
+    ngx_array_t               *methods;
+    struct idem_jsonrpc_call   call;
+
+    if (ngx_http_idempotency_body_unpack(r, ctx) != NGX_OK
+        || ngx_http_idempotency_body_text(r, ctx) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    methods = ctx->conf->jsonrpc;
+
+    status = ngx_http_idempotency_body_too_long(r)
+             ? IDEM_E_INVALID
+             : idem_jsonrpc_read(ngx_http_idempotency_bytes(&ctx->text),
+                                 methods->elts, methods->nelts, &call);
+
+    if (status == IDEM_E_INVALID) {
+        found->detail = ctx->packed ? ctx->packed
+                        : "The request body is not read as JSON-RPC, because "
+                          "it is no JSON or above 1 MB.";
+        return NGX_OK;
+    }
+
+    if (status != IDEM_OK) {
+        return NGX_ERROR;
+    }
+
+    switch (call.kind) {
+
+    case IDEM_JSONRPC_OTHER:
+
+        /* a later location with other methods or keys may still guard it */
+
+        ctx->keyless = 1;
+
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_BYPASS,
+                                            IDEM_PROBLEM_KEY_MISSING, NULL);
+
+    case IDEM_JSONRPC_BATCH:
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                   IDEM_PROBLEM_KEY_INVALID,
+                   "A key cannot guard a call within a batch. Send each call "
+                   "in a request of its own.");
+
+    default:
+        if (ngx_http_idempotency_keep_text(r, call.id, &ctx->call_id) != NGX_OK)
+        {
+            return NGX_ERROR;
+        }
+
+        return ngx_http_idempotency_keep_text(r, call.progress_token,
+                                              &ctx->progress_token);
+    }
+}
+
+
+/* The body is freed before the answer is made. */
+
+static ngx_int_t
+ngx_http_idempotency_keep_text(ngx_http_request_t *r, struct idem_bytes bytes,
+    ngx_str_t *text)
+{
+    return ngx_http_idempotency_format(r->pool, text, bytes.len, "%*s",
+                                       bytes.len, bytes.data);
+}
+
+
+/* $idempotency_jsonrpc_id */
+
+ngx_int_t
+ngx_http_idempotency_call_id(ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    *value = ctx->call_id;
+
+    if (value->len == 0) {
+        ngx_str_set(value, "null");
+    }
+
+    return NGX_OK;
+}
+
+
+/* A replay must unpack the response, so the backend is offered only gzip. */
+
+void
+ngx_http_idempotency_limit_codings(ngx_http_request_t *r)
+{
+    u_char           *p, *last;
+    ngx_table_elt_t  *h;
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (!ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
+            continue;
+        }
+
+        last = h->value.data + h->value.len;
+        p = ngx_strlcasestrn(h->value.data, last, (u_char *) "gzip", 4 - 1);
+
+        /* with a weight, which may be zero, it is not worth the risk */
+
+        if (p && (p + 4 == last || p[4] == ',')) {
+            ngx_str_set(&h->value, "gzip");
+
+        } else {
+            ngx_str_set(&h->value, "identity");
+        }
+    }
+}

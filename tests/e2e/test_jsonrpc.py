@@ -1,0 +1,188 @@
+"""The contract jsonrpc, byte by byte. test_mcp.py has the official client and server."""
+import gzip
+import json
+import zlib
+
+import pytest
+
+from harness.client import Http1, request
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.memory_only("the store is not the subject")
+
+JSON, EVENTS = "h=Content-Type:application/json", "h=Content-Type:text/event-stream&chunked=1"
+MB = 1024 * 1024
+
+
+def message(number, key="k", token=None, method="tools/call", amount=5):
+    """number and token are JSON texts."""
+    meta = f',"_meta":{{"progressToken":{token}}}' if token else ""
+    arguments = json.dumps({"key": key, "amount": amount})
+    return f'{{"method":"{method}","params":{{"arguments":{arguments}{meta}}},"jsonrpc":"2.0","id":{number}}}'.encode()
+
+
+def error(response, status=200):
+    """The id and Idem's code."""
+    assert (response.status, response.get("Content-Type")) == (status, "application/json"), response.body
+    document = json.loads(response.body)
+    assert document.keys() == {"jsonrpc", "id", "error"} and document["error"]["message"].endswith(".")
+    return document["id"], document["error"]["data"]["code"]
+
+
+@pytest.fixture
+def rpc(guarded):
+    def start(extra="", key="body=/params/arguments/key"):
+        return guarded(f"idempotency_contract jsonrpc; idempotency_key {key}; proxy_http_version 1.1; {extra}")
+
+    return start
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_replay_has_the_id_of_its_retry_and_all_other_bytes_of_the_record(rpc, tally, version):
+    gateway = rpc()
+    answer = b'{ "result":{"id":1,"n":12345678901234567890123,"x":1.10,"s":"\\u00e9\\"id\\":1\xff"},\n "\\u0069d" : %s,"jsonrpc":"2.0"}\n'
+    tally.bodies["a"] = answer % b"1"
+    target = f"/mcp?is=a&{JSON}&h=X-Kept:1&h=ETag:%22a%22&h=Mcp-Session-Id:first"
+    assert request(gateway, target, body=message(1), version=version).get("Mcp-Session-Id") == "first"
+    for number in ("2", "0", "-0", "1.5e3", "98765432109876543210", '""', '"a\\"\\u00e9\\\\"', '"%s"' % ("x" * 9000), "1"):
+        replay = request(gateway, target, body=message(number, token=number), version=version)
+        assert replay.replayed and replay.body == answer % number.encode()
+        assert [replay.get(name) for name in ("Content-Length", "X-Kept", "ETag", "Mcp-Session-Id")] == \
+            [str(len(replay.body)), "1", None, None]
+    assert tally.count() == 1
+
+
+@pytest.mark.parametrize("eol", [b"\n", b"\r\n", b"\r"])
+def test_a_stream_gets_the_id_and_the_progress_token_of_its_retry(rpc, tally, eol):
+    gateway = rpc()
+    start = b'\xef\xbb\xbf: "id":1\n\nid: 1\ndata: \n\ndata: {"method":"notifications/message","params":{"progressToken":1,"id":1}}\n\n'
+    progress = b'event: message\ndata:{"method":"notifications/progress","params":{"progress":1,"progressToken":%s}}\n\n'
+    question = b'event: message\ndata: {"method":"elicitation/create","id":1,"params":{}}\n\n'
+    result = b'data: {"result":{"id":1},"id":\nid: 1\ndata: %s}\n\n'
+    tally.bodies["a"] = (start + progress % b"1" + question + result % b"1").replace(b"\n", eol)
+    target = f"/mcp?is=a&{EVENTS}"
+    assert request(gateway, target, body=message(1, token=1)).body == tally.bodies["a"]
+    replay = request(gateway, target, body=message(22, token='"t"'))
+    assert replay.body == (start + progress % b'"t"' + result % b"22").replace(b"\n", eol)
+    assert request(gateway, target, body=message(3)).body == (start + result % b"3").replace(b"\n", eol)
+    assert tally.count() == 1
+
+
+@pytest.mark.parametrize("coding, pack", [("gzip", gzip.compress), ("deflate", zlib.compress)])
+@pytest.mark.parametrize("kind, answer", [(JSON, b'{"id":%d,"result":{}}'), (EVENTS, b'data: {"id":%d,"result":{}}\n\n')], ids=["json", "events"])
+def test_a_compressed_response_is_replayed_unpacked(rpc, tally, coding, pack, kind, answer):
+    gateway = rpc()
+    tally.bodies["a"] = pack(answer % 1)
+    target = f"/mcp?is=a&{kind}&h=Content-Encoding:{coding}"
+    assert request(gateway, target, body=message(1)).body == tally.bodies["a"]
+    replay = request(gateway, target, body=gzip.compress(message(22)), headers=[("Content-Encoding", "gzip")])
+    assert (replay.body, replay.get("Content-Encoding")) == (answer % 22, None)
+
+
+def test_the_backend_is_offered_no_coding_that_a_replay_cannot_unpack(rpc, tally):
+    gateway = rpc()
+    for key, offer in enumerate(["br, gzip, zstd", "br", "gzip;q=0, br"]):
+        request(gateway, "/mcp", body=message(1, key), headers=[("Accept-Encoding", offer)])
+    request(gateway, "/mcp", body=message(1, method="tools/list"), headers=[("Accept-Encoding", "br")])
+    assert [seen.header("Accept-Encoding") for seen in tally.seen("/mcp")] == [["gzip"], ["identity"], ["identity"], ["br"]]
+
+
+def test_a_record_that_cannot_get_the_new_id_is_not_replayed(rpc, tally):
+    gateway = rpc()
+    tally.bodies.update(br=b"\x1b\x01", large=gzip.compress(b'{"id":1,"result":{}}'.ljust(16 * MB + 1)),
+                        steps=b'data:{"method":"notifications/progress","params":{"progressToken":1}}\n\n' * 200)
+    for key, query in enumerate(["is=br&h=Content-Encoding:br", "is=large&h=Content-Encoding:gzip", f"is=steps&{EVENTS}"]):
+        request(gateway, f"/mcp?{query}", body=message(1, key))
+        assert error(request(gateway, f"/mcp?{query}", body=message(2, key, token="1" * 100000))) == (2, "response-not-kept")
+    assert gateway.log().count("cannot be given the id of its retry") == tally.count() == 3
+
+
+def test_a_stream_that_ended_without_a_result_does_not_leave_the_retry_waiting(rpc, tally):
+    gateway = rpc()
+    tally.bodies["a"] = b"id: 1\ndata: \n\n"
+    request(gateway, f"/mcp?is=a&{EVENTS}", body=message(1))
+    assert error(request(gateway, f"/mcp?is=a&{EVENTS}", body=message(2))) == (2, "outcome-unknown")
+    assert tally.count() == 1
+
+
+def test_errors_of_the_backend_are_replayed(rpc, tally):
+    gateway = rpc()
+    for key, (first, again) in enumerate([(b'{"id":1,"error":{}}', b'{"id":2,"error":{}}'), (b'{"id":null,"error":{}}',) * 2,
+                                          (b'<p>"id":1</p>',) * 2, (b"", b"")]):
+        tally.bodies["a"] = first
+        request(gateway, "/mcp?is=a&status=500", body=message(1, key))
+        replay = request(gateway, "/mcp?is=a&status=500", body=message(2, key))
+        assert (replay.status, replay.replayed, replay.body) == (500, True, again)
+
+
+@pytest.mark.parametrize("key", ["body=/params/arguments/key", "$http_idempotency_key"])
+def test_own_answers_are_errors_with_the_id_of_their_request(rpc, tally, key):
+    gateway = rpc("idempotency_wait 0;", key)
+
+    def call(target, number, key, **more):
+        return request(gateway, target, key, body=message(number, key, **more))
+
+    assert error(call("/mcp", '"a\\"b"', None)) == ('a"b', "key-missing")
+    assert error(call("/mcp", 12345678901234567890, "a b")) == (12345678901234567890, "key-invalid")
+    with Http1(gateway.port) as first:
+        first.send("/mcp?gate=g", "k", message(1))
+        wait_until(lambda: tally.count() == 1)
+        assert error(call("/mcp?gate=g", 2, "k")) == (2, "in-progress")
+        tally.open("g")
+        first.read()
+    assert error(call("/mcp?gate=g", 3, "k", amount=6)) == (3, "key-reused")
+    for number in (4, 5):
+        assert error(call("/mcp?drop=1", number, "lost")) == (number, "outcome-unknown")
+    assert tally.count() == 2
+
+
+def test_a_caller_without_credentials_is_challenged(rpc):
+    response = request(rpc("idempotency_scope $http_authorization required;"), "/mcp", body=message(1))
+    assert (error(response, 401), response.get("WWW-Authenticate")) == ((1, "scope-missing"), "Bearer")
+
+
+@pytest.mark.parametrize("key", ["body=/params/arguments/key", "$http_idempotency_key"])
+def test_all_other_messages_pass(rpc, tally, key):
+    gateway = rpc(key=key)
+    bodies = [message(0, method="initialize"), message(1, method="tools/list"), message(1, method="tools/call2"),
+              b'{"method":"notifications/cancelled"}', b'{"id":1,"result":{"method":"tools/call"}}',
+              b"[%s]" % message(1, method="ping"), b"[]"]
+    for header in (None, "k", "k"):
+        for body in bodies:
+            response = request(gateway, "/mcp", header, body=body)
+            assert (response.status, response.replayed) == (200, False)
+        for method in ("GET", "DELETE"):
+            assert not request(gateway, "/mcp", header, body=None, method=method).replayed
+    assert tally.count() == 3 * (len(bodies) + 2)
+
+
+def test_other_methods_can_be_guarded_also_as_notifications(rpc, tally):
+    gateway = rpc("idempotency_jsonrpc pay refund;")
+    for method, replayed in (("pay", True), ("ref\\u0075nd", True), ("tools/call", False)):
+        request(gateway, "/mcp", body=message(1, method[:3], method=method))
+        assert request(gateway, "/mcp", body=message(2, method[:3], method=method)).replayed == replayed
+    notification = b'{"method":"pay","params":{"arguments":{"key":"n"}}}'
+    request(gateway, "/mcp", body=notification)
+    assert request(gateway, "/mcp", body=notification).replayed
+
+
+@pytest.mark.parametrize("required", ["on", "off"])
+def test_a_batch_with_a_guarded_call_is_refused(rpc, tally, required):
+    response = request(rpc(f"idempotency_required {required};"), "/mcp", body=b"[%s,%s]" % (message(1, method="ping"), message(2)))
+    assert error(response, 400) == (None, "key-invalid") and b"within a batch" in response.body
+    assert tally.count() == 0
+
+
+@pytest.mark.parametrize("body", [message("NaN"), message(1).ljust(MB + 1)], ids=["no JSON", "large"])
+def test_a_message_that_cannot_be_read_never_passes_in_silence(rpc, tally, body):
+    assert error(request(rpc("client_max_body_size 2m;"), "/mcp", body=body), 400) == (None, "key-missing")
+    assert tally.count() == 0
+    optional = rpc("client_max_body_size 2m; idempotency_required off;")
+    assert request(optional, "/mcp", body=body).status == 200 and "passes unguarded" in optional.log()
+    by_header = rpc("client_max_body_size 2m;", "$http_idempotency_key")
+    assert [request(by_header, "/mcp", "k", body=body).replayed for _ in range(2)] == [False, True]
+
+
+@pytest.mark.parametrize("value", ["on", "tools/*", "a,b", "off a", '""'])
+def test_a_method_that_would_match_nothing_is_refused(guarded, value):
+    assert "whole name of a method" in guarded(f"idempotency_jsonrpc {value};", run=False).test()[1]
