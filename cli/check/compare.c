@@ -164,3 +164,20 @@ compare(const struct baseline *baseline, const struct reply *a, const struct rep
 		return (struct likeness){LIKE_CONSTANT, "body, apart from volatile members"};
 	return (struct likeness){LIKE_UNCLEAR, "body"};
 }
+
+const char *
+quoted_identifier(const struct baseline *baseline, const struct reply *reply)
+{
+	const struct fields *first = &baseline->first->fields;
+
+	/* A number or a very short text could be there by chance, and the key is no secret to its sender. */
+	for (const struct field *field = first->at; field < first->at + first->count; field++)
+		if (is_accepted(baseline, baseline->second) && is_identifier(field->name) &&
+		    !is_volatile(baseline->first, field->name) && strlen(field->value) >= 4 &&
+		    field->value[strspn(field->value, "0123456789")] != '\0' &&
+		    !equal(field->value, fields_value(&baseline->second->fields, field->name)) &&
+		    strstr(baseline->first_key, field->value) == NULL &&
+		    strstr(reply->fields.text.data, field->value) != NULL)
+			return masked(field->name);
+	return NULL;
+}

@@ -7,6 +7,7 @@
 /* The responses to one request with two new keys.  They show what differs between two executions. */
 struct baseline {
 	const struct reply *first, *second;
+	const char *first_key;
 };
 
 struct likeness {
@@ -26,5 +27,8 @@ bool is_refused(const struct baseline *baseline, const struct reply *reply);
 
 /* LIKE_UNCLEAR unless both were accepted. */
 struct likeness compare(const struct baseline *baseline, const struct reply *a, const struct reply *b);
+
+/* The name of an identifier of the first response whose value the reply repeats, or NULL.  Fit to print. */
+const char *quoted_identifier(const struct baseline *baseline, const struct reply *reply);
 
 #endif

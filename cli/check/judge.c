@@ -10,8 +10,7 @@
 struct facts {
 	const struct reply *reply;
 	const char *got;
-	bool accepted, refused;
-	bool denied; /* refused for its credentials, which may have expired meanwhile */
+	bool accepted, refused, denied;
 	int executions;
 	struct likeness like; /* compared with the first response */
 };
@@ -28,6 +27,13 @@ reply_text(const struct trial *trial, const struct reply *reply)
 	                           : "");
 }
 
+/* Credentials may expire during a run, and some rate limits answer 403. */
+static bool
+is_denied(const struct reply *reply)
+{
+	return reply->status == 401 || reply->status == 403;
+}
+
 static struct facts
 facts_of(const struct trial *trial, const struct step *step)
 {
@@ -38,7 +44,7 @@ facts_of(const struct trial *trial, const struct step *step)
 	                      reply_text(trial, reply),
 	                      is_accepted(baseline, reply),
 	                      is_refused(baseline, reply),
-	                      reply->status == 401 || reply->status == 403,
+	                      is_denied(reply),
 	                      trial_executions(trial, step),
 	                      compare(baseline, baseline->first, reply)};
 }
@@ -217,7 +223,9 @@ judge_race(const struct trial *trial)
 	if (executions == NOT_COUNTED && difference != NULL)
 		return FINDING(FAILED, "%s were executed more than once: their %s differs", what, difference);
 	for (const struct reply *reply = step->replies; reply < step->replies + step->count; reply++) {
-		bool refused = is_refused(&trial->baseline, reply);
+		/* The losers of a race often get 500, from a unique index. */
+		bool refused =
+			(is_refused(&trial->baseline, reply) && !is_denied(reply)) || reply->status == 500;
 
 		accepted += is_accepted(&trial->baseline, reply);
 		raced += reply->raced && (is_accepted(&trial->baseline, reply) || refused);
@@ -257,7 +265,8 @@ judge_hang_up(const struct trial *trial)
 	                   reply_text(trial, retries->replies));
 	executions += before > 0 ? before : 0;
 	if (executions > 1)
-		return FINDING(FAILED, "%s: executed %d times", what, executions);
+		return FINDING(FAILED, "%s: %zu requests were executed %d times", what, 1 + retries->count,
+		               executions);
 	if (executions == NOT_COUNTED && difference != NULL)
 		return FINDING(FAILED, "%s; a second retry got a new %s", what, difference);
 	if (!is_accepted(&trial->baseline, retries->replies))
@@ -290,6 +299,9 @@ judge_other_body(const struct trial *trial)
 	if (!fresh.accepted)
 		return FINDING(UNTOLD, "%s got %s, but a new key got %s too%s", what, facts.got, fresh.got,
 		               fresh.refused ? "; give a valid body with --other-data" : "");
+	if (facts.reply->status == trial->retry.replies[0].status &&
+	    is_refused(&trial->baseline, trial->retry.replies))
+		return FINDING(UNTOLD, "%s got %s, but so did the unchanged retry", what, facts.got);
 	return refusal(trial, what, &facts, IDEM_PROBLEM_KEY_REUSED);
 }
 
@@ -380,6 +392,17 @@ got_own_response(const struct facts *facts)
 }
 
 static struct finding
+stranger_refused(const struct trial *trial, const char *what, const struct facts *facts)
+{
+	const char *quoted = quoted_identifier(&trial->baseline, facts->reply);
+
+	if (quoted != NULL)
+		return FINDING(FAILED, "%s got %s, which reveals the first response's %s", what, facts->got,
+		               quoted);
+	return FINDING(PASSED, "%s was refused with %s", what, facts->got);
+}
+
+static struct finding
 judge_no_credentials(const struct trial *trial)
 {
 	struct facts facts = facts_of(trial, &trial->anonymous.reused),
@@ -387,7 +410,7 @@ judge_no_credentials(const struct trial *trial)
 	const char *what = "the retry without credentials";
 
 	if (facts.refused)
-		return FINDING(PASSED, "%s was refused with %s", what, facts.got);
+		return stranger_refused(trial, what, &facts);
 	if (got_own_response(&facts))
 		return FINDING(PASSED, "%s was executed as another caller's request: %s", what,
 		               proof(&facts));
@@ -416,7 +439,7 @@ judge_other_caller(const struct trial *trial)
 	    (facts.like.kind != LIKE_CONSTANT || fresh.executions != 0))
 		return FINDING(FAILED, "%s got the first caller's response", what);
 	if (facts.refused && fresh.accepted)
-		return FINDING(PASSED, "%s was refused with %s", what, facts.got);
+		return stranger_refused(trial, what, &facts);
 	if (facts.refused)
 		return FINDING(UNTOLD, "%s got %s, but %s with a new key too: check --other-caller", what,
 		               facts.got, fresh.got);

@@ -45,12 +45,24 @@ add_words(const char *text)
 	}
 }
 
+const char *
+base64_of(const char *text)
+{
+	size_t len = strlen(text);
+	char *encoded = pool_alloc(4 * (len / 3 + 1) + 1);
+
+	(void)EVP_EncodeBlock((unsigned char *)encoded, (const unsigned char *)text, (int)len);
+	return encoded;
+}
+
 void
 mask_remember(const char *secret)
 {
 	const char *space = strrchr(secret, ' '), *last = space != NULL ? space + 1 : secret;
 	unsigned char *decoded = pool_alloc(strlen(last) + 1);
 
+	add_words(base64_of(secret));
+	add_words(base64_of(last));
 	add_words(secret);
 	add_words(percent_decoded(secret, strlen(secret), true));
 	if (EVP_DecodeBlock(decoded, (const unsigned char *)last, (int)strlen(last)) > 0)

@@ -2,9 +2,10 @@
 #ifndef IDEM_CLI_CHECK_MASK_H
 #define IDEM_CLI_CHECK_MASK_H
 
-/* Remembers a value that may be a credential, and each of its words, also decoded as in a URL or as Base64.
- */
+/* Remembers a value that may be a credential, and each of its words, also in the encodings of URLs and
+ * Base64. */
 void mask_remember(const char *secret);
+const char *base64_of(const char *text);
 
 /*
  * Returns one short line of printable ASCII.  "***" replaces each word that repeats part of a remembered

@@ -10,11 +10,11 @@
 #include <unistd.h>
 
 #include <curl/curl.h>
-#include <openssl/evp.h>
 
 #include "check/mask.h"
 #include "io/exit_code.h"
 #include "io/text.h"
+#include "stores/address.h"
 
 #define FILE_MAX (4 << 20)
 
@@ -135,11 +135,7 @@ add_header(const char *option, const char *line, struct headers *headers, const 
 static const char *
 basic_header(const char *user_password)
 {
-	size_t len = strlen(user_password);
-	char *encoded = pool_alloc(4 * (len / 3 + 1) + 1);
-
-	(void)EVP_EncodeBlock((unsigned char *)encoded, (const unsigned char *)user_password, (int)len);
-	return pool_printf("Authorization: Basic %s", encoded);
+	return pool_printf("Authorization: Basic %s", base64_of(user_password));
 }
 
 static void
@@ -263,6 +259,12 @@ pasted_finish(struct check_options *options, const struct argp_state *state)
 		            options->has_json_data ? "application/json"
 		                                   : "application/x-www-form-urlencoded");
 
+	if (options->count_command != NULL) {
+		struct address_secrets found = idem_address_secrets(options->count_command);
+
+		mask_remember(pool_copy(found.password.data, found.password.len));
+		mask_remember(pool_copy(found.option.data, found.option.len));
+	}
 	if (fields.count == 0)
 		mask_remember(request->query.data);
 	for (size_t i = 0; i < fields.count; i++)

@@ -25,7 +25,7 @@ void pasted_credentials(const char *option, const char *argument, struct headers
 
 void pasted_data(struct check_options *options, const char *separator, struct text data);
 void pasted_url(struct check_options *options, const char *argument, const struct argp_state *state);
-/* Adds curl's default headers, and remembers the credentials in the query and the body. */
+/* Adds curl's default headers, and remembers the credentials in the query, the body and --count. */
 void pasted_finish(struct check_options *options, const struct argp_state *state);
 
 #endif

@@ -11,7 +11,7 @@
 #define PAUSE_MIN_MS 250
 #define PAUSE_MAX_MS 10000
 /* An API that answers sooner leaves no time to hang up in mid-execution. */
-#define SLOW_ENOUGH_MS 20
+#define SLOW_ENOUGH_MS 6
 
 /* ---- sending ---- */
 
@@ -135,6 +135,7 @@ try_first(struct trial *trial)
 	}
 	if (accepted_count(trial, first) == 0)
 		return false;
+	trial->baseline.first_key = first->key;
 	trial->effects.late = first->replies[0].status == 202;
 	count_step(trial, first, 1);
 	return true;
@@ -248,7 +249,7 @@ try_hang_up(struct trial *trial)
 		/* That its effect follows the hang-up does not make the API's effects late. */
 		bool late = trial->effects.late;
 
-		clock_sleep(SLOW_ENOUGH_MS);
+		clock_sleep(2 * SLOW_ENOUGH_MS);
 		count_step(trial, &trial->hang_up, 1);
 		trial->effects.late = late;
 		counted = true;
@@ -288,7 +289,7 @@ trial_send(struct trial *trial, const struct plan *plan)
 
 	trial->plan = plan;
 	trial->spare = SPARE_REQUESTS;
-	trial->baseline = (struct baseline){trial->first.replies, trial->second.replies};
+	trial->baseline = (struct baseline){.first = trial->first.replies, .second = trial->second.replies};
 	if (!try_first(trial))
 		return false;
 	if (wanted(trial, RULE_NEW_KEY))

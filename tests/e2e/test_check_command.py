@@ -265,6 +265,15 @@ def test_an_error_that_echoes_credentials_is_masked(shop, json_option):
     assert len(echo(api.requests[0])) == 16
 
 
+def test_a_short_token_is_masked_in_base64_too(shop):
+    api = shop(intercept=lambda _: (401, {"message": "unknown: " + base64.b64encode(b"zqx-token").decode()}))
+    assert '"unknown: ***"' in run(api.url, "-H", "Authorization: Bearer zqx-token", "--yes", code=3)
+
+
+def test_the_password_in_the_command_that_counts_is_masked(api):
+    assert "zqx" not in run(api.url, "--count", "echo postgres://me:zqx@db/shop >&2; exit 2", "--yes", "--json", code=2)
+
+
 @pytest.mark.parametrize("json_option", [(), ("--json",)])
 def test_verdicts_quote_no_value_of_a_response(shop, json_option):
     api = shop(fault="no guard", callers=None, work=0,

@@ -180,13 +180,14 @@ def test_a_count_that_breaks_on_the_way_proves_nothing(shop):
     assert not report.failed and ABOUT_EXECUTIONS <= report.untold and "exited with 1" in report.json["note"]
 
 
-def test_duplicates_that_a_rate_limit_stops_did_not_race(shop):
+@pytest.mark.parametrize("status", [429, 403])
+def test_duplicates_that_a_rate_limit_stops_did_not_race(shop, status):
     api, seen, lock = shop(fault="check-then-set", work=0), [], threading.Lock()
 
     def limit(request):
         with lock:
             seen.append(api.key_of(request))
-            return (429, {}, ("Retry-After", "60")) if seen.count(seen[-1]) > 1 else None
+            return (status, {}, ("Retry-After", "60")) if seen.count(seen[-1]) > 1 else None
 
     api.intercept = limit
     report = check(api, *ALICE, *CHARGE)
@@ -199,6 +200,24 @@ def test_the_announced_number_holds_whatever_the_api_answers(shop, status):
     api.intercept = lambda _: (status, {}) if len(api.requests) > 2 else None
     report = check(api, *ALICE, *CHARGE, *CALLERS, counted=False)
     assert not report.failed and not ABOUT_EXECUTIONS & report.passed
+
+
+def test_duplicates_that_crash_were_still_not_executed(shop):
+    assert "race" in check(shop(busy=500)).passed
+
+
+def test_an_api_that_refuses_every_used_key_shows_no_comparison(shop):
+    api = shop(work=0)
+    api.intercept = lambda request: (400, {}) if ("alice", api.key_of(request)) in api.records else None
+    report = check(api, *ALICE, *CHARGE)
+    assert not report.failed and "retry" in report.passed and {"replay", "other-body"} <= report.untold
+
+
+def test_a_refusal_that_names_the_first_result_is_a_leak(shop):
+    api = shop(work=0)
+    api.intercept = lambda request: ((409, {"error": "used for ch_1"}) if "alice" not in str(request.headers["Authorization"]) and
+                                     ("alice", api.key_of(request)) in api.records else None)
+    assert check(api, counted=False).failed == {"no-credentials", "other-caller"}
 
 
 def call(request):
