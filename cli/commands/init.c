@@ -74,33 +74,28 @@ run(struct context *context)
 		code = init_postgres(&options);
 		break;
 	case STORE_MEMORY:
-		(void)puts("nothing is to be made: nginx makes a memory store when it starts");
+		(void)puts("nothing to create: nginx creates a memory store when it starts");
 		return EXIT_DONE;
 	default:
-		return options.print
-		               ? init_redis_print(&options)
-		               : try_store(
-					 "nothing is to be made: the server carries out the store's step\n");
+		return options.print ? init_redis_print(&options)
+		                     : try_store("nothing to create: the store works\n");
 	}
 	return code == EXIT_DONE && !options.print ? try_store("") : code;
 }
 
 const struct command command_init = {
 	.name = "init",
-	.summary = "make what a store needs",
+	.summary = "create and test a store",
 	.usage = "[STORE]",
-	.help = "Makes what a store needs: PostgreSQL's schema, an LMDB store's directory. Then it claims, "
-		"records, "
-		"replays and removes a throwaway key, as the URI's user. Redis and memory stores need "
-		"nothing made. What is there "
-		"already stays as it is, but that each ROLE gets its rights.\vExits with 1 if something else "
-		"is there, and 3 if the store cannot be used.",
+	.help = "Create a PostgreSQL schema or an LMDB directory, and test the store with a temporary key. "
+		"Redis and memory stores need no setup. An existing store keeps its keys.\v"
+		"Example:\n  idem init postgres://admin@db1.example/app --role gateway\n\n"
+		"Exits with 1 if an existing schema or directory does not fit, and 3 if the store cannot be "
+		"used.",
 	.options = {{"role", 0, "ROLE",
-                     "Who the gateways are: PostgreSQL's role, Redis' user, or the user of the machine to "
-                     "whom an LMDB store's files belong",
+                     "Grant access to the gateways' PostgreSQL role, Redis user or (for LMDB) system user",
                      .text = &options.role},
-                    {"service", 0, "ROLE",
-                     "PostgreSQL's role of services that record their responses in their own transactions",
+                    {"service", 0, "ROLE", "Let this PostgreSQL role call idem.finish()",
                      .text = &options.service},
                     {"schema-version", 0, "N",
                      "Version of the PostgreSQL schema: 3 (default), or 2 for services written for Idem 0.1",
@@ -110,8 +105,7 @@ const struct command command_init = {
                     {"fast-path", 0, NULL,
                      "Add the optional fast path to a PostgreSQL schema, and keep its version",
                      .flag = &options.fast_path},
-                    {"print", 0, NULL,
-                     "Print what would be run, for somebody who may run it: SQL, or an ACL line",
+                    {"print", 0, NULL, "Only print the SQL or the Redis ACL command",
                      .flag = &options.print}},
 	.groups = {&store_place_argp},
 	.prepare = prepare,

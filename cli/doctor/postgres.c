@@ -14,7 +14,7 @@ ask(struct findings *findings, struct postgres_server *server, const char *state
 	PGresult *result = postgres_server_ask(server, statement);
 
 	if (result == NULL) {
-		found_problem(findings, NULL, "it does not answer: %s", server->why);
+		found_problem(findings, NULL, "a query failed: %s", server->why);
 		return false;
 	}
 	(void)snprintf(text, cap, "%s", PQgetvalue(result, 0, 0));
@@ -28,10 +28,10 @@ check_version(struct findings *findings, struct postgres_server *server)
 	int version = PQserverVersion(server->connection);
 
 	if (version < 150000)
-		found_problem(findings, "the store needs 15 or newer", "it is PostgreSQL %d",
+		found_problem(findings, "upgrade to PostgreSQL 15 or newer", "the server is PostgreSQL %d",
 		              version / 10000);
 	else
-		found_ok(findings, "it is PostgreSQL %d.%d", version / 10000, version % 10000);
+		found_ok(findings, "the server is PostgreSQL %d.%d", version / 10000, version % 10000);
 }
 
 /* False: there is no store to look into. */
@@ -44,19 +44,17 @@ check_schema(struct findings *findings, struct postgres_server *server)
 	              version <= postgres_schema_version;
 
 	if (usable)
-		found_ok(findings, "the schema \"%s\" is of version %d", server->schema, version);
+		found_ok(findings, "the schema \"%s\" has version %d", server->schema, version);
 	else if (is == SCHEMA_THERE)
-		found_problem(findings,
-		              version < postgres_schema_version
-		                      ? "idem init STORE --upgrade brings it up to date"
-		                      : "it is newer: use the Idem that made it",
-		              "the schema \"%s\" is of version %d, not %d", server->schema, version,
-		              postgres_schema_version);
+		found_problem(
+			findings,
+			version < postgres_schema_version ? "run idem init STORE --upgrade" : "upgrade Idem",
+			"the schema \"%s\" has version %d, but this Idem supports versions %d and %d",
+			server->schema, version, postgres_oldest_schema_version, postgres_schema_version);
 	else if (is == SCHEMA_UNKNOWN)
-		found_problem(findings, "idem init STORE --role ROLE gives it the rights", "%s", server->why);
+		found_problem(findings, "idem init STORE --role ROLE grants access", "%s", server->why);
 	else
-		found_problem(findings,
-		              "idem init STORE makes it, with another ?schema=NAME if that one is taken",
+		found_problem(findings, "idem init STORE creates it; if the name is taken, add ?schema=NAME",
 		              "the schema \"%s\" is %s", server->schema,
 		              is == SCHEMA_MISSING ? "missing" : "not Idem's");
 	if (usable && !server->has_fast_path)
@@ -90,16 +88,14 @@ check_standbys(struct findings *findings, struct postgres_server *server)
 	    !ask(findings, server, "SHOW synchronous_standby_names", names, sizeof names))
 		return;
 	if (strcmp(count, "0") == 0 && names[0] != '\0')
-		found_problem(findings, "bring a standby back, or every key waits until it times out",
+		found_problem(findings, "reconnect a standby: until then, every guarded request times out",
 		              "synchronous_standby_names is \"%s\", and no standby is connected", names);
 	else if (strcmp(count, "0") != 0 && names[0] == '\0')
-		found_warning(
-			findings,
-			"one that is promoted lacks what was committed last: set synchronous_standby_names",
-			"%s standbys follow, and no commit waits for them", count);
+		found_warning(findings, "a failover can lose the latest keys: set synchronous_standby_names",
+		              "connected standbys: %s, none of them synchronous", count);
 	else
-		found_ok(findings, "%s standbys follow%s", count,
-		         names[0] != '\0' ? ", and commits wait for them" : "");
+		found_ok(findings, "connected standbys: %s%s", count,
+		         names[0] != '\0' ? ", with synchronous replication" : "");
 }
 
 static void
@@ -111,10 +107,11 @@ check_user(struct findings *findings, struct postgres_server *server)
 	         sizeof super))
 		return;
 	if (super[0] == 't')
-		found_warning(findings, "gateways need no such role: idem init STORE --role ROLE",
+		found_warning(findings,
+		              "use an ordinary role, and grant it access with idem init STORE --role ROLE",
 		              "the role of this URI is a superuser");
 	else
-		found_ok(findings, "the role of this URI is no superuser");
+		found_ok(findings, "the role of this URI is not a superuser");
 }
 
 /* Gateways may not read the table; somebody who may is told how much there is. */
@@ -135,10 +132,10 @@ check_sweep(struct findings *findings, struct postgres_server *server)
 		return;
 	if (strtoull(text, NULL, 10) > 10000)
 		found_warning(findings,
-		              "gateways sweep while they run: is one running, and does its log complain?",
-		              "%s rows are over for more than 10 minutes, and not removed", text);
+		              "gateways delete expired rows: check that one is running, and read its log",
+		              "%s rows expired over 10 minutes ago and are not deleted", text);
 	else
-		found_ok(findings, "%s rows are over for more than 10 minutes", text);
+		found_ok(findings, "%s rows expired over 10 minutes ago", text);
 }
 
 /* ---- connections ---- */
@@ -173,8 +170,8 @@ ask_slots(struct findings *findings, struct postgres_server *server, struct slot
 	long fields[5];
 
 	if (result == NULL || PQntuples(result) != 1) {
-		found_warning(findings, NULL, "its connections cannot be counted: %s",
-		              result == NULL ? server->why : "the gateways' role is gone");
+		found_warning(findings, NULL, "cannot count connections: %s",
+		              result == NULL ? server->why : "the gateways' role no longer exists");
 		PQclear(result);
 		return false;
 	}
@@ -260,20 +257,21 @@ static void
 check_server(struct findings *findings, struct postgres_server *server)
 {
 	check_setting(findings, server, "fsync",
-	              "a crash of the machine loses or damages everything: set it to on");
+	              "a crash of the machine can destroy the database: set it to on");
 	check_setting(findings, server, "full_page_writes",
 	              "a crash of the machine can damage pages: set it to on");
 	if (server->rival)
-		found_problem(
-			findings,
-			"stop it, or make it a standby: a gateway that reaches it alone executes keys again",
-			"%s", "another host of the URI is an old primary, and takes writes");
+		found_problem(findings,
+		              "stop it, or make it a standby: a gateway that reaches only that host executes "
+		              "retries again",
+		              "%s", "another host of the URI is an old primary, and accepts writes");
 	if (!server->has_identity)
-		found_warning(findings,
-		              "let the role execute pg_control_system(), pg_current_wal_lsn() and "
-		              "pg_walfile_name(), if your provider allows it",
-		              "its identity cannot be read, so gateways cannot tell it from another server "
-		              "or an old primary");
+		found_warning(
+			findings,
+			"let the role execute pg_control_system(), pg_current_wal_lsn() and "
+			"pg_walfile_name(), if your provider allows it",
+			"cannot read the server's identity, so gateways cannot tell it from another server "
+			"or an old primary");
 	check_standbys(findings, server);
 	check_user(findings, server);
 	check_sweep(findings, server);
@@ -288,8 +286,9 @@ doctor_postgres(struct findings *findings, const char *uri, uint64_t timeout_ms)
 
 	if (!postgres_server_connect(&server, uri, timeout_ms)) {
 		findings->unusable++;
-		found_problem(findings, "bring it back, or correct the URI: its keys are refused", "%s",
-		              server.why);
+		found_problem(findings,
+		              "start the server or correct the URI: until then, guarded requests are refused",
+		              "%s", server.why);
 		return;
 	}
 	check_version(findings, &server);

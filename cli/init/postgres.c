@@ -66,7 +66,7 @@ name_blockers(const struct postgres_server *server)
 {
 	static const char statement[] =
 		"SELECT DISTINCT o.type || ' ' || o.identity || ' depends on finish(): drop it, and create "
-	        "it again "
+		"it again "
 		"afterwards' FROM pg_depend d JOIN pg_proc p ON p.oid = d.refobjid "
 		"LEFT JOIN pg_rewrite r ON d.classid = 'pg_rewrite'::regclass AND r.oid = d.objid "
 		"AND r.rulename = '_RETURN', "
@@ -75,13 +75,13 @@ name_blockers(const struct postgres_server *server)
 		"WHERE d.refclassid = 'pg_proc'::regclass AND d.deptype = 'n' AND p.proname = 'finish' "
 		"AND p.pronamespace = to_regnamespace(quote_ident($1)) "
 		"UNION SELECT format('the session with pid %s has a lock on %s: end its transaction', l.pid, "
-	        "c.relname) "
+		"c.relname) "
 		"FROM pg_locks l JOIN pg_class c ON c.oid = l.relation JOIN pg_database b ON b.oid = "
-	        "l.database "
+		"l.database "
 		"WHERE l.granted AND b.datname = current_database() AND c.relnamespace = "
-	        "to_regnamespace(quote_ident($1)) "
+		"to_regnamespace(quote_ident($1)) "
 		"AND (c.relname = 'cells_readable' OR c.relname = 'cells' AND l.mode = "
-	        "'AccessExclusiveLock') ORDER BY 1";
+		"'AccessExclusiveLock') ORDER BY 1";
 	const char *const values[] = {server->schema};
 	PGresult *result = PQexecParams(server->connection, statement, 1, NULL, values, NULL, NULL, 0);
 	int count = PQntuples(result);
@@ -115,7 +115,8 @@ run_schema(struct postgres_server *server, const struct init_options *options, s
 	if (words.from_version > 0 && words.to_version == 3 && name_blockers(server))
 		say("%s: nothing was changed", server->why);
 	else
-		say("%s: nothing was changed; somebody who may do it can run what --print prints",
+		say("%s: nothing was changed; if the role lacks privileges, give the output of --print to an "
+		    "administrator",
 		    server->why);
 	return EXIT_STORE;
 }
@@ -127,9 +128,9 @@ make_schema(struct postgres_server *server, const struct init_options *options)
 
 	if (code != EXIT_DONE)
 		return code;
-	(void)printf("the schema \"%s\" is made, version %d\n", server->schema, target_version(options));
+	(void)printf("created the schema \"%s\", version %d\n", server->schema, target_version(options));
 	if (options->role == NULL)
-		(void)puts("nobody else may use it yet: --role ROLE gives the gateways' role its rights");
+		(void)puts("only its owner can use it: grant the gateways access with --role ROLE");
 	return EXIT_DONE;
 }
 
@@ -140,7 +141,7 @@ add_fast_path(struct postgres_server *server, const struct init_options *options
 
 	if (code != EXIT_DONE)
 		return code;
-	(void)printf("the schema \"%s\" has the fast path now; running gateways use it within seconds\n",
+	(void)printf("added the fast path to the schema \"%s\"; running gateways use it within seconds\n",
 	             server->schema);
 	server->has_fast_path = true;
 	return EXIT_DONE;
@@ -159,7 +160,7 @@ upgrade_schema(struct postgres_server *server, const struct init_options *option
 
 	if (code != EXIT_DONE)
 		return code;
-	(void)printf("the schema \"%s\" is brought from version %d to %d\n", server->schema, version, target);
+	(void)printf("upgraded the schema \"%s\" from version %d to %d\n", server->schema, version, target);
 	if (version == 2) /* version 1 has no finish() */
 		print_changes("");
 	server->has_fast_path = true;
@@ -173,17 +174,16 @@ version_fits(const struct postgres_server *server, const struct init_options *op
 	int target = target_version(options);
 
 	if (version < 1 || version > postgres_schema_version)
-		say("the schema \"%s\" is of version %d, and this program wants %d: use the Idem of that "
-		    "version, or make another one with ?schema=NAME and copy the keys",
-		    server->schema, version, target);
+		say("the schema \"%s\" has version %d, but this Idem supports versions %d and %d: upgrade "
+		    "Idem, or create another schema with ?schema=NAME",
+		    server->schema, version, postgres_oldest_schema_version, postgres_schema_version);
 	else if (version > target)
 		say("the schema \"%s\" has version %d and cannot be downgraded to %d: create another one "
 		    "with "
 		    "?schema=NAME, and move the keys with idem copy",
 		    server->schema, version, target);
 	else if (version < postgres_oldest_schema_version || version < options->schema_version)
-		say("the schema \"%s\" is of version %d, and this program wants %d: --upgrade brings it up "
-		    "to date",
+		say("the schema \"%s\" has version %d: add --upgrade to upgrade it to version %d",
 		    server->schema, version, target);
 	else
 		return true;
@@ -209,7 +209,7 @@ keep_schema(struct postgres_server *server, const struct init_options *options, 
 		code = run_schema(server, options,
 		                  (struct schema_words){.rights_only = true, .to_version = version});
 	if (code == EXIT_DONE)
-		(void)printf("the schema \"%s\" is there, version %d\n", server->schema, version);
+		(void)printf("the schema \"%s\" exists, version %d\n", server->schema, version);
 	return code;
 }
 
@@ -224,7 +224,7 @@ init_in(struct postgres_server *server, const struct init_options *options)
 	case SCHEMA_THERE:
 		return keep_schema(server, options, version);
 	case SCHEMA_FOREIGN:
-		say("the schema \"%s\" is there, and it is not Idem's: make another one with ?schema=NAME in "
+		say("the schema \"%s\" exists but is not Idem's: choose another name with ?schema=NAME in "
 		    "the URI",
 		    server->schema);
 		return EXIT_NO;

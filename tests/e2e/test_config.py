@@ -32,7 +32,7 @@ BAD = [
     ("http", "idempotency_store x file:/tmp;", ["idempotency_store", "\"file:\"", "memory:"]),
     ("http", "idempotency_store x mysql://u:swordfish@localhost/db;", ["idempotency_store", '"mysql:"', "postgres://"]),
     ("http", "idempotency_store x postgres://u:swordfish@localhost/db?connections=0;", ['store "x"', "connections", "1 to 16"]),
-    ("http", "idempotency_store x postgres://u@localhost/db?schema=A;", ['store "x"', "no good schema", "small letters"]),
+    ("http", "idempotency_store x postgres://u@localhost/db?schema=A;", ['store "x"', "invalid schema", "lowercase letters"]),
     ("http", "idempotency_store off memory:;", ["idempotency_store", "off"]),
     ("http", 'idempotency_store "a b" memory:;', ["idempotency_store", "a b", "letters"]),
     ("http", "idempotency_store keys memory:;", ["duplicate store", "keys", "idempotency_store"]),

@@ -401,7 +401,7 @@ def test_a_password_is_used_and_never_shown():
 @pytest.mark.postgres_only
 def test_a_server_that_is_down_is_a_problem_with_a_cure():
     found = doctor(f"postgres://127.0.0.1:{free_port()}/x", code=3)
-    assert has(found["problem"], "Connection refused — bring it back, or correct the URI: its keys are refused")
+    assert has(found["problem"], "Connection refused — start the server or correct the URI")
 
 
 @pytest.mark.postgres_only
@@ -411,9 +411,9 @@ def test_what_postgres_forgets_is_found():
     uri = f"postgres://gateway@{server.host}:{server.port}/postgres"
     assert has(doctor(uri, code=1)["problem"], "fsync is off — ")
     found = doctor(uri, code=1)
-    assert has(found["ok"], "0 standbys follow")
-    assert has(found["ok"], "it is PostgreSQL") and has(found["ok"], "the server's clock")
-    assert has(found["ok"], 'the schema "idem" is of version 3') and has(found["ok"], "is no superuser")
+    assert has(found["ok"], "connected standbys: 0")
+    assert has(found["ok"], "the server is PostgreSQL") and has(found["ok"], "the server's clock")
+    assert has(found["ok"], 'the schema "idem" has version 3') and has(found["ok"], "is not a superuser")
     assert has(doctor(uri.replace("gateway@", "owner@"), code=1)["warning"], "is a superuser")
     assert has(doctor(uri + "?schema=other", code=3)["problem"], 'the schema "other" is missing — idem init')
 
@@ -426,9 +426,9 @@ def test_a_standby_that_no_commit_waits_for_is_warned_of():
     standby = Standby(server)
     wait_until(lambda: server.sql("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'") == "1",
                what="the standby")
-    assert has(doctor(uri, code=None)["warning"], "1 standbys follow, and no commit waits for them")
+    assert has(doctor(uri, code=None)["warning"], "connected standbys: 1, none of them synchronous")
     server.wait_for_standby()
-    assert has(doctor(uri, code=None)["ok"], "and commits wait for them")
+    assert has(doctor(uri, code=None)["ok"], "with synchronous replication")
     standby.stop()
 
 
@@ -439,14 +439,14 @@ def test_rows_that_nobody_removes_are_warned_of(guarded):
     schema = re.search("schema=([a-z0-9_]+)", store.uri).group(1)
     gateway.stop()
     owners = store.uri.replace("gateway@", "owner@")
-    assert has(doctor(owners, code=None)["ok"], "0 rows are over for more than 10 minutes")
+    assert has(doctor(owners, code=None)["ok"], "0 rows expired over 10 minutes ago")
     postgres().sql(f"""INSERT INTO {schema}.cells (scope, key, state, tag, fingerprint, attempt, created, written,
             lease_ms, retain_ms, expires, look_at, payload)
         SELECT decode(md5('s'), 'hex'), decode(md5(n::text), 'hex'), 'doubt', decode(md5('t'), 'hex'),
             decode(repeat('00', 32), 'hex'), 1, now() - interval '1 hour', now() - interval '1 hour', 0, 1000,
             now() - interval '1 hour', now() + interval '1 hour', ''
         FROM generate_series(1, 10001) n""")
-    assert has(doctor(owners, code=None)["warning"], "10001 rows are over for more than 10 minutes")
+    assert has(doctor(owners, code=None)["warning"], "10001 rows expired over 10 minutes ago")
     assert not any("rows" in line for lines in doctor(store.uri, code=None).values() for line in lines)
 
 

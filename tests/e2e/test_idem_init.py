@@ -30,19 +30,19 @@ def owners(schema):
 
 @pytest.mark.postgres_only
 def test_a_gateway_works_with_the_schema_that_is_made(guarded, schema):
-    assert idem("init", owners(schema), "--role", "gateway") == f'the schema "{schema}" is made, version 3\n'
+    assert idem("init", owners(schema), "--role", "gateway") == f'created the schema "{schema}", version 3\n'
     gateway = guarded(http=f"idempotency_store keys {postgres().uri(schema)};")
     first = request(gateway, "/a", "key")
     assert request(gateway, "/a", "key").replayed and first.status == 200
     assert Store(gateway).get("key")["state"] == "done"
     # again: nothing is lost
-    assert idem("init", owners(schema), "--role", "gateway") == f'the schema "{schema}" is there, version 3\n'
+    assert idem("init", owners(schema), "--role", "gateway") == f'the schema "{schema}" exists, version 3\n'
     assert request(gateway, "/a", "key").replayed
 
 
 @pytest.mark.postgres_only
 def test_a_role_gets_its_rights_later_too(guarded, schema):
-    assert "--role ROLE gives" in idem("init", owners(schema))
+    assert "access with --role ROLE" in idem("init", owners(schema))
     idem("list", "--store", postgres().uri(schema), code=3)
     idem("init", owners(schema), "--role", "gateway")
     assert idem("list", "--store", postgres().uri(schema)) == ""
@@ -81,10 +81,10 @@ def step_to(version):
 def test_a_schema_of_version_1_is_refused_until_it_is_upgraded(schema):
     make_version(schema, 1)
     assert idem("init", owners(schema), code=1) == ""
-    assert "is of version 1, and this program wants 3: --upgrade brings it up to date" in idem.said
+    assert "has version 1: add --upgrade to upgrade it to version 3" in idem.said
     idem("list", "--store", postgres().uri(schema), code=3)
-    assert "has version 1, and this is made for version 2: bring it up to date with idem init --upgrade" in idem.said
-    assert "is brought from version 1 to 3" in idem("init", "--upgrade", owners(schema))
+    assert "has version 1, but this Idem supports versions 2 and 3: run idem init --upgrade" in idem.said
+    assert "from version 1 to 3" in idem("init", "--upgrade", owners(schema))
     idem("stats", "--store", postgres().uri(schema))
 
 
@@ -95,7 +95,7 @@ def test_a_schema_of_version_2_works_and_is_upgraded_under_a_running_gateway(gua
     postgres().sql(f"CREATE ROLE {by}_maker; GRANT CREATE ON DATABASE postgres TO {by}_maker")
     maker = ("-v", "service=service", "-c", f"SET ROLE {by}_maker")
     make_version(schema, 2, *maker)
-    assert idem("init", owners(schema), "--service", "service") == f'the schema "{schema}" is there, version 2\n'
+    assert idem("init", owners(schema), "--service", "service") == f'the schema "{schema}" exists, version 2\n'
     gateway = guarded("proxy_set_header Idempotency-Claim $idempotency_claim;",
                       http=f"idempotency_store keys {postgres().uri(schema)} timeout=10s;")
     first = request(gateway, "/a", "kept")
@@ -104,8 +104,8 @@ def test_a_schema_of_version_2_works_and_is_upgraded_under_a_running_gateway(gua
         claim, = wait_until(lambda: tally.seen("/b"))[0].header("Idempotency-Claim")
         if by == "idem":
             first_line, *_, last_line = idem("init", "--upgrade", owners(schema)).splitlines()
-            assert first_line == f'the schema "{schema}" is brought from version 2 to 3'
-            assert last_line == f'the schema "{schema}" is there, version 3'
+            assert first_line == f'upgraded the schema "{schema}" from version 2 to 3'
+            assert last_line == f'the schema "{schema}" exists, version 3'
         elif by == "psql":
             postgres().psql("-1", "-v", "schema=" + schema, "-f", step_to(3))
         else:
@@ -130,7 +130,7 @@ def test_an_upgrade_is_made_once_and_as_a_whole(schema):
     assert 'role "nobody_at_all" does not exist' in idem.said
     assert postgres().sql(f"SELECT {schema}.schema_version()") == "1"
     idem("init", "--upgrade", owners(schema))
-    assert idem("init", "--upgrade", owners(schema)) == f'the schema "{schema}" is there, version 3\n'
+    assert idem("init", "--upgrade", owners(schema)) == f'the schema "{schema}" exists, version 3\n'
     failed = postgres().psql("-1", "-v", "schema=" + schema, "-f", step_to(3), check=False)
     assert failed == "" and postgres().sql(f"SELECT {schema}.schema_version()") == "3"
 
@@ -150,10 +150,10 @@ def test_a_service_gets_its_rights(schema):
 def test_what_is_something_else_stays_as_it_is(schema):
     postgres().sql(f"CREATE SCHEMA {schema}")
     idem("init", owners(schema), code=1)
-    assert "it is not Idem's: make another one with ?schema=NAME" in idem.said
+    assert "is not Idem's: choose another name with ?schema=NAME" in idem.said
     postgres().sql(f"CREATE FUNCTION {schema}.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 99'")
     idem("init", owners(schema), code=1)
-    assert "is of version 99, and this program wants 3" in idem.said
+    assert "has version 99, but this Idem supports versions 2 and 3" in idem.said
     assert postgres().sql(f"SELECT count(*) FROM pg_class WHERE relnamespace = '{schema}'::regnamespace") == "0"
 
 
@@ -229,7 +229,7 @@ def test_a_directory_that_was_there_is_given_to_nobody(tmp_path):
 
 @pytest.mark.redis_only
 def test_a_redis_that_works_needs_nothing():
-    assert idem("init", f"unix:{redis().socket}") == "nothing is to be made: the server carries out the store's step\n"
+    assert idem("init", f"unix:{redis().socket}") == "nothing to create: the store works\n"
     idem("init", "unix:/nowhere/redis.sock", code=3)
     assert "/nowhere/redis.sock" in idem.said
 
@@ -244,7 +244,7 @@ def test_the_rights_that_are_printed_are_enough_and_no_fewer_do():
     redis().cli(*line)
     uri = f"unix:{redis().socket}?prefix=mine:&user=me&password=PASSWORD"
     try:
-        assert "nothing is to be made" in idem("init", uri)
+        assert "nothing to create" in idem("init", uri)
         redis().cli("ACL", "SETUSER", "me", "-eval", "-evalsha")
         idem("init", uri, code=3)
         assert "evalsha" in idem.said.lower()
@@ -254,7 +254,7 @@ def test_the_rights_that_are_printed_are_enough_and_no_fewer_do():
 
 @pytest.mark.memory_only("it needs no store")
 def test_a_memory_store_needs_nothing():
-    assert "nothing is to be made" in idem("init", "memory:?size=8m")
+    assert "nothing to create" in idem("init", "memory:?size=8m")
 
 
 @pytest.mark.memory_only("it needs no store")

@@ -120,8 +120,8 @@ def test_the_fast_path_comes_and_goes_under_load(guarded, tally, server, version
     gateways = [guarded(http=f"idempotency_store keys {server.uri('idem')} timeout=10s;") for _ in range(2)]
     load = PatientLoad(gateways, clients=4)
     load.go_on()
-    assert "has the fast path now" in idem("init", "--fast-path", owner)
-    assert "has the fast path now" not in idem("init", "--fast-path", owner)
+    assert "added the fast path" in idem("init", "--fast-path", owner)
+    assert "added the fast path" not in idem("init", "--fast-path", owner)
     assert all_else(server) == before and server.sql("SELECT idem.schema_version()") == str(version)
     wait_until(lambda: fast_calls(server) > 100, 30)
     idem("init", "--upgrade", owner)

@@ -217,7 +217,7 @@ def test_a_password_file_is_read_for_each_connection(served, tally, key, server,
     wait_until(lambda: request(gateway, "/a", key).status == 503)
     rotate("sec0nd")
     recovers(gateway, key + "-again")
-    assert "is there" in idem("init", uri) and "it is PostgreSQL" in idem("doctor", uri, code=None)
+    assert "exists" in idem("init", uri) and "is PostgreSQL" in idem("doctor", uri, code=None)
     assert "f1rst" not in gateway.log() and "sec0nd" not in gateway.log()
 
 
@@ -259,7 +259,7 @@ def test_doctor_warns_of_a_server_that_hides_its_identity(served, tally, key, se
     assert "its identity" not in idem("doctor", uri_of(server), code=None)
     server.sql(f"REVOKE ALL ON FUNCTION {function} FROM PUBLIC")
     works(served(uri_of(server)), tally, key)
-    line, = (line for line in idem("doctor", uri_of(server), code=None).splitlines() if "its identity" in line)
+    line, = (line for line in idem("doctor", uri_of(server), code=None).splitlines() if "server's identity" in line)
     assert line.startswith("warning") and function in line
 
 
@@ -269,7 +269,7 @@ def test_a_database_owner_who_is_no_superuser_sets_it_up_through_a_pooler(served
     idem("init", uri, "--role", "gateway")
     server.sql("DROP FUNCTION rented.swap_fast")
     gateway = served(uri_of(pooled(server), more="?schema=rented"))
-    assert "has the fast path now" in idem("init", uri, "--fast-path")
+    assert "added the fast path" in idem("init", uri, "--fast-path")
     works(gateway, tally, key)
     assert "cannot" not in gateway.log() and "problem " not in idem("doctor", uri, code=None)
 

@@ -56,13 +56,13 @@ def test_a_schema_that_is_not_there_is_told_and_used_when_it_is(served, tally, k
 def test_a_role_without_rights_is_told_what_it_needs(served, tally, key, server):
     server.sql("CREATE ROLE stranger LOGIN")
     gateway = served(uri_of(server, who="stranger"), workers=1)
-    refuses(gateway, tally, key, "run schema.sql with -v gateway=ROLE")
+    refuses(gateway, tally, key, "grant it access with idem init --role ROLE")
 
 
 def test_a_schema_of_another_version_is_not_used(served, tally, key, server):
     server.sql("CREATE OR REPLACE FUNCTION idem.gateway_version() RETURNS integer LANGUAGE sql AS 'SELECT 7'")
     gateway = served(uri_of(server), workers=1)
-    refuses(gateway, tally, key, 'the schema "idem" has version 7, and this is made for version 2: it is newer')
+    refuses(gateway, tally, key, 'the schema "idem" has version 7, but this Idem supports versions 2 and 3: upgrade Idem')
 
 
 def test_a_server_that_may_forget_is_used_and_warned_of(served, tally, key):
@@ -70,7 +70,7 @@ def test_a_server_that_may_forget_is_used_and_warned_of(served, tally, key):
     server.need("idem")
     gateway = served(uri_of(server))
     works(gateway, tally, key)
-    assert "fsync is off: what is acknowledged is lost when the server fails" in gateway.log()
+    assert "fsync is off: a crash of the machine can lose records" in gateway.log()
     server.stop()
 
 
@@ -137,7 +137,7 @@ def pooler(server):
 def test_behind_a_pooler_all_is_as_it_was_and_duplicates_that_wait_are_answered(served, tally, key, pooler):
     gateway = served(uri_of(pooler), "idempotency_wait 20s;")
     works(gateway, tally, key)
-    wait_until(lambda: "a pooler stands between, and nobody can LISTEN" in gateway.log(), what="the listener to find the pooler")
+    wait_until(lambda: "LISTEN does not work through a pooler" in gateway.log(), what="the listener to find the pooler")
 
 
 def test_a_pooler_that_ends_under_load_loses_no_answer(served, tally, pooler):

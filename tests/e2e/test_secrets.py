@@ -183,7 +183,7 @@ def test_a_password_that_is_a_common_word_does_not_garble_messages(places):
 
 
 def test_a_part_of_a_password_is_not_taken_for_a_host(places):
-    assert "no good host or port" in run("stats", f"postgres://gateway:zqx@zqx@{places['pg']}/postgres").stdout
+    assert "invalid host or port" in run("stats", f"postgres://gateway:zqx@zqx@{places['pg']}/postgres").stdout
 
 
 @pytest.mark.parametrize("spelling,status", [

@@ -250,7 +250,7 @@ refused(struct call *call, const PGresult *result, int row)
 
 	if (rc == IDEM_E_CORRUPT)
 		idem_report(&store->hub.keeper.reporter, TROUBLE_CELL,
-		            "a row of \"%s\".cells makes no sense: somebody else has written it",
+		            "a row of \"%s\".cells is invalid: another program has changed it",
 		            store->hub.uri.schema);
 	if (rc == IDEM_OK && io->seen.state == IDEM_LOCKED)
 		idem_postgres_hints_promise(&store->hints, &io->id, &io->seen.tag);
@@ -363,7 +363,7 @@ answered(struct batch *batch, const PGresult *result)
 
 	if (!find_rows(batch, result, rows)) {
 		finish_all(batch, IDEM_E_INDOUBT);
-		idem_postgres_fail(&batch->link, "its answer makes no sense");
+		idem_postgres_fail(&batch->link, "swap() returned an invalid result");
 		return;
 	}
 	if (PQntuples(result) > 0 && idem_postgres_get_int8(result, PQntuples(result) - 1, FIELD_AT, &at_us))

@@ -183,7 +183,8 @@ start_hosts(struct race *race)
 			continue;
 		race->users--;
 		host->answered = true;
-		(void)snprintf(host->reached.why, sizeof host->reached.why, "no thread to connect with");
+		(void)snprintf(host->reached.why, sizeof host->reached.why,
+		               "cannot start a thread to connect");
 	}
 }
 

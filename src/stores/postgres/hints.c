@@ -173,13 +173,13 @@ listens(struct link *link, enum ending ending, const PGresult *result)
 		idem_postgres_explain(link->hub, result, why, sizeof why);
 		idem_postgres_fail(link, why);
 	} else if (ending == ENDED_LOST) {
-		idem_postgres_fail(link, "there is no answer to LISTEN");
+		idem_postgres_fail(link, "no response to LISTEN");
 	}
 	if (ending != ENDED_DONE)
 		return;
 	hints->listening = true;
-	idem_recovered(&link->hub->keeper.reporter, TROUBLE_HINTS,
-	               "%s: duplicates that wait are woken at once again", link->base.server);
+	idem_recovered(&link->hub->keeper.reporter, TROUBLE_HINTS, "%s: LISTEN works again",
+	               link->base.server);
 	restart_timer(hints);
 	look_once(hints); /* what was told before was told to nobody */
 }
@@ -201,8 +201,8 @@ is_up(struct connection *connection)
 	if (link->pooled) {
 		hints->pooled = true;
 		idem_report(&connection->keeper->reporter, TROUBLE_HINTS,
-		            "%s: a pooler stands between, and nobody can LISTEN: duplicates that wait are "
-		            "woken %d ms later; connect to the server itself if that matters",
+		            "%s: LISTEN does not work through a pooler, so waiting duplicates wake up to %d "
+		            "ms later; connect directly to avoid that",
 		            connection->server, LOOK_MS);
 		idem_connection_close(connection);
 		return;
@@ -236,7 +236,7 @@ notified(struct link *link, const PGnotify *notice)
 
 static const struct connection_user hints_user = {
 	.trouble = TROUBLE_HINTS,
-	.outage = "nobody can LISTEN, and duplicates that wait are woken later:",
+	.outage = "cannot use LISTEN, so waiting duplicates wake up later:",
 	.up = is_up,
 	.down = is_down};
 

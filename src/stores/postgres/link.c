@@ -39,25 +39,24 @@ static void
 report_settings(struct link *link, const PGresult *result)
 {
 	if (is_text(result, 5, "off"))
-		idem_report(
-			&link->hub->keeper.reporter, TROUBLE_DURABILITY,
-			"%s: fsync is off: what is acknowledged is lost when the server fails, and a retry "
-			"executed again: turn it on",
-			link->base.server);
+		idem_report(&link->hub->keeper.reporter, TROUBLE_DURABILITY,
+		            "%s: fsync is off: a crash of the machine can lose records, and retries are then "
+		            "executed again: turn it on",
+		            link->base.server);
 	if (!is_text(result, 3, "read committed"))
 		idem_report(&link->hub->keeper.reporter, TROUBLE_ISOLATION,
-		            "%s: default_transaction_isolation is \"%s\": requests that race are made "
-		            "again and again: set it to \"read committed\" for this role",
+		            "%s: default_transaction_isolation is \"%s\": concurrent requests conflict and "
+		            "are repeated: set it to \"read committed\" for this role",
 		            link->base.server, PQgetvalue(result, 0, 3));
 }
 
 static void
 explain_version(const struct link *link, int32_t version, char *why, size_t cap)
 {
-	(void)snprintf(why, cap, "the schema \"%s\" has version %d, and this is made for version %d: %s",
-	               link->hub->uri.schema, (int)version, GATEWAY_VERSION,
-	               version < GATEWAY_VERSION ? "bring it up to date with idem init --upgrade"
-	                                         : "it is newer: use the Idem that made it");
+	(void)snprintf(why, cap,
+	               "the schema \"%s\" has version %d, but this Idem supports versions %d and %d: %s",
+	               link->hub->uri.schema, (int)version, GATEWAY_VERSION, SCHEMA_VERSION,
+	               version < GATEWAY_VERSION ? "run idem init --upgrade" : "upgrade Idem");
 }
 
 static bool
@@ -68,7 +67,10 @@ judge_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 
 	if (PQntuples(result) != 1 || PQnfields(result) < 7 ||
 	    !idem_postgres_get_int4(result, 0, 0, &version)) {
-		(void)snprintf(why, cap, "the schema \"%s\" is not one of schema.sql", link->hub->uri.schema);
+		(void)snprintf(why, cap,
+		               "the schema \"%s\" is not one of Idem's: create another with idem init and "
+		               "?schema=NAME",
+		               link->hub->uri.schema);
 		return false;
 	}
 	if (version != GATEWAY_VERSION) {
@@ -77,7 +79,7 @@ judge_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 	}
 	if (!idem_postgres_get_int8(result, 0, 1, &at_us) ||
 	    !idem_postgres_get_int4(result, 0, 2, &process)) {
-		(void)snprintf(why, cap, "its greeting makes no sense");
+		(void)snprintf(why, cap, "greet() returned an invalid result");
 		return false;
 	}
 	idem_postgres_link_set_clock(link, at_us);
@@ -93,8 +95,8 @@ greeted(struct link *link, enum ending ending, const PGresult *result)
 
 	if (ending == ENDED_LOST) {
 		/* It may be the answer alone that is lost, for want of memory. */
-		idem_postgres_fail(link, result != NULL ? PQresultErrorMessage(result)
-		                                        : "there is no answer to its greeting");
+		idem_postgres_fail(link,
+		                   result != NULL ? PQresultErrorMessage(result) : "no response to greet()");
 		return;
 	}
 	if (ending == ENDED_REFUSED)
@@ -252,7 +254,7 @@ dial(struct connection *connection)
 	if (idem_postgres_connect(&link->attempt, link->hub, before, connected, link) == IDEM_OK)
 		return;
 	link->base.server[0] = '\0';
-	idem_postgres_fail(link, "no memory, descriptor or thread to connect with");
+	idem_postgres_fail(link, "cannot connect: out of memory, file descriptors or threads");
 }
 
 static void

@@ -1,6 +1,6 @@
 -- What version 2 of the schema has beyond version 1: finish(), for services that record their responses themselves.
 --
--- schema.sql runs it when it makes a schema.  By hand, for a schema of version 1, as one transaction, by the role that
+-- postgres.sql runs it when it makes a schema.  By hand, for a schema of version 1, as one transaction, by the role that
 -- made it:
 --
 --   psql -X -1 -v ON_ERROR_STOP=1 -v service=ROLE -f postgres-2.sql DATABASE

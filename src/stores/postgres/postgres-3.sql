@@ -1,4 +1,4 @@
--- Leads from version 2 of the schema to version 3.  schema.sql runs it for a new schema.  By hand, as one transaction:
+-- Leads from version 2 of the schema to version 3.  postgres.sql runs it for a new schema.  By hand, as one transaction:
 --
 --   psql -X -1 -v ON_ERROR_STOP=1 -f postgres-3.sql DATABASE
 --
@@ -95,7 +95,7 @@ CREATE FUNCTION keeps_snapshot() RETURNS boolean
 
 -- ---- the step ----
 
--- As in schema.sql, with two differences.  Renewals and waiters are written to leases.  And it never waits for a locked
+-- As in postgres.sql, with two differences.  Renewals and waiters are written to leases.  And it never waits for a locked
 -- row, which would delay all other cells of the call: it answers with the outcome 3, "nothing is written, try again".
 -- A gateway that does not know this outcome takes it for a lost answer, and tries again as well.
 CREATE OR REPLACE FUNCTION swap(
@@ -244,7 +244,7 @@ BEGIN
 END
 $$;
 
--- ---- the rest of what gateways do: see schema.sql ----
+-- ---- the rest of what gateways do: see postgres.sql ----
 
 CREATE OR REPLACE FUNCTION greet(
 	OUT version integer, OUT at timestamptz, OUT process integer, OUT isolation text, OUT synchronous text,

@@ -2,7 +2,7 @@
 --
 -- For psql, by a role that may create schemas; the role that the gateways log in with needs none of that:
 --
---   psql -X -v ON_ERROR_STOP=1 -v gateway=ROLE -f schema.sql DATABASE
+--   psql -X -v ON_ERROR_STOP=1 -v gateway=ROLE -f postgres.sql DATABASE
 --
 --   -v gateway=ROLE   may use the store, and nothing but the functions that it needs
 --   -v service=ROLE   may record the responses of what it was asked to do, in its own transactions

@@ -123,7 +123,7 @@ surveyed(struct link *link, enum ending ending, const PGresult *result)
 	} else if (ending == ENDED_LOST || PQntuples(result) != 1 || PQnfields(result) != FIELDS) {
 		idem_postgres_fail(link, result != NULL && ending == ENDED_LOST
 		                                 ? PQresultErrorMessage(result)
-		                                 : "there is no answer to its checks");
+		                                 : "no response to the check for lost data");
 		return;
 	} else if (!take_answer(link, result)) {
 		return;

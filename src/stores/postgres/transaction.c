@@ -163,11 +163,12 @@ idem_postgres_finish_in_transaction(PGconn *conn, const char *schema, const stru
 
 	if (PQtransactionStatus(conn) != PQTRANS_INTRANS)
 		return fail(IDEM_E_INVALID, why, cap,
-		            "no transaction is open: BEGIN, do the work, and then finish its claim");
+		            "no transaction is open: run BEGIN and do the work before you finish the claim");
 	rc = make_record(response, &record, &len);
 	if (rc == IDEM_E_INVALID)
 		return fail(rc, why, cap,
-		            "the response cannot be recorded: its status, its header fields or its size");
+		            "the response cannot be recorded: its status or a header is invalid, or it is "
+		            "too large");
 	if (rc != IDEM_OK)
 		return fail(rc, why, cap, "out of memory");
 	rc = ask(conn, schema != NULL ? schema : "idem", claim, record, len, why, cap);

@@ -37,7 +37,7 @@ take_connections(struct parse *parse, const char *value, size_t len)
 		count = 10 * count + (unsigned)(value[i] - '0');
 	}
 	if (count == 0 || count > CONNECTIONS_MAX)
-		return wrong(parse, "no good connections", "it is a number from 1 to 16");
+		return wrong(parse, "invalid connections", "use a number from 1 to 16");
 	parse->uri->connections = count;
 	return IDEM_OK;
 }
@@ -58,8 +58,8 @@ static int
 take_schema(struct parse *parse, const char *value, size_t len)
 {
 	if (!is_name(value, len))
-		return wrong(parse, "no good schema",
-		             "it has 1 to 63 small letters, digits and \"_\", and begins with no digit");
+		return wrong(parse, "invalid schema",
+		             "use 1 to 63 lowercase letters, digits or \"_\", and do not start with a digit");
 	memcpy(parse->uri->schema, value, len);
 	parse->uri->schema[len] = '\0';
 	return IDEM_OK;
@@ -86,14 +86,14 @@ take_password_file(struct parse *parse, const char *value, size_t len)
 		if (byte == '%') {
 			byte = len - i > 2 ? unescape(value + i + 1) : '\0';
 			if (byte == '\0')
-				return wrong(parse, "no good password_file", "write \"%\" as %25");
+				return wrong(parse, "invalid password_file", "write \"%\" as %25");
 			i += 2;
 		}
 		if (at == PATH_MAX - 1)
-			return wrong(parse, "no good password_file", "the path is too long");
+			return wrong(parse, "invalid password_file", "the path is too long");
 		path[at++] = byte;
 	}
-	return path[0] == '/' ? IDEM_OK : wrong(parse, "no good password_file", "give an absolute path");
+	return path[0] == '/' ? IDEM_OK : wrong(parse, "invalid password_file", "give an absolute path");
 }
 
 static const struct option {
@@ -120,8 +120,8 @@ take_option(struct parse *parse, const struct option *option, const char *text, 
 	size_t name = strlen(option->name);
 
 	if (*taken)
-		return wrong(parse, "an option twice",
-		             "give connections and schema once, and one password_file");
+		return wrong(parse, "a repeated option",
+		             "give connections, schema and password_file only once each");
 	*taken = true;
 	return option->take(parse, text + name, len - name);
 }
@@ -165,8 +165,8 @@ check_file(const struct parse *parse, const PQconninfoOption *option)
 		if (option->val == NULL || option->val[0] == '\0' || strcmp(option->keyword, names[i]) != 0 ||
 		    access(option->val, R_OK) == 0 || strcmp(option->val, "system") == 0)
 			continue;
-		(void)snprintf(what, sizeof what, "no good %s", names[i]);
-		return wrong(parse, what, "there is no such file that can be read");
+		(void)snprintf(what, sizeof what, "invalid %s", names[i]);
+		return wrong(parse, what, "the file is missing or unreadable");
 	}
 	return IDEM_OK;
 }
@@ -188,9 +188,9 @@ refuse(const struct parse *parse, const char *error)
 	for (size_t i = 0; may_quote && i < sizeof harmless / sizeof *harmless; i++)
 		if (strncmp(error, harmless[i], strlen(harmless[i])) == 0) {
 			idem_postgres_one_line(error, line, sizeof line);
-			return wrong(parse, "no good option", line);
+			return wrong(parse, "invalid option", line);
 		}
-	return wrong(parse, "something that libpq does not understand", HOW_TO_WRITE_URI);
+	return wrong(parse, "invalid syntax", HOW_TO_WRITE_URI);
 }
 
 /* An "@" or "/" in a password makes libpq read a part of it as the host, which would go to DNS, or the port.
@@ -226,7 +226,7 @@ check_conninfo(const struct parse *parse)
 		         parse->uri->password_file[0] != '\0')
 			rc = wrong(parse, "two passwords", "give either a password or password_file");
 		else if (is_part_of_password(parse, option))
-			rc = wrong(parse, "no good host or port", HOW_TO_WRITE_URI);
+			rc = wrong(parse, "invalid host or port", HOW_TO_WRITE_URI);
 		else
 			rc = check_file(parse, option);
 	}
@@ -246,7 +246,7 @@ idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, s
 
 	*uri = (struct postgres_uri){.schema = "idem", .connections = 2};
 	if (strncmp(text, "postgres://", 11) != 0 && strncmp(text, "postgresql://", 13) != 0)
-		return wrong(&parse, "no known scheme", "it begins with postgres:// or postgresql://");
+		return wrong(&parse, "unknown scheme", "start it with postgres:// or postgresql://");
 	if (mistake != NULL)
 		return wrong(&parse, "a mistake", mistake);
 	uri->conninfo_len = strlen(text);

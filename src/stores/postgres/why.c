@@ -38,9 +38,8 @@ idem_postgres_explain_connection(const PGconn *conn, char *why, size_t cap)
 	static const struct {
 		const char *message, *cure;
 	} known[] = {
-		{"certificate verify failed", "give the authority's certificate as sslrootcert in the URI"},
-		{"too many c",
-	         "each worker needs a connection, and idem doctor compares that with the limits"},
+		{"certificate verify failed", "set sslrootcert in the URI to the CA certificate"},
+		{"too many c", "each worker needs a connection: run idem doctor to check the limits"},
 	};
 	size_t len;
 
@@ -57,10 +56,10 @@ static const struct cure {
 	const char *sqlstate;
 	const char *text; /* $: the schema */
 } cures[] = {
-	{"3F000", "the schema \"$\" is missing: make it with schema.sql"},
-	{"42883", "the schema \"$\" lacks a function: make it with schema.sql"},
-	{"42P01", "the schema \"$\" lacks a table: make it with schema.sql"},
-	{"42501", "the role may not use the schema \"$\": run schema.sql with -v gateway=ROLE, or GRANT it"},
+	{"3F000", "the schema \"$\" is missing: create it with idem init or postgres.sql"},
+	{"42883", "the schema \"$\" lacks a function: create the schema with idem init or postgres.sql"},
+	{"42P01", "the schema \"$\" lacks a table: create the schema with idem init or postgres.sql"},
+	{"42501", "the role may not use the schema \"$\": grant it access with idem init --role ROLE"},
 	{"25006", "it is a standby, or read-only: name all hosts in the URI"},
 	{"53100", "its disk is full: new keys are refused until there is room"},
 };

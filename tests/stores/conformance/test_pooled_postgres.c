@@ -46,7 +46,7 @@ has_left_locks(struct pooled_world *pooled)
 static int
 complaints(struct conformance *fixture)
 {
-	static const char expected[] = "a pooler stands between";
+	static const char expected[] = "LISTEN does not work through a pooler";
 	struct pooled_world *pooled = fixture->data;
 	int failed = 0;
 

@@ -67,26 +67,26 @@ TEST(several_hosts_and_a_service_are_libpqs)
 
 TEST(a_uri_that_makes_no_sense_is_refused)
 {
-	assert_refused("", "no known scheme");
-	assert_refused("host=h password=swordfish", "no known scheme");
-	assert_refused("postgres:h", "no known scheme");
-	assert_refused("mysql://u:swordfish@h", "no known scheme");
+	assert_refused("", "unknown scheme");
+	assert_refused("host=h password=swordfish", "unknown scheme");
+	assert_refused("postgres:h", "unknown scheme");
+	assert_refused("mysql://u:swordfish@h", "unknown scheme");
 	assert_refused("postgres://u:swordfish@h?color=red", "invalid URI query parameter: \"color\"");
 	assert_refused("postgres://u:swordfish%zz@h", "\"%\" as %25");
-	assert_refused("postgres://u:swordfish@[::1", "something that libpq does not understand");
-	assert_refused("postgres://u:swordfish@h?connections=0", "no good connections");
+	assert_refused("postgres://u:swordfish@[::1", "invalid syntax");
+	assert_refused("postgres://u:swordfish@h?connections=0", "invalid connections");
 	assert_refused("postgres://h?connections=17", "a number from 1 to 16");
-	assert_refused("postgres://h?connections=99999999999999999999", "no good connections");
-	assert_refused("postgres://h?connections=", "no good connections");
-	assert_refused("postgres://h?connections=-1", "no good connections");
-	assert_refused("postgres://h?schema=", "no good schema");
-	assert_refused("postgres://h?schema=Idem", "small letters");
-	assert_refused("postgres://h?schema=1a", "no good schema");
-	assert_refused("postgres://h?schema=a;drop", "no good schema");
-	assert_refused("postgres://h?schema=a&schema=b", "an option twice");
+	assert_refused("postgres://h?connections=99999999999999999999", "invalid connections");
+	assert_refused("postgres://h?connections=", "invalid connections");
+	assert_refused("postgres://h?connections=-1", "invalid connections");
+	assert_refused("postgres://h?schema=", "invalid schema");
+	assert_refused("postgres://h?schema=Idem", "lowercase letters");
+	assert_refused("postgres://h?schema=1a", "invalid schema");
+	assert_refused("postgres://h?schema=a;drop", "invalid schema");
+	assert_refused("postgres://h?schema=a&schema=b", "a repeated option");
 	assert_refused("postgres://h?replication=database", "replication");
-	assert_refused("postgres://h?sslrootcert=/nowhere/ca", "no good sslrootcert");
-	assert_refused("postgres://h?sslkey=/nowhere/key", "no good sslkey");
+	assert_refused("postgres://h?sslrootcert=/nowhere/ca", "invalid sslrootcert");
+	assert_refused("postgres://h?sslkey=/nowhere/key", "invalid sslkey");
 }
 
 TEST(a_store_needs_a_uri_and_a_loop)
@@ -150,23 +150,23 @@ TEST(a_schema_that_is_missing_or_another_is_named)
 	const struct postgres_server *server = &scene.world.postgres;
 
 	assert_says_as("gateway", "&schema=nowhere",
-	               "the schema \"nowhere\" is missing: make it with schema.sql");
+	               "the schema \"nowhere\" is missing: create it with idem init or postgres.sql");
 	(void)postgres_server_say(server, "CREATE SCHEMA other; GRANT USAGE ON SCHEMA other TO gateway");
 	assert_says_as("gateway", "&schema=other",
-	               "the schema \"other\" lacks a function: make it with schema.sql");
+	               "the schema \"other\" lacks a function: create the schema with idem init");
 	assert_true(postgres_server_make_schema(server, "newer", "gateway"));
 	(void)postgres_server_say(
 		server, "CREATE OR REPLACE FUNCTION newer.gateway_version() RETURNS integer LANGUAGE sql "
 			"AS 'SELECT 3'");
-	assert_says_as("gateway", "&schema=newer",
-	               "the schema \"newer\" has version 3, and this is made for version 2: it is newer: use "
-	               "the Idem that made it");
+	assert_says_as(
+		"gateway", "&schema=newer",
+		"the schema \"newer\" has version 3, but this Idem supports versions 2 and 3: upgrade Idem");
 	(void)postgres_server_say(
 		server, "CREATE OR REPLACE FUNCTION newer.gateway_version() RETURNS integer LANGUAGE sql "
 			"AS 'SELECT 1'");
 	assert_says_as("gateway", "&schema=newer",
-	               "the schema \"newer\" has version 1, and this is made for version 2: bring it up to "
-	               "date with idem init --upgrade");
+	               "the schema \"newer\" has version 1, but this Idem supports versions 2 and 3: run "
+	               "idem init --upgrade");
 }
 
 /* The name is a reserved word of SQL. */
@@ -183,8 +183,9 @@ TEST(a_schema_of_another_name_works_like_the_first)
 TEST(rights_that_are_missing_are_named)
 {
 	(void)postgres_server_say(&scene.world.postgres, "CREATE ROLE stranger LOGIN");
-	assert_says_as("stranger", "",
-	               "the role may not use the schema \"idem\": run schema.sql with -v gateway=ROLE");
+	assert_says_as(
+		"stranger", "",
+		"the role may not use the schema \"idem\": grant it access with idem init --role ROLE");
 }
 
 TEST(the_role_of_a_gateway_may_do_nothing_but_call_the_functions)

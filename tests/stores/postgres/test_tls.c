@@ -94,7 +94,7 @@ TEST(a_server_of_another_authority_is_not)
 
 	begin(&scene, "server", "trust");
 	assert_refused(&scene, "127.0.0.1", "?sslmode=verify-full&sslrootcert=FILES/stranger.crt",
-	               "certificate verify failed: give the authority's certificate as sslrootcert");
+	               "certificate verify failed: set sslrootcert in the URI");
 	assert_refused(&scene, "127.0.0.1", "?sslmode=verify-ca&sslrootcert=FILES/stranger.crt",
 	               "certificate verify failed");
 	assert_refused(&scene, "127.0.0.1", "?sslmode=require&sslrootcert=FILES/stranger.crt",

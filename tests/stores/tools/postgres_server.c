@@ -287,7 +287,7 @@ postgres_server_make_schema_2(const struct postgres_server *server)
 	/* psql looks for the steps in its working directory when it reads the schema from a pipe. */
 	static const char script[] = "cd \"${1%/*}\" && sed s/postgres-3/postgres-fast/ \"$1\" | "
 				     "\"$2\"psql -X -q -v ON_ERROR_STOP=1 -v gateway=gateway -v "
-	                             "service=service -h \"$3\" -p $4 -U owner "
+				     "service=service -h \"$3\" -p $4 -U owner "
 				     "-c 'DROP SCHEMA idem CASCADE' -f - postgres";
 	char port[16];
 	const char *const words[] = {
