@@ -228,7 +228,8 @@ static void
 report_success_without_record(const struct request *request)
 {
 	if (request->claim_sent && idem_call_schema_version(request->call) >= 3 &&
-	    request->judgement == IDEM_JUDGED_EXECUTED && request->reply.status / 100 == 2 &&
+	    request->judgement == IDEM_JUDGED_EXECUTED &&
+	    (request->reply.status / 100 == 2 || request->reply.status == 303) &&
 	    !atomic_exchange(&request->mhd->no_record_reported, true))
 		idem_mhd_trouble(
 			request->mhd,

@@ -89,7 +89,9 @@ postgres_server_run(struct postgres_server *server, const char *statements)
 {
 	PGresult *result = PQexec(server->connection, statements);
 	bool done = PQresultStatus(result) == PGRES_COMMAND_OK;
+	const char *sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 
+	(void)snprintf(server->sqlstate, sizeof server->sqlstate, "%s", sqlstate != NULL ? sqlstate : "");
 	if (!done)
 		(void)fail(server, PQerrorMessage(server->connection));
 	PQclear(result);

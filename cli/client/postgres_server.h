@@ -19,6 +19,7 @@ struct postgres_server {
 	unsigned connections;       /* as the URI says */
 	char schema[64];            /* as the URI says */
 	char why[POSTGRES_WHY_MAX]; /* the last that went wrong, as one line */
+	char sqlstate[6];           /* of the last postgres_server_run(); "": none */
 };
 
 /* Only what the URI says: true if it is sensible, else why. */

@@ -100,7 +100,9 @@ const struct command command_init = {
                     {"schema-version", 0, "N",
                      "Version of the PostgreSQL schema: 3 (default), or 2 for services written for Idem 0.1",
                      .take = take_schema_version},
-                    {"upgrade", 0, NULL, "Upgrade the PostgreSQL schema, and say what services must change",
+                    {"upgrade", 0, NULL,
+                     "Upgrade the PostgreSQL schema. This cannot be undone: add --print to see first what "
+                     "services must change",
                      .flag = &options.upgrade},
                     {"fast-path", 0, NULL,
                      "Add the optional fast path to a PostgreSQL schema, and keep its version",

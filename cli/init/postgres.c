@@ -2,11 +2,14 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/postgres_server.h"
 #include "init/init.h"
 #include "init/schema.h"
 #include "io/message.h"
+
+#define NO_PRIVILEGE "42501" /* an SQLSTATE */
 
 static const char *const changes_in_3[] = {
 	"services that call finish() must change for version 3:",
@@ -59,37 +62,47 @@ print_schema(const struct init_options *options)
 	return EXIT_DONE;
 }
 
-/* After a failed upgrade: names what uses the functions that it replaces, or holds the view that it replaces.
- */
-static bool
+/* Names the objects that use finish(), and the sessions that lock what the upgrade needs. */
+static void
 name_blockers(const struct postgres_server *server)
 {
 	static const char statement[] =
-		"SELECT DISTINCT o.type || ' ' || o.identity || ' depends on finish(): drop it, and create "
-		"it again "
-		"afterwards' FROM pg_depend d JOIN pg_proc p ON p.oid = d.refobjid "
+		"SELECT format('%s %s depends on finish(): drop it, and create it again afterwards', "
+		"o.type, o.identity) "
+		"FROM pg_depend d JOIN pg_proc p ON p.oid = d.refobjid "
 		"LEFT JOIN pg_rewrite r ON d.classid = 'pg_rewrite'::regclass AND r.oid = d.objid "
 		"AND r.rulename = '_RETURN', "
 		"pg_identify_object(CASE WHEN r.oid IS NULL THEN d.classid ELSE 'pg_class'::regclass END, "
 		"coalesce(r.ev_class, d.objid), d.objsubid) o "
 		"WHERE d.refclassid = 'pg_proc'::regclass AND d.deptype = 'n' AND p.proname = 'finish' "
 		"AND p.pronamespace = to_regnamespace(quote_ident($1)) "
-		"UNION SELECT format('the session with pid %s has a lock on %s: end its transaction', l.pid, "
-		"c.relname) "
-		"FROM pg_locks l JOIN pg_class c ON c.oid = l.relation JOIN pg_database b ON b.oid = "
-		"l.database "
-		"WHERE l.granted AND b.datname = current_database() AND c.relnamespace = "
-		"to_regnamespace(quote_ident($1)) "
-		"AND (c.relname = 'cells_readable' OR c.relname = 'cells' AND l.mode = "
-		"'AccessExclusiveLock') ORDER BY 1";
+		"UNION SELECT format('the session with pid %s has a lock on %s: end its transaction', "
+		"l.pid, c.relname) "
+		"FROM pg_locks l JOIN pg_class c ON c.oid = l.relation "
+		"JOIN pg_database b ON b.oid = l.database "
+		"WHERE l.granted AND b.datname = current_database() "
+		"AND c.relnamespace = to_regnamespace(quote_ident($1)) "
+		"AND (c.relname = 'cells_readable' "
+		"OR c.relname = 'cells' AND l.mode = 'AccessExclusiveLock') "
+		"ORDER BY 1";
 	const char *const values[] = {server->schema};
 	PGresult *result = PQexecParams(server->connection, statement, 1, NULL, values, NULL, NULL, 0);
-	int count = PQntuples(result);
 
-	for (int row = 0; row < count; row++)
+	for (int row = 0; row < PQntuples(result); row++)
 		say("the upgrade is blocked: %s", PQgetvalue(result, row, 0));
 	PQclear(result);
-	return count > 0;
+}
+
+static const char *
+advice_for(const char *sqlstate)
+{
+	if (strcmp(sqlstate, NO_PRIVILEGE) == 0)
+		return "; give the output of --print to an administrator";
+	if (strcmp(sqlstate, "55P03") == 0)
+		return "; another session holds a lock: try again, or raise --timeout";
+	if (strcmp(sqlstate, "42723") == 0 || strcmp(sqlstate, "42P07") == 0)
+		return "; Idem needs that name: rename or drop that object";
+	return "";
 }
 
 /* words: which part of the schema. */
@@ -112,12 +125,9 @@ run_schema(struct postgres_server *server, const struct init_options *options, s
 	free(sql);
 	if (done)
 		return EXIT_DONE;
-	if (words.from_version > 0 && words.to_version == 3 && name_blockers(server))
-		say("%s: nothing was changed", server->why);
-	else
-		say("%s: nothing was changed; if the role lacks privileges, give the output of --print to an "
-		    "administrator",
-		    server->why);
+	if (words.from_version > 0 && words.to_version == 3 && strcmp(server->sqlstate, NO_PRIVILEGE) != 0)
+		name_blockers(server);
+	say("%s: nothing was changed%s", server->why, advice_for(server->sqlstate));
 	return EXIT_STORE;
 }
 
@@ -158,13 +168,13 @@ upgrade_schema(struct postgres_server *server, const struct init_options *option
 	                                                                       ? (int)options->timeout_ms
 	                                                                       : INT_MAX});
 
-	if (code != EXIT_DONE)
-		return code;
-	(void)printf("upgraded the schema \"%s\" from version %d to %d\n", server->schema, version, target);
+	if (code == EXIT_DONE)
+		(void)printf("upgraded the schema \"%s\" from version %d to %d\n", server->schema, version,
+		             target);
 	if (version == 2) /* version 1 has no finish() */
 		print_changes("");
-	server->has_fast_path = true;
-	return EXIT_DONE;
+	server->has_fast_path |= code == EXIT_DONE;
+	return code;
 }
 
 /* False: said why. */

@@ -9,8 +9,10 @@
 
 static ngx_int_t ngx_http_idempotency_write_outcome(
     ngx_http_idempotency_exec_t *ex);
-static ngx_uint_t ngx_http_idempotency_succeeded(
+static ngx_uint_t ngx_http_idempotency_needs_record(
     ngx_http_idempotency_exec_t *ex);
+static void ngx_http_idempotency_check_outer(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex);
 
 
@@ -47,7 +49,22 @@ ngx_http_idempotency_abandon(ngx_http_idempotency_exec_t *ex)
 ngx_int_t
 ngx_http_idempotency_settle(ngx_http_idempotency_exec_t *ex)
 {
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    ctx = ex->ctx;
+
     ngx_http_idempotency_advance(ex, NGX_HTTP_IDEMPOTENCY_SETTLING);
+
+    /*
+     * Behind another guard the backend finishes that guard's claim, so our own
+     * write cannot tell.  Only a warning depends on this read: nothing waits.
+     */
+
+    if (ctx->outer && ngx_http_idempotency_needs_record(ex)) {
+        ngx_http_idempotency_peek_cancel(ctx);
+        (void) ngx_http_idempotency_peek(ctx, &ctx->outer->id,
+                                         ngx_http_idempotency_check_outer);
+    }
 
     return ngx_http_idempotency_write_outcome(ex);
 }
@@ -181,7 +198,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
                       "was taken over; its response is not kept",
                       ctx->attempt, id);
 
-    } else if (ex->must_finish && ngx_http_idempotency_succeeded(ex)) {
+    } else if (ctx->outer == NULL && ngx_http_idempotency_needs_record(ex)) {
         ngx_http_idempotency_warn(ex->request, ex->conf->watch,
                                   NGX_HTTP_IDEMPOTENCY_NO_RECORD);
     }
@@ -195,17 +212,35 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/* A redirect does not count: it may lead to a login, with nothing done. */
+/*
+ * A success where a record is expected.  Of the redirects only 303 counts: the
+ * others may lead to a login, with nothing done.
+ */
 
 static ngx_uint_t
-ngx_http_idempotency_succeeded(ngx_http_idempotency_exec_t *ex)
+ngx_http_idempotency_needs_record(ngx_http_idempotency_exec_t *ex)
 {
     struct idem_evidence  *e;
 
     e = &ex->evidence;
 
-    return ex->outcome == IDEM_JUDGED_EXECUTED
-           && (e->grpc ? e->grpc_status == 0 : e->status / 100 == 2);
+    if (!ex->must_finish || ex->outcome != IDEM_JUDGED_EXECUTED) {
+        return 0;
+    }
+
+    return e->grpc ? e->grpc_status == 0
+                   : (e->status / 100 == 2 || e->status == NGX_HTTP_SEE_OTHER);
+}
+
+
+static void
+ngx_http_idempotency_check_outer(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    if (ctx->peek->status == IDEM_OK && ctx->peek->cell.state == IDEM_LOCKED) {
+        ngx_http_idempotency_warn(r, ctx->exec->conf->watch,
+                                  NGX_HTTP_IDEMPOTENCY_NO_RECORD);
+    }
 }
 
 

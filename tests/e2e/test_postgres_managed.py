@@ -256,7 +256,7 @@ def test_a_role_that_may_not_list_works_and_is_told_what_it_misses(served, tally
 
 @pytest.mark.parametrize("function", ["pg_control_system", "pg_current_wal_lsn"])
 def test_doctor_warns_of_a_server_that_hides_its_identity(served, tally, key, server, function):
-    assert "its identity" not in idem("doctor", uri_of(server), code=None)
+    assert "identity" not in idem("doctor", uri_of(server), code=None)
     server.sql(f"REVOKE ALL ON FUNCTION {function} FROM PUBLIC")
     works(served(uri_of(server)), tally, key)
     line, = (line for line in idem("doctor", uri_of(server), code=None).splitlines() if "server's identity" in line)

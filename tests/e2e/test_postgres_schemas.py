@@ -43,13 +43,14 @@ def version_of(service):
 
 @pytest.fixture
 def gateway_on(nginx, service):
-    def start(version):
+    def start(version, http=""):
         init(service, "--schema-version", str(version), "--role", "gateway", "--service", "service")
         return nginx(f"""location / {{
             idempotency keys; idempotency_scope all; idempotency_in_doubt retry;
             proxy_set_header Idempotency-Claim $idempotency_claim; proxy_pass http://127.0.0.1:{service.port}; }}
+            location /outer/ {{ idempotency keys; idempotency_scope all; proxy_pass http://127.0.0.1:$server_port/inner?$args; }}
             location /plain {{ idempotency keys; idempotency_scope all; proxy_pass http://127.0.0.1:{service.port}; }}
-            {LOCATION}""", http=f"idempotency_store keys {postgres().uri(service.schema)} timeout=10s;", workers=1)
+            {LOCATION}""", http=f"idempotency_store keys {postgres().uri(service.schema)} timeout=10s; {http}", workers=1)
 
     return start
 
@@ -79,6 +80,11 @@ def test_a_failure_without_finish_is_replayed_until_the_schema_is_upgraded(gatew
     assert request(gateway, f"/running?gate=g&{script}", "running").replayed, "it was claimed on schema 2"
 
 
+def test_schema_2_can_retry_a_failure_as_schema_3_does(gateway_on, service):
+    gateway = gateway_on(2, "map $status $failed { ~^5 unknown; } idempotency_outcome $failed;")
+    assert executions(gateway, service) == 3
+
+
 @pytest.mark.parametrize("script", ["status=500", "drop=1", "sse=1"])
 def test_on_schema_2_the_record_replaces_the_response(gateway_on, service, key, script):
     gateway = gateway_on(2)
@@ -103,6 +109,17 @@ def test_a_success_without_a_record_is_warned_of_on_schema_3(gateway_on, service
     for text in (line, idem("doctor", gateway.path("nginx.conf"), "--nginx", NGINX, code=None),
                  idem("doctor", f"http://127.0.0.1:{gateway.port}/idem/")):
         assert 'location "/"' in text and warning["problem"] in text and warning["cure"] in text and "will not hold" not in text
+
+
+@pytest.mark.parametrize("script", ["status=200", "status=303", "len=3000000"])
+@pytest.mark.parametrize("path", ["/a", "/outer/"])
+def test_only_the_handler_that_does_not_finish_is_warned_of(gateway_on, path, script):
+    gateway = gateway_on(3)
+    for n in range(3):
+        request(gateway, f"{path}?finish=201", f"finished-{n}")
+    assert status(gateway)["scope_warnings"] == []
+    (warning,) = wait_until(lambda: request(gateway, f"{path}?{script}", uuid.uuid4().hex) and status(gateway)["scope_warnings"])
+    assert (warning["code"], warning["location"]) == ("no-record", "/")
 
 
 def test_nothing_calls_schema_2_outdated(gateway_on, service):
@@ -166,17 +183,23 @@ def test_an_upgrade_says_what_services_must_change(service):
 
 def test_an_upgrade_names_all_that_blocks_it(service):
     name = service.schema
-    init(service, "--schema-version", "2")
+    init(service, "--schema-version", "2", "--role", "gateway")
     postgres().sql(f"""CREATE FUNCTION {name}.pay(claim text) RETURNS void BEGIN ATOMIC SELECT {name}.finish(claim, 201, NULL, NULL); END;
         CREATE VIEW {name}.finished AS SELECT {name}.finish('', '')::text;
         CREATE VIEW {name}.harmless AS SELECT * FROM {name}.cells_readable""")
-    init(service, "--upgrade", code=3)
+    idem("init", postgres().uri(name), "--upgrade", code=3)
+    assert "administrator" in idem.said and "blocked" not in idem.said
+    assert "::bytea" in init(service, "--upgrade", code=3) and "administrator" not in idem.said
     assert f"function {name}.pay(pg_catalog.text) depends on finish()" in idem.said and f"view {name}.finished depends on" in idem.said
     assert "harmless" not in idem.said and version_of(service) == 2
     postgres().sql(f"DROP FUNCTION {name}.pay; DROP VIEW {name}.finished")
     with contextlib.closing(psycopg2.connect(host=postgres().dir, port=postgres().port, user="owner", dbname="postgres")) as reader:
         reader.cursor().execute(f"SELECT FROM {name}.cells_readable")
         init(service, "--upgrade", "--timeout", "1s", code=3)
-        assert f"pid {reader.get_backend_pid()} has a lock on cells_readable" in idem.said and version_of(service) == 2
+        assert f"pid {reader.get_backend_pid()} has a lock on cells_readable" in idem.said and "raise --timeout" in idem.said
+    postgres().sql(f"CREATE TABLE {name}.leases ()")
+    init(service, "--upgrade", code=3)
+    assert '"leases" already exists' in idem.said and "rename or drop" in idem.said and version_of(service) == 2
+    postgres().sql(f"DROP TABLE {name}.leases")
     init(service, "--upgrade")
     assert version_of(service) == 3

@@ -35,14 +35,16 @@ def gateway(age, directory, store, backend, directives=""):
         started.stop()
 
 
-def create_schema(age):
+def create_schema(age, version=None):
+    """version: an older one than the newest that these files create."""
     name = f"{age}_{uuid.uuid4().hex}"
-    postgres().psql("-v", f"schema={name}", "-v", "gateway=gateway", "-v", "service=service",
-                    "-f", (ORIGINAL if age == "old" else ROOT) / SCHEMA / "schema.sql")
+    files = (ORIGINAL if age == "old" else ROOT) / SCHEMA
+    steps = (files / "schema.sql").read_text("ascii").replace(f"\\ir postgres-{version + 1}.sql" if version else "\0", "")
+    postgres().psql("-v", f"schema={name}", "-v", "gateway=gateway", "-v", "service=service", "-f", "-", input=steps, cwd=files)
     return name
 
 
-def init_schema(version):
+def init_schema(*words):
     name = f"init_{uuid.uuid4().hex}"
-    idem("init", postgres().uri(name).replace("gateway@", "owner@"), "--schema-version", str(version), "--role", "gateway", "--service", "service")
+    idem("init", postgres().uri(name).replace("gateway@", "owner@"), *words, "--role", "gateway", "--service", "service")
     return name
