@@ -298,7 +298,7 @@ def test_sentinels_and_each_server_that_they_watch_are_looked_at(watched):
     found = doctor(uri, code=3)
     assert has(found["problem"], "cannot claim a test key") and has(found["problem"], "wait_replicas needs 2, and 1 are connected")
     assert has(of(found, "warning", other), "cannot query the replica: Connection refused — restore it, or remove it")
-    assert has(found["warning"], f"Sentinel {named(watched.sentinels[0])}: cannot query the Sentinel: Connection refused — bring it back")
+    assert has(found["warning"], f"Sentinel {named(watched.sentinels[0])}: cannot query the Sentinel: Connection refused — restore it")
     assert has(found["problem"], f"Sentinel {named(watched.sentinels[2])}: NOQUORUM")
     assert has(found["problem"], "no failover is possible: restore the missing Sentinels")
     assert has(of(found, "ok", replica), "the replica is connected to its master")

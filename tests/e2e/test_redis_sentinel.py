@@ -171,7 +171,7 @@ def test_the_password_of_the_sentinels_comes_from_its_own_file(guarded, key, loc
     assert code(request(gateway, "/a", key)) == "store-unavailable"
     (tmp_path / "password").write_text("s3cret\n", encoding="ascii")
     wait_until(lambda: request(gateway, "/a", key).status == 200, 30)
-    assert "it is Redis" in idem("doctor", uri, code=None)
+    assert "the server reports Redis" in idem("doctor", uri, code=None)
     assert "see sentinel_password_file" in gateway.log() and "wr0ng" not in gateway.log()
 
 

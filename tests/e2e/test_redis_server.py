@@ -132,7 +132,7 @@ def test_a_password_file_is_read_for_each_connection(served, redis, tally, key, 
     wait_until(lambda: f"cannot use password_file={tmp_path}/password: No such file" in gateway.log())
     rotate("s3cond")
     wait_until(lambda: request(gateway, "/a", key).replayed)
-    assert "it is Redis" in idem("doctor", uri, code=None)
+    assert "the server reports Redis" in idem("doctor", uri, code=None)
     assert not re.search("f1rst|s3cond", gateway.log())
 
 
