@@ -428,7 +428,9 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
                           "the scope of guarded location \"%V\" is the token "
                           "itself, so a retry with a new token is executed "
                           "again; use \"idempotency_scope "
-                          "$idempotency_caller;\"", &clcf->name);
+                          "$idempotency_caller;\", and keep the old scope as "
+                          "\"idempotency_former_scope\" for one ttl",
+                          &clcf->name);
         }
 
         if (ngx_http_idempotency_check_issuer(cf, conf, &clcf->name) != NGX_OK)
