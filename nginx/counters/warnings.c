@@ -208,8 +208,7 @@ ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
 
     if (mcf->doctor == -1 || fcntl(mcf->doctor, F_SETFL, O_APPEND) == -1) {
         ngx_log_error(NGX_LOG_WARN, cf->log, ngx_errno,
-                      "idempotency: \"idem doctor\" will miss warnings about "
-                      "scopes");
+                      "idempotency: \"idem doctor\" will miss warnings");
     }
 
     return NGX_OK;
@@ -301,7 +300,7 @@ ngx_http_idempotency_word(ngx_http_idempotency_watch_t *watch, ngx_uint_t kind,
     warning = &ngx_http_idempotency_warnings[kind];
     subject = watch->said[kind].subject;
 
-    p = wording->text;
+    p = &wording->text[0];
     last = p + sizeof(wording->text);
 
     wording->problem.data = p;
@@ -335,8 +334,7 @@ ngx_http_idempotency_tell_doctor(ngx_http_request_t *r,
         || ngx_write_fd(mcf->doctor, b->pos, b->last - b->pos) != text.len)
     {
         ngx_log_error(NGX_LOG_WARN, ngx_cycle->log, ngx_errno,
-                      "idempotency: \"idem doctor\" will miss warnings about "
-                      "scopes");
+                      "idempotency: \"idem doctor\" will miss warnings");
     }
 }
 

@@ -103,7 +103,7 @@ ngx_http_idempotency_is_ambiguous(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_main_conf_t  *mcf;
 
     /* a caller of an OpenID issuer, whom another gateway may verify */
-    static ngx_str_t  openid = ngx_string("\0https://\0#\0");
+    static ngx_str_t  openid = ngx_string("\0://\0#\0");
 
     if (memchr(scope->data, '#', scope->len)
         && ngx_http_idempotency_matches(&openid, scope))

@@ -1,5 +1,6 @@
 """The recipes of docs/callers.md and examples/callers, as they stand there, with the real frameworks."""
 import base64
+import functools
 import json
 import pathlib
 import re
@@ -21,19 +22,19 @@ pytestmark = pytest.mark.memory_only("the recipes do not depend on the store")
 EXAMPLES = {path.name: path.read_text("utf-8") for path in pathlib.Path(ROOT, "examples/callers").iterdir()}
 
 
+def start_recipe(nginx, name, backend, changes=None, server="", **parts):
+    """A gateway with the named recipe, in which each of changes is replaced."""
+    text = (RECIPES | EXAMPLES)[name]
+    for old, new in {":9000": f":{backend.port}", **(changes or {})}.items():
+        assert old in text
+        text = text.replace(old, new)
+    http, inside = re.fullmatch(r"(.*)server \{\s*listen 8080;(.*)\}\n", text, re.S).groups()
+    return nginx(inside + server + LOCATION, http=store_line() + http, **parts)
+
+
 @pytest.fixture
 def recipe(nginx):
-    """A gateway with the named recipe, in which each of changes is replaced."""
-
-    def start(name, backend, changes=None, server="", **parts):
-        text = (RECIPES | EXAMPLES)[name]
-        for old, new in {":9000": f":{backend.port}", **(changes or {})}.items():
-            assert old in text
-            text = text.replace(old, new)
-        http, inside = re.fullmatch(r"(.*)server \{\s*listen 8080;(.*)\}\n", text, re.S).groups()
-        return nginx(inside + server + LOCATION, http=store_line() + http, **parts)
-
-    return start
+    return functools.partial(start_recipe, nginx)
 
 
 @pytest.mark.sweep

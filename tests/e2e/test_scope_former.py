@@ -192,7 +192,8 @@ def test_an_expired_former_record_is_no_record(change, tally, key):
     assert send(gateway, "/only-new", key).replayed and tally.count() == 2
 
 
-@pytest.mark.parametrize("former,found", [("$http_authorization", True), ("''", True), ("$http_authorization required", False), ("off", False)])
+@pytest.mark.parametrize("former,found", [
+    ("$http_authorization", True), ("''", True), ("$http_authorization required", False), ("off", False)])
 def test_an_empty_former_scope_counts_unless_it_was_required(change, key, former, found):
     gateway = change(new=f"{NEW} idempotency_former_scope {former};")
     send(gateway, "/old", key, [])

@@ -12,7 +12,7 @@ import pytest
 
 from harness.client import request
 from harness.status import LOCATION, status
-from test_caller_recipes import recipe  # noqa: F401
+from test_caller_recipes import start_recipe
 
 pytestmark = pytest.mark.memory_only("the recipe does not depend on the store")
 
@@ -138,8 +138,8 @@ def test_a_signature_as_the_scope_is_warned_of(nginx, shop, key, send):
 
 @SIGNERS
 @pytest.mark.parametrize("size", [1, 500_000])
-def test_the_recipe_executes_once_and_replays_only_to_the_signer(recipe, shop, key, send, size):  # noqa: F811
-    gateway = recipe("signed.conf", shop)
+def test_the_recipe_executes_once_and_replays_only_to_the_signer(nginx, shop, key, send, size):
+    gateway = start_recipe(nginx, "signed.conf", shop)
     body = "amount=5&note=" + "x" * size
     assert [send(gateway, key, "alice", SECRETS["alice"], body) for _ in range(3)] == ["201 1"] * 3
     assert send(gateway, key, "alice", "wrong", body) == "401"

@@ -109,7 +109,8 @@ def test_ids_that_a_bare_claim_moves_are_warned_of_and_a_former_scope_finds_them
     first = request(gateway, "/other", key, headers=[("X-Api-Key", "one")])
     gateway.parts["server"] = gateway.parts["server"].replace("location /jwt {", "location /jwt {" + ACCOUNT)
     assert 'unverified scopes of location "/other" may equal verified ones of location "/jwt"' in gateway.test()[1]
-    gateway.parts["server"] = gateway.parts["server"].replace("location /other {", "location /other { idempotency_former_scope $http_x_api_key verified;")
+    gateway.parts["server"] = gateway.parts["server"].replace(
+        "location /other {", "location /other { idempotency_former_scope $http_x_api_key verified;")
     assert gateway.reload() == "reloaded"
     again = request(gateway, "/other", key, headers=[("X-Api-Key", "one")])
     assert again.replayed and again.body == first.body

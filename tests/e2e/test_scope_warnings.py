@@ -57,13 +57,14 @@ def test_it_is_said_once_in_each_place_with_its_cure(guarded, code, scope, targe
 
 @pytest.mark.parametrize("scope,target,headers", [
     ("", "/a", bearer("an-api-key-eyJ.x")),
+    ("", "/a", [("Authorization", "Basic YWxpY2U6cGFznonce=")]),
     ("", "/a", bearer(SIGNER.token(exp=None))),
     ("idempotency_ttl 1m;", "/a", bearer(TOKEN)),
     ("", "/a?status=403", bearer(TOKEN)),
     ("idempotency_scope 'hooks of $server_name';", "/a", []),
     ("idempotency_scope $cookie_session;", "/a?h=Set-Cookie:session=hush-0002%3B+Max-Age=9&h=Set-Cookie:connect.sid=x", COOKIE),
     ("idempotency_scope $cookie_session;", "/a?h=Set-Cookie:session=&h=Set-Cookie:odd&h=Set-Cookie:=", COOKIE),
-], ids=["opaque", "lasting", "short-ttl", "refused", "shared", "same-cookie", "logout"])
+], ids=["opaque", "base64", "lasting", "short-ttl", "refused", "shared", "same-cookie", "logout"])
 def test_a_scope_that_holds_is_not_warned_of(guarded, scope, target, headers):
     gateway = guarded(scope, LOCATION)
     send(gateway, target, headers)
