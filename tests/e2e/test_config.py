@@ -28,7 +28,7 @@ BAD = [
     ("http", "idempotency_store x lmdb:x?sync=never;", ["sync=never", "sync=full", "sync=completion", "sync=process"]),
     ("http", "idempotency_store x lmdb:x?sync=full&sync=full;", ["duplicate option", "sync=full"]),
     ("http", "idempotency_store x lmdb:x; idempotency_store y lmdb:x/;", ["same directory", '"x" and "y"']),
-    ("http", "idempotency_store x lmdb:no/where;", ["no/where", "create its parent directory"]),
+    ("http", "idempotency_store x lmdb:no/where;", ["no/where", "make the directory above it"]),
     ("http", "idempotency_store x file:/tmp;", ["idempotency_store", "\"file:\"", "memory:"]),
     ("http", "idempotency_store x mysql://u:swordfish@localhost/db;", ["idempotency_store", '"mysql:"', "postgres://"]),
     ("http", "idempotency_store x postgres://u:swordfish@localhost/db?connections=0;", ['store "x"', "connections", "1 to 16"]),
