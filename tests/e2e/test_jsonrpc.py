@@ -186,3 +186,12 @@ def test_a_message_that_cannot_be_read_never_passes_in_silence(rpc, tally, body)
 @pytest.mark.parametrize("value", ["on", "tools/*", "a,b", "off a", '""'])
 def test_a_method_that_would_match_nothing_is_refused(guarded, value):
     assert "whole name of a method" in guarded(f"idempotency_jsonrpc {value};", run=False).test()[1]
+
+
+def test_idem_serve_takes_the_contract_and_a_key_of_several_parts(serve, tally):
+    served = serve("--contract", "jsonrpc", "--set", "key=body=/params/arguments/amount body=/params/arguments/key")
+    served.ready()
+    tally.bodies["a"] = b'{"id":1,"result":{}}'
+    for number, amount, replayed in ((1, 5, False), (2, 5, True), (1, 6, False)):
+        response = request(served, "/mcp?is=a", body=message(number, amount=amount), headers=[("Authorization", "a")])
+        assert (response.replayed, json.loads(response.body)["id"]) == (replayed, number)
