@@ -136,3 +136,32 @@ tests:
                 Check with your provider that its maxmemory-policy is noeviction.
       - alertname: IdempotencyStoreEvictionUnknown  # it is down, which has an alert of its own
         eval_time: 70m
+
+  - interval: 1m
+    input_series:
+      - series: idempotency_token_keys_trouble{file="/k",cause="key_missing",instance="a"}
+        values: 0 1 1 0 1x10
+      - series: idempotency_token_keys_trouble{file="/k",cause="file_unusable",instance="a"}
+        values: 0x9 1x10
+    alert_rule_test:
+      - alertname: IdempotencyTokenKeyMissing  # the next download brought the key
+        eval_time: 7m
+      - alertname: IdempotencyTokenKeyMissing
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: critical, file: /k, cause: key_missing, instance: a}
+            exp_annotations:
+              summary: Tokens name a signing key that /k of a lacks.
+              description: >-
+                Their requests are refused (503 token-key-unknown). Check the job that fetches the issuer's keys. The error log
+                of nginx names the key. If the issuer does not have it, the tokens are forged.
+      - alertname: IdempotencyTokenKeysUnusable
+        eval_time: 9m
+      - alertname: IdempotencyTokenKeysUnusable
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, file: /k, cause: file_unusable, instance: a}
+            exp_annotations:
+              summary: The file /k of a is unusable, so its old signing keys stay in force.
+              description: >-
+                nginx will miss new and withdrawn keys, and fail to start. Its error log says why.

@@ -118,3 +118,24 @@ groups:
           summary: One in a hundred operations of the store {{ $labels.store }} takes more than 250 ms.
           description: >-
             Each request waits for a claim before it is executed and for a record after it.
+
+      - alert: IdempotencyTokenKeyMissing
+        expr: idempotency_token_keys_trouble{cause="key_missing"} == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Tokens name a signing key that {{ $labels.file }} of {{ $labels.instance }} lacks.
+          description: >-
+            Their requests are refused (503 token-key-unknown). Check the job that fetches the issuer's keys. The error log
+            of nginx names the key. If the issuer does not have it, the tokens are forged.
+
+      - alert: IdempotencyTokenKeysUnusable
+        expr: idempotency_token_keys_trouble{cause="file_unusable"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The file {{ $labels.file }} of {{ $labels.instance }} is unusable, so its old signing keys stay in force.
+          description: >-
+            nginx will miss new and withdrawn keys, and fail to start. Its error log says why.

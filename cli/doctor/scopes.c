@@ -1,17 +1,15 @@
 /* idem doctor: the scopes that a running nginx has warned of. */
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <jansson.h>
 #include <openssl/err.h>
 #include <openssl/http.h>
 
-#include "doctor/doctor.h"
+#include "doctor/master.h"
+#include "doctor/tokens.h"
 
 #define ALL_WELL "the running nginx has warned of no scope"
 #define STATUS_MAX_BYTES ((size_t)16 << 20)
@@ -53,44 +51,25 @@ read_pid(const char *path)
 	return pid;
 }
 
-/* The memfd of nginx/counters/warnings.c.  -1: errno says why. */
-static int
-open_warnings(long pid)
+/* The memfd of nginx/counters/warnings.c. */
+static void
+take_warnings(struct findings *findings, int fd)
 {
-	static const char wanted[] = "/memfd:idempotency-scopes (deleted)";
-	char path[64], link[sizeof wanted];
-	const struct dirent *entry;
-	int fd = -1, error = ENOENT;
-	DIR *dir;
+	json_t *warning;
 
-	(void)snprintf(path, sizeof path, "/proc/%ld/fd", pid);
-	dir = opendir(path);
-	if (dir == NULL)
-		return -1;
-	while (fd == -1 && (entry = readdir(dir)) != NULL) {
-		ssize_t len = readlinkat(dirfd(dir), entry->d_name, link, sizeof link);
-
-		if (len == sizeof wanted - 1 && memcmp(link, wanted, sizeof wanted - 1) == 0) {
-			fd = openat(dirfd(dir), entry->d_name, O_RDONLY | O_CLOEXEC);
-			error = errno;
-		} else if (len == -1 && errno == EACCES) {
-			error = errno;
-		}
+	while ((warning = json_loadfd(fd, JSON_DISABLE_EOF_CHECK, NULL)) != NULL) {
+		take_warning(findings, warning);
+		json_decref(warning);
 	}
-	(void)closedir(dir);
-	errno = error;
-	return fd;
 }
 
 void
 doctor_scopes_of_master(struct findings *findings, const char *pid_file)
 {
 	long pid = read_pid(pid_file);
-	int fd = pid > 0 ? open_warnings(pid) : -1;
 	unsigned before = findings->problems;
-	json_t *warning;
 
-	if (fd == -1) {
+	if (pid <= 0 || !doctor_read_memfds(findings, pid, "idempotency-scopes", take_warnings)) {
 		if (errno == ENOENT)
 			found_ok(findings, "no guard runs under %s, so no scope has been watched", pid_file);
 		else
@@ -99,13 +78,9 @@ doctor_scopes_of_master(struct findings *findings, const char *pid_file)
 			              strerror(errno));
 		return;
 	}
-	while ((warning = json_loadfd(fd, JSON_DISABLE_EOF_CHECK, NULL)) != NULL) {
-		take_warning(findings, warning);
-		json_decref(warning);
-	}
-	(void)close(fd);
 	if (findings->problems == before)
 		found_ok(findings, ALL_WELL);
+	doctor_tokens_of_master(findings, pid);
 }
 
 /* ---- from the status page ---- */
@@ -176,5 +151,6 @@ doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeo
 	}
 	for (size_t i = 0; i < json_array_size(warnings); i++)
 		take_warning(findings, json_array_get(warnings, i));
+	doctor_tokens_of_status(findings, status);
 	json_decref(status);
 }

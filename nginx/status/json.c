@@ -6,6 +6,7 @@
 
 
 #include "status.h"
+#include "../../src/stores/encryption/keyring.h"
 
 
 /* Of an id, so much is shown: a quarter of the scope, a quarter of the key. */
@@ -24,6 +25,8 @@ static void ngx_http_idempotency_json_losses(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store);
 static void ngx_http_idempotency_json_connections(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_store_t *store);
+static void ngx_http_idempotency_json_encryption(
+    ngx_http_idempotency_text_t *text, struct idem_keyring *keyring);
 static void ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
 static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
@@ -41,11 +44,12 @@ void
 ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_main_conf_t *mcf)
 {
-    ngx_str_t                        host;
-    ngx_uint_t                       i, n;
-    ngx_time_t                      *tp;
-    ngx_http_idempotency_row_t     **row;
-    ngx_http_idempotency_store_t   **store;
+    ngx_str_t                          host;
+    ngx_uint_t                         i, n;
+    ngx_time_t                        *tp;
+    ngx_http_idempotency_row_t       **row;
+    ngx_http_idempotency_store_t     **store;
+    ngx_http_idempotency_key_file_t  **file;
 
     tp = ngx_timeofday();
 
@@ -75,6 +79,15 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
             ngx_http_idempotency_print(text, n++ ? "," : "");
             ngx_http_idempotency_json_row(text, row[i]);
         }
+    }
+
+    ngx_http_idempotency_print(text, "],\"token_keys\":[");
+
+    file = mcf->key_files.elts;
+
+    for (i = 0; i < mcf->key_files.nelts; i++) {
+        ngx_http_idempotency_print(text, i ? "," : "");
+        ngx_http_idempotency_json_key_file(text, file[i]);
     }
 
     ngx_http_idempotency_print(text, "],\"scope_warnings\":[");
@@ -110,6 +123,7 @@ ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_json_capacity(text, store);
     ngx_http_idempotency_json_losses(text, store);
     ngx_http_idempotency_json_connections(text, store);
+    ngx_http_idempotency_json_encryption(text, store->keyring);
     ngx_http_idempotency_json_ops(text, row);
     ngx_http_idempotency_json_keys(text, store);
 
@@ -230,6 +244,26 @@ ngx_http_idempotency_json_connections(ngx_http_idempotency_text_t *text,
                                    NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS),
         ngx_http_idempotency_sum(store->row,
                                  NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS));
+}
+
+
+/* A key's name is derived from it, and is no secret: each record has it. */
+
+static void
+ngx_http_idempotency_json_encryption(ngx_http_idempotency_text_t *text,
+    struct idem_keyring *keyring)
+{
+    size_t  i;
+
+    ngx_http_idempotency_print(text, ",\"encryption_keys\":[");
+
+    for (i = 0; keyring && i < keyring->count; i++) {
+        ngx_http_idempotency_print(text, "%s{\"name\":\"%s\",\"encrypts\":%s}",
+                        i ? "," : "", keyring->keys[i].name,
+                        (i == 0 && !keyring->decrypt_only) ? "true" : "false");
+    }
+
+    ngx_http_idempotency_print(text, "]");
 }
 
 

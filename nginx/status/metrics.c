@@ -26,6 +26,7 @@ typedef struct {
     char          *help;
 
     ngx_uint_t     by_server;    /* for each server block, not each store */
+    ngx_uint_t     by_key_file;  /* for each file of token keys */
     ngx_uint_t     store_type;   /* only for such stores; 0: for all */
 
     /* a cell; or, from that one on, a cell for each value of a label */
@@ -41,6 +42,8 @@ typedef struct {
 static void ngx_http_idempotency_print_family(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_main_conf_t *mcf,
     ngx_http_idempotency_family_t *family, ngx_uint_t open);
+static void ngx_http_idempotency_key_troubles(
+    ngx_http_idempotency_samples_t *out, ngx_array_t *files);
 static void ngx_http_idempotency_samples(ngx_http_idempotency_samples_t *out,
     ngx_http_idempotency_family_t *family);
 static void ngx_http_idempotency_sample(ngx_http_idempotency_samples_t *out,
@@ -161,6 +164,11 @@ static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
       "renewed.",
       .print = ngx_http_idempotency_oldest },
 
+    { "idempotency_token_keys_trouble", "gauge", NULL,
+      "Whether tokens keep naming a key that the file lacks, or the file is "
+      "unusable.",
+      .by_key_file = 1 },
+
     { .name = NULL }
 };
 
@@ -207,6 +215,11 @@ ngx_http_idempotency_print_family(ngx_http_idempotency_text_t *text,
         ngx_http_idempotency_print(text, "# UNIT %s %s\n", name, family->unit);
     }
 
+    if (family->by_key_file) {
+        ngx_http_idempotency_key_troubles(&out, &mcf->key_files);
+        return;
+    }
+
     row = mcf->rows.elts;
 
     for (i = 0; family->by_server && i < mcf->rows.nelts; i++) {
@@ -223,6 +236,27 @@ ngx_http_idempotency_print_family(ngx_http_idempotency_text_t *text,
             out.store = store[i];
             out.row = store[i]->row;
             ngx_http_idempotency_samples(&out, family);
+        }
+    }
+}
+
+
+static void
+ngx_http_idempotency_key_troubles(ngx_http_idempotency_samples_t *out,
+    ngx_array_t *files)
+{
+    ngx_uint_t                         i, n;
+    ngx_http_idempotency_key_file_t  **file;
+
+    file = files->elts;
+
+    for (i = 0; i < files->nelts; i++) {
+        for (n = 0; n < NGX_HTTP_IDEMPOTENCY_KEY_TROUBLES; n++) {
+            ngx_http_idempotency_print(out->text, "%s{file=", out->name);
+            ngx_http_idempotency_print_text(out->text, &file[i]->path);
+            ngx_http_idempotency_print(out->text, ",cause=\"%s\"} %ui\n",
+                              ngx_http_idempotency_key_trouble_names[n],
+                              ngx_http_idempotency_has_key_trouble(file[i], n));
         }
     }
 }

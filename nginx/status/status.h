@@ -8,6 +8,7 @@
 
 
 #include "../stores/stores.h"
+#include "../token/token.h"
 
 
 /*

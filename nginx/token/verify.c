@@ -14,6 +14,9 @@
 static ngx_http_idempotency_jwt_e ngx_http_idempotency_judge_token(
     ngx_http_request_t *r, ngx_http_idempotency_bearer_t *bearer,
     ngx_str_t *token, u_char *digest, struct idem_jwt *jwt);
+static enum idem_jwt_result ngx_http_idempotency_check_signature(
+    ngx_http_idempotency_key_file_t *file, struct idem_jwt *jwt,
+    ngx_log_t *log);
 static ngx_uint_t ngx_http_idempotency_is_withdrawn(
     ngx_http_idempotency_key_file_t *file, struct idem_jwt *jwt, u_char *digest,
     ngx_log_t *log);
@@ -151,12 +154,7 @@ ngx_http_idempotency_judge_token(ngx_http_request_t *r,
     }
 
     if (result == IDEM_JWT_OK) {
-        result = idem_jwt_verify(jwt, file->keys);
-    }
-
-    if (result == IDEM_JWT_UNKNOWN_KEY) {
-        ngx_http_idempotency_refresh_keys(file, log);
-        result = idem_jwt_verify(jwt, file->keys);
+        result = ngx_http_idempotency_check_signature(file, jwt, log);
     }
 
     if (result == IDEM_JWT_NO_MEMORY) {
@@ -194,6 +192,30 @@ ngx_http_idempotency_judge_token(ngx_http_request_t *r,
                                    &bearer->verified, log);
 
     return NGX_HTTP_IDEMPOTENCY_JWT_OK;
+}
+
+
+/* A new key that has no "kid", or an old one, shows as a wrong signature. */
+
+static enum idem_jwt_result
+ngx_http_idempotency_check_signature(ngx_http_idempotency_key_file_t *file,
+    struct idem_jwt *jwt, ngx_log_t *log)
+{
+    ngx_uint_t            generation;
+    enum idem_jwt_result  result;
+
+    result = idem_jwt_verify(jwt, file->keys);
+
+    if (result == IDEM_JWT_OK || result == IDEM_JWT_UNSUPPORTED_ALGORITHM) {
+        return result;
+    }
+
+    generation = file->generation;
+
+    ngx_http_idempotency_refresh_keys(file, log);
+
+    return (file->generation == generation) ? result
+                                            : idem_jwt_verify(jwt, file->keys);
 }
 
 

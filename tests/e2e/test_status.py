@@ -18,6 +18,7 @@ from harness.idem import Store
 from harness.status import LOCATION, OPEN, counted, get, metric, samples, server, status, store, wait_for_counts
 from harness.stores import DURABLE, STORE, line_to, own_server, store_line
 from harness.tools import ask_briefly, stopped, store_path
+from harness.tokens import Signer, publish
 from harness.wait import wait_until
 
 FORMS = [("/idem/", "text/html"), ("/idem/json", None), ("/idem/metrics", None), ("/idem/metrics", OPEN)]
@@ -442,9 +443,10 @@ def told_to_prometheus(expressions, series):
 
 @pytest.mark.memory_only("what stores on servers tell is told by the second one")
 @pytest.mark.extra
-def test_each_panel_and_alert_finds_what_it_asks_for(shown):
+def test_each_panel_and_alert_finds_what_it_asks_for(shown, tmp_path):
     """The dashboard and the alerts of packaging/, over the metrics that a gateway really has."""
-    gateway = shown(http=store_line() + NOBODY.replace("keys", "server"), workers=1)
+    token = f"idempotency_token {publish(tmp_path / 'jwks.json', Signer().jwk)};"
+    gateway = shown(http=store_line() + NOBODY.replace("keys", "server") + token, workers=1)
     wait_until(lambda: "idempotency_keys" in {name for name, _ in samples(gateway)}, what="the keys to be counted")
     series = [{"series": name + "{" + ",".join(f"{label}={json.dumps(value)}" for label, value in
                                                (*labels, ("instance", "gateway"))) + "}", "values": "1+1x10"}

@@ -8,6 +8,7 @@ from harness.client import Http1, request
 from harness.gateway import settle
 from harness.status import LOCATION, status
 from harness.stores import line_to, own_server, store_line
+from harness.tokens import Signer, pay, publish
 from harness.wait import wait_until
 
 WIDE, PHONE = 1280, 360
@@ -292,3 +293,20 @@ def test_an_unknown_outcome_is_amber_and_has_a_date(page, browser, key, own_stor
     request(page(**own_store), "/a?rst=1", key)
     browser.wait("document.querySelector('#state.doubt')?.innerText.includes('is unknown')")
     assert 0 <= browser.value(r"Date.now() - new Date(at('keys').innerText.match(/\d{4}-\S+ \S+/) + 'Z')") < 30000
+
+
+@pytest.mark.memory_only("the page is the same for every store")
+@pytest.mark.parametrize("width", [WIDE, PHONE])
+def test_the_page_names_the_loaded_keys_and_a_missing_one(page, browser, tmp_path, width):
+    keys = publish(tmp_path / "jwks.json", Signer(kid="current").jwk, {**Signer(kid="odd").jwk, "use": "sign"})
+    (tmp_path / "key").write_text("ab" * 32)
+    gateway = page(f"idempotency_token {keys};", width, http=f"{store_line()[:-1]} key_file={tmp_path / 'key'};")
+    wait_until(lambda: state(browser)[0] == "good", what="the first answer")
+    text = browser.value("document.getElementById('secrets').innerText")
+    (encryption,) = status(gateway)["stores"][0]["encryption_keys"]
+    assert all(word in text for word in (str(keys), "current", "EC P-256", "odd", 'unknown "use"', encryption["name"]))
+    for _ in range(3):
+        pay(gateway, "k", Signer(kid="new").token())
+    wait_until(lambda: state(browser)[0] == "bad", what="the alarm")
+    assert "signing key" in state(browser)[1] and "fetch" in browser.value("document.getElementById('key-notes').innerText")
+    assert browser.value("document.documentElement.scrollWidth <= innerWidth") and browser.complaints == []

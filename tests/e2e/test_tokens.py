@@ -20,7 +20,7 @@ from harness.ports import free_port
 from harness.served import Served
 from harness.status import LOCATION, store
 from harness.stores import store_line
-from harness.tokens import ISSUER, Signer, b64, bearer, publish
+from harness.tokens import ISSUER, Signer, b64, bearer, pay, publish, refusal
 from harness.wait import wait_until
 
 SIGNER = Signer()
@@ -31,19 +31,6 @@ RELOADED = "new token keys were read"
 @pytest.fixture
 def keys(tmp_path):
     return publish(tmp_path / "jwks.json", SIGNER.jwk)
-
-
-def pay(gateway, key, token, target="/a", **more):
-    return request(gateway, target, key, headers=bearer(token), **more)
-
-
-def refusal(response):
-    """The reason that a 401 gives."""
-    assert response.status == 401, response.body
-    assert response.all("WWW-Authenticate") == ['Bearer error="invalid_token"']
-    problem = json.loads(response.body)
-    assert problem["code"] == "token-invalid"
-    return problem["detail"]
 
 
 # Who the caller is
@@ -59,6 +46,7 @@ def test_a_retry_after_a_401_and_a_new_token_is_a_replay(guarded, tally, keys, k
 
 def test_each_algorithm_verifies_what_was_signed_and_nothing_else(guarded, tally, keys, key):
     signers = [Signer(family + bits, family + bits) for family in ("RS", "PS", "ES", "HS") for bits in ("256", "384", "512")]
+    signers += [Signer(curve, curve) for curve in ("Ed25519", "Ed448")]
     publish(keys, {"kty": "OKP", "crv": "Ed25519", "x": "AA"}, *(signer.jwk for signer in signers))
     gateway = guarded(f"idempotency_token {keys};", workers=1)
     assert not pay(gateway, key, signers[0].token()).replayed
@@ -99,6 +87,44 @@ def test_another_claim_can_be_the_scope(guarded, tally, keys, key):
     for org in (None, {"accountId": ""}, {"accountId": [7]}):
         assert "lacks the claim" in refusal(pay(gateway, key, SIGNER.token(org=org)))
     assert [seen.header("X-Name") + seen.header("X-Admin") for seen in tally.seen("/a")] == [["Al"], []]
+
+
+def test_a_claim_can_be_an_optional_part_of_the_scope(guarded, tally, keys, key):
+    gateway = guarded(f"""idempotency_token {keys}; idempotency_token_claim $org /org_id optional;
+        idempotency_scope "$org $idempotency_caller";""")
+    orgs = (None, "a", "b", 7, "a", None, "")
+    assert [pay(gateway, key, SIGNER.token(org_id=org)).replayed for org in orgs] == [False] * 4 + [True] * 3
+    twice = SIGNER.sign(b'{"sub": "alice", "org_id": "a", "org_id": "b"}')
+    for token in (twice, *(SIGNER.token(org_id=org) for org in (["a"], {"id": "a"}, "a\n", 1.5, True))):
+        assert "one string or integer" in refusal(pay(gateway, key, token))
+    assert "lacks the claim" in refusal(pay(gateway, key, SIGNER.token(sub=None, org_id="a")))
+    assert tally.count() == 4
+
+
+def test_one_of_the_optional_claims_must_name_the_caller(guarded, keys, key):
+    gateway = guarded(f"""idempotency_token {keys}; idempotency_token_claim $issuer /iss;
+        idempotency_token_claim $user /sub optional; idempotency_token_claim $service /common_name optional;
+        idempotency_scope "$issuer $user $service";""")
+    callers = ({"sub": "a"}, {"sub": "", "common_name": "a"}, {"sub": "", "common_name": "b"})
+    assert [pay(gateway, key, SIGNER.token(**caller)).replayed for caller in callers * 2] == [False] * 3 + [True] * 3
+    assert "lacks the claim" in refusal(pay(gateway, key, SIGNER.token(sub="")))
+
+
+@pytest.mark.parametrize("first,second,scope,cause", [
+    ("", None, "$account", 'has no "issuer="'),
+    ("audience=a", None, '"$host $account"', 'has no "issuer="'),
+    ("issuer=a", "issuer=b", "$account", 'another "issuer="'),
+    ("issuer=a", "issuer=a audience=b", "$account", None),
+    ("issuer=a", "issuer=b", '"$host $account"', None),
+    ("", "issuer=b", '"$issuer $account"', None),
+    ("", None, '"$account $idempotency_caller"', None),
+])
+def test_a_claim_scope_that_issuers_would_share_is_warned_of(guarded, keys, first, second, scope, cause):
+    other = f"location /b {{ idempotency keys; idempotency_token {keys} {second}; proxy_pass http://127.0.0.1:1; }}"
+    code, said = guarded(f"idempotency_token {keys} {first};", f"""idempotency_token_claim $account /accountId;
+        idempotency_token_claim $issuer /iss; idempotency_scope {scope}; {other if second else ""}""", run=False).test()
+    warnings = [line for line in said.splitlines() if "callers of two issuers" in line]
+    assert code == 0 and [cause in line and "[warn]" in line for line in warnings] == [True] * bool(cause)
 
 
 def test_tokens_whose_scope_is_empty_share_no_keys(guarded, tally, keys, key):
