@@ -1,7 +1,7 @@
 
 /*
  * What all processes know about a key file, in a zone that outlasts workers and
- * reloads: its last good text, the keys it has had, and whether tokens miss one.
+ * reloads: its last good text, the keys it has had, and whether one is missing.
  */
 
 
@@ -13,8 +13,8 @@
 
 /*
  * A token whose key is missing adds MISS to a score, and a valid one subtracts
- * 1.  So the score rises while more than 1 token in 21 misses its key, and a few
- * forged tokens in normal traffic raise no alarm.
+ * 1.  So the score rises while more than 1 token in 21 misses its key, and a
+ * few forged tokens in normal traffic raise no alarm.
  */
 #define NGX_HTTP_IDEMPOTENCY_MISS         20
 #define NGX_HTTP_IDEMPOTENCY_SCORE_ALARM  (3 * NGX_HTTP_IDEMPOTENCY_MISS)
@@ -111,6 +111,9 @@ ngx_http_idempotency_init_key_zone(ngx_shm_zone_t *zone, void *data)
     file->state = file->shpool->data;
 
     (void) ngx_http_idempotency_share_keys(file, &file->first);
+
+    ngx_free(file->first.data);
+    ngx_str_null(&file->first);
 
     return NGX_OK;
 }
@@ -226,7 +229,8 @@ ngx_http_idempotency_remember_keys(ngx_http_idempotency_key_file_t *file)
         hash = ngx_http_idempotency_hash_id(file->keys->keys[i].id);
 
         if (!ngx_http_idempotency_is_known(state, hash)) {
-            state->known[state->known_count % NGX_HTTP_IDEMPOTENCY_KNOWN] = hash;
+            state->known[state->known_count % NGX_HTTP_IDEMPOTENCY_KNOWN] =
+                                                                          hash;
             state->known_count++;
         }
     }

@@ -82,7 +82,7 @@ typedef struct {
     EVP_MD                          *sha256;
     ngx_slab_pool_t                 *shpool;
     ngx_http_idempotency_key_state_t  *state;  /* in shpool */
-    ngx_str_t                        first;    /* the text, until it is shared */
+    ngx_str_t                        first;    /* text, until it is shared */
     ngx_fd_t                         doctor;
 
     /* each worker has its own copy of these */
@@ -99,7 +99,7 @@ typedef struct {
 
 /* "header=NAME" or "cookie=NAME". */
 typedef struct {
-    ngx_str_t                        name;     /* of a header: as in $http_... */
+    ngx_str_t                        name;     /* a header's: as in $http_ */
     ngx_uint_t                       cookie;
 } ngx_http_idempotency_source_t;
 
@@ -117,7 +117,7 @@ struct ngx_http_idempotency_verifier_s {
 
     /* each worker has its own copy of these */
     ngx_http_idempotency_cache_t     cache;
-    ngx_uint_t                       generation;  /* of the keys, in the cache */
+    ngx_uint_t                       generation;  /* of the cache's keys */
 };
 
 

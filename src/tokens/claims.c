@@ -134,10 +134,10 @@ idem_jwt_tenants(const struct idem_jwt *jwt, char *out)
 
 		/* Firebase has "firebase": {"tenant": ...}, Clerk "o": {"id": ...}, Keycloak "organization":
 		 * [...]. */
-		if (idem_jose_is(name, "firebase"))
+		if (idem_ascii_is(name, "firebase"))
 			p = put_tenant(p, name, "/tenant",
 			               idem_jose_text(json, idem_jose_member(&inner, "tenant")));
-		else if (inner.value->type == IDEM_JSON_OBJECT && (is_tenant || idem_jose_is(name, "o")))
+		else if (inner.value->type == IDEM_JSON_OBJECT && (is_tenant || idem_ascii_is(name, "o")))
 			p = put_tenant(p, name, "/id", idem_jose_text(json, idem_jose_member(&inner, "id")));
 		else if (is_tenant && inner.value->type == IDEM_JSON_ARRAY && inner.value->len == 1)
 			p = put_tenant(p, name, "/0", idem_jose_text(json, inner.value + 1));

@@ -210,7 +210,8 @@ check_keys(struct idem_keyset *set, char *why)
 		idem_keyset_describe(set, i, text);
 		if (len + strlen(text) + sizeof "; " > IDEM_KEYSET_MESSAGE_LEN)
 			break;
-		memcpy(why + len, i == 0 ? ": " : "; ", 2);
+		why[len] = i == 0 ? ':' : ';';
+		why[len + 1] = ' ';
 		memcpy(why + len + 2, text, strlen(text) + 1);
 	}
 	return IDEM_E_INVALID;

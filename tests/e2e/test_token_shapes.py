@@ -13,6 +13,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, padding, utils
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from harness.client import request
+from harness.gateway import NGINX
+from harness.served import Served
 from harness.tokens import ISSUER, Signer, b64, pay, publish, refusal
 from harness.wait import wait_until
 
@@ -64,6 +66,17 @@ def test_no_other_place_counts_and_two_tokens_are_refused(guarded, tally, keys, 
     response = pay(gateway, key, alice)
     assert (response.status, response.get("WWW-Authenticate")) == (401, "Bearer") and b"header field or cookie" in response.body
     assert tally.count() == 0
+
+
+def test_idem_serve_takes_sources_audiences_and_an_optional_claim(tally, keys, key, tmp_path):
+    words = ("-u", f"http://127.0.0.1:{tally.port}", "--store", "memory:", "--nginx", NGINX,
+             "--token", f"{keys} issuer={ISSUER} audience=other audience=payments header=X-Assertion cookie=session",
+             "--set", "token_claim=$org /org_id optional")
+    with Served(tmp_path, *words, scope="$org $idempotency_caller") as served:
+        sent = [("X-Assertion", ED.token()), ("Cookie", f"session={ED.token()}"), ("X-Assertion", ED.token(org_id="a"))]
+        responses = [request(served, "/a", key, headers=[field]) for field in sent]
+    assert [(each.status, each.replayed) for each in responses] == [(200, False), (200, True), (200, False)]
+    assert tally.seen("/a")[0].header("X-Assertion") == [sent[0][1]]
 
 
 def test_one_of_several_audiences_is_enough(guarded, keys, key):
