@@ -11,7 +11,7 @@ from harness.gateway import MODULE, ROOT
 pytestmark = pytest.mark.memory_only("no store is used")
 
 # From the bottom up. A room uses only those before it.
-ROOMS = ["base", "counters", "stores", "token", "response", "request", "flow", "status", "policy", "gateway", "setup"]
+ROOMS = ["base", "counters", "stores", "token", "scope", "response", "request", "flow", "status", "policy", "gateway", "setup"]
 HOUSE = pathlib.Path(ROOT, "nginx").resolve()
 
 
