@@ -40,9 +40,6 @@ async function inManagedTransaction(db, work) {
   await committed; // Knex also resolves when the handler rolls back.
 }
 
-// Has a handler ended its transaction of Sequelize or Knex? A commit would have failed.
-const isRolledBack = (tx) => Boolean(tx.finished || tx.isCompleted?.());
-
 async function isTransaction(tx) {
   if (tx?.isTransaction || (tx?.sequelize && tx.commit)) return true;
   if (tx?.transaction || isPool(tx)) return false;
@@ -62,4 +59,4 @@ async function query(tx, sql, values) {
   return tx.isTransaction ? tx.raw(sql.replace(/\$\d/g, "?"), values) : tx.query(sql, values);
 }
 
-module.exports = { inTransaction, isRolledBack, isTransaction, query };
+module.exports = { inTransaction, isTransaction, query };

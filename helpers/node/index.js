@@ -1,7 +1,8 @@
 // Records an HTTP response for Idem in the PostgreSQL transaction of the work. index.d.ts describes the functions.
 "use strict";
 const { claimOf, refuse, schemaOf, valuesOf } = require("./arguments");
-const { inTransaction, isRolledBack, isTransaction, query } = require("./database");
+const { inTransaction, isTransaction, query } = require("./database");
+const { hasEnded } = require("./nested");
 const { hold } = require("./response");
 
 // In version 2 of the schema, finish() has no result and refuses an empty claim.
@@ -33,7 +34,7 @@ function exactlyOnce(db, handler, options) {
       await inTransaction(db, async (tx) => {
         await handler(req, res, tx);
         const response = await held.response();
-        if (response.status >= (isRolledBack(tx) ? 400 : 500)) throw ROLL_BACK;
+        if (response.status >= (hasEnded(tx) ? 400 : 500)) throw ROLL_BACK; // A commit would have failed.
         await record(tx, sql, req, response);
       }).catch((error) => {
         if (error !== ROLL_BACK) throw error;

@@ -39,9 +39,10 @@ def test_an_early_commit_commits_nothing(shop, do):
 
 
 @services("orm")
-def test_a_nested_transaction_joins_that_of_the_handler(shop):
-    assert shop.post("/echo", do="nested", status=500).status == 500 and shop.database.charges() == []
-    assert_committed_once(shop, do="nested")
+@pytest.mark.parametrize("do", ["nested", "deeper", "siblings", "manual"])
+def test_a_nested_transaction_joins_that_of_the_handler(shop, do):
+    assert shop.post("/echo", do=do, status=500).status == 500 and shop.database.charges() == []
+    assert_committed_once(shop, do=do)
 
 
 @cases(savepoint=ALL, again=(*ALCHEMY, *PSYCOPG, *PDO, "node-pg", "java-jdbc"))

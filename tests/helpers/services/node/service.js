@@ -59,12 +59,27 @@ const { db, query, transact, withoutTransaction = (work) => work(db) } = {
 
 const bodyOf = (req) => (req.query.do === "text" ? req.body.toString() : req.body);
 
+// Each makes one charge in transactions of its own.
+const charge = () => transact((inner) => query(inner, INSERT));
+const refund = () => transact((inner) => query(inner, INSERT).then(() => query(inner, "SELECT 1 / 0")));
+const NESTED = {
+  nested: charge,
+  deeper: () => transact(charge),
+  siblings: () => Promise.allSettled([refund(), charge(), refund()]),
+  async manual() {
+    for (const end of ["rollback", "commit"]) {
+      const inner = await db.transaction();
+      await query(inner, INSERT);
+      await inner[end]();
+    }
+  },
+};
+
 async function echo(req, res, tx) {
   if (req.query.do === "isolation") await query(tx, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
   if (req.query.do === "savepoint") for (const sql of ["SAVEPOINT a", INSERT, "ROLLBACK TO a"]) await query(tx, sql);
   if (req.query.do === "again") for (const sql of [INSERT, "ROLLBACK"]) await query(tx, sql);
-  if (req.query.do === "nested") await transact((inner) => query(inner, INSERT));
-  else await query(tx, INSERT);
+  await (NESTED[req.query.do]?.() ?? query(tx, INSERT));
   if (req.query.do === "sql") await query(tx, "COMMIT");
   if (req.query.do === "script") await query(tx, `BEGIN; ${INSERT}; COMMIT`).catch(() => query(tx, INSERT));
   if (req.query.do === "caught") await Promise.allSettled(["COMMIT", INSERT].map(async (sql) => query(tx, sql)));
