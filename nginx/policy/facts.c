@@ -45,6 +45,29 @@ ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
 }
 
 
+/* The methods of "idempotency_jsonrpc", with commas between them. */
+
+void
+ngx_http_idempotency_policy_calls(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf,
+    void (*print)(ngx_http_idempotency_text_t *text, ngx_str_t *value))
+{
+    ngx_str_t           name;
+    ngx_uint_t          i;
+    struct idem_bytes  *method;
+
+    method = conf->jsonrpc->elts;
+
+    for (i = 0; i < conf->jsonrpc->nelts; i++) {
+        name.data = (u_char *) method[i].data;
+        name.len = method[i].len;
+
+        ngx_http_idempotency_print(text, i ? ", " : "");
+        print(text, &name);
+    }
+}
+
+
 ngx_uint_t
 ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
     ngx_uint_t code)

@@ -105,6 +105,15 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
                                ? ", as an RFC 9651 String, within quotes"
                                : "");
 
+    if (conf->jsonrpc) {
+        ngx_http_idempotency_print(text, "<p>Only these JSON-RPC methods are "
+                                   "guarded: <code>");
+        ngx_http_idempotency_policy_calls(text, conf,
+                                          ngx_http_idempotency_print_html);
+        ngx_http_idempotency_print(text, "</code>. A replay has the "
+                                   "<code>id</code> of its retry.</p>\n");
+    }
+
     if (conf->key_space) {
         ngx_http_idempotency_print(text, "<p>Keys have namespaces, such as an "
                                    "account or a path. The same key in another "

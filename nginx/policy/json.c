@@ -59,6 +59,13 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
                                conf->wait / 1000, conf->wait % 1000,
                                (conf->retry_after + 999) / 1000);
 
+    if (conf->jsonrpc) {
+        ngx_http_idempotency_print(text, "\"jsonrpc_methods\":[");
+        ngx_http_idempotency_policy_calls(text, conf,
+                                          ngx_http_idempotency_print_text);
+        ngx_http_idempotency_print(text, "],");
+    }
+
     if (conf->key_space) {
         ngx_http_idempotency_print(text, "\"namespace\":{\"body\":%s},",
                                    conf->key_space_body ? "true" : "false");

@@ -15,6 +15,9 @@
 ngx_uint_t ngx_http_idempotency_policy_fields(ngx_http_idempotency_key_t *key);
 void ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_key_t *key, char *fmt, char *separator);
+void ngx_http_idempotency_policy_calls(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_loc_conf_t *conf,
+    void (*print)(ngx_http_idempotency_text_t *text, ngx_str_t *value));
 ngx_uint_t ngx_http_idempotency_policy_answers(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t code);
 ngx_str_t ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,

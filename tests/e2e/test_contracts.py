@@ -191,3 +191,9 @@ def test_the_policy_names_every_place_of_a_key(guarded):
     assert policy(gateway)["key"]["alternatives"][:2] == [[{"fields": ["Ce-Source"]}, {"fields": ["Ce-Id"]}], [{"member": "/source"}, {"member": "/id"}]]
     page = request(gateway, "/policy", method="GET", body=None).body.decode()
     assert "<code>Ce-Source</code> and the header field <code>Ce-Id</code>, or in the member <code>/source</code>" in page
+
+
+def test_the_policy_names_the_guarded_calls(guarded):
+    gateway = guarded("idempotency_contract jsonrpc; idempotency_jsonrpc pay a<b;", "location = /policy { idempotency_policy /; }")
+    assert policy(gateway)["jsonrpc_methods"] == ["pay", "a<b"]
+    assert b"<code>pay, a&lt;b</code>" in request(gateway, "/policy", method="GET", body=None).body

@@ -27,7 +27,7 @@ def uses():
     del home["ngx_http_idempotency_module"], home["ngx_http_idem_serve_module"]  # nginx finds contexts and configurations by them
     graph = {}
     for path in HOUSE.glob("*/*.[ch]"):
-        included = re.findall(r'^#include "(?!ngx_|\.\./\.\./src/)(.*)"', path.read_text(encoding="utf-8"), re.M)
+        included = re.findall(r'^#include "(?!ngx_|\.\./\.\./)(.*)"', path.read_text(encoding="utf-8"), re.M)
         named = symbols(path, "--undefined-only") if path.suffix == ".c" else []
         used = {(path.parent / name).resolve() for name in included} | {home[name] for name in named if name in home}
         graph[str(path.relative_to(HOUSE))] = {str(other.relative_to(HOUSE)) for other in used}
