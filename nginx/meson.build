@@ -94,6 +94,7 @@ module_sources = files(
   'setup/expressions.c',
   'setup/foreign.c',
   'setup/module.c',
+  'setup/namespace.c',
   'setup/overlap.c',
   'setup/scope.c',
   'setup/statuses.c',

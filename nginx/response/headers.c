@@ -16,7 +16,10 @@ static ngx_int_t ngx_http_idempotency_set_header(ngx_http_request_t *r,
     ngx_str_t *name, ngx_str_t *value);
 
 
-/* Passes the header of an execution, a replay or a problem to the next filter. */
+ngx_http_output_header_filter_pt  ngx_http_idempotency_next_header_filter;
+
+
+/* Passes on the header of an execution, a replay or a problem. */
 
 ngx_int_t
 ngx_http_idempotency_send_header(ngx_http_request_t *r)

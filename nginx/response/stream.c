@@ -23,8 +23,7 @@ static ngx_chain_t *ngx_http_idempotency_dequeue(
     ngx_http_idempotency_exec_t *ex);
 
 
-ngx_http_output_header_filter_pt  ngx_http_idempotency_next_header_filter;
-ngx_http_output_body_filter_pt    ngx_http_idempotency_next_body_filter;
+ngx_http_output_body_filter_pt  ngx_http_idempotency_next_body_filter;
 
 
 /* Also sets ex->events. */

@@ -7,6 +7,9 @@
 #include "setup.h"
 
 
+static ngx_int_t ngx_http_idempotency_inherit(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
 static char *ngx_http_idempotency_guard(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 static char *ngx_http_idempotency_find_store(ngx_conf_t *cf,
@@ -149,7 +152,9 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
     ngx_http_idempotency_loc_conf_t  *conf = child;
 
     if (ngx_http_idempotency_note_own(cf, prev, conf) != NGX_OK
-        || ngx_http_idempotency_merge_contract(cf, prev, conf) != NGX_OK)
+        || ngx_http_idempotency_merge_contract(cf, prev, conf,
+                                               ngx_http_idempotency_inherit)
+           != NGX_OK)
     {
         return NGX_CONF_ERROR;
     }
@@ -175,7 +180,7 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
 
 /* It checks nothing, because contract.c also calls it for copies. */
 
-void
+static ngx_int_t
 ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf)
@@ -243,6 +248,8 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_ptr_value(conf->key_space, prev->key_space, NULL);
 
     ngx_http_idempotency_merge_expressions(cf, prev, conf);
+
+    return ngx_http_idempotency_inherit_answers(cf, prev, conf);
 }
 
 

@@ -11,10 +11,6 @@
 
 
 static ngx_int_t ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *prev,
-    ngx_http_idempotency_loc_conf_t *conf);
-static ngx_int_t ngx_http_idempotency_inherit_all(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
 static ngx_int_t ngx_http_idempotency_apply_contract(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
@@ -53,7 +49,8 @@ ngx_http_idempotency_set_contract(ngx_conf_t *cf, ngx_command_t *cmd,
 ngx_int_t
 ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
-    ngx_http_idempotency_loc_conf_t *conf)
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_inherit_pt inherit)
 {
     ngx_uint_t                        named;
     ngx_http_idempotency_loc_conf_t  *outer;
@@ -63,7 +60,7 @@ ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
     ngx_conf_init_ptr_value(prev->contract, NULL);
 
     if (prev->contract && prev->plain == NULL
-        && (ngx_http_idempotency_keep_plain(cf, NULL, prev) != NGX_OK
+        && (ngx_http_idempotency_keep_plain(cf, prev) != NGX_OK
             || ngx_http_idempotency_apply_contract(cf, prev) != NGX_OK))
     {
         return NGX_ERROR;
@@ -75,14 +72,15 @@ ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
     ngx_conf_init_ptr_value(conf->contract, prev->contract);
 
     if (conf->contract
-        && (ngx_http_idempotency_keep_plain(cf, outer, conf) != NGX_OK
+        && (ngx_http_idempotency_keep_plain(cf, conf) != NGX_OK
+            || inherit(cf, outer, conf->plain) != NGX_OK
             || (named
                 && ngx_http_idempotency_apply_contract(cf, conf) != NGX_OK)))
     {
         return NGX_ERROR;
     }
 
-    return ngx_http_idempotency_inherit_all(cf, named ? outer : prev, conf);
+    return inherit(cf, named ? outer : prev, conf);
 }
 
 
@@ -90,7 +88,6 @@ ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
 
 static ngx_int_t
 ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf)
 {
     conf->plain = ngx_palloc(cf->pool, sizeof(ngx_http_idempotency_loc_conf_t));
@@ -100,19 +97,7 @@ ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
 
     *conf->plain = *conf;
 
-    return prev ? ngx_http_idempotency_inherit_all(cf, prev, conf->plain)
-                : NGX_OK;
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_inherit_all(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *prev,
-    ngx_http_idempotency_loc_conf_t *conf)
-{
-    ngx_http_idempotency_inherit(cf, prev, conf);
-
-    return ngx_http_idempotency_inherit_answers(cf, prev, conf);
+    return NGX_OK;
 }
 
 
@@ -165,7 +150,7 @@ ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
         }
     }
 
-    for (cmd = ngx_http_idempotency_commands; cmd->name.len; cmd++) {
+    for (cmd = ngx_http_idempotency_module.commands; cmd->name.len; cmd++) {
         if (i && ngx_http_idempotency_equal(&cmd->name, &words[0])) {
             break;
         }

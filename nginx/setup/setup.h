@@ -25,6 +25,11 @@ typedef struct {
 } ngx_http_idempotency_choice_t;
 
 
+typedef ngx_int_t (*ngx_http_idempotency_inherit_pt)(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+
+
 extern ngx_command_t  ngx_http_idempotency_commands[];
 
 
@@ -52,9 +57,6 @@ char *ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf);
 void *ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf);
 char *ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent,
     void *child);
-void ngx_http_idempotency_inherit(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *prev,
-    ngx_http_idempotency_loc_conf_t *conf);
 
 /* contract.c */
 
@@ -62,7 +64,8 @@ char *ngx_http_idempotency_set_contract(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 ngx_int_t ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
-    ngx_http_idempotency_loc_conf_t *conf);
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_inherit_pt inherit);
 
 /* expressions.c */
 
@@ -107,6 +110,12 @@ char *ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
 
+/* namespace.c */
+
+char *ngx_http_idempotency_set_namespace(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+ngx_int_t ngx_http_idempotency_add_path_variable(ngx_conf_t *cf);
+
 /* statuses.c */
 
 char *ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
@@ -137,9 +146,6 @@ char *ngx_http_idempotency_set_stream(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_hide(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
-char *ngx_http_idempotency_set_namespace(ngx_conf_t *cf, ngx_command_t *cmd,
-    void *conf);
-ngx_int_t ngx_http_idempotency_add_path_variable(ngx_conf_t *cf);
 ngx_uint_t ngx_http_idempotency_is_token(ngx_str_t *s);
 char *ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
