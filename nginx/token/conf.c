@@ -555,7 +555,8 @@ ngx_http_idempotency_check_issuer(ngx_conf_t *cf,
                       "the scope of guarded location \"%V\" is a claim, and "
                       "%s, so callers of two issuers can get each other's "
                       "responses; add $issuer to the scope, with "
-                      "\"idempotency_token_claim $issuer /iss;\"",
+                      "\"idempotency_token_claim $issuer /iss;\", and keep the "
+                      "old one as \"idempotency_former_scope\" for one ttl",
                       location, cause);
     }
 
