@@ -45,8 +45,8 @@ static const char *
 cure_of(const char *error)
 {
 	if (geteuid() != 0 && strstr(error, "(13: Permission denied)") != NULL)
-		return "run this as root, as nginx is started, or give a store's URI";
-	return "nginx will not start with it";
+		return "run this as root, or pass a store's URI";
+	return "correct this, or nginx will not start";
 }
 
 /* The next word, without its quotes; NULL: there is none before the ";". */
@@ -190,9 +190,9 @@ take_scopes(struct findings *findings, FILE *out)
 	if (pid_file != NULL && pid_file[0] == '/')
 		doctor_scopes_of_master(findings, pid_file);
 	else
-		found_warning(findings, "give the URL of its status page",
-		              "no line \"pid /PATH;\" leads to the running nginx, so its scopes were not "
-		              "looked at");
+		found_warning(
+			findings, "pass the URL of the status page",
+			"cannot read the running nginx's warnings: the configuration has no \"pid /PATH;\"");
 	free(line);
 }
 
@@ -226,14 +226,14 @@ look(struct findings *findings, const char *nginx, const char *path, uint64_t ti
 
 	take_errors(findings, errors);
 	if (code == 0) {
-		found_ok(findings, "nginx takes %s", path);
+		found_ok(findings, "nginx takes %s without errors", path);
 		take_scopes(findings, out);
 		count_workers(findings, out);
 		take_dump(findings, out, timeout_ms);
 	} else {
 		findings->unusable++;
-		found_problem(findings, "run nginx -t; --nginx says which nginx", "%s -T -c %s failed", nginx,
-		              path);
+		found_problem(findings, "run nginx -t for details, or select another binary with --nginx",
+		              "%s -T -c %s failed", nginx, path);
 	}
 }
 
@@ -248,7 +248,7 @@ look_at_path(struct findings *findings, const char *nginx, const char *path, uin
 		look(findings, nginx, whole, timeout_ms, out, errors);
 	} else {
 		findings->unusable++;
-		found_problem(findings, "give a store's URI, or the path of an nginx.conf", "%s: %s",
+		found_problem(findings, "pass a store's URI, or the path of an nginx.conf", "%s: %s",
 		              PUBLIC_ADDRESS(path), strerror(errno));
 	}
 	free(whole);
@@ -260,7 +260,7 @@ doctor_nginx(struct findings *findings, const char *nginx, const char *path, uin
 	FILE *out = tmpfile(), *errors = tmpfile();
 
 	if (out == NULL || errors == NULL)
-		found_problem(findings, NULL, "no temporary file can be made: %s", strerror(errno));
+		found_problem(findings, NULL, "cannot create a temporary file: %s", strerror(errno));
 	else
 		look_at_path(findings, nginx, path, timeout_ms, out, errors);
 	if (out != NULL)

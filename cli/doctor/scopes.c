@@ -21,8 +21,8 @@ take_warning(struct findings *findings, json_t *warning)
 
 	if (json_unpack(warning, "{s:s, s:s, s:s, s:s, s:s}", "code", &code, "server", &server, "location",
 	                &location, "problem", &problem, "cure", &cure) != 0)
-		found_problem(findings, "see its error log",
-		              "nginx has a warning that this idem cannot read");
+		found_problem(findings, "see nginx's error log, and upgrade idem",
+		              "nginx reports a warning in an unknown format");
 	else if (strcmp(code, "no-record") == 0)
 		found_warning(findings, cure,
 		              "location \"%s\" of server \"%s\" can execute a request twice: %s", location,
@@ -71,11 +71,13 @@ doctor_scopes_of_master(struct findings *findings, const char *pid_file)
 
 	if (pid <= 0 || !doctor_read_memfds(findings, pid, "idempotency-scopes", take_warnings)) {
 		if (errno == ENOENT)
-			found_ok(findings, "no guard runs under %s, so no scope has been watched", pid_file);
+			found_ok(findings,
+			         "%s names no running nginx with a guarded location, so no scope has been "
+			         "watched",
+			         pid_file);
 		else
-			found_warning(findings, "run this as root, or give the URL of the status page",
-			              "the running nginx cannot be asked about its scopes: %s",
-			              strerror(errno));
+			found_warning(findings, "run this as root, or pass the URL of the status page",
+			              "cannot read the running nginx's warnings: %s", strerror(errno));
 		return;
 	}
 	if (findings->problems == before)
@@ -132,7 +134,7 @@ why_no_status(void)
 	const char *reason =
 		ERR_SYSTEM_ERROR(error) ? strerror(ERR_GET_REASON(error)) : ERR_reason_error_string(error);
 
-	return error != 0 && reason != NULL ? reason : "the answer is something else";
+	return error != 0 && reason != NULL ? reason : "the response is not Idem's status in JSON";
 }
 
 void
@@ -144,7 +146,7 @@ doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeo
 	if (!json_is_array(warnings)) {
 		findings->unusable++;
 		found_problem(findings,
-		              "give the http:// address of idempotency_status, or of idem serve --status",
+		              "pass the http:// address of idempotency_status, or of idem serve --status",
 		              "the status page cannot be read: %s", why_no_status());
 	} else if (json_array_size(warnings) == 0) {
 		found_ok(findings, ALL_WELL);

@@ -39,8 +39,8 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     if (ngx_http_script_variables_count(&value[1]) == 0) {
         ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
                            "constant value \"%V\" in \"idempotency_scope\" "
-                           "directive: all callers share their keys, and who "
-                           "knows another's key can get its response",
+                           "directive: all callers share their keys, so "
+                           "anyone who knows a key can get its response",
                            &value[1]);
 
     } else if ((lcf->scope_required || ngx_strstr(value[1].data, "required"))
