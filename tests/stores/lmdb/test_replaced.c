@@ -221,7 +221,7 @@ TEST(another_store_in_its_place_is_told_and_not_used)
 		assert_int_not_equal(crowd_ask(&bench.crowd.actor, BENCH_KEYS), NOTE_COMPLETED);
 		assert_int_equal(idem_poll_loop_run(bench.crowd.actor.loop, NULL, 50), IDEM_PENDING);
 	}
-	assert_non_null(strstr(bench.world.report, "another store than the one the error is in use"));
+	assert_non_null(strstr(bench.world.report, "another store than the one that was in use"));
 	assert_keeps_failing(&bench, IDEM_E_CORRUPT);
 	assert_int_equal(rename(bench.world.path, other), 0);
 	assert_int_equal(rename(aside, bench.world.path), 0);
