@@ -1,7 +1,9 @@
 /* Reads the options that are directives of nginx, --set and --scope, as nginx would. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "io/message.h"
+#include "io/text.h"
 #include "serve/serve.h"
 
 static bool
@@ -232,7 +234,7 @@ read_quoted_scope(const char *text, struct serve_scope *ret)
 		return refuse_scope(text);
 	if (*rest != '\0' && !can_be_required(text, (size_t)(end - text)))
 		return false;
-	*ret = (struct serve_scope){text, (size_t)(end - text), true, *rest != '\0'};
+	*ret = (struct serve_scope){text, (size_t)(end - text), true, *rest != '\0', false};
 	return true;
 }
 
@@ -247,8 +249,8 @@ are_variables(const char *text, size_t len)
 	return true;
 }
 
-bool
-serve_read_scope(const char *text, struct serve_scope *ret)
+static bool
+read_scope(const char *text, struct serve_scope *ret)
 {
 	size_t len, first;
 	bool is_required;
@@ -268,6 +270,25 @@ serve_read_scope(const char *text, struct serve_scope *ret)
 		return refuse_scope(text);
 	if (is_required && !can_be_required(text, len))
 		return false;
-	*ret = (struct serve_scope){text, len, false, is_required};
+	*ret = (struct serve_scope){text, len, false, is_required, false};
 	return true;
+}
+
+bool
+serve_read_scope(const char *text, struct serve_scope *ret)
+{
+	static const char verified[] = " verified";
+	size_t len = without_blanks(text, strlen(text)), tail = sizeof verified - 1;
+	char *rest = NULL;
+	bool good;
+
+	if (len <= tail || memcmp(text + len - tail, verified, tail) != 0)
+		return read_scope(text, ret);
+	good = set_text(&rest, "%.*s", (int)without_blanks(text, len - tail), text) && read_scope(rest, ret);
+	if (good) {
+		ret->expression = text + (ret->expression - rest);
+		ret->verified = true;
+	}
+	free(rest);
+	return good;
 }

@@ -21,7 +21,7 @@ put_scope(FILE *out, const char *text)
 		(void)fwrite(scope.expression, 1, scope.len, out);
 	else
 		put_quoted(out, scope.expression, scope.len);
-	(void)fputs(scope.required ? " required;\n" : ";\n", out);
+	(void)fprintf(out, "%s%s;\n", scope.required ? " required" : "", scope.verified ? " verified" : "");
 }
 
 /* The path may have blanks in it: it ends before the first word of the form NAME=VALUE. */

@@ -171,11 +171,11 @@ struct serve_scope {
 	const char *expression;
 	size_t len;
 	bool quoted; /* the expression has quotes around it, as nginx has them */
-	bool required;
+	bool required, verified;
 };
 
 /*
- * "EXPRESSION" or "EXPRESSION required", as behind idempotency_scope.  Other words are refused as nginx
+ * "EXPRESSION [required] [verified]", as behind idempotency_scope.  Other words are refused as nginx
  * refuses them, but that an expression may be several variables with blanks between them.  False, said why.
  */
 bool serve_read_scope(const char *text, struct serve_scope *ret);

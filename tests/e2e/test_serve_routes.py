@@ -55,6 +55,11 @@ def test_each_route_has_its_own_contract(serve, tally, key):
     assert [request(served, "/hooks", headers=[("Webhook-Id", key)]).replayed for _ in range(2)] == [False, True]
 
 
+@pytest.mark.parametrize("scope, directive", [("$http_a verified", '"$http_a" verified;'), ("'$http_a' required  verified ", "'$http_a' required verified;")])
+def test_a_scope_can_be_verified(scope, directive):
+    assert f"idempotency_scope {directive}" in idem("serve", "-u", "http://a", "--scope", scope, "--print-config")
+
+
 def test_a_setting_beside_a_contract_wins():
     printed = idem("serve", "-u", "http://a", "--contract", "/hooks github-webhooks", *sets("ttl=1h", "/hooks wait=2s"), "--print-config")
     hooks = printed.split('location "/hooks"')[1].split("}")[0]
