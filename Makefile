@@ -12,7 +12,7 @@ SHELL := scripts/env
 .SHELLFLAGS := sh -c
 # The targets share one build directory.
 .NOTPARALLEL:
-.PHONY: all build demo check test test-extra sweep lint bench bundle deb release reference install uninstall clean help
+.PHONY: all build demo check test test-extra sweep chaos lint bench bundle deb release reference install uninstall clean help
 
 all: build
 
@@ -23,6 +23,7 @@ help:
 	@echo 'make test       test the module, the command and the library with every store, in a few minutes'
 	@echo 'make test-extra run the tests that need root or more tools: a browser, Go, PHP, Prometheus, Doxygen'
 	@echo 'make sweep      run all other tests: sanitizers, packages, newer servers; PARTS=... selects some'
+	@echo 'make chaos      inject faults and check the guarantees; options: DURATION=300 (seconds), SEED=N, STORE=lmdb|redis|postgres'
 	@echo 'make lint       run the formatters, the compilers and static analysis'
 	@echo 'make bench      measure throughput, latency and memory'
 	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
@@ -53,6 +54,11 @@ check test test-extra sweep:
 	@$(NEED) build test $(MORE)
 	@$(COMPILE) -Dtests=enabled
 	@set -f; scripts/test.py $(BUILD) $(or $(PARTS),$@)
+
+chaos:
+	@$(NEED) build test
+	@$(COMPILE) nginx/ngx_http_idempotency_module.so
+	@tests/chaos/run.py $(BUILD) $(DURATION:%=--duration=%) $(SEED:%=--seed=%) $(STORE:%=--store=%) $(PLANT:%=--plant=%)
 
 lint:
 	@$(NEED) build test lint

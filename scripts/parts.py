@@ -125,6 +125,7 @@ def test(build: str) -> Iterator[Part]:
     yield Part("stores", "meson", [build, *(f"--no-suite={name}" for name in ("conformance", "unit", "fuzz", "model", "root", "sweep"))])
     yield from check(build)
     yield Part("installed", "pytest", [*INSTALLED, *ONCE])
+    yield Part("chaos-checker", "pytest", ["tests/chaos", *ONCE])
 
 
 def extra(build: str) -> Iterator[Part]:
@@ -149,6 +150,8 @@ def sweep(build: str) -> Iterator[Part]:
     # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
     yield Part("more-c", "meson", [build, "--suite=sweep", "--suite=counts", "--no-suite=cuts"], Setting(FULL))
     yield Part("mutants", "command", ["scripts/mutants", build])
+    yield Part("chaos", "command", ["tests/chaos/run.py", build, "--duration=300"])
+    yield Part("chaos-planted", "pytest", ["tests/chaos", *THE_REST])
     yield from sanitizers(build)
     yield from versions(build)
     yield Part("more-installed", "pytest", [*INSTALLED, *THE_REST])

@@ -1,0 +1,339 @@
+#!/usr/bin/python3
+"""Judges the history of a chaos run by the promises of docs/guarantees.md.
+
+Usage: checker.py HISTORY [KEY]     with KEY, it prints that key's events and the faults instead
+
+A history has one JSON object per line. All times come from one monotonic clock. The types of events are:
+
+    request    what a client sent and got. "ending" says how the transfer ended, "execution" whose response it was, and "code" which
+               of Idem's own answers. "worker" and "result" come from the access log, and are null if the worker died first.
+    execution  what the backend got. It has an effect unless its status is 400 (refused) or 429 (not executed). "sent": the backend wrote
+               its whole response. "cut": a fault broke its connection.
+    fault      lasts until the store is repaired and all gateways serve again. It has no "gateway" if it hit the store or the machine.
+    trouble    a crash, a gateway that did not recover, or a failure of the test itself.
+    run        the store, the seed and the kinds of faults that were to happen.
+"""
+import collections
+import json
+import signal
+import sys
+
+LEASE = 3
+FEWEST_REQUESTS = 300
+# For each promise, the situation that puts it to the test. A run without one has not proved that promise.
+PROMISES = {
+    "1": ("At most one request is executed", "executed keys that were retried"),
+    "2": ("Every retry gets the same response", "replays compared"),
+    "streams": ("A stream is replayed whole", "replays of streams compared"),
+    "3": ("A key serves one request", "other bodies refused"),
+    "4": ("A key serves one caller", "keys executed for several callers"),
+    "access": ("A replay must pass access control", "retries denied"),
+    "5": ("An execution outlives its client", "responses replayed after a hang-up"),
+    "6": ("A stale execution never wins", "executions taken over"),
+    "7": ("Doubt is reported", "keys left in doubt"),
+    "8": ("A refusal does not use up a key", "corrected requests"),
+    "liveness": ("Every key gets an answer after the faults", "keys asked again"),
+}
+
+
+def is_final(request):
+    """Whether a client would stop retrying."""
+    return request["ending"] == "complete" and request["code"] not in ("in-progress", "store-unavailable") and request["status"] != 429
+
+
+def has_effect(execution):
+    return execution["status"] not in (400, 429)
+
+
+def answer(request):
+    return request["code"] or (f"the response of execution {request['execution']}" if request["execution"] else request["status"] or request["ending"])
+
+
+class Verdict:
+    def __init__(self, events):
+        of = collections.defaultdict(list)
+        for event in events:
+            of[event["type"]].append(event)
+        self.run, self.faults, self.troubles = of["run"][0], of["fault"], [event["text"] for event in of["trouble"]]
+        self.requests = {event["id"]: event for event in of["request"]}
+        self.executions = {event["id"]: event for event in of["execution"]}
+        self.cases, self.violations = collections.Counter(), collections.defaultdict(list)
+        keys = collections.defaultdict(lambda: ([], []))
+        for event in of["request"] + of["execution"]:
+            keys[event["caller"], event["key"]][event["type"] == "execution"].append(event)
+        self.keys = len(keys)
+        for requests, executions in keys.values():
+            Key(self, requests, executions).judge()
+        callers = collections.Counter(key for (_, key), (_, executions) in keys.items() if executions)
+        self.cases["4"] = sum(count > 1 for count in callers.values())
+        self._workers_recover()
+
+    def broken(self, promise, event, text):
+        self.violations[promise].append(f"{event['key']} of {event['caller']}: {event['type']} {event['id']} {text}")
+
+    def faults_during(self, start, end):
+        return [fault for fault in self.faults if fault["start"] <= end and start <= fault["end"]]
+
+    def _workers_recover(self):
+        """A retry at another worker would hide one that never finds its store again."""
+        answers = collections.defaultdict(list)
+        for request in self.requests.values():
+            if request["audit"] and request["worker"] and not self.faults_during(request["start"] - LEASE, request["end"]):
+                answers[request["worker"]].append(request)
+        for worker, requests in answers.items():
+            if len(requests) >= 3 and all(request["code"] == "store-unavailable" for request in requests):
+                self.broken("liveness", requests[-1], f"was refused, like all others at worker {worker} after the faults")
+
+    def injected(self, kind):
+        """For each fault of that kind, whether it had an effect."""
+        return [fault["effect"] for fault in self.faults if fault["kind"] == kind]
+
+    def gaps(self):
+        """Why the run proves too little."""
+        return ([f"only {len(self.requests)} requests"] * (len(self.requests) < FEWEST_REQUESTS)
+                + [f"{kind} had no effect" for kind in self.run["kinds"] if not any(self.injected(kind))]
+                + [f"no {case}" for promise, (_, case) in PROMISES.items() if not self.cases[promise]])
+
+
+class Key:
+    """All that happened to one key of one caller."""
+
+    def __init__(self, verdict, requests, executions):
+        self.verdict, self.broken, self.cases = verdict, verdict.broken, verdict.cases
+        self.executions = [execution for execution in executions if execution["request"] in verdict.requests]  # all, unless the run broke off
+        self.all_requests = sorted(requests, key=lambda request: request["start"])
+        self.requests = [request for request in self.all_requests if not request["revoked"] and request["ending"] != "no connection"]
+        self.effects = sorted(filter(has_effect, self.executions), key=lambda execution: execution["attempt"])
+        self.retries = any(request["policy"] == "retry" for request in requests)
+
+    def judge(self):
+        for check in (self.executed_once, self.same_response, self.one_request, self.one_caller, self.recorded, self.stale_never_wins,
+                      self.doubt_is_reported, self.refusal_is_correctable, self.answered_in_the_end):
+            check()
+
+    # What the checks ask
+
+    def origin(self, execution):
+        return self.verdict.requests[execution["request"]]
+
+    def source(self, request):
+        """The execution whose response it got, wholly or in part."""
+        return self.verdict.executions.get(request["execution"])
+
+    def answered(self, after=float("-inf")):
+        """The requests that got a whole answer from a store that worked."""
+        return [request for request in self.requests
+                if request["start"] > after and request["ending"] == "complete" and request["code"] != "store-unavailable"]
+
+    def rivals(self, request):
+        """The other requests that can have reached the key before this one was answered."""
+        return [other for other in self.requests if other is not request and other["start"] < request["end"]]
+
+    def disturbed(self, request):
+        """Whether a fault can have left this request's claim without an owner, or its lease without renewal."""
+        own = [execution for execution in self.executions if execution["request"] == request["id"]]
+        end = max(event["end"] for event in [request, *own])
+        return any(execution["cut"] for execution in own) or any(
+            self.blocks_store(fault, request) or fault["workers"] and fault["gateway"] == request["gateway"]
+            for fault in self.verdict.faults_during(request["start"], end + 1))
+
+    def blocks_store(self, fault, event):
+        """For the gateway of that event. A worker can be frozen while it holds LMDB's lock."""
+        return (fault["gateway"] is None or fault["kind"] == "lock-out" and fault["gateway"] == event["gateway"]
+                or fault["kind"] == "freeze-worker" and self.verdict.run["store"] == "lmdb")
+
+    def faults_of(self, execution):
+        return self.verdict.faults_during(execution["start"], max(execution["end"], self.origin(execution)["end"]) + 1)
+
+    def store_failed(self, execution):
+        """An exception to promise 2. It needs both a fault and the gateway's admission, unless the worker died before it could log that."""
+        return (self.origin(execution)["result"] == "store_error" or self.died(execution)) and any(
+            self.blocks_store(fault, execution) or fault["kind"] == "freeze-worker" and execution["worker"] in fault["workers"]
+            for fault in self.faults_of(execution))
+
+    def acknowledged(self, execution):
+        """A busy machine can delay a record without any fault. It must still arrive: see recorded()."""
+        return self.origin(execution)["result"] != "store_error" and not self.store_failed(execution)
+
+    def had_no_room(self, request):
+        """The other exception: this request was rightly told that a body could not be recorded."""
+        return request["code"] == "response-not-kept" and any(
+            (self.origin(execution)["result"] == "not_kept" or self.store_failed(execution))
+            and any(fault["kind"] == "full-disk" for fault in self.faults_of(execution)) for execution in self.executions)
+
+    def died(self, execution):
+        return self.origin(execution)["result"] is None and any(
+            fault["kind"].startswith("kill") and execution["worker"] in fault["workers"] for fault in self.verdict.faults)
+
+    # The promises
+
+    def executed_once(self):
+        self.cases["1"] += bool(self.effects) and len(self.requests) > 1
+        for earlier, later in zip(self.effects, self.effects[1:]):
+            in_doubt = self.retries and 0 < earlier["attempt"] < later["attempt"] and self.disturbed(self.origin(earlier))
+            if not in_doubt:
+                self.broken("1", later, f"repeats execution {earlier['id']}")
+        for execution in self.executions:
+            origin = self.origin(execution)
+            if origin["code"] == "store-unavailable" or execution["attempt"] == 1 and not self.retries and (
+                    origin["replayed"] or origin["code"] in ("in-progress", "key-reused")):
+                self.broken("1", origin, f"was executed, but got {answer(origin)}")
+        for request in self.answered():
+            if request["status"] == 429 and request["replayed"]:
+                self.broken("1", request, "got a replay of a response that was not executed")
+
+    def same_response(self):
+        for request in self.answered():
+            if source := self.source(request):
+                promise = "streams" if request["stream"] else "2"
+                self.cases[promise] += request["replayed"]
+                if request["digest"] != source["digest"]:
+                    self.broken(promise, request, f"got other bytes than execution {source['id']} sent")
+                if request["replayed"] == (source["request"] == request["id"]):
+                    self.broken(promise, request, "has a wrong Idempotent-Replayed")
+        # From the first response that the store has acknowledged, there is no other answer.
+        given = [request for request in self.answered() if (source := self.source(request)) and source["status"] != 429
+                 and (request["replayed"] or self.acknowledged(source))]
+        for source in {request["execution"]: self.source(request) for request in given}.values():
+            first = min((request for request in given if request["execution"] == source["id"]), key=lambda request: request["end"])
+            for request in self.answered(after=first["end"]):
+                corrected = source["status"] == 400 and any(other["body"] != source["body"] for other in self.rivals(request))
+                if request["body"] == first["body"] and request["execution"] != source["id"] and not (corrected or self.had_no_room(request)):
+                    self.broken("2", request, f"got {answer(request)}, after request {first['id']} had got {answer(first)}")
+
+    def one_request(self):
+        for request in self.requests:
+            if (source := self.source(request)) and source["body"] != request["body"]:
+                self.broken("3", request, f"got {answer(request)}, which had another body")
+        for execution in self.effects[:1]:
+            for request in self.answered(after=execution["start"]):
+                if request["body"] != execution["body"]:
+                    self.cases["3"] += 1
+                    if request["code"] != "key-reused" or request["execution"]:
+                        self.broken("3", request, f"has another body than execution {execution['id']}, but got {answer(request)}")
+
+    def one_caller(self):
+        for request in self.all_requests:
+            source = self.source(request)
+            if source and (source["caller"], source["key"]) != (request["caller"], request["key"]):
+                self.broken("4", request, f"got the response to {source['key']} of {source['caller']}")
+            if request["revoked"] and request["status"]:
+                self.cases["access"] += any(execution["end"] < request["start"] for execution in self.effects)
+                if request["status"] != 403 or source:
+                    self.broken("access", request, f"had no access, but got {answer(request)}")
+        for request in self.answered():
+            rivals = self.rivals(request)
+            if (request["code"] == "key-reused" and all(other["body"] == request["body"] for other in rivals)
+                    or request["code"] == "in-progress" and not rivals):
+                self.broken("4", request, f"got {answer(request)}, for which this caller gave no reason")
+
+    def recorded(self):
+        """The last execution's response must be there in the end, unless a fault from the table of failures prevented that."""
+        audits = [request for request in self.answered() if request["audit"] and is_final(request)]
+        for execution in self.effects[-1:] if audits else []:
+            origin = self.origin(execution)
+            gone = origin["ending"] == "hung up" and origin["end"] < execution["end"]
+            if audits[-1]["execution"] == execution["id"]:
+                self.cases["5"] += gone
+            elif not (execution["cut"] or self.store_failed(execution) or self.had_no_room(audits[-1])
+                      or self.died(execution) and origin["ending"] != "complete"):
+                self.broken("5" if gone else "2", execution, f"is lost: the last retry got {answer(audits[-1])}")
+
+    def stale_never_wins(self):
+        for stale in self.executions:
+            successors = [other for other in self.effects if other["attempt"] > stale["attempt"] > 0 and other["body"] == stale["body"]]
+            if not successors or not has_effect(stale):
+                continue
+            self.cases["6"] += 1
+            taken_over = min(other["start"] for other in successors)
+            for request in self.answered():
+                if request["execution"] == stale["id"] and (request["replayed"] or taken_over < stale["end"] or not self.store_failed(stale)):
+                    self.broken("6", request, f"got {answer(request)}, although execution {successors[0]['id']} took the key over")
+
+    def doubt_is_reported(self):
+        for request in self.answered():
+            source = self.source(request)
+            if source and not source["sent"]:
+                self.broken("7", request, f"got a whole response, although that of execution {source['id']} broke off")
+            if request["code"] == "outcome-unknown":
+                self.cases["7"] += request["audit"]
+                if not any(map(self.disturbed, [request, *self.rivals(request)])):
+                    self.broken("7", request, "got outcome-unknown, although no fault touched this key")
+            elif not source and request["code"] not in ("in-progress", "key-reused") and not self.had_no_room(request):
+                # Only under `reject` does Idem replace nginx's own 502.
+                if not (self.retries and request["status"] == 502 and self.disturbed(request)):
+                    self.broken("7", request, f"got {answer(request)}, which is neither a response nor a report of doubt")
+
+    def refusal_is_correctable(self):
+        refusals = [request for request in self.answered() if request["status"] == 400 and (source := self.source(request))
+                    and source["attempt"] == 1 and self.acknowledged(source)]
+        for refusal in refusals[:1]:
+            self.cases["8"] += any(execution["start"] > refusal["end"] for execution in self.effects)
+            for request in self.answered(after=refusal["end"]):
+                if request["code"] == "key-reused" and request["body"] != refusal["body"] and all(
+                        other["body"] in (request["body"], refusal["body"]) for other in self.rivals(request)):
+                    self.broken("8", request, f"corrects request {refusal['id']}, but got key-reused")
+
+    def answered_in_the_end(self):
+        for request in self.requests:
+            if request["ending"] == "timeout" or request["ending"] == "broken" and not self.disturbed(request):
+                self.broken("liveness", request, f"got no whole answer ({request['ending']})")
+        audits = [request for request in self.all_requests if request["audit"]]
+        if audits:
+            self.cases["liveness"] += 1
+            if not is_final(audits[-1]) or self.retries and audits[-1]["code"] == "outcome-unknown":
+                self.broken("liveness", audits[-1], f"still got {answer(audits[-1])} after the faults had ended")
+        elif not self.verdict.troubles and self.requests:
+            self.broken("liveness", self.requests[-1], "was not asked again after the faults")
+
+
+def load(path):
+    with open(path, encoding="utf-8") as lines:
+        return [json.loads(line) for line in lines]
+
+
+def report(path):
+    """Prints figures and violations. Returns whether the run passed."""
+    verdict = Verdict(load(path))
+    run, seconds = verdict.run, verdict.run["end"] - verdict.run["start"]
+    answers = collections.Counter(request["code"] or ("replayed" if request["replayed"] else "other responses") if request["ending"] == "complete"
+                                  else request["ending"] for request in verdict.requests.values())
+    print(f"\n{run['store']}: {len(verdict.requests):,} requests for {verdict.keys:,} keys, {len(verdict.executions):,} executions, "
+          f"{seconds:.0f} s, {run['processor'] / seconds:.0%} of one processor")
+    print("  Requests: " + ", ".join(f"{count:,} {name}" for name, count in answers.most_common()))
+    faults = [fault for fault in verdict.faults if fault["kind"] != "stall"]
+    print(f"  Faults: {len(faults)}, of which {sum(fault['effect'] for fault in faults)} had an effect. After a repair, all gateways served within "
+          f"{max((fault.get('recovery', 0) for fault in faults), default=0):.1f} s. The machine stalled {len(verdict.faults) - len(faults)} times.")
+    for kind in run["kinds"]:
+        print(f"    {kind:28}{sum(verdict.injected(kind)):3} of {len(verdict.injected(kind))}")
+    for promise, (words, case) in PROMISES.items():
+        found = verdict.violations[promise]
+        outcome = f"BROKEN {len(found)} times" if found else "held" if verdict.cases[promise] else "NOT TESTED"
+        print(f"  {promise if promise.isdigit() else '':2}{words:43}{outcome:17}{verdict.cases[promise]:7,} {case}")
+        for text in found[:5]:
+            print("      " + text)
+    for text in verdict.troubles[:5]:
+        print("  FAILURE: " + text)
+    if verdict.gaps():
+        print("  The run proves too little: " + "; ".join(verdict.gaps()))
+    print()
+    return not (any(verdict.violations.values()) or verdict.troubles or verdict.gaps())
+
+
+def show(path, key):
+    events = load(path)
+    for event in events:
+        if event.get("key") == key or event["type"] == "fault":
+            print(f"{event['start'] - events[0]['start']:8.3f} {event['end'] - events[0]['start']:8.3f} {event['type']:9}",
+                  *(f"{name}={value}" for name, value in event.items() if value not in (None, "") and value is not False
+                    and name not in ("type", "start", "end", "key", "digest")))
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    if len(sys.argv) not in (2, 3) or sys.argv[1].startswith("-"):
+        sys.exit(__doc__)
+    try:
+        sys.exit(show(*sys.argv[1:]) if len(sys.argv) == 3 else not report(sys.argv[1]))
+    except (FileNotFoundError, PermissionError, IsADirectoryError, ValueError) as error:
+        sys.exit(f"cannot read the history {sys.argv[1]}: {error}")

@@ -1,0 +1,285 @@
+"""The checker accepts what docs/guarantees.md allows, and names the promise that a planted violation breaks."""
+import itertools
+
+import pytest
+
+import checker
+from faults import OF_MACHINE, kinds, schedule
+from workload import save
+
+
+class History:
+    """Events of one key follow each other, ten seconds apart."""
+
+    def __init__(self):
+        self.events, self.clock = [{"type": "run", "store": "redis", "kinds": [], "start": 0, "end": 1, "processor": 0}], itertools.count(10, 10)
+
+    def add(self, **event):
+        now = next(self.clock)
+        self.events.append({"id": len(self.events), "caller": "ann", "key": "k", "body": "usual", "gateway": 0, "worker": 7,
+                            "start": now, "end": now + 2, **event})
+        return self.events[-1]
+
+    def request(self, **more):
+        return self.add(**{"type": "request", "policy": "reject", "revoked": False, "audit": False, "ending": "complete", "status": 409, "code": None,
+                           "execution": None, "replayed": False, "stream": False, "digest": None, "result": "executed", **more})
+
+    def execute(self, status=201, attempt=1, **more):
+        """Returns the request and its execution."""
+        request = self.request(status=status, **more)
+        execution = self.add(type="execution", request=request["id"], status=status, attempt=attempt, sent=True, cut=False,
+                             start=request["start"] + 0.5, end=request["start"] + 1, digest=f"bytes {request['id']}",
+                             **{name: request[name] for name in ("caller", "key", "body")})
+        if request["ending"] == "complete" and not request["code"]:
+            request.update(execution=execution["id"], digest=execution["digest"])
+        return request, execution
+
+    def replay(self, execution, **more):
+        return self.request(**{"execution": execution["id"], "replayed": True,
+                               **{name: execution[name] for name in ("status", "digest", "caller", "key", "body")}, **more})
+
+    def fault(self, kind, during, gateway=None, workers=()):
+        return self.add(type="fault", kind=kind, gateway=gateway, workers=workers, effect=True, start=during["start"], end=during["end"])
+
+    def verdict(self):
+        return checker.Verdict(self.events)
+
+    def broken(self):
+        return {promise for promise, found in self.verdict().violations.items() if found}
+
+
+def breaks(*promises):
+    """The story is told twice: as it should go, and with a planted violation of exactly these promises."""
+    def decorate(tell):
+        def test():
+            for planted in (False, True):
+                history = History()
+                tell(history, planted)
+                assert history.broken() == set(promises if planted else ())
+        return test
+    return decorate
+
+
+@breaks("1")
+def test_a_second_execution(history, planted):
+    _, first = history.execute(ending="hung up")
+    last = history.execute()[1] if planted else first
+    history.replay(last, audit=True)
+
+
+@breaks("1")
+def test_a_second_attempt_without_doubt(history, planted):
+    request, _ = history.execute(policy="retry", ending="hung up", result=None)
+    if not planted:
+        history.fault("kill-worker", request, 0, [7])
+    history.execute(policy="retry", attempt=2, audit=True)
+
+
+@breaks("1")
+def test_a_second_attempt_under_reject(history, planted):
+    policy = "reject" if planted else "retry"
+    history.fault("kill-store", history.execute(policy=policy, ending="broken")[0])
+    history.execute(policy=policy, attempt=2, audit=True)
+
+
+@breaks("1")
+def test_a_refused_request_that_was_executed(history, planted):
+    _, execution = history.execute(code="store-unavailable" if planted else None)
+    history.replay(execution, audit=True)
+
+
+@breaks("1")
+def test_a_replay_of_what_was_not_executed(history, planted):
+    _, busy = history.execute(429)
+    if planted:
+        history.replay(busy)
+    history.execute(audit=True)
+
+
+@breaks("2")
+def test_other_bytes(history, planted):
+    history.replay(history.execute()[1], audit=True, **{"digest": "other"} if planted else {})
+
+
+@breaks("streams")
+def test_other_bytes_in_a_stream(history, planted):
+    history.replay(history.execute(stream=True)[1], audit=True, stream=True, **{"digest": "other"} if planted else {})
+
+
+@breaks("2")
+def test_a_replay_that_is_not_marked(history, planted):
+    history.replay(history.execute()[1], audit=True, replayed=not planted)
+
+
+@breaks("2")
+def test_an_acknowledged_response_that_a_failover_loses(history, planted):
+    history.fault("failover-of-dead-primary", history.execute(result="executed" if planted else "store_error")[0])
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("2")
+def test_a_store_error_without_a_fault_of_the_store(history, planted):
+    request, _ = history.execute(result="store_error")
+    history.fault("kill-worker", request, 0, [8]) if planted else history.fault("kill-store", request)
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("2")
+def test_a_response_that_is_missing_for_a_moment(history, planted):
+    _, execution = history.execute()
+    history.request(code="in-progress" if planted else "store-unavailable")
+    history.replay(execution, audit=True)
+
+
+@breaks("2", "7")
+def test_a_body_that_is_dropped_although_there_is_room(history, planted):
+    history.fault("cut-store" if planted else "full-disk", history.execute(result="not_kept")[0])
+    history.request(code="response-not-kept", audit=True)
+
+
+@breaks("3")
+def test_a_replay_for_another_body(history, planted):
+    _, execution = history.execute()
+    history.replay(execution, body="other") if planted else history.request(body="other", code="key-reused")
+    history.replay(execution, audit=True)
+
+
+@breaks("3")
+def test_another_body_that_learns_the_state(history, planted):
+    _, execution = history.execute()
+    history.request(body="other", code="in-progress" if planted else "key-reused")
+    history.replay(execution, audit=True)
+
+
+@breaks("4")
+def test_a_leak(history, planted):
+    _, execution = history.execute(audit=True)
+    if planted:
+        history.replay(execution, caller="bob", ending="hung up")
+    history.execute(caller="bob", audit=True)
+
+
+@pytest.mark.parametrize("code", ["key-reused", "in-progress"])
+def test_a_key_that_another_caller_blocks(code):
+    history = History()
+    history.execute(audit=True, body="other")
+    history.request(caller="bob", code=code)
+    history.execute(caller="bob", audit=True)
+    assert history.broken() == {"4"}
+
+
+@breaks("access")
+def test_a_replay_without_access(history, planted):
+    _, execution = history.execute(audit=True)
+    history.replay(execution, revoked=True) if planted else history.request(revoked=True, status=403)
+
+
+@breaks("5")
+def test_a_response_that_is_lost_with_its_client(history, planted):
+    request, _ = history.execute(ending="hung up", result=None)
+    request["end"] = request["start"]
+    history.fault("kill-worker", request, 0, [8 if planted else 7])
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("6")
+def test_a_stale_execution_that_answers_its_client(history, planted):
+    request, stale = history.execute(policy="retry", ending="complete" if planted else "broken", result="store_error")
+    _, successor = history.execute(policy="retry", attempt=2, audit=True)
+    stale["end"], request["end"] = successor["end"], successor["end"] + 1
+    history.fault("freeze-worker", request, 0, [7])
+
+
+@breaks("2", "6")
+def test_a_stale_execution_that_records(history, planted):
+    request, stale = history.execute(policy="retry", ending="broken")
+    history.fault("freeze-worker", request, 0, [7])
+    _, successor = history.execute(policy="retry", attempt=2)
+    history.replay(stale if planted else successor, policy="retry", audit=True)
+
+
+@breaks("1")
+def test_a_stale_execution_that_releases_the_key(history, planted):
+    history.fault("freeze-store", history.execute(policy="retry", ending="broken")[0])
+    history.execute(policy="retry", attempt=1 if planted else 2, audit=True)
+
+
+@breaks("7")
+def test_a_broken_response_that_looks_whole(history, planted):
+    _, execution = history.execute(ending="broken")
+    execution.update(sent=False, cut=True)
+    history.replay(execution, audit=True) if planted else history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("7")
+def test_a_502_instead_of_doubt(history, planted):
+    request, execution = history.execute(code="outcome-unknown")
+    execution.update(sent=False, cut=True)
+    if planted:
+        request.update(code=None, status=502)
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("7")
+def test_doubt_without_a_cause(history, planted):
+    history.fault("kill-gateway", history.request(ending="hung up"), 1 if planted else 0, [7])
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("8")
+def test_a_refusal_that_uses_up_the_key(history, planted):
+    history.execute(400, body="invalid")
+    history.request(code="key-reused", audit=True) if planted else history.execute(audit=True)
+
+
+@breaks("1", "3")
+def test_two_corrections(history, planted):
+    history.execute(400, body="invalid")
+    _, first = history.execute()
+    if planted:
+        _, first = history.execute(body="other", ending="hung up")
+    history.replay(first, audit=True)
+
+
+@breaks("liveness")
+def test_a_key_that_stays_in_progress(history, planted):
+    history.fault("kill-worker", history.execute(ending="broken", result=None)[0], 0, [7])
+    history.request(code="in-progress" if planted else "outcome-unknown", audit=True)
+
+
+@breaks("liveness")
+def test_a_request_that_hangs(history, planted):
+    history.replay(history.execute(ending="timeout" if planted else "complete")[1], audit=True)
+
+
+@breaks("liveness")
+def test_a_key_that_the_audit_missed(history, planted):
+    history.execute(audit=not planted)
+
+
+@breaks("liveness")
+def test_a_worker_that_never_recovers(history, planted):
+    for _ in range(3):
+        history.request(code="store-unavailable", audit=True, worker=8 if planted else 7)
+    history.execute(audit=True)
+
+
+def test_a_run_that_proves_nothing_fails(tmp_path, capsys):
+    history = History()
+    history.events[0]["kinds"] = ["reload", "full-disk", "cut-store"]
+    request, _ = history.execute(audit=True)
+    history.fault("reload", request, 0)
+    history.fault("full-disk", request)["effect"] = False
+    save(history.events, tmp_path / "history")
+    assert not history.broken() and not checker.report(tmp_path / "history")
+    assert "too little: only 1 requests; full-disk had no effect; cut-store had no effect; no executed keys" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("store", ["lmdb", "redis", "postgres"])
+def test_a_seed_repeats_the_schedule(store):
+    def pairs(seed):
+        return [[vars(fault) for fault in pair] for pair in itertools.islice(schedule(store, seed), 60)]
+
+    assert pairs(1) == pairs(1) != pairs(2)
+    assert {fault["kind"] for pair in pairs(1)[:6] for fault in pair} == set(kinds(store))
+    assert not any(one["kind"] in OF_MACHINE and other["kind"] in OF_MACHINE for one, other in pairs(1))

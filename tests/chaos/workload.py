@@ -1,0 +1,217 @@
+"""The clients and the backend, which write down all that they see. checker.py describes the events."""
+import contextlib
+import hashlib
+import itertools
+import json
+import random
+import socket
+import threading
+import time
+
+from checker import LEASE, is_final
+from harness.client import Http1
+from harness.load import code
+from harness.tally import Tally, chunk
+
+CLIENTS = 12
+CALLERS = ("ann", "bob", "eve")
+# Far longer than a freeze and an execution together.
+PATIENCE = 60
+# What nginx writes anew for each response.
+ANEW = {"date", "server", "connection", "content-length", "transfer-encoding", "idempotent-replayed"}
+
+
+def digest(status, reason, headers, body):
+    kept = sorted((field for field in headers if field[0].lower() not in ANEW), key=lambda field: field[0])
+    return hashlib.sha256(repr((status, reason, kept)).encode() + body).hexdigest()[:16]
+
+
+class Backend(Tally):
+    """Executes all that it gets, and gives each execution a response that no other has."""
+
+    def __init__(self, history):
+        self.history, self.running, self.seen_keys = history, {}, set()
+        super().__init__()
+
+    def _answer(self, connection, request, number):
+        def header(name):
+            return (request.header(name) or [None])[0]
+
+        event = {"type": "execution", "id": number, "request": int(header("X-Request")), "caller": header("Authorization"),
+                 "key": header("Idempotency-Key"), "body": request.body.decode(), "attempt": int(header("Idempotency-Attempt") or 0),
+                 "gateway": int(header("X-Gateway")), "worker": int(header("X-Worker")), "start": time.monotonic(), "sent": False, "cut": False}
+        with self.lock:
+            busy = request.arg("busy") and (event["caller"], event["key"]) not in self.seen_keys
+            self.seen_keys.add((event["caller"], event["key"]))
+            self.running[connection] = event
+        status = 429 if busy else 400 if event["body"] == "invalid" else int(request.arg("status"))
+        stream = request.arg("stream") and status == 201
+        body = random.Random(number).randbytes(int(request.arg("size")))
+        pieces = [b"data: %s\n\n" % body[n::4].hex().encode() for n in range(4)] if stream else [body]
+        headers = [("Content-Type", "text/event-stream" if stream else "application/octet-stream"), ("X-Execution", str(number)),
+                   ("Set-Cookie", f"caller={event['caller']}"), ("Set-Cookie", f"execution={number}")]
+        event.update(status=status, digest=digest(status, f"Number {number}", headers, b"".join(pieces)))
+        framing = ("Transfer-Encoding", "chunked") if stream else ("Content-Length", str(len(body)))
+        head = "\r\n".join([f"HTTP/1.1 {status} Number {number}", *map(": ".join, [*headers, framing]), "Connection: close", "\r\n"]).encode()
+        *early, last = [head, *map(chunk, pieces), chunk(b"")] if stream else [head + body]
+        try:
+            for piece in early:
+                connection.sendall(piece)
+                time.sleep(float(request.arg("seconds")) / len(early))
+            time.sleep(0 if early else float(request.arg("seconds")))
+            event["end"] = time.monotonic()  # nobody can have the whole response before this
+            connection.sendall(last)
+            event["sent"] = True
+        finally:
+            with self.lock:
+                del self.running[connection]
+            self.history.append({"end": time.monotonic(), **event})
+        return False
+
+    def executing(self, gateway):
+        with self.lock:
+            return [event for event in self.running.values() if event["gateway"] == gateway]
+
+    def cut(self, gateway):
+        """Breaks that gateway's connections, and returns their number."""
+        with self.lock:
+            victims = [connection for connection, event in self.running.items() if event["gateway"] == gateway]
+            for connection in victims:
+                self.running[connection]["cut"] = True
+                with contextlib.suppress(OSError):
+                    connection.shutdown(socket.SHUT_RDWR)
+        return len(victims)
+
+
+class Connection(Http1):
+    """Remembers the header of a response that breaks off."""
+    head = None
+
+    def read_head(self):
+        self.head = super().read_head()
+        return self.head
+
+
+class Clients:
+    def __init__(self, history, gateways, seed):
+        self.history, self.gateways, self.seed = history, gateways, seed
+        self.ids, self.numbers = itertools.count(1), itertools.count()
+        self.over, self.threads = threading.Event(), []
+
+    def start(self):
+        for number in range(CLIENTS):
+            self._spawn(self._client, random.Random(f"{self.seed} client {number}"))
+
+    def stop(self):
+        self.over.set()
+        for thread in self.threads:
+            thread.join()
+
+    def _spawn(self, function, *arguments):
+        self.threads.append(threading.Thread(target=function, args=arguments, daemon=True))
+        self.threads[-1].start()
+
+    def script(self, key):
+        """The policy for doubt and the backend's behaviour follow from the key, so all who use a key send the same URI."""
+        dice = random.Random(f"{self.seed} {key}")
+        policy, seconds, busy = dice.choice(["reject"] * 3 + ["retry"]), dice.choice([0] * 24 + [0.05, 0.1, 0.2, 0.4] * 3 + [1, 4]), dice.random() < 0.1
+        if key.startswith(("slow", "probe")):
+            policy, seconds, busy = *key.split("-")[1:3], False
+        return policy, (f"seconds={seconds}&size={dice.choice([20, 200, 200, 3000, 3000, 20000])}&status={dice.choice([201] * 9 + [500])}"
+                        + "&stream=1" * (dice.random() < 0.3) + "&busy=1" * busy)
+
+    def send(self, caller, key, body, gateway, hang_up=None, revoked=False, audit=False):
+        """One request. hang_up: after so many seconds."""
+        policy, query = self.script(key)
+        event = {"type": "request", "id": next(self.ids), "caller": caller, "key": key, "body": body, "policy": policy, "gateway": gateway,
+                 "revoked": revoked, "audit": audit, "start": time.monotonic(), "ending": "no connection",
+                 "status": None, "code": None, "execution": None, "replayed": False, "stream": False, "digest": None}
+        with contextlib.suppress(OSError), Connection(self.gateways[gateway].port, PATIENCE) as connection:
+            event["ending"] = "broken"
+            connection.send(f"/{policy}?{query}", key, body.encode(),
+                            headers=[("Authorization", caller), ("X-Request", event["id"]), *[("X-Revoked", "1")] * revoked])
+            if hang_up is None:
+                self._read(connection, event)
+            else:
+                time.sleep(hang_up)
+                event["ending"] = "hung up"
+                (connection.reset if event["id"] % 2 else connection.close)()
+        event["end"] = time.monotonic()
+        self.history.append(event)
+        return event
+
+    @staticmethod
+    def _read(connection, event):
+        try:
+            response = connection.read()
+            event.update(ending="complete", code=code(response), digest=digest(response.status, response.reason, response.headers, response.body))
+        except TimeoutError:
+            event["ending"] = "timeout"
+        finally:
+            if connection.head:
+                headers = dict(connection.head[2])
+                event.update(status=connection.head[0], execution=int(headers.get("X-Execution", 0)) or None,
+                             replayed="Idempotent-Replayed" in headers, stream=headers.get("Content-Type") == "text/event-stream")
+
+    def _retry(self, dice, caller, key, body, tries):
+        for _ in range(tries):
+            hang_up = dice.random() * 0.2 if dice.random() < 0.1 else None
+            answer = self.send(caller, key, body, dice.randrange(len(self.gateways)), hang_up)
+            if self.over.wait(dice.uniform(0.05, 0.3)) or is_final(answer):
+                return
+
+    def _client(self, dice):
+        while not self.over.is_set():
+            # A new key, one that others are using right now, or any earlier one.
+            newest = next(self.numbers)
+            number = dice.choice([newest // 3] * 4 + [max(newest // 3 - dice.randrange(20), 0), dice.randrange(newest // 3 + 1)])
+            caller, key = dice.choice([CALLERS[number % len(CALLERS)]] * 4 + list(CALLERS)), f"key-{number}"
+            if dice.random() < 0.08:
+                self.send(caller, key, "usual", dice.randrange(len(self.gateways)), revoked=True)
+            for body in dice.choice([["usual"]] * 8 + [["other"], ["invalid", "usual"]]):
+                self._retry(dice, caller, key, body, 4)
+
+    def provoke(self, gateway):
+        """Starts slow requests at that gateway, and duplicates at another. Returns the key that is most likely to be taken over."""
+        def duplicate(key):
+            time.sleep(1)
+            while not is_final(self.send("ann", key, "usual", (gateway + 1) % len(self.gateways))) and not self.over.wait(0.3):
+                pass
+
+        for policy, seconds in (("reject", 2), ("reject", LEASE + 2), ("retry", 2), ("retry", LEASE + 2)):
+            key = f"slow-{policy}-{seconds}-{next(self.ids)}"
+            self._spawn(self.send, "ann", key, "usual", gateway)
+            self._spawn(duplicate, key)
+        return key
+
+    def probe(self, gateway):
+        """Whether that gateway executes a new key."""
+        return bool(self.send("ann", f"probe-reject-0-{next(self.ids)}", "usual", gateway)["execution"])
+
+    def audit(self):
+        """Retries every key of every caller, until its answer is final."""
+        bodies = {(event["caller"], event["key"]): "usual" for event in self.history if event["type"] == "request"}
+        bodies.update({(event["caller"], event["key"]): event["body"] for event in self.history
+                       if event["type"] == "execution" and event["status"] not in (400, 429)})
+        left, stuck = list(bodies.items()), threading.Event()
+
+        def work():
+            with contextlib.suppress(IndexError):
+                while not stuck.is_set():
+                    (caller, key), body = left.pop()
+                    deadline = time.monotonic() + PATIENCE
+                    while not is_final(self.send(caller, key, body, len(left) % len(self.gateways), audit=True)):
+                        if time.monotonic() > deadline:
+                            stuck.set()
+                            return
+                        time.sleep(0.3)
+                    time.sleep(0.07)
+
+        for _ in range(CLIENTS):
+            self._spawn(work)
+        self.stop()
+
+
+def save(history, path):
+    with open(path, "w", encoding="utf-8") as out:
+        out.writelines(json.dumps(event) + "\n" for event in sorted(history, key=lambda event: event["start"]))
