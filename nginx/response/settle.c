@@ -5,6 +5,7 @@
 
 
 #include "response.h"
+#include "../../src/engine/guard_lease.h"
 
 
 static ngx_int_t ngx_http_idempotency_write_outcome(
@@ -191,6 +192,14 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
                       "idempotency store \"%V\" failed to record the end of "
                       "key %s: %s; it is tried again while the lease lasts",
                       &store->name, id, idem_strerror(status));
+
+        /* a retry may have taken the key over, and the store cannot say */
+
+        if (ex->conf->in_doubt != NGX_HTTP_IDEMPOTENCY_REJECT
+            && idem_guard_lease_is_over(ctx->guard))
+        {
+            ex->lost = 1;
+        }
 
     } else if (ex->lost) {
         ngx_log_error(NGX_LOG_ERR, log, 0,

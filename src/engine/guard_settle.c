@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "guard_internal.h"
+#include "guard_lease.h"
 
 static void try_behind(struct idem_guard *guard);
 
@@ -65,13 +66,19 @@ idem_guard_keep_alive(struct idem_guard *guard)
 	idem_guard_timer_start(guard, pause > 0 ? pause : 1, renew);
 }
 
+bool
+idem_guard_lease_is_over(const struct idem_guard *guard)
+{
+	return idem_guard_now(guard) >= guard->lease_until_ms;
+}
+
 /* ---- behind the host ---- */
 
 /* Waits for the next try of what has just failed; false: there is none. */
 static bool
 will_try_behind(struct idem_guard *guard)
 {
-	if (guard->op.status == IDEM_OK || idem_guard_now(guard) >= guard->lease_until_ms)
+	if (guard->op.status == IDEM_OK || idem_guard_lease_is_over(guard))
 		return false;
 	guard->phase = IDEM_GUARD_BACKGROUND;
 	idem_guard_timer_start(guard, IDEM_GUARD_MAX_DELAY_MS, try_behind);
