@@ -303,6 +303,24 @@ def test_a_promoted_replica_is_no_other_server_and_a_failed_lookup_no_move(serve
 
 
 @pytest.mark.sweep
+def test_a_master_that_restarts_while_its_replica_takes_over_is_no_other_server(served, redis, name, key):
+    """It returns with a new replication id, but without the replicas to acknowledge anything."""
+    first, second = two_servers(redis, *QUICK, *DURABLE)
+    second.cli("REPLICAOF", first.host, str(first.port))
+    wait_until(lambda: caught_up(first) == 1 and int(second.info("uptime_in_seconds")) > 6)
+    first.kill()
+    second.cli("REPLICAOF", "NO", "ONE")
+    first.start()
+    gateway = served(f"redis://store.test:{first.port}?wait_replicas=1,100")
+    assert code(request(gateway, "/a", key)) == "store-unavailable"
+    surveyed(gateway, first)
+    name.move("127.0.0.2")
+    first.kill()
+    surveyed(gateway, second)
+    assert losses(gateway) == set()
+
+
+@pytest.mark.sweep
 def test_a_first_replica_that_takes_over_between_two_checks_is_no_other_server(served, redis, name, key):
     """A master takes a new replication id when its first replica connects."""
     first, second = two_servers(redis, *QUICK)

@@ -11,11 +11,18 @@ may_be_related(const struct identity *a, const struct identity *b)
 	       strcmp(a->history, b->former_history) == 0 || strcmp(a->former_history, b->history) == 0;
 }
 
-/* A master takes a new id when its first replica connects, which may take over before the next survey. */
+/*
+ * A master takes a new id, which its successor does not know, in two cases: when its first replica connects,
+ * which may take over before the next survey, and when it restarts while a replica takes over.
+ */
 static bool
-may_be_first_replica(const struct identity *before, const struct identity *now)
+may_be_successor(struct node *node, const struct identity *now)
 {
-	return before->is_unreplicated && now->former_history[strspn(now->former_history, "0")] != '\0';
+	const struct identity *before = &node->identity;
+	bool was_promoted = now->former_history[strspn(now->former_history, "0")] != '\0';
+
+	return was_promoted &&
+	       (before->lacks_replicas || (before->is_unreplicated && idem_redis_has_witness(node)));
 }
 
 /* Was this process running when the earlier one was last seen?  Its uptime may be rounded up by a second. */
@@ -32,8 +39,7 @@ process_changed(struct node *node, const struct identity *now, const char *info)
 {
 	struct keeper *keeper = &node->store->hub.keeper;
 	const char *server = node->links[0].base.server;
-	bool related = may_be_related(&node->identity, now) ||
-	               (may_be_first_replica(&node->identity, now) && idem_redis_has_witness(node));
+	bool related = may_be_related(&node->identity, now) || may_be_successor(node, now);
 	char evidence[WHY_MAX];
 
 	node->room.has_evicted = false; /* each process has its own count */
@@ -59,11 +65,14 @@ idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 {
 	struct identity now = {.seen_ms = asked_ms};
 	char database[16];
+	uint64_t replicas;
 
 	(void)idem_redis_info_text(info, "run_id", now.process);
 	(void)idem_redis_info_text(info, "master_replid", now.history);
 	(void)idem_redis_info_text(info, "master_replid2", now.former_history);
 	now.is_unreplicated = idem_redis_info_is(info, "repl_backlog_active", "0");
+	now.lacks_replicas = idem_redis_info_number(info, "connected_slaves", &replicas) &&
+	                     replicas < node->store->hub.uri.wait_replicas;
 	(void)snprintf(database, sizeof database, "db%u", node->store->hub.uri.database);
 	now.has_keys = idem_redis_info_field(info, database) != NULL;
 	now.emptied = node->identity.has_keys && !now.has_keys && strstr(info, "# Keyspace") != NULL &&
