@@ -4,7 +4,6 @@ import contextlib
 import fcntl
 import glob
 import os
-import re
 import shutil
 import signal
 import socket
@@ -39,7 +38,7 @@ SERVER = """
     location = /retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
 """
 MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;"}
-# What nginx says of a worker that was killed while the master was talking to it, and of one that it cannot reach.
+# The master of nginx can be writing to a worker just when that is killed.
 EXPECTED_ALERTS = [r"sendmsg\(\) failed \((32|9):"]
 
 
@@ -133,7 +132,7 @@ class World:
         results = {}
         for gateway in self.gateways:
             results.update((int(number), (int(worker), result)) for number, worker, result in map(str.split, gateway.read("results.log").splitlines()))
-            for line in re.findall(r".*(?:has lost data|is another server).*", gateway.log())[:1]:
+            for line in [line for line in gateway.log().splitlines() if "has lost data" in line or "is another server" in line][:1]:
                 self.trouble("a gateway reports a loss: " + line)
         for event in self.history:
             if event["type"] == "request":
