@@ -31,7 +31,7 @@ PROMISES = {
     "5": ("An execution outlives its client", "responses replayed after a hang-up"),
     "6": ("A stale execution never wins", "executions taken over"),
     "7": ("Doubt is reported", "keys left in doubt"),
-    "8": ("A refusal does not use up a key", "corrected requests"),
+    "8": ("A correctable error does not use up a key", "corrected requests"),
     "liveness": ("Every key gets an answer after the faults", "keys asked again"),
 }
 

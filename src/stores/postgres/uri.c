@@ -248,7 +248,7 @@ idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, s
 	if (strncmp(text, "postgres://", 11) != 0 && strncmp(text, "postgresql://", 13) != 0)
 		return wrong(&parse, "unknown scheme", "start it with postgres:// or postgresql://");
 	if (mistake != NULL)
-		return wrong(&parse, "a mistake", mistake);
+		return wrong(&parse, "an error", mistake);
 	uri->conninfo_len = strlen(text);
 	uri->conninfo = strdup(text);
 	if (uri->conninfo == NULL)

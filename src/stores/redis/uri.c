@@ -535,7 +535,7 @@ idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t 
 			break;
 		}
 	if (rc == IDEM_OK && mistake != NULL)
-		rc = wrong(&parse, "a mistake", mistake);
+		rc = wrong(&parse, "an error", mistake);
 	if (rc != IDEM_OK)
 		idem_redis_uri_free(uri);
 	return rc;

@@ -96,7 +96,7 @@ TEST(a_store_needs_a_uri_and_a_loop)
 	char why[512] = "";
 
 	assert_int_equal(idem_postgres_open(&options, &store, why, sizeof why), IDEM_E_INVALID);
-	assert_non_null(strstr(why, "a loop"));
+	assert_non_null(strstr(why, "an event loop"));
 	options.uri = NULL;
 	assert_int_equal(idem_postgres_check(&options, why, sizeof why), IDEM_E_INVALID);
 	assert_non_null(strstr(why, "a URI"));

@@ -285,8 +285,8 @@ TEST(a_cell_of_another_version_is_an_error_of_its_own)
 {
 	struct cells *cells = cells_make("", "idem:");
 
-	assert_error(cells, "idem/2 anything", 15, IDEM_E_VERSION, "of another version of Idem");
-	assert_error(cells, "idem/12 anything", 16, IDEM_E_VERSION, "of another version of Idem");
+	assert_error(cells, "idem/2 anything", 15, IDEM_E_VERSION, "by another version of Idem");
+	assert_error(cells, "idem/12 anything", 16, IDEM_E_VERSION, "by another version of Idem");
 	cells_free(cells);
 }
 
