@@ -316,9 +316,14 @@ idem_redis_cluster_redirect(struct redis_store *store, struct swap *swap, const 
 	if (*end != ' ' || slot >= SLOTS)
 		return false;
 	target = end + 1;
-	if (*target == ':') {
+	/* Without a host it is the one that was asked.  An IPv6 address may begin with a colon, too. */
+	if (strrchr(target, ':') == target) {
+		unsigned long port = strtoul(target + 1, &end, 10);
+
+		if (*end != '\0' || port == 0 || port > 65535)
+			return false;
 		address = swap->sent_on->address;
-		address.port = (unsigned)strtoul(target + 1, NULL, 10);
+		address.port = (unsigned)port;
 	} else if (!idem_redis_address_parse_last(&address, target)) {
 		return false;
 	}
