@@ -61,6 +61,8 @@ read_status(struct message *message)
 	space = line.len > 0 ? memchr(text, ' ', line.len) : NULL;
 	if (line.len < 5 || memcmp(text, "HTTP/", 5) != 0 || space == NULL || text + line.len - space < 4)
 		return complain(message, "invalid status line; write it like \"HTTP/1.1 201 Created\"");
+	if (memchr(text, '\0', line.len) != NULL || memchr(text, '\r', line.len) != NULL)
+		return complain(message, "the status line contains a NUL or a CR");
 	for (int i = 1; i <= 3; i++)
 		if (space[i] < '0' || space[i] > '9')
 			return complain(message, "the status is not a three-digit number");
