@@ -152,6 +152,7 @@ def sweep(build: str) -> Iterator[Part]:
     yield Part("mutants", "command", ["scripts/mutants", build])
     yield Part("chaos", "command", ["tests/chaos/run.py", build, "--duration=300"])
     yield Part("chaos-planted", "pytest", ["tests/chaos", *THE_REST])
+    yield Part("fuzz", "command", ["scripts/fuzz", build])
     yield from sanitizers(build)
     yield from versions(build)
     yield Part("more-installed", "pytest", [*INSTALLED, *THE_REST])

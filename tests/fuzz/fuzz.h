@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <idem/idem.h>
 
@@ -29,6 +31,39 @@ exact_copy(const void *data, size_t len)
 	if (len > 0)
 		memcpy(copy, data, len);
 	return copy;
+}
+
+/* The bytes up to their first NUL, as a string that the caller frees. */
+static inline char *
+string_copy(const void *data, size_t len)
+{
+	char *copy = strndup(len > 0 ? data : "", len);
+
+	require(copy != NULL);
+	return copy;
+}
+
+/* The path of a file in memory that has these bytes until the next call. */
+static inline const char *
+file_with(const void *data, size_t len)
+{
+	static char path[32];
+	static int fd = -1;
+
+	if (fd < 0)
+		fd = (int)syscall(SYS_memfd_create, "input", 0);
+	require(fd >= 0 && ftruncate(fd, 0) == 0 && pwrite(fd, data, len, 0) == (ssize_t)len);
+	(void)snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+	return path;
+}
+
+static inline bool
+has_any_of(struct idem_bytes text, const char *bytes, size_t count)
+{
+	for (size_t i = 0; i < count && text.len > 0; i++)
+		if (memchr(text.data, bytes[i], text.len) != NULL)
+			return true;
+	return false;
 }
 
 #endif

@@ -1,0 +1,88 @@
+/*
+ * What idem check takes apart.  Input: a text, which is read as JSON, as a form, as the argument of -H, and
+ * as a server's message that echoes a credential.  An edit changes one field alone, and no credential is
+ * printed.
+ */
+#define _GNU_SOURCE /* as mask.c has it */
+#include <argp.h>
+#include <setjmp.h>
+
+#include "fuzz.h"
+
+/* Their lists last as long as the command, and must be emptied here. */
+#include "check/mask.c" /* NOLINT(bugprone-suspicious-include) */
+#include "check/pool.c" /* NOLINT(bugprone-suspicious-include) */
+
+static jmp_buf refused;
+
+#define argp_error(state, ...) ((void)(state), (void)snprintf(NULL, 0, __VA_ARGS__), longjmp(refused, 1))
+#include "check/pasted.c" /* NOLINT(bugprone-suspicious-include) */
+
+#define SECRET "Zq9Zq9"
+
+static void
+require_edits(struct fields (*read)(struct text), struct text text)
+{
+	struct fields fields = read(text);
+
+	for (size_t i = 0; i < fields.count && i < 4 && !fields.partial; i++) {
+		struct fields edited = read(fields_replace(&fields, &fields.at[i], "7"));
+
+		require(fields.at[i].name_start <= fields.at[i].start && fields.at[i].end <= text.len);
+		require(edited.format == fields.format && edited.count == fields.count);
+		for (size_t j = 0; j < fields.count; j++)
+			require(strcmp(edited.at[j].name, fields.at[j].name) == 0 &&
+			        strcmp(edited.at[j].value, j == i ? "7" : fields.at[j].value) == 0);
+		/* A scalar that is the whole document has no name, and leaves nothing. */
+		edited = read(fields_replace(&fields, &fields.at[i], NULL));
+		require(fields.at[i].name[0] == '\0' ||
+		        (edited.format == fields.format && edited.count == fields.count - 1));
+	}
+}
+
+static void
+require_headers(const char *text)
+{
+	static struct headers headers;
+
+	headers.count = 0;
+	/* "@" would name a file. */
+	if (text[0] != '@' && setjmp(refused) == 0) /* NOLINT(cert-err52-cpp) */
+		pasted_credentials("-H", text, &headers, NULL);
+	for (size_t i = 0; i < headers.count; i++)
+		require(strpbrk(headers.at[i].name, ": \r\n") == NULL &&
+		        (headers.at[i].value == NULL || strpbrk(headers.at[i].value, "\r\n") == NULL));
+}
+
+static void
+require_masking(const char *text)
+{
+	size_t half = strlen(text) / 2;
+	const char *shown;
+
+	mask_remember("Bearer " SECRET);
+	shown = masked(pool_printf("%.*s" SECRET "%s", (int)half, text, text + half));
+	require(strstr(shown, SECRET) == NULL);
+	for (; *shown != '\0'; shown++)
+		require(*shown >= ' ' && *shown <= '~');
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct text text = {pool_copy((const char *)data, size), size};
+
+	require_edits(fields_of_json, text);
+	require_edits(fields_of_form, text_of(text.data));
+	require(fields_of_form(text).count <= size);
+	require_masking(text.data);
+	require_headers(text.data);
+	secrets = NULL;
+	while (blocks != NULL) {
+		struct block *next = blocks->next;
+
+		free(blocks);
+		blocks = next;
+	}
+	return 0;
+}

@@ -1,0 +1,83 @@
+/*
+ * The values of --set, --scope and --upstream.  Input: one.  What is accepted stays within one directive as
+ * nginx reads it, so no value can add a directive or hide the next.
+ */
+#include "fuzz.h"
+#include "serve/serve.h"
+
+/* The states of ngx_conf_read_token(), for text without tabs and line breaks. */
+enum lexer { BETWEEN, BARE, QUOTED, AFTER_QUOTE };
+
+/* Whether a ";" behind the text is what ends its directive. */
+static bool
+is_arguments(const char *text, size_t len)
+{
+	enum lexer in = BETWEEN;
+	bool escaped = false, variable = false;
+	char quote = '\0';
+
+	for (size_t i = 0; i < len; i++) {
+		char c = text[i];
+
+		if (escaped) {
+			escaped = false;
+			continue;
+		}
+		if (in == AFTER_QUOTE && c != ' ')
+			return false;
+		if (in == BETWEEN && strchr(";{}#", c) != NULL)
+			return false;
+		if (in == BARE && (c == ';' || (c == '{' && !variable)))
+			return false;
+		variable = c == '$' || (c == '{' && variable);
+		escaped = c == '\\';
+		if (in == QUOTED) {
+			in = c == quote ? AFTER_QUOTE : QUOTED;
+		} else if (in == BETWEEN && (c == '"' || c == '\'')) {
+			in = QUOTED;
+			quote = c;
+		} else {
+			in = c == ' ' ? BETWEEN : BARE;
+		}
+	}
+	return in != QUOTED && !escaped;
+}
+
+static void
+require_quoting(const char *text)
+{
+	char *quoted = NULL;
+	size_t len;
+	FILE *out = open_memstream(&quoted, &len);
+
+	require(out != NULL);
+	put_quoted(out, text, strlen(text));
+	require(fclose(out) == 0 && is_arguments(quoted, len) && serve_end_of_word(quoted) == quoted + len);
+	free(quoted);
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	char *text = string_copy(data, size);
+	struct serve_upstream upstream;
+	struct serve_scope scope;
+
+	if (serve_is_clean("value", text)) {
+		struct directive directive = serve_parse_directive(text);
+
+		require_quoting(text);
+		if (serve_is_directive(text))
+			require(is_arguments(directive.value, strlen(directive.value)) &&
+			        serve_set_the_same(&directive, &directive));
+		if (serve_read_scope(text, &scope))
+			require(scope.expression + scope.len <= text + strlen(text) &&
+			        (!scope.quoted || is_arguments(scope.expression, scope.len)));
+		if (serve_read_upstream(text, &upstream)) {
+			require(is_arguments(upstream.server, strlen(upstream.server)));
+			require(strstr(text, serve_server_of(text).host) != NULL);
+		}
+	}
+	free(text);
+	return 0;
+}

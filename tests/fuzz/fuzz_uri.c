@@ -1,0 +1,72 @@
+/*
+ * The URIs of stores, which are parsed and never opened.  Input: a text.  It is tried as a URI, and as the
+ * password within one.  No message repeats a password, whatever characters stand around its middle.
+ */
+#include "fuzz.h"
+#include "stores/address.h"
+#include "stores/options.h"
+#include "uris.h"
+
+#define SECRET "Zq9Zq9"
+
+static void
+require_messages(const char *uri, const char *secret)
+{
+	char why[512] = "", *copy = string_copy(uri, strlen(uri)), *rest = idem_uri_without_options(uri);
+	uint64_t timeout_ms = 1;
+
+	require(rest != NULL && strlen(rest) <= strlen(uri));
+	require(secret == NULL || strstr(PUBLIC_ADDRESS(uri), secret) == NULL);
+	if (idem_take_timeout(copy, &timeout_ms, why, sizeof why) == IDEM_OK)
+		require(timeout_ms >= 1 && timeout_ms <= 60000);
+	require(secret == NULL || strstr(why, secret) == NULL);
+	if (!(strncmp(rest, "postgres", 8) == 0 ? parses_as_postgres : parses_as_redis)(rest, why,
+	                                                                                sizeof why))
+		require(why[0] != '\0' && (secret == NULL || strstr(why, secret) == NULL));
+	free(rest);
+	free(copy);
+}
+
+static void
+require_within(struct idem_bytes part, const char *text)
+{
+	const char *p = part.data;
+
+	require(part.len == 0 || (p >= text && p + part.len <= text + strlen(text)));
+}
+
+/* Such an option takes the rest of the password, up to the host, for its value: that is another URI. */
+static bool
+has_own_option(const char *text)
+{
+	return strstr(text, "_file=") != NULL || strstr(text, "timeout=") != NULL ||
+	       strstr(text, "schema=") != NULL || strstr(text, "connections=") != NULL;
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	static const char *const forms[][2] = {
+		{"redis://user:", "@host:6379/0"},
+		{"rediss://:", "@host?prefix=a"},
+		{"redis://host?password=", ""},
+		{"postgres://user:", "@host/db"},
+		{"postgres://host/db?password=", "&schema=a"},
+	};
+	char *text = string_copy(data, size), *uri = malloc(size + 64);
+	size_t half = strlen(text) / 2;
+
+	require(uri != NULL);
+	require_messages(text, NULL);
+	require_within(idem_address_secrets(text).password, text);
+	require_within(idem_address_secrets(text).option, text);
+	for (size_t i = 0; i < sizeof forms / sizeof forms[0] && !has_own_option(text); i++) {
+		(void)snprintf(uri, size + 64, "%s%.*s" SECRET "%s%s", forms[i][0], (int)half, text,
+		               text + half, forms[i][1]);
+		require(idem_address_has_secret(uri));
+		require_messages(uri, SECRET);
+	}
+	free(uri);
+	free(text);
+	return 0;
+}
