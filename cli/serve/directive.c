@@ -204,7 +204,8 @@ static bool
 refuse_scope(const char *word)
 {
 	say("--scope: invalid value \"%s\" in \"idempotency_scope\" directive, it must be \"required\" "
-	    "after an expression, or nothing; for an expression with spaces, use --set "
+	    "or \"verified\" after an expression, each at most once and in that order; for an expression "
+	    "with spaces, use --set "
 	    "'scope=\"EXPRESSION\"'",
 	    word);
 	return false;

@@ -4,7 +4,6 @@ import http.server
 import json
 import os
 import re
-import shutil
 import signal
 import ssl
 import threading
@@ -224,7 +223,7 @@ def test_a_gateway_starts_without_its_issuer_only_from_saved_keys(serve, issuer,
 def test_a_directory_that_was_deleted_is_made_again(serve, issuer, tmp_path):
     saved = tmp_path / "saved"
     serve("--token", f' "{issuer.url}" audience=payments', "--jwks-dir", str(saved), "--jwks-refresh", "100ms", scope=None).ready()
-    shutil.rmtree(saved)
+    saved.rename(tmp_path / "gone")
     wait_until(lambda: list(saved.glob("*.json")), what="the keys")
 
 

@@ -117,11 +117,11 @@ def test_a_line_that_means_something_else_is_refused_by_name(told, tmp_path, lin
 def test_a_scope_is_refused_in_the_words_of_nginx(tmp_path):
     words = ("serve", "-u", "http://127.0.0.1:9", "--module", MODULE, "--store", f"lmdb:{tmp_path}/keys", "--check",
              *(("--user", "root") if os.geteuid() == 0 else ()))
-    complaint = re.compile(r'invalid value "requird" .* or nothing')
+    complaint = re.compile(r'invalid value "requird" .* at most once')
     for option in ("--scope=", "--set=scope="):
         idem(*words, option + "$http_x_api_key requird", code=2)
         said = complaint.search(idem.said).group()
-        assert said == 'invalid value "requird" in "idempotency_scope" directive, it must be "required" after an expression, or nothing'
+        assert said == 'invalid value "requird" in "idempotency_scope" directive, it must be "required" or "verified" after an expression, each at most once'
 
 
 # An option, two values, what nginx is told of each, and what else must be said.

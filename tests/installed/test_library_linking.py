@@ -45,7 +45,7 @@ def test_a_missing_plugin_is_named_with_its_package(installed, once, tmp_path, u
     shutil.copy(installed.libraries / "libidem.so.0", tmp_path)
     run = installed.run(once, uri, libraries=tmp_path)
     assert run.returncode == 1
-    assert f"{tmp_path}/libidem0/{plugin} is not there" in run.stderr
+    assert f"{tmp_path}/libidem0/{plugin} is missing" in run.stderr
     assert f"install the package {package}" in run.stderr
 
 
@@ -68,7 +68,7 @@ def test_a_plugin_of_another_version_is_refused(installed, once, tmp_path):
     run = installed.run(once, "postgres://127.0.0.1/idem", libraries=tmp_path)
     assert run.returncode == 1
     assert "has version 9.9.9, but libidem has " in run.stderr
-    assert "install the package libidem0-postgres of the same version" in run.stderr
+    assert "install the matching version of the package libidem0-postgres" in run.stderr
 
 
 def test_a_plugin_exports_one_symbol(installed):
