@@ -126,24 +126,41 @@ ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,
 }
 
 
-/* The statuses with this meaning, or the text "none" if there are none. */
+/* The statuses with this meaning.  For people, a long run is a range. */
 
 void
 ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf, enum idem_judgement judgement,
-    char *none)
+    ngx_uint_t for_people)
 {
-    ngx_uint_t  status, n;
+    ngx_uint_t  status, last, n;
 
     n = 0;
 
     for (status = 200; status <= 599; status++) {
-        if (ngx_http_idempotency_status_means(conf, status) == judgement) {
-            ngx_http_idempotency_print(text, "%s%ui", n++ ? ", " : "", status);
+
+        if (ngx_http_idempotency_status_means(conf, status) != judgement) {
+            continue;
+        }
+
+        ngx_http_idempotency_print(text, "%s%ui", n++ ? ", " : "", status);
+
+        last = status;
+
+        while (for_people && last < 599
+               && ngx_http_idempotency_status_means(conf, last + 1)
+                  == judgement)
+        {
+            last++;
+        }
+
+        if (last > status + 1) {
+            ngx_http_idempotency_print(text, " to %ui", last);
+            status = last;
         }
     }
 
-    if (n == 0) {
-        ngx_http_idempotency_print(text, "%s", none);
+    if (n == 0 && for_people) {
+        ngx_http_idempotency_print(text, "none");
     }
 }

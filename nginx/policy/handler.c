@@ -37,7 +37,7 @@ ngx_http_idempotency_set_policy(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     if (value[1].len == 0 || value[1].data[0] != '/') {
         return ngx_http_idempotency_invalid(cf, &value[1],
-                   "it must be the beginning of a URI, as \"/\" is");
+                   "it must be a path prefix that begins with \"/\"");
     }
 
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
@@ -48,13 +48,14 @@ ngx_http_idempotency_set_policy(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
 #if (NGX_PCRE)
     if (clcf->regex) {
-        return "must have a location with a name, and not with a regular "
-               "expression: clients are told of it by its name";
+        return "must have a location with a name, not a regular expression, "
+               "because errors link to its URL";
     }
 #endif
 
     if (clcf->named || clcf->name.len == 0 || clcf->name.data[0] != '/') {
-        return "must have a location that clients can ask for";
+        return "must have a location that clients can ask for, such as "
+               "\"location = /idempotency\"";
     }
 
     policy = ngx_palloc(cf->pool, sizeof(ngx_http_idempotency_policy_t));

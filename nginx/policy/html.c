@@ -49,8 +49,8 @@ ngx_http_idempotency_policy_html(ngx_http_idempotency_text_t *text,
     }
 
     if (conf->observe) {
-        ngx_http_idempotency_print(text, "<p><b>Not in force yet</b>: what "
-                                   "follows is tried out, and every request "
+        ngx_http_idempotency_print(text, "<p><b>Not in force yet</b>: this "
+                                   "policy is in a dry run, and every request "
                                    "is executed.</p>\n");
     }
 
@@ -94,9 +94,9 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     }
 
     ngx_http_idempotency_print(text, "%s%s%ui to %ui visible ASCII characters"
-                               "%s. Make a new one for each operation, at "
-                               "random, and send the same one with each retry "
-                               "of it, and with the same request.</p>\n",
+                               "%s. Use a new random key for each operation. "
+                               "To retry, send the same request with the same "
+                               "key.</p>\n",
                                several ? ". The last part should have " : ": ",
                                conf->key_format != IDEM_KEY_ANY
                                ? "a UUID, " : "",
@@ -173,38 +173,38 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
                                "get its response for ");
     ngx_http_idempotency_policy_time(text, conf->ttl);
     ngx_http_idempotency_print(text, ", with <code>Idempotent-Replayed: true"
-                               "</code>. Then the key is as new. A retry that "
-                               "comes while the first request is executed "
+                               "</code>. After that, the key counts as new. If "
+                               "the first request is still running, a retry "
                                "waits for up to ");
     ngx_http_idempotency_policy_time(text, conf->wait);
-    ngx_http_idempotency_print(text, ".</p>\n<p>Not kept, so that a retry is "
-                               "executed: responses with the status ");
+    ngx_http_idempotency_print(text, ". Response bodies above %uz bytes are "
+                               "not kept.</p>\n<ul>\n<li>Statuses after which "
+                               "a retry is executed again: ",
+                               conf->max_response);
     ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_NOT_EXECUTED,
-                                         "(none)");
-    ngx_http_idempotency_print(text, "%s. A corrected request may use the same "
-                               "key after the status ",
+                                         1);
+    ngx_http_idempotency_print(text, "%s.\n<li>Statuses after which a "
+                               "corrected request may reuse the key: ",
                                conf->outcomes.trust_retry_after
                                ? ", and 503 with <code>Retry-After</code>"
                                : "");
-    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED,
-                                         "(none)");
-    ngx_http_idempotency_print(text, ". Otherwise the outcome is not known "
-                               "after the status ");
-    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_UNKNOWN,
-                                         "(none)");
-    ngx_http_idempotency_print(text, ", and when a request brought no whole "
-                               "response: a retry is then %s. The outcome "
-                               "stays unknown if a later attempt brings an "
-                               "error with <code>Retry-After</code>. "
-                               "Bodies of more "
-                               "than %uz bytes are not kept.</p>\n",
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED, 1);
+    ngx_http_idempotency_print(text, ".\n<li>Other statuses that leave the "
+                               "outcome unknown: ");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_UNKNOWN, 1);
+    ngx_http_idempotency_print(text, ".\n</ul>\n<p>The outcome is also unknown "
+                               "if the service's response was incomplete. It "
+                               "stays unknown if a later attempt gets an error "
+                               "with <code>Retry-After</code>. While it is "
+                               "unknown, %s.</p>\n",
                                conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY
-                               ? "executed"
+                               ? "a retry is executed again"
                                : conf->in_doubt == NGX_HTTP_IDEMPOTENCY_ASK
-                               ? "answered, executed or refused as the "
-                                 "service knows of it"
-                               : "refused until somebody has looked",
-                               conf->max_response);
+                               ? "each retry makes the service check what "
+                                 "happened. The retry then gets the first "
+                                 "response, is executed, or is refused"
+                               : "retries are refused until an operator "
+                                 "resolves the key");
 }
 
 
@@ -253,7 +253,7 @@ ngx_http_idempotency_policy_table(ngx_http_idempotency_text_t *text,
     texts = 0;
     documents = 0;
 
-    ngx_http_idempotency_print(text, "<h2>Answers of its own</h2>\n<table>\n"
+    ngx_http_idempotency_print(text, "<h2>Errors</h2>\n<table>\n"
                                "<tr><th>code<th>status<th>meaning\n");
 
     for (i = 0; i < IDEM_PROBLEM_COUNT; i++) {

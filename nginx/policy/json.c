@@ -73,11 +73,11 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
 
     ngx_http_idempotency_print(text, "\"not_kept_statuses\":[");
     ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_NOT_EXECUTED,
-                                         "");
+                                         0);
     ngx_http_idempotency_print(text, "],\"unknown_statuses\":[");
-    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_UNKNOWN, "");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_UNKNOWN, 0);
     ngx_http_idempotency_print(text, "],\"correctable_statuses\":[");
-    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED, "");
+    ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED, 0);
     ngx_http_idempotency_print(text, "],\"not_kept_with_retry_after\":[%s],",
                                conf->outcomes.trust_retry_after ? "503" : "");
 

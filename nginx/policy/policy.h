@@ -24,7 +24,7 @@ ngx_str_t ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_answer_t *answer, ngx_uint_t code);
 void ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf, enum idem_judgement judgement,
-    char *none);
+    ngx_uint_t for_people);
 
 /* handler.c */
 

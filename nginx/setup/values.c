@@ -382,7 +382,7 @@ ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     {
         return ngx_http_idempotency_invalid(cf, &value[1],
                    "it must be the name of a header field that means nothing "
-                   "else, as \"Idempotent-Trace\", or \"off\"");
+                   "else, such as \"Idempotent-Trace\", or \"off\"");
     }
 
     lcf->trace_header = value[1];

@@ -261,3 +261,8 @@ def test_who_may_not_see_it_does_not(nginx):
 def test_what_makes_no_sense_is_refused(nginx, server, said):
     code, text = nginx("location / { idempotency keys; return 204; }" + server, run=False).test()
     assert code == 1 and "idempotency_policy" in text and said in text, text
+
+
+def test_the_page_gives_runs_of_statuses_as_ranges(guarded):
+    text = policy(guarded("idempotency_contract standard-webhooks;", server=POLICY), accept="text/html").body.decode()
+    assert "executed again: 300 to 501, 503, 505 to 599." in text and "reuse the key: none." in text
