@@ -67,7 +67,7 @@ lint:
 bench:
 	@$(NEED) build bench
 	@$(COMPILE)
-	@bench/run $(BUILD)
+	@bench/report.py $(BUILD) $(if $(QUICK),--quick)
 
 bundle:
 	@$(NEED) build

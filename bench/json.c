@@ -68,8 +68,8 @@ main(void)
 		size_t len = fill(text, &kinds[i]);
 		double ms = median_ms(IDEM_BODY_JSON, text, len);
 
-		printf("%-24s %5.1f ms a megabyte (at most 30), %4.1f times raw\n", kinds[i].name, ms,
-		       ms / median_ms(IDEM_BODY_RAW, text, len));
+		printf("| JSON fingerprint of 1 MB: %s | %.0f ms, %.0f times raw hashing |\n", kinds[i].name,
+		       ms, ms / median_ms(IDEM_BODY_RAW, text, len));
 	}
 	return 0;
 }

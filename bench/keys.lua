@@ -25,3 +25,10 @@ function request()
    return wrk.format("POST", nil, {["Idempotency-Key"] = key, ["Content-Type"] = "application/json"},
                      '{"amount":1000,"currency":"EUR"}')
 end
+
+function done(summary, latency)
+   local errors = summary.errors
+
+   io.write(string.format("result %d %d %d %d %d\n", summary.requests, summary.duration, latency:percentile(50),
+                          latency:percentile(99), errors.status + errors.connect + errors.read + errors.write))
+end

@@ -196,9 +196,8 @@ compare(struct load *few, struct load *many, unsigned long records)
 		among_many[i] = run(many, BATCH) / BATCH * 1e6;
 		ratios[i] = among_many[i] / among_few[i];
 	}
-	(void)printf("a claim among %9d records   %.1f us, 256 under way\n", SMALL, median(among_few));
-	(void)printf("a claim among %9lu records   %.1f us\n", records, median(among_many));
-	(void)printf("ratio                             %.2f  (target 1.30)\n", median(ratios));
+	(void)printf("| A claim among %d and %lu records, %d at a time | %.1f and %.1f µs, ratio %.2f |\n",
+	             SMALL, records, UNDER_WAY, median(among_few), median(among_many), median(ratios));
 }
 
 int
@@ -218,12 +217,12 @@ main(int argc, char **argv)
 	fill(&many, loop, path, records);
 	if (idem_lmdb_usage(many.store, &usage) != IDEM_OK)
 		die("usage", "the store cannot be read");
-	(void)printf("bytes of the file for a record    %.0f (a response of %d bytes encoded)\n",
-	             (double)usage.bytes_used / (double)usage.cells, RECORD_LEN);
+	(void)printf("| LMDB: bytes per record with a body of 200 bytes | %.0f |\n",
+	             (double)usage.bytes_used / (double)usage.cells);
 	(void)snprintf(path, sizeof path, "%s/few", argv[1]);
 	fill(&few, loop, path, SMALL);
 	compare(&few, &many, records);
-	(void)printf("memory of the process itself      %lu kB\n", anonymous_kb());
+	(void)printf("| The process's own memory | %lu kB |\n", anonymous_kb());
 	idem_store_close(few.store);
 	idem_store_close(many.store);
 	idem_poll_loop_free(loop);

@@ -298,9 +298,7 @@ main(int argc, char **argv)
 	fill(&regions[1], many, record, len);
 	if (idem_memory_usage(regions[1].store, &usage) != IDEM_OK)
 		die("usage", idem_strerror(IDEM_E_INVALID));
-	printf("bytes for a record of %zu with a body of 200: %.0f in blocks, %.0f with its share of the "
-	       "rest\n",
-	       len, (double)usage.bytes_used / (double)usage.cells,
+	printf("| Memory store: bytes per record with a body of 200 bytes | %.0f |\n",
 	       (double)usage.bytes_used / (double)usage.cells *
 	               ((double)regions[1].len / (double)usage.bytes_total));
 	for (int round = 0; round < ROUNDS; round++) {
@@ -315,12 +313,11 @@ main(int argc, char **argv)
 		ratios[1][round] = cas[1][round] / cas[0][round];
 		ratios[2][round] = replay[1][round] / replay[0][round];
 	}
-	printf("a claim:           %5.0f ns with %d records, %5.0f ns with %lu: ratio %.2f (target at most "
-	       "1.30)\n",
-	       median(whole[0]), SMALL, median(whole[1]), many, median(ratios[0]));
-	printf("its swap alone:    %5.0f ns with %d records, %5.0f ns with %lu: ratio %.2f\n", median(cas[0]),
-	       SMALL, median(cas[1]), many, median(ratios[1]));
-	printf("a replay:          %5.0f ns with %d records, %5.0f ns with %lu: ratio %.2f\n",
-	       median(replay[0]), SMALL, median(replay[1]), many, median(ratios[2]));
+	printf("| A claim among %d and %lu records | %.0f and %.0f ns, ratio %.2f |\n", SMALL, many,
+	       median(whole[0]), median(whole[1]), median(ratios[0]));
+	printf("| Its swap alone | %.0f and %.0f ns, ratio %.2f |\n", median(cas[0]), median(cas[1]),
+	       median(ratios[1]));
+	printf("| A replay | %.0f and %.0f ns, ratio %.2f |\n", median(replay[0]), median(replay[1]),
+	       median(ratios[2]));
 	return 0;
 }

@@ -41,14 +41,30 @@ def answers(address: str) -> bool:
 
 
 def wait_for(what: str, is_there: Callable[[], bool]) -> None:
-    for _ in range(200):
+    for _ in range(600):
         if is_there():
             return
         time.sleep(0.05)
     sys.exit(f"{what} did not start")
 
 
-class Redis:
+class Server:
+    process: subprocess.Popen[bytes]
+
+    def cpu_seconds(self) -> float:
+        """Of all its processes, including those that have ended."""
+        pid, ticks = self.process.pid, 0
+        for each in [pid, *pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split()]:
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                ticks += sum(map(int, pathlib.Path(f"/proc/{each}/stat").read_text("ascii").rpartition(")")[2].split()[11:15]))
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+    def stop(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+
+
+class Redis(Server):
     """Keeps nothing on the disk; on a socket in that directory."""
 
     def __init__(self, directory: str) -> None:
@@ -56,13 +72,10 @@ class Redis:
         self.process = subprocess.Popen(["redis-server", "--port", "0", "--dir", directory, "--unixsocket", path,
                                          "--unixsocketperm", "777", "--save", ""], stdout=subprocess.DEVNULL)
         wait_for("redis-server", lambda: answers(path))
-
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait()
+        self.socket = path
 
 
-class Postgres:
+class Postgres(Server):
     """With PostgreSQL's own defaults: each commit waits for the disk. On a socket in that directory."""
 
     def __init__(self, directory: str) -> None:
@@ -90,23 +103,11 @@ class Postgres:
     def drop_fast_path(self) -> None:
         subprocess.run([*self.psql, "-c", "DROP FUNCTION idem.swap_fast", "postgres"], check=True)
 
-    def cpu_seconds(self) -> float:
-        """Of all its processes, including those that have ended."""
-        pid, ticks = self.process.pid, 0
-        for each in [pid, *pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split()]:
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                ticks += sum(map(int, pathlib.Path(f"/proc/{each}/stat").read_text("ascii").rpartition(")")[2].split()[11:15]))
-        return ticks / os.sysconf("SC_CLK_TCK")
 
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait()
+SERVERS: dict[str, Callable[[str], Server]] = {"unix": Redis, "postgres": Postgres}
 
 
-SERVERS: dict[str, Callable[[str], Redis | Postgres]] = {"unix": Redis, "postgres": Postgres}
-
-
-def server_of(store: str, directory: str) -> Redis | Postgres | None:
+def server_of(store: str, directory: str) -> Server | None:
     """The server that a store's URI needs; None: it needs none."""
     kind = SERVERS.get(store.split(":")[0])
     return kind(directory) if kind is not None else None

@@ -116,11 +116,8 @@ def report_delay(module: str, rounds: int) -> None:
                     sys.exit(f"{module} did not replay the stream; measure a build that records streams")
     median = {kind: statistics.median(values) for kind, values in delays.items()}
     p99 = {kind: statistics.quantiles(values, n=100)[98] for kind, values in delays.items()}
-    print(f"Delay of {rounds * EVENTS_PER_STREAM} events of {len(EVENT)} bytes")
-    for kind in KINDS:
-        print(f"{kind:8} median {median[kind]:6.3f} ms   p99 {p99[kind]:6.3f} ms")
-    print(f"added    median {median['guarded'] - median['plain']:6.3f} ms   p99 {p99['guarded'] - p99['plain']:6.3f} ms"
-          "   (target: median below 1 ms)")
+    print(f"| Streams: delay added to an event, p50 / p99 | {median['guarded'] - median['plain']:.3f} / "
+          f"{p99['guarded'] - p99['plain']:.3f} ms |")
 
 
 def memory_growth(gateway: Gateway, count: int, stages: list[int]) -> Iterator[int]:
@@ -143,10 +140,9 @@ def report_memory(module: str, count: int, descriptors: int) -> None:
     for kind in KINDS:
         with contextlib.ExitStack() as stack:
             grown[kind] = list(memory_growth(Gateway(stack, module, kind, descriptors), count, stages))
-    print(f"Worker memory for {count} open streams")
     for events, plain, guarded in zip(stages, grown["plain"], grown["guarded"]):
-        print(f"{events * len(EVENT):6} bytes each: plain {plain / 1e6:5.1f} MB   guarded {guarded / 1e6:5.1f} MB   "
-              f"added {(guarded - plain) / count / 1e3:5.1f} kB per stream")
+        print(f"| Worker memory for {count:,} open streams of {events * len(EVENT):,} bytes | {guarded / 1e6:.0f} MB "
+              f"(plain nginx: {plain / 1e6:.0f} MB) |")
 
 
 def main() -> None:

@@ -1,0 +1,82 @@
+#!/usr/bin/python3
+"""Measures everything, and writes the tables of docs/performance.md into BUILD/bench.md."""
+import argparse
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+
+import behaviour
+import cost
+import setups
+import stores
+from load import HERE, table
+from servers import NGINX, PROGRAMS, module_of
+
+PARTS = ("behaviour", "cost", "stores", "parts")
+
+
+def output(*command: str) -> str:
+    return subprocess.run(command, check=True, text=True, stdout=subprocess.PIPE).stdout
+
+
+def machine() -> str:
+    def version(*command: str) -> str:
+        return str(re.findall(r"\d+\.[\d.]+", subprocess.run(command, check=True, text=True, stdout=subprocess.PIPE,
+                                                             stderr=subprocess.STDOUT).stdout)[0])
+
+    model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
+    return (f"{len(os.sched_getaffinity(0))} processors ({model[1] if model else os.uname().machine}), nginx {version(NGINX, '-v')}, "
+            f"Redis {version('redis-server', '--version')}, PostgreSQL {version(PROGRAMS + 'postgres', '--version')}, "
+            f"Node {version('node', '--version')},\n{setups.versions()}.\n")
+
+
+def parts_table(build: str, quick: bool) -> str:
+    """Each of these programs prints rows."""
+    with tempfile.TemporaryDirectory(prefix="idem-bench.") as directory:
+        return table(["measurement", "result"], []) + "".join([
+            output(f"{build}/bench/bench_memory", "100000" if quick else "10000000"),
+            output(f"{build}/bench/bench_lmdb", directory, "110000" if quick else "1000000"),
+            output(f"{build}/bench/bench_json"),
+            output(sys.executable, f"{HERE}/streams.py", build, *(["--rounds", "1", "--streams", "100"] if quick else []))])
+
+
+def stores_tables(build: str, quick: bool) -> dict[str, str]:
+    peer = f"{build}/bench/peer"
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", peer, "."], cwd=f"{HERE}/peer", check=True)
+    latency, throughput = stores.tables(module_of(build), peer, 1 if quick else 7, 1 if quick else 3)
+    return {"Latency": latency, "Throughput": throughput}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build")
+    parser.add_argument("--quick", action="store_true", help="one round of each, only to see that it works")
+    parser.add_argument("--only", choices=PARTS, action="append", help="measure only this part")
+    options = parser.parse_args()
+    build, quick, module = os.path.abspath(options.build), options.quick, module_of(options.build)
+    measure: dict[str, Callable[[], dict[str, str]]] = {
+        "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
+        "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), 1 if quick else 7)},
+        "stores": lambda: stores_tables(build, quick),
+        "parts": lambda: {"Records, fingerprints and streams": parts_table(build, quick)},
+    }
+    started, path = time.monotonic(), pathlib.Path(build, "bench.md")
+    with path.open("w", encoding="utf-8") as report:
+        def write(text: str) -> None:
+            for file in (report, sys.stdout):
+                print(text, file=file, flush=True)
+
+        write(("**A quick run: do not quote these figures.**\n\n" if quick else "") + machine())
+        for part in options.only or PARTS:
+            print(f"Measuring {part}, after {time.monotonic() - started:.0f} s ...", file=sys.stderr)
+            for title, text in measure[part]().items():
+                write(f"### {title}\n\n{text}")
+    print(f"Wrote {path} in {time.monotonic() - started:.0f} s.", file=sys.stderr)
+
+
+main()

@@ -1,0 +1,155 @@
+"""One Express API, guarded by Idem or by what people use instead. Each setup has its own processes and its own Redis."""
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import shutil
+import socket
+import subprocess
+import tempfile
+
+from load import HERE
+from servers import NGINX, Redis, answers, free_port, wait_for
+
+SOURCES = pathlib.Path(HERE, "alternatives")
+
+
+@dataclasses.dataclass(frozen=True)
+class Kind:
+    title: str
+    library: str = "none"  # of alternatives/app.js
+    location: str = ""  # of an nginx before it
+    store: str = "unix:{redis}"
+
+
+PROXY = "proxy_pass http://app/charges;"
+IDEM = "idempotency keys; idempotency_lease {lock_ms}ms; " + PROXY
+BARE = Kind("Express alone")
+GUARDS = [
+    Kind("Idem", location=IDEM),
+    Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require("setnx")("{redis}", {lock_ms}) }}'),
+    Kind("`express-idempotency`", "express-idempotency"),
+    Kind("`@node-idempotency/core`", "@node-idempotency/core"),
+    Kind("AWS Powertools", "@aws-lambda-powertools/idempotency"),
+]
+# They show how much of a gateway's cost is the extra hop, and how much is Redis.
+FOR_REFERENCE = [Kind("nginx as a plain proxy", location=PROXY), Kind("Idem, memory store", location=IDEM, store="memory:?size=256m")]
+
+GATEWAY = """
+{modules}
+daemon off;
+pid nginx.pid;
+error_log nginx.log;
+{user}
+events {{ worker_connections 4096; }}
+http {{
+    access_log off;
+    {temp}
+    {http}
+    upstream app {{ server 127.0.0.1:{app}; keepalive 512; keepalive_requests 100000000; }}
+    server {{
+        listen 127.0.0.1:{port} backlog=1024;
+        keepalive_requests 100000000;
+        proxy_http_version 1.1;
+        proxy_set_header Connection "";
+        location /charges {{ {location} }}
+        location /backend {{ internal; {proxy} }}
+    }}
+}}
+"""
+
+
+def install(build: str) -> pathlib.Path:
+    """Fetches the libraries into the build directory, unless they are there."""
+    directory = pathlib.Path(build, "bench", "alternatives").absolute()
+    stamp, lock = directory / "installed", (SOURCES / "package-lock.json").read_text()
+    shutil.copytree(SOURCES, directory, dirs_exist_ok=True)
+    if not stamp.exists() or stamp.read_text() != lock:
+        subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"], cwd=directory,
+                       check=True, stdout=subprocess.DEVNULL)
+        stamp.write_text(lock)
+    return directory
+
+
+def versions() -> str:
+    packages = json.loads((SOURCES / "package.json").read_text())["dependencies"]
+    return ", ".join(f"`{name}` {packages[name]}" for name in ["express", *(kind.library for kind in GUARDS)] if name in packages)
+
+
+def packaged_module(name: str) -> str:
+    path = f"/usr/lib/nginx/modules/{name}_module.so"
+    unpacked = os.environ.get("IDEM_UNPACKED", "") + path
+    return unpacked if os.path.exists(unpacked) else path
+
+
+class Client:
+    """One request on a connection of its own."""
+
+    def __init__(self, port: int) -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port))
+
+    def send(self, line: str, headers: dict[str, object], body: str = "") -> "Client":
+        fields = "".join(f"{name}: {value}\r\n" for name, value in (headers | {"Content-Length": len(body)}).items())
+        self.socket.sendall(f"{line} HTTP/1.0\r\nHost: bench\r\n{fields}\r\n{body}".encode())
+        return self
+
+    def read(self, timeout: float = 30) -> tuple[int, bytes]:
+        """The status and the body; 0 if there is no response."""
+        self.socket.settimeout(timeout)
+        with self.socket, self.socket.makefile("rb") as stream, contextlib.suppress(TimeoutError, ConnectionError):
+            head, _, body = stream.read().partition(b"\r\n\r\n")
+            return int(head[9:12] or 0), body
+        return 0, b""
+
+
+class Setup(contextlib.ExitStack):
+    """lock_ms: how long a lock or lease lasts, where the guard has such a setting."""
+
+    def __init__(self, kind: Kind, module: str, installed: pathlib.Path, lock_ms: int) -> None:
+        super().__init__()
+        self.kind, self.installed, self.lock_ms = kind, installed, lock_ms
+        with contextlib.ExitStack() as unless_started:
+            unless_started.push(self)
+            self.directory = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench.")))
+            self.ledger = self.directory / "ledger"
+            self.ledger.touch()
+            self.redis = Redis(str(self.directory))
+            self.callback(self.redis.stop)
+            self.port = self.app_port = free_port()
+            self.start_app()
+            if kind.location:
+                self.start_gateway(module)
+            unless_started.pop_all()
+        self.url = f"http://127.0.0.1:{self.port}/charges"
+
+    def start(self, port: int, *command: object) -> subprocess.Popen[bytes]:
+        with open(self.directory / "log", "ab") as log:
+            process = self.enter_context(subprocess.Popen(list(map(str, command)), stdout=log, stderr=log,
+                                                          env=dict(os.environ, NODE_ENV="production")))
+        self.callback(process.terminate)
+        wait_for(self.kind.title, lambda: process.poll() is not None or answers(f"127.0.0.1:{port}"))
+        if process.poll() is not None:
+            raise SystemExit(f"{self.kind.title} did not start:\n{(self.directory / 'log').read_text()}")
+        return process
+
+    def start_app(self) -> None:
+        self.app = self.start(self.app_port, "node", self.installed / "app.js", self.kind.library, self.app_port,
+                              self.redis.socket, self.ledger, self.lock_ms)
+
+    def start_gateway(self, module: str) -> None:
+        self.port = free_port()
+        modules, http = [module], f"idempotency_store keys {self.kind.store.format(redis=self.redis.socket)};"
+        if "lua" in self.kind.location:
+            modules = [packaged_module("ndk_http"), packaged_module("ngx_http_lua")]
+            http = f'lua_package_path "{self.installed}/?.lua;;";'
+        (self.directory / "nginx.conf").write_text(GATEWAY.format(
+            modules=" ".join(f"load_module {each};" for each in modules), user="user root;" if os.getuid() == 0 else "",
+            temp=" ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")),
+            http=http, app=self.app_port, port=self.port, proxy=PROXY,
+            location=self.kind.location.format(redis=self.redis.socket, lock_ms=self.lock_ms)))
+        self.start(self.port, NGINX, "-e", "stderr", "-p", self.directory, "-c", "nginx.conf")
+
+    def executions(self) -> int:
+        """Since the API was started."""
+        return int(Client(self.app_port).send("GET /executions", {}).read()[1])

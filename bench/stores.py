@@ -1,0 +1,195 @@
+"""Throughput and latency of each store, before a backend that does no work."""
+import collections
+import os
+import pathlib
+import secrets
+import shutil
+import signal
+import statistics
+import subprocess
+import tempfile
+import time
+
+from load import Round, alternating, measure, rate, ratio, table, warm_up
+from servers import NGINX, answers, free_port, server_of, wait_for
+
+BODY = '{"id":"ch_8e03978e40d543dd","amount":1000,"currency":"EUR","status":"succeeded"}'
+SIZE = "1500m"
+# name: URI, connections, title
+STORES = {
+    "memory": ("memory:?size={size}", 64, "Memory"),
+    "lmdb": ("lmdb:{dir}/keys?size={size}", 256, "LMDB"),
+    "lmdb-completion": ("lmdb:{dir}/keys?size={size}&sync=completion", 256, "LMDB, `sync=completion`"),
+    "lmdb-process": ("lmdb:{dir}/keys?size={size}&sync=process", 256, "LMDB, `sync=process`"),
+    "redis": ("unix:{dir}/redis.socket", 256, "Redis"),
+    "postgres": ("postgres://gateway@/postgres?host={dir}/postgres", 256, "PostgreSQL"),
+}
+PATHS = {"plain": "/plain", "first": "/guarded", "return": "/return", "replay": "/guarded",
+         "first-encrypted": "/encrypted", "replay-encrypted": "/encrypted"}
+
+BACKEND = """
+worker_processes 1;
+pid {dir}/backend.pid;
+error_log {dir}/backend.log;
+{user}
+events {{ worker_connections 4096; }}
+http {{
+    access_log off;
+    default_type application/json;
+    {temp}
+    server {{
+        listen 127.0.0.1:{backend} backlog=1024;
+        keepalive_requests 100000000;
+        location / {{ return 201 '{body}'; }}
+    }}
+}}
+"""
+
+# reuseport: else one worker can get most connections in one second and few in the next, and the ratios say that.
+GATEWAY = """
+load_module {module};
+worker_processes {workers};
+pid {dir}/{name}.pid;
+error_log {dir}/{name}.log;
+{user}
+events {{ worker_connections 4096; }}
+http {{
+    access_log off;
+    default_type application/json;
+    {temp}
+    idempotency_store keys {store};
+    idempotency_store encrypted memory: size={encrypted_size} key_file={dir}/records.keys;
+    upstream backend {{ server 127.0.0.1:{backend}; keepalive 512; keepalive_timeout 50s; keepalive_requests 100000000; }}
+    server {{
+        listen 127.0.0.1:{gateway} backlog=1024 reuseport;
+        keepalive_requests 100000000;
+        proxy_http_version 1.1;
+        proxy_set_header Connection "";
+        location /plain {{ proxy_pass http://backend; }}
+        location /guarded {{ idempotency keys; idempotency_wait 5s; proxy_pass http://backend; }}
+        location /encrypted {{ idempotency encrypted; idempotency_wait 5s; proxy_pass http://backend; }}
+        location /return {{ return 201 '{body}'; }}
+    }}
+}}
+"""
+
+
+class Servers:
+    def __init__(self, module: str, store: str, gateways: int = 1, peer: str | None = None, encrypted: bool = False,
+                 size: str = SIZE) -> None:
+        store = STORES[store][0]
+        self.dir = tempfile.mkdtemp(prefix="idem-bench.")
+        names = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+        values = {
+            "dir": self.dir, "backend": free_port(), "body": BODY, "workers": 2 if gateways == 1 else 1,
+            "store": store.format(dir=self.dir, size=size), "encrypted_size": size if encrypted else "1m",
+            "module": module,
+            "user": "user root;" if os.getuid() == 0 else "",
+            "temp": " ".join(f"{name}_temp_path {self.dir}/{name};" for name in names),
+        }
+        with open(os.path.join(self.dir, "records.keys"), "w", encoding="ascii") as keys:
+            keys.write(secrets.token_hex(32))
+        self.server = server_of(store, self.dir)
+        self.names = ["backend"]
+        self.urls: list[str] = []
+        self.start("backend", BACKEND, values)
+        for n in range(gateways):
+            port = free_port()
+            self.names.insert(0, f"gateway{n}")
+            self.urls.append(f"http://127.0.0.1:{port}")
+            self.start(f"gateway{n}", GATEWAY, dict(values, gateway=port, name=f"gateway{n}"))
+        self.peer: subprocess.Popen[bytes] | None = None
+        self.peer_url = ""
+        if peer:
+            address = f"127.0.0.1:{free_port()}"
+            self.peer = subprocess.Popen([peer, address, f"127.0.0.1:{values['backend']}"])
+            self.peer_url = "http://" + address
+            wait_for(peer, lambda: answers(address))
+
+    def start(self, name: str, text: str, values: dict[str, object]) -> None:
+        path = os.path.join(self.dir, name + ".conf")
+        with open(path, "w", encoding="utf-8") as out:
+            out.write(text.format(**values))
+        log = pathlib.Path(self.dir, name + ".start")
+        if subprocess.run([NGINX, "-e", log, "-p", self.dir, "-c", path], stderr=subprocess.DEVNULL, check=False).returncode:
+            raise SystemExit(f"nginx did not start:\n{log.read_text()}")
+
+    def __enter__(self) -> "Servers":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for name in self.names:
+            with open(os.path.join(self.dir, name + ".pid"), encoding="ascii") as pid:
+                os.kill(int(pid.read()), signal.SIGTERM)
+        if self.peer is not None:
+            self.peer.terminate()
+            self.peer.wait()
+        time.sleep(0.3)
+        if self.server is not None:
+            self.server.stop()
+        shutil.rmtree(self.dir, ignore_errors=True)
+
+    def urls_of(self, kind: str) -> list[str]:
+        return [self.peer_url + "/"] if kind == "peer" else [url + PATHS[kind] for url in self.urls]
+
+
+class Results:
+    """Alternating rounds of several kinds of request. A target is a gateway's servers and the kind to send there."""
+
+    def __init__(self, targets: dict[str, tuple[Servers, str]], connections: int, rounds: int, seconds: int = 1,
+                 warm: bool = False) -> None:
+        self.rounds: dict[str, list[Round]] = collections.defaultdict(list)
+        self.cpu_seconds: dict[str, float] = collections.defaultdict(float)
+        for servers, kind in targets.values() if not warm else ():
+            warm_up(servers.urls_of(kind), kind.startswith("replay"), connections)
+        for name in alternating(list(targets), rounds):
+            servers, kind = targets[name]
+            before = servers.server.cpu_seconds() if servers.server else 0
+            self.rounds[name].append(measure(servers.urls_of(kind), kind.startswith("replay"), connections, seconds))
+            self.cpu_seconds[name] += servers.server.cpu_seconds() - before if servers.server else 0
+
+    def cpu(self, name: str) -> str:
+        """The processor time of the store's server for each request."""
+        seconds = self.cpu_seconds[name]
+        return f"{1e6 * seconds / sum(each.requests for each in self.rounds[name]):,.0f} µs" if seconds else ""
+
+    def cells(self, name: str, against: str) -> list[str]:
+        return [ratio(self.rounds[name], self.rounds[against]), rate(self.rounds[name])] if name in self.rounds else ["", ""]
+
+    def added_ms(self, name: str) -> str:
+        """What it adds to the p50 and the p99 of plain requests."""
+        pairs = list(zip(self.rounds[name], self.rounds["plain"]))
+        p50 = statistics.median(a.p50_us - b.p50_us for a, b in pairs) / 1000
+        p99 = statistics.median(a.p99_us - b.p99_us for a, b in pairs) / 1000
+        return f"{p50:.2f} / {p99:.2f}"
+
+
+def of(servers: Servers, *kinds: str) -> dict[str, tuple[Servers, str]]:
+    return {kind: (servers, kind) for kind in kinds}
+
+
+def tables(module: str, peer: str, rounds: int, few_rounds: int) -> tuple[str, str]:
+    """Of latency, and of throughput."""
+    latencies, rates = [], []
+    for store in ("memory", "lmdb", "lmdb-completion", "redis", "postgres"):
+        _, connections, title = STORES[store]
+        in_memory = store == "memory"
+        kinds = ["plain", "first", "return", "replay", *(["first-encrypted", "replay-encrypted", "peer"] if in_memory else [])]
+        with Servers(module, store, peer=peer if in_memory else None, encrypted=in_memory) as servers:
+            full = Results(of(servers, *kinds), connections, rounds)
+            rates.append([title, *full.cells("first", "plain"), *full.cells("replay", "return"), full.cpu("first")])
+            if in_memory:
+                rates.append(["Memory, encrypted", *full.cells("first-encrypted", "plain"),
+                              *full.cells("replay-encrypted", "return"), ""])
+                rates.append(["Go middleware with a map (`bench/peer`)", *full.cells("peer", "plain"), "", "", ""])
+            if store != "lmdb-completion":
+                one, many = (Results(of(servers, "plain", "first", "replay"), count, few_rounds, warm=True) for count in (1, 16))
+                latencies.append([title, one.added_ms("first"), many.added_ms("first"), one.added_ms("replay"),
+                                  many.added_ms("replay"), one.cpu("first")])
+        for gateways in (2, 4) if servers.server else ():
+            with Servers(module, store, gateways) as several:
+                full = Results(of(several, "plain", "first"), connections, few_rounds)
+            rates.append([f"{title}, {gateways} gateways", *full.cells("first", "plain"), "", "", full.cpu("first")])
+    return (table(["added ms, p50 / p99", "first request, 1 connection", "16 connections", "replay, 1 connection",
+                   "16 connections", "server's CPU per first request, 1 connection"], latencies),
+            table(["store", "first requests", "per second", "replays", "per second", "server's CPU per first request"], rates))
