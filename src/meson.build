@@ -15,6 +15,7 @@ core_sources = files(
   'engine/guard_op.c',
   'engine/guard_resolve.c',
   'engine/guard_settle.c',
+  'engine/guard_trust.c',
   'engine/guard_wait.c',
   'engine/json.c',
   'engine/judge.c',

@@ -312,6 +312,7 @@ client_swap(struct client *client, const struct idem_id *id, const struct idem_c
 	*ret_applied = false;
 	if (rc != IDEM_OK)
 		return rc;
+	memcpy(write->tag.b, seen->tag.b, IDEM_TAG_TRUST_LEN);
 	io.write = *write;
 	rc = client_run(client, &io);
 	*ret_applied = rc == IDEM_OK && io.applied;

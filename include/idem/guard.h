@@ -148,16 +148,36 @@ IDEM_API void idem_guard_set_former(struct idem_guard *guard, const struct idem_
 
 /*
  * Before begin(), for a host that has changed its scopes: id is the same key in the caller's former scope,
- * and is copied.  While the request's own id has no cell, a cell there decides the verdict, also for waits
- * and resolutions.  Locks and records are written only under the request's own id.  A former lock whose lease
- * is over is put in doubt before it is replaced, so that its owner can no longer commit.
+ * and is copied.  A cell there decides the verdict, also for waits and resolutions, unless the request's own
+ * id has one that is as far along.  Locks and records are written only under the request's own id.  A former
+ * lock whose lease is over is put in doubt before it is replaced, so that its owner can no longer commit.
  *
  * A new key costs one more read.  Looking and claiming are not one atomic step: another host that claims the
  * former id between them, or later, executes the request too.
  */
 IDEM_API void idem_guard_set_former_id(struct idem_guard *guard, const struct idem_id *id);
 
-/* The id of the cell that the verdict is about: the request's own, or the former.  Owned by the guard. */
+/* Whether a client could have chosen its scope, and so another caller's. */
+enum idem_trust {
+	IDEM_TRUST_ANY,        /* the default: it uses every cell, and marks none */
+	IDEM_TRUST_VERIFIED,   /* it marks its cells, and replaces one that yields */
+	IDEM_TRUST_UNVERIFIED, /* beside a verified caller's cell, it takes another id */
+	IDEM_TRUST_YIELDING,   /* the same, and it marks its cells, so that they block no verified caller */
+};
+
+/* The first bytes of a tag, which hold that mark.  Whoever rewrites a cell by hand should keep them. */
+#define IDEM_TAG_TRUST_LEN 4
+
+/*
+ * Before begin(): the trust in the request's scope, and in its former scope.  A cell of the other kind is
+ * never shown; under the former id it counts as absent.  Cells without a mark belong to both kinds.
+ */
+IDEM_API void idem_guard_set_trust(struct idem_guard *guard, enum idem_trust own, enum idem_trust former);
+
+/* Has a claim found a cell of the other kind? */
+IDEM_API bool idem_guard_met_other_trust(const struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/* The id of the cell that the verdict is about, which may differ from the request's.  Owned by the guard. */
 IDEM_API const struct idem_id *idem_guard_found_id(const struct idem_guard *guard);
 
 /*

@@ -160,7 +160,8 @@ typedef struct {
     ngx_array_t                      token_vars;
                                         /* ngx_http_idempotency_token_var_t */
 
-    ngx_array_t                      scopes[2];  /* see scope/scope.h */
+    ngx_array_t                      verified;
+                                   /* ngx_http_idempotency_verified_store_t */
 
     /* warnings about scopes */
     ngx_atomic_t                    *tenants;  /* see response/tenants.c */

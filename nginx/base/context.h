@@ -65,6 +65,8 @@ struct ngx_http_idempotency_ctx_s {
     struct idem_claim               *outer;    /* the first of their claims */
     struct idem_id                   id;
     struct idem_id                  *former_id;  /* in the former scope */
+    enum idem_trust                  trust;      /* of the scope */
+    enum idem_trust                  former_trust;
     ngx_http_idempotency_loc_conf_t *first;    /* these four: see expand() */
     ngx_str_t                        method;
     ngx_str_t                        uri;
@@ -91,6 +93,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    keyless:1;       /* a location has passed it without a key */
     unsigned    met_token:1;     /* a location on its way verifies tokens */
     unsigned    fallback:1;      /* the fallback scope names its caller */
+    unsigned    claims_read:1;   /* a "map" or "set" may hold a token's claim */
     unsigned    relayed:1;       /* its client is an Idem */
     unsigned    body_failed:1;   /* hashing failed */
     unsigned    body_seen:1;     /* by the filter, whole */

@@ -102,6 +102,7 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY,
     NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED,
     NGX_HTTP_IDEMPOTENCY_SCOPE_SIGNED,
+    NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES,
     NGX_HTTP_IDEMPOTENCY_HOST_IGNORED,
     NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED,
     NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED,
@@ -170,6 +171,8 @@ ngx_int_t ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf);
 void ngx_http_idempotency_warn(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind);
+void ngx_http_idempotency_note_subject(ngx_http_idempotency_said_t *said,
+    ngx_str_t *subject);
 void ngx_http_idempotency_warn_about(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind,
     ngx_str_t *subject);

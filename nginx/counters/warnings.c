@@ -83,16 +83,26 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
         "request-signed",
         ngx_string("it is the signature of one request, so a retry that is "
                    "signed anew is executed again"),
-        ngx_string("use \"idempotency_scope $account required;\" with the "
-                   "signer from \"auth_request\" (docs/callers.md)"
+        ngx_string("take the scope, or the fallback scope, from an "
+                   "\"auth_request\" that checks the signature "
+                   "(docs/callers.md)"
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+
+    [NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES] = {
+        "scopes-collide",
+        ngx_string("a verified and an unverified caller had the same scope and "
+                   "key, and both requests were executed"),
+        ngx_string("if a client has sent another's name, it was kept apart; "
+                   "if that was one caller, add \"verified\" to the scope that "
+                   "clients cannot choose (docs/callers.md)"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_HOST_IGNORED] = {
         "host-ignored",
         ngx_string("it ignores the host, so a request for \"%s\" has met the "
                    "record of another host, and was not executed"),
-        ngx_string("if these are tenants, use \"idempotency_scope\" with "
-                   "$host in it (docs/callers.md)"
+        ngx_string("if these are tenants, add $host to the scope, and to a "
+                   "fallback scope (docs/callers.md)"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED] = {
@@ -242,12 +252,30 @@ ngx_http_idempotency_warn(ngx_http_request_t *r,
 /* The subject is a request's text.  It is cut, and odd bytes become "?". */
 
 void
+ngx_http_idempotency_note_subject(ngx_http_idempotency_said_t *said,
+    ngx_str_t *subject)
+{
+    u_char  ch;
+    size_t  i;
+
+    for (i = 0; i < subject->len && i < sizeof(said->subject) - 1; i++) {
+        ch = subject->data[i];
+
+        said->subject[i] = (ngx_http_idempotency_is_name(ch)
+                            || (ch && ngx_strchr("-./:~", ch))) ? ch : '?';
+    }
+
+    said->subject[i] = '\0';
+}
+
+
+/* An empty subject leaves the one that was noted. */
+
+void
 ngx_http_idempotency_warn_about(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind,
     ngx_str_t *subject)
 {
-    u_char                           ch;
-    size_t                           i;
     ngx_log_t                        log;
     ngx_http_idempotency_said_t     *said;
     ngx_http_idempotency_wording_t   wording;
@@ -258,11 +286,8 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
         return;
     }
 
-    for (i = 0; i < subject->len && i < sizeof(said->subject) - 1; i++) {
-        ch = subject->data[i];
-
-        said->subject[i] = (ngx_http_idempotency_is_name(ch)
-                            || (ch && ngx_strchr("-./:~", ch))) ? ch : '?';
+    if (subject->len) {
+        ngx_http_idempotency_note_subject(said, subject);
     }
 
     (void) ngx_atomic_fetch_add(&said->given, 1);

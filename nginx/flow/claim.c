@@ -227,6 +227,7 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     }
 
     idem_guard_set_former(ctx->guard, &former);
+    idem_guard_set_trust(ctx->guard, ctx->trust, ctx->former_trust);
 
     if (ctx->former_id && ctx->outer == NULL) {
         idem_guard_set_former_id(ctx->guard, ctx->former_id);

@@ -176,6 +176,9 @@ ngx_http_idempotency_hop_scope(ngx_http_idempotency_ctx_t *ctx,
 
     if (rc == NGX_DECLINED) {
         rc = ngx_http_idempotency_expand(ctx, conf->scope->value, &scope);
+
+    } else if (rc == NGX_OK) {
+        rc = ngx_http_idempotency_set_apart(ctx, "unverified", &scope);
     }
 
     return (rc == NGX_OK

@@ -18,7 +18,7 @@
 static void ngx_http_idempotency_watch_host(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, uint64_t about);
 static void ngx_http_idempotency_watch_claims(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, uint64_t about);
+    ngx_http_idempotency_ctx_t *ctx, uint64_t scope, uint64_t key);
 static ngx_uint_t ngx_http_idempotency_other_tenant(
     ngx_http_idempotency_ctx_t *ctx, uint64_t about, ngx_str_t *tenant);
 static uint64_t ngx_http_idempotency_mix(uint64_t hash, ngx_str_t *text);
@@ -50,8 +50,8 @@ ngx_http_idempotency_watch_tenants(ngx_http_request_t *r,
 
     ngx_http_idempotency_watch_host(r, ctx, store ^ key);
 
-    if (ctx->conf->verifier) {
-        ngx_http_idempotency_watch_claims(r, ctx, store ^ scope);
+    if (ctx->conf->verifier && !ctx->fallback) {
+        ngx_http_idempotency_watch_claims(r, ctx, store ^ scope, store ^ ~key);
     }
 }
 
@@ -88,36 +88,55 @@ ngx_http_idempotency_watch_host(ngx_http_request_t *r,
 
 static void
 ngx_http_idempotency_watch_claims(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, uint64_t about)
+    ngx_http_idempotency_ctx_t *ctx, uint64_t scope, uint64_t key)
 {
-    ngx_str_t                          caller;
-    ngx_uint_t                         n;
+    u_char                             n;
+    uint64_t                           about;
+    ngx_str_t                          caller, name, count;
     ngx_keyval_t                       claim;
+    ngx_http_idempotency_said_t       *said;
+    ngx_http_idempotency_watch_t      *watch;
     ngx_http_idempotency_main_conf_t  *mcf;
 
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+    watch = ctx->conf->watch;
+    said = &watch->said[NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED];
+
+    if (said->taken
+        || ngx_http_complex_value(r, mcf->caller->value, &caller) != NGX_OK)
+    {
+        return;
+    }
+
+    scope = ngx_http_idempotency_mix(scope, &caller);
+    ngx_str_null(&name);
 
     for (n = 0;
          ngx_http_idempotency_token_tenant(r, ctx->conf, n, &claim) == NGX_OK;
          n++)
     {
-        if (n == 0) {
-            if (ngx_http_complex_value(r, mcf->caller->value, &caller)
-                != NGX_OK)
-            {
-                return;
-            }
+        name = claim.key;
+        about = ngx_http_idempotency_mix(scope, &name);
 
-            about = ngx_http_idempotency_mix(about, &caller);
+        if (ngx_http_idempotency_other_tenant(ctx, about, &claim.value)) {
+            ngx_http_idempotency_warn_about(r, watch,
+                                    NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED, &name);
         }
+    }
 
-        if (ngx_http_idempotency_other_tenant(ctx,
-                    ngx_http_idempotency_mix(about, &claim.key), &claim.value))
-        {
-            ngx_http_idempotency_warn_about(r, ctx->conf->watch,
-                                            NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED,
-                                            &claim.key);
-        }
+    /* of two tokens with one key, one may lack the claim, and so its name */
+
+    if (name.len && said->subject[0] == '\0') {
+        ngx_http_idempotency_note_subject(said, &name);
+    }
+
+    count.data = &n;
+    count.len = 1;
+    about = ngx_http_idempotency_mix(key, &caller);
+
+    if (ngx_http_idempotency_other_tenant(ctx, about, &count) && !ctx->exec) {
+        ngx_http_idempotency_warn_about(r, watch,
+                                    NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED, &name);
     }
 }
 

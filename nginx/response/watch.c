@@ -52,6 +52,12 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
     ngx_http_idempotency_watch_tenants(r, ctx);
 
     conf = ctx->conf;
+
+    if (ctx->guard && idem_guard_met_other_trust(ctx->guard)) {
+        ngx_http_idempotency_warn(r, conf->watch,
+                                  NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES);
+    }
+
     scoped = !ctx->refused && ngx_http_idempotency_watch_scope(r, ctx);
 
     ngx_http_idempotency_each_field(h, &r->headers_out.headers) {

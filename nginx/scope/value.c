@@ -7,6 +7,9 @@
 #include "scope.h"
 
 
+static ngx_int_t ngx_http_idempotency_judge_scope(
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_key_t *expression,
+    ngx_uint_t origin, ngx_str_t *scope, enum idem_trust *trust);
 static ngx_uint_t ngx_http_idempotency_is_complete(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *fallback);
 static ngx_uint_t ngx_http_idempotency_covers_bearer(ngx_http_request_t *r,
@@ -24,7 +27,14 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
     conf = ctx->conf;
 
     if (ctx->fallback) {
-        return NGX_OK;
+        return ngx_http_idempotency_distrust(ctx, conf->fallback_scope,
+                                             &ctx->scope, &ctx->trust);
+    }
+
+    /* by a "set", or by a "map" whose value nginx has kept */
+
+    if (conf->verifier && conf->former_scope) {
+        ctx->claims_read = ngx_http_idempotency_claims_read(ctx->request);
     }
 
     if (ngx_http_idempotency_evaluate(ctx, conf->scope, &ctx->scope)
@@ -46,8 +56,26 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
                    "The token names no caller: its scope is empty.");
     }
 
-    return ngx_http_idempotency_keep_apart(ctx, conf->scope, conf->scope_origin,
-                                           &ctx->scope);
+    return ngx_http_idempotency_judge_scope(ctx, conf->scope,
+                                  conf->scope_origin, &ctx->scope, &ctx->trust);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_key_t *expression, ngx_uint_t origin, ngx_str_t *scope,
+    enum idem_trust *trust)
+{
+    if (origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN) {
+        ctx->claims_read |= ngx_http_idempotency_claims_read(ctx->request);
+    }
+
+    if (ngx_http_idempotency_is_verified(ctx, expression, origin)) {
+        *trust = IDEM_TRUST_VERIFIED;
+        return NGX_OK;
+    }
+
+    return ngx_http_idempotency_distrust(ctx, expression, scope, trust);
 }
 
 
@@ -84,9 +112,7 @@ ngx_http_idempotency_falls_back(ngx_http_idempotency_ctx_t *ctx,
         return NGX_DECLINED;
     }
 
-    return ngx_http_idempotency_keep_apart(ctx, conf->fallback_scope,
-                                           NGX_HTTP_IDEMPOTENCY_FROM_CLIENT,
-                                           scope);
+    return NGX_OK;
 }
 
 
@@ -158,6 +184,10 @@ ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
         return NGX_DECLINED;
     }
 
+    /* what the current scope has read says nothing about this one */
+
+    (void) ngx_http_idempotency_claims_read(ctx->request);
+
     if (ngx_http_idempotency_evaluate(ctx, conf->former_scope, scope)
         != NGX_OK)
     {
@@ -172,6 +202,6 @@ ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
         return NGX_DECLINED;
     }
 
-    return ngx_http_idempotency_keep_apart(ctx, conf->former_scope,
-                                           conf->former_origin, scope);
+    return ngx_http_idempotency_judge_scope(ctx, conf->former_scope,
+                               conf->former_origin, scope, &ctx->former_trust);
 }

@@ -81,6 +81,24 @@ ngx_http_idempotency_auth_sets(ngx_conf_t *cf, ngx_int_t index)
 }
 
 
+/* Must every request of the location pass "auth_basic"? */
+
+ngx_uint_t
+ngx_http_idempotency_needs_password(ngx_conf_t *cf)
+{
+    ngx_http_complex_value_t  **realm;
+    ngx_http_core_loc_conf_t   *clcf;
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+    realm = ngx_http_idempotency_setting(cf, "ngx_http_auth_basic_module",
+                                         "auth_basic");
+
+    return realm && *realm && (*realm)->lengths == NULL
+           && ngx_strcmp((*realm)->value.data, "off") != 0
+           && clcf->satisfy == NGX_HTTP_SATISFY_ALL;
+}
+
+
 /* Where a directive keeps its value; NULL: nginx lacks the module. */
 
 static void *

@@ -9,9 +9,7 @@
 
 static ngx_http_idempotency_key_t *ngx_http_idempotency_read_scope(
     ngx_conf_t *cf);
-static ngx_uint_t ngx_http_idempotency_origin(ngx_conf_t *cf,
-    ngx_http_idempotency_key_t *scope);
-static ngx_uint_t ngx_http_idempotency_is_place(ngx_str_t *name);
+static u_char *ngx_http_idempotency_skip_variable(u_char *p, ngx_str_t *name);
 static ngx_uint_t ngx_http_idempotency_has_text(ngx_str_t *expression);
 static ngx_uint_t ngx_http_idempotency_names_cookie(ngx_str_t *text);
 
@@ -48,8 +46,10 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     {
         ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
                            "scope \"%V\" is never empty, so \"required\" "
-                           "refuses nobody; write variables alone, and "
-                           "\"required\" as a second word, and keep this as "
+                           "refuses nobody; use a \"map\" that is empty for "
+                           "anonymous callers (docs/callers.md), with "
+                           "\"required\" as a second word; if its value "
+                           "differs, keep this as "
                            "\"idempotency_former_scope\" for one ttl",
                            &value[1]);
     }
@@ -201,11 +201,8 @@ ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
     ngx_conf_merge_ptr_value(conf->fallback_scope, prev->fallback_scope, NULL);
     ngx_conf_merge_ptr_value(conf->former_scope, prev->former_scope, NULL);
 
-    conf->scope_origin = ngx_http_idempotency_origin(cf, conf->scope);
-
-    if (conf->former_scope) {
-        conf->former_origin = ngx_http_idempotency_origin(cf,
-                                                          conf->former_scope);
+    if (ngx_http_idempotency_note_origins(cf, conf) != NGX_OK) {
+        return NGX_CONF_ERROR;
     }
 
     lacking = own_fallback ? "fallback"
@@ -219,71 +216,29 @@ ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
         return NGX_CONF_ERROR;
     }
 
-    return ngx_http_idempotency_note_scopes(cf, conf);
+    return NGX_CONF_OK;
 }
 
 
-static ngx_uint_t
-ngx_http_idempotency_origin(ngx_conf_t *cf, ngx_http_idempotency_key_t *scope)
+/* p is at a "$" in a directive's argument.  Returns what follows the name. */
+
+static u_char *
+ngx_http_idempotency_skip_variable(u_char *p, ngx_str_t *name)
 {
-    ngx_str_t                         *name, rest;
-    ngx_uint_t                        *index, i, auth, unknown;
-    ngx_http_core_main_conf_t         *cmcf;
-    ngx_http_idempotency_main_conf_t  *mcf;
-    ngx_http_idempotency_token_var_t  *var;
+    ngx_uint_t  braces;
 
-    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
-    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
-    var = mcf->token_vars.elts;
+    braces = (p[1] == '{');
+    p += 1 + braces;
 
-    for (i = 0; i < mcf->token_vars.nelts; i++) {
-        if (ngx_http_idempotency_uses(scope, var[i].index)) {
-            return NGX_HTTP_IDEMPOTENCY_FROM_TOKEN;
-        }
+    name->data = p;
+
+    while (ngx_http_idempotency_is_name(*p)) {
+        p++;
     }
 
-    auth = 0;
-    unknown = 0;
+    name->len = p - name->data;
 
-    for (index = scope->value->flushes;
-         index && *index != (ngx_uint_t) -1;
-         index++)
-    {
-        name = &((ngx_http_variable_t *) cmcf->variables.elts)[*index].name;
-
-        if (ngx_http_idempotency_auth_sets(cf, *index)) {
-            auth = 1;
-
-        } else if (!ngx_http_idempotency_after(name, "http_", &rest)
-                   && !ngx_http_idempotency_after(name, "cookie_", &rest)
-                   && !ngx_http_idempotency_after(name, "arg_", &rest)
-                   && !ngx_http_idempotency_after(name, "remote_", &rest)
-                   && !ngx_http_idempotency_is_place(name))
-        {
-            unknown = 1;
-        }
-    }
-
-    /* a client that adds its own text to an account still has that account */
-
-    return auth ? NGX_HTTP_IDEMPOTENCY_FROM_AUTH
-                : unknown ? NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
-                          : NGX_HTTP_IDEMPOTENCY_FROM_CLIENT;
-}
-
-
-/* The variable says where a request goes, and not who sends it. */
-
-static ngx_uint_t
-ngx_http_idempotency_is_place(ngx_str_t *name)
-{
-    static ngx_str_t    names[] = {
-        ngx_string("host"), ngx_string("http_host"), ngx_string("server_name"),
-        ngx_string("uri"), ngx_string("request_uri")
-    };
-    static ngx_array_t  places = ngx_http_idempotency_array(names);
-
-    return ngx_http_idempotency_is_among(name, &places);
+    return p + (braces && *p == '}');
 }
 
 

@@ -1,5 +1,5 @@
 /*
- * Lets the cell under a former id stand in for the request's own, while that does not exist.
+ * Lets the cell under a former id stand in for the request's own, while that is absent or less far along.
  *
  * Each swap that idem_step() asks for becomes a few, and gets the answer that one cell would have given. What
  * replaces the former cell is written under the request's own id.
@@ -11,7 +11,8 @@
 void
 idem_guard_set_former_id(struct idem_guard *guard, const struct idem_id *id)
 {
-	guard->former_id.set = memcmp(id->b, guard->op.id.b, IDEM_ID_LEN) != 0;
+	guard->former_id.is_own = memcmp(id->b, guard->op.id.b, IDEM_ID_LEN) == 0;
+	guard->former_id.set = !guard->former_id.is_own;
 	guard->former_id.id = *id;
 }
 
@@ -75,6 +76,7 @@ prepare_fence(struct idem_guard *guard)
 		.fingerprint = lock->fingerprint,
 		.payload = guard->op.label,
 	};
+	memcpy(io->write.tag.b, lock->tag.b, IDEM_TAG_TRUST_LEN);
 	return true;
 }
 
@@ -82,7 +84,7 @@ static bool
 prepare_replacement(struct idem_guard *guard)
 {
 	(void)prepare(guard, IDEM_FORMER_SWAP, &guard->op.id);
-	memset(&guard->io.expect, 0, sizeof guard->io.expect);
+	guard->io.expect = guard->former_id.own_tag;
 	return true;
 }
 
@@ -98,18 +100,33 @@ idem_guard_former_id_begin(struct idem_guard *guard)
 	(void)prepare_read(guard, IDEM_FORMER_LOOK, &former->id);
 }
 
+/* Hosts that look under each other's ids replace each other's cells, but only by one that is further along.
+ */
+static uint64_t
+progress(const struct idem_cell *cell)
+{
+	if (cell->state == IDEM_ABSENT)
+		return 0;
+	if (idem_cell_is_correctable(cell))
+		return 1;
+	if (cell->state == IDEM_STORED || (cell->state == IDEM_LOCKED && cell->age_ms < cell->lease_ms))
+		return UINT64_MAX;
+	return (uint64_t)cell->attempt + 1;
+}
+
 static bool
 after_own_read(struct idem_guard *guard)
 {
 	struct idem_former_id *former = &guard->former_id;
 	const struct idem_cell *own = &guard->io.seen;
+	const struct idem_cell *decides = progress(own) >= progress(&former->cell) ? own : &former->cell;
 
-	if (own->state != IDEM_ABSENT)
-		return tags_equal(&own->tag, &former->expect) &&
-		       prepare(guard, IDEM_FORMER_SWAP, &guard->op.id);
-	if (!tags_equal(&former->cell.tag, &former->expect))
-		return prepare_read(guard, IDEM_FORMER_READ, &former->id);
-	return former->cell.state == IDEM_LOCKED ? prepare_fence(guard) : prepare_replacement(guard);
+	if (!tags_equal(&decides->tag, &former->expect))
+		return decides != own && prepare_read(guard, IDEM_FORMER_READ, &former->id);
+	former->own_tag = own->tag;
+	if (former->cell.state == IDEM_LOCKED && former->cell.age_ms >= former->cell.lease_ms)
+		return prepare_fence(guard);
+	return prepare_replacement(guard);
 }
 
 bool

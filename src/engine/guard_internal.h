@@ -22,17 +22,20 @@ enum idem_guard_phase {
 enum idem_former_stage {
 	IDEM_FORMER_SWAP,  /* that swap, under the request's own id */
 	IDEM_FORMER_LOOK,  /* is there a former cell? */
-	IDEM_FORMER_OWN,   /* there is: a read of the request's own, which goes first */
-	IDEM_FORMER_READ,  /* it has none: a read of the former cell, for the answer */
+	IDEM_FORMER_OWN,   /* there is: a read of the request's own */
+	IDEM_FORMER_READ,  /* the former cell decides: it is read for the answer */
 	IDEM_FORMER_FENCE, /* the former lock is ended, before it is replaced */
 };
 
 struct idem_former_id {
 	bool set;
+	bool is_own; /* it was given, but equals the request's id */
+	enum idem_trust trust;
 	enum idem_former_stage stage;
 	struct idem_id id;
-	struct idem_cell cell;  /* as the look has found it, without its payload */
-	struct idem_tag expect; /* these two: the swap that was asked for */
+	struct idem_tag own_tag; /* of the request's own cell, as it was read */
+	struct idem_cell cell;   /* as the look has found it, without its payload */
+	struct idem_tag expect;  /* these two: the swap that was asked for */
 	struct idem_cell write;
 };
 
@@ -43,6 +46,8 @@ struct idem_guard {
 	uint64_t wait_ms; /* at most, for another's execution */
 	struct idem_former_fingerprints former;
 	struct idem_former_id former_id;
+	enum idem_trust trust;
+	bool met_other_trust;
 
 	enum idem_guard_phase phase;
 	bool detached; /* the host has called free() */
@@ -123,6 +128,13 @@ void idem_guard_former_id_begin(struct idem_guard *guard);
 
 /* True: guard->io is the next io.  False: its result answers the swap that was put off. */
 bool idem_guard_former_id_step(struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/* guard_trust.c: verified and unverified callers */
+
+void idem_guard_trust_mark(const struct idem_guard *guard, struct idem_tag *tag);
+
+/* Hides a cell of the other kind from the result of guard->io.  True: that io must be performed again. */
+bool idem_guard_trust_step(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 /* guard_meter.c: telling the host's meter, if there is one */
 

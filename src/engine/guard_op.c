@@ -118,6 +118,8 @@ step(struct idem_guard *guard)
 	bool another = false;
 
 	if (guard->phase == IDEM_GUARD_CLAIMING && io->status == IDEM_OK) {
+		if (idem_guard_trust_step(guard))
+			return true;
 		if (!io->applied && io->seen.state != IDEM_ABSENT)
 			guard->key_used = true;
 		if (idem_guard_former_id_step(guard))
@@ -223,6 +225,8 @@ idem_guard_op_repeat(struct idem_guard *guard, void (*op_ended)(struct idem_guar
 	if (op->verb != IDEM_RENEW && idem_tag_is_zero(&op->fresh) &&
 	    draw_tag(guard->env, &op->fresh) != IDEM_OK)
 		return end(guard, IDEM_E_RANDOM);
+	if (op->verb != IDEM_RENEW)
+		idem_guard_trust_mark(guard, &op->fresh);
 	if (!idem_step(op, NULL, &guard->io))
 		return end(guard, op->status);
 	idem_guard_former_id_begin(guard);

@@ -83,6 +83,25 @@ def test_in_two_steps_old_and_new_gateways_find_each_others_keys(change, tally, 
     assert tally.count() == 2
 
 
+@pytest.mark.parametrize("first,second", [("/old", "/new"), ("/new", "/old")])
+@pytest.mark.parametrize("script,body", [("status=400", b"wrong"), ("rst=1", b"{}")], ids=["refusal", "doubt"])
+def test_in_two_steps_a_key_that_the_other_gateway_took_over_is_not_taken_over_again(change, tally, key, first, second, script, body):
+    gateway = change("idempotency_in_doubt retry; idempotency_wait 0;", old="idempotency_former_scope $http_x_account;")
+    send(gateway, f"{first}?{script}", key, body=body)
+    with running(gateway, tally, f"{second}?gate=g", key) as client:
+        assert code(send(gateway, first, key)) == "in-progress"
+        tally.open("g")
+        done = client.read()
+    assert send(gateway, first, key).same_as(done) and send(gateway, second, key).same_as(done) and tally.count() == 2
+
+
+def test_in_two_steps_the_attempts_of_both_gateways_are_counted_together(change, tally, key):
+    gateway = change("idempotency_in_doubt retry;", old="idempotency_former_scope $http_x_account;")
+    for target in ("/old", "/new") * 2:
+        send(gateway, f"{target}?rst=1", key)
+    assert [each.header("Idempotency-Attempt") for each in tally.requests] == [["1"], ["2"], ["3"], ["4"]]
+
+
 @pytest.mark.each_store
 @pytest.mark.parametrize("script,executions", [("", 1), ("&status=429", 2)], ids=["done", "released"])
 def test_duplicates_wait_for_an_execution_in_the_former_scope(change, tally, key, script, executions):

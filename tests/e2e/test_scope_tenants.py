@@ -67,6 +67,14 @@ def test_one_caller_with_two_values_of_a_claim_is_warned_of(verifying, extra, cl
     assert f"idempotency_token_claim $tenant {pointer} optional;" in status(gateway)["scope_warnings"][0]["cure"]
 
 
+@pytest.mark.parametrize("orgs", [(None, "b"), ("b", None)])
+def test_one_key_with_and_without_a_claim_is_warned_of(verifying, key, orgs):
+    gateway = verifying()
+    for org in orgs:
+        request(gateway, "/a", key, headers=bearer(SIGNER.token(org_id=org)))
+    assert_warned(gateway, "claim-ignored", "/org_id")
+
+
 @pytest.mark.parametrize("extra,tokens,executions", [
     ("", [{"org_id": "a", "sid": n, "scope": n, "nonce": n} for n in "12"], 1),
     ("", [{"sub": "alice", "org_id": "a"}, {"sub": "bob", "org_id": "b"}], 2),

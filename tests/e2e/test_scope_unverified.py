@@ -1,15 +1,17 @@
 """An unverified scope never meets a verified caller's key, while the ids of both stay as they were."""
 import hashlib
+import pathlib
 import time
 
 import pytest
 
-from harness.client import request
+from harness.client import Http1, request
 from harness.idem import Store
 from harness.load import code
 from harness.status import LOCATION, status
 from harness.stores import store_line
 from harness.tokens import ISSUER, Signer, bearer, publish
+from harness.wait import wait_until
 
 SIGNER = Signer("HS256")
 ALICE = f"{ISSUER}#alice"
@@ -33,17 +35,27 @@ def site(nginx, tally, tmp_path):
     return start
 
 
+def id_of(scope, key):
+    half = hashlib.sha256(b"S" + scope.encode()).digest()[:16]
+    return (half + hashlib.sha256(b"K" + half + key.encode()).digest()[:16]).hex()
+
+
 def has_id_of(response, scope):
-    return response.get("X-Id")[:32] == hashlib.sha256(b"S" + scope.encode()).hexdigest()[:32]
+    return response.get("X-Id") == id_of(scope, "id")
 
 
 def assert_apart(gateway, verified, other):
-    """Whoever comes first with a key, the second is executed, with any body; and each gets its own replay."""
+    """Whoever comes first with a key, the second is executed, with any body, and neither gets the other's response."""
     for n, (pair, body) in enumerate((pair, body) for pair in ((verified, other), (other, verified)) for body in (b"{}", b"other")):
-        tries = [(*pair[0], b"{}"), (*pair[1], body)]
-        answers = [request(gateway, target, f"key-{n}", headers=headers, body=body) for target, headers, body in tries * 2]
-        assert [(answer.status, answer.replayed) for answer in answers] == [(200, False)] * 2 + [(200, True)] * 2
-        assert answers[0].same_as(answers[2]) and answers[1].same_as(answers[3])
+        tries = [(pair[0], b"{}"), (pair[1], body)]
+        answers = {id(verified): [], id(other): []}
+        for who, body in tries * 3:
+            answers[id(who)].append(request(gateway, who[0], f"key-{n}", headers=who[1], body=body))
+        own, others = answers.values()
+        assert {answer.status for answer in own + others} == {200} and own[0].body not in [answer.body for answer in others]
+        assert [answer.replayed for answer in own] == [False, True, True] and own[0].same_as(own[2])
+        # An unverified caller that came first may lose its record to the verified one.
+        assert not others[0].replayed and others[2].replayed and (others[1].replayed or pair[0] is other)
 
 
 @pytest.mark.parametrize("jwt,claims,scope", [
@@ -56,7 +68,7 @@ def assert_apart(gateway, verified, other):
     ("TOKEN;" + ACCOUNT, {"account": 42}, "42"),
     ("TOKEN; idempotency_token_claim $account /account; idempotency_scope 'account $account';", {"account": 42}, "account 42"),
 ], ids=["default", "no-issuer", "odd-issuer", "composed", "map", "set", "claim", "prefixed-claim"])
-@pytest.mark.parametrize("way", ["location", "fallback", "former"])
+@pytest.mark.parametrize("way", ["location", "former", pytest.param("fallback", marks=pytest.mark.sweep)])
 def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, jwt, claims, scope, way):
     other = {"location": "idempotency_scope $mapped;", "fallback": jwt + "idempotency_fallback_scope $http_x_api_key;",
              "former": "idempotency_scope mallory$host; idempotency_former_scope $http_x_api_key;"}[way]
@@ -66,66 +78,103 @@ def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, 
     assert_apart(gateway, ("/jwt", token), ("/other", [("X-Api-Key", scope)]))
 
 
+@pytest.mark.parametrize("jwt,scope", [pytest.param("TOKEN;", ALICE, marks=pytest.mark.sweep), ("TOKEN;" + ACCOUNT, "42")],
+                         ids=["default", "claim"])
 @pytest.mark.parametrize("other,sub", [
     ("", None), ("TOKEN; idempotency_scope $http_x_api_key;", "mallory"), ("TOKEN; idempotency_scope $mapped;", "ali"),
-    ("TOKEN; idempotency_former_scope $mapped;", "mallory"), (f"idempotency_scope '{ISSUER}#$http_x_name';", None)])
-def test_neither_the_default_scope_nor_a_token_of_ones_own_leads_to_another_caller(site, other, sub):
-    credentials = bearer(SIGNER.token(sub=sub)) if sub else [("Authorization", ALICE)]
-    assert_apart(site(jwt="TOKEN;", other=other), ("/jwt", bearer(SIGNER.token())),
-                 ("/other", [*credentials, ("X-Api-Key", ALICE), ("X-Name", "alice")]))
+    ("TOKEN; idempotency_former_scope $mapped;", "mallory"), (SESSION + "$http_x_api_key;", None),
+    ("auth_basic off; idempotency_scope $remote_user$http_x_api_key;", None)])
+def test_no_expression_and_no_token_of_ones_own_leads_to_another_caller(site, jwt, scope, other, sub):
+    credentials = bearer(SIGNER.token(sub=sub)) if sub else [("Authorization", scope)]
+    assert_apart(site(jwt=jwt, other=other), ("/jwt", bearer(SIGNER.token(account=42))), ("/other", [*credentials, ("X-Api-Key", scope)]))
+
+
+@pytest.mark.parametrize("lines,headers", [
+    (SESSION + ";", [("X-Session", "alice")]), ("idempotency_scope $http_x_user verified;", [("X-User", "alice")]),
+    ("auth_basic shop; auth_basic_user_file PASSWORDS; idempotency_scope $remote_user;", [("Authorization", "Basic YWxpY2U6cHc=")])],
+    ids=["auth_request", "declared", "auth_basic"])
+def test_callers_that_nginx_has_verified_are_protected_like_a_tokens(site, open_place, lines, headers):
+    passwords = pathlib.Path(open_place, "passwords")
+    passwords.write_text("alice:{PLAIN}pw\n")
+    gateway = site(login=lines.replace("PASSWORDS", str(passwords)), other="")
+    assert has_id_of(request(gateway, "/login", "id", headers=headers), "alice") and status(gateway)["scope_warnings"] == []
+    assert_apart(gateway, ("/login", headers), ("/other", [("Authorization", "alice")]))
+    assert {warning["code"] for warning in status(gateway)["scope_warnings"]} == {"scopes-collide"}
+
+
+@pytest.mark.each_store
+def test_a_running_unverified_request_neither_holds_up_nor_frees_a_verified_callers_key(site, tally, key):
+    gateway, token = site(jwt="TOKEN;" + ACCOUNT, other=""), bearer(SIGNER.token(account=42))
+    with Http1(gateway.port) as other:
+        other.send("/other?gate=g&status=429", key, headers=[("Authorization", "42")])
+        wait_until(tally.count, what="the execution")
+        first = request(gateway, "/jwt", key, headers=token)
+        tally.open("g")
+        assert other.read().status == 429
+    assert first.status == 200 and request(gateway, "/jwt", key, headers=token).same_as(first) and tally.count("/jwt") == 1
 
 
 @pytest.mark.durable_only
-def test_a_gateway_that_verifies_no_tokens_keeps_away_from_the_callers_of_one_that_does(site, guarded, key):
-    first = site(jwt="TOKEN;")
-    request(first, "/jwt", key, headers=bearer(SIGNER.token()))
+def test_a_resolved_record_is_kept_from_a_gateway_that_verifies_no_tokens(site, guarded, key):
+    first, token = site(jwt="TOKEN;" + ACCOUNT), bearer(SIGNER.token(account=42))
+    request(first, "/jwt?rst=1", key, headers=token)
+    assert Store(first).get(key, "--scope", "42")["state"] != "done"
+    Store(first)("resolve", key, "--scope", "42", "--done", "-", "--yes", input=b"HTTP/1.1 201 Created\r\n\r\n")
     second = guarded("idempotency_fingerprint same;", http=store_line(directory=first.dir))
-    assert not request(second, "/a", key, headers=[("Authorization", ALICE)]).replayed
-    assert Store(first).get(key, "--scope", ALICE)["state"] == "done"
+    assert request(second, "/a", key, headers=[("Authorization", "42")]).status == 200
+    assert request(first, "/jwt", key, headers=token).status == 201
 
 
-@pytest.mark.parametrize("jwt,other,header,scope,warned", [
-    ("", "", "Authorization", "a#b", False),
-    (f"TOKEN issuer={ISSUER};", "", "Authorization", "a#b", False),
-    ("TOKEN;", "idempotency_scope $http_x_api_key;", "X-Api-Key", "sk_live_1", False),
-    ("TOKEN;", "TOKEN; idempotency_fallback_scope $http_x_api_key;", "X-Api-Key", "sk_live_1", False),
-    ("TOKEN;" + ACCOUNT, "", "Authorization", "Bearer sk_live_1", True),
-    ("TOKEN;" + ACCOUNT, "", "Authorization", "basic YTpi", True),
-    ("TOKEN;" + ACCOUNT, "idempotency_scope 'api-key $http_x_api_key';", "X-Api-Key", "api-key 42", False),
-    ("TOKEN;" + ACCOUNT, "idempotency other; idempotency_scope $http_x_api_key;", "X-Api-Key", "42", False),
-    ("TOKEN;" + ACCOUNT, "idempotency_scope $http_x_api_key verified;", "X-Api-Key", "42", False),
-    ("TOKEN;" + ACCOUNT, SESSION + ";", "X-Session", "42", False),
-    ("TOKEN;", SESSION + ";", "X-Session", ALICE, False),
-    (SESSION + ";", "idempotency_scope $http_x_api_key;", "X-Api-Key", "42", True),
-])
-def test_other_scopes_keep_their_ids(site, key, jwt, other, header, scope, warned):
-    gateway = site(jwt=jwt, other=other)
-    assert has_id_of(request(gateway, "/other", key, headers=[(header, scope.removeprefix("api-key "))]), scope)
-    assert ('of location "/other"' in gateway.test()[1]) == warned
-
-
-def test_ids_that_a_bare_claim_moves_are_warned_of_and_a_former_scope_finds_them(site, key):
-    gateway = site(jwt="TOKEN;", other="idempotency_scope $http_x_api_key;")
-    first = request(gateway, "/other", key, headers=[("X-Api-Key", "one")])
-    gateway.parts["server"] = gateway.parts["server"].replace("location /jwt {", "location /jwt {" + ACCOUNT)
-    assert 'unverified scopes of location "/other" may equal verified ones of location "/jwt"' in gateway.test()[1]
-    gateway.parts["server"] = gateway.parts["server"].replace(
-        "location /other {", "location /other { idempotency_former_scope $http_x_api_key verified;")
+@pytest.mark.parametrize("jwt", ["TOKEN;", f"TOKEN issuer={ISSUER};"])
+def test_a_callers_record_without_a_mark_is_protected_by_its_form(site, key, jwt):
+    gateway = site(jwt="", other="")  # like a gateway of 0.2.0, it marks nothing
+    first = request(gateway, "/jwt", key, headers=[("Authorization", ALICE)])
+    gateway.parts["server"] = site(run=False, jwt=jwt, other="").parts["server"]
     assert gateway.reload() == "reloaded"
-    again = request(gateway, "/other", key, headers=[("X-Api-Key", "one")])
-    assert again.replayed and again.body == first.body
+    assert not request(gateway, "/other", key, headers=[("Authorization", ALICE)]).replayed
+    assert request(gateway, "/jwt", key, headers=bearer(SIGNER.token())).same_as(first)
 
 
-def test_one_prefix_for_verified_and_unverified_scopes_is_warned_of(site):
-    gateway = site(run=False, jwt="TOKEN; idempotency_token_claim $account /account; idempotency_scope 'id $account';",
-                   other="idempotency_scope 'id $http_x_id';")
-    assert 'unverified scopes of location "/other"' in gateway.test()[1]
+@pytest.mark.parametrize("jwt,other,value,scope", [
+    ("", "idempotency_scope $http_x_api_key;", ALICE, ALICE),
+    ("TOKEN;", "idempotency other; idempotency_scope $http_x_api_key;", ALICE, ALICE),
+    ("TOKEN;", "idempotency_scope $http_x_api_key verified;", ALICE, ALICE),
+    ("TOKEN;", "idempotency_scope $scheme://$host#$http_x_api_key;", "one", "http://gateway#one"),
+    ("TOKEN;", "idempotency_scope $http_x_api_key;", "p4ss#word", "p4ss#word"),
+    ("TOKEN; idempotency_scope $mapped_caller;", "idempotency_scope $http_x_api_key;", "one", "one"),
+    ("TOKEN;" + ACCOUNT, "idempotency_scope $http_x_api_key;", "42", "42"),
+    ("TOKEN;" + ACCOUNT, "TOKEN; idempotency_fallback_scope $http_x_api_key;", "42", "42"),
+    ("TOKEN;", SESSION + ";", ALICE, ALICE)])
+def test_other_scopes_keep_their_ids(site, key, jwt, other, value, scope):
+    gateway = site(jwt=jwt, other=other)
+    answer = request(gateway, "/other", key, headers=[("X-Api-Key", value), ("X-Session", value)])
+    assert answer.get("X-Id") == id_of(scope, key) and "[warn]" not in gateway.log()
 
 
-def test_an_account_that_is_declared_verified_is_protected_like_a_tokens(site):
-    gateway = site(session=SESSION + " required verified;", other="")
-    assert has_id_of(request(gateway, "/session", "id", headers=[("X-Session", "42")]), "42")
-    assert_apart(gateway, ("/session", [("X-Session", "42")]), ("/other", [("Authorization", "42")]))
+KEY = "idempotency_scope $http_x_api_key;"
+FORMER_KEY = "idempotency_former_scope $http_x_api_key;"
+CLAIM = "TOKEN; idempotency_token_claim $account /account;"
+
+
+@pytest.mark.parametrize("old,new", [
+    ("idempotency_scope $cookie_sid;", SESSION + " required verified; idempotency_former_scope $cookie_sid;"),
+    (KEY, SESSION.replace("idempotency_scope", "idempotency_former_scope") + " required verified;" + KEY),
+    (KEY, "TOKEN;" + ACCOUNT + FORMER_KEY),
+    ("idempotency_scope $http_x_session;", "TOKEN;" + ACCOUNT + "idempotency_former_scope $http_x_session;"),
+    (KEY, "idempotency_scope $http_x_api_key verified;" + FORMER_KEY),
+    ("TOKEN;" + ACCOUNT, "idempotency_scope $http_x_session; idempotency_former_scope $http_x_session verified;"),
+    ("TOKEN; idempotency_scope $mapped_caller;", "TOKEN;" + ACCOUNT + "idempotency_former_scope $mapped_caller;"),
+    (CLAIM + "set $id $account; idempotency_scope $id;", CLAIM + "set $id $account; idempotency_former_scope $id;"),
+    ("TOKEN; idempotency_scope $mapped;", "TOKEN; idempotency_former_scope $mapped;"),
+], ids=["cookie", "first-round", "claim", "same-text", "declared", "back", "map", "set", "mapped-key"])
+def test_a_former_scope_finds_its_records_whichever_scope_is_verified(site, key, old, new):
+    headers = [*bearer(SIGNER.token(account=42)), ("X-Api-Key", "one"), ("X-Session", "42"), ("Cookie", "sid=abc")]
+    gateway = site(api=old, jwt="TOKEN;")
+    first = request(gateway, "/api", key, headers=headers)
+    gateway.parts["server"] = site(run=False, api=new, jwt="TOKEN;").parts["server"]
+    assert gateway.reload() == "reloaded"
+    again = request(gateway, "/api", key, headers=headers)
+    assert again.replayed and again.body == first.body and status(gateway)["scope_warnings"] == []
 
 
 # The fallback scope

@@ -1253,3 +1253,51 @@ TEST(a_cell_under_the_former_id_decides_whatever_two_faults_the_store_has)
 				for (unsigned faults = 0; faults < SIM_FAULTS * SIM_FAULTS; faults++)
 					claim_beside_former_cell(found, "aox"[n / 2], n & 1, nth, faults);
 }
+
+/* ---- trust ---- */
+
+static struct idem_guard *
+guard_with_trust(struct world *world, enum idem_trust trust, struct host *host)
+{
+	struct idem_guard *guard = guard_make(world, 'a', host);
+
+	idem_guard_set_trust(guard, trust, IDEM_TRUST_ANY);
+	if (idem_guard_begin(guard) == IDEM_PENDING)
+		sim_pass(&world->loop, 600);
+	return guard;
+}
+
+static void
+claim_beside_other_trust(enum idem_trust first, enum idem_trust second, unsigned faults)
+{
+	WORLD(world);
+	struct host host = {0};
+	struct idem_guard *guard = guard_with_trust(&world, first, &host);
+
+	assert_ok(complete(guard, "first"));
+	idem_guard_free(guard);
+	world.store.faults[world.store.calls] = faults % SIM_FAULTS;
+	world.store.faults[world.store.calls + 1] = faults / SIM_FAULTS;
+	guard = guard_with_trust(&world, second, &host);
+	assert_true(idem_guard_status(guard) == IDEM_OK || faults != 0);
+	if (idem_guard_status(guard) == IDEM_OK) {
+		assert_int_equal(idem_guard_verdict(guard), IDEM_EXECUTE);
+		assert_true(idem_guard_met_other_trust(guard));
+	} else {
+		assert_false(idem_guard_key_used(guard));
+	}
+	idem_guard_free(guard);
+	sim_pass(&world.loop, 5000);
+	if (first == IDEM_TRUST_VERIFIED)
+		assert_memory_equal(sim_find(&world.store, id_of(7))->cell.payload.data, "first", 5);
+	assert_quiet(&world);
+}
+
+TEST(verified_and_unverified_callers_stay_apart_whatever_two_faults_the_store_has)
+{
+	for (unsigned faults = 0; faults < SIM_FAULTS * SIM_FAULTS; faults++) {
+		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_UNVERIFIED, faults);
+		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_YIELDING, faults);
+		claim_beside_other_trust(IDEM_TRUST_YIELDING, IDEM_TRUST_VERIFIED, faults);
+	}
+}
