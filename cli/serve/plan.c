@@ -56,6 +56,23 @@ plan_free(struct plan *plan)
 }
 
 bool
+plan_needs_boundary(const struct directive *directive)
+{
+	return directive->path_len > 0 && directive->path[directive->path_len - 1] != '/' &&
+	       strcmp(directive->name, "idempotency_contract") == 0;
+}
+
+static bool
+covers_path(const struct directive *directive, const struct block *route)
+{
+	size_t len = directive->path_len;
+
+	return strncmp(route->path, directive->path, len) == 0 &&
+	       (!plan_needs_boundary(directive) || route->path[len] == '/' ||
+	        (route->path[len] == '\0' && route->exact));
+}
+
+bool
 plan_applies(const struct directive *directive, const struct block *block)
 {
 	bool route = block->level == LEVEL_ROUTE;
@@ -66,7 +83,7 @@ plan_applies(const struct directive *directive, const struct block *block)
 	case LEVEL_SERVER:
 		return block->level == LEVEL_SERVER || route;
 	case LEVEL_ROUTE:
-		return route && strncmp(block->path, directive->path, directive->path_len) == 0 &&
+		return route && covers_path(directive, block) &&
 		       (block->guarded ||
 		        (!directive->own && (directive->path_len > 0 || block->below_guard)));
 	default:

@@ -22,6 +22,7 @@ struct plan {
 struct block {
 	enum level level;
 	const char *path; /* of a route */
+	bool exact;       /* the route has only this path, and none that begins with it */
 	bool guarded;
 	bool below_guard; /* a --guard covers it, even if "idempotency=off" exempts it */
 };
@@ -31,6 +32,8 @@ struct block {
 /* False, said why.  Call plan_free() in either case. */
 bool plan_make(struct plan *plan, const struct serve *serve);
 void plan_free(struct plan *plan);
+/* Whether its path must be followed by "/" or by nothing: a contract for /hooks is none for /hooks-admin. */
+bool plan_needs_boundary(const struct directive *directive);
 /* Whether the directive stands in the block, or in one around it. */
 bool plan_applies(const struct directive *directive, const struct block *block);
 /* The directive of this name that counts in the block, or NULL. */

@@ -137,6 +137,7 @@ put_without_slash(FILE *out, const struct plan *plan, const struct words *paths,
 	const char *policy = plan->serve->policy;
 	size_t len = strlen(path);
 	char *shorter = NULL;
+	const struct directive *inherited;
 	struct block route, longer = route_of(plan, path);
 
 	if (len == 1 || path[len - 1] != '/')
@@ -144,7 +145,10 @@ put_without_slash(FILE *out, const struct plan *plan, const struct words *paths,
 	if (!set_text(&shorter, "%.*s", (int)len - 1, path))
 		return false;
 	route = route_of(plan, shorter);
-	if (!words_have(paths, shorter) && (policy == NULL || strcmp(policy, shorter) != 0))
+	inherited = plan_find(plan, &route, "idempotency_contract");
+	route.exact = true;
+	if ((!words_have(paths, shorter) || plan_find(plan, &route, "idempotency_contract") != inherited) &&
+	    (policy == NULL || strcmp(policy, shorter) != 0))
 		put_location(out, plan, shorter, true, longer.guarded && !route.guarded ? longer : route);
 	free(shorter);
 	return true;
@@ -192,10 +196,10 @@ put_policies(FILE *out, const struct plan *plan, const struct words *paths)
 }
 
 static bool
-add_path(struct words *paths, const char *text, size_t len)
+add_path(struct words *paths, const char *text, size_t len, bool slash)
 {
 	char *path = NULL;
-	bool good = set_text(&path, "%.*s", (int)len, text) &&
+	bool good = set_text(&path, "%.*s%s", (int)len, text, slash ? "/" : "") &&
 	            (words_have(paths, path) || words_add(paths, "%s", path));
 
 	free(path);
@@ -209,11 +213,11 @@ list_paths(const struct plan *plan, struct words *paths)
 	bool good = true;
 
 	for (size_t i = 0; good && i < guards->count; i++)
-		good = add_path(paths, guards->all[i], strlen(guards->all[i]));
+		good = add_path(paths, guards->all[i], strlen(guards->all[i]), false);
 	for (size_t i = 0; good && i < plan->count; i++)
-		good = plan->all[i].path_len == 0 ||
-		       add_path(paths, plan->all[i].path, plan->all[i].path_len);
-	return good && add_path(paths, "/", 1);
+		good = plan->all[i].path_len == 0 || add_path(paths, plan->all[i].path, plan->all[i].path_len,
+		                                              plan_needs_boundary(&plan->all[i]));
+	return good && add_path(paths, "/", 1, false);
 }
 
 /* False, said why: the operator would believe that a path is guarded. */
@@ -228,7 +232,7 @@ has_effect(const struct plan *plan, const struct words *paths, const struct dire
 		if (plan_applies(directive, &route))
 			return true;
 	}
-	say("--set: %s is set for %.*s, which is not guarded: add --guard %.*s", directive->name, len,
+	say("%s is set for %.*s, which is not guarded: add --guard %.*s", directive->name, len,
 	    directive->path, len, directive->path);
 	return false;
 }

@@ -52,7 +52,14 @@ def test_each_route_has_its_own_contract(serve, tally, key):
     assert [request(served, "/v1", headers=caller, body=body).status for body in (b"one", b"two")] == [200, 400]
     assert code(request(served, "/plain", headers=caller)) == "key-reused"
     assert request(served, "/v1", headers=caller[1:]).status == 401
-    assert [request(served, "/hooks", headers=[("Webhook-Id", key)]).replayed for _ in range(2)] == [False, True]
+    for path in ("/hooks", "/hooks/a"):
+        assert [request(served, path, headers=[("Webhook-Id", key)]).replayed for _ in range(2)] == [False, True]
+    assert request(served, "/hooks-admin", headers=caller[1:]).status == 401
+
+
+def test_a_contract_ends_with_its_path_also_if_the_guard_does_not(serve, key):
+    served = serve("--guard", "/hooks", "--contract", "/hooks standard-webhooks", scope=None).ready()
+    assert [request(served, path, key).status for path in ("/hooks", "/hooks/a", "/hooks-admin")] == [200, 200, 400]
 
 
 @pytest.mark.parametrize("scope, directive", [("$http_a verified", '"$http_a" verified;'), ("'$http_a' required  verified ", "'$http_a' required verified;")])
@@ -62,8 +69,9 @@ def test_a_scope_can_be_verified(scope, directive):
 
 def test_a_setting_beside_a_contract_wins():
     printed = idem("serve", "-u", "http://a", "--contract", "/hooks github-webhooks", *sets("ttl=1h", "/hooks wait=2s"), "--print-config")
-    hooks = printed.split('location "/hooks"')[1].split("}")[0]
+    hooks = printed.split('location "/hooks/"')[1].split("}")[0]
     assert "idempotency_wait 2s;" in hooks and "idempotency_ttl" not in hooks
+    assert "--set ttl does not apply under /hooks" in printed and printed.count("does not apply") == 1
 
 
 @pytest.mark.parametrize("words, fix", [(("--token", "/jwks"), "/hooks token=off"), (("--scope", "$http_a required"), "/hooks scope=$host")])
