@@ -48,10 +48,19 @@ is_refused(const struct baseline *baseline, const struct reply *reply)
 	       !is_accepted(baseline, reply);
 }
 
+static bool
+equal(const char *a, const char *b)
+{
+	return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
 /* Describes this exchange rather than what it did. */
 static bool
-is_volatile(const struct reply *reply, const char *name)
+is_volatile(const struct baseline *baseline, const struct reply *reply, const char *name)
 {
+	if (baseline->replay != NULL && !equal(fields_value(&baseline->first->fields, name),
+	                                       fields_value(&baseline->replay->fields, name)))
+		return true;
 	return name_has_word(
 		       name,
 		       "request req response trace span correlation debug log meta nonce server instance "
@@ -64,12 +73,6 @@ static bool
 is_identifier(const char *name)
 {
 	return name_has_word(name_leaf(name), "id uuid guid");
-}
-
-static bool
-equal(const char *a, const char *b)
-{
-	return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
 /* Without the query, which may be signed anew for each response. */
@@ -89,10 +92,10 @@ equal_bytes(const struct reply *a, const struct reply *b)
 }
 
 static bool
-has_more(const struct reply *reply, const struct reply *than)
+has_more(const struct baseline *baseline, const struct reply *reply, const struct reply *than)
 {
 	for (size_t i = 0; i < reply->fields.count; i++)
-		if (!is_volatile(reply, reply->fields.at[i].name) &&
+		if (!is_volatile(baseline, reply, reply->fields.at[i].name) &&
 		    fields_find(&than->fields, reply->fields.at[i].name) == NULL)
 			return true;
 	return reply->fields.partial;
@@ -101,6 +104,7 @@ has_more(const struct reply *reply, const struct reply *than)
 /* The first name of each kind. */
 struct tally {
 	const char *same_id, *other_id, *same_value, *other_value;
+	bool other_constant;
 };
 
 /* values: of a, b, and the baseline's two responses. */
@@ -119,6 +123,7 @@ tally_value(struct tally *tally, const char *name, bool identifier, const char *
 		note = &tally->other_id;
 	else
 		note = &tally->other_value;
+	tally->other_constant |= has_second && !varies;
 	if (*note == NULL)
 		*note = name;
 }
@@ -132,9 +137,9 @@ compare(const struct baseline *baseline, const struct reply *a, const struct rep
 	const char *values[4];
 
 	if (!is_accepted(baseline, a) || !is_accepted(baseline, b))
-		return (struct likeness){LIKE_UNCLEAR, "status"};
+		return (struct likeness){LIKE_UNCLEAR, "status", false};
 	for (const struct field *field = a->fields.at; field < a->fields.at + a->fields.count; field++) {
-		if (is_volatile(a, field->name))
+		if (is_volatile(baseline, a, field->name))
 			continue;
 		for (size_t i = 0; i < 4; i++)
 			values[i] = fields_value(&replies[i]->fields, field->name);
@@ -146,23 +151,24 @@ compare(const struct baseline *baseline, const struct reply *a, const struct rep
 	tally_value(&tally, "Location", true, values, has_second);
 
 	if (tally.other_id != NULL)
-		return (struct likeness){tally.same_id == NULL ? LIKE_DIFFERENT : LIKE_UNCLEAR,
-		                         masked(tally.other_id)};
+		return (struct likeness){tally.same_id == NULL && tally.same_value == NULL ? LIKE_DIFFERENT
+		                                                                           : LIKE_UNCLEAR,
+		                         masked(tally.other_id), false};
 	if (tally.same_id != NULL)
-		return (struct likeness){LIKE_SAME, masked(tally.same_id)};
+		return (struct likeness){LIKE_SAME, masked(tally.same_id), tally.other_constant};
 	if (tally.other_value != NULL)
-		return (struct likeness){LIKE_UNCLEAR, masked(tally.other_value)};
+		return (struct likeness){LIKE_UNCLEAR, masked(tally.other_value), false};
 	if (tally.same_value != NULL)
-		return (struct likeness){LIKE_SAME, masked(tally.same_value)};
+		return (struct likeness){LIKE_SAME, masked(tally.same_value), false};
 	/* The second response lies between the first and any retry, so a mere clock cannot look like this. */
 	if (equal_bytes(a, b) && has_second && !equal_bytes(baseline->first, baseline->second))
-		return (struct likeness){LIKE_SAME, "body"};
+		return (struct likeness){LIKE_SAME, "body", false};
 	if (equal_bytes(a, b))
-		return (struct likeness){LIKE_CONSTANT, "body"};
+		return (struct likeness){LIKE_CONSTANT, "body", false};
 	if (a->fields.format == FORMAT_JSON && b->fields.format == FORMAT_JSON && !a->fields.partial &&
-	    !has_more(b, a))
-		return (struct likeness){LIKE_CONSTANT, "body, apart from volatile members"};
-	return (struct likeness){LIKE_UNCLEAR, "body"};
+	    !has_more(baseline, b, a))
+		return (struct likeness){LIKE_CONSTANT, "body, apart from volatile members", false};
+	return (struct likeness){LIKE_UNCLEAR, "body", false};
 }
 
 const char *
@@ -173,7 +179,7 @@ quoted_identifier(const struct baseline *baseline, const struct reply *reply)
 	/* A number or a very short text could be there by chance, and the key is no secret to its sender. */
 	for (const struct field *field = first->at; field < first->at + first->count; field++)
 		if (is_accepted(baseline, baseline->second) && is_identifier(field->name) &&
-		    !is_volatile(baseline->first, field->name) && strlen(field->value) >= 4 &&
+		    !is_volatile(baseline, baseline->first, field->name) && strlen(field->value) >= 4 &&
 		    field->value[strspn(field->value, "0123456789")] != '\0' &&
 		    !equal(field->value, fields_value(&baseline->second->fields, field->name)) &&
 		    strstr(baseline->first_key, field->value) == NULL &&

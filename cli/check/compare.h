@@ -8,6 +8,8 @@
 struct baseline {
 	const struct reply *first, *second;
 	const char *first_key;
+	/* A retry that had no effect, or NULL.  What differs in it from the first response is volatile. */
+	const struct reply *replay;
 };
 
 struct likeness {
@@ -18,6 +20,7 @@ struct likeness {
 		LIKE_DIFFERENT, /* they name two resources */
 	} kind;
 	const char *where; /* "/id", "Location", "body"; fit to print */
+	bool differs;      /* also in a value that is the same for every key, such as the owner */
 };
 
 /* Whether it succeeded as the first request did. */

@@ -93,7 +93,7 @@ breach(const char *evidence, const char *wanted)
 {
 	struct finding finding = FINDING(FAILED, "%s, but %s", evidence, wanted);
 
-	finding.breaks_contract = true;
+	finding.has_own_cause = true;
 	return finding;
 }
 
@@ -105,6 +105,16 @@ refusal(const struct trial *trial, const char *what, const struct facts *facts, 
 	const char *evidence = pool_printf("%s was refused with %s", what, facts->got);
 
 	return wanted != NULL ? breach(evidence, wanted) : FINDING(PASSED, "%s", evidence);
+}
+
+/* The API may know the caller by a credential that the option has left in the request. */
+static struct finding
+unless_kept(struct finding finding, const char *kept, const char *option)
+{
+	return kept == NULL
+	               ? finding
+	               : FINDING(UNTOLD, "%s, but still had the first request's %s; give that with %s too",
+	                         finding.evidence, kept, option);
 }
 
 /* ---- one key, one execution ---- */
@@ -152,7 +162,10 @@ judge_retry(const struct trial *trial)
 static struct finding
 judge_renewed(const struct trial *trial)
 {
-	return judge_repeat(trial, &trial->renewed, "the retry with --renewed");
+	struct finding finding = judge_repeat(trial, &trial->renewed, "the retry with --renewed");
+
+	return finding.verdict == PASSED ? unless_kept(finding, trial->plan->kept_by_renewed, "--renewed")
+	                                 : finding;
 }
 
 static struct finding
@@ -161,7 +174,12 @@ judge_replay(const struct trial *trial)
 	const struct terms *terms = &trial->plan->options->terms;
 	struct facts facts = facts_of(trial, &trial->retry);
 	const char *mark = facts.reply->marked ? ", marked as a replay" : "";
+	struct baseline unlearned = trial->baseline;
 
+	/* The retry cannot show by itself that all of its differences are volatile. */
+	unlearned.replay = NULL;
+	if (facts.like.kind != LIKE_SAME)
+		facts.like = compare(&unlearned, unlearned.first, facts.reply);
 	/* Some APIs refuse a retry to say that the request is done.  No contract does. */
 	if ((facts.reply->status == 500 && still_works(trial)) ||
 	    (facts.refused && !facts.denied && terms->name != NULL && trial->baseline.first->status != 202))
@@ -210,6 +228,27 @@ statuses_of(const struct step *step)
 	return text;
 }
 
+/* Whether two successes may have different results.  A 202 and a webhook's acknowledgement promise none. */
+static struct likeness
+worst_likeness(const struct trial *trial, const struct step *step)
+{
+	struct likeness worst = {.kind = LIKE_SAME};
+
+	for (const struct reply *a = step->replies; a < step->replies + step->count; a++)
+		for (const struct reply *b = step->replies; b < a && !trial->plan->options->terms.events;
+		     b++) {
+			struct likeness like = compare(&trial->baseline, a, b);
+
+			if (a->status == 202 || b->status == 202 || !is_accepted(&trial->baseline, a) ||
+			    !is_accepted(&trial->baseline, b))
+				continue;
+			if (like.kind == LIKE_DIFFERENT ||
+			    (like.kind == LIKE_UNCLEAR && worst.kind != LIKE_DIFFERENT))
+				worst = like;
+		}
+	return worst;
+}
+
 static struct finding
 judge_race(const struct trial *trial)
 {
@@ -217,6 +256,7 @@ judge_race(const struct trial *trial)
 	const char *what = pool_printf("%zu duplicates at once (%s)", step->count, statuses_of(step));
 	const char *difference = difference_in(trial, step), *wanted = NULL;
 	int executions = trial_executions(trial, step), raced = 0, accepted = 0;
+	struct likeness worst = worst_likeness(trial, step);
 
 	if (executions > 1)
 		return FINDING(FAILED, "%s were executed %d times", what, executions);
@@ -240,6 +280,12 @@ judge_race(const struct trial *trial)
 		return FINDING(UNTOLD, "of %s, no two were handled at the same time", what);
 	if (executions == NOT_COUNTED)
 		return FINDING(UNTOLD, "%s showed no second result; executions were not counted", what);
+	if (worst.kind == LIKE_DIFFERENT)
+		return breach(pool_printf("%s were executed once", what),
+		              pool_printf("succeeded with more than one %s", worst.where));
+	if (worst.kind == LIKE_UNCLEAR)
+		return FINDING(UNTOLD, "%s were executed once, but not all got the same %s", what,
+		               worst.where);
 	return FINDING(PASSED, "%s were executed once", what);
 }
 
@@ -343,6 +389,9 @@ judge_missing_key(const struct trial *trial)
 	if (facts.accepted &&
 	    (facts.executions == 2 || (facts.executions == NOT_COUNTED && difference != NULL)))
 		return FINDING(PASSED, "two requests without a key were both executed: keys are optional");
+	if (facts.executions == 1 && facts.accepted && is_accepted(&trial->baseline, &step->replies[1]) &&
+	    trial_executions(trial, &trial->second) > 0)
+		return FINDING(FAILED, "two requests without a key succeeded, but only one was executed");
 	return FINDING(UNTOLD, "two requests without a key (%s) did not show two executions",
 	               statuses_of(step));
 }
@@ -379,7 +428,7 @@ static bool
 got_first_response(const struct facts *facts)
 {
 	return facts->accepted && facts->executions <= 0 &&
-	       (facts->like.kind == LIKE_SAME || facts->reply->marked ||
+	       ((facts->like.kind == LIKE_SAME && !facts->like.differs) || facts->reply->marked ||
 	        (facts->like.kind == LIKE_CONSTANT && facts->executions == 0));
 }
 
@@ -430,14 +479,15 @@ judge_other_caller(const struct trial *trial)
 	struct facts facts = facts_of(trial, &steps->reused), fresh = facts_of(trial, &steps->fresh);
 	const char *what = "the other caller with the same key";
 	/* Where each caller has its own numbers, two executions can have equal responses. */
-	bool in_step = facts.executions == NOT_COUNTED && !facts.reply->marked &&
+	bool in_step = fresh.executions <= 0 && !facts.reply->marked &&
 	               compare(&trial->baseline, trial->baseline.second, fresh.reply).kind == LIKE_SAME;
 
 	if (got_own_response(&facts))
 		return FINDING(PASSED, "%s got %s and its own execution: %s", what, facts.got, proof(&facts));
 	if (got_first_response(&facts) && !in_step &&
 	    (facts.like.kind != LIKE_CONSTANT || fresh.executions != 0))
-		return FINDING(FAILED, "%s got the first caller's response", what);
+		return unless_kept(FINDING(FAILED, "%s got the first caller's response", what),
+		                   trial->plan->kept_by_other_caller, "--other-caller");
 	if (facts.refused && fresh.accepted)
 		return stranger_refused(trial, what, &facts);
 	if (facts.refused)

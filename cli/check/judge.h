@@ -7,7 +7,7 @@
 struct finding {
 	enum verdict { PASSED, FAILED, UNTOLD, VERDICT_COUNT } verdict;
 	const char *evidence;    /* fit to print */
-	bool breaks_contract;    /* and not the rule itself */
+	bool has_own_cause;      /* so the rule's fix does not apply */
 	const struct step *step; /* whose key finds the requests in the API's logs */
 };
 

@@ -110,14 +110,25 @@ hidden(char *argument)
 	return copy;
 }
 
-/* getopt quotes the whole of an unknown --option=VALUE. */
+static bool
+is_option(const char *name, size_t len)
+{
+	for (size_t i = 0; i < sizeof options_table / sizeof *options_table; i++)
+		if (options_table[i].name != NULL && strlen(options_table[i].name) == len &&
+		    memcmp(options_table[i].name, name, len) == 0)
+			return true;
+	return false;
+}
+
+/* getopt quotes the whole of an unknown or ambiguous --option=VALUE. */
 static void
 hide_values(const struct argp_state *state)
 {
 	for (int i = 1; i < state->argc; i++) {
 		const char *word = state->argv[i], *value = strchr(word, '=');
 
-		if (strncmp(word, "--", 2) == 0 && value != NULL && is_credential_name(word) &&
+		if (strncmp(word, "--", 2) == 0 && value != NULL &&
+		    !is_option(word + 2, (size_t)(value - word) - 2) &&
 		    !secrets_remember_part(word, (size_t)(value + 1 - word), strlen(value + 1)))
 			exit_without_memory();
 	}

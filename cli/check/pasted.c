@@ -199,6 +199,20 @@ is_loopback(const char *host)
 	       (inet_pton(AF_INET, host, &address) == 1 && ntohl(address.s_addr) >> 24 == 127);
 }
 
+/* Many APIs have a token in the path, or a session after ";". */
+static void
+remember_path(const char *path)
+{
+	for (size_t len; *path != '\0'; path += len) {
+		bool is_parameter = *path++ == ';';
+		const char *segment = pool_copy(path, len = strcspn(path, "/;"));
+
+		if (is_parameter || (len >= 8 && strpbrk(segment, "0123456789") != NULL &&
+		                     segment[strspn(segment, "0123456789-.")] != '\0'))
+			mask_remember(segment);
+	}
+}
+
 void
 pasted_url(struct check_options *options, const char *argument, const struct argp_state *state)
 {
@@ -233,6 +247,7 @@ pasted_url(struct check_options *options, const char *argument, const struct arg
 		exit_without_memory();
 	request->query = text_of(query != NULL ? query : "");
 	options->transport.loopback = is_loopback(host);
+	remember_path(strchr(strstr(request->url, "://") + 3, '/'));
 	if (user != NULL)
 		options->url_credentials =
 			basic_header(pool_printf("%s:%s", user, password != NULL ? password : ""));

@@ -149,14 +149,39 @@ replace_credentials(const char *option, const struct headers *given, struct requ
 	for (const struct header *header = given->at; header < given->at + given->count; header++) {
 		const struct header *own = headers_find(&request->headers, header->name);
 
-		if (own == NULL || own->value == NULL || header->value == NULL)
+		if (own == NULL || own->value == NULL)
 			return pool_printf(
 				"%s replaces the value of a header, but the request has no header %s", option,
 				masked(header->name));
-		differs |= strcmp(own->value, header->value) != 0;
+		differs |= header->value != NULL && strcmp(own->value, header->value) != 0;
 		headers_set(&request->headers, header->name, header->value);
 	}
 	return differs ? NULL : pool_printf("%s has the same credentials as the request", option);
+}
+
+/* The credentials are the headers that the anonymous variant lacks. */
+static const char *
+kept_credential(const struct plan *plan, const struct headers *given)
+{
+	const struct headers *headers = &plan->options->request.headers;
+
+	for (const struct header *header = headers->at; header < headers->at + headers->count; header++)
+		if (headers_find(&plan->anonymous.headers, header->name) == NULL &&
+		    headers_find(given, header->name) == NULL)
+			return masked(header->name);
+	return NULL;
+}
+
+/* Without them the body would differ, and a refusal would prove nothing. */
+static bool
+has_credentials_in_body(const struct request *request)
+{
+	struct fields body = request_fields(request);
+
+	for (size_t i = 0; i < body.count; i++)
+		if (is_credential_name(body.at[i].name))
+			return true;
+	return false;
 }
 
 static const char *
@@ -167,7 +192,11 @@ plan_callers(struct plan *plan)
 
 	plan->anonymous = plan->other_caller = plan->renewed = options->request;
 	if (!remove_credentials(plan, &plan->anonymous))
-		plan->omitted[RULE_NO_CREDENTIALS] = "the request has no credentials";
+		plan->omitted[RULE_NO_CREDENTIALS] = has_credentials_in_body(&options->request)
+		                                             ? "credentials in the body cannot be left out"
+		                                             : "the request has no credentials";
+	plan->kept_by_other_caller = kept_credential(plan, &options->other_caller);
+	plan->kept_by_renewed = kept_credential(plan, &options->renewed);
 	if (options->other_caller.count == 0)
 		plan->omitted[RULE_OTHER_CALLER] = "give a second customer's credentials with --other-caller";
 	if (options->renewed.count == 0)

@@ -14,6 +14,8 @@ struct plan {
 
 	/* Variants of the request.  Each gets a key before it is sent. */
 	struct request other_body, anonymous, other_caller, renewed;
+	/* A credential of the request that the option does not replace, or NULL. */
+	const char *kept_by_other_caller, *kept_by_renewed;
 	const char *change; /* how other_body differs: "a changed /amount" */
 
 	const char *omitted[RULE_COUNT]; /* why a rule is not tried; NULL: it is */

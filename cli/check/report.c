@@ -74,7 +74,7 @@ needs_own_fix(const struct results *results, enum rule rule)
 {
 	const struct finding *findings = results->findings;
 
-	return findings[rule].verdict == FAILED && !findings[rule].breaks_contract &&
+	return findings[rule].verdict == FAILED && !findings[rule].has_own_cause &&
 	       (rule == RULE_RETRY || findings[RULE_RETRY].verdict != FAILED) &&
 	       (rule != RULE_HANG_UP || findings[RULE_RACE].verdict != FAILED);
 }
@@ -156,6 +156,19 @@ report_verdicts(const struct trial *trial)
 	return (int)verdicts[results.verdict].code;
 }
 
+/* Any value of the body may be a secret.  Only a server's message could repeat it. */
+static void
+remember_body(const struct request *request)
+{
+	struct fields fields = request_fields(request);
+
+	if (fields.count == 0 || fields.partial)
+		mask_remember(
+			pool_copy(request->body.data, request->body.len < 65536 ? request->body.len : 65536));
+	for (size_t i = 0; i < fields.count; i++)
+		mask_remember(fields.at[i].value);
+}
+
 /* Only an error's own description is shown: the rest of a body may hold anything. */
 static const char *
 server_message(const struct reply *reply)
@@ -183,6 +196,7 @@ report_first_failure(const struct trial *trial)
 				? "the first request got no complete response, and may have been executed: %s"
 				: "the API cannot be reached: %s",
 			reply->error);
+	remember_body(&trial->plan->options->request);
 	if (reply->status / 100 == 3)
 		advice = "Redirects are not followed: give the final URL";
 	else if (reply->status == 401 || reply->status == 403)

@@ -295,6 +295,8 @@ trial_send(struct trial *trial, const struct plan *plan)
 	if (wanted(trial, RULE_NEW_KEY))
 		try_new_key(trial, &trial->second, request);
 	try_retry(trial, &trial->retry, request);
+	if (trial->retry.executions == 0 && accepted_count(trial, &trial->retry) > 0)
+		trial->baseline.replay = trial->retry.replies;
 	if (wanted(trial, RULE_RENEWED))
 		try_retry(trial, &trial->renewed, &plan->renewed);
 	if (wanted(trial, RULE_NO_CREDENTIALS))
@@ -314,5 +316,7 @@ trial_send(struct trial *trial, const struct plan *plan)
 	/* Last, because it may overwrite the first record, and its effect may have another size. */
 	if (wanted(trial, RULE_OTHER_BODY))
 		try_other_body(trial);
+	if (trial->effects.trouble != NULL)
+		trial->baseline.replay = NULL;
 	return clock_interrupted() == 0;
 }

@@ -81,6 +81,8 @@ def test_the_help_has_groups_an_example_and_the_contracts():
     (("URL", "-u", "zqx"), "keep the colon"),
     (("URL", "-F", "a=zqx"), "-F is not supported"),
     (("URL", "--api-key=zqx"), "unrecognized option"),
+    (("URL", "--proxy-user=bob:zqx"), "unrecognized option"),
+    (("URL", "--other=bob:zqx"), "is ambiguous"),
     (("URL", "-X", "GET"), "GET has no effect"),
     (("URL", "--cacert", "nowhere"), "--cacert: cannot read its file"),
     (("URL", "--contract", "paypal"), '"paypal" is none of acp, '),
@@ -263,6 +265,18 @@ def test_an_error_that_echoes_credentials_is_masked(shop, json_option):
         assert "Invalid ?[2J" in said and "Give valid credentials" in said and re.fullmatch(r"[ -~\n]*", said)
         assert "zqx" not in said.lower() and api.requests[0].headers["Authorization"][6:12] not in said
     assert len(echo(api.requests[0])) == 16
+
+
+@pytest.mark.parametrize("body", ['{"pwd":"zqx-fish","pin":4711}', "pwd=zqx-fish&pin=4711", "<a pwd='zqx-fish' pin='4711'/>"])
+def test_an_error_that_echoes_the_body_is_masked(shop, body):
+    api = shop(intercept=lambda request: (400, {"message": f"wrong: {request.body.decode()}"}))
+    said = run(api.url, "-d", body, "--yes", code=3).split("idem: ")[-1]
+    assert "wrong: " in said and "zqx" not in said and "4711" not in said
+
+
+@pytest.mark.parametrize("path,shown", [("/zqx3Jd8sLq2m", "/***"), ("/v1/1/x8f2zqx0/crm", "/v1/1/***/crm"), (";sid=zqxAB", ";***")])
+def test_a_short_token_in_the_path_is_masked(closed, path, shown):
+    assert f"POST {closed.url}{shown}\n" in run(closed.url + path, "--yes", code=3)
 
 
 def test_a_short_token_is_masked_in_base64_too(shop):

@@ -41,8 +41,8 @@ def quick(names, *these):
 def test_each_planted_fault_is_named(shop, fault):
     # These faults show only while an execution lasts, also on a busy machine.
     report = check(shop(fault=fault, work=0.5 if fault in ("check-then-set", "release on disconnect") else 0))
-    # The retry after a hang-up may win the race too.
-    assert report.failed - ({"hang-up"} if fault == "check-then-set" else set()) == FAULTS[fault]
+    # By chance, the retry after a hang-up races too, and a late racer is a retry.
+    assert report.failed - {{"check-then-set": "hang-up", "executes, then replays": "race"}.get(fault)} == FAULTS[fault]
 
 
 @pytest.mark.parametrize("fault,rule", [("no guard", "retry"), ("check-then-set", "race"), ("no fingerprint", "other-body"),
@@ -72,6 +72,10 @@ def with_request_id(body, _):
     return {**body, "request_id": str(uuid.uuid4()), "meta": {"servedAt": time.time()}}
 
 
+def with_event_id(body, _):
+    return {**body, "event_id": str(uuid.uuid4())}
+
+
 def per_caller_numbers():
     numbers = {"alice": itertools.count(1), "bob": itertools.count(1)}
     return lambda _, request: {"id": next(numbers["bob" if "bob" in request.headers["Authorization"] else "alice"])}
@@ -89,6 +93,7 @@ DIALECTS = {
     "the current state": lambda: {"dress": lambda body, _: {**body, "age": time.time()}},
     "a constant response": lambda: {"result": constant},
     "a constant response with volatile members": lambda: {"result": constant, "dress": with_request_id},
+    "an id for each response": lambda: {"result": lambda number, _: {"reference": f"R{number}"}, "dress": with_event_id},
     "text": lambda: {"result": lambda number, _: b"charge %d" % number},
     "numbers per caller": lambda: {"result": per_caller_numbers()},
     "a rate limit": lambda: {"rate": 4},
@@ -218,6 +223,42 @@ def test_a_refusal_that_names_the_first_result_is_a_leak(shop):
     api.intercept = lambda request: ((409, {"error": "used for ch_1"}) if "alice" not in str(request.headers["Authorization"]) and
                                      ("alice", api.key_of(request)) in api.records else None)
     assert check(api, counted=False).failed == {"no-credentials", "other-caller"}
+
+
+@pytest.mark.parametrize("result", [lambda number, _: {"reference": f"R{number}"}, constant])
+def test_an_id_for_each_response_hides_no_leak(shop, result):
+    assert check(shop(work=0, fault="no scope", result=result, dress=with_event_id)).failed == {"other-caller"}
+
+
+@pytest.mark.parametrize("owner", [False, True])
+def test_numbers_per_caller_are_no_leak_if_only_the_first_is_counted(shop, owner):
+    number = per_caller_numbers()
+    api = shop(work=0, result=lambda *both: {**number(*both), "owner": owner and both[1].headers["Authorization"][7:10]})
+    effect = api.effect
+    api.effect = lambda: "bob" in api.requests[-1].headers["Authorization"] or effect()
+    assert not check(api).failed
+
+
+def test_a_credential_that_was_not_replaced_proves_nothing(shop):
+    words = (*ALICE, *CHARGE, *CALLERS, "-b", "session=alice")
+    report = check(shop(work=0, fault="no scope"), *words)
+    assert report.untold == {"other-caller", "renewed"} and "Cookie" in report.evidence["other-caller"]
+    assert check(shop(work=0, fault="no scope"), *words, "--other-caller", "Cookie:").failed == {"other-caller"}
+
+
+@pytest.mark.parametrize("busy,body,verdict", [(201, {}, "untold"), (201, {"id": "ch_0"}, "failed"), (202, {}, "passed")])
+def test_racers_that_succeed_need_the_result_of_the_winner(shop, busy, body, verdict):
+    assert "race" in getattr(check(shop(work=0.3, busy=busy, error=body), *ALICE, *CHARGE), verdict)
+
+
+def test_requests_without_a_key_must_not_share_one(shop):
+    api = shop(work=0, key_of=lambda request: request.headers["Idempotency-Key"] or "none")
+    assert check(api).failed == {"missing-key"}
+
+
+def test_credentials_in_the_body_are_said_to_be_left_alone(shop):
+    report = check(shop(work=0, callers=None), "-d", "amount=1&api_key=secret", counted=False)
+    assert "in the body" in report.json["not_tried"][0]["reason"]
 
 
 def call(request):
