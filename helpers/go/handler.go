@@ -4,10 +4,16 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"io"
 	"log"
 	"net/http"
-	"sync/atomic"
+)
+
+// COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
+// It never outlives its transaction, which makes it safe behind PgBouncer.
+const (
+	early        = "idem: the handler must not commit: the helper commits the work together with its response"
+	declareGuard = "DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('" + early + "')"
+	closeGuard   = "CLOSE idem_guard"
 )
 
 // A HandlerFunc does a request's work in tx and writes the response. It does not commit.
@@ -21,12 +27,11 @@ func ExactlyOnce(db *sql.DB, work HandlerFunc) http.Handler {
 
 // ExactlyOnce is like the function [ExactlyOnce].
 func (o Options) ExactlyOnce(db *sql.DB, work HandlerFunc) http.Handler {
-	var unguarded atomic.Bool
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		held, err := o.serve(db, work, w.Header(), r, &unguarded)
-		if err != nil {
+		held := hold(w.Header())
+		if err := o.transact(db, work, held, r); err != nil {
 			log.Printf("idem: %s %q: %v", r.Method, r.URL.Path, err)
-			http.Error(w, http.StatusText(http.StatusInternalServerError), http.StatusInternalServerError)
+			fail(w)
 			return
 		}
 		for name := range w.Header() {
@@ -42,46 +47,20 @@ func (o Options) ExactlyOnce(db *sql.DB, work HandlerFunc) http.Handler {
 	})
 }
 
-// serve runs the work under the guard. Work that sets its isolation level in SQL fails there at its first statement, so it runs
-// again without the guard, as a retry would run it.
-func (o Options) serve(db *sql.DB, work HandlerFunc, outer http.Header, r *http.Request, unguarded *atomic.Bool) (*heldResponse, error) {
-	held := hold(outer)
-	if unguarded.Load() {
-		return held, o.transact(db, work, held, r, false)
-	}
-	body := &keptBody{ReadCloser: http.NoBody}
-	if r.Body != nil {
-		body.ReadCloser = r.Body
-	}
-	defer func(original io.ReadCloser) { r.Body = original }(r.Body)
-	r.Body = body
-	err := o.transact(db, work, held, r, true)
-	if !cameTooLate(err) {
-		return held, err
-	}
-	if r.Body = body.rewind(); r.Body != nil {
-		held = hold(outer)
-		if err = o.transact(db, work, held, r, false); cameTooLate(err) { // The guard was not the cause.
-			return held, err
-		}
-	}
-	log.Print("idem: the handler sets the isolation level, so it runs without the guard against commits: use Options.TxOptions")
-	unguarded.Store(true)
-	return held, err
-}
-
-func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *http.Request, guarded bool) error {
+func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *http.Request) error {
 	tx, err := db.BeginTx(r.Context(), o.TxOptions)
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback()
-	if guarded {
+	if o.Guard {
 		if _, err := tx.ExecContext(r.Context(), declareGuard); err != nil {
 			return err
 		}
 	}
-	if err := work(held, r, tx); err != nil {
+	if err := work(held, r, tx); errors.Is(err, sql.ErrTxDone) {
+		return o.recordFailure(db, r)
+	} else if err != nil {
 		return err
 	}
 	if held.flushed {
@@ -91,22 +70,48 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	if held.status >= 500 {
 		return nil
 	}
-	if guarded {
-		_, err := tx.ExecContext(r.Context(), closeGuard)
-		if errors.Is(err, sql.ErrTxDone) && held.status >= 400 { // The work has rolled back, and says so.
-			if tx, err = db.BeginTx(r.Context(), o.TxOptions); err != nil {
-				return err
-			}
-			defer tx.Rollback()
-		}
-		if err != nil {
-			return fmt.Errorf("the transaction has ended or failed in the handler, which must not commit: %w", err)
-		}
+	if o.Guard {
+		_, err = tx.ExecContext(r.Context(), closeGuard)
 	}
+	if err == nil {
+		_, err = o.Finish(tx, r, held.status, held.header, held.body)
+	}
+	switch {
+	case err == nil:
+		return tx.Commit()
+	case !errors.Is(err, sql.ErrTxDone):
+		return err
+	case held.status >= 400: // The work has rolled back, and says so.
+		return o.recordAlone(db, r, held)
+	default:
+		return o.recordFailure(db, r)
+	}
+}
+
+// recordFailure keeps retries from running work that has ended its own transaction, and may have committed it.
+func (o Options) recordFailure(db *sql.DB, r *http.Request) error {
+	failure := hold(http.Header{})
+	fail(failure)
+	if err := o.recordAlone(db, r, failure); err != nil {
+		return fmt.Errorf("the transaction has ended early, and no 500 is recorded: %w", err)
+	}
+	return errors.New("the handler must not commit, and must answer with an error after a rollback: retries get this 500")
+}
+
+func (o Options) recordAlone(db *sql.DB, r *http.Request, held *heldResponse) error {
+	tx, err := db.BeginTx(r.Context(), nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
 	if _, err := o.Finish(tx, r, held.status, held.header, held.body); err != nil {
 		return err
 	}
 	return tx.Commit()
+}
+
+func fail(w http.ResponseWriter) {
+	http.Error(w, http.StatusText(http.StatusInternalServerError), http.StatusInternalServerError)
 }
 
 // A heldResponse keeps a response in memory until its transaction has ended.

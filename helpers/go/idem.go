@@ -19,6 +19,10 @@ const Version = "0.3.0"
 type Options struct {
 	Schema    string         // the name of Idem's schema; "idem" if empty
 	TxOptions *sql.TxOptions // for the transactions that ExactlyOnce begins
+
+	// Guard makes a commit in a handler of ExactlyOnce fail. It takes the transaction's snapshot before the handler runs, so the
+	// handler cannot use SET TRANSACTION, and above read committed it must not rely on LOCK TABLE.
+	Guard bool
 }
 
 var schemaName = regexp.MustCompile(`^\w+$`)

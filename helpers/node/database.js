@@ -8,9 +8,9 @@ const NO_ACTIVE_TRANSACTION = "25P01";
 const isPool = (db) => isObject(db) && "idleCount" in db;
 const ignore = () => {};
 
-// Commits if work(tx) resolves, and rolls back if it rejects.
-async function inTransaction(db, work) {
-  if (db?.Sequelize || (db?.transactionProvider && !db.isTransaction)) return inManagedTransaction(db, work);
+// Runs work(tx), and then conclude(tx, its result). Commits if both resolve, and rolls back otherwise.
+async function inTransaction(db, work, conclude) {
+  if (db?.Sequelize || (db?.transactionProvider && !db.isTransaction)) return inManagedTransaction(db, work, conclude);
   if (!isPool(db)) refuse("db", "a Pool of pg, or an instance of Sequelize or Knex", db);
   const client = await db.connect();
   let committed = false;
@@ -18,7 +18,7 @@ async function inTransaction(db, work) {
   client.on("error", ignore);
   try {
     await client.query("BEGIN");
-    const commit = await guarded(client, { ours: true }, () => work(client));
+    const commit = await guarded(client, { ours: true }, async () => conclude(client, await work(client)));
     await client.query(commit);
     committed = true;
   } finally {
@@ -28,10 +28,10 @@ async function inTransaction(db, work) {
   }
 }
 
-async function inManagedTransaction(db, work) {
+async function inManagedTransaction(db, work, conclude) {
   async function workAndCommit(tx) {
     const client = tx.sequelize ? tx.connection : await tx.client.acquireConnection();
-    const commit = await guarded(client, { ours: false }, () => joiningNested(db, tx, () => work(tx)));
+    const commit = await guarded(client, { ours: false }, async () => conclude(tx, await joiningNested(db, tx, () => work(tx))));
     const sql = `${commit} AND CHAIN`; // It leaves an empty transaction for the library to end.
     await (tx.sequelize ? db.query(sql, { transaction: tx }) : tx.raw(sql));
   }

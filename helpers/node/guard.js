@@ -6,9 +6,12 @@
 
 const EARLY = "idem: the handler must not commit: the helper commits the work together with its response";
 const DECLARE = `DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('${EARLY}')`;
+const DECLARE_IF_GONE = `DO $$ BEGIN
+  IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN EXECUTE $guard$${DECLARE}$guard$; END IF; END $$`;
 
-// DECLARE takes the transaction's snapshot, after which the isolation level is fixed. These statements take none.
-const PREAMBLE = /^(?:\s|--[^\n]*\n|\/\*[^*]*\*\/)*(?:SET|SHOW|LOCK|(?=BEGIN[^;]*;?\s*$)BEGIN)\b/i;
+// DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These statements take none.
+const PREAMBLE = /^(?:\s|--[^\n]*\n|\/\*[^*]*\*\/)*(?:SET|SHOW|LOCK|BEGIN|SAVEPOINT|RELEASE|ROLLBACK)\b(?!.*;\s*(?:COMMIT|END)\b)/is;
+const ROLLBACK_TO = /\bROLLBACK\s+(?:\w+\s+)?TO\b/i;
 const COMMIT = /^\s*(?:COMMIT|END)\b/i;
 const ROLLBACK = /^\s*(?:ROLLBACK|ABORT)(?:\s+(?:WORK|TRANSACTION))?\s*;?\s*$/i;
 const ignore = () => {};
@@ -19,6 +22,7 @@ async function guarded(client, { ours }, work) {
   const query = client.query;
   const wasOwnProperty = Object.hasOwn(client, "query");
   let declared = false;
+  let mayBeGone = false; // A savepoint's rollback takes the cursors that were declared in it.
   let refused = false;
   let attached = true;
 
@@ -46,10 +50,12 @@ async function guarded(client, { ours }, work) {
       return result;
     }
     if (refused) throw new Error(EARLY);
-    if (!declared && !PREAMBLE.test(sql)) {
+    if ((!declared || mayBeGone) && !PREAMBLE.test(sql)) {
+      enqueue(declared ? DECLARE_IF_GONE : DECLARE);
       declared = true;
-      enqueue(DECLARE);
+      mayBeGone = false;
     }
+    mayBeGone ||= ROLLBACK_TO.test(sql);
     refused = COMMIT.test(sql); // At once, because more queries may be queued before its error arrives.
     if (!ours && sql === "COMMIT;") detach(); // The library's own.
     return query.apply(client, args);
@@ -58,7 +64,8 @@ async function guarded(client, { ours }, work) {
   await work().finally(detach);
   if (refused) throw new Error(EARLY);
   // After a failed query that nobody awaited, COMMIT alone would roll back and report no error.
-  return `${declared ? "CLOSE idem_guard" : "SELECT 1"}; COMMIT`;
+  if (!declared) return "SELECT 1; COMMIT";
+  return `${mayBeGone ? `${DECLARE_IF_GONE}; ` : ""}CLOSE idem_guard; COMMIT`;
 }
 
 module.exports = { guarded };

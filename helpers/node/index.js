@@ -33,7 +33,8 @@ function exactlyOnce(db, handler, options) {
     try {
       await inTransaction(db, async (tx) => {
         await handler(req, res, tx);
-        const response = await held.response();
+        return held.response();
+      }, async (tx, response) => {
         if (response.status >= (hasEnded(tx) ? 400 : 500)) throw ROLL_BACK; // A commit would have failed.
         await record(tx, sql, req, response);
       }).catch((error) => {

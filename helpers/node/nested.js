@@ -3,27 +3,61 @@
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 
-// The innermost transaction of the running handler: { db, tx, queue, manual }.
+// The innermost transaction of the running handler: { db, tx, parent, queue, manual, running, failure }.
 const scopes = new AsyncLocalStorage();
+const queryCounts = new WeakMap();
 const prepared = new WeakSet();
+const LEVELS = ["read uncommitted", "read committed", "repeatable read", "serializable"];
 const ignore = () => {};
 
 // Has the handler ended a transaction of Sequelize or Knex?
 const hasEnded = (tx) => Boolean(tx.finished || tx.isCompleted?.());
 
-function savepoint(parent, options, work) {
-  if (!parent.sequelize) return parent.transaction(work, options);
-  // Sequelize would run these hooks at the end of the savepoint.
-  const adopt = (child) => Object.assign(child, { afterCommit: (hook) => parent.afterCommit(hook) });
-  const nested = { ...options, transaction: parent };
-  return work ? parent.sequelize.transaction(nested, (child) => work(adopt(child))) : parent.sequelize.transaction(nested).then(adopt);
+const countQuery = (tx) => void queryCounts.set(tx, (queryCounts.get(tx) ?? 0) + 1);
+const queriesOf = (scope) => (scope ? (queryCounts.get(scope.tx) ?? 0) + queriesOf(scope.parent) : 0);
+
+// A savepoint has the level of its transaction, which can be raised until the first query.
+async function requireLevel(tx, level) {
+  const run = async (sql) =>
+    tx.sequelize ? tx.sequelize.query(sql, { transaction: tx, plain: true, raw: true }) : (await tx.raw(sql)).rows[0];
+  const wanted = LEVELS.indexOf(String(level).toLowerCase());
+  if (wanted < 0) throw new TypeError(`idem: isolationLevel must be one of: ${LEVELS.join(", ")}`);
+  const shown = await run("SHOW transaction_isolation");
+  if (wanted <= LEVELS.indexOf(shown.transaction_isolation)) return;
+  await run(`SET TRANSACTION ISOLATION LEVEL ${LEVELS[wanted]}`).catch((cause) => {
+    const remedy = `begin the handler with SET TRANSACTION ISOLATION LEVEL ${level}`;
+    throw new Error(`idem: this transaction joins that of the handler, so ${remedy}`, { cause });
+  });
+}
+
+async function savepoint(scope, { isolationLevel, ...options }, work) {
+  const { db, tx } = scope;
+  if (isolationLevel) await requireLevel(tx, isolationLevel);
+  const queriesBefore = queriesOf(scope);
+  function noticeLoss() {
+    if (queriesOf(scope) === queriesBefore) return;
+    for (let outer = scope; outer; outer = outer.parent) {
+      outer.failure = "a nested transaction was rolled back, and with it the queries that the outer one ran meanwhile: await it first";
+    }
+  }
+  function adopt(child) {
+    const { rollback } = child;
+    child.rollback = (...args) => {
+      noticeLoss();
+      return rollback.apply(child, args).finally(noticeLoss);
+    };
+    // Sequelize would run these hooks at the end of the savepoint.
+    if (tx.sequelize) child.afterCommit = (hook) => tx.afterCommit(hook);
+    return child;
+  }
+  const begin = (within) =>
+    tx.sequelize ? db.transaction({ ...options, transaction: tx, idemSavepoint: true }, within) : tx.transaction(within, options);
+  return work ? begin((child) => joiningNested(db, adopt(child), () => work(child), scope)) : adopt(await begin());
 }
 
 // Savepoints of one transaction take turns, because a rollback would undo the work of the others, too.
 function join(scope, options, work) {
-  const { db, tx } = scope;
-  const within = (child) => joiningNested(db, child, () => work(child));
-  const joined = scope.queue.then(() => savepoint(tx, options, work && within));
+  const joined = scope.queue.then(() => savepoint(scope, options, work));
   scope.queue = joined.then(ignore, ignore);
   if (!work) { // The caller ends it, and may want another one before that.
     scope.manual = {};
@@ -32,18 +66,23 @@ function join(scope, options, work) {
   return joined;
 }
 
+const hasOpenSavepoint = (scope) => Boolean(scope.manual) && !hasEnded(scope.manual);
+
 function prepare(db) {
   if (prepared.has(db)) return;
   prepared.add(db);
+  // Sequelize runs SAVEPOINT and ROLLBACK TO as queries of the outer transaction, with the options of the inner one.
+  if (db.Sequelize) db.addHook("beforeQuery", ({ transaction, idemSavepoint }) => transaction && !idemSavepoint && countQuery(transaction));
   const begin = db.transaction;
   function transaction(...args) {
     const scope = scopes.getStore();
     const options = args.find((argument) => argument && typeof argument === "object") ?? {};
     // Knex copies its methods into each transaction, hence the look at "this".
-    if (scope?.db !== db || this !== db || hasEnded(scope.tx) || options.transaction !== undefined) return begin.apply(this, args);
-    if (options.isolationLevel || (scope.manual && !hasEnded(scope.manual))) {
-      process.emitWarning("idem: a transaction with its own isolationLevel, or beside another open one, commits apart from the "
-        + "response, so a retry may repeat it");
+    if (!scope?.running || scope.db !== db || this !== db || hasEnded(scope.tx) || options.transaction !== undefined) {
+      return begin.apply(this, args);
+    }
+    if (hasOpenSavepoint(scope)) {
+      process.emitWarning("idem: a transaction beside another open one commits apart from the response, so a retry may repeat it");
       return begin.apply(this, args);
     }
     return join(scope, options, args.find((argument) => typeof argument === "function"));
@@ -51,15 +90,23 @@ function prepare(db) {
   Object.defineProperty(db, "transaction", { value: transaction, configurable: true, writable: true });
 }
 
-// While work() runs, its calls of db.transaction() join tx.
-function joiningNested(db, tx, work) {
+// While work() runs, its calls of db.transaction() join tx. The result waits for them.
+function joiningNested(db, tx, work, parent) {
   prepare(db);
-  const scope = { db, tx, queue: Promise.resolve() };
+  if (!tx.sequelize) {
+    const { query } = tx.client;
+    tx.client.query = (...args) => countQuery(tx) ?? query.apply(tx.client, args);
+  }
+  const scope = { db, tx, parent, queue: Promise.resolve(), running: true };
   const result = scopes.run(scope, work);
   if (!result?.then) return result; // Knex then waits for the work to call commit().
   return Promise.resolve(result).finally(() => {
-    scope.db = undefined;
+    scope.running = false;
     return scope.queue;
+  }).then((value) => {
+    if (scope.failure) throw new Error(`idem: ${scope.failure}`);
+    if (hasOpenSavepoint(scope)) throw new Error("idem: a nested transaction is still open: end it before the handler ends");
+    return value;
   });
 }
 

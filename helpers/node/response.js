@@ -54,6 +54,7 @@ function hold(res) {
     return true;
   };
   res.end = (...args) => {
+    if (ended && args.length === 0) return res; // as in res.json(...).end()
     whenSent = take(args);
     ended = true;
     settle();

@@ -56,8 +56,9 @@ def go(helper, dist, service):
     with zipfile.ZipFile(versions / f"v{VERSION}.zip", "w") as archive:
         for file in helper.iterdir():
             archive.write(file, f"idem.invalid/idem@v{VERSION}/{file.name}")
-    run(service, f"GOPROXY=file://{dist}", "GOSUMDB=off", f"GOMODCACHE={dist}/cache", "go", "build", "-mod=mod", "-modcacherw",
-        "-buildvcs=false")
+    # Go's index would remember the files of an earlier run in the same directory.
+    run(service, f"GOPROXY=file://{dist}", "GOSUMDB=off", f"GOMODCACHE={dist}/cache", "GODEBUG=goindex=0", "go", "build", "-mod=mod",
+        "-modcacherw", "-buildvcs=false")
 
 
 def go_middleware(helper, dist, service):

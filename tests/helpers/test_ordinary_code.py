@@ -13,7 +13,7 @@ def post_twice(shop, *where, **arguments):
 
 
 @services("django-rest")
-@pytest.mark.parametrize("path", [f"/{base}/{place}" for base in ("plain", "rest") for place in ("method", "wrapped", "dispatch")]
+@pytest.mark.parametrize("path", [f"/{base}/{place}" for base in ("plain", "rest") for place in ("method", "wrapped", "dispatch", "derived")]
                          + ["/rest/below"])
 def test_the_decorator_finds_the_claim_in_any_view(shop, path):
     response = post_twice(shop, path)
@@ -29,9 +29,8 @@ def test_the_decorator_refuses_a_method_without_the_request(shop):
 
 
 @services("django-plain")
-@pytest.mark.parametrize("do, status", [("rollback", 200), ("broken", 409)])
-def test_a_view_of_django_may_roll_back_and_answer(shop, do, status):
-    assert post_twice(shop, "/echo", do=do, status=status).status == status and shop.database.charges() == []
+def test_a_view_of_django_may_answer_a_database_error(shop):
+    assert post_twice(shop, "/echo", do="broken", status=409).status == 409 and shop.database.charges() == []
 
 
 @services("flask")
@@ -49,7 +48,7 @@ def test_a_file_is_recorded(shop):
 
 
 @services("node", "orm-sequelize")
-@pytest.mark.parametrize("do", ["head", "list", "write"])
+@pytest.mark.parametrize("do", ["head", "list", "write", "chained"])
 def test_a_handler_may_answer_as_in_plain_node(shop, do):
     recorded = post_twice(shop, "/echo", b"paid", do=do)
     assert len(shop.database.charges()) == 1
@@ -76,7 +75,9 @@ def test_an_argument_of_another_type_is_refused_by_name(shop, wrong, message):
 
 @pytest.mark.parametrize("name, do, message", [
     case("django-plain", "dict", "must be a response, not dict"),
-    case("django-plain", "broken", "has caught a database error"),
+    *(case("django-plain", do, "its work is rolled back") for do in ("broken", "invalid", "rollback")),
+    *(case(name, "beside", "await it first") for name in ("orm-knex", "orm-sequelize")),
+    *(case(name, "late", "begin the handler with SET TRANSACTION") for name in ("orm-knex", "orm-sequelize")),
     case("node-pg", "array", "body must be a string or a Uint8Array, not Array"),
     case("java-jdbc", "dict", "must return a Response, not null"),
     case("php-symfony", "dict", "must return a response of Symfony or PSR-7, not array"),

@@ -15,7 +15,7 @@ def test_the_work_and_its_record_commit_together(shop):
     assert "no claim" not in shop.log()
 
     shop.key = str(uuid.uuid4())
-    first, again = (shop.post("/echo", schema=OLD_SCHEMA, do="sql") for _ in range(2))
+    first, again = (shop.post("/echo", schema=OLD_SCHEMA, do="raise") for _ in range(2))
     assert first.status == 500 and len(shop.database.charges()) == 1
     assert again.replayed or again.status == 409  # A body that only a closed connection ends is not kept.
 

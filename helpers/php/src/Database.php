@@ -15,11 +15,6 @@ final class Database
     // instead. It never outlives its transaction, which makes it safe behind PgBouncer.
     private const COMMITTED = 'idem: the handler must not commit: the helper commits the work together with its response';
     private const DECLARE_GUARD = "DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('" . self::COMMITTED . "')";
-    // The work may have rolled back and begun again.
-    private const CLOSE_GUARD = <<<'SQL'
-        DO $$ DECLARE guard refcursor := 'idem_guard';
-        BEGIN IF EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN CLOSE guard; END IF; END $$
-        SQL;
     private const ISOLATION_LEVELS = ['read committed', 'repeatable read', 'serializable'];
 
     public function __construct(private readonly PDO $db, private readonly string $schema)
@@ -32,11 +27,8 @@ final class Database
         }
     }
 
-    /**
-     * @param callable(): Record $work
-     * @param callable(): bool $rewind prepares a second run of the work, if that is possible
-     */
-    public static function transact(PDO $db, string $schema, ?string $isolation, callable $work, callable $rewind): void
+    /** @param callable(): Record $work */
+    public static function transact(PDO $db, string $schema, ?string $isolation, bool $guard, callable $work): void
     {
         if ($isolation !== null && !in_array(strtolower($isolation), self::ISOLATION_LEVELS, true)) {
             throw new \InvalidArgumentException('idem: isolation must be one of: ' . implode(', ', self::ISOLATION_LEVELS));
@@ -51,23 +43,11 @@ final class Database
                 Record::discardHeaders($earlierHeaders);
             }
         });
-        $unanswered = static function () use ($work, &$working): Record {
-            $record = $work();
-            return $working ? $record : throw new \LogicException(self::EARLY);
-        };
         try {
-            $database = new self($db, $schema);
-            try {
-                $database->run($unanswered, $isolation, guarded: true);
-            } catch (\Throwable $error) {
-                if (!self::cameTooLate($error) || !$working || !$rewind()) {
-                    throw $error;
-                }
-                // It has failed at its first statement, and runs again as a retry would run it.
-                error_log('idem: the work sets the isolation level, so it runs again without the guard against commits: pass isolation:');
-                Record::restoreHeaders($earlierHeaders);
-                $database->run($unanswered, $isolation, guarded: false);
-            }
+            (new self($db, $schema))->run($isolation, $guard, static function () use ($work, &$working): Record {
+                $record = $work();
+                return $working ? $record : throw new \LogicException(self::EARLY);
+            });
         } catch (\Throwable $error) {
             Record::discardHeaders($earlierHeaders); // With display_errors, PHP answers an uncaught exception with 200.
             throw $error;
@@ -76,34 +56,33 @@ final class Database
         }
     }
 
-    /** Has the guard taken the transaction's snapshot before the work's SET TRANSACTION? */
-    private static function cameTooLate(?\Throwable $error): bool
-    {
-        return $error !== null && ($error->getCode() === '25001' || self::cameTooLate($error->getPrevious()));
-    }
-
     /** @param callable(): Record $work */
-    private function run(callable $work, ?string $isolation, bool $guarded): void
+    private function run(?string $isolation, bool $guard, callable $work): void
     {
         $this->db->beginTransaction();
         try {
             if ($isolation !== null) {
                 $this->db->exec("SET TRANSACTION ISOLATION LEVEL $isolation");
             }
-            if ($guarded) {
+            if ($guard) {
                 $this->db->exec(self::DECLARE_GUARD);
             }
             $record = $work();
-            if ($record->status < 500) {
-                if (!$this->db->inTransaction()) {
-                    if ($record->status < 400 || !$guarded) {
-                        throw new \LogicException('idem: the work must not commit, and must answer with an error after a rollback');
-                    }
-                    $this->db->beginTransaction();
-                }
-                $this->db->exec(self::CLOSE_GUARD);
-                $this->finish($record);
-                $this->db->commit();
+            if ($record->status >= 500) {
+                return;
+            }
+            $ended = !$this->db->inTransaction();
+            if ($ended) {
+                $this->db->beginTransaction();
+            } elseif ($guard) {
+                $this->db->exec('CLOSE idem_guard');
+            }
+            // The work may have committed, so retries must not run it again. And it may have rolled back, so it is no success.
+            $failed = $ended && $record->status < 400;
+            $this->finish($failed ? $record->failure() : $record);
+            $this->db->commit();
+            if ($failed) {
+                throw new \LogicException('idem: the work must not commit, and must answer with an error after a rollback: retries get a 500');
             }
         } finally {
             if ($this->db->inTransaction()) {

@@ -72,6 +72,12 @@ final class Record
         return new self($_SERVER['HTTP_IDEMPOTENCY_CLAIM'] ?? null, http_response_code() ?: 200, $headers, ob_get_contents());
     }
 
+    /** A 500 for the same claim. */
+    public function failure(): self
+    {
+        return new self($this->claim, 500, ['Content-Type' => ['text/plain']], "Internal Server Error\n");
+    }
+
     /**
      * Makes PHP's pending response a 500 with the earlier headers.
      *
@@ -82,17 +88,11 @@ final class Record
         if (headers_sent()) {
             return;
         }
-        self::restoreHeaders($earlier);
-        // Unlike http_response_code(), this also replaces a status that header('HTTP/1.1 ...') has set.
-        header('Cache-Control: no-store', true, 500);
-    }
-
-    /** @param list<string> $earlier */
-    public static function restoreHeaders(array $earlier): void
-    {
         header_remove();
         foreach ($earlier as $line) {
             header($line, false);
         }
+        // Unlike http_response_code(), this also replaces a status that header('HTTP/1.1 ...') has set.
+        header('Cache-Control: no-store', true, 500);
     }
 }

@@ -17,19 +17,21 @@ use Symfony\Component\HttpFoundation\Response;
  *
  * @param callable(PDO): void $work answers with http_response_code(), header() and echo
  * @param ?string $isolation the transaction's level, such as 'serializable'
+ * @param bool $guard makes a commit in the work fail. It takes the transaction's snapshot first, so the work cannot use
+ *     SET TRANSACTION, and above read committed it must not rely on LOCK TABLE.
  */
-function exactlyOnce(PDO $db, callable $work, string $schema = 'idem', ?string $isolation = null): void
+function exactlyOnce(PDO $db, callable $work, string $schema = 'idem', ?string $isolation = null, bool $guard = false): void
 {
     $level = ob_get_level();
     $earlierHeaders = headers_list();
     ob_start(flags: PHP_OUTPUT_HANDLER_CLEANABLE | PHP_OUTPUT_HANDLER_REMOVABLE);
     try {
-        Database::transact($db, $schema, $isolation, static function () use ($db, $work, $level, $earlierHeaders): Record {
+        Database::transact($db, $schema, $isolation, $guard, static function () use ($db, $work, $level, $earlierHeaders): Record {
             if (is_object($work($db))) {
                 throw new \LogicException('idem: use Idem\respond() for work that returns a response');
             }
             return Record::ofOutput($level + 1, $earlierHeaders);
-        }, static fn (): bool => ob_get_level() === $level + 1 && ob_clean());
+        });
     } catch (\Throwable $error) {
         for ($open = ob_get_level(); $open > $level; $open--) {
             ob_end_clean();
@@ -45,6 +47,8 @@ function exactlyOnce(PDO $db, callable $work, string $schema = 'idem', ?string $
  * @template T of Response|ResponseInterface
  * @param callable(PDO): T $work
  * @param ?string $isolation the transaction's level, such as 'serializable'
+ * @param bool $guard makes a commit in the work fail. It takes the transaction's snapshot first, so the work cannot use
+ *     SET TRANSACTION, and above read committed it must not rely on LOCK TABLE.
  * @return T for the framework to send
  */
 function respond(
@@ -53,20 +57,14 @@ function respond(
     callable $work,
     string $schema = 'idem',
     ?string $isolation = null,
+    bool $guard = false,
 ): Response|ResponseInterface {
-    $body = $request instanceof RequestInterface ? $request->getBody() : null;
-    $start = $body?->isSeekable() ? $body->tell() : null;
-    Database::transact($db, $schema, $isolation, static function () use ($db, $request, $work, &$response): Record {
+    Database::transact($db, $schema, $isolation, $guard, static function () use ($db, $request, $work, &$response): Record {
         $response = $work($db);
         if (!$response instanceof Response && !$response instanceof ResponseInterface) {
             throw new \TypeError('idem: the work must return a response of Symfony or PSR-7, not ' . get_debug_type($response));
         }
         return Record::of($request, $response);
-    }, static function () use ($body, $start): bool {
-        if ($start !== null) {
-            $body->seek($start);
-        }
-        return $body === null || $start !== null;
     });
     return $response;
 }

@@ -3,6 +3,7 @@
 COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
 It never outlives its transaction, which makes it safe behind PgBouncer.
 """
+import functools
 import re
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -12,32 +13,41 @@ from ._database import FAILED, IDLE, UsageError, is_session, refuse_autocommit, 
 
 EARLY = "idem: the handler must not commit: the helper commits the work together with its response"
 DECLARE = f"DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('{EARLY}')"
+DECLARE_IF_GONE = f"""DO $$ BEGIN
+    IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN EXECUTE $guard${DECLARE}$guard$; END IF; END $$"""
 CLOSE = "CLOSE idem_guard"
-CLOSE_IF_OPEN = """DO $$ DECLARE guard refcursor := 'idem_guard';
-    BEGIN IF EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN CLOSE guard; END IF; END $$"""
+PSYCOPG2_BEGUN = 2  # STATUS_BEGIN
 
-# DECLARE takes the transaction's snapshot, after which the isolation level is fixed. These statements take none.
-PREAMBLE = re.compile(r"(?:\s|--[^\n]*\n|/\*[^*]*\*/)*(?:SET|SHOW|LOCK)\b", re.I)
+# DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These statements take none.
+PREAMBLE = re.compile(r"(?:\s|--[^\n]*\n|/\*[^*]*\*/)*(?:SET|SHOW|LOCK|SAVEPOINT|RELEASE|ROLLBACK)\b(?!.*;\s*(?:COMMIT|END)\b)", re.I | re.S)
+ROLLBACK_TO = re.compile(r"\bROLLBACK\s+(?:\w+\s+)?TO\b", re.I)
 
 
 class Guard:
-    """The guard of a connection whose statements the helper sees. It is declared before the first one that takes a snapshot."""
+    """The guard of one connection. It is declared before the first statement that takes a snapshot."""
 
     def __init__(self, execute: Callable[[str], object], driver_connection: Callable[[], Any]) -> None:
         self.execute, self.driver_connection = execute, driver_connection
         self.declared = False
+        self.may_be_gone = False  # A savepoint's rollback takes the cursors that were declared in it.
 
     def before(self, statement: object) -> None:
-        if self.declared:
-            # Drivers would go on in autocommit mode after a COMMIT or ROLLBACK in SQL.
-            if transaction_status(self.driver_connection()) == IDLE:
-                raise UsageError("the view has ended the transaction of exactly_once(), and its work is rolled back")
-        elif not (isinstance(statement, str) and (statement == DECLARE or PREAMBLE.match(statement))):
-            self.execute(DECLARE)
-            self.declared = True
+        text = statement if isinstance(statement, str) else ""
+        if text in (DECLARE, DECLARE_IF_GONE):
+            return
+        # Drivers would go on in autocommit mode after a COMMIT or ROLLBACK in SQL.
+        if self.declared and transaction_status(self.driver_connection()) == IDLE:
+            raise UsageError("the view has ended the transaction of exactly_once(), and its work is rolled back")
+        if not PREAMBLE.match(text):
+            if not self.declared or self.may_be_gone:
+                self.execute(DECLARE_IF_GONE if self.declared else DECLARE)
+            self.declared, self.may_be_gone = True, False
+        if ROLLBACK_TO.search(text):
+            self.may_be_gone = True
 
     def close(self) -> None:
         if self.declared and transaction_status(self.driver_connection()) != FAILED:
+            self.before(CLOSE)
             self.execute(CLOSE)
         self.declared = False
 
@@ -89,25 +99,73 @@ class AlchemyGuard:
         raise UsageError(EARLY)
 
 
-@contextmanager
-def guarded_at_once(connection: Any) -> Iterator[None]:
-    """Guards a connection of psycopg2 or psycopg, whose statements the helper cannot see."""
-    execute(connection, DECLARE)
-    yield
-    if EARLY in (connection.info.error_message or ""):  # The view has caught the error of its commit.
-        raise UsageError(EARLY)
-    if transaction_status(connection) != FAILED:
-        execute(connection, CLOSE_IF_OPEN)  # The view may have rolled back.
+class PsycopgGuard:
+    """Guards a connection of psycopg2 or psycopg until detach(). It sees the statements of the connection's own cursor class."""
+
+    def __init__(self, db: Any) -> None:
+        with db.cursor() as cursor:
+            self.connection, self.cursor_class = cursor.connection, type(cursor)
+        self.guard = Guard(self._execute, lambda: None)
+        self.attached, self.refused = True, False
+        self.earlier_factory = self.connection.cursor_factory
+        names = ("execute", "executemany", "callproc", "copy", "copy_expert", "copy_from", "stream")
+        self.factory = self.connection.cursor_factory = type(self.cursor_class.__name__, (self.cursor_class,), {
+            name: self._watching(getattr(self.cursor_class, name)) for name in names if hasattr(self.cursor_class, name)})
+        if hasattr(self.connection, "pgconn"):
+            self.connection.transaction = functools.partial(self._savepoint, self.connection.transaction)
+
+    def before(self, statement: object) -> None:
+        if self.attached:
+            self._notice_end()
+            # After a COMMIT or ROLLBACK in SQL, psycopg2 would go on in autocommit mode.
+            if getattr(self.connection, "status", None) == PSYCOPG2_BEGUN and transaction_status(self.connection) == IDLE:
+                self.connection.rollback()
+            self.guard.before(statement)
+
+    def close(self, succeeded: bool) -> None:
+        """Allows the commit. A success needs the cursor: without it, an unseen commit may have been refused."""
+        self._notice_end()
+        self.guard.may_be_gone |= not succeeded
+        self.guard.close()
+
+    def detach(self) -> None:
+        self.attached = False
+        if self.connection.cursor_factory is self.factory:
+            self.connection.cursor_factory = self.earlier_factory
+        if hasattr(self.connection, "pgconn"):
+            del self.connection.transaction
+
+    def _notice_end(self) -> None:
+        if self.guard.declared and transaction_status(self.connection) == IDLE:
+            self.refused = EARLY in (self.connection.info.error_message or "")
+            self.guard.declared = False  # The view may roll back and go on.
+        if self.refused:
+            raise UsageError(EARLY)
+
+    def _watching(self, method: Callable[..., Any]) -> Callable[..., Any]:
+        def watching(cursor: Any, *args: Any, **kwargs: Any) -> Any:
+            statement = args[0] if args else kwargs.get("query")
+            self.before(statement.as_string(cursor) if hasattr(statement, "as_string") else statement)
+            return method(cursor, *args, **kwargs)
+
+        return watching
+
+    @contextmanager
+    def _savepoint(self, transaction: Callable[..., Any], *args: Any, **kwargs: Any) -> Iterator[Any]:
+        """psycopg's "with db.transaction()" commits, unless a statement has begun the transaction."""
+        self._notice_end()
+        self._execute("SHOW transaction_isolation")
+        try:
+            with transaction(*args, **kwargs) as savepoint:
+                yield savepoint
+        finally:
+            self.guard.may_be_gone = True
+
+    def _execute(self, statement: str) -> None:
+        with self.cursor_class(self.connection) as cursor:
+            cursor.execute(statement, **unprepared(self.connection))
 
 
-def came_too_late(error: BaseException) -> bool:
-    """Has a view failed to set the isolation level because of guarded_at_once()?"""
-    active_transaction = "25001"
-    return (active_transaction in (getattr(error, "pgcode", None), getattr(error, "sqlstate", None))
-            or "set_session cannot be used inside a transaction" in str(error))
-
-
-def execute(connection: Any, statement: str) -> None:
-    with connection.cursor() as cursor:
-        # psycopg would name the statement, which breaks behind PgBouncer.
-        cursor.execute(statement, **({"prepare": False} if hasattr(connection, "pgconn") else {}))
+def unprepared(connection: Any) -> dict[str, bool]:
+    """psycopg would name a frequent statement, which breaks behind PgBouncer."""
+    return {"prepare": False} if hasattr(connection, "pgconn") else {}

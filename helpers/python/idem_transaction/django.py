@@ -8,10 +8,18 @@ from django.db import DEFAULT_DB_ALIAS, connections, transaction
 from django.http import FileResponse, HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
-from ._database import CLAIM_HEADER, FAILED, STREAMED, UsageError, finish, require, transaction_status
-from ._guard import Guard, execute
+from ._database import CLAIM_HEADER, STREAMED, UsageError, finish, require
+from ._guard import Guard, unprepared
 
 View = Callable[..., Any]
+
+
+class _Watch(Guard):
+    """A guard in the form of an execute_wrapper."""
+
+    def __call__(self, proceed: View, statement: object, *rest: Any) -> Any:
+        self.before(statement)
+        return proceed(statement, *rest)
 
 
 def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Callable[[View], View]:
@@ -26,14 +34,11 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
         def guarded(*args: Any, **kwargs: Any) -> HttpResponse:
             request = _find_request(*args[:2], kwargs.get("request"))
             db = connections[using]
-            guard = Guard(functools.partial(_execute, db), lambda: db.connection)
-
-            def watch(proceed: View, statement: object, *rest: Any) -> Any:
-                guard.before(statement)
-                return proceed(statement, *rest)
-
+            if any(isinstance(wrapper, _Watch) for wrapper in db.execute_wrappers):  # as in super().post(): the outer view records
+                return view(*args, **kwargs)
+            guard = _Watch(functools.partial(_execute, db), lambda: db.connection)
             with transaction.atomic(using):
-                with db.execute_wrapper(watch):
+                with db.execute_wrapper(guard):
                     response = view(*args, **kwargs)
                     require("the result of the view", response, HttpResponseBase, "a response")
                     # REST framework turns exceptions into responses.
@@ -48,9 +53,10 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                     guard.close()
                     record()
                     return response
-                if transaction_status(db.connection) == FAILED and response.status_code < 400:
-                    raise UsageError("the view has caught a database error, so its work is lost: put atomic() around that statement")
-            with transaction.atomic(using):  # The view has asked for the rollback.
+                if response.status_code < 400:  # Django also marks the transaction after an error that the view has caught.
+                    raise UsageError("the view answers with a success, but its work is rolled back: answer with an error, "
+                                     "or put atomic() around the part that may be rolled back")
+            with transaction.atomic(using):
                 record()
             return response
 
@@ -68,8 +74,8 @@ def _find_request(*candidates: Any) -> Any:
 
 
 def _execute(db: Any, statement: str) -> None:
-    with db.wrap_database_errors:
-        execute(db.connection, statement)
+    with db.wrap_database_errors, db.connection.cursor() as cursor:
+        cursor.execute(statement, **unprepared(db.connection))
 
 
 def _render(request: Any, response: Any) -> tuple[Any, bytes]:

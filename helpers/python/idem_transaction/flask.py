@@ -1,22 +1,22 @@
 """Exactly once for views of Flask."""
 import functools
-import io
 from collections.abc import Callable
 from typing import Any
 
 from flask import Response, current_app, make_response, request
 
-from ._database import (CLAIM_HEADER, IDLE, STREAMED, UsageError, conclude, is_session, log, refuse_autocommit, require,
-                        transaction_status)
-from ._guard import AlchemyGuard, came_too_late, execute, guarded_at_once
+from ._database import CLAIM_HEADER, STREAMED, UsageError, conclude, is_session, refuse_autocommit, require
+from ._guard import AlchemyGuard, PsycopgGuard
 
 View = Callable[..., Any]
 
 
-def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem") -> Callable[[View], View]:
+def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem", guard: bool = False) -> Callable[[View], View]:
     """Commits a view's work together with its response. An exception or a 5xx rolls it back.
 
     get_db returns the DB-API connection or the Session that the view uses in this request, as a scoped_session does.
+    A commit in the view fails. With psycopg2's cursor(cursor_factory=...), that needs guard=True, which takes the transaction's
+    snapshot before the view runs.
     """
     require("get_db", get_db, Callable, "a function that returns the connection")
 
@@ -25,9 +25,12 @@ def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem") -> Callable
         def guarded(*args: Any, **kwargs: Any) -> Response:
             db = get_db()
             refuse_autocommit(db)
-            run = _run_with_driver if hasattr(db, "cursor") else _run_with_alchemy
+
+            def respond() -> Response:
+                return _whole(make_response(current_app.ensure_sync(view)(*args, **kwargs)))
+
             try:
-                response = run(db, lambda: _whole(make_response(current_app.ensure_sync(view)(*args, **kwargs))))
+                response = _run_with_driver(db, respond, guard) if hasattr(db, "cursor") else _run_with_alchemy(db, respond)
                 conclude(db, request.headers.get(CLAIM_HEADER), response.status_code,
                          response.get_wsgi_headers(request.environ).to_wsgi_list(), response.get_data(), schema)
             except BaseException:
@@ -61,27 +64,14 @@ def _run_with_alchemy(db: Any, view: Callable[[], Response]) -> Response:
         guard.detach()
 
 
-def _run_with_driver(db: Any, view: Callable[[], Response]) -> Response:
-    was_idle = transaction_status(db) == IDLE
+def _run_with_driver(db: Any, view: Callable[[], Response], at_once: bool) -> Response:
+    guard = PsycopgGuard(db)
     try:
-        with guarded_at_once(db):
-            return view()
-    except Exception as error:
-        if not (was_idle and came_too_late(error) and _rewind_request()):
-            raise
-    log.warning("idem: the view sets the isolation level, so it runs again without the guard against commits: set it in get_db")
-    db.rollback()
-    if hasattr(db, "pgconn"):  # psycopg's "with db.transaction()" commits, unless a statement has begun the transaction.
-        execute(db, "SHOW transaction_isolation")
-    return view()
-
-
-def _rewind_request() -> bool:
-    """False if the view has consumed a part of the body that is not kept."""
-    data = request.get_data()
-    if len(data) < (request.content_length or 0) and not request.form and not request.files:
-        return False
-    request.stream = io.BytesIO(data)
-    for _, file in request.files.items(multi=True):
-        file.seek(0)
-    return True
+        if at_once:
+            guard.before(None)
+        response = view()
+        if response.status_code < 500:
+            guard.close(succeeded=response.status_code < 400)
+        return response
+    finally:
+        guard.detach()

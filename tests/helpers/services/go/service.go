@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"strconv"
+	"strings"
 
 	"github.com/lib/pq"
 	"idem.invalid/idem"
@@ -32,7 +33,7 @@ func main() {
 	}))
 
 	http.HandleFunc("/echo", func(w http.ResponseWriter, r *http.Request) {
-		idem.Options{Schema: r.FormValue("schema")}.ExactlyOnce(db, echo).ServeHTTP(w, r)
+		idem.Options{Schema: r.FormValue("schema"), Guard: r.FormValue("guard") != ""}.ExactlyOnce(db, echo).ServeHTTP(w, r)
 	})
 	http.HandleFunc("/finish", func(w http.ResponseWriter, r *http.Request) {
 		tx := must(db.Begin())
@@ -63,6 +64,10 @@ func echo(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 	case "isolation":
 		if _, err := tx.Exec("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"); err != nil {
 			return err
+		}
+	case "script":
+		for _, statement := range strings.Split(r.FormValue("sql"), "|") {
+			must(tx.Exec(statement))
 		}
 	case "savepoint":
 		must(tx.Exec("SAVEPOINT a; " + insert + "; ROLLBACK TO a"))

@@ -54,6 +54,11 @@ public final class Service {
             switch (argument(exchange, "do")) {
                 case "isolation" -> connection.createStatement().execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
                 case "set_session" -> connection.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+                case "script" -> {
+                    for (String sql : argument(exchange, "sql").split("\\|")) {
+                        connection.createStatement().execute(sql);
+                    }
+                }
                 case "again" -> {
                     insertCharge(connection);
                     connection.rollback();

@@ -62,10 +62,20 @@ const bodyOf = (req) => (req.query.do === "text" ? req.body.toString() : req.bod
 // Each makes one charge in transactions of its own.
 const charge = () => transact((inner) => query(inner, INSERT));
 const refund = () => transact((inner) => query(inner, INSERT).then(() => query(inner, "SELECT 1 / 0")));
+function chargeWith(options) {
+  const work = (inner) => query(inner, INSERT);
+  return VARIANT === "knex" ? db.transaction(work, options) : db.transaction(options, work);
+}
 const NESTED = {
   nested: charge,
   deeper: () => transact(charge),
   siblings: () => Promise.allSettled([refund(), charge(), refund()]),
+  serializable: () => chargeWith({ isolationLevel: "serializable" }),
+  late: (tx) => query(tx, "SELECT 1").then(NESTED.serializable),
+  weak: (tx) => query(tx, "SELECT 1").then(() => chargeWith({ isolationLevel: "read committed" })),
+  apart: () => chargeWith({ transaction: null }),
+  background: (tx) => query(tx, INSERT).then(() => void refund().catch(console.error)),
+  beside: (tx) => transact((inner) => query(tx, INSERT).then(() => query(inner, "SELECT 1 / 0"))).catch(console.error),
   async manual() {
     for (const end of ["rollback", "commit"]) {
       const inner = await db.transaction();
@@ -78,15 +88,17 @@ const NESTED = {
 async function echo(req, res, tx) {
   if (req.query.do === "isolation") await query(tx, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
   if (req.query.do === "savepoint") for (const sql of ["SAVEPOINT a", INSERT, "ROLLBACK TO a"]) await query(tx, sql);
+  if (req.query.do === "script") for (const sql of req.query.sql.split("|")) await query(tx, sql);
   if (req.query.do === "again") for (const sql of [INSERT, "ROLLBACK"]) await query(tx, sql);
-  await (NESTED[req.query.do]?.() ?? query(tx, INSERT));
+  await (NESTED[req.query.do]?.(tx) ?? query(tx, INSERT));
   if (req.query.do === "sql") await query(tx, "COMMIT");
-  if (req.query.do === "script") await query(tx, `BEGIN; ${INSERT}; COMMIT`).catch(() => query(tx, INSERT));
+  if (req.query.do === "batch") await query(tx, `BEGIN; ${INSERT}; COMMIT`).catch(() => query(tx, INSERT));
   if (req.query.do === "caught") await Promise.allSettled(["COMMIT", INSERT].map(async (sql) => query(tx, sql)));
   if (req.query.do === "commit") await tx.commit();
   if (req.query.do === "head") return res.writeHead(201, { "Set-Cookie": ["a=1", "b=2"] }).end(req.body);
   if (req.query.do === "list") return res.writeHead(201, "Made", ["Set-Cookie", "a=1", "Set-Cookie", "b=2"]).end(req.body);
   res.status(Number(req.query.status)).cookie("a", "1").cookie("b", "2");
+  if (req.query.do === "chained") return res.send(req.body).end();
   if (req.query.do === "array") return res.end([1, 2]);
   if (req.query.do === "flush") res.flushHeaders();
   if (req.query.do === "stream") return Readable.from([req.body]).pipe(res);

@@ -19,6 +19,7 @@ function work(PDO $db): void
     match ($_GET['do']) {
         'isolation' => $db->exec('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE'),
         'savepoint' => $db->exec('SAVEPOINT a; INSERT INTO charges (amount) VALUES (1); ROLLBACK TO a'),
+        'script' => array_map($db->exec(...), explode('|', $_GET['sql'])),
         'again' => insertCharge($db) && $db->rollBack() && $db->beginTransaction(),
         default => null,
     };
@@ -57,7 +58,7 @@ function plain(PDO $db, string $path, string $body): void
             'exit' => exit,
             default => null,
         };
-    }, $_GET['schema'], $_GET['do'] === 'set_session' ? 'serializable' : null);
+    }, $_GET['schema'], $_GET['do'] === 'set_session' ? 'serializable' : null, isset($_GET['guard']));
 }
 
 function symfony(PDO $db, string $path, string $body): Response
@@ -81,7 +82,7 @@ function symfony(PDO $db, string $path, string $body): Response
         $response->headers->setCookie(Cookie::create('a', '1'));
         $response->headers->setCookie(Cookie::create('b', '2'));
         return $response;
-    }, $_GET['schema']);
+    }, $_GET['schema'], guard: isset($_GET['guard']));
 }
 
 function psr7(PDO $db, string $path, string $body): Response

@@ -77,6 +77,11 @@ def placements():
             def post(self, request):
                 return charge(respond)
 
+        class Derived(Method):
+            @exactly_once()
+            def post(self, request):
+                return super().post(request)
+
         class Inner(base):
             def post(self, request):
                 return self.perform_create(respond)
@@ -85,7 +90,7 @@ def placements():
             def perform_create(self, respond):
                 return charge(respond)
 
-        return [path(f"{prefix}/{view.__name__.lower()}", view.as_view()) for view in (Method, Wrapped, Dispatch, Inner)]
+        return [path(f"{prefix}/{view.__name__.lower()}", view.as_view()) for view in (Method, Wrapped, Dispatch, Derived, Inner)]
 
     below = api_view(["POST"])(exactly_once()(lambda request: charge(Response)))
     return [*views("plain", View, JsonResponse), *views("rest", APIView, Response), path("rest/below", below)]
@@ -96,6 +101,9 @@ def echo(request):
     sql = connection.cursor().execute
     if do == "isolation":
         sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+    if do == "script":
+        for statement in request.GET["sql"].split("|"):
+            sql(statement)
     if do == "savepoint":
         with transaction.atomic():
             Charge.objects.create(amount=1)
@@ -123,6 +131,9 @@ def echo(request):
                 sql(statement)
     if do == "rollback":
         transaction.set_rollback(True)
+    if do == "invalid":
+        with contextlib.suppress(ValueError):
+            Charge.objects.create(amount="abc")
     if do == "broken":
         with contextlib.suppress(Exception):
             Charge.objects.create(amount=1 << 70)

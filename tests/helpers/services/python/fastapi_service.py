@@ -43,16 +43,20 @@ app.include_router(router)
 
 async def echo(request: Request, do: str, status: int, db=Depends(transaction)):
     body = await request.body()
-    return await db.run_sync(respond, do, status, body) if isinstance(db, AsyncSession) else respond(db, do, status, body)
+    arguments = (do, status, body, request.query_params.get("sql"))
+    return await db.run_sync(respond, *arguments) if isinstance(db, AsyncSession) else respond(db, *arguments)
 
 
-def respond(db, do, status, body):
+def respond(db, do, status, body, script):
     def sql(statement):
         db.flush()
         db.execute(text(statement))
 
     if do == "isolation":
         sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+    if do == "script":
+        for statement in script.split("|"):
+            sql(statement)
     if do == "again":
         sql("INSERT INTO charges (amount) VALUES (1)")
         db.rollback()

@@ -80,7 +80,7 @@ else:
 def echo():
     do = request.args["do"]
 
-    @exactly_once(get_db, schema=request.args["schema"])
+    @exactly_once(get_db, schema=request.args["schema"], guard="guard" in request.args)
     def view():
         if do == "block":
             with get_db().transaction():
@@ -91,7 +91,20 @@ def echo():
             sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
         if do == "set_session":
             get_db().set_session(isolation_level="SERIALIZABLE")
-        if do == "again":
+        if do == "script":
+            for statement in request.args["sql"].split("|"):
+                sql(statement)
+        if do == "loop":
+            for _ in range(3):
+                with contextlib.suppress(Exception), get_db():
+                    insert()
+        if do == "factory":
+            get_db().cursor(cursor_factory=importlib.import_module("psycopg2.extras").DictCursor).execute(
+                "INSERT INTO charges (amount) VALUES (1); COMMIT")
+        if do == "undone":
+            with get_db().transaction(force_rollback=True):
+                insert()
+        if do in ("again", "recommit"):
             insert()
             sql("SELECT 1")
             get_db().rollback()
@@ -112,7 +125,7 @@ def echo():
             get_db().row_factory = importlib.import_module("psycopg.rows").dict_row
         if do == "dict" and VARIANT == "psycopg2":
             get_db().cursor_factory = importlib.import_module("psycopg2.extras").RealDictCursor
-        if do == "commit":
+        if do in ("commit", "recommit"):
             get_db().commit()
         if do == "rollback":
             get_db().rollback()
@@ -121,6 +134,12 @@ def echo():
         if do == "connection":
             db.session.flush()
             db.session.connection().get_transaction().commit()
+        if do == "forgotten":
+            try:
+                get_db().commit()
+            except Exception:
+                get_db().rollback()
+            sql("SELECT 1")
         if do == "sql":
             sql("COMMIT")
         if do == "caught":

@@ -20,14 +20,20 @@ import org.postgresql.core.BaseConnection;
  */
 final class Guard {
     private static final String EARLY = "idem: the handler must not commit: the helper commits the work together with its response";
+    private static final String DECLARE = "DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('" + EARLY + "')";
+    private static final String DECLARE_IF_GONE = "DO $$ BEGIN IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') "
+            + "THEN EXECUTE $guard$" + DECLARE + "$guard$; END IF; END $$";
 
-    /** DECLARE takes the transaction's snapshot, after which the isolation level is fixed. These statements take none. */
-    private static final Pattern PREAMBLE =
-            Pattern.compile("(?:\\s|--[^\\n]*\\n|/\\*[^*]*\\*/)*+(?:SET|SHOW|LOCK)\\b", Pattern.CASE_INSENSITIVE);
+    /** DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These take none. */
+    private static final Pattern PREAMBLE = Pattern.compile(
+            "(?is)(?:\\s|--[^\\n]*\\n|/\\*[^*]*\\*/)*+(?:SET|SHOW|LOCK|SAVEPOINT|RELEASE|ROLLBACK)\\b(?!.*;\\s*(?:COMMIT|END)\\b)");
+    private static final Pattern ROLLBACK_TO = Pattern.compile("(?i)\\bROLLBACK\\s+(?:\\w+\\s+)?TO\\b");
 
     private final Connection connection;
     private final Connection watched;
     private boolean declared;
+    /** A savepoint's rollback takes the cursors that were declared in it. */
+    private boolean mayBeGone;
 
     Guard(Connection connection) {
         this.connection = connection;
@@ -42,6 +48,7 @@ final class Guard {
     /** Allows the commit. It fails if the work has ended the transaction in SQL. */
     void close() throws SQLException {
         if (declared) {
+            declare();
             execute("CLOSE idem_guard");
         }
     }
@@ -66,11 +73,17 @@ final class Guard {
             case "getConnection" -> {
                 return watched;
             }
-            case "rollback" -> declared &= first != null;
-            case "setSavepoint", "getCopyAPI", "getLargeObjectAPI" -> declare();
+            case "rollback" -> {
+                declared &= first != null;
+                mayBeGone = true;
+            }
+            case "getCopyAPI", "getLargeObjectAPI" -> declare();
             case "prepareStatement", "prepareCall", "addBatch", "execute", "executeQuery", "executeUpdate", "executeLargeUpdate" -> {
-                if (first instanceof String sql && !PREAMBLE.matcher(sql).lookingAt()) {
-                    declare();
+                if (first instanceof String sql) {
+                    if (!PREAMBLE.matcher(sql).lookingAt()) {
+                        declare();
+                    }
+                    mayBeGone |= ROLLBACK_TO.matcher(sql).find();
                 }
             }
             default -> { }
@@ -84,9 +97,10 @@ final class Guard {
     }
 
     private void declare() throws SQLException {
-        if (!declared) {
-            execute("DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('" + EARLY + "')");
+        if (!declared || mayBeGone) {
+            execute(declared ? DECLARE_IF_GONE : DECLARE);
             declared = true;
+            mayBeGone = false;
         }
     }
 
