@@ -25,10 +25,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, store: keys, instance: a}
             exp_annotations:
-              summary: The store keys of a does not work.
+              summary: The store keys of a is down.
               description: >-
-                Requests with a key are refused (503 store-unavailable) or, with "idempotency_store_error pass", executed
-                without protection. The error log of nginx says why.
+                Requests with a key get 503 store-unavailable or, with "idempotency_store_error pass", run unguarded.
+                nginx's error log gives the cause.
       - alertname: IdempotencyStoreFull
         eval_time: 8m
       - alertname: IdempotencyStoreFull
@@ -38,7 +38,8 @@ tests:
             exp_annotations:
               summary: The store keys of a is full.
               description: >-
-                New keys are refused, or pass without protection. Keys that are in it are replayed as ever.
+                New keys are refused or run unguarded. Existing keys are still replayed. Enlarge the store, or lower
+                idempotency_ttl.
       - alertname: IdempotencyStoreFilling
         eval_time: 12m
       - alertname: IdempotencyStoreFilling
@@ -46,9 +47,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, store: keys, instance: a}
             exp_annotations:
-              summary: The store keys of a is more than 85 % full.
+              summary: The store keys of a is more than 85% full.
               description: >-
-                It refuses new keys at 94 %. Give it more room, or keep responses for a shorter time (idempotency_ttl).
+                It refuses new keys at 94%. Enlarge it, or lower idempotency_ttl.
       - alertname: IdempotencyOutcomeUnknown
         eval_time: 8m
       - alertname: IdempotencyOutcomeUnknown
@@ -56,10 +57,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, store: keys, zone: _, instance: a}
             exp_annotations:
-              summary: Nobody knows whether requests to _ were executed.
+              summary: Requests to _ have an unknown outcome.
               description: >-
-                The backend was asked and brought no whole answer, or a client asked again for such a key. "idem list --state
-                in_doubt" lists them.
+                The backend gave no complete response, or a client retried such a key. Find the keys with "idem list --state
+                in_doubt".
       - alertname: IdempotencyRequestsWithoutStore
         eval_time: 12m
 
@@ -111,7 +112,7 @@ tests:
             exp_annotations:
               summary: The store keys of a may have lost keys (evicted).
               description: >-
-                Retries of lost keys are executed again. The error log of nginx says what happened.
+                Retries of lost keys are executed again. nginx's error log gives the cause.
       - alertname: IdempotencyKeysLost
         eval_time: 71m
       - alertname: IdempotencyStoreEvicts

@@ -1,5 +1,5 @@
-# Alerts on what "idempotency_status" counts. What each of them means for the callers, and what to do, stands in
-# docs/operate.md. Put this file among "rule_files" of prometheus.yml.
+# Alerts on the metrics of "idempotency_status". Add this file to "rule_files" in prometheus.yml.
+# docs/operate.md says what to do about each.
 groups:
   - name: idempotency
     rules:
@@ -9,10 +9,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The store {{ $labels.store }} of {{ $labels.instance }} does not work.
+          summary: The store {{ $labels.store }} of {{ $labels.instance }} is down.
           description: >-
-            Requests with a key are refused (503 store-unavailable) or, with "idempotency_store_error pass", executed
-            without protection. The error log of nginx says why.
+            Requests with a key get 503 store-unavailable or, with "idempotency_store_error pass", run unguarded. nginx's
+            error log gives the cause.
 
       - alert: IdempotencyStoreFull
         expr: idempotency_store_full == 1
@@ -21,7 +21,8 @@ groups:
         annotations:
           summary: The store {{ $labels.store }} of {{ $labels.instance }} is full.
           description: >-
-            New keys are refused, or pass without protection. Keys that are in it are replayed as ever.
+            New keys are refused or run unguarded. Existing keys are still replayed. Enlarge the store, or lower
+            idempotency_ttl.
 
       - alert: IdempotencyStoreFilling
         expr: >-
@@ -31,9 +32,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The store {{ $labels.store }} of {{ $labels.instance }} is more than 85 % full.
+          summary: The store {{ $labels.store }} of {{ $labels.instance }} is more than 85% full.
           description: >-
-            It refuses new keys at 94 %. Give it more room, or keep responses for a shorter time (idempotency_ttl).
+            It refuses new keys at 94%. Enlarge it, or lower idempotency_ttl.
 
       - alert: IdempotencyStoreTooSmall
         expr: >-
@@ -54,7 +55,7 @@ groups:
         annotations:
           summary: The store {{ $labels.store }} of {{ $labels.instance }} may have lost keys ({{ $labels.cause }}).
           description: >-
-            Retries of lost keys are executed again. The error log of nginx says what happened.
+            Retries of lost keys are executed again. nginx's error log gives the cause.
 
       - alert: IdempotencyStoreEvicts
         expr: idempotency_store_eviction_risk == 2 unless idempotency_store_eviction_guard == 1
@@ -82,30 +83,30 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Requests to {{ $labels.zone }} met a store that failed.
+          summary: Requests to {{ $labels.zone }} hit a store error.
           description: >-
-            In the last five minutes, {{ $value | humanize }} requests were refused, were executed without protection,
-            or have an outcome that is not yet recorded.
+            In the last five minutes, {{ $value | humanize }} requests were refused, ran unguarded, or have an outcome that
+            is not yet recorded.
 
       - alert: IdempotencyOutcomeUnknown
         expr: sum by (instance, store, zone) (increase(idempotency_requests_total{result="in_doubt"}[15m])) > 0
         labels:
           severity: warning
         annotations:
-          summary: Nobody knows whether requests to {{ $labels.zone }} were executed.
+          summary: Requests to {{ $labels.zone }} have an unknown outcome.
           description: >-
-            The backend was asked and brought no whole answer, or a client asked again for such a key. "idem list --state
-            in_doubt" lists them.
+            The backend gave no complete response, or a client retried such a key. Find the keys with "idem list --state
+            in_doubt".
 
       - alert: IdempotencyLeaseLost
         expr: increase(idempotency_leases_lost_total[15m]) > 0
         labels:
           severity: warning
         annotations:
-          summary: Executions lost their keys in the store {{ $labels.store }}.
+          summary: Executions lost their lease in the store {{ $labels.store }}.
           description: >-
-            A worker was stopped, or the store was away, for longer than a lease. With "idempotency_in_doubt retry" a request
-            may have been executed twice.
+            A worker or the store stalled for longer than a lease. With "idempotency_in_doubt retry", a request may have
+            been executed twice.
 
       - alert: IdempotencyStoreSlow
         expr: >-
@@ -115,9 +116,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: One in a hundred operations of the store {{ $labels.store }} takes more than 250 ms.
+          summary: The p99 latency of the store {{ $labels.store }} is above 250 ms.
           description: >-
-            Each request waits for a claim before it is executed and for a record after it.
+            Each guarded request waits for the store before and after its execution. Check the store's load, disk and
+            network.
 
       - alert: IdempotencyTokenKeyMissing
         expr: idempotency_token_keys_trouble{cause="key_missing"} == 1

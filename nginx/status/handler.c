@@ -254,7 +254,7 @@ ngx_http_idempotency_status_wait(ngx_http_request_t *r,
         ngx_post_event(c->read, &ngx_posted_events);
     }
 
-    c->log->action = "looking at idempotency stores";
+    c->log->action = "reading the status of idempotency stores";
 
     r->main->count++;
 

@@ -73,61 +73,60 @@ static char  *ngx_http_idempotency_le[NGX_HTTP_IDEMPOTENCY_BUCKETS] = {
 static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
 
     { "idempotency_requests", "counter", NULL,
-      "Requests in guarded locations that have ended, by result.",
+      "Finished requests in guarded locations, by result.",
       .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS,
       .label = "result", .values = ngx_http_idempotency_results },
 
     { "idempotency_observed_requests", "counter", NULL,
-      "Requests in observed locations that have ended, by what would have "
-      "been their result.",
+      "Finished requests in observed locations, by the result that a guard "
+      "would have given.",
       .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED,
       .label = "result", .values = ngx_http_idempotency_results },
 
     { "idempotency_executions", "counter", NULL,
-      "Executions begun, the first ones of a key and those after a doubt.",
+      "Started executions: first attempts, and repeats of keys in doubt.",
       .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_FIRST,
       .label = "attempt", .values = ngx_http_idempotency_attempt_names },
 
     { "idempotency_asks", "counter", NULL,
-      "Questions to the backend about keys in doubt, by answer.",
+      "Queries to the backend about keys in doubt, by answer.",
       .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_ASKS,
       .label = "answer", .values = ngx_http_idempotency_ask_names },
 
     { "idempotency_requests_in_flight", "gauge", NULL,
-      "Guarded requests that are being served.",
+      "Active guarded requests, including duplicates.",
       .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_RUNNING },
 
     { "idempotency_waiters", "gauge", NULL,
-      "Duplicates that wait for a request that is being executed.",
+      "Duplicates that are waiting for the first request.",
       .cell = NGX_HTTP_IDEMPOTENCY_CELL_WAITING },
 
     { "idempotency_store_operations", "counter", NULL,
-      "Operations on the store, by outcome.",
+      "Store operations, by outcome.",
       .print = ngx_http_idempotency_operations },
 
     { "idempotency_store_operation_seconds", "histogram", "seconds",
-      "How long operations on the store took, failed ones included.",
+      "Latency of store operations, including failed ones.",
       .print = ngx_http_idempotency_operation_times },
 
     { "idempotency_leases_lost", "counter", NULL,
-      "Executions whose key was taken over before they ended.",
+      "Executions whose key was taken over before they finished.",
       .cell = NGX_HTTP_IDEMPOTENCY_CELL_LOST },
 
     { "idempotency_store_up", "gauge", NULL,
-      "Whether the store worked when it was last used.",
+      "1 if the last store operation succeeded, else 0.",
       .print = ngx_http_idempotency_up },
 
     { "idempotency_store_full", "gauge", NULL,
-      "Whether the store has refused a write for want of room within the "
-      "last minute.",
+      "1 if a write failed for lack of space within the last minute, else 0.",
       .print = ngx_http_idempotency_full },
 
     { "idempotency_store_bytes", "gauge", "bytes",
-      "How much of its size the store uses.",
+      "Used space and size limit of the store.",
       .print = ngx_http_idempotency_usage },
 
     { "idempotency_store_needed_bytes", "gauge", "bytes",
-      "What the records will take at the current rate and ttl; 0 until the "
+      "Projected size of the records at the current rate and ttl; 0 until the "
       "rate is known.",
       .print = ngx_http_idempotency_needed },
 
@@ -137,21 +136,21 @@ static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
       .print = ngx_http_idempotency_eviction },
 
     { "idempotency_store_eviction_guard", "gauge", NULL,
-      "Whether new keys are refused before Redis would evict any.",
+      "1 if new keys are refused before Redis would evict any, else 0.",
       .print = ngx_http_idempotency_refusing },
 
     { "idempotency_store_loss_timestamp_seconds", "gauge", "seconds",
-      "When the store last showed a sign of lost keys, by cause; 0 if never.",
+      "Unix time at which lost keys were last detected, by cause; 0 if never.",
       .store_type = NGX_HTTP_IDEMPOTENCY_SERVER,
       .print = ngx_http_idempotency_losses },
 
     { "idempotency_store_connections", "gauge", NULL,
-      "Connections to the servers of the store.",
+      "Open connections to the servers of the store.",
       .store_type = NGX_HTTP_IDEMPOTENCY_SERVER,
       .cell = NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS },
 
     { "idempotency_store_reconnects", "counter", NULL,
-      "Connections that were made again after they had broken.",
+      "Connections that were reopened after a failure.",
       .store_type = NGX_HTTP_IDEMPOTENCY_SERVER,
       .cell = NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS },
 
@@ -160,13 +159,12 @@ static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
       .print = ngx_http_idempotency_keys },
 
     { "idempotency_oldest_key_seconds", "gauge", "seconds",
-      "Time since the longest silent key of that state was written or "
-      "renewed.",
+      "Longest time since a key was written or renewed, by state.",
       .print = ngx_http_idempotency_oldest },
 
     { "idempotency_token_keys_trouble", "gauge", NULL,
-      "Whether tokens keep naming a key that the file lacks, or the file is "
-      "unusable.",
+      "1 while tokens keep naming a signing key that the file lacks, or the "
+      "file is unusable; else 0.",
       .by_key_file = 1 },
 
     { .name = NULL }

@@ -172,7 +172,7 @@ def test_when_nginx_does_not_answer_the_page_is_red_and_recovers(page, browser):
     browser.wait("document.getElementById('state').className === 'good'")
     gateway.stop()
     browser.wait("document.getElementById('state').className === 'bad'")
-    assert "does not tell its status" in state(browser)[1] and browser.value("document.title.startsWith('✗')")
+    assert "Cannot load the status" in state(browser)[1] and browser.value("document.title.startsWith('✗')")
     gateway.start()
     browser.wait("document.getElementById('state').className === 'good'")
     assert not browser.value("document.title.startsWith('✗')")
@@ -192,7 +192,7 @@ def test_when_access_is_withdrawn_the_page_is_red(page, browser):
 def test_a_store_that_is_down_is_red(page, browser):
     page(http="idempotency_store keys redis://127.0.0.1:1 timeout=200ms;")
     browser.wait("document.querySelector('#stores .box.bad .badge.bad')")
-    assert "down" in browser.text("#stores .badge") and state(browser) == ["bad", 'store keys is down: "idem doctor" says why']
+    assert "down" in browser.text("#stores .badge") and state(browser) == ["bad", 'store keys is down: run "idem doctor" for details']
 
 
 @pytest.mark.server_only
@@ -233,7 +233,7 @@ def test_a_store_that_will_soon_be_full_is_red(page, browser):
             if n % 8 == 0 and (room := status(gateway)["stores"][0]["bytes"])["used"] > 0.91 * room["limit"]:
                 break
     browser.wait("document.querySelector('#stores .badge.bad')")
-    assert state(browser)[0] == "bad" and state(browser)[1].startswith("store keys is filling: ") and browser.text("#stores .badge") == "filling"
+    assert state(browser)[0] == "bad" and state(browser)[1].startswith("store keys is nearly full: ") and browser.text("#stores .badge") == "nearly full"
 
 
 @pytest.mark.redis_only
@@ -245,7 +245,7 @@ def test_a_server_that_will_soon_be_full_is_red(page, browser):
         server.cli("SETRANGE", "others", str(20 << 20), "x")  # much more than a connection takes
         server.cli("CONFIG", "SET", "maxmemory", str(int(server.info("used_memory")) * 100 // 95))
         browser.wait("document.querySelector('#stores .badge.bad')")
-        assert browser.text("#stores .badge") == "filling" and state(browser)[1].startswith("store keys is filling: ")
+        assert browser.text("#stores .badge") == "nearly full" and state(browser)[1].startswith("store keys is nearly full: ")
         server.cli("CONFIG", "SET", "maxmemory", "100mb")
         browser.wait("document.querySelector('#stores .badge.good')")
     finally:
