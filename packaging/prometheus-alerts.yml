@@ -129,8 +129,8 @@ groups:
         annotations:
           summary: Tokens name a signing key that {{ $labels.file }} of {{ $labels.instance }} lacks.
           description: >-
-            Their requests are refused (503 token-key-unknown). Check the job that fetches the issuer's keys. The error log
-            of nginx names the key. If the issuer does not have it, the tokens are forged.
+            Their requests get token-key-unknown or token-invalid. Check the job that fetches the issuer's keys.
+            If the file is up to date, the tokens are forged or withdrawn.
 
       - alert: IdempotencyTokenKeysUnusable
         expr: idempotency_token_keys_trouble{cause="file_unusable"} == 1

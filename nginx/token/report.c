@@ -80,7 +80,7 @@ ngx_http_idempotency_json_key_troubles(ngx_http_idempotency_text_t *text,
 
     static char  *cures[] = {
         [NGX_HTTP_IDEMPOTENCY_KEYS_MISSING] =
-            "fetch the issuer's keys again; the error log names the key",
+            "fetch the issuer's keys again, and see the error log",
         [NGX_HTTP_IDEMPOTENCY_KEYS_BROKEN] =
             "repair the file, or nginx will miss new keys and fail to start"
     };
@@ -99,7 +99,8 @@ ngx_http_idempotency_json_key_troubles(ngx_http_idempotency_text_t *text,
 
         if (i == NGX_HTTP_IDEMPOTENCY_KEYS_MISSING) {
             ngx_sprintf(problem, "requests keep failing, because it lacks the "
-                        "signing key of their tokens (token-key-unknown)%Z");
+                        "signing key of their tokens (token-key-unknown or "
+                        "token-invalid)%Z");
 
         } else {
             ngx_sprintf(problem, "the old keys stay in force, because %s%Z",

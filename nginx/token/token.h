@@ -93,6 +93,7 @@ typedef struct {
     ngx_event_t                      timer;
     time_t                           broken_logged;
     time_t                           unknown_logged;
+    time_t                           signature_logged;
     ngx_http_idempotency_undated_t   undated[NGX_HTTP_IDEMPOTENCY_UNDATED];
 } ngx_http_idempotency_key_file_t;
 

@@ -24,6 +24,8 @@ static time_t ngx_http_idempotency_first_seen(
     ngx_http_idempotency_key_file_t *file, u_char *digest);
 static void ngx_http_idempotency_miss_key(ngx_http_idempotency_key_file_t *file,
     struct idem_jwt *jwt, char *fault, ngx_log_t *log);
+static void ngx_http_idempotency_count_miss(
+    ngx_http_idempotency_key_file_t *file, ngx_log_t *log);
 static ngx_int_t ngx_http_idempotency_token_values(ngx_http_request_t *r,
     struct idem_jwt *jwt, ngx_str_t *values);
 
@@ -164,12 +166,25 @@ ngx_http_idempotency_judge_token(ngx_http_request_t *r,
     if (result == IDEM_JWT_UNKNOWN_KEY
         && !ngx_http_idempotency_is_withdrawn(file, jwt, digest, log))
     {
-        ngx_http_idempotency_miss_key(file, jwt, "is not in", log);
         return NGX_HTTP_IDEMPOTENCY_JWT_UNKNOWN_KEY;
     }
 
     if (result == IDEM_JWT_SKIPPED_KEY) {
         ngx_http_idempotency_miss_key(file, jwt, "was skipped in", log);
+    }
+
+    /* that is how a missing key shows if keys have no "kid", or reuse it */
+
+    if (result == IDEM_JWT_SIGNATURE || result == IDEM_JWT_WRONG_ALGORITHM) {
+
+        if (ngx_http_idempotency_log_due(&file->signature_logged)) {
+            ngx_log_error(NGX_LOG_ERR, log, 0,
+                          "idempotency: no key in \"%V\" verifies a token; "
+                          "unless it is forged, fetch the issuer's keys again",
+                          &file->path);
+        }
+
+        ngx_http_idempotency_count_miss(file, log);
     }
 
     if (result != IDEM_JWT_OK) {
@@ -244,6 +259,10 @@ ngx_http_idempotency_is_withdrawn(ngx_http_idempotency_key_file_t *file,
         return 1;
     }
 
+    /* what follows is a guess, so the operator is told in either case */
+
+    ngx_http_idempotency_miss_key(file, jwt, "is not in", log);
+
     issued = jwt->issued ? jwt->issued
                          : ngx_http_idempotency_first_seen(file, digest);
 
@@ -278,7 +297,7 @@ ngx_http_idempotency_miss_key(ngx_http_idempotency_key_file_t *file,
     struct idem_jwt *jwt, char *fault, ngx_log_t *log)
 {
     char        shown[IDEM_JOSE_SHOWN_LEN];
-    ngx_uint_t  level, before;
+    ngx_uint_t  level;
 
     level = ngx_http_idempotency_log_due(&file->unknown_logged) ? NGX_LOG_ERR
                                                                 : NGX_LOG_INFO;
@@ -287,6 +306,16 @@ ngx_http_idempotency_miss_key(ngx_http_idempotency_key_file_t *file,
     ngx_log_error(level, log, 0,
                   "idempotency: a token names the key \"%s\", which %s \"%V\"; "
                   "fetch the issuer's keys again", shown, fault, &file->path);
+
+    ngx_http_idempotency_count_miss(file, log);
+}
+
+
+static void
+ngx_http_idempotency_count_miss(ngx_http_idempotency_key_file_t *file,
+    ngx_log_t *log)
+{
+    ngx_uint_t  before;
 
     before = ngx_http_idempotency_keys_missing(file);
 

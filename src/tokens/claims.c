@@ -1,6 +1,7 @@
 /* What a token says about its caller. */
 #include "../engine/ascii.h"
 #include "../engine/pointer.h"
+#include "../engine/utf8.h"
 #include "jwt.h"
 
 struct search {
@@ -9,14 +10,14 @@ struct search {
 };
 
 static bool
-has_control(struct idem_bytes text)
+is_unsafe(struct idem_bytes text)
 {
 	const uint8_t *p = text.data;
 
 	for (size_t i = 0; i < text.len; i++)
 		if (p[i] < 0x20 || p[i] == 0x7f)
 			return true;
-	return false;
+	return text.len > 0 && !idem_is_utf8(text);
 }
 
 static void
@@ -38,7 +39,7 @@ idem_jwt_claim(const struct idem_jwt *jwt, const struct idem_pointer *pointer, s
 	if (search.count == 0 || (search.count == 1 && search.value->type == IDEM_JSON_NULL))
 		return IDEM_JWT_CLAIM_ABSENT;
 	text = idem_jose_text(&jwt->claims, search.value);
-	if (search.count > 1 || text.data == NULL || has_control(text))
+	if (search.count > 1 || text.data == NULL || is_unsafe(text))
 		return IDEM_JWT_CLAIM_UNUSABLE;
 	if (text.len == 0)
 		return IDEM_JWT_CLAIM_ABSENT;
@@ -77,7 +78,7 @@ idem_jwt_caller(const struct idem_jwt *jwt, char *out)
 {
 	char *p;
 
-	if (jwt->subject.len == 0 || has_control(jwt->subject) || has_control(jwt->issuer))
+	if (jwt->subject.len == 0 || is_unsafe(jwt->subject) || is_unsafe(jwt->issuer))
 		return 0;
 	p = put_escaped(out, jwt->issuer, "#%", "%23", "%25");
 	*p++ = '#';
@@ -111,7 +112,7 @@ suggests_tenant(struct idem_bytes name)
 static char *
 put_tenant(char *out, struct idem_bytes name, const char *inner, struct idem_bytes value)
 {
-	if (value.len == 0 || has_control(value) || has_control(name))
+	if (value.len == 0 || is_unsafe(value) || is_unsafe(name))
 		return out;
 	*out++ = '/';
 	out = put_escaped(out, name, "~/", "~0", "~1");
@@ -129,7 +130,7 @@ idem_jwt_tenants(const struct idem_jwt *jwt, char *out)
 
 	for (struct idem_json_value *each = json->values + 1; each < end; each = idem_json_after(each + 1)) {
 		struct idem_bytes name = idem_json_text(json, each);
-		struct idem_jose_object inner = {json, each + 1, false};
+		struct idem_jose_object inner = {.json = json, .value = each + 1};
 		bool is_tenant = suggests_tenant(name);
 
 		/* Firebase has "firebase": {"tenant": ...}, Clerk "o": {"id": ...}, Keycloak "organization":

@@ -3,6 +3,13 @@
 
 #include <stdio.h>
 
+static bool
+is_same(const struct idem_json *json, const struct idem_json_value *a, const struct idem_json_value *b)
+{
+	return a->type == b->type && idem_json_is_scalar(a) &&
+	       idem_jose_equal(idem_json_text(json, a), idem_json_text(json, b));
+}
+
 struct idem_json_value *
 idem_jose_member(struct idem_jose_object *object, const char *name)
 {
@@ -12,11 +19,14 @@ idem_jose_member(struct idem_jose_object *object, const char *name)
 		return NULL;
 	for (struct idem_json_value *each = object->value + 1; each < end; each = idem_json_after(each + 1)) {
 		if (idem_jose_is(idem_json_text(object->json, each), name)) {
-			object->ambiguous |= found != NULL;
+			object->ambiguous |= found != NULL && !is_same(object->json, found, each + 1);
 			found = each + 1;
 		}
 	}
-	return found != NULL && found->type != IDEM_JSON_NULL ? found : NULL;
+	if (found == NULL || found->type != IDEM_JSON_NULL)
+		return found;
+	object->has_null = true;
+	return NULL;
 }
 
 struct idem_bytes

@@ -13,7 +13,8 @@
 struct idem_jose_object {
 	const struct idem_json *json;
 	struct idem_json_value *value;
-	bool ambiguous; /* a member that was asked for stands twice */
+	bool ambiguous; /* a member that was asked for stands twice, with different values */
+	bool has_null;  /* one is null */
 };
 
 /* NULL if the member is absent or null, or this is no object.  Members that nobody asks for may be anything.

@@ -21,13 +21,25 @@ next_part(struct idem_bytes *rest)
 	return part;
 }
 
+/* Stricter than for keys: the URL alphabet alone, and no more padding than is due. */
+static bool
+decode_part(struct idem_bytes part, uint8_t *out, size_t *ret_len)
+{
+	const char *p = part.data;
+
+	for (size_t i = 0; i < part.len; i++)
+		if (p[i] == '+' || p[i] == '/' || (p[i] == '=' && part.len % 4 != 0))
+			return false;
+	return idem_jose_decode(part, out, ret_len);
+}
+
 /* out has room for part.len + 1 bytes.  The caller frees json->values, whatever the result. */
 static enum idem_jwt_result
 read_object(struct idem_bytes part, uint8_t *out, struct idem_json *json, size_t *ret_len)
 {
 	int rc;
 
-	if (!idem_jose_decode(part, out, ret_len))
+	if (!decode_part(part, out, ret_len))
 		return IDEM_JWT_MALFORMED;
 	out[*ret_len] = '\0';
 	rc = idem_json_read((char *)out, *ret_len, json);
@@ -56,7 +68,7 @@ read_time(struct idem_jose_object *claims, const char *name, int64_t *ret_time)
 static enum idem_jwt_result
 read_header(struct idem_jwt *jwt)
 {
-	struct idem_jose_object header = {&jwt->header, jwt->header.values, false}, hints = header;
+	struct idem_jose_object header = {.json = &jwt->header, .value = jwt->header.values}, hints = header;
 	const struct idem_json_value *alg = idem_jose_member(&header, "alg");
 	const struct idem_json_value *kid = idem_jose_member(&header, "kid");
 
@@ -78,7 +90,7 @@ read_header(struct idem_jwt *jwt)
 static enum idem_jwt_result
 explain_payload(const struct idem_jwt *jwt)
 {
-	struct idem_jose_object header = {&jwt->header, jwt->header.values, false};
+	struct idem_jose_object header = {.json = &jwt->header, .value = jwt->header.values};
 
 	if (idem_jose_member(&header, "enc") != NULL)
 		return IDEM_JWT_ENCRYPTED;
@@ -88,13 +100,17 @@ explain_payload(const struct idem_jwt *jwt)
 static enum idem_jwt_result
 read_claims(struct idem_jwt *jwt)
 {
-	struct idem_jose_object claims = {&jwt->claims, jwt->claims.values, false}, hints = claims;
-	const struct idem_json_value *iss = idem_jose_member(&claims, "iss");
+	struct idem_jose_object claims = {.json = &jwt->claims, .value = jwt->claims.values}, hints = claims;
+	const struct idem_json_value *iss;
 
+	/* JavaScript writes NaN as null, and such a token must not last for ever. */
+	if (!read_time(&claims, "exp", &jwt->expires) || claims.has_null)
+		return IDEM_JWT_MALFORMED;
+	iss = idem_jose_member(&claims, "iss");
 	jwt->issuer = idem_jose_text(&jwt->claims, iss);
 	jwt->subject = idem_jose_text(&jwt->claims, idem_jose_member(&claims, "sub"));
-	if (!read_time(&claims, "exp", &jwt->expires) || !read_time(&claims, "nbf", &jwt->not_before) ||
-	    (iss != NULL && iss->type != IDEM_JSON_STRING) || claims.ambiguous)
+	if (!read_time(&claims, "nbf", &jwt->not_before) || (iss != NULL && iss->type != IDEM_JSON_STRING) ||
+	    claims.ambiguous)
 		return IDEM_JWT_MALFORMED;
 	if (jwt->subject.len > 0 && memchr(jwt->subject.data, '\0', jwt->subject.len) != NULL)
 		return IDEM_JWT_MALFORMED;
@@ -144,7 +160,7 @@ idem_jwt_open(struct idem_jwt *jwt, struct idem_bytes text)
 		return result == IDEM_JWT_MALFORMED ? explain_payload(jwt) : result;
 
 	out += jwt->payload_len + 1;
-	if (signature.len == 0 || rest.data != NULL || !idem_jose_decode(signature, out, &len))
+	if (signature.len == 0 || rest.data != NULL || !decode_part(signature, out, &len))
 		return IDEM_JWT_MALFORMED;
 	jwt->signature = (struct idem_bytes){out, len};
 	jwt->message = (struct idem_bytes){text.data, header.len + 1 + payload.len};
@@ -163,7 +179,7 @@ idem_jwt_close(struct idem_jwt *jwt)
 static bool
 names_an_audience(const struct idem_jwt *jwt, const struct idem_jwt_rules *rules)
 {
-	struct idem_jose_object claims = {&jwt->claims, jwt->claims.values, false};
+	struct idem_jose_object claims = {.json = &jwt->claims, .value = jwt->claims.values};
 	struct idem_json_value *aud = idem_jose_member(&claims, "aud");
 
 	if (aud == NULL || claims.ambiguous)
@@ -233,7 +249,8 @@ idem_jwt_expires(struct idem_bytes text)
 
 	if (idem_jose_decode(next_part(&rest), decoded, &len) &&
 	    read_object(next_part(&rest), decoded, &json, &len) == IDEM_JWT_OK)
-		(void)read_time(&(struct idem_jose_object){&json, json.values, false}, "exp", &expires);
+		(void)read_time(&(struct idem_jose_object){.json = &json, .value = json.values}, "exp",
+		                &expires);
 	free(json.values);
 	return expires;
 }

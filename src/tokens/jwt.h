@@ -72,12 +72,12 @@ enum idem_jwt_result idem_jwt_verify(const struct idem_jwt *jwt,
 /* When the JWT at the start of text says that it expires, or IDEM_JWT_NEVER.  Nothing is verified. */
 int64_t idem_jwt_expires(struct idem_bytes text);
 
-/* What a token says.  No text from these has control characters, so it is safe in a header field. */
+/* What a token says.  Each text from these is UTF-8 without control characters, so it is safe in a header. */
 
 enum idem_jwt_claim {
 	IDEM_JWT_CLAIM_FOUND,
 	IDEM_JWT_CLAIM_ABSENT,  /* or null, or "" */
-	IDEM_JWT_CLAIM_UNUSABLE /* no string or integer, or it has control characters, or it stands twice */
+	IDEM_JWT_CLAIM_UNUSABLE /* no string or integer, or not such a text, or it stands twice */
 };
 
 /* *ret_text is valid until jwt is closed. */

@@ -45,7 +45,7 @@ add_key(struct idem_keyset *set, char *why, struct idem_keyset_key **ret_key)
 static int
 add_jwk(struct idem_keyset *set, const struct idem_json *json, struct idem_json_value *value, char *why)
 {
-	struct idem_jose_object jwk = {json, value, false};
+	struct idem_jose_object jwk = {.json = json, .value = value};
 	struct idem_keyset_key *key;
 	int rc = add_key(set, why, &key);
 
@@ -55,7 +55,7 @@ add_jwk(struct idem_keyset *set, const struct idem_json *json, struct idem_json_
 static int
 add_jwks(struct idem_keyset *set, const struct idem_json *json, char *why)
 {
-	struct idem_jose_object root = {json, json->values, false};
+	struct idem_jose_object root = {.json = json, .value = json->values};
 	struct idem_json_value *keys = idem_jose_member(&root, "keys");
 	int rc = IDEM_OK;
 
@@ -174,6 +174,36 @@ check_rsa(const EVP_PKEY *material)
 	return is_sound ? NULL : "has an invalid RSA exponent";
 }
 
+/* With a point of small order, such as a key of zeros, anybody could sign.  OpenSSL does not check that. */
+static const char *
+check_edwards(const EVP_PKEY *material)
+{
+	static const char prime_25519[] = "7fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffed";
+	static const char prime_448[] = "fffffffffffffffffffffffffffffffffffffffffffffffffffffffe"
+					"ffffffffffffffffffffffffffffffffffffffffffffffffffffffff";
+	/* Such a point has one of these as y or -y.  The last is that of order 8, which only Ed25519 has. */
+	static const char *const weak[] = {"0", "1",
+	                                   "5fc536d880238b13933c6d305acdfd5f098eff289f4c345b027b2c28f95e826"};
+	BIGNUM *y = NULL, *prime = NULL, *other = NULL;
+	uint8_t point[57];
+	size_t len = sizeof point;
+	bool is_sound = EVP_PKEY_get_raw_public_key(material, point, &len) == 1 && len > 0;
+
+	if (is_sound) {
+		point[len - 1] &= 0x7f; /* the sign of x */
+		y = BN_lebin2bn(point, (int)len, NULL);
+		is_sound = y != NULL && BN_hex2bn(&prime, len == 32 ? prime_25519 : prime_448) &&
+		           BN_cmp(y, prime) < 0;
+	}
+	for (size_t i = 0; is_sound && i < sizeof weak / sizeof *weak; i++)
+		is_sound = BN_hex2bn(&other, weak[i]) && BN_cmp(y, other) != 0 &&
+		           BN_sub(other, prime, other) && BN_cmp(y, other) != 0;
+	BN_free(y);
+	BN_free(prime);
+	BN_free(other);
+	return is_sound ? NULL : "is a weak or invalid point of its curve";
+}
+
 /* The reason to skip a key that was read, or NULL. */
 static const char *
 check_key(struct idem_keyset_key *key)
@@ -184,8 +214,11 @@ check_key(struct idem_keyset_key *key)
 		return "is not RSA, P-256, P-384, P-521, Ed25519 or Ed448";
 	if ((key->algorithms & possible) == 0)
 		return "has an \"alg\" that does not fit its type or curve";
-	/* "EdDSA" and "Ed25519" are two names for one algorithm (RFC 9864). */
-	key->algorithms = strncmp(key->type, "Ed", 2) == 0 ? possible : key->algorithms & possible;
+	if (strncmp(key->type, "Ed", 2) == 0) {
+		key->algorithms = possible; /* "EdDSA" and "Ed25519" name one algorithm (RFC 9864) */
+		return check_edwards(key->material);
+	}
+	key->algorithms &= possible;
 	key->is_secret = EVP_PKEY_is_a(key->material, "HMAC");
 	return strncmp(key->type, "RSA", 3) == 0 ? check_rsa(key->material) : NULL;
 }

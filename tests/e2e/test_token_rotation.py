@@ -153,6 +153,16 @@ def test_a_401_that_no_new_token_can_mend_raises_the_alarm(gateway, keys, key, j
     assert trouble(gateway, keys) == 1 and f'the key "old", which {line}' in gateway.log()
 
 
+@pytest.mark.parametrize("text,line", [(CURRENT.pem(), "verifies a token"), (json.dumps({**CURRENT.jwk, "kid": "new"}), "verifies a token"),
+                                       (json.dumps(CURRENT.jwk), 'the key "new", which is not in')], ids=["pem", "same-kid", "stale-copy"])
+def test_a_missing_key_raises_the_alarm_also_where_it_gets_401(guarded, keys, key, text, line):
+    keys.write_text(text)
+    gateway = guarded(f"idempotency_token {keys};", LOCATION, workers=1)
+    assert [pay(gateway, key, NEW.token(iat=ago(30))).status for _ in range(5)] == [401] * 5
+    assert trouble(gateway, keys) == 1 and doctors(gateway, 1)
+    assert len([each for each in gateway.log().splitlines() if "[error]" in each and line in each]) == 1
+
+
 def test_doctor_and_the_metric_notice_an_unusable_file(gateway, keys):
     keys.write_text("")
     wait_until(lambda: trouble(gateway, keys, "file_unusable") == 1, what="the alarm")

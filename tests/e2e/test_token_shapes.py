@@ -120,13 +120,17 @@ def test_the_file_may_be_one_jwk_or_pem_however_it_was_saved(guarded, keys, key)
 def unusable_keys():
     """Each with its reason."""
     x = base64.urlsafe_b64decode(EC.jwk["x"] + "=")
+    order_8, p = 0x5fc536d880238b13933c6d305acdfd5f098eff289f4c345b027b2c28f95e826, 2**255 - 19
+    weak = [("Ed25519", y.to_bytes(32, "little")) for y in (0, 1, 1 + 2**255, p - 1, p + 1, order_8, p - order_8)]
+    weak += [("Ed448", y.to_bytes(57, "little")) for y in (0, 1, 2**448 - 2**224 - 2)]
     return [({**EC.jwk, "x": b64(x[1:])}, "full length"), ({**EC.jwk, "y": EC.jwk["x"]}, "not a point"),
             ({**EC.jwk, "crv": "secp256k1"}, '"crv"'), ({**ED.jwk, "crv": "X25519"}, '"crv"'), ({**ED.jwk, "x": "AA"}, "full length"),
             ({**EC.jwk, "use": "signature"}, 'unknown "use"'), ({**EC.jwk, "use": "SIG"}, 'unknown "use"'),
             ({**EC.jwk, "use": ""}, 'empty "use"'), ({**EC.jwk, "key_ops": ["sign"]}, '"key_ops"'),
             ({**EC.jwk, "alg": "ES384"}, "does not fit"), ({**RSA.jwk, "alg": "HS256"}, "does not fit"), ({**RSA.jwk, "alg": "rs256"}, '"alg"'),
             ({**RSA.jwk, "e": "AQ"}, "exponent"), ({**RSA.jwk, "n": 7.5}, 'needs "n"'), (Signer("RS256", bits=1024).jwk, "too short"),
-            ({**EC.jwk, "d": "hush"}, "private"), ({"kty": "oct", "k": "hush"}, "too short"), ({"kty": "AKP"}, '"kty"'), ({}, '"kty"')]
+            ({**EC.jwk, "d": "hush"}, "private"), ({"kty": "oct", "k": "hush"}, "too short"), ({"kty": "AKP"}, '"kty"'), ({}, '"kty"'),
+            *(({"kty": "OKP", "crv": curve, "x": b64(point)}, "weak") for curve, point in weak)]
 
 
 def test_an_unusable_key_is_skipped_and_logged(guarded, keys, key):
@@ -158,6 +162,19 @@ def test_what_idem_does_not_use_spoils_neither_a_key_nor_a_token(guarded, keys, 
                    b'{"sub": 7, "iat": "today", "aud": {}, "aud": 1, "nbf": null, "exp": 1e999, %s}' % ODD)
     assert pay(gateway, key, token).status == 200
     assert pay(gateway, key, RSA.token(iss=None, sub="7")).replayed
+
+
+def test_what_idem_uses_must_be_unmistakable(guarded, keys, key):
+    gateway = guarded(f"idempotency_token {keys}; idempotency_token_claim $org /org optional; idempotency_scope '$org $idempotency_caller';")
+    header = b'{"alg": "ES256"}'
+    assert pay(gateway, key, signed(EC, b'{"alg": "ES256", "alg": "ES256", "kid": "one", "kid": "one"}')).status == 200
+    for claims in (b'"sub": "a", "exp": null', rb'"sub": "\ud800"', b'"sub": "\xe9"', b'"sub": "a", "iss": "\xc0\x8a"', b'"sub": "a", "org": "\xe9"'):
+        assert refusal(pay(gateway, key, signed(EC, header, b"{%s}" % claims))), claims
+    assert "well-formed" in refusal(pay(gateway, key, signed(EC, b'{"alg": "none", "alg": "ES256"}')))
+    token = next(each for each in iter(EC.token, None) if "-" in each.split(".")[2])
+    message, signature = token.rsplit(".", 1)
+    for other in (token + "=", f"{message}.{signature.replace('-', '+')}"):
+        assert "well-formed" in refusal(pay(gateway, key, other))
 
 
 # Signatures

@@ -22,9 +22,6 @@ require_usable(const struct idem_keyset_key *key)
 	struct idem_bytes message = {"message", 7};
 
 	require(key->material != NULL && key->type != NULL && key->algorithms != 0 && !key->for_encryption);
-	/* Some points of small order accept it, but only the issuer could publish one. */
-	if (strncmp(key->type, "Ed", 2) == 0)
-		return;
 	for (size_t len = 0; len <= sizeof zeros; len += 64)
 		require(idem_algorithm_verify(key->algorithms & -key->algorithms, key->material, message,
 		                              (struct idem_bytes){zeros, len}) == IDEM_E_INVALID);

@@ -16,7 +16,11 @@ static const char keys[] =
 static size_t
 encode(char *out, const void *data, size_t len)
 {
-	return (size_t)EVP_EncodeBlock((uint8_t *)out, data, (int)len);
+	len = (size_t)EVP_EncodeBlock((uint8_t *)out, data, (int)len);
+	for (size_t i = 0; i < len; i++)
+		if (out[i] == '+' || out[i] == '/')
+			out[i] = out[i] == '+' ? '-' : '_';
+	return len;
 }
 
 /* The caller frees the token. */
