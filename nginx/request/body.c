@@ -231,7 +231,7 @@ ngx_http_idempotency_body_text(ngx_http_request_t *r,
 /*
  * Puts the unpacked body in the place of a compressed one, for the key and the
  * fingerprint; or says in ctx->packed why not.  The backend gets it as it came.
- * Only a body that is searched for a key may be unpacked: the fingerprints of
+ * Only a body that goes into the key may be unpacked: the fingerprints of
  * others must stay those of their bytes, which earlier versions have recorded.
  */
 

@@ -14,6 +14,8 @@ static ngx_int_t ngx_http_idempotency_join_parts(
     ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_part_t *part,
     ngx_str_t *value, struct idem_key *key,
     ngx_http_idempotency_finding_t *found);
+static ngx_uint_t ngx_http_idempotency_refuses_no_id(
+    ngx_http_idempotency_loc_conf_t *conf);
 static enum idem_key_fault ngx_http_idempotency_parse_part(
     ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_part_t *part,
     ngx_str_t *value, struct idem_key *key);
@@ -56,7 +58,10 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
 
     } while (rc == NGX_DONE && i < ctx->conf->key->nparts);
 
-    if (rc == NGX_DONE) {
+    if (rc == NGX_DONE
+        || (rc == NGX_DECLINED && found->result == NGX_HTTP_IDEMPOTENCY_INVALID
+            && ngx_http_idempotency_refuses_no_id(ctx->conf)))
+    {
         return ngx_http_idempotency_key_missing(r, ctx, found);
     }
 
@@ -154,6 +159,16 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
 
     fault = ngx_http_idempotency_parse_part(ctx->conf, part, value, key);
 
+    if (fault && fault != IDEM_KEY_EMPTY
+        && ngx_http_idempotency_refuses_no_id(ctx->conf))
+    {
+        struct idem_bytes  both[] = {
+            { "id", 2 }, ngx_http_idempotency_bytes(value)
+        };
+
+        return (idem_key_join(both, 2, key) == IDEM_OK) ? NGX_OK : NGX_ERROR;
+    }
+
     return fault ? ngx_http_idempotency_key_invalid(ctx->conf, found, fault)
                  : NGX_OK;
 }
@@ -202,6 +217,18 @@ ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
 
     return (idem_key_join(bytes, part->count, key) == IDEM_OK) ? NGX_OK
                                                                : NGX_ERROR;
+}
+
+
+/* The sender of an event cannot correct its id, so a refusal would lose it. */
+
+static ngx_uint_t
+ngx_http_idempotency_refuses_no_id(ngx_http_idempotency_loc_conf_t *conf)
+{
+    return conf->key_space_body && !conf->required
+           && conf->key_syntax == IDEM_KEY_LENIENT
+           && conf->key_format == IDEM_KEY_ANY
+           && conf->key_min == 1 && conf->key_max == IDEM_KEY_MAX;
 }
 
 

@@ -23,8 +23,15 @@ ngx_http_idempotency_namespace(ngx_http_idempotency_ctx_t *ctx,
         return NGX_OK;
     }
 
-    if (conf->key_space_body && ctx->body == NULL) {
-        return NGX_AGAIN;
+    if (conf->key_space_body) {
+
+        if (ctx->body == NULL) {
+            return NGX_AGAIN;
+        }
+
+        if (ngx_http_idempotency_body_unpack(ctx->request, ctx) != NGX_OK) {
+            return NGX_ERROR;
+        }
     }
 
     if (ngx_http_idempotency_expand(ctx, conf->key_space, &space) != NGX_OK

@@ -11,6 +11,8 @@
 static ngx_int_t ngx_http_idempotency_header_filter(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_capture_header(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
+static void ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_int_t ngx_http_idempotency_open_stream(
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_peeked(ngx_http_request_t *r,
@@ -98,6 +100,7 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
 
     ngx_http_idempotency_note_handler(ex);
     ngx_http_idempotency_watch(r, ex->ctx);
+    ngx_http_idempotency_watch_sender(r, ex->conf);
 
     if (ngx_http_idempotency_receive_header(ex) != NGX_OK) {
         return NGX_ERROR;
@@ -143,6 +146,45 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
     }
 
     return stream ? ngx_http_idempotency_open_stream(ex) : NGX_OK;
+}
+
+
+/*
+ * Events are redelivered for days, longer than most tokens last.  The default
+ * scope stays all the same, because the token may be what tells senders apart.
+ */
+
+static void
+ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_str_t                          scheme;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    static ngx_uint_t  logged;
+
+    if (!conf->key_space_body || logged || r->headers_in.authorization == NULL
+        || r->headers_out.status >= NGX_HTTP_SPECIAL_RESPONSE)
+    {
+        return;
+    }
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+
+    scheme = r->headers_in.authorization->value;
+    scheme.len = ngx_min(scheme.len, sizeof("Bearer ") - 1);
+
+    if (conf->scope == mcf->scope
+        && ngx_http_idempotency_key_is(scheme, "Bearer "))
+    {
+        logged = 1;
+
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: the scope of these events is their bearer "
+                      "token, so a redelivery with a new token is executed "
+                      "again; set \"idempotency_token\" or "
+                      "\"idempotency_scope\"");
+    }
 }
 
 

@@ -16,8 +16,15 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_JSON_VALUE,     /* outside quotes */
     NGX_HTTP_IDEMPOTENCY_JSON_STRING,
     NGX_HTTP_IDEMPOTENCY_MARKUP,
-    NGX_HTTP_IDEMPOTENCY_FORM
+    NGX_HTTP_IDEMPOTENCY_FORM,
+    NGX_HTTP_IDEMPOTENCY_NO_ESCAPE       /* none is known for the type */
 } ngx_http_idempotency_escape_e;
+
+
+typedef struct {
+    ngx_str_t                       word;      /* somewhere in a media type */
+    ngx_http_idempotency_escape_e   escape;
+} ngx_http_idempotency_format_t;
 
 
 /* Literal text, and the variable that follows it. */
@@ -56,6 +63,16 @@ static u_char *ngx_http_idempotency_escape(u_char *p, ngx_str_t *value,
 static u_char *ngx_http_idempotency_escape_byte(u_char *p, u_char ch,
     ngx_http_idempotency_escape_e escape);
 static ngx_uint_t ngx_http_idempotency_is_json(ngx_str_t *text);
+
+
+static ngx_http_idempotency_format_t  ngx_http_idempotency_formats[] = {
+    { ngx_string("json"), NGX_HTTP_IDEMPOTENCY_JSON_VALUE },
+    { ngx_string("html"), NGX_HTTP_IDEMPOTENCY_MARKUP },
+    { ngx_string("xml"), NGX_HTTP_IDEMPOTENCY_MARKUP },
+    { ngx_string("urlencoded"), NGX_HTTP_IDEMPOTENCY_FORM },
+    { ngx_string("text/plain"), NGX_HTTP_IDEMPOTENCY_AS_IS },
+    { ngx_null_string, NGX_HTTP_IDEMPOTENCY_NO_ESCAPE }
+};
 
 
 /* In the order of ngx_http_idempotency_answer_var_e. */
@@ -109,6 +126,13 @@ ngx_http_idempotency_template(ngx_conf_t *cf, ngx_str_t *type, ngx_str_t *text)
             break;
         }
 
+        if (escape == NGX_HTTP_IDEMPOTENCY_NO_ESCAPE) {
+            (void) ngx_http_idempotency_invalid(cf, text,
+                       "its variables cannot be escaped for \"%V\"; use a type "
+                       "of JSON, HTML, XML, a form or plain text", type);
+            return NULL;
+        }
+
         variable.data = p;
         p = ngx_http_idempotency_variable_end(p, last, &piece->name);
         variable.len = p - variable.data;
@@ -147,33 +171,21 @@ ngx_http_idempotency_template(ngx_conf_t *cf, ngx_str_t *type, ngx_str_t *text)
 static ngx_http_idempotency_escape_e
 ngx_http_idempotency_escape_of(ngx_str_t *type)
 {
-    u_char     *last;
-    ngx_str_t   suffix;
+    u_char                         *last;
+    ngx_http_idempotency_format_t  *format;
 
-    /* "json" of "application/problem+json; charset=utf-8" */
+    last = type->data + strcspn((char *) type->data, ";");
 
-    last = type->data + strcspn((char *) type->data, "; ");
+    for (format = ngx_http_idempotency_formats; format->word.len; format++) {
 
-    for (suffix.data = last; suffix.data > type->data; suffix.data--) {
-        if (ngx_strchr("/+-", suffix.data[-1])) {
+        if (ngx_strlcasestrn(type->data, last, format->word.data,
+                             format->word.len - 1))
+        {
             break;
         }
     }
 
-    suffix.len = last - suffix.data;
-
-    if (ngx_http_idempotency_key_is(suffix, "json")) {
-        return NGX_HTTP_IDEMPOTENCY_JSON_VALUE;
-    }
-
-    if (ngx_http_idempotency_key_is(suffix, "html")
-        || ngx_http_idempotency_key_is(suffix, "xml"))
-    {
-        return NGX_HTTP_IDEMPOTENCY_MARKUP;
-    }
-
-    return ngx_http_idempotency_key_is(suffix, "urlencoded")
-           ? NGX_HTTP_IDEMPOTENCY_FORM : NGX_HTTP_IDEMPOTENCY_AS_IS;
+    return format->escape;
 }
 
 

@@ -313,9 +313,14 @@ ngx_http_idempotency_inherit_answers(ngx_conf_t *cf,
     ngx_uint_t                      i;
     ngx_http_idempotency_header_t  *outer, *header;
 
-    for (i = 0; i <= NGX_HTTP_IDEMPOTENCY_DEFAULT_ANSWER; i++) {
-        if (conf->answers[i] == NULL) {
-            conf->answers[i] = prev->answers[i];
+    /* a level's own "default" stands for all codes that the level leaves out */
+
+    if (conf->answers[NGX_HTTP_IDEMPOTENCY_DEFAULT_ANSWER] == NULL) {
+
+        for (i = 0; i <= NGX_HTTP_IDEMPOTENCY_DEFAULT_ANSWER; i++) {
+            if (conf->answers[i] == NULL) {
+                conf->answers[i] = prev->answers[i];
+            }
         }
     }
 

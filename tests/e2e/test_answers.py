@@ -36,10 +36,12 @@ def test_a_code_takes_from_default_what_it_leaves_out(guarded, key):
 @pytest.mark.parametrize("media_type, text, read", [
     ("application/json", '["\\\\\\"", "$http_x_text"]', lambda body: json.loads(body)[1]),
     ("application/json", "[$http_x_text]", lambda body: json.loads(body)[0]),
+    ("application/x-amz-json-1.1", '["$http_x_text"]', lambda body: json.loads(body)[0]),
+    ("application/x-ndjson", '["$http_x_text"]', lambda body: json.loads(body)[0]),
     ("text/html;charset=utf-8", "<p title=\\'$http_x_text\\'/>", lambda body: xml.etree.ElementTree.fromstring(body).get("title")),
     ("application/soap+xml", "<a>$http_x_text</a>", lambda body: xml.etree.ElementTree.fromstring(body).text),
     ("application/x-www-form-urlencoded", "a=$http_x_text", lambda body: urllib.parse.parse_qs(body.decode(), errors="ignore")["a"][0]),
-], ids=["string", "value", "html", "xml", "form"])
+], ids=["string", "value", "aws", "ndjson", "html", "xml", "form"])
 def test_what_a_client_sends_stays_text(guarded, media_type, text, read):
     gateway = guarded(f"idempotency_answer default 'type={media_type}' '{text}';")
     assert read(request(gateway, "/", headers=[("X-Text", AWKWARD)]).body) == AWKWARD
@@ -130,6 +132,7 @@ def test_a_stream_gets_response_headers_and_an_observed_request_none(nginx, tall
     ("idempotency_answer default type=text/plain;", 'has "type=" and no text'),
     ("idempotency_answer default Sorry;", "it must be JSON"),
     ("""idempotency_answer default '{"a":"$uri}';""", "it must be JSON"),
+    ("idempotency_answer default type=text/csv a,$uri;", 'cannot be escaped for "text/csv"'),
     ("idempotency_answer default 1 status=400;", "the text comes last"),
     ('idempotency_answer default header="X-A: b" 1;', "with quotes around all of it"),
     ("idempotency_answer default header=Content-Length:3 1;", "neither nginx nor Idem sets itself"),
@@ -139,7 +142,7 @@ def test_a_stream_gets_response_headers_and_an_observed_request_none(nginx, tall
     ("idempotency_response_header Idempotent-Replayed no;", "neither nginx nor Idem sets itself"),
     ("idempotency_namespace body;", "it must follow an expression"),
     ("idempotency_contract paypal;", 'it must be "off" or one of acp, cloudevents'),
-    ("idempotency_contract acp; idempotency_unknown 5xx;", 'see "idem contract acp"'),
+    ("idempotency_contract acp; idempotency_unknown 500;", 'see "idem contract acp"'),
 ])
 def test_a_mistake_is_refused_by_name(nginx, line, message):
     code, said = nginx(line, run=False).test()

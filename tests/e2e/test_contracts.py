@@ -87,7 +87,7 @@ def test_an_inner_contract_replaces_the_outer_one_and_keeps_other_directives(ngi
 
     def facts(name):
         told, invalid = policy(gateway, f"/policy/{name}"), request(gateway, f"/{name}/", '"open')
-        assert (told["expires_after_seconds"], invalid.status) == (9 * 86400, 418)
+        assert (told["expires_after_seconds"], invalid.status) == (9 * 86400, 400 if name == "draft" else 418)
         return told["methods"], told["key"]["required"], invalid.get("Content-Type"), invalid.get("Idempotency-Key")
 
     assert facts("same") == (["POST", "PUT"], False, "application/json", '"open')
@@ -129,7 +129,8 @@ def test_stripe(guarded, tally, key):
     assert told(request(gateway, "/?rst=1", "lost")) == (500, "false", "api_error", "idempotency_outcome_unknown")
     assert told(request(gateway, "/?status=429", "limited")) == (429, None, None, None)
     assert request(gateway, "/").status == 200
-    assert request(gateway, "/other", key, headers=[("Stripe-Account", "acct_1")]).status == 200
+    for field in (("Stripe-Account", "acct_1"), ("Stripe-Context", "acct_2"), ("Stripe-Context", "acct_3")):
+        assert [request(gateway, "/other", key, headers=[field]).replayed for _ in range(2)] == [False, True]
 
 
 def test_acp(guarded, tally, key):
@@ -167,6 +168,14 @@ def test_acp_replays_a_4xx_and_executes_again_after_any_5xx(guarded, tally):
         assert len({request(gateway, f"/?{script}", script).status for _ in range(2)}) == 1
         assert tally.count() - before == executions, script
     assert request(gateway, "/", "status=400").status == 422
+
+
+@pytest.mark.parametrize("extra, executions", [("", 2), ("idempotency_retryable 401 403 429;", 1)])
+def test_acp_with_reject_executes_again_only_after_a_500(guarded, tally, extra, executions):
+    gateway = guarded("idempotency_contract acp; idempotency_in_doubt reject;" + extra)
+    for status in (500, 502, 503, 504, 524) * 2:
+        request(gateway, f"/{status}?status={status}", "key")
+    assert (tally.count("/500"), tally.count()) == (executions, executions + 4)
 
 
 def test_draft(guarded, tally, key):

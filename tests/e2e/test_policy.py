@@ -265,4 +265,4 @@ def test_what_makes_no_sense_is_refused(nginx, server, said):
 
 def test_the_page_gives_runs_of_statuses_as_ranges(guarded):
     text = policy(guarded("idempotency_contract standard-webhooks;", server=POLICY), accept="text/html").body.decode()
-    assert "executed again: 300 to 501, 503, 505 to 599." in text and "reuse the key: none." in text
+    assert "executed again: 300 to 407, 409 to 500." in text and "reuse the key: none." in text

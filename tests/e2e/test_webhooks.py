@@ -1,4 +1,5 @@
 """The contracts for webhooks and the general recipe, with deliveries as each sender makes them."""
+import gzip
 import itertools
 import json
 import pathlib
@@ -7,9 +8,9 @@ import re
 import pytest
 
 from harness import status
-from harness.client import Http1
+from harness.client import Http1, request
 from harness.gateway import ROOT
-from harness.stores import line_to, own_server
+from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
 
 RECIPE = re.search(r"### Other senders.*?```nginx location\n(.*?)```", pathlib.Path(ROOT, "docs/contracts.md").read_text(), re.S)[1]
@@ -117,6 +118,43 @@ def test_a_cloudevent_is_named_by_source_and_id(receiver, tally, sender):
         fields = [(field, source if field == "ce-source" else value) for field, value in fields]
         assert hook.post({**body, "source": source}, fields).read().status == 200
     assert tally.count() == len(names)
+
+
+def test_all_of_a_binary_cloudevents_data_is_compared(receiver, tally):
+    hook = receiver(binary)
+    for amount in (1, 2, 1):
+        hook.post({"type": "card", "amount": amount}, binary("1", "paid", 1)[1]).read()
+    assert tally.count() == 2
+
+
+@pytest.mark.parametrize("sender", [standard, other], ids=["header", "body"])
+def test_no_id_gets_an_event_refused(receiver, tally, sender):
+    hook = receiver(sender)
+    odd = ["order 42", "order 43", "Müller-1", "a" * 300, "a" * 301]
+    assert [(each.status, each.replayed) for each in map(hook.deliver, odd * 2)] == [(200, False)] * 5 + [(200, True)] * 5
+    assert [hook.deliver(event).status for event in ("", 1.5)] == [200, 200] and tally.count() == 7
+    assert "passes unguarded" in hook.gateway.log()
+
+
+def test_an_event_that_is_compressed_anew_is_a_duplicate(receiver):
+    gateway, fields = receiver(standard).gateway, [("webhook-id", "1"), ("Content-Encoding", "gzip")]
+    assert [request(gateway, "/", body=gzip.compress(b"{}", mtime=now), headers=fields).replayed for now in (1, 2)] == [False, True]
+
+
+@pytest.mark.parametrize("extra, executions", [("", 2), ("idempotency_scope $host;", 1)])
+def test_a_senders_token_is_its_scope_with_a_warning_unless_one_is_set(receiver, tally, extra, executions):
+    hook = receiver(structured, extra, workers=1)
+    for token in "ab":
+        hook.post(structured("1", "paid", 1)[0], [("Authorization", f"Bearer {token}")]).read()
+    assert (tally.count(), hook.gateway.log().count("is their bearer token")) == (executions, executions - 1)
+
+
+def test_an_outer_answer_does_not_acknowledge_an_event(receiver, tally):
+    hook = receiver(standard, "idempotency_wait 0;", http=store_line() + "idempotency_answer in-progress status=200;")
+    hook.send("1", script="gate=g")
+    wait_until(tally.count)
+    assert hook.deliver("1").status == 409
+    tally.open("g")
 
 
 @pytest.mark.parametrize("script", ["status=401", "status=200", "rst=1", "gate=g"])
