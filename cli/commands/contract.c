@@ -33,7 +33,7 @@ const struct command command_contract = {
 	.name = "contract",
 	.summary = "list the contracts, or print one as nginx directives",
 	.usage = "[NAME]",
-	.help = "Lists the contracts that idempotency_contract and idem serve --contract accept. With NAME, "
+	.help = "Lists the contracts that idempotency_contract and idem serve accept. With NAME, "
 		"prints that contract's directives, which you can include in nginx.conf and edit."
 		"\vExample:\n  idem contract stripe > /etc/nginx/snippets/stripe.conf",
 	.take_argument = take_name,
