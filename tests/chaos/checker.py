@@ -161,6 +161,10 @@ class Key:
             (self.origin(execution)["result"] == "not_kept" or self.store_failed(execution))
             and any(fault["kind"] == "full-disk" for fault in self.faults_of(execution)) for execution in self.executions)
 
+    def withheld(self, request):
+        """Without its store, a gateway cannot know whether an execution under `retry` is stale."""
+        return self.retries and any(execution["request"] == request["id"] and self.store_failed(execution) for execution in self.executions)
+
     def died(self, execution):
         return self.origin(execution)["result"] is None and any(
             fault["kind"].startswith("kill") and execution["worker"] in fault["workers"] for fault in self.verdict.faults)
@@ -224,7 +228,7 @@ class Key:
         for request in self.answered():
             rivals = self.rivals(request)
             if (request["code"] == "key-reused" and all(other["body"] == request["body"] for other in rivals)
-                    or request["code"] == "in-progress" and not rivals):
+                    or request["code"] == "in-progress" and not rivals and not self.withheld(request)):
                 self.broken("4", request, f"got {answer(request)}, for which this caller gave no reason")
 
     def recorded(self):

@@ -168,6 +168,13 @@ def test_a_key_that_another_caller_blocks(code):
     assert history.broken() == {"4"}
 
 
+@breaks("4")
+def test_a_response_that_is_withheld_although_the_store_works(history, planted):
+    request, _ = history.execute(policy="retry", code="in-progress", result="executed" if planted else "store_error")
+    history.fault("full-disk", request)
+    history.execute(policy="retry", attempt=2, audit=True)
+
+
 @breaks("access")
 def test_a_replay_without_access(history, planted):
     _, execution = history.execute(audit=True)
