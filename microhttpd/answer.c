@@ -114,7 +114,11 @@ idem_mhd_send_problem(struct request *request, const struct idem_problem *proble
 	struct idem_problem full = *problem;
 	char *json;
 	size_t len;
+	enum idem_judgement judgement = idem_judgement_of_problem(full.code);
 
+	/* An outer Idem must not release its key once the handler has run. */
+	if (request->was_called && judgement == IDEM_JUDGED_NOT_EXECUTED)
+		judgement = IDEM_JUDGED_UNKNOWN;
 	full.status = idem_problem_status(full.code);
 	if (full.code == IDEM_PROBLEM_IN_PROGRESS)
 		full.status = settings->conflict_status;
@@ -122,7 +126,7 @@ idem_mhd_send_problem(struct request *request, const struct idem_problem *proble
 		full.docs_url = (struct idem_bytes){settings->docs_url, strlen(settings->docs_url)};
 	if (idem_problem_render(&full, &json, &len) != IDEM_OK)
 		return MHD_NO;
-	return send_json(request, full.status, json, len, idem_judgement_of_problem(full.code),
+	return send_json(request, full.status, json, len, judgement,
 	                 full.code == IDEM_PROBLEM_IN_PROGRESS ||
 	                         full.code == IDEM_PROBLEM_STORE_UNAVAILABLE);
 }
@@ -164,7 +168,7 @@ idem_mhd_send_refusal(struct request *request)
 	case NO_SUSPENSION:
 		return send_blank(
 			request, 500, "Internal Server Error",
-			"The service is not set up for requests that carry a key. Nothing was executed.");
+			"The service is not configured for idempotency keys. Nothing was executed.");
 	default:
 		return idem_mhd_send_problem(request, &request->problem);
 	}

@@ -237,6 +237,14 @@ report_success_without_record(const struct request *request)
 			"can run twice. Finish every claim, or do not call idem_mhd_claimed().");
 }
 
+/* Was its key taken over, or may it have been? */
+static bool
+is_stale(const struct request *request)
+{
+	return request->result == IDEM_OK ? idem_call_verdict(request->call) == IDEM_LOST
+	                                  : idem_call_is_lost(request->call);
+}
+
 static enum MHD_Result
 settled(const struct turn *turn)
 {
@@ -246,16 +254,18 @@ settled(const struct turn *turn)
 		return settle(turn);
 	if (request->result != IDEM_OK)
 		idem_mhd_trouble(request->mhd,
-		                 "The store failed to record the end of a key; it is tried again "
-		                 "while the lease lasts.");
+		                 "The store failed to record a request's outcome. Idem retries until the "
+		                 "lease expires; after that, the key is in doubt.");
 	else if (idem_call_verdict(request->call) == IDEM_LOST)
 		idem_mhd_trouble(request->mhd,
 		                 "An execution ended after its key was taken over; its response is "
-		                 "not kept.");
+		                 "not kept. If this recurs, raise lease_ms.");
 	else if (idem_call_verdict(request->call) == IDEM_REPLAY)
 		return idem_mhd_replay(request); /* the handler has recorded it in its own transaction */
 	else
 		report_success_without_record(request);
+	if (is_kept(request) && is_stale(request)) /* retries get the response of its successor */
+		return idem_mhd_send_code(request, IDEM_PROBLEM_IN_PROGRESS);
 	return answer(request);
 }
 
@@ -452,9 +462,8 @@ idem_mhd_handle(void *mhd, struct MHD_Connection *connection, const char *url, c
 
 	(void)connection;
 	if (turn.request == NULL) {
-		idem_mhd_trouble(mhd,
-		                 "A request is not served: there is no memory, or the daemon was started "
-		                 "without idem_mhd_options().");
+		idem_mhd_trouble(mhd, "Cannot serve a request: out of memory, or the daemon was started "
+		                      "without idem_mhd_options().");
 		return MHD_NO;
 	}
 	switch (turn.request->stage) {

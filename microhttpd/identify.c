@@ -86,7 +86,7 @@ read_scope(struct request *request, struct idem_bytes *ret_scope)
 	if (settings->scope != NULL) {
 		if (!settings->scope(settings->scope_cls, request->connection, &scope)) {
 			refuse(request, IDEM_PROBLEM_STORE_UNAVAILABLE,
-			       "Whose key this is cannot be told for the moment. Try again.");
+			       "The service cannot identify the caller at the moment. Try again.");
 			return false;
 		}
 	} else if (MHD_lookup_connection_value_n(request->connection, MHD_HEADER_KIND, name, sizeof name - 1,
@@ -155,13 +155,13 @@ look_at_daemon(struct request *request)
 	if ((flags & suspends) == 0) {
 		request->refusal = NO_SUSPENSION;
 		idem_mhd_trouble(request->mhd,
-		                 "A guarded request is not executed, because its thread must not "
-		                 "wait: start the daemon with MHD_ALLOW_SUSPEND_RESUME.");
+		                 "Cannot execute a guarded request, because its connection cannot be "
+		                 "suspended: start the daemon with MHD_ALLOW_SUSPEND_RESUME.");
 	} else if (is_external && request->mhd->settings.wake == NULL) {
 		request->refusal = NO_SUSPENSION;
 		idem_mhd_trouble(request->mhd,
-		                 "A guarded request is not executed, because nobody would wake the "
-		                 "loop that polls its daemon: set the adapter's wake.");
+		                 "Cannot execute a guarded request, because nothing would wake the "
+		                 "external event loop: set settings.wake.");
 	} else if ((flags & (MHD_USE_POLL | MHD_USE_EPOLL)) == 0) {
 		warn_of_select(request->mhd);
 	}

@@ -61,8 +61,7 @@ idem_mhd_replay(struct request *request)
 
 	if (idem_call_response(request->call, &kept) != IDEM_OK) {
 		idem_mhd_trouble(request->mhd,
-		                 "The record of a key cannot be read: \"idem doctor\" looks through "
-		                 "its store.");
+		                 "Cannot read the record of a key: check the store with \"idem verify\".");
 		return idem_mhd_send_code(request, IDEM_PROBLEM_OUTCOME_UNKNOWN);
 	}
 	if (!kept.body_kept)

@@ -166,7 +166,8 @@ IDEM_API int idem_call_response(const struct idem_call *call,
 
 /*
  * Has the key been lost to somebody else meanwhile (the store was away for longer than a lease)?  The result
- * will not be kept.
+ * will not be kept.  With retry_in_doubt it is also true if settling failed after the lease had expired,
+ * because a retry may have taken the key.
  */
 IDEM_API bool idem_call_is_lost(const struct idem_call *call);
 

@@ -22,6 +22,7 @@
  *  - A guarded request is held until its body is whole.  Then its key is claimed, and only the winner of the
  *    claim runs the handler.
  *  - What the handler answers is sent after the store has acknowledged it: a retry will see the same bytes.
+ *  - If the key was taken over meanwhile (idem_call_is_lost()), the client gets in-progress instead.
  *  - A handler that has begun and returns MHD_NO, or ends without an answer, leaves its key in doubt, which
  *    only the service itself can resolve (settings.ask).
  *  - When a client goes away, the work that was begun is completed and kept.

@@ -5,6 +5,7 @@
 
 #include <idem/postgres.h>
 
+#include "../engine/guard_lease.h"
 #include "handle.h"
 
 enum settling { FINISH, REFUSE, RELEASE, ABANDON };
@@ -96,6 +97,9 @@ settled(struct idem_guard *guard, void *host)
 
 	if (verdict == IDEM_REPLAY)
 		call->found = idem_guard_found(guard)->payload;
+	/* A retry may have taken the key over, and the store cannot say. */
+	if (status != IDEM_OK && call->idem->policy.retry_in_doubt && idem_guard_lease_is_over(guard))
+		atomic_store(&call->lost, true);
 	end(call, status, verdict);
 }
 
