@@ -47,9 +47,10 @@ OUTAGES = files("outages redis_sentinel redis_cluster")
 LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits backends scope_former"),
         "-k", "not full_store and not finds_no_room and not gigabyte and not bounded_memory"]
 # What takes a client's input apart.
-PARSERS = files("keys scope_and_fingerprint tokens bodies")
+PARSERS = files("keys scope_and_fingerprint tokens token_shapes bodies")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
 SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters backends routing streams ask"),
+             *files("token_rotation key_sources jsonrpc answers contracts webhooks scope_former scope_unverified scope_tenants"),
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
 OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing streams")
