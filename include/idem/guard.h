@@ -160,24 +160,24 @@ IDEM_API void idem_guard_set_former_id(struct idem_guard *guard, const struct id
 /* Whether a client could have chosen its scope, and so another caller's. */
 enum idem_trust {
 	IDEM_TRUST_ANY,        /* the default: it uses every cell, and marks none */
-	IDEM_TRUST_VERIFIED,   /* it marks its cells, and replaces one that yields */
-	IDEM_TRUST_UNVERIFIED, /* beside a verified caller's cell, it takes another id */
-	IDEM_TRUST_YIELDING,   /* the same, and it marks its cells, so that they block no verified caller */
+	IDEM_TRUST_VERIFIED,   /* it marks its cells */
+	IDEM_TRUST_UNVERIFIED, /* it cannot use a verified caller's cell */
+	IDEM_TRUST_YIELDING,   /* the same, and it marks its cells, so that a verified caller can replace them
+	                        */
 };
-
-/* The first bytes of a tag, which hold that mark.  Whoever rewrites a cell by hand should keep them. */
-#define IDEM_TAG_TRUST_LEN 4
 
 /*
  * Before begin(): the trust in the request's scope, and in its former scope.  A cell of the other kind is
- * never shown; under the former id it counts as absent.  Cells without a mark belong to both kinds.
+ * never shown: the verdict is IDEM_MISMATCH, and under the former id it counts as absent.  But a verified
+ * request replaces a yielding cell of another request, or a correctable one.  Cells without a mark belong to
+ * both kinds.
  */
 IDEM_API void idem_guard_set_trust(struct idem_guard *guard, enum idem_trust own, enum idem_trust former);
 
-/* Has a claim found a cell of the other kind? */
+/* Has a claim found a cell of the other kind under the request's own id? */
 IDEM_API bool idem_guard_met_other_trust(const struct idem_guard *guard) IDEM_MUST_CHECK;
 
-/* The id of the cell that the verdict is about, which may differ from the request's.  Owned by the guard. */
+/* The id of the cell that the verdict is about, the request's own, or the former.  Owned by the guard. */
 IDEM_API const struct idem_id *idem_guard_found_id(const struct idem_guard *guard);
 
 /*

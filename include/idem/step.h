@@ -48,6 +48,9 @@
 extern "C" {
 #endif
 
+/* Bytes at the start of a tag that may say who wrote it: idem_guard_set_trust().  Keep them in a rewrite. */
+#define IDEM_TAG_TRUST_LEN 4
+
 /* What is wanted of a cell. */
 enum idem_verb {
 	IDEM_CLAIM,    /* may I execute this request? */

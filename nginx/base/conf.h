@@ -131,6 +131,7 @@ typedef struct {
     ngx_str_t                        text;
     ngx_uint_t                       required;
     ngx_uint_t                       verified;
+    ngx_uint_t                       unverified;
 } ngx_http_idempotency_key_t;
 
 

@@ -90,11 +90,10 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES] = {
         "scopes-collide",
-        ngx_string("a verified and an unverified caller had the same scope and "
-                   "key, and both requests were executed"),
-        ngx_string("if a client has sent another's name, it was kept apart; "
-                   "if that was one caller, add \"verified\" to the scope that "
-                   "clients cannot choose (docs/callers.md)"
+        ngx_string("a request had the name of a verified caller in an "
+                   "unverified scope, and was kept from that caller's records"),
+        ngx_string("add \"unverified\" to the scope that clients can choose, "
+                   "or \"verified\" if they cannot (docs/callers.md)"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_HOST_IGNORED] = {

@@ -265,6 +265,17 @@ ngx_http_idempotency_mismatch(ngx_http_request_t *r,
 {
     char  *detail;
 
+    if (idem_guard_met_other_trust(ctx->guard)) {
+        ngx_http_idempotency_warn(r, ctx->conf->watch,
+                                  NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES);
+
+        /* it may be a retry, and "key-reused" would ask for a new key */
+
+        return ngx_http_idempotency_refuse(r, ctx,
+                                           NGX_HTTP_IDEMPOTENCY_MISMATCH,
+                                           IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL);
+    }
+
     detail = NULL;
 
     if (ctx->conf->body.mode == IDEM_BODY_JSON

@@ -77,7 +77,9 @@ ngx_http_idempotency_make_id(ngx_http_idempotency_ctx_t *ctx, ngx_str_t scope,
     struct idem_key *key, struct idem_id *id)
 {
     if (ctx->refused
-        && ngx_http_idempotency_set_apart(ctx, "refused", &scope) != NGX_OK)
+        && ngx_http_idempotency_set_apart(ctx, NGX_HTTP_IDEMPOTENCY_REJECTED,
+                                          &scope)
+           != NGX_OK)
     {
         return NGX_ERROR;
     }

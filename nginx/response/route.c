@@ -178,7 +178,8 @@ ngx_http_idempotency_hop_scope(ngx_http_idempotency_ctx_t *ctx,
         rc = ngx_http_idempotency_expand(ctx, conf->scope->value, &scope);
 
     } else if (rc == NGX_OK) {
-        rc = ngx_http_idempotency_set_apart(ctx, "unverified", &scope);
+        rc = ngx_http_idempotency_set_apart(ctx,
+                                       NGX_HTTP_IDEMPOTENCY_UNVERIFIED, &scope);
     }
 
     return (rc == NGX_OK

@@ -10,6 +10,14 @@
 #include "../token/token.h"
 
 
+/*
+ * Prefixes that set a scope apart.  Stored ids depend on them.  Neither a
+ * header field nor a token's claim can hold a NUL or a line break.
+ */
+#define NGX_HTTP_IDEMPOTENCY_REJECTED    (ngx_str_t) ngx_string("refused\0")
+#define NGX_HTTP_IDEMPOTENCY_UNVERIFIED  (ngx_str_t) ngx_string("unverified\n")
+
+
 /* Where the variables of a scope get their values. */
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_FROM_CLIENT = 0,  /* all from the request */
@@ -45,7 +53,7 @@ ngx_int_t ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_key_t *expression, ngx_str_t *scope,
     enum idem_trust *trust);
 ngx_int_t ngx_http_idempotency_set_apart(ngx_http_idempotency_ctx_t *ctx,
-    char *group, ngx_str_t *scope);
+    ngx_str_t prefix, ngx_str_t *scope);
 ngx_uint_t ngx_http_idempotency_is_from_client(ngx_str_t *name);
 ngx_uint_t ngx_http_idempotency_is_place(ngx_str_t *name);
 

@@ -19,8 +19,8 @@ ngx_uint_t
 ngx_http_idempotency_is_verified(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_key_t *expression, ngx_uint_t origin)
 {
-    if (expression->verified) {
-        return 1;
+    if (expression->verified || expression->unverified) {
+        return expression->verified;
     }
 
     if (origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN) {
@@ -113,6 +113,13 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
     store = ctx->conf->store;
     each = mcf->verified.elts;
 
+    if (expression->unverified) {
+        *trust = IDEM_TRUST_ANY;
+
+        return ngx_http_idempotency_set_apart(ctx,
+                                        NGX_HTTP_IDEMPOTENCY_UNVERIFIED, scope);
+    }
+
     *trust = IDEM_TRUST_UNVERIFIED;
 
     for (i = 0; i < mcf->verified.nelts; i++) {
@@ -131,7 +138,8 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
             && ngx_http_idempotency_has_issuer(scope, expression,
                                                &each[i].verifier->issuer))
         {
-            return ngx_http_idempotency_set_apart(ctx, "unverified", scope);
+            return ngx_http_idempotency_set_apart(ctx,
+                                        NGX_HTTP_IDEMPOTENCY_UNVERIFIED, scope);
         }
     }
 
@@ -139,7 +147,7 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* "ISSUER#".  Without "issuer=", any URL counts, if the client sent the "#". */
+/* "ISSUER#", with a "#" that the client sent.  Without "issuer=", any URL. */
 
 static ngx_uint_t
 ngx_http_idempotency_has_issuer(ngx_str_t *scope,
@@ -147,13 +155,16 @@ ngx_http_idempotency_has_issuer(ngx_str_t *scope,
 {
     u_char  *p, *last;
 
+    if (ngx_strchr(expression->text.data, '#')) {
+        return 0;
+    }
+
     last = scope->data + scope->len;
 
     if (issuer->len == 0) {
         p = memmem(scope->data, scope->len, "://", 3);
 
-        return p && ngx_strlchr(p, last, '#')
-               && ngx_strchr(expression->text.data, '#') == NULL;
+        return p && ngx_strlchr(p, last, '#');
     }
 
     for (p = scope->data + issuer->len; p < last; p++) {
@@ -168,20 +179,17 @@ ngx_http_idempotency_has_issuer(ngx_str_t *scope,
 }
 
 
-/* No field of a request has a NUL.  Stored ids depend on this form. */
-
 ngx_int_t
-ngx_http_idempotency_set_apart(ngx_http_idempotency_ctx_t *ctx, char *group,
-    ngx_str_t *scope)
+ngx_http_idempotency_set_apart(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t prefix, ngx_str_t *scope)
 {
     ngx_str_t  own;
 
     own = *scope;
 
     return ngx_http_idempotency_format(ctx->request->pool, scope,
-                                       ngx_strlen(group) + 1 + own.len,
-                                       own.len ? "%s%Z%V" : "%s%Z",
-                                       group, &own);
+                                       prefix.len + own.len,
+                                       own.len ? "%V%V" : "%V", &prefix, &own);
 }
 
 

@@ -97,7 +97,13 @@ ngx_http_idempotency_set_fallback_scope(ngx_conf_t *cf, ngx_command_t *cmd,
 
             lcf->fallback_scope = ngx_http_idempotency_read_scope(cf);
 
-            return lcf->fallback_scope ? NGX_CONF_OK : NGX_CONF_ERROR;
+            if (lcf->fallback_scope == NULL) {
+                return NGX_CONF_ERROR;
+            }
+
+            lcf->fallback_scope->unverified = 1;
+
+            return NGX_CONF_OK;
         }
     }
 
@@ -135,7 +141,7 @@ ngx_http_idempotency_set_former_scope(ngx_conf_t *cf, ngx_command_t *cmd,
 }
 
 
-/* EXPRESSION [required] [verified] */
+/* EXPRESSION [required] [verified | unverified] */
 
 static ngx_http_idempotency_key_t *
 ngx_http_idempotency_read_scope(ngx_conf_t *cf)
@@ -160,14 +166,20 @@ ngx_http_idempotency_read_scope(ngx_conf_t *cf)
             scope->required = 1;
 
         } else if (ngx_strcmp(value[i].data, "verified") == 0
-                   && !scope->verified)
+                   && !scope->verified && !scope->unverified)
         {
             scope->verified = 1;
+
+        } else if (ngx_strcmp(value[i].data, "unverified") == 0
+                   && !scope->verified && !scope->unverified)
+        {
+            scope->unverified = 1;
 
         } else {
             (void) ngx_http_idempotency_invalid(cf, &value[i],
                        "it must be \"required\" or \"verified\" after an "
-                       "expression, each at most once");
+                       "expression, each at most once, or \"unverified\" in "
+                       "the place of \"verified\"");
             return NULL;
         }
     }

@@ -110,6 +110,14 @@ is_worth_another_try(struct idem_guard *guard)
 	        guard->op.verb != IDEM_RESOLVE_RETRY && guard->op.verb != IDEM_RENEW);
 }
 
+/* idem_step() knows neither former ids nor trust. */
+static void
+adapt_swap(struct idem_guard *guard)
+{
+	idem_guard_trust_release(guard);
+	idem_guard_former_id_begin(guard);
+}
+
 /* True: guard->io is the next one to perform. */
 static bool
 step(struct idem_guard *guard)
@@ -128,7 +136,7 @@ step(struct idem_guard *guard)
 	}
 	if (!another && !idem_step(&guard->op, io, io))
 		return false;
-	idem_guard_former_id_begin(guard);
+	adapt_swap(guard);
 	return true;
 }
 
@@ -229,7 +237,7 @@ idem_guard_op_repeat(struct idem_guard *guard, void (*op_ended)(struct idem_guar
 		idem_guard_trust_mark(guard, &op->fresh);
 	if (!idem_step(op, NULL, &guard->io))
 		return end(guard, op->status);
-	idem_guard_former_id_begin(guard);
+	adapt_swap(guard);
 	return perform(guard);
 }
 

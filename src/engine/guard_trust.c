@@ -42,23 +42,35 @@ is_foreign(enum idem_trust trust, const struct idem_cell *cell)
 	return trust != IDEM_TRUST_ANY && memcmp(cell->tag.b, other, IDEM_TAG_TRUST_LEN) == 0;
 }
 
-/* The next id is nobody's, as ids are digests. */
-static bool
-step_aside(struct idem_guard *guard)
+/* Makes it look like another request's lock, which idem_step() neither shows nor replaces. */
+static void
+refuse(struct idem_guard *guard)
 {
-	guard->op.id.b[IDEM_ID_LEN - 1]++;
-	guard->io.id = guard->op.id;
-	guard->io.status = IDEM_PENDING;
-	return true;
+	struct idem_cell *seen = &guard->io.seen;
+
+	*seen = (struct idem_cell){.tag = seen->tag, .state = IDEM_LOCKED, .lease_ms = UINT64_MAX};
+	for (size_t i = 0; i < IDEM_FINGERPRINT_LEN; i++)
+		seen->fingerprint.b[i] = (uint8_t)~guard->op.fingerprint.b[i];
 }
 
-/* A verified caller does not step aside: its retry would execute, once the other had released the key. */
-static bool
+static void
 replace(struct idem_guard *guard)
 {
-	guard->io.expect = guard->io.seen.tag;
-	guard->io.status = IDEM_PENDING;
-	return true;
+	struct idem_io *io = &guard->io;
+
+	if (!idem_cell_is_correctable(&io->seen))
+		guard->replaced = io->seen;
+	io->expect = io->seen.tag;
+	io->status = IDEM_PENDING;
+}
+
+/* The very same request may be the caller's own, sent another way: it must not be executed again. */
+static bool
+may_replace(const struct idem_guard *guard, const struct idem_cell *cell)
+{
+	return guard->trust == IDEM_TRUST_VERIFIED &&
+	       (idem_cell_is_correctable(cell) ||
+	        memcmp(cell->fingerprint.b, guard->op.fingerprint.b, IDEM_FINGERPRINT_LEN) != 0);
 }
 
 bool
@@ -72,11 +84,28 @@ idem_guard_trust_step(struct idem_guard *guard)
 	    !is_foreign(own ? guard->trust : former->trust, &io->seen) ||
 	    (former->is_own && !is_foreign(former->trust, &io->seen)))
 		return false;
-	guard->met_other_trust = true;
-	if (own && guard->trust != IDEM_TRUST_VERIFIED)
-		return step_aside(guard);
-	if (own && idem_tag_is_zero(&io->expect))
-		return replace(guard);
-	memset(&io->seen, 0, sizeof io->seen);
+	guard->met_other_trust |= own;
+	if (own && !may_replace(guard, &io->seen)) {
+		refuse(guard);
+	} else if (own && idem_tag_is_zero(&io->expect)) {
+		replace(guard);
+		return true;
+	} else {
+		memset(&io->seen, 0, sizeof io->seen);
+	}
 	return false;
+}
+
+void
+idem_guard_trust_release(struct idem_guard *guard)
+{
+	struct idem_cell *write = &guard->io.write;
+
+	if (guard->op.verb != IDEM_RELEASE || write->state != IDEM_ABSENT ||
+	    guard->replaced.state == IDEM_ABSENT)
+		return;
+	write->state = IDEM_DOUBT;
+	write->attempt = guard->replaced.attempt;
+	write->fingerprint = guard->replaced.fingerprint;
+	memcpy(write->tag.b, yielding_mark, IDEM_TAG_TRUST_LEN);
 }

@@ -16,6 +16,7 @@ from harness.wait import wait_until
 SIGNER = Signer("HS256")
 ALICE = f"{ISSUER}#alice"
 ACCOUNT = "idempotency_token_claim $account /account; idempotency_scope $account;"
+CLAIM = "TOKEN; idempotency_token_claim $account /account;"
 SESSION = "auth_request /whoami; auth_request_set $user $found; idempotency_scope $user"
 SERVER = """add_header X-Id $idempotency_id always; idempotency_fingerprint same;
             location = /whoami { set $found $http_x_session; return 204; }"""
@@ -45,17 +46,27 @@ def has_id_of(response, scope):
 
 
 def assert_apart(gateway, verified, other):
-    """Whoever comes first with a key, the second is executed, with any body, and neither gets the other's response."""
+    """Whoever comes first with a key, the second is executed, with any body; and each gets its own replay."""
     for n, (pair, body) in enumerate((pair, body) for pair in ((verified, other), (other, verified)) for body in (b"{}", b"other")):
-        tries = [(pair[0], b"{}"), (pair[1], body)]
-        answers = {id(verified): [], id(other): []}
-        for who, body in tries * 3:
-            answers[id(who)].append(request(gateway, who[0], f"key-{n}", headers=who[1], body=body))
-        own, others = answers.values()
-        assert {answer.status for answer in own + others} == {200} and own[0].body not in [answer.body for answer in others]
-        assert [answer.replayed for answer in own] == [False, True, True] and own[0].same_as(own[2])
-        # An unverified caller that came first may lose its record to the verified one.
-        assert not others[0].replayed and others[2].replayed and (others[1].replayed or pair[0] is other)
+        tries = [(*pair[0], b"{}"), (*pair[1], body)]
+        answers = [request(gateway, target, f"key-{n}", headers=headers, body=body) for target, headers, body in tries * 2]
+        assert [(answer.status, answer.replayed) for answer in answers] == [(200, False)] * 2 + [(200, True)] * 2
+        assert answers[0].same_as(answers[2]) and answers[1].same_as(answers[3])
+
+
+def assert_refused(gateway, verified, other):
+    """With equal ids, nobody gets the other's response, and no retry is executed again."""
+
+    def send(who, key, body):
+        answer = request(gateway, who[0], key, headers=who[1], body=body)
+        return code(answer) or ("replayed" if answer.replayed else "executed")
+
+    no = "outcome-unknown"
+    for body in (b"{}", b"other"):
+        assert [send(verified, "a", b"{}"), send(other, "a", body)][1] == no and send(verified, "a", b"{}") == "replayed"
+    assert [send(who, "b", b"{}") for who in (other, verified, other)] == ["executed", no, "replayed"]
+    assert [send(*each) for each in [(other, "c", b"other"), (verified, "c", b"{}")] * 2] == ["executed", "executed", no, "replayed"]
+    assert {warning["code"] for warning in status(gateway)["scope_warnings"]} == {"scopes-collide"}
 
 
 @pytest.mark.parametrize("jwt,claims,scope", [
@@ -68,9 +79,9 @@ def assert_apart(gateway, verified, other):
     ("TOKEN;" + ACCOUNT, {"account": 42}, "42"),
     ("TOKEN; idempotency_token_claim $account /account; idempotency_scope 'account $account';", {"account": 42}, "account 42"),
 ], ids=["default", "no-issuer", "odd-issuer", "composed", "map", "set", "claim", "prefixed-claim"])
-@pytest.mark.parametrize("way", ["location", "former", pytest.param("fallback", marks=pytest.mark.sweep)])
+@pytest.mark.parametrize("way", ["fallback", "former", pytest.param("location", marks=pytest.mark.sweep)])
 def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, jwt, claims, scope, way):
-    other = {"location": "idempotency_scope $mapped;", "fallback": jwt + "idempotency_fallback_scope $http_x_api_key;",
+    other = {"location": "idempotency_scope $mapped unverified;", "fallback": jwt + "idempotency_fallback_scope $http_x_api_key;",
              "former": "idempotency_scope mallory$host; idempotency_former_scope $http_x_api_key;"}[way]
     gateway = site(jwt=jwt, other=other)
     token = bearer(SIGNER.token(**claims))
@@ -86,7 +97,9 @@ def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, 
     ("auth_basic off; idempotency_scope $remote_user$http_x_api_key;", None)])
 def test_no_expression_and_no_token_of_ones_own_leads_to_another_caller(site, jwt, scope, other, sub):
     credentials = bearer(SIGNER.token(sub=sub)) if sub else [("Authorization", scope)]
-    assert_apart(site(jwt=jwt, other=other), ("/jwt", bearer(SIGNER.token(account=42))), ("/other", [*credentials, ("X-Api-Key", scope)]))
+    gateway = site(jwt=jwt, other=other)
+    check = assert_apart if scope == ALICE or "former" in other else assert_refused
+    check(gateway, ("/jwt", bearer(SIGNER.token(account=42))), ("/other", [*credentials, ("X-Api-Key", scope)]))
 
 
 @pytest.mark.parametrize("lines,headers", [
@@ -98,20 +111,36 @@ def test_callers_that_nginx_has_verified_are_protected_like_a_tokens(site, open_
     passwords.write_text("alice:{PLAIN}pw\n")
     gateway = site(login=lines.replace("PASSWORDS", str(passwords)), other="")
     assert has_id_of(request(gateway, "/login", "id", headers=headers), "alice") and status(gateway)["scope_warnings"] == []
-    assert_apart(gateway, ("/login", headers), ("/other", [("Authorization", "alice")]))
-    assert {warning["code"] for warning in status(gateway)["scope_warnings"]} == {"scopes-collide"}
+    assert_refused(gateway, ("/login", headers), ("/other", [("Authorization", "alice")]))
 
 
 @pytest.mark.each_store
 def test_a_running_unverified_request_neither_holds_up_nor_frees_a_verified_callers_key(site, tally, key):
     gateway, token = site(jwt="TOKEN;" + ACCOUNT, other=""), bearer(SIGNER.token(account=42))
     with Http1(gateway.port) as other:
-        other.send("/other?gate=g&status=429", key, headers=[("Authorization", "42")])
+        other.send("/other?gate=g&status=429", key, headers=[("Authorization", "42")], body=b"other")
         wait_until(tally.count, what="the execution")
         first = request(gateway, "/jwt", key, headers=token)
         tally.open("g")
         assert other.read().status == 429
     assert first.status == 200 and request(gateway, "/jwt", key, headers=token).same_as(first) and tally.count("/jwt") == 1
+
+
+@pytest.mark.each_store
+def test_a_record_that_was_replaced_is_not_executed_again_after_a_release(site, tally, key):
+    gateway, token = site(jwt="TOKEN;" + ACCOUNT, other=""), bearer(SIGNER.token(account=42))
+    other = {"headers": [("Authorization", "42")], "body": b"other"}
+    assert request(gateway, "/other", key, **other).status == 200
+    assert request(gateway, "/jwt?status=429", key, headers=token).status == 429
+    assert code(request(gateway, "/other", key, **other)) == "outcome-unknown" and tally.count("/other") == 1
+    assert request(gateway, "/jwt", key, headers=token).status == 200
+
+
+@pytest.mark.durable_only
+def test_idem_get_finds_the_key_of_a_fallback_scope(site, key):
+    gateway = site(api="TOKEN; idempotency_fallback_scope $http_x_api_key;")
+    request(gateway, "/api", key, headers=[("X-Api-Key", "one")])
+    assert Store(gateway).get(key, "--scope", "unverified\none")["state"] == "done"
 
 
 @pytest.mark.durable_only
@@ -121,7 +150,7 @@ def test_a_resolved_record_is_kept_from_a_gateway_that_verifies_no_tokens(site, 
     assert Store(first).get(key, "--scope", "42")["state"] != "done"
     Store(first)("resolve", key, "--scope", "42", "--done", "-", "--yes", input=b"HTTP/1.1 201 Created\r\n\r\n")
     second = guarded("idempotency_fingerprint same;", http=store_line(directory=first.dir))
-    assert request(second, "/a", key, headers=[("Authorization", "42")]).status == 200
+    assert code(request(second, "/a", key, headers=[("Authorization", "42")])) == "outcome-unknown"
     assert request(first, "/jwt", key, headers=token).status == 201
 
 
@@ -133,6 +162,7 @@ def test_a_callers_record_without_a_mark_is_protected_by_its_form(site, key, jwt
     assert gateway.reload() == "reloaded"
     assert not request(gateway, "/other", key, headers=[("Authorization", ALICE)]).replayed
     assert request(gateway, "/jwt", key, headers=bearer(SIGNER.token())).same_as(first)
+    assert [(each["location"], each["code"]) for each in status(gateway)["scope_warnings"]] == [("/other", "scopes-collide")]
 
 
 @pytest.mark.parametrize("jwt,other,value,scope", [
@@ -143,17 +173,17 @@ def test_a_callers_record_without_a_mark_is_protected_by_its_form(site, key, jwt
     ("TOKEN;", "idempotency_scope $http_x_api_key;", "p4ss#word", "p4ss#word"),
     ("TOKEN; idempotency_scope $mapped_caller;", "idempotency_scope $http_x_api_key;", "one", "one"),
     ("TOKEN;" + ACCOUNT, "idempotency_scope $http_x_api_key;", "42", "42"),
-    ("TOKEN;" + ACCOUNT, "TOKEN; idempotency_fallback_scope $http_x_api_key;", "42", "42"),
+    ("TOKEN;" + ACCOUNT, "idempotency_scope '$host $http_x_api_key';", "42", "gateway 42"),
+    ("TOKEN;", CLAIM + "set $id $account; idempotency_scope $id;", None, "team#1"),
     ("TOKEN;", SESSION + ";", ALICE, ALICE)])
 def test_other_scopes_keep_their_ids(site, key, jwt, other, value, scope):
     gateway = site(jwt=jwt, other=other)
-    answer = request(gateway, "/other", key, headers=[("X-Api-Key", value), ("X-Session", value)])
+    answer = request(gateway, "/other", key, headers=[("X-Api-Key", value), ("X-Session", value), *bearer(SIGNER.token(account=scope))])
     assert answer.get("X-Id") == id_of(scope, key) and "[warn]" not in gateway.log()
 
 
 KEY = "idempotency_scope $http_x_api_key;"
 FORMER_KEY = "idempotency_former_scope $http_x_api_key;"
-CLAIM = "TOKEN; idempotency_token_claim $account /account;"
 
 
 @pytest.mark.parametrize("old,new", [
@@ -166,7 +196,9 @@ CLAIM = "TOKEN; idempotency_token_claim $account /account;"
     ("TOKEN; idempotency_scope $mapped_caller;", "TOKEN;" + ACCOUNT + "idempotency_former_scope $mapped_caller;"),
     (CLAIM + "set $id $account; idempotency_scope $id;", CLAIM + "set $id $account; idempotency_former_scope $id;"),
     ("TOKEN; idempotency_scope $mapped;", "TOKEN; idempotency_former_scope $mapped;"),
-], ids=["cookie", "first-round", "claim", "same-text", "declared", "back", "map", "set", "mapped-key"])
+    (KEY, "idempotency_scope $http_x_api_key unverified;" + FORMER_KEY),
+    ("idempotency_scope $http_x_api_key unverified;", "TOKEN; idempotency_former_scope $http_x_api_key unverified;"),
+], ids=["cookie", "first-round", "claim", "same-text", "declared", "back", "map", "set", "mapped-key", "apart", "from-apart"])
 def test_a_former_scope_finds_its_records_whichever_scope_is_verified(site, key, old, new):
     headers = [*bearer(SIGNER.token(account=42)), ("X-Api-Key", "one"), ("X-Session", "42"), ("Cookie", "sid=abc")]
     gateway = site(api=old, jwt="TOKEN;")

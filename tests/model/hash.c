@@ -13,7 +13,7 @@ add_tag(struct digest *digest, const struct idem_tag *tag)
 	uint32_t owner, count;
 
 	_Static_assert(sizeof count == IDEM_TAG_LEN - IDEM_TAG_OWNER_LEN, "an owner, then a count");
-	memcpy(&owner, tag->b, sizeof owner);
+	memcpy(&owner, tag->b + IDEM_TAG_TRUST_LEN, sizeof owner);
 	memcpy(&count, tag->b + IDEM_TAG_OWNER_LEN, sizeof count);
 	add_named(digest, &digest->owners, owner);
 	add(digest, count);

@@ -24,14 +24,16 @@ static void __attribute__((format(printf, 2, 3))) say(const struct actor *actor,
 	printf("\n");
 }
 
-/* Its last bytes count the owner's writes, and begin anywhere. */
+/* All begin alike, as those of verified callers do.  The last bytes count the owner's writes, from anywhere.
+ */
 static struct idem_tag
 fresh_tag(void)
 {
 	struct idem_tag tag = {{0}};
 
 	world.tags++;
-	memcpy(tag.b, &world.tags, sizeof world.tags);
+	memset(tag.b, 'v', IDEM_TAG_TRUST_LEN);
+	memcpy(tag.b + IDEM_TAG_TRUST_LEN, &world.tags, sizeof world.tags);
 	tag.b[IDEM_TAG_LEN - 1] = 1;
 	return tag;
 }

@@ -1257,9 +1257,9 @@ TEST(a_cell_under_the_former_id_decides_whatever_two_faults_the_store_has)
 /* ---- trust ---- */
 
 static struct idem_guard *
-guard_with_trust(struct world *world, enum idem_trust trust, struct host *host)
+guard_with_trust(struct world *world, enum idem_trust trust, char request, struct host *host)
 {
-	struct idem_guard *guard = guard_make(world, 'a', host);
+	struct idem_guard *guard = guard_make(world, request, host);
 
 	idem_guard_set_trust(guard, trust, IDEM_TRUST_ANY);
 	if (idem_guard_begin(guard) == IDEM_PENDING)
@@ -1268,36 +1268,37 @@ guard_with_trust(struct world *world, enum idem_trust trust, struct host *host)
 }
 
 static void
-claim_beside_other_trust(enum idem_trust first, enum idem_trust second, unsigned faults)
+claim_beside_other_trust(enum idem_trust first, enum idem_trust second, char request, unsigned faults)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_with_trust(&world, first, &host);
+	struct idem_guard *guard = guard_with_trust(&world, first, 'a', &host);
+	bool replaces = second == IDEM_TRUST_VERIFIED && request != 'a';
 
 	assert_ok(complete(guard, "first"));
 	idem_guard_free(guard);
 	world.store.faults[world.store.calls] = faults % SIM_FAULTS;
 	world.store.faults[world.store.calls + 1] = faults / SIM_FAULTS;
-	guard = guard_with_trust(&world, second, &host);
+	guard = guard_with_trust(&world, second, request, &host);
 	assert_true(idem_guard_status(guard) == IDEM_OK || faults != 0);
 	if (idem_guard_status(guard) == IDEM_OK) {
-		assert_int_equal(idem_guard_verdict(guard), IDEM_EXECUTE);
+		assert_int_equal(idem_guard_verdict(guard), replaces ? IDEM_EXECUTE : IDEM_MISMATCH);
 		assert_true(idem_guard_met_other_trust(guard));
-	} else {
-		assert_false(idem_guard_key_used(guard));
+		assert_int_equal(idem_guard_found(guard)->payload.len, 0);
 	}
 	idem_guard_free(guard);
 	sim_pass(&world.loop, 5000);
-	if (first == IDEM_TRUST_VERIFIED)
+	assert_int_not_equal(sim_find(&world.store, id_of(7))->cell.state, IDEM_ABSENT);
+	if (!replaces)
 		assert_memory_equal(sim_find(&world.store, id_of(7))->cell.payload.data, "first", 5);
 	assert_quiet(&world);
 }
 
 TEST(verified_and_unverified_callers_stay_apart_whatever_two_faults_the_store_has)
 {
-	for (unsigned faults = 0; faults < SIM_FAULTS * SIM_FAULTS; faults++) {
-		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_UNVERIFIED, faults);
-		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_YIELDING, faults);
-		claim_beside_other_trust(IDEM_TRUST_YIELDING, IDEM_TRUST_VERIFIED, faults);
+	for (unsigned n = 0; n < 2 * SIM_FAULTS * SIM_FAULTS; n++) {
+		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_UNVERIFIED, "ax"[n % 2], n / 2);
+		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_YIELDING, "ax"[n % 2], n / 2);
+		claim_beside_other_trust(IDEM_TRUST_YIELDING, IDEM_TRUST_VERIFIED, "ax"[n % 2], n / 2);
 	}
 }

@@ -288,6 +288,7 @@ open_life(struct life *life, unsigned seed)
 		life->hosts[i].life = life;
 		assert_ok(idem_guard_new(&life->env, &life->request, &events, &life->hosts[i],
 		                         &life->hosts[i].guard));
+		idem_guard_set_trust(life->hosts[i].guard, (enum idem_trust)(seed % 4), IDEM_TRUST_ANY);
 	}
 }
 
