@@ -7,8 +7,7 @@ The words after a fence say what an example is, and so how it is tested:
     nginx ... refused                     each line is refused with the text in its comment
     nginx ... warned                      each line is taken, with a warning that has the text in its comment
     console                               "$ " commands are run; what they print is compared, "…" is anything
-    c program NAME                        a whole program: compiled with warnings as errors
-    sql NAME, python program NAME         run by the test of its page, test_docs_transaction.py
+    sql NAME                              run by the test of its page, test_docs_transaction.py
     LANGUAGE recipe NAME                  run with real servers by tests/e2e/test_caller_recipes.py or in tests/helpers
     sh by-hand                            not run, because it changes the machine; its syntax is checked
     log                                   a line that the sources can write
@@ -19,8 +18,8 @@ import re
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 KINDS = re.compile(
-    r"nginx (main|http|server|location)( gateway| refused| warned)?|console|c program \S+\.c|"
-    r"sql \S+\.sql|python program \S+\.py|\w+ recipe \S+|sh by-hand|log|text")
+    r"nginx (main|http|server|location)( gateway| refused| warned)?|console|"
+    r"sql \S+\.sql|\w+ recipe \S+|sh by-hand|log|text")
 
 
 class Fence:

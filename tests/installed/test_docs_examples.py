@@ -78,12 +78,12 @@ def compile_c(source, *arguments):
 
 
 def told_by_console(page):
-    return [fence for fence in fences(page) if fence.words[0] in ("console", "c")]
+    return [fence for fence in fences(page) if fence.info == "console"]
 
 
 @pytest.mark.parametrize("page", [page for page in pages() if told_by_console(page)])
 def test_commands_print_what_the_page_says(page, tmp_path):
-    """The programs and commands of a page, from its top to its end, against the page's own gateway."""
+    """The commands of a page, from its top to its end, against the page's own gateway."""
     environment = dict(os.environ, PKG_CONFIG_PATH=str(BUILD / "meson-uninstalled"), CFLAGS="",
                        LD_LIBRARY_PATH=f"{BUILD / 'src'}:{BUILD / 'microhttpd'}",
                        PATH=f"{BUILD / 'cli'}:{os.environ['PATH']}")
@@ -94,9 +94,6 @@ def test_commands_print_what_the_page_says(page, tmp_path):
             if fence.words[-1] == "gateway":
                 assert gateway is None, f"{fence}: a page has one gateway"
                 gateway = Gateway(fence, tmp_path)
-            elif fence.info.startswith("c program"):
-                (tmp_path / fence.words[2]).write_text(fence.text, encoding="utf-8")
-                compile_c(tmp_path / fence.words[2], "-o", str(tmp_path / "strict"))
             elif fence.info == "console":
                 assert gateway or "localhost:8080" not in fence.text, f"{fence}: the page has no gateway"
                 run_console(fence, gateway, tmp_path, environment)

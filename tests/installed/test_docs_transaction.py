@@ -75,9 +75,9 @@ def assert_charges_once(server, port, key):
     assert server.sql("SELECT count(*) FROM charges") == str(before + 1)
 
 
-def test_the_service_in_python_charges_once(server, gateway, tmp_path):
-    (tmp_path / "charge.py").write_text(example("python program charge.py"), encoding="utf-8")
-    with subprocess.Popen([sys.executable, tmp_path / "charge.py", str(gateway[1])], stderr=subprocess.DEVNULL) as process:
+def test_the_service_in_python_charges_once(server, gateway):
+    program = ROOT / "examples/transaction/charge.py"
+    with subprocess.Popen([sys.executable, program, str(gateway[1])], stderr=subprocess.DEVNULL) as process:
         assert_charges_once(server, gateway[0], "python")
         process.terminate()
 

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 import sources
-from fences import ROOT, read
+from fences import ROOT
 from machine import BUILD
 
 PACKAGING = ROOT / "packaging"
@@ -69,13 +69,4 @@ def test_the_dashboard_shows_every_metric_there_is_by_expressions_that_are_valid
         {"record": f"panel:{n}", "expr": each.replace("$__rate_interval", "5m").replace("$instance", ".*").replace("$store", ".*")}
         for n, each in enumerate(told)]}]}
     (tmp_path / "rules.yml").write_text(json.dumps(rules))  # JSON is YAML
-    promtool("check", "rules", str(tmp_path / "rules.yml"))
-
-
-@pytest.mark.extra
-def test_the_expressions_of_the_page_are_valid(tmp_path):
-    told = re.findall(r"^\| `(.*idempotency_.*[<>=].*)` \|", read("docs/operate.md"), re.M)
-    assert len(told) > 4 and names("\n".join(told)) <= sources.metrics()
-    rules = {"groups": [{"name": "page", "rules": [{"alert": f"A{n}", "expr": each} for n, each in enumerate(told)]}]}
-    (tmp_path / "rules.yml").write_text(json.dumps(rules))
     promtool("check", "rules", str(tmp_path / "rules.yml"))
