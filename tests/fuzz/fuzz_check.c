@@ -1,7 +1,7 @@
 /*
- * What idem check takes apart.  Input: a text, which is read as JSON, as a form, as the argument of -H, and
- * as a server's message that echoes a credential.  An edit changes one field alone, and no credential is
- * printed.
+ * What idem check takes apart.  Input: a text, which is read as JSON, as a form, as events, as the argument
+ * of -H, and as a server's message that echoes a credential.  An edit changes one field alone, and no
+ * credential is printed.
  */
 #define _GNU_SOURCE /* as mask.c has it */
 #include <argp.h>
@@ -12,6 +12,10 @@
 /* Their lists last as long as the command, and must be emptied here. */
 #include "check/mask.c" /* NOLINT(bugprone-suspicious-include) */
 #include "check/pool.c" /* NOLINT(bugprone-suspicious-include) */
+
+#define add_header add_curl_header /* pasted.c has one, too */
+#include "check/http.c"            /* NOLINT(bugprone-suspicious-include) */
+#undef add_header
 
 static jmp_buf refused;
 
@@ -38,6 +42,16 @@ require_edits(struct fields (*read)(struct text), struct text text)
 		require(fields.at[i].name[0] == '\0' ||
 		        (edited.format == fields.format && edited.count == fields.count - 1));
 	}
+}
+
+static void
+require_events(struct text text)
+{
+	struct fields fields = fields_of_body(text);
+
+	if (fields.text.data != text.data)
+		require(fields_have(&fields, "/jsonrpc") &&
+		        strstr(text.data, pool_printf("data:%s", fields.text.data)) != NULL);
 }
 
 static void
@@ -75,6 +89,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	require_edits(fields_of_json, text);
 	require_edits(fields_of_form, text_of(text.data));
 	require(fields_of_form(text).count <= size);
+	require_events(text);
 	require_masking(text.data);
 	require_headers(text.data);
 	secrets = NULL;

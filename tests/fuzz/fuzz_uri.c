@@ -35,6 +35,23 @@ require_within(struct idem_bytes part, const char *text)
 	require(part.len == 0 || (p >= text && p + part.len <= text + strlen(text)));
 }
 
+/* key_file would be read. */
+static void
+require_local(const char *text)
+{
+	const struct idem_store_options options = {.uri = text};
+	char why[512];
+	size_t size, number;
+
+	if (strncmp(text, "lmdb:", 5) == 0 && strstr(text, "key_file") == NULL)
+		require((idem_store_check(&options, why, sizeof why) == IDEM_OK) == (why[0] == '\0'));
+	if (!idem_size_parse(text, strlen(text), &size))
+		return;
+	/* It has not wrapped around. */
+	number = strtoull(text, NULL, 10);
+	require(size >= number && (number == 0 ? size == 0 : size % number == 0));
+}
+
 /* Such an option takes the rest of the password, up to the host, for its value: that is another URI. */
 static bool
 has_own_option(const char *text)
@@ -58,6 +75,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	require(uri != NULL);
 	require_messages(text, NULL);
+	require_local(text);
 	require_within(idem_address_secrets(text).password, text);
 	require_within(idem_address_secrets(text).option, text);
 	for (size_t i = 0; i < sizeof forms / sizeof forms[0] && !has_own_option(text); i++) {

@@ -1,0 +1,74 @@
+/*
+ * Redis' replies to a swap and to a scan.  Input: replies.  Each ends its swap exactly once, and only the
+ * script's answer with the swap's own serial applies it.
+ */
+#include "redis.h"
+
+static unsigned ends;
+static char message[4096];
+
+/* What the store does about a reply is not the subject. */
+#define idem_redis_swap_finish(swap, status) ((void)(swap), (void)(status), (void)ends++)
+#define idem_redis_swap_settle(swap, end) ((void)(swap), (void)ends++)
+#define idem_redis_route_redirect(store, swap, error) false
+#define idem_redis_route_doubt(store) (void)(store)
+#define idem_redis_hints_promise(hints, id, heard) (void)(hints)
+#define idem_redis_witness_note(swap) (void)(swap)
+#define idem_redis_witness_forget(swap) (void)(swap)
+#define idem_keeper_keep_payload(call, data, len) (free(exact_copy(data, len)), IDEM_OK)
+#define idem_keeper_now_ms(keeper) 1
+#define idem_connection_fail(connection, why) (void)(connection)
+#define idem_report(reporter, kind, ...) ((void)(kind), (void)!snprintf(message, sizeof message, __VA_ARGS__))
+#define idem_recovered(reporter, kind, text) (void)(kind)
+#include "stores/redis/reply.c" /* NOLINT(bugprone-suspicious-include) */
+#include "stores/redis/scan.c"  /* NOLINT(bugprone-suspicious-include) */
+
+static void
+take_for_swap(const redisReply *reply, struct redis_store *store)
+{
+	static struct link link;
+	struct idem_io io = {0};
+	struct swap swap = {.base = {.io = &io, .keeper = &store->hub.keeper, .until_ms = 1},
+	                    .store = store,
+	                    .sent_on = &link,
+	                    .serial = 7};
+
+	ends = 0;
+	idem_redis_swap_replied(&swap.command, reply);
+	require(ends == 1);
+	require(!io.applied || (io.seen.state == IDEM_ABSENT && reply->element[0]->str[0] == '7' &&
+	                        reply->element[1]->integer == STEP_APPLIED));
+}
+
+static void
+take_for_scan(const redisReply *reply, struct redis_store *store)
+{
+	static const redisReply ttl = {.type = REDIS_REPLY_INTEGER, .integer = 1};
+	static struct idem_scan scan;
+	struct page page = {.base.scan = &scan, .store = store, .owed = 1, .first.page = &page};
+	struct idem_cell cell;
+
+	if (take_names(&page, reply) == IDEM_OK)
+		require(page.count <= reply->element[1]->elements);
+	free(page.looks);
+	ranged(&page.first.range, reply);
+	if (read_plainly(&page.first, &ttl, &cell))
+		require(HEAD_LEN + cell.payload.len == (size_t)reply->len &&
+		        cell.payload.len <= IDEM_SCAN_PAYLOAD);
+}
+
+static void
+take(const redisReply *reply, void *store)
+{
+	take_for_swap(reply, store);
+	take_for_scan(reply, store);
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	static struct redis_store store = {.hub.uri.prefix = "idem:"};
+
+	each_reply(data, size, take, &store);
+	return 0;
+}
