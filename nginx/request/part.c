@@ -12,6 +12,8 @@
 static ngx_int_t ngx_http_idempotency_read_expression(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_key_t *expression,
     ngx_str_t *value, ngx_http_idempotency_finding_t *found);
+static ngx_uint_t ngx_http_idempotency_is_joined(
+    ngx_http_idempotency_key_t *expression, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_read_member(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_pointer *pointer,
     ngx_str_t *value, ngx_http_idempotency_finding_t *found);
@@ -76,8 +78,8 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
 
             if (ngx_http_idempotency_is_field(h, &name[i])) {
                 n++;
-                ctx->repeated |=
-                    idem_key_is_repeated(ngx_http_idempotency_bytes(&h->value));
+                ctx->repeated |= ngx_http_idempotency_is_joined(expression,
+                                                                &h->value);
             }
         }
 
@@ -95,10 +97,35 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
+    /* a "map" or "set" may hide the field; a comma of our own is none of it */
+
+    if (!expression->fields
+        && ngx_strlchr(expression->value->value.data,
+                       expression->value->value.data
+                       + expression->value->value.len, ',')
+           == NULL)
+    {
+        ctx->repeated |= ngx_http_idempotency_is_joined(expression, value);
+    }
+
     /* what is constant around fields that were not sent is no key */
 
     return (fields == 0 && (value->len == 0 || expression->fields)) ? NGX_DONE
                                                                     : NGX_OK;
+}
+
+
+/*
+ * Has a proxy joined two lines of a field?  Unless the field is known to be the
+ * key itself, a short text such as "7,7" is rather a pair of numbers.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_is_joined(ngx_http_idempotency_key_t *expression,
+    ngx_str_t *value)
+{
+    return (expression->early || value->len >= sizeof("12345678,12345678") - 1)
+           && idem_key_is_repeated(ngx_http_idempotency_bytes(value));
 }
 
 

@@ -187,6 +187,15 @@ def test_a_field_that_a_proxy_has_joined_never_runs_beside_its_key(guarded, tall
     assert tally.count() == 1
 
 
+def test_a_joined_field_is_seen_through_a_variable_and_a_pair_of_numbers_is_none(guarded, key):
+    for directives in ("set $k $http_idempotency_key; idempotency_key $k;", 'idempotency_key "a:$http_idempotency_key";'):
+        gateway = guarded(directives)
+        problem(request(gateway, "/a", f"{key},{key}"), 400, "key-invalid")
+        assert request(gateway, "/a", "7,7").status == 200
+    assert request(guarded("idempotency_key $arg_a,$arg_b;"), f"/a?a={key}&b={key}").status == 200
+    problem(request(guarded(), "/a", "7,7"), 400, "key-invalid")
+
+
 @pytest.mark.each_store
 def test_keys_with_commas_keep_their_ids(guarded, tally, key):
     gateway = guarded("add_header X-Id $idempotency_id;")
