@@ -25,8 +25,8 @@ static ngx_int_t ngx_http_idempotency_drop_fields(ngx_http_request_t *r,
 
 /*
  * NGX_OK: *response fits the request, or has lost its body and the log says
- * why.  NGX_DECLINED: it is a stream that ended without the call's result, for
- * which a client would wait in vain.  Or NGX_ERROR.
+ * why.  NGX_DECLINED: it is a success without the call's result, for which a
+ * client would wait in vain.  Or NGX_ERROR.
  */
 
 ngx_int_t
@@ -74,7 +74,9 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     if (!replay.answers) {
         ngx_free(replay.text);
 
-        return (stream && response->status == NGX_HTTP_OK)
+        return (response->status / 100 == 2
+                && (stream || response->body.len == 0
+                    || response->status == NGX_HTTP_ACCEPTED))
                ? NGX_DECLINED
                : ngx_http_idempotency_drop_fields(r, response, 0);
     }

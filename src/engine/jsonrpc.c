@@ -59,6 +59,17 @@ spelling(const struct document *document, const struct idem_json_value *value)
 	return (struct idem_bytes){begin, (size_t)(end - begin)};
 }
 
+/* An id may also be null, which JSON-RPC discourages. */
+static struct idem_bytes
+id_of(const struct document *document, struct idem_json_value *message)
+{
+	const struct idem_json_value *id = member(document, message, "id");
+
+	if (id != NULL && id->type == IDEM_JSON_NULL)
+		return (struct idem_bytes){document->original + id->at, id->len};
+	return spelling(document, id);
+}
+
 /* A document is one message, or an array of them. */
 static struct idem_json_value *
 first_message(const struct document *document)
@@ -117,7 +128,7 @@ idem_jsonrpc_read(struct idem_bytes body, const struct idem_bytes *methods, size
 		ret_call->kind = top->type == IDEM_JSON_ARRAY ? IDEM_JSONRPC_BATCH : IDEM_JSONRPC_CALL;
 		if (!calls_any(&document, methods, method_count))
 			ret_call->kind = IDEM_JSONRPC_OTHER;
-		ret_call->id = spelling(&document, member(&document, top, "id"));
+		ret_call->id = id_of(&document, top);
 		ret_call->progress_token = spelling(&document, member(&document, meta, "progressToken"));
 		free(document.json.values);
 	}
@@ -175,6 +186,9 @@ edit_message(struct editor *editor, const struct document *document, struct idem
 	struct idem_bytes old = spelling(document, member(document, message, "id")), new = editor->call->id;
 
 	if (method == NULL) {
+		/* In an error, null says that the server could not read the id. */
+		if (member(document, message, "result") != NULL)
+			old = id_of(document, message);
 		editor->out.answers |= old.len > 0 || member(document, message, "error") != NULL;
 	} else if (old.len > 0) {
 		return false;

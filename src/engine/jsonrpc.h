@@ -10,7 +10,7 @@ enum idem_jsonrpc_kind {
 	IDEM_JSONRPC_BATCH, /* it is a batch that calls one or more */
 };
 
-/* Each text is a string or a number as the request spells it, or empty. */
+/* Each text is a string or a number as the request spells it, or empty.  The id may be null. */
 struct idem_jsonrpc_call {
 	enum idem_jsonrpc_kind kind;
 	struct idem_bytes id;

@@ -44,7 +44,7 @@ def test_a_replay_has_the_id_of_its_retry_and_all_other_bytes_of_the_record(rpc,
     tally.bodies["a"] = answer % b"1"
     target = f"/mcp?is=a&{JSON}&h=X-Kept:1&h=ETag:%22a%22&h=Mcp-Session-Id:first"
     assert request(gateway, target, body=message(1), version=version).get("Mcp-Session-Id") == "first"
-    for number in ("2", "0", "-0", "1.5e3", "98765432109876543210", '""', '"a\\"\\u00e9\\\\"', '"%s"' % ("x" * 9000), "1"):
+    for number in ("2", "null", "0", "-0", "1.5e3", "98765432109876543210", '""', '"a\\"\\u00e9\\\\"', '"%s"' % ("x" * 9000), "1"):
         replay = request(gateway, target, body=message(number, token=number), version=version)
         assert replay.replayed and replay.body == answer % number.encode()
         assert [replay.get(name) for name in ("Content-Length", "X-Kept", "ETag", "Mcp-Session-Id")] == \
@@ -103,6 +103,17 @@ def test_a_stream_that_ended_without_a_result_does_not_leave_the_retry_waiting(r
     request(gateway, f"/mcp?is=a&{EVENTS}", body=message(1))
     assert error(request(gateway, f"/mcp?is=a&{EVENTS}", body=message(2))) == (2, "outcome-unknown")
     assert tally.count() == 1
+
+
+def test_a_call_after_a_notification_or_a_null_id_is_answered_under_its_own(rpc, tally):
+    gateway = rpc()
+    tally.bodies.update(none=b"", null=b'{"id":null,"result":1}')
+    notification = message(1).replace(b',"id":1', b"")
+    request(gateway, "/mcp?is=none&status=202", body=notification)
+    assert request(gateway, "/mcp?is=none&status=202", body=notification).replayed
+    assert error(request(gateway, "/mcp?is=none&status=202", body=message(2))) == (2, "outcome-unknown")
+    request(gateway, "/mcp?is=null", body=message("null", "other"))
+    assert request(gateway, "/mcp?is=null", body=message(2, "other")).body == b'{"id":2,"result":1}'
 
 
 def test_errors_of_the_backend_are_replayed(rpc, tally):

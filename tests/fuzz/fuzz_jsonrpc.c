@@ -60,7 +60,8 @@ require_replays(struct idem_bytes body, bool is_stream)
 		struct idem_jsonrpc_call read;
 
 		require(idem_jsonrpc_read(text_of(&first), methods, 1, &read) == IDEM_OK);
-		require(read.id.len == 0 || equal(read.id, calls[0].id));
+		require(read.id.len == 0 || equal(read.id, (struct idem_bytes)TEXT("null")) ||
+		        equal(read.id, calls[0].id));
 	}
 	free(first.text);
 }
