@@ -189,7 +189,7 @@ is_accepted(enum idem_key_fault fault, const struct idem_key_rules *rules)
 	return false;
 }
 
-/* Labels and logs show a key without its quotes, also if it has spaces. */
+/* Labels and logs show a key without its quotes, also if it has spaces, or the tabs between its parts. */
 static enum idem_key_fault
 parse_as_shown(const struct idem_key_rules *rules, const char *text, struct idem_key *ret_key)
 {
@@ -197,10 +197,15 @@ parse_as_shown(const struct idem_key_rules *rules, const char *text, struct idem
 	char quoted[2 * IDEM_KEY_MAX + 2] = "\"";
 	size_t len = 1;
 
-	if (fault == IDEM_KEY_OK || strchr(text, ' ') == NULL)
+	if (fault == IDEM_KEY_OK || strpbrk(text, " \t") == NULL)
 		return fault;
 	if (strlen(text) > IDEM_KEY_MAX)
 		return IDEM_KEY_TOO_LONG;
+	if (strchr(text, '\t') != NULL) {
+		ret_key->len = strlen(text);
+		memcpy(ret_key->text, text, ret_key->len);
+		return IDEM_KEY_OK;
+	}
 	for (; *text != '\0'; text++) {
 		if (*text == '"' || *text == '\\')
 			quoted[len++] = '\\';
@@ -252,7 +257,8 @@ is_uuid_with_capitals(const char *text)
 	static const struct idem_key_rules rules = {IDEM_KEY_LENIENT, IDEM_KEY_UUID, 1, IDEM_KEY_MAX};
 	struct idem_key key;
 
-	return strpbrk(text, "ABCDEF") != NULL && parse_as_shown(&rules, text, &key) == IDEM_KEY_OK;
+	return strpbrk(text, "ABCDEF") != NULL &&
+	       idem_key_parse(&rules, (struct idem_bytes){text, strlen(text)}, &key) == IDEM_KEY_OK;
 }
 
 void

@@ -90,9 +90,9 @@ IDEM_API bool idem_key_is_repeated(struct idem_bytes field);
 
 /*
  * One key of several values, such as an event's source and id.  They may have any bytes and any length, and
- * different lists give different keys.  The key is the values with spaces between them, and with %XX for '%'
- * and for each byte that is not visible ASCII.  If that exceeds IDEM_KEY_MAX, its end is replaced by "%%"
- * and the SHA-256 of the whole in hexadecimal.
+ * different lists give different keys.  The key is the values with tabs between them, which no other key has,
+ * and with %XX for '%' and for each byte that is not visible ASCII.  If that exceeds IDEM_KEY_MAX, its end
+ * is replaced by two tabs and the SHA-256 of the whole in hexadecimal.
  * IDEM_OK, IDEM_E_INVALID (less than two values, or an empty one), or IDEM_E_NOMEM when OpenSSL fails.
  */
 IDEM_API int idem_key_join(const struct idem_bytes *parts, size_t count,

@@ -243,7 +243,7 @@ idem_key_join(const struct idem_bytes *parts, size_t count, struct idem_key *ret
 		if (parts[i].len == 0)
 			return IDEM_E_INVALID;
 		if (i > 0)
-			append(&joined, ' ');
+			append(&joined, '\t');
 		append_escaped(&joined, parts[i]);
 	}
 	if (joined.status == IDEM_OK)
@@ -251,10 +251,10 @@ idem_key_join(const struct idem_bytes *parts, size_t count, struct idem_key *ret
 	if (joined.status != IDEM_OK)
 		return joined.status;
 	if (joined.len > IDEM_KEY_MAX) {
-		/* No escaped text has "%%", so no short key looks like this one. */
+		/* No part is empty, so no short key has two tabs in a row. */
 		char *hex = joined.key.text + IDEM_KEY_MAX - 2 * sizeof digest;
 
-		hex[-2] = hex[-1] = '%';
+		hex[-2] = hex[-1] = '\t';
 		idem_hex_write(digest, sizeof digest, hex);
 	}
 	*ret_key = joined.key;

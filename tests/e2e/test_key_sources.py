@@ -51,6 +51,15 @@ def test_different_parts_never_make_one_key(guarded, tally):
     assert tally.count() == len(pairs)
 
 
+def test_no_single_key_is_a_key_of_several_parts(guarded, tally):
+    gateway = guarded("idempotency_key $http_idempotency_key or body=/source body=/id;" + SHOWN)
+    for source in ("x", "x" * 300):
+        shown = event(gateway, source, "y").get("X-Key")
+        refused(request(gateway, "/a", f'"{shown}"'), "key-invalid")
+        assert request(gateway, "/a", '"%s"' % shown.replace("\t", " ")).status == 200
+    assert tally.count() == 4
+
+
 def test_a_key_needs_all_its_parts(guarded, tally):
     gateway = guarded("idempotency_key body=/source body=/id;")
     assert "lacks part 2" in refused(event(gateway, "a", None), "key-missing")
@@ -110,7 +119,7 @@ def test_the_backend_is_asked_by_the_whole_key(guarded, tally):
                       server=f"location = /asked {{ internal; proxy_pass http://127.0.0.1:{tally.port}; }}")
     for _ in range(2):
         request(gateway, "/a?drop=1", "1", headers=[("X-Shop", "my shop")])
-    assert tally.seen("/asked")[0].header("Idempotency-Key") == ["my%20shop 1"]
+    assert tally.seen("/asked")[0].header("Idempotency-Key") == ["my%20shop\t1"]
 
 
 @pytest.mark.parametrize("directive, message", [
@@ -173,7 +182,7 @@ def test_a_compressed_body_is_the_same_request_and_reaches_the_backend_as_it_cam
 
 def test_a_compressed_form_is_read(guarded):
     gateway = guarded("idempotency_key form=a form=b;" + SHOWN)
-    assert request(gateway, "/a", body=gzip.compress(b"b=2&a=1"), headers=GZIP + FORM).get("X-Key") == "1 2"
+    assert request(gateway, "/a", body=gzip.compress(b"b=2&a=1"), headers=GZIP + FORM).get("X-Key") == "1\t2"
 
 
 def test_a_compressed_body_is_bounded_after_unpacking(guarded, tally):

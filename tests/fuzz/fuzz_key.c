@@ -88,7 +88,6 @@ require_repetition_to_be_seen(struct idem_bytes text)
 static void
 require_parts_to_stay_apart(const char *text, size_t len, size_t at)
 {
-	static const struct idem_key_rules rules = IDEM_KEY_RULES_DEFAULT;
 	struct idem_key keys[2];
 
 	if (at == 0 || at + 1 >= len)
@@ -97,7 +96,8 @@ require_parts_to_stay_apart(const char *text, size_t len, size_t at)
 		struct idem_bytes parts[] = {{text, at + i}, {text + at + i, len - at - i}};
 
 		require(idem_key_join(parts, 2, &keys[i]) == IDEM_OK);
-		require_key(&rules, &keys[i]);
+		require(keys[i].len <= IDEM_KEY_MAX &&
+		        !has_any_of((struct idem_bytes){keys[i].text, keys[i].len}, " \r\n", 4));
 	}
 	require(keys[0].len != keys[1].len || memcmp(keys[0].text, keys[1].text, keys[0].len) != 0);
 }
