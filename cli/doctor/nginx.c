@@ -57,7 +57,7 @@ next_word(char **at)
 	char quote = *from == '"' || *from == '\'' ? *from++ : '\0';
 	char *word = from;
 
-	if (*from == '\0' || *from == ';')
+	if (*from == '\0' || (*from == ';' && quote == '\0'))
 		return NULL;
 	for (to = from; *from != '\0'; from++) {
 		if (quote != '\0' ? *from == quote : *from == ';' || isspace((unsigned char)*from))
