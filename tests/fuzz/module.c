@@ -70,6 +70,16 @@ ngx_strncasecmp(u_char *s1, u_char *s2, size_t n)
 	return strncasecmp((const char *)s1, (const char *)s2, n);
 }
 
+/* n is one less than the length of s2. */
+u_char *
+ngx_strlcasestrn(u_char *s1, u_char *last, u_char *s2, size_t n)
+{
+	for (; s1 + n < last; s1++)
+		if (ngx_strncasecmp(s1, s2, n + 1) == 0)
+			return s1;
+	return NULL;
+}
+
 u_char *
 ngx_hex_dump(u_char *dst, u_char *src, size_t len)
 {
