@@ -58,9 +58,11 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 			return err
 		}
 	}
-	if err := work(held, r, tx); errors.Is(err, sql.ErrTxDone) {
-		return o.recordFailure(db, r)
-	} else if err != nil {
+	if err := work(held, r, tx); err != nil {
+		// The error may be that of another transaction.
+		if errors.Is(err, sql.ErrTxDone) && errors.Is(tx.Rollback(), sql.ErrTxDone) {
+			return fmt.Errorf("%w: %v", err, o.recordFailure(db, r))
+		}
 		return err
 	}
 	if held.flushed {
@@ -90,12 +92,16 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 
 // recordFailure keeps retries from running work that has ended its own transaction, and may have committed it.
 func (o Options) recordFailure(db *sql.DB, r *http.Request) error {
+	const ended = "the handler must not commit, and must answer with an error after a rollback"
+	if o.Guard { // Nothing is committed.
+		return errors.New(ended)
+	}
 	failure := hold(http.Header{})
 	fail(failure)
 	if err := o.recordAlone(db, r, failure); err != nil {
 		return fmt.Errorf("the transaction has ended early, and no 500 is recorded: %w", err)
 	}
-	return errors.New("the handler must not commit, and must answer with an error after a rollback: retries get this 500")
+	return errors.New(ended + ": retries get this 500")
 }
 
 func (o Options) recordAlone(db *sql.DB, r *http.Request, held *heldResponse) error {

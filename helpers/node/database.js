@@ -2,7 +2,7 @@
 "use strict";
 const { isObject, refuse } = require("./arguments");
 const { guarded } = require("./guard");
-const { apart, joiningNested } = require("./nested");
+const { apart, hasEnded, joiningNested } = require("./nested");
 
 const NO_ACTIVE_TRANSACTION = "25P01";
 const isPool = (db) => isObject(db) && "idleCount" in db;
@@ -18,7 +18,7 @@ async function inTransaction(db, work, conclude) {
   client.on("error", ignore);
   try {
     await client.query("BEGIN");
-    const commit = await guarded(client, { ours: true }, async () => conclude(client, await work(client)));
+    const commit = await guarded(client, () => false, async () => conclude(client, await work(client)));
     await client.query(commit);
     committed = true;
   } finally {
@@ -31,7 +31,8 @@ async function inTransaction(db, work, conclude) {
 async function inManagedTransaction(db, work, conclude) {
   async function workAndCommit(tx) {
     const client = tx.sequelize ? tx.connection : await tx.client.acquireConnection();
-    const commit = await guarded(client, { ours: false }, async () => conclude(tx, await joiningNested(db, tx, () => work(tx))));
+    const commit = await guarded(client, () => hasEnded(tx),
+      async () => conclude(tx, await joiningNested(db, tx, () => work(tx))));
     const sql = `${commit} AND CHAIN`; // It leaves an empty transaction for the library to end.
     await (tx.sequelize ? db.query(sql, { transaction: tx }) : tx.raw(sql));
   }

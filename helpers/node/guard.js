@@ -17,13 +17,15 @@ const ROLLBACK = /^\s*(?:ROLLBACK|ABORT)(?:\s+(?:WORK|TRANSACTION))?\s*;?\s*$/i;
 const ignore = () => {};
 
 // Runs work(), and guards a client of pg from its first query that takes a snapshot. Returns the SQL that commits.
-// If the client is ours, the work may roll back and go on in a new transaction. Sequelize and Knex return theirs to the pool then.
-async function guarded(client, { ours }, work) {
+// The work may roll back and go on in a new transaction, unless isReturned() says that Sequelize or Knex returns the client to its pool.
+async function guarded(client, isReturned, work) {
   const query = client.query;
   const wasOwnProperty = Object.hasOwn(client, "query");
   let declared = false;
   let mayBeGone = false; // A savepoint's rollback takes the cursors that were declared in it.
   let refused = false;
+  let rolledBack = false;
+  let nested = false; // The work has sent a BEGIN of its own after its first query.
   let attached = true;
 
   // After the failed COMMIT, the connection is in autocommit mode.
@@ -34,22 +36,31 @@ async function guarded(client, { ours }, work) {
   function detach() {
     if (!attached) return;
     attached = false;
-    if (wasOwnProperty) client.query = query;
-    else delete client.query;
+    if (client.query === watching) {
+      if (wasOwnProperty) client.query = query;
+      else delete client.query;
+    }
     client.connection?.off("errorMessage", notice);
   }
 
   client.connection?.on("errorMessage", notice);
-  client.query = (...args) => {
+  const watching = (...args) => {
+    if (!attached) return query.apply(client, args); // A later guard may still hold this function.
     const sql = args[0]?.text ?? args[0];
+    if ((rolledBack || refused) && isReturned()) { // This is the query of another request.
+      detach();
+      return query.apply(client, args);
+    }
     if (ROLLBACK.test(sql)) {
-      const result = query.apply(client, args);
+      refused ||= nested; // It means to undo a part, and undoes all.
       declared = false;
-      if (ours) enqueue("BEGIN");
-      else detach();
-      return result;
+      rolledBack = true;
+      return query.apply(client, args);
     }
     if (refused) throw new Error(EARLY);
+    if (rolledBack) enqueue("BEGIN");
+    rolledBack = false;
+    nested ||= declared && /^\s*(?:BEGIN|START)\b/i.test(sql);
     if ((!declared || mayBeGone) && !PREAMBLE.test(sql)) {
       enqueue(declared ? DECLARE_IF_GONE : DECLARE);
       declared = true;
@@ -57,9 +68,9 @@ async function guarded(client, { ours }, work) {
     }
     mayBeGone ||= ROLLBACK_TO.test(sql);
     refused = COMMIT.test(sql); // At once, because more queries may be queued before its error arrives.
-    if (!ours && sql === "COMMIT;") detach(); // The library's own.
     return query.apply(client, args);
   };
+  client.query = watching;
 
   await work().finally(detach);
   if (refused) throw new Error(EARLY);

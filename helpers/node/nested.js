@@ -46,8 +46,14 @@ async function savepoint(scope, { isolationLevel, ...options }, work) {
       noticeLoss();
       return rollback.apply(child, args).finally(noticeLoss);
     };
-    // Sequelize would run these hooks at the end of the savepoint.
-    if (tx.sequelize) child.afterCommit = (hook) => tx.afterCommit(hook);
+    if (!tx.sequelize) return child;
+    // Sequelize would run these hooks at the end of the savepoint, and never releases it, so that READ ONLY would stay in effect.
+    const { commit } = child;
+    child.afterCommit = (hook) => tx.afterCommit(hook);
+    child.commit = async () => {
+      if (!child.finished) await db.query(`RELEASE SAVEPOINT "${child.name}"`, { transaction: tx, idemSavepoint: true });
+      return commit.call(child);
+    };
     return child;
   }
   const begin = (within) =>
@@ -78,7 +84,8 @@ function prepare(db) {
     const scope = scopes.getStore();
     const options = args.find((argument) => argument && typeof argument === "object") ?? {};
     // Knex copies its methods into each transaction, hence the look at "this".
-    if (!scope?.running || scope.db !== db || this !== db || hasEnded(scope.tx) || options.transaction !== undefined) {
+    if (!scope?.running || scope.db !== db || this !== db || hasEnded(scope.tx) || options.transaction !== undefined
+        || options.readOnly) {
       return begin.apply(this, args);
     }
     if (hasOpenSavepoint(scope)) {

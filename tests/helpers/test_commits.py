@@ -31,6 +31,7 @@ def assert_committed_once(shop, **arguments):
 # "sql" runs COMMIT; "below" commits by a layer below the usual one; "caught", "batch", "loop" and "forgotten" go on after the error.
 @cases(sql=ALL, commit=(*PSYCOPG, *PDO, "orm-knex", "orm-sequelize", "java-jdbc", "go-pq"),
        below=(*ALCHEMY, *PSYCOPG, "django-plain", "java-jdbc"), connection=ALCHEMY, batch=NODE,
+       undone=NODE, preamble=PSYCOPG, hidden=("flask-psycopg2",),
        loop=("flask-psycopg2",), forgotten=PSYCOPG, recommit=PSYCOPG, factory=("flask-psycopg2",),
        caught=[name for name in ALL if name != "java-jdbc"], autocommit=("java-jdbc", "fastapi-psycopg2", "fastapi-asyncpg"))
 def test_an_early_commit_commits_nothing(shop, do):
@@ -38,7 +39,7 @@ def test_an_early_commit_commits_nothing(shop, do):
     assert [shop.post("/echo", do=do, **options).status for _ in range(2)] == [500, 500]
     shop.database.wait_for_service()
     assert shop.database.charges() == []
-    if do not in ("caught", "autocommit"):
+    if do not in ("caught", "autocommit", "hidden"):
         shop.wait_for_log(EARLY)
     assert_committed_once(shop, **options)
 
@@ -71,7 +72,7 @@ def test_a_handler_that_locks_a_table_sees_what_was_committed_before(shop):
 
 
 @services("orm")
-@pytest.mark.parametrize("do", ["nested", "deeper", "siblings", "manual", "serializable", "weak", "background"])
+@pytest.mark.parametrize("do", ["nested", "deeper", "siblings", "manual", "serializable", "weak", "background", "report", "reading"])
 def test_a_nested_transaction_joins_that_of_the_handler(shop, do):
     assert shop.post("/echo", do=do, status=500).status == 500 and shop.database.charges() == []
     assert_committed_once(shop, do=do)
@@ -80,12 +81,17 @@ def test_a_nested_transaction_joins_that_of_the_handler(shop, do):
     assert ("x-powered-by", "Express") in shop.post("/echo", b"paid", do=do).headers
 
 
+@services("go")
+def test_the_end_of_another_transaction_is_an_ordinary_error(shop):
+    assert [(response.status, response.replayed) for response in (shop.post("/echo", do="other") for _ in range(2))] == [(500, False)] * 2
+
+
 @services("orm")
 def test_a_transaction_may_ask_to_stay_apart(shop):
     assert shop.post("/echo", do="apart", status=500).status == 500 and len(shop.database.charges()) == 1
 
 
-@cases(savepoint=ALL, undone=("flask-psycopg",), again=(*ALCHEMY, *PSYCOPG, *PDO, "node-pg", "java-jdbc"))
+@cases(savepoint=ALL, undone=("flask-psycopg",), unseen=("flask-psycopg2",), again=(*ALCHEMY, *PSYCOPG, *PDO, *NODE, "java-jdbc"))
 def test_a_handler_may_roll_back_and_go_on(shop, do):
     assert_committed_once(shop, do=do)
 

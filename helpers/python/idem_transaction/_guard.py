@@ -20,6 +20,7 @@ PSYCOPG2_BEGUN = 2  # STATUS_BEGIN
 
 # DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These statements take none.
 PREAMBLE = re.compile(r"(?:\s|--[^\n]*\n|/\*[^*]*\*/)*(?:SET|SHOW|LOCK|SAVEPOINT|RELEASE|ROLLBACK)\b(?!.*;\s*(?:COMMIT|END)\b)", re.I | re.S)
+WRITES_AFTER_PREAMBLE = re.compile(r";\s*(?:INSERT|UPDATE|DELETE|MERGE|WITH|SELECT|CALL|DO)\b", re.I)
 ROLLBACK_TO = re.compile(r"\bROLLBACK\s+(?:\w+\s+)?TO\b", re.I)
 
 
@@ -29,7 +30,7 @@ class Guard:
     def __init__(self, execute: Callable[[str], object], driver_connection: Callable[[], Any]) -> None:
         self.execute, self.driver_connection = execute, driver_connection
         self.declared = False
-        self.may_be_gone = False  # A savepoint's rollback takes the cursors that were declared in it.
+        self.in_savepoint = self.may_be_gone = False  # A savepoint's rollback takes the cursors that were declared in it.
 
     def before(self, statement: object) -> None:
         text = statement if isinstance(statement, str) else ""
@@ -42,8 +43,8 @@ class Guard:
             if not self.declared or self.may_be_gone:
                 self.execute(DECLARE_IF_GONE if self.declared else DECLARE)
             self.declared, self.may_be_gone = True, False
-        if ROLLBACK_TO.search(text):
-            self.may_be_gone = True
+        self.in_savepoint |= not self.declared and "SAVEPOINT" in text.upper()
+        self.may_be_gone |= self.in_savepoint and bool(ROLLBACK_TO.search(text))
 
     def close(self) -> None:
         if self.declared and transaction_status(self.driver_connection()) != FAILED:
@@ -123,8 +124,10 @@ class PsycopgGuard:
             self.guard.before(statement)
 
     def close(self, succeeded: bool) -> None:
-        """Allows the commit. A success needs the cursor: without it, an unseen commit may have been refused."""
+        """Allows the commit. Without the cursor, an unseen commit may have been refused, so a success needs later writes."""
         self._notice_end()
+        if succeeded and self.guard.declared and transaction_status(self.connection) != FAILED:
+            self._execute(DECLARE_IF_GONE.replace("IF NOT", "IF pg_current_xact_id_if_assigned() IS NOT NULL AND NOT"))
         self.guard.may_be_gone |= not succeeded
         self.guard.close()
 
@@ -144,9 +147,13 @@ class PsycopgGuard:
 
     def _watching(self, method: Callable[..., Any]) -> Callable[..., Any]:
         def watching(cursor: Any, *args: Any, **kwargs: Any) -> Any:
-            statement = args[0] if args else kwargs.get("query")
-            self.before(statement.as_string(cursor) if hasattr(statement, "as_string") else statement)
-            return method(cursor, *args, **kwargs)
+            statement: Any = args[0] if args else kwargs.get("query")
+            text = statement.as_string(cursor) if hasattr(statement, "as_string") else statement
+            self.before(text)
+            result = method(cursor, *args, **kwargs)
+            if not self.guard.declared and isinstance(text, str) and WRITES_AFTER_PREAMBLE.search(text):
+                self.before(None)
+            return result
 
         return watching
 
@@ -155,11 +162,12 @@ class PsycopgGuard:
         """psycopg's "with db.transaction()" commits, unless a statement has begun the transaction."""
         self._notice_end()
         self._execute("SHOW transaction_isolation")
+        self.guard.in_savepoint |= not self.guard.declared
         try:
             with transaction(*args, **kwargs) as savepoint:
                 yield savepoint
         finally:
-            self.guard.may_be_gone = True
+            self.guard.may_be_gone |= self.guard.in_savepoint
 
     def _execute(self, statement: str) -> None:
         with self.cursor_class(self.connection) as cursor:

@@ -21,7 +21,7 @@ const insert = "INSERT INTO charges (amount) VALUES (10)"
 func main() {
 	db := must(sql.Open("postgres", "sslmode=disable"))
 
-	http.Handle("/charges", idem.ExactlyOnce(db, func(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
+	http.Handle("/charges", idem.Options{Guard: true}.ExactlyOnce(db, func(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 		var id int64
 		err := tx.QueryRow("INSERT INTO charges (amount) VALUES ($1) RETURNING id", r.FormValue("amount")).Scan(&id)
 		if err != nil {
@@ -87,6 +87,8 @@ func echo(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 		return err
 	case "rollback":
 		return tx.Rollback()
+	case "other":
+		return sql.ErrTxDone // as from a second transaction that has timed out
 	case "caught":
 		_ = tx.Commit()
 	case "panic":

@@ -62,8 +62,9 @@ const bodyOf = (req) => (req.query.do === "text" ? req.body.toString() : req.bod
 // Each makes one charge in transactions of its own.
 const charge = () => transact((inner) => query(inner, INSERT));
 const refund = () => transact((inner) => query(inner, INSERT).then(() => query(inner, "SELECT 1 / 0")));
-function chargeWith(options) {
-  const work = (inner) => query(inner, INSERT);
+const chargeWith = (options) => within(options, INSERT);
+function within(options, sql) {
+  const work = (inner) => query(inner, sql);
   return VARIANT === "knex" ? db.transaction(work, options) : db.transaction(options, work);
 }
 const NESTED = {
@@ -73,6 +74,8 @@ const NESTED = {
   serializable: () => chargeWith({ isolationLevel: "serializable" }),
   late: (tx) => query(tx, "SELECT 1").then(NESTED.serializable),
   weak: (tx) => query(tx, "SELECT 1").then(() => chargeWith({ isolationLevel: "read committed" })),
+  report: (tx) => query(tx, INSERT).then(() => within({ isolationLevel: "repeatable read", readOnly: true }, "SELECT 1")),
+  reading: (tx) => within({}, "SET TRANSACTION READ ONLY").then(() => query(tx, INSERT)),
   apart: () => chargeWith({ transaction: null }),
   background: (tx) => query(tx, INSERT).then(() => void refund().catch(console.error)),
   beside: (tx) => transact((inner) => query(tx, INSERT).then(() => query(inner, "SELECT 1 / 0"))).catch(console.error),
@@ -94,6 +97,7 @@ async function echo(req, res, tx) {
   if (req.query.do === "sql") await query(tx, "COMMIT");
   if (req.query.do === "batch") await query(tx, `BEGIN; ${INSERT}; COMMIT`).catch(() => query(tx, INSERT));
   if (req.query.do === "caught") await Promise.allSettled(["COMMIT", INSERT].map(async (sql) => query(tx, sql)));
+  if (req.query.do === "undone") for (const sql of ["BEGIN", "ROLLBACK"]) await query(tx, sql);
   if (req.query.do === "commit") await tx.commit();
   if (req.query.do === "head") return res.writeHead(201, { "Set-Cookie": ["a=1", "b=2"] }).end(req.body);
   if (req.query.do === "list") return res.writeHead(201, "Made", ["Set-Cookie", "a=1", "Set-Cookie", "b=2"]).end(req.body);

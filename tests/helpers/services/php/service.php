@@ -43,7 +43,7 @@ function plain(PDO $db, string $path, string $body): void
             http_response_code(201);
             header('Content-Type: application/json');
             echo json_encode(['id' => insertCharge($db)]);
-        });
+        }, guard: true);
         return;
     }
     Idem\exactlyOnce($db, function (PDO $db) use ($body) {
@@ -65,7 +65,7 @@ function symfony(PDO $db, string $path, string $body): Response
 {
     $request = Request::createFromGlobals();
     if ($path === '/charges') {
-        return Idem\respond($db, $request, fn (PDO $db) => new JsonResponse(['id' => insertCharge($db)], 201));
+        return Idem\respond($db, $request, fn (PDO $db) => new JsonResponse(['id' => insertCharge($db)], 201), guard: true);
     }
     return Idem\respond($db, $request, function (PDO $db) use ($body) {
         work($db);

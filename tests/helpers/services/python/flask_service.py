@@ -76,6 +76,10 @@ else:
         get_db().autocommit = True
 
 
+def unseen(statement):
+    get_db().cursor(cursor_factory=importlib.import_module("psycopg2.extras").DictCursor).execute(statement)
+
+
 @app.post("/echo")
 def echo():
     do = request.args["do"]
@@ -94,13 +98,20 @@ def echo():
         if do == "script":
             for statement in request.args["sql"].split("|"):
                 sql(statement)
+        if do == "unseen":
+            sql("SELECT 1")
+            get_db().rollback()
+            unseen("INSERT INTO charges (amount) VALUES (10)")
+            return body, 201
+        if do == "preamble":
+            sql("SET LOCAL lock_timeout = '1s'; INSERT INTO charges (amount) VALUES (1)")
+            get_db().commit()
         if do == "loop":
             for _ in range(3):
                 with contextlib.suppress(Exception), get_db():
                     insert()
         if do == "factory":
-            get_db().cursor(cursor_factory=importlib.import_module("psycopg2.extras").DictCursor).execute(
-                "INSERT INTO charges (amount) VALUES (1); COMMIT")
+            unseen("INSERT INTO charges (amount) VALUES (1); COMMIT")
         if do == "undone":
             with get_db().transaction(force_rollback=True):
                 insert()
@@ -140,6 +151,11 @@ def echo():
             except Exception:
                 get_db().rollback()
             sql("SELECT 1")
+        if do == "hidden":
+            sql("SAVEPOINT a; ROLLBACK TO a")
+            with contextlib.suppress(Exception):
+                get_db().commit()
+            unseen("SELECT 1")
         if do == "sql":
             sql("COMMIT")
         if do == "caught":
