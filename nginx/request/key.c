@@ -60,7 +60,7 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
 
     if (rc == NGX_DONE
         || (rc == NGX_DECLINED && found->result == NGX_HTTP_IDEMPOTENCY_INVALID
-            && ngx_http_idempotency_refuses_no_id(ctx->conf)))
+            && !ctx->repeated && ngx_http_idempotency_refuses_no_id(ctx->conf)))
     {
         return ngx_http_idempotency_key_missing(r, ctx, found);
     }
@@ -263,7 +263,9 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: a request passes unguarded, because no key "
-                      "is read from it: %s", found->detail);
+                      "is read from %s: %s",
+                      ngx_http_idempotency_body_too_long(r)
+                      ? "a body above 1 MB" : "it", found->detail);
     }
 
     result = ctx->keyless ? NGX_HTTP_IDEMPOTENCY_BYPASS

@@ -84,6 +84,8 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
         }
 
         if (n > 1) {
+            ctx->repeated = 1;
+
             return ngx_http_idempotency_decline(found,
                        NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
                        "The field that carries the key was sent more than "

@@ -15,7 +15,7 @@ MB = 1024 * 1024
 GZIP = [("Content-Encoding", "gzip")]
 FORM = [("Content-Type", "application/x-www-form-urlencoded; charset=UTF-8")]
 SHOWN = "add_header X-Key $idempotency_client_key; add_header X-Id $idempotency_id;"
-UNGUARDED = "passes unguarded, because no key is read from it"
+UNGUARDED = "passes unguarded, because no key is read from "
 
 
 def refused(response, code):

@@ -136,6 +136,13 @@ def test_no_id_gets_an_event_refused(receiver, tally, sender):
     assert "passes unguarded" in hook.gateway.log()
 
 
+@pytest.mark.parametrize("ids", [["1", "1"], ["1,1"]], ids=["two lines", "joined"])
+def test_a_doubled_id_does_not_run_beside_its_event(receiver, tally, ids):
+    gateway = receiver(standard).gateway
+    assert [request(gateway, "/hooks", headers=[("webhook-id", each) for each in sent]).status for sent in (["1"], ids)] == [200, 400]
+    assert tally.count() == 1
+
+
 def test_an_event_that_is_compressed_anew_is_a_duplicate(receiver):
     gateway, fields = receiver(standard).gateway, [("webhook-id", "1"), ("Content-Encoding", "gzip")]
     assert [request(gateway, "/", body=gzip.compress(b"{}", mtime=now), headers=fields).replayed for now in (1, 2)] == [False, True]

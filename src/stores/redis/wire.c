@@ -1,7 +1,7 @@
 /*
  * Commands go out over a link, and replies come back in order.
  *
- * Bytes are ours, the protocol (RESP) is hiredis': its formatter and its reader.  Its asynchronous layer is
+ * Bytes are ours, and hiredis parses the replies (RESP).  Its asynchronous layer is
  * not used. In the oldest version that we support it looks names up in the caller's thread, has no limit of
  * time, ends the process (assert(3)) over a reply that nobody asked for, and when memory is short it forgets
  * who asked for a reply, which then goes to somebody else.
