@@ -9,8 +9,8 @@ const isPool = (db) => isObject(db) && "idleCount" in db;
 const ignore = () => {};
 
 // Runs work(tx), and then conclude(tx, its result). Commits if both resolve, and rolls back otherwise.
-async function inTransaction(db, work, conclude) {
-  if (db?.Sequelize || (db?.transactionProvider && !db.isTransaction)) return inManagedTransaction(db, work, conclude);
+async function inTransaction(db, joins, work, conclude) {
+  if (db?.Sequelize || (db?.transactionProvider && !db.isTransaction)) return inManagedTransaction(db, joins, work, conclude);
   if (!isPool(db)) refuse("db", "a Pool of pg, or an instance of Sequelize or Knex", db);
   const client = await db.connect();
   let committed = false;
@@ -28,11 +28,11 @@ async function inTransaction(db, work, conclude) {
   }
 }
 
-async function inManagedTransaction(db, work, conclude) {
+async function inManagedTransaction(db, joins, work, conclude) {
   async function workAndCommit(tx) {
     const client = tx.sequelize ? tx.connection : await tx.client.acquireConnection();
     const commit = await guarded(client, () => hasEnded(tx),
-      async () => conclude(tx, await joiningNested(db, tx, () => work(tx))));
+      async () => conclude(tx, await joiningNested(db, tx, () => work(tx), joins)));
     const sql = `${commit} AND CHAIN`; // It leaves an empty transaction for the library to end.
     await (tx.sequelize ? db.query(sql, { transaction: tx }) : tx.raw(sql));
   }

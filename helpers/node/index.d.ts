@@ -5,6 +5,8 @@ import type { Request, Response } from "express";
 export interface Options {
   /** The name of Idem's schema. The default is "idem". */
   schema?: string;
+  /** For exactlyOnce(): a transaction that the handler begins with Sequelize or Knex becomes a savepoint, and does not commit apart. */
+  guard?: boolean;
 }
 
 export interface RecordedResponse {

@@ -28,10 +28,12 @@ const ROLL_BACK = new Error("idem: the response needs no commit");
 function exactlyOnce(db, handler, options) {
   if (typeof handler !== "function") refuse("handler", "a function", handler);
   const sql = statement(options);
+  const { guard = false } = options ?? {};
+  if (typeof guard !== "boolean") refuse("guard", "a boolean", guard);
   return async (req, res, next) => {
     const held = hold(res);
     try {
-      await inTransaction(db, async (tx) => {
+      await inTransaction(db, guard, async (tx) => {
         await handler(req, res, tx);
         return held.response();
       }, async (tx, response) => {

@@ -1,14 +1,15 @@
-// Makes a transaction that a handler begins with Sequelize or Knex a savepoint in the handler's.
+// With the option guard, makes a transaction that a handler begins with Sequelize or Knex a savepoint in the handler's.
 // The libraries would take another connection, and commit the work there without its response.
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 
-// The innermost transaction of the running handler: { db, tx, parent, queue, manual, running, failure }.
+// The innermost transaction of the running handler: { db, tx, joins, parent, queue, manual, running, failure }.
 const scopes = new AsyncLocalStorage();
 const queryCounts = new WeakMap();
 const prepared = new WeakSet();
 const LEVELS = ["read uncommitted", "read committed", "repeatable read", "serializable"];
 const ignore = () => {};
+let warned = false;
 
 // Has the handler ended a transaction of Sequelize or Knex?
 const hasEnded = (tx) => Boolean(tx.finished || tx.isCompleted?.());
@@ -58,7 +59,7 @@ async function savepoint(scope, { isolationLevel, ...options }, work) {
   }
   const begin = (within) =>
     tx.sequelize ? db.transaction({ ...options, transaction: tx, idemSavepoint: true }, within) : tx.transaction(within, options);
-  return work ? begin((child) => joiningNested(db, adopt(child), () => work(child), scope)) : adopt(await begin());
+  return work ? begin((child) => joiningNested(db, adopt(child), () => work(child), true, scope)) : adopt(await begin());
 }
 
 // Savepoints of one transaction take turns, because a rollback would undo the work of the others, too.
@@ -88,6 +89,12 @@ function prepare(db) {
         || options.readOnly) {
       return begin.apply(this, args);
     }
+    if (!scope.joins) {
+      if (!warned) process.emitWarning("idem: a nested transaction commits apart from the response, so a retry may repeat it: "
+        + "pass { guard: true } to exactlyOnce(), or { transaction: null } to that transaction");
+      warned = true;
+      return begin.apply(this, args);
+    }
     if (hasOpenSavepoint(scope)) {
       process.emitWarning("idem: a transaction beside another open one commits apart from the response, so a retry may repeat it");
       return begin.apply(this, args);
@@ -97,14 +104,14 @@ function prepare(db) {
   Object.defineProperty(db, "transaction", { value: transaction, configurable: true, writable: true });
 }
 
-// While work() runs, its calls of db.transaction() join tx. The result waits for them.
-function joiningNested(db, tx, work, parent) {
+// While work() runs, its calls of db.transaction() join tx, or else cause a warning. The result waits for those that join.
+function joiningNested(db, tx, work, joins, parent) {
   prepare(db);
   if (!tx.sequelize) {
     const { query } = tx.client;
     tx.client.query = (...args) => countQuery(tx) ?? query.apply(tx.client, args);
   }
-  const scope = { db, tx, parent, queue: Promise.resolve(), running: true };
+  const scope = { db, tx, joins, parent, queue: Promise.resolve(), running: true };
   const result = scopes.run(scope, work);
   if (!result?.then) return result; // Knex then waits for the work to call commit().
   return Promise.resolve(result).finally(() => {

@@ -74,11 +74,11 @@ def test_a_handler_that_locks_a_table_sees_what_was_committed_before(shop):
 @services("orm")
 @pytest.mark.parametrize("do", ["nested", "deeper", "siblings", "manual", "serializable", "weak", "background", "report", "reading"])
 def test_a_nested_transaction_joins_that_of_the_handler(shop, do):
-    assert shop.post("/echo", do=do, status=500).status == 500 and shop.database.charges() == []
-    assert_committed_once(shop, do=do)
+    assert shop.post("/echo", do=do, status=500, guard=1).status == 500 and shop.database.charges() == []
+    assert_committed_once(shop, do=do, guard=1)
     assert shop.database.column("SELECT isolation FROM charges") == ["serializable" if do == "serializable" else "read committed"]
     # The record is the helper's: that of the gateway would have the name as Express sends it.
-    assert ("x-powered-by", "Express") in shop.post("/echo", b"paid", do=do).headers
+    assert ("x-powered-by", "Express") in shop.post("/echo", b"paid", do=do, guard=1).headers
 
 
 @services("go")
@@ -88,7 +88,13 @@ def test_the_end_of_another_transaction_is_an_ordinary_error(shop):
 
 @services("orm")
 def test_a_transaction_may_ask_to_stay_apart(shop):
-    assert shop.post("/echo", do="apart", status=500).status == 500 and len(shop.database.charges()) == 1
+    assert shop.post("/echo", do="apart", status=500, guard=1).status == 500 and len(shop.database.charges()) == 1
+
+
+@services("orm")
+def test_without_the_guard_a_nested_transaction_stays_apart_with_a_warning(shop):
+    assert shop.post("/echo", do="nested", status=500).status == 500 and len(shop.database.charges()) == 1
+    shop.wait_for_log("pass { guard: true }")
 
 
 @cases(savepoint=ALL, undone=("flask-psycopg",), unseen=("flask-psycopg2",), again=(*ALCHEMY, *PSYCOPG, *PDO, *NODE, "java-jdbc"))

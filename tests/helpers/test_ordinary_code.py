@@ -83,5 +83,5 @@ def test_an_argument_of_another_type_is_refused_by_name(shop, wrong, message):
     case("php-symfony", "dict", "must return a response of Symfony or PSR-7, not array"),
 ])
 def test_a_wrong_answer_commits_nothing(shop, do, message):
-    assert shop.post("/echo", do=do).status == 500 and shop.database.charges() == []
+    assert shop.post("/echo", do=do, guard=1).status == 500 and shop.database.charges() == []
     shop.wait_for_log(message)

@@ -16,7 +16,7 @@ const { db, query, transact, withoutTransaction = (work) => work(db) } = {
     app.post("/charges", exactlyOnce(pool, async (req, res, client) => {
       const { rows } = await client.query("INSERT INTO charges (amount) VALUES ($1) RETURNING id", [req.body.amount]);
       res.status(201).json(rows[0]);
-    }));
+    }, { guard: true }));
 
     async function withClient(work) {
       const client = await pool.connect();
@@ -36,7 +36,7 @@ const { db, query, transact, withoutTransaction = (work) => work(db) } = {
 
     app.post("/charges", exactlyOnce(sequelize, async (req, res, transaction) => {
       res.status(201).json(await Charge.create({ amount: req.body.amount }, { transaction }));
-    }));
+    }, { guard: true }));
 
     return {
       db: sequelize,
@@ -51,7 +51,7 @@ const { db, query, transact, withoutTransaction = (work) => work(db) } = {
     app.post("/charges", exactlyOnce(knex, async (req, res, trx) => {
       const [charge] = await trx("charges").insert({ amount: req.body.amount }, ["id"]);
       res.status(201).json(charge);
-    }));
+    }, { guard: true }));
 
     return { db: knex, query: (trx, sql) => trx.raw(sql), transact: (work) => knex.transaction(work) };
   },
@@ -117,7 +117,8 @@ async function echo(req, res, tx) {
   if (req.query.do === "raise") throw new Error("as asked");
 }
 
-app.post("/echo", (req, res, next) => exactlyOnce(db, echo, { schema: req.query.schema })(req, res, next));
+app.post("/echo", (req, res, next) =>
+  exactlyOnce(db, echo, { schema: req.query.schema, guard: req.query.guard === "1" })(req, res, next));
 
 app.post("/finish", (req, res, next) => {
   const request = req.query.fetch ? { headers: new Headers(req.headers) } : req;

@@ -23,7 +23,7 @@ if VARIANT == "sqlalchemy":
     get_db = db.session
 
     @app.post("/charges")
-    @exactly_once(db.session)
+    @exactly_once(db.session, guard=True)
     def create_charge():
         charge = Charge(amount=request.json["amount"])
         db.session.add(charge)
