@@ -160,21 +160,20 @@ IDEM_API void idem_guard_set_former_id(struct idem_guard *guard, const struct id
 /* Whether a client could have chosen its scope, and so another caller's. */
 enum idem_trust {
 	IDEM_TRUST_ANY,        /* the default: it uses every cell, and marks none */
-	IDEM_TRUST_VERIFIED,   /* it marks its cells */
+	IDEM_TRUST_VERIFIED,   /* it marks its cells, and cannot use one that is marked as unverified */
 	IDEM_TRUST_UNVERIFIED, /* it cannot use a verified caller's cell */
-	IDEM_TRUST_YIELDING,   /* the same, and it marks its cells, so that a verified caller can replace them
-	                        */
+	IDEM_TRUST_COMPETING,  /* the same, and it marks its cells as unverified */
+	IDEM_TRUST_SUSPECT,    /* like IDEM_TRUST_COMPETING, but it cannot use a cell without a mark either */
 };
 
 /*
- * Before begin(): the trust in the request's scope, and in its former scope.  A cell of the other kind is
- * never shown: the verdict is IDEM_MISMATCH, and under the former id it counts as absent.  But a verified
- * request replaces a yielding cell of another request, or a correctable one.  Cells without a mark belong to
- * both kinds.
+ * Before begin(): the trust in the request's scope, and in its former scope.  A cell that the request cannot
+ * use is neither shown nor replaced: the verdict is IDEM_MISMATCH.  Under the former id, it counts as absent
+ * if it has a mark.
  */
 IDEM_API void idem_guard_set_trust(struct idem_guard *guard, enum idem_trust own, enum idem_trust former);
 
-/* Has a claim found a cell of the other kind under the request's own id? */
+/* After IDEM_MISMATCH: was that the reason? */
 IDEM_API bool idem_guard_met_other_trust(const struct idem_guard *guard) IDEM_MUST_CHECK;
 
 /* The id of the cell that the verdict is about, the request's own, or the former.  Owned by the guard. */

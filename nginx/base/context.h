@@ -93,7 +93,6 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    keyless:1;       /* a location has passed it without a key */
     unsigned    met_token:1;     /* a location on its way verifies tokens */
     unsigned    fallback:1;      /* the fallback scope names its caller */
-    unsigned    claims_read:1;   /* a "map" or "set" may hold a token's claim */
     unsigned    relayed:1;       /* its client is an Idem */
     unsigned    body_failed:1;   /* hashing failed */
     unsigned    body_seen:1;     /* by the filter, whole */

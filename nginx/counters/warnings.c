@@ -90,8 +90,8 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES] = {
         "scopes-collide",
-        ngx_string("a request had the name of a verified caller in an "
-                   "unverified scope, and was kept from that caller's records"),
+        ngx_string("a verified and an unverified request had the same scope "
+                   "and key, and the later one was refused"),
         ngx_string("add \"unverified\" to the scope that clients can choose, "
                    "or \"verified\" if they cannot (docs/callers.md)"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },

@@ -53,16 +53,6 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
 
     conf = ctx->conf;
 
-    /* it has replaced an unverified caller's cell, or has another's name */
-
-    if ((ctx->guard && idem_guard_met_other_trust(ctx->guard))
-        || (ctx->trust == IDEM_TRUST_YIELDING && ctx->scope.len
-            && memchr(ctx->scope.data, '\n', ctx->scope.len)))
-    {
-        ngx_http_idempotency_warn(r, conf->watch,
-                                  NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES);
-    }
-
     scoped = !ctx->refused && ngx_http_idempotency_watch_scope(r, ctx);
 
     ngx_http_idempotency_each_field(h, &r->headers_out.headers) {

@@ -27,10 +27,16 @@ typedef enum {
 } ngx_http_idempotency_origin_e;
 
 
-/* A store on which some location has verified callers. */
+/*
+ * An element of mcf->verified: a location whose store has verified callers.
+ * Until the configuration is complete, every location has one.
+ */
 typedef struct {
-    ngx_http_idempotency_store_t     *store;
-    ngx_http_idempotency_verifier_t  *verifier;  /* or NULL */
+    ngx_http_idempotency_loc_conf_t  *conf;
+    ngx_str_t                         location;
+    ngx_array_t                      *auth;      /* indices of the variables of
+                                                    "auth_request_set" */
+    ngx_uint_t                        password;  /* "auth_basic" must pass */
 } ngx_http_idempotency_verified_store_t;
 
 
@@ -46,12 +52,11 @@ ngx_http_idempotency_may_peek_former(ngx_http_idempotency_ctx_t *ctx)
 
 /* trust.c */
 
-ngx_uint_t ngx_http_idempotency_is_verified(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_uint_t origin);
-ngx_uint_t ngx_http_idempotency_claims_read(ngx_http_request_t *r);
-ngx_int_t ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_str_t *scope,
+ngx_int_t ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_key_t *expression, ngx_uint_t origin, ngx_str_t *scope,
     enum idem_trust *trust);
+ngx_uint_t ngx_http_idempotency_same_store(ngx_http_idempotency_loc_conf_t *a,
+    ngx_http_idempotency_loc_conf_t *b);
 ngx_int_t ngx_http_idempotency_set_apart(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t prefix, ngx_str_t *scope);
 ngx_uint_t ngx_http_idempotency_is_from_client(ngx_str_t *name);

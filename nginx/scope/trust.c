@@ -9,26 +9,46 @@
 
 static ngx_uint_t ngx_http_idempotency_names_caller(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *expression);
+static enum idem_trust ngx_http_idempotency_distrust(
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_key_t *expression,
+    ngx_str_t *scope);
 static ngx_uint_t ngx_http_idempotency_has_issuer(ngx_str_t *scope,
     ngx_http_idempotency_key_t *expression, ngx_str_t *issuer);
 
 
-/* After the expression was evaluated, and ctx->claims_read was updated. */
+/* *scope is the expression's value.  It gets a prefix if it is "unverified". */
 
-ngx_uint_t
-ngx_http_idempotency_is_verified(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_uint_t origin)
+ngx_int_t
+ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_key_t *expression, ngx_uint_t origin, ngx_str_t *scope,
+    enum idem_trust *trust)
 {
-    if (expression->verified || expression->unverified) {
-        return expression->verified;
+    *trust = IDEM_TRUST_ANY;
+
+    if (expression->unverified) {
+        return ngx_http_idempotency_set_apart(ctx,
+                                        NGX_HTTP_IDEMPOTENCY_UNVERIFIED, scope);
     }
 
-    if (origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN) {
-        return ctx->claims_read && ctx->conf->verifier && !ctx->fallback;
+    if (expression->verified
+        || (origin >= NGX_HTTP_IDEMPOTENCY_FROM_AUTH
+            && ngx_http_idempotency_names_caller(ctx->request, expression)))
+    {
+        *trust = IDEM_TRUST_VERIFIED;
+
+    } else if (origin != NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN) {
+        *trust = ngx_http_idempotency_distrust(ctx, expression, scope);
+
+    } else if (ctx->conf->verifier == NULL
+               && ngx_http_idempotency_distrust(ctx, expression, scope)
+                  == IDEM_TRUST_SUSPECT)
+    {
+        /* wherever a token's name comes from, it is not from a token */
+
+        *trust = IDEM_TRUST_UNVERIFIED;
     }
 
-    return origin != NGX_HTTP_IDEMPOTENCY_FROM_CLIENT
-           && ngx_http_idempotency_names_caller(ctx->request, expression);
+    return NGX_OK;
 }
 
 
@@ -60,90 +80,59 @@ ngx_http_idempotency_names_caller(ngx_http_request_t *r,
 
 
 /*
- * Was a token's variable read since the last call?  They are not cacheable, so
- * nginx would forget them anyway.
+ * Cells are marked only on a store with verified callers: elsewhere, a scope
+ * that becomes verified still finds its records.  Versions before 0.3 mark
+ * none, so a text like $idempotency_caller cannot use those either.
  */
 
-ngx_uint_t
-ngx_http_idempotency_claims_read(ngx_http_request_t *r)
-{
-    ngx_uint_t                         i, read;
-    ngx_http_variable_value_t         *value;
-    ngx_http_idempotency_main_conf_t  *mcf;
-    ngx_http_idempotency_token_var_t  *var;
-
-    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
-    var = mcf->token_vars.elts;
-    read = 0;
-
-    for (i = 0; i < mcf->token_vars.nelts; i++) {
-        value = &r->variables[var[i].index];
-
-        read |= value->valid && !value->not_found;
-
-        value->valid = 0;
-        value->not_found = 0;
-    }
-
-    return read;
-}
-
-
-/*
- * For a scope that is not verified.  It yields only on a store with verified
- * callers: elsewhere, a scope that becomes verified still finds its records.
- *
- * Versions before 0.3 mark no cells.  So a text like $idempotency_caller, which
- * is no ordinary API key, also gets other ids.
- */
-
-ngx_int_t
+static enum idem_trust
 ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_str_t *scope,
-    enum idem_trust *trust)
+    ngx_http_idempotency_key_t *expression, ngx_str_t *scope)
 {
     ngx_uint_t                              i;
-    ngx_http_idempotency_store_t           *store;
+    enum idem_trust                         trust;
+    ngx_http_idempotency_loc_conf_t        *conf;
     ngx_http_idempotency_main_conf_t       *mcf;
     ngx_http_idempotency_verified_store_t  *each;
 
     mcf = ngx_http_get_module_main_conf(ctx->request,
                                         ngx_http_idempotency_module);
 
-    store = ctx->conf->store;
     each = mcf->verified.elts;
-
-    if (expression->unverified) {
-        *trust = IDEM_TRUST_ANY;
-
-        return ngx_http_idempotency_set_apart(ctx,
-                                        NGX_HTTP_IDEMPOTENCY_UNVERIFIED, scope);
-    }
-
-    *trust = IDEM_TRUST_UNVERIFIED;
+    trust = IDEM_TRUST_UNVERIFIED;
 
     for (i = 0; i < mcf->verified.nelts; i++) {
+        conf = each[i].conf;
 
-        if (each[i].store != store
-            && !(store->uri.len
-                 && ngx_http_idempotency_equal(&store->uri,
-                                               &each[i].store->uri)))
-        {
+        if (!ngx_http_idempotency_same_store(conf, ctx->conf)) {
             continue;
         }
 
-        *trust = IDEM_TRUST_YIELDING;
-
-        if (each[i].verifier && scope->len
+        if (conf->verifier && scope->len
             && ngx_http_idempotency_has_issuer(scope, expression,
-                                               &each[i].verifier->issuer))
+                                               &conf->verifier->issuer))
         {
-            return ngx_http_idempotency_set_apart(ctx,
-                                        NGX_HTTP_IDEMPOTENCY_UNVERIFIED, scope);
+            return IDEM_TRUST_SUSPECT;
         }
+
+        trust = IDEM_TRUST_COMPETING;
     }
 
-    return NGX_OK;
+    return trust;
+}
+
+
+/* Two names may stand for one store. */
+
+ngx_uint_t
+ngx_http_idempotency_same_store(ngx_http_idempotency_loc_conf_t *a,
+    ngx_http_idempotency_loc_conf_t *b)
+{
+    return a->store && b->store
+           && (a->store == b->store
+               || (a->store->uri.len
+                   && ngx_http_idempotency_equal(&a->store->uri,
+                                                 &b->store->uri)));
 }
 
 
@@ -212,7 +201,7 @@ ngx_http_idempotency_is_place(ngx_str_t *name)
 {
     static ngx_str_t    names[] = {
         ngx_string("host"), ngx_string("http_host"), ngx_string("server_name"),
-        ngx_string("uri"), ngx_string("request_uri")
+        ngx_string("uri"), ngx_string("request_uri"), ngx_string("scheme")
     };
     static ngx_array_t  places = ngx_http_idempotency_array(names);
 

@@ -7,9 +7,6 @@
 #include "scope.h"
 
 
-static ngx_int_t ngx_http_idempotency_judge_scope(
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_key_t *expression,
-    ngx_uint_t origin, ngx_str_t *scope, enum idem_trust *trust);
 static ngx_uint_t ngx_http_idempotency_is_complete(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *fallback);
 static ngx_uint_t ngx_http_idempotency_covers_bearer(ngx_http_request_t *r,
@@ -27,14 +24,8 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
     conf = ctx->conf;
 
     if (ctx->fallback) {
-        return ngx_http_idempotency_distrust(ctx, conf->fallback_scope,
-                                             &ctx->scope, &ctx->trust);
-    }
-
-    /* by a "set", or by a "map" whose value nginx has kept */
-
-    if (conf->verifier && conf->former_scope) {
-        ctx->claims_read = ngx_http_idempotency_claims_read(ctx->request);
+        return ngx_http_idempotency_judge_scope(ctx, conf->fallback_scope,
+                    NGX_HTTP_IDEMPOTENCY_FROM_CLIENT, &ctx->scope, &ctx->trust);
     }
 
     if (ngx_http_idempotency_evaluate(ctx, conf->scope, &ctx->scope)
@@ -58,24 +49,6 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
 
     return ngx_http_idempotency_judge_scope(ctx, conf->scope,
                                   conf->scope_origin, &ctx->scope, &ctx->trust);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_uint_t origin, ngx_str_t *scope,
-    enum idem_trust *trust)
-{
-    if (origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN) {
-        ctx->claims_read |= ngx_http_idempotency_claims_read(ctx->request);
-    }
-
-    if (ngx_http_idempotency_is_verified(ctx, expression, origin)) {
-        *trust = IDEM_TRUST_VERIFIED;
-        return NGX_OK;
-    }
-
-    return ngx_http_idempotency_distrust(ctx, expression, scope, trust);
 }
 
 
@@ -183,10 +156,6 @@ ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
     if (conf->former_scope == NULL) {
         return NGX_DECLINED;
     }
-
-    /* what the current scope has read says nothing about this one */
-
-    (void) ngx_http_idempotency_claims_read(ctx->request);
 
     if (ngx_http_idempotency_evaluate(ctx, conf->former_scope, scope)
         != NGX_OK)

@@ -1,15 +1,24 @@
 
 /*
- * Notes where scopes get their values, for scope/trust.c.
+ * Finds out where scopes get their values, for scope/trust.c.
  */
 
 
 #include "setup.h"
 
 
+static ngx_int_t ngx_http_idempotency_note_auth(ngx_conf_t *cf,
+    ngx_http_idempotency_verified_store_t *here);
+static void ngx_http_idempotency_find_origins(ngx_conf_t *cf,
+    ngx_http_idempotency_verified_store_t *here);
 static ngx_uint_t ngx_http_idempotency_origin(ngx_conf_t *cf,
+    ngx_http_idempotency_verified_store_t *here,
     ngx_http_idempotency_key_t *scope);
-static ngx_int_t ngx_http_idempotency_add_verified_store(ngx_conf_t *cf,
+static ngx_uint_t ngx_http_idempotency_is_from_auth(ngx_array_t *all,
+    ngx_uint_t index);
+static void ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
+    ngx_http_idempotency_verified_store_t *here);
+static ngx_uint_t ngx_http_idempotency_verifies(
     ngx_http_idempotency_loc_conf_t *conf);
 
 
@@ -17,25 +26,135 @@ ngx_int_t
 ngx_http_idempotency_note_origins(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_uint_t  verified;
+    ngx_http_core_loc_conf_t               *clcf;
+    ngx_http_idempotency_main_conf_t       *mcf;
+    ngx_http_idempotency_verified_store_t  *here;
 
-    conf->scope_origin = ngx_http_idempotency_origin(cf, conf->scope);
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
-    if (conf->former_scope) {
-        conf->former_origin = ngx_http_idempotency_origin(cf,
-                                                          conf->former_scope);
+    if (mcf->verified.elts == NULL
+        && ngx_array_init(&mcf->verified, cf->pool, 8, sizeof(*here)) != NGX_OK)
+    {
+        return NGX_ERROR;
     }
 
-    verified = conf->verifier || conf->scope->verified
-               || conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
+    here = ngx_array_push(&mcf->verified);
+    if (here == NULL) {
+        return NGX_ERROR;
+    }
 
-    return (verified && conf->store)
-           ? ngx_http_idempotency_add_verified_store(cf, conf) : NGX_OK;
+    here->conf = conf;
+    here->location = clcf->name;
+    here->auth = NULL;
+    here->password = ngx_http_idempotency_needs_password(cf);
+
+    ngx_http_idempotency_find_origins(cf, here);
+
+    return conf->access[NGX_HTTP_IDEMPOTENCY_ACCESS - 1]
+           ? ngx_http_idempotency_note_auth(cf, here) : NGX_OK;
+}
+
+
+/* For a location that has "auth_request". */
+
+static ngx_int_t
+ngx_http_idempotency_note_auth(ngx_conf_t *cf,
+    ngx_http_idempotency_verified_store_t *here)
+{
+    ngx_uint_t                  i, *index;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+
+    here->auth = ngx_array_create(cf->pool, 1, sizeof(ngx_uint_t));
+    if (here->auth == NULL) {
+        return NGX_ERROR;
+    }
+
+    for (i = 0; i < cmcf->variables.nelts; i++) {
+
+        if (ngx_http_idempotency_auth_sets(cf, i)) {
+            index = ngx_array_push(here->auth);
+            if (index == NULL) {
+                return NGX_ERROR;
+            }
+
+            *index = i;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+/* After all locations: a scope may use the "auth_request_set" of any. */
+
+void
+ngx_http_idempotency_finish_origins(ngx_conf_t *cf)
+{
+    ngx_uint_t                              i, j, n;
+    ngx_http_idempotency_main_conf_t       *mcf;
+    ngx_http_idempotency_verified_store_t  *each;
+
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+    each = mcf->verified.elts;
+
+    for (i = 0; i < mcf->verified.nelts; i++) {
+        ngx_http_idempotency_find_origins(cf, &each[i]);
+    }
+
+    for (i = 0; i < mcf->verified.nelts; i++) {
+        ngx_http_idempotency_check_origin(cf, &mcf->verified, &each[i]);
+    }
+
+    /* requests need one element for each store and verifier */
+
+    for (n = 0, i = 0; i < mcf->verified.nelts; i++) {
+
+        if (each[i].conf->store == NULL
+            || !ngx_http_idempotency_verifies(each[i].conf))
+        {
+            continue;
+        }
+
+        for (j = 0; j < n; j++) {
+            if (each[j].conf->store == each[i].conf->store
+                && each[j].conf->verifier == each[i].conf->verifier)
+            {
+                break;
+            }
+        }
+
+        if (j == n) {
+            each[n++] = each[i];
+        }
+    }
+
+    mcf->verified.nelts = n;
+}
+
+
+static void
+ngx_http_idempotency_find_origins(ngx_conf_t *cf,
+    ngx_http_idempotency_verified_store_t *here)
+{
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = here->conf;
+    conf->scope_origin = ngx_http_idempotency_origin(cf, here, conf->scope);
+
+    if (conf->former_scope) {
+        conf->former_origin = ngx_http_idempotency_origin(cf, here,
+                                                          conf->former_scope);
+    }
 }
 
 
 static ngx_uint_t
-ngx_http_idempotency_origin(ngx_conf_t *cf, ngx_http_idempotency_key_t *scope)
+ngx_http_idempotency_origin(ngx_conf_t *cf,
+    ngx_http_idempotency_verified_store_t *here,
+    ngx_http_idempotency_key_t *scope)
 {
     ngx_str_t                         *name;
     ngx_uint_t                        *index, i, origin;
@@ -61,53 +180,90 @@ ngx_http_idempotency_origin(ngx_conf_t *cf, ngx_http_idempotency_key_t *scope)
     {
         name = &((ngx_http_variable_t *) cmcf->variables.elts)[*index].name;
 
-        if (ngx_http_idempotency_auth_sets(cf, *index)
-            || (ngx_http_idempotency_key_is(*name, "remote_user")
-                && ngx_http_idempotency_needs_password(cf)))
-        {
-            return NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
+        if (ngx_http_idempotency_is_from_client(name)) {
+            continue;
         }
 
-        if (!ngx_http_idempotency_is_from_client(name)) {
-            origin = NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN;
+        if (!(here->password
+              && ngx_http_idempotency_key_is(*name, "remote_user"))
+            && !ngx_http_idempotency_is_from_auth(&mcf->verified, *index))
+        {
+            return NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN;
         }
+
+        origin = NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
     }
 
     return origin;
 }
 
 
-static ngx_int_t
-ngx_http_idempotency_add_verified_store(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf)
+static ngx_uint_t
+ngx_http_idempotency_is_from_auth(ngx_array_t *all, ngx_uint_t index)
 {
-    ngx_uint_t                              i;
-    ngx_http_idempotency_main_conf_t       *mcf;
+    ngx_uint_t                              i, j;
     ngx_http_idempotency_verified_store_t  *each;
 
-    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
-    each = mcf->verified.elts;
+    each = all->elts;
 
-    for (i = 0; i < mcf->verified.nelts; i++) {
-        if (each[i].store == conf->store && each[i].verifier == conf->verifier)
-        {
-            return NGX_OK;
+    for (i = 0; i < all->nelts; i++) {
+        for (j = 0; each[i].auth && j < each[i].auth->nelts; j++) {
+            if (((ngx_uint_t *) each[i].auth->elts)[j] == index) {
+                return 1;
+            }
         }
     }
 
-    if (each == NULL
-        && ngx_array_init(&mcf->verified, cf->pool, 2, sizeof(*each)) != NGX_OK)
+    return 0;
+}
+
+
+/* It might be verified beside a client's scope, or the other way round. */
+
+static void
+ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
+    ngx_http_idempotency_verified_store_t *here)
+{
+    ngx_uint_t                              i, checks;
+    ngx_http_idempotency_loc_conf_t        *conf, *other;
+    ngx_http_idempotency_verified_store_t  *each;
+
+    conf = here->conf;
+
+    if (conf->scope_origin != NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
+        || conf->scope->verified || conf->scope->unverified
+        || here->location.len == 0)
     {
-        return NGX_ERROR;
+        return;
     }
 
-    each = ngx_array_push(&mcf->verified);
-    if (each == NULL) {
-        return NGX_ERROR;
+    checks = (conf->verifier || here->auth || here->password);
+    each = all->elts;
+
+    for (i = 0; i < all->nelts; i++) {
+        other = each[i].conf;
+
+        if (each[i].location.len && other->scope != conf->scope
+            && !other->scope->unverified
+            && ngx_http_idempotency_same_store(conf, other)
+            && (checks || ngx_http_idempotency_verifies(other)))
+        {
+            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                          "the scope of guarded location \"%V\" may or may not "
+                          "be chosen by clients, so it is not kept apart from "
+                          "that of location \"%V\"; add \"verified\" or "
+                          "\"unverified\" to it, and keep the old scope as "
+                          "\"idempotency_former_scope\" for one ttl",
+                          &here->location, &each[i].location);
+            return;
+        }
     }
+}
 
-    each->store = conf->store;
-    each->verifier = conf->verifier;
 
-    return NGX_OK;
+static ngx_uint_t
+ngx_http_idempotency_verifies(ngx_http_idempotency_loc_conf_t *conf)
+{
+    return conf->verifier || conf->scope->verified
+           || conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
 }

@@ -96,6 +96,7 @@ ngx_uint_t ngx_http_idempotency_needs_password(ngx_conf_t *cf);
 
 /* origin.c */
 
+void ngx_http_idempotency_finish_origins(ngx_conf_t *cf);
 ngx_int_t ngx_http_idempotency_note_origins(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 

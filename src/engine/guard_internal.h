@@ -48,7 +48,6 @@ struct idem_guard {
 	struct idem_former_id former_id;
 	enum idem_trust trust;
 	bool met_other_trust;
-	struct idem_cell replaced; /* an unverified caller's, whose payload is gone; or absent */
 
 	enum idem_guard_phase phase;
 	bool detached; /* the host has called free() */
@@ -134,11 +133,8 @@ bool idem_guard_former_id_step(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 void idem_guard_trust_mark(const struct idem_guard *guard, struct idem_tag *tag);
 
-/* Hides a cell of the other kind from the result of guard->io.  True: that io must be performed again. */
-bool idem_guard_trust_step(struct idem_guard *guard) IDEM_MUST_CHECK;
-
-/* guard->io is a new swap.  A release leaves a doubt in the place of a cell that the claim has replaced. */
-void idem_guard_trust_release(struct idem_guard *guard);
+/* Hides a cell of the other kind from the result of guard->io. */
+void idem_guard_trust_filter(struct idem_guard *guard);
 
 /* guard_meter.c: telling the host's meter, if there is one */
 

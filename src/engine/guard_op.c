@@ -110,14 +110,6 @@ is_worth_another_try(struct idem_guard *guard)
 	        guard->op.verb != IDEM_RESOLVE_RETRY && guard->op.verb != IDEM_RENEW);
 }
 
-/* idem_step() knows neither former ids nor trust. */
-static void
-adapt_swap(struct idem_guard *guard)
-{
-	idem_guard_trust_release(guard);
-	idem_guard_former_id_begin(guard);
-}
-
 /* True: guard->io is the next one to perform. */
 static bool
 step(struct idem_guard *guard)
@@ -126,8 +118,7 @@ step(struct idem_guard *guard)
 	bool another = false;
 
 	if (guard->phase == IDEM_GUARD_CLAIMING && io->status == IDEM_OK) {
-		if (idem_guard_trust_step(guard))
-			return true;
+		idem_guard_trust_filter(guard);
 		if (!io->applied && io->seen.state != IDEM_ABSENT)
 			guard->key_used = true;
 		if (idem_guard_former_id_step(guard))
@@ -136,7 +127,7 @@ step(struct idem_guard *guard)
 	}
 	if (!another && !idem_step(&guard->op, io, io))
 		return false;
-	adapt_swap(guard);
+	idem_guard_former_id_begin(guard);
 	return true;
 }
 
@@ -237,7 +228,7 @@ idem_guard_op_repeat(struct idem_guard *guard, void (*op_ended)(struct idem_guar
 		idem_guard_trust_mark(guard, &op->fresh);
 	if (!idem_step(op, NULL, &guard->io))
 		return end(guard, op->status);
-	adapt_swap(guard);
+	idem_guard_former_id_begin(guard);
 	return perform(guard);
 }
 

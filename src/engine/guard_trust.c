@@ -10,7 +10,7 @@
 
 /* Stored cells depend on these. */
 static const uint8_t verified_mark[IDEM_TAG_TRUST_LEN] = {'v', 'e', 'r', 0};
-static const uint8_t yielding_mark[IDEM_TAG_TRUST_LEN] = {'u', 'n', 'v', 0};
+static const uint8_t unverified_mark[IDEM_TAG_TRUST_LEN] = {'u', 'n', 'v', 0};
 
 void
 idem_guard_set_trust(struct idem_guard *guard, enum idem_trust own, enum idem_trust former)
@@ -30,16 +30,29 @@ idem_guard_trust_mark(const struct idem_guard *guard, struct idem_tag *tag)
 {
 	if (guard->trust == IDEM_TRUST_VERIFIED)
 		memcpy(tag->b, verified_mark, IDEM_TAG_TRUST_LEN);
-	else if (guard->trust == IDEM_TRUST_YIELDING)
-		memcpy(tag->b, yielding_mark, IDEM_TAG_TRUST_LEN);
+	else if (guard->trust == IDEM_TRUST_COMPETING || guard->trust == IDEM_TRUST_SUSPECT)
+		memcpy(tag->b, unverified_mark, IDEM_TAG_TRUST_LEN);
+}
+
+static bool
+has_mark(const struct idem_cell *cell, const uint8_t mark[IDEM_TAG_TRUST_LEN])
+{
+	return memcmp(cell->tag.b, mark, IDEM_TAG_TRUST_LEN) == 0;
 }
 
 static bool
 is_foreign(enum idem_trust trust, const struct idem_cell *cell)
 {
-	const uint8_t *other = trust == IDEM_TRUST_VERIFIED ? yielding_mark : verified_mark;
-
-	return trust != IDEM_TRUST_ANY && memcmp(cell->tag.b, other, IDEM_TAG_TRUST_LEN) == 0;
+	switch (trust) {
+	case IDEM_TRUST_ANY:
+		return false;
+	case IDEM_TRUST_VERIFIED:
+		return has_mark(cell, unverified_mark);
+	case IDEM_TRUST_SUSPECT:
+		return !has_mark(cell, unverified_mark);
+	default:
+		return has_mark(cell, verified_mark);
+	}
 }
 
 /* Makes it look like another request's lock, which idem_step() neither shows nor replaces. */
@@ -53,59 +66,22 @@ refuse(struct idem_guard *guard)
 		seen->fingerprint.b[i] = (uint8_t)~guard->op.fingerprint.b[i];
 }
 
-static void
-replace(struct idem_guard *guard)
-{
-	struct idem_io *io = &guard->io;
-
-	if (!idem_cell_is_correctable(&io->seen))
-		guard->replaced = io->seen;
-	io->expect = io->seen.tag;
-	io->status = IDEM_PENDING;
-}
-
-/* The very same request may be the caller's own, sent another way: it must not be executed again. */
-static bool
-may_replace(const struct idem_guard *guard, const struct idem_cell *cell)
-{
-	return guard->trust == IDEM_TRUST_VERIFIED &&
-	       (idem_cell_is_correctable(cell) ||
-	        memcmp(cell->fingerprint.b, guard->op.fingerprint.b, IDEM_FINGERPRINT_LEN) != 0);
-}
-
-bool
-idem_guard_trust_step(struct idem_guard *guard)
+void
+idem_guard_trust_filter(struct idem_guard *guard)
 {
 	const struct idem_former_id *former = &guard->former_id;
-	struct idem_io *io = &guard->io;
+	struct idem_cell *seen = &guard->io.seen;
 	bool own = former->stage == IDEM_FORMER_SWAP || former->stage == IDEM_FORMER_OWN;
 
-	if (io->applied || io->seen.state == IDEM_ABSENT ||
-	    !is_foreign(own ? guard->trust : former->trust, &io->seen) ||
-	    (former->is_own && !is_foreign(former->trust, &io->seen)))
-		return false;
-	guard->met_other_trust |= own;
-	if (own && !may_replace(guard, &io->seen)) {
-		refuse(guard);
-	} else if (own && idem_tag_is_zero(&io->expect)) {
-		replace(guard);
-		return true;
-	} else {
-		memset(&io->seen, 0, sizeof io->seen);
-	}
-	return false;
-}
-
-void
-idem_guard_trust_release(struct idem_guard *guard)
-{
-	struct idem_cell *write = &guard->io.write;
-
-	if (guard->op.verb != IDEM_RELEASE || write->state != IDEM_ABSENT ||
-	    guard->replaced.state == IDEM_ABSENT)
+	if (guard->io.applied || seen->state == IDEM_ABSENT ||
+	    !is_foreign(own ? guard->trust : former->trust, seen) ||
+	    (former->is_own && !is_foreign(former->trust, seen)))
 		return;
-	write->state = IDEM_DOUBT;
-	write->attempt = guard->replaced.attempt;
-	write->fingerprint = guard->replaced.fingerprint;
-	memcpy(write->tag.b, yielding_mark, IDEM_TAG_TRUST_LEN);
+	/* A former cell without a mark may be this caller's, so it must not be passed over. */
+	if (!own && (has_mark(seen, verified_mark) || has_mark(seen, unverified_mark))) {
+		memset(seen, 0, sizeof *seen);
+		return;
+	}
+	guard->met_other_trust = true;
+	refuse(guard);
 }

@@ -5,13 +5,12 @@ import time
 
 import pytest
 
-from harness.client import Http1, request
+from harness.client import request
 from harness.idem import Store
 from harness.load import code
 from harness.status import LOCATION, status
 from harness.stores import store_line
 from harness.tokens import ISSUER, Signer, bearer, publish
-from harness.wait import wait_until
 
 SIGNER = Signer("HS256")
 ALICE = f"{ISSUER}#alice"
@@ -61,11 +60,10 @@ def assert_refused(gateway, verified, other):
         answer = request(gateway, who[0], key, headers=who[1], body=body)
         return code(answer) or ("replayed" if answer.replayed else "executed")
 
-    no = "outcome-unknown"
-    for body in (b"{}", b"other"):
-        assert [send(verified, "a", b"{}"), send(other, "a", body)][1] == no and send(verified, "a", b"{}") == "replayed"
-    assert [send(who, "b", b"{}") for who in (other, verified, other)] == ["executed", no, "replayed"]
-    assert [send(*each) for each in [(other, "c", b"other"), (verified, "c", b"{}")] * 2] == ["executed", "executed", no, "replayed"]
+    for n, (first, second) in enumerate([(verified, other), (other, verified)]):
+        assert send(first, f"key-{n}", b"{}") == "executed"
+        assert [send(second, f"key-{n}", body) for body in (b"{}", b"other")] == ["outcome-unknown"] * 2
+        assert send(first, f"key-{n}", b"{}") == "replayed"
     assert {warning["code"] for warning in status(gateway)["scope_warnings"]} == {"scopes-collide"}
 
 
@@ -74,8 +72,8 @@ def assert_refused(gateway, verified, other):
     ("TOKEN;", {"iss": None}, "#alice"),
     ("TOKEN issuer=my#sso;", {"iss": "my#sso"}, "my%23sso#alice"),
     ("TOKEN issuer=sso; idempotency_scope '$host ${idempotency_caller}!';", {"iss": "sso"}, "gateway sso#alice!"),
-    ("TOKEN; idempotency_scope $mapped_caller;", {}, ALICE),
-    ("TOKEN; idempotency_token_claim $account /account; set $id $account; idempotency_scope 'id $id';", {"account": 42}, "id 42"),
+    ("TOKEN; idempotency_scope $mapped_caller verified;", {}, ALICE),
+    ("TOKEN; idempotency_token_claim $account /account; set $id $account; idempotency_scope 'id $id' verified;", {"account": 42}, "id 42"),
     ("TOKEN;" + ACCOUNT, {"account": 42}, "42"),
     ("TOKEN; idempotency_token_claim $account /account; idempotency_scope 'account $account';", {"account": 42}, "account 42"),
 ], ids=["default", "no-issuer", "odd-issuer", "composed", "map", "set", "claim", "prefixed-claim"])
@@ -91,17 +89,38 @@ def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, 
 
 @pytest.mark.parametrize("jwt,scope", [pytest.param("TOKEN;", ALICE, marks=pytest.mark.sweep), ("TOKEN;" + ACCOUNT, "42")],
                          ids=["default", "claim"])
-@pytest.mark.parametrize("other,sub", [
-    ("", None), ("TOKEN; idempotency_scope $http_x_api_key;", "mallory"), ("TOKEN; idempotency_scope $mapped;", "ali"),
-    ("TOKEN; idempotency_former_scope $mapped;", "mallory"), (SESSION + "$http_x_api_key;", None),
-    ("auth_basic off; idempotency_scope $remote_user$http_x_api_key;", None)])
-def test_no_expression_and_no_token_of_ones_own_leads_to_another_caller(site, jwt, scope, other, sub):
+@pytest.mark.parametrize("other,sub", [("", None), ("TOKEN; idempotency_scope $http_x_api_key;", "mallory"),
+                                       (SESSION + "$http_x_api_key;", None)])
+def test_a_scope_from_the_request_is_refused_beside_a_verified_one(site, jwt, scope, other, sub):
     credentials = bearer(SIGNER.token(sub=sub)) if sub else [("Authorization", scope)]
-    gateway = site(jwt=jwt, other=other)
-    check = assert_apart if scope == ALICE or "former" in other else assert_refused
-    check(gateway, ("/jwt", bearer(SIGNER.token(account=42))), ("/other", [*credentials, ("X-Api-Key", scope)]))
+    assert_refused(site(jwt=jwt, other=other), ("/jwt", bearer(SIGNER.token(account=42))), ("/other", [*credentials, ("X-Api-Key", scope)]))
 
 
+@pytest.mark.parametrize("first,other,asked", [
+    ("TOKEN;", "idempotency_scope $mapped;", True), ("TOKEN;", SESSION + "$mapped;", True),
+    ("TOKEN;", "auth_basic off; idempotency_scope $remote_user;", True), ("", "TOKEN; idempotency_scope $mapped_caller;", True),
+    ("TOKEN;", "idempotency_scope $mapped unverified;", False), ("TOKEN;", "idempotency other; idempotency_scope $mapped;", False),
+    ("", "idempotency_scope $mapped;", False), ("TOKEN;", SESSION + ";", False)])
+def test_a_scope_of_unknown_origin_is_asked_about_where_it_matters(site, first, other, asked):
+    failed, text = site(run=False, first=first, other=other).test()
+    assert not failed and ('location "/other" may or may not be chosen by clients' in text) == asked
+
+
+def test_a_mapped_api_key_does_not_get_a_token_callers_record(site, key):
+    gateway = site(jwt="TOKEN;", other="idempotency_scope $mapped;")
+    request(gateway, "/jwt", key, headers=bearer(SIGNER.token()))
+    assert code(request(gateway, "/other", key, headers=[("X-Api-Key", ALICE)])) == "outcome-unknown"
+
+
+def test_an_account_is_verified_also_where_an_earlier_location_has_set_it(site, key):
+    gateway = site(app="idempotency_scope $user;", routed=SESSION.partition("idempotency_scope")[0] + "try_files /none /app;",
+                   direct=SESSION + ";", other="")
+    first = request(gateway, "/routed", key, headers=[("X-Session", "42")])
+    assert request(gateway, "/direct", key, headers=[("X-Session", "42")]).body == first.body
+    assert code(request(gateway, "/other", key, headers=[("Authorization", "42")])) == "outcome-unknown"
+
+
+@pytest.mark.each_store
 @pytest.mark.parametrize("lines,headers", [
     (SESSION + ";", [("X-Session", "alice")]), ("idempotency_scope $http_x_user verified;", [("X-User", "alice")]),
     ("auth_basic shop; auth_basic_user_file PASSWORDS; idempotency_scope $remote_user;", [("Authorization", "Basic YWxpY2U6cHc=")])],
@@ -112,28 +131,6 @@ def test_callers_that_nginx_has_verified_are_protected_like_a_tokens(site, open_
     gateway = site(login=lines.replace("PASSWORDS", str(passwords)), other="")
     assert has_id_of(request(gateway, "/login", "id", headers=headers), "alice") and status(gateway)["scope_warnings"] == []
     assert_refused(gateway, ("/login", headers), ("/other", [("Authorization", "alice")]))
-
-
-@pytest.mark.each_store
-def test_a_running_unverified_request_neither_holds_up_nor_frees_a_verified_callers_key(site, tally, key):
-    gateway, token = site(jwt="TOKEN;" + ACCOUNT, other=""), bearer(SIGNER.token(account=42))
-    with Http1(gateway.port) as other:
-        other.send("/other?gate=g&status=429", key, headers=[("Authorization", "42")], body=b"other")
-        wait_until(tally.count, what="the execution")
-        first = request(gateway, "/jwt", key, headers=token)
-        tally.open("g")
-        assert other.read().status == 429
-    assert first.status == 200 and request(gateway, "/jwt", key, headers=token).same_as(first) and tally.count("/jwt") == 1
-
-
-@pytest.mark.each_store
-def test_a_record_that_was_replaced_is_not_executed_again_after_a_release(site, tally, key):
-    gateway, token = site(jwt="TOKEN;" + ACCOUNT, other=""), bearer(SIGNER.token(account=42))
-    other = {"headers": [("Authorization", "42")], "body": b"other"}
-    assert request(gateway, "/other", key, **other).status == 200
-    assert request(gateway, "/jwt?status=429", key, headers=token).status == 429
-    assert code(request(gateway, "/other", key, **other)) == "outcome-unknown" and tally.count("/other") == 1
-    assert request(gateway, "/jwt", key, headers=token).status == 200
 
 
 @pytest.mark.durable_only
@@ -160,13 +157,13 @@ def test_a_callers_record_without_a_mark_is_protected_by_its_form(site, key, jwt
     first = request(gateway, "/jwt", key, headers=[("Authorization", ALICE)])
     gateway.parts["server"] = site(run=False, jwt=jwt, other="").parts["server"]
     assert gateway.reload() == "reloaded"
-    assert not request(gateway, "/other", key, headers=[("Authorization", ALICE)]).replayed
+    assert code(request(gateway, "/other", key, headers=[("Authorization", ALICE)])) == "outcome-unknown"
     assert request(gateway, "/jwt", key, headers=bearer(SIGNER.token())).same_as(first)
     assert [(each["location"], each["code"]) for each in status(gateway)["scope_warnings"]] == [("/other", "scopes-collide")]
 
 
 @pytest.mark.parametrize("jwt,other,value,scope", [
-    ("", "idempotency_scope $http_x_api_key;", ALICE, ALICE),
+    ("TOKEN;", "idempotency_scope $http_x_api_key;", ALICE, ALICE),
     ("TOKEN;", "idempotency other; idempotency_scope $http_x_api_key;", ALICE, ALICE),
     ("TOKEN;", "idempotency_scope $http_x_api_key verified;", ALICE, ALICE),
     ("TOKEN;", "idempotency_scope $scheme://$host#$http_x_api_key;", "one", "http://gateway#one"),
@@ -179,7 +176,7 @@ def test_a_callers_record_without_a_mark_is_protected_by_its_form(site, key, jwt
 def test_other_scopes_keep_their_ids(site, key, jwt, other, value, scope):
     gateway = site(jwt=jwt, other=other)
     answer = request(gateway, "/other", key, headers=[("X-Api-Key", value), ("X-Session", value), *bearer(SIGNER.token(account=scope))])
-    assert answer.get("X-Id") == id_of(scope, key) and "[warn]" not in gateway.log()
+    assert answer.get("X-Id") == id_of(scope, key)
 
 
 KEY = "idempotency_scope $http_x_api_key;"

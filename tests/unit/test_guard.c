@@ -1273,7 +1273,6 @@ claim_beside_other_trust(enum idem_trust first, enum idem_trust second, char req
 	WORLD(world);
 	struct host host = {0};
 	struct idem_guard *guard = guard_with_trust(&world, first, 'a', &host);
-	bool replaces = second == IDEM_TRUST_VERIFIED && request != 'a';
 
 	assert_ok(complete(guard, "first"));
 	idem_guard_free(guard);
@@ -1282,15 +1281,13 @@ claim_beside_other_trust(enum idem_trust first, enum idem_trust second, char req
 	guard = guard_with_trust(&world, second, request, &host);
 	assert_true(idem_guard_status(guard) == IDEM_OK || faults != 0);
 	if (idem_guard_status(guard) == IDEM_OK) {
-		assert_int_equal(idem_guard_verdict(guard), replaces ? IDEM_EXECUTE : IDEM_MISMATCH);
+		assert_int_equal(idem_guard_verdict(guard), IDEM_MISMATCH);
 		assert_true(idem_guard_met_other_trust(guard));
 		assert_int_equal(idem_guard_found(guard)->payload.len, 0);
 	}
 	idem_guard_free(guard);
 	sim_pass(&world.loop, 5000);
-	assert_int_not_equal(sim_find(&world.store, id_of(7))->cell.state, IDEM_ABSENT);
-	if (!replaces)
-		assert_memory_equal(sim_find(&world.store, id_of(7))->cell.payload.data, "first", 5);
+	assert_memory_equal(sim_find(&world.store, id_of(7))->cell.payload.data, "first", 5);
 	assert_quiet(&world);
 }
 
@@ -1298,7 +1295,8 @@ TEST(verified_and_unverified_callers_stay_apart_whatever_two_faults_the_store_ha
 {
 	for (unsigned n = 0; n < 2 * SIM_FAULTS * SIM_FAULTS; n++) {
 		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_UNVERIFIED, "ax"[n % 2], n / 2);
-		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_YIELDING, "ax"[n % 2], n / 2);
-		claim_beside_other_trust(IDEM_TRUST_YIELDING, IDEM_TRUST_VERIFIED, "ax"[n % 2], n / 2);
+		claim_beside_other_trust(IDEM_TRUST_VERIFIED, IDEM_TRUST_COMPETING, "ax"[n % 2], n / 2);
+		claim_beside_other_trust(IDEM_TRUST_ANY, IDEM_TRUST_SUSPECT, "ax"[n % 2], n / 2);
+		claim_beside_other_trust(IDEM_TRUST_COMPETING, IDEM_TRUST_VERIFIED, "ax"[n % 2], n / 2);
 	}
 }
