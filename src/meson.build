@@ -147,7 +147,7 @@ idem_sources = core_sources + shared_sources + server_sources + redis_sources + 
 
 core_deps = [openssl, jansson, lmdb, threads, cc.find_library('m', required: false)]
 redis_deps = [openssl, ssl, hiredis, threads]
-postgres_deps = [libpq, threads]
+postgres_deps = [libpq, openssl, threads]
 
 # Each source is compiled once, whatever it is linked into.
 parts = {}

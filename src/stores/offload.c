@@ -2,9 +2,11 @@
 #include "offload.h"
 
 #include <errno.h>
+#include <openssl/crypto.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "../engine/container.h"
@@ -20,6 +22,39 @@ struct idem_offload {
 	atomic_int state;
 	atomic_int users; /* the thread and the loop's side; the last one frees it */
 };
+
+#define EXIT_WAIT_MS 500
+
+static atomic_int working; /* threads of this process */
+static int exit_handler_error;
+
+/*
+ * exit(3) destroys the state of Kerberos and OpenSSL, and a thread that is still inside them aborts the
+ * process. A thread that takes longer than this is waiting for the network.
+ */
+static void
+wait_for_threads(void)
+{
+	const struct timespec pause = {0, 1000000};
+
+	for (int ms = 0; ms < EXIT_WAIT_MS && atomic_load(&working) > 0; ms++)
+		(void)nanosleep(&pause, NULL);
+}
+
+static void
+forget_threads(void)
+{
+	atomic_store(&working, 0);
+}
+
+/* Exit handlers run in reverse order, so OpenSSL's must be registered first. */
+static void
+register_exit_handler(void)
+{
+	if (OPENSSL_init_crypto(0, NULL) != 1 || pthread_atfork(NULL, NULL, forget_threads) != 0 ||
+	    atexit(wait_for_threads) != 0)
+		exit_handler_error = ENOMEM;
+}
 
 static void
 leave(struct idem_offload *offload)
@@ -45,6 +80,7 @@ work(void *data)
 		(void)rang; /* the counter is 0: eventfd(2) takes it */
 	}
 	leave(offload);
+	atomic_fetch_sub(&working, 1);
 	return NULL;
 }
 
@@ -74,15 +110,21 @@ bell_rang(struct idem_fd *bell, unsigned readiness)
 static int
 start_thread(struct idem_offload *offload)
 {
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	pthread_attr_t attributes;
 	pthread_t thread;
-	int rc = pthread_attr_init(&attributes);
+	int rc = pthread_once(&once, register_exit_handler);
 
+	if (rc == 0)
+		rc = exit_handler_error != 0 ? exit_handler_error : pthread_attr_init(&attributes);
 	if (rc != 0)
 		return rc;
+	atomic_fetch_add(&working, 1);
 	rc = pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
 	if (rc == 0)
 		rc = idem_thread_start(&thread, &attributes, work, offload);
+	if (rc != 0)
+		atomic_fetch_sub(&working, 1);
 	(void)pthread_attr_destroy(&attributes);
 	return rc;
 }

@@ -1,6 +1,9 @@
 /* Work on a thread of its own: it is done on the loop's thread, or discarded, and never both. */
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "../../../src/stores/offload.h"
@@ -112,4 +115,36 @@ TEST(what_is_cancelled_at_any_moment_is_discarded_once)
 	}
 	assert_false(job.done);
 	idem_poll_loop_free(loop);
+}
+
+/* Its exit code tells that the process outlived the work. */
+static void
+end_the_process(void *data)
+{
+	(void)data;
+	(void)usleep(20000);
+	_exit(42);
+}
+
+TEST(exit_waits_for_work_that_was_cancelled)
+{
+	static const struct idem_offload_ops slow = {end_the_process, is_done, is_discarded};
+	struct idem_offload *offload;
+	struct idem_loop *loop;
+	struct job job;
+	pid_t child;
+	int status;
+
+	assert_int_equal(fflush(NULL), 0);
+	child = fork();
+	assert_int_not_equal(child, -1);
+	if (child == 0) {
+		set_up(&job, &loop);
+		if (idem_offload_start(&offload, loop, &slow, &job) == IDEM_OK)
+			idem_offload_cancel(offload);
+		exit(0);
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_true(WIFEXITED(status));
+	assert_int_equal(WEXITSTATUS(status), 42);
 }
