@@ -241,8 +241,10 @@ report_success_without_record(const struct request *request)
 static bool
 is_stale(const struct request *request)
 {
-	return request->result == IDEM_OK ? idem_call_verdict(request->call) == IDEM_LOST
-	                                  : idem_call_is_lost(request->call);
+	if (request->result == IDEM_OK)
+		return idem_call_verdict(request->call) == IDEM_LOST;
+	return idem_call_is_lost(request->call) ||
+	       (request->mhd->settings.ask != NULL && idem_call_lease_expired(request->call));
 }
 
 static enum MHD_Result

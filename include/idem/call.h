@@ -172,6 +172,12 @@ IDEM_API int idem_call_response(const struct idem_call *call,
 IDEM_API bool idem_call_is_lost(const struct idem_call *call);
 
 /*
+ * After settling has failed: had the lease expired by then?  A program that calls idem_resolve_retry() must
+ * then withhold its response, because a retry may have taken the key over.
+ */
+IDEM_API bool idem_call_lease_expired(const struct idem_call *call) IDEM_MUST_CHECK;
+
+/*
  * The four that settle a call whose verdict is IDEM_EXECUTE: exactly one of them, once.  They wait for the
  * store.  IDEM_OK: look at the verdict.  IDEM_RECORDED: done.  IDEM_LOST: the key was somebody else's by
  * then, and nothing was written.  IDEM_REPLAY: it was finished by its claim (idem_call_claimed()), and

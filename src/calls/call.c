@@ -28,7 +28,7 @@ struct idem_call {
 	/* What came of the errand; written before it ends. */
 	int status;
 	enum idem_verdict verdict;
-	bool key_used;
+	bool key_used, lease_expired;
 	uint32_t attempt;
 	uint64_t lease_left_ms;
 	unsigned schema_version;
@@ -98,7 +98,8 @@ settled(struct idem_guard *guard, void *host)
 	if (verdict == IDEM_REPLAY)
 		call->found = idem_guard_found(guard)->payload;
 	/* A retry may have taken the key over, and the store cannot say. */
-	if (status != IDEM_OK && call->idem->policy.retry_in_doubt && idem_guard_lease_is_over(guard))
+	call->lease_expired = status != IDEM_OK && idem_guard_lease_is_over(guard);
+	if (call->lease_expired && call->idem->policy.retry_in_doubt)
 		atomic_store(&call->lost, true);
 	end(call, status, verdict);
 }
@@ -293,6 +294,12 @@ idem_call_response(const struct idem_call *call, struct idem_response *ret_respo
 	if (call->verdict != IDEM_REPLAY)
 		return IDEM_E_INVALID;
 	return idem_response_decode(call->found, ret_response);
+}
+
+bool
+idem_call_lease_expired(const struct idem_call *call)
+{
+	return call->lease_expired;
 }
 
 bool
