@@ -321,6 +321,24 @@ def test_a_master_that_restarts_while_its_replica_takes_over_is_no_other_server(
 
 
 @pytest.mark.sweep
+def test_another_server_is_reported_although_the_first_has_lost_its_replica(served, redis, name, key):
+    first, second = two_servers(redis, *QUICK)
+    replica = redis(*QUICK, "--replicaof", first.host, str(first.port))
+    origin = redis(*QUICK)
+    second.cli("REPLICAOF", origin.host, str(origin.port))
+    wait_until(lambda: replica.info("master_link_status") == second.info("master_link_status") == "up")
+    wait_until(lambda: int(second.info("uptime_in_seconds")) > 6)
+    second.cli("REPLICAOF", "NO", "ONE")
+    gateway = served(f"redis://store.test:{first.port}?wait_replicas=1,5000")
+    record(gateway, key)
+    replica.kill()
+    surveyed(gateway, first)
+    name.move("127.0.0.2")
+    first.kill()
+    logged(gateway, CHANGED)
+
+
+@pytest.mark.sweep
 def test_a_first_replica_that_takes_over_between_two_checks_is_no_other_server(served, redis, name, key):
     """A master takes a new replication id when its first replica connects."""
     first, second = two_servers(redis, *QUICK)

@@ -71,8 +71,10 @@ idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 	(void)idem_redis_info_text(info, "master_replid", now.history);
 	(void)idem_redis_info_text(info, "master_replid2", now.former_history);
 	now.is_unreplicated = idem_redis_info_is(info, "repl_backlog_active", "0");
-	now.lacks_replicas = idem_redis_info_number(info, "connected_slaves", &replicas) &&
-	                     replicas < node->store->hub.uri.wait_replicas;
+	now.lacks_replicas =
+		idem_redis_info_number(info, "connected_slaves", &replicas) &&
+		replicas < node->store->hub.uri.wait_replicas &&
+		(node->identity.lacks_replicas || strcmp(now.process, node->identity.process) != 0);
 	(void)snprintf(database, sizeof database, "db%u", node->store->hub.uri.database);
 	now.has_keys = idem_redis_info_field(info, database) != NULL;
 	now.emptied = node->identity.has_keys && !now.has_keys && strstr(info, "# Keyspace") != NULL &&

@@ -358,7 +358,7 @@ struct identity {
 	char history[INFO_VALUE_MAX], former_history[INFO_VALUE_MAX]; /* the replication ids */
 	uint64_t seen_ms;
 	bool is_unreplicated;   /* it keeps no backlog for replicas */
-	bool lacks_replicas;    /* it has fewer than wait_replicas, so none of its writes count */
+	bool lacks_replicas;    /* this process was never seen with wait_replicas replicas */
 	bool has_keys, emptied; /* its database; emptied: since the INFO before */
 };
 
