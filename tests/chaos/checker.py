@@ -29,7 +29,7 @@ PROMISES = {
     "4": ("A key serves one caller", "keys executed for several callers"),
     "access": ("A replay must pass access control", "retries denied"),
     "5": ("An execution outlives its client", "responses replayed after a hang-up"),
-    "6": ("A stale execution never wins", "executions taken over"),
+    "6": ("A stale execution never wins", "live executions taken over"),
     "7": ("Doubt is reported", "keys left in doubt"),
     "8": ("A correctable error does not use up a key", "corrected requests"),
     "liveness": ("Every key gets an answer after the faults", "keys asked again"),
@@ -67,6 +67,7 @@ class Verdict:
         callers = collections.Counter(key for (_, key), (_, executions) in keys.items() if executions)
         self.cases["4"] = sum(count > 1 for count in callers.values())
         self._workers_recover()
+        self._refusals_have_causes()
 
     def broken(self, promise, event, text):
         self.violations[promise].append(f"{event['key']} of {event['caller']}: {event['type']} {event['id']} {text}")
@@ -83,6 +84,13 @@ class Verdict:
         for worker, requests in answers.items():
             if len(requests) >= 3 and all(request["code"] == "store-unavailable" for request in requests):
                 self.broken("liveness", requests[-1], f"was refused, like all others at worker {worker} after the faults")
+
+    def _refusals_have_causes(self):
+        """Gateways recover within a second. A busy machine can still make a store time out now and then."""
+        refused = [request for request in self.requests.values()
+                   if request["code"] == "store-unavailable" and not self.faults_during(request["start"] - 1, request["end"])]
+        if len(refused) > 10 + len(self.requests) // 200:
+            self.broken("liveness", refused[-1], f"is one of {len(refused)} that got store-unavailable without a fault")
 
     def injected(self, kind):
         """For each fault of that kind, whether it had an effect."""
@@ -134,7 +142,8 @@ class Key:
         own = [execution for execution in self.executions if execution["request"] == request["id"]]
         end = max(event["end"] for event in [request, *own])
         return any(execution["cut"] for execution in own) or any(
-            self.blocks_store(fault, request) or fault["workers"] and fault["gateway"] == request["gateway"]
+            self.blocks_store(fault, request) or (any(execution["worker"] in fault["workers"] for execution in own) if own
+                                                  else fault["workers"] and fault["gateway"] == request["gateway"])
             for fault in self.verdict.faults_during(request["start"], end + 1))
 
     def blocks_store(self, fault, event):
@@ -150,6 +159,14 @@ class Key:
         return (self.origin(execution)["result"] == "store_error" or self.died(execution)) and any(
             self.blocks_store(fault, execution) or fault["kind"] == "freeze-worker" and execution["worker"] in fault["workers"]
             for fault in self.faults_of(execution))
+
+    def could_not_record(self, execution):
+        """A gateway must keep trying until its lease expires or its worker dies. Cut connections alone leave it time enough."""
+        lease_end = self.origin(execution)["start"] + LEASE - 0.5
+        return self.store_failed(execution) and any(
+            fault["kind"] == "stall" or execution["worker"] in fault["workers"]
+            or self.blocks_store(fault, execution) and fault["kind"] != "cut-store" and fault["end"] >= lease_end
+            for fault in self.verdict.faults_during(execution["start"], execution["end"] + LEASE))
 
     def acknowledged(self, execution):
         """A busy machine can delay a record without any fault. It must still arrive: see recorded()."""
@@ -175,7 +192,7 @@ class Key:
         self.cases["1"] += bool(self.effects) and len(self.requests) > 1
         for earlier, later in zip(self.effects, self.effects[1:]):
             in_doubt = self.retries and 0 < earlier["attempt"] < later["attempt"] and self.disturbed(self.origin(earlier))
-            if not in_doubt:
+            if not (in_doubt and (earlier["cut"] or later["start"] >= self.origin(earlier)["start"] + LEASE)):
                 self.broken("1", later, f"repeats execution {earlier['id']}")
         for execution in self.executions:
             origin = self.origin(execution)
@@ -225,6 +242,9 @@ class Key:
                 self.cases["access"] += any(execution["end"] < request["start"] for execution in self.effects)
                 if request["status"] != 403 or source:
                     self.broken("access", request, f"had no access, but got {answer(request)}")
+        for execution in self.executions:
+            if self.origin(execution)["revoked"]:
+                self.broken("access", execution, "had no access")
         for request in self.answered():
             rivals = self.rivals(request)
             if (request["code"] == "key-reused" and all(other["body"] == request["body"] for other in rivals)
@@ -239,7 +259,8 @@ class Key:
             gone = origin["ending"] == "hung up" and origin["end"] < execution["end"]
             if audits[-1]["execution"] == execution["id"]:
                 self.cases["5"] += gone
-            elif not (execution["cut"] or self.store_failed(execution) or self.had_no_room(audits[-1])
+                self.cases["late"] += origin["result"] == "store_error"
+            elif not (execution["cut"] or self.could_not_record(execution) or self.had_no_room(audits[-1])
                       or self.died(execution) and origin["ending"] != "complete"):
                 self.broken("5" if gone else "2", execution, f"is lost: the last retry got {answer(audits[-1])}")
 
@@ -248,7 +269,7 @@ class Key:
             successors = [other for other in self.effects if other["attempt"] > stale["attempt"] > 0 and other["body"] == stale["body"]]
             if not successors or not has_effect(stale):
                 continue
-            self.cases["6"] += 1
+            self.cases["6"] += stale["sent"] and not stale["cut"] and not self.died(stale)  # the others have no response to win with
             taken_over = min(other["start"] for other in successors)
             for request in self.answered():
                 if request["execution"] == stale["id"] and (request["replayed"] or taken_over < stale["end"] or not self.store_failed(stale)):
@@ -279,6 +300,11 @@ class Key:
                     self.broken("8", request, f"corrects request {refusal['id']}, but got key-reused")
 
     def answered_in_the_end(self):
+        for request in self.all_requests:
+            kills = {fault["kind"] for fault in self.verdict.faults_during(request["start"], request["end"]) if fault["gateway"] == request["gateway"]}
+            if (request["ending"] == "no connection" and "kill-gateway" not in kills
+                    or request["ending"] == "broken" and request["replayed"] and not kills & {"kill-gateway", "kill-worker"}):
+                self.broken("liveness", request, f"failed ({request['ending']}), although nothing was killed")
         for request in self.requests:
             if request["ending"] == "timeout" or request["ending"] == "broken" and not self.disturbed(request):
                 self.broken("liveness", request, f"got no whole answer ({request['ending']})")
@@ -316,6 +342,7 @@ def report(path):
         print(f"  {promise if promise.isdigit() else '':2}{words:43}{outcome:17}{verdict.cases[promise]:7,} {case}")
         for text in found[:5]:
             print("      " + text)
+    print(f"  {verdict.cases['late']} responses were recorded after a store failure, within their leases.")
     for text in verdict.troubles[:5]:
         print("  FAILURE: " + text)
     if verdict.gaps():

@@ -39,7 +39,7 @@ class History:
                                **{name: execution[name] for name in ("status", "digest", "caller", "key", "body")}, **more})
 
     def fault(self, kind, during, gateway=None, workers=()):
-        return self.add(type="fault", kind=kind, gateway=gateway, workers=workers, effect=True, start=during["start"], end=during["end"])
+        return self.add(type="fault", kind=kind, gateway=gateway, workers=workers, effect=True, start=during["start"], end=during["end"] + 1)
 
     def verdict(self):
         return checker.Verdict(self.events)
@@ -117,7 +117,7 @@ def test_an_acknowledged_response_that_a_failover_loses(history, planted):
     history.request(code="outcome-unknown", audit=True)
 
 
-@breaks("2")
+@breaks("2", "7")
 def test_a_store_error_without_a_fault_of_the_store(history, planted):
     request, _ = history.execute(result="store_error")
     history.fault("kill-worker", request, 0, [8]) if planted else history.fault("kill-store", request)
@@ -181,7 +181,7 @@ def test_a_replay_without_access(history, planted):
     history.replay(execution, revoked=True) if planted else history.request(revoked=True, status=403)
 
 
-@breaks("5")
+@breaks("5", "7")
 def test_a_response_that_is_lost_with_its_client(history, planted):
     request, _ = history.execute(ending="hung up", result=None)
     request["end"] = request["start"]
@@ -268,6 +268,60 @@ def test_a_key_that_the_audit_missed(history, planted):
 def test_a_worker_that_never_recovers(history, planted):
     for _ in range(3):
         history.request(code="store-unavailable", audit=True, worker=8 if planted else 7)
+    history.execute(audit=True)
+
+
+@breaks("1")
+def test_a_takeover_within_the_lease(history, planted):
+    request, _ = history.execute(policy="retry", ending="hung up")
+    history.fault("cut-store", request)
+    history.execute(policy="retry", attempt=2, audit=True, start=request["start"] + (1 if planted else checker.LEASE))
+
+
+@breaks("1")
+def test_a_takeover_after_another_worker_was_killed(history, planted):
+    history.fault("kill-worker", history.execute(policy="retry", ending="hung up")[0], 0, [8 if planted else 7])
+    history.execute(policy="retry", attempt=2, audit=True)
+
+
+@breaks("2")
+def test_a_gateway_that_gives_up_before_its_lease_ends(history, planted):
+    request, execution = history.execute(result="store_error")
+    history.fault("kill-store", request)["end"] = execution["end"] if planted else request["start"] + checker.LEASE
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("1", "2", "6")
+def test_a_stale_429_that_releases_the_key(history, planted):
+    history.fault("freeze-worker", history.execute(429, policy="retry")[0], 0, [7])
+    _, successor = history.execute(policy="retry", attempt=2)
+    history.execute(policy="retry", audit=True) if planted else history.replay(successor, policy="retry", audit=True)
+
+
+@breaks("liveness")
+def test_many_refusals_without_a_fault(history, planted):
+    for _ in range(50 if planted else 2):
+        history.request(code="store-unavailable")
+    history.execute(audit=True)
+
+
+@breaks("liveness")
+def test_a_refused_connection(history, planted):
+    history.fault("reload" if planted else "kill-gateway", history.request(ending="no connection"), 0)
+    history.execute(audit=True)
+
+
+@breaks("liveness")
+def test_a_replay_that_breaks_off(history, planted):
+    request = history.replay(history.execute(audit=True)[1], ending="broken")
+    history.fault("kill-store", request) if planted else history.fault("kill-worker", request, 0, [7])
+
+
+@breaks("access")
+def test_a_denied_request_that_is_executed(history, planted):
+    request, _ = history.execute(429, revoked=planted)
+    if planted:
+        request.update(status=403, execution=None)
     history.execute(audit=True)
 
 

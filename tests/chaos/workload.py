@@ -116,7 +116,7 @@ class Clients:
         dice = random.Random(f"{self.seed} {key}")
         policy, seconds, busy = dice.choice(["reject"] * 3 + ["retry"]), dice.choice([0] * 24 + [0.05, 0.1, 0.2, 0.4] * 3 + [1, 4]), dice.random() < 0.1
         if key.startswith(("slow", "probe")):
-            policy, seconds, busy = *key.split("-")[1:3], False
+            policy, seconds, busy = *key.split("-")[1:3], key.startswith("slowbusy")
         return policy, (f"seconds={seconds}&size={dice.choice([20, 200, 200, 3000, 3000, 20000])}&status={dice.choice([201] * 9 + [500])}"
                         + "&stream=1" * (dice.random() < 0.3) + "&busy=1" * busy)
 
@@ -178,8 +178,9 @@ class Clients:
             while not is_final(self.send("ann", key, "usual", (gateway + 1) % len(self.gateways))) and not self.over.wait(0.3):
                 pass
 
-        for policy, seconds in (("reject", 2), ("reject", LEASE + 2), ("retry", 2), ("retry", LEASE + 2)):
-            key = f"slow-{policy}-{seconds}-{next(self.ids)}"
+        # The backend ends "slowbusy" with 429, so a stale execution tries to release its successor's key.
+        for kind in ("slow-reject-2", f"slow-reject-{LEASE + 2}", "slow-retry-2", f"slowbusy-retry-{LEASE + 2}", f"slow-retry-{LEASE + 2}"):
+            key = f"{kind}-{next(self.ids)}"
             self._spawn(self.send, "ann", key, "usual", gateway)
             self._spawn(duplicate, key)
         return key
