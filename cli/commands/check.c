@@ -57,18 +57,18 @@ const struct command command_check = {
 	.summary = "test whether an API is idempotent, with or without Idem",
 	.usage = "URL",
 	.help = "Tests from outside whether an HTTP API is idempotent, with or without Idem. Give it a "
-                "request that "
+		"request that "
 		"succeeds, as you would to curl. It repeats that request: as a retry, as racing duplicates, "
-                "after "
+		"after "
 		"hanging up, with another body, with a missing and a malformed key, and as another caller. "
-                "The "
+		"The "
 		"requests are real, so use a test account. It asks before it sends any.\v"
 		"Example:\n"
 		"  idem check https://api.example.com/charges -H @credentials.txt \\\n"
 		"    -H 'Content-Type: application/json' -d '{\"amount\":100}' \\\n"
 		"    --count 'psql -Atc \"select count(*) from charges\"'\n\n"
 		"Exits with 0 if every rule passed, 1 if one failed or you did not agree, 2 for wrong "
-                "arguments, 3 if "
+		"arguments, 3 if "
 		"the request does not succeed at all, and 4 if no rule failed but one cannot be told.",
 	.own_group = check_argp,
 	.own_input = &options,

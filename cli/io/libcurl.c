@@ -13,7 +13,8 @@ libcurl_open(const char *ca_file)
 		say("cannot initialize libcurl");
 		return NULL;
 	}
-	/* The bundle's launcher sets this variable where the system keeps its certificates elsewhere than Debian. */
+	/* The bundle's launcher sets this variable where the system keeps its certificates elsewhere than
+	 * Debian. */
 	if (ca_file == NULL)
 		ca_file = getenv("SSL_CERT_FILE");
 
