@@ -64,9 +64,19 @@ TEST(a_copy_of_any_length_is_whole_or_refused)
 
 	copy = set_up_closed(&bench);
 	for (size_t len = 8192; len < copy.len; len += 4096 * 3 + 1) {
+		struct idem_lmdb_options options = lmdb_world_options(&bench.world, NULL);
+		char why[512];
+
 		write_file(bench.data, copy.bytes, len);
 		forget_run(&bench);
-		assert_refused(&bench, IDEM_E_CORRUPT, "cut short");
+		/* The last pages may happen to be free ones. */
+		if (len > copy.len / 2 && idem_lmdb_check(&options, why, sizeof why) == IDEM_OK) {
+			bench_open(&bench);
+			assert_whole(&bench);
+			bench_close(&bench);
+		} else {
+			assert_refused(&bench, IDEM_E_CORRUPT, "cut short");
+		}
 	}
 	write_file(bench.data, copy.bytes, copy.len);
 	forget_run(&bench);
