@@ -198,7 +198,7 @@ def test_a_gateway_follows_a_rotation_and_outlasts_an_outage(serve, tally, certi
         wait_until(lambda: issuer.asked.count(failure) >= 3, what="failed downloads")
         assert status(served, ONE, key) == 200 and served.said().count("status 500") == 1
         issuer.pages["/jwks"] = jwks(TWO)
-        wait_until(lambda: [status(served, signer, key) == 200 for signer in (TWO, ONE)] == [True, False], what="the rotation")
+        wait_until(lambda: [status(served, signer, key) for signer in (TWO, ONE)] == [200, 401], what="the rotation")
     assert tally.count("/a") == 1
 
 
