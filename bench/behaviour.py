@@ -1,4 +1,5 @@
 """What each guard does when things go wrong. The API writes each execution into a ledger, which decides."""
+import collections
 import concurrent.futures
 import json
 import pathlib
@@ -7,11 +8,12 @@ import struct
 import time
 from collections.abc import Callable
 
-from load import table
+from load import Client, table
 from servers import wait_for
-from setups import GUARDS, Client, Kind, Setup
+from setups import GUARDS, IDEM, LUA, POWERTOOLS, Kind, Setup
 
-LOCK_MS = 2000
+SHORT_LOCK_MS = 2000
+PAUSE = 1.25 * SHORT_LOCK_MS / 1000  # seconds, after which a short lock has expired
 RACERS, RACES = 20, 5
 Verdict = tuple[bool, str]  # whether it was safe, and what was seen
 
@@ -42,40 +44,56 @@ class Trial:
     def executions(self) -> int:
         return self.setup.ledger.read_text().split().count(self.key)
 
-    def once(self, status: int) -> Verdict:
+    def once(self, allowed: bool, answers: object) -> Verdict:
+        """allowed: whether the clients got what they should."""
         count = self.executions()
-        if count > 1:
-            return False, f"{count} executions"
-        return True, ("once" if count else "not executed") + ("" if status == 201 else f", {status or 'no response'}")
+        return allowed and count == 1, f"{'once' if count == 1 else f'{count} executions'}, {answers or 'no response'}"
+
+    def replayed(self, during: int) -> Verdict:
+        """during: the status of a retry that came during the execution."""
+        if during not in (201, 409):
+            return self.once(False, during)
+        status, _ = self.send().read()
+        return self.once(status == 201, status)
+
+
+def refused(status: int) -> Verdict:
+    return (True, f"refused, {status}") if 400 <= status < 500 else (False, str(status or "no response"))
 
 
 def replay(trial: Trial, binary: bool = False) -> Verdict:
     first = trial.complete(binary)
     status, body = trial.send(binary=binary).read()
-    return (False, "damaged") if status == 201 and body != first and trial.executions() == 1 else trial.once(status)
+    if status == 201 and body != first and trial.executions() == 1:
+        return False, "damaged"
+    return trial.once(status == 201, status)
 
 
-def racing_duplicates(trial: Trial) -> Verdict:
-    """The worst of several races."""
-    races = [Trial(trial.setup, f"{trial.key}{number}") for number in range(RACES)]
-    for race in races:
-        clients = [Client(trial.setup.port) for _ in range(RACERS)]
-        for client in clients:
-            race.send(client, work_ms=100)
-        for client in clients:
-            client.read()
-    return max(races, key=Trial.executions).once(201)
+def race(trial: Trial) -> Verdict:
+    clients = [Client(trial.setup.port) for _ in range(RACERS)]
+    for client in clients:
+        trial.send(client, work_ms=500)
+    responses = [client.read() for client in clients]
+    statuses = collections.Counter(status for status, _ in responses)
+    bodies = {body for status, body in responses if status == 201}
+    return trial.once(set(statuses) <= {201, 409} and len(bodies) == 1,
+                      " + ".join(f"{count}×{status or 'no response'}" for status, count in sorted(statuses.items())))
+
+
+def worst_race(trial: Trial) -> Verdict:
+    trials = [Trial(trial.setup, f"{trial.key}{number}") for number in range(RACES)]
+    verdicts = {each: race(each) for each in trials}
+    return verdicts[max(trials, key=lambda each: (not verdicts[each][0], each.executions()))]
 
 
 def hang_up(trial: Trial) -> Verdict:
-    """One retry comes during the execution, and one after any lock has expired."""
     client = trial.begin(500)
     client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     client.socket.close()
     time.sleep(0.1)
-    trial.send().read()
-    time.sleep(1.25 * LOCK_MS / 1000)
-    return trial.once(trial.send().read()[0])
+    during, _ = trial.send().read()
+    time.sleep(PAUSE)
+    return trial.replayed(during)
 
 
 def killed_process(trial: Trial) -> Verdict:
@@ -83,18 +101,19 @@ def killed_process(trial: Trial) -> Verdict:
     trial.setup.app.kill()
     trial.setup.app.wait()
     client.read()
-    trial.setup.start_app()
-    time.sleep(1.25 * LOCK_MS / 1000)
-    return trial.once(trial.send().read()[0])
+    trial.setup.app = trial.setup.start_app()
+    time.sleep(PAUSE)
+    status, _ = trial.send().read()
+    return trial.once(400 <= status < 500, status)
 
 
 def slow_handler(trial: Trial) -> Verdict:
-    client = trial.begin(2 * LOCK_MS)
-    time.sleep(1.25 * LOCK_MS / 1000)
-    trial.send().read()
+    client = trial.begin(2 * SHORT_LOCK_MS)
+    time.sleep(PAUSE)
+    during, _ = trial.send().read()
     client.read()
     time.sleep(0.2)
-    return trial.once(trial.send().read()[0])
+    return trial.replayed(during)
 
 
 def other_body(trial: Trial) -> Verdict:
@@ -102,7 +121,7 @@ def other_body(trial: Trial) -> Verdict:
     status, _ = trial.send(amount=2000).read()
     if trial.executions() > 1:
         return False, "executed"
-    return (False, "first response") if status == 201 else (True, f"refused, {status}")
+    return (False, "first response") if status == 201 else refused(status)
 
 
 def other_caller(trial: Trial) -> Verdict:
@@ -110,22 +129,24 @@ def other_caller(trial: Trial) -> Verdict:
     status, body = trial.send(caller="bob").read()
     if body == first:
         return False, "first caller's response"
-    return True, "own execution" if trial.executions() == 2 else f"refused, {status}"
+    return (status == 201, f"own execution, {status}") if trial.executions() == 2 else refused(status)
 
 
 def store_down(trial: Trial) -> Verdict:
     trial.setup.redis.stop()
-    trial.send().read(3)
-    return trial.once(trial.send().read(3)[0])
+    statuses = [trial.send().read(3)[0] for _ in range(2)]
+    if trial.executions():
+        return False, "executed"
+    return min(statuses) >= 500, f"not executed, {min(statuses) or 'no response in 3 s'}"
 
 
 # The last one leaves the setup without its store.
 CASES: dict[str, Callable[[Trial], Verdict]] = {
     "Retry": replay,
-    "Racing duplicates": racing_duplicates,
+    f"{RACERS} racing duplicates, worst of {RACES} races": worst_race,
     "Client hangs up": hang_up,
     "API's process killed": killed_process,
-    "Handler outlasts the lock": slow_handler,
+    "Slow handler": slow_handler,
     "Other body": other_body,
     "Other caller": other_caller,
     "Binary response": lambda trial: replay(trial, True),
@@ -134,13 +155,21 @@ CASES: dict[str, Callable[[Trial], Verdict]] = {
 
 
 def behaviour_table(module: str, installed: pathlib.Path) -> str:
-    def observe(kind: Kind) -> list[Verdict]:
-        with Setup(kind, module, installed, LOCK_MS) as setup:
+    def safest(kind: Kind) -> list[str]:
+        with Setup(kind, module, installed) as setup:
             verdicts = [case(Trial(setup, f"case{number}-")) for number, case in enumerate(CASES.values())]
-        return verdicts
+        return [*(seen if safe else f"**{seen}**" for safe, seen in verdicts), str(sum(safe for safe, _ in verdicts))]
+
+    def short_lock(kind: Kind) -> list[str]:
+        """Not scored: whoever sets a short lock prefers a second execution to a blocked key."""
+        if kind not in (IDEM, LUA, POWERTOOLS):
+            return ["no separate lock"] * 2
+        with Setup(kind, module, installed, SHORT_LOCK_MS) as setup:
+            killed = killed_process(Trial(setup, "killed"))[1]
+            slow = "not run: Lambda would end it" if kind == POWERTOOLS else slow_handler(Trial(setup, "slow"))[1]
+        return [killed, slow]
 
     with concurrent.futures.ThreadPoolExecutor(len(GUARDS)) as pool:
-        columns = list(pool.map(observe, GUARDS))
-    rows = [[name, *(seen if safe else f"**{seen}**" for safe, seen in verdicts)] for name, *verdicts in zip(CASES, *columns)]
-    rows.append([f"Safe, of {len(CASES)}", *(str(sum(safe for safe, _ in column)) for column in columns)])
-    return table(["", *(kind.title for kind in GUARDS)], rows)
+        columns = list(pool.map(lambda kind: safest(kind) + short_lock(kind), GUARDS))
+    names = [*CASES, f"Safe, of {len(CASES)}", "Short lock: process killed", "Short lock: slow handler"]
+    return table(["", *(kind.title for kind in GUARDS)], zip(names, *columns))

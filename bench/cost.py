@@ -1,55 +1,80 @@
-"""What each guard costs an Express API."""
+"""What each guard costs an Express API.
+
+Node's speed varies more than the guards differ. So it has a processor to itself and is warmed up for long, the gateways share
+the Node process of Express alone, and rounds that are compared follow each other closely.
+"""
 import collections
 import contextlib
+import os
 import pathlib
 import sys
 import time
 
-from load import Round, alternating, measure, rate, ratio, table, warm_up
-from setups import BARE, FOR_REFERENCE, GUARDS, PROXY, Setup
+from load import MANY, NEW, Round, alternating, check_recorded, measure, per_request, rate, ratio, store_keys, table
+from servers import cpu_seconds
+from setups import BARE, FOR_REFERENCE, GUARDED, GUARDS, IDEM, LIBRARIES, LUA, PROXY, Kind, Setup
 
 CONNECTIONS = 64
-LOCK_MS = 60000
+ROUNDS, SECONDS, REPLAY_ROUNDS = 10, 2, 3
+WARM_UP = 20000  # requests; until then, V8 is still compiling
+ORDER = [*LIBRARIES, BARE, IDEM, LUA, *FOR_REFERENCE]
 
 
-def checked_round(setup: Setup, replays: bool) -> Round:
+def checked_round(setup: Setup, keys: int, seconds: int) -> Round:
     """A guard must not be fast because it skips its work."""
-    before = setup.executions()
-    result = measure([setup.url], replays, CONNECTIONS)
+    executions, store, total = setup.executions(), cpu_seconds(setup.redis.process), sum(map(cpu_seconds, setup.processes))
+    result = measure([setup.url], keys, CONNECTIONS, seconds)
+    result.store_cpu = cpu_seconds(setup.redis.process) - store
+    result.total_cpu = sum(map(cpu_seconds, setup.processes)) - total
     time.sleep(0.05)  # for the requests that wrk has abandoned
-    executed = setup.executions() - before
-    if executed > CONNECTIONS if replays else executed < result.requests:
-        sys.exit(f"{setup.kind.title} executed {executed} of {result.requests} {'replays' if replays else 'first requests'}")
+    executed = setup.executions() - executions
+    if executed > CONNECTIONS if keys else executed < result.requests:
+        sys.exit(f"{setup.kind.title} executed {executed} of {result.requests} {'replays' if keys else 'first requests'}")
     return result
 
 
-def cost_table(module: str, installed: pathlib.Path, rounds: int) -> str:
-    kinds = [BARE, *GUARDS, *FOR_REFERENCE]
-    firsts: dict[str, list[Round]] = collections.defaultdict(list)
-    replays: dict[str, list[Round]] = collections.defaultdict(list)
-    cpu_seconds: dict[str, float] = collections.defaultdict(float)
+def start(stack: contextlib.ExitStack, module: str, installed: pathlib.Path) -> dict[Kind, Setup]:
+    """Node gets the last processor. nginx, Redis and wrk inherit the others."""
+    processors = sorted(os.sched_getaffinity(0))
+    stack.callback(os.sched_setaffinity, 0, processors)
+    os.sched_setaffinity(0, processors[-1:])
+    setups = {kind: stack.enter_context(Setup(kind, module, installed)) for kind in ORDER if not kind.location}
+    os.sched_setaffinity(0, processors[:-1] or processors)
+    for setup in setups.values():
+        os.sched_setaffinity(setup.redis.process.pid, os.sched_getaffinity(0))
+    return setups | {kind: stack.enter_context(Setup(kind, module, installed, api=setups[BARE])) for kind in ORDER if kind.location}
+
+
+def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
+    firsts: dict[Kind, list[Round]] = collections.defaultdict(list)
+    replays: dict[Kind, list[Round]] = collections.defaultdict(list)
     with contextlib.ExitStack() as stack:
-        setups = {kind.title: stack.enter_context(Setup(kind, module, installed, LOCK_MS)) for kind in kinds}
-        guarded = {kind.title for kind in kinds if kind != BARE and kind.location != PROXY}
-        for title, setup in setups.items():
-            warm_up([setup.url], False, CONNECTIONS, min(rounds, 2))  # Node compiles while it runs
-            if title in guarded:
-                warm_up([setup.url], True, CONNECTIONS)
-        for title in alternating(list(setups), rounds):
-            setup = setups[title]
-            before = setup.redis.cpu_seconds()
-            firsts[title].append(checked_round(setup, False))
-            cpu_seconds[title] += setup.redis.cpu_seconds() - before
-            if title in guarded:
-                replays[title].append(checked_round(setup, True))
+        setups = start(stack, module, installed)
+        guarded = [kind for kind in ORDER if kind != BARE and kind.location != PROXY]
+        for kind in guarded:
+            store_keys(setups[kind].url, MANY)
+        for kind, setup in setups.items():
+            if kind in LIBRARIES:
+                measure([setup.url], MANY, CONNECTIONS)
+            measure([setup.url], NEW, CONNECTIONS)
+            while not quick and setup.executions() < WARM_UP:
+                measure([setup.url], NEW, CONNECTIONS)
+        for kind in alternating(ORDER, 1 if quick else ROUNDS):
+            firsts[kind].append(checked_round(setups[kind], NEW, 1 if quick else SECONDS))
+        # Replays are compared with rounds of Express alone between them.
+        for kind in alternating([kind for kind in ORDER if kind in (BARE, *guarded)], 1 if quick else REPLAY_ROUNDS):
+            replays[kind].append(checked_round(setups[kind], NEW if kind == BARE else MANY, 1))
+        for kind in ORDER:
+            if kind.location == GUARDED:
+                check_recorded([setups[kind].url], sum(each.requests for each in firsts[kind]))
 
-    def cells(measured: list[Round]) -> list[str]:
-        return [ratio(measured, firsts[BARE.title]), rate(measured)] if measured else ["", ""]
+    def row(kind: Kind) -> list[str]:
+        return [kind.title, "1" if kind == BARE else ratio(firsts[kind], firsts[BARE]), rate(firsts[kind]),
+                *([ratio(replays[kind], replays[BARE]), rate(replays[kind])] if kind in guarded else ["", ""]),
+                per_request(firsts[kind], lambda each: each.total_cpu),
+                per_request(firsts[kind], lambda each: each.store_cpu) if kind in GUARDS else ""]
 
-    def cpu(title: str) -> str:
-        return f"{1e6 * cpu_seconds[title] / sum(each.requests for each in firsts[title]):.0f} µs"
-
-    return table(["", "first requests", "per second", "replays", "per second", "Redis's CPU per first request"],
-                 [[BARE.title, "1", rate(firsts[BARE.title]), "", "", ""],
-                  *([kind.title, *cells(firsts[kind.title]), *cells(replays[kind.title]), cpu(kind.title) if kind in GUARDS else ""]
-                    for kind in kinds[1:])])
+    return table(["", "first requests", "per second", "replays", "per second", "all servers' CPU per first request", "Redis's part"],
+                 [*map(row, [BARE, *GUARDS, *FOR_REFERENCE]),
+                  ["Idem divided by the Lua guard", ratio(firsts[IDEM], firsts[LUA]), "", ratio(replays[IDEM], replays[LUA]), "",
+                   ratio(firsts[IDEM], firsts[LUA], of=lambda each: each.total_cpu / each.requests), ""]])

@@ -3,9 +3,12 @@
 
 All kinds alternate in one run on one machine, and what counts are the ratios:
 
-    first / plain       a guarded first request against plain proxy_pass
-    replay / return     a replay against nginx answering by itself
-    first / peer        a guarded first request against the same by a program in Go (bench/peer)
+    first / plain           a guarded first request against plain proxy_pass
+    replay-one / return     replays of one key, as in a retry storm, against nginx answering by itself
+    replay-many / return    replays of thousands of keys, of which no two simultaneous requests share one
+    first / peer            a guarded first request against the same by a program in Go (bench/peer)
+
+Each is the median of the rounds, with their quartiles.
 
 With --encrypted, first requests and replays with key_file are compared with the same without it.
 With --baseline, each kind is also measured with another build, which has servers of its own. plain / plain-baseline
@@ -21,9 +24,9 @@ import contextlib
 
 from load import rate, ratio
 from servers import Postgres, module_of
-from stores import SIZE, STORES, Results, Servers, of
+from stores import ENCRYPTED, GUARDED, SIZE, STORES, Results, Servers, of
 
-RATIOS = ["first/plain", "replay/return", "first/peer", "first-encrypted/first", "replay-encrypted/replay"]
+RATIOS = ["first/plain", "replay-one/return", "replay-many/return", "first/peer", *(f"{kind}-encrypted/{kind}" for kind in GUARDED)]
 
 
 def main() -> None:
@@ -40,11 +43,11 @@ def main() -> None:
     parser.add_argument("--connections", type=int)
     parser.add_argument("--size", default=SIZE)
     options = parser.parse_args()
-    kinds = ["plain", "first"] if options.no_replays else ["plain", "first", "return", "replay"]
+    kinds = ["plain", "first"] if options.no_replays else ["plain", "first", "replay-one", "return", "replay-many"]
     if options.encrypted:
         if options.store != "memory":
             parser.error("--encrypted is measured on the memory store, where it weighs most")
-        kinds = ["first", "first-encrypted", "replay", "replay-encrypted"]
+        kinds = [kind for pair in zip(GUARDED, ENCRYPTED) for kind in pair]
     with contextlib.ExitStack() as stack:
         def start(build: str, peer: str | None) -> Servers:
             return stack.enter_context(Servers(module_of(build), options.store, options.gateways, peer, options.encrypted,
@@ -62,12 +65,12 @@ def main() -> None:
         results = Results(targets, options.connections or STORES[options.store][1], options.rounds, options.seconds)
     for name, rounds in results.rounds.items():
         cpu = results.cpu(name) if name.startswith(("first", "replay")) else ""
-        print(f"{name:16} {rate(rounds):>9} requests/s (median of {len(rounds)} x {options.seconds} s)",
+        print(f"{name:21} {rate(rounds):>9} requests/s (median of {len(rounds)} x {options.seconds} s)",
               f"and {cpu} of the server's CPU per request" if cpu else "")
     for name in [*RATIOS, *(f"{kind}/{kind}-baseline" for kind in kinds)]:
         over, under = name.split("/")
         if over in targets and under in targets:
-            print(f"{name:23} {ratio(results.rounds[over], results.rounds[under], 3)}")
+            print(f"{name:33} {ratio(results.rounds[over], results.rounds[under], 3)}")
 
 
 main()

@@ -1,6 +1,7 @@
--- A POST with a key: a new one each time, or one of a few that were used before.
+-- A POST with a key: a new one each time if STORED is 0, or else one of that many.
+-- Threads take every STEP-th key, each from another start, so that they do not meet.
 -- The same work for every kind that is measured, so that wrk costs the same.
---   wrk -s keys.lua URL -- PREFIX [FEW]
+--   wrk -s keys.lua URL -- BODY PREFIX STORED START STEP
 local threads = 0
 
 function setup(thread)
@@ -9,21 +10,15 @@ function setup(thread)
 end
 
 function init(arguments)
-   prefix = arguments[1]
-   few = tonumber(arguments[2] or "0")
-   count = 0
+   body, prefix = arguments[1], arguments[2]
+   stored, number, step = tonumber(arguments[3]), tonumber(arguments[4]) + id, tonumber(arguments[5])
 end
 
 function request()
-   count = count + 1
-   local key
-   if few > 0 then
-      key = prefix .. "-" .. (count % few)
-   else
-      key = prefix .. "-" .. id .. "-" .. count
-   end
-   return wrk.format("POST", nil, {["Idempotency-Key"] = key, ["Content-Type"] = "application/json"},
-                     '{"amount":1000,"currency":"EUR"}')
+   number = number + step
+   local key = prefix .. "-" .. (stored > 0 and number % stored or number)
+
+   return wrk.format("POST", nil, {["Idempotency-Key"] = key, ["Content-Type"] = "application/json"}, body)
 end
 
 function done(summary, latency)

@@ -1,16 +1,24 @@
 """Load from wrk, and the arithmetic and tables that the measurements share."""
 import concurrent.futures
+import contextlib
 import dataclasses
 import itertools
 import os
+import re
+import socket
 import statistics
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+import urllib.parse
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import TypeVar
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-REPLAYED_KEYS = 16
+REQUEST = '{"amount":1000,"currency":"EUR"}'
+NEW, ONE, MANY = 0, 1, 4096  # how many stored keys a load replays
+STALLED = 16  # requests in a round
 RUNS = itertools.count()
+T = TypeVar("T")
 
 
 @dataclasses.dataclass
@@ -19,35 +27,79 @@ class Round:
     rate: float
     p50_us: float
     p99_us: float
+    store_cpu: float = 0  # seconds, of the store's server
+    total_cpu: float = 0  # of all servers
 
 
-def run_wrk(url: str, replays: bool, connections: int, threads: int, seconds: int) -> Round:
-    keys = ["replayed", str(REPLAYED_KEYS)] if replays else [f"new{next(RUNS)}"]
+class Client:
+    """One request on a connection of its own."""
+
+    def __init__(self, port: int) -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port))
+
+    def send(self, line: str, headers: dict[str, object], body: str = "") -> "Client":
+        fields = "".join(f"{name}: {value}\r\n" for name, value in (headers | {"Content-Length": len(body)}).items())
+        self.socket.sendall(f"{line} HTTP/1.0\r\nHost: bench\r\n{fields}\r\n{body}".encode())
+        return self
+
+    def read(self, timeout: float = 30) -> tuple[int, bytes]:
+        """The status and the body; 0 if there is no response."""
+        self.socket.settimeout(timeout)
+        with self.socket, self.socket.makefile("rb") as stream, contextlib.suppress(TimeoutError, ConnectionError):
+            head, _, body = stream.read().partition(b"\r\n\r\n")
+            return int(head[9:12] or 0), body
+        return 0, b""
+
+
+def port_of(url: str) -> int:
+    return urllib.parse.urlsplit(url).port or 80
+
+
+def run_wrk(url: str, arguments: Sequence[object], connections: int, threads: int, seconds: int) -> Round:
     out = subprocess.run(["wrk", f"-t{threads}", f"-c{connections}", f"-d{seconds}s", "-s", os.path.join(HERE, "keys.lua"),
-                          url, "--", *keys], capture_output=True, text=True, check=True).stdout
+                          url, "--", REQUEST, *map(str, arguments)], capture_output=True, text=True, check=True).stdout
     requests, duration_us, p50_us, p99_us, errors = map(int, out.rpartition("result ")[2].split())
-    if errors or (requests <= REPLAYED_KEYS and seconds >= 8):
-        sys.exit(f"{url} answered with errors, or hardly at all:\n{out}")
-    if requests <= REPLAYED_KEYS:  # the machine has stalled
-        return run_wrk(url, replays, connections, threads, 2 * seconds)
+    if errors:
+        sys.exit(f"{url} answered with errors:\n{out}")
     return Round(requests, 1e6 * requests / duration_us, p50_us, p99_us)
 
 
-def measure(urls: Sequence[str], replays: bool, connections: int, seconds: int = 1) -> Round:
+def measure(urls: Sequence[str], keys: int, connections: int, seconds: int = 1) -> Round:
     """Loads all URLs at once, each with its share of the connections. Rates add up; latencies are the worst."""
-    threads = 2 if len(urls) == 1 and connections > 16 else 1
+    threads = min(2, len(os.sched_getaffinity(0))) if len(urls) == 1 and connections > 16 else 1
+    prefix = "stored" if keys else f"new{next(RUNS)}"
     with concurrent.futures.ThreadPoolExecutor(len(urls)) as pool:
-        each = list(pool.map(lambda url: run_wrk(url, replays, connections // len(urls), threads, seconds), urls))
+        each = list(pool.map(lambda n: run_wrk(urls[n], [prefix, keys, n, threads * len(urls)], connections // len(urls), threads,
+                                               seconds), range(len(urls))))
+    if min(one.requests for one in each) <= STALLED:
+        if seconds >= 8:
+            sys.exit(f"{urls[0]} hardly answered in {seconds} s")
+        return measure(urls, keys, connections, 2 * seconds)
     return Round(sum(one.requests for one in each), sum(one.rate for one in each), max(one.p50_us for one in each),
                  max(one.p99_us for one in each))
 
 
-def warm_up(urls: Sequence[str], replays: bool, connections: int, seconds: int = 1) -> None:
-    """One connection stores the keys of the replays, so that none is met while it is in progress."""
-    measure(urls[:1] if replays else urls, replays, 1 if replays else connections, seconds)
+def store_keys(url: str, keys: int) -> None:
+    """Sends the first request of each key that will be replayed."""
+    line, port = f"POST {urllib.parse.urlsplit(url).path}", port_of(url)
+    for start in range(0, keys, 64):
+        clients = [Client(port).send(line, {"Idempotency-Key": f"stored-{number}", "Content-Type": "application/json"}, REQUEST)
+                   for number in range(start, min(start + 64, keys))]
+        if (statuses := {client.read()[0] for client in clients}) != {201}:
+            sys.exit(f"{url} answered first requests with {statuses}")
 
 
-def alternating(kinds: Sequence[str], rounds: int) -> Iterator[str]:
+def check_recorded(urls: Sequence[str], responses: int) -> None:
+    """Idem sends a response that it could not record, too. Only its metrics show that it skipped that work."""
+    metrics = "".join(Client(port_of(url)).send("GET /idempotency/metrics", {}).read()[1].decode() for url in urls)
+    settled = re.findall(r'^idempotency_store_operations_total{.*operation="settle",outcome="(\w+)"} (\d+)', metrics, re.MULTILINE)
+    recorded = sum(int(count) for outcome, count in settled if outcome == "ok")
+    failed = sum(int(count) for outcome, count in settled if outcome != "ok")
+    if failed or recorded < responses:
+        sys.exit(f"{urls[0]} sent at least {responses} responses, recorded {recorded}, and failed to record {failed}")
+
+
+def alternating(kinds: Sequence[T], rounds: int) -> Iterator[T]:
     """Reverses the order in every other round, so that no kind is always measured first."""
     for number in range(rounds):
         yield from reversed(kinds) if number % 2 else kinds
@@ -57,10 +109,16 @@ def rate(rounds: list[Round]) -> str:
     return f"{round(statistics.median(each.rate for each in rounds), -2):,.0f}"
 
 
-def ratio(over: list[Round], under: list[Round], digits: int = 2) -> str:
-    """The median of the rounds' ratios, and their range."""
-    ratios = [a.rate / b.rate for a, b in zip(over, under)]
-    return f"{statistics.median(ratios):.{digits}f} ({min(ratios):.2f}–{max(ratios):.2f})"
+def ratio(over: list[Round], under: list[Round], digits: int = 2, of: Callable[[Round], float] = lambda each: each.rate) -> str:
+    """The median of the rounds' ratios, and their quartiles."""
+    ratios = [of(a) / of(b) for a, b in zip(over, under)]
+    low, median, high = statistics.quantiles(ratios, method="inclusive") if len(ratios) > 1 else ratios * 3
+    return f"{median:.{digits}f} ({low:.2f}–{high:.2f})"
+
+
+def per_request(rounds: list[Round], seconds: Callable[[Round], float]) -> str:
+    total = sum(map(seconds, rounds))
+    return f"{1e6 * total / sum(each.requests for each in rounds):,.0f} µs" if total else ""
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

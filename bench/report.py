@@ -61,7 +61,7 @@ def main() -> None:
     build, quick, module = os.path.abspath(options.build), options.quick, module_of(options.build)
     measure: dict[str, Callable[[], dict[str, str]]] = {
         "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
-        "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), 1 if quick else 7)},
+        "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), quick)},
         "stores": lambda: stores_tables(build, quick),
         "parts": lambda: {"Records, fingerprints and streams": parts_table(build, quick)},
     }

@@ -48,16 +48,17 @@ def wait_for(what: str, is_there: Callable[[], bool]) -> None:
     sys.exit(f"{what} did not start")
 
 
+def cpu_seconds(process: subprocess.Popen[bytes]) -> float:
+    """With its threads and its children, including those that have ended."""
+    pid, ticks = process.pid, 0
+    for each in [pid, *pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split()]:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            ticks += sum(map(int, pathlib.Path(f"/proc/{each}/stat").read_text("ascii").rpartition(")")[2].split()[11:15]))
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
 class Server:
     process: subprocess.Popen[bytes]
-
-    def cpu_seconds(self) -> float:
-        """Of all its processes, including those that have ended."""
-        pid, ticks = self.process.pid, 0
-        for each in [pid, *pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split()]:
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                ticks += sum(map(int, pathlib.Path(f"/proc/{each}/stat").read_text("ascii").rpartition(")")[2].split()[11:15]))
-        return ticks / os.sysconf("SC_CLK_TCK")
 
     def stop(self) -> None:
         self.process.terminate()

@@ -1,18 +1,18 @@
-"""One Express API, guarded by Idem or by what people use instead. Each setup has its own processes and its own Redis."""
+"""One Express API, guarded by Idem or by what people use instead. Each setup has its own Redis."""
 import contextlib
 import dataclasses
 import json
 import os
 import pathlib
 import shutil
-import socket
 import subprocess
 import tempfile
 
-from load import HERE
+from load import HERE, Client
 from servers import NGINX, Redis, answers, free_port, wait_for
 
 SOURCES = pathlib.Path(HERE, "alternatives")
+DAY_MS = 86400000  # the safest lock lasts as long as a record
 
 
 @dataclasses.dataclass(frozen=True)
@@ -24,17 +24,15 @@ class Kind:
 
 
 PROXY = "proxy_pass http://app/charges;"
-IDEM = "idempotency keys; idempotency_lease {lock_ms}ms; " + PROXY
+GUARDED = "idempotency keys; idempotency_lease {lock_ms}ms; idempotency_in_doubt {in_doubt}; " + PROXY
 BARE = Kind("Express alone")
-GUARDS = [
-    Kind("Idem", location=IDEM),
-    Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require("setnx")("{redis}", {lock_ms}) }}'),
-    Kind("`express-idempotency`", "express-idempotency"),
-    Kind("`@node-idempotency/core`", "@node-idempotency/core"),
-    Kind("AWS Powertools", "@aws-lambda-powertools/idempotency"),
-]
+IDEM = Kind("Idem", location=GUARDED)
+LUA = Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require("setnx")("{redis}", {lock_ms}) }}')
+POWERTOOLS = Kind("AWS Powertools", "@aws-lambda-powertools/idempotency")
+LIBRARIES = [Kind("`express-idempotency`", "express-idempotency"), Kind("`@node-idempotency/core`", "@node-idempotency/core"), POWERTOOLS]
+GUARDS = [IDEM, LUA, *LIBRARIES]
 # They show how much of a gateway's cost is the extra hop, and how much is Redis.
-FOR_REFERENCE = [Kind("nginx as a plain proxy", location=PROXY), Kind("Idem, memory store", location=IDEM, store="memory:?size=256m")]
+FOR_REFERENCE = [Kind("nginx as a plain proxy", location=PROXY), Kind("Idem, memory store", location=GUARDED, store="memory:?size=256m")]
 
 GATEWAY = """
 {modules}
@@ -55,6 +53,7 @@ http {{
         proxy_set_header Connection "";
         location /charges {{ {location} }}
         location /backend {{ internal; {proxy} }}
+        {status}
     }}
 }}
 """
@@ -83,30 +82,13 @@ def packaged_module(name: str) -> str:
     return unpacked if os.path.exists(unpacked) else path
 
 
-class Client:
-    """One request on a connection of its own."""
-
-    def __init__(self, port: int) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port))
-
-    def send(self, line: str, headers: dict[str, object], body: str = "") -> "Client":
-        fields = "".join(f"{name}: {value}\r\n" for name, value in (headers | {"Content-Length": len(body)}).items())
-        self.socket.sendall(f"{line} HTTP/1.0\r\nHost: bench\r\n{fields}\r\n{body}".encode())
-        return self
-
-    def read(self, timeout: float = 30) -> tuple[int, bytes]:
-        """The status and the body; 0 if there is no response."""
-        self.socket.settimeout(timeout)
-        with self.socket, self.socket.makefile("rb") as stream, contextlib.suppress(TimeoutError, ConnectionError):
-            head, _, body = stream.read().partition(b"\r\n\r\n")
-            return int(head[9:12] or 0), body
-        return 0, b""
-
-
 class Setup(contextlib.ExitStack):
-    """lock_ms: how long a lock or lease lasts, where the guard has such a setting."""
+    """With a lock shorter than a day, the guard frees a dead request's key after that time, if it has such a setting.
 
-    def __init__(self, kind: Kind, module: str, installed: pathlib.Path, lock_ms: int) -> None:
+    api: a setup whose Node process this one uses, too.
+    """
+
+    def __init__(self, kind: Kind, module: str, installed: pathlib.Path, lock_ms: int = DAY_MS, api: "Setup | None" = None) -> None:
         super().__init__()
         self.kind, self.installed, self.lock_ms = kind, installed, lock_ms
         with contextlib.ExitStack() as unless_started:
@@ -116,8 +98,9 @@ class Setup(contextlib.ExitStack):
             self.ledger.touch()
             self.redis = Redis(str(self.directory))
             self.callback(self.redis.stop)
-            self.port = self.app_port = free_port()
-            self.start_app()
+            self.app_port: int = api.app_port if api else free_port()
+            self.app: subprocess.Popen[bytes] = api.app if api else self.start_app()
+            self.port, self.processes = self.app_port, [self.app, self.redis.process]
             if kind.location:
                 self.start_gateway(module)
             unless_started.pop_all()
@@ -133,22 +116,25 @@ class Setup(contextlib.ExitStack):
             raise SystemExit(f"{self.kind.title} did not start:\n{(self.directory / 'log').read_text()}")
         return process
 
-    def start_app(self) -> None:
-        self.app = self.start(self.app_port, "node", self.installed / "app.js", self.kind.library, self.app_port,
-                              self.redis.socket, self.ledger, self.lock_ms)
+    def start_app(self) -> subprocess.Popen[bytes]:
+        # V8's memory reducer would shrink the heap of a process that waits for its turn, during another's round.
+        return self.start(self.app_port, "node", "--no-memory-reducer", self.installed / "app.js", self.kind.library,
+                          self.app_port, self.redis.socket, self.ledger, self.lock_ms)
 
     def start_gateway(self, module: str) -> None:
         self.port = free_port()
         modules, http = [module], f"idempotency_store keys {self.kind.store.format(redis=self.redis.socket)};"
-        if "lua" in self.kind.location:
-            modules = [packaged_module("ndk_http"), packaged_module("ngx_http_lua")]
+        status = "location /idempotency/ { idempotency_status; }"
+        if self.kind == LUA:
+            modules, status = [packaged_module("ndk_http"), packaged_module("ngx_http_lua")], ""
             http = f'lua_package_path "{self.installed}/?.lua;;";'
         (self.directory / "nginx.conf").write_text(GATEWAY.format(
             modules=" ".join(f"load_module {each};" for each in modules), user="user root;" if os.getuid() == 0 else "",
             temp=" ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")),
-            http=http, app=self.app_port, port=self.port, proxy=PROXY,
-            location=self.kind.location.format(redis=self.redis.socket, lock_ms=self.lock_ms)))
-        self.start(self.port, NGINX, "-e", "stderr", "-p", self.directory, "-c", "nginx.conf")
+            http=http, app=self.app_port, port=self.port, proxy=PROXY, status=status,
+            location=self.kind.location.format(redis=self.redis.socket, lock_ms=self.lock_ms,
+                                               in_doubt="retry" if self.lock_ms < DAY_MS else "reject")))
+        self.processes.append(self.start(self.port, NGINX, "-e", "stderr", "-p", self.directory, "-c", "nginx.conf"))
 
     def executions(self) -> int:
         """Since the API was started."""

@@ -10,8 +10,8 @@ import subprocess
 import tempfile
 import time
 
-from load import Round, alternating, measure, rate, ratio, table, warm_up
-from servers import NGINX, answers, free_port, server_of, wait_for
+from load import MANY, NEW, ONE, Round, alternating, check_recorded, measure, per_request, rate, ratio, store_keys, table
+from servers import NGINX, answers, cpu_seconds, free_port, server_of, wait_for
 
 BODY = '{"id":"ch_8e03978e40d543dd","amount":1000,"currency":"EUR","status":"succeeded"}'
 SIZE = "1500m"
@@ -24,8 +24,14 @@ STORES = {
     "redis": ("unix:{dir}/redis.socket", 256, "Redis"),
     "postgres": ("postgres://gateway@/postgres?host={dir}/postgres", 256, "PostgreSQL"),
 }
-PATHS = {"plain": "/plain", "first": "/guarded", "return": "/return", "replay": "/guarded",
-         "first-encrypted": "/encrypted", "replay-encrypted": "/encrypted"}
+# kind of request: path, keys
+KINDS = {
+    "plain": ("/plain", NEW), "return": ("/return", NEW), "peer": ("/", NEW),
+    "first": ("/guarded", NEW), "replay-one": ("/guarded", ONE), "replay-many": ("/guarded", MANY),
+    "first-encrypted": ("/encrypted", NEW), "replay-one-encrypted": ("/encrypted", ONE), "replay-many-encrypted": ("/encrypted", MANY),
+}
+GUARDED = ["first", "replay-one", "replay-many"]
+ENCRYPTED = [f"{kind}-encrypted" for kind in GUARDED]
 
 BACKEND = """
 worker_processes 1;
@@ -68,6 +74,7 @@ http {{
         location /plain {{ proxy_pass http://backend; }}
         location /guarded {{ idempotency keys; idempotency_wait 5s; proxy_pass http://backend; }}
         location /encrypted {{ idempotency encrypted; idempotency_wait 5s; proxy_pass http://backend; }}
+        location /idempotency/ {{ idempotency_status; }}
         location /return {{ return 201 '{body}'; }}
     }}
 }}
@@ -92,6 +99,7 @@ class Servers:
         self.server = server_of(store, self.dir)
         self.names = ["backend"]
         self.urls: list[str] = []
+        self.first_requests = 0
         self.start("backend", BACKEND, values)
         for n in range(gateways):
             port = free_port()
@@ -129,8 +137,22 @@ class Servers:
             self.server.stop()
         shutil.rmtree(self.dir, ignore_errors=True)
 
-    def urls_of(self, kind: str) -> list[str]:
-        return [self.peer_url + "/"] if kind == "peer" else [url + PATHS[kind] for url in self.urls]
+    def cpu_seconds(self) -> float:
+        return cpu_seconds(self.server.process) if self.server else 0
+
+    def warm_up(self, kind: str, connections: int) -> None:
+        path, keys = KINDS[kind]
+        if keys == NEW:
+            self.measure(kind, connections)
+        for url in self.urls:
+            store_keys(url + path, keys)
+
+    def measure(self, kind: str, connections: int, seconds: int = 1) -> Round:
+        (path, keys), before = KINDS[kind], self.cpu_seconds()
+        result = measure([url + path for url in ([self.peer_url] if kind == "peer" else self.urls)], keys, connections, seconds)
+        result.store_cpu = self.cpu_seconds() - before
+        self.first_requests += result.requests if kind.startswith("first") else 0
+        return result
 
 
 class Results:
@@ -139,22 +161,23 @@ class Results:
     def __init__(self, targets: dict[str, tuple[Servers, str]], connections: int, rounds: int, seconds: int = 1,
                  warm: bool = False) -> None:
         self.rounds: dict[str, list[Round]] = collections.defaultdict(list)
-        self.cpu_seconds: dict[str, float] = collections.defaultdict(float)
         for servers, kind in targets.values() if not warm else ():
-            warm_up(servers.urls_of(kind), kind.startswith("replay"), connections)
+            servers.warm_up(kind, connections)
         for name in alternating(list(targets), rounds):
             servers, kind = targets[name]
-            before = servers.server.cpu_seconds() if servers.server else 0
-            self.rounds[name].append(measure(servers.urls_of(kind), kind.startswith("replay"), connections, seconds))
-            self.cpu_seconds[name] += servers.server.cpu_seconds() - before if servers.server else 0
+            self.rounds[name].append(servers.measure(kind, connections, seconds))
+        for servers in {servers for servers, _ in targets.values()}:
+            check_recorded(servers.urls, servers.first_requests)
 
     def cpu(self, name: str) -> str:
         """The processor time of the store's server for each request."""
-        seconds = self.cpu_seconds[name]
-        return f"{1e6 * seconds / sum(each.requests for each in self.rounds[name]):,.0f} µs" if seconds else ""
+        return per_request(self.rounds[name], lambda each: each.store_cpu)
 
     def cells(self, name: str, against: str) -> list[str]:
         return [ratio(self.rounds[name], self.rounds[against]), rate(self.rounds[name])] if name in self.rounds else ["", ""]
+
+    def row(self, title: str, first: str, one: str = "", many: str = "") -> list[str]:
+        return [title, *self.cells(first, "plain"), *self.cells(one, "return"), *self.cells(many, "return"), self.cpu(first)]
 
     def added_ms(self, name: str) -> str:
         """What it adds to the p50 and the p99 of plain requests."""
@@ -174,22 +197,23 @@ def tables(module: str, peer: str, rounds: int, few_rounds: int) -> tuple[str, s
     for store in ("memory", "lmdb", "lmdb-completion", "redis", "postgres"):
         _, connections, title = STORES[store]
         in_memory = store == "memory"
-        kinds = ["plain", "first", "return", "replay", *(["first-encrypted", "replay-encrypted", "peer"] if in_memory else [])]
+        same_reads = store == "lmdb-completion"  # as plain LMDB
+        kinds = ["plain", "first", *([] if same_reads else ["replay-one", "return", "replay-many"]),
+                 *([*ENCRYPTED, "peer"] if in_memory else [])]
         with Servers(module, store, peer=peer if in_memory else None, encrypted=in_memory) as servers:
             full = Results(of(servers, *kinds), connections, rounds)
-            rates.append([title, *full.cells("first", "plain"), *full.cells("replay", "return"), full.cpu("first")])
+            rates.append(full.row(title, *GUARDED))
             if in_memory:
-                rates.append(["Memory, encrypted", *full.cells("first-encrypted", "plain"),
-                              *full.cells("replay-encrypted", "return"), ""])
-                rates.append(["Go middleware with a map (`bench/peer`)", *full.cells("peer", "plain"), "", "", ""])
-            if store != "lmdb-completion":
-                one, many = (Results(of(servers, "plain", "first", "replay"), count, few_rounds, warm=True) for count in (1, 16))
-                latencies.append([title, one.added_ms("first"), many.added_ms("first"), one.added_ms("replay"),
-                                  many.added_ms("replay"), one.cpu("first")])
+                rates += [full.row("Memory, encrypted", *ENCRYPTED), full.row("Go middleware with a map (`bench/peer`)", "peer")]
+            if not same_reads:
+                one, many = (Results(of(servers, "first", "plain", "replay-many"), count, few_rounds, warm=True) for count in (1, 16))
+                latencies.append([title, one.added_ms("first"), many.added_ms("first"), one.added_ms("replay-many"),
+                                  many.added_ms("replay-many"), one.cpu("first")])
         for gateways in (2, 4) if servers.server else ():
             with Servers(module, store, gateways) as several:
                 full = Results(of(several, "plain", "first"), connections, few_rounds)
-            rates.append([f"{title}, {gateways} gateways", *full.cells("first", "plain"), "", "", full.cpu("first")])
+            rates.append(full.row(f"{title}, {gateways} gateways", "first"))
     return (table(["added ms, p50 / p99", "first request, 1 connection", "16 connections", "replay, 1 connection",
                    "16 connections", "server's CPU per first request, 1 connection"], latencies),
-            table(["store", "first requests", "per second", "replays", "per second", "server's CPU per first request"], rates))
+            table(["store", "first requests", "per second", "replays of one key", "per second", "of many keys", "per second",
+                   "server's CPU per first request"], rates))

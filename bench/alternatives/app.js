@@ -1,5 +1,5 @@
 // One Express API, bare or with one of three libraries. Each is set up by its own documentation, with every option
-// that makes it safer: keys belong to a caller, and binary responses are stored as Base64.
+// that makes it safer.
 //
 // Usage: node app.js LIBRARY PORT REDIS-SOCKET LEDGER LOCK-MS
 // A request with X-Work-Ms takes that long, and first appends its key to the ledger.
@@ -24,13 +24,16 @@ const send = (res, body) => (Buffer.isBuffer(body) ? res.status(201).send(body) 
 const pack = (body) => (Buffer.isBuffer(body) ? { base64: body.toString("base64") } : body);
 const unpack = (body) => (body.base64 ? Buffer.from(body.base64, "base64") : body);
 
+// With its offline queue, the client would hold requests while Redis is down.
+const redis = { socket: { path }, disableOfflineQueue: true };
 // Without a listener, a lost connection would end the process.
-const connect = () => require("@redis/client").createClient({ socket: { path } }).on("error", () => {}).connect();
+const connect = () => require("@redis/client").createClient(redis).on("error", () => {}).connect();
 
 const handlers = {
   none: async () => async (req, res) => send(res, await charge(req)),
 
-  // The package has no store for Redis; this adapter is a third party's.
+  // The package has no store for Redis; this adapter is a third party's. Keys are global, so the validator keeps one
+  // caller from getting another's response.
   async "express-idempotency"() {
     const { idempotency, getSharedIdempotencyService } = require("express-idempotency");
     const { DefaultIntentValidator } = require("express-idempotency/dist/defaults/defaultIntentValidator");
@@ -49,7 +52,7 @@ const handlers = {
   async "@node-idempotency/core"() {
     const { Idempotency, IdempotencyError } = require("@node-idempotency/core");
     const { RedisStorageAdapter } = require("@node-idempotency/storage-adapter-redis");
-    const storage = new RedisStorageAdapter({ socket: { path } });
+    const storage = new RedisStorageAdapter(redis);
     const guard = new Idempotency(storage, { enforceIdempotency: true });
 
     await storage.connect();
@@ -74,7 +77,11 @@ const handlers = {
     const { CachePersistenceLayer } = require("@aws-lambda-powertools/idempotency/cache");
     // No payloadValidationJmesPath: this store drops the body's hash from a completed record, so that every retry
     // would be refused as another request.
-    const config = new IdempotencyConfig({ eventKeyJmesPath: "[key, caller]", throwOnNoIdempotencyKey: true });
+    const config = new IdempotencyConfig({
+      eventKeyJmesPath: "[key, caller]",
+      throwOnNoIdempotencyKey: true,
+      expiresAfterSeconds: 86400,
+    });
     const persistenceStore = new CachePersistenceLayer({ client: await connect() });
     const once = makeIdempotent(async (_, req) => pack(await charge(req)), { persistenceStore, config, keyPrefix: "k" });
 
