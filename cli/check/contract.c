@@ -124,5 +124,5 @@ terms_breach(const struct terms *terms, enum idem_problem_code code, const struc
 		wanted = pool_printf("%u", answer->status);
 	else if (answer->text != NULL)
 		wanted = missing_part(answer->text, &refusal->fields);
-	return wanted != NULL ? pool_printf("the contract %s wants %s", terms->name, wanted) : NULL;
+	return wanted != NULL ? pool_printf("the contract %s requires %s", terms->name, wanted) : NULL;
 }

@@ -145,5 +145,5 @@ count_run(const char *command, uint64_t timeout_ms, long long *ret_count)
 	if (WEXITSTATUS(status) != 0)
 		return pool_printf("exited with %d%s%s", WEXITSTATUS(status), outputs[1].len > 0 ? ": " : "",
 		                   masked(outputs[1].text));
-	return pool_printf("must print one number, and printed \"%s\"", masked(outputs[0].text));
+	return pool_printf("must print one number, but printed \"%s\"", masked(outputs[0].text));
 }

@@ -7,8 +7,7 @@
 /* The pause before a count that must include effects which nobody expects. */
 #define QUIET_MS 30
 
-static const char unsteady[] =
-	"the count changed apart from these requests: stop other traffic, or raise --settle";
+static const char unsteady[] = "something else changed the count: stop other traffic, or raise --settle";
 
 static bool
 read_count(struct effects *effects)

@@ -238,7 +238,7 @@ finish(struct transfer *transfer, CURLcode code)
 	if (code == CURLE_OK)
 		code = curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &status);
 	if (code != CURLE_OK || status < 200) {
-		reply->error = code != CURLE_OK ? error_text(transfer, code) : "it is no final response";
+		reply->error = code != CURLE_OK ? error_text(transfer, code) : "it is not a final response";
 		return;
 	}
 	/* They stay 0 if libcurl does not know them. */
@@ -330,7 +330,7 @@ http_send(const struct transport *transport, const struct request *requests, siz
 	for (size_t i = 0; i < count; i++) {
 		struct transfer *transfer = &batch.transfers[i];
 
-		replies[i] = (struct reply){.error = "libcurl has failed"};
+		replies[i] = (struct reply){.error = "libcurl failed"};
 		*transfer = (struct transfer){.batch = &batch, .request = &requests[i], .reply = &replies[i]};
 		transfer->curl = ready ? libcurl_open(transport->ca_file) : NULL;
 		ready = transfer->curl != NULL && configure(transfer, transport, hang_up_ms == 0) &&

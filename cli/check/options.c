@@ -29,7 +29,7 @@ enum {
 
 static const struct argp_option options_table[] = {
 	{NULL, 0, NULL, 0, "The request, as for curl:", 1},
-	{"request", 'X', "METHOD", 0, "The method (POST)", 1},
+	{"request", 'X', "METHOD", 0, "The method (default: POST)", 1},
 	{"header", 'H', "HEADER|@FILE", 0,
          "A header, or a file with one on each line, which keeps credentials out of the process list. New "
          "keys "
@@ -47,11 +47,13 @@ static const struct argp_option options_table[] = {
 	{"insecure", 'k', NULL, 0, "Do not verify the server's certificate", 2},
 	{"cert", 'E', "FILE", 0, "A client certificate", 2},
 	{"key", OPTION_PRIVATE_KEY, "FILE", 0, "The private key of --cert", 2},
-	{"timeout", 'm', "TIME", 0, "The limit for each request, and for each run of --count (30s)", 2},
+	{"timeout", 'm', "TIME", 0,
+         "The time limit for each request, and for each run of --count (default: 30s)", 2},
 
 	{NULL, 0, NULL, 0, "What the API promises:", 3},
 	{"contract", OPTION_CONTRACT, "NAME", 0,
-         "Demand this contract's key and refusals; without it, every common dialect passes. NAME is one of",
+         "Require this contract's key and error responses; without it, every common convention passes. NAME "
+         "is one of",
          3},
 	{"key-in", OPTION_KEY_IN, "PLACE", 0,
          "Where the key goes: a header's name (Idempotency-Key), body=/JSON/POINTER, form=NAME or query=NAME",
@@ -63,7 +65,8 @@ static const struct argp_option options_table[] = {
          "else "
          "may change that number meanwhile. Without it, one execution cannot be proven",
          4},
-	{"settle", OPTION_SETTLE, "TIME", 0, "How long an effect may take to show in --count (2s)", 4},
+	{"settle", OPTION_SETTLE, "TIME", 0, "How long an effect may take to show in --count (default: 2s)",
+         4},
 	{"other-caller", OPTION_OTHER_CALLER, "HEADER|@FILE", 0,
          "The credentials of a second customer, in place of the request's header of that name; with -u, "
          "NAME:PASS",
@@ -264,7 +267,7 @@ parse(int key, char *argument, struct argp_state *state)
 		break;
 	case OPTION_CONTRACT:
 		if (!terms_read(argument, &options->terms))
-			argp_error(state, "--contract: \"%s\" is none of %s", argument, terms_names());
+			argp_error(state, "--contract: \"%s\" is not one of %s", argument, terms_names());
 		break;
 	case OPTION_KEY_IN:
 		if (!place_read(argument, &options->key_place))

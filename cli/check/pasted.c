@@ -261,9 +261,8 @@ pasted_finish(struct check_options *options, const struct argp_state *state)
 	struct fields fields = fields_of_form(request->query);
 
 	if (request->url == NULL)
-		argp_error(
-			state,
-			"which URL? For example: idem check https://api.example.com/charges -d amount=100");
+		argp_error(state, "no URL given; for example: idem check https://api.example.com/charges -d "
+		                  "amount=100");
 	if (options->url_credentials != NULL)
 		add_header("the URL", options->url_credentials,
 		           headers_find(headers, "Authorization") == NULL ? headers : &unused, state);

@@ -254,7 +254,7 @@ plan_requests(const struct check_options *options, struct plan *plan)
 		return error;
 	if (terms->events)
 		plan->omitted[RULE_OTHER_BODY] = plan->omitted[RULE_MISSING_KEY] =
-			plan->omitted[RULE_MALFORMED_KEY] = "the sender of an event never does that";
+			plan->omitted[RULE_MALFORMED_KEY] = "does not apply to webhooks or events";
 	/* A retry with a new id would have a new key. */
 	plan->is_json_rpc &= !is_key_place(plan, PLACE_JSON, "/id");
 	plan->limit = SPARE_REQUESTS + plan->key_may_be_signed;

@@ -18,7 +18,7 @@ static const struct {
 } verdicts[VERDICT_COUNT] = {
 	[PASSED] = {"passed", "passed", "\033[32m", EXIT_DONE},
 	[FAILED] = {"failed", "failed", "\033[1;31m", EXIT_NO},
-	[UNTOLD] = {"cannot be told", "cannot_be_told", "\033[33m", EXIT_UNTOLD},
+	[UNTOLD] = {"inconclusive", "cannot_be_told", "\033[33m", EXIT_UNTOLD},
 };
 
 struct results {
@@ -97,8 +97,8 @@ print_text(const struct trial *trial, const struct results *results)
 	for (size_t rule = 0; rule < RULE_COUNT; rule++)
 		if (omitted[rule] != NULL)
 			(void)printf("%-14s  %-14s  %s\n", "not tried", rules[rule].name, omitted[rule]);
-	(void)printf("\n%u passed, %u failed, %u cannot be told, after %u requests.\n",
-	             results->counts[PASSED], results->counts[FAILED], results->counts[UNTOLD], trial->sent);
+	(void)printf("\n%u passed, %u failed, %u inconclusive, after %u requests.\n", results->counts[PASSED],
+	             results->counts[FAILED], results->counts[UNTOLD], trial->sent);
 	if (trial->effects.trouble != NULL)
 		(void)printf("Note: %s.\n", trial->effects.trouble);
 	for (enum rule rule = 0; rule < RULE_COUNT; rule++)

@@ -69,7 +69,7 @@ const struct command command_check = {
 		"    --count 'psql -Atc \"select count(*) from charges\"'\n\n"
 		"Exits with 0 if every rule passed, 1 if one failed or you did not agree, 2 for wrong "
 		"arguments, 3 if "
-		"the request does not succeed at all, and 4 if no rule failed but one cannot be told.",
+		"the request does not succeed at all, and 4 if no rule failed but one is inconclusive.",
 	.own_group = check_argp,
 	.own_input = &options,
 	.prepare = prepare,

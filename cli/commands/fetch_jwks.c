@@ -86,13 +86,11 @@ const struct command command_fetch_jwks = {
 	.name = "fetch-jwks",
 	.summary = "download a token issuer's signing keys",
 	.usage = "URL FILE",
-	.help = "Downloads a token issuer's signing keys into FILE, for idempotency_token. URL is that of a "
-		"JWK "
-		"set or of an OpenID discovery document. FILE is replaced in one step, and only by a set "
-		"with a "
-		"usable key. A gateway notices the change within a second.\v"
-		"Prints nothing while the keys stay the same, so it suits cron. Exits with 1 if the download "
-		"fails.\n\n"
+	.help = "Downloads a token issuer's signing keys into FILE, for idempotency_token. URL points to a "
+		"JWK set or an OpenID discovery document. FILE is replaced in one step, and only by a set "
+		"with a usable key. A gateway notices the change within a second.\v"
+		"Prints nothing while the keys stay the same, so it suits cron. "
+		"Exits with 1 if the download fails.\n\n"
 		"Example:\n"
 		"  idem fetch-jwks https://login.example.com/.well-known/jwks.json jwks.json",
 	.options = {{"cacert", 0, "FILE", "Trust the certificates in FILE instead of the system's",

@@ -87,11 +87,11 @@ const struct command command_init = {
 	.name = "init",
 	.summary = "create and test a store",
 	.usage = "[STORE]",
-	.help = "Create a PostgreSQL schema or an LMDB directory, and test the store with a temporary key. "
+	.help = "Creates a PostgreSQL schema or an LMDB directory, and tests the store with a temporary key. "
 		"Redis and memory stores need no setup. An existing store keeps its keys.\v"
-		"Example:\n  idem init postgres://admin@db1.example/app --role gateway\n\n"
-		"Exits with 1 if an existing schema or directory does not fit, and 3 if the store cannot be "
-		"used.",
+		"Exits with 1 if an existing schema or directory is incompatible, and 3 if the store cannot "
+		"be used.\n\n"
+		"Example:\n  idem init postgres://admin@db1.example/app --role gateway",
 	.options = {{"role", 0, "ROLE",
                      "Grant access to the gateways' PostgreSQL role, Redis user or (for LMDB) system user",
                      .text = &options.role},

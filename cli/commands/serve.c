@@ -17,7 +17,8 @@ take_argument(const char *text, struct argp_state *state)
 {
 	const char *shown = PUBLIC_ADDRESS(text);
 
-	argp_error(state, "unexpected argument \"%s\"; if that is the API, pass --upstream %s", shown, shown);
+	argp_error(state, "unexpected argument \"%s\"; if that is the API, pass --upstream %s%s", shown,
+	           strstr(shown, "://") == NULL ? "http://" : "", shown);
 }
 
 static void

@@ -158,8 +158,8 @@ check_promise(struct findings *findings, const struct redis_uri *uri, const char
 	if (idem_redis_info_text(info, "aof_enabled", value) && strcmp(value, "0") == 0)
 		found_warning(findings,
 		              "set appendonly yes and appendfsync always, or disable automatic restarts",
-		              "if it restarts before a replica takes over, its replicas forget what it has "
-		              "forgotten");
+		              "if it restarts before a replica takes over, it loses its keys, and its "
+		              "replicas then lose them too");
 	if (uri->plan == PLAN_CLUSTER && !idem_redis_info_text(info, "min_slaves_good_slaves", value))
 		found_warning(findings, "set it to the count in wait_replicas",
 		              "min-replicas-to-write is not set: a slot that moves here while no replica is "

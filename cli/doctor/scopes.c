@@ -11,7 +11,7 @@
 #include "doctor/master.h"
 #include "doctor/tokens.h"
 
-#define ALL_WELL "the running nginx has warned of no scope"
+#define ALL_WELL "the running nginx has no warnings about scopes"
 #define STATUS_MAX_BYTES ((size_t)16 << 20)
 
 static void
@@ -72,8 +72,8 @@ doctor_scopes_of_master(struct findings *findings, const char *pid_file)
 	if (pid <= 0 || !doctor_read_memfds(findings, pid, "idempotency-scopes", take_warnings)) {
 		if (errno == ENOENT)
 			found_ok(findings,
-			         "%s names no running nginx with a guarded location, so no scope has been "
-			         "watched",
+			         "%s names no running nginx with a guarded location, so scopes were not "
+			         "checked",
 			         pid_file);
 		else
 			found_warning(findings, "run this as root, or pass the URL of the status page",
@@ -134,6 +134,9 @@ why_no_status(void)
 	const char *reason =
 		ERR_SYSTEM_ERROR(error) ? strerror(ERR_GET_REASON(error)) : ERR_reason_error_string(error);
 
+	/* OpenSSL repeats a refused connection until the deadline, and then reports only a timeout. */
+	if (ERR_GET_LIB(error) == ERR_LIB_BIO && ERR_GET_REASON(error) == BIO_R_CONNECT_TIMEOUT)
+		return "the connection was refused or timed out";
 	return error != 0 && reason != NULL ? reason : "the response is not Idem's status in JSON";
 }
 

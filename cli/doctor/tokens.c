@@ -11,7 +11,7 @@ take_file(struct findings *findings, json_t *file)
 
 	if (json_unpack(file, "{s:s, s:o}", "file", &path, "troubles", &troubles) != 0) {
 		found_warning(findings, "try again, or see its error log",
-		              "nginx has no report about its token keys that this idem can read");
+		              "cannot read nginx's report about its token keys");
 		return;
 	}
 	if (json_array_size(troubles) == 0)
@@ -21,8 +21,8 @@ take_file(struct findings *findings, json_t *file)
 		                &cure) == 0)
 			found_problem(findings, cure, "the token key file %s: %s", path, problem);
 		else
-			found_problem(findings, "see nginx's error log", "the token key file %s has trouble",
-			              path);
+			found_problem(findings, "see nginx's error log",
+			              "nginx reports a problem with the token key file %s", path);
 	}
 }
 

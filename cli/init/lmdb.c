@@ -43,7 +43,9 @@ make_directory(const char *path, const char *role)
 	gid_t group;
 
 	if (!made && errno != EEXIST) {
-		say("%s: %s", path, strerror(errno));
+		say("%s: %s: %s", path, strerror(errno),
+		    errno == ENOENT ? "create its parent directory first"
+		                    : "choose a path where this user can create a directory");
 		return false;
 	}
 	if (!find_user(role, &user, &group))
@@ -67,7 +69,7 @@ make_environment(const struct init_options *options, const char *path)
 		return EXIT_STORE;
 	rc = idem_lmdb_check(&lmdb, why, sizeof why);
 	if (rc == IDEM_OK) {
-		(void)printf("%s is made\n", path);
+		(void)printf("created %s\n", path);
 		if (options->role == NULL && geteuid() == 0)
 			(void)puts("only root can use it: pass --role USER to give it to the gateways' user");
 		return EXIT_DONE;
@@ -138,7 +140,7 @@ keep_environment(const struct init_options *options, const char *path)
 	client_close(&client);
 	if (options->role != NULL && (seteuid(getuid()) == -1 || !give_environment(path, options->role)))
 		return EXIT_STORE;
-	(void)printf("%s is there\n", path);
+	(void)printf("%s already exists\n", path);
 	return EXIT_DONE;
 }
 

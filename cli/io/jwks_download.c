@@ -249,7 +249,7 @@ discover(struct jwks_download *download, const char *reason, char why[JWKS_WHY_L
 	enum jwks_result result = JWKS_PENDING;
 
 	if (url == NULL || download->discovered)
-		result = fail(why, "the response is no usable key set: %s", reason);
+		result = fail(why, "the response is not a usable key set: %s", reason);
 	else if (curl_multi_remove_handle(download->multi, download->curl) != CURLM_OK ||
 	         !request(download, url))
 		result = fail(why, "libcurl cannot request the document's jwks_uri");
@@ -269,7 +269,7 @@ finish(struct jwks_download *download, CURLcode code, char why[JWKS_WHY_LEN])
 	if (code == CURLE_WRITE_ERROR)
 		return fail(why, "the response is larger than %zu kB", sizeof download->body / 1024);
 	if (code == CURLE_UNSUPPORTED_PROTOCOL && download->tls)
-		return fail(why, "the server points to a URL without https://, which is not followed");
+		return fail(why, "the server points to a URL that is not https://, so it is not followed");
 	if (code != CURLE_OK)
 		return fail(why, "%s",
 		            download->error[0] != '\0' ? download->error : curl_easy_strerror(code));

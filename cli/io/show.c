@@ -104,7 +104,7 @@ show_cell(const struct idem_id *id, const struct idem_cell *cell)
 	}
 	(void)printf("state    %s\n", show_state(cell));
 	if (idem_cell_is_correctable(cell))
-		(void)puts("outcome  refused: a corrected request may take the key");
+		(void)puts("outcome  refused: a corrected request may reuse the key");
 	(void)printf("attempt  %" PRIu32 "\n", cell->attempt);
 	show_date(-(int64_t)cell->age_ms, date);
 	(void)printf("changed  %s ago, %s\n", age, date);
@@ -112,11 +112,11 @@ show_cell(const struct idem_id *id, const struct idem_cell *cell)
 	(void)printf("expires  in %s, %s\n", left, date);
 	if (show_lease_left_ms(cell) > 0) {
 		show_time(show_lease_left_ms(cell), left);
-		(void)printf("lease    %s are left\n", left);
+		(void)printf("lease    %s left\n", left);
 	}
 	if (strcmp(show_state(cell), "in_doubt") == 0)
-		(void)puts("\nNobody knows whether its request was executed. Look in the backend, then say "
-		           "it: idem resolve");
+		(void)puts("\nThe request may have been executed. Check the backend, then run \"idem "
+		           "resolve\".");
 }
 
 /* UTF-8, and no control characters, of which U+0080 to U+009F are some too. */
@@ -177,7 +177,7 @@ show_record(const struct idem_response *response, bool body)
 		(void)putchar('\n');
 	}
 	if (!response->body_kept)
-		(void)puts("\n(its body was too large to keep)");
+		(void)puts("\n(the body was not recorded)");
 	else if (!body)
 		(void)printf("\n(a body of %zu bytes)\n", response->body.len);
 	else if (response->body.len > 0) {

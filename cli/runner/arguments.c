@@ -351,8 +351,8 @@ parse_key(int key, char *argument, struct argp_state *state)
 		return 0;
 	case ARGP_KEY_ARG:
 		if (arguments->key != NULL)
-			argp_error(state, "too many arguments: give one KEY, and put a scope with spaces "
-			                  "in quotes");
+			argp_error(state, "too many arguments: give one KEY, pass the store as --store URI, "
+			                  "and put a scope with spaces in quotes");
 		arguments->key = argument;
 		return 0;
 	case ARGP_KEY_END:

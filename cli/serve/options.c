@@ -257,17 +257,17 @@ const struct setting serve_settings[] = {
          "Behave as the clients of this contract expect, on all guarded paths or under PATH. \"idem "
          "contract\" lists the names. Can be repeated"},
 	{"scope", 0, "EXPRESSION", ONE(scope), is_scope, CALLERS,
-         "Identify the caller by an nginx expression. With \" required\" after it, requests that leave it "
-         "empty are refused (default: $http_authorization required)"},
+         "Identify the caller by an nginx expression. Add the word \"required\" to refuse requests that "
+         "leave it empty (default: $http_authorization required)"},
 	{"token", 0, "URL|FILE", ONE(token), is_token, CALLERS,
          "Verify JWTs with this JWK set, also as 'URL issuer=TEXT audience=TEXT'. The caller is then the "
          "token's issuer and subject, unless you pass --scope"},
 	{"jwks-refresh", 0, "TIME", ONE(jwks_refresh), is_time, CALLERS,
-         "Download the JWK set again after TIME (default: 1m)"},
+         "Download the JWK set of --token again after TIME (default: 1m)"},
 	{"jwks-dir", 0, "DIRECTORY", ONE(jwks_dir), NULL, CALLERS,
          "Keep the JWK set in DIRECTORY, so that the gateway can restart while the issuer is down"},
 	{"jwks-ca", 0, "FILE", ONE(jwks_ca), NULL, CALLERS,
-         "Trust the certificates in FILE for that download (default: the system's)"},
+         "Trust the certificates in FILE when downloading the JWK set (default: the system's)"},
 	{"set", 0, "[PLACE ]NAME=VALUE", MANY(sets), is_set, BASICS,
          "Add a directive, such as ttl=7d for idempotency_ttl, or proxy_read_timeout=5m. It applies to the "
          "guarded paths, or to PLACE: a path, as in '/hooks required=off', or one of main, events, http, "

@@ -39,8 +39,7 @@ print_masked(const struct serve *serve)
 		return false;
 	if (idem_address_has_secret(serve->store))
 		masked.store = idem_address_public(serve->store, SIZE_MAX, address);
-	(void)puts(
-		"passwords_are_hidden; # For a copy that nginx takes, send standard output alone to a file.");
+	(void)puts("passwords_are_hidden; # For a usable copy, redirect only standard output to a file.");
 	return serve_write_config(&masked, NULL, stdout);
 }
 

@@ -208,12 +208,13 @@ make_charge(struct account *account, struct MHD_Connection *connection, const st
 	if (charge == NULL || !new_id(charge->id)) {
 		if (charge != NULL)
 			free_charge(charge);
-		return refuse(connection, MHD_HTTP_INTERNAL_SERVER_ERROR, "no memory, or no random bytes");
+		return refuse(connection, MHD_HTTP_INTERNAL_SERVER_ERROR,
+		              "out of memory, or cannot get random bytes");
 	}
 	charge->amount = amount;
 	if (!take(account, charge)) {
 		free_charge(charge);
-		return refuse(connection, MHD_HTTP_PAYMENT_REQUIRED, "the account has not enough");
+		return refuse(connection, MHD_HTTP_PAYMENT_REQUIRED, "insufficient funds");
 	}
 	printf("    payment API: charged %" PRId64 ", %" PRId64 " left (%s)\n", charge->amount,
 	       charge->balance, charge->id);
@@ -279,7 +280,7 @@ handle(void *cls, struct MHD_Connection *connection, const char *url, const char
 	if (strcmp(url, "/account") == 0 && strcmp(method, "GET") == 0)
 		return show_account(cls, connection);
 	return refuse(connection, MHD_HTTP_NOT_FOUND,
-	              "there are POST /charges, GET /charges and GET /account");
+	              "unknown route; use POST /charges, GET /charges or GET /account");
 }
 
 static void
@@ -309,7 +310,7 @@ main(int argc, char **argv)
 	(void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
 	port = argc == 2 ? number(argv[1], 65535) : -1;
 	if (port < 0) {
-		(void)fprintf(stderr, "usage: %s PORT   (0: a free one; the port is printed)\n", argv[0]);
+		(void)fprintf(stderr, "usage: %s PORT   (0 picks a free port and prints it)\n", argv[0]);
 		return 2;
 	}
 	daemon = MHD_start_daemon(MHD_USE_THREAD_PER_CONNECTION | MHD_USE_INTERNAL_POLLING_THREAD,

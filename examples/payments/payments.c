@@ -124,7 +124,7 @@ pay(sqlite3 *book, struct MHD_Connection *connection, const struct upload *uploa
 	case IDEM_OUTCOME_KEEP:
 		return MHD_YES;
 	case IDEM_OUTCOME_RELEASE:
-		return answer(reply, MHD_HTTP_PAYMENT_REQUIRED, "{\"error\":\"the account has not enough\"}");
+		return answer(reply, MHD_HTTP_PAYMENT_REQUIRED, "{\"error\":\"insufficient funds\"}");
 	default:
 		return MHD_NO;
 	}
@@ -148,12 +148,13 @@ serve(sqlite3 *book, struct MHD_Connection *connection, const char *method, cons
 	const char *account = account_of(connection);
 
 	if (account == NULL)
-		return answer(reply, MHD_HTTP_UNAUTHORIZED, "{\"error\":\"X-Api-Key is nobody's\"}");
+		return answer(reply, MHD_HTTP_UNAUTHORIZED, "{\"error\":\"unknown X-Api-Key\"}");
 	if (strcmp(method, "POST") == 0 && strcmp(url, "/payments") == 0)
 		return pay(book, connection, upload, reply);
 	if (strcmp(method, "GET") == 0 && strcmp(url, "/balance") == 0)
 		return show_balance(book, account, reply);
-	return answer(reply, MHD_HTTP_NOT_FOUND, "{\"error\":\"there are POST /payments and GET /balance\"}");
+	return answer(reply, MHD_HTTP_NOT_FOUND,
+	              "{\"error\":\"unknown route; use POST /payments or GET /balance\"}");
 }
 
 static enum MHD_Result
@@ -254,7 +255,7 @@ main(int argc, char **argv)
 	int rc;
 
 	if (argc != 4) {
-		(void)fprintf(stderr, "usage: %s PORT STORE BOOK   (0: a free port, which is printed)\n",
+		(void)fprintf(stderr, "usage: %s PORT STORE BOOK   (0 picks a free port and prints it)\n",
 		              argv[0]);
 		return 2;
 	}

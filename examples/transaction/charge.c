@@ -220,7 +220,8 @@ serve(struct service *service, struct MHD_Connection *connection, const struct u
 	if (upload->too_long || !read_amount(upload, &charge.amount))
 		return answer(connection, MHD_HTTP_BAD_REQUEST, "{\"error\":\"send an amount above 0\"}");
 	if (idem_claim_decode((struct idem_bytes){claim, strlen(claim)}, &charge.claim) != IDEM_OK)
-		return answer(connection, MHD_HTTP_FORBIDDEN, "{\"error\":\"come through the gateway\"}");
+		return answer(connection, MHD_HTTP_FORBIDDEN,
+		              "{\"error\":\"send the request through the gateway\"}");
 	switch (charge_once(service, &charge)) {
 	case CHARGED:
 		return answer(connection, MHD_HTTP_CREATED, charge.response);
@@ -228,7 +229,8 @@ serve(struct service *service, struct MHD_Connection *connection, const struct u
 		return answer(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "{\"error\":\"try again\"}");
 	case NOBODY_KNOWS: /* the gateway looks whether it is recorded */
 	default:
-		return answer(connection, MHD_HTTP_BAD_GATEWAY, "{\"error\":\"the database is gone\"}");
+		return answer(connection, MHD_HTTP_BAD_GATEWAY,
+		              "{\"error\":\"the database is unavailable\"}");
 	}
 }
 
@@ -253,7 +255,8 @@ handle(void *cls, struct MHD_Connection *connection, const char *url, const char
 		return MHD_YES;
 	}
 	if (strcmp(url, "/charges") != 0 || strcmp(method, "POST") != 0)
-		return answer(connection, MHD_HTTP_NOT_FOUND, "{\"error\":\"there is POST /charges\"}");
+		return answer(connection, MHD_HTTP_NOT_FOUND,
+		              "{\"error\":\"unknown route; use POST /charges\"}");
 	return serve(cls, connection, upload);
 }
 

@@ -43,7 +43,7 @@ func (o Options) Finish(tx *sql.Tx, r *http.Request, status int, header http.Hea
 		o.Schema = "idem"
 	}
 	if !schemaName.MatchString(o.Schema) {
-		return false, fmt.Errorf("%q is no schema name: use letters, digits and underscores", o.Schema)
+		return false, fmt.Errorf("%q is not a schema name: use letters, digits and underscores", o.Schema)
 	}
 	fields, err := encodeHeader(header, body)
 	if err != nil {

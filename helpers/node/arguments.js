@@ -14,7 +14,7 @@ function schemaOf(options = {}) {
   const { schema = "idem" } = options;
   if (typeof schema !== "string") refuse("schema", "a string", schema);
   if (!/^\w+$/.test(schema)) {
-    throw new TypeError(`idem: ${JSON.stringify(schema)} is no schema name: use letters, digits and underscores`);
+    throw new TypeError(`idem: ${JSON.stringify(schema)} is not a schema name: use letters, digits and underscores`);
   }
   return schema;
 }

@@ -98,7 +98,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
 
     [NGX_HTTP_IDEMPOTENCY_HOST_IGNORED] = {
         "host-ignored",
-        ngx_string("it ignores the host, so a request for \"%s\" has met the "
+        ngx_string("it ignores the host, so a request for \"%s\" found the "
                    "record of another host, and was not executed"),
         ngx_string("if these are tenants, add $host to the scope, and to a "
                    "fallback scope (docs/callers.md)"

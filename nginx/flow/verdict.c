@@ -304,7 +304,7 @@ ngx_http_idempotency_start_ask(ngx_http_request_t *r,
     r->read_event_handler = ngx_http_test_reading;
     r->write_event_handler = ngx_http_idempotency_await_ask;
 
-    r->connection->log->action = "asking what became of a key";
+    r->connection->log->action = "asking the backend about a key";
 
     return NGX_AGAIN;
 }

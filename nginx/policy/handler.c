@@ -48,8 +48,8 @@ ngx_http_idempotency_set_policy(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
 #if (NGX_PCRE)
     if (clcf->regex) {
-        return "must have a location with a name, not a regular expression, "
-               "because errors link to its URL";
+        return "must have a prefix or exact location, not a regular "
+               "expression, because errors link to its URL";
     }
 #endif
 

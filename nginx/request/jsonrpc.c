@@ -43,7 +43,7 @@ ngx_http_idempotency_read_call(ngx_http_request_t *r,
     if (status == IDEM_E_INVALID) {
         found->detail = ctx->packed ? ctx->packed
                         : "The request body is not read as JSON-RPC, because "
-                          "it is no JSON or above 1 MB.";
+                          "it is not JSON, or is larger than 1 MB.";
         return NGX_OK;
     }
 

@@ -48,7 +48,7 @@ ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
             if (first->count == 0 || i + 1 == cf->args->nelts) {
                 return ngx_http_idempotency_invalid(cf, &value[i],
-                           "it must stand between two parts of a key");
+                           "it must be between two parts of a key");
             }
 
             first = part;
@@ -213,8 +213,8 @@ ngx_http_idempotency_warn_of_name(ngx_conf_t *cf, ngx_command_t *cmd,
         ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
                            "\"$%V%V\" in \"%V\" directive is the variable "
                            "\"$%V\" and the text \"%V\", as names end at "
-                           "\"-\" and \".\": make a variable of your own by "
-                           "\"map\", or write \"${%V}%V\" if that is meant",
+                           "\"-\" and \".\": define a variable with \"map\", "
+                           "or write \"${%V}%V\" if you mean that",
                            name, rest, &cmd->name, name, rest, name, rest);
         return;
     }
@@ -237,8 +237,8 @@ ngx_http_idempotency_warn_of_name(ngx_conf_t *cf, ngx_command_t *cmd,
     ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
                        "\"$%V%V\" in \"%V\" directive is the variable \"$%V\" "
                        "and the text \"%V\", as names end at \"-\": write "
-                       "\"$%V\" for the header field, or \"${%V}%V\" if that "
-                       "is meant", name, rest, &cmd->name, name, rest, &field,
+                       "\"$%V\" for the header field, or \"${%V}%V\" if you "
+                       "mean that", name, rest, &cmd->name, name, rest, &field,
                        name, rest);
 }
 

@@ -47,7 +47,8 @@ ngx_http_idempotency_add_caller(ngx_conf_t *cf)
     } else if (mcf->verifiers.nelts) {
         ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
                       "duplicate \"%V\" variable, \"idempotency_token\" sets "
-                      "it to the verified caller: give your own another name",
+                      "it to the verified caller: give your variable another "
+                      "name",
                       &variable);
         return NGX_ERROR;
     }
@@ -160,7 +161,7 @@ ngx_http_idempotency_token_option(ngx_conf_t *cf,
 
     if (is_issuer && verifier->issuer.len) {
         return ngx_http_idempotency_invalid(cf, value,
-                   "\"issuer=\" may stand only once");
+                   "\"issuer=\" may be given only once");
     }
 
     if (is_issuer) {
@@ -371,8 +372,8 @@ ngx_http_idempotency_add_token_var(ngx_conf_t *cf, ngx_str_t *name)
 
     if (v->flags & NGX_HTTP_VAR_CHANGEABLE) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "duplicate \"%V\" variable, a claim needs one of "
-                           "its own", name);
+                           "duplicate \"%V\" variable, each claim needs its "
+                           "own variable", name);
         return NULL;
     }
 

@@ -63,7 +63,7 @@ static const char  *ngx_http_idempotency_jwt_details[] = {
         "The token is not a well-formed JWT signed with RS, PS, ES or HS 256 "
         "to 512, or EdDSA. Other algorithms" NGX_HTTP_IDEMPOTENCY_UNSUPPORTED,
     [IDEM_JWT_WRONG_ALGORITHM] =
-        "The token names an algorithm that its signing key is not for.",
+        "The token names an algorithm that does not match its signing key.",
     [IDEM_JWT_SIGNATURE] =
         "The token's signature is wrong.",
     [IDEM_JWT_GRAPH] =

@@ -218,7 +218,7 @@ open_region(struct idem *idem, const char *rest, char *why, size_t cap)
 		return IDEM_E_INVALID;
 	}
 	if (idem->region_len < IDEM_MEMORY_MIN_BYTES) {
-		(void)snprintf(why, cap, "\"%.60s\": a memory store has at least 1m", rest);
+		(void)snprintf(why, cap, "\"%.60s\": the size of a memory store must be at least 1m", rest);
 		return IDEM_E_INVALID;
 	}
 	idem->region =

@@ -16,9 +16,9 @@ static const struct {
                                       "This operation is idempotent and requires a key. Send one unique key "
                                       "per operation, and the same one on each retry."},
 	[IDEM_PROBLEM_KEY_INVALID] = {400, "key-invalid", "Idempotency-Key is invalid",
-                                      "The key breaks the rules of this service."},
+                                      "The key does not have the format that this service requires."},
 	[IDEM_PROBLEM_SCOPE_MISSING] = {400, "scope-missing", "The caller is not known",
-                                        "A key belongs to a caller, and this request does not say who calls. "
+                                        "Keys are kept per caller, and this request does not identify one. "
                                         "Send your credentials with it."},
 	[IDEM_PROBLEM_KEY_REUSED] = {422, "key-reused", "Idempotency-Key is already used",
                                      "This key was used before for a different request. Use a new key for a "
@@ -28,8 +28,8 @@ static const struct {
                                       "with the same key."},
 	[IDEM_PROBLEM_OUTCOME_UNKNOWN] =
 		{409, "outcome-unknown", "The outcome of the first request is not known",
-                 "A request with this key may have been executed, and its response was lost. Find out by "
-                 "other means whether it was before you send it with a new key."},
+                 "A request with this key may have been executed, and its response was lost. Check whether "
+                 "it took effect before you send it with a new key."},
 	[IDEM_PROBLEM_RESPONSE_NOT_KEPT] =
 		{409, "response-not-kept", "The response to the first request was not kept",
                  "The request with this key was executed, and its response could not be kept to be sent "

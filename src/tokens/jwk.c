@@ -201,7 +201,7 @@ idem_jwk_read(struct idem_jose_object *jwk, struct idem_keyset_key *key)
 	key->skipped = read_material(&reader);
 	key->material = reader.material;
 	if (jwk->ambiguous)
-		key->skipped = "has a member twice";
+		key->skipped = "has a duplicate member";
 	else if (key->material != NULL)
 		key->skipped = NULL;
 	OPENSSL_cleanse(buffer, size);

@@ -47,8 +47,8 @@ def test_the_report_has_a_line_for_each_rule_and_the_fix(shop):
     assert f"at most 28 real requests, and the API may execute each of them:\n  POST {api.url}\n" in said
     assert "/amount raised by 1" in said
     for line in ("passed +replay +the retry got 201 with the first /id", "failed +other-caller +.* the first caller's response",
-                 "cannot be told +retry +.* not counted", "not tried +renewed +.* --renewed", "Note: .* --count .*",
-                 rf"6 passed, 1 failed, 3 cannot be told, after {len(api.requests)} requests\.", "To fix other-caller: .*"):
+                 "inconclusive +retry +.* not counted", "not tried +renewed +.* --renewed", "Note: .* --count .*",
+                 rf"6 passed, 1 failed, 3 inconclusive, after {len(api.requests)} requests\.", "To fix other-caller: .*"):
         assert re.search(f"^{line}$", said, re.M), line
     assert "\x1b" not in said
 
@@ -69,7 +69,7 @@ def test_the_help_has_groups_an_example_and_the_contracts():
 
 
 @pytest.mark.parametrize("words,said", [
-    ((), "which URL?"),
+    ((), "no URL given"),
     (("localhost/zqx",), "must begin with https:// or http://"),
     (("file:///zqx",), "must begin with https:// or http://"),
     (("http://me:zqx#zqx@127.0.0.1/",), "the URL is not valid"),
@@ -85,7 +85,7 @@ def test_the_help_has_groups_an_example_and_the_contracts():
     (("URL", "--other=bob:zqx"), "is ambiguous"),
     (("URL", "-X", "GET"), "GET has no effect"),
     (("URL", "--cacert", "nowhere"), "--cacert: cannot read its file"),
-    (("URL", "--contract", "paypal"), '"paypal" is none of acp, '),
+    (("URL", "--contract", "paypal"), '"paypal" is not one of acp, '),
     (("URL", "--contract", "stripe", "-X", "PUT"), "does not cover PUT"),
     (("URL", "--key-in", "body=id"), "body=/JSON/POINTER"),
     (("URL", "--key-in", "body=/id", *CHARGE), "the key is /id in the body, and the request has none"),
@@ -93,7 +93,7 @@ def test_the_help_has_groups_an_example_and_the_contracts():
     (("URL", *ALICE, "--renewed", "Cookie: s=zqx"), "the request has no header Cookie"),
     (("URL", *CHARGE, "--other-data", CHARGE[-1]), "is the same"),
     (("URL", "--settle", "soon"), '"soon" is not a time'),
-    (("URL", "--count", "echo many"), 'must print one number, and printed "many"'),
+    (("URL", "--count", "echo many"), 'must print one number, but printed "many"'),
     (("URL", "--count", "echo 1; echo 2"), "must print one number"),
     (("URL", "--count", "echo no table >&2; exit 3"), "exited with 3: no table"),
     (("URL", "--count", "yes", "--timeout", "100ms"), "did not end within --timeout"),

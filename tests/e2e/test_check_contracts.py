@@ -71,15 +71,15 @@ def test_idem_passes_with_each_contract(behind_idem, name):
 def test_idem_without_the_contract_breaks_it(behind_idem):
     report = behind_idem("idempotency_wait 0;", "--contract", "stripe", *REQUESTS["stripe"], work=0.3)
     assert report.failed == {"race", "other-body", "missing-key"}, report
-    assert report.evidence["other-body"].endswith("refused with 422, but the contract stripe wants 400")
-    assert report.evidence["race"].endswith("wants the member /error")
+    assert report.evidence["other-body"].endswith("refused with 422, but the contract stripe requires 400")
+    assert report.evidence["race"].endswith("requires the member /error")
 
 
 @pytest.mark.parametrize("name,settings,rule,said", [
     ("acp", {"missing": None}, "missing-key", "requires a key"),
     ("acp", {"error": {"type": "invalid_request", "code": "no", "message": ""}}, "other-body", '"idempotency_conflict" in /code'),
     ("stripe", {"reused": 400, "error": {"error": {"type": "card_error"}}}, "other-body", '"idempotency_error" in /error/type'),
-    ("draft", {"reused": 409}, "other-body", "wants 422"),
+    ("draft", {"reused": 409}, "other-body", "requires 422"),
 ])
 def test_a_contract_demands_its_own_dialect(shop, name, settings, rule, said):
     report = check(shop(work=0, **settings), "--contract", name, *ALICE, *CHARGE, counted=False)

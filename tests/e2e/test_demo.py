@@ -33,7 +33,7 @@ def test_without_idem_8000_are_left_and_behind_it_9000():
     assert "outcome-unknown" in run.stdout
     _, without, behind = run.stdout.split("$ idem check")
     assert re.search(r"failed +retry ", without) and re.search(r"failed +race ", without)
-    assert "8 passed, 0 failed, 0 cannot be told" in behind
+    assert "8 passed, 0 failed, 0 inconclusive" in behind
 
 
 @pytest.mark.sweep
@@ -109,7 +109,7 @@ def test_what_it_tells_a_newcomer_to_try_works():
         assert "201 Created" in run(charge) and "Idempotent-Replayed: true" in run(charge)
         assert "POST /charges" in run(listed) and "in_doubt" in run(listed)
         assert "state    done" in run(got) and "label    POST /charges" in run(got)
-        url = re.search(r"Look at it: (\S+)", said).group(1)
+        url = re.search(r"Status page: (\S+)", said).group(1)
         with urllib.request.urlopen(url) as page:
             assert page.headers["Content-Type"].startswith("text/html")
         with urllib.request.urlopen(url + "json") as answer:
@@ -129,7 +129,7 @@ def test_a_newcomer_sees_an_outage_and_its_end(tmp_path):
         with on_a_terminal("make", "-C", str(clone), "demo", "STORE=redis", ends=-signal.SIGINT) as said:
             charge, listed, got, stop, start = (re.search(rf"^  ({what}.*)$", said, re.M).group(1) for what in (
                 r"curl -i \S+/charges -H", r"\S+/idem list", r"\S+/idem get", r"\S+/redis-cli", r"\S+/redis-server"))
-            browser.open(re.search(r"Look at it: (\S+)", said).group(1))
+            browser.open(re.search(r"Status page: (\S+)", said).group(1))
             browser.wait("document.querySelector('#stores .badge.good')")
             assert "201 Created" in run(charge)
             assert "POST /charges" in run(listed) and "state    done" in run(got)

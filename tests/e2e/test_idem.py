@@ -135,6 +135,7 @@ def test_the_man_page_knows_each_option_and_is_well_formed():
     (("nonsense",), 'unknown command "nonsense"'),
     (("get", "-s", "lmdb:/nowhere"), "no KEY given"),
     (("get", "-s", "lmdb:/nowhere", "one", "two"), "give one KEY"),
+    (("get", "lmdb:/nowhere", "one"), "pass the store as --store URI"),
     (("get", "key"), "pass --store URI, or set IDEM_STORE_URI"),
     (("get", "-s", "lmdb:/nowhere", ""), "empty"),
     (("get", "-s", "lmdb:/nowhere", "--id", "abc"), "64 hexadecimal digits"),

@@ -456,3 +456,9 @@ def test_a_role_without_rights_is_told():
     server.psql("-f", os.path.join(os.path.dirname(__file__), "../../src/stores/postgres/schema.sql"))
     uri = f"postgres://gateway@{server.host}:{server.port}/postgres"
     assert has(doctor(uri, code=3)["problem"], "permission denied for schema idem — idem init STORE --role ROLE")
+
+
+@pytest.mark.memory_only("no store is used")
+def test_a_closed_port_is_not_reported_as_a_mere_timeout():
+    problem, = doctor(f"http://127.0.0.1:{free_port()}/", "--timeout", "100ms", code=3)["problem"]
+    assert "refused" in problem

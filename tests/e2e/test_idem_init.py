@@ -175,14 +175,14 @@ def test_a_server_that_is_not_there_is_told():
 @pytest.mark.disk_only
 def test_a_directory_is_made_for_its_owner_alone(guarded, tmp_path):
     path = tmp_path / "made"
-    assert idem("init", f"lmdb:{path}").startswith(f"{path} is made\n")
+    assert idem("init", f"lmdb:{path}").startswith(f"created {path}\n")
     assert stat.S_IMODE(path.stat().st_mode) == 0o700 and (path / "data.mdb").exists()
     gateway = guarded(http=f"idempotency_store keys lmdb:{path};")
     request(gateway, "/a", "key")
-    assert idem("init", f"lmdb:{path}") == f"{path} is there\n"
+    assert idem("init", f"lmdb:{path}") == f"{path} already exists\n"
     assert request(gateway, "/a", "key").replayed
     idem("init", f"lmdb:{tmp_path}/no/parent", code=3)
-    assert f"{tmp_path}/no/parent: No such file" in idem.said
+    assert f"{tmp_path}/no/parent: No such file or directory: create its parent directory" in idem.said
     idem("init", f"lmdb:{tmp_path}/more", "--role", "nobody-at-all", code=3)
     assert "no such user" in idem.said
 
@@ -202,7 +202,7 @@ def owners_of(path):
 @pytest.mark.disk_only
 @pytest.mark.root
 def test_a_directory_is_made_for_the_user_of_the_gateways(place):
-    assert idem("init", f"lmdb:{place}", "--role", "nobody") == f"{place} is made\n"
+    assert idem("init", f"lmdb:{place}", "--role", "nobody") == f"created {place}\n"
     assert owners_of(place) == {"nobody"}
 
 
@@ -212,7 +212,7 @@ def test_a_store_that_is_there_is_given_to_the_user_of_the_gateways(place):
     assert "--role USER to give it to the gateways' user" in idem("init", f"lmdb:{place}")
     assert owners_of(place) == {"root"}
     for _ in range(2):
-        assert idem("init", f"lmdb:{place}", "--role", "www-data") == f"{place} is there\n"
+        assert idem("init", f"lmdb:{place}", "--role", "www-data") == f"{place} already exists\n"
         assert owners_of(place) == {"www-data"}
     idem("init", f"lmdb:{place}", "--role", "nobody", code=3)
     assert "belongs to user id 33 and may be in use" in idem.said

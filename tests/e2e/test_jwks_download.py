@@ -118,9 +118,9 @@ def test_the_keys_are_found(issuer, file, way):
 
 
 BAD = {
-    "empty": (b"", "no usable key set"),
-    "a login page": (b"<html>Sign in</html>", "no usable key set"),
-    "no keys": (b'{"keys":[]}', "no usable key set"),
+    "empty": (b"", "not a usable key set"),
+    "a login page": (b"<html>Sign in</html>", "not a usable key set"),
+    "no keys": (b'{"keys":[]}', "not a usable key set"),
     "an error": ((503, {}, jwks(TWO)), "status 503"),
     "a redirect without a target": ((302, {}, b""), "status 302"),
     "a loop": ((302, {"Location": "/jwks"}, b""), "redirects"),
@@ -151,7 +151,7 @@ def test_a_file_that_has_no_public_keys_is_not_overwritten(issuer, file, content
 
 def test_a_discovery_document_that_names_itself_ends(issuer, file):
     issuer.pages["/jwks"] = json.dumps({"jwks_uri": issuer.url}).encode()
-    assert "no usable key set" in fetch(issuer.url, file, code=1) and len(issuer.asked) == 2
+    assert "not a usable key set" in fetch(issuer.url, file, code=1) and len(issuer.asked) == 2
 
 
 def test_https_is_verified_and_never_left(issuer, certificate, file):
@@ -160,7 +160,7 @@ def test_https_is_verified_and_never_left(issuer, certificate, file):
         secure.pages.update({"/redirect": (302, {"Location": issuer.url}, b"moved"),
                              "/discovery": json.dumps({"jwks_uri": issuer.url}).encode()})
         for path in ("/redirect", "/discovery"):
-            assert "without https://" in fetch("--cacert", certificate[0], secure.base + path, file, code=1)
+            assert "is not https://" in fetch("--cacert", certificate[0], secure.base + path, file, code=1)
         assert issuer.asked == [] and not file.exists()
         fetch("--cacert", certificate[0], secure.url, file)
     assert file.read_bytes() == jwks(ONE)

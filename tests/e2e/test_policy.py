@@ -252,7 +252,7 @@ def test_who_may_not_see_it_does_not(nginx):
     ('location = /p { idempotency_policy ""; }', 'invalid value ""'),
     ("location = /p { idempotency_policy; }", "invalid number of arguments"),
     ("location = /p { idempotency_policy /; idempotency_policy /a; }", "is duplicate"),
-    ("location ~ /p { idempotency_policy /; }", "must have a location with a name"),
+    ("location ~ /p { idempotency_policy /; }", "must have a prefix or exact location"),
     ("location @p { idempotency_policy /; }", "must have a location that clients can ask for"),
     ("location = /p { proxy_pass http://127.0.0.1:9; idempotency_policy /; }", "must have a location of its own"),
     ("location = /p { idempotency_policy /; proxy_pass http://127.0.0.1:9; }", "must have a location of its own"),

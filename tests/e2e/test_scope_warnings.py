@@ -96,7 +96,7 @@ def test_each_location_is_warned_of_until_a_reload_brings_the_cure(guarded, tall
     gateway.parts["server"] += f"idempotency_token {publish(tmp_path / 'jwks.json', SIGNER.jwk)};"
     assert gateway.reload() == "reloaded"
     send(gateway, headers=bearer(TOKEN))
-    assert all("has warned of no scope" in text for text in doctors(gateway, 0))
+    assert all("has no warnings about scopes" in text for text in doctors(gateway, 0))
 
 
 def test_the_doctor_says_when_it_cannot_ask(guarded):
@@ -106,7 +106,7 @@ def test_the_doctor_says_when_it_cannot_ask(guarded):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         assert "cannot be read" in idem("doctor", "--timeout", "1s", f"http://127.0.0.1:{silent.getsockname()[1]}/", code=3)
     gateway.stop()
-    assert "no scope has been watched" in idem("doctor", gateway.path("nginx.conf"), "--nginx", NGINX, code=None)
+    assert "scopes were not checked" in idem("doctor", gateway.path("nginx.conf"), "--nginx", NGINX, code=None)
 
 
 @pytest.mark.sweep

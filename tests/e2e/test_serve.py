@@ -535,6 +535,7 @@ def test_a_module_that_is_not_there_can_be_named(tmp_path):
     (("-u", "http://a", "--shutdown-timeout", "soon"), '--shutdown-timeout: "soon" is not a time, such as 30s or 5m'),
     (("-u", "http://a", "--upstream-idle", "0"), '--upstream-idle: "0" is not a time, such as 30s or 5m'),
     (("http://127.0.0.1:9000",), "if that is the API, pass --upstream http://127.0.0.1:9000"),
+    (("127.0.0.1:9000",), "if that is the API, pass --upstream http://127.0.0.1:9000"),
 ])
 def test_words_that_make_no_sense_are_told(tmp_path, words, said):
     idem("serve", *words, "--print-config", code=2, env={"HOME": str(tmp_path)})

@@ -147,7 +147,7 @@ def test_a_streamed_response_is_refused(shop):
 @services()
 def test_a_schema_name_cannot_change_the_statement(shop):
     assert_rolled_back(shop, shop.post("/echo", schema='postgres"."other'))
-    shop.wait_for_log("is no schema name")
+    shop.wait_for_log("is not a schema name")
 
 
 @pytest.mark.parametrize("name, do, status, message", [

@@ -44,10 +44,10 @@ def runs(sequence, length):
 
 @functools.cache
 def outdated_phrases():
-    """Returns the short strings that are gone, and the runs of two and three words in all strings that are gone."""
+    """Returns the strings that are gone, the short ones among them, and the runs of two and three words in all of them."""
     tree = pathlib.Path.cwd()
     gone = {words(text) for text in set(strings(tree, tree / "original")) - set(strings(ROOT, ROOT)) if " " in text}
-    return {each for each in gone if len(each) == 2}, {run for each in gone for run in runs(each, 2) | runs(each, 3)}
+    return gone, {each for each in gone if len(each) == 2}, {run for each in gone for run in runs(each, 2) | runs(each, 3)}
 
 
 @functools.cache
@@ -56,8 +56,11 @@ def current_messages():
 
 
 def is_outdated(text):
-    short, phrases = outdated_phrases()
-    found = words(text.decode(errors="replace") if isinstance(text, bytes) else text)
+    gone, short, phrases = outdated_phrases()
+    text = text.decode(errors="replace") if isinstance(text, bytes) else text
+    if text.startswith("/") and " " in text and words("%s " + text.partition(" ")[2]) in gone:
+        return True  # a whole message that begins with a path
+    found = words(text)
     if len(found) > 3 and found in current_messages():
         return False
     return bool(tuple(word for word in found if word != "%") in phrases or runs(found, 3) & phrases or runs(found, 2) & short)

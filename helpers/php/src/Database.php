@@ -20,7 +20,7 @@ final class Database
     public function __construct(private readonly PDO $db, private readonly string $schema)
     {
         if (!preg_match('/\A[A-Za-z0-9_]+\z/', $schema)) {
-            throw new \InvalidArgumentException("idem: \"$schema\" is no schema name: use letters, digits and underscores");
+            throw new \InvalidArgumentException("idem: \"$schema\" is not a schema name: use letters, digits and underscores");
         }
         if ($db->getAttribute(PDO::ATTR_ERRMODE) !== PDO::ERRMODE_EXCEPTION) {
             throw new \LogicException('idem: a failed commit would go unnoticed: set PDO::ATTR_ERRMODE to PDO::ERRMODE_EXCEPTION');

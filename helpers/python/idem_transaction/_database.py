@@ -26,7 +26,7 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
     """
     require("schema", schema, str, "a str")
     if not re.fullmatch(r"\w+", schema, re.ASCII):
-        raise ValueError(f"{schema!r} is no schema name: use letters, digits and underscores")
+        raise ValueError(f"{schema!r} is not a schema name: use letters, digits and underscores")
     require("claim", claim, str | None, "a str or None")
     require("status", status, int, "an int")
     require("body", body, bytes | bytearray | memoryview | str | None, "bytes or a str")

@@ -29,7 +29,7 @@ public final class Idem {
     /** Uses a schema of another name. */
     public Idem(String schema) {
         if (!schema.matches("\\w+")) {
-            throw new IllegalArgumentException('"' + schema + "\" is no schema name: use letters, digits and underscores");
+            throw new IllegalArgumentException('"' + schema + "\" is not a schema name: use letters, digits and underscores");
         }
         // In version 2 of the schema, finish() has no result and refuses an empty claim.
         sql = "SELECT \"" + schema + "\".finish(?::text, ?::integer, to_jsonb(?::text[]), ?::bytea) WHERE ?::text <> ''";
