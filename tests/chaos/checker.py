@@ -8,7 +8,7 @@ A history has one JSON object per line. All times come from one monotonic clock.
     request    what a client sent and got. "ending" says how the transfer ended, "execution" whose response it was, and "code" which
                of Idem's own answers. "worker" and "result" come from the access log, and are null if the worker died first.
     execution  what the backend got. It has an effect unless its status is 400 (refused) or 429 (not executed). "sent": the backend wrote
-               its whole response. "cut": a fault broke its connection.
+               its whole response. "cut": when a fault broke its connection, or false.
     fault      lasts until the store is repaired and all gateways serve again. It has no "gateway" if it hit the store or the machine.
     trouble    a crash, a gateway that did not recover, or a failure of the test itself.
     run        the store, the seed and the kinds of faults that were to happen.
@@ -19,6 +19,10 @@ import signal
 import sys
 
 LEASE = 3
+TIMEOUT = 1  # of the store
+RECOVERY = 1  # of a gateway, after the store's return
+STALL = 0.7  # a longer delay of the machine is written down as a fault
+NEVER = float("inf")
 FEWEST_REQUESTS = 300
 # For each promise, the situation that puts it to the test. A run without one has not proved that promise.
 PROMISES = {
@@ -43,6 +47,15 @@ def is_final(request):
 
 def has_effect(execution):
     return execution["status"] not in (400, 429)
+
+
+def hits(fault, event):
+    """Whether it killed or froze that event's worker. If no log names the worker, it can be any of the gateway's."""
+    return event["worker"] in fault["workers"] if event["worker"] else bool(fault["workers"]) and fault["gateway"] == event["gateway"]
+
+
+def kills(fault, event):
+    return fault["kind"].startswith("kill") and hits(fault, event)
 
 
 def answer(request):
@@ -75,6 +88,11 @@ class Verdict:
     def faults_during(self, start, end):
         return [fault for fault in self.faults if fault["start"] <= end and start <= fault["end"]]
 
+    def blocks_store(self, fault, event):
+        """For the gateway of that event. A worker can be frozen while it holds LMDB's lock."""
+        return (fault["gateway"] is None or fault["kind"] == "lock-out" and fault["gateway"] == event["gateway"]
+                or fault["kind"] == "freeze-worker" and (self.run["store"] == "lmdb" or hits(fault, event)))
+
     def _workers_recover(self):
         """A retry at another worker would hide one that never finds its store again."""
         answers = collections.defaultdict(list)
@@ -87,10 +105,10 @@ class Verdict:
 
     def _refusals_have_causes(self):
         """Gateways recover within a second. A busy machine can still make a store time out now and then."""
-        refused = [request for request in self.requests.values()
-                   if request["code"] == "store-unavailable" and not self.faults_during(request["start"] - 1, request["end"])]
+        refused = [request for request in self.requests.values() if request["code"] == "store-unavailable"
+                   and not any(self.blocks_store(fault, request) for fault in self.faults_during(request["start"] - RECOVERY, request["end"]))]
         if len(refused) > 10 + len(self.requests) // 200:
-            self.broken("liveness", refused[-1], f"is one of {len(refused)} that got store-unavailable without a fault")
+            self.broken("liveness", refused[-1], f"is one of {len(refused)} that got store-unavailable without a fault of the store")
 
     def injected(self, kind):
         """For each fault of that kind, whether it had an effect."""
@@ -112,11 +130,13 @@ class Key:
         self.all_requests = sorted(requests, key=lambda request: request["start"])
         self.requests = [request for request in self.all_requests if not request["revoked"] and request["ending"] != "no connection"]
         self.effects = sorted(filter(has_effect, self.executions), key=lambda execution: execution["attempt"])
+        self.execution_of = {execution["request"]: execution for execution in self.executions}
+        self.claimants = list(filter(self.may_have_claimed, self.requests))
         self.retries = any(request["policy"] == "retry" for request in requests)
 
     def judge(self):
         for check in (self.executed_once, self.same_response, self.one_request, self.one_caller, self.recorded, self.stale_never_wins,
-                      self.doubt_is_reported, self.refusal_is_correctable, self.answered_in_the_end):
+                      self.doubt_is_reported, self.refusal_is_correctable, self.waits_have_causes, self.answered_in_the_end):
             check()
 
     # What the checks ask
@@ -128,76 +148,124 @@ class Key:
         """The execution whose response it got, wholly or in part."""
         return self.verdict.executions.get(request["execution"])
 
-    def answered(self, after=float("-inf")):
+    def answered(self, after=-NEVER):
         """The requests that got a whole answer from a store that worked."""
         return [request for request in self.requests
                 if request["start"] > after and request["ending"] == "complete" and request["code"] != "store-unavailable"]
 
+    def may_have_claimed(self, request):
+        """A claim can reach the store although its request never reaches the backend."""
+        return request["id"] in self.execution_of or not (
+            request["execution"] or request["code"] in ("in-progress", "key-reused", "outcome-unknown", "response-not-kept")
+            or request["result"] in ("replayed", "in_progress", "mismatch", "in_doubt"))
+
     def rivals(self, request):
-        """The other requests that can have reached the key before this one was answered."""
-        return [other for other in self.requests if other is not request and other["start"] < request["end"]]
+        """The other requests that can have claimed the key before this one was answered."""
+        return [other for other in self.claimants if other is not request and other["start"] < request["end"]]
 
-    def disturbed(self, request):
-        """Whether a fault can have left this request's claim without an owner, or its lease without renewal."""
-        own = [execution for execution in self.executions if execution["request"] == request["id"]]
-        end = max(event["end"] for event in [request, *own])
-        return any(execution["cut"] for execution in own) or any(
-            self.blocks_store(fault, request) or (any(execution["worker"] in fault["workers"] for execution in own) if own
-                                                  else fault["workers"] and fault["gateway"] == request["gateway"])
-            for fault in self.verdict.faults_during(request["start"], end + 1))
+    def work(self, request):
+        """Its execution, or else the request itself. Both name a gateway and a worker."""
+        return self.execution_of.get(request["id"], request)
 
-    def blocks_store(self, fault, event):
-        """For the gateway of that event. A worker can be frozen while it holds LMDB's lock."""
-        return (fault["gateway"] is None or fault["kind"] == "lock-out" and fault["gateway"] == event["gateway"]
-                or fault["kind"] == "freeze-worker" and self.verdict.run["store"] == "lmdb")
+    def was_cut(self, request, by=NEVER):
+        return 0 < self.work(request).get("cut", False) <= by
 
-    def faults_of(self, execution):
-        return self.verdict.faults_during(execution["start"], max(execution["end"], self.origin(execution)["end"]) + 1)
+    def suspends(self, fault, request):
+        return fault["kind"] == "stall" or fault["kind"] == "freeze-worker" and self.verdict.blocks_store(fault, self.work(request))
+
+    def finished(self, request):
+        """By when its gateway had the store's answer, or had stopped waiting for it."""
+        if request["ending"] != "hung up" and request["result"]:
+            return request["end"]
+        end = max(request["end"], self.work(request)["end"]) + TIMEOUT + STALL
+        for fault in sorted(self.verdict.faults, key=lambda fault: fault["start"]):
+            if fault["start"] <= end and self.suspends(fault, request):
+                end = max(end, fault["end"] + TIMEOUT + STALL)
+        return end
+
+    def settled(self, request):
+        """Whether the store answered the last write. That ends the claim, but proves no record: a stale execution is logged alike."""
+        return request["id"] in self.execution_of and request["result"] in ("executed", "not_kept", "released")
+
+    def faults_of(self, request):
+        return self.verdict.faults_during(request["start"], self.finished(request))
+
+    def died(self, request):
+        return request["result"] is None and any(kills(fault, self.work(request)) for fault in self.faults_of(request))
+
+    def expiry(self, request, since=0):
+        """The earliest time at which faults can have let its lease expire, and kept it from being renewed before `since`."""
+        work, lease_end = self.work(request), request["start"] + LEASE
+        causes = [fault for fault in self.faults_of(request)
+                  if self.verdict.blocks_store(fault, work) or kills(fault, work) and request["result"] is None]
+        if not causes:
+            return NEVER
+        first = min(fault["start"] for fault in causes)
+        faults = self.verdict.faults_during(request["start"], self.finished(request) + LEASE)  # the gateway keeps trying for so long
+        # An unanswered claim can reach the store after its release. Of a stall we know only a part.
+        if work is request or any(fault["kind"] == "stall" for fault in faults):
+            return max(lease_end, first)
+        expiry = max(lease_end, first + LEASE * 2 / 3 - STALL)  # a lease is renewed after a third of its time
+        # The outage must last, or the worker die. Cut connections alone leave a gateway time enough.
+        until = max(expiry, min(since, work["end"]) - TIMEOUT) - RECOVERY
+        return expiry if any(kills(fault, work) or self.verdict.blocks_store(fault, work) and fault["kind"] != "cut-store" and fault["end"] >= until
+                             for fault in faults) else NEVER
+
+    def left_in_doubt(self, request, start, end):
+        """Whether another request can have found this one's claim in doubt, at some time from start to end."""
+        if self.settled(request):
+            end = min(end, self.finished(request))
+        return start <= end and (self.was_cut(request, end) and not self.settled(request) or self.expiry(request, start) <= end)
+
+    def may_hold(self, request, time):
+        """Whether its claim can have lasted until then. A store that was away can apply a write when it returns."""
+        if self.settled(request):
+            return time <= self.finished(request)
+        return time <= max([self.finished(request), *(fault["end"] for fault in self.faults_of(request))]) + LEASE + STALL
 
     def store_failed(self, execution):
         """An exception to promise 2. It needs both a fault and the gateway's admission, unless the worker died before it could log that."""
-        return (self.origin(execution)["result"] == "store_error" or self.died(execution)) and any(
-            self.blocks_store(fault, execution) or fault["kind"] == "freeze-worker" and execution["worker"] in fault["workers"]
-            for fault in self.faults_of(execution))
-
-    def could_not_record(self, execution):
-        """A gateway must keep trying until its lease expires or its worker dies. Cut connections alone leave it time enough."""
-        lease_end = self.origin(execution)["start"] + LEASE - 0.5
-        return self.store_failed(execution) and any(
-            fault["kind"] == "stall" or execution["worker"] in fault["workers"]
-            or self.blocks_store(fault, execution) and fault["kind"] != "cut-store" and fault["end"] >= lease_end
-            for fault in self.verdict.faults_during(execution["start"], execution["end"] + LEASE))
+        origin = self.origin(execution)
+        return (origin["result"] == "store_error" or self.died(origin)) and any(
+            self.verdict.blocks_store(fault, execution) for fault in self.faults_of(origin))
 
     def acknowledged(self, execution):
         """A busy machine can delay a record without any fault. It must still arrive: see recorded()."""
         return self.origin(execution)["result"] != "store_error" and not self.store_failed(execution)
 
     def had_no_room(self, request):
-        """The other exception: this request was rightly told that a body could not be recorded."""
-        return request["code"] == "response-not-kept" and any(
-            (self.origin(execution)["result"] == "not_kept" or self.store_failed(execution))
-            and any(fault["kind"] == "full-disk" for fault in self.faults_of(execution)) for execution in self.executions)
+        """The other exception: this request was rightly told that the body of the last execution could not be recorded."""
+        if request["code"] != "response-not-kept":
+            return False
+        last = max((execution for execution in self.executions if execution["body"] == request["body"] and execution["end"] < request["end"]),
+                   key=lambda execution: (execution["attempt"], execution["start"]), default=None)
+        return (last and (self.origin(last)["result"] == "not_kept" or self.store_failed(last))
+                and any(fault["kind"] == "full-disk" for fault in self.faults_of(self.origin(last)))
+                and not any(other["replayed"] and other["execution"] == last["id"] for other in self.requests))
 
     def withheld(self, request):
-        """Without its store, a gateway cannot know whether an execution under `retry` is stale."""
-        return self.retries and any(execution["request"] == request["id"] and self.store_failed(execution) for execution in self.executions)
+        """Under `retry`, an execution whose lease has expired may be stale, and its client does not get the response."""
+        return self.retries and request["id"] in self.execution_of and self.expiry(request) <= request["end"] and (
+            self.rivals(request) or self.store_failed(self.work(request)))
 
-    def died(self, execution):
-        return self.origin(execution)["result"] is None and any(
-            fault["kind"].startswith("kill") and execution["worker"] in fault["workers"] for fault in self.verdict.faults)
+    def may_repeat(self, earlier, later):
+        """Only `retry` executes a key again, and only one that was in doubt when the next attempt claimed it."""
+        origin, takers = self.origin(earlier), [self.origin(later)]
+        if later["attempt"] > earlier["attempt"] + 1:
+            takers += [other for other in self.claimants if other is not origin and self.finished(other) > origin["start"]]
+        return (self.retries and 0 < earlier["attempt"] < later["attempt"]
+                and self.left_in_doubt(origin, min(taker["start"] for taker in takers), later["start"]))
 
     # The promises
 
     def executed_once(self):
         self.cases["1"] += bool(self.effects) and len(self.requests) > 1
         for earlier, later in zip(self.effects, self.effects[1:]):
-            in_doubt = self.retries and 0 < earlier["attempt"] < later["attempt"] and self.disturbed(self.origin(earlier))
-            if not (in_doubt and (earlier["cut"] or later["start"] >= self.origin(earlier)["start"] + LEASE)):
+            if not self.may_repeat(earlier, later):
                 self.broken("1", later, f"repeats execution {earlier['id']}")
         for execution in self.executions:
             origin = self.origin(execution)
-            if origin["code"] == "store-unavailable" or execution["attempt"] == 1 and not self.retries and (
-                    origin["replayed"] or origin["code"] in ("in-progress", "key-reused")):
+            if origin["replayed"] or origin["code"] in ("store-unavailable", "key-reused") or origin["code"] == "in-progress" and not self.retries:
                 self.broken("1", origin, f"was executed, but got {answer(origin)}")
         for request in self.answered():
             if request["status"] == 429 and request["replayed"]:
@@ -260,8 +328,8 @@ class Key:
             if audits[-1]["execution"] == execution["id"]:
                 self.cases["5"] += gone
                 self.cases["late"] += origin["result"] == "store_error"
-            elif not (execution["cut"] or self.could_not_record(execution) or self.had_no_room(audits[-1])
-                      or self.died(execution) and origin["ending"] != "complete"):
+            elif not (self.had_no_room(audits[-1]) or self.left_in_doubt(origin, audits[-1]["start"], audits[-1]["end"])
+                      and (origin["ending"] != "complete" or origin["code"] or execution["cut"] or self.store_failed(execution))):
                 self.broken("5" if gone else "2", execution, f"is lost: the last retry got {answer(audits[-1])}")
 
     def stale_never_wins(self):
@@ -269,10 +337,14 @@ class Key:
             successors = [other for other in self.effects if other["attempt"] > stale["attempt"] > 0 and other["body"] == stale["body"]]
             if not successors or not has_effect(stale):
                 continue
-            self.cases["6"] += stale["sent"] and not stale["cut"] and not self.died(stale)  # the others have no response to win with
+            self.cases["6"] += stale["sent"] and not stale["cut"] and not self.died(self.origin(stale))  # the others have no response to win with
             taken_over = min(other["start"] for other in successors)
             for request in self.answered():
-                if request["execution"] == stale["id"] and (request["replayed"] or taken_over < stale["end"] or not self.store_failed(stale)):
+                if request["execution"] != stale["id"]:
+                    continue
+                # After a store failure, the first client gets its response while the lease lasts. Only a freeze can hold that up.
+                in_time = request["end"] < taken_over + STALL or any(self.suspends(fault, request) for fault in self.faults_of(request))
+                if request["replayed"] or taken_over < stale["end"] or not (self.store_failed(stale) and in_time):
                     self.broken("6", request, f"got {answer(request)}, although execution {successors[0]['id']} took the key over")
 
     def doubt_is_reported(self):
@@ -282,11 +354,13 @@ class Key:
                 self.broken("7", request, f"got a whole response, although that of execution {source['id']} broke off")
             if request["code"] == "outcome-unknown":
                 self.cases["7"] += request["audit"]
-                if not any(map(self.disturbed, [request, *self.rivals(request)])):
-                    self.broken("7", request, "got outcome-unknown, although no fault touched this key")
+                self.cases["unsent"] += request["audit"] and not self.executions
+                if self.retries or not (self.was_cut(request, request["end"]) or any(
+                        self.left_in_doubt(other, request["start"], request["end"]) for other in self.rivals(request))):
+                    self.broken("7", request, "got outcome-unknown, although no fault had left this key in doubt under `reject`")
             elif not source and request["code"] not in ("in-progress", "key-reused") and not self.had_no_room(request):
                 # Only under `reject` does Idem replace nginx's own 502.
-                if not (self.retries and request["status"] == 502 and self.disturbed(request)):
+                if not (self.retries and request["status"] == 502 and self.was_cut(request, request["end"])):
                     self.broken("7", request, f"got {answer(request)}, which is neither a response nor a report of doubt")
 
     def refusal_is_correctable(self):
@@ -299,15 +373,24 @@ class Key:
                         other["body"] in (request["body"], refusal["body"]) for other in self.rivals(request)):
                     self.broken("8", request, f"corrects request {refusal['id']}, but got key-reused")
 
+    def waits_have_causes(self):
+        for request in self.answered():
+            if request["code"] == "in-progress" and (rivals := self.rivals(request)) and not (
+                    self.withheld(request) if request["id"] in self.execution_of else any(self.may_hold(other, request["start"]) for other in rivals)):
+                self.broken("liveness", request, "got in-progress, although no other request can have held the key")
+
     def answered_in_the_end(self):
         for request in self.all_requests:
-            kills = {fault["kind"] for fault in self.verdict.faults_during(request["start"], request["end"]) if fault["gateway"] == request["gateway"]}
-            if (request["ending"] == "no connection" and "kill-gateway" not in kills
-                    or request["ending"] == "broken" and request["replayed"] and not kills & {"kill-gateway", "kill-worker"}):
-                self.broken("liveness", request, f"failed ({request['ending']}), although nothing was killed")
-        for request in self.requests:
-            if request["ending"] == "timeout" or request["ending"] == "broken" and not self.disturbed(request):
-                self.broken("liveness", request, f"got no whole answer ({request['ending']})")
+            if request["ending"] in ("complete", "hung up"):
+                continue
+            faults = self.verdict.faults_during(request["start"], request["end"])
+            if request["ending"] == "no connection":
+                excused = any(fault["kind"] == "kill-gateway" and fault["gateway"] == request["gateway"] for fault in faults)
+            else:
+                excused = request["ending"] == "broken" and (any(kills(fault, self.work(request)) for fault in faults)
+                                                             or self.was_cut(request, request["end"]) or self.withheld(request))
+            if not excused:
+                self.broken("liveness", request, f"failed ({request['ending']}), and no fault explains that")
         audits = [request for request in self.all_requests if request["audit"]]
         if audits:
             self.cases["liveness"] += 1
@@ -343,6 +426,7 @@ def report(path):
         for text in found[:5]:
             print("      " + text)
     print(f"  {verdict.cases['late']} responses were recorded after a store failure, within their leases.")
+    print(f"  {verdict.cases['unsent']} of the keys in doubt never reached the backend.")
     for text in verdict.troubles[:5]:
         print("  FAILURE: " + text)
     if verdict.gaps():

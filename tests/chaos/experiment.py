@@ -21,7 +21,7 @@ from servers import GATEWAYS, STORES, eventually, mount
 from workload import PATIENCE, Backend, Clients, save
 
 HTTP = """
-    idempotency_store keys {uri} timeout=1s;
+    idempotency_store keys {uri} timeout={timeout}s;
     log_format chaos '$http_x_request $pid $idempotency_result';
 """
 SERVER = """
@@ -77,7 +77,7 @@ class World:
         while True:
             before = time.monotonic()
             time.sleep(0.1)
-            if time.monotonic() - before > 0.7:
+            if time.monotonic() - before > checker.STALL:
                 self.history.append({"type": "fault", "kind": "stall", "gateway": None, "workers": [], "start": before, "end": time.monotonic()})
 
     def run(self, seconds, plant):
@@ -85,7 +85,8 @@ class World:
         for number in range(GATEWAYS):
             directory = tempfile.mkdtemp()
             server = SERVER.format(lease=checker.LEASE, mistake=MISTAKES.get(plant, ""), number=number, port=self.backend.port)
-            self.gateways.append(Gateway(directory, server.replace("{dir}", directory), HTTP.format(uri=self.store.uris[number])))
+            http = HTTP.format(uri=self.store.uris[number], timeout=checker.TIMEOUT)
+            self.gateways.append(Gateway(directory, server.replace("{dir}", directory), http))
             self.gateways[-1].allowed_alerts += EXPECTED_ALERTS
             self.gateways[-1].start()
         self.recover()
@@ -159,9 +160,10 @@ def main(name, seconds, seed, plant):
                           "processor": processor_seconds()})
     path = os.path.join(tempfile.mkdtemp(), "history.jsonl")
     save(list(world.history), path)
+    os.makedirs(f"{BUILD}/chaos", exist_ok=True)
+    shutil.copy(path, f"{BUILD}/chaos/{name}.jsonl")
     if checker.report(path):
         return 0
-    os.makedirs(f"{BUILD}/chaos", exist_ok=True)
     kept = tempfile.mkdtemp(prefix=f"{name}-{seed}-", dir=f"{BUILD}/chaos")
     shutil.copy(path, kept)
     for number, gateway in enumerate(world.gateways):

@@ -46,7 +46,7 @@ def call(command, environment):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
                                      epilog="example: make chaos DURATION=120 SEED=7 STORE=redis")
-    parser.add_argument("build", type=pathlib.Path, help="the build directory; a failed run leaves its history and logs in BUILD/chaos/")
+    parser.add_argument("build", type=pathlib.Path, help="the build directory; BUILD/chaos/ gets each store's latest history, and the logs of failed runs")
     parser.add_argument("--duration", type=int, default=300, metavar="SECONDS",
                         help="for all stores together (default 300); each store runs until it has met every fault")
     parser.add_argument("--seed", type=int, default=random.randrange(10 ** 6), help="repeats the schedule of faults (default: random)")

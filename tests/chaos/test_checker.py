@@ -48,6 +48,18 @@ class History:
         return {promise for promise, found in self.verdict().violations.items() if found}
 
 
+def repeat(history, start, attempt=2):
+    """The next attempt, whose execution begins half a second after `start`."""
+    return history.execute(policy="retry", attempt=attempt, audit=True, start=start, end=start + 2)
+
+
+def long_execution(history, seconds=5, **more):
+    """It runs under `retry` from 10.5 s, and its client is told that it may be stale."""
+    request, execution = history.execute(**{"policy": "retry", "code": "in-progress", "result": "store_error", **more})
+    request["end"] = execution["end"] = 10 + seconds
+    return request, execution
+
+
 def breaks(*promises):
     """The story is told twice: as it should go, and with a planted violation of exactly these promises."""
     def decorate(tell):
@@ -78,7 +90,7 @@ def test_a_second_attempt_without_doubt(history, planted):
 @breaks("1")
 def test_a_second_attempt_under_reject(history, planted):
     policy = "reject" if planted else "retry"
-    history.fault("kill-store", history.execute(policy=policy, ending="broken")[0])
+    history.fault("kill-store", history.execute(policy=policy, ending="hung up", result="store_error")[0])
     history.execute(policy=policy, attempt=2, audit=True)
 
 
@@ -111,7 +123,7 @@ def test_a_replay_that_is_not_marked(history, planted):
     history.replay(history.execute()[1], audit=True, replayed=not planted)
 
 
-@breaks("2")
+@breaks("2", "7")
 def test_an_acknowledged_response_that_a_failover_loses(history, planted):
     history.fault("failover-of-dead-primary", history.execute(result="executed" if planted else "store_error")[0])
     history.request(code="outcome-unknown", audit=True)
@@ -124,7 +136,7 @@ def test_a_store_error_without_a_fault_of_the_store(history, planted):
     history.request(code="outcome-unknown", audit=True)
 
 
-@breaks("2")
+@breaks("2", "liveness")
 def test_a_response_that_is_missing_for_a_moment(history, planted):
     _, execution = history.execute()
     history.request(code="in-progress" if planted else "store-unavailable")
@@ -144,7 +156,7 @@ def test_a_replay_for_another_body(history, planted):
     history.replay(execution, audit=True)
 
 
-@breaks("3")
+@breaks("3", "liveness")
 def test_another_body_that_learns_the_state(history, planted):
     _, execution = history.execute()
     history.request(body="other", code="in-progress" if planted else "key-reused")
@@ -168,9 +180,9 @@ def test_a_key_that_another_caller_blocks(code):
     assert history.broken() == {"4"}
 
 
-@breaks("4")
+@breaks("1", "4")
 def test_a_response_that_is_withheld_although_the_store_works(history, planted):
-    request, _ = history.execute(policy="retry", code="in-progress", result="executed" if planted else "store_error")
+    request, _ = long_execution(history, result="executed" if planted else "store_error")
     history.fault("full-disk", request)
     history.execute(policy="retry", attempt=2, audit=True)
 
@@ -199,29 +211,29 @@ def test_a_stale_execution_that_answers_its_client(history, planted):
 
 @breaks("2", "6")
 def test_a_stale_execution_that_records(history, planted):
-    request, stale = history.execute(policy="retry", ending="broken")
-    history.fault("freeze-worker", request, 0, [7])
+    request, stale = history.execute(policy="retry", ending="hung up")
     _, successor = history.execute(policy="retry", attempt=2)
+    history.fault("freeze-worker", request, 0, [7])["end"] = successor["end"]
     history.replay(stale if planted else successor, policy="retry", audit=True)
 
 
 @breaks("1")
 def test_a_stale_execution_that_releases_the_key(history, planted):
-    history.fault("freeze-store", history.execute(policy="retry", ending="broken")[0])
+    history.fault("freeze-store", history.execute(policy="retry", ending="hung up", result="store_error")[0])
     history.execute(policy="retry", attempt=1 if planted else 2, audit=True)
 
 
 @breaks("7")
 def test_a_broken_response_that_looks_whole(history, planted):
-    _, execution = history.execute(ending="broken")
-    execution.update(sent=False, cut=True)
+    _, execution = history.execute(ending="broken", result="in_doubt")
+    execution.update(sent=False, cut=execution["end"])
     history.replay(execution, audit=True) if planted else history.request(code="outcome-unknown", audit=True)
 
 
 @breaks("7")
 def test_a_502_instead_of_doubt(history, planted):
-    request, execution = history.execute(code="outcome-unknown")
-    execution.update(sent=False, cut=True)
+    request, execution = history.execute(code="outcome-unknown", result="in_doubt")
+    execution.update(sent=False, cut=execution["end"])
     if planted:
         request.update(code=None, status=502)
     history.request(code="outcome-unknown", audit=True)
@@ -229,7 +241,7 @@ def test_a_502_instead_of_doubt(history, planted):
 
 @breaks("7")
 def test_doubt_without_a_cause(history, planted):
-    history.fault("kill-gateway", history.request(ending="hung up"), 1 if planted else 0, [7])
+    history.fault("kill-gateway", history.request(ending="hung up", result=None, worker=None), 1 if planted else 0, [7])
     history.request(code="outcome-unknown", audit=True)
 
 
@@ -273,18 +285,18 @@ def test_a_worker_that_never_recovers(history, planted):
 
 @breaks("1")
 def test_a_takeover_within_the_lease(history, planted):
-    request, _ = history.execute(policy="retry", ending="hung up")
-    history.fault("cut-store", request)
+    request, _ = history.execute(policy="retry", ending="hung up", result="store_error")
+    history.fault("kill-store", request)
     history.execute(policy="retry", attempt=2, audit=True, start=request["start"] + (1 if planted else checker.LEASE))
 
 
 @breaks("1")
 def test_a_takeover_after_another_worker_was_killed(history, planted):
-    history.fault("kill-worker", history.execute(policy="retry", ending="hung up")[0], 0, [8 if planted else 7])
+    history.fault("kill-worker", history.execute(policy="retry", ending="hung up", result=None)[0], 0, [8 if planted else 7])
     history.execute(policy="retry", attempt=2, audit=True)
 
 
-@breaks("2")
+@breaks("2", "7")
 def test_a_gateway_that_gives_up_before_its_lease_ends(history, planted):
     request, execution = history.execute(result="store_error")
     history.fault("kill-store", request)["end"] = execution["end"] if planted else request["start"] + checker.LEASE
@@ -322,6 +334,201 @@ def test_a_denied_request_that_is_executed(history, planted):
     request, _ = history.execute(429, revoked=planted)
     if planted:
         request.update(status=403, execution=None)
+    history.execute(audit=True)
+
+
+# No excuse is wider than its promise.
+
+@pytest.mark.parametrize("kind", ["kill-store", "failover-of-dead-primary", "cut-store", "stall", "kill-worker"])
+@pytest.mark.parametrize("attempt", [2, 3])
+def test_an_acknowledged_record_whose_client_is_gone_is_executed_again(kind, attempt):
+    history = History()
+    history.fault(kind, history.execute(policy="retry", ending="hung up")[0], *(0, [7]) if kind == "kill-worker" else ())
+    repeat(history, 30, attempt)
+    assert history.broken() == {"1"}
+
+
+@breaks("1")
+def test_a_stale_execution_is_logged_as_executed_only_if_it_was_overtaken(history, planted):
+    request, _ = history.execute(policy="retry", ending="hung up")
+    history.fault("freeze-worker", request, 0, [7])["end"] = 16
+    repeat(history, 20 if planted else 15)
+
+
+@breaks("1")
+def test_a_takeover_by_an_attempt_that_never_reached_the_backend(history, planted):
+    request, _ = history.execute(policy="retry", ending="hung up")
+    history.fault("freeze-worker", request, 0, [7])["end"] = 16
+    history.request(policy="retry", ending="hung up", result="in_progress" if planted else "released", start=15, end=15.1)
+    repeat(history, 20, attempt=3)
+
+
+@pytest.mark.parametrize("kind, start", [("kill-store", 15.5), ("kill-store", 14), ("stall", 14), ("cut-store", 15.5),
+                                         pytest.param("kill-store", 13, id="a renewed lease outlasts the start of the fault")])
+def test_a_takeover_before_its_fault(kind, start):
+    history = History()
+    long_execution(history, ending="hung up", code=None)
+    repeat(history, 13.1)
+    history.fault(kind, {"start": start, "end": 18})
+    assert history.broken() == {"1"}
+
+
+@breaks("1")
+def test_a_takeover_before_the_cut(history, planted):
+    long_execution(history, ending="broken", code=None, result="in_doubt")[1].update(sent=False, cut=14 if planted else 11)
+    repeat(history, 12)
+
+
+@breaks("1")
+def test_a_takeover_after_a_cut_that_came_too_late_to_matter(history, planted):
+    history.execute(policy="retry", ending="hung up", result="executed" if planted else "in_doubt")[1]["cut"] = 11
+    repeat(history, 30)
+
+
+@breaks("1")
+def test_a_takeover_after_cut_connections_alone(history, planted):
+    history.fault("cut-store" if planted else "kill-store", long_execution(history, ending="hung up", code=None)[0])
+    repeat(history, 13.1)
+
+
+@breaks("1")
+def test_a_takeover_after_a_short_outage(history, planted):
+    request, _ = long_execution(history, ending="hung up", code=None)
+    history.fault("kill-store", request)["end"] = 11 if planted else 14
+    repeat(history, 13.1)
+
+
+@breaks("1")
+def test_a_takeover_long_after_the_outage_of_an_execution_that_still_runs(history, planted):
+    request, _ = long_execution(history, 20, ending="hung up", code=None)
+    history.fault("kill-store", request)["end"] = 15
+    repeat(history, 25 if planted else 15)
+
+
+@breaks("1")
+def test_an_executed_request_that_gets_key_reused_under_retry(history, planted):
+    history.execute(429, policy="retry", body="other")
+    _, execution = history.execute(policy="retry", code="key-reused" if planted else None)
+    history.replay(execution, policy="retry", audit=True)
+
+
+@breaks("2", "7")
+def test_a_lost_record_after_a_cut_that_came_too_late_to_matter(history, planted):
+    history.execute(ending="hung up", result="executed" if planted else "in_doubt")[1]["cut"] = 11
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("2", "7")
+def test_a_worker_that_is_killed_long_after_it_lost_a_response(history, planted):
+    request, _ = history.execute(ending="hung up", result=None)
+    history.fault("kill-worker", {"start": 20, "end": 25} if planted else request, 0, [7])
+    history.request(code="outcome-unknown", audit=True, start=40, end=41)
+
+
+@breaks("2", "7")
+def test_a_body_that_is_dropped_because_an_earlier_one_had_no_room(history, planted):
+    history.fault("full-disk", history.execute(400, body="invalid", result="not_kept")[0])
+    request, _ = history.execute(result="not_kept")
+    if not planted:
+        history.fault("full-disk", request)
+    history.request(code="response-not-kept", audit=True)
+
+
+@breaks("2", "7")
+def test_a_body_that_is_dropped_after_it_was_replayed(history, planted):
+    request, execution = history.execute(result="store_error")
+    history.fault("full-disk", request)
+    if planted:
+        history.replay(execution)
+    history.request(code="response-not-kept", audit=True)
+
+
+@breaks("4")
+def test_a_key_that_is_blocked_by_a_request_that_never_had_it(history, planted):
+    history.request(body="other", ending="hung up", result="mismatch" if planted else "store_error")
+    history.request(code="key-reused", audit=True)
+
+
+@breaks("6")
+def test_a_stale_response_that_is_sent_long_after_the_takeover(history, planted):
+    request, _ = history.execute(policy="retry", result="store_error")
+    history.fault("kill-store", request)
+    request["end"] = 16 if planted else 12
+    repeat(history, 13.1)
+
+
+@breaks("7")
+def test_doubt_that_only_a_fault_during_the_retry_explains(history, planted):
+    first = history.request(ending="hung up", result=None, worker=None)
+    retry = history.request(code="outcome-unknown", result="in_doubt", audit=True)
+    history.fault("kill-store", retry if planted else first)
+
+
+@breaks("7")
+def test_doubt_before_the_lease_has_expired(history, planted):
+    history.fault("kill-worker", history.execute(ending="broken", result=None)[0], 0, [7])
+    history.request(code="outcome-unknown", start=12, end=12.5 if planted else 13)
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("7")
+def test_doubt_after_a_release(history, planted):
+    history.fault("kill-store", history.execute(429, result="released" if planted else "store_error")[0])
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("7")
+def test_doubt_that_is_reported_under_retry(history, planted):
+    history.fault("kill-worker", history.execute(policy="retry", ending="broken", result=None)[0], 0, [7])
+    history.request(policy="retry", code="outcome-unknown" if planted else "store-unavailable")
+    history.execute(policy="retry", attempt=2, audit=True)
+
+
+@breaks("7")
+def test_a_502_that_only_a_fault_of_the_store_explains(history, planted):
+    request, execution = history.execute(policy="retry", result="store_error")
+    request.update(status=502, execution=None)
+    execution["cut"] = not planted and 11
+    history.fault("kill-store", request)
+    repeat(history, 30)
+
+
+@breaks("8")
+def test_a_refusal_that_uses_up_the_key_for_two_corrections(history, planted):
+    history.execute(400, body="invalid")
+    history.request(body="other", ending="hung up", result="mismatch" if planted else "store_error")
+    history.request(code="key-reused", audit=True)
+
+
+@breaks("liveness")
+def test_a_key_that_is_in_progress_long_after_its_lease(history, planted):
+    history.fault("kill-worker", history.execute(ending="broken", result=None)[0], 0, [7])
+    history.request(code="in-progress", start=25 if planted else 13, end=26 if planted else 14)
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("4")
+def test_a_response_that_is_withheld_within_its_lease(history, planted):
+    history.fault("kill-store", long_execution(history, 2 if planted else 5)[0])
+    repeat(history, 30)
+
+
+@breaks("liveness")
+def test_a_transfer_that_a_fault_of_the_store_breaks(history, planted):
+    request, execution = history.execute(ending="broken", result="store_error" if planted else None)
+    history.fault("kill-store", request) if planted else history.fault("kill-gateway", request, 0, [7])
+    history.replay(execution, audit=True)
+
+
+@breaks("liveness")
+def test_a_replay_that_breaks_off_when_another_worker_is_killed(history, planted):
+    history.fault("kill-worker", history.replay(history.execute(audit=True)[1], ending="broken"), 0, [8 if planted else 7])
+
+
+@breaks("liveness")
+def test_many_refusals_while_another_gateway_is_locked_out(history, planted):
+    for _ in range(50):
+        history.fault("lock-out", history.request(code="store-unavailable"), 1 if planted else 0)
     history.execute(audit=True)
 
 

@@ -77,7 +77,7 @@ class Backend(Tally):
         with self.lock:
             victims = [connection for connection, event in self.running.items() if event["gateway"] == gateway]
             for connection in victims:
-                self.running[connection]["cut"] = True
+                self.running[connection]["cut"] = self.running[connection]["cut"] or time.monotonic()
                 with contextlib.suppress(OSError):
                     connection.shutdown(socket.SHUT_RDWR)
         return len(victims)
