@@ -113,6 +113,7 @@ redis_sources = files(
   'stores/redis/script.c',
   'stores/redis/seed.c',
   'stores/redis/sentinel.c',
+  'stores/redis/share.c',
   'stores/redis/store.c',
   'stores/redis/stream.c',
   'stores/redis/survey.c',

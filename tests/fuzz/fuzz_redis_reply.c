@@ -10,6 +10,7 @@ static char message[4096];
 /* What the store does about a reply is not the subject. */
 #define idem_redis_swap_finish(swap, status) ((void)(swap), (void)(status), (void)ends++)
 #define idem_redis_swap_settle(swap, end) ((void)(swap), (void)ends++)
+#define idem_redis_share_end(swap) (swap)->followers
 #define idem_redis_route_redirect(store, swap, error) false
 #define idem_redis_route_doubt(store) (void)(store)
 #define idem_redis_hints_promise(hints, id, heard) (void)(hints)
@@ -27,17 +28,21 @@ static void
 take_for_swap(const redisReply *reply, struct redis_store *store)
 {
 	static struct link link;
-	struct idem_io io = {0};
+	struct idem_io io = {0}, duplicate = {0};
 	struct swap swap = {.base = {.io = &io, .keeper = &store->hub.keeper, .until_ms = 1},
 	                    .store = store,
 	                    .sent_on = &link,
 	                    .serial = 7};
+	struct swap follower = swap;
+	const redisReply *serial = reply->elements > 0 ? reply->element[0] : reply;
 
+	follower.base.io = &duplicate;
+	swap.followers = &follower;
 	ends = 0;
 	idem_redis_swap_replied(&swap.command, reply);
-	require(ends == 1);
-	require(!io.applied || (io.seen.state == IDEM_ABSENT && reply->element[0]->str[0] == '7' &&
-	                        reply->element[1]->integer == STEP_APPLIED));
+	require(ends == 2 && !duplicate.applied);
+	require(!io.applied || (io.seen.state == IDEM_ABSENT && serial->str[0] == '7' &&
+	                        (serial == reply || reply->element[1]->integer == STEP_APPLIED)));
 }
 
 static void

@@ -138,6 +138,7 @@ store_tests = {
     'outage': {'suite': of_redis, 'timeout': 120},
     'replicas': {'suite': of_redis, 'timeout': 60},
     'threads': racing,
+    'sharing': {'suite': of_redis, 'timeout': 60},
     'tls': {'suite': of_redis + 'counts', 'timeout': 120},
     'uri': {'suite': of_redis, 'timeout': 30},
     'wakes': {'suite': of_redis, 'timeout': 60},

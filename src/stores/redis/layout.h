@@ -14,6 +14,7 @@
  *   mark     a response that the replicas have
  *   node     a server, with its few links
  *   swap     sends a compare-and-swap
+ *   share    lets simultaneous duplicates share one
  *   reply    what its reply means
  *   replicas holds its answer until the replicas have the cell
  *   route    which server: the one; the one that Sentinels name; the one that has the slot
@@ -181,6 +182,9 @@ struct command {
 
 enum link_kind { LINK_FOR_DATA, LINK_FOR_HINTS, LINK_FOR_SENTINEL, LINK_FOR_SEED };
 
+/* Places for claims that duplicates can follow.  A claim displaces the one that had its place. */
+#define LEADERS 64
+
 struct link {
 	struct connection base;
 	struct hub *hub;
@@ -203,6 +207,7 @@ struct link {
 	struct command *first, **last;
 	size_t pending;
 	struct swap *unwaited; /* sent, and no WAIT behind them yet */
+	struct swap *leaders[LEADERS];
 	uint64_t heard_ms;
 	bool listens; /* what comes is no reply any more */
 	bool clock_known;
@@ -408,7 +413,7 @@ void idem_redis_node_close(struct node *node);
  */
 struct link *idem_redis_node_link(struct node *node, bool *ret_hope);
 
-/* ---- swap, reply, replicas ---- */
+/* ---- swap, share, reply, replicas ---- */
 
 enum swap_end {
 	SWAP_UNSENT,   /* or sent, and no reply came yet */
@@ -423,6 +428,8 @@ struct swap {
 	struct command command;
 	struct redis_store *store;
 	struct swap *next_unwaited;
+	struct swap **leads; /* its place among the link's leaders, or NULL */
+	struct swap *followers, *next_follower;
 	struct link *sent_on;
 	struct node *ask; /* where it is to be sent next, once, whatever the map says */
 	enum swap_end end;
@@ -437,6 +444,14 @@ struct swap {
 /* start() and take_turn() of the protocol. */
 int idem_redis_swap_start(struct call *call) IDEM_MUST_CHECK;
 void idem_redis_take_turn(struct keeper *keeper);
+/* The swap is in the link's buffer: duplicates may follow it from now on. */
+void idem_redis_share_lead(struct swap *swap, struct link *link);
+/* True: the swap waits for the reply to another one, and must not be sent. */
+bool idem_redis_share_follow(struct swap *swap, struct link *link);
+/* The link is about to write: nobody may follow what is in its buffer any more. */
+void idem_redis_share_close(struct link *link);
+/* The swap's reply has come, or will not.  Returns its followers, which the caller must answer. */
+struct swap *idem_redis_share_end(struct swap *swap);
 /* Is the error about a right, of a command or of what a script does? */
 bool idem_redis_is_denied(const char *error);
 void idem_redis_swap_replied(struct command *command, const redisReply *reply);

@@ -24,6 +24,13 @@ is_down(struct connection *connection)
 	idem_redis_route_doubt(node->store);
 }
 
+static bool
+before_write(struct link *link)
+{
+	idem_redis_share_close(link);
+	return idem_redis_replicas_await(link);
+}
+
 static const struct connection_user node_user = {
 	.trouble = TROUBLE_SERVER, .outage = "cannot use the server", .up = is_up, .down = is_down};
 
@@ -42,7 +49,7 @@ idem_redis_node_get(struct redis_store *store)
 	*last = node;
 	for (size_t i = 0; i < store->hub.uri.connections; i++) {
 		idem_redis_link_init(&node->links[i], &store->hub, LINK_FOR_DATA, &node_user, node);
-		node->links[i].before_write = idem_redis_replicas_await;
+		node->links[i].before_write = before_write;
 	}
 	return node;
 }

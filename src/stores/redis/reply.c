@@ -87,9 +87,8 @@ take_cell(struct swap *swap, const redisReply *reply)
 	                          &io->seen);
 	if (rc != IDEM_OK)
 		return rc;
-	if (reply->elements < 5 || !is_text(reply->element[4]))
-		return idem_keeper_keep_payload(&swap->base, NULL, 0);
-	return idem_keeper_keep_payload(&swap->base, reply->element[4]->str, reply->element[4]->len);
+	return idem_keeper_keep_payload(&swap->base, reply->element[2]->str + HEAD_LEN,
+	                                (size_t)reply->element[2]->len - HEAD_LEN);
 }
 
 /*
@@ -202,10 +201,16 @@ refuse_new_key(struct swap *swap, int status, const char *why)
 	idem_redis_swap_finish(swap, status);
 }
 
+static long long
+outcome(const redisReply *reply)
+{
+	return is_text(reply) ? STEP_APPLIED : reply->element[1]->integer;
+}
+
 static void
 step_done(struct swap *swap, struct link *link, const redisReply *reply)
 {
-	switch (reply->element[1]->integer) {
+	switch (outcome(reply)) {
 	case STEP_APPLIED:
 		applied(swap, reply);
 		break;
@@ -236,15 +241,16 @@ is_ours(const struct swap *swap, const redisReply *reply)
 {
 	char serial[DECIMAL_MAX + 1];
 
+	if (reply->type == REDIS_REPLY_ARRAY && reply->elements >= 2 &&
+	    reply->element[1]->type == REDIS_REPLY_INTEGER)
+		reply = reply->element[0];
 	idem_redis_decimal(swap->serial, serial);
-	return reply->type == REDIS_REPLY_ARRAY && reply->elements >= 2 && is_text(reply->element[0]) &&
-	       strcmp(reply->element[0]->str, serial) == 0 && reply->element[1]->type == REDIS_REPLY_INTEGER;
+	return is_text(reply) && strcmp(reply->str, serial) == 0;
 }
 
-void
-idem_redis_swap_replied(struct command *command, const redisReply *reply)
+static void
+take_reply(struct swap *swap, const redisReply *reply)
 {
-	struct swap *swap = CONTAINER_OF(command, struct swap, command);
 	struct link *link = swap->sent_on;
 
 	if (swap->base.io == NULL) {
@@ -258,5 +264,32 @@ idem_redis_swap_replied(struct command *command, const redisReply *reply)
 	} else {
 		idem_redis_swap_finish(swap, IDEM_E_INDOUBT);
 		idem_connection_fail(&link->base, "the server's replies do not match the commands");
+	}
+}
+
+/* A follower has not been sent, so it cannot be in doubt. */
+static void
+take_leaders_reply(struct swap *swap, const redisReply *reply, bool found_cell)
+{
+	if (swap->base.io == NULL || reply == NULL)
+		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
+	else if (found_cell)
+		conflict(swap, reply);
+	else
+		idem_redis_swap_settle(swap, SWAP_AGAIN);
+}
+
+void
+idem_redis_swap_replied(struct command *command, const redisReply *reply)
+{
+	struct swap *swap = CONTAINER_OF(command, struct swap, command);
+	struct swap *followers = idem_redis_share_end(swap), *next;
+	bool found_cell = followers != NULL && reply != NULL && is_ours(swap, reply) &&
+	                  outcome(reply) == STEP_REFUSED && reply->elements > 2;
+
+	take_reply(swap, reply);
+	for (; followers != NULL; followers = next) {
+		next = followers->next_follower;
+		take_leaders_reply(followers, reply, found_cell);
 	}
 }

@@ -8,15 +8,15 @@
  *        2   the new cell; "": remove it
  *        3   how long to keep it, in ms
  *        4   not after this time of the server, in ms; "": whenever it comes
- *        5   the fingerprint that may see the payload; "": nobody wants it; "*": a scan wants its beginning
- *        6   the tag that is expected; "": only if there is no cell
- *        7   "1": those who watch the cell want to hear of it
+ *        5   how the expected cell begins, up to the end of its tag; "": only if there is no cell
+ *        6   the fingerprint that may see the payload; "": nobody wants it; "*": a scan wants its beginning
+ *        7   "1": those who watch the cell want to hear that it was replaced
  *        8   the owner of the new cell, if replicas are waited for; "": they are not
  *        9   only with evicting=refuse; did the server have room at the last survey?  "1", "0", "": unknown
  *
- * Most calls succeed, so the script looks no further than it must for that: each command it gives costs the
- * server as much as a plain one. Numbers that do not change are written as texts, which is what they would be
- * made into.
+ * Arguments, tables and commands are what a script costs the server.  So the usual calls end after ARGV[4] or
+ * ARGV[5], which means: the new cell's fingerprint, "1" and "".  Success is answered without a table, a short
+ * cell is read by one command, and constant numbers are written as strings, which saves their conversion.
  *
  * An empty string is there though nothing can be read of it: hence NX, and EXISTS.
  *
@@ -24,8 +24,9 @@
  * last is written once more as it is: by its end, or as a whole for a user who may not use PEXPIRE.  What
  * must last is must_last()'s to say, in reply.c; what has the mark of mark.c has lasted.
  *
- * The answer is the serial, a number (layout.h), and what belongs to it: the cell that is there, its time to
- * live and its payload, or why nobody could be told of the change.
+ * The answer to a plain success is the serial.  Any other is a list: the serial, a number (layout.h), and
+ * either the cell that is there and its time to live, or why nobody could be told of the change.  The cell
+ * is cut off after its first line unless the caller may see the payload.
  */
 #include <string.h>
 
@@ -34,29 +35,30 @@
 #include "layout.h"
 
 #define STEP                                                                                                 \
-	"local serial, cell, retain, until_ms = ARGV[1], ARGV[2], ARGV[3], ARGV[4]\n"                        \
-	"local fingerprint, expect, news, owner = ARGV[5], ARGV[6], ARGV[7], ARGV[8]\n"                      \
+	"local cell, until_ms, expect = ARGV[2], ARGV[4], ARGV[5] or ''\n"                                   \
 	"if until_ms ~= '' then\n"                                                                           \
 	"  local time = redis.call('TIME')\n"                                                                \
 	"  local now = time[1] * 1000 + time[2] / 1000\n"                                                    \
-	"  if now > tonumber(until_ms) then return {serial, 2, now} end\n"                                   \
+	"  if now > until_ms + 0 then return {ARGV[1], 2, now} end\n"                                        \
 	"end\n"                                                                                              \
 	"local made\n"                                                                                       \
 	"if expect ~= '' then\n"                                                                             \
-	"  if redis.call('GETRANGE', KEYS[1], '0', '38') == 'idem/1 ' .. expect then\n"                      \
+	"  if redis.call('GETRANGE', KEYS[1], '0', '38') == expect then\n"                                   \
 	"    if cell == '' then\n"                                                                           \
 	"      redis.call('DEL', KEYS[1])\n"                                                                 \
 	"    else\n"                                                                                         \
-	"      redis.call('SET', KEYS[1], cell, 'PX', retain)\n"                                             \
+	"      redis.call('SET', KEYS[1], cell, 'PX', ARGV[3])\n"                                            \
 	"    end\n"                                                                                          \
-	"    local told = news == '1' and redis.pcall('PUBLISH', KEYS[1], '')\n"                             \
-	"    return {serial, 1, type(told) == 'table' and told.err or nil}\n"                                \
+	"    local told = ARGV[7] == '' and 0 or redis.pcall('PUBLISH', KEYS[1], '')\n"                      \
+	"    if type(told) == 'table' and told.err then return {ARGV[1], 1, told.err} end\n"                 \
+	"    return ARGV[1]\n"                                                                               \
 	"  end\n"                                                                                            \
 	"elseif cell ~= '' then\n"                                                                           \
-	"  made = redis.pcall('SET', KEYS[1], cell, 'PX', retain, 'NX')\n"                                   \
-	"  if made and made.ok then return {serial, 1} end\n"                                                \
+	"  made = redis.pcall('SET', KEYS[1], cell, 'PX', ARGV[3], 'NX')\n"                                  \
+	"  if made and made.ok then return ARGV[1] end\n"                                                    \
 	"end\n"                                                                                              \
-	"local there = redis.call('GETRANGE', KEYS[1], '0', '175')\n"                                        \
+	"local serial, fingerprint, owner = ARGV[1], ARGV[6] or string.sub(cell, 48, 111), ARGV[8] or ''\n"  \
+	"local there = redis.call('GETRANGE', KEYS[1], '0', '1023')\n"                                       \
 	"if there == '' then\n"                                                                              \
 	"  if redis.call('EXISTS', KEYS[1]) == 1 then return {serial, 3, there} end\n"                       \
 	"  if owner ~= '' and cell == '' then\n"                                                             \
@@ -65,21 +67,23 @@
 	"  end\n"                                                                                            \
 	"  return made or {serial, expect == '' and 1 or 0}\n"                                               \
 	"end\n"                                                                                              \
-	"if #there < 176 or string.sub(there, 1, 7) ~= 'idem/1 ' then return {serial, 3, there} end\n"       \
+	"if #there < 176 or string.sub(there, 1, 7) ~= 'idem/1 ' then\n"                                     \
+	"  return {serial, 3, string.sub(there, 1, 176)}\n"                                                  \
+	"end\n"                                                                                              \
 	"local ttl = redis.call('PTTL', KEYS[1])\n"                                                          \
-	"local is_locked = string.sub(there, 41, 46) == 'locked'\n"                                          \
-	"if not is_locked and string.sub(there, 138, 152) == '000000000000001' then owner = '' end\n"        \
-	"local removes = cell == '' and string.find(owner, '[^0]')\n"                                        \
-	"if owner ~= '' and (not is_locked or removes or string.sub(there, 8, 31) == owner) then\n"          \
-	"  if ttl <= 0 or type(redis.pcall('PEXPIRE', KEYS[1], ttl)) ~= 'number' then\n"                     \
+	"if owner ~= '' then\n"                                                                              \
+	"  local must_last = string.sub(there, 138, 152) ~= '000000000000001'\n"                             \
+	"  if string.sub(there, 41, 46) == 'locked' then\n"                                                  \
+	"    must_last = string.sub(there, 8, 31) == owner or (cell == '' and string.find(owner, '[^0]'))\n" \
+	"  end\n"                                                                                            \
+	"  if must_last and (ttl <= 0 or type(redis.pcall('PEXPIRE', KEYS[1], ttl)) ~= 'number') then\n"     \
 	"    redis.call('SET', KEYS[1], redis.call('GETRANGE', KEYS[1], '0', '-1'), 'KEEPTTL')\n"            \
 	"  end\n"                                                                                            \
 	"end\n"                                                                                              \
-	"if string.sub(there, 48, 111) == fingerprint then\n"                                                \
-	"  return {serial, 0, there, ttl, redis.call('GETRANGE', KEYS[1], 176, -1)}\n"                       \
-	"end\n"                                                                                              \
-	"if fingerprint == '*' then\n"                                                                       \
-	"  return {serial, 0, there, ttl, redis.call('GETRANGE', KEYS[1], 176, 445)}\n"                      \
+	"if string.sub(there, 48, 111) ~= fingerprint then\n"                                                \
+	"  there = string.sub(there, 1, fingerprint == '*' and 446 or 176)\n"                                \
+	"elseif #there == 1024 then\n"                                                                       \
+	"  there = redis.call('GETRANGE', KEYS[1], '0', '-1')\n"                                             \
 	"end\n"                                                                                              \
 	"return {serial, 0, there, ttl}\n"
 

@@ -29,7 +29,8 @@ is_new_key(const struct idem_io *io)
 
 struct words {
 	char serial[DECIMAL_MAX + 1], retain[DECIMAL_MAX + 1], until[DECIMAL_MAX + 1];
-	char head[HEAD_LEN + 1], fingerprint[2 * IDEM_FINGERPRINT_LEN + 1], expect[TAG_TEXT_LEN + 1];
+	char head[HEAD_LEN + 1], fingerprint[2 * IDEM_FINGERPRINT_LEN + 1];
+	char expect[sizeof CELL_MAGIC + TAG_TEXT_LEN];
 	char owner[2 * IDEM_TAG_OWNER_LEN + 1];
 	char *cell; /* the head with a payload, or NULL */
 	struct idem_bytes all[13];
@@ -74,6 +75,35 @@ describe_room(const struct room *room)
 	return idem_redis_has_room(room) ? "1" : "0";
 }
 
+/* Does the script assume all that write_options() would say? */
+static bool
+is_usual(const struct swap *swap)
+{
+	const struct idem_io *io = swap->base.io;
+
+	return io->want_payload && io->write.state != IDEM_ABSENT && !swap->base.for_scan &&
+	       !awaits_replicas(swap) &&
+	       (idem_tag_is_zero(&io->expect) || idem_rule_is_news(&io->write, &io->expect));
+}
+
+static void
+write_options(const struct swap *swap, const struct node *node, struct words *words)
+{
+	const struct idem_io *io = swap->base.io;
+
+	if (swap->base.for_scan)
+		words->fingerprint[0] = '*';
+	else if (io->want_payload)
+		idem_hex_write(io->write.fingerprint.b, IDEM_FINGERPRINT_LEN, words->fingerprint);
+	if (awaits_replicas(swap))
+		idem_hex_write(io->write.tag.b, IDEM_TAG_OWNER_LEN, words->owner);
+	words->all[9] = idem_redis_word(words->fingerprint);
+	words->all[10] = idem_redis_word(idem_rule_is_news(&io->write, &io->expect) ? "1" : "");
+	words->all[11] = idem_redis_word(words->owner);
+	words->all[12] = idem_redis_word(describe_room(&node->room));
+	words->count = 13;
+}
+
 /* words->cell is to be freed. */
 static int
 write_words(const struct swap *swap, const struct link *link, struct words *words)
@@ -83,19 +113,16 @@ write_words(const struct swap *swap, const struct link *link, struct words *word
 	size_t choice = choose_script(swap, node);
 	const struct script *script = &swap->store->scripts[choice];
 
-	*words = (struct words){.count = 12};
+	*words = (struct words){.count = 8};
 	idem_redis_decimal(swap->serial, words->serial);
 	idem_redis_decimal(idem_redis_retain_ms(io->write.retain_ms), words->retain);
 	if (link->clock_known && idem_rule_is_claim(io))
 		idem_redis_decimal(swap->base.until_ms + (uint64_t)link->clock_ms, words->until);
-	if (swap->base.for_scan)
-		words->fingerprint[0] = '*';
-	else if (io->want_payload)
-		idem_hex_write(io->write.fingerprint.b, IDEM_FINGERPRINT_LEN, words->fingerprint);
-	if (!idem_tag_is_zero(&io->expect))
-		idem_hex_write(io->expect.b, IDEM_TAG_LEN, words->expect);
-	if (awaits_replicas(swap))
-		idem_hex_write(io->write.tag.b, IDEM_TAG_OWNER_LEN, words->owner);
+	if (!idem_tag_is_zero(&io->expect)) {
+		memcpy(words->expect, CELL_MAGIC, sizeof CELL_MAGIC);
+		idem_hex_write(io->expect.b, IDEM_TAG_LEN, words->expect + strlen(CELL_MAGIC));
+		words->count = 9;
+	}
 	words->all[0] = idem_redis_word(swap->by_text ? "EVAL" : "EVALSHA");
 	words->all[1] = idem_redis_word(swap->by_text ? script->text : script->sha);
 	words->all[2] = idem_redis_word("1");
@@ -103,12 +130,9 @@ write_words(const struct swap *swap, const struct link *link, struct words *word
 	words->all[4] = idem_redis_word(words->serial);
 	words->all[6] = idem_redis_word(words->retain);
 	words->all[7] = idem_redis_word(words->until);
-	words->all[8] = idem_redis_word(words->fingerprint);
-	words->all[9] = idem_redis_word(words->expect);
-	words->all[10] = idem_redis_word(idem_rule_is_news(&io->write, &io->expect) ? "1" : "");
-	words->all[11] = idem_redis_word(words->owner);
-	if (choice == SCRIPT_CAREFUL)
-		words->all[words->count++] = idem_redis_word(describe_room(&node->room));
+	words->all[8] = idem_redis_word(words->expect);
+	if (choice == SCRIPT_CAREFUL || !is_usual(swap))
+		write_options(swap, node, words);
 	return write_cell(&io->write, words, &words->all[5]);
 }
 
@@ -118,7 +142,6 @@ send_on(struct swap *swap, struct link *link)
 	struct words words;
 	int rc = write_words(swap, link, &words);
 
-	swap->heard = idem_redis_hints_hears(&swap->store->hints, &swap->base.io->id);
 	swap->command.replied = idem_redis_swap_replied;
 	swap->command.asking = swap->ask != NULL;
 	if (rc == IDEM_OK)
@@ -127,8 +150,7 @@ send_on(struct swap *swap, struct link *link)
 	if (rc != IDEM_OK)
 		return rc;
 	swap->ask = NULL;
-	swap->sent_on = link;
-	swap->end = SWAP_UNSENT;
+	idem_redis_share_lead(swap, link);
 	if (awaits_replicas(swap)) {
 		swap->attached = true;
 		swap->next_unwaited = link->unwaited;
@@ -150,7 +172,10 @@ dispatch(struct swap *swap)
 	if (swap->base.again++ > AGAIN_MAX || idem_keeper_now_ms(swap->base.keeper) > swap->base.until_ms)
 		return IDEM_E_UNAVAILABLE;
 	if (link != NULL) {
-		rc = send_on(swap, link);
+		swap->heard = idem_redis_hints_hears(&swap->store->hints, &swap->base.io->id);
+		swap->sent_on = link;
+		swap->end = SWAP_UNSENT;
+		rc = idem_redis_share_follow(swap, link) ? IDEM_OK : send_on(swap, link);
 		return rc == IDEM_OK ? IDEM_PENDING : rc;
 	}
 	if (!hope)

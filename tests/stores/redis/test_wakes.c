@@ -1,7 +1,6 @@
 /* Changes are told on another connection than answers: whatever comes first, nobody sleeps through the end.
  */
-#include "../tools/proxy.h"
-#include "../tools/server_scene.h"
+#include "stage.h"
 
 /* By the order in which they are made. */
 enum { ANSWERS, CHANGES };
@@ -11,28 +10,10 @@ struct listener {
 	unsigned hints;
 };
 
-struct stage {
-	struct server_scene scene; /* behind the proxy */
-	struct proxy *proxy;
-	struct actor owner; /* beside it */
-};
-
 static void
 changed(struct idem_watch *watch)
 {
 	((struct listener *)(void *)((char *)watch - offsetof(struct listener, watch)))->hints++;
-}
-
-static void
-done(struct idem_io *io)
-{
-	(void)io;
-}
-
-static struct idem_store *
-scene_store(struct stage *stage)
-{
-	return stage->scene.actor.store;
 }
 
 static void
@@ -48,58 +29,6 @@ await_hint(struct stage *stage, const struct listener *listener)
 	for (int i = 0; i < 500 && listener->hints == 0; i++)
 		scene_run(&stage->scene, 10);
 	assert_true(listener->hints > 0);
-}
-
-/* By the server, since it was started. */
-static long long
-scripts_run(struct stage *stage)
-{
-	const char *stats = redis_server_say(&stage->scene.world.redis, "INFO commandstats");
-	const char *found = strstr(stats, "cmdstat_evalsha:calls=");
-	long long calls = 0;
-
-	if (found != NULL)
-		assert_int_equal(sscanf(found, "cmdstat_evalsha:calls=%lld", &calls), 1);
-	return calls;
-}
-
-/* Until the server has carried out so many scripts. */
-static void
-await_scripts(struct stage *stage, long long count)
-{
-	for (int i = 0; i < 500 && scripts_run(stage) < count; i++)
-		scene_run(&stage->scene, 10);
-	assert_int_equal(scripts_run(stage), count);
-}
-
-static void
-stage_make(struct stage *stage)
-{
-	struct redis_server *server = &stage->scene.world.redis;
-	char path[256], uri[512];
-
-	memset(stage, 0, sizeof *stage);
-	scene_make_redis(&stage->scene, NULL);
-	stage->owner.loop = stage->scene.actor.loop;
-	(void)snprintf(path, sizeof path, "%s/proxy", server->directory);
-	stage->proxy = proxy_make(stage->owner.loop, path, server->socket, 0);
-	stage->scene.world.timeout_ms = 10000;
-	(void)snprintf(uri, sizeof uri, "unix:%s?connections=1", path);
-	scene_open_uri(&stage->scene, uri);
-	(void)snprintf(stage->scene.world.uri, sizeof stage->scene.world.uri, "unix:%s", server->socket);
-	stage->owner.store = server_world_open(&stage->scene.world, stage->owner.loop);
-	assert_non_null(stage->owner.store);
-}
-
-static void
-stage_free(struct stage *stage)
-{
-	idem_store_close(stage->owner.store);
-	idem_store_close(scene_store(stage));
-	proxy_free(stage->proxy);
-	stage->scene.actor.store = NULL;
-	idem_poll_loop_free(stage->owner.loop);
-	server_world_free(&stage->scene.world);
 }
 
 static struct claim
