@@ -84,6 +84,7 @@ module_sources = files(
   'response/trace.c',
   'response/watch.c',
   'response/whole.c',
+  'scope/login.c',
   'scope/trust.c',
   'scope/value.c',
   'setup/answers.c',

@@ -168,8 +168,8 @@ enum idem_trust {
 
 /*
  * Before begin(): the trust in the request's scope, and in its former scope.  A cell that the request cannot
- * use is neither shown nor replaced: the verdict is IDEM_MISMATCH.  Under the former id, it counts as absent
- * if it has a mark.
+ * use is neither shown nor replaced: the verdict is IDEM_MISMATCH.  That holds under the former id too,
+ * because the request may be a retry.
  */
 IDEM_API void idem_guard_set_trust(struct idem_guard *guard, enum idem_trust own, enum idem_trust former);
 

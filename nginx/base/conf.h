@@ -164,6 +164,8 @@ typedef struct {
     ngx_array_t                      verified;
                                    /* ngx_http_idempotency_verified_store_t */
 
+    ngx_module_t                    *auth_request;  /* or NULL */
+
     /* warnings about scopes */
     ngx_atomic_t                    *tenants;  /* see response/tenants.c */
     ngx_http_idempotency_watch_t    *watches;
@@ -261,6 +263,10 @@ struct ngx_http_idempotency_loc_conf_s {
     /* from other modules, also where nothing is guarded: setup/foreign.c */
     ngx_http_complex_value_t        *proxy_method;
     ngx_uint_t                       dav_methods;
+    ngx_array_t                     *auth_vars;  /* indices of what
+                                                    "auth_request" sets;
+                                                    NULL: there is none */
+    ngx_uint_t                       password;   /* "auth_basic" must pass */
     uintptr_t                        access[NGX_HTTP_IDEMPOTENCY_ACCESS];
 };
 

@@ -85,6 +85,10 @@ ngx_http_idempotency_after_access(ngx_http_request_t *r)
     ctx = ngx_http_idempotency_get_ctx(r);
     conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
+    if (ngx_http_idempotency_note_login(r, conf) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
     admitted = ngx_http_idempotency_admitted(r, ctx && ctx->deferred);
 
     if (ctx == NULL) {

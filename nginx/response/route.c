@@ -17,6 +17,8 @@ static ngx_http_idempotency_hop_t *ngx_http_idempotency_last_hop(
 static ngx_uint_t ngx_http_idempotency_used_upstream(ngx_http_request_t *r);
 static ngx_http_idempotency_loc_conf_t *ngx_http_idempotency_hop_conf(
     ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_hop_caller(
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *scope, enum idem_trust *trust);
 static ngx_int_t ngx_http_idempotency_hop_scope(ngx_http_idempotency_ctx_t *ctx,
     struct idem_fingerprint *digest);
 static int ngx_http_idempotency_hop_location(ngx_http_request_t *r,
@@ -166,27 +168,37 @@ static ngx_int_t
 ngx_http_idempotency_hop_scope(ngx_http_idempotency_ctx_t *ctx,
     struct idem_fingerprint *digest)
 {
+    ngx_str_t        scope;
+    enum idem_trust  trust;
+
+    return (ngx_http_idempotency_hop_caller(ctx, &scope, &trust) == NGX_OK)
+           ? ngx_http_idempotency_scope_digest(&scope, trust, digest)
+           : NGX_ERROR;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_hop_caller(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *scope, enum idem_trust *trust)
+{
     ngx_int_t                         rc;
-    ngx_str_t                         scope;
+    ngx_http_idempotency_key_t       *expression;
     ngx_http_idempotency_loc_conf_t  *conf;
 
     conf = ngx_http_idempotency_hop_conf(ctx);
 
-    rc = ngx_http_idempotency_falls_back(ctx, conf, &scope);
+    expression = conf->fallback_scope;
+    rc = ngx_http_idempotency_falls_back(ctx, conf, scope);
 
     if (rc == NGX_DECLINED) {
-        rc = ngx_http_idempotency_expand(ctx, conf->scope->value, &scope);
-
-    } else if (rc == NGX_OK) {
-        rc = ngx_http_idempotency_set_apart(ctx,
-                                       NGX_HTTP_IDEMPOTENCY_UNVERIFIED, &scope);
+        expression = conf->scope;
+        rc = ngx_http_idempotency_expand(ctx, expression->value, scope);
     }
 
-    return (rc == NGX_OK
-            && idem_fingerprint_make(ngx_http_idempotency_bytes(&scope), NULL,
-                                     digest)
-               == IDEM_OK)
-           ? NGX_OK : NGX_ERROR;
+    return (rc == NGX_OK)
+           ? ngx_http_idempotency_judge_scope(ctx, conf, expression, scope,
+                                              trust)
+           : NGX_ERROR;
 }
 
 
@@ -196,33 +208,26 @@ ngx_int_t
 ngx_http_idempotency_same_caller(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_hop_t *hop)
 {
-    ngx_int_t                rc;
-    ngx_str_t                former;
-    struct idem_fingerprint  digest;
+    ngx_int_t        rc;
+    ngx_str_t        scope;
+    enum idem_trust  trust;
 
-    if (ngx_http_idempotency_hop_scope(ctx, &digest) != NGX_OK) {
+    if (ngx_http_idempotency_hop_caller(ctx, &scope, &trust) != NGX_OK) {
         return NGX_ERROR;
     }
 
-    if (ngx_memcmp(&digest, &hop->scope, sizeof(digest)) == 0) {
-        return NGX_OK;
-    }
-
-    rc = ngx_http_idempotency_former_scope(ctx,
-                                  ngx_http_idempotency_hop_conf(ctx), &former);
-    if (rc != NGX_OK) {
+    rc = ngx_http_idempotency_scope_matches(&scope, trust, &hop->scope);
+    if (rc != NGX_DECLINED) {
         return rc;
     }
 
-    if (idem_fingerprint_make(ngx_http_idempotency_bytes(&former), NULL,
-                              &digest)
-        != IDEM_OK)
-    {
-        return NGX_ERROR;
-    }
+    rc = ngx_http_idempotency_former_scope(ctx,
+                                   ngx_http_idempotency_hop_conf(ctx), &scope);
 
-    return ngx_memcmp(&digest, &hop->scope, sizeof(digest)) ? NGX_DECLINED
-                                                            : NGX_OK;
+    return (rc == NGX_OK)
+           ? ngx_http_idempotency_scope_matches(&scope, ctx->former_trust,
+                                                &hop->scope)
+           : rc;
 }
 
 

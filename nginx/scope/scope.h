@@ -22,6 +22,7 @@
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_FROM_CLIENT = 0,  /* all from the request */
     NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN,     /* a "map" or "set" hides it */
+    NGX_HTTP_IDEMPOTENCY_FROM_ROUTE,       /* maybe an earlier location */
     NGX_HTTP_IDEMPOTENCY_FROM_AUTH,        /* nginx's access control */
     NGX_HTTP_IDEMPOTENCY_FROM_TOKEN        /* some from a verified token */
 } ngx_http_idempotency_origin_e;
@@ -34,9 +35,6 @@ typedef enum {
 typedef struct {
     ngx_http_idempotency_loc_conf_t  *conf;
     ngx_str_t                         location;
-    ngx_array_t                      *auth;      /* indices of the variables of
-                                                    "auth_request_set" */
-    ngx_uint_t                        password;  /* "auth_basic" must pass */
 } ngx_http_idempotency_verified_store_t;
 
 
@@ -50,11 +48,24 @@ ngx_http_idempotency_may_peek_former(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
+/* login.c */
+
+ngx_int_t ngx_http_idempotency_note_login(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf);
+ngx_uint_t ngx_http_idempotency_has_login(ngx_http_request_t *r);
+ngx_uint_t ngx_http_idempotency_is_from_login(ngx_http_request_t *r,
+    ngx_http_variable_t *v);
+
 /* trust.c */
 
 ngx_int_t ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_uint_t origin, ngx_str_t *scope,
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_key_t *expression, ngx_str_t *scope,
     enum idem_trust *trust);
+ngx_int_t ngx_http_idempotency_scope_digest(ngx_str_t *scope,
+    enum idem_trust trust, struct idem_fingerprint *digest);
+ngx_int_t ngx_http_idempotency_scope_matches(ngx_str_t *scope,
+    enum idem_trust trust, struct idem_fingerprint *stored);
 ngx_uint_t ngx_http_idempotency_same_store(ngx_http_idempotency_loc_conf_t *a,
     ngx_http_idempotency_loc_conf_t *b);
 ngx_int_t ngx_http_idempotency_set_apart(ngx_http_idempotency_ctx_t *ctx,

@@ -7,8 +7,11 @@
 #include "scope.h"
 
 
-static ngx_uint_t ngx_http_idempotency_names_caller(ngx_http_request_t *r,
+static ngx_uint_t ngx_http_idempotency_actual_origin(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *expression);
+static enum idem_trust ngx_http_idempotency_judge_unknown(
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_key_t *expression, ngx_str_t *scope);
 static enum idem_trust ngx_http_idempotency_distrust(
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_key_t *expression,
     ngx_str_t *scope);
@@ -16,66 +19,126 @@ static ngx_uint_t ngx_http_idempotency_has_issuer(ngx_str_t *scope,
     ngx_http_idempotency_key_t *expression, ngx_str_t *issuer);
 
 
-/* *scope is the expression's value.  It gets a prefix if it is "unverified". */
+/*
+ * The expression is one of conf's three scopes, and *scope is its value.  That
+ * gets a prefix if it is "unverified".
+ */
 
 ngx_int_t
 ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_key_t *expression, ngx_uint_t origin, ngx_str_t *scope,
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_key_t *expression, ngx_str_t *scope,
     enum idem_trust *trust)
 {
-    *trust = IDEM_TRUST_ANY;
-
     if (expression->unverified) {
+        *trust = IDEM_TRUST_ANY;
+
         return ngx_http_idempotency_set_apart(ctx,
                                         NGX_HTTP_IDEMPOTENCY_UNVERIFIED, scope);
     }
 
-    if (expression->verified
-        || (origin >= NGX_HTTP_IDEMPOTENCY_FROM_AUTH
-            && ngx_http_idempotency_names_caller(ctx->request, expression)))
+    switch (expression->verified
+            ? NGX_HTTP_IDEMPOTENCY_FROM_AUTH
+            : ngx_http_idempotency_actual_origin(ctx->request, expression))
     {
-        *trust = IDEM_TRUST_VERIFIED;
-
-    } else if (origin != NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN) {
+    case NGX_HTTP_IDEMPOTENCY_FROM_CLIENT:
         *trust = ngx_http_idempotency_distrust(ctx, expression, scope);
+        break;
 
-    } else if (ctx->conf->verifier == NULL
-               && ngx_http_idempotency_distrust(ctx, expression, scope)
-                  == IDEM_TRUST_SUSPECT)
-    {
-        /* wherever a token's name comes from, it is not from a token */
+    case NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN:
+        *trust = ngx_http_idempotency_judge_unknown(ctx, conf, expression,
+                                                    scope);
+        break;
 
-        *trust = IDEM_TRUST_UNVERIFIED;
+    default:
+        *trust = IDEM_TRUST_VERIFIED;
     }
 
     return NGX_OK;
 }
 
 
-/* In "$account$http_x_api_key", the client chooses all if it has no account. */
+/*
+ * Where the values of this request came from.  Empty ones do not count: in
+ * "$account$http_x_api_key", the client chooses all if it has no account.
+ */
 
 static ngx_uint_t
-ngx_http_idempotency_names_caller(ngx_http_request_t *r,
+ngx_http_idempotency_actual_origin(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *expression)
 {
-    ngx_uint_t                 *index;
-    ngx_http_variable_t        *v;
-    ngx_http_core_main_conf_t  *cmcf;
+    ngx_uint_t                        *index, i, origin;
+    ngx_http_variable_t               *v;
+    ngx_http_variable_value_t         *value;
+    ngx_http_core_main_conf_t         *cmcf;
+    ngx_http_idempotency_main_conf_t  *mcf;
+    ngx_http_idempotency_token_var_t  *var;
 
     cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
-    v = cmcf->variables.elts;
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
-    for (index = expression->value->flushes; *index != (ngx_uint_t) -1; index++)
+    var = mcf->token_vars.elts;
+    origin = NGX_HTTP_IDEMPOTENCY_FROM_CLIENT;
+
+    for (index = expression->value->flushes;
+         index && *index != (ngx_uint_t) -1;
+         index++)
     {
-        if (r->variables[*index].valid && !r->variables[*index].not_found
-            && r->variables[*index].len
-            && !ngx_http_idempotency_is_from_client(&v[*index].name))
+        v = (ngx_http_variable_t *) cmcf->variables.elts + *index;
+        value = &r->variables[*index];
+
+        if (value->not_found || value->len == 0) {
+            continue;
+        }
+
+        for (i = 0; i < mcf->token_vars.nelts; i++) {
+            if ((ngx_uint_t) var[i].index == *index) {
+                return NGX_HTTP_IDEMPOTENCY_FROM_TOKEN;
+            }
+        }
+
+        if (origin != NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
+            && !ngx_http_idempotency_is_from_client(&v->name))
         {
-            return 1;
+            origin = ngx_http_idempotency_is_from_login(r, v)
+                     ? NGX_HTTP_IDEMPOTENCY_FROM_AUTH
+                     : NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN;
         }
     }
 
-    return 0;
+    return origin;
+}
+
+
+/* It marks no cells, so it finds its own without using a verified caller's. */
+
+static enum idem_trust
+ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_idempotency_key_t *expression, ngx_str_t *scope)
+{
+    if (expression == conf->former_scope) {
+        return (ctx->fallback || conf->scope->unverified)
+               ? ngx_http_idempotency_distrust(ctx, expression, scope)
+               : IDEM_TRUST_UNVERIFIED;
+    }
+
+    /*
+     * After a login, it may well name the caller who logged in, and share keys
+     * with other locations.  "nginx -t" has asked.  But a name like a token's
+     * needs a token.
+     */
+
+    if (conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
+        && (conf->verifier
+            || (ngx_http_idempotency_has_login(ctx->request)
+                && ngx_http_idempotency_distrust(ctx, expression, scope)
+                   != IDEM_TRUST_SUSPECT)))
+    {
+        return IDEM_TRUST_ANY;
+    }
+
+    return IDEM_TRUST_UNVERIFIED;
 }
 
 
@@ -119,6 +182,46 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
     }
 
     return trust;
+}
+
+
+/* For a later location in a record's route.  One bit marks it as verified. */
+
+ngx_int_t
+ngx_http_idempotency_scope_digest(ngx_str_t *scope, enum idem_trust trust,
+    struct idem_fingerprint *digest)
+{
+    if (idem_fingerprint_make(ngx_http_idempotency_bytes(scope), NULL, digest)
+        != IDEM_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    digest->b[0] ^= (trust == IDEM_TRUST_VERIFIED);
+
+    return NGX_OK;
+}
+
+
+/* NGX_DECLINED: it is another scope, or one that this trust cannot use. */
+
+ngx_int_t
+ngx_http_idempotency_scope_matches(ngx_str_t *scope, enum idem_trust trust,
+    struct idem_fingerprint *stored)
+{
+    struct idem_fingerprint  digest;
+
+    if (ngx_http_idempotency_scope_digest(scope, IDEM_TRUST_ANY, &digest)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    if (trust == IDEM_TRUST_VERIFIED || trust == IDEM_TRUST_ANY) {
+        digest.b[0] ^= (digest.b[0] ^ stored->b[0]) & 1;
+    }
+
+    return ngx_memcmp(&digest, stored, sizeof(digest)) ? NGX_DECLINED : NGX_OK;
 }
 
 

@@ -24,8 +24,8 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
     conf = ctx->conf;
 
     if (ctx->fallback) {
-        return ngx_http_idempotency_judge_scope(ctx, conf->fallback_scope,
-                    NGX_HTTP_IDEMPOTENCY_FROM_CLIENT, &ctx->scope, &ctx->trust);
+        return ngx_http_idempotency_judge_scope(ctx, conf, conf->fallback_scope,
+                                                &ctx->scope, &ctx->trust);
     }
 
     if (ngx_http_idempotency_evaluate(ctx, conf->scope, &ctx->scope)
@@ -47,8 +47,8 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
                    "The token names no caller: its scope is empty.");
     }
 
-    return ngx_http_idempotency_judge_scope(ctx, conf->scope,
-                                  conf->scope_origin, &ctx->scope, &ctx->trust);
+    return ngx_http_idempotency_judge_scope(ctx, conf, conf->scope, &ctx->scope,
+                                            &ctx->trust);
 }
 
 
@@ -171,6 +171,6 @@ ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
         return NGX_DECLINED;
     }
 
-    return ngx_http_idempotency_judge_scope(ctx, conf->former_scope,
-                               conf->former_origin, scope, &ctx->former_trust);
+    return ngx_http_idempotency_judge_scope(ctx, conf, conf->former_scope,
+                                            scope, &ctx->former_trust);
 }

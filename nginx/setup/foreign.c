@@ -49,35 +49,39 @@ ngx_http_idempotency_read_foreign(ngx_conf_t *cf,
 }
 
 
-/* Does the location have "auth_request", and set this variable after it? */
+/* What the location sets this variable to after "auth_request", or NULL. */
 
-ngx_uint_t
+ngx_http_complex_value_t *
 ngx_http_idempotency_auth_sets(ngx_conf_t *cf, ngx_int_t index)
 {
-    u_char      *var;
-    ngx_uint_t   i;
+    ngx_uint_t  i;
 
     struct {
         ngx_str_t     uri;
-        ngx_array_t  *vars;    /* each begins with its index */
+        ngx_array_t  *vars;
     } *arcf;
+
+    struct {
+        ngx_int_t                 index;
+        ngx_http_complex_value_t  value;
+    } *var;    /* how each element begins */
 
     arcf = ngx_http_idempotency_setting(cf, "ngx_http_auth_request_module",
                                         "auth_request");
 
     if (arcf == NULL || arcf->uri.len == 0 || arcf->vars == NULL) {
-        return 0;
+        return NULL;
     }
 
-    var = arcf->vars->elts;
+    for (i = arcf->vars->nelts; i--; /* void */) {
+        var = (void *) ((u_char *) arcf->vars->elts + i * arcf->vars->size);
 
-    for (i = 0; i < arcf->vars->nelts; i++, var += arcf->vars->size) {
-        if (*(ngx_int_t *) var == index) {
-            return 1;
+        if (var->index == index) {
+            return &var->value;
         }
     }
 
-    return 0;
+    return NULL;
 }
 
 

@@ -8,16 +8,21 @@
 
 
 static ngx_int_t ngx_http_idempotency_note_auth(ngx_conf_t *cf,
-    ngx_http_idempotency_verified_store_t *here);
+    ngx_http_idempotency_loc_conf_t *conf);
+static ngx_uint_t ngx_http_idempotency_copies_request(ngx_conf_t *cf,
+    ngx_http_complex_value_t *value);
 static void ngx_http_idempotency_find_origins(ngx_conf_t *cf,
-    ngx_http_idempotency_verified_store_t *here);
+    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_uint_t ngx_http_idempotency_origin(ngx_conf_t *cf,
-    ngx_http_idempotency_verified_store_t *here,
-    ngx_http_idempotency_key_t *scope);
-static ngx_uint_t ngx_http_idempotency_is_from_auth(ngx_array_t *all,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_key_t *scope);
+static ngx_uint_t ngx_http_idempotency_is_from_auth(
+    ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t index);
+static ngx_uint_t ngx_http_idempotency_is_from_any_auth(ngx_array_t *all,
     ngx_uint_t index);
 static void ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
     ngx_http_idempotency_verified_store_t *here);
+static ngx_uint_t ngx_http_idempotency_checks(
+    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_uint_t ngx_http_idempotency_verifies(
     ngx_http_idempotency_loc_conf_t *conf);
 
@@ -46,13 +51,19 @@ ngx_http_idempotency_note_origins(ngx_conf_t *cf,
 
     here->conf = conf;
     here->location = clcf->name;
-    here->auth = NULL;
-    here->password = ngx_http_idempotency_needs_password(cf);
 
-    ngx_http_idempotency_find_origins(cf, here);
+    conf->password = ngx_http_idempotency_needs_password(cf);
 
-    return conf->access[NGX_HTTP_IDEMPOTENCY_ACCESS - 1]
-           ? ngx_http_idempotency_note_auth(cf, here) : NGX_OK;
+    ngx_http_idempotency_find_origins(cf, conf);
+
+    if (!conf->access[NGX_HTTP_IDEMPOTENCY_ACCESS - 1]) {
+        return NGX_OK;
+    }
+
+    mcf->auth_request = ngx_http_idempotency_find_module(cf,
+                                                "ngx_http_auth_request_module");
+
+    return ngx_http_idempotency_note_auth(cf, conf);
 }
 
 
@@ -60,22 +71,24 @@ ngx_http_idempotency_note_origins(ngx_conf_t *cf,
 
 static ngx_int_t
 ngx_http_idempotency_note_auth(ngx_conf_t *cf,
-    ngx_http_idempotency_verified_store_t *here)
+    ngx_http_idempotency_loc_conf_t *conf)
 {
     ngx_uint_t                  i, *index;
+    ngx_http_complex_value_t   *value;
     ngx_http_core_main_conf_t  *cmcf;
 
     cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
 
-    here->auth = ngx_array_create(cf->pool, 1, sizeof(ngx_uint_t));
-    if (here->auth == NULL) {
+    conf->auth_vars = ngx_array_create(cf->pool, 1, sizeof(ngx_uint_t));
+    if (conf->auth_vars == NULL) {
         return NGX_ERROR;
     }
 
     for (i = 0; i < cmcf->variables.nelts; i++) {
+        value = ngx_http_idempotency_auth_sets(cf, i);
 
-        if (ngx_http_idempotency_auth_sets(cf, i)) {
-            index = ngx_array_push(here->auth);
+        if (value && !ngx_http_idempotency_copies_request(cf, value)) {
+            index = ngx_array_push(conf->auth_vars);
             if (index == NULL) {
                 return NGX_ERROR;
             }
@@ -85,6 +98,29 @@ ngx_http_idempotency_note_auth(ngx_conf_t *cf,
     }
 
     return NGX_OK;
+}
+
+
+/* It has variables, and the client has chosen them all. */
+
+static ngx_uint_t
+ngx_http_idempotency_copies_request(ngx_conf_t *cf,
+    ngx_http_complex_value_t *value)
+{
+    ngx_uint_t                 *index;
+    ngx_http_variable_t        *v;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+    v = cmcf->variables.elts;
+
+    for (index = value->flushes; index && *index != (ngx_uint_t) -1; index++) {
+        if (!ngx_http_idempotency_is_from_client(&v[*index].name)) {
+            return 0;
+        }
+    }
+
+    return value->flushes != NULL;
 }
 
 
@@ -101,7 +137,7 @@ ngx_http_idempotency_finish_origins(ngx_conf_t *cf)
     each = mcf->verified.elts;
 
     for (i = 0; i < mcf->verified.nelts; i++) {
-        ngx_http_idempotency_find_origins(cf, &each[i]);
+        ngx_http_idempotency_find_origins(cf, each[i].conf);
     }
 
     for (i = 0; i < mcf->verified.nelts; i++) {
@@ -137,15 +173,12 @@ ngx_http_idempotency_finish_origins(ngx_conf_t *cf)
 
 static void
 ngx_http_idempotency_find_origins(ngx_conf_t *cf,
-    ngx_http_idempotency_verified_store_t *here)
+    ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_http_idempotency_loc_conf_t  *conf;
-
-    conf = here->conf;
-    conf->scope_origin = ngx_http_idempotency_origin(cf, here, conf->scope);
+    conf->scope_origin = ngx_http_idempotency_origin(cf, conf, conf->scope);
 
     if (conf->former_scope) {
-        conf->former_origin = ngx_http_idempotency_origin(cf, here,
+        conf->former_origin = ngx_http_idempotency_origin(cf, conf,
                                                           conf->former_scope);
     }
 }
@@ -153,8 +186,7 @@ ngx_http_idempotency_find_origins(ngx_conf_t *cf,
 
 static ngx_uint_t
 ngx_http_idempotency_origin(ngx_conf_t *cf,
-    ngx_http_idempotency_verified_store_t *here,
-    ngx_http_idempotency_key_t *scope)
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_key_t *scope)
 {
     ngx_str_t                         *name;
     ngx_uint_t                        *index, i, origin;
@@ -184,14 +216,21 @@ ngx_http_idempotency_origin(ngx_conf_t *cf,
             continue;
         }
 
-        if (!(here->password
-              && ngx_http_idempotency_key_is(*name, "remote_user"))
-            && !ngx_http_idempotency_is_from_auth(&mcf->verified, *index))
+        if (ngx_http_idempotency_is_from_auth(conf, *index)
+            || (conf->password
+                && ngx_http_idempotency_key_is(*name, "remote_user")))
         {
+            origin = NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
+
+        } else if (!ngx_http_idempotency_checks(conf)
+                   && ngx_http_idempotency_is_from_any_auth(&mcf->verified,
+                                                            *index))
+        {
+            origin = NGX_HTTP_IDEMPOTENCY_FROM_ROUTE;
+
+        } else {
             return NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN;
         }
-
-        origin = NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
     }
 
     return origin;
@@ -199,18 +238,32 @@ ngx_http_idempotency_origin(ngx_conf_t *cf,
 
 
 static ngx_uint_t
-ngx_http_idempotency_is_from_auth(ngx_array_t *all, ngx_uint_t index)
+ngx_http_idempotency_is_from_auth(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_uint_t index)
 {
-    ngx_uint_t                              i, j;
+    ngx_uint_t  i;
+
+    for (i = 0; conf->auth_vars && i < conf->auth_vars->nelts; i++) {
+        if (((ngx_uint_t *) conf->auth_vars->elts)[i] == index) {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_is_from_any_auth(ngx_array_t *all, ngx_uint_t index)
+{
+    ngx_uint_t                              i;
     ngx_http_idempotency_verified_store_t  *each;
 
     each = all->elts;
 
     for (i = 0; i < all->nelts; i++) {
-        for (j = 0; each[i].auth && j < each[i].auth->nelts; j++) {
-            if (((ngx_uint_t *) each[i].auth->elts)[j] == index) {
-                return 1;
-            }
+        if (ngx_http_idempotency_is_from_auth(each[i].conf, index)) {
+            return 1;
         }
     }
 
@@ -230,20 +283,24 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
 
     conf = here->conf;
 
-    if (conf->scope_origin != NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
+    if ((conf->scope_origin != NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
+         && conf->scope_origin != NGX_HTTP_IDEMPOTENCY_FROM_ROUTE)
         || conf->scope->verified || conf->scope->unverified
         || here->location.len == 0)
     {
         return;
     }
 
-    checks = (conf->verifier || here->auth || here->password);
+    checks = ngx_http_idempotency_checks(conf);
     each = all->elts;
 
     for (i = 0; i < all->nelts; i++) {
         other = each[i].conf;
 
-        if (each[i].location.len && other->scope != conf->scope
+        if (each[i].location.len
+            && (other->scope != conf->scope
+                || (checks
+                    && other->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH))
             && !other->scope->unverified
             && ngx_http_idempotency_same_store(conf, other)
             && (checks || ngx_http_idempotency_verifies(other)))
@@ -261,9 +318,19 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
 }
 
 
+/* The location has a login of its own. */
+
+static ngx_uint_t
+ngx_http_idempotency_checks(ngx_http_idempotency_loc_conf_t *conf)
+{
+    return conf->verifier || conf->auth_vars || conf->password;
+}
+
+
 static ngx_uint_t
 ngx_http_idempotency_verifies(ngx_http_idempotency_loc_conf_t *conf)
 {
     return conf->verifier || conf->scope->verified
+           || conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_ROUTE
            || conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
 }

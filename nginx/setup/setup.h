@@ -91,7 +91,8 @@ void ngx_http_idempotency_read_foreign(ngx_conf_t *cf,
 ngx_module_t *ngx_http_idempotency_find_module(ngx_conf_t *cf, char *name);
 ngx_command_t *ngx_http_idempotency_command(ngx_module_t *module, char *name);
 ngx_int_t ngx_http_idempotency_find_variable(ngx_conf_t *cf, char *name);
-ngx_uint_t ngx_http_idempotency_auth_sets(ngx_conf_t *cf, ngx_int_t index);
+ngx_http_complex_value_t *ngx_http_idempotency_auth_sets(ngx_conf_t *cf,
+    ngx_int_t index);
 ngx_uint_t ngx_http_idempotency_needs_password(ngx_conf_t *cf);
 
 /* origin.c */

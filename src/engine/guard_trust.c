@@ -70,18 +70,13 @@ void
 idem_guard_trust_filter(struct idem_guard *guard)
 {
 	const struct idem_former_id *former = &guard->former_id;
-	struct idem_cell *seen = &guard->io.seen;
+	const struct idem_cell *seen = &guard->io.seen;
 	bool own = former->stage == IDEM_FORMER_SWAP || former->stage == IDEM_FORMER_OWN;
 
 	if (guard->io.applied || seen->state == IDEM_ABSENT ||
 	    !is_foreign(own ? guard->trust : former->trust, seen) ||
 	    (former->is_own && !is_foreign(former->trust, seen)))
 		return;
-	/* A former cell without a mark may be this caller's, so it must not be passed over. */
-	if (!own && (has_mark(seen, verified_mark) || has_mark(seen, unverified_mark))) {
-		memset(seen, 0, sizeof *seen);
-		return;
-	}
 	guard->met_other_trust = true;
 	refuse(guard);
 }

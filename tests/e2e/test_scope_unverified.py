@@ -77,10 +77,9 @@ def assert_refused(gateway, verified, other):
     ("TOKEN;" + ACCOUNT, {"account": 42}, "42"),
     ("TOKEN; idempotency_token_claim $account /account; idempotency_scope 'account $account';", {"account": 42}, "account 42"),
 ], ids=["default", "no-issuer", "odd-issuer", "composed", "map", "set", "claim", "prefixed-claim"])
-@pytest.mark.parametrize("way", ["fallback", "former", pytest.param("location", marks=pytest.mark.sweep)])
+@pytest.mark.parametrize("way", ["fallback", pytest.param("location", marks=pytest.mark.sweep)])
 def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, jwt, claims, scope, way):
-    other = {"location": "idempotency_scope $mapped unverified;", "fallback": jwt + "idempotency_fallback_scope $http_x_api_key;",
-             "former": "idempotency_scope mallory$host; idempotency_former_scope $http_x_api_key;"}[way]
+    other = {"location": "idempotency_scope $mapped unverified;", "fallback": jwt + "idempotency_fallback_scope $http_x_api_key;"}[way]
     gateway = site(jwt=jwt, other=other)
     token = bearer(SIGNER.token(**claims))
     assert has_id_of(request(gateway, "/jwt", "id", headers=token), scope)
