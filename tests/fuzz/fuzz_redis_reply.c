@@ -10,7 +10,7 @@ static char message[4096];
 /* What the store does about a reply is not the subject. */
 #define idem_redis_swap_finish(swap, status) ((void)(swap), (void)(status), (void)ends++)
 #define idem_redis_swap_settle(swap, end) ((void)(swap), (void)ends++)
-#define idem_redis_share_end(swap) (swap)->followers
+#define idem_redis_share_end(swap) (void)(swap)
 #define idem_redis_route_redirect(store, swap, error) false
 #define idem_redis_route_doubt(store) (void)(store)
 #define idem_redis_hints_promise(hints, id, heard) (void)(hints)
@@ -37,7 +37,8 @@ take_for_swap(const redisReply *reply, struct redis_store *store)
 	const redisReply *serial = reply->elements > 0 ? reply->element[0] : reply;
 
 	follower.base.io = &duplicate;
-	swap.followers = &follower;
+	follower.follows = true;
+	swap.next_follower = &follower;
 	ends = 0;
 	idem_redis_swap_replied(&swap.command, reply);
 	require(ends == 2 && !duplicate.applied);

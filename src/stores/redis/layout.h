@@ -428,13 +428,15 @@ struct swap {
 	struct command command;
 	struct redis_store *store;
 	struct swap *next_unwaited;
-	struct swap **leads; /* its place among the link's leaders, or NULL */
-	struct swap *followers, *next_follower;
+	struct swap **leads;        /* its place among the link's leaders, or NULL */
+	struct swap *next_follower; /* of this swap, or of its leader */
+	struct idem_tag leaders_tag;
 	struct link *sent_on;
 	struct node *ask; /* where it is to be sent next, once, whatever the map says */
 	enum swap_end end;
 	bool heard;    /* changes of the cell would have been told when it was sent */
 	bool attached; /* to a WAIT, or to those that will be */
+	bool follows;  /* it was not sent, and gets its leader's reply */
 	bool by_text;  /* the server does not know the script */
 	uint64_t serial;
 	char name[NAME_MAX_LEN + 1];
@@ -450,8 +452,8 @@ void idem_redis_share_lead(struct swap *swap, struct link *link);
 bool idem_redis_share_follow(struct swap *swap, struct link *link);
 /* The link is about to write: nobody may follow what is in its buffer any more. */
 void idem_redis_share_close(struct link *link);
-/* The swap's reply has come, or will not.  Returns its followers, which the caller must answer. */
-struct swap *idem_redis_share_end(struct swap *swap);
+/* The swap's reply has come, or will not. */
+void idem_redis_share_end(struct swap *swap);
 /* Is the error about a right, of a command or of what a script does? */
 bool idem_redis_is_denied(const char *error);
 void idem_redis_swap_replied(struct command *command, const redisReply *reply);

@@ -126,14 +126,26 @@ applied(struct swap *swap, const redisReply *reply)
 	idem_redis_swap_settle(swap, SWAP_HELD);
 }
 
-static void
-conflict(struct swap *swap, const redisReply *reply)
+/* The leader wrote what this swap would have written, except for the tag. */
+static int
+take_leaders_lock(struct swap *swap)
 {
 	struct idem_io *io = swap->base.io;
-	int rc = IDEM_OK;
+	struct idem_bytes label = io->write.payload;
 
-	if (reply->elements > 2)
-		rc = take_cell(swap, reply);
+	io->seen = io->write;
+	io->seen.tag = swap->leaders_tag;
+	io->seen.age_ms = 0;
+	io->seen.payload = (struct idem_bytes){0};
+	return label.len > 0 ? idem_keeper_keep_payload(&swap->base, label.data, label.len) : IDEM_OK;
+}
+
+/* rc: of filling in io->seen. */
+static void
+conflict(struct swap *swap, int rc)
+{
+	struct idem_io *io = swap->base.io;
+
 	if (rc != IDEM_OK) {
 		if (rc == IDEM_E_CORRUPT)
 			report_cell(swap, damaged);
@@ -212,10 +224,13 @@ step_done(struct swap *swap, struct link *link, const redisReply *reply)
 {
 	switch (outcome(reply)) {
 	case STEP_APPLIED:
-		applied(swap, reply);
+		if (swap->follows)
+			conflict(swap, take_leaders_lock(swap));
+		else
+			applied(swap, reply);
 		break;
 	case STEP_REFUSED:
-		conflict(swap, reply);
+		conflict(swap, reply->elements > 2 ? take_cell(swap, reply) : IDEM_OK);
 		break;
 	case STEP_FOREIGN:
 		foreign(swap, reply);
@@ -267,29 +282,15 @@ take_reply(struct swap *swap, const redisReply *reply)
 	}
 }
 
-/* A follower has not been sent, so it cannot be in doubt. */
-static void
-take_leaders_reply(struct swap *swap, const redisReply *reply, bool found_cell)
-{
-	if (swap->base.io == NULL || reply == NULL)
-		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
-	else if (found_cell)
-		conflict(swap, reply);
-	else
-		idem_redis_swap_settle(swap, SWAP_AGAIN);
-}
-
 void
 idem_redis_swap_replied(struct command *command, const redisReply *reply)
 {
-	struct swap *swap = CONTAINER_OF(command, struct swap, command);
-	struct swap *followers = idem_redis_share_end(swap), *next;
-	bool found_cell = followers != NULL && reply != NULL && is_ours(swap, reply) &&
-	                  outcome(reply) == STEP_REFUSED && reply->elements > 2;
+	struct swap *swap = CONTAINER_OF(command, struct swap, command), *next;
 
-	take_reply(swap, reply);
-	for (; followers != NULL; followers = next) {
-		next = followers->next_follower;
-		take_leaders_reply(followers, reply, found_cell);
+	idem_redis_share_end(swap);
+	for (; swap != NULL; swap = next) {
+		next = swap->next_follower;
+		swap->next_follower = NULL;
+		take_reply(swap, reply);
 	}
 }

@@ -15,8 +15,9 @@
  *        9   only with evicting=refuse; did the server have room at the last survey?  "1", "0", "": unknown
  *
  * Arguments, tables and commands are what a script costs the server.  So the usual calls end after ARGV[4] or
- * ARGV[5], which means: the new cell's fingerprint, "1" and "".  Success is answered without a table, a short
- * cell is read by one command, and constant numbers are written as strings, which saves their conversion.
+ * ARGV[5]; ARGV[6] then defaults to the new cell's fingerprint, ARGV[7] to "1" and ARGV[8] to "".  Success is
+ * answered without a table, a short cell is read by one command, and constant numbers are written as strings,
+ * which saves their conversion.
  *
  * An empty string is there though nothing can be read of it: hence NX, and EXISTS.
  *

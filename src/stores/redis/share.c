@@ -2,14 +2,18 @@
  * Simultaneous duplicates share one call to the server.
  *
  * A claim may follow an equal one, its leader, of which no byte has been written yet.  The server then reads
- * the cell after both began, so a cell that the leader finds is a current answer for both.  After any other
- * reply each follower is sent by itself.
+ * the cell after both began, so no answer is older than its request.  A follower takes its leader's reply,
+ * or the loss of it, as its own, except that it finds the lock that its leader has won.  So it needs no more
+ * round trips than it would alone, and fails in no other way.
  */
 #include <string.h>
 
 #include "layout.h"
 
-/* With wait_replicas, what the script writes for a cell that it finds depends on who asks. */
+/*
+ * Only a claim's first try: a later one may be redirected, or be near its deadline.  With wait_replicas, what
+ * the script writes for a cell that it finds depends on who asks.
+ */
 static bool
 may_share(const struct swap *swap)
 {
@@ -19,28 +23,47 @@ may_share(const struct swap *swap)
 	       swap->base.again == 1 && swap->store->hub.uri.wait_replicas == 0;
 }
 
+static struct swap **
+place_of(const struct swap *swap, struct link *link)
+{
+	return &link->leaders[swap->base.io->id.b[IDEM_ID_LEN - 1] % LEADERS];
+}
+
 void
 idem_redis_share_lead(struct swap *swap, struct link *link)
 {
 	if (!may_share(swap))
 		return;
-	swap->leads = &link->leaders[swap->base.io->id.b[IDEM_ID_LEN - 1] % LEADERS];
+	swap->leads = place_of(swap, link);
 	*swap->leads = swap;
+}
+
+static bool
+differs_only_in_tag(const struct idem_io *one, const struct idem_io *other)
+{
+	const struct idem_cell *a = &one->write, *b = &other->write;
+
+	return memcmp(&one->id, &other->id, sizeof one->id) == 0 &&
+	       memcmp(&a->fingerprint, &b->fingerprint, sizeof a->fingerprint) == 0 &&
+	       a->attempt == b->attempt && a->lease_ms == b->lease_ms && a->retain_ms == b->retain_ms &&
+	       a->payload.len == b->payload.len &&
+	       (a->payload.len == 0 || memcmp(a->payload.data, b->payload.data, a->payload.len) == 0);
 }
 
 bool
 idem_redis_share_follow(struct swap *swap, struct link *link)
 {
-	const struct idem_io *io = swap->base.io;
-	struct swap *leader = link->leaders[io->id.b[IDEM_ID_LEN - 1] % LEADERS];
-	const struct idem_io *other = leader != NULL ? leader->base.io : NULL;
+	struct swap *leader = *place_of(swap, link);
 
-	if (other == NULL || memcmp(&other->id, &io->id, sizeof io->id) != 0 ||
-	    memcmp(&other->write.fingerprint, &io->write.fingerprint, sizeof io->write.fingerprint) != 0 ||
-	    !may_share(swap))
+	swap->follows = leader != NULL && leader->base.io != NULL && may_share(swap) &&
+	                differs_only_in_tag(leader->base.io, swap->base.io);
+	if (!swap->follows)
 		return false;
-	swap->next_follower = leader->followers;
-	leader->followers = swap;
+	swap->leaders_tag = leader->base.io->write.tag;
+	swap->serial = leader->serial;
+	swap->command.since_ms = leader->command.since_ms;
+	swap->next_follower = leader->next_follower;
+	leader->next_follower = swap;
 	return true;
 }
 
@@ -50,14 +73,10 @@ idem_redis_share_close(struct link *link)
 	memset(link->leaders, 0, sizeof link->leaders);
 }
 
-struct swap *
+void
 idem_redis_share_end(struct swap *swap)
 {
-	struct swap *followers = swap->followers;
-
 	if (swap->leads != NULL && *swap->leads == swap)
 		*swap->leads = NULL;
 	swap->leads = NULL;
-	swap->followers = NULL;
-	return followers;
 }

@@ -173,6 +173,7 @@ dispatch(struct swap *swap)
 		return IDEM_E_UNAVAILABLE;
 	if (link != NULL) {
 		swap->heard = idem_redis_hints_hears(&swap->store->hints, &swap->base.io->id);
+		swap->serial = ++swap->store->serial;
 		swap->sent_on = link;
 		swap->end = SWAP_UNSENT;
 		rc = idem_redis_share_follow(swap, link) ? IDEM_OK : send_on(swap, link);
@@ -209,7 +210,6 @@ idem_redis_swap_start(struct call *call)
 	struct swap *swap = (struct swap *)call;
 
 	swap->store = store;
-	swap->serial = ++store->serial;
 	swap->name_len = idem_redis_cell_name(store->hub.uri.prefix, &call->io->id, swap->name);
 	return dispatch(swap);
 }

@@ -1,5 +1,4 @@
-/* Simultaneous duplicates share a call to the server, and each gets the answer that its own would have had.
- */
+/* Simultaneous duplicates share a call to the server, and fare no worse than with calls of their own. */
 #include "stage.h"
 
 #define DUPLICATES 20
@@ -35,7 +34,8 @@ start(struct stage *stage, struct idem_io *io, const struct request *of)
 	                                 .attempt = 1,
 	                                 .lease_ms = LEASE_MS,
 	                                 .retain_ms = TTL_MS,
-	                                 .fingerprint = of->fingerprint},
+	                                 .fingerprint = of->fingerprint,
+	                                 .payload = bytes_of("POST /a")},
 	                       .want_payload = true,
 	                       .done = done,
 	                       .status = IDEM_PENDING};
@@ -81,18 +81,51 @@ TEST(simultaneous_replays_cost_the_server_one_script)
 	stage_free(&stage);
 }
 
-TEST(of_simultaneous_claims_of_a_new_key_one_wins_and_the_others_see_its_lock)
+/* A second round trip would exceed the timeout of a slow server. */
+TEST(one_call_gives_a_new_key_to_the_first_claim_and_shows_the_others_its_lock)
 {
 	struct stage stage;
 
 	begin(&stage);
-	start_all(&stage);
-	assert_ok(await(&stage, &ios[0]));
-	assert_true(ios[0].applied);
-	for (size_t i = 1; i < DUPLICATES; i++) {
-		assert_sees(&stage, &ios[i], IDEM_LOCKED, bytes_of(""));
-		assert_memory_equal(&ios[i].seen.tag, &ios[0].write.tag, IDEM_TAG_LEN);
+	for (int is_cancelled = 0; is_cancelled < 2; is_cancelled++) {
+		long long scripts = scripts_run(&stage);
+
+		request = scene_key(&stage.scene);
+		start_all(&stage);
+		if (is_cancelled)
+			scene_store(&stage)->ops->cancel(scene_store(&stage), &ios[0]);
+		for (size_t i = 1; i < DUPLICATES; i++) {
+			assert_sees(&stage, &ios[i], IDEM_LOCKED, bytes_of("POST /a"));
+			assert_memory_equal(&ios[i].seen.tag, &ios[0].write.tag, IDEM_TAG_LEN);
+			assert_int_equal(ios[i].seen.lease_ms, LEASE_MS);
+		}
+		assert_int_equal(ios[0].applied, !is_cancelled);
+		assert_int_equal(scripts_run(&stage), scripts + 1);
 	}
+	stage_free(&stage);
+}
+
+TEST(after_an_error_duplicates_are_sent_again_or_refused_like_the_first)
+{
+	struct stage stage;
+	size_t winners = 0;
+
+	begin(&stage);
+	(void)redis_server_say(&stage.scene.world.redis, "SCRIPT FLUSH");
+	start_all(&stage);
+	for (size_t i = 0; i < DUPLICATES; i++) {
+		assert_ok(await(&stage, &ios[i]));
+		if (ios[i].applied)
+			winners++;
+		else
+			assert_sees(&stage, &ios[i], IDEM_LOCKED, bytes_of("POST /a"));
+	}
+	assert_int_equal(winners, 1);
+	(void)redis_server_say(&stage.scene.world.redis, "CONFIG SET maxmemory 1");
+	request = scene_key(&stage.scene);
+	start_all(&stage);
+	for (size_t i = 0; i < DUPLICATES; i++)
+		assert_int_equal(await(&stage, &ios[i]), IDEM_E_FULL);
 	stage_free(&stage);
 }
 
@@ -153,7 +186,8 @@ TEST(duplicates_are_answered_though_the_first_and_others_are_cancelled)
 	stage_free(&stage);
 }
 
-TEST(when_the_connection_is_cut_only_the_claim_that_was_sent_is_in_doubt)
+/* A guard repeats such a claim. Any other error would be final. */
+TEST(when_the_connection_is_cut_all_duplicates_are_in_doubt)
 {
 	struct stage stage;
 
@@ -161,7 +195,7 @@ TEST(when_the_connection_is_cut_only_the_claim_that_was_sent_is_in_doubt)
 	proxy_cut(stage.proxy, PROXY_TO_CLIENT, 0);
 	start_all(&stage);
 	for (size_t i = 0; i < DUPLICATES; i++)
-		assert_int_equal(await(&stage, &ios[i]), i == 0 ? IDEM_E_INDOUBT : IDEM_E_UNAVAILABLE);
+		assert_int_equal(await(&stage, &ios[i]), IDEM_E_INDOUBT);
 	stage_free(&stage);
 }
 
