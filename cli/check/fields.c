@@ -91,7 +91,7 @@ add_value(struct walk *walk, struct idem_json_value *value, size_t name_start)
 struct fields
 fields_of_json(struct text text)
 {
-	struct fields fields = {.text = text};
+	struct fields fields = {.text = text, .at = pool_alloc(0)}; /* never NULL: loops add to it */
 	struct walk walk = {.fields = &fields, .offset = byte_order_mark_len(text.data, text.len)};
 	size_t len = text.len - walk.offset;
 	int rc = idem_json_read(pool_copy(text.data + walk.offset, len), len, &walk.json);

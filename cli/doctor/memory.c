@@ -4,23 +4,9 @@
 #include <string.h>
 
 #include <idem/memory.h>
+#include <idem/open.h>
 
 #include "doctor/doctor.h"
-
-/* "8m", as nginx has it.  False: it is no size. */
-static bool
-read_size(const char *text, uint64_t *ret_bytes)
-{
-	static const char units[] = "kmg";
-	char *end;
-	uint64_t bytes = strtoull(text, &end, 10);
-	const char *unit = *end != '\0' && *end != '&' ? strchr(units, *end | 0x20) : NULL;
-
-	if (end == text || (unit == NULL && *end != '\0' && *end != '&'))
-		return false;
-	*ret_bytes = unit != NULL ? bytes << (10 * (unit - units + 1)) : bytes;
-	return true;
-}
 
 static void
 check_key_file(struct findings *findings, const char *uri)
@@ -42,13 +28,14 @@ doctor_memory(struct findings *findings, const char *uri, uint64_t timeout_ms)
 	const char *size = strstr(uri, "size=");
 	char wants[SIZE_TEXT_LEN], has[SIZE_TEXT_LEN];
 	struct idem_memory_room room;
-	uint64_t bytes = 0;
+	size_t bytes = 0;
 
 	(void)timeout_ms;
 	check_key_file(findings, uri);
 	idem_memory_room(&room);
 	size_text(room.bytes_total, has);
-	if (size != NULL && !read_size(size + strlen("size="), &bytes)) {
+	size = size != NULL ? size + strlen("size=") : "0";
+	if (!idem_size_parse(size, strcspn(size, "&"), &bytes)) {
 		found_problem(findings, "write a size such as 8m or 1g", "\"%s\" has an invalid size", uri);
 		return;
 	}

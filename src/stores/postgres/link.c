@@ -25,8 +25,10 @@ begin_watching(struct link *link)
 void
 idem_postgres_link_set_clock(struct link *link, int64_t at_us)
 {
-	link->clock_us = at_us - (int64_t)idem_keeper_now_ms(link->base.keeper) * 1000;
-	link->clock_known = true;
+	/* Sums with a time such as "infinity" would overflow. */
+	link->clock_known = at_us > INT64_MIN / 2 && at_us < INT64_MAX / 2;
+	if (link->clock_known)
+		link->clock_us = at_us - (int64_t)idem_keeper_now_ms(link->base.keeper) * 1000;
 }
 
 static bool
