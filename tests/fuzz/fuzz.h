@@ -33,6 +33,14 @@ exact_copy(const void *data, size_t len)
 	return copy;
 }
 
+/* Reads each byte, so that a sanitizer sees it.  A compiler would drop a copy that is not used. */
+static inline void
+require_readable(const void *data, size_t len)
+{
+	for (size_t i = 0; i < len; i++)
+		(void)((const volatile char *)data)[i];
+}
+
 /* The bytes up to their first NUL, as a string that the caller frees. */
 static inline char *
 string_copy(const void *data, size_t len)
@@ -55,6 +63,17 @@ file_with(const void *data, size_t len)
 	require(fd >= 0 && ftruncate(fd, 0) == 0 && pwrite(fd, data, len, 0) == (ssize_t)len);
 	(void)snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
 	return path;
+}
+
+/* Stands in the middle of a password, and must be in no message. */
+#define SECRET "Zq9Zq9"
+
+/* In a password, such an option takes the rest, up to the host, for its value: that is another URI. */
+static inline bool
+has_own_option(const char *text)
+{
+	return strstr(text, "_file=") != NULL || strstr(text, "timeout=") != NULL ||
+	       strstr(text, "schema=") != NULL || strstr(text, "connections=") != NULL;
 }
 
 static inline bool

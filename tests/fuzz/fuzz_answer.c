@@ -8,30 +8,7 @@
 
 static ngx_str_t variable_value;
 
-/* NOLINTBEGIN(misc-unused-parameters): stand-ins for nginx's variables */
-
-ngx_http_complex_value_t *
-ngx_http_idempotency_compile(ngx_conf_t *cf, ngx_str_t *text)
-{
-	static ngx_http_complex_value_t any;
-
-	/* As nginx, which refuses "$", "${a" and "${}". */
-	if (text->len < 2 || (text->data[1] == '{' && (text->len < 4 || text->data[text->len - 1] != '}')))
-		return NULL;
-	return &any;
-}
-
-ngx_uint_t
-ngx_http_idempotency_is_name(u_char ch)
-{
-	return ch == 'v';
-}
-
-char *
-ngx_http_idempotency_invalid(ngx_conf_t *cf, ngx_str_t *value, const char *fmt, ...)
-{
-	return NULL;
-}
+/* NOLINTBEGIN(misc-unused-parameters): a stand-in for nginx's variables */
 
 ngx_int_t
 ngx_http_complex_value(ngx_http_request_t *r, ngx_http_complex_value_t *val, ngx_str_t *value)
@@ -46,13 +23,16 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const uint8_t *line_end = size > 0 ? memchr(data, '\n', size) : NULL;
-	ngx_str_t type = ngx_string("application/json"), text = {0, (u_char *)data}, filled;
+	ngx_str_t type = ngx_string("application/json"), text, filled;
+	char directive[] = "idempotency_answer";
 	ngx_conf_t cf = {0};
 	ngx_array_t *template;
 
 	if (line_end == NULL || memchr(data, '\0', (size_t)(line_end - data)) != NULL)
 		return 0;
 	text.len = (size_t)(line_end - data);
+	cf.args = words_of(directive);
+	text.data = (u_char *)string_copy(data, text.len);
 	variable_value = (ngx_str_t){size - text.len - 1, (u_char *)line_end + 1};
 	template = ngx_http_idempotency_template(&cf, &type, &text);
 	if (template != NULL) {
@@ -65,6 +45,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		require(json != NULL || has_any_of(ngx_http_idempotency_bytes(&variable_value), "", 1));
 		json_decref(json);
 	}
+	free(text.data);
 	free_pools();
 	return 0;
 }

@@ -1,12 +1,13 @@
 /*
  * What idem check takes apart.  Input: a text, which is read as JSON, as a form, as events, as the argument
- * of -H, and as a server's message that echoes a credential.  An edit changes one field alone, and no
- * credential is printed.
+ * of -H, as the URL, as the place of the key, as the output of --count, and as a server's message that echoes
+ * a credential.  An edit changes one field alone, and no credential is printed.  Nothing is sent or run.
  */
 #define _GNU_SOURCE /* as mask.c has it */
 #include <argp.h>
 #include <setjmp.h>
 
+#include "check/change.h"
 #include "fuzz.h"
 
 /* Their lists last as long as the command, and must be emptied here. */
@@ -17,12 +18,15 @@
 #include "check/http.c"            /* NOLINT(bugprone-suspicious-include) */
 #undef add_header
 
+#include "check/count.c" /* NOLINT(bugprone-suspicious-include) */
+
 static jmp_buf refused;
+static CURLU *last_url; /* a refusal would end the process, and does not free it */
 
 #define argp_error(state, ...) ((void)(state), (void)snprintf(NULL, 0, __VA_ARGS__), longjmp(refused, 1))
+#define curl_url() ((curl_url_cleanup)(last_url), last_url = curl_url())
+#define curl_url_cleanup(url) (void)(url)
 #include "check/pasted.c" /* NOLINT(bugprone-suspicious-include) */
-
-#define SECRET "Zq9Zq9"
 
 static void
 require_edits(struct fields (*read)(struct text), struct text text)
@@ -69,6 +73,59 @@ require_headers(const char *text)
 }
 
 static void
+require_change(struct text text)
+{
+	struct request request = {.body = text};
+	struct fields before, after;
+	size_t changed = 0;
+
+	headers_set(&request.headers, "Content-Type", "application/x-www-form-urlencoded");
+	before = request_fields(&request);
+	if (before.partial || change_body(&request, (struct place){PLACE_JSON, "/name"}) == NULL)
+		return;
+	after = request_fields(&request);
+	require(after.format == before.format && after.count == before.count);
+	for (size_t i = 0; i < before.count; i++)
+		changed += strcmp(before.at[i].value, after.at[i].value) != 0;
+	require(changed <= 1 && (changed == 1 || strstr(text.data, "00") != NULL));
+}
+
+static void
+require_url(const char *text)
+{
+	static struct check_options options;
+
+	options = (struct check_options){.request.body = text_of("")};
+	if (setjmp(refused) != 0) /* NOLINT(cert-err52-cpp) */
+		return;
+	pasted_url(&options, text, NULL);
+	pasted_finish(&options, NULL);
+	require(strpbrk(options.request.url, "?#\r\n") == NULL);
+}
+
+static void
+require_place(const char *text)
+{
+	struct place place;
+
+	if (place_read(text, &place))
+		require(place.name[0] != '\0' &&
+		        (place.kind != PLACE_HEADER || strpbrk(place.name, ": \r\n") == NULL));
+}
+
+/* Of two lines, such as those of "wc -l A B", neither is the count. */
+static void
+require_count(const char *text)
+{
+	long long count;
+
+	if (!read_number(text, &count))
+		return;
+	require(count >= 0 && strstr(text, pool_printf("%lld", count)) != NULL);
+	require(!read_number(pool_printf("%s\n1", text), &count));
+}
+
+static void
 require_masking(const char *text)
 {
 	size_t half = strlen(text) / 2;
@@ -92,6 +149,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	require_events(text);
 	require_masking(text.data);
 	require_headers(text.data);
+	require_change(text_of(text.data));
+	require_url(text.data);
+	require_place(text.data);
+	require_count(text.data);
 	secrets = NULL;
 	while (blocks != NULL) {
 		struct block *next = blocks->next;

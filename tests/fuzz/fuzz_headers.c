@@ -1,10 +1,55 @@
 /*
- * The request headers that the module takes apart.  Input: a value, which is read as Accept, traceparent,
- * Authorization, Cookie and Idempotency-Execution.  What is found lies within it and has its form.
+ * The headers that the module takes apart.  Input: a value, which is read as Accept, Accept-Encoding,
+ * Content-Type, traceparent, Authorization, Cookie, Set-Cookie, Idempotency-Execution and as a scope.  What
+ * is found lies within it and has its form.
  */
 #include "module.h"
 
-#include "../../nginx/request/nested.c" /* NOLINT(bugprone-suspicious-include) */
+/* NOLINTBEGIN(bugprone-suspicious-include) */
+#include "../../nginx/request/nested.c"
+#include "../../nginx/response/watch.c"
+#include "../../nginx/scope/trust.c"
+#include "../../nginx/scope/value.c"
+/* NOLINTEND(bugprone-suspicious-include) */
+
+#define OLD_COOKIE "12345678"
+
+/* NOLINTBEGIN(misc-unused-parameters): stand-ins for nginx */
+
+u_char *
+ngx_snprintf(u_char *buf, size_t max, const char *fmt, ...)
+{
+	va_list args;
+
+	va_start(args, fmt);
+	buf = ngx_vslprintf(buf, buf + max, fmt, args);
+	va_end(args);
+	return buf;
+}
+
+ngx_uint_t
+ngx_hash_strlow(u_char *dst, u_char *src, size_t n)
+{
+	ngx_strlow(dst, src, n);
+	return 0;
+}
+
+ngx_int_t
+ngx_memn2cmp(u_char *s1, u_char *s2, size_t n1, size_t n2)
+{
+	return n1 != n2 || memcmp(s1, s2, n1) != 0;
+}
+
+/* The request has one cookie, "s". */
+ngx_http_variable_value_t *
+ngx_http_get_variable(ngx_http_request_t *r, ngx_str_t *name, ngx_uint_t key)
+{
+	static ngx_http_variable_value_t old = {.len = sizeof OLD_COOKIE - 1, .data = (u_char *)OLD_COOKIE};
+
+	return ngx_http_idempotency_key_is(*name, "cookie_s") ? &old : NULL;
+}
+
+/* NOLINTEND(misc-unused-parameters) */
 
 static void
 require_within(ngx_str_t part, ngx_http_request_t *r)
@@ -73,6 +118,50 @@ read_executions(const uint8_t *data, size_t size)
 	        ctx.tokens.len == 0);
 }
 
+static void
+read_codings_and_type(const uint8_t *data, size_t size)
+{
+	ngx_http_request_t *r = request_with("Accept-Encoding", data, size);
+	ngx_table_elt_t *h = r->headers_in.content_type = r->headers_in.headers.part.elts;
+	bool has_gzip = ngx_strlcasestrn(h->value.data, h->value.data + size, (u_char *)"gzip", 3) != NULL;
+
+	require(!ngx_http_idempotency_is_grpc(r) || size >= strlen("application/grpc"));
+	ngx_http_idempotency_limit_codings(r);
+	require(ngx_http_idempotency_key_is(h->value, "identity") ||
+	        (has_gzip && ngx_http_idempotency_key_is(h->value, "gzip")));
+}
+
+static void
+read_set_cookie(const uint8_t *data, size_t size)
+{
+	ngx_http_request_t *r = request_with("Set-Cookie", data, size);
+	ngx_str_t *value = &((ngx_table_elt_t *)r->headers_in.headers.part.elts)->value;
+	ngx_str_t scope = ngx_string("user " OLD_COOKIE);
+	char *text = string_copy(data, size);
+
+	require(!ngx_http_idempotency_is_session(value) || memchr(data, '=', size) != NULL);
+	if (ngx_http_idempotency_renews(r, value, &scope))
+		require(strncasecmp(text, "s=", 2) == 0 && text[2] != ';' &&
+		        strncmp(text + 2, OLD_COOKIE ";", sizeof OLD_COOKIE) != 0);
+	free(text);
+}
+
+static void
+read_scope(const uint8_t *data, size_t size)
+{
+	ngx_http_request_t *r = request_with("Authorization", data, size);
+	ngx_table_elt_t *h = r->headers_in.authorization = r->headers_in.headers.part.elts;
+	ngx_http_idempotency_key_t expression = {.text = ngx_string("$a")};
+	ngx_str_t issuer = ngx_string("id"), any = ngx_string("");
+
+	require(ngx_http_idempotency_covers_bearer(r, &h->value));
+	require(!ngx_http_idempotency_scope_signed(&h->value) || memchr(data, '=', size) != NULL);
+	require(ngx_http_idempotency_has_issuer(&h->value, &expression, &issuer) ==
+	        (memmem(data, size, "id#", 3) != NULL));
+	require(!ngx_http_idempotency_has_issuer(&h->value, &expression, &any) ||
+	        memchr(data, '#', size) != NULL);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -81,6 +170,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	read_token(data, size, false);
 	read_token(data, size, true);
 	read_executions(data, size);
+	read_codings_and_type(data, size);
+	read_set_cookie(data, size);
+	read_scope(data, size);
 	free_pools();
 	return 0;
 }

@@ -274,12 +274,9 @@ check_member(const struct input *input, const struct idem_pointer *pointer)
 	struct idem_body *body = body_of(&rules, input->first, input->step);
 	struct idem_bytes text = {NULL, 0};
 	enum idem_member member = idem_body_member(body, pointer, &text);
-	unsigned sum = 0;
 
 	require((member == IDEM_MEMBER_FOUND) == (text.data != NULL));
-	for (size_t i = 0; i < text.len; i++)
-		sum += ((const unsigned char *)text.data)[i];
-	require(sum <= 255 * text.len);
+	require_readable(text.data, text.len);
 	check_verdict(input->first, member);
 	idem_body_free(body);
 }

@@ -16,7 +16,7 @@ static char message[4096];
 #define idem_redis_hints_promise(hints, id, heard) (void)(hints)
 #define idem_redis_witness_note(swap) (void)(swap)
 #define idem_redis_witness_forget(swap) (void)(swap)
-#define idem_keeper_keep_payload(call, data, len) (free(exact_copy(data, len)), IDEM_OK)
+#define idem_keeper_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
 #define idem_keeper_now_ms(keeper) 1
 #define idem_connection_fail(connection, why) (void)(connection)
 #define idem_report(reporter, kind, ...) ((void)(kind), (void)!snprintf(message, sizeof message, __VA_ARGS__))

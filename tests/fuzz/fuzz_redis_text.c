@@ -3,7 +3,7 @@
  * first two have one spelling each.
  */
 #include "fuzz.h"
-#include "stores/redis/layout.h"
+#include "stores/redis/survey.c" /* NOLINT(bugprone-suspicious-include) */
 
 static void
 read_cell(const char *text, size_t len)
@@ -37,6 +37,7 @@ read_info(const char *info)
 	char value[INFO_VALUE_MAX];
 	uint64_t number;
 
+	require(count_flushes(info) == 0 || strstr(info, ":calls=") != NULL);
 	if (field != NULL) {
 		const char *name = field - strlen("maxmemory:");
 

@@ -2,6 +2,7 @@
  * The file of idem serve --config, which is read and not acted on.  Input: the file.  No value has a control
  * character, and line ends of Windows change nothing.
  */
+#define _GNU_SOURCE /* memmem() */
 #include "fuzz.h"
 #include "serve/serve.h"
 
@@ -38,6 +39,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	size_t len = 0;
 
 	require(saved != NULL);
+	/* store-file and set-file would open any path.  fuzz_serve_environment reads such files. */
+	if (memmem(data, size, "-file", 5) != NULL)
+		size = 0;
 	for (size_t i = 0; i < size; i++) {
 		if (data[i] == '\n')
 			saved[len++] = '\r';

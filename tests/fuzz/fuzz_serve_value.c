@@ -1,9 +1,10 @@
 /*
- * The values of --set, --scope and --upstream.  Input: one.  What is accepted stays within one directive as
- * nginx reads it, so no value can add a directive or hide the next.
+ * The values of --set, --scope, --token and --upstream, and times and hexadecimal ids.  Input: one.  What is
+ * accepted stays within one directive as nginx reads it, so no value can add a directive or hide the next.
  */
+#include "engine/hex.h"
 #include "fuzz.h"
-#include "serve/serve.h"
+#include "serve/routes.c" /* NOLINT(bugprone-suspicious-include) */
 
 /* The states of ngx_conf_read_token(), for text without tabs and line breaks. */
 enum lexer { BETWEEN, BARE, QUOTED, AFTER_QUOTE };
@@ -56,6 +57,38 @@ require_quoting(const char *text)
 	free(quoted);
 }
 
+static void
+require_token(const char *text)
+{
+	static const char name[] = "idempotency_token ";
+	char *line = NULL, *arguments;
+	size_t len;
+	FILE *out = open_memstream(&line, &len);
+
+	require(out != NULL);
+	put_token(out, text);
+	require(fclose(out) == 0);
+	arguments = strstr(line, name) + strlen(name);
+	require(is_arguments(arguments, strlen(arguments) - strlen(";\n")));
+	free(line);
+}
+
+static void
+require_numbers(const char *text)
+{
+	char again[2 * 4 + 1] = "";
+	uint8_t bytes[4] = {0};
+	uint64_t ms;
+	size_t len;
+
+	if (read_time(text, &ms))
+		require(ms >= strtoull(text, NULL, 10) && ms <= UINT32_MAX * 86400000ULL);
+	if (read_hex(text, bytes, sizeof bytes, &len)) {
+		idem_hex_write(bytes, len, again);
+		require(strcmp(again, text) == 0);
+	}
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -67,6 +100,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		struct directive directive = serve_parse_directive(text);
 
 		require_quoting(text);
+		require_token(text);
+		require_numbers(text);
 		if (serve_is_directive(text))
 			require(is_arguments(directive.value, strlen(directive.value)) &&
 			        serve_set_the_same(&directive, &directive));

@@ -7,8 +7,6 @@
 #include "stores/options.h"
 #include "uris.h"
 
-#define SECRET "Zq9Zq9"
-
 static void
 require_messages(const char *uri, const char *secret)
 {
@@ -50,14 +48,6 @@ require_local(const char *text)
 	/* It has not wrapped around. */
 	number = strtoull(text, NULL, 10);
 	require(size >= number && (number == 0 ? size == 0 : size % number == 0));
-}
-
-/* Such an option takes the rest of the password, up to the host, for its value: that is another URI. */
-static bool
-has_own_option(const char *text)
-{
-	return strstr(text, "_file=") != NULL || strstr(text, "timeout=") != NULL ||
-	       strstr(text, "schema=") != NULL || strstr(text, "connections=") != NULL;
 }
 
 int

@@ -7,14 +7,17 @@ fuzz_deps = core_deps + redis_deps + postgres_deps + [dependency('zlib'), depend
 
 # The parsers that no library has.  libFuzzer must see into the libraries, too, so it gets its own build of them.
 parsers = static_library('parsers', module_engine_sources, directive_names, files(
+    '../../cli/check/change.c',
     '../../cli/check/fields.c',
     '../../cli/check/request.c',
+    '../../cli/doctor/findings.c',
     '../../cli/io/http_message.c',
     '../../cli/io/message.c',
     '../../cli/io/secrets.c',
     '../../cli/io/text.c',
     '../../cli/serve/contract.c',
     '../../cli/serve/directive.c',
+    '../../cli/serve/environment.c',
     '../../cli/serve/file.c',
     '../../cli/serve/options.c',
     '../../cli/serve/print.c',
@@ -33,6 +36,7 @@ fuzzers = {
   'claim': [],
   'contract': [],
   'doctor': [],
+  'doctor_redis': [],
   'envelope': [],
   'form': [],
   'gzip': [],
@@ -41,36 +45,60 @@ fuzzers = {
   'jsonrpc': [],
   'key': [],
   'keyset': [],
+  'lmdb_file': [],
+  'machine': [],
   'multipart': [],
+  'postgres': [],
   'redis_cluster': [],
   'redis_reply': [],
   'redis_sentinel': [],
   'redis_text': [],
   'response': [],
   'secret_files': [],
+  'serve_environment': [],
   'serve_file': [],
   'serve_value': [],
   'token': [],
   'uri': files('uri_postgres.c', 'uri_redis.c'),
 }
-module_fuzzers = get_option('nginx').disabled() ? {} : {
-  'answer': files('../../nginx/response/template.c'),
-  'headers': files('../../nginx/base/accept.c', '../../nginx/base/fields.c', '../../nginx/response/trace.c',
-                   '../../nginx/token/source.c'),
-  'route': files('../../nginx/response/route.c'),
-  'whole': files('../../nginx/response/whole.c'),
-}
+
+module_fuzzers = {}
+if not get_option('nginx').disabled()
+  module_fuzzers = {'answer': [], 'directives': [], 'gateway_headers': [], 'gateway_state': [], 'headers': [],
+                    'route': [], 'whole': []}
+  module_parsers = []
+  foreach name : [
+    'base/accept.c', 'base/argument.c', 'base/fields.c', 'base/text.c',
+    'gateway/headers.c', 'gateway/state.c', 'gateway/upstream.c',
+    'request/jsonrpc.c',
+    'response/grpc.c', 'response/route.c', 'response/template.c', 'response/trace.c', 'response/whole.c',
+    'scope/trust.c',
+    'setup/answers.c', 'setup/conf.c', 'setup/contract.c', 'setup/directives.c', 'setup/expressions.c',
+    'setup/namespace.c', 'setup/scope.c', 'setup/statuses.c', 'setup/values.c',
+    'stores/directive.c', 'stores/lmdb.c', 'stores/log.c', 'stores/memory.c', 'stores/parameters.c', 'stores/server.c',
+    'token/cache.c', 'token/conf.c', 'token/source.c',
+  ]
+    module_parsers += fuzzing ? files('../../nginx' / name) : nginx_module.extract_objects(name)
+  endforeach
+  module_dep = declare_dependency(
+    dependencies: [nginx_dep, contracts_dep],
+    link_with: static_library('module_parsers', 'module.c', 'module_conf.c', fuzzing ? module_parsers : [],
+      objects: fuzzing ? [] : module_parsers,
+      include_directories: fuzz_include,
+      dependencies: fuzz_deps + [nginx_dep],
+      c_args: fuzz_args + ['-D_GNU_SOURCE']))
+endif
 
 # A parser's file may have other functions, which need nginx or the rest of the command.  No fuzzer calls them.
-# If one jumps to address 0, its parser needs a further source here, or a stand-in in module.c.
-fuzz_link_args = ['-no-pie', '-Wl,--unresolved-symbols=ignore-in-object-files']
+# If one jumps to address 0, its parser needs a further source here, or a stand-in in module*.c.
+fuzz_link_args = ['-no-pie', '-fno-lto', '-Wl,--unresolved-symbols=ignore-in-object-files']
 
 foreach name, sources : fuzzers + module_fuzzers
   of_module = name in module_fuzzers
   program = executable((fuzzing ? 'fuzz_' : 'replay_') + name,
-    'fuzz_' + name + '.c', sources, of_module ? 'module.c' : [], fuzzing ? [] : 'replay.c',
+    'fuzz_' + name + '.c', sources, fuzzing ? [] : 'replay.c',
     include_directories: fuzz_include,
-    dependencies: fuzz_deps + (of_module ? [nginx_dep] : []),
+    dependencies: (of_module ? [module_dep] : []) + fuzz_deps,
     c_args: fuzz_args + (of_module ? ['-D_GNU_SOURCE'] : ['-Wshadow', '-Wconversion']),
     link_args: fuzz_link_args + (fuzzing ? ['-fsanitize=fuzzer,address,undefined'] : []))
   if not fuzzing

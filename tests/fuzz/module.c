@@ -10,13 +10,22 @@
 
 static void **allocations;
 static size_t allocation_count;
+static ngx_pool_cleanup_t *cleanups;
+static ngx_log_t silent;
+
+/* Their configurations all have the index 0. */
+ngx_module_t ngx_http_idempotency_module, ngx_http_core_module;
+ngx_uint_t ngx_pagesize = 4096;
+volatile ngx_cycle_t *ngx_cycle = &(ngx_cycle_t){.log = &silent};
+volatile ngx_time_t *ngx_cached_time = &(ngx_time_t){.sec = 1000};
+
+/* NOLINTBEGIN(misc-unused-parameters) */
 
 void *
 ngx_palloc(ngx_pool_t *pool, size_t size)
 {
 	void **grown = realloc(allocations, (allocation_count + 1) * sizeof *allocations);
 
-	(void)pool;
 	require(grown != NULL);
 	allocations = grown;
 	allocations[allocation_count] = malloc(size > 0 ? size : 1);
@@ -36,9 +45,41 @@ ngx_pcalloc(ngx_pool_t *pool, size_t size)
 	return memset(ngx_palloc(pool, size), 0, size);
 }
 
+void *
+ngx_alloc(size_t size, ngx_log_t *log)
+{
+	return malloc(size);
+}
+
+ngx_pool_t *
+ngx_create_pool(size_t size, ngx_log_t *log)
+{
+	ngx_pool_t *pool = ngx_pcalloc(NULL, sizeof *pool);
+
+	pool->log = log;
+	return pool;
+}
+
+void
+ngx_destroy_pool(ngx_pool_t *pool)
+{
+}
+
+ngx_pool_cleanup_t *
+ngx_pool_cleanup_add(ngx_pool_t *p, size_t size)
+{
+	ngx_pool_cleanup_t *cleanup = ngx_palloc(p, sizeof *cleanup);
+
+	*cleanup = (ngx_pool_cleanup_t){.data = ngx_palloc(p, size), .next = cleanups};
+	return cleanups = cleanup;
+}
+
 void
 free_pools(void)
 {
+	for (; cleanups != NULL; cleanups = cleanups->next)
+		if (cleanups->handler != NULL)
+			cleanups->handler(cleanups->data);
 	while (allocation_count > 0)
 		free(allocations[--allocation_count]);
 }
@@ -48,20 +89,49 @@ ngx_array_create(ngx_pool_t *p, ngx_uint_t n, size_t size)
 {
 	ngx_array_t *array = ngx_pcalloc(p, sizeof *array);
 
+	array->pool = p;
 	array->size = size;
 	array->nalloc = n;
 	return array;
 }
 
 void *
-ngx_array_push(ngx_array_t *a)
+ngx_array_push_n(ngx_array_t *a, ngx_uint_t n)
 {
-	char *grown = ngx_palloc(NULL, (a->nelts + 1) * a->size);
+	char *grown = ngx_palloc(NULL, (a->nelts + n) * a->size);
 
 	if (a->nelts > 0)
 		memcpy(grown, a->elts, a->nelts * a->size);
 	a->elts = grown;
-	return grown + a->nelts++ * a->size;
+	a->nelts += n;
+	return grown + (a->nelts - n) * a->size;
+}
+
+void *
+ngx_array_push(ngx_array_t *a)
+{
+	return ngx_array_push_n(a, 1);
+}
+
+/* Only within its first part. */
+void *
+ngx_list_push(ngx_list_t *list)
+{
+	require(list->part.nelts < list->nalloc);
+	return (char *)list->part.elts + list->part.nelts++ * list->size;
+}
+
+u_char *
+ngx_pstrdup(ngx_pool_t *pool, ngx_str_t *src)
+{
+	return memcpy(ngx_palloc(pool, src->len), src->data, src->len);
+}
+
+void
+ngx_strlow(u_char *dst, u_char *src, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		dst[i] = ngx_tolower(src[i]);
 }
 
 ngx_int_t
@@ -115,10 +185,11 @@ ngx_escape_json(u_char *dst, u_char *src, size_t size)
 	return (uintptr_t)dst;
 }
 
+/* NOLINTEND(misc-unused-parameters) */
+
 ngx_http_request_t *
 request_with(const char *name, const void *value, size_t len)
 {
-	static ngx_log_t silent;
 	static ngx_connection_t connection = {.log = &silent};
 	ngx_http_request_t *r = ngx_pcalloc(NULL, sizeof *r);
 	ngx_table_elt_t *h = ngx_pcalloc(NULL, sizeof *h);

@@ -5,6 +5,15 @@
 #include "../../nginx/request/request.h"
 #include "fuzz.h"
 
+/* The last message about the configuration; level 0: there is none. */
+extern struct logged {
+	ngx_uint_t level;
+	char text[NGX_MAX_CONF_ERRSTR];
+} logged;
+
+/* The arguments of a directive, from a line with tabs between them. */
+ngx_array_t *words_of(char *line);
+
 /* Frees all that was allocated from any pool. */
 void free_pools(void);
 
