@@ -16,9 +16,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	uint64_t last_page;
 	void *map;
 
-	if (file.pages < 2)
+	size -= size % PAGE_BYTES;
+	if (size < 2 * PAGE_BYTES)
 		return 0;
-	file.map = map = exact_copy(data, file.pages * PAGE_BYTES);
+	file.map = map = exact_copy(data, size);
 	one = map;
 	other = (const void *)(file.map + PAGE_BYTES);
 	last_page = (other->transaction > one->transaction ? other : one)->last_page;
