@@ -4,6 +4,12 @@
 #include "guard_internal.h"
 #include "guard_lease.h"
 
+/*
+ * How long to look for a claim that may still take effect.  A host that shuts down waits for this, and a
+ * container gets 10 seconds to stop.
+ */
+#define LATE_CLAIM_MAX_MS 8000
+
 static void try_behind(struct idem_guard *guard);
 
 void
@@ -85,10 +91,40 @@ will_try_behind(struct idem_guard *guard)
 	return true;
 }
 
+/*
+ * True if the store has answered the release of an unanswered claim, and the key is still free to be claimed.
+ * The release may have overtaken the claim, which is invisible while its commit waits, for example.  A later
+ * attempt does not count: its key was in doubt before.
+ */
+static bool
+claim_may_land_late(const struct idem_guard *guard)
+{
+	const struct idem_io *io = &guard->io;
+
+	return guard->status == IDEM_E_INDOUBT && guard->op.attempt == 1 && guard->op.status == IDEM_OK &&
+	       !io->applied && (io->seen.state == IDEM_ABSENT || idem_cell_is_correctable(&io->seen));
+}
+
+/* Schedules the release again, if that is needed.  The pauses double, to spare a store that is slow already.
+ */
+static bool
+will_release_again(struct idem_guard *guard)
+{
+	uint64_t lease = guard->op.policy.lease_ms;
+	uint64_t limit = lease < LATE_CLAIM_MAX_MS ? lease : LATE_CLAIM_MAX_MS;
+	uint64_t elapsed = idem_guard_now(guard) - (guard->lease_until_ms - lease);
+	uint64_t pause = elapsed > IDEM_GUARD_MAX_DELAY_MS ? elapsed : IDEM_GUARD_MAX_DELAY_MS;
+
+	if (!claim_may_land_late(guard) || elapsed >= limit)
+		return false;
+	idem_guard_timer_start(guard, pause < limit - elapsed ? pause : limit - elapsed, try_behind);
+	return true;
+}
+
 static void
 tried_behind(struct idem_guard *guard)
 {
-	if (!will_try_behind(guard))
+	if (!will_try_behind(guard) && !will_release_again(guard))
 		over(guard);
 }
 

@@ -462,8 +462,80 @@ TEST(a_claim_that_stays_in_doubt_is_refused_and_released_behind)
 		assert_int_equal(host.decided, 1); /* and the host has freed it from inside */
 		sim_pass(&world.loop, 1500);
 		assert_int_equal(ask(&world), IDEM_EXECUTE);
+		sim_pass(&world.loop, 1500); /* a release that finds nothing is repeated for the lease */
 		assert_quiet(&world);
 	}
+}
+
+/* Leaves a claim unanswered and its first release without effect.  Returns the claim, to be applied later. */
+static struct idem_io
+overtake_claim(struct world *world, struct host *host)
+{
+	struct idem_io claim;
+
+	world->store.faults[world->store.calls] = SIM_NEVER_BEFORE;
+	host->leave = true;
+	assert_int_equal(idem_guard_begin(guard_make(world, 'a', host)), IDEM_PENDING);
+	claim = *world->store.pending[0].io;
+	sim_pass(&world->loop, 500);
+	assert_int_equal(host->decided, 1);
+	return claim;
+}
+
+TEST(a_claim_that_lands_after_its_release_is_released)
+{
+	for (uint64_t late_ms = 0; late_ms < 3000; late_ms += 333) {
+		for (int corrects = 0; corrects < 2; corrects++) {
+			WORLD(world);
+			struct host host = {0};
+			struct idem_io claim;
+
+			if (corrects) {
+				struct idem_guard *invalid = guard_make(&world, 'b', &host);
+
+				assert_ok(idem_guard_begin(invalid));
+				assert_ok(idem_guard_refuse(invalid, strdup("no"), 2));
+				idem_guard_free(invalid);
+			}
+			claim = overtake_claim(&world, &host);
+			claim.expect = sim_find(&world.store, &claim.id)->cell.tag;
+			sim_pass(&world.loop, late_ms);
+			sim_swap(&world.store, &claim);
+			assert_true(claim.applied);
+			sim_pass(&world.loop, 3000 - late_ms);
+			assert_quiet(&world);
+			assert_int_equal(ask(&world), IDEM_EXECUTE);
+		}
+	}
+}
+
+TEST(a_repeated_release_leaves_the_claim_of_a_retry_alone)
+{
+	WORLD(world);
+	struct host host = {0}, other = {0};
+	struct idem_guard *retry = guard_make(&world, 'a', &other);
+
+	(void)overtake_claim(&world, &host);
+	assert_ok(idem_guard_begin(retry));
+	sim_pass(&world.loop, 1000);
+	assert_int_equal(world.env.busy, 1);
+	assert_int_equal(ask(&world), IDEM_IN_PROGRESS);
+	assert_ok(complete(retry, "done"));
+	idem_guard_free(retry);
+	assert_int_equal(ask(&world), IDEM_REPLAY);
+	assert_quiet(&world);
+}
+
+TEST(a_release_is_repeated_only_a_few_times_however_long_the_lease)
+{
+	WORLD(world);
+	struct host host = {0};
+
+	world.policy.lease_ms = 3600000;
+	(void)overtake_claim(&world, &host);
+	sim_pass(&world.loop, 8000);
+	assert_quiet(&world);
+	assert_int_equal(world.store.calls, 1 + 5); /* after 0, 1, 2, 4 and 8 seconds */
 }
 
 TEST(a_claim_in_doubt_stays_so_when_the_store_is_gone_afterwards)
@@ -633,6 +705,7 @@ TEST(a_host_that_leaves_during_its_claim_executes_nothing)
 		sim_pass(&world.loop, 600);
 		assert_int_equal(host.decided, 0);
 		assert_int_equal(ask(&world), IDEM_EXECUTE);
+		sim_pass(&world.loop, 3000);
 		assert_quiet(&world);
 	}
 }

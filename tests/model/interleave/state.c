@@ -58,6 +58,7 @@ add_operation(struct digest *digest, const struct request *request)
 	const struct idem_op *op = &guard->op;
 
 	add(digest, attempt_of(op->attempt) << 8 | op->verb << 1 | guard->io_in_doubt);
+	add(digest, guard->status == IDEM_E_INDOUBT); /* its release is repeated */
 	if (guard->phase != IDEM_GUARD_CLAIMING)
 		add_tag(digest, &op->fresh);
 	add_tag(digest, guard->phase == IDEM_GUARD_CLAIMING ? &op->won : &op->owner);
