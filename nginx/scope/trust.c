@@ -110,7 +110,7 @@ ngx_http_idempotency_actual_origin(ngx_http_request_t *r,
 }
 
 
-/* It marks no cells, so it finds its own without using a verified caller's. */
+/* Most mark no cells, and so find their own but not a verified caller's. */
 
 static enum idem_trust
 ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
@@ -136,6 +136,12 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
                    != IDEM_TRUST_SUSPECT)))
     {
         return IDEM_TRUST_ANY;
+    }
+
+    /* the location's login was skipped, and "nginx -t" could not foresee it */
+
+    if (conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH) {
+        return ngx_http_idempotency_distrust(ctx, expression, scope);
     }
 
     return IDEM_TRUST_UNVERIFIED;

@@ -300,7 +300,9 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
         if (each[i].location.len
             && (other->scope != conf->scope
                 || (checks
-                    && other->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH))
+                    && (other->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH
+                        || other->scope_origin
+                           == NGX_HTTP_IDEMPOTENCY_FROM_ROUTE)))
             && !other->scope->unverified
             && ngx_http_idempotency_same_store(conf, other)
             && (checks || ngx_http_idempotency_verifies(other)))

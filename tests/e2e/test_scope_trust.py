@@ -57,6 +57,13 @@ def test_a_variable_that_auth_request_did_not_set_is_not_verified(site, other, h
     assert_kept_from(site(login=SESSION + ";", other=other), "/other", headers)
 
 
+def test_the_owner_gets_no_response_of_a_client_that_skipped_auth_request(site, key):
+    gateway = site(login=SESSION + ";", other=SET + "satisfy any; allow all;" + SESSION + ";")
+    first = request(gateway, "/other", key, headers=ANONYMOUS)
+    assert first.status == 200 and code(request(gateway, "/login", key, headers=OWNER)) == "outcome-unknown"
+    assert request(gateway, "/other", key, headers=ANONYMOUS).same_as(first)
+
+
 def test_a_variable_that_changes_after_auth_request_is_not_verified(site):
     gateway = site(login=SESSION + ";", routed=LOGIN + "try_files /none /app;", app=SET + "idempotency_scope $user;")
     assert_kept_from(gateway, "/routed", MALLORY)
@@ -70,9 +77,11 @@ def test_nginx_asks_about_a_variable_that_clients_may_choose_here(site, other):
     assert not failed and 'location "/other" may or may not be chosen by clients' in text and 'location "/login" may' not in text
 
 
-def test_nginx_asks_about_an_inherited_scope_that_only_one_location_verifies(site):
-    gateway = site(run=False, login=LOGIN, other="TOKEN;" + SET)
-    gateway.parts["server"] += "idempotency_scope $user;"
+@pytest.mark.parametrize("guarded, in_front", [(LOGIN, ""), ("", f"location /front {{ {LOGIN} try_files /none /login; }}")],
+                         ids=["itself", "by-a-route"])
+def test_nginx_asks_about_an_inherited_scope_that_only_one_location_verifies(site, guarded, in_front):
+    gateway = site(run=False, login=guarded, other="TOKEN;" + SET)
+    gateway.parts["server"] += "idempotency_scope $user;" + in_front
     assert 'location "/other" may or may not be chosen by clients' in gateway.test()[1]
 
 
