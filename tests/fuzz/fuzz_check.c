@@ -1,7 +1,8 @@
 /*
  * What idem check takes apart.  Input: a text, which is read as JSON, as a form, as events, as the argument
  * of -H, as the URL, as the place of the key, as the output of --count, and as a server's message that echoes
- * a credential.  An edit changes one field alone, and no credential is printed.  Nothing is sent or run.
+ * a credential, its header line and its response.  An edit changes one field alone, and no credential is
+ * printed.  Nothing is sent or run.
  */
 #define _GNU_SOURCE /* as mask.c has it */
 #include <argp.h>
@@ -14,11 +15,16 @@
 #include "check/mask.c" /* NOLINT(bugprone-suspicious-include) */
 #include "check/pool.c" /* NOLINT(bugprone-suspicious-include) */
 
+/* Each response is a 200. */
+#include <curl/curl.h>
+#undef curl_easy_getinfo
+#define curl_easy_getinfo(curl, info, ret) ((void)(curl), *(ret) = 200, CURLE_OK)
 #define add_header add_curl_header /* pasted.c has one, too */
 #include "check/http.c"            /* NOLINT(bugprone-suspicious-include) */
 #undef add_header
 
-#include "check/count.c" /* NOLINT(bugprone-suspicious-include) */
+#include "check/compare.c" /* NOLINT(bugprone-suspicious-include) */
+#include "check/count.c"   /* NOLINT(bugprone-suspicious-include) */
 
 static jmp_buf refused;
 static CURLU *last_url; /* a refusal would end the process, and does not free it */
@@ -56,6 +62,33 @@ require_events(struct text text)
 	if (fields.text.data != text.data)
 		require(fields_have(&fields, "/jsonrpc") &&
 		        strstr(text.data, pool_printf("data:%s", fields.text.data)) != NULL);
+}
+
+/* Whatever a response says, it is not taken for another execution than itself. */
+static void
+require_response(struct text text)
+{
+	struct reply reply = {.status = 200, .fields = fields_of_body(text)};
+	struct reply second = {.status = 200, .fields = fields_of_body(text_of("{\"id\":\"other\"}"))};
+	const struct baseline baseline = {.first = &reply, .second = &second, .first_key = "key"};
+	struct batch batch = {0};
+	struct transfer transfer = {.batch = &batch, .reply = &reply, .answered_ms = 1};
+
+	require(take_header(pool_copy(text.data, text.len), 1, text.len, &transfer) == text.len);
+	require(reply.location == NULL || strpbrk(reply.location, "\r\n") == NULL);
+	require(compare(&baseline, &reply, &reply).kind != LIKE_DIFFERENT);
+	(void)compare(&baseline, &reply, &second);
+	(void)quoted_identifier(&baseline, &reply);
+}
+
+/* The value of --data-urlencode cannot begin another field.  "@" would name a file. */
+static void
+require_form_field(const char *text)
+{
+	if (strchr(text, '@') == NULL)
+		require(strchr(pasted_form_field(text, NULL).data +
+		                       (strchr(text, '=') != NULL ? strcspn(text, "=") : 0),
+		               '&') == NULL);
 }
 
 static void
@@ -147,6 +180,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	require_edits(fields_of_form, text_of(text.data));
 	require(fields_of_form(text).count <= size);
 	require_events(text);
+	require_response(text);
+	require_form_field(text.data);
 	require_masking(text.data);
 	require_headers(text.data);
 	require_change(text_of(text.data));

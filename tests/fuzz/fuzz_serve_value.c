@@ -2,9 +2,16 @@
  * The values of --set, --scope, --token and --upstream, and times and hexadecimal ids.  Input: one.  What is
  * accepted stays within one directive as nginx reads it, so no value can add a directive or hide the next.
  */
+#define _GNU_SOURCE /* for builtin.c */
 #include "engine/hex.h"
 #include "fuzz.h"
-#include "serve/routes.c" /* NOLINT(bugprone-suspicious-include) */
+#include "io/secrets.h"
+
+/* The list of secrets would grow with each input. */
+#define secrets_remember(text) true
+#include "serve/builtin.c" /* NOLINT(bugprone-suspicious-include) */
+#include "serve/jwks.c"    /* NOLINT(bugprone-suspicious-include) */
+#include "serve/routes.c"  /* NOLINT(bugprone-suspicious-include) */
 
 /* The states of ngx_conf_read_token(), for text without tabs and line breaks. */
 enum lexer { BETWEEN, BARE, QUOTED, AFTER_QUOTE };
@@ -73,6 +80,19 @@ require_token(const char *text)
 	free(line);
 }
 
+/* nginx gets a file's name in place of a URL. */
+static void
+require_key_file(const char *text)
+{
+	struct serve serve = {0};
+
+	require(set_text(&serve.token, "%s", text) && serve_replace_jwks_urls(&serve));
+	require(serve.jwks_urls.count > 0 ? strncmp(serve.token, "jwks-", 5) == 0
+	                                  : strcmp(serve.token, text) == 0);
+	words_free(&serve.jwks_urls);
+	free(serve.token);
+}
+
 static void
 require_numbers(const char *text)
 {
@@ -81,6 +101,7 @@ require_numbers(const char *text)
 	uint64_t ms;
 	size_t len;
 
+	require(size_of(&(struct directive){.value = text}) == 0 || strpbrk(text, "123456789") != NULL);
 	if (read_time(text, &ms))
 		require(ms >= strtoull(text, NULL, 10) && ms <= UINT32_MAX * 86400000ULL);
 	if (read_hex(text, bytes, sizeof bytes, &len)) {
@@ -101,6 +122,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 		require_quoting(text);
 		require_token(text);
+		require_key_file(text);
 		require_numbers(text);
 		if (serve_is_directive(text))
 			require(is_arguments(directive.value, strlen(directive.value)) &&

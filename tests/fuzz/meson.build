@@ -12,6 +12,7 @@ parsers = static_library('parsers', module_engine_sources, directive_names, file
     '../../cli/check/request.c',
     '../../cli/doctor/findings.c',
     '../../cli/io/http_message.c',
+    '../../cli/io/jwks_download.c',
     '../../cli/io/message.c',
     '../../cli/io/secrets.c',
     '../../cli/io/text.c',
