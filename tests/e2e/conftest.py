@@ -124,9 +124,8 @@ def nginx(tmp_path):
         directory = tmp_path / f"nginx{next(numbers)}"
         directory.mkdir()
         gateway = Gateway(directory, server, **parts)
-        if run:
-            gateways.append(gateway.start())
-        return gateway
+        gateways.append(gateway)  # a test may start it later
+        return gateway.start() if run else gateway
 
     yield start
     with contextlib.ExitStack() as all_of_them:  # also after one that complains
