@@ -1,7 +1,8 @@
 """What each guard costs an Express API.
 
-Node's speed varies more than the guards differ. So it has a processor to itself and is warmed up for long, the gateways share
-the Node process of Express alone, and rounds that are compared follow each other closely.
+Node's speed varies more than the guards differ. So it is warmed up for long, the gateways share the Node process of Express alone,
+and rounds that are compared follow each other closely. All processes run on one processor. With two, a gateway would work for free,
+and Node would even be faster behind it than alone, because a virtual machine pays for each wake-up of an idle processor.
 """
 import collections
 import contextlib
@@ -34,14 +35,10 @@ def checked_round(setup: Setup, keys: int, seconds: int) -> Round:
 
 
 def start(stack: contextlib.ExitStack, module: str, installed: pathlib.Path) -> dict[Kind, Setup]:
-    """Node gets the last processor. nginx, Redis and wrk inherit the others."""
-    processors = sorted(os.sched_getaffinity(0))
+    processors = os.sched_getaffinity(0)
     stack.callback(os.sched_setaffinity, 0, processors)
-    os.sched_setaffinity(0, processors[-1:])
+    os.sched_setaffinity(0, {max(processors)})
     setups = {kind: stack.enter_context(Setup(kind, module, installed)) for kind in ORDER if not kind.location}
-    os.sched_setaffinity(0, processors[:-1] or processors)
-    for setup in setups.values():
-        os.sched_setaffinity(setup.redis.process.pid, os.sched_getaffinity(0))
     return setups | {kind: stack.enter_context(Setup(kind, module, installed, api=setups[BARE])) for kind in ORDER if kind.location}
 
 
