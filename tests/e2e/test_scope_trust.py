@@ -1,4 +1,6 @@
 """A scope is verified by what was checked for this very request, and only then can it use a verified caller's record."""
+import time
+
 import pytest
 
 from harness.client import request
@@ -15,9 +17,10 @@ SET = "set $user $http_x_api_key;"
 KEY = "idempotency_scope $http_x_api_key;"
 FORMER = "idempotency_former_scope $mapped;"
 FALLBACK = "TOKEN; idempotency_fallback_scope $http_x_api_key;"
-OWNER = [("X-Session", "42"), *bearer(SIGNER.token(account=42))]
+AFTER_THE_RUN = int(time.time()) + 10 * 3600  # these tokens are made when the tests are collected
+OWNER = [("X-Session", "42"), *bearer(SIGNER.token(account=42, exp=AFTER_THE_RUN))]
 ANONYMOUS = [("X-Api-Key", "42")]
-MALLORY = [*ANONYMOUS, ("X-Session", "7"), *bearer(SIGNER.token(sub="mallory"))]
+MALLORY = [*ANONYMOUS, ("X-Session", "7"), *bearer(SIGNER.token(sub="mallory", exp=AFTER_THE_RUN))]
 
 
 def change(gateway, site, **locations):
