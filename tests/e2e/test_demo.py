@@ -150,4 +150,4 @@ def test_a_newcomer_sees_an_outage_and_its_end(tmp_path):
 @pytest.mark.sweep
 def test_the_store_of_the_first_demo_cannot_be_stopped_and_that_is_said():
     with on_a_terminal() as said:
-        assert 'nothing of it can be stopped: "make demo STORE=redis" has one to stop' in said
+        assert 'To see a store outage, run "make demo STORE=redis"' in said

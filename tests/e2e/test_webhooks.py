@@ -106,7 +106,8 @@ def test_no_distinct_event_is_swallowed(receiver, tally, sender):
         assert {(each.status, each.replayed) for each in answers} == {(200, replayed)}
     assert [hook.post({"challenge": "c"}, []).read().status for _ in range(2)] == [200, 200]
     assert tally.count() == len(events) + 2
-    assert not re.search(r"\[(warn|error)\]", hook.gateway.log() + hook.gateway.read("stderr"))
+    # LMDB says that it has created the store.
+    assert not re.search(r"\[(warn|error)\](?!.*there was no store)", hook.gateway.log() + hook.gateway.read("stderr"))
 
 
 @pytest.mark.parametrize("sender", [binary, structured], ids=["binary", "structured"])
