@@ -206,9 +206,9 @@ class Key:
         if work is request or any(fault["kind"] == "stall" for fault in faults):
             return max(lease_end, first)
         expiry = max(lease_end, first + LEASE * 2 / 3 - STALL)  # a lease is renewed after a third of its time
-        # The outage must last, or the worker die. Cut connections alone leave a gateway time enough.
+        # The outage must last, or the worker die. Cuts count if they go on: each renewal can find the connection down.
         until = max(expiry, min(since, work["end"]) - TIMEOUT) - RECOVERY
-        return expiry if any(kills(fault, work) or self.verdict.blocks_store(fault, work) and fault["kind"] != "cut-store" and fault["end"] >= until
+        return expiry if any(kills(fault, work) or self.verdict.blocks_store(fault, work) and fault["end"] >= until
                              for fault in faults) else NEVER
 
     def left_in_doubt(self, request, start, end):

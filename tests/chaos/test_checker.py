@@ -386,8 +386,9 @@ def test_a_takeover_after_a_cut_that_came_too_late_to_matter(history, planted):
 
 
 @breaks("1")
-def test_a_takeover_after_cut_connections_alone(history, planted):
-    history.fault("cut-store" if planted else "kill-store", long_execution(history, ending="hung up", code=None)[0])
+def test_a_takeover_after_a_short_series_of_cuts(history, planted):
+    request, _ = long_execution(history, ending="hung up", code=None)
+    history.fault("cut-store", request)["end"] = 11 if planted else 14
     repeat(history, 13.1)
 
 
