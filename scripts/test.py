@@ -29,8 +29,8 @@ from parts import MESON, Command, Part, goals
 
 # Most tests wait more than they compute, so this suits two processors.
 LANES = 6
-# A command that takes so long hangs.
-LIMIT_S = 3600
+# A command that takes so long hangs. On two processors, the sweep's first parts take more than an hour.
+LIMIT_S = 3 * 3600
 
 # The name of a test, and whether it passed.
 Result = tuple[str, bool]
