@@ -115,8 +115,8 @@ TEST(what_replicas_must_have_is_counted_on_only_when_they_do)
 	struct scene *scene = scene_make("&wait_replicas=1,1000", NULL);
 
 	redis_server_start_replica(&scene->second, &scene->world.redis);
-	cuts_everywhere(&scene->cuts, &cuts_claims, 400, 18, 0);
-	cuts_everywhere(&scene->cuts, &cuts_completions, 400, 18, 0);
+	cuts_everywhere(&scene->cuts, &cuts_claims, 370, 10, 0);
+	cuts_everywhere(&scene->cuts, &cuts_completions, 400, 10, 0);
 	scene_free(scene);
 }
 
@@ -140,7 +140,7 @@ TEST(a_cluster_is_found_though_the_connection_is_cut)
 	open_other(scene, "redis+cluster://127.0.0.1:%u", server->port);
 	scene->form = "redis+cluster://127.0.0.1:%u?connections=1";
 	cuts_open(&scene->cuts);
-	cuts_everywhere(&scene->cuts, &cuts_claims, 400, 18, 0);
+	cuts_everywhere(&scene->cuts, &cuts_claims, 370, 10, 0);
 	cuts_everywhere(&scene->cuts, &cuts_openings, 60, 1000, 31);
 	scene_free(scene);
 }

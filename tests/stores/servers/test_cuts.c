@@ -18,35 +18,35 @@ cut(const struct deed *deed, struct span redis, struct span postgres)
 
 TEST(a_claim_that_is_asked_again_is_ones_own)
 {
-	cut(&cuts_claims, (struct span){400, 18, 0}, (struct span){650, 350, 0});
+	cut(&cuts_claims, (struct span){370, 10, 0}, (struct span){650, 350, 0});
 }
 
 TEST(a_renewal_that_is_asked_again_keeps_the_lock)
 {
-	cut(&cuts_renewals, (struct span){400, 18, 0}, (struct span){650, 350, 5});
+	cut(&cuts_renewals, (struct span){400, 10, 0}, (struct span){650, 350, 5});
 }
 
 TEST(a_completion_whose_acknowledgement_was_lost_is_settled)
 {
-	cut(&cuts_completions, (struct span){400, 18, 0}, (struct span){650, 350, 0});
+	cut(&cuts_completions, (struct span){400, 10, 0}, (struct span){650, 350, 0});
 }
 
 TEST(a_release_that_is_asked_again_sets_the_key_free)
 {
-	cut(&cuts_releases, (struct span){240, 18, 0}, (struct span){650, 350, 5});
+	cut(&cuts_releases, (struct span){240, 10, 0}, (struct span){650, 350, 5});
 }
 
 TEST(a_doubt_that_is_told_again_stays_one)
 {
-	cut(&cuts_surrenders, (struct span){400, 18, 0}, (struct span){650, 350, 5});
+	cut(&cuts_surrenders, (struct span){400, 10, 0}, (struct span){650, 350, 5});
 }
 
 TEST(an_answer_comes_whole_or_not_at_all)
 {
-	cut(&cuts_replays, (struct span){400, 220, 0}, (struct span){650, 350, 5});
+	cut(&cuts_replays, (struct span){370, 220, 0}, (struct span){650, 350, 5});
 }
 
 TEST(who_waits_is_woken_though_the_connection_was_lost)
 {
-	cut(&cuts_watches, (struct span){1000, 600, 0}, (struct span){1300, 700, 0});
+	cut(&cuts_watches, (struct span){840, 600, 0}, (struct span){1300, 700, 0});
 }
