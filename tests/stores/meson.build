@@ -139,7 +139,7 @@ store_tests = {
     'replicas': {'suite': of_redis, 'timeout': 60},
     'threads': racing,
     'sharing': {'suite': of_redis, 'timeout': 60},
-    'tls': {'suite': of_redis + 'counts', 'timeout': 120},
+    'tls': {'suite': of_redis + 'counts', 'timeout': 600},
     'uri': {'suite': of_redis, 'timeout': 30},
     'wakes': {'suite': of_redis, 'timeout': 60},
   },

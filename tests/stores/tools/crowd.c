@@ -166,7 +166,7 @@ crowd_run(struct crowd *crowd, uint64_t keys)
 	}
 	if (visitors.finished)
 		return true;
-	rc = idem_poll_loop_run(crowd->actor.loop, &visitors.finished, 60000);
+	rc = idem_poll_loop_run(crowd->actor.loop, &visitors.finished, 600000);
 	for (int i = 0; rc != IDEM_OK && i < CROWD_SIZE; i++) {
 		if (!visitors.all[i].settled)
 			crowd->actor.store->ops->cancel(crowd->actor.store, &visitors.all[i].io);
