@@ -138,9 +138,11 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
         return IDEM_TRUST_ANY;
     }
 
-    /* the location's login was skipped, and "nginx -t" could not foresee it */
+    /* the login that should set it was skipped, here or earlier in the route */
 
-    if (conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH) {
+    if (conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH
+        || conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_ROUTE)
+    {
         return ngx_http_idempotency_distrust(ctx, expression, scope);
     }
 

@@ -21,6 +21,8 @@ static ngx_uint_t ngx_http_idempotency_is_from_any_auth(ngx_array_t *all,
     ngx_uint_t index);
 static void ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
     ngx_http_idempotency_verified_store_t *here);
+static void ngx_http_idempotency_check_user(ngx_conf_t *cf,
+    ngx_http_idempotency_verified_store_t *here);
 static ngx_uint_t ngx_http_idempotency_checks(
     ngx_http_idempotency_loc_conf_t *conf);
 static ngx_uint_t ngx_http_idempotency_verifies(
@@ -142,6 +144,7 @@ ngx_http_idempotency_finish_origins(ngx_conf_t *cf)
 
     for (i = 0; i < mcf->verified.nelts; i++) {
         ngx_http_idempotency_check_origin(cf, &mcf->verified, &each[i]);
+        ngx_http_idempotency_check_user(cf, &each[i]);
     }
 
     /* requests need one element for each store and verifier */
@@ -314,6 +317,47 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
                           "\"unverified\" to it, and keep the old scope as "
                           "\"idempotency_former_scope\" for one ttl",
                           &here->location, &each[i].location);
+            return;
+        }
+    }
+}
+
+
+/* nginx sets $remote_user from the request, whatever its password is. */
+
+static void
+ngx_http_idempotency_check_user(ngx_conf_t *cf,
+    ngx_http_idempotency_verified_store_t *here)
+{
+    ngx_uint_t                       *index;
+    ngx_http_variable_t              *v;
+    ngx_http_core_main_conf_t        *cmcf;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = here->conf;
+
+    if (conf->store == NULL || here->location.len == 0
+        || conf->password || conf->scope->verified)
+    {
+        return;
+    }
+
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+    v = cmcf->variables.elts;
+
+    for (index = conf->scope->value->flushes;
+         index && *index != (ngx_uint_t) -1;
+         index++)
+    {
+        if (ngx_http_idempotency_key_is(v[*index].name, "remote_user")) {
+            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                          "the scope of guarded location \"%V\" has "
+                          "$remote_user, but not every request must pass "
+                          "\"auth_basic\" there, so a client with a wrong "
+                          "password may get that user's responses; change the "
+                          "scope to $http_authorization, or add \"verified\" "
+                          "if nginx checks the password in another way",
+                          &here->location);
             return;
         }
     }

@@ -115,7 +115,7 @@ BAD = [
 
 ONCE = ["idempotency_key $http_a;", "idempotency_key_syntax strict;", "idempotency_key_format any;",
         "idempotency_key_length 1 2;", "idempotency_required on;", "idempotency_methods POST;",
-        "idempotency_scope $remote_user;", "idempotency_fingerprint $uri;", "idempotency_label $uri;", "idempotency_fingerprint_body raw;",
+        "idempotency_scope $http_b;", "idempotency_fingerprint $uri;", "idempotency_label $uri;", "idempotency_fingerprint_body raw;",
         "idempotency_ttl 1h;", "idempotency_lease 10s;", "idempotency_wait 1s;", "idempotency_retry_after 1s;",
         "idempotency_conflict_status 429;", "idempotency_retryable 503;", "idempotency_unknown 502;",
         "idempotency_in_doubt retry;", "idempotency_store_error pass;", "idempotency_max_response 1k;",

@@ -13,6 +13,7 @@ from test_scope_unverified import ACCOUNT, ALICE, CLAIM, SESSION, SIGNER, site
 __all__ = ["site"]
 
 LOGIN = "auth_request /whoami; auth_request_set $user $found;"
+PASSWORD = "auth_basic shop; auth_basic_user_file /dev/null;"
 SET = "set $user $http_x_api_key;"
 KEY = "idempotency_scope $http_x_api_key;"
 FORMER = "idempotency_former_scope $mapped;"
@@ -65,6 +66,27 @@ def test_the_owner_gets_no_response_of_a_client_that_skipped_auth_request(site, 
     first = request(gateway, "/other", key, headers=ANONYMOUS)
     assert first.status == 200 and code(request(gateway, "/login", key, headers=OWNER)) == "outcome-unknown"
     assert request(gateway, "/other", key, headers=ANONYMOUS).same_as(first)
+
+
+def test_the_owner_gets_no_response_of_a_client_that_skipped_an_earlier_locations_auth_request(site, key):
+    gateway = site(run=False, app="idempotency_scope $user;")
+    gateway.parts["server"] += f"""location /front {{ {SET} satisfy any; allow all; {LOGIN} try_files /none /app; }}
+                                   location /login {{ {LOGIN} try_files /none /app; }}"""
+    gateway.start()
+    first = request(gateway, "/front", key, headers=ANONYMOUS)
+    assert first.status == 200 and code(request(gateway, "/login", key, headers=OWNER)) == "outcome-unknown"
+    assert request(gateway, "/front", key, headers=ANONYMOUS).same_as(first)
+
+
+@pytest.mark.parametrize("lines, warned", [
+    ("idempotency_scope $remote_user;", True),
+    (PASSWORD + "satisfy any; allow 10.0.0.0/8; idempotency_scope '$host $remote_user';", True),
+    (PASSWORD + "idempotency_scope $remote_user;", False),
+    (LOGIN + "idempotency_scope $remote_user verified;", False),
+], ids=["no-password", "satisfy-any", "auth_basic", "verified"])
+def test_nginx_warns_of_a_user_whose_password_it_may_not_check(site, lines, warned):
+    failed, text = site(run=False, api=lines).test()
+    assert not failed and ('location "/api" has $remote_user' in text) == warned
 
 
 def test_a_variable_that_changes_after_auth_request_is_not_verified(site):
