@@ -27,6 +27,8 @@ FREE = "location /free { return 200 free; }"
 
 
 class Killed:
+    recovery_s = 1.0
+
     def __init__(self):
         self.server = own_server()
 
@@ -47,6 +49,9 @@ class Frozen(Killed):
 
 class CutOff(Killed):
     """Packets are lost; nobody is told."""
+
+    # libpq's connect() cannot be cut short, and the kernel waits a whole second for a lost SYN. The login comes after that.
+    recovery_s = 1.5 if STORE == "postgres" else 1.0
 
     def __init__(self):
         self.island = Island()
@@ -163,7 +168,7 @@ def test_before_the_claim_a_request_is_refused_in_time_and_not_executed(served, 
         refused_in_time(gateway, "/a", f"{key}-{n}")
     assert tally.count("/a") == 1
     outage.end()
-    recovered(gateway, key)
+    recovered(gateway, key, outage.recovery_s)
     assert request(gateway, "/a", key).status == 200 and tally.count("/a") == 2
 
 
@@ -277,7 +282,7 @@ def test_outages_leave_no_connection_and_no_descriptor_behind(served, key, outag
         for _ in range(2):
             assert code(request(gateway, "/a", key)) == "store-unavailable"
         outage.end()
-        recovered(gateway, f"{key}-{n}")
+        recovered(gateway, f"{key}-{n}", outage.recovery_s)
         connect_all()
     wait_until(lambda: burst(gateway, key) and (outage.server.connections(), descriptors(gateway)) == before, 5,
                f"{outage.server.connections(), descriptors(gateway)} to become {before}")

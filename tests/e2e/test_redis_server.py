@@ -1,6 +1,7 @@
 """What a Redis server is told by the URI, and what it is found out to be."""
 import os
 import re
+import socket
 import subprocess
 import time
 
@@ -389,3 +390,22 @@ def test_a_replay_needs_no_replica_that_had_it_before(guarded, redis, tally, key
     replica.cli("CONFIG", "SET", "min-replicas-to-write", "1")
     wait_until(lambda: request(after, "/a", key).same_as(first), what="the replay")
     assert tally.count() == 1
+
+
+def test_an_attempt_to_connect_that_timed_out_is_followed_by_the_next_without_a_pause(served, key):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        silent.settimeout(10)
+        gateway = served(f"redis://127.0.0.1:{silent.getsockname()[1]}?connections=1&timeout=300ms")
+        assert code(request(gateway, "/a", key)) == "store-unavailable"
+        attempt, pauses = silent.accept()[0], []
+        for _ in range(8):
+            with attempt:
+                began = time.monotonic()
+                while attempt.recv(4096):
+                    pass
+            ended = time.monotonic()
+            attempt = silent.accept()[0]
+            if ended - began > 0.2:  # else it had been waiting in the queue
+                pauses.append(time.monotonic() - ended)
+        attempt.close()
+    assert sorted(pauses)[len(pauses) // 2] < 0.125

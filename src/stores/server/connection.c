@@ -95,11 +95,14 @@ end(struct connection *connection, uint64_t pause_ms, const char *why)
 void
 idem_connection_fail(struct connection *connection, const char *why)
 {
-	/* A connection that has worked for a while is made again at once, and is no outage yet. */
-	bool was_good = connection->state == CONNECTION_UP &&
-	                idem_keeper_now_ms(connection->keeper) - connection->up_ms >= RETRY_MS;
+	uint64_t now_ms = idem_keeper_now_ms(connection->keeper);
+	uint64_t took_ms = now_ms - connection->dialed_ms;
 
-	end(connection, was_good ? 0 : RETRY_MS, why);
+	/* A connection that has worked for a while is made again at once, and is no outage yet. */
+	if (connection->state == CONNECTION_UP)
+		end(connection, now_ms - connection->up_ms >= RETRY_MS ? 0 : RETRY_MS, why);
+	else
+		end(connection, took_ms < RETRY_MS ? RETRY_MS - took_ms : 1, why);
 }
 
 void
@@ -144,6 +147,7 @@ time_is_over(struct idem_timer *timer)
 		return;
 	}
 	connection->state = CONNECTION_DIALING;
+	connection->dialed_ms = idem_keeper_now_ms(connection->keeper);
 	idem_connection_arm(connection, connection->keeper->options.timeout_ms);
 	connection->ops->dial(connection);
 }

@@ -26,7 +26,7 @@
 
 /* To one server. */
 #define CONNECTIONS_MAX 16
-/* Between two attempts to connect: a server that comes back is found within a second. */
+/* Between the starts of two attempts to connect: a server that comes back is found within a second. */
 #define RETRY_MS 250
 /* After a refused login the pause doubles, from the first to the second: servers ban those who keep trying.
  */
@@ -219,6 +219,7 @@ struct connection {
 	struct idem_timer timer;
 	struct idem_fd watch; /* the protocol sets fd */
 	unsigned readiness;
+	uint64_t dialed_ms;  /* when the latest attempt began */
 	uint64_t up_ms;      /* since when it is up */
 	unsigned life;       /* changes when it fails or is closed: compare it after a callback */
 	bool broke;          /* it was up, and has not come back yet */
