@@ -21,8 +21,8 @@ static ngx_uint_t ngx_http_idempotency_is_from_any_auth(ngx_array_t *all,
     ngx_uint_t index);
 static void ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
     ngx_http_idempotency_verified_store_t *here);
-static void ngx_http_idempotency_check_user(ngx_conf_t *cf,
-    ngx_http_idempotency_verified_store_t *here);
+static ngx_uint_t ngx_http_idempotency_has_unchecked_user(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_uint_t ngx_http_idempotency_checks(
     ngx_http_idempotency_loc_conf_t *conf);
 static ngx_uint_t ngx_http_idempotency_verifies(
@@ -144,7 +144,6 @@ ngx_http_idempotency_finish_origins(ngx_conf_t *cf)
 
     for (i = 0; i < mcf->verified.nelts; i++) {
         ngx_http_idempotency_check_origin(cf, &mcf->verified, &each[i]);
-        ngx_http_idempotency_check_user(cf, &each[i]);
     }
 
     /* requests need one element for each store and verifier */
@@ -286,6 +285,24 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
 
     conf = here->conf;
 
+    /* instead of the warning below: its "verified" would only hide this leak */
+
+    if (here->location.len
+        && ngx_http_idempotency_has_unchecked_user(cf, conf))
+    {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "the scope of guarded location \"%V\" has $remote_user, "
+                      "so a client with a wrong password may get that user's "
+                      "responses; require \"auth_basic\" there without "
+                      "\"satisfy any\", or replace $remote_user with "
+                      "$http_authorization and keep the old scope as "
+                      "\"idempotency_former_scope\" for one ttl, or add "
+                      "\"verified\" if nginx checks the password in another "
+                      "way",
+                      &here->location);
+        return;
+    }
+
     if ((conf->scope_origin != NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
          && conf->scope_origin != NGX_HTTP_IDEMPOTENCY_FROM_ROUTE)
         || conf->scope->verified || conf->scope->unverified
@@ -325,21 +342,16 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
 
 /* nginx sets $remote_user from the request, whatever its password is. */
 
-static void
-ngx_http_idempotency_check_user(ngx_conf_t *cf,
-    ngx_http_idempotency_verified_store_t *here)
+static ngx_uint_t
+ngx_http_idempotency_has_unchecked_user(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_uint_t                       *index;
-    ngx_http_variable_t              *v;
-    ngx_http_core_main_conf_t        *cmcf;
-    ngx_http_idempotency_loc_conf_t  *conf;
+    ngx_uint_t                 *index;
+    ngx_http_variable_t        *v;
+    ngx_http_core_main_conf_t  *cmcf;
 
-    conf = here->conf;
-
-    if (conf->store == NULL || here->location.len == 0
-        || conf->password || conf->scope->verified)
-    {
-        return;
+    if (conf->store == NULL || conf->password || conf->scope->verified) {
+        return 0;
     }
 
     cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
@@ -350,17 +362,11 @@ ngx_http_idempotency_check_user(ngx_conf_t *cf,
          index++)
     {
         if (ngx_http_idempotency_key_is(v[*index].name, "remote_user")) {
-            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                          "the scope of guarded location \"%V\" has "
-                          "$remote_user, but not every request must pass "
-                          "\"auth_basic\" there, so a client with a wrong "
-                          "password may get that user's responses; change the "
-                          "scope to $http_authorization, or add \"verified\" "
-                          "if nginx checks the password in another way",
-                          &here->location);
-            return;
+            return 1;
         }
     }
+
+    return 0;
 }
 
 

@@ -89,6 +89,12 @@ def test_nginx_warns_of_a_user_whose_password_it_may_not_check(site, lines, warn
     assert not failed and ('location "/api" has $remote_user' in text) == warned
 
 
+def test_an_unchecked_user_beside_a_login_is_not_advised_to_be_called_verified(site):
+    failed, text = site(run=False, login=SESSION + ";", api="auth_basic off; idempotency_scope $remote_user;").test()
+    [warning] = [line for line in text.splitlines() if 'location "/api"' in line]
+    assert not failed and "has $remote_user" in warning and "idempotency_former_scope" in warning
+
+
 def test_a_variable_that_changes_after_auth_request_is_not_verified(site):
     gateway = site(login=SESSION + ";", routed=LOGIN + "try_files /none /app;", app=SET + "idempotency_scope $user;")
     assert_kept_from(gateway, "/routed", MALLORY)

@@ -97,7 +97,7 @@ def test_a_scope_from_the_request_is_refused_beside_a_verified_one(site, jwt, sc
 
 @pytest.mark.parametrize("first,other,asked", [
     ("TOKEN;", "idempotency_scope $mapped;", True), ("TOKEN;", SESSION + "$mapped;", True),
-    ("TOKEN;", "auth_basic off; idempotency_scope $remote_user;", True), ("", "TOKEN; idempotency_scope $mapped_caller;", True),
+    ("", "TOKEN; idempotency_scope $mapped_caller;", True),
     ("TOKEN;", "idempotency_scope $mapped unverified;", False), ("TOKEN;", "idempotency other; idempotency_scope $mapped;", False),
     ("", "idempotency_scope $mapped;", False), ("TOKEN;", SESSION + ";", False)])
 def test_a_scope_of_unknown_origin_is_asked_about_where_it_matters(site, first, other, asked):
