@@ -15,7 +15,7 @@ note_address(struct node *node, const struct address *address)
 {
 	/* With port 0, the host would be taken for the path of a socket. */
 	require(address->port >= 1 && address->port <= 65535);
-	require(address->host[HOST_MAX] == '\0');
+	require(memchr(address->host, '\0', sizeof address->host) != NULL);
 	node->known = true;
 	node->links[0].address = *address;
 }
