@@ -124,7 +124,7 @@ BAD = {
     "an error": ((503, {}, jwks(TWO)), "status 503"),
     "a redirect without a target": ((302, {}, b""), "status 302"),
     "a loop": ((302, {"Location": "/jwks"}, b""), "redirects"),
-    "cut short": ((200, {"Content-Length": 9999}, jwks(TWO)), "remaining"),
+    "cut short": ((200, {"Content-Length": 9999}, jwks(TWO)), f"with {9999 - len(jwks(TWO))} bytes"),
     "a gzip bomb": ((200, {"Content-Encoding": "gzip"}, gzip.compress(jwks(TWO) + b" " * 10_000_000)), "larger than 256 kB"),
     "a shared secret": (jwks(TWO, Signer("HS256")), "shared secret"),
     "a local file": (b'{"jwks_uri":"file:///dev/null"}', '"file"'),
