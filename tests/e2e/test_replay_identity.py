@@ -5,6 +5,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.stores import store_line
+from harness.tools import store_bytes
 from harness.wait import wait_until
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
@@ -78,6 +79,8 @@ def test_hidden_fields_reach_the_first_client_alone(guarded, key):
     assert first.get("X-RateLimit-Remaining") == "9" and first.get("Set-Cookie") == "a=1"
     assert second.get("X-RateLimit-Remaining") is None and second.get("Set-Cookie") is None
     assert second.get("X-Kept") == "1"
+    stored = store_bytes(gateway)
+    assert b"X-Kept" in stored and b"X-RateLimit-Remaining" not in stored and b"Set-Cookie" not in stored
 
 
 @BOTH
