@@ -296,9 +296,9 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
                       "responses; require \"auth_basic\" there without "
                       "\"satisfy any\", or replace $remote_user with "
                       "$http_authorization and keep the old scope as "
-                      "\"idempotency_former_scope\" for one ttl, or add "
-                      "\"verified\" if nginx checks the password in another "
-                      "way",
+                      "\"idempotency_former_scope\" for one ttl (old records "
+                      "stay exposed until then), or add \"verified\" if nginx "
+                      "checks the password in another way",
                       &here->location);
         return;
     }
@@ -330,8 +330,9 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
             ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                           "the scope of guarded location \"%V\" may or may not "
                           "be chosen by clients, so it is not kept apart from "
-                          "that of location \"%V\"; add \"verified\" or "
-                          "\"unverified\" to it, and keep the old scope as "
+                          "that of location \"%V\"; add \"verified\" to it "
+                          "only if clients cannot choose its value, otherwise "
+                          "\"unverified\", and keep the old scope as "
                           "\"idempotency_former_scope\" for one ttl",
                           &here->location, &each[i].location);
             return;
