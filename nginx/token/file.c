@@ -67,10 +67,6 @@ ngx_http_idempotency_add_key_file(ngx_conf_t *cf, ngx_str_t *path)
     file->path = full;
     file->doctor = NGX_INVALID_FILE;
 
-    /* if this fails, so does the first reading of the file, with a message */
-
-    file->sha256 = EVP_MD_fetch(NULL, "SHA256", NULL);
-
     cln->handler = ngx_http_idempotency_key_file_cleanup;
     cln->data = file;
 
@@ -94,7 +90,6 @@ ngx_http_idempotency_key_file_cleanup(void *data)
 
     ngx_free(file->first.data);
     idem_keyset_free(file->keys);
-    EVP_MD_free(file->sha256);
 }
 
 
@@ -313,9 +308,7 @@ ngx_http_idempotency_load_keys(ngx_http_idempotency_key_file_t *file,
         return NGX_ERROR;
     }
 
-    if (!EVP_Digest(text->data, text->len, reading.digest, NULL, file->sha256,
-                    NULL))
-    {
+    if (!idem_jwt_sha256(ngx_http_idempotency_bytes(text), reading.digest)) {
         ngx_sprintf(file->broken, "OpenSSL cannot compute its SHA-256%Z");
         return NGX_ERROR;
     }

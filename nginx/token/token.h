@@ -79,7 +79,6 @@ typedef struct ngx_http_idempotency_key_state_s
 /* A file of signing keys: an element of mcf->key_files. */
 typedef struct {
     ngx_str_t                        path;     /* ends with a null byte */
-    EVP_MD                          *sha256;
     ngx_slab_pool_t                 *shpool;
     ngx_http_idempotency_key_state_t  *state;  /* in shpool */
     ngx_str_t                        first;    /* text, until it is shared */

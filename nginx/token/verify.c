@@ -93,8 +93,7 @@ ngx_http_idempotency_verify_token(ngx_http_request_t *r,
     verifier = bearer->verifier;
     file = verifier->file;
 
-    if (!EVP_Digest(token->data, token->len, digest, NULL, file->sha256, NULL))
-    {
+    if (!idem_jwt_sha256(ngx_http_idempotency_bytes(token), digest)) {
         return NGX_HTTP_IDEMPOTENCY_JWT_ERROR;
     }
 

@@ -1,4 +1,6 @@
 /* Decides whether a token is valid.  Claims that do not matter for that may be anything that JSON allows. */
+#include "../engine/sha256.h" /* before OpenSSL's headers */
+
 #include "jwt.h"
 
 #include <stdlib.h>
@@ -253,4 +255,13 @@ idem_jwt_expires(struct idem_bytes text)
 		                &expires);
 	free(json.values);
 	return expires;
+}
+
+bool
+idem_jwt_sha256(struct idem_bytes text, uint8_t digest[IDEM_SHA256_LEN])
+{
+	struct idem_sha256 sha;
+
+	return idem_sha256_init(&sha) == IDEM_OK && idem_sha256_add(&sha, text.data, text.len) == IDEM_OK &&
+	       idem_sha256_end(&sha, digest) == IDEM_OK;
 }

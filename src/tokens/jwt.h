@@ -72,6 +72,9 @@ enum idem_jwt_result idem_jwt_verify(const struct idem_jwt *jwt,
 /* When the JWT at the start of text says that it expires, or IDEM_JWT_NEVER.  Nothing is verified. */
 int64_t idem_jwt_expires(struct idem_bytes text);
 
+/* The SHA-256 that a token or a key file is remembered by.  It allocates nothing.  False: OpenSSL failed. */
+bool idem_jwt_sha256(struct idem_bytes text, uint8_t digest[IDEM_SHA256_LEN]) IDEM_MUST_CHECK;
+
 /* What a token says.  Each text from these is UTF-8 without control characters, so it is safe in a header. */
 
 enum idem_jwt_claim {
