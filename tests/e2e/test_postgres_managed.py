@@ -150,6 +150,23 @@ def test_a_connection_limit_refuses_no_request(served, key, server):
     assert server.log().count("too many connections") == 1
 
 
+def test_an_extra_connection_that_was_refused_is_tried_again_after_an_outage(served, key, server):
+    """A restart can refuse one connection before the worker has seen the other one break."""
+    server.sql("ALTER ROLE gateway CONNECTION LIMIT 1")
+    gateway = served(uri_of(server))
+    recovers(gateway, key)
+    overload(gateway, server, key)
+    server.refuse_connections()
+    wait_until(lambda: "cannot use the server" in gateway.log())
+    server.take_connections()
+    recovers(gateway, key + "-back")
+    with Http1(gateway.port) as one, Http1(gateway.port) as other, server.locking("idem.cells"):
+        one.send("/a", key + "-3")
+        wait_until(lambda: server.sql("SELECT count(*) FROM pg_locks WHERE NOT granted") == "1")
+        other.send("/a", key + "-4")
+        wait_until(lambda: server.connections() == 2, 4, "a second connection")
+
+
 def test_doctor_compares_the_workers_with_the_limits(served, key):
     server = Postgres("max_connections=20")
     server.need("idem")

@@ -109,6 +109,8 @@ is_down(struct connection *connection)
 	if (connection->user == &pool_user) {
 		if (others_work)
 			connection->user = &extra_user;
+		else /* an extra one may have failed only because this outage had begun */
+			store->no_extra_until_ms = 0;
 	} else if (connection->tried) {
 		if (others_work)
 			store->no_extra_until_ms = now_ms(store) + REFUSED_MAX_MS;
