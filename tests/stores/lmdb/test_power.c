@@ -43,8 +43,11 @@ cut(uint64_t step, void *data)
 	struct cut *cut = &outage->cuts[outage->count];
 	char name[128];
 
-	if (outage->faulty && step % 101 < 4)
-		disk_break(step % 101 < 3 ? DISK_SYNC_FAILS : DISK_FINE);
+	/* Which steps are syncs depends on timing, so the fault lasts until it has struck. */
+	if (outage->faulty && step % 101 == 0)
+		disk_break(DISK_SYNC_FAILS);
+	else if (outage->faulty && step % 101 >= 3 && disk_struck() > 0)
+		disk_break(DISK_FINE);
 	if (step % EVERY != 0 || outage->count == CUTS)
 		return;
 	/* Notes first: what is acknowledged during the copy need not be in it. */
