@@ -127,11 +127,11 @@ class Redis:
 class Sentinel(Redis):
     """Watches a master, together with others."""
 
-    def __init__(self, master, number, quorum):
+    def __init__(self, master, number, quorum, down_after_ms=500):
         self.id = f"{number:040x}"
         self.watched = [f"sentinel myid {self.id}",
                         f"sentinel monitor main {master.host} {master.port} {quorum}",
-                        "sentinel down-after-milliseconds main 500",
+                        f"sentinel down-after-milliseconds main {down_after_ms}",
                         "sentinel failover-timeout main 3000"]
         super().__init__(start=False)
 
@@ -156,7 +156,8 @@ class Watched:
         master = Redis(*QUICK)
         self.servers = [master, *(Redis(*QUICK, "--replicaof", master.host, str(master.port)) for _ in range(replicas))]
         wait_until(lambda: following(master, replicas), what="the replicas to be there")
-        self.sentinels = [Sentinel(master, 1 + n, sentinels // 2 + 1) for n in range(sentinels)]
+        # With 500 ms, a busy machine makes them replace the new master too. The next one has no replica for ten seconds.
+        self.sentinels = [Sentinel(master, 1 + n, sentinels // 2 + 1, down_after_ms=2000) for n in range(sentinels)]
         for sentinel in self.sentinels:
             sentinel.knows(self.servers[1:], self.sentinels)
             sentinel.start()
