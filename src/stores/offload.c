@@ -23,37 +23,63 @@ struct idem_offload {
 	atomic_int users; /* the thread and the loop's side; the last one frees it */
 };
 
-#define EXIT_WAIT_MS 500
+/* A thread that takes longer than this is waiting for the network. */
+#define WAIT_MAX_MS 500
 
-static atomic_int working; /* threads of this process */
-static int exit_handler_error;
+static const struct timespec one_ms = {0, 1000000};
+static atomic_int working, forking; /* threads of this process */
+static int handlers_error;
 
 /*
- * exit(3) destroys the state of Kerberos and OpenSSL, and a thread that is still inside them aborts the
- * process. A thread that takes longer than this is waiting for the network.
+ * No thread should be inside Kerberos or OpenSSL at exit(3) or fork(2).  The first destroys their state, so
+ * the thread aborts the process.  The second copies their locks, so the child can never connect.
  */
 static void
 wait_for_threads(void)
 {
-	const struct timespec pause = {0, 1000000};
-
-	for (int ms = 0; ms < EXIT_WAIT_MS && atomic_load(&working) > 0; ms++)
-		(void)nanosleep(&pause, NULL);
+	for (int ms = 0; ms < WAIT_MAX_MS && atomic_load(&working) > 0; ms++)
+		(void)nanosleep(&one_ms, NULL);
 }
 
 static void
-forget_threads(void)
+before_fork(void)
+{
+	atomic_fetch_add(&forking, 1);
+	wait_for_threads();
+}
+
+static void
+after_fork_in_parent(void)
+{
+	atomic_fetch_sub(&forking, 1);
+}
+
+static void
+after_fork_in_child(void)
 {
 	atomic_store(&working, 0);
+	atomic_store(&forking, 0);
+}
+
+/* A new thread does not count as working while it waits here, or it would delay the fork. */
+static void
+wait_for_forks(void)
+{
+	while (atomic_load(&forking) > 0) {
+		atomic_fetch_sub(&working, 1);
+		(void)nanosleep(&one_ms, NULL);
+		atomic_fetch_add(&working, 1);
+	}
 }
 
 /* Exit handlers run in reverse order, so OpenSSL's must be registered first. */
 static void
-register_exit_handler(void)
+register_handlers(void)
 {
-	if (OPENSSL_init_crypto(0, NULL) != 1 || pthread_atfork(NULL, NULL, forget_threads) != 0 ||
+	if (OPENSSL_init_crypto(0, NULL) != 1 ||
+	    pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child) != 0 ||
 	    atexit(wait_for_threads) != 0)
-		exit_handler_error = ENOMEM;
+		handlers_error = ENOMEM;
 }
 
 static void
@@ -71,6 +97,7 @@ work(void *data)
 	struct idem_offload *offload = data;
 	uint64_t one = 1;
 
+	wait_for_forks();
 	offload->ops->work(offload->data);
 	if (atomic_exchange(&offload->state, FINISHED) == CANCELLED) {
 		offload->ops->discard(offload->data);
@@ -113,10 +140,10 @@ start_thread(struct idem_offload *offload)
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	pthread_attr_t attributes;
 	pthread_t thread;
-	int rc = pthread_once(&once, register_exit_handler);
+	int rc = pthread_once(&once, register_handlers);
 
 	if (rc == 0)
-		rc = exit_handler_error != 0 ? exit_handler_error : pthread_attr_init(&attributes);
+		rc = handlers_error != 0 ? handlers_error : pthread_attr_init(&attributes);
 	if (rc != 0)
 		return rc;
 	atomic_fetch_add(&working, 1);

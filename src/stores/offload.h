@@ -1,8 +1,8 @@
 /*
  * Work that blocks (a name to resolve, a connection to make), on a thread of its own.
  *
- * The thread lives as long as the work; what it made is handed to the loop's thread.  exit(3) waits up to
- * half a second for it.
+ * The thread lives as long as the work; what it made is handed to the loop's thread.  exit(3) and fork(2)
+ * wait up to half a second for it.
  */
 #ifndef IDEM_STORES_OFFLOAD_H
 #define IDEM_STORES_OFFLOAD_H

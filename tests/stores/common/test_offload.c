@@ -148,3 +148,91 @@ TEST(exit_waits_for_work_that_was_cancelled)
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), 42);
 }
+
+/* ---- fork ---- */
+
+/* Stands for a library's lock, which nobody would unlock in a child. */
+static atomic_bool locked;
+
+static void
+hold_the_lock(void *data)
+{
+	(void)data;
+	atomic_store(&locked, true);
+	(void)usleep(20000);
+	atomic_store(&locked, false);
+}
+
+static const struct idem_offload_ops locking = {hold_the_lock, is_done, is_discarded};
+
+static void
+assert_child_finds_the_lock_free(void)
+{
+	pid_t child = fork();
+	int status;
+
+	assert_int_not_equal(child, -1);
+	if (child == 0)
+		_exit(atomic_load(&locked));
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+}
+
+/* What the next fork() starts after it has waited, as another thread might. */
+static struct {
+	struct idem_loop *loop;
+	struct job *job;
+} late;
+
+static void
+start_late_work(void)
+{
+	struct idem_offload *offload;
+
+	if (late.job != NULL && idem_offload_start(&offload, late.loop, &locking, late.job) == IDEM_OK)
+		(void)usleep(10000); /* time to take the lock, which it must not do */
+	late.job = NULL;
+}
+
+/* The handlers before a fork run in reverse order, so this one must be registered first. */
+__attribute__((constructor)) static void
+register_late_work(void)
+{
+	if (pthread_atfork(start_late_work, NULL, NULL) != 0)
+		abort();
+}
+
+TEST(fork_waits_for_work_and_holds_new_work_back)
+{
+	struct idem_offload *offload;
+	struct job job, late_job;
+
+	set_up(&job, &late.loop);
+	late_job = job;
+	assert_ok(idem_offload_start(&offload, late.loop, &locking, &job));
+	while (!atomic_load(&locked) && idem_poll_loop_run(late.loop, &job.done, 1) == IDEM_PENDING)
+		;
+	assert_child_finds_the_lock_free();
+	assert_ok(idem_poll_loop_run(late.loop, &job.done, 10000));
+
+	late.job = &late_job;
+	assert_child_finds_the_lock_free();
+	assert_ok(idem_poll_loop_run(late.loop, &late_job.done, 10000));
+	idem_poll_loop_free(late.loop);
+}
+
+TEST(fork_goes_on_without_work_that_hangs)
+{
+	struct idem_offload *offload;
+	struct idem_loop *loop;
+	struct job job;
+
+	set_up(&job, &loop);
+	(void)pthread_mutex_lock(&job.gate);
+	assert_ok(idem_offload_start(&offload, loop, &ops, &job));
+	assert_int_equal(idem_poll_loop_run(loop, &job.done, 20), IDEM_PENDING);
+	assert_child_finds_the_lock_free();
+	(void)pthread_mutex_unlock(&job.gate);
+	assert_ok(idem_poll_loop_run(loop, &job.done, 10000));
+	idem_poll_loop_free(loop);
+}
