@@ -297,8 +297,8 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
                       "\"satisfy any\", or replace $remote_user with "
                       "$http_authorization and keep the old scope as "
                       "\"idempotency_former_scope\" for one ttl (old records "
-                      "stay exposed until then), or add \"verified\" if nginx "
-                      "checks the password in another way",
+                      "stay exposed until you remove it), or add \"verified\" "
+                      "if nginx checks the password in another way",
                       &here->location);
         return;
     }
