@@ -28,8 +28,8 @@
  *
  * Processes.  Any number of them may have the same store open, each with a handle of its own.  After fork() a
  * child opens its own: on its parent's handle and calls every function returns IDEM_E_FORKED, and
- * idem_close() and idem_call_free() do nothing.  While a handle is connecting, fork() waits up to half a
- * second.
+ * idem_close() and idem_call_free() do nothing.  fork() may wait half a second for a handle that is
+ * connecting (see idem/postgres.h), so fork before you open where you can.
  */
 #ifndef IDEM_CALL_H
 #define IDEM_CALL_H

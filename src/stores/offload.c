@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <openssl/crypto.h>
 #include <stdatomic.h>
+#include <stdint.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <time.h>
@@ -23,29 +24,59 @@ struct idem_offload {
 	atomic_int users; /* the thread and the loop's side; the last one frees it */
 };
 
-/* A thread that takes longer than this is waiting for the network. */
-#define WAIT_MAX_MS 500
-
-static const struct timespec one_ms = {0, 1000000};
-static atomic_int working, forking; /* threads of this process */
-static int handlers_error;
+/* ---- exit and fork ---- */
 
 /*
- * No thread should be inside Kerberos or OpenSSL at exit(3) or fork(2).  The first destroys their state, so
- * the thread aborts the process.  The second copies their locks, so the child can never connect.
+ * Both wait for our threads, which may be inside Kerberos, OpenSSL or the resolver.  exit(3) destroys the
+ * state of those, and the thread then aborts the process.  fork(2) copies their locks, and the child then
+ * hangs when it connects.  A thread that takes longer than this is waiting for the network.
  */
-static void
-wait_for_threads(void)
+#define WAIT_MAX_MS 500
+
+static atomic_int working; /* threads of this process */
+static atomic_int forking; /* threads in fork(2) that have stopped waiting */
+static _Atomic uint64_t newest_work_ms;
+static int handler_error;
+
+static uint64_t
+now_ms(void)
 {
-	for (int ms = 0; ms < WAIT_MAX_MS && atomic_load(&working) > 0; ms++)
-		(void)nanosleep(&one_ms, NULL);
+	struct timespec now;
+
+	(void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail for this clock */
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
 static void
+sleep_briefly(void)
+{
+	(void)nanosleep(&(struct timespec){0, 1000000}, NULL);
+}
+
+static void
+before_exit(void)
+{
+	uint64_t until_ms = now_ms() + WAIT_MAX_MS;
+
+	while (atomic_load(&working) > 0 && now_ms() < until_ms)
+		sleep_briefly();
+}
+
+/* Old work is not waited for, so a server that hangs does not delay every fork. */
+static void
 before_fork(void)
 {
-	atomic_fetch_add(&forking, 1);
-	wait_for_threads();
+	uint64_t until_ms = now_ms() + WAIT_MAX_MS;
+
+	for (;;) {
+		/* Set before the check, so that a thread that starts after the check sees it. */
+		atomic_fetch_add(&forking, 1);
+		if (atomic_load(&working) == 0 || now_ms() >= until_ms ||
+		    now_ms() >= atomic_load(&newest_work_ms) + WAIT_MAX_MS)
+			return;
+		atomic_fetch_sub(&forking, 1);
+		sleep_briefly();
+	}
 }
 
 static void
@@ -61,26 +92,22 @@ after_fork_in_child(void)
 	atomic_store(&forking, 0);
 }
 
-/* A new thread does not count as working while it waits here, or it would delay the fork. */
-static void
-wait_for_forks(void)
+/* At load time, because a fork(2) that has begun does not call new handlers. */
+__attribute__((constructor)) static void
+register_fork_handlers(void)
 {
-	while (atomic_load(&forking) > 0) {
-		atomic_fetch_sub(&working, 1);
-		(void)nanosleep(&one_ms, NULL);
-		atomic_fetch_add(&working, 1);
-	}
+	handler_error = pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child);
 }
 
 /* Exit handlers run in reverse order, so OpenSSL's must be registered first. */
 static void
-register_handlers(void)
+register_exit_handler(void)
 {
-	if (OPENSSL_init_crypto(0, NULL) != 1 ||
-	    pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child) != 0 ||
-	    atexit(wait_for_threads) != 0)
-		handlers_error = ENOMEM;
+	if (OPENSSL_init_crypto(0, NULL) != 1 || atexit(before_exit) != 0)
+		handler_error = ENOMEM;
 }
+
+/* ---- the work ---- */
 
 static void
 leave(struct idem_offload *offload)
@@ -97,7 +124,8 @@ work(void *data)
 	struct idem_offload *offload = data;
 	uint64_t one = 1;
 
-	wait_for_forks();
+	while (atomic_load(&forking) > 0)
+		sleep_briefly();
 	offload->ops->work(offload->data);
 	if (atomic_exchange(&offload->state, FINISHED) == CANCELLED) {
 		offload->ops->discard(offload->data);
@@ -140,12 +168,13 @@ start_thread(struct idem_offload *offload)
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	pthread_attr_t attributes;
 	pthread_t thread;
-	int rc = pthread_once(&once, register_handlers);
+	int rc = pthread_once(&once, register_exit_handler);
 
 	if (rc == 0)
-		rc = handlers_error != 0 ? handlers_error : pthread_attr_init(&attributes);
+		rc = handler_error != 0 ? handler_error : pthread_attr_init(&attributes);
 	if (rc != 0)
 		return rc;
+	atomic_store(&newest_work_ms, now_ms());
 	atomic_fetch_add(&working, 1);
 	rc = pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
 	if (rc == 0)

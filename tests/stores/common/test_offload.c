@@ -3,6 +3,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -61,6 +62,140 @@ await_discard(struct job *job)
 		(void)usleep(1000);
 	assert_int_equal(atomic_load(&job->discarded), 1);
 }
+
+/* ---- fork ---- */
+
+/* Stands for a library's lock, which nobody would unlock in a child. */
+static atomic_bool locked;
+
+static void
+hold_the_lock(void *data)
+{
+	(void)data;
+	atomic_store(&locked, true);
+	(void)usleep(20000);
+	atomic_store(&locked, false);
+}
+
+/* With a loop of its own, so that any thread can call it.  False: the work was not done. */
+static bool
+run_other_work(void)
+{
+	struct idem_offload *offload;
+	struct idem_loop *loop;
+	struct job job;
+	bool done;
+
+	set_up(&job, &loop);
+	done = idem_offload_start(&offload, loop, &ops, &job) == IDEM_OK &&
+	       idem_poll_loop_run(loop, &job.done, 10000) == IDEM_OK;
+	idem_poll_loop_free(loop);
+	return done;
+}
+
+static void
+assert_child_finds_no_lock(void)
+{
+	pid_t child = fork();
+	int status;
+
+	assert_int_not_equal(child, -1);
+	if (child == 0)
+		_exit(atomic_load(&locked));
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+}
+
+/* If this is set, the next fork() starts its work at the last moment, as another thread might. */
+static struct job *late_job;
+static struct idem_loop *late_loop;
+
+static void
+start_late_work(void)
+{
+	static const struct idem_offload_ops locking = {hold_the_lock, is_done, is_discarded};
+	struct idem_offload *offload;
+
+	if (late_job != NULL && idem_offload_start(&offload, late_loop, &locking, late_job) == IDEM_OK)
+		(void)usleep(10000); /* time to take the lock, which it must not do */
+	late_job = NULL;
+}
+
+/* The handlers before a fork run in reverse order, so this one is registered before the library's. */
+__attribute__((constructor(101))) static void
+register_late_work(void)
+{
+	if (pthread_atfork(start_late_work, NULL, NULL) != 0)
+		abort();
+}
+
+/* It comes first, because the handlers must be in place before the first work of a process. */
+TEST(work_that_starts_during_a_fork_waits_for_it)
+{
+	struct job job;
+
+	set_up(&job, &late_loop);
+	late_job = &job;
+	assert_child_finds_no_lock();
+	assert_ok(idem_poll_loop_run(late_loop, &job.done, 10000));
+	idem_poll_loop_free(late_loop);
+}
+
+static void
+hold_the_lock_until_other_work_is_done(void *data)
+{
+	(void)data;
+	atomic_store(&locked, true);
+	(void)usleep(20000);
+	atomic_store(&locked, !run_other_work());
+}
+
+TEST(a_fork_waits_for_work_and_lets_other_work_start_meanwhile)
+{
+	static const struct idem_offload_ops slow = {hold_the_lock_until_other_work_is_done, is_done,
+	                                             is_discarded};
+	struct idem_offload *offload;
+	struct idem_loop *loop;
+	struct job job;
+
+	set_up(&job, &loop);
+	assert_ok(idem_offload_start(&offload, loop, &slow, &job));
+	while (!atomic_load(&locked) && idem_poll_loop_run(loop, &job.done, 1) == IDEM_PENDING)
+		;
+	assert_child_finds_no_lock();
+	assert_ok(idem_poll_loop_run(loop, &job.done, 10000));
+	idem_poll_loop_free(loop);
+}
+
+static long
+count_sleeps(void)
+{
+	struct rusage usage;
+
+	assert_int_equal(getrusage(RUSAGE_SELF, &usage), 0);
+	return usage.ru_nvcsw;
+}
+
+TEST(work_that_hangs_delays_only_one_fork)
+{
+	struct idem_offload *offload;
+	struct idem_loop *loop;
+	struct job job;
+	long sleeps;
+
+	set_up(&job, &loop);
+	(void)pthread_mutex_lock(&job.gate);
+	assert_ok(idem_offload_start(&offload, loop, &ops, &job));
+	assert_child_finds_no_lock();
+	sleeps = count_sleeps();
+	assert_child_finds_no_lock();
+	assert_in_range(count_sleeps() - sleeps, 0, 50); /* a fork that waits sleeps hundreds of times */
+	(void)pthread_mutex_unlock(&job.gate);
+	assert_ok(idem_poll_loop_run(loop, &job.done, 10000));
+	idem_poll_loop_free(loop);
+}
+
+/* ---- results and cancellation ---- */
 
 TEST(the_result_comes_to_the_loop)
 {
@@ -147,92 +282,4 @@ TEST(exit_waits_for_work_that_was_cancelled)
 	assert_int_equal(waitpid(child, &status, 0), child);
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), 42);
-}
-
-/* ---- fork ---- */
-
-/* Stands for a library's lock, which nobody would unlock in a child. */
-static atomic_bool locked;
-
-static void
-hold_the_lock(void *data)
-{
-	(void)data;
-	atomic_store(&locked, true);
-	(void)usleep(20000);
-	atomic_store(&locked, false);
-}
-
-static const struct idem_offload_ops locking = {hold_the_lock, is_done, is_discarded};
-
-static void
-assert_child_finds_the_lock_free(void)
-{
-	pid_t child = fork();
-	int status;
-
-	assert_int_not_equal(child, -1);
-	if (child == 0)
-		_exit(atomic_load(&locked));
-	assert_int_equal(waitpid(child, &status, 0), child);
-	assert_int_equal(status, 0);
-}
-
-/* What the next fork() starts after it has waited, as another thread might. */
-static struct {
-	struct idem_loop *loop;
-	struct job *job;
-} late;
-
-static void
-start_late_work(void)
-{
-	struct idem_offload *offload;
-
-	if (late.job != NULL && idem_offload_start(&offload, late.loop, &locking, late.job) == IDEM_OK)
-		(void)usleep(10000); /* time to take the lock, which it must not do */
-	late.job = NULL;
-}
-
-/* The handlers before a fork run in reverse order, so this one must be registered first. */
-__attribute__((constructor)) static void
-register_late_work(void)
-{
-	if (pthread_atfork(start_late_work, NULL, NULL) != 0)
-		abort();
-}
-
-TEST(fork_waits_for_work_and_holds_new_work_back)
-{
-	struct idem_offload *offload;
-	struct job job, late_job;
-
-	set_up(&job, &late.loop);
-	late_job = job;
-	assert_ok(idem_offload_start(&offload, late.loop, &locking, &job));
-	while (!atomic_load(&locked) && idem_poll_loop_run(late.loop, &job.done, 1) == IDEM_PENDING)
-		;
-	assert_child_finds_the_lock_free();
-	assert_ok(idem_poll_loop_run(late.loop, &job.done, 10000));
-
-	late.job = &late_job;
-	assert_child_finds_the_lock_free();
-	assert_ok(idem_poll_loop_run(late.loop, &late_job.done, 10000));
-	idem_poll_loop_free(late.loop);
-}
-
-TEST(fork_goes_on_without_work_that_hangs)
-{
-	struct idem_offload *offload;
-	struct idem_loop *loop;
-	struct job job;
-
-	set_up(&job, &loop);
-	(void)pthread_mutex_lock(&job.gate);
-	assert_ok(idem_offload_start(&offload, loop, &ops, &job));
-	assert_int_equal(idem_poll_loop_run(loop, &job.done, 20), IDEM_PENDING);
-	assert_child_finds_the_lock_free();
-	(void)pthread_mutex_unlock(&job.gate);
-	assert_ok(idem_poll_loop_run(loop, &job.done, 10000));
-	idem_poll_loop_free(loop);
 }
