@@ -74,7 +74,7 @@ module_engine_sources = files(
   'engine/jsonrpc.c',
 )
 
-# Linked into the library and into each plugin: it has no global state.
+# Linked into the library and into each plugin.  Each copy of offload.c counts and waits for its own threads.
 shared_sources = files(
   'stores/address.c',
   'stores/offload.c',

@@ -92,9 +92,9 @@ struct idem_postgres_options {
  * cas() always ends later, but for errors.  Connections are made on a thread of their own: nothing here
  * blocks.  IDEM_E_FULL: the server's disk is full, or the payload is longer than IDEM_POSTGRES_PAYLOAD_MAX.
  *
- * After fork() a child opens the store anew; what its parent opened is not for it.  fork() waits during the
- * first half second of an attempt to connect, because a child that inherits a lock of libpq's libraries
- * hangs when it connects.  A slower attempt is not waited for, so fork before you open where you can.
+ * After fork() a child opens the store anew; what its parent opened is not for it.  fork() waits up to half
+ * a second for an attempt to connect, because a child that inherits a lock of libpq's libraries hangs when
+ * it connects.  A slower attempt is not waited for, so fork before you open where you can.
  */
 IDEM_API int idem_postgres_open(const struct idem_postgres_options *options, struct idem_store **ret_store,
                                 char *why, size_t cap) IDEM_MUST_CHECK;

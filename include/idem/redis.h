@@ -105,8 +105,8 @@ struct idem_redis_options {
  * IDEM_E_FULL: Redis is at its maxmemory and evicts nothing, evicting=refuse finds it full, or the payload is
  * longer than IDEM_REDIS_PAYLOAD_MAX.
  *
- * After fork() a child opens the store anew; what its parent opened is not for it.  fork() waits for one of
- * those threads during its first half second, so that the child inherits no lock of the resolver.
+ * After fork() a child opens the store anew; what its parent opened is not for it.  fork() waits up to half
+ * a second for a name lookup or a password file, so that the child inherits no lock of the C library.
  */
 IDEM_API int idem_redis_open(const struct idem_redis_options *options, struct idem_store **ret_store,
                              char *why, size_t cap) IDEM_MUST_CHECK;

@@ -62,7 +62,7 @@ before_exit(void)
 		sleep_briefly();
 }
 
-/* Old work is not waited for, so a server that hangs does not delay every fork. */
+/* It waits only shortly after work has begun, so most forks are not delayed by a server that hangs. */
 static void
 before_fork(void)
 {
@@ -107,6 +107,33 @@ register_exit_handler(void)
 		handler_error = ENOMEM;
 }
 
+static void
+count_thread(void)
+{
+	atomic_store(&newest_work_ms, now_ms());
+	atomic_fetch_add(&working, 1);
+}
+
+static void
+wait_for_forks(void)
+{
+	while (atomic_load(&forking) > 0)
+		sleep_briefly();
+}
+
+void
+idem_offload_thread_busy(void)
+{
+	count_thread();
+	wait_for_forks();
+}
+
+void
+idem_offload_thread_idle(void)
+{
+	atomic_fetch_sub(&working, 1);
+}
+
 /* ---- the work ---- */
 
 static void
@@ -124,8 +151,7 @@ work(void *data)
 	struct idem_offload *offload = data;
 	uint64_t one = 1;
 
-	while (atomic_load(&forking) > 0)
-		sleep_briefly();
+	wait_for_forks();
 	offload->ops->work(offload->data);
 	if (atomic_exchange(&offload->state, FINISHED) == CANCELLED) {
 		offload->ops->discard(offload->data);
@@ -135,7 +161,7 @@ work(void *data)
 		(void)rang; /* the counter is 0: eventfd(2) takes it */
 	}
 	leave(offload);
-	atomic_fetch_sub(&working, 1);
+	idem_offload_thread_idle();
 	return NULL;
 }
 
@@ -174,13 +200,12 @@ start_thread(struct idem_offload *offload)
 		rc = handler_error != 0 ? handler_error : pthread_attr_init(&attributes);
 	if (rc != 0)
 		return rc;
-	atomic_store(&newest_work_ms, now_ms());
-	atomic_fetch_add(&working, 1);
+	count_thread();
 	rc = pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
 	if (rc == 0)
 		rc = idem_thread_start(&thread, &attributes, work, offload);
 	if (rc != 0)
-		atomic_fetch_sub(&working, 1);
+		idem_offload_thread_idle();
 	(void)pthread_attr_destroy(&attributes);
 	return rc;
 }

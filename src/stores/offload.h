@@ -29,4 +29,8 @@ int idem_offload_start(struct idem_offload **ret, struct idem_loop *loop, const 
  * call. */
 void idem_offload_cancel(struct idem_offload *offload);
 
+/* For a thread that work() starts: between these two calls, exit(3) and fork(2) wait for it as well. */
+void idem_offload_thread_busy(void);
+void idem_offload_thread_idle(void);
+
 #endif

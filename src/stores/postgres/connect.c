@@ -159,7 +159,9 @@ ask_host(void *data)
 	(void)pthread_mutex_lock(&race->lock);
 	while (!race->over && host->reached.conn == NULL && !host->reached.refused) {
 		(void)pthread_mutex_unlock(&race->lock);
+		idem_offload_thread_busy();
 		idem_postgres_login(&host->login, &reached);
+		idem_offload_thread_idle();
 		(void)pthread_mutex_lock(&race->lock);
 		if (race->over)
 			PQfinish(reached.conn);

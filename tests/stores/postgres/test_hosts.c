@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "../tools/server_scene.h"
@@ -112,6 +113,32 @@ TEST(the_server_that_can_be_written_to_is_found_also_after_a_failover)
 	claim_free(&claim);
 	scene_close(&scene);
 	postgres_server_free(&standby);
+	scene_free(&scene);
+}
+
+/* The thread that logs in at the other host may be inside Kerberos, and outlives the attempt. */
+TEST(a_fork_waits_for_a_slow_host_though_another_one_is_used)
+{
+	struct server_scene scene;
+	struct postgres_server other;
+	uint64_t opened_ms;
+	pid_t child;
+
+	begin(&scene);
+	scene.world.timeout_ms = 200;
+	postgres_server_start_standby(&other, &scene.world.postgres);
+	postgres_server_signal_all(&other, SIGSTOP);
+	opened_ms = scene_now_ms(&scene);
+	open_at_both(&scene, &other);
+	(void)scene_recover(&scene);
+	child = fork();
+	assert_true(child >= 0);
+	if (child == 0)
+		_exit(0);
+	assert_int_equal(waitpid(child, NULL, 0), child);
+	assert_true(scene_now_ms(&scene) - opened_ms >= 500);
+	postgres_server_signal_all(&other, SIGCONT);
+	postgres_server_free(&other);
 	scene_free(&scene);
 }
 
