@@ -7,6 +7,8 @@
 #define DAY_MS 86400000
 /* The most that one write may remove besides its own cell. */
 #define BOUND 4
+/* Enough for a round of the average shard.  Keys fall unevenly, so a round of each shard takes more. */
+#define ROUND_WRITES 40000
 
 static uint64_t
 cells(struct stage *stage)
@@ -71,7 +73,7 @@ TEST_F(the_living_stay_among_the_dead)
 		insert(stage, 1000000 + i * (DEAD / LIVING), DEAD / LIVING, 60000);
 	}
 	memory_world_advance(&stage->world, 3 * (uint64_t)DAY_MS);
-	for (uint64_t number = 0; number < 40000; number++)
+	for (uint64_t number = 0; number < 2 * (uint64_t)ROUND_WRITES; number++)
 		(void)write_once(stage, 20000000 + number);
 	assert_int_equal(cells(stage), LIVING);
 	for (uint64_t i = 0; i < LIVING; i++) {
@@ -80,9 +82,6 @@ TEST_F(the_living_stay_among_the_dead)
 		assert_int_equal(actor_claim(&stage->actor, &request, NULL), IDEM_IN_DOUBT);
 	}
 }
-
-/* New keys enough for the hand to be everywhere, and a little more. */
-#define ROUND_WRITES 40000
 
 static void
 write_often(struct stage *stage, uint64_t count)

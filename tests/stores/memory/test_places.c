@@ -6,13 +6,20 @@
 
 #define REGION_BYTES ((size_t)4 << 20)
 
+/* With the store's own random secret, which memory_world_format() replaces. */
+static bool
+format(struct memory_world *world)
+{
+	return idem_memory_format(world->region, world->len, bytes_of("test")) == IDEM_OK;
+}
+
 static int
 set_up(void **state)
 {
 	static struct memory_world world;
 
 	*state = &world;
-	return memory_world_make(&world, REGION_BYTES) ? 0 : -1;
+	return memory_world_make(&world, REGION_BYTES) && format(&world) ? 0 : -1;
 }
 
 static int
@@ -68,7 +75,7 @@ TEST_F(where_a_key_lies_differs_from_store_to_store)
 	assert_non_null(store);
 	for (uint64_t number = 0; number < KEYS; number++)
 		places[number] = place_of(store, number);
-	assert_true(memory_world_format(*state));
+	assert_true(format(*state));
 	for (uint64_t number = 0; number < KEYS; number++)
 		same += place_of(store, number) == places[number];
 	assert_in_range(same, 0, KEYS / 20);

@@ -4,13 +4,18 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "../../../src/stores/memory/layout.h"
+
 #define BEGIN_MS 1000000
 
 bool
 memory_world_format(struct memory_world *world)
 {
 	__atomic_store_n(world->clock_ms, BEGIN_MS, __ATOMIC_SEQ_CST);
-	return idem_memory_format(world->region, world->len, (struct idem_bytes){"test", 4}) == IDEM_OK;
+	if (idem_memory_format(world->region, world->len, (struct idem_bytes){"test", 4}) != IDEM_OK)
+		return false;
+	((struct region *)world->region)->secret = 0x9e3779b97f4a7c15;
+	return true;
 }
 
 static void *

@@ -13,7 +13,7 @@ struct memory_world {
 /* Maps and formats; false if that failed. */
 bool memory_world_make(struct memory_world *world, size_t len);
 void memory_world_free(struct memory_world *world);
-/* An empty store again, at the time where it began. */
+/* An empty store again, at the time where it began.  Each key has the same place in every run. */
 bool memory_world_format(struct memory_world *world);
 
 /* Another handle, or NULL. */
