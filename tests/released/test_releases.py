@@ -21,7 +21,7 @@ DIFFERENCES = tomllib.loads((lanes.HERE / "differences.toml").read_text("utf-8")
 LISTED = [(test, entry.get("error", "")) for entries in DIFFERENCES.values() for entry in entries for test in entry["tests"]]
 LINE = r":([\d|]+|setup|teardown)$"
 CASES = os.environ.get("IDEM_CASES", "*")
-# Some released tests depend on timing and cannot be fixed any more. If few fail, they run again when the others have ended.
+# Some released tests depend on timing and cannot be fixed any more. If few surprise us, they run again when the others have ended.
 SECOND_TRIES = 20
 
 
@@ -39,15 +39,29 @@ def unlisted(version, file, results):
             and not any(is_named(test, version, file, result) and fails_as_listed(test, error, result) for test, error in LISTED)]
 
 
+def missing(version, file, results):
+    """Each listed difference of the file that did not occur, with the results of the tests that it names."""
+    for test, error in LISTED:
+        if test.startswith(f"{version} {file}::"):
+            named = [result for result in results if is_named(test, version, file, result)]
+            if not any(fails_as_listed(test, error, result) for result in named):
+                yield test, named
+
+
+def surprises(version, file, results):
+    passed = [result for _, named in missing(version, file, results) for result in named if not result["failure"]]
+    return unlisted(version, file, results) + passed
+
+
 @pytest.fixture(scope="session")
 def results(request, tmp_path_factory):
     selected = [item.callspec.params for item in request.session.items if "results" in item.fixturenames]
     first = lanes.run([(each["version"], each["file"]) for each in selected], CASES, tmp_path_factory.mktemp("run"))
-    failed = {(pair, result["name"]) for pair in first if pair[1] not in lanes.OWN for result in unlisted(*pair, first[pair])}
-    if 0 < len(failed) <= SECOND_TRIES:
-        cases = " ".join(name.partition("[")[0] for _, name in failed)
-        second = lanes.run({pair for pair, _ in failed}, cases, tmp_path_factory.mktemp("run"))
-        for pair, name in failed:
+    doubtful = {(pair, result["name"]) for pair in first if pair[1] not in lanes.OWN for result in surprises(*pair, first[pair])}
+    if 0 < len(doubtful) <= SECOND_TRIES:
+        cases = " ".join(name.partition("[")[0] for _, name in doubtful)
+        second = lanes.run({pair for pair, _ in doubtful}, cases, tmp_path_factory.mktemp("run"))
+        for pair, name in doubtful:
             again = [result for result in second[pair] if result["name"] == name]
             if again and not unlisted(*pair, again):
                 warnings.warn(f"{' '.join(pair)}::{name} needed a second try")
@@ -58,11 +72,9 @@ def results(request, tmp_path_factory):
 def complaints(version, file, results):
     for result in unlisted(version, file, results):
         yield f"Not listed in differences.toml: {version} {file}::{result['name']}:{result['line']}\n{result['failure']}"
-    for test, error in LISTED:
-        if test.startswith(f"{version} {file}::"):
-            named = [result for result in results if is_named(test, version, file, result)]
-            if (named or CASES == "*") and not any(fails_as_listed(test, error, result) for result in named):
-                yield f"Listed in differences.toml, but no longer occurs: {test}"
+    for test, named in missing(version, file, results):
+        if named or CASES == "*":
+            yield f"Listed in differences.toml, but no longer occurs: {test}"
     if CASES == "*" and not results:
         yield "No test of this file was run."
 
