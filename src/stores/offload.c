@@ -62,7 +62,7 @@ before_exit(void)
 		sleep_briefly();
 }
 
-/* It waits only shortly after work has begun, so most forks are not delayed by a server that hangs. */
+/* It waits only shortly after work has begun, so one thread that hangs does not delay every fork. */
 static void
 before_fork(void)
 {

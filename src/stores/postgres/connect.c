@@ -161,11 +161,11 @@ ask_host(void *data)
 		(void)pthread_mutex_unlock(&race->lock);
 		idem_offload_thread_busy();
 		idem_postgres_login(&host->login, &reached);
-		idem_offload_thread_idle();
 		(void)pthread_mutex_lock(&race->lock);
 		if (race->over)
 			PQfinish(reached.conn);
-		else
+		idem_offload_thread_idle();
+		if (!race->over)
 			hand_over(host, &reached);
 	}
 	(void)pthread_mutex_unlock(&race->lock);
