@@ -49,7 +49,9 @@ def missing(version, file, results):
 
 
 def surprises(version, file, results):
-    passed = [result for _, named in missing(version, file, results) for result in named if not result["failure"]]
+    """Only an open difference may be missing by chance: an accepted one that is missing may be a fault that is back."""
+    still_open = {test for entry in DIFFERENCES.get("open", []) for test in entry["tests"]}
+    passed = [result for test, named in missing(version, file, results) if test in still_open for result in named if not result["failure"]]
     return unlisted(version, file, results) + passed
 
 

@@ -145,7 +145,7 @@ TEST_F(once_what_filled_it_is_over_every_new_key_finds_room)
 	for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
 		for (uint64_t number = 0; number < 70; number++) {
 			assert_true(memory_world_format(&stage->world));
-			(void)fill(stage, 1, sizes[i]);
+			(void)fill(stage, (number + 1) * 1000000, sizes[i]);
 			memory_world_advance(&stage->world, TTL_MS + LEASE_MS);
 			assert_int_equal(execute(&stage->actor, 100000 + number, 100), IDEM_RECORDED);
 			assert_replays(&stage->actor, 100000 + number, 100);
