@@ -372,6 +372,13 @@ postgres_server_signal_all(const struct postgres_server *server, int signal)
 	FILE *children;
 
 	forget_connection(); /* who is stopped would never answer */
+	if (signal == SIGSTOP) {
+		siginfo_t stopped;
+
+		/* Stop the postmaster first, or it could start a backend that keeps running. */
+		assert_int_equal(kill(server->pid, SIGSTOP), 0);
+		assert_int_equal(waitid(P_PID, (id_t)server->pid, &stopped, WSTOPPED | WEXITED | WNOWAIT), 0);
+	}
 	(void)snprintf(path, sizeof path, "/proc/%d/task/%d/children", (int)server->pid, (int)server->pid);
 	children = fopen(path, "re");
 	assert_non_null(children);
