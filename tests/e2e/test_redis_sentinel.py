@@ -96,7 +96,8 @@ def test_an_ordered_switch_loses_nothing_while_writes_are_paused(guarded, tally,
     watched.sentinels[0].cli("SENTINEL", "FAILOVER", "main")
     wait_until(lambda: watched.master() not in (None, master), 30, "another master")
     load.go_on()
-    wait_until(lambda: master.cli("ROLE").startswith("slave"), 30, "the old master to follow")
+    # A Sentinel disconnects all clients of a server that it turns into a replica, so one query may fail.
+    wait_until(lambda: master.cli("ROLE", check=False).startswith("slave"), 30, "the old master to follow")
     load.go_on()
     load.end(tally)
 
