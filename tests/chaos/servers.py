@@ -135,11 +135,6 @@ class Node(Standby):
         shutil.rmtree(self.dir + "/data", ignore_errors=True)
         (Standby if self.primary else Postgres).make_data(self)
 
-    def _signal_all(self, number):
-        """The postmaster first, so that it starts no process that is missed."""
-        self.process.send_signal(number)
-        super()._signal_all(number)
-
 
 class Pair:
     """A PostgreSQL primary and its standby."""

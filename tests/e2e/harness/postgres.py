@@ -174,7 +174,7 @@ class Postgres:
         self.process.wait()
 
     def freeze(self):
-        """Stops the postmaster first, or it could start a backend that keeps running."""
+        """Stops all processes: the postmaster first, or it could start a backend that keeps running."""
         self.process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
         self._signal_all(signal.SIGSTOP)

@@ -371,6 +371,7 @@ postgres_server_signal_all(const struct postgres_server *server, int signal)
 	char path[64], line[4096];
 	FILE *children;
 
+	assert_true(server->pid > 0);
 	forget_connection(); /* who is stopped would never answer */
 	if (signal == SIGSTOP) {
 		siginfo_t stopped;
