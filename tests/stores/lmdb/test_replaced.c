@@ -258,16 +258,19 @@ TEST(an_overwritten_idem_run_is_told_with_the_cure)
 {
 	struct bench bench;
 	struct run *run;
+	pthread_rwlock_t *gate;
 	char name[128];
 	int fd, status;
 	pid_t child;
 
 	bench_fill(&bench);
+	gate = &idem_lmdb_downcast(bench.crowd.actor.store)->env->gate;
 	(void)snprintf(name, sizeof name, "%s/idem.run", bench.world.path);
 	fd = open(name, O_RDWR | O_CLOEXEC);
 	assert_true(fd >= 0);
 	run = mmap(NULL, sizeof *run, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	assert_true(run != MAP_FAILED);
+	assert_int_equal(pthread_rwlock_wrlock(gate), 0); /* or the writer could repair the mutex first */
 	child = fork();
 	assert_true(child >= 0);
 	if (child == 0)
@@ -276,6 +279,7 @@ TEST(an_overwritten_idem_run_is_told_with_the_cure)
 	assert_int_equal(status, 0);
 	assert_int_equal(pthread_mutex_lock(&run->turn), EOWNERDEAD);
 	assert_int_equal(pthread_mutex_unlock(&run->turn), 0); /* as it is: glibc gives it up */
+	assert_int_equal(pthread_rwlock_unlock(gate), 0);
 	for (int i = 0; i < 3; i++)
 		assert_fails(&bench, IDEM_E_UNAVAILABLE);
 	assert_int_equal(idem_poll_loop_run(bench.crowd.actor.loop, NULL, 600), IDEM_PENDING);
