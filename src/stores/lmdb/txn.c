@@ -9,6 +9,9 @@
 #include "../shared_lock.h"
 #include "layout.h"
 
+/* One is enough, unless another process outgrows the new map at once. */
+#define REMAPS_MAX 3
+
 /* What it protects is LMDB's, which looks after its own dead: there is nothing to repair. */
 static int
 take_turn(struct lmdb_env *env)
@@ -65,11 +68,6 @@ begin(struct lmdb_env *env, MDB_txn **ret_txn)
 		mdb_txn_abort(*ret_txn);
 		rc = MDB_MAP_RESIZED;
 	}
-	if (rc == MDB_MAP_RESIZED) {
-		rc = remap(env);
-		if (rc == 0)
-			rc = mdb_txn_begin(env->mdb, NULL, 0, ret_txn);
-	}
 	if (rc != 0)
 		return rc;
 	rc = choose_strictness(env);
@@ -78,8 +76,8 @@ begin(struct lmdb_env *env, MDB_txn **ret_txn)
 	return rc;
 }
 
-int
-idem_lmdb_txn_begin(struct lmdb_env *env, MDB_txn **ret_txn)
+static int
+begin_in_turn(struct lmdb_env *env, MDB_txn **ret_txn)
 {
 	int rc = take_turn(env);
 
@@ -92,6 +90,23 @@ idem_lmdb_txn_begin(struct lmdb_env *env, MDB_txn **ret_txn)
 		rc = begin(env, ret_txn);
 	if (rc != 0)
 		end_turn(env);
+	return rc;
+}
+
+/*
+ * Remapping waits for this process's readers, and one of them may be checking the whole store.  So it is done
+ * without the turn, which the writers of all other processes need.
+ */
+int
+idem_lmdb_txn_begin(struct lmdb_env *env, MDB_txn **ret_txn)
+{
+	int rc = begin_in_turn(env, ret_txn);
+
+	for (int remaps = 0; rc == MDB_MAP_RESIZED && remaps < REMAPS_MAX; remaps++) {
+		rc = remap(env);
+		if (rc == 0)
+			rc = begin_in_turn(env, ret_txn);
+	}
 	return rc;
 }
 

@@ -326,6 +326,7 @@ ask_while_it_is_held(struct bench *bench, struct holder *holder)
 	(void)pthread_barrier_wait(&holder->meeting);
 	outgrow(bench, 50, 100000);
 	assert_int_equal(store->ops->cas(store, &question.io), IDEM_PENDING);
+	outgrow(bench, 50, 200); /* other processes can write while this one waits to remap */
 	(void)pthread_barrier_wait(&holder->meeting);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_ok(idem_poll_loop_run(bench->actor.loop, &question.answered, 30000));
