@@ -139,7 +139,8 @@ class Gateway:
 
     def kill(self):
         """SIGKILL to the master and to each worker. start() may follow."""
-        pids = [self.pid(), *self.workers()]  # the master first: it would start other workers
+        freeze(self.pid())  # or it could start a worker that survives
+        pids = [self.pid(), *self.workers()]
         for pid in pids:
             try:
                 os.kill(pid, signal.SIGKILL)
