@@ -72,7 +72,7 @@ class Fault:
 
     def kill_gateway(self):
         nginx = self.world.gateways[self.gateway]
-        freeze(nginx.pid())  # or it could start a worker that survives
+        freeze(nginx.pid())  # so that the list of workers stays complete
         self.workers, hit = nginx.workers(), self._executing()
         nginx.kill()
         time.sleep(self.seconds / 2)  # it starts while the other fault lasts

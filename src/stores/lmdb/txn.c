@@ -9,7 +9,7 @@
 #include "../shared_lock.h"
 #include "layout.h"
 
-/* One is enough, unless another process outgrows the new map at once. */
+/* One remap is enough, unless another process outgrows the new map at once. */
 #define REMAPS_MAX 3
 
 /* What it protects is LMDB's, which looks after its own dead: there is nothing to repair. */

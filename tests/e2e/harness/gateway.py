@@ -138,7 +138,7 @@ class Gateway:
         return children(master or self.pid())
 
     def kill(self):
-        """SIGKILL to the master and to each worker. start() may follow."""
+        """SIGKILL to the master, which must be alive, and to each worker. start() may follow."""
         freeze(self.pid())  # or it could start a worker that survives
         pids = [self.pid(), *self.workers()]
         for pid in pids:

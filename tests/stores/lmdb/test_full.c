@@ -291,7 +291,7 @@ is_answered(struct idem_io *io)
 	((struct question *)(void *)io)->answered = true;
 }
 
-/* Stands for the writer, which has the gate while it waits for the disk. */
+/* Stands for a thread that holds the gate for long: the writer waiting for the disk, or idem verify. */
 struct holder {
 	int (*lock)(pthread_rwlock_t *gate);
 	pthread_rwlock_t *gate;
@@ -326,7 +326,7 @@ ask_while_it_is_held(struct bench *bench, struct holder *holder)
 	(void)pthread_barrier_wait(&holder->meeting);
 	outgrow(bench, 50, 100000);
 	assert_int_equal(store->ops->cas(store, &question.io), IDEM_PENDING);
-	outgrow(bench, 50, 200); /* other processes can write while this one waits to remap */
+	outgrow(bench, 50, 200); /* other processes can write while this one waits for the gate */
 	(void)pthread_barrier_wait(&holder->meeting);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_ok(idem_poll_loop_run(bench->actor.loop, &question.answered, 30000));
