@@ -185,6 +185,7 @@ def test_kills_of_all_of_nginx_under_load_lose_no_answer_and_execute_nothing_twi
     gateway = guarded("idempotency_lease 500ms; idempotency_wait 200ms;", http=store_line(size="128m"))
     load, chooser = Load([gateway]), random.Random(7)
     for _ in range(kills):
+        load.go_on(1)  # a new nginx may take longer than the pause below to serve its first request
         settle(chooser.uniform(0, 0.2))
         gateway.kill()
         gateway.start()
@@ -375,6 +376,7 @@ def test_quick_stops_under_load_end_each_worker_in_order(guarded, tally, times):
     gateway = guarded("idempotency_lease 500ms; idempotency_wait 200ms;")
     load, chooser = Load([gateway]), random.Random(7)
     for _ in range(times):
+        load.go_on(1)
         settle(chooser.uniform(0.02, 0.1))
         gateway.stop()
         gateway.start()

@@ -48,6 +48,11 @@ class Load:
         for thread in self.threads:
             thread.join(60)
 
+    def go_on(self, count=100):
+        """Returns when so many more keys were answered for."""
+        before = len(self.answers)
+        wait_until(lambda: len(self.answers) > before + count, 30, "answers")
+
     def _run(self, seed):
         chooser = random.Random(seed)
         while not self.over.is_set():
@@ -97,11 +102,6 @@ class PatientLoad(Load):
             self.refused += 1
         else:
             super()._check(n, known, response)
-
-    def go_on(self, count=100):
-        """Returns when so many more keys were answered for."""
-        before = len(self.answers)
-        wait_until(lambda: len(self.answers) > before + count, 30, "answers")
 
     def end(self, tally):
         """No client saw anything wrong, what was answered is answered so again, and nothing was executed twice."""
