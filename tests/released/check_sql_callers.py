@@ -64,7 +64,7 @@ def observe(handler, gateway_age, version, directory):
 @pytest.mark.parametrize("handler", HANDLERS)
 def test_a_handler_gets_the_same_results(handler, schema, tmp_path_factory):
     directory = tmp_path_factory.getbasetemp()
-    assert observe(handler, "new", schema, directory) == observe(handler, "old", 2 if (RELEASE, schema) == ("0.2.0", 2) else "old", directory)
+    assert observe(handler, "new", schema, directory) == observe(handler, "old", 2 if RELEASE != "0.1.0" and schema == 2 else "old", directory)
 
 
 def test_idem_init_creates_the_schema_of_the_release_by_default():

@@ -11,6 +11,7 @@ import pytest
 RELEASES = {
     "0.1.0": "199c954",
     "0.2.0": "b7b6dd9",
+    "0.3.0": "27d1227",
 }
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
