@@ -120,7 +120,16 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "retry with a new token may be executed again"),
         ngx_string("write \"idempotency_token off;\" in this location, or "
                    "repeat \"idempotency_token\" and its scope in it"
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) }
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+
+    [NGX_HTTP_IDEMPOTENCY_TOKEN_READ_EARLY] = {
+        "token-read-early",
+        ngx_string("it may depend on a read of $%s before the token was "
+                   "verified, so callers would share it, and their requests "
+                   "are refused"),
+        ngx_string("read $%s only in a location that has "
+                   "\"idempotency_token\": move each \"set\" or \"if\" that "
+                   "uses it there, also if it does so through a \"map\"") }
 };
 
 

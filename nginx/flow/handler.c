@@ -191,7 +191,7 @@ ngx_http_idempotency_before_content(ngx_http_request_t *r)
                                        !ngx_http_idempotency_admitted(r, 1))
                != NGX_OK)
         {
-            return NGX_ERROR;
+            return NGX_HTTP_INTERNAL_SERVER_ERROR;
         }
 
         ngx_http_idempotency_wrap_handler(r, ctx->exec);

@@ -227,7 +227,8 @@ ngx_http_idempotency_retrace(ngx_http_request_t *r,
 
         rc = ngx_http_idempotency_same_caller(ctx, ctx->hop);
         if (rc == NGX_ERROR) {
-            return NGX_ERROR;
+            ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ANSWERED);
+            return NGX_HTTP_INTERNAL_SERVER_ERROR;
         }
 
         if ((!ctx->hop->denied && !ngx_http_idempotency_admitted(r, 1))

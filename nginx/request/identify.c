@@ -41,6 +41,13 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         return rc;
     }
 
+    if (conf->key_space
+        && ngx_http_idempotency_check_stale(ctx, conf->key_space, &ctx->scope)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     if (ngx_http_idempotency_make_id(ctx, ctx->scope, &key, &ctx->id)
         != NGX_OK)
     {

@@ -56,6 +56,11 @@ ngx_uint_t ngx_http_idempotency_has_login(ngx_http_request_t *r);
 ngx_uint_t ngx_http_idempotency_is_from_login(ngx_http_request_t *r,
     ngx_http_variable_t *v);
 
+/* stale.c */
+
+ngx_int_t ngx_http_idempotency_check_stale(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_complex_value_t *expression, ngx_str_t *scope);
+
 /* trust.c */
 
 ngx_int_t ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,

@@ -30,6 +30,12 @@ ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_key_t *expression, ngx_str_t *scope,
     enum idem_trust *trust)
 {
+    if (ngx_http_idempotency_check_stale(ctx, expression->value, scope)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     if (expression->unverified) {
         *trust = IDEM_TRUST_ANY;
 

@@ -34,6 +34,16 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
         return NGX_ERROR;
     }
 
+    /* the caller is not to blame for a scope that the configuration emptied */
+
+    if (ctx->scope.len == 0
+        && ngx_http_idempotency_check_stale(ctx, conf->scope->value,
+                                            &ctx->scope)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     if (ctx->scope.len == 0 && conf->scope_required) {
         return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
                                             IDEM_PROBLEM_SCOPE_MISSING, NULL);

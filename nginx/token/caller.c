@@ -129,36 +129,66 @@ ngx_int_t
 ngx_http_idempotency_token_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data)
 {
+    ngx_str_t                         value;
+    ngx_http_idempotency_verifier_t  *verifier;
+
+    r = r->main;
+    verifier = ngx_http_idempotency_current_verifier(r);
+
+    if (ngx_http_idempotency_token_value(r, verifier, data, &value) != NGX_OK
+        || ngx_http_idempotency_note_read(r, verifier, data, &value) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    v->data = value.data;
+    v->len = value.len;
+    v->valid = 1;
+    v->no_cacheable = 0;
+    v->not_found = (value.len == 0);
+
+    return NGX_OK;
+}
+
+
+/* The location that guards decides, also after an internal redirect. */
+
+ngx_http_idempotency_verifier_t *
+ngx_http_idempotency_current_verifier(ngx_http_request_t *r)
+{
     ngx_http_idempotency_ctx_t       *ctx;
-    ngx_http_idempotency_bearer_t    *bearer;
     ngx_http_idempotency_loc_conf_t  *conf;
 
-    /* the location that guards decides, also after an internal redirect */
-
     ctx = ngx_http_idempotency_get_ctx(r);
+    conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
-    conf = (ctx && ctx->conf->verifier)
-           ? ctx->conf
-           : ngx_http_get_module_loc_conf(r->main, ngx_http_idempotency_module);
+    return (ctx && ctx->conf->verifier) ? ctx->conf->verifier : conf->verifier;
+}
 
-    v->not_found = 1;
 
-    if (conf->verifier == NULL) {
+/* Of the n-th of mcf->token_vars.  Empty without a verifier or a good token. */
+
+ngx_int_t
+ngx_http_idempotency_token_value(ngx_http_request_t *r,
+    ngx_http_idempotency_verifier_t *verifier, ngx_uint_t n, ngx_str_t *value)
+{
+    ngx_http_idempotency_bearer_t  *bearer;
+
+    ngx_str_set(value, "");
+
+    if (verifier == NULL) {
         return NGX_OK;
     }
 
-    bearer = ngx_http_idempotency_bearer(r->main, conf->verifier);
+    bearer = ngx_http_idempotency_bearer(r, verifier);
     if (bearer == NULL) {
         return NGX_ERROR;
     }
 
     if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
-        v->data = ngx_http_idempotency_bearer_value(bearer, data);
-        v->len = (*v->data == NGX_HTTP_IDEMPOTENCY_UNUSABLE)
-                 ? 0 : ngx_strlen(v->data);
-        v->valid = 1;
-        v->no_cacheable = 0;
-        v->not_found = (v->len == 0);
+        value->data = ngx_http_idempotency_bearer_value(bearer, n);
+        value->len = (*value->data == NGX_HTTP_IDEMPOTENCY_UNUSABLE)
+                     ? 0 : ngx_strlen(value->data);
     }
 
     return NGX_OK;

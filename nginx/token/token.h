@@ -130,6 +130,20 @@ typedef struct {
 } ngx_http_idempotency_bearer_t;
 
 
+/* The reads of one of the token's variables during a request. */
+typedef struct {
+    ngx_str_t                        last;     /* what the last one got */
+    unsigned                         done:1;   /* there was one */
+    unsigned                         varied:1; /* an earlier one got another */
+} ngx_http_idempotency_read_t;
+
+
+typedef struct {
+    uint32_t                         checksum; /* of the request, at the first */
+    ngx_http_idempotency_read_t      each[];   /* as in mcf->token_vars */
+} ngx_http_idempotency_reads_t;
+
+
 /* What an operator must know about a key file. */
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_KEYS_MISSING = 0,
@@ -162,6 +176,10 @@ ngx_int_t ngx_http_idempotency_token_tenant(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t n, ngx_keyval_t *claim);
 ngx_int_t ngx_http_idempotency_token_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data);
+ngx_http_idempotency_verifier_t *ngx_http_idempotency_current_verifier(
+    ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_token_value(ngx_http_request_t *r,
+    ngx_http_idempotency_verifier_t *verifier, ngx_uint_t n, ngx_str_t *value);
 
 /* conf.c */
 
@@ -184,6 +202,14 @@ void ngx_http_idempotency_start_verifiers(ngx_cycle_t *cycle,
     ngx_http_idempotency_main_conf_t *mcf);
 void ngx_http_idempotency_refresh_keys(ngx_http_idempotency_key_file_t *file,
     ngx_log_t *log);
+
+/* reads.c */
+
+ngx_int_t ngx_http_idempotency_note_read(ngx_http_request_t *r,
+    ngx_http_idempotency_verifier_t *verifier, ngx_uint_t n, ngx_str_t *value);
+ngx_http_idempotency_reads_t *ngx_http_idempotency_find_reads(
+    ngx_http_request_t *r);
+uint32_t ngx_http_idempotency_request_checksum(ngx_http_request_t *r);
 
 /* report.c */
 

@@ -1,0 +1,109 @@
+
+/*
+ * Remembers what the token's variables held when the configuration read them.
+ * They are empty, or come from another "idempotency_token", until the request
+ * reaches the location that guards it.  scope/stale.c draws the conclusions.
+ */
+
+
+#include "token.h"
+
+
+static void ngx_http_idempotency_reads_mark(void *data);
+
+
+/* Notes a read of the n-th variable of mcf->token_vars. */
+
+ngx_int_t
+ngx_http_idempotency_note_read(ngx_http_request_t *r,
+    ngx_http_idempotency_verifier_t *verifier, ngx_uint_t n, ngx_str_t *value)
+{
+    size_t                             size;
+    ngx_pool_cleanup_t                *cln;
+    ngx_http_idempotency_read_t       *read;
+    ngx_http_idempotency_reads_t      *reads;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+    reads = ngx_http_idempotency_find_reads(r);
+
+    if (reads == NULL) {
+
+        /* no later read can give the variable a better value */
+
+        if ((verifier && mcf->verifiers.nelts == 1) || r->header_sent) {
+            return NGX_OK;
+        }
+
+        size = sizeof(*reads) + mcf->token_vars.nelts * sizeof(*read);
+
+        cln = ngx_pool_cleanup_add(r->pool, size);
+        if (cln == NULL) {
+            return NGX_ERROR;
+        }
+
+        cln->handler = ngx_http_idempotency_reads_mark;
+
+        reads = cln->data;
+        ngx_memzero(reads, size);
+
+        reads->checksum = ngx_http_idempotency_request_checksum(r);
+    }
+
+    read = &reads->each[n];
+
+    read->varied |= read->done
+                    && !ngx_http_idempotency_equal(&read->last, value);
+    read->last = *value;
+    read->done = 1;
+
+    return NGX_OK;
+}
+
+
+/* Kept among the pool's cleanups, which internal redirects do not clear. */
+
+ngx_http_idempotency_reads_t *
+ngx_http_idempotency_find_reads(ngx_http_request_t *r)
+{
+    ngx_pool_cleanup_t  *cln;
+
+    for (cln = r->pool->cleanup; cln; cln = cln->next) {
+        if (cln->handler == ngx_http_idempotency_reads_mark) {
+            return cln->data;
+        }
+    }
+
+    return NULL;
+}
+
+
+/* Changes when a module rewrites the request's arguments or headers. */
+
+uint32_t
+ngx_http_idempotency_request_checksum(ngx_http_request_t *r)
+{
+    uint32_t          crc;
+    ngx_table_elt_t  *h;
+
+    ngx_crc32_init(crc);
+    ngx_crc32_update(&crc, r->args.data, r->args.len);
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        ngx_crc32_update(&crc, h->key.data, h->key.len);
+        ngx_crc32_update(&crc, h->value.data, h->value.len);
+    }
+
+    return crc;
+}
+
+
+/* It has a body, so that no linker merges it with another empty handler. */
+
+static void
+ngx_http_idempotency_reads_mark(void *data)
+{
+    ngx_http_idempotency_reads_t  *reads = data;
+
+    reads->checksum = 0;
+}
