@@ -11,7 +11,7 @@ import socket
 from harness.client import Http1, Http2, Response
 
 from .backend import DECLINED, MARK, Reply
-from .generator import MAX_RESPONSE
+from .generator import MAX_RESPONSE, SIGNER
 
 CALLERS = ["alice", "bob", "anonymous"]
 
@@ -125,7 +125,7 @@ class Trial:
         if gateway is self.plain:
             headers.append(("Connection", "close"))  # it may leave a truncated FastCGI response open
         if caller != "anonymous":
-            headers += [("Cookie", f"user={caller}"),
+            headers += [("Cookie", f"user={caller}"), ("X-Token", SIGNER.sign(json.dumps({"sub": caller}).encode())),
                         ("Authorization", "Basic " + base64.b64encode(f"{caller}:secret".encode()).decode())]
         # A new URI keeps plain nginx from answering out of its cache.
         target = f"/s0/?{self.key if gateway is self.guarded else exchange.number}"
@@ -143,6 +143,11 @@ class Trial:
 
     def failed(self, exchange):
         return self.stalls or any(visit.reply.fault or visit.reply.status in (500, 502) for visit in exchange.visits)
+
+    def lacks_scope(self, exchange):
+        """Idem had a reason to refuse it, which plain nginx has not."""
+        return (self.route.has_token and exchange.caller == "anonymous"
+                or self.route.reads_early and "before the token was verified" in self.guarded.log())
 
     def earlier(self, now):
         """The requests before this one that may have used its scope."""
@@ -177,14 +182,14 @@ class Trial:
     def is_whole(self, now):
         body = now.response.body.decode()
         if now.broke:
-            assert any(visit.reply.fault and (visit.reply.stream or visit.reply.size >= MAX_RESPONSE)
+            assert any(visit.reply.fault and (visit.reply.stream or visit.reply.size >= MAX_RESPONSE or self.lacks_scope(now))
                        for visit in now.visits), "no answer"
         for location, _, number in MARK.findall(body):
             script, _ = self.backend.requests[int(number)]
             assert "<end>" in body and body.count(".") == script[location].size, "a truncated response looks complete"
 
     def answers_as_plain_nginx(self, now):
-        if not self.earlier(now) and not self.failed(now):
+        if not self.earlier(now) and not self.failed(now) and not self.lacks_scope(now):
             plain = self.without_guard(now.caller, now.script)
             # Plain nginx can break off a sliced response in a named location.
             if not self.failed(plain) and plain.response.status != 502 and not (plain.broke and self.route.slices):
@@ -205,7 +210,8 @@ class Trial:
         visits = [visit for each in [*self.earlier(now), now] for visit in each.visits if self.locations[visit.location].guarded]
         if not self.stalls and all(visit.reply.status in (429, 503) and not visit.reply.fault for visit in visits):
             assert now.problem != "outcome-unknown", "in doubt although nothing was executed"
-        assert now.problem in (None, "outcome-unknown", "response-not-kept", *["key-reused"] * self.shared), "an unexpected error"
+        expected = [None, "outcome-unknown", "response-not-kept", *["key-reused"] * self.shared, *["token-invalid"] * self.lacks_scope(now)]
+        assert now.problem in expected, "an unexpected error"
 
     def caches_nothing(self):
         numbers = {each.number for each in self.history}

@@ -4,10 +4,15 @@ A route is a chain of locations. Each leads to the next in one of nginx's ways, 
 control, subrequests, the guard and its scope are then spread over the chain. A new way is a method listed in Route.HOPS.
 """
 import dataclasses
+import json
 import random
+import re
+
+from harness.tokens import Signer
 
 MAX_RESPONSE = 16384
-FILES = {"users": "alice:{PLAIN}secret\nbob:{PLAIN}secret\n", "page.html": "<file>",
+SIGNER = Signer("HS256", kid=None)  # the backend reads only short FastCGI parameters
+FILES = {"users": "alice:{PLAIN}secret\nbob:{PLAIN}secret\n", "page.html": "<file>", "jwks.json": json.dumps(SIGNER.jwk),
          **{f"s{n}/index.php": "" for n in range(5)}}
 
 ACCESS = [
@@ -55,6 +60,8 @@ class Route:
         self.slices, self.streams = self.chance(0.12), self.chance(0.4)
         self.became_get = False  # by a redirect to a URI
         self.may_repeat = False  # the operator has allowed a second execution
+        self.has_token = False
+        self.reads_early = False  # the scope may be computed before the token is verified
 
         here = self.location("/s0/")
         for _ in range(self.pick(0, 1, 1, 1, 2, 2, 3)):
@@ -234,12 +241,50 @@ class Route:
 
         # Callers are told apart everywhere, nowhere, or only in the locations of applications.
         scope = self.pick("everywhere", "nowhere", *([] if level == "one location" else ["apps", "apps"]))
-        self.pick(self.http, self.server).append(f"idempotency_scope {'$cookie_user' if scope == 'everywhere' else 'all'};")
         for location in self.locations:
             location.shared = scope == "nowhere" or (scope == "apps" and location.role != "app")
+        if scope != "nowhere" and self.chance(0.6):
+            self.built_scope([location for location in self.locations if not location.shared], everywhere=scope == "everywhere")
+            return
+        self.pick(self.http, self.server).append(f"idempotency_scope {'$cookie_user' if scope == 'everywhere' else 'all'};")
+        for location in self.locations:
             if scope == "apps" and location.role == "app":
                 caller = "$account" if ACCESS[0][1] in location.lines else self.pick("$cookie_user", "$remote_user")
                 location.lines.append(f"idempotency_scope {caller};")
+
+    def built_scope(self, locations, everywhere):
+        """Those locations get a scope that set and map derive from a cookie or a token. Each directive stands at any level."""
+        levels = {"http": [self.http], "server": [self.server], "first": [self.locations[0].lines],
+                  "each": [location.lines for location in locations]}
+        variable = self.pick("$cookie_user", "$idempotency_caller", "$idempotency_caller", "$subject")
+        self.has_token = variable != "$cookie_user"
+        token_level = self.pick("http", "server", "each", "each") if self.has_token else "http"
+        steps = []
+        for number in range(self.pick(0, 1, 1, 2, 3)):
+            value, variable = self.pick(variable, f'"$host {variable}"'), f"$step{number}"
+            level = self.pick("http", "server", "first", "each")
+            if level == "http":
+                self.http.append(f"map $host {variable} {{ default {value}; }}")
+            else:
+                # A value must be set before it is used.
+                level = max([level, *(earlier for earlier, _ in steps)], key=list(levels).index)
+                steps.append((level, f"set {variable} {value};"))
+        if self.chance(0.2):  # this read makes nginx cache the maps
+            steps.append((max([self.pick("server", "each"), *(level for level, _ in steps)], key=list(levels).index), f"set $log {variable};"))
+        for level, line in reversed(steps):
+            for lines in levels[level]:
+                lines.insert(0, line)
+        self.reads_early = token_level == "each" and any(level != "each" for level, _ in steps)
+
+        if self.has_token:
+            self.http.append("idempotency_token_claim $subject /sub;")
+            for lines in levels[token_level]:
+                lines.append("idempotency_token jwks.json header=X-Token;")
+        scope_level = self.pick("http", "server", "each") if everywhere and token_level != "each" else "each"
+        if scope_level == "each":
+            self.http.append("idempotency_scope all;")
+        for lines in levels[scope_level]:
+            lines.append(f"idempotency_scope {variable};")
 
     def refusals(self):
         for location in self.locations:
@@ -262,7 +307,7 @@ class Route:
     def text(self, addresses, guarded):
         """The contents of http{} and of server{}."""
         def joined(lines):
-            text = "\n".join(line for line in lines if guarded or not line.lstrip().startswith("idempotency"))
+            text = "\n".join(line for line in lines if guarded or not re.match(r"\s*idempotency(?!_token_claim)", line))
             for name, address in addresses.items():
                 text = text.replace(f"{{{name}}}", address)
             return text
