@@ -54,6 +54,7 @@ module_sources = files(
   'request/identify.c',
   'request/jsonrpc.c',
   'request/key.c',
+  'request/keyless.c',
   'request/location.c',
   'request/namespace.c',
   'request/nested.c',

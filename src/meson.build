@@ -20,6 +20,7 @@ core_sources = files(
   'engine/json.c',
   'engine/judge.c',
   'engine/key.c',
+  'engine/key_header.c',
   'engine/members.c',
   'engine/multipart.c',
   'engine/outcome.c',

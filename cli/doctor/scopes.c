@@ -23,7 +23,8 @@ take_warning(struct findings *findings, json_t *warning)
 	                &location, "problem", &problem, "cure", &cure) != 0)
 		found_problem(findings, "see nginx's error log, and upgrade idem",
 		              "nginx reports a warning in an unknown format");
-	else if (strcmp(code, "no-record") == 0)
+	else if (strcmp(code, "no-record") == 0 || strcmp(code, "key-not-found") == 0 ||
+	         strcmp(code, "body-varies") == 0)
 		found_warning(findings, cure,
 		              "location \"%s\" of server \"%s\" can execute a request twice: %s", location,
 		              server, problem);
@@ -51,16 +52,32 @@ read_pid(const char *path)
 	return pid;
 }
 
+static void
+remove_equal(json_t *array, const json_t *value)
+{
+	for (size_t i = 0; i < json_array_size(array); i++)
+		if (json_equal(json_array_get(array, i), value)) {
+			(void)json_array_remove(array, i);
+			return;
+		}
+}
+
 /* The memfd of nginx/counters/warnings.c. */
 static void
 take_warnings(struct findings *findings, int fd)
 {
-	json_t *warning;
+	json_t *warning, *current = json_array();
 
 	while ((warning = json_loadfd(fd, JSON_DISABLE_EOF_CHECK, NULL)) != NULL) {
-		take_warning(findings, warning);
+		if (json_object_del(warning, "withdrawn") == 0)
+			remove_equal(current, warning);
+		else if (json_array_append(current, warning) != 0)
+			take_warning(findings, warning);
 		json_decref(warning);
 	}
+	for (size_t i = 0; i < json_array_size(current); i++)
+		take_warning(findings, json_array_get(current, i));
+	json_decref(current);
 }
 
 void

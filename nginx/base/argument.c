@@ -111,6 +111,27 @@ ngx_http_idempotency_is_of_key(ngx_http_idempotency_key_t *key,
 }
 
 
+/* Replaces *text by a longer one.  Words are separated by a space. */
+
+ngx_int_t
+ngx_http_idempotency_append_word(ngx_conf_t *cf, ngx_str_t *text,
+    ngx_str_t *word)
+{
+    ngx_str_t  before;
+
+    before = *text;
+
+    if (before.len == 0) {
+        *text = *word;
+        return NGX_OK;
+    }
+
+    return ngx_http_idempotency_format(cf->pool, text,
+                                       before.len + 1 + word->len, "%V %V",
+                                       &before, word);
+}
+
+
 /* Is there a variable of this name? */
 
 ngx_uint_t

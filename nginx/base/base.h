@@ -125,6 +125,8 @@ ngx_uint_t ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
     ngx_int_t index);
 ngx_uint_t ngx_http_idempotency_is_of_key(ngx_http_idempotency_key_t *key,
     ngx_http_complex_value_t *expression);
+ngx_int_t ngx_http_idempotency_append_word(ngx_conf_t *cf, ngx_str_t *text,
+    ngx_str_t *word);
 ngx_uint_t ngx_http_idempotency_is_defined(ngx_conf_t *cf, ngx_str_t *name);
 ngx_uint_t ngx_http_idempotency_is_name(u_char ch);
 struct idem_pointer *ngx_http_idempotency_pointer(ngx_conf_t *cf,

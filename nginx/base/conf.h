@@ -127,8 +127,9 @@ typedef struct {
     ngx_uint_t                       nparts;
     ngx_uint_t                       json;     /* one of them has a pointer */
 
+    ngx_str_t                        text;     /* as written, for messages */
+
     /* of a scope that a directive has set */
-    ngx_str_t                        text;
     ngx_uint_t                       required;
     ngx_uint_t                       verified;
     ngx_uint_t                       unverified;

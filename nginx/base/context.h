@@ -91,6 +91,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    deferred:1;      /* a location has left the claim to the next */
     unsigned    refused:1;       /* by access control */
     unsigned    keyless:1;       /* a location has passed it without a key */
+    unsigned    lacks_key:1;     /* and it would have been guarded with one */
     unsigned    met_token:1;     /* a location on its way verifies tokens */
     unsigned    fallback:1;      /* the fallback scope names its caller */
     unsigned    relayed:1;       /* its client is an Idem */

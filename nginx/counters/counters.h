@@ -107,6 +107,8 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED,
     NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED,
     NGX_HTTP_IDEMPOTENCY_TOKEN_READ_EARLY,
+    NGX_HTTP_IDEMPOTENCY_KEY_NOT_FOUND,
+    NGX_HTTP_IDEMPOTENCY_BODY_VARIES,
     NGX_HTTP_IDEMPOTENCY_WARNINGS
 } ngx_http_idempotency_warning_e;
 
@@ -115,12 +117,17 @@ typedef enum {
 #define NGX_HTTP_IDEMPOTENCY_TENANTS  65536
 
 
+/* Bytes of a warning's subject, with the null byte at its end. */
+#define NGX_HTTP_IDEMPOTENCY_SUBJECT  168
+
+
 /* One warning about one location, in shared memory. */
 
 typedef struct {
     ngx_atomic_t                     taken;    /* by the worker that gives it */
     ngx_atomic_t                     given;    /* subject is complete */
-    u_char                           subject[112];  /* ends with a null byte */
+    ngx_atomic_t                     count;    /* of the signs that lead to it */
+    u_char                           subject[NGX_HTTP_IDEMPOTENCY_SUBJECT];
 } ngx_http_idempotency_said_t;
 
 
@@ -130,6 +137,7 @@ struct ngx_http_idempotency_watch_s {
     ngx_http_idempotency_watch_t    *next;
     ngx_str_t                        server;
     ngx_str_t                        location;
+    ngx_str_t                        key;      /* "idempotency_key" as written */
     ngx_http_idempotency_said_t     *said;     /* one for each warning */
 
     /* a worker's own */
@@ -139,6 +147,9 @@ struct ngx_http_idempotency_watch_s {
     ngx_uint_t                       word_logged;
     time_t                           unproven_logged;
     ngx_uint_t                       session_logged;
+
+    /* the names of headers that look like a key: see request/keyless.c */
+    u_char                           candidates[NGX_HTTP_IDEMPOTENCY_SUBJECT];
 };
 
 
@@ -177,6 +188,8 @@ void ngx_http_idempotency_note_subject(ngx_http_idempotency_said_t *said,
 void ngx_http_idempotency_warn_about(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind,
     ngx_str_t *subject);
+void ngx_http_idempotency_withdraw(ngx_http_request_t *r,
+    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind);
 void ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_main_conf_t *mcf);
 

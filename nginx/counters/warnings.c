@@ -1,29 +1,32 @@
 
 /*
- * Warnings about scopes, each given once for a location and a configuration.
+ * Warnings about scopes and keys, each given once for a location and a
+ * configuration.
  *
  * A warning goes to the error log and to the status page.  It is also appended,
  * as JSON, to a memfd that "idem doctor" finds among the master's descriptors:
- * an nginx need not have a status page, and logs are rotated.
+ * an nginx need not have a status page, and logs are rotated.  A warning that is
+ * withdrawn is appended once more, with that mark.
  */
 
 
 #include "counters.h"
 
 
-/* Of the name of a location, so much is shown. */
+/* Of the name of a location, and of its key's expression, so much is shown. */
 #define NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN  255
 
 #define NGX_HTTP_IDEMPOTENCY_KEEP_FORMER                                      \
     ", and keep the old scope as \"idempotency_former_scope\" for one ttl"
 
 
-/* In problem and cure, "%s" stands for the subject. */
+/* In problem and cure, "%s" stands for the subject, and then "%V" for the key. */
 
 typedef struct {
     char       *code;
     ngx_str_t   problem;
     ngx_str_t   cure;
+    ngx_uint_t  repeats;  /* the harm is a second execution, not a scope's */
 } ngx_http_idempotency_warning_t;
 
 
@@ -53,7 +56,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "committing idem.finish()"),
         ngx_string("call idem.finish() in every handler, or move that handler "
                    "to a location that does not send $idempotency_claim "
-                   "(docs/embed.md)") },
+                   "(docs/embed.md)"), 1 },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES] = {
         "token-expires",
@@ -129,7 +132,26 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "are refused"),
         ngx_string("read $%s only in a location that has "
                    "\"idempotency_token\": move each \"set\" or \"if\" that "
-                   "uses it there, also if it does so through a \"map\"") }
+                   "uses it there, also if it does so through a \"map\"") },
+
+    [NGX_HTTP_IDEMPOTENCY_KEY_NOT_FOUND] = {
+        "key-not-found",
+        ngx_string("almost all requests pass unguarded, because they have no "
+                   "key (their headers that look like one: %s); Idem looks "
+                   "for it in %V"),
+        ngx_string("name the place where clients put their key in "
+                   "\"idempotency_key\" (idem serve: --set key=...), as "
+                   "$http_x_event_id names the header X-Event-Id; or have "
+                   "them send one"), 1 },
+
+    [NGX_HTTP_IDEMPOTENCY_BODY_VARIES] = {
+        "body-varies",
+        ngx_string("ids that were handled return with other bodies, and each "
+                   "is executed again"),
+        ngx_string("unless these are different events, add \"ignore=POINTER\" "
+                   "for each member that changes between deliveries to "
+                   "\"idempotency_fingerprint_body json\", beside those of "
+                   "the contract (docs/contracts.md)"), 1 }
 };
 
 
@@ -160,6 +182,9 @@ ngx_http_idempotency_add_watch(ngx_conf_t *cf,
     }
 
     watch->server = conf->row->zone;
+    watch->key.data = conf->key->text.data;
+    watch->key.len = ngx_min(conf->key->text.len,
+                             NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN);
     watch->location.data = clcf->name.len ? clcf->name.data : (u_char *) "";
     watch->location.len = ngx_min(clcf->name.len,
                                   NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN);
@@ -270,7 +295,7 @@ ngx_http_idempotency_note_subject(ngx_http_idempotency_said_t *said,
         ch = subject->data[i];
 
         said->subject[i] = (ngx_http_idempotency_is_name(ch)
-                            || (ch && ngx_strchr("-./:~", ch))) ? ch : '?';
+                            || (ch && ngx_strchr("-./:~, ", ch))) ? ch : '?';
     }
 
     said->subject[i] = '\0';
@@ -311,7 +336,7 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
     log.handler = NULL;
 
     ngx_log_error(NGX_LOG_ERR, &log, 0,
-                  kind == NGX_HTTP_IDEMPOTENCY_NO_RECORD
+                  ngx_http_idempotency_warnings[kind].repeats
                   ? "idempotency: location \"%V\" of server \"%V\" can "
                     "execute a request twice: %V; %V"
                   : "idempotency: the scope of location \"%V\" of server "
@@ -320,6 +345,22 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
                   &wording.problem, &wording.cure);
 
     ngx_http_idempotency_tell_doctor(r, watch, kind);
+}
+
+
+/* The warning no longer holds.  It is not given again before a reload. */
+
+void
+ngx_http_idempotency_withdraw(ngx_http_request_t *r,
+    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind)
+{
+    ngx_http_idempotency_said_t  *said;
+
+    said = &watch->said[kind];
+
+    if (said->given && ngx_atomic_cmp_set(&said->given, 1, 0)) {
+        ngx_http_idempotency_tell_doctor(r, watch, kind);
+    }
 }
 
 
@@ -337,7 +378,8 @@ ngx_http_idempotency_word(ngx_http_idempotency_watch_t *watch, ngx_uint_t kind,
     last = p + sizeof(wording->text);
 
     wording->problem.data = p;
-    p = ngx_slprintf(p, last, (char *) warning->problem.data, subject);
+    p = ngx_slprintf(p, last, (char *) warning->problem.data, subject,
+                     &watch->key);
     wording->problem.len = p - wording->problem.data;
 
     wording->cure.data = p;
@@ -413,5 +455,6 @@ ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print_json(text, &wording.problem);
     ngx_http_idempotency_print(text, ",\"cure\":");
     ngx_http_idempotency_print_json(text, &wording.cure);
-    ngx_http_idempotency_print(text, "}");
+    ngx_http_idempotency_print(text, watch->said[kind].given
+                                     ? "}" : ",\"withdrawn\":true}");
 }

@@ -231,6 +231,7 @@ ngx_http_idempotency_guard_here(ngx_http_request_t *r,
 
     if (ngx_http_idempotency_keyless(r, ctx->conf)) {
         ctx->keyless = 1;
+        ctx->lacks_key = 1;
         return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
     }
 
@@ -276,6 +277,10 @@ ngx_http_idempotency_cleanup_request(void *data)
     ngx_uint_t  cell;
 
     ngx_http_idempotency_detach(ctx);
+
+    if (!ctx->conf->required) {
+        ngx_http_idempotency_watch_keys(ctx);
+    }
 
     cell = ctx->conf->observe ? NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED
                               : NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS;

@@ -257,6 +257,7 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ngx_http_idempotency_result_e  result;
 
     ctx->keyless |= !ctx->conf->required;
+    ctx->lacks_key = 1;
 
     if (ctx->keyless && found->detail
         && ngx_http_idempotency_log_due(&ctx->conf->watch->unread_logged))

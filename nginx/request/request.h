@@ -69,6 +69,10 @@ ngx_uint_t ngx_http_idempotency_keyless(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *text);
 
+/* keyless.c */
+
+void ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx);
+
 /* location.c */
 
 ngx_int_t ngx_http_idempotency_choose_conf(ngx_http_request_t *r,

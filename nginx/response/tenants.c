@@ -1,7 +1,8 @@
 
 /*
  * Notices tenants whom the scope does not tell apart: one key that comes for
- * two hosts, or one caller with two values of a claim such as "org_id".
+ * two hosts, or one caller with two values of a claim such as "org_id".  In the
+ * same way, it notices an event that returns with another body.
  *
  * All workers share a table of recent executions.  A slot is one word, with 40
  * bits of hash for what it is about and 24 for the tenant.  It needs no lock:
@@ -14,11 +15,16 @@
 
 #define NGX_HTTP_IDEMPOTENCY_TENANT_BITS  0xffffff
 
+/* A forged or a reused id alone raises no warning. */
+#define NGX_HTTP_IDEMPOTENCY_RETURNS  10
+
 
 static void ngx_http_idempotency_watch_host(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, uint64_t about);
 static void ngx_http_idempotency_watch_claims(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, uint64_t scope, uint64_t key);
+static void ngx_http_idempotency_watch_body(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, uint64_t scope);
 static ngx_uint_t ngx_http_idempotency_other_tenant(
     ngx_http_idempotency_ctx_t *ctx, uint64_t about, ngx_str_t *tenant);
 static uint64_t ngx_http_idempotency_mix(uint64_t hash, ngx_str_t *text);
@@ -52,6 +58,12 @@ ngx_http_idempotency_watch_tenants(ngx_http_request_t *r,
 
     if (ctx->conf->verifier && !ctx->fallback) {
         ngx_http_idempotency_watch_claims(r, ctx, store ^ scope, store ^ ~key);
+    }
+
+    if (ctx->conf->key_space_body && ctx->exec
+        && r->headers_out.status < NGX_HTTP_SPECIAL_RESPONSE)
+    {
+        ngx_http_idempotency_watch_body(r, ctx, store ^ ~scope);
     }
 }
 
@@ -137,6 +149,49 @@ ngx_http_idempotency_watch_claims(ngx_http_request_t *r,
     if (ngx_http_idempotency_other_tenant(ctx, about, &count) && !ctx->exec) {
         ngx_http_idempotency_warn_about(r, watch,
                                     NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED, &name);
+    }
+}
+
+
+/* The body is a part of the id, so the same event with another has a new id. */
+
+static void
+ngx_http_idempotency_watch_body(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, uint64_t scope)
+{
+    uint64_t                          about;
+    ngx_str_t                         space, id;
+    ngx_http_idempotency_said_t      *said;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ctx->conf;
+    said = &conf->watch->said[NGX_HTTP_IDEMPOTENCY_BODY_VARIES];
+
+    /*
+     * A key and a comparison that both replace the contract's are the recipe
+     * for other senders, whose key may be an order's id with many events.
+     */
+
+    if (said->taken || ctx->outer
+        || (conf->plain && conf->plain->key == conf->key
+            && conf->plain->body_rules == conf->body_rules)
+        || ngx_http_idempotency_expand(ctx, conf->key_space, &space) != NGX_OK)
+    {
+        return;
+    }
+
+    about = ngx_http_idempotency_mix(scope, &ctx->key);
+    about = ngx_http_idempotency_mix(~about, &space);
+
+    id.data = ctx->id.b;
+    id.len = IDEM_ID_LEN;
+
+    if (ngx_http_idempotency_other_tenant(ctx, about, &id)
+        && ngx_atomic_fetch_add(&said->count, 1) + 1
+           >= NGX_HTTP_IDEMPOTENCY_RETURNS)
+    {
+        ngx_http_idempotency_warn(r, conf->watch,
+                                  NGX_HTTP_IDEMPOTENCY_BODY_VARIES);
     }
 }
 

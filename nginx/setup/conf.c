@@ -91,6 +91,8 @@ ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf)
         return NGX_CONF_ERROR;
     }
 
+    ngx_str_set(&mcf->key->text, "$http_idempotency_key");
+
     return NGX_CONF_OK;
 }
 

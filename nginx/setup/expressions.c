@@ -22,7 +22,7 @@ ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    ngx_str_t                    *value;
+    ngx_str_t                    *value, text;
     ngx_uint_t                    i;
     ngx_http_idempotency_key_t   *key;
     ngx_http_idempotency_part_t  *first, *part;
@@ -41,8 +41,14 @@ ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     key->parts = first;
     value = cf->args->elts;
 
+    ngx_str_null(&text);
+
     for (i = 1; i < cf->args->nelts; i++) {
         part = &key->parts[key->nparts];
+
+        if (ngx_http_idempotency_append_word(cf, &text, &value[i]) != NGX_OK) {
+            return NGX_CONF_ERROR;
+        }
 
         if (ngx_strcmp(value[i].data, "or") == 0) {
 
@@ -73,6 +79,7 @@ ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     lcf->key = (key->nparts == 1 && first->expression) ? first->expression
                                                        : key;
+    lcf->key->text = text;
 
     return NGX_CONF_OK;
 }

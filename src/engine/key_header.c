@@ -1,0 +1,45 @@
+/* Guesses from a header's name whether it holds a key. */
+#include "key_header.h"
+
+#include <string.h>
+
+#include "ascii.h"
+
+/* Is one of the texts in the name?  They are in lower case, each before a space. */
+static bool
+has_any(const char *name, const char *texts)
+{
+	for (size_t len; *texts != '\0'; texts += len + 1) {
+		len = strcspn(texts, " ");
+		for (const char *at = name; *at != '\0'; at++)
+			if (strncmp(at, texts, len) == 0)
+				return true;
+	}
+	return false;
+}
+
+enum idem_key_likeness
+idem_header_key_likeness(struct idem_bytes name)
+{
+	char text[66]; /* with "$" at its end */
+
+	if (name.len > sizeof text - 2)
+		return IDEM_UNLIKE_KEY;
+	for (size_t i = 0; i < name.len; i++)
+		text[i] = idem_ascii_lower(((const char *)name.data)[i]);
+	memcpy(text + name.len, "$", 2);
+
+	if (has_any(text, "attempt execution ttl expir "))
+		return IDEM_UNLIKE_KEY;
+	if (has_any(text, "idempot dedup delivery$ "))
+		return IDEM_LIKE_KEY;
+	/* Credentials, callers and traces have such names too. */
+	if (!has_any(text, "-id$ uuid$ guid$ -key$ nonce$ eventid$ messageid$ requestid$ ") ||
+	    has_any(text,
+	            "api-key auth access secret session websocket trace span client user account tenant "
+	            "subscription "))
+		return IDEM_UNLIKE_KEY;
+	return has_any(text, "webhook svix event message delivery notification transmission ")
+	               ? IDEM_LIKE_KEY
+	               : IDEM_MAY_BE_KEY;
+}

@@ -1,0 +1,16 @@
+/* Guesses from a header's name whether it holds a key or a delivery's id, for the module's and the command's
+ * hints. */
+#ifndef IDEM_KEY_HEADER_H
+#define IDEM_KEY_HEADER_H
+
+#include <idem/types.h>
+
+enum idem_key_likeness {
+	IDEM_UNLIKE_KEY,
+	IDEM_MAY_BE_KEY, /* it names something, such as X-Request-Id */
+	IDEM_LIKE_KEY,   /* such as X-Idempotency-Key or Svix-Id */
+};
+
+enum idem_key_likeness idem_header_key_likeness(struct idem_bytes name);
+
+#endif

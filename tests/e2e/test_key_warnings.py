@@ -1,0 +1,116 @@
+"""A guard that guards nothing says so: in the log, on the status page and by idem doctor."""
+import json
+import re
+
+import pytest
+
+from harness.client import Http1
+from harness.status import LOCATION, status
+from test_scope_warnings import doctors
+
+pytestmark = pytest.mark.memory_only("the store is not the subject")
+
+OPTIONAL = "idempotency_required off;"
+NOISE = [("Authorization", "Bearer hush"), ("X-Api-Key", "hush"), ("X-B3-TraceId", "hush"), ("X-Tenant-Id", "hush")]
+
+
+def send(gateway, count, headers=lambda number: [], body=lambda number: {}, target="/a"):
+    """Returns how many were replayed. The requests have ended when the last one, which is not guarded, is answered."""
+    replayed = 0
+    with Http1(gateway.port) as client:
+        for number in range(count):
+            client.send(target, body=json.dumps(body(number)).encode(), headers=headers(number))
+            replayed += client.read().replayed
+        client.send("/idem/json", body=None, method="GET")
+        client.read()
+    return replayed
+
+
+def header(name, first=0):
+    return lambda number: [(name, f"hush-{first + number}"), *NOISE]
+
+
+def warnings(gateway):
+    return [warning["code"] for warning in status(gateway)["scope_warnings"]]
+
+
+def told(gateway, code):
+    """The warning, which each of the three places must show once."""
+    (warning,) = status(gateway)["scope_warnings"]
+    assert warning["code"] == code
+    for text in (gateway.log(), *doctors(gateway, 0)):
+        assert text.count(f'location "/" of server "_" can execute a request twice: {warning["problem"]}') == 1
+        assert warning["cure"] in text and "hush" not in text
+    return warning
+
+
+@pytest.mark.parametrize("directives, sent, named, place", [
+    (OPTIONAL, "X-Idempotency-Key", "X-Idempotency-Key", "$http_idempotency_key"),
+    ("idempotency_contract github-webhooks;", "Acme-Delivery", "Acme-Delivery", "$http_x_github_delivery"),
+    (OPTIONAL + "idempotency_key body=/id or form=id;", "X-Request-Id", "X-Request-Id", "body=/id or form=id"),
+    ("idempotency_contract stripe-webhooks;", "X-Color", "none", "body=/id"),
+], ids=["default", "contract", "body", "no header"])
+def test_a_key_that_is_never_found_is_reported_with_both_places(guarded, directives, sent, named, place):
+    gateway = guarded(directives, LOCATION)
+    send(gateway, 50, header(sent))
+    send(gateway, 49, header(sent))
+    assert warnings(gateway) == []
+    send(gateway, 20, header(sent))
+    assert told(gateway, "key-not-found")["problem"].endswith(f"look like one: {named}); Idem looks for it in {place}")
+
+
+def test_the_named_header_cures_it(guarded):
+    gateway = guarded(OPTIONAL, LOCATION)
+    send(gateway, 100, header("X-Dedup-Key"))
+    warning = told(gateway, "key-not-found")
+    assert "$http_x_event_id names the header X-Event-Id" in warning["cure"]
+    variable = "$http_" + re.search(r"like one: ([\w-]+)", warning["problem"])[1].lower().replace("-", "_")
+    cured = guarded(f"{OPTIONAL} idempotency_key {variable};", LOCATION)
+    assert [send(cured, 60, header("X-Dedup-Key")) for _ in range(2)] == [0, 60] and warnings(cured) == []
+
+
+@pytest.mark.parametrize("has_key", [lambda number: number % 50 == 49, lambda number: number < 3], ids=["rare", "then a batch"])
+def test_an_api_where_some_clients_send_keys_is_not_reported(guarded, has_key):
+    gateway = guarded(OPTIONAL, LOCATION)
+    send(gateway, 300, lambda number: [("Idempotency-Key" if has_key(number) else "X-Request-Id", number), *NOISE])
+    assert warnings(gateway) == [] and "twice" not in gateway.log()
+
+
+@pytest.mark.parametrize("directives, target", [
+    (OPTIONAL, "/a?status=401"), (OPTIONAL + "idempotency_methods PUT;", "/a"),
+    (OPTIONAL + "idempotency_contract jsonrpc; idempotency_key body=/params/key;", "/a")],
+    ids=["refused", "other method", "other call"])
+def test_requests_that_need_no_guard_do_not_count(guarded, directives, target):
+    gateway = guarded(directives, LOCATION)
+    send(gateway, 110, body=lambda number: {"jsonrpc": "2.0", "id": number, "method": "ping"}, target=target)
+    assert warnings(gateway) == []
+
+
+def test_one_key_hides_nothing_but_several_withdraw_the_warning(guarded):
+    gateway = guarded(OPTIONAL, LOCATION)
+    send(gateway, 1, header("Idempotency-Key"))
+    send(gateway, 200)
+    told(gateway, "key-not-found")
+    send(gateway, 5, header("Idempotency-Key", 1))
+    assert warnings(gateway) == [] and not any("twice" in text for text in doctors(gateway, 0))
+
+
+def deliver(gateway, attempt, target="/a"):
+    return send(gateway, 20, body=lambda number: {"source": "/shop", "id": number, "deliveryAttempt": attempt}, target=target)
+
+
+def test_events_that_return_with_other_bodies_are_reported_and_ignore_cures_it(guarded):
+    gateway = guarded("idempotency_contract cloudevents;", LOCATION)
+    assert [deliver(gateway, 1), deliver(gateway, 1), warnings(gateway)] == [0, 20, []]
+    assert deliver(gateway, 2) == 0
+    assert '"ignore=POINTER"' in told(gateway, "body-varies")["cure"]
+    cured = guarded("""idempotency_contract cloudevents;
+        idempotency_fingerprint_body json ignore=/deliveryAttempt ignore=/time ignore=/traceparent ignore=/tracestate;""", LOCATION)
+    assert [deliver(cured, 1), deliver(cured, 2), warnings(cured)] == [0, 20, []]
+
+
+@pytest.mark.parametrize("directives, target", [
+    ("", "/a?status=500"), ("idempotency_key body=/id; idempotency_fingerprint_body json;", "/a")], ids=["failed", "recipe"])
+def test_events_that_must_run_again_are_not_reported(guarded, directives, target):
+    gateway = guarded("idempotency_contract stripe-webhooks;" + directives, LOCATION)
+    assert [deliver(gateway, 1, target), deliver(gateway, 2, target), warnings(gateway)] == [0, 0, []]
