@@ -98,6 +98,8 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    body_failed:1;   /* hashing failed */
     unsigned    body_seen:1;     /* by the filter, whole */
     unsigned    body_hashed:1;
+    unsigned    body_searched:1; /* for the key */
+    unsigned    body_parsed:1;   /* as JSON or a form that lacks the key */
     unsigned    unpacked:1;      /* body and text are those within gzip */
     unsigned    repeated:1;      /* a field of the key reads "K,K" */
     unsigned    has_id:1;

@@ -143,7 +143,6 @@ struct ngx_http_idempotency_watch_s {
     /* a worker's own */
     ngx_uint_t                       executions;
     ngx_uint_t                       empty;    /* of those in this window */
-    time_t                           unread_logged;
     ngx_uint_t                       word_logged;
     time_t                           unproven_logged;
     ngx_uint_t                       session_logged;

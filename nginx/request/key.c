@@ -41,6 +41,8 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
 
     found->detail = NULL;
     ctx->repeated = 0;
+    ctx->body_searched = 0;
+    ctx->body_parsed = 0;
 
     if (ctx->conf->jsonrpc) {
         rc = ngx_http_idempotency_read_call(r, ctx, found);
@@ -57,6 +59,17 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
         i += part[i].count;
 
     } while (rc == NGX_DONE && i < ctx->conf->key->nparts);
+
+    if (rc == NGX_DONE && found->detail == NULL
+        && ctx->body_searched && !ctx->body_parsed
+        && r->headers_in.content_length_n > 0)
+    {
+        found->detail = ctx->conf->key->json
+                        ? "The key is a member of the request body, which is "
+                          "not valid JSON."
+                        : "The key is a field of a form, and the request's "
+                          "Content-Type is not that of a form.";
+    }
 
     if (rc == NGX_DONE
         || (rc == NGX_DECLINED && found->result == NGX_HTTP_IDEMPOTENCY_INVALID
@@ -259,9 +272,7 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ctx->keyless |= !ctx->conf->required;
     ctx->lacks_key = 1;
 
-    if (ctx->keyless && found->detail
-        && ngx_http_idempotency_log_due(&ctx->conf->watch->unread_logged))
-    {
+    if (ctx->keyless && found->detail) {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: a request passes unguarded, because no key "
                       "is read from %s: %s",

@@ -40,6 +40,8 @@ ngx_http_idempotency_read_part(ngx_http_request_t *r,
                                                     value, found);
     }
 
+    ctx->body_searched = 1;
+
     if (ngx_http_idempotency_body_unpack(r, ctx) != NGX_OK) {
         return NGX_ERROR;
     }
@@ -151,6 +153,10 @@ ngx_http_idempotency_read_member(ngx_http_request_t *r,
                    "The member of the request body that holds the key is "
                    "neither a string nor an integer.");
 
+    case IDEM_MEMBER_ABSENT:
+        ctx->body_parsed = 1;
+        return NGX_DONE;
+
     default:
         if (ngx_http_idempotency_body_too_long(r)) {
             found->detail = "The key is a member of the request body, and a "
@@ -193,6 +199,10 @@ ngx_http_idempotency_read_form(ngx_http_request_t *r,
         return value->data ? NGX_OK : NGX_ERROR;
 
     case IDEM_FORM_ABSENT:
+        ctx->body_parsed = 1;
+        return NGX_DONE;
+
+    case IDEM_FORM_OTHER_TYPE:
         return NGX_DONE;
 
     case IDEM_FORM_UNREAD:

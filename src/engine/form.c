@@ -112,6 +112,8 @@ idem_form_field(const struct idem_form *form, struct idem_bytes name, char **ret
 		rc = search_urlencoded(form, &search);
 	else if (idem_ascii_is_type(form->type, "multipart/form-data"))
 		rc = search_multipart(form, &search);
+	else
+		return IDEM_FORM_OTHER_TYPE;
 	if (rc == IDEM_E_NOMEM)
 		search.result = IDEM_FORM_NOMEM;
 	if (search.result != IDEM_FORM_FOUND) {

@@ -12,9 +12,10 @@ struct idem_form {
 
 enum idem_form_result {
 	IDEM_FORM_FOUND,
-	IDEM_FORM_ABSENT,    /* also if the body is no form */
-	IDEM_FORM_AMBIGUOUS, /* it has several values, and servers differ in which they take */
-	IDEM_FORM_UNREAD,    /* it may be in the part of the body that is cut off or malformed */
+	IDEM_FORM_ABSENT,
+	IDEM_FORM_OTHER_TYPE, /* the body is no form */
+	IDEM_FORM_AMBIGUOUS,  /* it has several values, and servers differ in which they take */
+	IDEM_FORM_UNREAD,     /* it may be in the part of the body that is cut off or malformed */
 	IDEM_FORM_NOMEM,
 };
 
