@@ -26,7 +26,8 @@ INSTALLING = ["*/test_*languages.py", "*/test_*linking.py"]
 RUN = ["e2e/test_*.py", "helpers/test_stories.py", "helpers/test_without_helper.py", "examples/test_*.py", "*/test_*example*.py",
        "*/test_*transaction.py", *INSTALLING]
 # These need a browser or a newer nginx, only read sources, or belong to the release's sweep.
-NOT_RUN = [f"e2e/test_{name}.py" for name in "status_page http3 rooms kills token_cost frameworks servers".split()] + ["released/*"]
+NOT_RUN = [f"e2e/test_{name}.py" for name in ("status_page http3 rooms kills token_cost frameworks servers "
+                                              "contract_clients late_claims mcp streams_clients").split()] + ["released/*"]
 # Today's files, for what the releases did not test themselves.
 OWN = [f"released/{path.name}" for path in sorted(HERE.glob("check_*.py"))]
 

@@ -19,7 +19,7 @@ LEFT_OUT = re.compile("|".join([
     r'Load\(|under_load|kills_at_every_step|"wrk"|million|many_keys|many_are|gigabyte|bounded_memory|Browser\(|\bbrowser\.|valgrind',
     # These check the release's own files or build them.
     r"nginx_own_build|make_hands_the_store_on|says_what_it_is|is_proper_shell|that_the_module_writes|that_the_functions_raise",
-    r"test_the_completion_|test_the_man_page_",
+    r"test_the_completion_|names_the_instance_the_version|test_the_man_page_",
     # These fake another version by editing the insides of 0.1.0's schema. 0.2.0 has the same scenarios.
     r"make_version_1|schema_version.*'SELECT 7'",
     # These meet the limit of 16 waiters, which differences.toml lists, only when chance gives one worker that many.

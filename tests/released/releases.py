@@ -26,6 +26,7 @@ PRODUCT = [MODULE, "cli/idem", "src/libidem.so.0", "src/libidem.a", "src/libidem
            "microhttpd/libidem-microhttpd.so.0", "microhttpd/libidem-microhttpd.a"]
 # The programs that stay as the release built them.
 PROGRAMS = ("examples/", "demo/", "tests/e2e/tools/", "tests/calls/guarded", "tests/microhttpd/mhd_service")
+PRELOADED = "tests/e2e/tools/lib"
 # A release links those statically. Meson's variables are global, so this also holds for tests/, which comes later.
 LINK_DYNAMICALLY = """
 idem_dep = declare_dependency(link_with: libidem, include_directories: public_include, dependencies: core_deps)
@@ -61,7 +62,8 @@ def build(commit, tree):
     examples.write_text(LINK_DYNAMICALLY + examples.read_text())
     run(MESON, "setup", "--buildtype=plain", "-Dtests=enabled", f"-Dnginx_source={packaged('/usr/share/nginx/src')}", "build", cwd=tree)
     executables = run("ninja", "-C", tree / "build", "-t", "targets", "rule", "c_LINKER").decode().split()
-    run("ninja", "-C", tree / "build", MODULE, *(name for name in executables if name.startswith(PROGRAMS) and "." not in name))
+    run("ninja", "-C", tree / "build", MODULE,
+        *(name for name in executables if name.startswith(PROGRAMS) and "." not in name or name.startswith(PRELOADED)))
     shutil.copytree(tree / SCHEMA, tree / "original" / SCHEMA)
     (tree / "build" / MODULE).rename(tree / "original/module.so")
 
