@@ -28,8 +28,9 @@ read_directive(const char *const *words, struct terms *terms, struct answer *fal
 			terms->methods = pool_printf("%s %s", terms->methods, words[i]);
 	} else if (strcmp(name, "key") == 0) {
 		for (size_t i = 1; words[i] != NULL && terms->place_count < PLACES_MAX; i++)
-			if (strcmp(words[i], "or") != 0 &&
-			    place_read(words[i], &terms->places[terms->place_count]))
+			if (strcmp(words[i], "or") == 0)
+				terms->follows_or[terms->place_count] = true;
+			else if (place_read(words[i], &terms->places[terms->place_count]))
 				terms->place_count++;
 	} else if (strcmp(name, "key_syntax") == 0) {
 		terms->quoted_key = strcmp(words[1], "strict") == 0;

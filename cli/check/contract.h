@@ -13,6 +13,7 @@ struct terms {
 	const char *name;
 	const char *methods;             /* with spaces between them; NULL: any */
 	struct place places[PLACES_MAX]; /* of the key */
+	bool follows_or[PLACES_MAX];     /* the place begins a further alternative */
 	size_t place_count;
 	enum { KEY_MAY_BE_REQUIRED, KEY_REQUIRED, KEY_OPTIONAL } requirement;
 	bool quoted_key;

@@ -11,6 +11,7 @@
 
 #include "check/change.h"
 #include "check/mask.h"
+#include "engine/key_header.h"
 #include "io/exit_code.h"
 #include "io/message.h"
 
@@ -44,26 +45,65 @@ pasted_place(const struct request *request)
 	return (struct place){PLACE_HEADER, "Idempotency-Key"};
 }
 
-/* Of a contract's key with several parts or alternatives, the last part that the request has is varied. */
+/* The last part that the request has of the first alternative that it has.  NULL: it has none. */
+static const struct place *
+contract_place(const struct terms *terms, const struct request *request)
+{
+	const struct place *place = NULL;
+
+	for (size_t i = 0; i < terms->place_count && !(place != NULL && terms->follows_or[i]); i++)
+		if (request_get(request, terms->places[i]) != NULL)
+			place = &terms->places[i];
+	return place;
+}
+
+/*
+ * A pasted delivery gets no header that its sender does not send, or the receiver would pass for an id that
+ * it never sees.  No name: the delivery is signed, and no header looks like an id.
+ */
+static struct place
+delivery_place(const struct terms *terms, const struct request *request)
+{
+	struct place place = {PLACE_HEADER, NULL};
+	enum idem_key_likeness best = IDEM_UNLIKE_KEY;
+
+	for (size_t i = 0; i < request->headers.count; i++) {
+		const struct header *header = &request->headers.at[i];
+		enum idem_key_likeness likeness =
+			idem_header_key_likeness((struct idem_bytes){header->name, strlen(header->name)});
+
+		if (header->value != NULL && likeness > best) {
+			best = likeness;
+			place.name = header->name;
+		}
+	}
+	if (place.name != NULL || request_is_signed(request))
+		return place;
+	return terms->places[0];
+}
+
 static struct place
 choose_place(const struct check_options *options)
 {
 	const struct terms *terms = &options->terms;
+	const struct place *place = contract_place(terms, &options->request);
 
 	if (options->key_place.name != NULL)
 		return options->key_place;
-	for (size_t i = terms->place_count; i > 0; i--)
-		if (request_get(&options->request, terms->places[i - 1]) != NULL)
-			return terms->places[i - 1];
-	return terms->place_count == 1 || terms->events ? terms->places[terms->place_count - 1]
-	                                                : pasted_place(&options->request);
+	if (place != NULL)
+		return *place;
+	/* A key in the body is never added, so plan_key() asks for it. */
+	if (terms->events && terms->places[terms->place_count - 1].kind != PLACE_HEADER)
+		return terms->places[terms->place_count - 1];
+	if (terms->events)
+		return delivery_place(terms, &options->request);
+	return terms->place_count == 1 ? terms->places[0] : pasted_place(&options->request);
 }
 
 static const char *
-plan_key(struct plan *plan)
+plan_key(struct plan *plan, struct place place)
 {
 	const struct check_options *options = plan->options;
-	struct place place = choose_place(options);
 	const char *key = request_get(&options->request, place);
 	struct fields body = fields_of_json(options->request.body);
 	size_t len = key != NULL ? strlen(key) : 0;
@@ -235,6 +275,7 @@ const char *
 plan_requests(const struct check_options *options, struct plan *plan)
 {
 	const struct terms *terms = &options->terms;
+	struct place place = choose_place(options);
 	const char *error;
 
 	*plan = (struct plan){.options = options, .is_json_rpc = request_is_json_rpc(&options->request)};
@@ -245,7 +286,12 @@ plan_requests(const struct check_options *options, struct plan *plan)
 		return pool_printf(
 			"the contract %s needs a body with one call, which has \"jsonrpc\" and \"id\"",
 			terms->name);
-	error = plan_key(plan);
+	if (place.name == NULL)
+		return pool_printf(
+			"the contract %s finds the id in %s, and this delivery has none, so each of "
+			"its repeats would be executed; if the id is elsewhere, give --key-in",
+			terms->name, place_text(terms->places[0]));
+	error = plan_key(plan, place);
 	if (error == NULL)
 		error = plan_callers(plan);
 	if (error == NULL)

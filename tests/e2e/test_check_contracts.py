@@ -68,6 +68,24 @@ def test_idem_passes_with_each_contract(behind_idem, name):
     assert ("other-body" in report.not_tried) == (EVENT[1] in REQUESTS[name])
 
 
+@pytest.mark.parametrize("name, headers, passes", [
+    ("standard-webhooks", ["svix-id"], True), ("standard-webhooks", ["X-Request-Id", "Acme-Event-Id"], False),
+    ("shopify-webhooks", ["X-Shopify-Webhook-Id", "X-Shopify-Event-Id"], True)], ids=["svix", "other sender", "shopify"])
+def test_a_pasted_delivery_gets_no_further_header(shop, nginx, name, headers, passes):
+    api = shop(fault="no guard", missing=None, callers=None, work=0)
+    gateway = nginx(f"location / {{ idempotency keys; idempotency_contract {name}; proxy_pass http://127.0.0.1:{api.server_port}; }}")
+    report = Report(f"http://127.0.0.1:{gateway.port}/charges", "--contract", name, *EVENT,
+                    *(word for header in headers for word in ("-H", f"{header}: 1")), count=api.count)
+    assert report.json["verdict"] == "passed" if passes else "retry" in report.failed, report
+    assert {field.lower() for request in api.requests for field in request.headers if field.lower().endswith("-id")} == {*map(str.lower, headers)}
+
+
+def test_a_signed_delivery_without_an_id_is_not_sent(shop):
+    api = shop()
+    said = run(api.url, "--contract", "standard-webhooks", *EVENT, "-H", "Acme-Signature: 1", "--yes", code=2)
+    assert "finds the id in the header Webhook-Id, and this delivery has none" in said and not api.requests
+
+
 def test_idem_without_the_contract_breaks_it(behind_idem):
     report = behind_idem("idempotency_wait 0;", "--contract", "stripe", *REQUESTS["stripe"], work=0.3)
     assert report.failed == {"race", "other-body", "missing-key"}, report
