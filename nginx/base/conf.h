@@ -200,6 +200,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_http_idempotency_policy_t   *policy;   /* "idempotency_policy" */
 
     ngx_http_idempotency_key_t      *key;
+    ngx_http_idempotency_key_t      *former_key;      /* or NULL */
     ngx_uint_t                       key_syntax;
     ngx_uint_t                       key_format;
     ngx_uint_t                       key_min;

@@ -191,6 +191,8 @@ ngx_http_idempotency_expand(ngx_http_idempotency_ctx_t *ctx,
             && expression == ctx->first->fallback_scope->value)
         || (ctx->first->former_scope
             && expression == ctx->first->former_scope->value)
+        || (ctx->first->former_key
+            && expression == ctx->first->former_key->value)
         || ngx_http_idempotency_is_of_key(ctx->first->key, expression))
     {
         r->uri = ctx->uri;

@@ -41,6 +41,13 @@ typedef struct {
 } ngx_http_idempotency_peek_t;
 
 
+/* An id that the request had before its scope or its key was changed. */
+typedef struct {
+    struct idem_id                   id;
+    enum idem_trust                  trust;
+} ngx_http_idempotency_former_t;
+
+
 struct ngx_http_idempotency_ctx_s {
     ngx_http_request_t              *request;
     ngx_http_idempotency_loc_conf_t *conf;     /* of the location that guards */
@@ -64,7 +71,9 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        tokens;   /* of guards around it */
     struct idem_claim               *outer;    /* the first of their claims */
     struct idem_id                   id;
-    struct idem_id                  *former_id;  /* in the former scope */
+    struct idem_id                  *former_id;  /* that the guard looks under */
+    ngx_http_idempotency_former_t   *formers;    /* the first is former_id */
+    ngx_uint_t                       nformers;
     enum idem_trust                  trust;      /* of the scope */
     enum idem_trust                  former_trust;
     ngx_http_idempotency_loc_conf_t *first;    /* these four: see expand() */

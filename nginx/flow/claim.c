@@ -16,6 +16,8 @@ static void ngx_http_idempotency_stop(ngx_http_request_t *r,
     ngx_http_idempotency_finding_t *found);
 static void ngx_http_idempotency_claim(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static void ngx_http_idempotency_choose_former(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_repeated(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static int ngx_http_idempotency_start_guard(ngx_http_request_t *r,
@@ -48,7 +50,9 @@ ngx_http_idempotency_read_request(ngx_http_request_t *r,
         rc = ngx_http_idempotency_check_token(r, ctx->conf, &found);
     }
 
-    if (rc == NGX_OK && ctx->conf->key->early && ctx->conf->jsonrpc == NULL) {
+    if (rc == NGX_OK && ctx->conf->key->early && ctx->conf->jsonrpc == NULL
+        && (ctx->conf->former_key == NULL || ctx->conf->former_key->early))
+    {
         /* a request that will be refused need not send its body first */
         rc = ngx_http_idempotency_identify(r, ctx, &found);
     }
@@ -128,6 +132,11 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
 
     rc = ngx_http_idempotency_store_open(ctx->conf->store, r->connection->log);
 
+    if (rc == IDEM_OK && ctx->nformers > 1) {
+        rc = ngx_http_idempotency_peek(ctx, &ctx->formers[--ctx->nformers].id,
+                                       ngx_http_idempotency_choose_former);
+    }
+
     if (rc == IDEM_OK) {
         rc = ctx->repeated
              ? ngx_http_idempotency_peek(ctx, &ctx->id,
@@ -150,6 +159,30 @@ ngx_http_idempotency_claim(ngx_http_request_t *r,
     ngx_http_idempotency_resume(r, ctx,
         (rc == IDEM_PENDING) ? ngx_http_idempotency_park(r)
                              : ngx_http_idempotency_store_failed(r, ctx, rc));
+}
+
+
+/* The guard takes only one former id: the first, unless another has a cell. */
+
+static void
+ngx_http_idempotency_choose_former(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    if (ctx->peek->status != IDEM_OK) {
+        ngx_http_idempotency_resume(r, ctx,
+                 ngx_http_idempotency_store_failed(r, ctx, ctx->peek->status));
+        return;
+    }
+
+    if (ctx->peek->cell.state != IDEM_ABSENT) {
+        ctx->former_id = &ctx->formers[ctx->nformers].id;
+        ctx->former_trust = ctx->formers[ctx->nformers].trust;
+        ctx->nformers = 1;
+    }
+
+    ctx->peek = NULL;
+
+    ngx_http_idempotency_claim(r, ctx);
 }
 
 

@@ -7,6 +7,11 @@
 #include "request.h"
 
 
+static ngx_int_t ngx_http_idempotency_find_formers(
+    ngx_http_idempotency_ctx_t *ctx, struct idem_key *key);
+static ngx_int_t ngx_http_idempotency_add_former(
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t scope, enum idem_trust trust,
+    struct idem_key *key);
 static ngx_int_t ngx_http_idempotency_make_id(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t scope, struct idem_key *key, struct idem_id *id);
 
@@ -18,7 +23,6 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found)
 {
     ngx_int_t                         rc;
-    ngx_str_t                         former;
     struct idem_key                   key;
     ngx_http_idempotency_loc_conf_t  *conf;
 
@@ -60,17 +64,77 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
 
     ctx->has_id = 1;
 
-    rc = ngx_http_idempotency_former_scope(ctx, conf, &former);
-    if (rc != NGX_OK) {
-        return (rc == NGX_DECLINED) ? NGX_OK : NGX_ERROR;
+    return (conf->former_scope || conf->former_key)
+           ? ngx_http_idempotency_find_formers(ctx, &key) : NGX_OK;
+}
+
+
+/* With the former scope, with the former key, and with both. */
+
+static ngx_int_t
+ngx_http_idempotency_find_formers(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_key *key)
+{
+    ngx_int_t        rc, of_scope, of_key;
+    ngx_str_t        old_scope;
+    struct idem_key  old_key;
+
+    of_scope = ngx_http_idempotency_former_scope(ctx, ctx->conf, &old_scope);
+    of_key = ngx_http_idempotency_find_former_key(ctx, &old_key);
+
+    if (of_key == NGX_OK) {
+        of_key = ngx_http_idempotency_namespace(ctx, &old_key);
     }
 
-    ctx->former_id = ngx_palloc(r->pool, sizeof(struct idem_id));
-    if (ctx->former_id == NULL) {
+    if (of_key == NGX_OK && old_key.len == key->len
+        && ngx_memcmp(old_key.text, key->text, key->len) == 0)
+    {
+        of_key = NGX_DECLINED;
+    }
+
+    ctx->formers = ngx_palloc(ctx->request->pool,
+                              3 * sizeof(ngx_http_idempotency_former_t));
+
+    if (of_scope == NGX_ERROR || of_key == NGX_ERROR || ctx->formers == NULL) {
         return NGX_ERROR;
     }
 
-    return ngx_http_idempotency_make_id(ctx, former, &key, ctx->former_id);
+    rc = NGX_OK;
+
+    if (of_scope == NGX_OK) {
+        rc = ngx_http_idempotency_add_former(ctx, old_scope, ctx->former_trust,
+                                             key);
+    }
+
+    if (rc == NGX_OK && of_scope == NGX_OK && of_key == NGX_OK) {
+        rc = ngx_http_idempotency_add_former(ctx, old_scope, ctx->former_trust,
+                                             &old_key);
+    }
+
+    if (rc == NGX_OK && of_key == NGX_OK) {
+        rc = ngx_http_idempotency_add_former(ctx, ctx->scope, ctx->trust,
+                                             &old_key);
+    }
+
+    if (ctx->nformers) {
+        ctx->former_id = &ctx->formers->id;
+        ctx->former_trust = ctx->formers->trust;
+    }
+
+    return rc;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_add_former(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t scope, enum idem_trust trust, struct idem_key *key)
+{
+    ngx_http_idempotency_former_t  *former;
+
+    former = &ctx->formers[ctx->nformers++];
+    former->trust = trust;
+
+    return ngx_http_idempotency_make_id(ctx, scope, key, &former->id);
 }
 
 

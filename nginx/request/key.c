@@ -94,6 +94,29 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
 }
 
 
+/* NGX_DECLINED: there is none, or it would not have been a key. */
+
+ngx_int_t
+ngx_http_idempotency_find_former_key(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_key *key)
+{
+    ngx_int_t                       rc;
+    ngx_uint_t                      repeated;
+    ngx_http_idempotency_part_t     part = { ctx->conf->former_key, .count = 1 };
+    ngx_http_idempotency_finding_t  found;
+
+    if (part.expression == NULL) {
+        return NGX_DECLINED;
+    }
+
+    repeated = ctx->repeated;
+    rc = ngx_http_idempotency_try_parts(ctx->request, ctx, &part, key, &found);
+    ctx->repeated = repeated;
+
+    return (rc == NGX_DONE) ? NGX_DECLINED : rc;
+}
+
+
 /* No key, and none is required: known at once, if a field is to carry it. */
 
 ngx_uint_t

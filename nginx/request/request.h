@@ -64,6 +64,8 @@ void ngx_http_idempotency_limit_codings(ngx_http_request_t *r);
 ngx_int_t ngx_http_idempotency_find_key(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_key *key,
     ngx_http_idempotency_finding_t *found);
+ngx_int_t ngx_http_idempotency_find_former_key(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_key *key);
 ngx_uint_t ngx_http_idempotency_keyless(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf);
 ngx_int_t ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,

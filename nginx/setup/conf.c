@@ -344,6 +344,7 @@ ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
 
     ngx_conf_merge_ptr_value(conf->key, prev->key, mcf->key);
+    ngx_conf_merge_ptr_value(conf->former_key, prev->former_key, NULL);
 
     if (conf->scope == NGX_CONF_UNSET_PTR) {
         conf->scope_required = prev->scope_required;

@@ -118,6 +118,38 @@ ngx_http_idempotency_set_part(ngx_conf_t *cf, ngx_command_t *cmd,
 
 
 char *
+ngx_http_idempotency_set_former_key(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t  *value, rest;
+
+    if (lcf->former_key != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    if (ngx_strcmp(value[1].data, "off") == 0) {
+        lcf->former_key = NULL;
+        return NGX_CONF_OK;
+    }
+
+    if (ngx_http_script_variables_count(&value[1]) == 0
+        || ngx_http_idempotency_after(&value[1], "body=", &rest))
+    {
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be \"off\" or an expression with a variable");
+    }
+
+    lcf->former_key = ngx_http_idempotency_compile_key(cf, &value[1]);
+
+    return lcf->former_key ? NGX_CONF_OK : NGX_CONF_ERROR;
+}
+
+
+char *
 ngx_http_idempotency_set_key_format(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf)
 {

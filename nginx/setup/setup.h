@@ -71,6 +71,8 @@ ngx_int_t ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
 
 char *ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
+char *ngx_http_idempotency_set_former_key(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
 char *ngx_http_idempotency_set_jsonrpc(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_key_format(ngx_conf_t *cf, ngx_command_t *cmd,

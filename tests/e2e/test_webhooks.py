@@ -28,8 +28,17 @@ def github(event, kind, _):
     return {"action": kind}, [("X-GitHub-Delivery", event), ("X-GitHub-Hook-ID", "1"), ("X-GitHub-Event", "issues")]
 
 
+def svix(event, kind, now):
+    return {"type": kind}, [("svix-id", event), ("svix-timestamp", now), ("svix-signature", f"v1,{now}")]
+
+
 def shopify(event, kind, now):
-    return {"id": 1}, [("X-Shopify-Event-Id", event), ("X-Shopify-Topic", f"orders/{kind}"), ("X-Shopify-Webhook-Id", now)]
+    """Every delivery is about one event, and only some say so."""
+    return {"id": 1}, [("X-Shopify-Webhook-Id", event), ("X-Shopify-Topic", f"orders/{kind}"), *[("X-Shopify-Event-Id", "e")] * (now % 2)]
+
+
+def shopify_events(event, kind, _):
+    return {"id": 1}, [("Shopify-Webhook-Id", event), ("Shopify-Topic", kind), ("Shopify-Event-Id", "e")]
 
 
 def binary(event, kind, now):
@@ -49,6 +58,7 @@ def other(event, kind, _):
 
 
 CONTRACTS = {standard: "standard-webhooks", stripe: "stripe-webhooks", github: "github-webhooks", shopify: "shopify-webhooks",
+             svix: "standard-webhooks", shopify_events: "shopify-webhooks",
              binary: "cloudevents", structured: "cloudevents", batch: "cloudevents", other: None}
 every_sender = pytest.mark.parametrize("sender", CONTRACTS, ids=lambda sender: sender.__name__)
 
@@ -119,6 +129,26 @@ def test_a_cloudevent_is_named_by_source_and_id(receiver, tally, sender):
         fields = [(field, source if field == "ce-source" else value) for field, value in fields]
         assert hook.post({**body, "source": source}, fields).read().status == 200
     assert tally.count() == len(names)
+
+
+@pytest.mark.each_store
+@pytest.mark.parametrize("before, after", [("", ""), ("", "idempotency_scope $host; idempotency_former_scope $http_authorization;"),
+                                           ("idempotency_scope $host;", "idempotency_scope $host; idempotency_former_scope $http_authorization;")],
+                         ids=["same scope", "new scope", "both scopes"])
+def test_a_shopify_delivery_that_was_recorded_by_its_events_id_is_found(receiver, tally, key, before, after):
+    """As the contract of version 0.3 recorded it."""
+    old = 'idempotency_key $http_x_shopify_event_id; idempotency_former_key off;' + before + \
+          'idempotency_namespace "$host $request_uri $http_x_shopify_shop_domain $http_x_shopify_topic" body;'
+
+    def deliver(event, delivery):
+        return hook.post({}, [("X-Shopify-Event-Id", key + event), ("X-Shopify-Webhook-Id", key + delivery), ("X-Shopify-Topic", "a")]).read()
+
+    hook = receiver(shopify, old)
+    assert not deliver("old", "1").replayed
+    hook.gateway.parts["server"] = hook.gateway.parts["server"].replace(old, after)
+    assert hook.gateway.reload() == "reloaded"
+    assert [deliver(*ids).replayed for ids in (("old", "1"), ("new", "2"), ("new", "3"), ("new", "2"))] == [True, False, False, True]
+    assert tally.count() == 3
 
 
 def test_all_of_a_binary_cloudevents_data_is_compared(receiver, tally):

@@ -117,3 +117,13 @@ def test_a_running_key_is_in_progress_and_then_replayed(pair, tally, key):
 def test_a_key_in_doubt_is_not_executed_again(pair, tally, key):
     request(pair[0], f"/{key}?drop=1", key)
     assert code(retry(pair[1], f"/{key}?drop=1", key)) == "outcome-unknown" and tally.count(f"/{key}") == 1
+
+
+@pytest.mark.parametrize("name", STORES)
+def test_a_webhook_that_the_release_has_handled_is_not_executed_again(tally, tmp_path_factory, key, name):
+    directory = tmp_path_factory.mktemp(name)
+    contract = "idempotency_contract shopify-webhooks;" if RELEASE >= "0.3.0" else "idempotency_key $http_x_shopify_event_id;"
+    fields = [("X-Shopify-Event-Id", key), ("X-Shopify-Webhook-Id", "1" + key), ("X-Shopify-Topic", "a"), ("X-Shopify-Shop-Domain", "b")]
+    settings = (directory, STORES[name](directory), tally, contract)
+    with gateway("old", *settings) as old, gateway("new", *settings) as new:
+        assert [request(each, f"/{key}", headers=fields).replayed for each in (old, new)] == [False, True]
