@@ -288,7 +288,9 @@ ngx_http_idempotency_guard(ngx_conf_t *cf,
         return NGX_CONF_ERROR;
     }
 
-    if (ngx_http_idempotency_add_watch(cf, conf) != NGX_OK) {
+    if (ngx_http_idempotency_add_watch(cf, conf) != NGX_OK
+        || ngx_http_idempotency_check_contract(cf, conf) != NGX_OK)
+    {
         return NGX_CONF_ERROR;
     }
 

@@ -8,6 +8,7 @@
 
 #include "setup.h"
 #include "../../contracts/contracts.h"
+#include "../../src/engine/pointer.h"
 
 
 static ngx_int_t ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
@@ -17,6 +18,10 @@ static ngx_int_t ngx_http_idempotency_apply_contract(ngx_conf_t *cf,
 static ngx_int_t ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
     struct contract_directive *directive,
     ngx_http_idempotency_loc_conf_t *conf);
+static ngx_uint_t ngx_http_idempotency_compares(struct idem_body_rules *rules,
+    struct idem_pointer *member);
+static ngx_uint_t ngx_http_idempotency_is_within(struct idem_pointer *inner,
+    struct idem_pointer *outer);
 
 
 char *
@@ -173,4 +178,104 @@ ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
     return (rv == NGX_CONF_OK
             || (rv != NGX_CONF_ERROR && ngx_strcmp(rv, "is duplicate") == 0))
            ? NGX_OK : NGX_ERROR;
+}
+
+
+/*
+ * A directive replaces the contract's as a whole.  Warns if the location now
+ * compares a member that the contract ignores because retries change it.
+ */
+
+ngx_int_t
+ngx_http_idempotency_check_contract(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_str_t                   word, text, lost;
+    ngx_uint_t                  i;
+    const char                 *p;
+    struct idem_pointer        *member;
+    ngx_http_core_loc_conf_t   *clcf;
+    struct contract_directive   directive;
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    if (conf->contract == NULL || clcf->name.len == 0 || clcf->noname) {
+        return NGX_OK;
+    }
+
+    ngx_str_null(&lost);
+
+    for (p = conf->contract->text; idem_contract_next(&p, &directive); ) {
+
+        for (i = 1; i < directive.count; i++) {
+            word.data = (u_char *) directive.words[i].data;
+            word.len = directive.words[i].len;
+
+            if (!ngx_http_idempotency_after(&word, "ignore=", &text)) {
+                continue;
+            }
+
+            member = ngx_http_idempotency_pointer(cf, &text);
+
+            if (member == NULL
+                || (ngx_http_idempotency_compares(&conf->body, member)
+                    && ngx_http_idempotency_append_word(cf, &lost, &word)
+                       != NGX_OK))
+            {
+                return NGX_ERROR;
+            }
+        }
+    }
+
+    if (lost.len) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "\"idempotency_fingerprint_body\" of guarded location "
+                      "\"%V\" replaces that of contract \"%s\", so a retry "
+                      "that changes what the contract ignores counts as "
+                      "another request; use \"json\" and add \"%V\"%s",
+                      &clcf->name, conf->contract->name, &lost,
+                      conf->body.only_count ? " in the place of \"only=\"" : "");
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_compares(struct idem_body_rules *rules,
+    struct idem_pointer *member)
+{
+    size_t  i;
+
+    for (i = 0; i < rules->ignore_count; i++) {
+        if (ngx_http_idempotency_is_within(member, rules->ignore[i])) {
+            return 0;
+        }
+    }
+
+    for (i = 0; i < rules->only_count; i++) {
+        if (ngx_http_idempotency_is_within(member, rules->only[i])) {
+            return 1;
+        }
+    }
+
+    return rules->mode != IDEM_BODY_OFF && rules->only_count == 0;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_is_within(struct idem_pointer *inner,
+    struct idem_pointer *outer)
+{
+    size_t  i;
+
+    for (i = 0; i < outer->count; i++) {
+        if (i == inner->count
+            || ngx_strcmp(inner->tokens[i].data, outer->tokens[i].data) != 0)
+        {
+            return 0;
+        }
+    }
+
+    return 1;
 }

@@ -66,6 +66,8 @@ ngx_int_t ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_inherit_pt inherit);
+ngx_int_t ngx_http_idempotency_check_contract(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
 
 /* expressions.c */
 

@@ -2,6 +2,7 @@
 import html
 import json
 import pathlib
+import re
 
 import pytest
 
@@ -206,3 +207,27 @@ def test_the_policy_names_the_guarded_calls(guarded):
     gateway = guarded("idempotency_contract jsonrpc; idempotency_jsonrpc pay a<b;", "location = /policy { idempotency_policy /; }")
     assert policy(gateway)["jsonrpc_methods"] == ["pay", "a<b"]
     assert b"<code>pay, a&lt;b</code>" in request(gateway, "/policy", method="GET", body=None).body
+
+
+@pytest.mark.memory_only("the store is not the subject")
+@pytest.mark.parametrize("name, rules, lost", [
+    ("jsonrpc", "json ignore=/params/arguments/reason", "ignore=/id ignore=/params/_meta"),
+    ("jsonrpc", "json ignore=/id ignore=/params/_meta/trace", "ignore=/params/_meta"), ("jsonrpc", "json only=/params", "ignore=/params/_meta"),
+    ("stripe-webhooks", "raw", "ignore=/pending_webhooks"), ("cloudevents", "json ignore=/time", "ignore=/traceparent ignore=/tracestate"),
+    ("jsonrpc", "json ignore=/id ignore=/params", None), ("jsonrpc", "json only=/params/arguments", None), ("jsonrpc", "off", None),
+    ("standard-webhooks", "raw", None)])
+@pytest.mark.parametrize("level", ["beside", "inside"])
+def test_a_comparison_that_drops_what_the_contract_ignores_is_warned_of(guarded, name, rules, lost, level):
+    own, contract = f"idempotency_fingerprint_body {rules};", f"idempotency_contract {name};"
+    code, said = (guarded(contract + own, run=False) if level == "beside" else guarded(own, contract, run=False)).test()
+    assert code == 0 and re.findall(r'\[warn\].* replaces that of contract .* add "(.*?)"', said) == [lost] * bool(lost)
+
+
+def test_with_the_members_of_that_warning_a_retry_is_replayed(guarded, tally, key):
+    own = "idempotency_contract jsonrpc; idempotency_fingerprint_body json ignore=/params/arguments/reason"
+    gateway = guarded(own + " " + re.search(r'add "(.*?)"', guarded(own + ";", run=False).test()[1])[1] + ";")
+    tally.bodies["result"] = b'{"jsonrpc":"2.0","id":1,"result":{}}'
+    calls = [{"id": n, "method": "tools/call", "params": {"_meta": {"n": n}, "arguments": {"reason": n}}} for n in (1, 2)]
+    assert [request(gateway, "/?is=result&h=Content-Type:application/json", key, body=json.dumps(call).encode()).replayed
+            for call in calls] == [False, True]
+    assert "[warn]" not in gateway.read("stderr")
