@@ -194,15 +194,19 @@ json_text(struct idem_bytes bytes)
 {
 	json_t *text = json_stringn(bytes.data, bytes.len);
 	const unsigned char *p = bytes.data;
-	unsigned char wide[2 * 1024];
+	unsigned char *wide = text == NULL ? malloc(2 * bytes.len + 1) : NULL;
 	size_t len = 0;
 
-	for (size_t i = 0; text == NULL && i < bytes.len && len + 2 <= sizeof wide; i++) {
+	if (wide == NULL)
+		return text;
+	for (size_t i = 0; i < bytes.len; i++) {
 		if (p[i] >= 0x80)
 			wide[len++] = (unsigned char)(0xc0 | p[i] >> 6);
 		wide[len++] = p[i] < 0x80 ? p[i] : (unsigned char)(0x80 | (p[i] & 0x3f));
 	}
-	return text != NULL ? text : json_stringn((const char *)wide, len);
+	text = json_stringn((const char *)wide, len);
+	free(wide);
+	return text;
 }
 
 json_t *

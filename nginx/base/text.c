@@ -5,12 +5,10 @@
 
 
 #include "base.h"
+#include "../../src/engine/utf8.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_TEXT_CHUNK  16384
-
-/* The longest that one call prints. */
-#define NGX_HTTP_IDEMPOTENCY_TEXT_MAX    2048
 
 
 typedef uintptr_t (*ngx_http_idempotency_escape_pt)(u_char *dst, u_char *src,
@@ -18,105 +16,80 @@ typedef uintptr_t (*ngx_http_idempotency_escape_pt)(u_char *dst, u_char *src,
 
 
 static ngx_int_t ngx_http_idempotency_text_grow(
-    ngx_http_idempotency_text_t *text);
+    ngx_http_idempotency_text_t *text, size_t size);
 static void ngx_http_idempotency_print_escaped(
     ngx_http_idempotency_text_t *text, char *fmt, ngx_str_t *value,
     ngx_http_idempotency_escape_pt escape);
 
 
 static ngx_int_t
-ngx_http_idempotency_text_grow(ngx_http_idempotency_text_t *text)
+ngx_http_idempotency_text_grow(ngx_http_idempotency_text_t *text, size_t size)
 {
+    ngx_buf_t    *b;
     ngx_chain_t  *cl;
 
-    if (text->failed) {
+    b = ngx_create_temp_buf(text->pool, size);
+    if (b == NULL) {
         return NGX_ERROR;
     }
 
-    if (text->buf
-        && text->buf->end - text->buf->last >= NGX_HTTP_IDEMPOTENCY_TEXT_MAX)
-    {
+    /* nginx refuses to send an empty buffer */
+
+    if (text->buf && text->buf->last == text->buf->pos) {
+        *text->buf = *b;
         return NGX_OK;
     }
-
-    text->failed = 1;
 
     cl = ngx_alloc_chain_link(text->pool);
     if (cl == NULL) {
         return NGX_ERROR;
     }
 
-    cl->buf = ngx_create_temp_buf(text->pool,
-                                  NGX_HTTP_IDEMPOTENCY_TEXT_CHUNK);
-    if (cl->buf == NULL) {
-        return NGX_ERROR;
-    }
-
+    cl->buf = b;
     cl->next = NULL;
 
     *(text->last ? text->last : &text->first) = cl;
     text->last = &cl->next;
-    text->buf = cl->buf;
-    text->failed = 0;
+    text->buf = b;
 
     return NGX_OK;
 }
 
 
+/* Text that reaches the buffer's end may be cut, so it goes into a new one. */
+
 void
 ngx_http_idempotency_print(ngx_http_idempotency_text_t *text,
     const char *fmt, ...)
 {
+    size_t    size;
     u_char   *p;
     va_list   args;
 
-    if (ngx_http_idempotency_text_grow(text) != NGX_OK) {
-        return;
+    for (size = NGX_HTTP_IDEMPOTENCY_TEXT_CHUNK; !text->failed; size *= 2) {
+
+        if (text->buf) {
+            va_start(args, fmt);
+            p = ngx_vslprintf(text->buf->last, text->buf->end, fmt, args);
+            va_end(args);
+
+            if (p < text->buf->end) {
+                text->len += p - text->buf->last;
+                text->buf->last = p;
+                return;
+            }
+        }
+
+        text->failed = (ngx_http_idempotency_text_grow(text, size) != NGX_OK);
     }
-
-    p = text->buf->last;
-
-    va_start(args, fmt);
-    text->buf->last = ngx_vslprintf(p, text->buf->end, fmt, args);
-    va_end(args);
-
-    text->len += text->buf->last - p;
 }
 
-
-/* As a string of JSON, which is UTF-8: what is not becomes "?". */
 
 void
 ngx_http_idempotency_print_text(ngx_http_idempotency_text_t *text,
     ngx_str_t *value)
 {
-    u_char     *p, *last, *begin;
-    ngx_str_t   clean;
-
-    clean.data = ngx_pstrdup(text->pool, value);
-    clean.len = value->len;
-
-    if (clean.data == NULL) {
-        text->failed = 1;
-        return;
-    }
-
-    p = clean.data;
-    last = p + clean.len;
-
-    while (p < last) {
-        begin = p;
-
-        if (*p < 0x80) {
-            p++;
-
-        } else if (ngx_utf8_decode(&p, last - p) > 0x10ffff) {
-            p = begin + 1;
-            *begin = '?';
-        }
-    }
-
-    ngx_http_idempotency_print_json(text, &clean);
+    ngx_http_idempotency_print_json(text, value);
 }
 
 
@@ -141,24 +114,24 @@ ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,
 }
 
 
+/* Bytes that are not UTF-8 become "?". */
+
 static void
 ngx_http_idempotency_print_escaped(ngx_http_idempotency_text_t *text, char *fmt,
     ngx_str_t *value, ngx_http_idempotency_escape_pt escape)
 {
     ngx_str_t  escaped;
 
-    escaped = *value;
-    escaped.len += escape(NULL, value->data, value->len);
+    escaped.len = value->len + escape(NULL, value->data, value->len);
 
-    if (escaped.len > value->len) {
-        escaped.data = ngx_pnalloc(text->pool, escaped.len);
-        if (escaped.data == NULL) {
-            text->failed = 1;
-            return;
-        }
-
-        (void) escape(escaped.data, value->data, value->len);
+    escaped.data = ngx_pnalloc(text->pool, escaped.len);
+    if (escaped.data == NULL) {
+        text->failed = 1;
+        return;
     }
+
+    (void) escape(escaped.data, value->data, value->len);
+    idem_utf8_repair(escaped.data, escaped.len);
 
     ngx_http_idempotency_print(text, fmt, &escaped);
 }

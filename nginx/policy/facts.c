@@ -6,10 +6,6 @@
 #include "policy.h"
 
 
-/* What text.c can print in one piece, less some room for the text around. */
-#define NGX_HTTP_IDEMPOTENCY_POLICY_BODY_MAX  2000
-
-
 /* Clients can be told of header fields, and not of other variables. */
 
 ngx_uint_t
@@ -100,7 +96,7 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
 }
 
 
-/* An example of an answer's configured text; empty if that is too long. */
+/* An example of an answer's configured text. */
 
 ngx_str_t
 ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,
@@ -113,13 +109,6 @@ ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,
         != NGX_OK)
     {
         text->failed = 1;
-    }
-
-    if (body.len + ngx_max(ngx_escape_html(NULL, body.data, body.len),
-                           ngx_escape_json(NULL, body.data, body.len))
-        > NGX_HTTP_IDEMPOTENCY_POLICY_BODY_MAX)
-    {
-        body.len = 0;
     }
 
     return body;

@@ -62,7 +62,7 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
     if (conf->jsonrpc) {
         ngx_http_idempotency_print(text, "\"jsonrpc_methods\":[");
         ngx_http_idempotency_policy_calls(text, conf,
-                                          ngx_http_idempotency_print_text);
+                                          ngx_http_idempotency_print_json);
         ngx_http_idempotency_print(text, "],");
     }
 
@@ -189,7 +189,7 @@ ngx_http_idempotency_policy_problems(ngx_http_idempotency_text_t *text,
             ngx_http_idempotency_print(text, ",\"content_type\":");
             ngx_http_idempotency_print_json(text, &answer.type);
             ngx_http_idempotency_print(text, ",\"example\":");
-            ngx_http_idempotency_print_text(text, &body);
+            ngx_http_idempotency_print_json(text, &body);
         }
 
         ngx_http_idempotency_print(text, "}");

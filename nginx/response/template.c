@@ -385,8 +385,8 @@ static u_char *
 ngx_http_idempotency_escape(u_char *p, ngx_str_t *value,
     ngx_http_idempotency_escape_e escape)
 {
-    size_t      i;
-    ngx_uint_t  valid;
+    size_t   i;
+    u_char  *start;
 
     if (escape == NGX_HTTP_IDEMPOTENCY_JSON_VALUE) {
 
@@ -406,16 +406,16 @@ ngx_http_idempotency_escape(u_char *p, ngx_str_t *value,
         return p;
     }
 
-    /* JSON and XML parsers refuse a document that is not UTF-8 */
-
-    valid = escape == NGX_HTTP_IDEMPOTENCY_AS_IS
-            || escape == NGX_HTTP_IDEMPOTENCY_FORM
-            || idem_is_utf8(ngx_http_idempotency_bytes(value));
+    start = p;
 
     for (i = 0; i < value->len; i++) {
-        p = ngx_http_idempotency_escape_byte(p,
-                (valid || value->data[i] < 0x80) ? value->data[i] : '?',
-                escape);
+        p = ngx_http_idempotency_escape_byte(p, value->data[i], escape);
+    }
+
+    /* JSON and XML parsers refuse a document that is not UTF-8 */
+
+    if (escape != NGX_HTTP_IDEMPOTENCY_AS_IS) {
+        idem_utf8_repair(start, p - start);
     }
 
     return p;
@@ -457,6 +457,12 @@ static ngx_uint_t
 ngx_http_idempotency_is_json(ngx_str_t *text)
 {
     json_t  *json;
+
+    /* jansson skips a null byte that follows a number or a literal */
+
+    if (ngx_strlchr(text->data, text->data + text->len, '\0')) {
+        return 0;
+    }
 
     json = json_loadb((char *) text->data, text->len,
                       JSON_DECODE_ANY|JSON_DECODE_INT_AS_REAL|JSON_ALLOW_NUL,

@@ -86,7 +86,7 @@ ngx_http_idempotency_json_key_troubles(ngx_http_idempotency_text_t *text,
     };
 
     ngx_http_idempotency_print(text, "{\"file\":");
-    ngx_http_idempotency_print_text(text, &file->path);
+    ngx_http_idempotency_print_json(text, &file->path);
     ngx_http_idempotency_print(text, ",\"troubles\":[");
 
     comma = "";
@@ -133,7 +133,7 @@ ngx_http_idempotency_json_string(ngx_http_idempotency_text_t *text,
         s.data = (u_char *) value;
         s.len = ngx_strlen(value);
 
-        ngx_http_idempotency_print_text(text, &s);
+        ngx_http_idempotency_print_json(text, &s);
     }
 }
 

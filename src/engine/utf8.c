@@ -26,8 +26,9 @@ followers(uint8_t lead, uint8_t *low, uint8_t *high)
 	return 0;
 }
 
-bool
-idem_is_utf8(struct idem_bytes bytes)
+/* How many bytes at the start are well-formed. */
+static size_t
+valid_len(struct idem_bytes bytes)
 {
 	const uint8_t *p = bytes.data;
 
@@ -41,14 +42,30 @@ idem_is_utf8(struct idem_bytes bytes)
 		}
 		n = followers(p[i], &low, &high);
 		if (n == 0 || bytes.len - i <= n)
-			return false;
+			return i;
 		for (size_t k = 1; k <= n; k++) {
 			if (p[i + k] < low || p[i + k] > high)
-				return false;
+				return i;
 			low = 0x80;
 			high = 0xbf;
 		}
 		i += n + 1;
 	}
-	return true;
+	return bytes.len;
+}
+
+bool
+idem_is_utf8(struct idem_bytes bytes)
+{
+	return valid_len(bytes) == bytes.len;
+}
+
+void
+idem_utf8_repair(uint8_t *data, size_t len)
+{
+	for (size_t i = 0; i < len; i++) {
+		i += valid_len((struct idem_bytes){data + i, len - i});
+		if (i < len)
+			data[i] = '?';
+	}
 }
