@@ -62,8 +62,10 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
         "token-expires",
         ngx_string("it is a token that expires before its record does, so a "
                    "retry with a new token is executed again"),
-        ngx_string("use \"idempotency_token /path/to/jwks.json;\" and no "
-                   "\"idempotency_scope\" (idem serve: --token)"
+        ngx_string("use \"idempotency_token /path/to/jwks.json issuer=ISSUER "
+                   "audience=AUDIENCE;\" (idem serve: --token), replace the "
+                   "token with $idempotency_caller in any "
+                   "\"idempotency_scope\""
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY] = {
@@ -103,8 +105,10 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
         "host-ignored",
         ngx_string("it ignores the host, so a request for \"%s\" found the "
                    "record of another host, and was not executed"),
-        ngx_string("if these are tenants, add $host to the scope, and to a "
-                   "fallback scope (docs/callers.md)"
+        ngx_string("if these are tenants, add $host to the scope, beside the "
+                   "caller, in a \"map\" that stays empty for anonymous "
+                   "callers (docs/callers.md); add it to a fallback scope "
+                   "directly"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED] = {
@@ -113,7 +117,9 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "two values, so tenants with equal keys get each other's "
                    "responses"),
         ngx_string("use \"idempotency_token_claim $tenant %s optional;\" and "
-                   "add $tenant to \"idempotency_scope\" (docs/callers.md)"
+                   "\"idempotency_scope '$tenant $idempotency_caller';\", or "
+                   "add $tenant to the \"idempotency_scope\" that you have "
+                   "(docs/callers.md)"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
 
     [NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED] = {

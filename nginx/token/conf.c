@@ -429,7 +429,8 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
                           "the scope of guarded location \"%V\" is the token "
                           "itself, so a retry with a new token is executed "
                           "again; use \"idempotency_scope "
-                          "$idempotency_caller;\", and keep the old scope as "
+                          "$idempotency_caller;\" with any other parts of the "
+                          "scope, such as $host, and keep the old scope as "
                           "\"idempotency_former_scope\" for one ttl",
                           &clcf->name);
         }
