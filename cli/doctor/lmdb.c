@@ -38,17 +38,23 @@ static void
 check_mode(struct findings *findings, const char *path)
 {
 	struct stat st, data;
+	char cure[128] = "it holds responses, so restrict it to its owner: chmod 700";
+	bool has_data = stat_in(path, "data.mdb", &data) == 0;
 
 	if (stat(path, &st) != 0)
 		return;
+	/* chmod alone would lock out gateways that use another user's volume. */
+	if (has_data && data.st_uid != st.st_uid)
+		(void)snprintf(cure, sizeof cure,
+		               "it holds responses, so restrict it to the owner of data.mdb: chown %u, then "
+		               "chmod 700",
+		               (unsigned)data.st_uid);
 	if ((st.st_mode & (S_IRWXG | S_IRWXO)) == 0)
 		found_ok(findings, "%s is accessible only to its owner", path);
-	else if ((st.st_mode & S_ISVTX) != 0 && stat_in(path, "data.mdb", &data) == 0 &&
-	         (data.st_mode & (S_IRWXG | S_IRWXO)) == 0)
+	else if ((st.st_mode & S_ISVTX) != 0 && has_data && (data.st_mode & (S_IRWXG | S_IRWXO)) == 0)
 		found_ok(findings, "%s is shared, but only its owner can read or remove data.mdb", path);
 	else
-		found_warning(findings, "it holds responses, so restrict it to its owner: chmod 700",
-		              "%s has mode %03o", path, st.st_mode & 0777u);
+		found_warning(findings, cure, "%s has mode %03o", path, st.st_mode & 0777u);
 }
 
 /* A container's volume often belongs to another user, and lets its group or everybody write. */

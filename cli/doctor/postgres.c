@@ -52,11 +52,15 @@ check_schema(struct findings *findings, struct postgres_server *server)
 			"the schema \"%s\" has version %d, but this Idem supports versions %d and %d",
 			server->schema, version, postgres_oldest_schema_version, postgres_schema_version);
 	else if (is == SCHEMA_UNKNOWN)
-		found_problem(findings, "idem init STORE --role ROLE grants access", "%s", server->why);
+		found_problem(findings,
+		              "idem init STORE --role ROLE grants access, with the schema's owner in STORE",
+		              "%s", server->why);
 	else
-		found_problem(findings, "idem init STORE creates it; if the name is taken, add ?schema=NAME",
-		              "the schema \"%s\" is %s", server->schema,
-		              is == SCHEMA_MISSING ? "missing" : "not Idem's");
+		found_problem(
+			findings,
+			"idem init STORE --role ROLE creates it; if the name is taken, add ?schema=NAME",
+			"the schema \"%s\" is %s", server->schema,
+			is == SCHEMA_MISSING ? "missing" : "not Idem's");
 	if (usable && !server->has_fast_path)
 		found_ok(findings,
 		         "the schema lacks the optional fast path: idem init STORE --fast-path halves the "

@@ -11,6 +11,8 @@
 #define VALUE_MAX INFO_VALUE_MAX
 /* Of a certificate. */
 #define DAYS_MIN 14
+/* With appendonly yes, Redis starts from its append-only file alone, even if there is none yet. */
+#define WHILE_RUNNING " with CONFIG SET, then in redis.conf (a restart to turn it on loses all keys)"
 
 static void
 found_hidden(struct findings *findings, const char *what, const char *field)
@@ -137,13 +139,15 @@ check_disk(struct findings *findings, struct redis_server *server, const char *i
 	else if (strcmp(appends, "1") == 0)
 		check_fsync(findings, server);
 	else if (setting(server, "save", save) && save[0] == '\0')
-		found_problem(findings, "a restart loses all keys: set appendonly yes and appendfsync always",
-		              "persistence is off");
+		found_problem(
+			findings,
+			"a restart loses all keys: set appendonly yes and appendfsync always" WHILE_RUNNING,
+			"persistence is off");
 	else
-		found_warning(findings,
-		              "a crash loses all writes since the last snapshot: set appendonly "
-		              "yes",
-		              "appendonly is no");
+		found_warning(
+			findings,
+			"a crash loses all writes since the last snapshot: set appendonly yes" WHILE_RUNNING,
+			"appendonly is no");
 }
 
 /* What wait_replicas cannot keep: replicas copy their master, and a slot that moves has none of its own. */
@@ -157,7 +161,8 @@ check_promise(struct findings *findings, const struct redis_uri *uri, const char
 		return;
 	if (idem_redis_info_text(info, "aof_enabled", value) && strcmp(value, "0") == 0)
 		found_warning(findings,
-		              "set appendonly yes and appendfsync always, or disable automatic restarts",
+		              "set appendonly yes and appendfsync always" WHILE_RUNNING
+		              ", or disable automatic restarts",
 		              "if it restarts before a replica takes over, it loses its keys, and its "
 		              "replicas then lose them too");
 	if (uri->plan == PLAN_CLUSTER && !idem_redis_info_text(info, "min_slaves_good_slaves", value))
