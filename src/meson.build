@@ -79,6 +79,7 @@ module_engine_sources = files(
 shared_sources = files(
   'stores/address.c',
   'stores/offload.c',
+  'stores/path.c',
   'stores/report.c',
 )
 

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "stores/path.h"
 #include "stores/report.h"
 
 struct plugin {
@@ -23,20 +24,29 @@ struct plugin {
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
+/* The path of this library; "" if it is unknown. */
+static char library[PATH_MAX];
+
+/* At load time, because the loader's path may be relative to the working directory of that moment. */
+__attribute__((constructor)) static void
+locate_library(void)
+{
+	char buf[PATH_MAX];
+	Dl_info here;
+
+	if (dladdr(&lock, &here) != 0 && here.dli_fname != NULL)
+		(void)snprintf(library, sizeof library, "%s", idem_path_absolute(here.dli_fname, buf));
+}
+
 /* The directory beside this library, wherever that was installed. */
 static bool
 find(const char *file, char *path, size_t cap)
 {
-	Dl_info here;
-	const char *slash;
-	int len;
+	const char *slash = strrchr(library, '/');
+	int len = snprintf(path, cap, "%.*slibidem0/%s", slash != NULL ? (int)(slash + 1 - library) : 0,
+	                   library, file);
 
-	if (dladdr(&lock, &here) == 0 || here.dli_fname == NULL)
-		return false;
-	slash = strrchr(here.dli_fname, '/');
-	len = snprintf(path, cap, "%.*slibidem0/%s", slash != NULL ? (int)(slash + 1 - here.dli_fname) : 0,
-	               here.dli_fname, file);
-	return len > 0 && (size_t)len < cap;
+	return library[0] != '\0' && len > 0 && (size_t)len < cap;
 }
 
 static int

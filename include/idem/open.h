@@ -12,6 +12,8 @@
  *
  * Each may also have key_file=FILE: its records are encrypted with the keys in that file (idem/encryption.h).
  * The file is read once, when the store is opened.
+ *
+ * A relative path in a URI starts at the working directory of the call, also after a later chdir().
  */
 #ifndef IDEM_OPEN_H
 #define IDEM_OPEN_H

@@ -71,6 +71,26 @@ def test_a_plugin_of_another_version_is_refused(installed, once, tmp_path):
     assert "install the matching version of the package libidem0-postgres" in run.stderr
 
 
+def test_plugins_are_found_after_chdir_with_a_relative_library_path(installed, tmp_path):
+    source = tmp_path / "moving.c"
+    source.write_text("""#include <stdio.h>
+#include <unistd.h>
+#include <idem/open.h>
+int main(int argc, char **argv)
+{
+    char why[512] = "chdir";
+    if (argc == 2 && chdir("/") == 0 && idem_store_check(&(struct idem_store_options){.uri = argv[1]}, why, sizeof why) == IDEM_OK)
+        return 0;
+    fputs(why, stderr);
+    return 1;
+}
+""", encoding="utf-8")
+    program = installed.build(source, tmp_path / "moving", *installed.flags("--libs"))
+    for uri in ("redis://127.0.0.1", "postgres://127.0.0.1/idem"):
+        run = installed.run("env", "-C", installed.libraries.parent, program, uri, libraries=installed.libraries.name)
+        assert (run.stderr, run.returncode) == ("", 0)
+
+
 def test_a_plugin_exports_one_symbol(installed):
     for plugin in (installed.libraries / "libidem0").iterdir():
         listed = subprocess.run(["nm", "-D", "--defined-only", plugin], check=True, capture_output=True, text=True)

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../path.h"
 #include "layout.h"
 
 static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -32,8 +33,10 @@ watch_forks(void)
 
 /* What a parent opened is not for its child, who has none of its threads. */
 static struct lmdb_env *
-find(const char *path)
+find(const char *given)
 {
+	char buf[PATH_MAX];
+	const char *path = idem_path_absolute(given, buf);
 	struct stat st;
 	bool there = stat(path, &st) == 0;
 
@@ -82,10 +85,11 @@ static struct lmdb_env *
 env_new(const struct idem_lmdb_options *options)
 {
 	struct lmdb_env *env = calloc(1, sizeof *env);
+	char buf[PATH_MAX];
 
 	if (env == NULL)
 		return NULL;
-	env->path = strdup(options->path);
+	env->path = strdup(idem_path_absolute(options->path, buf));
 	if (env->path == NULL || init_locks(env) != IDEM_OK) {
 		free(env->path);
 		free(env);

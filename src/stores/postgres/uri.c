@@ -8,6 +8,7 @@
 #include <openssl/crypto.h>
 
 #include "../address.h"
+#include "../path.h"
 #include "layout.h"
 
 /* Where we are, and where to complain. */
@@ -155,17 +156,47 @@ take_options(struct parse *parse, char *query)
 
 /* ---- libpq's ---- */
 
+/* libpq reads its files for each connection.  So the option is repeated with an absolute path, which wins. */
 static int
-check_file(const struct parse *parse, const PQconninfoOption *option)
+make_absolute(struct postgres_uri *uri, const PQconninfoOption *option)
 {
-	static const char *const names[] = {"sslrootcert", "sslcert", "sslkey", "sslcrl"};
+	char buf[PATH_MAX], *conninfo, *at;
+	const char *path = idem_path_absolute(option->val, buf);
+	size_t cap = strlen(uri->conninfo) + strlen(option->keyword) + 3 * strlen(path) + sizeof "&=";
+
+	if (path == option->val)
+		return IDEM_OK;
+	conninfo = malloc(cap);
+	if (conninfo == NULL)
+		return IDEM_E_NOMEM;
+	at = stpcpy(stpcpy(stpcpy(stpcpy(conninfo, uri->conninfo), "&"), option->keyword), "=");
+	for (; *path != '\0'; path++)
+		at += snprintf(at, sizeof "%00", "%%%02X", (unsigned char)*path);
+	OPENSSL_cleanse(uri->conninfo, uri->conninfo_len);
+	free(uri->conninfo);
+	uri->conninfo = conninfo;
+	uri->conninfo_len = cap - 1;
+	return IDEM_OK;
+}
+
+static int
+take_file(const struct parse *parse, const PQconninfoOption *option)
+{
+	static const struct {
+		const char *name;
+		bool must_exist;
+	} files[] = {{"sslrootcert", true}, {"sslcert", true},    {"sslkey", true},
+	             {"sslcrl", true},      {"sslcrldir", false}, {"passfile", false}};
 	char what[64];
 
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-		if (option->val == NULL || option->val[0] == '\0' || strcmp(option->keyword, names[i]) != 0 ||
-		    access(option->val, R_OK) == 0 || strcmp(option->val, "system") == 0)
+	if (option->val == NULL || option->val[0] == '\0' || strcmp(option->val, "system") == 0)
+		return IDEM_OK;
+	for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+		if (strcmp(option->keyword, files[i].name) != 0)
 			continue;
-		(void)snprintf(what, sizeof what, "invalid %s", names[i]);
+		if (!files[i].must_exist || access(option->val, R_OK) == 0)
+			return make_absolute(parse->uri, option);
+		(void)snprintf(what, sizeof what, "invalid %s", files[i].name);
 		return wrong(parse, what, "the file is missing or unreadable");
 	}
 	return IDEM_OK;
@@ -228,7 +259,7 @@ check_conninfo(const struct parse *parse)
 		else if (is_part_of_password(parse, option))
 			rc = wrong(parse, "invalid host or port", HOW_TO_WRITE_URI);
 		else
-			rc = check_file(parse, option);
+			rc = take_file(parse, option);
 	}
 	PQconninfoFree(found);
 	return rc;

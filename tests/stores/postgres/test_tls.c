@@ -146,3 +146,15 @@ TEST(a_server_that_wants_to_know_its_clients_is_shown_a_certificate)
 	               "unknown ca");
 	scene_free(&scene);
 }
+
+TEST(a_relative_path_of_a_certificate_outlasts_a_change_of_the_working_directory)
+{
+	struct server_scene scene;
+
+	begin(&scene, "server", "trust");
+	assert_int_equal(chdir(certificates_directory), 0);
+	open_at(&scene, "127.0.0.1", "?sslmode=verify-ca&sslrootcert=ca.crt");
+	assert_int_equal(chdir("/"), 0); /* it connects when the loop runs */
+	assert_int_equal(scene_claim(&scene), IDEM_EXECUTE);
+	scene_free(&scene);
+}
