@@ -189,7 +189,7 @@ ngx_http_idempotency_init_process(ngx_cycle_t *cycle)
         ngx_http_idempotency_keep_heap(cycle);
     }
 
-    return NGX_OK;
+    return ngx_http_idempotency_stores_init_process(cycle, mcf);
 }
 
 

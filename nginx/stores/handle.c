@@ -24,6 +24,36 @@ ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
 }
 
 
+/*
+ * The master passes a memory store on to a new binary.  A worker passes it on
+ * to no program that it starts.
+ */
+
+ngx_int_t
+ngx_http_idempotency_stores_init_process(ngx_cycle_t *cycle,
+    ngx_http_idempotency_main_conf_t *mcf)
+{
+    ngx_uint_t                      i;
+    ngx_http_idempotency_store_t  **store;
+
+    store = mcf->stores.elts;
+
+    for (i = 0; i < mcf->stores.nelts; i++) {
+
+        if (store[i]->region
+            && fcntl(store[i]->fd, F_SETFD, FD_CLOEXEC) == -1)
+        {
+            ngx_log_error(NGX_LOG_EMERG, cycle->log, ngx_errno,
+                          "fcntl(FD_CLOEXEC) for idempotency store \"%V\" "
+                          "failed", &store[i]->name);
+            return NGX_ERROR;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
 /* A worker's handle is opened when it is first needed.  A library status. */
 
 int

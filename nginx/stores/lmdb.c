@@ -222,7 +222,8 @@ ngx_http_idempotency_lmdb_make(ngx_conf_t *cf,
 
     /* by its descriptor: whoever owns the parent may put a link in its place */
 
-    fd = open((char *) store->path.data, O_RDONLY|O_DIRECTORY|O_NOFOLLOW);
+    fd = open((char *) store->path.data,
+              O_RDONLY|O_DIRECTORY|O_NOFOLLOW|O_CLOEXEC);
 
     if (fd == -1 || fchown(fd, user->pw_uid, user->pw_gid) == -1) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,

@@ -113,6 +113,8 @@ int ngx_http_idempotency_encryption_open(ngx_http_idempotency_store_t *store);
 
 ngx_int_t ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
+ngx_int_t ngx_http_idempotency_stores_init_process(ngx_cycle_t *cycle,
+    ngx_http_idempotency_main_conf_t *mcf);
 int ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     ngx_log_t *log);
 void ngx_http_idempotency_store_close(ngx_http_idempotency_store_t *store);

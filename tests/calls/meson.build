@@ -15,6 +15,12 @@ test('calls transaction', executable('test_calls_transaction', 'test_calls_trans
   c_args: store_test_args),
   suite: 'calls', timeout: 180)
 
+test('calls process', executable('test_calls_process', 'test_calls_process.c',
+  link_with: [calls_tools, store_tools],
+  dependencies: [idem_dep, cmocka, threads, hiredis, libpq],
+  c_args: store_test_args),
+  suite: 'calls', timeout: 180)
+
 test('calls threads', executable('test_calls_threads', 'test_calls_threads.c',
   link_with: calls_tools,
   dependencies: [idem_dep, cmocka, threads],

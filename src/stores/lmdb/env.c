@@ -300,6 +300,15 @@ map_size(const struct lmdb_env *env, bool is_new)
 	return env->size;
 }
 
+/* LMDB opens its other descriptors with O_CLOEXEC, but not this one. */
+static int
+close_on_exec(MDB_env *mdb)
+{
+	int fd, rc = mdb_env_get_fd(mdb, &fd);
+
+	return rc == 0 && fcntl(fd, F_SETFD, FD_CLOEXEC) == -1 ? errno : rc;
+}
+
 static int
 open_mdb(struct lmdb_env *env, bool is_new)
 {
@@ -316,6 +325,8 @@ open_mdb(struct lmdb_env *env, bool is_new)
 		rc = mdb_env_set_mapsize(env->mdb, size);
 	if (rc == 0)
 		rc = mdb_env_open(env->mdb, env->path, MDB_NOTLS | MDB_NORDAHEAD, 0600);
+	if (rc == 0)
+		rc = close_on_exec(env->mdb);
 	if (rc == 0)
 		rc = mdb_env_stat(env->mdb, &stat);
 	if (rc != 0)
