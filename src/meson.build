@@ -91,6 +91,7 @@ server_sources = files(
   'stores/server/follow.c',
   'stores/server/keeper.c',
   'stores/server/password.c',
+  'stores/server/recheck.c',
   'stores/server/resolve.c',
   'stores/server/watch.c',
 )
@@ -107,6 +108,7 @@ redis_sources = files(
   'stores/redis/mark.c',
   'stores/redis/node.c',
   'stores/redis/probe.c',
+  'stores/redis/recheck.c',
   'stores/redis/replicas.c',
   'stores/redis/reply.c',
   'stores/redis/room.c',
@@ -135,6 +137,7 @@ postgres_sources = files(
   'stores/postgres/login.c',
   'stores/postgres/lookout.c',
   'stores/postgres/pool.c',
+  'stores/postgres/recheck.c',
   'stores/postgres/scan.c',
   'stores/postgres/statement.c',
   'stores/postgres/store.c',

@@ -54,7 +54,8 @@ struct idem_postgres_options {
 	 * All hosts are asked at the same time; of those that can be written to, the one that was promoted
 	 * last is used.  Where the URI says nothing else, target_session_attrs is read-write, connect_timeout
 	 * 2, and tcp_user_timeout the store's timeout.  Connections follow a host's name when its address
-	 * changes.  After a refused password, the pause between attempts doubles from 1 to 30 seconds.
+	 * changes, and a proxy when a brief connection, made each minute, reaches another server.  After a
+	 * refused password, the pause between attempts doubles from 1 to 30 seconds.
 	 *
 	 * Read during the call only.
 	 */

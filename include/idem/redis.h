@@ -9,7 +9,8 @@
  *    a master that was replaced while it lives takes writes until it learns of it (some 10 s with
  *    Sentinels), and a replica that still follows it acknowledges what the new master never hears of.
  *  - A maxmemory-policy other than noeviction lets Redis drop keys that are promised.  The policy, evicted
- *    keys, lost data and a change of server are reported within seconds: see idem/condition.h.
+ *    keys, lost data and a change of server are reported within seconds: see idem/condition.h.  A proxy that
+ *    leads to another server is followed within a minute, for which the store makes one brief connection.
  *  - Leases and retention run on the clocks of the servers, which a failover changes.
  *  - The server, and whoever can read its memory, sees the kept responses in plain text.
  *

@@ -14,6 +14,7 @@
  *   hints        watches, by LISTEN or by looking
  *   scan         all cells, for those who look after a store
  *   lookout      looks for a newer primary
+ *   recheck      whether a new connection reaches the same server
  *   pool         gives work to the connections
  *   transaction  a response recorded in a service's own transaction
  *   why          what libpq's and a server's errors mean
@@ -94,6 +95,7 @@ void idem_postgres_uri_free(struct postgres_uri *uri);
 struct lineage {
 	uint64_t system; /* the same for a primary and all of its standbys */
 	uint32_t timeline;
+	char started[32]; /* when its process began, in seconds; tells it from a copy of itself */
 };
 
 /* Has the other one taken over from it, or from one that did? */
@@ -209,6 +211,10 @@ void idem_postgres_link_init(struct link *link, struct hub *hub, const struct co
                              void *user_data);
 /* It has passed all checks. */
 void idem_postgres_link_up(struct link *link);
+/* A server that was reached is on an older timeline than the newest one. */
+void idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct lineage *lineage);
+/* "host:port", or "" if libpq does not know. */
+void idem_postgres_name_server(const PGconn *conn, char name[SERVER_NAME_MAX]);
 /* Breaks it if another server has taken over from its own. */
 void idem_postgres_link_leave_older(struct link *link);
 /* The server's clock, as a timestamptz: microseconds since 2000. */
@@ -364,6 +370,11 @@ struct lookout {
 void idem_postgres_lookout_update(struct postgres_store *store, bool unheard, bool refused);
 void idem_postgres_lookout_close(struct postgres_store *store);
 
+/* ---- recheck ---- */
+
+/* recheck() of the protocol. */
+void idem_postgres_recheck(struct keeper *keeper);
+
 /* ---- hints ---- */
 
 struct lock_ear {
@@ -416,6 +427,7 @@ struct postgres_store {
 	uint64_t no_extra_until_ms;       /* after an extra connection has failed */
 	struct sweep sweep;
 	struct lookout lookout;
+	struct attempt *recheck; /* under way */
 	struct hints hints;
 };
 

@@ -143,15 +143,14 @@ idem_postgres_link_up(struct link *link)
 
 /* ---- connecting ---- */
 
-static void
-name_server(struct link *link)
+void
+idem_postgres_name_server(const PGconn *conn, char name[SERVER_NAME_MAX])
 {
-	const char *host = PQhost(link->conn), *port = PQport(link->conn);
+	const char *host = PQhost(conn), *port = PQport(conn);
 
-	link->base.server[0] = '\0';
+	name[0] = '\0';
 	if (host != NULL && host[0] != '\0')
-		(void)snprintf(link->base.server, sizeof link->base.server, "%s:%s", host,
-		               port != NULL ? port : "");
+		(void)snprintf(name, SERVER_NAME_MAX, "%s:%s", host, port != NULL ? port : "");
 }
 
 /* A warning may say that somebody has ended the wait of a commit for a standby. */
@@ -177,15 +176,19 @@ is_overtaken(const struct link *link)
 	return link->lineage.timeline > 0 && idem_postgres_is_older(&link->lineage, &link->hub->newest);
 }
 
+void
+idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct lineage *lineage)
+{
+	idem_report(&hub->keeper.reporter, TROUBLE_OVERTAKEN,
+	            "%s: it is on timeline %u, and another server was promoted to timeline %u: stop it, or "
+	            "make it a standby",
+	            server, (unsigned)lineage->timeline, (unsigned)hub->newest.timeline);
+}
+
 static void
 fail_overtaken(struct link *link)
 {
-	idem_report(&link->hub->keeper.reporter, TROUBLE_OVERTAKEN,
-	            "%s: it is on timeline %u, and another server was promoted to timeline %u: stop it, or "
-	            "make it a "
-	            "standby",
-	            link->base.server, (unsigned)link->lineage.timeline,
-	            (unsigned)link->hub->newest.timeline);
+	idem_postgres_report_overtaken(link->hub, link->base.server, &link->lineage);
 	idem_postgres_fail(link, "another server was promoted");
 }
 
@@ -226,7 +229,7 @@ connected(void *data, struct reached *reached)
 			idem_postgres_fail(link, reached->why);
 		return;
 	}
-	name_server(link);
+	idem_postgres_name_server(made, link->base.server);
 	if (is_overtaken(link)) {
 		fail_overtaken(link);
 		return;

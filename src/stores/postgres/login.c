@@ -38,6 +38,9 @@ take_result(const PGresult *result, struct facts *facts)
 		return;
 	if (PQfnumber(result, "read_only") == 0) {
 		facts->read_only = strcmp(PQgetvalue(result, 0, 0), "on") == 0;
+	} else if (PQfnumber(result, "started") == 0) {
+		(void)snprintf(facts->lineage.started, sizeof facts->lineage.started, "%s",
+		               PQgetvalue(result, 0, 0));
 	} else if (PQfnumber(result, "wal_file") == 1) {
 		/* The name of a WAL file begins with the timeline, in 8 hexadecimal digits. */
 		(void)snprintf(timeline, sizeof timeline, "%.8s", PQgetvalue(result, 0, 1));
@@ -76,12 +79,14 @@ ask(PGconn *conn, const char *statements, uint64_t until_ms, struct facts *facts
 	"SELECT system_identifier, CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN "                       \
 	"pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()) END AS wal_file "                       \
 	"FROM pg_catalog.pg_control_system()"
+#define ASK_STARTED "SELECT EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) AS started"
 
 /*
  * In one round trip, because a worker's first request waits for it.  False: no answer.
  *
  * It overrides the settings that would end or repeat our statements, except behind a pooler, where others
- * share the session.  They are committed first, so that they outlast an error of the last statement.
+ * share the session.  They are committed first, so that they outlast an error of the last statements.
+ * Such an error ends the query, so the start time may need a round trip of its own.
  */
 static bool
 prepare_session(PGconn *conn, uint64_t until_ms, struct facts *facts)
@@ -95,11 +100,12 @@ prepare_session(PGconn *conn, uint64_t until_ms, struct facts *facts)
 	               "WHERE pg_catalog.current_setting(name, true) IS NOT NULL "
 	               "AND pg_catalog.pg_backend_pid() OPERATOR(pg_catalog.=) %d; "
 	               "SELECT pg_catalog.current_setting('transaction_read_only') AS read_only; "
-	               "COMMIT; " ASK_LINEAGE,
+	               "COMMIT; " ASK_LINEAGE "; " ASK_STARTED,
 	               PQbackendPID(conn));
 	return ask(conn, statements, until_ms, facts) &&
 	       (PQtransactionStatus(conn) != PQTRANS_INERROR ||
-	        ask(conn, "ROLLBACK; " ASK_LINEAGE, until_ms, facts));
+	        ask(conn, "ROLLBACK; " ASK_LINEAGE, until_ms, facts)) &&
+	       (facts->lineage.started[0] != '\0' || ask(conn, ASK_STARTED, until_ms, facts));
 }
 
 /* ---- the connection ---- */

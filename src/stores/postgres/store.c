@@ -61,6 +61,8 @@ close_store(struct keeper *keeper)
 	idem_postgres_pool_close(store);
 	idem_keeper_disarm(keeper, &store->sweep.timer);
 	idem_postgres_lookout_close(store);
+	if (store->recheck != NULL)
+		idem_postgres_connect_cancel(store->recheck);
 	idem_postgres_hints_close(&store->hints);
 	idem_postgres_uri_free(&store->hub.uri);
 }
@@ -79,6 +81,7 @@ static const struct protocol protocol = {
 	.start = idem_postgres_start,
 	.start_page = idem_postgres_start,
 	.take_turn = idem_postgres_take_turn,
+	.recheck = idem_postgres_recheck,
 	.watched = idem_postgres_watched,
 	.unwatched = idem_postgres_unwatched,
 };

@@ -41,20 +41,11 @@ idem_redis_slot(const char *name, size_t len)
 
 /* ---- nodes ---- */
 
-static struct node *
-find(struct redis_store *store, const struct address *address)
-{
-	for (struct node *node = store->nodes; node != NULL; node = node->next)
-		if (node->known && idem_redis_address_same(&node->links[0].address, address))
-			return node;
-	return NULL;
-}
-
 /* NULL: memory is short. */
 static struct node *
 find_or_make(struct redis_store *store, const struct address *address)
 {
-	struct node *node = find(store, address);
+	struct node *node = idem_redis_node_find(store, address);
 
 	if (node != NULL)
 		return node;
@@ -200,7 +191,7 @@ shares_a_node(struct redis_store *store, const redisReply *map)
 	for (size_t i = 0; i < map->elements; i++)
 		for (size_t j = 2; j < map->element[i]->elements; j++)
 			if (read_node(map->element[i]->element[j], asked, &address) &&
-			    find(store, &address) != NULL)
+			    idem_redis_node_find(store, &address) != NULL)
 				return true;
 	return false;
 }

@@ -69,7 +69,8 @@ find_fault(const struct link *link, const char *info)
 		return "it is a node of a cluster: write redis+cluster://HOST";
 	if (idem_redis_info_is(info, "loading", "1"))
 		return "it is still loading its data";
-	if (link->is_replica && link->kind == LINK_FOR_DATA && !in_cluster)
+	if (link->is_replica && (link->kind == LINK_FOR_DATA || link->kind == LINK_FOR_RECHECK) &&
+	    !in_cluster)
 		return "it is a replica: give the address of its master";
 	return NULL;
 }
@@ -86,6 +87,9 @@ take_info(struct link *link, const char *info)
 		idem_connection_fail(&link->base, fault);
 		return;
 	}
+	(void)idem_redis_info_text(info, "run_id", link->process);
+	if (link->kind == LINK_FOR_RECHECK)
+		idem_redis_recheck_greeted(link, info);
 	if (link->kind != LINK_FOR_DATA) {
 		idem_redis_link_up(link);
 		return;
@@ -106,6 +110,8 @@ told_of_itself(struct command *command, const redisReply *reply)
 		return;
 	if (reply->type == REDIS_REPLY_STRING)
 		take_info(link, reply->str);
+	else if (reply->type == REDIS_REPLY_STATUS && link->skips_info)
+		take_info(link, "");
 	else if (reply->type != REDIS_REPLY_ERROR)
 		idem_connection_fail(&link->base, "the server's reply to INFO is not from Redis");
 	else if (idem_redis_is_forbidden(reply->str))
@@ -136,7 +142,7 @@ selected(struct command *command, const redisReply *reply)
 int
 idem_redis_greet(struct link *link)
 {
-	static const struct idem_bytes info = {"INFO", 4};
+	const struct idem_bytes info = idem_redis_word(link->skips_info ? "PING" : "INFO");
 	char database[DECIMAL_MAX + 1];
 	int rc = IDEM_OK;
 

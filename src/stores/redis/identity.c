@@ -60,6 +60,24 @@ process_changed(struct node *node, const struct identity *now, const char *info)
 	idem_redis_witnesses_doubt(node, "after a restart or a change of server");
 }
 
+static void
+read_ids(const char *info, struct identity *identity)
+{
+	(void)idem_redis_info_text(info, "run_id", identity->process);
+	(void)idem_redis_info_text(info, "master_replid", identity->history);
+	(void)idem_redis_info_text(info, "master_replid2", identity->former_history);
+}
+
+bool
+idem_redis_is_successor(struct node *node, const char *info)
+{
+	struct identity now = {0};
+
+	read_ids(info, &now);
+	return now.history[0] != '\0' && node->identity.history[0] != '\0' &&
+	       (may_be_related(&node->identity, &now) || may_be_successor(node, &now));
+}
+
 void
 idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 {
@@ -67,9 +85,7 @@ idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 	char database[16];
 	uint64_t replicas;
 
-	(void)idem_redis_info_text(info, "run_id", now.process);
-	(void)idem_redis_info_text(info, "master_replid", now.history);
-	(void)idem_redis_info_text(info, "master_replid2", now.former_history);
+	read_ids(info, &now);
 	now.is_unreplicated = idem_redis_info_is(info, "repl_backlog_active", "0");
 	now.lacks_replicas =
 		idem_redis_info_number(info, "connected_slaves", &replicas) &&

@@ -24,6 +24,7 @@
  *   room     how full they are, and whether they evict
  *   identity whether they are still the same
  *   witness  whether they still have their data
+ *   recheck  whether a new connection reaches the same server
  *   scan     all cells, for those who look after a store
  *   store    all of it
  */
@@ -180,7 +181,9 @@ struct command {
 	bool asking; /* ASKING goes before it; false again when that was replied to */
 };
 
-enum link_kind { LINK_FOR_DATA, LINK_FOR_HINTS, LINK_FOR_SENTINEL, LINK_FOR_SEED };
+enum link_kind { LINK_FOR_DATA, LINK_FOR_HINTS, LINK_FOR_SENTINEL, LINK_FOR_SEED, LINK_FOR_RECHECK };
+
+#define INFO_VALUE_MAX 128
 
 /* Places for claims that duplicates can follow.  A claim displaces the one that had its place. */
 #define LEADERS 64
@@ -215,6 +218,8 @@ struct link {
 	struct idem_offload *reading;  /* of the password file, under way */
 	unsigned refusals;             /* of its logins */
 	bool is_replica, takes_claims; /* as the greeting and the probe found */
+	bool skips_info;               /* it greets with PING instead */
+	char process[INFO_VALUE_MAX];  /* the run_id in its greeting, or empty */
 	struct command auth, select, info, probe[3];
 };
 
@@ -273,8 +278,6 @@ int idem_redis_probe(struct link *link) IDEM_MUST_CHECK;
 bool idem_redis_is_forbidden(const char *error);
 
 /* ---- info ---- */
-
-#define INFO_VALUE_MAX 128
 
 /* The value of a line "name:value", up to the end of info.  NULL: there is none. */
 const char *idem_redis_info_field(const char *info, const char *name);
@@ -406,6 +409,8 @@ struct node {
 struct node *idem_redis_node_get(struct redis_store *store);
 /* All of them.  Until then a closed one stays, for its link may be the one whose reply is at hand. */
 void idem_redis_nodes_free(struct redis_store *store);
+/* NULL: none has that address. */
+struct node *idem_redis_node_find(struct redis_store *store, const struct address *address);
 /* Connects, if it is not connected to that address already. */
 void idem_redis_node_open(struct node *node, const struct address *address);
 void idem_redis_node_close(struct node *node);
@@ -515,6 +520,8 @@ struct cluster {
 void idem_redis_sentinel_open(struct redis_store *store);
 /* The master may be another one. */
 void idem_redis_sentinel_ask(struct redis_store *store);
+/* Asks the same address again, over a new connection. */
+void idem_redis_sentinel_renew(struct redis_store *store);
 
 int idem_redis_cluster_open(struct redis_store *store) IDEM_MUST_CHECK;
 void idem_redis_cluster_close(struct redis_store *store);
@@ -566,6 +573,8 @@ void idem_redis_survey_node_up(struct node *node, struct link *link);
 /* info: the answer to an INFO that was sent at asked_ms; empty if it was refused. */
 void idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms);
 void idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms);
+/* Does info show a server that has taken over the node's data, as a promoted replica has? */
+bool idem_redis_is_successor(struct node *node, const char *info);
 
 /* The swap has succeeded: its cell may become a witness. */
 void idem_redis_witness_note(const struct swap *swap);
@@ -585,6 +594,23 @@ void idem_redis_room_read(struct node *node, const char *info);
 bool idem_redis_has_room(const struct room *room);
 /* That of the server that will be full first.  NULL: none has told yet, or none is there. */
 const struct room *idem_redis_fullest(struct redis_store *store);
+
+/* ---- recheck ---- */
+
+struct recheck {
+	struct link link;
+	struct command slots, set, del;
+	size_t address;    /* of a cluster: which one of the URI is asked */
+	struct node *node; /* at the link's address; NULL: there is none */
+	size_t at;         /* the node's link that is being compared */
+	bool is_successor; /* as the greeting found */
+	bool awaits_set;   /* it may outlast its check */
+	char key[NAME_MAX_LEN + 1];
+};
+
+/* recheck() of the protocol. */
+void idem_redis_recheck(struct keeper *keeper);
+void idem_redis_recheck_greeted(struct link *link, const char *info);
 
 /* ---- scan ---- */
 
@@ -629,6 +655,7 @@ struct redis_store {
 	struct sentinel sentinel;
 	struct cluster *cluster;
 	struct hints hints;
+	struct recheck recheck;
 };
 
 #endif

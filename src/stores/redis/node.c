@@ -54,6 +54,15 @@ idem_redis_node_get(struct redis_store *store)
 	return node;
 }
 
+struct node *
+idem_redis_node_find(struct redis_store *store, const struct address *address)
+{
+	for (struct node *node = store->nodes; node != NULL; node = node->next)
+		if (node->known && idem_redis_address_same(&node->links[0].address, address))
+			return node;
+	return NULL;
+}
+
 void
 idem_redis_nodes_free(struct redis_store *store)
 {

@@ -166,6 +166,17 @@ idem_redis_sentinel_ask(struct redis_store *store)
 }
 
 void
+idem_redis_sentinel_renew(struct redis_store *store)
+{
+	struct link *link = &store->sentinel.link;
+
+	if (!link->listens)
+		return;
+	idem_connection_close(&link->base);
+	idem_connection_open(&link->base);
+}
+
+void
 idem_redis_sentinel_open(struct redis_store *store)
 {
 	struct sentinel *sentinel = &store->sentinel;

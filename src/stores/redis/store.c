@@ -72,6 +72,7 @@ close_store(struct keeper *keeper)
 	struct redis_store *store = (struct redis_store *)keeper;
 
 	idem_keeper_disarm(keeper, &store->survey);
+	idem_connection_close(&store->recheck.link.base);
 	idem_connection_close(&store->hints.link.base);
 	idem_redis_route_close(store);
 	idem_redis_tls_deinit(&store->hub.tls);
@@ -93,6 +94,7 @@ static const struct protocol protocol = {
 	.start_page = idem_redis_page_start,
 	.page_cancelled = idem_redis_page_cancelled,
 	.take_turn = idem_redis_take_turn,
+	.recheck = idem_redis_recheck,
 	.watched = idem_redis_watched,
 	.unwatched = idem_redis_unwatched,
 };

@@ -36,6 +36,8 @@ idem_keeper_data_lost(struct keeper *keeper, const char *server, const char *evi
 void
 idem_keeper_server_changed(struct keeper *keeper, const char *server, const char *evidence)
 {
+	if (keeper->recheck.found_another)
+		return; /* the connections that have moved see the same event */
 	idem_report(&keeper->reporter, TROUBLE_SERVER_CHANGED,
 	            "%s: it is another server than before, and requests with earlier keys can be executed "
 	            "again: %s",

@@ -68,6 +68,11 @@ tell_down(struct connection *connection, const char *why)
 {
 	const struct connection_user *user = connection->user;
 
+	if (user->trouble == TROUBLE_RECHECK) {
+		idem_connection_close(connection);
+		idem_keeper_rechecked(connection->keeper, why);
+		return;
+	}
 	if (connection->tried)
 		idem_report(&connection->keeper->reporter, user->trouble, "%s %s", user->outage, why);
 	if (user->down != NULL)

@@ -86,6 +86,17 @@ idem_connection_follow(struct connection *connection, const char *host)
 }
 
 void
+idem_connection_move(struct connection *connection)
+{
+	if (connection->state != CONNECTION_UP)
+		return;
+	idem_connection_unfollow(connection);
+	connection->leaving = true;
+	connection->follow.timer.fire = look_again;
+	idem_keeper_arm(connection->keeper, &connection->follow.timer, 0);
+}
+
+void
 idem_connection_unfollow(struct connection *connection)
 {
 	if (connection->follow.resolution != NULL)

@@ -24,11 +24,13 @@ idem_keeper_open(const struct protocol *protocol, const struct keeper_options *o
 	idem_keeper_calls_init(keeper);
 	rc = protocol->open(keeper, why, cap);
 	keeper->options.uri = NULL;
-	if (rc == IDEM_OK)
-		*ret_store = &keeper->base;
-	else
+	if (rc != IDEM_OK) {
 		idem_keeper_close(&keeper->base);
-	return rc;
+		return rc;
+	}
+	idem_keeper_rechecked(keeper, NULL);
+	*ret_store = &keeper->base;
+	return IDEM_OK;
 }
 
 void
@@ -38,6 +40,7 @@ idem_keeper_close(struct idem_store *store)
 
 	idem_keeper_calls_close(keeper); /* first, so that no caller hears of the connections that end */
 	keeper->protocol->close(keeper);
+	idem_keeper_disarm(keeper, &keeper->recheck.timer);
 	idem_keeper_ears_free(keeper);
 	free(keeper);
 }

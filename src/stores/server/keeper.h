@@ -5,6 +5,7 @@
  *   call.c        a compare-and-swap, or a page of a scan, from its start to its one answer
  *   connection.c  the states of a connection, and the next attempt when it fails
  *   follow.c      moves a connection when its host's name resolves to another address
+ *   recheck.c     checks each minute that a new connection reaches the same server
  *   condition.c   tells the host of lost keys
  *   watch.c       which watches wait for which cell
  *
@@ -49,6 +50,7 @@ enum {
 	TROUBLE_RIGHTS,
 	TROUBLE_DATA_LOST,
 	TROUBLE_SERVER_CHANGED,
+	TROUBLE_RECHECK,
 	TROUBLE_OWN
 };
 
@@ -76,6 +78,12 @@ struct keeper {
 	struct ear *ears[EAR_BUCKETS];
 	size_t ear_count;
 	struct idem_watch *next_hinted;
+	struct {
+		struct idem_timer timer;
+		uint64_t began_ms;
+		unsigned failures;  /* in a row */
+		bool found_another; /* the latest check has reported another server */
+	} recheck;
 	struct reporter reporter;
 	void (*observe)(void *data, enum idem_condition condition, uint64_t value); /* may be NULL */
 	void *observe_data;
@@ -100,6 +108,8 @@ struct protocol {
 	void (*page_cancelled)(struct call *call);
 	/* Sends the waiting calls, or fails them if no connection can be expected. */
 	void (*take_turn)(struct keeper *keeper);
+	/* Begins the check over a new connection, which ends in idem_keeper_rechecked() or in close(). */
+	void (*recheck)(struct keeper *keeper);
 	/* A watch was added.  is_first: the ear is new. */
 	void (*watched)(struct keeper *keeper, struct ear *ear, bool is_first);
 	/* The ear has lost its last watch, and is freed after this. */
@@ -154,6 +164,15 @@ void idem_keeper_tell(const struct keeper *keeper, enum idem_condition condition
 /* These report the sentence too, which ends in evidence: what was seen, and what to do.  Once per event. */
 void idem_keeper_data_lost(struct keeper *keeper, const char *server, const char *evidence);
 void idem_keeper_server_changed(struct keeper *keeper, const char *server, const char *evidence);
+
+/* ---- the check over a new connection ---- */
+
+/* Sets the time of the next check.  why: the reason why this one has failed, or NULL. */
+void idem_keeper_rechecked(struct keeper *keeper, const char *why);
+/* Reports, once for each check, that the open connections lead to one server and the new one to another. */
+void idem_keeper_found_another(struct keeper *keeper, const char *server);
+/* Not for secrets.  It differs between processes, also in containers that start at the same time. */
+uint64_t idem_keeper_random(void);
 
 /* ---- calls ---- */
 
@@ -224,7 +243,7 @@ struct connection {
 	unsigned life;       /* changes when it fails or is closed: compare it after a callback */
 	bool broke;          /* it was up, and has not come back yet */
 	bool tried;          /* an attempt has failed since it was up or opened: calls do not wait for it */
-	bool leaving;        /* its name has moved: the protocol must send no new call on it */
+	bool leaving;        /* its address has moved: the protocol must send no new call on it */
 	uint64_t refused_ms; /* the pause after its last refused login; 0: none since it was up */
 	struct {
 		struct idem_timer timer;
@@ -248,7 +267,7 @@ struct connection_ops {
 
 /* What a connection is used for.  The callbacks may close it. */
 struct connection_user {
-	unsigned trouble;   /* an outage is reported as this kind */
+	unsigned trouble;   /* an outage is reported as this kind; TROUBLE_RECHECK: it ends the check */
 	const char *outage; /* with these words before the reason */
 	void (*up)(struct connection *connection);
 	void (*down)(struct connection *connection); /* optional */
@@ -275,6 +294,10 @@ void idem_connection_renew(struct connection *connection);
  * address, but no path.
  */
 void idem_connection_follow(struct connection *connection, const char *host);
+/* Sets leaving, and renews the connection as soon as it is not busy.  Does nothing unless it is up. */
+void idem_connection_move(struct connection *connection);
+/* Has it been up since before the check began?  A later one may be newer than what the check has found. */
+bool idem_connection_predates_recheck(const struct connection *connection);
 /* For connection.c. */
 void idem_connection_unfollow(struct connection *connection);
 /* The attempt goes on, but counts as an outage from now on: calls down(). */

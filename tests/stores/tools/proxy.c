@@ -267,6 +267,28 @@ proxy_port(const struct proxy *proxy)
 }
 
 void
+proxy_aim(struct proxy *proxy, unsigned server_port)
+{
+	proxy->server_port = server_port;
+}
+
+unsigned
+proxy_made(const struct proxy *proxy)
+{
+	return proxy->made;
+}
+
+unsigned
+proxy_open(const struct proxy *proxy)
+{
+	unsigned count = 0;
+
+	for (const struct pair *pair = proxy->pairs; pair != NULL; pair = pair->next)
+		count++;
+	return count;
+}
+
+void
 proxy_cut(struct proxy *proxy, enum proxy_way way, uint64_t after)
 {
 	proxy->cuts = true;

@@ -17,6 +17,11 @@ struct proxy *proxy_make(struct idem_loop *loop, const char *path, const char *s
                          unsigned server_port);
 void proxy_free(struct proxy *proxy);
 unsigned proxy_port(const struct proxy *proxy);
+/* New connections go to this port.  The open ones stay where they are. */
+void proxy_aim(struct proxy *proxy, unsigned server_port);
+/* How many connections it has passed on, and how many of them are open. */
+unsigned proxy_made(const struct proxy *proxy);
+unsigned proxy_open(const struct proxy *proxy);
 
 /*
  * The connection that passes the bytes in that direction, counted from now and over all connections, is cut
