@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "io/message.h"
-#include "io/text.h"
 #include "serve/serve.h"
 
 static bool
@@ -181,8 +180,6 @@ serve_find_set(const struct serve *serve, const char *name)
 
 /* ---- --scope ---- */
 
-static const char required[] = " required";
-
 static size_t
 without_blanks(const char *text, size_t len)
 {
@@ -191,52 +188,50 @@ without_blanks(const char *text, size_t len)
 	return len;
 }
 
+/* Takes this word, which may be in quotes, off the end of the text.  The first word always stays. */
 static bool
-ends_in_required(const char *text, size_t len)
+take_last_word(const char *text, size_t *len, const char *word)
 {
-	size_t tail = sizeof required - 1;
+	size_t word_len = strlen(word), quotes = *len > 0 && strchr("\"'", text[*len - 1]) != NULL ? 1 : 0;
+	size_t at = *len - word_len - 2 * quotes;
 
-	return len > tail && memcmp(text + len - tail, required, tail) == 0;
+	if (*len <= word_len + 2 * quotes || text[at - 1] != ' ' ||
+	    memcmp(text + at + quotes, word, word_len) != 0 || (quotes == 1 && text[at] != text[*len - 1]))
+		return false;
+	*len = without_blanks(text, at);
+	return true;
 }
 
-/* In the words of nginx, and with the way to say what it would take in quotes. */
+struct serve_scope
+serve_split_scope(const char *text)
+{
+	struct serve_scope scope = {.expression = text + strspn(text, " ")};
+
+	text = scope.expression;
+	scope.len = without_blanks(text, strlen(text));
+	scope.quoted = *text == '"' || *text == '\'';
+	scope.required = take_last_word(text, &scope.len, "required");
+	scope.trust = take_last_word(text, &scope.len, "verified")     ? " verified"
+	              : take_last_word(text, &scope.len, "unverified") ? " unverified"
+	                                                               : "";
+	scope.required = scope.required || take_last_word(text, &scope.len, "required");
+	return scope;
+}
+
+/* In the words of nginx.  With a space, an expression is never empty, so quotes are no cure for "required".
+ */
 static bool
-refuse_scope(const char *word)
+refuse_scope(const char *text, const char *word)
 {
 	say("--scope: invalid value \"%s\" in \"idempotency_scope\" directive, it must be \"required\" "
-	    "or \"verified\" after an expression, each at most once and in that order; for an expression "
-	    "with spaces, use --set "
-	    "'scope=\"EXPRESSION\"'",
-	    word);
+	    "or \"verified\" after an expression, each at most once, or \"unverified\" in the place of "
+	    "\"verified\"; %s",
+	    word,
+	    strstr(text, "requir") != NULL
+	            ? "to require several variables, use a \"map\" that is empty for anonymous callers "
+	              "(docs/callers.md)"
+	            : "for an expression with spaces, use --scope '\"EXPRESSION\"'");
 	return false;
-}
-
-/* A text is never empty: nobody would be refused. */
-static bool
-can_be_required(const char *expression, size_t len)
-{
-	if (memchr(expression, '$', len) != NULL)
-		return true;
-	say("--scope: constant value \"%.*s\" in \"idempotency_scope\" directive: "
-	    "\"required\" needs a variable, which begins with $",
-	    (int)len, expression);
-	return false;
-}
-
-static bool
-read_quoted_scope(const char *text, struct serve_scope *ret)
-{
-	const char *end = serve_end_of_word(text), *rest = end != NULL ? end + strspn(end, " ") : text;
-
-	if (end == NULL || (*rest != '\0' && strcmp(rest, required + 1) != 0))
-		return refuse_scope(rest);
-	/* Quotes around both make a text that is never empty. */
-	if (ends_in_required(text, (size_t)(end - text) - 1))
-		return refuse_scope(text);
-	if (*rest != '\0' && !can_be_required(text, (size_t)(end - text)))
-		return false;
-	*ret = (struct serve_scope){text, (size_t)(end - text), true, *rest != '\0', false};
-	return true;
 }
 
 static bool
@@ -250,46 +245,29 @@ are_variables(const char *text, size_t len)
 	return true;
 }
 
-static bool
-read_scope(const char *text, struct serve_scope *ret)
-{
-	size_t len, first;
-	bool is_required;
-
-	text += strspn(text, " ");
-	if (*text == '"' || *text == '\'')
-		return read_quoted_scope(text, ret);
-	len = without_blanks(text, strlen(text));
-	is_required = ends_in_required(text, len);
-	if (is_required)
-		len = without_blanks(text, len - (sizeof required - 1));
-	first = strcspn(text, " ");
-	/* A blank between two is never empty: nobody would be refused. */
-	if (first < len && (is_required || !are_variables(text, len)))
-		return refuse_scope(text + first + strspn(text + first, " "));
-	if (len == sizeof required - 2 && memcmp(text, required + 1, len) == 0)
-		return refuse_scope(text);
-	if (is_required && !can_be_required(text, len))
-		return false;
-	*ret = (struct serve_scope){text, len, false, is_required, false};
-	return true;
-}
-
 bool
 serve_read_scope(const char *text, struct serve_scope *ret)
 {
-	static const char verified[] = " verified";
-	size_t len = without_blanks(text, strlen(text)), tail = sizeof verified - 1;
-	char *rest = NULL;
-	bool good;
+	struct serve_scope scope = serve_split_scope(text);
+	const char *first = scope.expression;
+	const char *end = scope.quoted ? serve_end_of_word(first) : first + strcspn(first, " ");
+	size_t inner_len = scope.len - 1;
 
-	if (len <= tail || memcmp(text + len - tail, verified, tail) != 0)
-		return read_scope(text, ret);
-	good = set_text(&rest, "%.*s", (int)without_blanks(text, len - tail), text) && read_scope(rest, ret);
-	if (good) {
-		ret->expression = text + (ret->expression - rest);
-		ret->verified = true;
+	if (end == NULL)
+		return refuse_scope(text, first);
+	/* A blank between two variables is never empty: nobody would be refused. */
+	if (end != first + scope.len && (scope.quoted || scope.required || !are_variables(first, scope.len)))
+		return refuse_scope(text, end + strspn(end, " "));
+	/* The word is within the quotes, or the expression is missing. */
+	if (scope.quoted ? take_last_word(first, &inner_len, "required")
+	                 : scope.len == strlen("required") && memcmp(first, "required", scope.len) == 0)
+		return refuse_scope(text, first);
+	if (scope.required && memchr(first, '$', scope.len) == NULL) {
+		say("--scope: constant value \"%.*s\" in \"idempotency_scope\" directive: "
+		    "\"required\" needs a variable, which begins with $",
+		    (int)scope.len, first);
+		return false;
 	}
-	free(rest);
-	return good;
+	*ret = scope;
+	return true;
 }

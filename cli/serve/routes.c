@@ -12,16 +12,14 @@
 static void
 put_scope(FILE *out, const char *text)
 {
-	struct serve_scope scope;
+	struct serve_scope scope = serve_split_scope(text);
 
-	if (!serve_read_scope(text, &scope))
-		return; /* it was read before */
 	(void)fputs("            idempotency_scope ", out);
 	if (scope.quoted)
 		(void)fwrite(scope.expression, 1, scope.len, out);
 	else
 		put_quoted(out, scope.expression, scope.len);
-	(void)fprintf(out, "%s%s;\n", scope.required ? " required" : "", scope.verified ? " verified" : "");
+	(void)fprintf(out, "%s%s;\n", scope.required ? " required" : "", scope.trust);
 }
 
 /* The path may have blanks in it: it ends before the first word of the form NAME=VALUE. */

@@ -171,12 +171,17 @@ struct serve_scope {
 	const char *expression;
 	size_t len;
 	bool quoted; /* the expression has quotes around it, as nginx has them */
-	bool required, verified;
+	bool required;
+	const char *trust; /* " verified", " unverified" or "" */
 };
 
+/* Separates the expression from the words after it, and checks nothing. */
+struct serve_scope serve_split_scope(const char *text);
+
 /*
- * "EXPRESSION [required] [verified]", as behind idempotency_scope.  Other words are refused as nginx
- * refuses them, but that an expression may be several variables with blanks between them.  False, said why.
+ * "EXPRESSION [required] [verified|unverified]", as behind idempotency_scope.  Other words are refused as
+ * nginx refuses them, except that an expression may be several variables with blanks between them.  False,
+ * said why.
  */
 bool serve_read_scope(const char *text, struct serve_scope *ret);
 

@@ -67,6 +67,31 @@ def test_a_scope_can_be_verified(scope, directive):
     assert f"idempotency_scope {directive}" in idem("serve", "-u", "http://a", "--scope", scope, "--print-config")
 
 
+@pytest.mark.parametrize("words", ["unverified", "required unverified", "unverified  required", "verified required", "'required' \"unverified\""])
+@pytest.mark.parametrize("expression", ["$http_x", '"$http_x"'])
+def test_a_scope_takes_the_words_of_the_directive_from_every_source(tmp_path, expression, words):
+    scope = f"{expression} {words}"
+    (tmp_path / "value").write_text(scope)
+    (tmp_path / "idem.conf").write_text(f"scope {scope}\n")
+    directive = f'idempotency_scope "$http_x"{" required" * ("required" in words)} {"un" * ("unverified" in words)}verified;'
+    for options, env in ((("--scope", scope), {}), (("--config", f"{tmp_path}/idem.conf"), {}),
+                         ((), {"IDEM_SERVE_SCOPE": scope}), ((), {"IDEM_SERVE_SCOPE_FILE": f"{tmp_path}/value"})):
+        assert directive in idem("serve", "-u", "http://a", "--user", "root", *options, "--print-config", env=env)
+
+
+@pytest.mark.parametrize("words", ["verified unverified", "unverified unverified", "required verified required", "$http_y required unverified"])
+def test_a_scope_with_words_that_the_directive_refuses_is_refused(words):
+    idem("serve", "-u", "http://a", "--scope", f"$http_x {words}", "--print-config", code=2)
+    assert "invalid value" in idem.said
+
+
+def test_an_unverified_scope_has_ids_of_its_own(serve, key, tmp_path):
+    served = serve(scope="$http_x required unverified").ready()
+    assert [request(served, "/a", key, headers=[("X", name)]).replayed for name in "aba"] == [False, False, True]
+    assert code(request(served, "/a", key)) == "scope-missing"
+    assert "state    done" in idem("get", "--store", f"lmdb:{tmp_path}/keys", "--scope", "unverified\na", key)
+
+
 def test_a_setting_beside_a_contract_wins():
     printed = idem("serve", "-u", "http://a", "--contract", "/hooks github-webhooks", *sets("ttl=1h", "/hooks wait=2s"), "--print-config")
     hooks = printed.split('location "/hooks/"')[1].split("}")[0]
