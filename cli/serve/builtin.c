@@ -254,16 +254,16 @@ size_of(const struct directive *directive)
 
 /* The largest buffer for response headers, up to 64 kB, that nginx accepts beside the operator's sizes. */
 static uint64_t
-header_buffer_size(const struct plan *plan, const struct block *block)
+header_buffer_size(const struct block *block)
 {
-	const struct directive *buffers = plan_find(plan, block, "proxy_buffers");
+	const struct directive *buffers = plan_find(block, "proxy_buffers");
 	uint64_t count =
 		buffers != NULL ? strtoull(buffers->value + strspn(buffers->value, " \"'"), NULL, 10) : 1;
-	uint64_t busy = size_of(plan_find(plan, block, "proxy_busy_buffers_size")), size = 64 << 10;
+	uint64_t busy = size_of(plan_find(block, "proxy_busy_buffers_size")), size = 64 << 10;
 	/* By default two buffers may be busy, and one more must be free. */
 	const uint64_t limits[] = {busy != 0 ? busy : (count - 1) * size_of(buffers) / 2,
-	                           size_of(plan_find(plan, block, "proxy_temp_file_write_size")),
-	                           size_of(plan_find(plan, block, "proxy_max_temp_file_size"))};
+	                           size_of(plan_find(block, "proxy_temp_file_write_size")),
+	                           size_of(plan_find(block, "proxy_max_temp_file_size"))};
 
 	for (size_t i = 0; i < COUNT(limits); i++)
 		if (limits[i] != 0 && limits[i] < size)
@@ -286,9 +286,8 @@ sets_a_size(const char *path)
 	return found;
 }
 
-/* Sizes in an included file were chosen to fit nginx's defaults. */
-static bool
-includes_sizes(const struct plan *plan)
+bool
+plan_includes_sizes(const struct plan *plan)
 {
 	bool found = false;
 
@@ -312,23 +311,23 @@ includes_sizes(const struct plan *plan)
 void
 plan_put_buffers(FILE *out, const struct plan *plan, const struct block *block, int indent)
 {
-	uint64_t size = size_of(plan_find(plan, block, "proxy_buffer_size"));
+	uint64_t size = size_of(plan_find(block, "proxy_buffer_size"));
 	bool buffering = false,
-	     changed = block->level == LEVEL_HTTP || plan_has_own(plan, block, "proxy_buffer_size");
+	     changed = block->level == LEVEL_HTTP || plan_has_own(block, "proxy_buffer_size");
 
 	for (size_t i = 0; i < COUNT(need_buffering); i++) {
-		buffering |= plan_find(plan, block, need_buffering[i]) != NULL;
-		changed |= plan_has_own(plan, block, need_buffering[i]);
+		buffering |= plan_find(block, need_buffering[i]) != NULL;
+		changed |= plan_has_own(block, need_buffering[i]);
 	}
-	if (!changed || plan->upstream.grpc || includes_sizes(plan))
+	if (!changed || plan->upstream.grpc || plan->includes_sizes)
 		return;
-	if (plan_find(plan, block, "proxy_buffering") == NULL)
+	if (plan_find(block, "proxy_buffering") == NULL)
 		(void)fprintf(out, "%*sproxy_buffering %s;\n", indent, "", buffering ? "on" : "off");
 	if (size == 0) {
-		size = header_buffer_size(plan, block);
+		size = header_buffer_size(block);
 		(void)fprintf(out, "%*sproxy_buffer_size %" PRIu64 ";\n", indent, "", size);
 	}
-	if (plan_find(plan, block, "proxy_buffers") == NULL)
+	if (plan_find(block, "proxy_buffers") == NULL)
 		(void)fprintf(out, "%*sproxy_buffers 16 %" PRIu64 ";\n", indent, "",
 		              size > 4096 ? size : 4096);
 }

@@ -10,7 +10,17 @@
 static void
 put_level(FILE *out, const struct plan *plan, enum level level)
 {
-	plan_put(out, plan, &(struct block){.level = level});
+	struct block block = plan_block(plan, level);
+
+	plan_put(out, plan, &block);
+}
+
+static bool
+is_set_in_http(const struct plan *plan, const char *name)
+{
+	struct block http = plan_block(plan, LEVEL_HTTP);
+
+	return plan_find(&http, name) != NULL;
 }
 
 static void
@@ -36,7 +46,7 @@ put_log(FILE *out, const struct plan *plan)
 		            "        '${request_time}s $idempotency_result id=$idempotency_id "
 		            "\"$idempotency_label\"';\n",
 		            out);
-	if (plan_find(plan, &(struct block){.level = LEVEL_HTTP}, "access_log") != NULL)
+	if (is_set_in_http(plan, "access_log"))
 		return;
 	/* nginx opens what it writes to, and a socket, as systemd's journal is one, cannot be opened. */
 	if (fstat(STDOUT_FILENO, &st) == 0 && S_ISSOCK(st.st_mode))
@@ -213,7 +223,7 @@ put_directory(FILE *out, const struct plan *plan, const char *dir)
 	if (dir == NULL)
 		return;
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (plan_find(plan, &(struct block){.level = LEVEL_HTTP}, names[i]) == NULL)
+		if (!is_set_in_http(plan, names[i]))
 			(void)fprintf(out, "    %s \"%s/%.*s\";\n", names[i], dir,
 			              (int)(strlen(names[i]) - strlen("_temp_path")), names[i]);
 	(void)fprintf(out, "    idem_serve_state \"%s\" " STATE_FILE ";\n", dir);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "io/message.h"
+#include "io/text.h"
 
 static size_t
 specificity(const struct directive *directive)
@@ -15,18 +16,75 @@ specificity(const struct directive *directive)
 }
 
 /* Equals keep their order, which matters for "allow" and "deny". */
+static int
+compare_directives(const void *left, const void *right)
+{
+	const struct directive *one = left, *other = right;
+
+	if (specificity(one) != specificity(other))
+		return specificity(one) > specificity(other) ? -1 : 1;
+	return (one->number > other->number) - (one->number < other->number);
+}
+
 static void
-insert(struct plan *plan, const struct words *texts, bool is_default)
+append(struct plan *plan, const struct words *texts, bool is_default)
 {
 	for (size_t i = 0; i < texts->count; i++) {
 		struct directive directive = serve_parse_directive(texts->all[i]);
-		size_t at = plan->count++;
 
 		directive.is_default = is_default;
-		for (; at > 0 && specificity(&plan->all[at - 1]) < specificity(&directive); at--)
-			plan->all[at] = plan->all[at - 1];
-		plan->all[at] = directive;
+		directive.number = plan->count;
+		plan->all[plan->count++] = directive;
 	}
+}
+
+/* So that a route never looks at the directives of other routes, of which there may be thousands. */
+static bool
+link_directives(struct plan *plan)
+{
+	for (size_t i = plan->count; i > 0; i--) {
+		struct directive *each = &plan->all[i - 1];
+
+		each->next = lookup_get_prefix(&plan->first, each->path, each->path_len);
+		if (!lookup_set(&plan->first, each->path, each->path_len, each))
+			return false;
+	}
+	return true;
+}
+
+/* Whether its path must be followed by "/" or by nothing: a contract for /hooks is none for /hooks-admin. */
+static bool
+needs_boundary(const struct directive *directive)
+{
+	return directive->path_len > 0 && directive->path[directive->path_len - 1] != '/' &&
+	       strcmp(directive->name, "idempotency_contract") == 0;
+}
+
+static bool
+add_path(struct plan *plan, const char *text, size_t len, bool slash)
+{
+	char *path = NULL;
+	bool good = set_text(&path, "%.*s%s", (int)len, text, slash ? "/" : "");
+
+	if (good && lookup_get(&plan->listed, path, strlen(path)) == NULL)
+		good = words_add(&plan->paths, "%s", path) &&
+		       lookup_set(&plan->listed, path, strlen(path), text);
+	free(path);
+	return good;
+}
+
+static bool
+list_paths(struct plan *plan)
+{
+	const struct words *guards = &plan->serve->guards;
+	bool good = true;
+
+	for (size_t i = 0; good && i < guards->count; i++)
+		good = add_path(plan, guards->all[i], strlen(guards->all[i]), false);
+	for (const struct directive *each = plan->all; good && each < plan->all + plan->count; each++)
+		good = each->path_len == 0 ||
+		       add_path(plan, each->path, each->path_len, needs_boundary(each));
+	return good && add_path(plan, "/", 1, false);
 }
 
 bool
@@ -41,10 +99,12 @@ plan_make(struct plan *plan, const struct serve *serve)
 	plan->all = calloc(plan->options.count + serve->sets.count + plan->defaults.count, sizeof *plan->all);
 	if (plan->all == NULL)
 		return out_of_memory();
-	insert(plan, &serve->sets, false);
-	insert(plan, &plan->options, false);
-	insert(plan, &plan->defaults, true);
-	return true;
+	append(plan, &serve->sets, false);
+	append(plan, &plan->options, false);
+	append(plan, &plan->defaults, true);
+	qsort(plan->all, plan->count, sizeof *plan->all, compare_directives);
+	plan->includes_sizes = plan_includes_sizes(plan);
+	return link_directives(plan) && lookup_add_words(&plan->guards, &serve->guards) && list_paths(plan);
 }
 
 void
@@ -52,14 +112,32 @@ plan_free(struct plan *plan)
 {
 	words_free(&plan->defaults);
 	words_free(&plan->options);
+	words_free(&plan->paths);
+	lookup_free(&plan->first);
+	lookup_free(&plan->guards);
+	lookup_free(&plan->listed);
 	free(plan->all);
 }
 
-bool
-plan_needs_boundary(const struct directive *directive)
+struct block
+plan_block(const struct plan *plan, enum level level)
 {
-	return directive->path_len > 0 && directive->path[directive->path_len - 1] != '/' &&
-	       strcmp(directive->name, "idempotency_contract") == 0;
+	return (struct block){.level = level, .path = "", .first = lookup_get(&plan->first, "", 0)};
+}
+
+/* A --set for a path can switch the guard off below a --guard, or on outside of one. */
+struct block
+plan_route(const struct plan *plan, const char *path, bool exact)
+{
+	struct block route = {.level = LEVEL_ROUTE,
+	                      .path = path,
+	                      .exact = exact,
+	                      .below_guard = lookup_get_prefix(&plan->guards, path, strlen(path)) != NULL,
+	                      .first = lookup_get_prefix(&plan->first, path, strlen(path))};
+	const struct directive *own = plan_find(&route, "idempotency");
+
+	route.guarded = own != NULL ? strcmp(own->value, "off") != 0 : route.below_guard;
+	return route;
 }
 
 static bool
@@ -68,7 +146,7 @@ covers_path(const struct directive *directive, const struct block *route)
 	size_t len = directive->path_len;
 
 	return strncmp(route->path, directive->path, len) == 0 &&
-	       (!plan_needs_boundary(directive) || route->path[len] == '/' ||
+	       (!needs_boundary(directive) || route->path[len] == '/' ||
 	        (route->path[len] == '\0' && route->exact));
 }
 
@@ -92,47 +170,48 @@ plan_applies(const struct directive *directive, const struct block *block)
 }
 
 const struct directive *
-plan_find(const struct plan *plan, const struct block *block, const char *name)
+plan_find(const struct block *block, const char *name)
 {
-	for (size_t i = 0; i < plan->count; i++)
-		if (strcmp(plan->all[i].name, name) == 0 && plan_applies(&plan->all[i], block))
-			return &plan->all[i];
+	for (const struct directive *each = block->first; each != NULL; each = each->next)
+		if (strcmp(each->name, name) == 0 && plan_applies(each, block))
+			return each;
 	return NULL;
 }
 
 /* Two that are equally specific both stay, and nginx refuses them if they conflict. */
 static bool
-is_overridden(const struct plan *plan, const struct block *block, const struct directive *directive)
+is_overridden(const struct block *block, const struct directive *directive)
 {
-	const struct directive *contract = plan_find(plan, block, "idempotency_contract");
+	const struct directive *contract = plan_find(block, "idempotency_contract");
 
 	if (contract != NULL && specificity(contract) > specificity(directive) &&
 	    serve_contract_sets(contract, directive))
 		return true;
-	for (const struct directive *other = plan->all; specificity(other) > specificity(directive); other++)
+	for (const struct directive *other = block->first; specificity(other) > specificity(directive);
+	     other = other->next)
 		if (plan_applies(other, block) && serve_set_the_same(other, directive))
 			return true;
 	return false;
 }
 
 bool
-plan_has_own(const struct plan *plan, const struct block *block, const char *name)
+plan_has_own(const struct block *block, const char *name)
 {
-	const struct directive *found = plan_find(plan, block, name);
+	const struct directive *found = plan_find(block, name);
 
 	return found != NULL && found->level == block->level;
 }
 
 /* nginx forgets an inherited list in a block that adds to it. */
 static bool
-must_repeat(const struct plan *plan, const struct block *block, const struct directive *directive)
+must_repeat(const struct block *block, const struct directive *directive)
 {
 	const char *name = directive->name;
 
 	if (strcmp(name, "allow") == 0 || strcmp(name, "deny") == 0)
-		return plan_has_own(plan, block, "allow") || plan_has_own(plan, block, "deny");
-	return serve_is_repeatable(directive) && plan_has_own(plan, block, name) &&
-	       strcmp(name, "include") != 0 && strcmp(name, "set") != 0 && strcmp(name, "rewrite") != 0;
+		return plan_has_own(block, "allow") || plan_has_own(block, "deny");
+	return serve_is_repeatable(directive) && plan_has_own(block, name) && strcmp(name, "include") != 0 &&
+	       strcmp(name, "set") != 0 && strcmp(name, "rewrite") != 0;
 }
 
 void
@@ -142,9 +221,9 @@ plan_put(FILE *out, const struct plan *plan, const struct block *block)
 	                             [LEVEL_SERVER] = 2, [LEVEL_STATUS] = 2, [LEVEL_ROUTE] = 3};
 	int indent = 4 * depths[block->level];
 
-	for (const struct directive *each = plan->all; each < plan->all + plan->count; each++)
-		if (plan_applies(each, block) && !is_overridden(plan, block, each) &&
-		    (each->level == block->level || must_repeat(plan, block, each)))
+	for (const struct directive *each = block->first; each != NULL; each = each->next)
+		if (plan_applies(each, block) && (each->level == block->level || must_repeat(block, each)) &&
+		    !is_overridden(block, each))
 			(void)fprintf(out, "%*s%s%s%s;\n", indent, "", each->name,
 			              each->value[0] != '\0' ? " " : "", each->value);
 	plan_put_buffers(out, plan, block, indent);

@@ -17,6 +17,11 @@ struct plan {
 	struct words defaults, options;
 	struct directive *all; /* the most specific first */
 	size_t count;
+	struct lookup first;  /* for each path, and for "", the first of its directives */
+	struct lookup guards; /* the paths of --guard */
+	struct words paths;   /* of the prefix locations */
+	struct lookup listed; /* the same paths */
+	bool includes_sizes;  /* an included file sets the size of a buffer */
 };
 
 struct block {
@@ -25,6 +30,8 @@ struct block {
 	bool exact;       /* the route has only this path, and none that begins with it */
 	bool guarded;
 	bool below_guard; /* a --guard covers it, even if "idempotency=off" exempts it */
+	/* With its "next", all directives that may apply here, the most specific first. */
+	const struct directive *first;
 };
 
 /* plan.c */
@@ -32,14 +39,16 @@ struct block {
 /* False, said why.  Call plan_free() in either case. */
 bool plan_make(struct plan *plan, const struct serve *serve);
 void plan_free(struct plan *plan);
-/* Whether its path must be followed by "/" or by nothing: a contract for /hooks is none for /hooks-admin. */
-bool plan_needs_boundary(const struct directive *directive);
+/* A block other than a route. */
+struct block plan_block(const struct plan *plan, enum level level);
+/* The location of this path, which must outlive the block. */
+struct block plan_route(const struct plan *plan, const char *path, bool exact);
 /* Whether the directive stands in the block, or in one around it. */
 bool plan_applies(const struct directive *directive, const struct block *block);
 /* The directive of this name that counts in the block, or NULL. */
-const struct directive *plan_find(const struct plan *plan, const struct block *block, const char *name);
+const struct directive *plan_find(const struct block *block, const char *name);
 /* Whether that one is set at the block's own level. */
-bool plan_has_own(const struct plan *plan, const struct block *block, const char *name);
+bool plan_has_own(const struct block *block, const char *name);
 void plan_put(FILE *out, const struct plan *plan, const struct block *block);
 
 /* builtin.c */
@@ -48,6 +57,8 @@ void plan_put(FILE *out, const struct plan *plan, const struct block *block);
 bool plan_add_builtin(struct plan *plan);
 /* The variables that the built-in directives use. */
 void plan_put_maps(FILE *out, const struct plan *plan);
+/* Whether a file that is included sets buffer sizes, which were then chosen to fit nginx's defaults. */
+bool plan_includes_sizes(const struct plan *plan);
 /* The buffer sizes that the operator has left out, chosen to fit those that are set. */
 void plan_put_buffers(FILE *out, const struct plan *plan, const struct block *block, int indent);
 

@@ -46,28 +46,13 @@ put_token(FILE *out, const char *text)
 	(void)fputs(";\n", out);
 }
 
-/* A --set for a path can switch the guard off below a --guard, or on outside of one. */
-static struct block
-route_of(const struct plan *plan, const char *path)
-{
-	const struct words *guards = &plan->serve->guards;
-	struct block block = {.level = LEVEL_ROUTE, .path = path};
-	const struct directive *own;
-
-	for (size_t i = 0; i < guards->count; i++)
-		block.below_guard |= strncmp(path, guards->all[i], strlen(guards->all[i])) == 0;
-	own = plan_find(plan, &block, "idempotency");
-	block.guarded = own != NULL ? strcmp(own->value, "off") != 0 : block.below_guard;
-	return block;
-}
-
 static void
 put_guard(FILE *out, const struct plan *plan, const struct block *route)
 {
 	const struct serve *serve = plan->serve;
-	const struct directive *guard = plan_find(plan, route, "idempotency");
-	const struct directive *token = plan_find(plan, route, "idempotency_token");
-	const struct directive *scope = plan_find(plan, route, "idempotency_scope");
+	const struct directive *guard = plan_find(route, "idempotency");
+	const struct directive *token = plan_find(route, "idempotency_token");
+	const struct directive *scope = plan_find(route, "idempotency_scope");
 	bool has_token = token != NULL ? strcmp(token->value, "off") != 0 : serve->token != NULL;
 
 	if (guard == NULL)
@@ -79,18 +64,18 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 	if (serve->scope != NULL && (scope == NULL || scope->path_len == 0))
 		put_scope(out, serve->scope);
 	else if (scope == NULL && !has_token &&
-	         !serve_is_for_webhooks(plan_find(plan, route, "idempotency_contract")))
+	         !serve_is_for_webhooks(plan_find(route, "idempotency_contract")))
 		put_scope(out, DEFAULT_SCOPE);
 }
 
 static bool
-has_own_backend(const struct plan *plan, const struct block *route)
+has_own_backend(const struct block *route)
 {
 	static const char *const names[] = {"proxy_pass", "grpc_pass", "fastcgi_pass", "uwsgi_pass",
 	                                    "scgi_pass"};
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (plan_find(plan, route, names[i]) != NULL)
+		if (plan_find(route, names[i]) != NULL)
 			return true;
 	return false;
 }
@@ -113,16 +98,26 @@ put_location(FILE *out, const struct plan *plan, const char *path, bool exact, s
 		put_guard(out, plan, &route);
 	plan_put(out, plan, &route);
 	/* A path of the upstream's comes before the request's, whatever the location. */
-	if (!has_own_backend(plan, &route)) {
+	if (!has_own_backend(&route)) {
 		(void)fprintf(out, "            %s_pass %s://api%.*s%s;\n", plan->module, upstream->scheme,
 		              (int)upstream->path_len, upstream->path,
 		              upstream->path_len > 0 ? "$request_uri" : "");
 		/* The messages of a stream add up to one body, and nothing stores it. */
-		if (upstream->grpc && !route.guarded &&
-		    plan_find(plan, &route, "client_max_body_size")->is_default)
+		if (upstream->grpc && !route.guarded && plan_find(&route, "client_max_body_size")->is_default)
 			(void)fputs("            client_max_body_size 0;\n", out);
 	}
 	(void)fputs("        }\n", out);
+}
+
+static bool
+differs_from_prefix(const struct plan *plan, const struct block *exact)
+{
+	struct block prefix = plan_route(plan, exact->path, false);
+
+	for (const struct directive *each = exact->first; each != NULL; each = each->next)
+		if (plan_applies(each, exact) != plan_applies(each, &prefix))
+			return true;
+	return false;
 }
 
 /*
@@ -130,33 +125,30 @@ put_location(FILE *out, const struct plan *plan, const char *path, bool exact, s
  * frameworks route both to one handler, so it takes the longer path's rules if only those guard it.
  */
 static bool
-put_without_slash(FILE *out, const struct plan *plan, const struct words *paths, const char *path)
+put_without_slash(FILE *out, const struct plan *plan, const struct block *longer)
 {
-	const char *policy = plan->serve->policy;
+	const char *policy = plan->serve->policy, *path = longer->path;
 	size_t len = strlen(path);
 	char *shorter = NULL;
-	const struct directive *inherited;
-	struct block route, longer = route_of(plan, path);
+	struct block route;
 
 	if (len == 1 || path[len - 1] != '/')
 		return true;
 	if (!set_text(&shorter, "%.*s", (int)len - 1, path))
 		return false;
-	route = route_of(plan, shorter);
-	inherited = plan_find(plan, &route, "idempotency_contract");
-	route.exact = true;
-	if ((!words_have(paths, shorter) || plan_find(plan, &route, "idempotency_contract") != inherited) &&
+	route = plan_route(plan, shorter, true);
+	if ((lookup_get(&plan->listed, shorter, len - 1) == NULL || differs_from_prefix(plan, &route)) &&
 	    (policy == NULL || strcmp(policy, shorter) != 0))
-		put_location(out, plan, shorter, true, longer.guarded && !route.guarded ? longer : route);
+		put_location(out, plan, shorter, true, longer->guarded && !route.guarded ? *longer : route);
 	free(shorter);
 	return true;
 }
 
 static bool
-has_own_rules(const struct plan *plan, const struct block *route)
+has_own_rules(const struct block *route)
 {
-	for (size_t i = 0; i < plan->count; i++)
-		if (plan->all[i].own && plan->all[i].path_len > 0 && plan_applies(&plan->all[i], route))
+	for (const struct directive *each = route->first; each != NULL; each = each->next)
+		if (each->own && each->path_len > 0 && plan_applies(each, route))
 			return true;
 	return false;
 }
@@ -171,7 +163,7 @@ put_policy(FILE *out, const char *page, const char *path)
 
 /* The page describes the first guard.  A route with rules of its own has a page below it. */
 static bool
-put_policies(FILE *out, const struct plan *plan, const struct words *paths)
+put_policies(FILE *out, const struct plan *plan)
 {
 	const char *policy = plan->serve->policy;
 	char *page = NULL;
@@ -180,10 +172,10 @@ put_policies(FILE *out, const struct plan *plan, const struct words *paths)
 	if (policy == NULL)
 		return true;
 	put_policy(out, policy, plan->serve->guards.all[0]);
-	for (size_t i = 1; good && i < paths->count; i++) {
-		struct block route = route_of(plan, paths->all[i]);
+	for (size_t i = 1; good && i < plan->paths.count; i++) {
+		struct block route = plan_route(plan, plan->paths.all[i], false);
 
-		if (!route.guarded || !has_own_rules(plan, &route))
+		if (!route.guarded || !has_own_rules(&route))
 			continue;
 		good = set_text(&page, "%s%s", policy, route.path + (policy[strlen(policy) - 1] == '/'));
 		if (good)
@@ -193,54 +185,44 @@ put_policies(FILE *out, const struct plan *plan, const struct words *paths)
 	return good;
 }
 
-static bool
-add_path(struct words *paths, const char *text, size_t len, bool slash)
+static void
+refuse_unused(const struct directive *directive)
 {
-	char *path = NULL;
-	bool good = set_text(&path, "%.*s%s", (int)len, text, slash ? "/" : "") &&
-	            (words_have(paths, path) || words_add(paths, "%s", path));
+	int len = (int)directive->path_len;
 
-	free(path);
-	return good;
-}
-
-static bool
-list_paths(const struct plan *plan, struct words *paths)
-{
-	const struct words *guards = &plan->serve->guards;
-	bool good = true;
-
-	for (size_t i = 0; good && i < guards->count; i++)
-		good = add_path(paths, guards->all[i], strlen(guards->all[i]), false);
-	for (size_t i = 0; good && i < plan->count; i++)
-		good = plan->all[i].path_len == 0 || add_path(paths, plan->all[i].path, plan->all[i].path_len,
-		                                              plan_needs_boundary(&plan->all[i]));
-	return good && add_path(paths, "/", 1, false);
+	say("%s is set for %.*s, which is not guarded: add --guard %.*s", directive->name, len,
+	    directive->path, len, directive->path);
 }
 
 /* False, said why: the operator would believe that a path is guarded. */
 static bool
-has_effect(const struct plan *plan, const struct words *paths, const struct directive *directive)
+all_have_effect(const struct plan *plan)
 {
-	int len = (int)directive->path_len;
+	bool *used = calloc(plan->count, sizeof *used), good = true;
 
-	for (size_t i = 0; i < paths->count; i++) {
-		struct block route = route_of(plan, paths->all[i]);
+	if (used == NULL)
+		return out_of_memory();
+	for (size_t i = 0; i < plan->paths.count; i++) {
+		struct block route = plan_route(plan, plan->paths.all[i], false);
 
-		if (plan_applies(directive, &route))
-			return true;
+		for (const struct directive *each = route.first; each != NULL; each = each->next)
+			used[each->number] |= plan_applies(each, &route);
 	}
-	say("%s is set for %.*s, which is not guarded: add --guard %.*s", directive->name, len,
-	    directive->path, len, directive->path);
-	return false;
+	for (const struct directive *each = plan->all; good && each < plan->all + plan->count; each++) {
+		good = each->path_len == 0 || used[each->number];
+		if (!good)
+			refuse_unused(each);
+	}
+	free(used);
+	return good;
 }
 
 /* False, said why: "idempotency off" of a shorter path would be inherited. */
 static bool
 stays_guarded(const struct plan *plan, const char *guard)
 {
-	struct block route = route_of(plan, guard);
-	const struct directive *own = plan_find(plan, &route, "idempotency");
+	struct block route = plan_route(plan, guard, false);
+	const struct directive *own = plan_find(&route, "idempotency");
 
 	if (own == NULL || strcmp(own->value, "off") != 0)
 		return true;
@@ -252,9 +234,9 @@ stays_guarded(const struct plan *plan, const char *guard)
 
 /* False, said why: nginx puts the path of a proxy_pass in place of the location's, which is longer here. */
 static bool
-keeps_its_path(const struct plan *plan, const struct block *route)
+keeps_its_path(const struct block *route)
 {
-	const struct directive *pass = plan_find(plan, route, "proxy_pass");
+	const struct directive *pass = plan_find(route, "proxy_pass");
 	const char *host = pass != NULL ? strstr(pass->value, "://") : NULL;
 
 	if (host == NULL || pass->path_len == 0 || pass->path_len == strlen(route->path) ||
@@ -270,20 +252,16 @@ keeps_its_path(const struct plan *plan, const struct block *route)
 bool
 plan_put_routes(FILE *out, const struct plan *plan)
 {
-	struct words paths = {0};
-	bool good = list_paths(plan, &paths);
+	bool good = true;
 
 	for (size_t i = 0; good && i < plan->serve->guards.count; i++)
 		good = stays_guarded(plan, plan->serve->guards.all[i]);
-	for (size_t i = 0; good && i < plan->count; i++)
-		good = plan->all[i].path_len == 0 || has_effect(plan, &paths, &plan->all[i]);
-	for (size_t i = 0; good && i < paths.count; i++) {
-		struct block route = route_of(plan, paths.all[i]);
+	good = good && all_have_effect(plan);
+	for (size_t i = 0; good && i < plan->paths.count; i++) {
+		struct block route = plan_route(plan, plan->paths.all[i], false);
 
 		put_location(out, plan, route.path, false, route);
-		good = keeps_its_path(plan, &route) && put_without_slash(out, plan, &paths, paths.all[i]);
+		good = keeps_its_path(&route) && put_without_slash(out, plan, &route);
 	}
-	good = good && put_policies(out, plan, &paths);
-	words_free(&paths);
-	return good;
+	return good && put_policies(out, plan);
 }

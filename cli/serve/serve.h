@@ -16,6 +16,11 @@ struct words {
 	size_t count;
 };
 
+/* Maps strings, of which it keeps copies, to pointers that are not NULL.  It begins as {0}. */
+struct lookup {
+	void *root; /* of tsearch(3) */
+};
+
 /* How nginx is told of HTTP/2: not at all, beside the address, or by a directive. */
 enum http2_form { HTTP2_OFF, HTTP2_PARAMETER, HTTP2_DIRECTIVE };
 
@@ -55,6 +60,15 @@ void serve_free(struct serve *serve);
 bool words_add(struct words *words, const char *format, ...) __attribute__((format(printf, 2, 3)));
 bool words_have(const struct words *words, const char *text);
 void words_free(struct words *words);
+/* Adds or replaces.  False, said why: memory is short. */
+bool lookup_set(struct lookup *lookup, const char *key, size_t len, const void *value);
+/* Maps each word to itself.  False, said why: memory is short. */
+bool lookup_add_words(struct lookup *lookup, const struct words *words);
+/* NULL: there is no such key. */
+const void *lookup_get(const struct lookup *lookup, const char *key, size_t len);
+/* The value of the longest key with which the text begins, or NULL. */
+const void *lookup_get_prefix(const struct lookup *lookup, const char *text, size_t len);
+void lookup_free(struct lookup *lookup);
 /* As one word of nginx's. */
 void put_quoted(FILE *out, const char *text, size_t len);
 /* NAME "VALUE"; on a line of its own, inside so many blocks. */
@@ -143,8 +157,13 @@ struct directive {
 	size_t path_len;  /* 0: every guarded route */
 	char name[80];    /* as nginx knows it */
 	const char *value;
-	bool own;        /* it is Idem's, and configures a guarded location */
-	bool is_default; /* see plan.h */
+	bool own; /* it is Idem's, and configures a guarded location */
+
+	/* Set by plan.c. */
+	bool is_default;
+	size_t number; /* in the order in which they were given */
+	const struct directive
+		*next; /* the next of the plan whose path is a prefix of this one's, or empty */
 };
 
 /* The name is empty if the text is no directive. */

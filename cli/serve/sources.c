@@ -115,40 +115,50 @@ note_overridden(struct serve *serve, const char *name, const char *source)
 	                 source, strcmp(source, ENVIRONMENT) == 0 ? "" : " or the environment");
 }
 
-/* Idem's directives have one value in each place.  nginx's are joined, and nginx refuses a duplicate. */
+/* Its place and its full name, which the directives that compete with it have too. */
 static bool
-is_overridden(const struct serve *serve, size_t count, const struct directive *said)
+name_setting(const struct directive *directive, char **place)
 {
-	bool everywhere = said->path_len == 0;
-
-	if (!said->own || serve_is_repeatable(said))
-		return false;
-	for (size_t i = 0; i < count; i++) {
-		struct directive other = serve_parse_directive(serve->sets.all[i]);
-
-		if (serve_set_the_same(said, &other) && said->path_len == other.path_len &&
-		    memcmp(said->path, other.path, other.path_len) == 0)
-			return true;
-	}
-	return everywhere && ((serve->scope != NULL && strcmp(said->name, "idempotency_scope") == 0) ||
-	                      (serve->token != NULL && strcmp(said->name, "idempotency_token") == 0));
+	return set_text(place, "%.*s %s", (int)directive->path_len, directive->path, directive->name);
 }
 
 static bool
+is_set_by_option(const struct serve *serve, const struct directive *said)
+{
+	return said->path_len == 0 &&
+	       ((serve->scope != NULL && strcmp(said->name, "idempotency_scope") == 0) ||
+	        (serve->token != NULL && strcmp(said->name, "idempotency_token") == 0));
+}
+
+/* Idem's directives have one value in each place.  nginx's are joined, and nginx refuses a duplicate. */
+static bool
 join_sets(struct serve *serve, const struct words *said, const char *source)
 {
-	const struct words *sets = &serve->sets;
-	size_t count = sets->count;
-	bool good = true;
+	struct lookup texts = {0}, settings = {0};
+	char *setting = NULL;
+	bool good = lookup_add_words(&texts, &serve->sets);
 
+	for (size_t i = 0; good && i < serve->sets.count; i++) {
+		struct directive directive = serve_parse_directive(serve->sets.all[i]);
+
+		good = name_setting(&directive, &setting) &&
+		       lookup_set(&settings, setting, strlen(setting), serve->sets.all[i]);
+	}
 	for (size_t i = 0; good && i < said->count; i++) {
 		struct directive directive = serve_parse_directive(said->all[i]);
 
-		if (!is_overridden(serve, count, &directive))
+		if (!name_setting(&directive, &setting))
+			good = false;
+		else if (!directive.own || serve_is_repeatable(&directive) ||
+		         (lookup_get(&settings, setting, strlen(setting)) == NULL &&
+		          !is_set_by_option(serve, &directive)))
 			good = words_add(&serve->sets, "%s", said->all[i]);
-		else if (!words_have(sets, said->all[i]))
+		else if (lookup_get(&texts, said->all[i], strlen(said->all[i])) == NULL)
 			good = note_overridden(serve, directive.name, source);
 	}
+	free(setting);
+	lookup_free(&settings);
+	lookup_free(&texts);
 	return good;
 }
 
@@ -167,14 +177,18 @@ drop_if_set(struct serve *serve, char **said, const char *directive, const char 
 static bool
 move_words(struct words *to, struct words *from)
 {
+	struct lookup kept = {0};
+	bool whole;
+
 	if (to->count == 0) {
 		*to = *from;
 		*from = (struct words){0};
 	}
-	for (size_t i = 0; i < from->count; i++)
-		if (!words_have(to, from->all[i]))
-			return false;
-	return true;
+	whole = from->count == 0 || lookup_add_words(&kept, to);
+	for (size_t i = 0; whole && i < from->count; i++)
+		whole = lookup_get(&kept, from->all[i], strlen(from->all[i])) != NULL;
+	lookup_free(&kept);
+	return whole;
 }
 
 /* False: the value is lost. */

@@ -1,5 +1,6 @@
 /* Lists of strings, and strings as words of nginx's configuration. */
-#define _GNU_SOURCE /* vasprintf() */
+#define _GNU_SOURCE /* vasprintf(), tdestroy() */
+#include <search.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,6 +43,85 @@ words_free(struct words *words)
 		free(words->all[i]);
 	free(words->all);
 	*words = (struct words){0};
+}
+
+struct pair {
+	const char *key;
+	size_t len;
+	const void *value;
+	char copy[];
+};
+
+static int
+compare_pairs(const void *left, const void *right)
+{
+	const struct pair *one = left, *other = right;
+
+	if (one->len != other->len)
+		return one->len < other->len ? -1 : 1;
+	return memcmp(one->key, other->key, one->len);
+}
+
+static struct pair *
+find_pair(const struct lookup *lookup, const char *key, size_t len)
+{
+	struct pair **node = tfind(&(struct pair){.key = key, .len = len}, &lookup->root, compare_pairs);
+
+	return node != NULL ? *node : NULL;
+}
+
+bool
+lookup_set(struct lookup *lookup, const char *key, size_t len, const void *value)
+{
+	struct pair *pair = find_pair(lookup, key, len);
+
+	if (pair != NULL) {
+		pair->value = value;
+		return true;
+	}
+	pair = malloc(sizeof *pair + len);
+	if (pair == NULL)
+		return out_of_memory();
+	*pair = (struct pair){.key = pair->copy, .len = len, .value = value};
+	memcpy(pair->copy, key, len);
+	if (tsearch(pair, &lookup->root, compare_pairs) != NULL)
+		return true;
+	free(pair);
+	return out_of_memory();
+}
+
+bool
+lookup_add_words(struct lookup *lookup, const struct words *words)
+{
+	for (size_t i = 0; i < words->count; i++)
+		if (!lookup_set(lookup, words->all[i], strlen(words->all[i]), words->all[i]))
+			return false;
+	return true;
+}
+
+const void *
+lookup_get(const struct lookup *lookup, const char *key, size_t len)
+{
+	const struct pair *pair = find_pair(lookup, key, len);
+
+	return pair != NULL ? pair->value : NULL;
+}
+
+const void *
+lookup_get_prefix(const struct lookup *lookup, const char *text, size_t len)
+{
+	const void *value;
+
+	while ((value = lookup_get(lookup, text, len)) == NULL && len > 0)
+		len--;
+	return value;
+}
+
+void
+lookup_free(struct lookup *lookup)
+{
+	tdestroy(lookup->root, free);
+	lookup->root = NULL;
 }
 
 void
