@@ -78,6 +78,7 @@ executable('idem', [
     'main.c',
     'runner/arguments.c',
     'runner/command.c',
+    'serve/advice.c',
     'serve/builtin.c',
     'serve/config.c',
     'serve/contract.c',

@@ -16,9 +16,12 @@ static void
 take_argument(const char *text, struct argp_state *state)
 {
 	const char *shown = PUBLIC_ADDRESS(text);
+	char *word = NULL;
 
-	argp_error(state, "unexpected argument \"%s\"; if that is the API, pass --upstream %s%s", shown,
-	           strstr(shown, "://") == NULL ? "http://" : "", shown);
+	if (!set_shell_word(&word, "%s%s", strstr(shown, "://") == NULL ? "http://" : "", shown))
+		argp_failure(state, EXIT_NO, 0, "cannot read the options");
+	argp_error(state, "unexpected argument \"%s\"; if that is the API, pass --upstream %s", shown, word);
+	free(word);
 }
 
 static void

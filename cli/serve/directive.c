@@ -53,7 +53,7 @@ is_one_directive(const char *value)
 	return false;
 }
 
-/* Takes the first word if it names a place. */
+/* Takes the first words if they name a place. */
 static const char *
 take_place(const char *text, struct directive *directive)
 {
@@ -67,6 +67,13 @@ take_place(const char *text, struct directive *directive)
 	if (text[0] == '/') {
 		directive->path_len = len;
 		return rest;
+	}
+	if (strncmp(text, "contract ", len + 1) == 0 && rest[0] == '/') {
+		directive->in_contract = true;
+		directive->path = rest;
+		directive->path_len = strcspn(rest, " ");
+		rest += directive->path_len;
+		return rest + strspn(rest, " ");
 	}
 	for (enum level level = LEVEL_MAIN; level < LEVEL_ROUTE; level++)
 		if (strlen(levels[level]) == len && memcmp(levels[level], text, len) == 0) {
@@ -105,12 +112,17 @@ serve_is_directive(const char *text)
 	if (directive.name[0] == '\0' || !is_one_directive(directive.value))
 		/* The value may be a backend's API key. */
 		say("--set: \"%.*s%s\" is not of the form NAME=VALUE, or it is more than one directive; "
-		    "before it you may put a path, or one of main, events, http, upstream, server and status",
+		    "before it you may put a path, \"contract PATH\", or one of main, events, http, "
+		    "upstream, server and status",
 		    (int)shown, text, text[shown] != '\0' ? "..." : "");
 	else if (directive.level != LEVEL_ROUTE &&
 	         (directive.own || strcmp(directive.name, "idempotency") == 0))
 		say("--set: %s applies only to guarded paths: omit \"%.*s\", or give a path instead",
 		    directive.name, (int)shown, text);
+	else if (directive.in_contract && (strcmp(directive.name, "idempotency") == 0 ||
+	                                   strcmp(directive.name, "idempotency_contract") == 0))
+		say("--set: %s cannot be set for a contract: omit \"contract\" before the path",
+		    directive.name);
 	/* Without a place it was always accepted, and can work in a printed configuration. */
 	else if (strcmp(directive.name, "include") == 0 &&
 	         (directive.level != LEVEL_ROUTE || directive.path_len > 0) &&

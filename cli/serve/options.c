@@ -131,7 +131,7 @@ is_status(const char *name, const char *text)
 	if (strchr(text, ':') != NULL)
 		return is_listen(name, text);
 	say("--%s: \"%s\" is not of the form ADDRESS:PORT: use 127.0.0.1:%s to allow only this machine", name,
-	    text, text);
+	    text, text[0] != '\0' && text[strspn(text, "0123456789")] == '\0' ? text : "PORT");
 	return false;
 }
 
@@ -270,8 +270,10 @@ const struct setting serve_settings[] = {
          "Trust the certificates in FILE when downloading the JWK set (default: the system's)"},
 	{"set", 0, "[PLACE ]NAME=VALUE", MANY(sets), is_set, BASICS,
          "Add a directive, such as ttl=7d for idempotency_ttl, or proxy_read_timeout=5m. It applies to the "
-         "guarded paths, or to PLACE: a path, as in '/hooks required=off', or one of main, events, http, "
-         "upstream, server and status"},
+         "guarded paths, or to PLACE: all that begin with a path, as in '/hooks required=off'; exactly those "
+         "of "
+         "a --contract, as in 'contract /hooks ttl=1d'; or one of main, events, http, upstream, server and "
+         "status"},
 	{"set-file", 0, "FILE", MANY(set_files), NULL, BASICS,
          "Read values of --set, which may hold secrets, from FILE, one per line"},
 	{"trusted-proxy", 0, "CIDR", LIST(trusted), is_cidr, CALLERS,

@@ -11,7 +11,7 @@ static size_t
 specificity(const struct directive *directive)
 {
 	if (directive->level == LEVEL_ROUTE)
-		return 4 + directive->path_len;
+		return 4 + 2 * directive->path_len + directive->in_contract;
 	return (directive->level >= LEVEL_SERVER ? 2U : 0U) + !directive->is_default;
 }
 
@@ -52,12 +52,30 @@ link_directives(struct plan *plan)
 	return true;
 }
 
-/* Whether its path must be followed by "/" or by nothing: a contract for /hooks is none for /hooks-admin. */
 static bool
-needs_boundary(const struct directive *directive)
+is_contract(const struct directive *directive)
+{
+	return strcmp(directive->name, "idempotency_contract") == 0;
+}
+
+bool
+plan_needs_boundary(const struct directive *directive)
 {
 	return directive->path_len > 0 && directive->path[directive->path_len - 1] != '/' &&
-	       strcmp(directive->name, "idempotency_contract") == 0;
+	       (directive->in_contract || is_contract(directive));
+}
+
+static bool
+covers_path(const struct directive *directive, const struct block *route)
+{
+	size_t len = directive->path_len;
+
+	if (strncmp(route->path, directive->path, len) != 0)
+		return false;
+	if (directive->in_contract)
+		return route->contract != NULL && route->contract->path_len == len;
+	return !plan_needs_boundary(directive) || route->path[len] == '/' ||
+	       (route->path[len] == '\0' && route->exact);
 }
 
 static bool
@@ -83,7 +101,7 @@ list_paths(struct plan *plan)
 		good = add_path(plan, guards->all[i], strlen(guards->all[i]), false);
 	for (const struct directive *each = plan->all; good && each < plan->all + plan->count; each++)
 		good = each->path_len == 0 ||
-		       add_path(plan, each->path, each->path_len, needs_boundary(each));
+		       add_path(plan, each->path, each->path_len, plan_needs_boundary(each));
 	return good && add_path(plan, "/", 1, false);
 }
 
@@ -137,17 +155,11 @@ plan_route(const struct plan *plan, const char *path, bool exact)
 	const struct directive *own = plan_find(&route, "idempotency");
 
 	route.guarded = own != NULL ? strcmp(own->value, "off") != 0 : route.below_guard;
+	route.contract = route.first;
+	while (route.contract != NULL &&
+	       !(is_contract(route.contract) && covers_path(route.contract, &route)))
+		route.contract = route.contract->next;
 	return route;
-}
-
-static bool
-covers_path(const struct directive *directive, const struct block *route)
-{
-	size_t len = directive->path_len;
-
-	return strncmp(route->path, directive->path, len) == 0 &&
-	       (!needs_boundary(directive) || route->path[len] == '/' ||
-	        (route->path[len] == '\0' && route->exact));
 }
 
 bool
@@ -178,15 +190,19 @@ plan_find(const struct block *block, const char *name)
 	return NULL;
 }
 
-/* Two that are equally specific both stay, and nginx refuses them if they conflict. */
-static bool
-is_overridden(const struct block *block, const struct directive *directive)
+bool
+plan_contract_overrides(const struct block *block, const struct directive *directive)
 {
-	const struct directive *contract = plan_find(block, "idempotency_contract");
+	const struct directive *contract = block->contract;
 
-	if (contract != NULL && specificity(contract) > specificity(directive) &&
-	    serve_contract_sets(contract, directive))
-		return true;
+	return contract != NULL && specificity(contract) > specificity(directive) &&
+	       serve_contract_sets(contract, directive);
+}
+
+/* Two that are equally specific both stay, and nginx refuses them if they conflict. */
+bool
+plan_is_overridden(const struct block *block, const struct directive *directive)
+{
 	for (const struct directive *other = block->first; specificity(other) > specificity(directive);
 	     other = other->next)
 		if (plan_applies(other, block) && serve_set_the_same(other, directive))
@@ -223,7 +239,7 @@ plan_put(FILE *out, const struct plan *plan, const struct block *block)
 
 	for (const struct directive *each = block->first; each != NULL; each = each->next)
 		if (plan_applies(each, block) && (each->level == block->level || must_repeat(block, each)) &&
-		    !is_overridden(block, each))
+		    !plan_contract_overrides(block, each) && !plan_is_overridden(block, each))
 			(void)fprintf(out, "%*s%s%s%s;\n", indent, "", each->name,
 			              each->value[0] != '\0' ? " " : "", each->value);
 	plan_put_buffers(out, plan, block, indent);

@@ -2,8 +2,9 @@
  * The directives of a gateway's configuration, and in which blocks they stand.
  *
  * The gateway's defaults, its options and each --set are all directives of one list.  The most specific one
- * wins: a longer path, then a shorter one, every guarded route, server, http, and last a default.  Unlike in
- * nginx, a block that sets one header or one rule keeps the others that it inherits.
+ * wins: a longer path, then a shorter one, every guarded route, server, http, and last a default.  "contract
+ * PATH" comes just before PATH.  Unlike in nginx, a block that sets one header or one rule keeps the others
+ * that it inherits.
  */
 #ifndef IDEM_CLI_SERVE_PLAN_H
 #define IDEM_CLI_SERVE_PLAN_H
@@ -32,6 +33,7 @@ struct block {
 	bool below_guard; /* a --guard covers it, even if "idempotency=off" exempts it */
 	/* With its "next", all directives that may apply here, the most specific first. */
 	const struct directive *first;
+	const struct directive *contract; /* the one for its path, even if it is not guarded; or NULL */
 };
 
 /* plan.c */
@@ -43,11 +45,17 @@ void plan_free(struct plan *plan);
 struct block plan_block(const struct plan *plan, enum level level);
 /* The location of this path, which must outlive the block. */
 struct block plan_route(const struct plan *plan, const char *path, bool exact);
+/* Whether its path must be followed by "/" or by nothing: a contract for /hooks is none for /hooks-admin. */
+bool plan_needs_boundary(const struct directive *directive);
 /* Whether the directive stands in the block, or in one around it. */
 bool plan_applies(const struct directive *directive, const struct block *block);
 /* The directive of this name that counts in the block, or NULL. */
 const struct directive *plan_find(const struct block *block, const char *name);
-/* Whether that one is set at the block's own level. */
+/* Whether the block's contract is more specific, and sets the same. */
+bool plan_contract_overrides(const struct block *block, const struct directive *directive);
+/* Whether another directive is more specific, and sets the same. */
+bool plan_is_overridden(const struct block *block, const struct directive *directive);
+/* Whether the one that counts is set at the block's own level. */
 bool plan_has_own(const struct block *block, const char *name);
 void plan_put(FILE *out, const struct plan *plan, const struct block *block);
 

@@ -63,8 +63,7 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 		put_token(out, serve->token);
 	if (serve->scope != NULL && (scope == NULL || scope->path_len == 0))
 		put_scope(out, serve->scope);
-	else if (scope == NULL && !has_token &&
-	         !serve_is_for_webhooks(plan_find(route, "idempotency_contract")))
+	else if (scope == NULL && !has_token && !serve_is_for_webhooks(route->contract))
 		put_scope(out, DEFAULT_SCOPE);
 }
 
@@ -185,13 +184,33 @@ put_policies(FILE *out, const struct plan *plan)
 	return good;
 }
 
+/* The directive is for a path, and applies to no location. */
 static void
-refuse_unused(const struct directive *directive)
+refuse_unused(const struct plan *plan, const struct directive *directive)
 {
 	int len = (int)directive->path_len;
+	char *path = NULL, *word = NULL;
+	struct block route;
 
-	say("%s is set for %.*s, which is not guarded: add --guard %.*s", directive->name, len,
-	    directive->path, len, directive->path);
+	/* With the slash, a guard has the paths of the contract and no others. */
+	if (!set_text(&path, "%.*s%s", len, directive->path, plan_needs_boundary(directive) ? "/" : ""))
+		return;
+	route = plan_route(plan, path, false);
+	if (directive->in_contract &&
+	    (route.contract == NULL || route.contract->path_len != directive->path_len))
+		say("%s is set for the contract of %.*s, but no --contract has that path: write the path as "
+		    "in --contract",
+		    directive->name, len, directive->path);
+	else if (!route.guarded && plan_find(&route, "idempotency") != NULL)
+		say("%s is set for %.*s, which is not guarded because of idempotency=off: remove one of them",
+		    directive->name, len, directive->path);
+	/* The guards of one source replace those of another. */
+	else if (set_shell_word(&word, "%s", path))
+		say("%s is set for %.*s, which is not guarded: add --guard %s where you give the other "
+		    "guards",
+		    directive->name, len, directive->path, word);
+	free(word);
+	free(path);
 }
 
 /* False, said why: the operator would believe that a path is guarded. */
@@ -211,7 +230,7 @@ all_have_effect(const struct plan *plan)
 	for (const struct directive *each = plan->all; good && each < plan->all + plan->count; each++) {
 		good = each->path_len == 0 || used[each->number];
 		if (!good)
-			refuse_unused(each);
+			refuse_unused(plan, each);
 	}
 	free(used);
 	return good;
@@ -223,12 +242,19 @@ stays_guarded(const struct plan *plan, const char *guard)
 {
 	struct block route = plan_route(plan, guard, false);
 	const struct directive *own = plan_find(&route, "idempotency");
+	const char *observe = strcmp(plan->serve->observe, "on") == 0 ? " observe" : "";
+	char *cure = NULL;
 
 	if (own == NULL || strcmp(own->value, "off") != 0)
 		return true;
-	say("--guard %s contradicts --set '%.*s idempotency=off': remove one, or use --set '%s "
-	    "idempotency=keys'",
-	    guard, (int)own->path_len, own->path, guard);
+	/* A place has one value of a directive, and no space in its path. */
+	if (own->path_len == strlen(guard) || strchr(guard, ' ') != NULL)
+		say("--guard %s contradicts --set '%.*s idempotency=off': remove one", guard,
+		    (int)own->path_len, own->path);
+	else if (set_shell_word(&cure, "%s idempotency=keys%s", guard, observe))
+		say("--guard %s contradicts --set '%.*s idempotency=off': remove one, or add --set %s", guard,
+		    (int)own->path_len, own->path, cure);
+	free(cure);
 	return false;
 }
 

@@ -69,6 +69,8 @@ const void *lookup_get(const struct lookup *lookup, const char *key, size_t len)
 /* The value of the longest key with which the text begins, or NULL. */
 const void *lookup_get_prefix(const struct lookup *lookup, const char *text, size_t len);
 void lookup_free(struct lookup *lookup);
+/* Like set_text(), but as one word for a shell: in quotes, if it needs them. */
+bool set_shell_word(char **place, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* As one word of nginx's. */
 void put_quoted(FILE *out, const char *text, size_t len);
 /* NAME "VALUE"; on a line of its own, inside so many blocks. */
@@ -155,6 +157,8 @@ struct directive {
 	enum level level;
 	const char *path; /* of a route */
 	size_t path_len;  /* 0: every guarded route */
+	bool in_contract; /* "contract PATH": only where the contract that was given for the path is in force
+	                   */
 	char name[80];    /* as nginx knows it */
 	const char *value;
 	bool own; /* it is Idem's, and configures a guarded location */
@@ -214,6 +218,11 @@ bool serve_add_contracts(struct serve *serve);
 bool serve_contract_sets(const struct directive *contract, const struct directive *directive);
 /* Such a contract counts the body as a part of the key, so it needs no caller to keep requests apart. */
 bool serve_is_for_webhooks(const struct directive *contract);
+
+/* advice.c */
+
+/* Notes settings that do not fit the contracts of their paths, each with its cure.  False, said why. */
+bool serve_note_contracts(struct serve *serve);
 
 /* nginx.c */
 

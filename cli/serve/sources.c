@@ -119,7 +119,8 @@ note_overridden(struct serve *serve, const char *name, const char *source)
 static bool
 name_setting(const struct directive *directive, char **place)
 {
-	return set_text(place, "%.*s %s", (int)directive->path_len, directive->path, directive->name);
+	return set_text(place, "%d%.*s %s", directive->in_contract, (int)directive->path_len, directive->path,
+	                directive->name);
 }
 
 static bool

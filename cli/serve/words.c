@@ -1,4 +1,4 @@
-/* Lists of strings, and strings as words of nginx's configuration. */
+/* Lists of strings, and strings as words for nginx or a shell. */
 #define _GNU_SOURCE /* vasprintf(), tdestroy() */
 #include <search.h>
 #include <stdarg.h>
@@ -122,6 +122,33 @@ lookup_free(struct lookup *lookup)
 {
 	tdestroy(lookup->root, free);
 	lookup->root = NULL;
+}
+
+bool
+set_shell_word(char **place, const char *format, ...)
+{
+	va_list arguments;
+	char *text, *word, *end;
+	bool plain;
+	int len;
+
+	va_start(arguments, format);
+	len = vasprintf(&text, format, arguments);
+	va_end(arguments);
+	if (len == -1)
+		return out_of_memory();
+	plain = len > 0 && text[strspn(text, VARIABLE_LETTERS "/.:-")] == '\0';
+	word = malloc(4 * (size_t)len + sizeof "''");
+	if (word != NULL) {
+		end = stpcpy(word, plain ? "" : "'");
+		for (const char *p = text; *p != '\0'; p++)
+			end = *p == '\'' ? stpcpy(end, "'\\''") : mempcpy(end, p, 1);
+		(void)stpcpy(end, plain ? "" : "'");
+		free(*place);
+		*place = word;
+	}
+	free(text);
+	return word != NULL || out_of_memory();
 }
 
 void

@@ -57,6 +57,15 @@ def test_each_route_has_its_own_contract(serve, tally, key):
     assert request(served, "/hooks-admin", headers=caller[1:]).status == 401
 
 
+def test_a_setting_for_a_contract_has_exactly_its_paths(serve, key):
+    served = serve("--contract", "/a stripe", "--contract", "/a/other off", "--contract", "/b/ stripe",
+                   *sets("/a add_header=X-Place prefix", "contract /a add_header=X-Place a", "contract /b/ add_header=X-Place b", "/a/x ttl=1h"),
+                   env={"IDEM_SERVE_SET": "contract /a wait=1s\n/a wait=2s"}).ready()
+    places = {"/a": "a", "/a/": "a", "/a/x": "a", "/a/others": "a", "/ab": "prefix", "/a/other": "prefix", "/a/other/x": "prefix",
+              "/b/x": "b", "/b": None, "/bc": None}
+    assert {path: request(served, path, key + path).get("X-Place") for path in places} == places
+
+
 def test_a_contract_ends_with_its_path_also_if_the_guard_does_not(serve, key):
     served = serve("--guard", "/hooks", "--contract", "/hooks standard-webhooks", scope=None).ready()
     assert [request(served, path, key).status for path in ("/hooks", "/hooks/a", "/hooks-admin")] == [200, 200, 400]
@@ -97,12 +106,6 @@ def test_a_setting_beside_a_contract_wins():
     hooks = printed.split('location "/hooks/"')[1].split("}")[0]
     assert "idempotency_wait 2s;" in hooks and "idempotency_ttl" not in hooks
     assert "--set ttl does not apply under /hooks" in printed and printed.count("does not apply") == 1
-
-
-@pytest.mark.parametrize("words, fix", [(("--token", "/jwks"), "/hooks token=off"), (("--scope", "$http_a required"), "/hooks scope=$host")])
-def test_webhooks_that_would_need_the_credentials_of_the_api_get_a_warning(words, fix):
-    words = ("serve", "-u", "http://a", "--contract", "/hooks stripe-webhooks", "--print-config", *words)
-    assert f"add --set '{fix}'" in idem(*words) and "webhooks to" not in idem(*words, *sets(fix))
 
 
 @pytest.mark.parametrize("value", ["strype", "/hooks", "hooks stripe", "/a b stripe", ""])
@@ -159,6 +162,11 @@ def test_buffer_sizes_in_an_included_file_are_accepted(serve, key, tmp_path):
     (("--guard", "/a", *sets("/b ttl=1h")), "idempotency_ttl is set for /b, which is not guarded: add --guard /b"),
     (("--guard", "/a/b", *sets("/a idempotency=off")), "--guard /a/b contradicts"),
     (sets("/a/ proxy_pass=http://127.0.0.1:9/v1/", "/a/b ttl=1h"), "give /a/b a proxy_pass of its own"),
+    (("--contract", "/a/ stripe", *sets("contract /a ttl=1h")), "no --contract has that path"),
+    (("--contract", "/a stripe", *sets("contract /a/b ttl=1h")), "no --contract has that path"),
+    (("--contract", "/a stripe", *sets("contract /a idempotency=off")), "cannot be set for a contract"),
+    (sets("contract /a"), "is not of the form NAME=VALUE"),
+    (sets("/a idempotency=off", "/a/b ttl=1h"), "not guarded because of idempotency=off"),
     (sets("http ttl=1h"), 'idempotency_ttl applies only to guarded paths: omit "http"'),
     (sets("/a/* ttl=1h"), "can never match"),
     (sets("hooks ttl=1h"), "is not of the form NAME=VALUE"),

@@ -1,0 +1,165 @@
+/* Notes on settings that do not fit a path's contract.  Each cure applies to exactly that contract's paths.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/text.h"
+#include "serve/plan.h"
+
+#define OWN_PREFIX_LEN (sizeof "idempotency_" - 1)
+
+/* Appends the option that sets this for the contract.  False, said why. */
+static bool
+add_cure(char **cure, const struct directive *contract, const char *name, const char *value)
+{
+	char *word = NULL;
+	bool good = set_shell_word(&word, "contract %.*s %s=%s", (int)contract->path_len, contract->path,
+	                           name, value) &&
+	            set_text(cure, "%s --set %s", *cure != NULL ? *cure : "", word);
+
+	free(word);
+	return good;
+}
+
+/* What the route gets from a shorter path, or else from the option.  NULL: nothing, "off", or it has its own.
+ */
+static const char *
+inherited(const struct block *route, const char *name, const char *option)
+{
+	const struct directive *found = plan_find(route, name);
+	const char *value = found != NULL ? found->value : option;
+
+	if (found != NULL && found->path_len >= route->contract->path_len)
+		return NULL;
+	return value != NULL && strcmp(value, "off") != 0 ? value : NULL;
+}
+
+/* Senders sign their deliveries, and seldom have the credentials of the API's callers. */
+static bool
+note_inherited_callers(struct serve *serve, const struct block *route)
+{
+	const struct directive *contract = route->contract;
+	const char *scope = inherited(route, "idempotency_scope", serve->scope);
+	bool token = inherited(route, "idempotency_token", serve->token) != NULL, good;
+	char *cure = NULL;
+
+	if (!serve_is_for_webhooks(contract) ||
+	    (!token && (scope == NULL || !serve_split_scope(scope).required)))
+		return true;
+	/* Without the token, nginx refuses a fallback scope, and any scope that uses the token's claims. */
+	good = (!token || add_cure(&cure, contract, "token", "off")) &&
+	       (scope == NULL || add_cure(&cure, contract, "scope", "$host")) &&
+	       (inherited(route, "idempotency_fallback_scope", NULL) == NULL ||
+	        add_cure(&cure, contract, "fallback_scope", "off")) &&
+	       words_add(&serve->notes, "webhooks to %.*s %s, add%s", (int)contract->path_len, contract->path,
+	                 token ? "get 401 unless they carry a token; if they have none"
+	                       : "are refused if their scope is empty; if they have no credentials",
+	                 cure);
+	free(cure);
+	return good;
+}
+
+/* On a command line, a general setting looks as if it stood beside the contract. */
+static bool
+note_overridden(struct serve *serve, const struct block *route, const struct directive *directive)
+{
+	const struct directive *contract = route->contract;
+	const char *name;
+	char *cure = NULL;
+	bool good;
+
+	if (!plan_contract_overrides(route, directive) || plan_is_overridden(route, directive))
+		return true;
+	name = directive->name + OWN_PREFIX_LEN;
+	/* Webhooks need no scope only because of their contract's namespace. */
+	good = ((serve_is_for_webhooks(contract) && strcmp(name, "namespace") == 0) ||
+	        add_cure(&cure, contract, name, directive->value)) &&
+	       words_add(&serve->notes,
+	                 "--set %s does not apply under %.*s, because the contract sets it%s%s", name,
+	                 (int)contract->path_len, contract->path, cure != NULL ? "; to keep it, add" : "",
+	                 cure != NULL ? cure : "");
+	free(cure);
+	return good;
+}
+
+/* The routes of contracts that have a path: one for each. */
+static bool
+is_start_of_contract(const struct block *route)
+{
+	return route->contract != NULL && route->contract->path_len > 0 &&
+	       strlen(route->path) == route->contract->path_len + plan_needs_boundary(route->contract);
+}
+
+static bool
+note_contract(struct serve *serve, struct block route)
+{
+	bool good;
+
+	route.guarded = true; /* a guard may begin below the contract's path */
+	good = note_inherited_callers(serve, &route);
+	for (const struct directive *each = route.first; good && each != NULL; each = each->next)
+		good = !plan_applies(each, &route) || note_overridden(serve, &route, each);
+	return good;
+}
+
+/* Whether it lets in callers who do not say who they are, or whose token is not verified. */
+static bool
+admits_anybody(const struct directive *directive)
+{
+	if (strcmp(directive->name, "idempotency_token") == 0)
+		return strcmp(directive->value, "off") == 0;
+	return !serve_split_scope(directive->value).required || strstr(directive->value, "$host") != NULL;
+}
+
+/* The contract for webhooks that was given for the same path as the directive, or NULL. */
+static const struct directive *
+webhooks_beside(const struct plan *plan, const struct directive *directive)
+{
+	for (const struct directive *each = lookup_get(&plan->first, directive->path, directive->path_len);
+	     each != NULL && each->path_len == directive->path_len; each = each->next)
+		if (serve_is_for_webhooks(each))
+			return each;
+	return NULL;
+}
+
+/* A --set for the path of webhooks also reaches the API beside and below it.  Version 0.3 advised such a
+ * --set. */
+static bool
+note_escaped(struct serve *serve, const struct plan *plan, const struct block *route, const char *name)
+{
+	const struct directive *found = plan_find(route, name), *contract;
+	char *cure = NULL;
+	bool good;
+
+	if (found == NULL || found->path_len == 0 || found->in_contract || !admits_anybody(found) ||
+	    serve_is_for_webhooks(route->contract))
+		return true;
+	contract = webhooks_beside(plan, found);
+	if (contract == NULL)
+		return true;
+	name += OWN_PREFIX_LEN;
+	good = add_cure(&cure, contract, name, found->value) &&
+	       words_add(&serve->notes,
+	                 "warning: the %s that is set for %.*s also applies outside its contract, to %s*, "
+	                 "where one caller may get another's response; replace that --set with%s",
+	                 name, (int)found->path_len, found->path, route->path, cure);
+	free(cure);
+	return good;
+}
+
+bool
+serve_note_contracts(struct serve *serve)
+{
+	struct plan plan;
+	bool good = plan_make(&plan, serve);
+
+	for (size_t i = 0; good && i < plan.paths.count; i++) {
+		struct block route = plan_route(&plan, plan.paths.all[i], false);
+
+		good = (!is_start_of_contract(&route) || note_contract(serve, route)) &&
+		       note_escaped(serve, &plan, &route, "idempotency_token") &&
+		       note_escaped(serve, &plan, &route, "idempotency_scope");
+	}
+	plan_free(&plan);
+	return good;
+}
