@@ -139,6 +139,11 @@ def test_switching_the_guard_off_lifts_no_other_rule(serve, key):
     assert [request(served, path, key).status for path in ("/a", "/a/quote", "/b")] == [403, 403, 200]
 
 
+def test_a_guard_with_a_slash_covers_the_path_without_it_also_if_that_has_a_setting(serve, key):
+    served = serve("--guard", "/a/", *sets("/a ttl=1h", "/b idempotency=off", "/b/ idempotency=keys")).ready()
+    assert [request(served, path).status for path in ("/a", "/a/b", "/ab", "/b", "/b/a")] == [400, 400, 200, 200, 400]
+
+
 def test_a_rule_of_a_route_lifts_no_other(serve, key):
     served = serve(*sets("server deny=all", "/a deny=10.0.0.1", "/b allow=127.0.0.1")).ready()
     assert [request(served, path, key).status for path in ("/a", "/b")] == [403, 200]
