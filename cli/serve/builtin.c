@@ -3,6 +3,7 @@
  * change what an API sends and receives; docs/serve.md lists the differences that remain.
  */
 #define _GNU_SOURCE /* environ */
+#include <errno.h>
 #include <glob.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -10,6 +11,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "io/message.h"
 #include "serve/plan.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
@@ -36,22 +38,60 @@ add_workers(struct plan *plan)
 	                  given != NULL && strcmp(given, "auto") != 0 ? given : NULL, number);
 }
 
-/* The usual soft limit is 1024 open files.  Workers raise it as far as they may. */
+/* The number that a --set gives the directive, or the other one.  nginx refuses a malformed value. */
+static uint64_t
+number_or(const struct serve *serve, const char *name, uint64_t otherwise)
+{
+	for (size_t i = 0; i < serve->sets.count; i++) {
+		struct directive directive = serve_parse_directive(serve->sets.all[i]);
+		size_t len;
+		uint64_t number = strtoull(serve_first_argument(&directive, &len), NULL, 10);
+
+		if (strcmp(directive.name, name) == 0 && number > 0 && number <= INT_MAX)
+			return number;
+	}
+	return otherwise;
+}
+
+static uint64_t
+count_workers(const struct serve *serve)
+{
+	uint64_t given = serve->workers != NULL ? strtoull(serve->workers, NULL, 10) : 0; /* 0 for "auto" */
+
+	return given > 0 ? given : number_or(serve, "worker_processes", (uint64_t)serve_count_processors());
+}
+
+static uint64_t
+smaller(uint64_t one, uint64_t other)
+{
+	return one < other ? one : other;
+}
+
+/*
+ * A worker gets as many connections as it may open files.  But it allocates about 420 bytes for each at its
+ * start, and a container may allow a billion files, so the workers share a total.
+ */
 static bool
 add_connections(struct plan *plan)
 {
-	unsigned long connections = 4096, wanted = 2 * connections; /* each may have a temporary file */
-	struct rlimit files;
+	enum { TOTAL = 65536, MIN_SHARE = 4096 };
+	const struct serve *serve = plan->serve;
+	uint64_t share = TOTAL / smaller(count_workers(serve), TOTAL / MIN_SHARE), connections, files;
+	struct rlimit limit;
 
-	if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < wanted) {
-		unsigned long allowed = files.rlim_max < wanted ? (unsigned long)files.rlim_max : wanted;
-
-		if (!words_add(&plan->defaults, "main worker_rlimit_nofile=%lu", allowed))
-			return false;
-		if (connections > allowed)
-			connections = allowed;
+	if (getrlimit(RLIMIT_NOFILE, &limit) == -1) {
+		say("cannot read the limit of open files: %s", strerror(errno));
+		return false;
 	}
-	return words_add(&plan->defaults, "events worker_connections=%lu", connections);
+	connections = number_or(serve, "worker_connections",
+	                        smaller(share, number_or(serve, "worker_rlimit_nofile", limit.rlim_max)));
+	files = smaller(2 * connections, limit.rlim_max); /* each may have a temporary file */
+	/* A request takes two connections.  Each one to the API that is not kept blocks a local port for a
+	 * minute. */
+	return (files <= limit.rlim_cur ||
+	        words_add(&plan->defaults, "main worker_rlimit_nofile=%" PRIu64, files)) &&
+	       words_add(&plan->defaults, "events worker_connections=%" PRIu64, connections) &&
+	       words_add(&plan->defaults, "upstream keepalive=%" PRIu64, (connections + 1) / 2);
 }
 
 /* What libpq, OpenSSL, Kerberos and the resolver read.  Workers of another user find their own home. */
@@ -97,9 +137,11 @@ add_general(struct plan *plan)
 {
 	static const char *const texts[] = {
 		"main worker_rlimit_core=0", /* a core dump would hold tokens, responses and keys */
-		"main error_log=stderr notice",    "upstream keepalive=32",
-		"status access_log=off",           "http server_tokens=off",
-		"http client_max_body_size=64m",   "http large_client_header_buffers=4 32k",
+		"main error_log=stderr notice",
+		"status access_log=off",
+		"http server_tokens=off",
+		"http client_max_body_size=64m",
+		"http large_client_header_buffers=4 32k",
 		"http ignore_invalid_headers=off", /* see nginx/gateway/headers.c */
 		"http keepalive_timeout=620s", /* a balancer should close first, and some wait for 600 s */
 	};
@@ -109,11 +151,11 @@ add_general(struct plan *plan)
 	 * goes out just as the API closes an idle connection, so the gateway closes first. */
 	return add_workers(plan) &&
 	       add_option(plan, "main worker_shutdown_timeout", serve->shutdown_timeout, NULL) &&
-	       add_all(plan, texts, COUNT(texts)) &&
+	       add_all(plan, texts, COUNT(texts)) && add_connections(plan) &&
 	       add_option(plan, "upstream keepalive_timeout", serve->upstream_idle, "1s") &&
 	       (serve->tls_cert == NULL ||
 	        words_add(&plan->defaults, "http ssl_protocols=TLSv1.2 TLSv1.3")) &&
-	       add_connections(plan) && add_environment(plan);
+	       add_environment(plan);
 }
 
 /* A header that the operator hides stays hidden. */
