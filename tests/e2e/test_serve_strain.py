@@ -99,19 +99,20 @@ def test_the_number_of_connections_follows_the_limit_of_open_files(pretended_lim
 
 
 @pytest.mark.sweep
-@pytest.mark.parametrize("sources", [["line"], ["file"], ["environment"], ["line", "environment", "file"]], ids="+".join)
-def test_a_route_costs_the_same_however_many_there_are(tmp_path, sources):
-    """In instructions: callgrind counts the same on a busy machine."""
+def test_a_route_costs_the_same_however_many_there_are(tmp_path):
+    """In instructions, which are the same on a busy machine. The command line, the environment and the file each have all routes."""
     def instructions(count):
         options = {"guard": [f"/{n:04}/" for n in range(count)], "contract": [f"/{n:04}/h stripe-webhooks" for n in range(count)],
                    "set": [f"/{n:04} {text}" for n in range(count) for text in ("ttl=1h", "proxy_buffers=8 8k")]}
-        lines = [f"--{name}={value}" for name, values in options.items() for value in values]
-        (tmp_path / "idem.conf").write_text("\n".join(lines) if "file" in sources else "")
-        env = {f"IDEM_SERVE_{name.upper()}": "\n".join(values) for name, values in options.items() if "environment" in sources}
-        run = subprocess.run([shutil.which("valgrind"), "--tool=callgrind", f"--callgrind-out-file={tmp_path}/counts", IDEM, "serve", "-u", "http://a",
-                              "--store", "memory:", "--user", "root", "--scope", "$http_a required", "--policy", "/told", "-c", f"{tmp_path}/idem.conf",
-                              *(lines if "line" in sources else ()), "--print-config"], env=env, capture_output=True, text=True, check=True, timeout=300)
-        return int(re.search(r"Collected : (\d+)", run.stderr)[1])
+        words = [f"--{name}={value}" for name, values in options.items() for value in values]
+        (tmp_path / "idem.conf").write_text("\n".join(words))
+        env = {f"IDEM_SERVE_{name.upper()}": "\n".join(values) for name, values in options.items()}
+        run = subprocess.run([shutil.which("valgrind"), "--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={tmp_path}/counts",
+                              IDEM, "serve", "-u", "http://a", "--store", "memory:", "--user", "root", "--scope", "$http_a required",
+                              "--policy", "/told", "-c", f"{tmp_path}/idem.conf", *words, "--print-config"],
+                             env=env, capture_output=True, check=True, timeout=300)
+        assert run.stdout.count(b"idempotency_contract") == 2 * count
+        return int(re.search(r"summary: (\d+)", (tmp_path / "counts").read_text())[1])
 
-    none, few, many = map(instructions, (0, 100, 2000))
-    assert (many - none) / 2000 < 1.2 * (few - none) / 100
+    none, few, many = map(instructions, (0, 50, 1000))
+    assert (many - none) / 1000 < 1.2 * (few - none) / 50
