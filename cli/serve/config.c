@@ -23,23 +23,50 @@ is_set_in_http(const struct plan *plan, const char *name)
 	return plan_find(&http, name) != NULL;
 }
 
+/*
+ * nginx's escape=json passes bytes that are not UTF-8, and $status can be 000.  A pipe mixes the lines of two
+ * workers if they exceed PIPE_BUF, 4096 bytes, so there the texts are cut.  The other members take under 400.
+ */
 static void
-put_log(FILE *out, const struct plan *plan)
+put_json_format(FILE *out, bool for_pipe)
+{
+	static const struct {
+		const char *member, *variable;
+		int max_len;
+	} texts[] = {{"client", "remote_addr", 128},
+	             {"method", "request_method", 64},
+	             {"uri", "request_uri", 2560},
+	             {"traceparent", "http_traceparent", 256},
+	             {"label", "idempotency_label", 640}};
+
+	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+		(void)fprintf(out, "    idem_serve_json_text $idem_serve_%s $%s", texts[i].member,
+		              texts[i].variable);
+		if (for_pipe)
+			(void)fprintf(out, " %d", texts[i].max_len);
+		(void)fputs(";\n", out);
+	}
+	(void)fputs("    idem_serve_json_number $idem_serve_status $status;\n"
+	            "    log_format requests escape=json\n"
+	            "        '{\"time\":\"$time_iso8601\",\"client\":\"$idem_serve_client\",'\n"
+	            "        '\"method\":\"$idem_serve_method\",\"uri\":\"$idem_serve_uri\",'\n"
+	            "        '\"status\":$idem_serve_status,\"bytes\":$body_bytes_sent,'\n"
+	            "        '\"seconds\":$request_time,\"idempotency\":\"$idempotency_result\",'\n"
+	            "        "
+	            "'\"attempt\":\"$idempotency_attempt\",\"traceparent\":\"$idem_serve_traceparent\",'\n"
+	            "        '\"id\":\"$idempotency_id\",\"label\":\"$idem_serve_label\"}';\n",
+	            out);
+}
+
+/* dir is NULL for a printed configuration, whose standard output will be another one. */
+static void
+put_log(FILE *out, const struct plan *plan, const char *dir)
 {
 	struct stat st;
+	mode_t output = fstat(STDOUT_FILENO, &st) == 0 ? st.st_mode : 0;
 
 	if (strcmp(plan->serve->log_format, "json") == 0)
-		(void)fputs(
-			"    log_format requests escape=json\n"
-			"        "
-			"'{\"time\":\"$time_iso8601\",\"client\":\"$remote_addr\",\"method\":\"$request_"
-			"method\",'\n"
-			"        '\"uri\":\"$request_uri\",\"status\":$status,\"bytes\":$body_bytes_sent,'\n"
-			"        '\"seconds\":$request_time,\"idempotency\":\"$idempotency_result\",'\n"
-			"        "
-			"'\"attempt\":\"$idempotency_attempt\",\"traceparent\":\"$http_traceparent\",'\n"
-			"        '\"id\":\"$idempotency_id\",\"label\":\"$idempotency_label\"}';\n",
-			out);
+		put_json_format(out, dir != NULL && S_ISFIFO(output) && !is_set_in_http(plan, "access_log"));
 	else
 		(void)fputs("    log_format requests '$time_iso8601 $remote_addr \"$request\" $status "
 		            "$body_bytes_sent '\n"
@@ -49,7 +76,7 @@ put_log(FILE *out, const struct plan *plan)
 	if (is_set_in_http(plan, "access_log"))
 		return;
 	/* nginx opens what it writes to, and a socket, as systemd's journal is one, cannot be opened. */
-	if (fstat(STDOUT_FILENO, &st) == 0 && S_ISSOCK(st.st_mode))
+	if (S_ISSOCK(output))
 		(void)fputs("    access_log syslog:server=unix:/dev/log,nohostname,tag=idem requests;\n",
 		            out);
 	else
@@ -238,7 +265,7 @@ put_all(FILE *out, const struct plan *plan, const char *dir)
 		return false;
 	(void)fputs("http {\n", out);
 	put_directory(out, plan, dir);
-	put_log(out, plan);
+	put_log(out, plan, dir);
 	(void)fputs("\n    idempotency_store keys ", out);
 	put_quoted(out, plan->serve->store, strlen(plan->serve->store));
 	(void)fputs(";\n\n", out);

@@ -1,0 +1,128 @@
+"""idem serve --log-format json: each line is JSON in UTF-8, whatever a client or a backend sent."""
+import contextlib
+import fcntl
+import json
+import os
+import socket
+import ssl
+
+import pytest
+
+from harness.client import Http1, request
+from harness.ports import free_port
+from harness.served import Served
+from harness.tally import Tally
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.disk_only
+
+TYPES = {"time": str, "client": str, "method": str, "uri": str, "status": int, "bytes": int, "seconds": float,
+         "idempotency": str, "attempt": str, "traceparent": str, "id": str, "label": str}
+
+# A lone lead byte and follower, an overlong form, a surrogate, a code above U+10FFFF, and a character that is cut short.
+BAD = b"\xff\x80\xc0\xaf\xed\xa0\x80\xf4\x90\x80\x80\xe2\x82"
+GOOD = "ü€😀\"\\"
+SENT, LOGGED = GOOD.encode() + BAD, GOOD + "\ufffd" * len(BAD)
+
+
+def parsed(line):
+    entry = json.loads(line.decode("utf-8"))
+    assert [(name, type(value)) for name, value in entry.items()] == list(TYPES.items())
+    return entry
+
+
+def entries(served):
+    with open(served.out, "rb") as log:
+        return [parsed(line) for line in log if line.endswith(b"\n")]
+
+
+def post(target, *fields, key=b"k"):
+    return b"\r\n".join([b"POST %s HTTP/1.1" % target, b"Host: a", b"Idempotency-Key: " + key, *fields, b"", b""])
+
+
+def client_hello():
+    sent = ssl.MemoryBIO()
+    with contextlib.suppress(ssl.SSLWantReadError):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), sent, server_hostname="a").do_handshake()
+    return sent.read()
+
+
+@pytest.fixture(scope="module")
+def gateway(tmp_path_factory):
+    """Nothing listens on its first upstream."""
+    tally = Tally()
+    with Served(tmp_path_factory.mktemp("log"), "--log-format", "json", "-u", f"http://127.0.0.1:{tally.port}", "--set", "/note label=$http_note",
+                "--set", "key_syntax=lenient", upstream=f"http://127.0.0.1:{free_port()}") as served:
+        yield served
+    tally.close()
+
+
+REQUESTS = {
+    "several tries": (post(b"/a", key=b"first"), {"status": 200, "idempotency": "executed", "client": "127.0.0.1", "method": "POST"}),
+    "bytes in the target": (post(b"/a?" + SENT, key=b"target"), {"uri": "/a?" + LOGGED}),
+    "encoded bytes in the path": (post(b"/%ff%01%0a", key=b"path"), {"uri": "/%ff%01%0a", "label": "path POST /\ufffd\x01\n"}),
+    "bytes in the key": (post(b"/a", key=SENT), {"uri": "/a"}),
+    "bytes in headers": (post(b"/note", b"Traceparent: " + SENT, b"Note: " + SENT, key=b"headers"), {"traceparent": LOGGED, "label": LOGGED}),
+    "a label that is cut": (post(b"/note", b"Note: " + "ü".encode() * 200, key=b"cut"), {"label": "ü" * 127}),
+    "a long target": (post(b"/a?" + b"q" * 20000, key=b"long"), {"uri": "/a?" + "q" * 20000}),
+    "a malformed request line": (b"\xff\x00 nonsense\r\n\r\n", {"status": 400, "method": "", "uri": ""}),
+    "a malformed target": (b"GET /\xff%\r\n\r\n", {"method": "GET"}),
+    "TLS on a plain port": (client_hello(), {"status": 400}),
+    "HTTP/2 on a port without it": (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", {"status": 400}),
+    "HTTP/0.9": (b"GET /a?drop=1\r\n", {"method": "GET"}),
+    "HTTP/0.9 that is answered": (b"GET /a\r\n", {"method": "GET"}),
+    "a backend's status below 100": (b"GET /a?status=042 HTTP/1.0\r\n\r\n", {}),
+}
+
+
+@pytest.mark.parametrize("name", REQUESTS)
+def test_every_request_is_logged_as_json(gateway, name):
+    data, members = REQUESTS[name]
+    before = os.path.getsize(gateway.out)
+
+    def line():
+        with open(gateway.out, "rb") as log:
+            return log.read()[before:]
+
+    with Http1(gateway.port) as client:
+        client.send_raw(data)
+        client.socket.recv(1)
+    wait_until(lambda: line().endswith(b"\n"), what="the log")
+    assert members.items() <= parsed(line()).items()
+
+
+def test_requests_that_are_aborted_are_logged_as_json(serve, tally, key):
+    served = serve("--log-format", "json", "--shutdown-timeout", "100ms").ready()
+    with Http1(served.port) as client:
+        client.send("/left?gate=hold", method="GET", body=None)
+        wait_until(lambda: tally.count("/left") == 1)
+    wait_until(lambda: entries(served))
+    with Http1(served.port) as client:
+        client.send("/ended?gate=hold", key)
+        wait_until(lambda: tally.count("/ended") == 1)
+        assert served.end() == 0
+    assert [entry["status"] for entry in entries(served)] == [499, 0]
+
+
+def test_a_client_on_a_unix_socket_may_have_any_name(serve, open_place):
+    served = serve("--log-format", "json", "--listen", f"unix:{open_place}/s").ready()
+    with socket.socket(socket.AF_UNIX) as client:
+        client.bind(open_place.encode() + b"/\xff")
+        client.connect(f"{open_place}/s")
+        client.sendall(post(b"/a"))
+        entry, = wait_until(lambda: entries(served))
+    assert entry["client"] == f"unix:{open_place}/\ufffd"
+
+
+def test_a_line_for_a_pipe_is_short_enough_to_be_written_in_one_piece(serve, tmp_path):
+    """Beyond PIPE_BUF, the lines of two workers mix when the reader is slow."""
+    os.mkfifo(tmp_path / "out")
+    with open(os.open(tmp_path / "out", os.O_RDONLY | os.O_NONBLOCK), "rb") as pipe:
+        served = serve("--log-format", "json", "--set", "label=$http_traceparent").ready()
+        fcntl.fcntl(pipe, fcntl.F_SETFL, 0)
+        request(served, "/a?" + "€".encode().decode("latin-1") * 3000, "k", headers=[("Traceparent", "\x01" * 2000)])
+        request(served, "/a?" + '"' * 9000, method="M" * 5000, headers=[("Traceparent", "\xff" * 2000)])
+        assert served.end() == 0
+        lines = pipe.readlines()
+    assert len(lines) == 2 and all(len(line) <= 4096 for line in lines)
+    assert sorted(parsed(line)["uri"][-4:] for line in lines) == ['"...', "€..."]
