@@ -7,6 +7,7 @@
 
 #include "request.h"
 #include "../../src/engine/jsonrpc.h"
+#include "../../src/engine/utf8.h"
 
 
 static ngx_int_t ngx_http_idempotency_keep_text(ngx_http_request_t *r,
@@ -80,14 +81,22 @@ ngx_http_idempotency_read_call(ngx_http_request_t *r,
 }
 
 
-/* The body is freed before the answer is made. */
+/* The body is freed before the answer is made, which must be UTF-8. */
 
 static ngx_int_t
 ngx_http_idempotency_keep_text(ngx_http_request_t *r, struct idem_bytes bytes,
     ngx_str_t *text)
 {
-    return ngx_http_idempotency_format(r->pool, text, bytes.len, "%*s",
-                                       bytes.len, bytes.data);
+    if (ngx_http_idempotency_format(r->pool, text, bytes.len, "%*s", bytes.len,
+                                    bytes.data)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    idem_utf8_repair(text->data, text->len);
+
+    return NGX_OK;
 }
 
 

@@ -84,6 +84,15 @@ def test_own_answers_are_valid(nginx, tally, tmp_path):
     assert statuses >= {200, 400, 401, 409, 422}
 
 
+def test_a_replay_is_valid_with_any_id_of_its_retry(guarded, tally):
+    gateway = guarded("idempotency_contract jsonrpc;")
+    tally.bodies["result"] = b'{"jsonrpc":"2.0","id":1,"result":{}}'
+    for text in (b"1", *(text for text in TEXTS if not set(text) & set(b'"\\\x01\x1f'))):
+        answer = request(gateway, "/?is=result&h=Content-Type:application/json", "key",
+                         body=b'{"method":"tools/call","id":"%s"}' % text, headers=[("Content-Type", "application/json")])
+        assert valid(answer.body)["result"] == {}
+
+
 def test_the_status_and_what_doctor_reads_are_valid(nginx, tally, tmp_path):
     keys = publish(tmp_path / os.fsdecode(ALL), SIGNER.jwk, {"kty": "é\x01\"", "kid": "é\x01\"\\" * 40})
     guard = b"idempotency keys; idempotency_label $http_x_text; proxy_pass http://127.0.0.1:%d;" % tally.port
