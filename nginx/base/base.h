@@ -202,8 +202,6 @@ void ngx_http_idempotency_advance(ngx_http_idempotency_exec_t *ex,
 
 void ngx_http_idempotency_print(ngx_http_idempotency_text_t *text,
     const char *fmt, ...);
-void ngx_http_idempotency_print_text(ngx_http_idempotency_text_t *text,
-    ngx_str_t *value);
 void ngx_http_idempotency_print_json(ngx_http_idempotency_text_t *text,
     ngx_str_t *value);
 void ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,

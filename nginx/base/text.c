@@ -85,14 +85,6 @@ ngx_http_idempotency_print(ngx_http_idempotency_text_t *text,
 }
 
 
-void
-ngx_http_idempotency_print_text(ngx_http_idempotency_text_t *text,
-    ngx_str_t *value)
-{
-    ngx_http_idempotency_print_json(text, value);
-}
-
-
 /*
  * As a string of JSON.  Prometheus escapes a label's value alike where there
  * are no control characters, and a row's names have none.

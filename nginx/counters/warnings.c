@@ -456,7 +456,7 @@ ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
                                ngx_http_idempotency_warnings[kind].code);
     ngx_http_idempotency_print_json(text, &watch->server);
     ngx_http_idempotency_print(text, ",\"location\":");
-    ngx_http_idempotency_print_text(text, &watch->location);
+    ngx_http_idempotency_print_json(text, &watch->location);
     ngx_http_idempotency_print(text, ",\"problem\":");
     ngx_http_idempotency_print_json(text, &wording.problem);
     ngx_http_idempotency_print(text, ",\"cure\":");

@@ -57,7 +57,7 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
 
     ngx_http_idempotency_print(text, "{\"time\":%T%03M,\"instance\":", tp->sec,
                                tp->msec);
-    ngx_http_idempotency_print_text(text, &host);
+    ngx_http_idempotency_print_json(text, &host);
     ngx_http_idempotency_print(text, ",\"version\":\"%s\",\"stores\":[",
                                ngx_http_idempotency_version);
 
@@ -371,7 +371,7 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     label.data = key->label;
     label.len = key->label_len;
 
-    ngx_http_idempotency_print_text(text, &label);
+    ngx_http_idempotency_print_json(text, &label);
     ngx_http_idempotency_print(text, "}");
 }
 

@@ -251,7 +251,7 @@ ngx_http_idempotency_key_troubles(ngx_http_idempotency_samples_t *out,
     for (i = 0; i < files->nelts; i++) {
         for (n = 0; n < NGX_HTTP_IDEMPOTENCY_KEY_TROUBLES; n++) {
             ngx_http_idempotency_print(out->text, "%s{file=", out->name);
-            ngx_http_idempotency_print_text(out->text, &file[i]->path);
+            ngx_http_idempotency_print_json(out->text, &file[i]->path);
             ngx_http_idempotency_print(out->text, ",cause=\"%s\"} %ui\n",
                               ngx_http_idempotency_key_trouble_names[n],
                               ngx_http_idempotency_has_key_trouble(file[i], n));
