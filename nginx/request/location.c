@@ -90,7 +90,8 @@ ngx_http_idempotency_check_enforced(ngx_http_request_t *r,
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: location \"%V\" does not enforce its "
                       "guard, because an earlier location only observes; "
-                      "remove \"observe\" there, or set \"idempotency off\"",
+                      "remove \"observe\" there, or set \"idempotency off\" "
+                      "there",
                       &clcf->name);
     }
 }

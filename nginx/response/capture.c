@@ -182,8 +182,10 @@ ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: the scope of these events is their bearer "
                       "token, so a redelivery with a new token is executed "
-                      "again; set \"idempotency_token\" or "
-                      "\"idempotency_scope\"");
+                      "again; set \"idempotency_token\" or an "
+                      "\"idempotency_scope\" that names the sender, and keep "
+                      "$http_authorization as \"idempotency_former_scope\" "
+                      "for one ttl");
     }
 }
 

@@ -119,7 +119,7 @@ CASES = {
     "session": Case("sets a session cookie", "", "`idempotency_hide_header Set-Cookie`;", script="h=Set-Cookie:PHPSESSID=1"),
     "clean-close": Case("recorded without its body", "", "`idempotency_clean_close on`;", script="eof=1"),
     "events": Case("scope of these events", "idempotency_namespace $uri body;",
-                   "idempotency_namespace $uri body; `idempotency_token` /path/to/jwks.json;", TOKENS),
+                   "idempotency_namespace $uri body; `idempotency_token` /path/to/jwks.json; FORMER `$http_authorization`;", TOKENS),
     "observe": Case("does not enforce", "idempotency keys observe; error_page 404 = @app; proxy_intercept_errors on; "
                     "proxy_pass http://127.0.0.1:PORT/?status=404&; | location @app { idempotency keys; PASS }",
                     "error_page 404 = @app; proxy_intercept_errors on; proxy_pass http://127.0.0.1:PORT/?status=404&; "

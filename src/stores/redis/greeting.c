@@ -30,7 +30,8 @@ warn_of_replicas(struct link *link, const char *info)
 	if (idem_redis_info_is(info, "aof_enabled", "0"))
 		idem_report(&hub->keeper.reporter, TROUBLE_RESTART,
 		            "%s: if it restarts before a replica takes over, it loses its keys, and its "
-		            "replicas then lose them too: set appendonly yes and appendfsync always",
+		            "replicas then lose them too: set appendonly yes and appendfsync always "
+		            "with CONFIG SET, then in redis.conf (a restart to turn it on loses all keys)",
 		            link->base.server);
 	if (hub->uri.plan == PLAN_CLUSTER && idem_redis_info_field(info, "min_slaves_good_slaves") == NULL)
 		idem_report(&hub->keeper.reporter, TROUBLE_SLOTS,
