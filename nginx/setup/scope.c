@@ -254,7 +254,7 @@ ngx_http_idempotency_skip_variable(u_char *p, ngx_str_t *name)
 }
 
 
-/* Beside its variables. */
+/* Beside its variables, or as one that is never empty, such as $host. */
 
 static ngx_uint_t
 ngx_http_idempotency_has_text(ngx_str_t *expression)
@@ -266,6 +266,12 @@ ngx_http_idempotency_has_text(ngx_str_t *expression)
 
     while (*p == '$') {
         p = ngx_http_idempotency_skip_variable(p, &name);
+
+        if (ngx_http_idempotency_is_place(&name)
+            && ngx_http_script_variables_count(expression) > 1)
+        {
+            return 1;
+        }
     }
 
     return *p != '\0';

@@ -66,6 +66,8 @@ CASES = {
     # nginx -t
     "never-empty": Case("is never empty", "SCOPE '$host $http_x_api_key' required;",
                         "SCOPE $caller `required`; FORMER '$host $http_x_api_key' required; | | BY_HOST", hosts=True),
+    "host-and-key": Case("is never empty", "SCOPE $host$http_x_api_key required;",
+                         "SCOPE $caller `required`; FORMER $host$http_x_api_key required; | | BY_HOST", hosts=True),
     "cookie": Case("a cookie in", "SCOPE $cookie_who;", "LOGIN SCOPE $account; FORMER $cookie_who; #`auth_request`", SESSIONS),
     "dash": Case("names end at", "SCOPE $http_x-api-key;", "SCOPE `$http_x_api_key`;"),
     "dash-meant": Case("names end at", "SCOPE $http_x_api_key.v1;", "SCOPE '`${http_x_api_key}.v1`';"),
