@@ -7,6 +7,10 @@
 #include "response.h"
 
 
+static enum idem_judgement ngx_http_idempotency_ask_not_found(
+    ngx_http_idempotency_exec_t *ask);
+static ngx_uint_t ngx_http_idempotency_ask_location_doubts(
+    ngx_http_idempotency_exec_t *ask);
 static ngx_uint_t ngx_http_idempotency_ask_redirected(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_ask_status(ngx_http_request_t *r);
 
@@ -92,14 +96,12 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
     if (ask->end == NGX_HTTP_IDEMPOTENCY_COMPLETE) {
         ngx_http_idempotency_note_answer(ask, u, ask->response.status);
 
+        if (ngx_http_idempotency_ask_location_doubts(ask)) {
+            ask->evidence.configured = IDEM_JUDGED_UNKNOWN;
+        }
+
         if (u->headers_in.status_n == NGX_HTTP_NOT_FOUND) {
-
-            /* 404 means "never executed", unless a word contradicts it */
-
-            ask->evidence.said = (ask->evidence.said == IDEM_JUDGED_EXECUTED
-                                  || ask->evidence.said == IDEM_JUDGED_UNKNOWN)
-                                 ? IDEM_JUDGED_UNKNOWN
-                                 : IDEM_JUDGED_NOT_EXECUTED;
+            ask->evidence.said = ngx_http_idempotency_ask_not_found(ask);
         }
     }
 
@@ -110,6 +112,68 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
     if (ask->end != NGX_HTTP_IDEMPOTENCY_COMPLETE) {
         ask->outcome = IDEM_JUDGED_UNKNOWN;
     }
+}
+
+
+/*
+ * A 404 means "never executed", unless a declared outcome contradicts that.
+ * Of the lists only "idempotency_unknown" can: by default, 404 is "executed".
+ */
+
+static enum idem_judgement
+ngx_http_idempotency_ask_not_found(ngx_http_idempotency_exec_t *ask)
+{
+    enum idem_judgement    outcome;
+    struct idem_evidence  *e;
+
+    e = &ask->evidence;
+
+    outcome = (e->said != IDEM_JUDGED_NONE) ? e->said : e->configured;
+
+    if (outcome == IDEM_JUDGED_EXECUTED) {
+        return IDEM_JUDGED_UNKNOWN;
+    }
+
+    if (outcome == IDEM_JUDGED_NONE) {
+        outcome = ngx_http_idempotency_status_means(ask->conf,
+                                                    NGX_HTTP_NOT_FOUND);
+    }
+
+    return (outcome == IDEM_JUDGED_UNKNOWN) ? IDEM_JUDGED_UNKNOWN
+                                            : IDEM_JUDGED_NOT_EXECUTED;
+}
+
+
+/* Do the directives of the question's own location call the answer unknown? */
+
+static ngx_uint_t
+ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
+{
+    ngx_http_request_t               *r;
+    enum idem_judgement               outcome;
+    ngx_http_core_srv_conf_t         *cscf;
+    ngx_http_idempotency_loc_conf_t  *conf, *server;
+
+    r = ask->request;
+
+    cscf = ngx_http_get_module_srv_conf(r, ngx_http_core_module);
+    conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+    server = ngx_http_get_module_loc_conf(cscf->ctx,
+                                          ngx_http_idempotency_module);
+
+    /* the guarded location may have overridden what this one inherits */
+
+    outcome = (conf->outcome != server->outcome)
+              ? ngx_http_idempotency_configured(ask, conf->outcome)
+              : IDEM_JUDGED_NONE;
+
+    if (outcome == IDEM_JUDGED_NONE && conf->unknown != server->unknown
+        && ask->evidence.configured == IDEM_JUDGED_NONE)
+    {
+        outcome = ngx_http_idempotency_status_means(conf, ask->evidence.status);
+    }
+
+    return outcome == IDEM_JUDGED_UNKNOWN;
 }
 
 

@@ -14,8 +14,6 @@
 static void ngx_http_idempotency_next_try(ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_note_fields(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex, ngx_list_t *fields);
-static enum idem_judgement ngx_http_idempotency_configured(
-    ngx_http_request_t *r, ngx_http_idempotency_exec_t *ex);
 static enum idem_judgement ngx_http_idempotency_word(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *word, char *source);
 
@@ -180,7 +178,8 @@ ngx_http_idempotency_note_answer(ngx_http_idempotency_exec_t *ex,
     }
 
     if (ex->conf->outcome) {
-        ex->evidence.configured = ngx_http_idempotency_configured(r, ex);
+        ex->evidence.configured = ngx_http_idempotency_configured(ex,
+                                                            ex->conf->outcome);
     }
 }
 
@@ -230,14 +229,15 @@ ngx_http_idempotency_note_fields(ngx_http_request_t *r,
  * and the value of a "map" is not remembered for the next try.
  */
 
-static enum idem_judgement
-ngx_http_idempotency_configured(ngx_http_request_t *r,
-    ngx_http_idempotency_exec_t *ex)
+enum idem_judgement
+ngx_http_idempotency_configured(ngx_http_idempotency_exec_t *ex,
+    ngx_http_complex_value_t *outcome)
 {
     size_t                      size;
     ngx_int_t                   rc;
     ngx_str_t                   word;
     ngx_uint_t                  err_status;
+    ngx_http_request_t         *r;
     ngx_http_variable_value_t  *variables, *copy;
     ngx_http_core_main_conf_t  *cmcf;
 #if (NGX_PCRE)
@@ -246,6 +246,7 @@ ngx_http_idempotency_configured(ngx_http_request_t *r,
     ngx_uint_t                  ncaptures, realloc_captures;
 #endif
 
+    r = ex->request;
     cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
 
     size = cmcf->variables.nelts * sizeof(ngx_http_variable_value_t);
@@ -276,7 +277,7 @@ ngx_http_idempotency_configured(ngx_http_request_t *r,
 
 #endif
 
-    rc = ngx_http_complex_value(r, ex->conf->outcome, &word);
+    rc = ngx_http_complex_value(r, outcome, &word);
 
 #if (NGX_PCRE)
     r->captures = captures;

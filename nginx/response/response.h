@@ -64,6 +64,8 @@ void ngx_http_idempotency_note_claim(ngx_http_idempotency_exec_t *ex);
 void ngx_http_idempotency_note_handler(ngx_http_idempotency_exec_t *ex);
 void ngx_http_idempotency_note_answer(ngx_http_idempotency_exec_t *ex,
     ngx_http_upstream_t *u, ngx_uint_t status);
+enum idem_judgement ngx_http_idempotency_configured(
+    ngx_http_idempotency_exec_t *ex, ngx_http_complex_value_t *outcome);
 
 /* grpc.c */
 

@@ -419,3 +419,41 @@ def test_the_payment_api_of_the_demo_is_asked(nginx, key):
     account = json.loads(request(gateway, "/account", method="GET", body=None).body)
     assert account == {"balance": 9990, "charges": 1}
     api.stop()
+
+
+def mapped(outcome):
+    return store_line() + f"map $status $outcome {{ 404 {outcome}; 202 {outcome}; }}"
+
+
+@pytest.mark.parametrize("script,extra,outcome", [
+    ("", "idempotency_outcome $outcome;", "unknown"), ("", "idempotency_outcome $outcome;", "executed"),
+    ("", "idempotency_unknown 404 502;", "''"), ("", "idempotency_unknown 4xx 502;", "''"),
+    ("h=Idempotency-Outcome:unknown", "idempotency_outcome $outcome;", "not-executed"), ("h=Idempotency-Outcome:executed", "", "''")])
+def test_a_404_that_is_declared_unknown_or_executed_keeps_the_doubt(asking, tally, key, script, extra, outcome):
+    gateway = asking(f"status=404&{script}", extra, http=mapped(outcome))
+    doubt(gateway, key)
+    assert code(request(gateway, "/a", key)) == "outcome-unknown"
+    assert tally.count("/a") == 1 and tally.count("/asked") == 1
+
+
+@pytest.mark.parametrize("script,extra,outcome", [
+    ("", "idempotency_retryable 3xx 4xx 500; idempotency_unknown 408 5xx;", "''"),  # as in the webhook contracts
+    ("", "idempotency_correctable 404;", "''"), ("", "idempotency_outcome $outcome;", "''"),
+    ("", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "not-executed"),
+    ("h=Idempotency-Outcome:not-executed", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "unknown")])
+def test_any_other_404_executes_the_retry(asking, tally, key, script, extra, outcome):
+    gateway = asking(f"status=404&{script}", extra, http=mapped(outcome))
+    doubt(gateway, key)
+    assert request(gateway, "/a", key).status == 200 and tally.count("/a") == 2
+
+
+@pytest.mark.parametrize("directive", ["idempotency_outcome $outcome;", "idempotency_unknown 202 404;"])
+def test_the_location_that_asks_can_declare_an_answer_unknown(guarded, tally, key, directive):
+    gateway = guarded("idempotency_in_doubt ask=/asked; idempotency_fingerprint $uri;",
+                      f"location = /asked {{ {directive} proxy_pass http://127.0.0.1:{tally.port}/asked?$http_x_script; }}",
+                      http=mapped("unknown"))
+    doubt(gateway, key)
+    for status in (404, 202):
+        assert code(request(gateway, "/a", key, headers=[("X-Script", f"status={status}")])) == "outcome-unknown"
+    assert request(gateway, "/a", key, headers=[("X-Script", "status=404&h=Idempotency-Outcome:not-executed")]).status == 200
+    assert tally.count("/a") == 2
