@@ -1,7 +1,7 @@
 image:
   # Required: where you have pushed the image of packaging/Containerfile.
   repository: ""
-  # A tag or a digest; the chart's version by default. Give a number with --set-string.
+  # A tag or a digest; by default the chart's version, up to a "+". Give a number with --set-string.
   tag: ""
   pullPolicy: ""
   # For a private registry: [{name: SECRET}].
@@ -9,6 +9,9 @@ image:
 
 # Required: the URL of your API, such as http://payments:9000.
 upstream: ""
+
+# Ends every name, to tell several copies of this chart in one parent apart. A new suffix gets a new, empty volume.
+nameSuffix: ""
 
 # More than one needs Redis or PostgreSQL.
 replicas: 1

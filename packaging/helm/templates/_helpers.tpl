@@ -1,9 +1,14 @@
+{{/* An alias changes no name: that would take the Service and the volume from a release that has one. */}}
+{{- define "idem.suffix" -}}
+{{ with .Values.nameSuffix }}-{{ . }}{{ end }}
+{{- end }}
+
 {{- define "idem.name" -}}
-{{ ternary .Release.Name (printf "%s-idem" .Release.Name) (contains "idem" .Release.Name) }}
+{{ ternary .Release.Name (printf "%s-idem" .Release.Name) (contains "idem" .Release.Name) }}{{ include "idem.suffix" . }}
 {{- end }}
 
 {{- define "idem.selector" -}}
-app.kubernetes.io/name: idem
+app.kubernetes.io/name: idem{{ include "idem.suffix" . }}
 app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end }}
 
@@ -12,7 +17,7 @@ name: {{ include "idem.name" . }}
 namespace: {{ quote .Release.Namespace }}
 labels:
   {{- include "idem.selector" . | nindent 2 }}
-  app.kubernetes.io/version: {{ quote .Chart.Version }}
+  app.kubernetes.io/version: {{ .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." | quote }}
   app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 

@@ -2,6 +2,15 @@
 {{- $uri := include "idem.uri" . }}
 {{- $secret := .Values.store.existingSecret }}
 
+{{/* A subchart cannot see its siblings, but all charts of a release share the map .Release. */}}
+{{- $entry := print "idem/" (include "idem.name" .) }}
+{{- $chart := dir .Template.BasePath }}
+{{- $other := get .Release $entry | default $chart }}
+{{- if ne $other $chart }}
+  {{- fail (printf "%s and %s would share one Deployment, %s. Give each its own nameSuffix. One may go without, and keeps that name and its volume." $chart $other (include "idem.name" .)) }}
+{{- end }}
+{{- $_ := set .Release $entry $chart }}
+
 {{- if regexMatch "@|:[^/]*$" (.Values.image.repository | default "") }}
   {{- fail "Move the tag or digest from image.repository into image.tag." }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- $uri := include "idem.uri" . }}
 {{- $repository := required "Set image.repository to where you have pushed Idem's image." .Values.image.repository }}
-{{- $tag := .Values.image.tag | default .Chart.Version }}
+{{- $tag := .Values.image.tag | default (.Chart.Version | splitList "+" | first) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
