@@ -27,6 +27,8 @@ typedef enum {
 } ngx_http_idempotency_result_e;
 
 
+typedef struct ngx_http_idempotency_rewrite_s  ngx_http_idempotency_rewrite_t;
+
 typedef void (*ngx_http_idempotency_handler_pt)(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
@@ -85,6 +87,8 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        key;      /* without quotes */
     ngx_str_t                        call_id;  /* of JSON-RPC, as spelled */
     ngx_str_t                        progress_token;
+    ngx_http_idempotency_rewrite_t  *rewrite;  /* see response/jsonrpc.c */
+    ngx_http_idempotency_exec_t     *replay;   /* only streams its pieces */
 
     /* a replay on the route of its execution: see response/route.c */
     ngx_http_idempotency_hop_t      *hop;

@@ -204,5 +204,5 @@ ngx_http_idempotency_replay(ngx_http_request_t *r,
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }
 
-    return ngx_http_idempotency_send_all(r, out);
+    return ngx_http_idempotency_send_replay(r, ctx, out);
 }

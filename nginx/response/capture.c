@@ -53,6 +53,12 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
     }
 
     if (ctx->state == NGX_HTTP_IDEMPOTENCY_ANSWERED) {
+
+        if (ctx->replay) {
+            /* another filter replaces the response */
+            ctx->replay->delivery = NGX_HTTP_IDEMPOTENCY_FORWARD;
+        }
+
         return ngx_http_idempotency_send_header(r);
     }
 
@@ -276,6 +282,10 @@ ngx_http_idempotency_body_filter(ngx_http_request_t *r, ngx_chain_t *in)
     }
 
     ngx_http_idempotency_discard_own(&r->headers_out.trailers, ctx);
+
+    if (ctx->replay && ctx->replay->delivery == NGX_HTTP_IDEMPOTENCY_STREAM) {
+        return ngx_http_idempotency_stream_body(ctx->replay);
+    }
 
     ex = ctx->exec;
 

@@ -1,22 +1,31 @@
 
 /*
  * Makes a recorded JSON-RPC response the answer to a retry, which has a new id.
+ * It may be far longer than its record, so it is made as the client reads it.
  */
 
 
 #include "response.h"
 #include "../../src/engine/ascii.h"
-#include "../../src/engine/gzip.h"
 #include "../../src/engine/jsonrpc.h"
 
 
 /* By how much unpacking, and then the new ids, may enlarge a body. */
 #define NGX_HTTP_IDEMPOTENCY_GROWTH_MAX  (16 * 1024 * 1024)
 
+#define NGX_HTTP_IDEMPOTENCY_PIECE  32768
 
-static int ngx_http_idempotency_rewrite_body(ngx_http_idempotency_ctx_t *ctx,
+
+struct ngx_http_idempotency_rewrite_s {
+    struct idem_jsonrpc_replay  *replay;
+    u_char                      *piece;   /* the buffer for each in turn */
+};
+
+
+static int ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
     struct idem_response *response, ngx_uint_t stream,
-    struct idem_jsonrpc_replay *replay);
+    ngx_http_idempotency_rewrite_t **rewrite);
+static void ngx_http_idempotency_cleanup_rewrite(void *data);
 static struct idem_bytes ngx_http_idempotency_recorded_field(
     struct idem_response *response, const char *name);
 static ngx_int_t ngx_http_idempotency_drop_fields(ngx_http_request_t *r,
@@ -27,18 +36,20 @@ static ngx_int_t ngx_http_idempotency_drop_fields(ngx_http_request_t *r,
  * NGX_OK: *response fits the request, or has lost its body and the log says
  * why.  NGX_DECLINED: it is a success without the call's result, for which a
  * client would wait in vain.  Or NGX_ERROR.
+ *
+ * response->body may be only the first piece: see the next two functions.
  */
 
 ngx_int_t
 ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
-    int                         status;
-    char                        id[IDEM_ID_TEXT_LEN];
-    ngx_str_t                   body;
-    ngx_uint_t                  stream;
-    struct idem_bytes           type;
-    struct idem_jsonrpc_replay  replay;
+    int                              status;
+    char                             id[IDEM_ID_TEXT_LEN];
+    size_t                           len;
+    ngx_uint_t                       stream;
+    struct idem_bytes                type;
+    ngx_http_idempotency_rewrite_t  *rewrite;
 
     if (ctx->conf->jsonrpc == NULL || !response->body_kept) {
         return NGX_OK;
@@ -51,7 +62,8 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     type = ngx_http_idempotency_recorded_field(response, "content-type");
     stream = idem_ascii_is_type(type, "text/event-stream");
 
-    status = ngx_http_idempotency_rewrite_body(ctx, response, stream, &replay);
+    status = ngx_http_idempotency_start_rewrite(ctx, response, stream,
+                                                &rewrite);
 
     if (status == IDEM_E_NOMEM) {
         return NGX_ERROR;
@@ -63,17 +75,16 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: the record of key %s cannot be given the "
                       "id of its retry: %s", id,
-                      (status == IDEM_E_FULL) ? "it would exceed 16 MB"
-                                              : "it cannot be unpacked");
+                      (status == IDEM_E_FULL)
+                      ? "it would exceed 16 MB, or has too many messages"
+                      : "it cannot be unpacked");
 
         response->body_kept = 0;
 
         return NGX_OK;
     }
 
-    if (!replay.answers) {
-        ngx_free(replay.text);
-
+    if (!idem_jsonrpc_replay_answers(rewrite->replay)) {
         return (response->status / 100 == 2
                 && (stream || response->body.len == 0
                     || response->status == NGX_HTTP_ACCEPTED))
@@ -81,60 +92,104 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
                : ngx_http_idempotency_drop_fields(r, response, 0);
     }
 
-    body.data = (u_char *) replay.text;
-    body.len = replay.len;
-    body.data = ngx_pstrdup(r->pool, &body);
+    len = ngx_min(idem_jsonrpc_replay_left(rewrite->replay),
+                  NGX_HTTP_IDEMPOTENCY_PIECE);
 
-    ngx_free(replay.text);
+    rewrite->piece = ngx_pnalloc(r->pool, len);
 
-    if (body.data == NULL) {
+    if (rewrite->piece == NULL
+        || idem_jsonrpc_replay_read(rewrite->replay, rewrite->piece, len)
+           != IDEM_OK)
+    {
         return NGX_ERROR;
     }
 
-    response->body = ngx_http_idempotency_bytes(&body);
+    response->body = (struct idem_bytes) { rewrite->piece, len };
+
+    ctx->rewrite = rewrite;
 
     return ngx_http_idempotency_drop_fields(r, response, 1);
 }
 
 
-/* As idem_jsonrpc_replay(), or IDEM_E_INVALID if it cannot be unpacked. */
+/* How many bytes follow the current piece of an adapted record. */
+
+size_t
+ngx_http_idempotency_rewrite_left(ngx_http_idempotency_ctx_t *ctx)
+{
+    return ctx->rewrite ? idem_jsonrpc_replay_left(ctx->rewrite->replay) : 0;
+}
+
+
+/* If b is empty and has held a piece, puts the next one there, if any. */
+
+ngx_int_t
+ngx_http_idempotency_next_piece(ngx_http_idempotency_ctx_t *ctx, ngx_buf_t *b)
+{
+    size_t  len;
+
+    len = ngx_min(ngx_http_idempotency_rewrite_left(ctx),
+                  NGX_HTTP_IDEMPOTENCY_PIECE);
+
+    if (len == 0 || b->pos < b->last || b->start != ctx->rewrite->piece) {
+        return NGX_OK;
+    }
+
+    b->pos = b->start;
+    b->last = b->start + len;
+
+    return (idem_jsonrpc_replay_read(ctx->rewrite->replay, b->pos, len)
+            == IDEM_OK)
+           ? NGX_OK : NGX_ERROR;
+}
+
+
+/* As idem_jsonrpc_replay_new(); *rewrite lasts as long as the request. */
 
 static int
-ngx_http_idempotency_rewrite_body(ngx_http_idempotency_ctx_t *ctx,
+ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
     struct idem_response *response, ngx_uint_t stream,
-    struct idem_jsonrpc_replay *replay)
+    ngx_http_idempotency_rewrite_t **rewrite)
 {
-    int                        status;
-    char                      *unpacked;
-    struct idem_bytes          body, coding;
-    struct idem_jsonrpc_call   call;
+    struct idem_bytes            coding;
+    ngx_pool_cleanup_t          *cln;
+    struct idem_jsonrpc_call     call;
+    struct idem_jsonrpc_record   record;
 
-    body = response->body;
-    coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
-    unpacked = NULL;
-
-    if (body.len && coding.len && !idem_ascii_is(coding, "identity")) {
-
-        status = idem_gunzip(body, NGX_HTTP_IDEMPOTENCY_GROWTH_MAX, &unpacked,
-                             &body.len);
-        if (status != IDEM_OK) {
-            return status;
-        }
-
-        body.data = unpacked;
+    cln = ngx_pool_cleanup_add(ctx->request->pool,
+                               sizeof(ngx_http_idempotency_rewrite_t));
+    if (cln == NULL) {
+        return IDEM_E_NOMEM;
     }
+
+    *rewrite = cln->data;
+    (*rewrite)->replay = NULL;
+
+    cln->handler = ngx_http_idempotency_cleanup_rewrite;
+
+    coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
+
+    record.body = response->body;
+    record.is_packed = (record.body.len && coding.len
+                        && !idem_ascii_is(coding, "identity"));
+    record.is_stream = stream;
 
     call.kind = IDEM_JSONRPC_CALL;
     call.id = ngx_http_idempotency_bytes(&ctx->call_id);
     call.progress_token = ngx_http_idempotency_bytes(&ctx->progress_token);
 
-    status = idem_jsonrpc_replay(&call, body, stream,
-                                 body.len + NGX_HTTP_IDEMPOTENCY_GROWTH_MAX,
-                                 replay);
+    return idem_jsonrpc_replay_new(&call, &record,
+                                   NGX_HTTP_IDEMPOTENCY_GROWTH_MAX,
+                                   &(*rewrite)->replay);
+}
 
-    ngx_free(unpacked);
 
-    return status;
+static void
+ngx_http_idempotency_cleanup_rewrite(void *data)
+{
+    ngx_http_idempotency_rewrite_t  *rewrite = data;
+
+    idem_jsonrpc_replay_free(rewrite->replay);
 }
 
 

@@ -12,7 +12,7 @@ static void ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
 static ngx_uint_t ngx_http_idempotency_is_left_out(
     ngx_http_idempotency_loc_conf_t *conf, struct idem_bytes field_name);
 static void ngx_http_idempotency_replay_length(ngx_http_request_t *r,
-    struct idem_response *response);
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 static ngx_int_t ngx_http_idempotency_replay_charset(ngx_http_request_t *r,
     struct idem_field *field);
 static ngx_int_t ngx_http_idempotency_replay_field(ngx_http_request_t *r,
@@ -118,7 +118,7 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
     r->headers_out.status_line.data = (u_char *) response->reason.data;
     r->headers_out.status_line.len = response->reason.len;
 
-    ngx_http_idempotency_replay_length(r, response);
+    ngx_http_idempotency_replay_length(r, ctx, response);
 
     /* a replay is never answered by a part of it, or by "not modified" */
 
@@ -156,6 +156,39 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
 }
 
 
+/* Sends what was restored.  If more pieces follow, the body filter streams. */
+
+ngx_int_t
+ngx_http_idempotency_send_replay(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *out)
+{
+    ngx_int_t  rc;
+
+    if (ngx_http_idempotency_rewrite_left(ctx) == 0) {
+        return ngx_http_idempotency_send_all(r, out);
+    }
+
+    rc = ngx_http_send_header(r);
+
+    if (rc == NGX_ERROR || rc > NGX_OK || r->header_only || r->filter_finalize)
+    {
+        return rc;
+    }
+
+    ctx->replay = ngx_http_idempotency_create_exec(r, ctx);
+    if (ctx->replay == NULL) {
+        return NGX_ERROR;
+    }
+
+    ctx->replay->state = NGX_HTTP_IDEMPOTENCY_DELIVERING;
+    ctx->replay->delivery = NGX_HTTP_IDEMPOTENCY_STREAM;
+    ctx->replay->end = NGX_HTTP_IDEMPOTENCY_COMPLETE;
+    ctx->replay->unsent = out;
+
+    return ngx_http_output_filter(r, NULL);
+}
+
+
 /* A backend that writes its own record ignores "idempotency_hide_header". */
 
 static ngx_uint_t
@@ -175,7 +208,7 @@ ngx_http_idempotency_is_left_out(ngx_http_idempotency_loc_conf_t *conf,
 
 static void
 ngx_http_idempotency_replay_length(ngx_http_request_t *r,
-    struct idem_response *response)
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
     if (response->trailer_run.len) {
         r->headers_out.content_length_n = -1;
@@ -184,7 +217,8 @@ ngx_http_idempotency_replay_length(ngx_http_request_t *r,
     } else if (response->status != NGX_HTTP_NO_CONTENT
                && response->status != NGX_HTTP_NOT_MODIFIED)
     {
-        r->headers_out.content_length_n = response->body.len;
+        r->headers_out.content_length_n = response->body.len
+                                    + ngx_http_idempotency_rewrite_left(ctx);
     }
 }
 

@@ -82,6 +82,9 @@ void ngx_http_idempotency_watch_input(ngx_http_upstream_t *u,
 
 ngx_int_t ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
+size_t ngx_http_idempotency_rewrite_left(ngx_http_idempotency_ctx_t *ctx);
+ngx_int_t ngx_http_idempotency_next_piece(ngx_http_idempotency_ctx_t *ctx,
+    ngx_buf_t *b);
 
 /* outcome.c */
 
@@ -137,6 +140,8 @@ int ngx_http_idempotency_read_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 ngx_chain_t *ngx_http_idempotency_restore(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
+ngx_int_t ngx_http_idempotency_send_replay(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *out);
 
 /* route.c */
 

@@ -236,6 +236,10 @@ ngx_http_idempotency_stream_next(ngx_http_idempotency_exec_t *ex)
         from->pos += n;
         ex->sent += n;
 
+        if (ngx_http_idempotency_next_piece(ex->ctx, from) != NGX_OK) {
+            return NGX_CHAIN_ERROR;
+        }
+
         if (from->pos == from->last) {
             used = ngx_http_idempotency_dequeue(ex);
             ngx_free_chain(ex->request->pool, used);

@@ -9,6 +9,60 @@
 
 #define EITHER_HEADER (MAX_WBITS + 32)
 
+struct idem_unpacker {
+	z_stream stream;
+	int status; /* zlib's last */
+};
+
+int
+idem_unpacker_new(struct idem_bytes packed, struct idem_unpacker **ret_unpacker)
+{
+	struct idem_unpacker *unpacker;
+
+	if (packed.len > UINT_MAX)
+		return IDEM_E_INVALID;
+	unpacker = malloc(sizeof *unpacker);
+	if (unpacker == NULL)
+		return IDEM_E_NOMEM;
+	*unpacker = (struct idem_unpacker){{.next_in = packed.data, .avail_in = (uInt)packed.len}, Z_OK};
+	if (inflateInit2(&unpacker->stream, EITHER_HEADER) != Z_OK) {
+		free(unpacker);
+		return IDEM_E_NOMEM;
+	}
+	*ret_unpacker = unpacker;
+	return IDEM_OK;
+}
+
+int
+idem_unpacker_read(struct idem_unpacker *unpacker, void *buffer, size_t size, size_t *ret_len)
+{
+	z_stream *stream = &unpacker->stream;
+
+	if (size > UINT_MAX)
+		return IDEM_E_INVALID;
+	stream->next_out = buffer;
+	stream->avail_out = (uInt)size;
+	while (stream->avail_out > 0 && (unpacker->status != Z_STREAM_END || stream->avail_in > 0)) {
+		/* RFC 1952, section 2.2: a file is a series of members. */
+		if (unpacker->status == Z_STREAM_END)
+			unpacker->status = inflateReset(stream);
+		else if (unpacker->status == Z_OK)
+			unpacker->status = inflate(stream, Z_NO_FLUSH);
+		else
+			return unpacker->status == Z_MEM_ERROR ? IDEM_E_NOMEM : IDEM_E_INVALID;
+	}
+	*ret_len = size - stream->avail_out;
+	return IDEM_OK;
+}
+
+void
+idem_unpacker_free(struct idem_unpacker *unpacker)
+{
+	if (unpacker != NULL)
+		(void)inflateEnd(&unpacker->stream);
+	free(unpacker);
+}
+
 struct output {
 	char *text;
 	size_t len, cap;
@@ -23,8 +77,6 @@ make_room(struct output *out, size_t max)
 
 	if (out->len > max)
 		return IDEM_E_FULL;
-	if (out->len < out->cap)
-		return IDEM_OK;
 	text = realloc(out->text, cap);
 	if (text == NULL)
 		return IDEM_E_NOMEM;
@@ -34,38 +86,32 @@ make_room(struct output *out, size_t max)
 }
 
 static int
-inflate_all(z_stream *stream, size_t max, struct output *out)
+read_all(struct idem_unpacker *unpacker, size_t max, struct output *out)
 {
-	for (int status = Z_OK;;) {
+	while (out->len == out->cap) {
+		size_t len;
 		int rc = make_room(out, max);
 
-		if (rc != IDEM_OK || (status == Z_STREAM_END && stream->avail_in == 0))
+		if (rc == IDEM_OK)
+			rc = idem_unpacker_read(unpacker, out->text + out->len, out->cap - out->len, &len);
+		if (rc != IDEM_OK)
 			return rc;
-		/* RFC 1952, section 2.2: a file is a series of members. */
-		if (status == Z_STREAM_END)
-			status = inflateReset(stream);
-		if (status != Z_OK)
-			return status == Z_MEM_ERROR ? IDEM_E_NOMEM : IDEM_E_INVALID;
-		stream->next_out = (Bytef *)out->text + out->len;
-		stream->avail_out = (uInt)(out->cap - out->len);
-		status = inflate(stream, Z_NO_FLUSH);
-		out->len = out->cap - stream->avail_out;
+		out->len += len;
 	}
+	return IDEM_OK;
 }
 
 int
 idem_gunzip(struct idem_bytes packed, size_t max, char **ret_text, size_t *ret_len)
 {
-	z_stream stream = {.next_in = packed.data, .avail_in = (uInt)packed.len};
+	struct idem_unpacker *unpacker;
 	struct output out = {0};
-	int rc;
+	int rc = max <= UINT_MAX / 8 ? idem_unpacker_new(packed, &unpacker) : IDEM_E_INVALID;
 
-	if (packed.len > UINT_MAX || max > UINT_MAX / 8)
-		return IDEM_E_INVALID;
-	if (inflateInit2(&stream, EITHER_HEADER) != Z_OK)
-		return IDEM_E_NOMEM;
-	rc = inflate_all(&stream, max, &out);
-	(void)inflateEnd(&stream);
+	if (rc != IDEM_OK)
+		return rc;
+	rc = read_all(unpacker, max, &out);
+	idem_unpacker_free(unpacker);
 	if (rc != IDEM_OK) {
 		free(out.text);
 		return rc;

@@ -11,4 +11,17 @@
  */
 int idem_gunzip(struct idem_bytes packed, size_t max, char **ret_text, size_t *ret_len) IDEM_MUST_CHECK;
 
+/* Unpacks piece by piece, in about 40 kB of memory. */
+struct idem_unpacker;
+
+/* packed must outlive *ret_unpacker.  IDEM_OK; IDEM_E_INVALID: it has 4 GB or more; IDEM_E_NOMEM. */
+int idem_unpacker_new(struct idem_bytes packed, struct idem_unpacker **ret_unpacker) IDEM_MUST_CHECK;
+
+/* IDEM_OK: *ret_len is less than size only at the end.  IDEM_E_INVALID, as above.  IDEM_E_NOMEM. */
+int idem_unpacker_read(struct idem_unpacker *unpacker, void *buffer, size_t size,
+                       size_t *ret_len) IDEM_MUST_CHECK;
+
+/* Accepts NULL. */
+void idem_unpacker_free(struct idem_unpacker *unpacker);
+
 #endif

@@ -2,9 +2,11 @@
  */
 #include "jsonrpc.h"
 
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "gzip.h"
 #include "json.h"
 
 struct document {
@@ -138,43 +140,92 @@ idem_jsonrpc_read(struct idem_bytes body, const struct idem_bytes *methods, size
 
 /* ---- responses ---- */
 
+#define EDITS_ALLOWED_BYTES ((size_t)1024 * 1024) /* however small the record is */
+
+enum insertion { INSERT_NOTHING, INSERT_ID, INSERT_TOKEN, INSERTIONS };
+
+struct idem_jsonrpc_replay {
+	struct idem_bytes insertions[INSERTIONS];
+	bool answers;
+	size_t left;
+
+	/*
+	 * Each edit is two numbers in LEB128: the bytes to copy, and then the bytes to skip times INSERTIONS,
+	 * plus the insertion.  So it is shorter than any message that needs it.
+	 */
+	unsigned char *edits;
+	size_t edits_len, edits_read;
+
+	/* What remains of the current edit, in this order. */
+	size_t copy, skip;
+	struct idem_bytes insert;
+
+	struct idem_unpacker *unpacker;
+	const char *plain; /* the unread body, if there is no unpacker */
+};
+
+static size_t
+smaller(size_t a, size_t b)
+{
+	return a < b ? a : b;
+}
+
 struct editor {
-	const struct idem_jsonrpc_call *call;
-	const char *done; /* the body has been copied or skipped up to here */
-	struct idem_jsonrpc_replay out;
-	size_t cap, max;
+	struct idem_jsonrpc_replay *out;
+	const char *done; /* the edits cover the body up to here */
+	size_t edits_cap, edits_max, max;
 	int status;
 };
 
 static void
-append(struct editor *editor, const void *data, size_t len)
+append_byte(struct editor *editor, unsigned char byte)
 {
-	struct idem_jsonrpc_replay *out = &editor->out;
+	struct idem_jsonrpc_replay *out = editor->out;
 
-	if (editor->status == IDEM_OK && len > editor->max - out->len)
+	if (editor->status == IDEM_OK && out->edits_len == editor->edits_max)
 		editor->status = IDEM_E_FULL;
-	if (editor->status != IDEM_OK || len == 0)
+	if (editor->status != IDEM_OK)
 		return;
-	if (len > editor->cap - out->len) {
-		char *text = realloc(out->text, 2 * out->len + len);
+	if (out->edits_len == editor->edits_cap) {
+		size_t cap = smaller(2 * editor->edits_cap + 64, editor->edits_max);
+		unsigned char *edits = realloc(out->edits, cap);
 
-		if (text == NULL) {
+		if (edits == NULL) {
 			editor->status = IDEM_E_NOMEM;
 			return;
 		}
-		out->text = text;
-		editor->cap = 2 * out->len + len;
+		out->edits = edits;
+		editor->edits_cap = cap;
 	}
-	memcpy(out->text + out->len, data, len);
-	out->len += len;
+	out->edits[out->edits_len++] = byte;
+}
+
+static void
+append_number(struct editor *editor, size_t number)
+{
+	for (; number >= 0x80; number >>= 7)
+		append_byte(editor, (unsigned char)(number | 0x80));
+	append_byte(editor, (unsigned char)number);
+}
+
+static void
+add_length(struct editor *editor, size_t len)
+{
+	if (len > editor->max - editor->out->left)
+		editor->status = editor->status == IDEM_OK ? IDEM_E_FULL : editor->status;
+	else
+		editor->out->left += len;
 }
 
 /* In the order of the body. */
 static void
-replace(struct editor *editor, struct idem_bytes old, struct idem_bytes new)
+replace(struct editor *editor, struct idem_bytes old, enum insertion insertion)
 {
-	append(editor, editor->done, (size_t)((const char *)old.data - editor->done));
-	append(editor, new.data, new.len);
+	size_t copy = (size_t)((const char *)old.data - editor->done);
+
+	append_number(editor, copy);
+	append_number(editor, old.len * INSERTIONS + insertion);
+	add_length(editor, copy + editor->out->insertions[insertion].len);
 	editor->done = (const char *)old.data + old.len;
 }
 
@@ -183,23 +234,26 @@ static bool
 edit_message(struct editor *editor, const struct document *document, struct idem_json_value *message)
 {
 	const struct idem_json_value *method = member(document, message, "method");
-	struct idem_bytes old = spelling(document, member(document, message, "id")), new = editor->call->id;
+	struct idem_bytes old = spelling(document, member(document, message, "id"));
+	enum insertion new = INSERT_ID;
 
 	if (method == NULL) {
 		/* In an error, null says that the server could not read the id. */
 		if (member(document, message, "result") != NULL)
 			old = id_of(document, message);
-		editor->out.answers |= old.len > 0 || member(document, message, "error") != NULL;
+		editor->out->answers |= old.len > 0 || member(document, message, "error") != NULL;
 	} else if (old.len > 0) {
 		return false;
 	} else if (is_string(document, method, "notifications/progress")) {
 		old = spelling(document,
 		               member(document, member(document, message, "params"), "progressToken"));
-		new = editor->call->progress_token;
+		new = INSERT_TOKEN;
 	}
-	if (old.len > 0 && new.len > 0)
+	if (editor->out->insertions[new].len == 0)
+		return false;
+	if (old.len > 0)
 		replace(editor, old, new);
-	return new.len > 0;
+	return true;
 }
 
 /* text is original, or its data alone at the same offsets.  False: the retry should see none of its messages.
@@ -273,31 +327,172 @@ edit_stream(struct editor *editor, struct idem_bytes body, char *copy)
 
 		*next = '\0';
 		if (!edit_document(editor, event, p))
-			replace(editor, event, (struct idem_bytes){"", 0});
+			replace(editor, event, INSERT_NOTHING);
 		*next = behind;
 		p = next;
 	}
 }
 
-int
-idem_jsonrpc_replay(const struct idem_jsonrpc_call *call, struct idem_bytes body, bool is_stream, size_t max,
-                    struct idem_jsonrpc_replay *ret_replay)
+/* ---- replays ---- */
+
+/* body is that of record, unpacked. */
+static int
+find_edits(struct idem_jsonrpc_replay *replay, const struct idem_jsonrpc_record *record,
+           struct idem_bytes body, size_t max)
 {
-	struct editor editor = {.call = call, .done = body.data, .max = max};
+	struct editor editor = {
+		.out = replay,
+		.done = body.data,
+		.edits_max = record->body.len > EDITS_ALLOWED_BYTES ? record->body.len : EDITS_ALLOWED_BYTES,
+		.max = body.len + max,
+	};
 	char *copy = copy_of(body);
 
 	if (copy == NULL)
 		return IDEM_E_NOMEM;
-	if (is_stream)
+	if (record->is_stream)
 		edit_stream(&editor, body, copy);
 	else
 		(void)edit_document(&editor, body, copy);
 	free(copy);
-	append(&editor, editor.done, body.len - (size_t)(editor.done - (const char *)body.data));
-	if (editor.status != IDEM_OK) {
-		free(editor.out.text);
-		return editor.status;
+	add_length(&editor, body.len - (size_t)(editor.done - (const char *)body.data));
+	return editor.status;
+}
+
+static int
+find_packed_edits(struct idem_jsonrpc_replay *replay, const struct idem_jsonrpc_record *record, size_t max)
+{
+	char *text;
+	size_t len;
+	int rc = idem_gunzip(record->body, max, &text, &len);
+
+	if (rc != IDEM_OK)
+		return rc;
+	rc = find_edits(replay, record, (struct idem_bytes){text, len}, max);
+	free(text);
+	return rc == IDEM_OK ? idem_unpacker_new(record->body, &replay->unpacker) : rc;
+}
+
+int
+idem_jsonrpc_replay_new(const struct idem_jsonrpc_call *call, const struct idem_jsonrpc_record *record,
+                        size_t max, struct idem_jsonrpc_replay **ret_replay)
+{
+	struct idem_jsonrpc_replay *replay = calloc(1, sizeof *replay);
+	int rc;
+
+	if (replay == NULL)
+		return IDEM_E_NOMEM;
+	replay->insertions[INSERT_ID] = call->id;
+	replay->insertions[INSERT_TOKEN] = call->progress_token;
+	replay->plain = record->body.data;
+	rc = record->is_packed ? find_packed_edits(replay, record, max)
+	                       : find_edits(replay, record, record->body, max);
+	if (rc != IDEM_OK) {
+		idem_jsonrpc_replay_free(replay);
+		return rc;
 	}
-	*ret_replay = editor.out;
+	*ret_replay = replay;
 	return IDEM_OK;
+}
+
+bool
+idem_jsonrpc_replay_answers(const struct idem_jsonrpc_replay *replay)
+{
+	return replay->answers;
+}
+
+size_t
+idem_jsonrpc_replay_left(const struct idem_jsonrpc_replay *replay)
+{
+	return replay->left;
+}
+
+static size_t
+next_number(struct idem_jsonrpc_replay *replay)
+{
+	size_t number = 0;
+
+	for (unsigned shift = 0;; shift += 7) {
+		unsigned char byte = replay->edits[replay->edits_read++];
+
+		number |= (size_t)(byte & 0x7f) << shift;
+		if (byte < 0x80)
+			return number;
+	}
+}
+
+static void
+next_edit(struct idem_jsonrpc_replay *replay)
+{
+	size_t number;
+
+	if (replay->edits_read == replay->edits_len) {
+		replay->copy = SIZE_MAX;
+		return;
+	}
+	replay->copy = next_number(replay);
+	number = next_number(replay);
+	replay->skip = number / INSERTIONS;
+	replay->insert = replay->insertions[number % INSERTIONS];
+}
+
+/* The next size bytes of the record's body. */
+static int
+read_body(struct idem_jsonrpc_replay *replay, void *buffer, size_t size)
+{
+	size_t len;
+	int rc;
+
+	if (replay->unpacker == NULL) {
+		memcpy(buffer, replay->plain, size);
+		replay->plain += size;
+		return IDEM_OK;
+	}
+	rc = idem_unpacker_read(replay->unpacker, buffer, size, &len);
+	return rc == IDEM_OK && len < size ? IDEM_E_INVALID : rc;
+}
+
+int
+idem_jsonrpc_replay_read(struct idem_jsonrpc_replay *replay, void *buffer, size_t size)
+{
+	char *p = buffer, skipped[4096];
+	int rc = IDEM_OK;
+
+	if (size > replay->left)
+		return IDEM_E_INVALID;
+	replay->left -= size;
+	while (size > 0 && rc == IDEM_OK) {
+		size_t len = 0;
+
+		if (replay->copy > 0) {
+			len = smaller(replay->copy, size);
+			rc = read_body(replay, p, len);
+			replay->copy -= len;
+		} else if (replay->skip > 0) {
+			size_t skip = smaller(replay->skip, sizeof skipped);
+
+			rc = read_body(replay, skipped, skip);
+			replay->skip -= skip;
+		} else if (replay->insert.len > 0) {
+			len = smaller(replay->insert.len, size);
+			memcpy(p, replay->insert.data, len);
+			replay->insert.data = (const char *)replay->insert.data + len;
+			replay->insert.len -= len;
+		} else {
+			next_edit(replay);
+		}
+		p += len;
+		size -= len;
+	}
+	return rc;
+}
+
+void
+idem_jsonrpc_replay_free(struct idem_jsonrpc_replay *replay)
+{
+	if (replay == NULL)
+		return;
+	idem_unpacker_free(replay->unpacker);
+	free(replay->edits);
+	free(replay);
 }

@@ -21,19 +21,38 @@ struct idem_jsonrpc_call {
 int idem_jsonrpc_read(struct idem_bytes body, const struct idem_bytes *methods, size_t method_count,
                       struct idem_jsonrpc_call *ret_call) IDEM_MUST_CHECK;
 
-struct idem_jsonrpc_replay {
-	char *text; /* the caller frees it */
-	size_t len;
-	bool answers; /* it has a result or an error */
+struct idem_jsonrpc_record {
+	struct idem_bytes body;
+	bool is_packed; /* with gzip or deflate */
+	bool is_stream; /* of events; otherwise JSON */
 };
 
 /*
- * Gives the responses in body, which is JSON or an event stream, the id of call, and its progress
- * notifications the token.  Leaves out the events that no retry may see: the server's own requests, which
- * have been answered, and progress if call has no token.  All other bytes stay.  call has an id.
- * IDEM_OK; IDEM_E_FULL: the text would exceed max bytes; IDEM_E_NOMEM.
+ * A record as the answer to a retry, to be read piece by piece.  It keeps no text, only the places to edit.
+ * These may take as many bytes as the record's body, or 1 MB if that is more.
  */
-int idem_jsonrpc_replay(const struct idem_jsonrpc_call *call, struct idem_bytes body, bool is_stream,
-                        size_t max, struct idem_jsonrpc_replay *ret_replay) IDEM_MUST_CHECK;
+struct idem_jsonrpc_replay;
+
+/*
+ * Gives the responses in record the id of call, and its progress notifications the token.  Leaves out the
+ * events that no retry may see: the server's own requests, which have been answered, and progress if call has
+ * no token.  All other bytes stay.  call has an id.  The texts of call and record must outlive *ret_replay.
+ * IDEM_OK; IDEM_E_FULL: the body unpacks to more than max bytes, the edits add more than max bytes, or there
+ * are too many of them; IDEM_E_INVALID: it cannot be unpacked; IDEM_E_NOMEM.
+ */
+int idem_jsonrpc_replay_new(const struct idem_jsonrpc_call *call, const struct idem_jsonrpc_record *record,
+                            size_t max, struct idem_jsonrpc_replay **ret_replay) IDEM_MUST_CHECK;
+
+/* Whether it has a result or an error. */
+bool idem_jsonrpc_replay_answers(const struct idem_jsonrpc_replay *replay);
+
+/* The number of bytes that have not been read. */
+size_t idem_jsonrpc_replay_left(const struct idem_jsonrpc_replay *replay);
+
+/* Reads exactly size bytes.  IDEM_OK; IDEM_E_INVALID: fewer are left; IDEM_E_NOMEM. */
+int idem_jsonrpc_replay_read(struct idem_jsonrpc_replay *replay, void *buffer, size_t size) IDEM_MUST_CHECK;
+
+/* Accepts NULL. */
+void idem_jsonrpc_replay_free(struct idem_jsonrpc_replay *replay);
 
 #endif

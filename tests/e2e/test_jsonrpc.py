@@ -1,11 +1,13 @@
 """The contract jsonrpc, byte by byte. test_mcp.py has the official client and server."""
+import contextlib
 import gzip
 import json
 import zlib
 
 import pytest
 
-from harness.client import Http1, request
+from harness.client import Http1, Http2, request
+from harness.gateway import rss_bytes
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
@@ -77,6 +79,60 @@ def test_a_compressed_response_is_replayed_unpacked(rpc, tally, coding, pack, ki
     assert request(gateway, target, body=message(1)).body == tally.bodies["a"]
     replay = request(gateway, target, body=gzip.compress(message(22)), headers=[("Content-Encoding", "gzip")])
     assert (replay.body, replay.get("Content-Encoding")) == (answer % 22, None)
+
+
+def progress(token, steps, number):
+    """An event stream with a request of the server after each step, if token is 1."""
+    step = b'data: {"method":"notifications/progress","params":{"progressToken":%s,"progress":%%d}}\n\n' % token
+    ping = b'data: {"method":"ping","id":7}\n\n' if token == b"1" else b""
+    return b"".join(step % n + ping for n in range(steps)) + b'data: {"id":%d,"result":{}}\n\n' % number
+
+
+@pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.parametrize("extra", ["", "gzip on; gzip_types *;"])
+def test_a_long_replay_is_whole(rpc, tally, version, extra):
+    gateway = rpc(extra)
+    recorded, token = progress(b"1", 5000, 1), b'"%s"' % (b"t" * 100)
+    tally.bodies.update(plain=recorded, packed=gzip.compress(recorded[:70001]) + gzip.compress(recorded[70001:]))
+    for key, query in enumerate(["is=plain", "is=packed&h=Content-Encoding:gzip"]):
+        request(gateway, f"/mcp?{query}&{EVENTS}", body=message(1, key))
+        replay = request(gateway, f"/mcp?{query}&{EVENTS}", body=message(22, key, token.decode()), version=version,
+                         headers=[("Accept-Encoding", "gzip")])
+        assert replay.replayed and (gzip.decompress(replay.body) if extra else replay.body) == progress(token, 5000, 22)
+
+
+@pytest.mark.parametrize("grows_by", ["unpacking", "tokens"])
+def test_stalled_retries_wait_with_bounded_memory(nginx, tally, grows_by):
+    gateway = nginx(f"""location / {{ idempotency keys; idempotency_contract jsonrpc; idempotency_key body=/params/arguments/key;
+                                      proxy_pass http://127.0.0.1:{tally.port}; }}""", workers=1)
+    (worker,) = gateway.workers()
+    token = b"7" * 96000
+    if grows_by == "unpacking":
+        answer = b'{"result":"%s","id":%%d}' % (b"x" * 9600000)
+        tally.bodies["a"], target, expected = gzip.compress(answer % 1), f"/mcp?is=a&{JSON}&h=Content-Encoding:gzip", answer % 22
+    else:
+        tally.bodies["a"], target, expected = progress(b"1", 100, 1), f"/mcp?is=a&{EVENTS}", progress(token, 100, 22)
+    request(gateway, target, body=message(1))
+    retry = message(22, token=token.decode())
+    with contextlib.ExitStack() as stack:
+        def stall(count):
+            for _ in range(count):
+                client = stack.enter_context(Http1(gateway.port))
+                client.send(target, body=retry)
+                assert client.read_head()[0] == 200
+            gateway.wait_until_idle()
+            return rss_bytes(worker), client
+
+        before, _ = stall(2)  # the heap keeps what one rewrite needs
+        after, client = stall(10)
+        assert after - before < 40 * MB
+        assert client.stream.read(len(expected)) == expected
+    with Http2(gateway.port2) as client:
+        stream = client.send(target, body=retry)
+        client.wait_for_response()
+        client.reset_stream(stream)
+        assert client.read(client.send(target, body=retry)).body == expected
+    assert tally.count() == 1
 
 
 def test_the_backend_is_offered_no_coding_that_a_replay_cannot_unpack(rpc, tally):
