@@ -16,8 +16,10 @@ fi
 [ -e "$source/src/core/nginx.h" ] ||
 	fail "nginx's sources are not in $source: unpack those of your nginx, and run make with MESON_OPTIONS=-Dnginx_source=/their/path."
 
-# configure takes some seconds, so it runs again only for other sources, or if it did not finish.
-stamp=$(cksum "$source/src/core/nginx.h")
+features=$(sh "$(dirname "$0")/features.sh" "$source")
+
+# configure takes some seconds, so it runs again only for other sources or features, or if it did not finish.
+stamp="$(cksum "$source/src/core/nginx.h") $features"
 [ "$(cat "$out/complete" 2> /dev/null)" != "$stamp" ] || exit 0
 rm -rf "$out"
 mkdir -p "$out"
@@ -33,4 +35,5 @@ NGX_CONF_FLAGS=(--with-compat --with-threads --with-http_ssl_module --with-http_
 cd "$out"
 bash "$configure" "${NGX_CONF_FLAGS[@]}" --builddir="$out/objs" > "$out/configure.log" 2>&1 ||
 	fail "nginx's configure failed ($(grep -m 1 'error:' configure.log)); its output is in $out/configure.log."
+echo "$features" > objs/ngx_http_idempotency_features.h
 echo "$stamp" > complete

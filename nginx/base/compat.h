@@ -1,6 +1,7 @@
 
 /*
- * Where the nginx versions that are supported (1.22 to 1.31) differ.
+ * Where the supported versions of nginx (1.22 to 1.31) and its forks differ.
+ * Forks reuse nginx's version numbers, so features.sh looks for each feature.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_COMPAT_H_INCLUDED_
@@ -10,6 +11,7 @@
 #include <ngx_config.h>
 #include <ngx_core.h>
 #include <ngx_http.h>
+#include <ngx_http_idempotency_features.h>
 
 
 /*
@@ -17,7 +19,7 @@
  * array of pointers before 1.23.0, and in a list through h->next since.
  */
 
-#if (nginx_version >= 1023000)
+#if (NGX_HTTP_IDEMPOTENCY_HEADER_LISTS)
 
 typedef ngx_table_elt_t  *ngx_http_idempotency_multi_t;
 
@@ -80,7 +82,7 @@ typedef ngx_http_core_loc_conf_t  ngx_http_idempotency_location_t;
 static ngx_inline ngx_uint_t
 ngx_http_idempotency_is_quic_stream(ngx_connection_t *c)
 {
-#if (nginx_version >= 1025000 && (NGX_QUIC || NGX_COMPAT))
+#if (NGX_HTTP_IDEMPOTENCY_QUIC && (NGX_QUIC || NGX_COMPAT))
     return c->quic != NULL;
 #else
     (void) c;
@@ -89,14 +91,14 @@ ngx_http_idempotency_is_quic_stream(ngx_connection_t *c)
 }
 
 
-/* Responses with the status 103 are passed on since 1.29.0. */
+/* nginx passes the status 103 on since 1.29.0; freenginx does not. */
 
 static ngx_inline void
 ngx_http_idempotency_filter_early_hints(
     ngx_http_output_header_filter_pt filter,
     ngx_http_output_header_filter_pt *next)
 {
-#if (nginx_version >= 1029000)
+#if (NGX_HTTP_IDEMPOTENCY_EARLY_HINTS)
     *next = ngx_http_top_early_hints_filter;
     ngx_http_top_early_hints_filter = filter;
 #else
