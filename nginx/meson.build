@@ -27,6 +27,7 @@ module_sources = files(
   'base/content.c',
   'base/context.c',
   'base/fields.c',
+  'base/orphans.c',
   'base/state.c',
   'base/text.c',
   'base/turn.c',

@@ -191,6 +191,13 @@ ngx_table_elt_t *ngx_http_idempotency_push(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
     const char *value);
 
+/* orphans.c */
+
+void ngx_http_idempotency_orphans_init(ngx_module_t *http2,
+    ngx_module_t *http3);
+ngx_int_t ngx_http_idempotency_add_orphan(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_check_orphans(ngx_http_request_t *r);
+
 /* state.c */
 
 void ngx_http_idempotency_set_state(ngx_http_idempotency_ctx_t *ctx,

@@ -137,6 +137,13 @@ ngx_http_idempotency_check_client(ngx_http_idempotency_exec_t *ex)
     }
 
     if (c->error) {
+
+        if (ex->client != NGX_HTTP_IDEMPOTENCY_GONE
+            && ngx_http_idempotency_add_orphan(ex->request) != NGX_OK)
+        {
+            return;
+        }
+
         ex->client = NGX_HTTP_IDEMPOTENCY_GONE;
         c->error = 0;
 

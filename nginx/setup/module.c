@@ -106,6 +106,9 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
     ngx_http_idempotency_body_filter_init();
     ngx_http_idempotency_capture_init();
     ngx_http_idempotency_client_init();
+    ngx_http_idempotency_orphans_init(
+                    ngx_http_idempotency_find_module(cf, "ngx_http_v2_module"),
+                    ngx_http_idempotency_find_module(cf, "ngx_http_v3_module"));
 
     mcf->slice_range = ngx_http_idempotency_find_variable(cf, "slice_range");
 
@@ -133,6 +136,7 @@ ngx_http_idempotency_add_handlers(ngx_conf_t *cf)
         ngx_http_phases         phase;
         ngx_http_handler_pt     handler;
     } first[] = {
+        { NGX_HTTP_POST_READ_PHASE, ngx_http_idempotency_check_orphans },
         { NGX_HTTP_SERVER_REWRITE_PHASE, ngx_http_idempotency_after_redirect },
         { NGX_HTTP_REWRITE_PHASE, ngx_http_idempotency_after_redirect },
         { NGX_HTTP_PREACCESS_PHASE, ngx_http_idempotency_before_access }

@@ -1,4 +1,5 @@
 """A client that hangs up at any point: what was executed is stored, what was not is not kept."""
+import h2.events
 import pytest
 
 from harness.client import Http1, Http2, request
@@ -236,3 +237,53 @@ def test_while_a_large_response_is_sent_from_a_temporary_file(guarded, key):
         client.stream.read(5_000_000)
         gateway.wait_until_idle()
     assert b"response-not-kept" in request(gateway, "/a?len=60000000", key).body
+
+
+def cancel(client, tally, keys):
+    """Each request is cancelled once the backend has it."""
+    before = tally.count("/a")
+    streams = [client.send("/a?gate=g", key) for key in keys]
+    wait_until(lambda: tally.count("/a") == before + len(keys))
+    for stream in streams:
+        client.reset_stream(stream)
+
+
+@pytest.mark.parametrize("limit,live", [(128, 0), (4, 3), (1, 0)])
+def test_a_connection_that_cancelled_executions_fill_gets_a_goaway(guarded, tally, key, limit, live):
+    gateway = guarded(server=f"http2_max_concurrent_streams {limit};")
+    keys = [f"{key}-{n}" for n in range(limit - live)]
+    with Http2(gateway.port2) as client:
+        streams = [client.send("/live?gate=live", f"{key}-live-{n}") for n in range(live)]
+        cancel(client, tally, keys)
+        assert client.wait_for_goaway().error_code == 0
+        client.send("/ignored", key)  # the connection starts no more work
+        client.ping()
+        tally.open("live")
+        assert [response.status for response in client.read_all(streams)] == [200] * live
+    assert request(gateway, "/b", version=2, method="GET", body=None).status == 200
+    tally.open("g")
+    assert all(request(gateway, "/a?gate=g", each).replayed for each in keys)
+    assert (tally.count("/a"), tally.count("/ignored")) == (len(keys), 0)
+
+
+def test_a_connection_stays_open_until_a_cancelled_execution_takes_a_stream_that_it_needs(guarded, tally, key):
+    gateway = guarded(server="http2_max_concurrent_streams 3;")
+    with Http2(gateway.port2) as client:
+        def fill(gate, count):
+            streams = [client.send(f"/{gate}?gate={gate}", method="GET", body=None) for _ in range(count)]
+            wait_until(lambda: tally.count(f"/{gate}") == count)
+            client.ping()
+            told = any(isinstance(event, h2.events.ConnectionTerminated) for event in client.events)
+            tally.open(gate)
+            assert [response.status for response in client.read_all(streams)] == [200] * count
+            return told
+
+        cancel(client, tally, [key])
+        assert not fill("room", 1)
+        tally.open("g")
+        gateway.results(2)
+        assert not fill("ended", 3)
+        stream = client.send("/slow?gate=slow", f"{key}-slow")
+        wait_until(lambda: tally.count("/slow"))
+        client.reset_stream(stream)
+        assert fill("full", 2)

@@ -1,8 +1,10 @@
 """Clients that speak HTTP/3: what holds for the others holds for them, also if they leave."""
+import subprocess
+
 import pytest
 
 from harness.client import request
-from harness.http3 import Http3, Leaver
+from harness.http3 import CURL, Http3, Leaver, words_for
 from harness.ports import free_port
 from harness.wait import wait_until
 
@@ -54,6 +56,23 @@ def test_a_client_that_leaves_finds_its_response_later(listening, tally, tmp_pat
     retry = request(gateway, uri, key)
     assert retry.replayed and len(retry.body) == 500000 and tally.count("/a") == 1
     leaver.end()
+
+
+def test_a_connection_that_a_cancelled_execution_fills_is_shut_down_gracefully(listening, tally, key):
+    """curl sends its third request when it has cancelled the second. The first is still open."""
+    gateway, port = listening(server="http3_max_concurrent_streams 2;")
+    words = [*words_for(port, "/live?gate=live&status=201", f"{key}-live", "-d", "{}"), "--next",
+             *words_for(port, "/a?gate=g", key, "-d", "{}", "--max-time", "2"), "--next",
+             *words_for(port, "/later?status=202", f"{key}-later", "-d", "{}")]
+    with subprocess.Popen([CURL, "-Z", "--parallel-max", "2", *words], stdout=subprocess.PIPE) as curl:
+        try:
+            wait_until(lambda: "closing a connection gracefully" in gateway.log() and tally.count("/later"))
+        finally:
+            tally.open("live")
+        said = curl.stdout.read()
+    assert b"HTTP/3 201" in said and b"HTTP/3 202" in said
+    tally.open("g")
+    assert request(gateway, "/a?gate=g", key).replayed and tally.count("/a") == 1
 
 
 def test_a_client_that_is_heard_of_no_more_finds_its_response_later(listening, tally, key):

@@ -137,6 +137,13 @@ class Http1:
         self.socket.close()
 
 
+class GracefulStates(h2.connection.H2ConnectionStateMachine):
+    """python3-h2 takes a GOAWAY for the end of the connection, but open streams go on (RFC 9113, 6.8)."""
+
+    def process_input(self, input_):
+        return [] if input_ == h2.connection.ConnectionInputs.RECV_GOAWAY else super().process_input(input_)
+
+
 class Http2:
     """One connection without TLS.  Who keeps several requests in mind reads their answers by read_all()."""
 
@@ -146,6 +153,7 @@ class Http2:
         config = h2.config.H2Configuration(client_side=True, header_encoding="utf-8",
                                            validate_outbound_headers=False)
         self.h2 = h2.connection.H2Connection(config)
+        self.h2.state_machine = GracefulStates()
         self.h2.initiate_connection()
         self.h2.increment_flow_control_window(1 << 28)
         self.h2.update_settings({4: 1 << 28})
@@ -242,6 +250,11 @@ class Http2:
         """Returns when the first header of a response is here."""
         while not any(isinstance(event, h2.events.ResponseReceived) for event in self.events):
             self._receive()
+
+    def wait_for_goaway(self):
+        while not (found := [event for event in self.events if isinstance(event, h2.events.ConnectionTerminated)]):
+            self._receive()
+        return found[0]
 
     def read(self, stream):
         response, pieces = Response(0, "", [], b""), []
