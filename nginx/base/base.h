@@ -191,6 +191,11 @@ ngx_table_elt_t *ngx_http_idempotency_push(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
     const char *value);
 
+/* lookup.c */
+
+void **ngx_http_idempotency_lookup(ngx_http_core_srv_conf_t *server,
+    ngx_str_t *uri, ngx_uint_t regex);
+
 /* orphans.c */
 
 void ngx_http_idempotency_orphans_init(ngx_module_t *http2,

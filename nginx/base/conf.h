@@ -165,6 +165,8 @@ typedef struct {
     ngx_array_t                      verified;
                                    /* ngx_http_idempotency_verified_store_t */
 
+    ngx_array_t                     *intercepting;  /* see setup/resends.c */
+
     ngx_module_t                    *auth_request;  /* or NULL */
 
     /* warnings about scopes */

@@ -23,6 +23,8 @@ static ngx_uint_t ngx_http_idempotency_resends_wanted(
 static ngx_int_t ngx_http_idempotency_refuse_resend(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_log_resend(ngx_http_request_t *r);
+static void ngx_http_idempotency_log_second_backend(ngx_http_request_t *r,
+    ngx_http_idempotency_exec_t *ex);
 static ngx_int_t ngx_http_idempotency_create_request(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_write_request(void *data,
     ngx_chain_t *in);
@@ -148,6 +150,7 @@ ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
         return;
     }
 
+    ngx_http_idempotency_log_second_backend(r, ex);
     ngx_http_idempotency_keep_hop(ex);
 
     ex->upstream = u;
@@ -329,6 +332,40 @@ ngx_http_idempotency_log_resend(ngx_http_request_t *r)
                   "again, because a backend may have executed it; if it only "
                   "fetches a page, set \"proxy_method GET\" there",
                   &clcf->name);
+}
+
+
+/* "nginx -t" warns of this, too, if it can follow the route. */
+
+static void
+ngx_http_idempotency_log_second_backend(ngx_http_request_t *r,
+    ngx_http_idempotency_exec_t *ex)
+{
+    struct idem_evidence       last;
+    ngx_http_core_loc_conf_t  *clcf;
+
+    static time_t  logged;
+
+    if (ex->failure == 0 || ex->failure == NGX_HTTP_NOT_FOUND) {
+        return;
+    }
+
+    last = ex->evidence;
+    last.earlier_doubt = 0;
+
+    if (idem_judge(&ex->conf->outcomes, &last) != IDEM_JUDGED_EXECUTED
+        || !ngx_http_idempotency_log_due(&logged))
+    {
+        return;
+    }
+
+    clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
+
+    ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                  "idempotency: location \"%V\" sends a request to a second "
+                  "backend after status %i, which counts as executed; remove "
+                  "that \"error_page\", or let it fetch a page with \"GET\"",
+                  &clcf->name, ex->failure);
 }
 
 

@@ -10,34 +10,16 @@
 #include "setup.h"
 
 
-typedef struct {
-    char  *module;
-    char  *next_upstream;
-} ngx_http_idempotency_upstream_t;
-
-
 static void ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
     ngx_http_core_loc_conf_t *clcf, ngx_http_idempotency_upstream_t *type);
 static void ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
     ngx_http_core_loc_conf_t *clcf, ngx_module_t *module,
     ngx_http_upstream_conf_t *ucf);
-static char *ngx_http_idempotency_check_version(ngx_conf_t *cf,
+static void ngx_http_idempotency_check_version(ngx_conf_t *cf,
     ngx_http_core_loc_conf_t *clcf);
-static ngx_http_handler_pt ngx_http_idempotency_proxy_handler(ngx_conf_t *cf,
-    ngx_module_t *proxy, ngx_http_core_loc_conf_t *clcf);
 static ngx_uint_t ngx_http_idempotency_may_pass(ngx_int_t status);
 static void ngx_http_idempotency_check_error_pages(ngx_conf_t *cf,
     ngx_http_core_loc_conf_t *clcf);
-
-
-static ngx_http_idempotency_upstream_t  ngx_http_idempotency_upstreams[] = {
-    { "ngx_http_proxy_module", "proxy_next_upstream" },
-    { "ngx_http_fastcgi_module", "fastcgi_next_upstream" },
-    { "ngx_http_uwsgi_module", "uwsgi_next_upstream" },
-    { "ngx_http_scgi_module", "scgi_next_upstream" },
-    { "ngx_http_grpc_module", "grpc_next_upstream" },
-    { NULL, NULL }
-};
 
 
 char *
@@ -56,6 +38,12 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
         return NGX_CONF_OK;
     }
 
+    if (ngx_http_idempotency_find_handlers(cf) != NGX_OK
+        || ngx_http_idempotency_note_intercepts(cf) != NGX_OK)
+    {
+        return NGX_CONF_ERROR;
+    }
+
     for (type = ngx_http_idempotency_upstreams; type->module; type++) {
         ngx_http_idempotency_check_upstream(cf, clcf, type);
     }
@@ -63,8 +51,11 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
     ngx_http_idempotency_check_error_pages(cf, clcf);
     ngx_http_idempotency_check_statuses(cf, conf, &clcf->name);
 
-    return conf->clean_close ? NGX_CONF_OK
-                             : ngx_http_idempotency_check_version(cf, clcf);
+    if (!conf->clean_close) {
+        ngx_http_idempotency_check_version(cf, clcf);
+    }
+
+    return NGX_CONF_OK;
 }
 
 
@@ -144,95 +135,29 @@ ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
 }
 
 
-static char *
+static void
 ngx_http_idempotency_check_version(ngx_conf_t *cf,
     ngx_http_core_loc_conf_t *clcf)
 {
-    char           *plcf;
-    ngx_module_t   *proxy;
-    ngx_command_t  *cmd;
+    ngx_uint_t                       *version;
+    ngx_http_idempotency_upstream_t  *type;
 
-    static ngx_http_handler_pt  handler;
+    type = ngx_http_idempotency_passes_by(cf);
 
-    proxy = ngx_http_idempotency_find_module(cf, "ngx_http_proxy_module");
-    if (proxy == NULL) {
-        return NGX_CONF_OK;
+    if (type == NULL || ngx_strcmp(type->pass, "proxy_pass") != 0) {
+        return;
     }
 
-    /* where the value lies in the private structure, its command says */
+    version = ngx_http_idempotency_setting(cf, type->module,
+                                           "proxy_http_version");
 
-    plcf = ngx_http_conf_get_module_loc_conf(cf, (*proxy));
-    cmd = ngx_http_idempotency_command(proxy, "proxy_http_version");
-
-    if (*(ngx_uint_t *) (plcf + cmd->offset) != NGX_HTTP_VERSION_10) {
-        return NGX_CONF_OK;
-    }
-
-    if (handler == NULL) {
-        handler = ngx_http_idempotency_proxy_handler(cf, proxy, clcf);
-        if (handler == NULL) {
-            return NGX_CONF_ERROR;
-        }
-    }
-
-    if (clcf->handler == handler) {
+    if (*version == NGX_HTTP_VERSION_10) {
         ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                       "\"proxy_pass\" speaks HTTP/1.0 in guarded location "
                       "\"%V\", so a body without a length may be truncated and "
                       "is not recorded; set \"proxy_http_version 1.1\"",
                       &clcf->name);
     }
-
-    return NGX_CONF_OK;
-}
-
-
-/*
- * A "proxy_pass" with variables leaves no trace but its content handler, which
- * is private.  So the directive is run once on a scratch location.
- */
-
-static ngx_http_handler_pt
-ngx_http_idempotency_proxy_handler(ngx_conf_t *cf, ngx_module_t *proxy,
-    ngx_http_core_loc_conf_t *clcf)
-{
-    void                      *plcf;
-    ngx_str_t                  words[2];
-    ngx_conf_t                 scratch;
-    ngx_array_t                args;
-    ngx_command_t             *cmd;
-    ngx_http_conf_ctx_t        ctx;
-    ngx_http_core_loc_conf_t   location;
-
-    ctx = *(ngx_http_conf_ctx_t *) cf->ctx;
-
-    ctx.loc_conf = ngx_pcalloc(cf->pool, ngx_http_max_module * sizeof(void *));
-    plcf = ((ngx_http_module_t *) proxy->ctx)->create_loc_conf(cf);
-
-    if (ctx.loc_conf == NULL || plcf == NULL) {
-        return NULL;
-    }
-
-    location = *clcf;
-
-    ctx.loc_conf[ngx_http_core_module.ctx_index] = &location;
-    ctx.loc_conf[proxy->ctx_index] = plcf;
-
-    cmd = ngx_http_idempotency_command(proxy, "proxy_pass");
-
-    words[0] = cmd->name;
-    ngx_str_set(&words[1], "$uri");
-
-    args = *cf->args;
-    args.elts = words;
-    args.nelts = 2;
-
-    scratch = *cf;
-    scratch.ctx = &ctx;
-    scratch.args = &args;
-
-    return (cmd->set(&scratch, cmd, plcf) == NGX_CONF_OK) ? location.handler
-                                                          : NULL;
 }
 
 

@@ -8,8 +8,23 @@
 #include "setup.h"
 
 
-static void *ngx_http_idempotency_setting(ngx_conf_t *cf, char *module_name,
-    char *directive);
+static ngx_http_handler_pt ngx_http_idempotency_pass_handler(ngx_conf_t *cf,
+    ngx_module_t *module, char *directive);
+
+
+ngx_http_idempotency_upstream_t  ngx_http_idempotency_upstreams[] = {
+    { "ngx_http_proxy_module", "proxy_pass", "proxy_next_upstream",
+      NULL, NULL },
+    { "ngx_http_fastcgi_module", "fastcgi_pass", "fastcgi_next_upstream",
+      "fastcgi_param", NULL },
+    { "ngx_http_uwsgi_module", "uwsgi_pass", "uwsgi_next_upstream",
+      "uwsgi_param", NULL },
+    { "ngx_http_scgi_module", "scgi_pass", "scgi_next_upstream",
+      "scgi_param", NULL },
+    { "ngx_http_grpc_module", "grpc_pass", "grpc_next_upstream",
+      NULL, NULL },
+    { NULL, NULL, NULL, NULL, NULL }
+};
 
 
 void
@@ -103,9 +118,132 @@ ngx_http_idempotency_needs_password(ngx_conf_t *cf)
 }
 
 
+/* The last argument of the location's "try_files", or NULL. */
+
+ngx_str_t *
+ngx_http_idempotency_try_files_fallback(ngx_conf_t *cf)
+{
+    struct {
+        ngx_array_t  *lengths;
+        ngx_array_t  *values;
+        ngx_str_t     name;
+        unsigned      flags;
+    } **files, *file;
+
+    files = ngx_http_idempotency_setting(cf, "ngx_http_try_files_module",
+                                         "try_files");
+    if (files == NULL || *files == NULL) {
+        return NULL;
+    }
+
+    for (file = *files; file[1].name.data; file++) {
+        /* void */
+    }
+
+    return &file->name;
+}
+
+
+/* Call it in a location, before ngx_http_idempotency_passes_by(). */
+
+ngx_int_t
+ngx_http_idempotency_find_handlers(ngx_conf_t *cf)
+{
+    ngx_module_t                     *module;
+    ngx_http_idempotency_upstream_t  *type;
+
+    for (type = ngx_http_idempotency_upstreams; type->module; type++) {
+        module = type->handler
+                 ? NULL : ngx_http_idempotency_find_module(cf, type->module);
+
+        if (module == NULL) {
+            continue;
+        }
+
+        type->handler = ngx_http_idempotency_pass_handler(cf, module,
+                                                          type->pass);
+        if (type->handler == NULL) {
+            return NGX_ERROR;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+/*
+ * A "proxy_pass" with variables leaves no trace but its content handler, which
+ * is private.  So the directive is run once on a scratch location.
+ */
+
+static ngx_http_handler_pt
+ngx_http_idempotency_pass_handler(ngx_conf_t *cf, ngx_module_t *module,
+    char *directive)
+{
+    void                      *lcf;
+    ngx_str_t                  words[2];
+    ngx_conf_t                 scratch;
+    ngx_array_t                args;
+    ngx_command_t             *cmd;
+    ngx_http_conf_ctx_t        ctx;
+    ngx_http_core_loc_conf_t   location;
+
+    ctx = *(ngx_http_conf_ctx_t *) cf->ctx;
+
+    location = *(ngx_http_core_loc_conf_t *)
+                    ctx.loc_conf[ngx_http_core_module.ctx_index];
+
+    ctx.loc_conf = ngx_pcalloc(cf->pool, ngx_http_max_module * sizeof(void *));
+    lcf = ((ngx_http_module_t *) module->ctx)->create_loc_conf(cf);
+
+    if (ctx.loc_conf == NULL || lcf == NULL) {
+        return NULL;
+    }
+
+    ctx.loc_conf[ngx_http_core_module.ctx_index] = &location;
+    ctx.loc_conf[module->ctx_index] = lcf;
+
+    cmd = ngx_http_idempotency_command(module, directive);
+
+    words[0] = cmd->name;
+    ngx_str_set(&words[1], "$uri");
+
+    args = *cf->args;
+    args.elts = words;
+    args.nelts = 2;
+
+    scratch = *cf;
+    scratch.ctx = &ctx;
+    scratch.args = &args;
+
+    return (cmd->set(&scratch, cmd, lcf) == NGX_CONF_OK) ? location.handler
+                                                         : NULL;
+}
+
+
+/* The module by which the location passes requests on, or NULL. */
+
+ngx_http_idempotency_upstream_t *
+ngx_http_idempotency_passes_by(ngx_conf_t *cf)
+{
+    ngx_http_core_loc_conf_t         *clcf;
+    ngx_http_idempotency_upstream_t  *type;
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    for (type = ngx_http_idempotency_upstreams; type->module; type++) {
+        if (clcf->handler && clcf->handler == type->handler) {
+            return type;
+        }
+    }
+
+    return NULL;
+}
+
+
 /* Where a directive keeps its value; NULL: nginx lacks the module. */
 
-static void *
+void *
 ngx_http_idempotency_setting(ngx_conf_t *cf, char *module_name, char *directive)
 {
     ngx_module_t  *module;

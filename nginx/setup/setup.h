@@ -25,12 +25,23 @@ typedef struct {
 } ngx_http_idempotency_choice_t;
 
 
+/* A module of nginx that passes requests on, and its directives. */
+typedef struct {
+    char                 *module;
+    char                 *pass;
+    char                 *next_upstream;
+    char                 *param;    /* NULL: it speaks HTTP */
+    ngx_http_handler_pt   handler;  /* NULL: not known yet */
+} ngx_http_idempotency_upstream_t;
+
+
 typedef ngx_int_t (*ngx_http_idempotency_inherit_pt)(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
 
 
 extern ngx_command_t  ngx_http_idempotency_commands[];
+extern ngx_http_idempotency_upstream_t  ngx_http_idempotency_upstreams[];
 
 
 /* answers.c */
@@ -98,12 +109,22 @@ ngx_int_t ngx_http_idempotency_find_variable(ngx_conf_t *cf, char *name);
 ngx_http_complex_value_t *ngx_http_idempotency_auth_sets(ngx_conf_t *cf,
     ngx_int_t index);
 ngx_uint_t ngx_http_idempotency_needs_password(ngx_conf_t *cf);
+ngx_int_t ngx_http_idempotency_find_handlers(ngx_conf_t *cf);
+ngx_http_idempotency_upstream_t *ngx_http_idempotency_passes_by(ngx_conf_t *cf);
+void *ngx_http_idempotency_setting(ngx_conf_t *cf, char *module_name,
+    char *directive);
+ngx_str_t *ngx_http_idempotency_try_files_fallback(ngx_conf_t *cf);
 
 /* origin.c */
 
 void ngx_http_idempotency_finish_origins(ngx_conf_t *cf);
 ngx_int_t ngx_http_idempotency_note_origins(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
+
+/* resends.c */
+
+ngx_int_t ngx_http_idempotency_note_intercepts(ngx_conf_t *cf);
+void ngx_http_idempotency_check_resends(ngx_conf_t *cf);
 
 /* scope.c */
 
