@@ -1,4 +1,4 @@
-// Keeps a handler from committing its work without the response.
+// Keeps a handler from ending its transaction apart from the response.
 //
 // COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
 // It never outlives its transaction, which makes it safe behind PgBouncer.
@@ -8,6 +8,13 @@ const EARLY = "idem: the handler must not commit: the helper commits the work to
 const DECLARE = `DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('${EARLY}')`;
 const DECLARE_IF_GONE = `DO $$ BEGIN
   IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN EXECUTE $guard$${DECLARE}$guard$; END IF; END $$`;
+
+// A local setting marks the first transaction, and any kind of rollback removes it. A success then needs later writes.
+const ROLLED_BACK = "idem: the handler reports success, but its work is rolled back: answer with an error, or roll back to a savepoint";
+const MARK = "SET LOCAL idem.first_transaction = on";
+const REQUIRE_WORK = `DO $$ BEGIN
+  IF current_setting('idem.first_transaction', true) IS DISTINCT FROM 'on' AND pg_current_xact_id_if_assigned() IS NULL
+  THEN RAISE '${ROLLED_BACK}'; END IF; END $$`;
 
 // DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These statements take none.
 const PREAMBLE = /^(?:\s|--[^\n]*\n|\/\*[^*]*\*\/)*(?:SET|SHOW|LOCK|BEGIN|SAVEPOINT|RELEASE|ROLLBACK)\b(?!.*;\s*(?:COMMIT|END)\b)/is;
@@ -19,17 +26,20 @@ const ignore = () => {};
 // Runs work(), and guards a client of pg from its first query that takes a snapshot. Returns the SQL that commits.
 // The work may roll back and go on in a new transaction, unless isReturned() says that Sequelize or Knex returns the client to its pool.
 async function guarded(client, isReturned, work) {
+  await client.query(MARK);
   const query = client.query;
   const wasOwnProperty = Object.hasOwn(client, "query");
   let declared = false;
   let mayBeGone = false; // A savepoint's rollback takes the cursors that were declared in it.
   let refused = false;
   let rolledBack = false;
+  let idle = false; // The server has no transaction, also after a rollback that ROLLBACK does not match.
   let nested = false; // The work has sent a BEGIN of its own after its first query.
   let attached = true;
 
   // After the failed COMMIT, the connection is in autocommit mode.
   const notice = (error) => (refused ||= Boolean(error.message?.includes(EARLY)));
+  const noticeStatus = ({ status }) => (idle = status === "I");
   // If it fails, so does the query behind it.
   const enqueue = (sql) => query.call(client, sql).catch(ignore);
 
@@ -40,10 +50,10 @@ async function guarded(client, isReturned, work) {
       if (wasOwnProperty) client.query = query;
       else delete client.query;
     }
-    client.connection?.off("errorMessage", notice);
+    client.connection?.off("errorMessage", notice).off("readyForQuery", noticeStatus);
   }
 
-  client.connection?.on("errorMessage", notice);
+  client.connection?.on("errorMessage", notice).on("readyForQuery", noticeStatus);
   const watching = (...args) => {
     if (!attached) return query.apply(client, args); // A later guard may still hold this function.
     const sql = args[0]?.text ?? args[0];
@@ -58,8 +68,9 @@ async function guarded(client, isReturned, work) {
       return query.apply(client, args);
     }
     if (refused) throw new Error(EARLY);
-    if (rolledBack) enqueue("BEGIN");
-    rolledBack = false;
+    if (rolledBack || idle) enqueue("BEGIN");
+    mayBeGone ||= idle;
+    rolledBack = idle = false;
     nested ||= declared && /^\s*(?:BEGIN|START)\b/i.test(sql);
     if ((!declared || mayBeGone) && !PREAMBLE.test(sql)) {
       enqueue(declared ? DECLARE_IF_GONE : DECLARE);
@@ -79,4 +90,4 @@ async function guarded(client, isReturned, work) {
   return `${mayBeGone ? `${DECLARE_IF_GONE}; ` : ""}CLOSE idem_guard; COMMIT`;
 }
 
-module.exports = { guarded };
+module.exports = { REQUIRE_WORK, guarded };

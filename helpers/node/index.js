@@ -2,6 +2,7 @@
 "use strict";
 const { claimOf, refuse, schemaOf, valuesOf } = require("./arguments");
 const { inTransaction, isTransaction, query } = require("./database");
+const { REQUIRE_WORK } = require("./guard");
 const { hasEnded } = require("./nested");
 const { hold } = require("./response");
 
@@ -38,6 +39,7 @@ function exactlyOnce(db, handler, options) {
         return held.response();
       }, async (tx, response) => {
         if (response.status >= (hasEnded(tx) ? 400 : 500)) throw ROLL_BACK; // A commit would have failed.
+        if (response.status < 400) await query(tx, REQUIRE_WORK);
         await record(tx, sql, req, response);
       }).catch((error) => {
         if (error !== ROLL_BACK) throw error;

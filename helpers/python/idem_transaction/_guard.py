@@ -1,7 +1,9 @@
-"""Keeps a view from committing its work without the response.
+"""Keeps a view from ending its transaction apart from the response.
 
 COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
 It never outlives its transaction, which makes it safe behind PgBouncer.
+
+A local setting marks the first transaction, and any kind of rollback removes it. A success then needs later writes.
 """
 import functools
 import re
@@ -16,6 +18,11 @@ DECLARE = f"DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('{EAR
 DECLARE_IF_GONE = f"""DO $$ BEGIN
     IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN EXECUTE $guard${DECLARE}$guard$; END IF; END $$"""
 CLOSE = "CLOSE idem_guard"
+ROLLED_BACK = "idem: the handler reports success, but its work is rolled back: answer with an error, or roll back to a savepoint"
+MARK = "SET LOCAL idem.first_transaction = on"
+REQUIRE_WORK = f"""DO $$ BEGIN
+    IF current_setting('idem.first_transaction', true) IS DISTINCT FROM 'on' AND pg_current_xact_id_if_assigned() IS NULL
+    THEN RAISE '{ROLLED_BACK}'; END IF; END $$"""
 PSYCOPG2_BEGUN = 2  # STATUS_BEGIN
 
 # DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These statements take none.
@@ -29,13 +36,20 @@ class Guard:
 
     def __init__(self, execute: Callable[[str], object], driver_connection: Callable[[], Any]) -> None:
         self.execute, self.driver_connection = execute, driver_connection
-        self.declared = False
+        self.marked = self.declared = False
         self.in_savepoint = self.may_be_gone = False  # A savepoint's rollback takes the cursors that were declared in it.
+
+    def mark(self) -> None:
+        """Not before the view's first statement: until then, the driver can set the isolation level."""
+        if not self.marked:
+            self.marked = True
+            self.execute(MARK)
 
     def before(self, statement: object) -> None:
         text = statement if isinstance(statement, str) else ""
-        if text in (DECLARE, DECLARE_IF_GONE):
+        if text in (MARK, REQUIRE_WORK, DECLARE, DECLARE_IF_GONE):
             return
+        self.mark()
         # Drivers would go on in autocommit mode after a COMMIT or ROLLBACK in SQL.
         if self.declared and transaction_status(self.driver_connection()) == IDLE:
             raise UsageError("the view has ended the transaction of exactly_once(), and its work is rolled back")
@@ -46,7 +60,9 @@ class Guard:
         self.in_savepoint |= not self.declared and "SAVEPOINT" in text.upper()
         self.may_be_gone |= self.in_savepoint and bool(ROLLBACK_TO.search(text))
 
-    def close(self) -> None:
+    def close(self, succeeded: bool = False) -> None:
+        if succeeded and self.marked:
+            self.execute(REQUIRE_WORK)
         if self.declared and transaction_status(self.driver_connection()) != FAILED:
             self.before(CLOSE)
             self.execute(CLOSE)
@@ -57,25 +73,30 @@ class AlchemyGuard:
     """Guards each transaction that a Session or Connection of SQLAlchemy runs until detach(). It takes no connection itself."""
 
     def __init__(self, db: Any) -> None:
-        self.listeners = ExitStack()
+        self.db, self.listeners, self.ended = db, ExitStack(), False
         self.guards: dict[Any, Guard] = {}
         if is_session(db):
             self._listen(db, "before_commit", self._before_commit)
             self._listen(db, "after_begin", self._after_begin)
+            self._listen(db, "after_transaction_end", self._after_transaction_end)
 
     def watch(self, connection: Any) -> None:
         if connection in self.guards:
             return
         refuse_autocommit(connection)
         guard = self.guards[connection] = Guard(connection.exec_driver_sql, lambda: connection.connection.driver_connection)
+        guard.marked = self.ended
         self._listen(connection, "before_cursor_execute", lambda _connection, _cursor, statement, *_: guard.before(statement))
         self._listen(connection, "rollback", lambda _: setattr(guard, "declared", False))
         self._listen(connection, "commit", self._refuse)
 
-    def close(self) -> None:
+    def close(self, succeeded: bool) -> None:
         """Allows the commit."""
+        if succeeded and self.ended:
+            self.db.flush()
+            self.db.connection().exec_driver_sql(REQUIRE_WORK)
         for guard in self.guards.values():
-            guard.close()
+            guard.close(succeeded and not self.ended)
         self.detach()
 
     def detach(self) -> None:
@@ -89,6 +110,10 @@ class AlchemyGuard:
     def _after_begin(self, session: Any, _transaction: Any, connection: Any) -> None:
         if connection.engine is session.get_bind().engine:  # A session may use other databases, too.
             self.watch(connection)
+
+    def _after_transaction_end(self, _session: Any, transaction: Any) -> None:
+        """rollback() and close() also drop objects that no statement has sent yet."""
+        self.ended |= transaction.parent is None
 
     def _before_commit(self, session: Any) -> None:
         if not session.in_nested_transaction():
@@ -107,7 +132,7 @@ class PsycopgGuard:
         with db.cursor() as cursor:
             self.connection, self.cursor_class = cursor.connection, type(cursor)
         self.guard = Guard(self._execute, lambda: None)
-        self.attached, self.refused = True, False
+        self.attached, self.ended, self.refused = True, False, False
         self.earlier_factory = self.connection.cursor_factory
         names = ("execute", "executemany", "callproc", "copy", "copy_expert", "copy_from", "stream")
         self.factory = self.connection.cursor_factory = type(self.cursor_class.__name__, (self.cursor_class,), {
@@ -124,12 +149,11 @@ class PsycopgGuard:
             self.guard.before(statement)
 
     def close(self, succeeded: bool) -> None:
-        """Allows the commit. Without the cursor, an unseen commit may have been refused, so a success needs later writes."""
+        """Allows the commit."""
         self._notice_end()
-        if succeeded and self.guard.declared and transaction_status(self.connection) != FAILED:
-            self._execute(DECLARE_IF_GONE.replace("IF NOT", "IF pg_current_xact_id_if_assigned() IS NOT NULL AND NOT"))
-        self.guard.may_be_gone |= not succeeded
-        self.guard.close()
+        self.guard.may_be_gone = True  # An unseen statement may have begun another transaction.
+        # If the cursor was never declared, the transaction may have ended in a commit, and a 500 would repeat its work.
+        self.guard.close(succeeded and (self.guard.declared or self.ended))
 
     def detach(self) -> None:
         self.attached = False
@@ -141,7 +165,7 @@ class PsycopgGuard:
     def _notice_end(self) -> None:
         if self.guard.declared and transaction_status(self.connection) == IDLE:
             self.refused = EARLY in (self.connection.info.error_message or "")
-            self.guard.declared = False  # The view may roll back and go on.
+            self.guard.declared, self.ended = False, True  # The view may roll back and go on.
         if self.refused:
             raise UsageError(EARLY)
 
@@ -161,6 +185,7 @@ class PsycopgGuard:
     def _savepoint(self, transaction: Callable[..., Any], *args: Any, **kwargs: Any) -> Iterator[Any]:
         """psycopg's "with db.transaction()" commits, unless a statement has begun the transaction."""
         self._notice_end()
+        self.guard.mark()
         self._execute("SHOW transaction_isolation")
         self.guard.in_savepoint |= not self.guard.declared
         try:

@@ -50,7 +50,7 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                 record = functools.partial(finish, db, request.headers.get(CLAIM_HEADER), response.status_code,
                                            [*response.items(), *cookies], body, schema=schema)
                 if not transaction.get_rollback(using):
-                    guard.close()
+                    guard.close(succeeded=response.status_code < 400)
                     record()
                     return response
                 if response.status_code < 400:  # Django also marks the transaction after an error that the view has caught.

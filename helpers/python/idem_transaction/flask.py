@@ -58,7 +58,7 @@ def _run_with_alchemy(db: Any, view: Callable[[], Response]) -> Response:
         guard.watch(db.connection() if is_session(db) else db)
         response = view()
         if response.status_code < 500:
-            guard.close()
+            guard.close(succeeded=response.status_code < 400)
         return response
     finally:
         guard.detach()

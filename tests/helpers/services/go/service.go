@@ -73,6 +73,15 @@ func echo(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 		must(tx.Exec("SAVEPOINT a; " + insert + "; ROLLBACK TO a"))
 	}
 	must(tx.Exec(insert))
+	for _, step := range strings.Split(r.FormValue("then"), "|") {
+		if step == "rollback()" {
+			must(0, tx.Rollback())
+		} else if step != "" {
+			if _, err := tx.Exec(strings.TrimPrefix(step, "try ")); err != nil && !strings.HasPrefix(step, "try ") {
+				return err
+			}
+		}
+	}
 	http.SetCookie(w, &http.Cookie{Name: "a", Value: "1"})
 	http.SetCookie(w, &http.Cookie{Name: "b", Value: "2"})
 	w.WriteHeader(must(strconv.Atoi(r.FormValue("status"))))

@@ -71,6 +71,9 @@ public final class Service {
                 default -> { }
             }
             insertCharge(connection);
+            for (String step : argument(exchange, "then").split("\\|")) {
+                takeStep(connection, step);
+            }
             switch (argument(exchange, "do")) {
                 case "commit" -> connection.commit();
                 case "rollback" -> connection.rollback();
@@ -92,6 +95,20 @@ public final class Service {
             return new Response(Integer.parseInt(argument(exchange, "status")),
                     Map.of("Content-Type", List.of("text/plain"), "Set-Cookie", List.of("a=1", "b=2")), body);
         });
+    }
+
+    private static void takeStep(Connection connection, String step) throws SQLException {
+        try {
+            if (step.equals("rollback()")) {
+                connection.rollback();
+            } else if (!step.isEmpty()) {
+                connection.createStatement().execute(step.replaceFirst("^try ", ""));
+            }
+        } catch (SQLException error) {
+            if (!step.startsWith("try ")) {
+                throw error;
+            }
+        }
     }
 
     private static Response finish(HttpExchange exchange) throws SQLException {

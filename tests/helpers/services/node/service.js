@@ -94,6 +94,11 @@ async function echo(req, res, tx) {
   if (req.query.do === "script") for (const sql of req.query.sql.split("|")) await query(tx, sql);
   if (req.query.do === "again") for (const sql of [INSERT, "ROLLBACK"]) await query(tx, sql);
   await (NESTED[req.query.do]?.(tx) ?? query(tx, INSERT));
+  for (const step of req.query.then?.split("|") ?? []) {
+    if (step === "rollback()") await (tx.rollback?.() ?? query(tx, "ROLLBACK"));
+    else if (step.startsWith("try ")) await query(tx, step.slice(4)).catch(console.error);
+    else await query(tx, step);
+  }
   if (req.query.do === "sql") await query(tx, "COMMIT");
   if (req.query.do === "batch") await query(tx, `BEGIN; ${INSERT}; COMMIT`).catch(() => query(tx, INSERT));
   if (req.query.do === "caught") await Promise.allSettled(["COMMIT", INSERT].map(async (sql) => query(tx, sql)));

@@ -24,6 +24,17 @@ function work(PDO $db): void
         default => null,
     };
     insertCharge($db);
+    foreach (array_filter(explode('|', $_GET['then'] ?? '')) as $step) {
+        try {
+            match ($step) {
+                'rollback()' => $db->rollBack(),
+                'begin()' => $db->beginTransaction(),
+                default => $db->exec(preg_replace('/^try /', '', $step)),
+            };
+        } catch (PDOException $error) {
+            str_starts_with($step, 'try ') || throw $error;
+        }
+    }
     try {
         match ($_GET['do']) {
             'commit', 'caught' => $db->commit(),

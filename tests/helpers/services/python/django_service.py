@@ -14,6 +14,8 @@ from django.views import View
 from idem_transaction import finish
 from idem_transaction.django import exactly_once
 
+from steps import take_steps
+
 REST = os.environ["VARIANT"] == "rest"
 settings.configure(
     ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="test", LOGGING_CONFIG=None,
@@ -109,6 +111,7 @@ def echo(request):
             Charge.objects.create(amount=1)
             transaction.set_rollback(True)
     Charge.objects.create(amount=10)
+    take_steps(request.GET.get("then"), sql, rollback=connection.connection.rollback)
     if do == "file":
         return FileResponse(io.BytesIO(request.body))
     if do == "dict":

@@ -13,6 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, sessionmaker
 
 from models import Charge
+from steps import take_steps
 
 app = FastAPI()
 engine = create_engine("postgresql://")
@@ -43,11 +44,11 @@ app.include_router(router)
 
 async def echo(request: Request, do: str, status: int, db=Depends(transaction)):
     body = await request.body()
-    arguments = (do, status, body, request.query_params.get("sql"))
+    arguments = (do, status, body, request.query_params.get("sql"), request.query_params.get("then"))
     return await db.run_sync(respond, *arguments) if isinstance(db, AsyncSession) else respond(db, *arguments)
 
 
-def respond(db, do, status, body, script):
+def respond(db, do, status, body, script, steps):
     def sql(statement):
         db.flush()
         db.execute(text(statement))
@@ -67,6 +68,7 @@ def respond(db, do, status, body, script):
     if do == "autocommit":
         db.connection(execution_options={"isolation_level": "AUTOCOMMIT"})
     db.add(Charge(amount=10))
+    take_steps(steps, sql, rollback=db.rollback, close=db.close, add=lambda: db.add(Charge(amount=10)))
     if do == "file":
         pathlib.Path("answer").write_bytes(body)
         return FileResponse("answer")

@@ -10,6 +10,8 @@ from idem_transaction import finish
 from idem_transaction.flask import exactly_once
 from werkzeug.exceptions import Conflict
 
+from steps import take_steps
+
 app = Flask(__name__)
 VARIANT = os.environ["VARIANT"]
 
@@ -123,6 +125,7 @@ def echo():
             for statement in ("SAVEPOINT a", "INSERT INTO charges (amount) VALUES (1)", "ROLLBACK TO a"):
                 sql(statement)
         insert()
+        take_steps(request.args.get("then"), sql, rollback=get_db().rollback, close=get_db().close, add=insert)
         if do == "conflict":
             return Conflict("taken")
         if do == "file":

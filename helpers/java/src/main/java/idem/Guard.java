@@ -13,7 +13,7 @@ import org.postgresql.PGStatement;
 import org.postgresql.core.BaseConnection;
 
 /**
- * Keeps the work from committing without its response.
+ * Keeps the work from ending its transaction apart from the response.
  *
  * <p>COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back
  * instead. It never outlives its transaction, which makes it safe behind PgBouncer.
@@ -24,6 +24,13 @@ final class Guard {
     private static final String DECLARE_IF_GONE = "DO $$ BEGIN IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') "
             + "THEN EXECUTE $guard$" + DECLARE + "$guard$; END IF; END $$";
 
+    /** A local setting marks the first transaction, and any kind of rollback removes it. A success then needs later writes. */
+    private static final String MARK = "SET LOCAL idem.first_transaction = on";
+    private static final String ROLLED_BACK =
+            "idem: the handler reports success, but its work is rolled back: answer with an error, or roll back to a savepoint";
+    private static final String REQUIRE_WORK = "DO $$ BEGIN IF current_setting('idem.first_transaction', true) IS DISTINCT FROM 'on' "
+            + "AND pg_current_xact_id_if_assigned() IS NULL THEN RAISE '" + ROLLED_BACK + "'; END IF; END $$";
+
     /** DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These take none. */
     private static final Pattern PREAMBLE = Pattern.compile(
             "(?is)(?:\\s|--[^\\n]*\\n|/\\*[^*]*\\*/)*+(?:SET|SHOW|LOCK|SAVEPOINT|RELEASE|ROLLBACK)\\b(?!.*;\\s*(?:COMMIT|END)\\b)");
@@ -31,6 +38,7 @@ final class Guard {
 
     private final Connection connection;
     private final Connection watched;
+    private boolean marked;
     private boolean declared;
     /** A savepoint's rollback takes the cursors that were declared in it. */
     private boolean mayBeGone;
@@ -46,7 +54,10 @@ final class Guard {
     }
 
     /** Allows the commit. It fails if the work has ended the transaction in SQL. */
-    void close() throws SQLException {
+    void close(boolean succeeded) throws SQLException {
+        if (succeeded && marked) {
+            execute(REQUIRE_WORK);
+        }
         if (declared) {
             declare();
             execute("CLOSE idem_guard");
@@ -77,9 +88,11 @@ final class Guard {
                 declared &= first != null;
                 mayBeGone = true;
             }
+            case "setSavepoint" -> mark();
             case "getCopyAPI", "getLargeObjectAPI" -> declare();
             case "prepareStatement", "prepareCall", "addBatch", "execute", "executeQuery", "executeUpdate", "executeLargeUpdate" -> {
                 if (first instanceof String sql) {
+                    mark();
                     if (!PREAMBLE.matcher(sql).lookingAt()) {
                         declare();
                     }
@@ -96,7 +109,16 @@ final class Guard {
         }
     }
 
+    /** Not before the work's first statement: until then, the driver can set the isolation level. */
+    private void mark() throws SQLException {
+        if (!marked) {
+            execute(MARK);
+            marked = true;
+        }
+    }
+
     private void declare() throws SQLException {
+        mark();
         if (!declared || mayBeGone) {
             execute(declared ? DECLARE_IF_GONE : DECLARE);
             declared = true;

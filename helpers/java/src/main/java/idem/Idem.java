@@ -47,7 +47,7 @@ public final class Idem {
             Guard guard = new Guard(connection);
             Response response = Objects.requireNonNull(work.run(guard.connection()), "idem: the work must return a Response, not null");
             if (response.status() < 500) {
-                guard.close();
+                guard.close(response.status() < 400);
                 finish(connection, requestHeader, response);
                 transaction.commit();
             }
