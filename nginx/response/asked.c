@@ -116,8 +116,9 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
 
 
 /*
- * A 404 means "never executed", unless a declared outcome contradicts that.
- * Of the lists only "idempotency_unknown" can: by default, 404 is "executed".
+ * A 404 means "never executed", unless the backend contradicts that, or the
+ * configuration calls it "unknown".  Its "executed" is meant for the guarded
+ * route, where that is the default for 404.
  */
 
 static enum idem_judgement
@@ -128,11 +129,11 @@ ngx_http_idempotency_ask_not_found(ngx_http_idempotency_exec_t *ask)
 
     e = &ask->evidence;
 
-    outcome = (e->said != IDEM_JUDGED_NONE) ? e->said : e->configured;
-
-    if (outcome == IDEM_JUDGED_EXECUTED) {
+    if (e->said == IDEM_JUDGED_EXECUTED) {
         return IDEM_JUDGED_UNKNOWN;
     }
+
+    outcome = (e->said != IDEM_JUDGED_NONE) ? e->said : e->configured;
 
     if (outcome == IDEM_JUDGED_NONE) {
         outcome = ngx_http_idempotency_status_means(ask->conf,

@@ -426,7 +426,7 @@ def mapped(outcome):
 
 
 @pytest.mark.parametrize("script,extra,outcome", [
-    ("", "idempotency_outcome $outcome;", "unknown"), ("", "idempotency_outcome $outcome;", "executed"),
+    ("", "idempotency_outcome $outcome;", "unknown"),
     ("", "idempotency_unknown 404 502;", "''"), ("", "idempotency_unknown 4xx 502;", "''"),
     ("h=Idempotency-Outcome:unknown", "idempotency_outcome $outcome;", "not-executed"), ("h=Idempotency-Outcome:executed", "", "''")])
 def test_a_404_that_is_declared_unknown_or_executed_keeps_the_doubt(asking, tally, key, script, extra, outcome):
@@ -438,7 +438,7 @@ def test_a_404_that_is_declared_unknown_or_executed_keeps_the_doubt(asking, tall
 
 @pytest.mark.parametrize("script,extra,outcome", [
     ("", "idempotency_retryable 3xx 4xx 500; idempotency_unknown 408 5xx;", "''"),  # as in the webhook contracts
-    ("", "idempotency_correctable 404;", "''"), ("", "idempotency_outcome $outcome;", "''"),
+    ("", "idempotency_correctable 404;", "''"), ("", "idempotency_outcome $outcome;", "''"), ("", "idempotency_outcome $outcome;", "executed"),
     ("", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "not-executed"),
     ("h=Idempotency-Outcome:not-executed", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "unknown")])
 def test_any_other_404_executes_the_retry(asking, tally, key, script, extra, outcome):
