@@ -40,7 +40,7 @@ def all_but(paths: Sequence[str]) -> list[str]:
     return ["tests/e2e", *(f"--ignore={path}" for path in paths)]
 
 
-CORE = files("keys scope_and_fingerprint replay_identity outcomes judgement corrections races waiters internal_redirects routing client_gone config")
+CORE = files("keys scope_and_fingerprint replay_identity outcomes judgement corrections races waiters internal_redirects routing second_backend client_gone config")
 # These mostly wait, so they get a lane of their own.
 OUTAGES = files("outages redis_sentinel redis_cluster")
 # To fill the late store takes too long, and memory is measured elsewhere.
@@ -50,12 +50,12 @@ LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone 
 PARSERS = files("keys scope_and_fingerprint tokens token_shapes bodies")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
 SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters backends routing streams ask"),
-             *files("token_rotation key_sources jsonrpc answers contracts webhooks scope_former scope_unverified scope_tenants"),
+             *files("token_rotation key_sources jsonrpc answers contracts webhooks scope_former scope_unverified scope_tenants scope_early key_warnings second_backend client_gone valid_json"),
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
-OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing streams")
+OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing second_backend streams scope_early")
 # What the module for "idem serve" does inside nginx.
-SERVE = files("serve_routes serve_traffic serve_names serve_lifecycle")
+SERVE = files("serve_routes serve_traffic serve_names serve_lifecycle serve_log")
 # Tests on a minimal Debian and of deployments need root, and have parts of their own.
 INSTALLED = ["tests/installed", "-k", "not test_debian_ and not test_deploy_"]
 # Keeps a server busy for a minute, so it does not share one with other stories.
