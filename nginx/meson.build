@@ -29,6 +29,7 @@ module_sources = files(
   'base/fields.c',
   'base/lookup.c',
   'base/orphans.c',
+  'base/scratch.c',
   'base/state.c',
   'base/text.c',
   'base/turn.c',

@@ -67,6 +67,16 @@ typedef struct {
 } ngx_http_idempotency_text_t;
 
 
+/* What a request had before ngx_http_idempotency_scratch_begin(). */
+typedef struct {
+    ngx_http_variable_value_t  *variables;
+    int                        *captures;
+    u_char                     *captures_data;
+    ngx_uint_t                  ncaptures;
+    ngx_uint_t                  realloc_captures;
+} ngx_http_idempotency_scratch_t;
+
+
 typedef ngx_int_t (*ngx_http_idempotency_as_pt)(ngx_conf_t *cf, void *data);
 
 
@@ -202,6 +212,13 @@ void ngx_http_idempotency_orphans_init(ngx_module_t *http2,
     ngx_module_t *http3);
 ngx_int_t ngx_http_idempotency_add_orphan(ngx_http_request_t *r);
 ngx_int_t ngx_http_idempotency_check_orphans(ngx_http_request_t *r);
+
+/* scratch.c */
+
+ngx_int_t ngx_http_idempotency_scratch_begin(ngx_http_request_t *r,
+    ngx_http_idempotency_scratch_t *scratch);
+void ngx_http_idempotency_scratch_end(ngx_http_request_t *r,
+    ngx_http_idempotency_scratch_t *scratch);
 
 /* state.c */
 

@@ -233,61 +233,26 @@ enum idem_judgement
 ngx_http_idempotency_configured(ngx_http_idempotency_exec_t *ex,
     ngx_http_complex_value_t *outcome)
 {
-    size_t                      size;
-    ngx_int_t                   rc;
-    ngx_str_t                   word;
-    ngx_uint_t                  err_status;
-    ngx_http_request_t         *r;
-    ngx_http_variable_value_t  *variables, *copy;
-    ngx_http_core_main_conf_t  *cmcf;
-#if (NGX_PCRE)
-    int                        *captures;
-    u_char                     *captures_data;
-    ngx_uint_t                  ncaptures, realloc_captures;
-#endif
+    ngx_int_t                        rc;
+    ngx_str_t                        word;
+    ngx_uint_t                       err_status;
+    ngx_http_request_t              *r;
+    ngx_http_idempotency_scratch_t   scratch;
 
     r = ex->request;
-    cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
 
-    size = cmcf->variables.nelts * sizeof(ngx_http_variable_value_t);
-
-    copy = ngx_palloc(r->pool, size);
-    if (copy == NULL) {
+    if (ngx_http_idempotency_scratch_begin(r, &scratch) != NGX_OK) {
         return IDEM_JUDGED_UNKNOWN;
     }
 
-    ngx_memcpy(copy, r->variables, size);
-
-    variables = r->variables;
     err_status = r->err_status;
-
-    r->variables = copy;
     r->err_status = ex->evidence.status;
-
-#if (NGX_PCRE)
-
-    /* a "map" must leave $1 to the location that is about to use it */
-
-    captures = r->captures;
-    captures_data = r->captures_data;
-    ncaptures = r->ncaptures;
-    realloc_captures = r->realloc_captures;
-
-    r->realloc_captures = 1;
-
-#endif
 
     rc = ngx_http_complex_value(r, outcome, &word);
 
-#if (NGX_PCRE)
-    r->captures = captures;
-    r->captures_data = captures_data;
-    r->ncaptures = ncaptures;
-    r->realloc_captures = realloc_captures;
-#endif
-
-    r->variables = variables;
     r->err_status = err_status;
+
+    ngx_http_idempotency_scratch_end(r, &scratch);
 
     if (rc != NGX_OK) {
         return IDEM_JUDGED_UNKNOWN;
