@@ -138,7 +138,8 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "are refused"),
         ngx_string("read $%s only in a location that has "
                    "\"idempotency_token\": move each \"set\" or \"if\" that "
-                   "uses it there, also if it does so through a \"map\"") },
+                   "uses it there, also if it does so through a \"map\", and "
+                   "leave none in \"server\"") },
 
     [NGX_HTTP_IDEMPOTENCY_KEY_NOT_FOUND] = {
         "key-not-found",

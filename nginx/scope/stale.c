@@ -18,18 +18,28 @@
     (ngx_http_idempotency_is_name(ch) || (ch) == '.')
 
 
+/* A token's variable that was read without its verified value. */
+typedef struct {
+    ngx_uint_t  index;
+    ngx_uint_t  unverified;  /* no location has given it a value */
+    ngx_uint_t  in_vain;     /* it was read only under "idempotency_token off" */
+    ngx_uint_t  rewritten;   /* arguments or headers have changed since */
+} ngx_http_idempotency_missed_t;
+
+
 static ngx_int_t ngx_http_idempotency_find_missed(
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_reads_t *reads,
-    ngx_str_t *scope, ngx_uint_t *missed);
+    ngx_str_t *scope, ngx_http_idempotency_missed_t *missed);
 static ngx_uint_t ngx_http_idempotency_ignores_jwt(ngx_http_request_t *r,
     ngx_str_t *scope);
 static ngx_uint_t ngx_http_idempotency_has_word(ngx_str_t *text,
     ngx_str_t *word);
 static ngx_int_t ngx_http_idempotency_find_stale(
     ngx_http_idempotency_ctx_t *ctx, ngx_http_complex_value_t *expression,
-    ngx_uint_t missed, ngx_uint_t rewritten, ngx_uint_t *stale);
-static ngx_uint_t ngx_http_idempotency_is_reproduced(
-    ngx_http_variable_value_t *used, ngx_http_variable_value_t *again);
+    ngx_http_idempotency_missed_t *missed, ngx_uint_t *stale);
+static ngx_uint_t ngx_http_idempotency_may_be_stale(ngx_http_request_t *r,
+    ngx_http_variable_t *v, ngx_http_variable_value_t *used,
+    ngx_http_variable_value_t *again, ngx_uint_t rewritten);
 
 
 /*
@@ -41,12 +51,13 @@ ngx_int_t
 ngx_http_idempotency_check_stale(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_complex_value_t *expression, ngx_str_t *scope)
 {
-    ngx_int_t                      rc;
-    ngx_uint_t                     missed, stale, rewritten;
-    ngx_http_request_t            *r;
-    ngx_http_variable_t           *v;
-    ngx_http_core_main_conf_t     *cmcf;
-    ngx_http_idempotency_reads_t  *reads;
+    ngx_int_t                       rc;
+    ngx_uint_t                      stale;
+    ngx_http_request_t             *r;
+    ngx_http_variable_t            *v;
+    ngx_http_core_main_conf_t      *cmcf;
+    ngx_http_idempotency_reads_t   *reads;
+    ngx_http_idempotency_missed_t   missed;
 
     r = ctx->request;
 
@@ -58,11 +69,7 @@ ngx_http_idempotency_check_stale(ngx_http_idempotency_ctx_t *ctx,
     rc = ngx_http_idempotency_find_missed(ctx, reads, scope, &missed);
 
     if (rc == NGX_OK) {
-        rewritten = (reads->checksum
-                     != ngx_http_idempotency_request_checksum(r));
-
-        rc = ngx_http_idempotency_find_stale(ctx, expression, missed,
-                                             rewritten, &stale);
+        rc = ngx_http_idempotency_find_stale(ctx, expression, &missed, &stale);
     }
 
     if (rc != NGX_OK) {
@@ -74,25 +81,31 @@ ngx_http_idempotency_check_stale(ngx_http_idempotency_ctx_t *ctx,
 
     ngx_http_idempotency_warn_about(r, ctx->conf->watch,
                                     NGX_HTTP_IDEMPOTENCY_TOKEN_READ_EARLY,
-                                    &v[missed].name);
+                                    &v[missed.index].name);
 
     ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                   "idempotency: the scope is refused, because it depends on "
                   "$%V, and $%V was read before the token was verified",
-                  &v[stale].name, &v[missed].name);
+                  &v[stale].name, &v[missed.index].name);
 
-    return ctx->conf->observe ? NGX_OK : NGX_ERROR;
+    if (ctx->conf->observe) {
+        return NGX_OK;
+    }
+
+    /* an "error_page" for 500 could lead the request to a backend, unguarded */
+
+    r->error_page = 1;
+
+    return NGX_ERROR;
 }
 
 
-/*
- * NGX_OK: *missed is the index of a token's variable that was read without its
- * verified value, which the scope lacks.  NGX_DECLINED: there is none.
- */
+/* NGX_OK: the scope lacks the value of *missed.  NGX_DECLINED: there is none. */
 
 static ngx_int_t
 ngx_http_idempotency_find_missed(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_reads_t *reads, ngx_str_t *scope, ngx_uint_t *missed)
+    ngx_http_idempotency_reads_t *reads, ngx_str_t *scope,
+    ngx_http_idempotency_missed_t *missed)
 {
     ngx_str_t                          value;
     ngx_uint_t                         i, is_missed;
@@ -111,32 +124,35 @@ ngx_http_idempotency_find_missed(ngx_http_idempotency_ctx_t *ctx,
     for (i = 0; i < mcf->token_vars.nelts; i++) {
         read = &reads->each[i];
 
-        if (!read->done) {
-            continue;
-        }
+        /* without a verifier here, an earlier location's value counts */
 
-        if (ngx_http_idempotency_token_value(r, verifier, i, &value) != NGX_OK)
+        value = read->verified;
+
+        if (verifier
+            && ngx_http_idempotency_token_value(r, verifier, i, &value)
+               != NGX_OK)
         {
             return NGX_ERROR;
         }
 
-        if (verifier == NULL) {
-            is_missed = !read->varied && read->last.len == 0
+        if (value.len == 0) {
+            is_missed = read->empty && verifier == NULL
                         && ngx_http_idempotency_ignores_jwt(r, scope);
 
-        } else if (value.len == 0) {
-            is_missed = 0;
-
-        } else if (ngx_http_idempotency_equal(&read->last, &value)) {
-            is_missed = read->varied
+        } else if (ngx_http_idempotency_equal(&read->verified, &value)) {
+            is_missed = (read->empty || read->varied)
                         && !ngx_http_idempotency_has_word(scope, &value);
 
         } else {
-            is_missed = 1;
+            is_missed = read->empty || read->verified.len;
         }
 
         if (is_missed) {
-            *missed = var[i].index;
+            missed->index = var[i].index;
+            missed->unverified = (value.len == 0);
+            missed->in_vain = missed->unverified && !read->early;
+            missed->rewritten = (reads->checksum
+                                 != ngx_http_idempotency_request_checksum(r));
             return NGX_OK;
         }
     }
@@ -146,33 +162,41 @@ ngx_http_idempotency_find_missed(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Where no token is verified, a "map" may well fall back on an API key, a login
- * or the token itself.  Otherwise a request with a JWT has lost its caller.
+ * Where no token is verified, a "map" may well fall back on an API key or the
+ * token itself.  Otherwise a request with a JWT has lost its caller.
  */
 
 static ngx_uint_t
 ngx_http_idempotency_ignores_jwt(ngx_http_request_t *r, ngx_str_t *scope)
 {
-    ngx_str_t         jwt;
-    ngx_table_elt_t  *h;
+    ngx_str_t                           jwt, rest;
+    ngx_uint_t                          i;
+    ngx_http_idempotency_bearer_t       bearer;
+    ngx_http_idempotency_verifier_t   **verifiers;
+    ngx_http_idempotency_main_conf_t   *mcf;
 
-    h = r->headers_in.authorization;
+    /* without sources, it looks in "Authorization" */
 
-    if (h == NULL || ngx_http_idempotency_has_login(r)) {
-        return 0;
+    static ngx_http_idempotency_verifier_t  plain;
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+    verifiers = mcf->verifiers.elts;
+
+    for (i = 0; i <= mcf->verifiers.nelts; i++) {
+        bearer.verifier = (i < mcf->verifiers.nelts) ? verifiers[i] : &plain;
+
+        /* "eyJ" is the base64url of a brace, a quote and a letter */
+
+        if (ngx_http_idempotency_find_token(r, &bearer, &jwt)
+            == NGX_HTTP_IDEMPOTENCY_JWT_OK
+            && ngx_http_idempotency_after(&jwt, "eyJ", &rest)
+            && !ngx_http_idempotency_has_word(scope, &jwt))
+        {
+            return 1;
+        }
     }
 
-    /* the base64url of a brace, a quote and a letter */
-
-    jwt.data = ngx_strnstr(h->value.data, " eyJ", h->value.len);
-    if (jwt.data == NULL) {
-        return 0;
-    }
-
-    jwt.data++;
-    jwt.len = h->value.data + h->value.len - jwt.data;
-
-    return !ngx_http_idempotency_has_word(scope, &jwt);
+    return 0;
 }
 
 
@@ -199,46 +223,56 @@ ngx_http_idempotency_has_word(ngx_str_t *text, ngx_str_t *word)
 
 
 /*
- * Evaluates the expression once more, without the values that nginx has cached,
- * and then puts those back.  A variable that has a value again was read.
+ * Evaluates the expression once more, without the values that nginx has cached.
+ * A variable that has a value again was read.
  * NGX_OK: *stale is the index of one that may hold an early read's result.
  */
 
 static ngx_int_t
 ngx_http_idempotency_find_stale(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_complex_value_t *expression, ngx_uint_t missed,
-    ngx_uint_t rewritten, ngx_uint_t *stale)
+    ngx_http_complex_value_t *expression, ngx_http_idempotency_missed_t *missed,
+    ngx_uint_t *stale)
 {
-    size_t                      size;
-    ngx_int_t                   rc;
-    ngx_str_t                   value;
-    ngx_uint_t                  i, is_stale;
-    ngx_http_request_t         *r;
-    ngx_http_variable_t        *v;
-    ngx_http_variable_value_t  *used, *again;
-    ngx_http_core_main_conf_t  *cmcf;
+    ngx_int_t                        rc;
+    ngx_str_t                        value;
+    ngx_log_t                       *log;
+    ngx_uint_t                       i, level, is_stale;
+    ngx_http_request_t              *r;
+    ngx_http_variable_t             *v;
+    ngx_http_variable_value_t       *used, *again;
+    ngx_http_core_main_conf_t       *cmcf;
+    ngx_http_idempotency_scratch_t   scratch;
 
     r = ctx->request;
 
     cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
     v = cmcf->variables.elts;
 
-    size = cmcf->variables.nelts * sizeof(ngx_http_variable_value_t);
+    used = r->variables;
 
-    again = ngx_pcalloc(r->pool, size);
-    if (again == NULL) {
+    if (ngx_http_idempotency_scratch_begin(r, &scratch) != NGX_OK) {
         return NGX_ERROR;
     }
 
-    used = r->variables;
+    again = r->variables;
+    ngx_memzero(again, cmcf->variables.nelts * sizeof(*again));
 
-    r->variables = again;
+    /* nginx would warn of each variable of "set" as uninitialized */
+
+    log = r->connection->log;
+    level = log->log_level;
+    log->log_level = ngx_min(level, NGX_LOG_ERR);
+
     rc = ngx_http_idempotency_expand(ctx, expression, &value);
-    r->variables = used;
+
+    log->log_level = level;
+    ngx_http_idempotency_scratch_end(r, &scratch);
 
     if (rc != NGX_OK) {
         return NGX_ERROR;
     }
+
+    rc = NGX_DECLINED;
 
     for (i = 0; i < cmcf->variables.nelts; i++) {
 
@@ -246,41 +280,67 @@ ngx_http_idempotency_find_stale(ngx_http_idempotency_ctx_t *ctx,
             continue;
         }
 
-        if (i == missed) {
-            is_stale = again[i].not_found;
+        /* the scope has fallen back on a login */
 
-        } else if (v[i].flags & NGX_HTTP_VAR_PREFIX) {
-
-            /* such as $http_x and $arg_x, unless "set" has replaced them */
-
-            is_stale = rewritten
-                       || (used[i].valid && !used[i].not_found && used[i].len
-                           && !ngx_http_idempotency_is_reproduced(&used[i],
-                                                                  &again[i]));
-
-        } else {
-            is_stale = (v[i].flags & NGX_HTTP_VAR_CHANGEABLE)
-                       && !ngx_http_idempotency_is_reproduced(&used[i],
-                                                              &again[i]);
+        if (missed->unverified && !used[i].not_found && used[i].len
+            && ngx_http_idempotency_is_from_login(r, &v[i]))
+        {
+            return NGX_DECLINED;
         }
 
+        /* an inherited "limit_req" may read the token in vain */
+
+        is_stale = (i == missed->index)
+                   ? again[i].not_found
+                   : !missed->in_vain
+                     && ngx_http_idempotency_may_be_stale(r, &v[i], &used[i],
+                                                 &again[i], missed->rewritten);
         if (is_stale) {
             *stale = i;
-            return NGX_OK;
+            rc = NGX_OK;
         }
     }
 
-    return NGX_DECLINED;
+    return rc;
 }
 
 
-/* A variable that only gets its value from "set" or its like is empty again. */
-
 static ngx_uint_t
-ngx_http_idempotency_is_reproduced(ngx_http_variable_value_t *used,
-    ngx_http_variable_value_t *again)
+ngx_http_idempotency_may_be_stale(ngx_http_request_t *r, ngx_http_variable_t *v,
+    ngx_http_variable_value_t *used, ngx_http_variable_value_t *again,
+    ngx_uint_t rewritten)
 {
-    return used->valid && !used->not_found && !again->not_found
-           && again->len && again->len == used->len
-           && ngx_memcmp(again->data, used->data, used->len) == 0;
+    ngx_uint_t  same;
+
+    if (ngx_http_idempotency_key_is(v->name, "uri")
+        || ngx_http_idempotency_key_is(v->name, "document_uri"))
+    {
+        return r->internal;
+    }
+
+    same = used->valid && !used->not_found && !again->not_found
+           && again->len == used->len
+           && (used->len == 0
+               || ngx_memcmp(again->data, used->data, used->len) == 0);
+
+    if (v->flags & NGX_HTTP_VAR_PREFIX) {
+
+        /* such as $http_x and $arg_x, unless "set" has replaced them */
+
+        return rewritten || (!same && !used->not_found && used->len);
+    }
+
+    if (!(v->flags & NGX_HTTP_VAR_CHANGEABLE)) {
+        return 0;
+    }
+
+    /*
+     * A variable that only "set" or its like fills is empty again.  So an empty
+     * value counts only if it is the very constant that a "map" gave before.
+     */
+
+    return !same
+           || (used->len == 0
+               && (again->data != used->data
+                   || again->data == ngx_http_variable_null_value.data));
 }

@@ -22,6 +22,7 @@ ngx_http_idempotency_note_read(ngx_http_request_t *r,
     ngx_pool_cleanup_t                *cln;
     ngx_http_idempotency_read_t       *read;
     ngx_http_idempotency_reads_t      *reads;
+    ngx_http_idempotency_loc_conf_t   *conf;
     ngx_http_idempotency_main_conf_t  *mcf;
 
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
@@ -52,10 +53,18 @@ ngx_http_idempotency_note_read(ngx_http_request_t *r,
 
     read = &reads->each[n];
 
-    read->varied |= read->done
-                    && !ngx_http_idempotency_equal(&read->last, value);
-    read->last = *value;
-    read->done = 1;
+    if (value->len == 0) {
+        conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+
+        read->empty = 1;
+        read->early |= !conf->token_off;
+
+        return NGX_OK;
+    }
+
+    read->varied |= read->verified.len
+                    && !ngx_http_idempotency_equal(&read->verified, value);
+    read->verified = *value;
 
     return NGX_OK;
 }

@@ -132,9 +132,10 @@ typedef struct {
 
 /* The reads of one of the token's variables during a request. */
 typedef struct {
-    ngx_str_t                        last;     /* what the last one got */
-    unsigned                         done:1;   /* there was one */
-    unsigned                         varied:1; /* an earlier one got another */
+    ngx_str_t                        verified; /* the last value, if any */
+    unsigned                         empty:1;  /* one found no value */
+    unsigned                         early:1;  /* outside "idempotency_token off" */
+    unsigned                         varied:1; /* one found another value */
 } ngx_http_idempotency_read_t;
 
 

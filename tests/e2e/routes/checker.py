@@ -182,7 +182,7 @@ class Trial:
     def is_whole(self, now):
         body = now.response.body.decode()
         if now.broke:
-            assert any(visit.reply.fault and (visit.reply.stream or visit.reply.size >= MAX_RESPONSE or self.lacks_scope(now))
+            assert any(visit.reply.fault and (visit.reply.stream or visit.reply.size >= MAX_RESPONSE)
                        for visit in now.visits), "no answer"
         for location, _, number in MARK.findall(body):
             script, _ = self.backend.requests[int(number)]

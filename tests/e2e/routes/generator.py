@@ -258,9 +258,10 @@ class Route:
                   "each": [location.lines for location in locations]}
         variable = self.pick("$cookie_user", "$idempotency_caller", "$idempotency_caller", "$subject")
         self.has_token = variable != "$cookie_user"
-        token_level = self.pick("http", "server", "each", "each") if self.has_token else "http"
+        token_level = self.pick("http", "server", "first", "each", "each") if self.has_token else "http"
         steps = []
-        for number in range(self.pick(0, 1, 1, 2, 3)):
+        # nginx -t refuses a token's variable as the scope of a location without the token.
+        for number in range(self.pick(token_level == "first", 1, 1, 2, 3)):
             value, variable = self.pick(variable, f'"$host {variable}"'), f"$step{number}"
             level = self.pick("http", "server", "first", "each")
             if level == "http":
@@ -274,7 +275,7 @@ class Route:
         for level, line in reversed(steps):
             for lines in levels[level]:
                 lines.insert(0, line)
-        self.reads_early = token_level == "each" and any(level != "each" for level, _ in steps)
+        self.reads_early = token_level == "first" or token_level == "each" and any(level != "each" for level, _ in steps)
 
         if self.has_token:
             self.http.append("idempotency_token_claim $subject /sub;")
@@ -288,8 +289,9 @@ class Route:
 
     def refusals(self):
         for location in self.locations:
-            # Only proxy_pass is inherited by limit_except.
-            if any(line.startswith("proxy_pass") for line in location.lines) and self.chance(0.1):
+            # Only proxy_pass is inherited by limit_except, and no set runs there.
+            words = {line.split()[0] for line in location.lines}
+            if "proxy_pass" in words and "set" not in words and self.chance(0.1):
                 location.lines.append("limit_except GET { auth_basic members; auth_basic_user_file users; }")
             if self.chance(0.15):
                 location.lines.append("error_page 401 403 /login;")
