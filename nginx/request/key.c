@@ -117,15 +117,42 @@ ngx_http_idempotency_find_former_key(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* No key, and none is required: known at once, if a field is to carry it. */
+/* No key, and none is required: known at once, if fields are to carry it. */
 
 ngx_uint_t
 ngx_http_idempotency_keyless(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    return !conf->required && conf->key->early
-           && ngx_http_idempotency_count_fields(r, conf->key->headers.elts)
-              == 0;
+    ngx_str_t                    *name;
+    ngx_uint_t                    i, j;
+    ngx_http_idempotency_key_t   *key;
+
+    if (conf->required) {
+        return 0;
+    }
+
+    if (conf->key->nparts == 0) {
+        return conf->key->early
+               && !ngx_http_idempotency_count_fields(r, conf->key->headers.elts);
+    }
+
+    for (i = 0; i < conf->key->nparts; i++) {
+        key = conf->key->parts[i].expression;
+
+        if (key == NULL || !key->fields) {
+            return 0;
+        }
+
+        name = key->headers.elts;
+
+        for (j = 0; j < key->headers.nelts; j++) {
+            if (ngx_http_idempotency_count_fields(r, &name[j])) {
+                return 0;
+            }
+        }
+    }
+
+    return 1;
 }
 
 

@@ -11,6 +11,7 @@ from harness import status
 from harness.client import Http1, request
 from harness.gateway import ROOT
 from harness.stores import line_to, own_server, store_line
+from harness.tokens import Signer, publish
 from harness.wait import wait_until
 
 RECIPE = re.search(r"### Other senders.*?```nginx location\n(.*?)```", pathlib.Path(ROOT, "docs/contracts.md").read_text(), re.S)[1]
@@ -141,7 +142,8 @@ def test_a_shopify_delivery_that_was_recorded_by_its_events_id_is_found(receiver
           'idempotency_namespace "$host $request_uri $http_x_shopify_shop_domain $http_x_shopify_topic" body;'
 
     def deliver(event, delivery):
-        return hook.post({}, [("X-Shopify-Event-Id", key + event), ("X-Shopify-Webhook-Id", key + delivery), ("X-Shopify-Topic", "a")]).read()
+        return hook.post({}, [("X-Shopify-Event-Id", key + event), ("X-Shopify-Webhook-Id", key + delivery), ("X-Shopify-Topic", "a"),
+                              ("Shopify-Webhook-Id", key + delivery), ("Shopify-Topic", "a")]).read()
 
     hook = receiver(shopify, old)
     assert not deliver("old", "1").replayed
@@ -149,6 +151,12 @@ def test_a_shopify_delivery_that_was_recorded_by_its_events_id_is_found(receiver
     assert hook.gateway.reload() == "reloaded"
     assert [deliver(*ids).replayed for ids in (("old", "1"), ("new", "2"), ("new", "3"), ("new", "2"))] == [True, False, False, True]
     assert tally.count() == 3
+
+
+@pytest.mark.parametrize("sender", [standard, shopify], ids=["standard", "shopify"])
+def test_a_request_without_an_id_needs_no_token(receiver, tmp_path, sender):
+    hook = receiver(sender, f"idempotency_token {publish(tmp_path / 'jwks.json', Signer('HS256').jwk)};")
+    assert (hook.post({"challenge": "c"}, []).read().status, hook.deliver("1").status) == (200, 401)
 
 
 def test_all_of_a_binary_cloudevents_data_is_compared(receiver, tally):
