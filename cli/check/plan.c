@@ -59,27 +59,28 @@ contract_place(const struct terms *terms, const struct request *request)
 
 /*
  * A pasted delivery gets no header that its sender does not send, or the receiver would pass for an id that
- * it never sees.  No name: the delivery is signed, and no header looks like an id.
+ * it never sees.  A bare body is no such delivery.  No name: no header looks like an id.
  */
 static struct place
 delivery_place(const struct terms *terms, const struct request *request)
 {
 	struct place place = {PLACE_HEADER, NULL};
 	enum idem_key_likeness best = IDEM_UNLIKE_KEY;
+	bool is_bare = true;
 
 	for (size_t i = 0; i < request->headers.count; i++) {
 		const struct header *header = &request->headers.at[i];
 		enum idem_key_likeness likeness =
 			idem_header_key_likeness((struct idem_bytes){header->name, strlen(header->name)});
 
+		is_bare &= strcasecmp(header->name, "Content-Type") == 0 ||
+		           strcasecmp(header->name, "Accept") == 0;
 		if (header->value != NULL && likeness > best) {
 			best = likeness;
 			place.name = header->name;
 		}
 	}
-	if (place.name != NULL || request_is_signed(request))
-		return place;
-	return terms->places[0];
+	return is_bare ? terms->places[0] : place;
 }
 
 static struct place

@@ -80,9 +80,10 @@ def test_a_pasted_delivery_gets_no_further_header(shop, nginx, name, headers, pa
     assert {field.lower() for request in api.requests for field in request.headers if field.lower().endswith("-id")} == {*map(str.lower, headers)}
 
 
-def test_a_signed_delivery_without_an_id_is_not_sent(shop):
+@pytest.mark.parametrize("header", ["Acme-Signature: 1", "X-Acme-Event: Push"])
+def test_a_delivery_without_an_id_is_not_sent(shop, header):
     api = shop()
-    said = run(api.url, "--contract", "standard-webhooks", *EVENT, "-H", "Acme-Signature: 1", "--yes", code=2)
+    said = run(api.url, "--contract", "standard-webhooks", *EVENT, "-H", header, "--yes", code=2)
     assert "finds the id in the header Webhook-Id, and this delivery has none" in said and not api.requests
 
 
