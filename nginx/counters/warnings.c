@@ -146,19 +146,21 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
         ngx_string("almost all requests pass unguarded, because they have no "
                    "key (their headers that look like one: %s); Idem looks "
                    "for it in %V"),
-        ngx_string("name the place where clients put their key in "
-                   "\"idempotency_key\" (idem serve: --set key=...), as "
-                   "$http_x_event_id names the header X-Event-Id; or have "
-                   "them send one"), 1 },
+        ngx_string("have clients send a key, or name what stays the same in "
+                   "their retries in this location's \"idempotency_key\", as "
+                   "$http_x_event_id names the header X-Event-Id (idem serve: "
+                   "--set 'PATH key=...', or for a contract "
+                   "--set 'contract PATH key=...')"), 1 },
 
     [NGX_HTTP_IDEMPOTENCY_BODY_VARIES] = {
         "body-varies",
         ngx_string("ids that were handled return with other bodies, and each "
                    "is executed again"),
-        ngx_string("unless these are different events, add \"ignore=POINTER\" "
-                   "for each member that changes between deliveries to "
+        ngx_string("if these are repeats, add \"ignore=POINTER\" for each "
+                   "member that changes between them to "
                    "\"idempotency_fingerprint_body json\", beside those of "
-                   "the contract (docs/contracts.md)"), 1 }
+                   "the contract; different events need no change "
+                   "(docs/contracts.md)"), 1 }
 };
 
 
@@ -355,7 +357,7 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
 }
 
 
-/* The warning no longer holds.  It is not given again before a reload. */
+/* The warning no longer holds.  It can be given again. */
 
 void
 ngx_http_idempotency_withdraw(ngx_http_request_t *r,
@@ -367,6 +369,7 @@ ngx_http_idempotency_withdraw(ngx_http_request_t *r,
 
     if (said->given && ngx_atomic_cmp_set(&said->given, 1, 0)) {
         ngx_http_idempotency_tell_doctor(r, watch, kind);
+        said->taken = 0;
     }
 }
 

@@ -67,8 +67,8 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
         found->detail = ctx->conf->key->json
                         ? "The key is a member of the request body, which is "
                           "not valid JSON."
-                        : "The key is a field of a form, and the request's "
-                          "Content-Type is not that of a form.";
+                        : "The key is a field of a form, and the request body "
+                          "is not a form.";
     }
 
     if (rc == NGX_DONE
@@ -134,6 +134,12 @@ ngx_http_idempotency_keyless(ngx_http_request_t *r,
     if (conf->key->nparts == 0) {
         return conf->key->early
                && !ngx_http_idempotency_count_fields(r, conf->key->headers.elts);
+    }
+
+    /* of several parts, only an event's id is looked for before the token */
+
+    if (!conf->key_space_body || conf->jsonrpc) {
+        return 0;
     }
 
     for (i = 0; i < conf->key->nparts; i++) {

@@ -14,12 +14,14 @@
 #include "../../src/engine/key_header.h"
 
 
-/* The balance at the start, and what a key adds. */
 #define NGX_HTTP_IDEMPOTENCY_KEY_CREDIT  100
-
-/* Above the start: where a warning is withdrawn, and where saving stops. */
-#define NGX_HTTP_IDEMPOTENCY_KEYS_FOUND  300
 #define NGX_HTTP_IDEMPOTENCY_CREDIT_MAX  10000
+
+/* So far below its start the balance runs out; so far above, that is undone. */
+#define NGX_HTTP_IDEMPOTENCY_MARGIN      300
+
+/* Below the start, a header such as Svix-Id takes so much. */
+#define NGX_HTTP_IDEMPOTENCY_MISSED_KEY  3
 
 
 static void ngx_http_idempotency_note_candidate(
@@ -33,7 +35,8 @@ ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
 {
     ngx_str_t                      names;
     ngx_table_elt_t               *h;
-    ngx_atomic_int_t               balance;
+    ngx_atomic_int_t               balance, cost;
+    enum idem_key_likeness         likeness;
     ngx_http_request_t            *r;
     ngx_http_idempotency_said_t   *said;
     ngx_http_idempotency_watch_t  *watch;
@@ -53,7 +56,12 @@ ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
                                         NGX_HTTP_IDEMPOTENCY_KEY_CREDIT);
         }
 
-        if (balance >= NGX_HTTP_IDEMPOTENCY_KEYS_FOUND) {
+        if (balance >= NGX_HTTP_IDEMPOTENCY_MARGIN && said->given) {
+
+            /* so that the warning does not come and go near the threshold */
+
+            said->count = NGX_HTTP_IDEMPOTENCY_CREDIT_MAX;
+
             ngx_http_idempotency_withdraw(r, watch,
                                           NGX_HTTP_IDEMPOTENCY_KEY_NOT_FOUND);
         }
@@ -63,7 +71,7 @@ ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
 
     /* strangers, whom the backend refuses, must not raise the warning */
 
-    if (!ctx->lacks_key || balance <= -NGX_HTTP_IDEMPOTENCY_KEY_CREDIT
+    if (!ctx->lacks_key || balance <= -NGX_HTTP_IDEMPOTENCY_MARGIN
         || r->headers_out.status == 0
         || r->headers_out.status >= NGX_HTTP_BAD_REQUEST
         || r->err_status >= NGX_HTTP_BAD_REQUEST)
@@ -71,20 +79,26 @@ ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
         return;
     }
 
-    balance = (ngx_atomic_int_t) ngx_atomic_fetch_add(&said->count, -1) - 1;
+    cost = 1;
 
-    if (balance >= 0 || said->taken) {
-        return;
-    }
+    if (balance <= 0) {
+        ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+            likeness = idem_header_key_likeness(
+                                         ngx_http_idempotency_bytes(&h->key));
 
-    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+            if (likeness != IDEM_UNLIKE_KEY) {
+                ngx_http_idempotency_note_candidate(watch, &h->key);
+            }
 
-        if (idem_header_key_likeness(ngx_http_idempotency_bytes(&h->key))) {
-            ngx_http_idempotency_note_candidate(watch, &h->key);
+            if (likeness == IDEM_LIKE_KEY) {
+                cost = NGX_HTTP_IDEMPOTENCY_MISSED_KEY;
+            }
         }
     }
 
-    if (balance > -NGX_HTTP_IDEMPOTENCY_KEY_CREDIT) {
+    balance = (ngx_atomic_int_t) ngx_atomic_fetch_add(&said->count, -cost);
+
+    if (balance - cost > -NGX_HTTP_IDEMPOTENCY_MARGIN) {
         return;
     }
 

@@ -199,7 +199,11 @@ ngx_http_idempotency_read_form(ngx_http_request_t *r,
         return value->data ? NGX_OK : NGX_ERROR;
 
     case IDEM_FORM_ABSENT:
-        ctx->body_parsed = 1;
+
+        /* curl and others send JSON with the type of a form by default */
+
+        ctx->body_parsed |= ctx->text.len && ctx->text.data[0] != '{'
+                            && ctx->text.data[0] != '[';
         return NGX_DONE;
 
     case IDEM_FORM_OTHER_TYPE:

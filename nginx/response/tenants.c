@@ -167,14 +167,7 @@ ngx_http_idempotency_watch_body(ngx_http_request_t *r,
     conf = ctx->conf;
     said = &conf->watch->said[NGX_HTTP_IDEMPOTENCY_BODY_VARIES];
 
-    /*
-     * A key and a comparison that both replace the contract's are the recipe
-     * for other senders, whose key may be an order's id with many events.
-     */
-
     if (said->taken || ctx->outer
-        || (conf->plain && conf->plain->key == conf->key
-            && conf->plain->body_rules == conf->body_rules)
         || ngx_http_idempotency_expand(ctx, conf->key_space, &space) != NGX_OK)
     {
         return;
@@ -186,7 +179,10 @@ ngx_http_idempotency_watch_body(ngx_http_request_t *r,
     id.data = ctx->id.b;
     id.len = IDEM_ID_LEN;
 
+    /* a second slot remembers that this id has been counted */
+
     if (ngx_http_idempotency_other_tenant(ctx, about, &id)
+        && !ngx_http_idempotency_other_tenant(ctx, ~about, &id)
         && ngx_atomic_fetch_add(&said->count, 1) + 1
            >= NGX_HTTP_IDEMPOTENCY_RETURNS)
     {

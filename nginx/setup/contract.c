@@ -190,7 +190,7 @@ ngx_int_t
 ngx_http_idempotency_check_contract(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_str_t                   word, text, lost;
+    ngx_str_t                   word, text, lost, all;
     ngx_uint_t                  i;
     const char                 *p;
     struct idem_pointer        *member;
@@ -204,6 +204,7 @@ ngx_http_idempotency_check_contract(ngx_conf_t *cf,
     }
 
     ngx_str_null(&lost);
+    ngx_str_null(&all);
 
     for (p = conf->contract->text; idem_contract_next(&p, &directive); ) {
 
@@ -218,6 +219,7 @@ ngx_http_idempotency_check_contract(ngx_conf_t *cf,
             member = ngx_http_idempotency_pointer(cf, &text);
 
             if (member == NULL
+                || ngx_http_idempotency_append_word(cf, &all, &word) != NGX_OK
                 || (ngx_http_idempotency_compares(&conf->body, member)
                     && ngx_http_idempotency_append_word(cf, &lost, &word)
                        != NGX_OK))
@@ -233,7 +235,8 @@ ngx_http_idempotency_check_contract(ngx_conf_t *cf,
                       "\"%V\" replaces that of contract \"%s\", so a retry "
                       "that changes what the contract ignores counts as "
                       "another request; use \"json\" and add \"%V\"%s",
-                      &clcf->name, conf->contract->name, &lost,
+                      &clcf->name, conf->contract->name,
+                      conf->body.only_count ? &all : &lost,
                       conf->body.only_count ? " in the place of \"only=\"" : "");
     }
 

@@ -212,7 +212,7 @@ def test_the_policy_names_the_guarded_calls(guarded):
 @pytest.mark.memory_only("the store is not the subject")
 @pytest.mark.parametrize("name, rules, lost", [
     ("jsonrpc", "json ignore=/params/arguments/reason", "ignore=/id ignore=/params/_meta"),
-    ("jsonrpc", "json ignore=/id ignore=/params/_meta/trace", "ignore=/params/_meta"), ("jsonrpc", "json only=/params", "ignore=/params/_meta"),
+    ("jsonrpc", "json ignore=/id ignore=/params/_meta/trace", "ignore=/params/_meta"), ("jsonrpc", "json only=/params", "ignore=/id ignore=/params/_meta"),
     ("stripe-webhooks", "raw", "ignore=/pending_webhooks"), ("cloudevents", "json ignore=/time", "ignore=/traceparent ignore=/tracestate"),
     ("jsonrpc", "json ignore=/id ignore=/params", None), ("jsonrpc", "json only=/params/arguments", None), ("jsonrpc", "off", None),
     ("standard-webhooks", "raw", None)])

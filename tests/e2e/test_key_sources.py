@@ -220,9 +220,10 @@ def test_a_request_whose_optional_key_is_not_read_is_logged(guarded, tally, body
     ("body=/id", b'{"id":"k1","rate":NaN}', [], "not valid JSON"), ("body=/id", b'{"id":"k1"', [], "not valid JSON"),
     ("body=/id", b"id=k1", FORM, "not valid JSON"), ("body=/id", gzip.compress(b'{"id":"k1",}'), GZIP, "not valid JSON"),
     ("$http_x_id or body=/id", '{"id":"k1"}'.encode("utf-16"), [], "not valid JSON"),
-    ("form=id", b'{"id":"k1"}', [("Content-Type", "application/json")], "not that of a form"), ("form=id", b"id=k1", [], "not that of a form"),
+    ("form=id", b'{"id":"k1"}', [("Content-Type", "application/json")], "not a form"), ("form=id", b"id=k1", [], "not a form"),
+    ("body=/id or form=id", b'{"id":"k1","rate":NaN}', FORM, "not valid JSON"),
     ("body=/id", b"", [], None), ("body=/id", b"[]", [], None), ("body=/id or form=id", b"a=1", FORM, None),
-    ("form=id or body=/id", b"{}", [], None), ("$http_x_id", b"<xml>", [], None)], ids=range(12))
+    ("form=id or body=/id", b"{}", [], None), ("$http_x_id", b"<xml>", [], None)], ids=range(13))
 def test_each_body_that_cannot_be_read_is_logged_and_no_other(guarded, source, body, headers, reason):
     gateway = guarded(f"idempotency_key {source}; idempotency_required off;", workers=1)
     for how in ({}, {"chunked": True}, {"version": 2}):

@@ -44,16 +44,16 @@ def told(gateway, code):
     return warning
 
 
-@pytest.mark.parametrize("directives, sent, named, place", [
-    (OPTIONAL, "X-Idempotency-Key", "X-Idempotency-Key", "$http_idempotency_key"),
-    ("idempotency_contract github-webhooks;", "Acme-Delivery", "Acme-Delivery", "$http_x_github_delivery"),
-    (OPTIONAL + "idempotency_key body=/id or form=id;", "X-Request-Id", "X-Request-Id", "body=/id or form=id"),
-    ("idempotency_contract stripe-webhooks;", "X-Color", "none", "body=/id"),
+@pytest.mark.parametrize("directives, sent, named, place, count", [
+    (OPTIONAL, "X-Idempotency-Key", "X-Idempotency-Key", "$http_idempotency_key", 100),
+    ("idempotency_contract github-webhooks;", "Acme-Delivery", "Acme-Delivery", "$http_x_github_delivery", 100),
+    (OPTIONAL + "idempotency_key body=/id or form=id;", "X-Request-Id", "X-Request-Id", "body=/id or form=id", 300),
+    ("idempotency_contract stripe-webhooks;", "X-Color", "none", "body=/id", 300),
 ], ids=["default", "contract", "body", "no header"])
-def test_a_key_that_is_never_found_is_reported_with_both_places(guarded, directives, sent, named, place):
+def test_a_key_that_is_never_found_is_reported_with_both_places(guarded, directives, sent, named, place, count):
     gateway = guarded(directives, LOCATION)
     send(gateway, 50, header(sent))
-    send(gateway, 49, header(sent))
+    send(gateway, count - 51, header(sent))
     assert warnings(gateway) == []
     send(gateway, 20, header(sent))
     assert told(gateway, "key-not-found")["problem"].endswith(f"look like one: {named}); Idem looks for it in {place}")
@@ -72,7 +72,7 @@ def test_the_named_header_cures_it(guarded):
 @pytest.mark.parametrize("has_key", [lambda number: number % 50 == 49, lambda number: number < 3], ids=["rare", "then a batch"])
 def test_an_api_where_some_clients_send_keys_is_not_reported(guarded, has_key):
     gateway = guarded(OPTIONAL, LOCATION)
-    send(gateway, 300, lambda number: [("Idempotency-Key" if has_key(number) else "X-Request-Id", number), *NOISE])
+    send(gateway, 500, lambda number: [("Idempotency-Key" if has_key(number) else "X-Request-Id", number), *NOISE])
     assert warnings(gateway) == [] and "twice" not in gateway.log()
 
 
@@ -82,16 +82,16 @@ def test_an_api_where_some_clients_send_keys_is_not_reported(guarded, has_key):
     ids=["refused", "other method", "other call"])
 def test_requests_that_need_no_guard_do_not_count(guarded, directives, target):
     gateway = guarded(directives, LOCATION)
-    send(gateway, 110, body=lambda number: {"jsonrpc": "2.0", "id": number, "method": "ping"}, target=target)
+    send(gateway, 110, header("Svix-Id"), body=lambda number: {"jsonrpc": "2.0", "id": number, "method": "ping"}, target=target)
     assert warnings(gateway) == []
 
 
 def test_one_key_hides_nothing_but_several_withdraw_the_warning(guarded):
     gateway = guarded(OPTIONAL, LOCATION)
     send(gateway, 1, header("Idempotency-Key"))
-    send(gateway, 200)
+    send(gateway, 200, header("Svix-Id"))
     told(gateway, "key-not-found")
-    send(gateway, 5, header("Idempotency-Key", 1))
+    send(gateway, 8, header("Idempotency-Key", 1))
     assert warnings(gateway) == [] and not any("twice" in text for text in doctors(gateway, 0))
 
 
@@ -109,8 +109,8 @@ def test_events_that_return_with_other_bodies_are_reported_and_ignore_cures_it(g
     assert [deliver(cured, 1), deliver(cured, 2), warnings(cured)] == [0, 20, []]
 
 
-@pytest.mark.parametrize("directives, target", [
-    ("", "/a?status=500"), ("idempotency_key body=/id; idempotency_fingerprint_body json;", "/a")], ids=["failed", "recipe"])
-def test_events_that_must_run_again_are_not_reported(guarded, directives, target):
-    gateway = guarded("idempotency_contract stripe-webhooks;" + directives, LOCATION)
-    assert [deliver(gateway, 1, target), deliver(gateway, 2, target), warnings(gateway)] == [0, 0, []]
+def test_events_that_failed_and_one_id_with_many_events_are_not_reported(guarded):
+    gateway = guarded("idempotency_contract stripe-webhooks;", LOCATION)
+    assert [deliver(gateway, attempt, "/a?status=500") for attempt in (1, 2)] == [0, 0]
+    send(gateway, 30, body=lambda number: {"id": "order", "step": number})
+    assert warnings(gateway) == []
