@@ -135,7 +135,7 @@ ngx_http_idempotency_ask_not_found(ngx_http_idempotency_exec_t *ask)
 
     outcome = (e->said != IDEM_JUDGED_NONE) ? e->said : e->configured;
 
-    if (outcome == IDEM_JUDGED_NONE) {
+    if (outcome == IDEM_JUDGED_NONE || outcome == IDEM_JUDGED_EXECUTED) {
         outcome = ngx_http_idempotency_status_means(ask->conf,
                                                     NGX_HTTP_NOT_FOUND);
     }
@@ -168,9 +168,7 @@ ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
               ? ngx_http_idempotency_configured(ask, conf->outcome)
               : IDEM_JUDGED_NONE;
 
-    if (outcome == IDEM_JUDGED_NONE && conf->unknown != server->unknown
-        && ask->evidence.configured == IDEM_JUDGED_NONE)
-    {
+    if (outcome == IDEM_JUDGED_NONE && conf->unknown != server->unknown) {
         outcome = ngx_http_idempotency_status_means(conf, ask->evidence.status);
     }
 

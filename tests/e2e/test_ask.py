@@ -427,7 +427,7 @@ def mapped(outcome):
 
 @pytest.mark.parametrize("script,extra,outcome", [
     ("", "idempotency_outcome $outcome;", "unknown"),
-    ("", "idempotency_unknown 404 502;", "''"), ("", "idempotency_unknown 4xx 502;", "''"),
+    ("", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "executed"), ("", "idempotency_unknown 404 502;", "''"), ("", "idempotency_unknown 4xx 502;", "''"),
     ("h=Idempotency-Outcome:unknown", "idempotency_outcome $outcome;", "not-executed"), ("h=Idempotency-Outcome:executed", "", "''")])
 def test_a_404_that_is_declared_unknown_or_executed_keeps_the_doubt(asking, tally, key, script, extra, outcome):
     gateway = asking(f"status=404&{script}", extra, http=mapped(outcome))
@@ -449,9 +449,9 @@ def test_any_other_404_executes_the_retry(asking, tally, key, script, extra, out
 
 @pytest.mark.parametrize("directive", ["idempotency_outcome $outcome;", "idempotency_unknown 202 404;"])
 def test_the_location_that_asks_can_declare_an_answer_unknown(guarded, tally, key, directive):
-    gateway = guarded("idempotency_in_doubt ask=/asked; idempotency_fingerprint $uri;",
+    gateway = guarded("idempotency_in_doubt ask=/asked; idempotency_fingerprint $uri; idempotency_outcome $harmless;",
                       f"location = /asked {{ {directive} proxy_pass http://127.0.0.1:{tally.port}/asked?$http_x_script; }}",
-                      http=mapped("unknown"))
+                      http=mapped("unknown") + "map $status $harmless { 404 not-executed; }")
     doubt(gateway, key)
     for status in (404, 202):
         assert code(request(gateway, "/a", key, headers=[("X-Script", f"status={status}")])) == "outcome-unknown"
