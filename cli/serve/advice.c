@@ -1,8 +1,8 @@
-/* Notes on settings that do not fit a path's contract.  Each cure applies to exactly that contract's paths.
- */
+/* Notes on settings that reach more or fewer paths than they seem to.  Each cure names the exact paths. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "io/message.h"
 #include "io/text.h"
 #include "serve/plan.h"
 
@@ -46,11 +46,14 @@ note_inherited_callers(struct serve *serve, const struct block *route)
 	if (!serve_is_for_webhooks(contract) ||
 	    (!token && (scope == NULL || !serve_split_scope(scope).required)))
 		return true;
-	/* Without the token, nginx refuses a fallback scope, and any scope that uses the token's claims. */
+	/* Without the token, nginx refuses a fallback scope, and any (former) scope that uses the token's
+	 * claims. */
 	good = (!token || add_cure(&cure, contract, "token", "off")) &&
 	       (scope == NULL || add_cure(&cure, contract, "scope", "$host")) &&
 	       (inherited(route, "idempotency_fallback_scope", NULL) == NULL ||
 	        add_cure(&cure, contract, "fallback_scope", "off")) &&
+	       (!token || inherited(route, "idempotency_former_scope", NULL) == NULL ||
+	        add_cure(&cure, contract, "former_scope", "off")) &&
 	       words_add(&serve->notes, "webhooks to %.*s %s, add%s", (int)contract->path_len, contract->path,
 	                 token ? "get 401 unless they carry a token; if they have none"
 	                       : "are refused if their scope is empty; if they have no credentials",
@@ -111,44 +114,92 @@ admits_anybody(const struct directive *directive)
 	return !serve_split_scope(directive->value).required || strstr(directive->value, "$host") != NULL;
 }
 
-/* The contract for webhooks that was given for the same path as the directive, or NULL. */
+/* The --set for a path that gives the route this directive, if it lets anybody in.  Otherwise NULL. */
 static const struct directive *
-webhooks_beside(const struct plan *plan, const struct directive *directive)
+find_permissive(const struct block *route, const char *name)
 {
-	for (const struct directive *each = lookup_get(&plan->first, directive->path, directive->path_len);
-	     each != NULL && each->path_len == directive->path_len; each = each->next)
-		if (serve_is_for_webhooks(each))
-			return each;
-	return NULL;
+	const struct directive *found = plan_find(route, name);
+
+	return found != NULL && found->path_len > 0 && !found->in_contract && admits_anybody(found) ? found
+	                                                                                            : NULL;
 }
 
-/* A --set for the path of webhooks also reaches the API beside and below it.  Version 0.3 advised such a
- * --set. */
+/* exposed: a path outside the contracts for webhooks that the directive reaches too. */
 static bool
-note_escaped(struct serve *serve, const struct plan *plan, const struct block *route, const char *name)
+warn_of_escape(struct serve *serve, const struct directive *contract, const struct directive *directive,
+               const char *exposed)
 {
-	const struct directive *found = plan_find(route, name), *contract;
+	const char *name = directive->name + OWN_PREFIX_LEN;
 	char *cure = NULL;
 	bool good;
 
-	if (found == NULL || found->path_len == 0 || found->in_contract || !admits_anybody(found) ||
-	    serve_is_for_webhooks(route->contract))
+	/* A header's name on a shorter path is meant for the API. */
+	if (directive->path_len < contract->path_len && strstr(directive->value, "$http_") != NULL)
 		return true;
-	contract = webhooks_beside(plan, found);
-	if (contract == NULL)
-		return true;
-	name += OWN_PREFIX_LEN;
-	good = add_cure(&cure, contract, name, found->value) &&
+	good = add_cure(&cure, contract, name, directive->value) &&
 	       words_add(&serve->notes,
 	                 "warning: the %s that is set for %.*s also applies outside its contract, to %s*, "
 	                 "where one caller may get another's response; replace that --set with%s",
-	                 name, (int)found->path_len, found->path, route->path, cure);
+	                 name, (int)directive->path_len, directive->path, exposed, cure);
 	free(cure);
 	return good;
 }
 
+/* A --set for the path of webhooks also reaches the API beside and below it.  Version 0.3 advised one. */
+static bool
+note_escaped(struct serve *serve, const struct plan *plan, const char *name)
+{
+	const char **exposed = calloc(plan->count, sizeof *exposed);
+	bool good = true;
+
+	if (exposed == NULL)
+		return out_of_memory();
+	for (size_t i = 0; i < plan->paths.count; i++) {
+		struct block route = plan_route(plan, plan->paths.all[i], false);
+		const struct directive *found = find_permissive(&route, name);
+
+		if (found != NULL && !serve_is_for_webhooks(route.contract))
+			exposed[found->number] = route.path;
+	}
+	for (size_t i = 0; good && i < plan->paths.count; i++) {
+		struct block route = plan_route(plan, plan->paths.all[i], false);
+		const struct directive *found = find_permissive(&route, name);
+
+		if (found != NULL && exposed[found->number] != NULL && is_start_of_contract(&route) &&
+		    serve_is_for_webhooks(route.contract))
+			good = warn_of_escape(serve, route.contract, found, exposed[found->number]);
+	}
+	free(exposed);
+	return good;
+}
+
+/* A guard for "/orders/" covers "/orders" too, unless a --set has given that a location of its own. */
+static bool
+note_unguarded_twin(struct serve *serve, const struct plan *plan, const struct block *longer)
+{
+	size_t len = strlen(longer->path);
+	char *shorter = NULL;
+	struct block route;
+	bool good;
+
+	if (!longer->guarded || len == 1 || longer->path[len - 1] != '/' ||
+	    lookup_get(&plan->listed, longer->path, len - 1) == NULL)
+		return true;
+	if (!set_text(&shorter, "%.*s", (int)len - 1, longer->path))
+		return false;
+	route = plan_route(plan, shorter, true);
+	good = route.guarded || plan_find(&route, "idempotency") != NULL ||
+	       plan_differs_from_prefix(plan, &route) ||
+	       words_add(&serve->notes,
+	                 "warning: %s itself is not guarded, because it has a --set of its own; to guard it, "
+	                 "give that --set the path %s",
+	                 shorter, longer->path);
+	free(shorter);
+	return good;
+}
+
 bool
-serve_note_contracts(struct serve *serve)
+serve_note_routes(struct serve *serve)
 {
 	struct plan plan;
 	bool good = plan_make(&plan, serve);
@@ -157,9 +208,10 @@ serve_note_contracts(struct serve *serve)
 		struct block route = plan_route(&plan, plan.paths.all[i], false);
 
 		good = (!is_start_of_contract(&route) || note_contract(serve, route)) &&
-		       note_escaped(serve, &plan, &route, "idempotency_token") &&
-		       note_escaped(serve, &plan, &route, "idempotency_scope");
+		       note_unguarded_twin(serve, &plan, &route);
 	}
+	good = good && note_escaped(serve, &plan, "idempotency_token") &&
+	       note_escaped(serve, &plan, "idempotency_scope");
 	plan_free(&plan);
 	return good;
 }

@@ -134,5 +134,5 @@ serve_complete(struct serve *serve)
 	return serve_read_upstreams(serve, &upstream) && serve_add_contracts(serve) &&
 	       note_without_effect(serve, &upstream) && note_unused_places(serve) && set_defaults(serve) &&
 	       serve_make_absolute(serve) && are_clean(serve) && serve_replace_jwks_urls(serve) &&
-	       serve_choose_user(serve) && serve_choose_http2(serve) && serve_note_contracts(serve);
+	       serve_choose_user(serve) && serve_choose_http2(serve) && serve_note_routes(serve);
 }

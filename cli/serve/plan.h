@@ -72,6 +72,8 @@ void plan_put_buffers(FILE *out, const struct plan *plan, const struct block *bl
 
 /* routes.c */
 
+/* Whether an exact route has other directives than the prefix location of its path. */
+bool plan_differs_from_prefix(const struct plan *plan, const struct block *exact);
 /* The locations of the API's server.  False, said why. */
 bool plan_put_routes(FILE *out, const struct plan *plan);
 

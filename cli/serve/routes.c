@@ -108,8 +108,8 @@ put_location(FILE *out, const struct plan *plan, const char *path, bool exact, s
 	(void)fputs("        }\n", out);
 }
 
-static bool
-differs_from_prefix(const struct plan *plan, const struct block *exact)
+bool
+plan_differs_from_prefix(const struct plan *plan, const struct block *exact)
 {
 	struct block prefix = plan_route(plan, exact->path, false);
 
@@ -130,20 +130,15 @@ put_without_slash(FILE *out, const struct plan *plan, const struct block *longer
 	size_t len = strlen(path);
 	char *shorter = NULL;
 	struct block route;
-	bool borrows;
 
 	if (len == 1 || path[len - 1] != '/')
 		return true;
 	if (!set_text(&shorter, "%.*s", (int)len - 1, path))
 		return false;
 	route = plan_route(plan, shorter, true);
-	borrows = longer->guarded && !route.guarded;
-	/* The location of a --set for the shorter path will do, unless it lacks the guard without saying so.
-	 */
-	if ((lookup_get(&plan->listed, shorter, len - 1) == NULL || differs_from_prefix(plan, &route) ||
-	     (borrows && plan_find(&route, "idempotency") == NULL)) &&
+	if ((lookup_get(&plan->listed, shorter, len - 1) == NULL || plan_differs_from_prefix(plan, &route)) &&
 	    (policy == NULL || strcmp(policy, shorter) != 0))
-		put_location(out, plan, shorter, true, borrows ? *longer : route);
+		put_location(out, plan, shorter, true, longer->guarded && !route.guarded ? *longer : route);
 	free(shorter);
 	return true;
 }

@@ -221,8 +221,9 @@ bool serve_is_for_webhooks(const struct directive *contract);
 
 /* advice.c */
 
-/* Notes settings that do not fit the contracts of their paths, each with its cure.  False, said why. */
-bool serve_note_contracts(struct serve *serve);
+/* Notes settings that do not fit the contracts or guards of their paths, each with its cure.  False, said
+ * why. */
+bool serve_note_routes(struct serve *serve);
 
 /* nginx.c */
 

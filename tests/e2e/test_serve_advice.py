@@ -104,6 +104,11 @@ def test_webhooks_need_no_token_and_every_other_path_does(serve, tokens, key, mo
     assert request(served, "/hooks-admin", key, headers=bearer("not.a.token")).status == 401
 
 
+def test_webhooks_are_freed_from_a_former_scope_that_needs_the_token(serve, tokens):
+    words = [*tokens[0], "--contract", "/hooks stripe-webhooks", "--set", "former_scope=$idempotency_caller"]
+    takes_webhooks(serve(*words, *advice(notes(*words), "they have none, add (.*)"), scope=None).ready(), "/hooks")
+
+
 def test_a_scope_of_a_shorter_path_is_noticed_too():
     words = ["--set", "/v1 scope=$http_a required", "--contract", "/v1/hooks stripe-webhooks"]
     assert notes(*words, *advice(notes(*words), "credentials, add (.*)")) == ""
@@ -126,6 +131,9 @@ def test_a_setting_for_webhooks_that_reaches_the_api_is_warned_of_at_the_start(s
     (("--contract", "/h/ stripe-webhooks", "--contract", "/h/api stripe", "--set", "/h/ scope=$host"), ["/h/api/"]),
     (("--contract", "/h stripe-webhooks", "--set", "/h scope=senders"), ["/h"]),
     (("--contract", "/h stripe-webhooks", "--set", "/h scope=$host required"), ["/h"]),
+    (("--contract", "/h/ stripe-webhooks", "--set", "/h scope=$host"), ["/h"]),
+    (("--contract", "/h/a stripe-webhooks", "--contract", "/h/b github-webhooks", "--set", "/h scope=$host"), ["/h", "/h"]),
+    (("--contract", "/h/a stripe-webhooks", "--set", "/h scope=$http_x_api_key"), []),
     (("--contract", "/h/ stripe-webhooks", "--set", "/h/ scope=$host"), []),
     (("--contract", "/h stripe-webhooks", "--set", "/h scope=$host", "--guard", "/h/"), []),
     (("--contract", "/h stripe-webhooks", "--set", "/h scope=$http_x_sender required"), []),
@@ -162,6 +170,7 @@ def test_a_path_with_a_setting_gets_its_guard(serve, path):
 def test_a_contract_gets_a_guard_for_its_paths_alone(serve):
     words = ["--guard", "/a", "--contract", "/hooks stripe-webhooks", "--set", "/hooks proxy_read_timeout=5s"]
     words += advice(complaint(serve(*words)), "add (--guard .*) where you give the other guards")
+    words[5] = advice(notes(*words), "/hooks itself is not guarded, .* give that --set the path (.*)")[0] + " proxy_read_timeout=5s"
     served = serve(*words, scope=None).ready()
     takes_webhooks(served, "/hooks", "/hooks/a")
     keeps_callers_apart(served, "/a")

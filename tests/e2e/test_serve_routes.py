@@ -1,5 +1,6 @@
 """idem serve --set 'PLACE NAME=VALUE': settings per route, and directives at every level."""
 import json
+import re
 
 import pytest
 
@@ -139,9 +140,12 @@ def test_switching_the_guard_off_lifts_no_other_rule(serve, key):
     assert [request(served, path, key).status for path in ("/a", "/a/quote", "/b")] == [403, 403, 200]
 
 
-def test_a_guard_with_a_slash_covers_the_path_without_it_also_if_that_has_a_setting(serve, key):
+def test_a_setting_that_takes_a_path_from_the_guard_with_a_slash_is_warned_of(serve, key):
     served = serve("--guard", "/a/", *sets("/a ttl=1h", "/b idempotency=off", "/b/ idempotency=keys")).ready()
-    assert [request(served, path).status for path in ("/a", "/a/b", "/ab", "/b", "/b/a")] == [400, 400, 200, 200, 400]
+    assert [request(served, path).status for path in ("/a", "/a/b", "/ab", "/b", "/b/a")] == [200, 400, 200, 200, 400]
+    (path,) = re.findall(r"warning: /\w itself is not guarded, .* give that --set the path (.*)", served.said())
+    served = serve("--guard", "/a/", *sets(f"{path} ttl=1h")).ready()
+    assert [request(served, path).status for path in ("/a", "/a/b", "/ab")] == [400, 400, 200] and "warning" not in served.said()
 
 
 def test_a_rule_of_a_route_lifts_no_other(serve, key):
