@@ -31,17 +31,17 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
 
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
+    if (ngx_http_idempotency_find_handlers(cf) != NGX_OK
+        || ngx_http_idempotency_note_intercepts(cf) != NGX_OK)
+    {
+        return NGX_CONF_ERROR;
+    }
+
     if (clcf->handler == NULL) {
 
         /* a server, or a location that passes nothing on */
 
         return NGX_CONF_OK;
-    }
-
-    if (ngx_http_idempotency_find_handlers(cf) != NGX_OK
-        || ngx_http_idempotency_note_intercepts(cf) != NGX_OK)
-    {
-        return NGX_CONF_ERROR;
     }
 
     for (type = ngx_http_idempotency_upstreams; type->module; type++) {

@@ -94,10 +94,10 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
     }
 
     ngx_http_idempotency_check_order(cf);
-    ngx_http_idempotency_check_resends(cf);
     ngx_http_idempotency_finish_origins(cf);
 
-    if (ngx_http_idempotency_add_zone(cf) != NGX_OK
+    if (ngx_http_idempotency_check_resends(cf) != NGX_OK
+        || ngx_http_idempotency_add_zone(cf) != NGX_OK
         || ngx_http_idempotency_prepare_warnings(cf, mcf) != NGX_OK
         || ngx_http_idempotency_add_handlers(cf) != NGX_OK)
     {

@@ -22,16 +22,20 @@ typedef struct {
 
 static ngx_http_upstream_conf_t *ngx_http_idempotency_upstream_conf(
     ngx_conf_t *cf);
-static void ngx_http_idempotency_check_page(ngx_conf_t *cf,
-    ngx_http_err_page_t *page);
+static ngx_int_t ngx_http_idempotency_check_pages(ngx_conf_t *cf);
+static ngx_uint_t ngx_http_idempotency_find_backend(ngx_conf_t *cf);
+static ngx_uint_t ngx_http_idempotency_page_resends(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_err_page_t *page);
+static ngx_str_t ngx_http_idempotency_known_part(ngx_str_t *target);
 static ngx_uint_t ngx_http_idempotency_target_resends(
     ngx_http_idempotency_resend_t *resend, ngx_str_t *target);
 static ngx_uint_t ngx_http_idempotency_location_resends(
     ngx_http_idempotency_resend_t *resend, void **loc_conf);
 static ngx_uint_t ngx_http_idempotency_passes_get(ngx_conf_t *cf,
     ngx_uint_t is_get);
-static void ngx_http_idempotency_warn_of_resend(ngx_conf_t *cf,
-    ngx_http_err_page_t *page);
+static void ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location,
+    ngx_array_t *pages);
 
 
 /* For each guarded location.  The targets may not have been merged yet. */
@@ -45,7 +49,9 @@ ngx_http_idempotency_note_intercepts(ngx_conf_t *cf)
 
     ucf = ngx_http_idempotency_upstream_conf(cf);
 
-    if (ucf == NULL || !ucf->intercept_errors) {
+    if (ucf ? !ucf->intercept_errors
+            : ngx_http_idempotency_try_files_fallback(cf) == NULL)
+    {
         return NGX_OK;
     }
 
@@ -82,13 +88,11 @@ ngx_http_idempotency_upstream_conf(ngx_conf_t *cf)
 }
 
 
-void
+ngx_int_t
 ngx_http_idempotency_check_resends(ngx_conf_t *cf)
 {
-    ngx_uint_t                         i, j, first;
+    ngx_uint_t                         i;
     ngx_conf_t                         here;
-    ngx_http_err_page_t               *page;
-    ngx_http_core_loc_conf_t          *clcf;
     ngx_http_idempotency_main_conf_t  *mcf;
 
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
@@ -98,35 +102,133 @@ ngx_http_idempotency_check_resends(ngx_conf_t *cf)
     for (i = 0; mcf->intercepting && i < mcf->intercepting->nelts; i++) {
         here.ctx = (ngx_http_conf_ctx_t *) mcf->intercepting->elts + i;
 
-        clcf = ngx_http_conf_get_module_loc_conf((&here), ngx_http_core_module);
-
-        for (j = 0; clcf->error_pages && j < clcf->error_pages->nelts; j++) {
-            page = clcf->error_pages->elts;
-
-            for (first = 0; page[first].status != page[j].status; first++) {
-                /* nginx takes the first page of a status */
-            }
-
-            /* a 404 is the usual way to route a request */
-
-            if (first == j && page[j].status != NGX_HTTP_NOT_FOUND) {
-                ngx_http_idempotency_check_page(&here, &page[j]);
-            }
+        if (ngx_http_idempotency_check_pages(&here) != NGX_OK) {
+            return NGX_ERROR;
         }
     }
+
+    return NGX_OK;
 }
 
 
-static void
-ngx_http_idempotency_check_page(ngx_conf_t *cf, ngx_http_err_page_t *page)
+static ngx_int_t
+ngx_http_idempotency_check_pages(ngx_conf_t *cf)
 {
-    enum idem_judgement               declared, outcome;
-    ngx_http_idempotency_resend_t     resend;
+    ngx_str_t                        *location;
+    ngx_uint_t                        i, first;
+    ngx_array_t                       found;
+    ngx_http_err_page_t              *page, *copy;
+    ngx_http_core_loc_conf_t         *clcf;
     ngx_http_idempotency_loc_conf_t  *conf;
 
-    static ngx_str_t  get = ngx_string("GET");
-
     conf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_idempotency_module);
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+    location = &clcf->name;
+
+    if (!ngx_http_idempotency_find_backend(cf)) {
+        return NGX_OK;
+    }
+
+    if (ngx_array_init(&found, cf->temp_pool, 1, sizeof(*page)) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    for (i = 0; clcf->error_pages && i < clcf->error_pages->nelts; i++) {
+        page = clcf->error_pages->elts;
+
+        for (first = 0; page[first].status != page[i].status; first++) {
+            /* nginx takes the first page of a status */
+        }
+
+        /* a 404 is the usual way to route a request */
+
+        if (first == i && page[i].status != NGX_HTTP_NOT_FOUND
+            && ngx_http_idempotency_page_resends(cf, conf, &page[i]))
+        {
+            copy = ngx_array_push(&found);
+            if (copy == NULL) {
+                return NGX_ERROR;
+            }
+
+            *copy = page[i];
+        }
+    }
+
+    ngx_http_idempotency_warn_of_resends(cf, conf, location, &found);
+
+    return NGX_OK;
+}
+
+
+/*
+ * Moves cf from a guarded location along "try_files" to the one that passes its
+ * requests on.  Returns whether that intercepts errors.  A location that has a
+ * guard of its own is checked by itself.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_find_backend(ngx_conf_t *cf)
+{
+    ngx_str_t                        *fallback, known;
+    ngx_uint_t                        n;
+    ngx_http_conf_ctx_t              *ctx;
+    ngx_http_core_loc_conf_t        **named;
+    ngx_http_core_srv_conf_t         *cscf;
+    ngx_http_upstream_conf_t         *ucf;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    ctx = cf->ctx;
+    cscf = ngx_http_conf_get_module_srv_conf(cf, ngx_http_core_module);
+
+    for (n = 0; n < NGX_HTTP_MAX_URI_CHANGES; n++) {
+        ucf = ngx_http_idempotency_upstream_conf(cf);
+        fallback = ngx_http_idempotency_try_files_fallback(cf);
+
+        if (ucf || fallback == NULL) {
+            return ucf && ucf->intercept_errors;
+        }
+
+        known = ngx_http_idempotency_known_part(fallback);
+
+        for (named = cscf->named_locations; named && *named; named++) {
+            if (ngx_http_idempotency_equal(&(*named)->name, &known)) {
+                break;
+            }
+        }
+
+        if (named && *named) {
+            ctx->loc_conf = (*named)->loc_conf;
+
+        } else if (known.len && known.data[0] == '/') {
+            ctx->loc_conf = ngx_http_idempotency_lookup(cscf, &known, 1);
+
+        } else {
+            return 0;
+        }
+
+        conf = ctx->loc_conf[ngx_http_idempotency_module.ctx_index];
+
+        if (conf->store_name.len) {
+            return 0;
+        }
+    }
+
+    return 0;
+}
+
+
+/* conf is that of the guard, and cf is at the location with the page. */
+
+static ngx_uint_t
+ngx_http_idempotency_page_resends(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_err_page_t *page)
+{
+    enum idem_judgement            declared, outcome;
+    ngx_http_idempotency_resend_t  resend;
+
+    static ngx_str_t  get = ngx_string("GET");
 
     /* an expression with variables is no word, and may turn out empty */
 
@@ -140,7 +242,7 @@ ngx_http_idempotency_check_page(ngx_conf_t *cf, ngx_http_err_page_t *page)
               : declared;
 
     if (outcome != IDEM_JUDGED_EXECUTED) {
-        return;
+        return 0;
     }
 
     resend.cf = cf;
@@ -156,21 +258,16 @@ ngx_http_idempotency_check_page(ngx_conf_t *cf, ngx_http_err_page_t *page)
     resend.made_get = (page->value.value.data[0] == '/');
     resend.redirects = NGX_HTTP_MAX_URI_CHANGES;
 
-    if (ngx_http_idempotency_target_resends(&resend, &page->value.value)) {
-        ngx_http_idempotency_warn_of_resend(cf, page);
-    }
+    return ngx_http_idempotency_target_resends(&resend, &page->value.value);
 }
 
 
 /* Of a target with variables, only what precedes them is known. */
 
-static ngx_uint_t
-ngx_http_idempotency_target_resends(ngx_http_idempotency_resend_t *resend,
-    ngx_str_t *target)
+static ngx_str_t
+ngx_http_idempotency_known_part(ngx_str_t *target)
 {
-    ngx_str_t                   known;
-    ngx_uint_t                  open;
-    ngx_http_core_loc_conf_t  **named;
+    ngx_str_t  known;
 
     known = *target;
 
@@ -181,6 +278,20 @@ ngx_http_idempotency_target_resends(ngx_http_idempotency_resend_t *resend,
             break;
         }
     }
+
+    return known;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_target_resends(ngx_http_idempotency_resend_t *resend,
+    ngx_str_t *target)
+{
+    ngx_str_t                   known;
+    ngx_uint_t                  open;
+    ngx_http_core_loc_conf_t  **named;
+
+    known = ngx_http_idempotency_known_part(target);
 
     if (known.len && known.data[0] == '/') {
         return ngx_http_idempotency_location_resends(resend,
@@ -293,32 +404,37 @@ ngx_http_idempotency_passes_get(ngx_conf_t *cf, ngx_uint_t is_get)
 /* The cure is not "idempotency_retryable", which changes other defaults. */
 
 static void
-ngx_http_idempotency_warn_of_resend(ngx_conf_t *cf, ngx_http_err_page_t *page)
+ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location,
+    ngx_array_t *pages)
 {
-    u_char                           *p, list[NGX_MAX_CONF_ERRSTR];
-    ngx_uint_t                        i, entry;
-    ngx_http_core_loc_conf_t         *clcf;
-    ngx_http_idempotency_loc_conf_t  *conf;
+    u_char               *p, list[NGX_MAX_CONF_ERRSTR];
+    ngx_uint_t            i, entry;
+    ngx_http_err_page_t  *page;
 
-    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
-    conf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_idempotency_module);
-
+    page = pages->elts;
     p = list;
 
     for (i = 0; i < conf->outcomes.refused.count; i++) {
         entry = conf->outcomes.refused.entries[i];
 
-        p = ngx_slprintf(p, list + sizeof(list), "%ui%s ",
+        p = ngx_slprintf(p, list + sizeof(list), " %ui%s",
                          entry % IDEM_STATUS_CLASS,
                          entry > IDEM_STATUS_CLASS ? "xx" : "");
     }
 
-    ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                  "\"error_page %i ... %V\" sends a request that counts as "
-                  "executed to a second backend in guarded location \"%V\"; "
-                  "remove it, or let it fetch a page with \"GET\"; if no "
-                  "backend has an effect before that status, set "
-                  "\"idempotency_correctable %*s%i\"",
-                  page->status, &page->value.value, &clcf->name,
-                  (size_t) (p - list), list, page->status);
+    for (i = 0; i < pages->nelts; i++) {
+        p = ngx_slprintf(p, list + sizeof(list), " %i", page[i].status);
+    }
+
+    for (i = 0; i < pages->nelts; i++) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "\"error_page %i ... %V\" may pass a request that counts "
+                      "as executed to a second backend in guarded location "
+                      "\"%V\"; remove it, or let it fetch a page with \"GET\"; "
+                      "if no backend has an effect before such a status, set "
+                      "\"idempotency_correctable%*s\"",
+                      page[i].status, &page[i].value.value, location,
+                      (size_t) (p - list), list);
+    }
 }

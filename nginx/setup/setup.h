@@ -124,7 +124,7 @@ ngx_int_t ngx_http_idempotency_note_origins(ngx_conf_t *cf,
 /* resends.c */
 
 ngx_int_t ngx_http_idempotency_note_intercepts(ngx_conf_t *cf);
-void ngx_http_idempotency_check_resends(ngx_conf_t *cf);
+ngx_int_t ngx_http_idempotency_check_resends(ngx_conf_t *cf);
 
 /* scope.c */
 

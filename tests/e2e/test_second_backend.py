@@ -7,7 +7,7 @@ from harness.client import request
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
 
-WARNING = re.compile(r'\[warn\].* "error_page (\d+) \.\.\. \S+" sends a request that counts as executed to a second backend '
+WARNING = re.compile(r'\[warn\].* "error_page (\d+) \.\.\. \S+" may pass a request that counts as executed to a second backend '
                      r'in guarded location "(.*?)"')
 LOGGED = "sends a request to a second backend after status"
 TARGETS = """
@@ -65,6 +65,15 @@ def test_the_warning_is_given_exactly_where_both_backends_execute(site, tally):
 def test_each_executed_status_but_404_is_named(site):
     gateway = site("location / { error_page 307 400 402 404 406 408 410 502 = @app; proxy_pass http://app; }", run=False)
     assert [status for status, _ in WARNING.findall(gateway.test()[1])] == ["402", "406", "410"]
+    assert set(re.findall(r'set "(.*?)"', gateway.test()[1])) == {"idempotency_correctable 400 422 402 406 410"}
+
+
+@pytest.mark.parametrize("first", ["@first", "/first"])
+def test_a_guard_in_front_of_try_files_is_checked_too(nginx, tally, first):
+    passes = f"proxy_pass http://127.0.0.1:{tally.port};"
+    gateway = nginx(f"""location / {{ idempotency keys; try_files /none {first}{"?$args" * (first[0] == "/")}; }} location @app {{ {passes} }}
+                        location {first} {{ proxy_intercept_errors on; error_page 402 = @app; {passes} }}""")
+    assert WARNING.findall(gateway.test()[1]) == [("402", "/")] and posts(gateway, tally, "/?status=402", "key") == 2
 
 
 def test_a_guarded_get_is_resent_to_any_uri_that_is_not_marked_as_a_page(site):
@@ -101,7 +110,7 @@ def test_each_cure_that_the_warning_names_works(site, tally):
 
     said = site(location("error_page 402 = @app;"), run=False).test()[1]
     assert 'remove it, or let it fetch a page with "GET"' in said
-    harmless = re.search(r'if no backend has an effect before that status, set "(.*?)"', said)[1]
+    harmless = re.search(r'if no backend has an effect before such a status, set "(.*?)"', said)[1]
     assert harmless == "idempotency_correctable 400 422 402"
     for n, (cure, executions) in enumerate([("", 1), ("error_page 402 = @page;", 1), (f"error_page 402 = @app; {harmless};", 2)]):
         gateway = site(location(cure))
