@@ -76,7 +76,7 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
                       "idempotency: the record of key %s cannot be given the "
                       "id of its retry: %s", id,
                       (status == IDEM_E_FULL)
-                      ? "it would exceed 16 MB, or has too many messages"
+                      ? "it would exceed 16 MB, or about 350,000 messages"
                       : "it cannot be unpacked");
 
         response->body_kept = 0;
