@@ -95,6 +95,20 @@ def test_copies_with_one_name_are_refused(namespace, upgrade, other, suffix):
     assert objects(namespace) == []
 
 
+def test_a_suffix_is_refused_if_it_makes_a_name_too_long(namespace):
+    room = 63 - len("shop-idem-")
+    error = helm(namespace, CHART, values("orders", nameSuffix="a" * (room + 1)))
+    assert error and "Shorten nameSuffix or the release name by 1" in error, error
+    assert objects(namespace) == []
+    assert helm(namespace, CHART, values("orders", nameSuffix="a" * room)) is None
+
+
+@pytest.mark.parametrize("number", [0, 2, 20260101])
+def test_a_suffix_may_be_a_number(namespace, number):
+    assert helm(namespace, CHART, values("orders", nameSuffix=number)) is None
+    assert list(upstreams(namespace)) == [f"shop-idem-{number}"]
+
+
 @pytest.mark.parametrize("copy", [None, "idem", "orders"], ids=["alone", "subchart", "alias"])
 @pytest.mark.parametrize("more", [{}, {"replicas": 2, "store": {"uri": "redis://redis"}}], ids=["lmdb", "redis"])
 def test_an_upgrade_keeps_every_object(namespace, upgrade, released, copy, more):

@@ -1,6 +1,7 @@
 {{/* An alias changes no name: that would take the Service and the volume from a release that has one. */}}
 {{- define "idem.suffix" -}}
-{{ with .Values.nameSuffix }}-{{ . }}{{ end }}
+{{- $suffix := .Values.nameSuffix }}
+{{- if or (kindIs "float64" $suffix) (kindIs "int64" $suffix) }}-{{ int64 $suffix }}{{ else if $suffix }}-{{ $suffix }}{{ end }}
 {{- end }}
 
 {{- define "idem.name" -}}

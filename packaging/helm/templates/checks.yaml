@@ -11,6 +11,11 @@
 {{- end }}
 {{- $_ := set .Release $entry $chart }}
 
+{{- $excess := sub (len (include "idem.name" .)) 63 }}
+{{- if and (include "idem.suffix" .) (gt $excess 0) }}
+  {{- fail (printf "The name %s is longer than the 63 characters that a Service may have. Shorten nameSuffix or the release name by %d." (include "idem.name" .) $excess) }}
+{{- end }}
+
 {{- if regexMatch "@|:[^/]*$" (.Values.image.repository | default "") }}
   {{- fail "Move the tag or digest from image.repository into image.tag." }}
 {{- end }}
