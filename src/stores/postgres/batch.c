@@ -258,7 +258,7 @@ refused(struct call *call, const PGresult *result, int row)
 	    idem_tag_same_owner(&io->seen.tag, &io->expect)) {
 		/* A service has finished the claim. */
 		if (io->seen.retain_ms > io->seen.age_ms)
-			idem_postgres_survey_note_record(&store->hub, &io->id,
+			idem_postgres_survey_note_record(&store->hub, &io->id, &io->seen,
 			                                 io->seen.retain_ms - io->seen.age_ms);
 		report_finish_without_work(call, result, row);
 	}
@@ -314,7 +314,8 @@ settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 	case OUTCOME_APPLIED:
 		call->io->applied = true;
 		if (call->io->write.state == IDEM_STORED)
-			idem_postgres_survey_note_record(hub, &call->io->id, call->io->write.retain_ms);
+			idem_postgres_survey_note_record(hub, &call->io->id, &call->io->write,
+			                                 call->io->write.retain_ms);
 		idem_recovered(&hub->keeper.reporter, TROUBLE_FULL, "%s: new keys are taken again",
 		               batch->link.base.server);
 		idem_keeper_finish(call, IDEM_OK);

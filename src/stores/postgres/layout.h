@@ -151,6 +151,7 @@ struct link;
 /* A response that this store has recorded.  If it is gone before its time, the server has lost data. */
 struct witness {
 	struct idem_id id;
+	struct idem_tag tag;
 	uint64_t until_ms; /* 0: there is none */
 };
 
@@ -166,7 +167,8 @@ struct survey {
 
 /* Sends it.  The link has no statement; if it is greeting, it is up after the answer. */
 void idem_postgres_survey_go(struct link *link);
-void idem_postgres_survey_note_record(struct hub *hub, const struct idem_id *id, uint64_t retain_ms);
+void idem_postgres_survey_note_record(struct hub *hub, const struct idem_id *id, const struct idem_cell *cell,
+                                      uint64_t retain_ms);
 
 /* ---- link ---- */
 

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <idem/step.h>
+
 #include "layout.h"
 
 #define SURVEY_MS 4000
@@ -19,24 +21,27 @@ static const char statement[] =
 	"NOT EXISTS (SELECT FROM pg_catalog.pg_proc "
 	"WHERE oid OPERATOR(pg_catalog.=) pg_catalog.to_regproc('\"%1$s\".swap') "
 	"AND NOT pg_catalog.has_any_column_privilege(proowner, '\"%1$s\".cells', 'UPDATE')), "
-	"(SELECT pg_catalog.byteacat(scope, key) FROM \"%1$s\".list($1, $2, 1)), "
-	"(SELECT pg_catalog.byteacat(scope, key) FROM \"%1$s\".list($3, $4, 1)), "
+	"(SELECT tag FROM \"%1$s\".list($1, $2, 1)), "
+	"(SELECT tag FROM \"%1$s\".list($3, $4, 1)), "
 	"pg_catalog.pg_postmaster_start_time(), pg_catalog.pg_relation_filenode('\"%1$s\".cells')::bigint";
 
 /* ---- lost data ---- */
 
+/* A refusal is no witness, because a corrected request may replace it. */
 void
-idem_postgres_survey_note_record(struct hub *hub, const struct idem_id *id, uint64_t retain_ms)
+idem_postgres_survey_note_record(struct hub *hub, const struct idem_id *id, const struct idem_cell *cell,
+                                 uint64_t retain_ms)
 {
 	/* The record may be as old as the timeout, and the survey may take as long. */
 	uint64_t margin_ms = 2 * hub->keeper.options.timeout_ms;
 
-	if (retain_ms > margin_ms && retain_ms < INT64_MAX)
-		hub->survey.witnesses[WITNESS_NEWEST] =
-			(struct witness){*id, idem_keeper_now_ms(&hub->keeper) + retain_ms - margin_ms};
+	if (retain_ms > margin_ms && retain_ms < INT64_MAX && !idem_cell_is_correctable(cell))
+		hub->survey.witnesses[WITNESS_NEWEST] = (struct witness){
+			*id, cell->tag, idem_keeper_now_ms(&hub->keeper) + retain_ms - margin_ms};
 }
 
-/* Keeps the newest witness that is there.  True: one is missing. */
+/* Keeps the newest witness that is there.  True: one is missing.  Another tag is of another key or execution.
+ */
 static bool
 check_witnesses(struct link *link, const PGresult *result)
 {
@@ -46,14 +51,14 @@ check_witnesses(struct link *link, const PGresult *result)
 
 	for (int i = 0; i < WITNESSES; i++) {
 		const struct witness *asked = &link->asked[i];
-		struct idem_id found;
+		struct idem_tag found;
 
 		if (asked->until_ms <= now_ms)
 			continue;
-		if (memcmp(witnesses[i].id.b, asked->id.b, IDEM_ID_LEN) == 0)
+		if (memcmp(witnesses[i].tag.b, asked->tag.b, IDEM_TAG_LEN) == 0)
 			witnesses[i].until_ms = 0;
-		if (idem_postgres_get_bytes(result, 0, FIRST_WITNESS + i, found.b, IDEM_ID_LEN) &&
-		    memcmp(found.b, asked->id.b, IDEM_ID_LEN) == 0)
+		if (idem_postgres_get_bytes(result, 0, FIRST_WITNESS + i, found.b, IDEM_TAG_LEN) &&
+		    memcmp(found.b, asked->tag.b, IDEM_TAG_LEN) == 0)
 			witnesses[WITNESS_FOUND] = *asked;
 		else
 			missing = true;

@@ -68,6 +68,26 @@ TEST(a_standby_is_followed_only_after_its_promotion_and_the_old_primary_never_ag
 	postgres_server_free(&standby);
 }
 
+TEST(a_key_that_another_server_has_from_another_execution_counts_as_lost)
+{
+	struct server_scene scene;
+	struct postgres_server *server = &scene.world.postgres;
+	struct request request;
+	struct claim claim;
+
+	scene_make_postgres(&scene, NULL);
+	scene_open(&scene, "&connections=1");
+	request = scene_key(&scene);
+	claim = scene_win(&scene, &request);
+	assert_int_equal(actor_complete(&scene.actor, &request, &claim, bytes_of("paid")), IDEM_RECORDED);
+	assert_string_equal(
+		postgres_server_say(server, "UPDATE idem.cells SET tag = decode(md5(tag), 'hex')"), "");
+	postgres_server_end(server, SIGINT);
+	postgres_server_start_again(server);
+	scene_await_report(&scene, "the store has lost data");
+	scene_free(&scene);
+}
+
 TEST(a_server_at_its_connection_limit_is_kept_and_reported_once_if_that_lasts)
 {
 	struct proxied proxied;
