@@ -194,6 +194,7 @@ struct link {
 	PGresult *result;               /* of it, so far */
 	bool warned;                    /* of it */
 	bool pooled;                    /* what answers is not what was connected to */
+	bool is_suspect;                /* a new connection has reached another server */
 	bool clock_known;
 	int64_t clock_us;                /* the server's, less the loop's */
 	int64_t started_us;              /* of the server that lineage describes */
@@ -204,7 +205,8 @@ struct link {
 struct hub {
 	struct keeper keeper;
 	struct postgres_uri uri;
-	struct lineage newest; /* that was ever used: older ones are not */
+	struct lineage newest;               /* that was ever used: older ones are not */
+	char newest_server[SERVER_NAME_MAX]; /* where that was reached */
 	struct survey survey;
 	unsigned schema_version; /* as the last batch found it; 0: none was answered yet */
 };
@@ -213,8 +215,10 @@ void idem_postgres_link_init(struct link *link, struct hub *hub, const struct co
                              void *user_data);
 /* It has passed all checks. */
 void idem_postgres_link_up(struct link *link);
-/* A server that was reached is on an older timeline than the newest one. */
-void idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct lineage *lineage);
+/* A server that was reached is on an older timeline than the newest one.  has_moved: its address leads to
+ * that one now. */
+void idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct lineage *lineage,
+                                    bool has_moved);
 /* "host:port", or "" if libpq does not know. */
 void idem_postgres_name_server(const PGconn *conn, char name[SERVER_NAME_MAX]);
 /* Breaks it if another server has taken over from its own. */
@@ -374,8 +378,16 @@ void idem_postgres_lookout_close(struct postgres_store *store);
 
 /* ---- recheck ---- */
 
+struct recheck {
+	struct attempt *attempt; /* under way */
+	struct lineage lineage;  /* of the server that the latest check reached */
+	char server[SERVER_NAME_MAX];
+};
+
 /* recheck() of the protocol. */
 void idem_postgres_recheck(struct keeper *keeper);
+/* If the link is suspect and free, asks whether its server is a second primary, and then moves it. */
+void idem_postgres_recheck_go(struct link *link);
 
 /* ---- hints ---- */
 
@@ -429,7 +441,7 @@ struct postgres_store {
 	uint64_t no_extra_until_ms;       /* after an extra connection has failed */
 	struct sweep sweep;
 	struct lookout lookout;
-	struct attempt *recheck; /* under way */
+	struct recheck recheck;
 	struct hints hints;
 };
 

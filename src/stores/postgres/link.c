@@ -135,6 +135,7 @@ idem_postgres_link_up(struct link *link)
 	if (link->lineage.timeline > 0) {
 		report_other_system(link);
 		link->hub->newest = link->lineage;
+		memcpy(link->hub->newest_server, link->base.server, SERVER_NAME_MAX);
 	}
 	if (link->by_name)
 		idem_connection_follow(&link->base, PQhost(link->conn));
@@ -177,18 +178,22 @@ is_overtaken(const struct link *link)
 }
 
 void
-idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct lineage *lineage)
+idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct lineage *lineage,
+                               bool has_moved)
 {
 	idem_report(&hub->keeper.reporter, TROUBLE_OVERTAKEN,
-	            "%s: it is on timeline %u, and another server was promoted to timeline %u: stop it, or "
+	            "%s: it is on timeline %u, and another server was promoted to timeline %u: %s, or "
 	            "make it a standby",
-	            server, (unsigned)lineage->timeline, (unsigned)hub->newest.timeline);
+	            server, (unsigned)lineage->timeline, (unsigned)hub->newest.timeline,
+	            has_moved ? "this means the previous server behind this address, which now leads to the "
+	                        "promoted one: stop the previous server"
+	                      : "stop it");
 }
 
 static void
-fail_overtaken(struct link *link)
+fail_overtaken(struct link *link, bool has_moved)
 {
-	idem_postgres_report_overtaken(link->hub, link->base.server, &link->lineage);
+	idem_postgres_report_overtaken(link->hub, link->base.server, &link->lineage, has_moved);
 	idem_postgres_fail(link, "another server was promoted");
 }
 
@@ -197,7 +202,7 @@ idem_postgres_link_leave_older(struct link *link)
 {
 	if ((link->base.state == CONNECTION_GREETING || link->base.state == CONNECTION_UP) &&
 	    is_overtaken(link))
-		fail_overtaken(link);
+		fail_overtaken(link, strcmp(link->base.server, link->hub->newest_server) == 0);
 }
 
 /* While requests are served, the listener was most likely turned away by a connection limit. */
@@ -231,7 +236,7 @@ connected(void *data, struct reached *reached)
 	}
 	idem_postgres_name_server(made, link->base.server);
 	if (is_overtaken(link)) {
-		fail_overtaken(link);
+		fail_overtaken(link, false);
 		return;
 	}
 	if (!begin_watching(link)) {
@@ -256,6 +261,7 @@ dial(struct connection *connection)
 	link->conn = NULL;
 	link->clock_known = false;
 	link->started_us = 0;
+	link->is_suspect = false;
 	if (idem_postgres_connect(&link->attempt, link->hub, before, connected, link) == IDEM_OK)
 		return;
 	link->base.server[0] = '\0';

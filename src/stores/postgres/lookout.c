@@ -10,9 +10,11 @@ looked(void *data, struct reached *reached)
 	bool unheard = reached->unheard || reached->conn == NULL;
 
 	store->lookout.attempt = NULL;
-	PQfinish(reached->conn);
-	if (idem_postgres_is_older(&store->hub.newest, &reached->lineage))
+	if (idem_postgres_is_older(&store->hub.newest, &reached->lineage)) {
 		store->hub.newest = reached->lineage;
+		idem_postgres_name_server(reached->conn, store->hub.newest_server);
+	}
+	PQfinish(reached->conn);
 	idem_postgres_lookout_update(store, unheard, reached->refused);
 }
 

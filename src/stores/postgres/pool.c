@@ -208,6 +208,7 @@ is_idle(struct link *link)
 	struct postgres_store *store = batch->store;
 
 	/* These are seldom due, and must not wait until there is nothing else to do. */
+	idem_postgres_recheck_go(link);
 	if (idem_postgres_link_is_free(link))
 		idem_postgres_hints_go(&store->hints, batch);
 	if (idem_postgres_link_is_free(link) && now_ms(store) >= store->hub.survey.next_ms)

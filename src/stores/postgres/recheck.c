@@ -17,9 +17,42 @@ differ(const struct lineage *one, const struct lineage *other)
 	       (one->system != other->system || one->timeline != other->timeline);
 }
 
+static void
+answered(struct link *link, enum ending ending, const PGresult *result)
+{
+	const struct recheck *recheck = &((struct postgres_store *)link->hub)->recheck;
+
+	if (ending == ENDED_LOST) {
+		idem_postgres_fail(link, result != NULL ? PQresultErrorMessage(result)
+		                                        : "no response to the check for a second primary");
+		return;
+	}
+	if (ending == ENDED_DONE && PQntuples(result) == 1 && PQnfields(result) == 1 &&
+	    strcmp(PQgetvalue(result, 0, 0), recheck->lineage.started) != 0)
+		idem_keeper_found_another(link->base.keeper, recheck->server,
+		                          idem_postgres_is_older(&link->lineage, &recheck->lineage));
+	idem_connection_move(&link->base);
+}
+
+/* The server answers with its start time if it takes writes, and otherwise with no row. */
+void
+idem_postgres_recheck_go(struct link *link)
+{
+	static const char statement[] =
+		"SELECT EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text "
+		"WHERE pg_catalog.current_setting('transaction_read_only') OPERATOR(pg_catalog.=) 'off'";
+
+	if (!link->is_suspect || !idem_postgres_link_is_free(link))
+		return;
+	link->is_suspect = false;
+	/* One that is not sent breaks the link. */
+	(void)(idem_postgres_send(link, answered, statement, 0, NULL) == IDEM_OK);
+}
+
 /*
- * A promoted standby is no other server.  Nor need it be one behind a pooler, whose connections outlast a
- * restart.  After the move, the new link reports another system identifier, and the survey lost data.
+ * A promotion is an orderly failover unless the old primary still takes writes.  Behind a pooler, whose
+ * connections outlast their server, the link may reach the new one already.  So these links ask before they
+ * move.
  */
 static void
 compare(struct link *link, const struct reached *reached, const char *server)
@@ -31,8 +64,13 @@ compare(struct link *link, const struct reached *reached, const char *server)
 	/* Of several hosts, ours may be the one that has not answered, as at its connection limit. */
 	if (reached->unheard && !was_promoted && strcmp(server, link->base.server) != 0)
 		return;
-	if (!was_promoted && !link->pooled)
-		idem_keeper_found_another(link->base.keeper, server);
+	if (!was_promoted && !link->pooled) {
+		idem_keeper_found_another(link->base.keeper, server, false);
+	} else if (link->notified == NULL) { /* the listener leaves the question to the others */
+		link->is_suspect = true;
+		idem_postgres_recheck_go(link);
+		return;
+	}
 	idem_connection_move(&link->base);
 }
 
@@ -41,9 +79,9 @@ connected(void *data, struct reached *reached)
 {
 	struct postgres_store *store = data;
 	struct hub *hub = &store->hub;
-	char server[SERVER_NAME_MAX], why[WHY_MAX];
+	char *server = store->recheck.server, why[WHY_MAX];
 
-	store->recheck = NULL;
+	store->recheck.attempt = NULL;
 	if (reached->conn == NULL) {
 		idem_postgres_one_line(reached->why, why, sizeof why);
 		idem_keeper_rechecked(&hub->keeper, why);
@@ -51,8 +89,9 @@ connected(void *data, struct reached *reached)
 	}
 	idem_postgres_name_server(reached->conn, server);
 	PQfinish(reached->conn);
+	store->recheck.lineage = reached->lineage;
 	if (reached->lineage.timeline > 0 && idem_postgres_is_older(&reached->lineage, &hub->newest)) {
-		idem_postgres_report_overtaken(hub, server, &reached->lineage);
+		idem_postgres_report_overtaken(hub, server, &reached->lineage, false);
 	} else {
 		for (size_t i = 0; i < hub->uri.connections; i++)
 			compare(&store->batches[i].link, reached, server);
@@ -69,6 +108,7 @@ idem_postgres_recheck(struct keeper *keeper)
 
 	if (idem_postgres_connections_up(store) == 0)
 		idem_keeper_rechecked(keeper, NULL);
-	else if (idem_postgres_connect(&store->recheck, &store->hub, NULL, connected, store) != IDEM_OK)
+	else if (idem_postgres_connect(&store->recheck.attempt, &store->hub, NULL, connected, store) !=
+	         IDEM_OK)
 		idem_keeper_rechecked(keeper, "out of memory, file descriptors or threads");
 }

@@ -61,8 +61,8 @@ close_store(struct keeper *keeper)
 	idem_postgres_pool_close(store);
 	idem_keeper_disarm(keeper, &store->sweep.timer);
 	idem_postgres_lookout_close(store);
-	if (store->recheck != NULL)
-		idem_postgres_connect_cancel(store->recheck);
+	if (store->recheck.attempt != NULL)
+		idem_postgres_connect_cancel(store->recheck.attempt);
 	idem_postgres_hints_close(&store->hints);
 	idem_postgres_uri_free(&store->hub.uri);
 }

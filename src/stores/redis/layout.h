@@ -604,7 +604,8 @@ struct recheck {
 	struct node *node; /* at the link's address; NULL: there is none */
 	size_t at;         /* the node's link that is being compared */
 	bool is_successor; /* as the greeting found */
-	bool awaits_set;   /* it may outlast its check */
+	bool is_reversed;  /* the new connection writes the key, and the open one deletes it */
+	bool awaits_reply; /* on an open connection, it may outlast its check */
 	char key[NAME_MAX_LEN + 1];
 };
 

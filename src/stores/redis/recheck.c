@@ -4,6 +4,9 @@
  * The same run_id settles it.  Another one does not, because a sharding proxy may show any of its servers,
  * and a managed one none.  Then the open connection writes a key, and the new one deletes it: if it is not
  * there, they have different data.  Both commands write, so no proxy sends them to a replica that lags.
+ * If the open connection cannot write and there are no run_ids, the two swap roles.
+ *
+ * A promoted replica is reported only if its old master still takes writes.
  *
  * A cluster is asked for its map, at an address of the URI.  A Sentinel is asked again for the master.
  */
@@ -35,15 +38,18 @@ open_link(struct recheck *recheck)
 
 /* ---- the key ---- */
 
+enum finding { FOUND_NOTHING, FOUND_FAILOVER, FOUND_ANOTHER };
+
 static void
-conclude(struct recheck *recheck, bool differs)
+conclude(struct recheck *recheck, enum finding finding)
 {
-	struct redis_store *store = recheck->node->store;
+	struct redis_store *store = recheck->link.base.user_data;
 	struct link *link = open_link(recheck);
 
-	if (differs && link != NULL) {
-		if (!recheck->is_successor)
-			idem_keeper_found_another(&store->hub.keeper, link->base.server);
+	if (finding != FOUND_NOTHING && link != NULL) {
+		if (finding == FOUND_ANOTHER)
+			idem_keeper_found_another(&store->hub.keeper, link->base.server,
+			                          recheck->is_successor);
 		idem_connection_move(&link->base);
 		idem_connection_move(&store->hints.link.base);
 	}
@@ -51,49 +57,82 @@ conclude(struct recheck *recheck, bool differs)
 	compare_next(recheck);
 }
 
+/* Sends the SET or the DEL. */
+static void
+send_command(struct recheck *recheck, struct command *command, struct link *link)
+{
+	const struct idem_bytes key = idem_redis_word(recheck->key);
+	const struct idem_bytes set[] = {{"SET", 3}, key, {"1", 1}, {"PX", 2}, idem_redis_word(KEY_LIFE_MS)};
+	const struct idem_bytes del[] = {{"DEL", 3}, key};
+	bool is_set = command == &recheck->set;
+
+	if (idem_redis_send(link, command, is_set ? 5 : 2, is_set ? set : del) == IDEM_OK)
+		recheck->awaits_reply = true;
+	else
+		idem_connection_fail(&recheck->link.base, "out of memory");
+}
+
+/* False: there is nothing to read, because the check or the open connection has ended. */
+static bool
+take_reply(struct recheck *recheck, const redisReply *reply, bool on_new_link)
+{
+	recheck->awaits_reply = false;
+	if (recheck->link.base.state != CONNECTION_UP)
+		return false;
+	if (reply == NULL && !on_new_link)
+		conclude(recheck, FOUND_NOTHING);
+	return reply != NULL;
+}
+
 static void
 deleted(struct command *command, const redisReply *reply)
 {
 	struct recheck *recheck = CONTAINER_OF(command, struct recheck, del);
 
-	if (reply == NULL)
+	if (!take_reply(recheck, reply, !recheck->is_reversed))
 		return;
-	if (reply->type == REDIS_REPLY_ERROR)
-		idem_connection_fail(&recheck->link.base, reply->str);
+	if (reply->type != REDIS_REPLY_ERROR)
+		conclude(recheck, reply->type == REDIS_REPLY_INTEGER && reply->integer == 0 ? FOUND_ANOTHER
+		                                                                            : FOUND_NOTHING);
+	else if (recheck->is_reversed) /* only the new connection can write */
+		conclude(recheck, FOUND_FAILOVER);
 	else
-		conclude(recheck, reply->type == REDIS_REPLY_INTEGER && reply->integer == 0);
+		idem_connection_fail(&recheck->link.base, reply->str);
 }
 
-/* If the server takes no write, as when it is full, the run_ids decide. */
+/* A server that is full refuses the SET, but not the DEL.  A replica refuses both. */
 static void
 written(struct command *command, const redisReply *reply)
 {
 	struct recheck *recheck = CONTAINER_OF(command, struct recheck, set);
-	const struct idem_bytes words[] = {{"DEL", 3}, idem_redis_word(recheck->key)};
+	struct link *link;
 
-	recheck->awaits_set = false;
-	if (recheck->link.base.state != CONNECTION_UP)
+	if (!take_reply(recheck, reply, recheck->is_reversed))
 		return;
-	recheck->del.replied = deleted;
-	if (reply == NULL || reply->type != REDIS_REPLY_STATUS)
-		conclude(recheck, reply != NULL && recheck->link.process[0] != '\0' &&
-		                          recheck->node->links[recheck->at].process[0] != '\0');
-	else if (idem_redis_send(&recheck->link, &recheck->del, 2, words) != IDEM_OK)
-		idem_connection_fail(&recheck->link.base, "out of memory");
+	link = open_link(recheck);
+	if (link == NULL) {
+		conclude(recheck, FOUND_NOTHING);
+	} else if (reply->type != REDIS_REPLY_ERROR) {
+		send_command(recheck, &recheck->del, recheck->is_reversed ? link : &recheck->link);
+	} else if (recheck->is_reversed) {
+		idem_connection_fail(&recheck->link.base, reply->str);
+	} else if (recheck->link.process[0] != '\0' && link->process[0] != '\0') {
+		conclude(recheck, recheck->is_successor ? FOUND_FAILOVER : FOUND_ANOTHER);
+	} else {
+		recheck->is_reversed = true;
+		send_command(recheck, &recheck->set, &recheck->link);
+	}
 }
 
 static void
 write_key(struct recheck *recheck, struct link *link)
 {
-	int len = snprintf(recheck->key, sizeof recheck->key, "%scheck:%016" PRIx64, link->hub->uri.prefix,
-	                   idem_keeper_random());
-	const struct idem_bytes words[] = {
-		{"SET", 3}, {recheck->key, (size_t)len}, {"1", 1}, {"PX", 2}, idem_redis_word(KEY_LIFE_MS)};
-
+	(void)snprintf(recheck->key, sizeof recheck->key, "%scheck:%016" PRIx64, link->hub->uri.prefix,
+	               idem_keeper_random());
+	recheck->is_reversed = false;
 	recheck->set.replied = written;
-	recheck->awaits_set = idem_redis_send(link, &recheck->set, 5, words) == IDEM_OK;
-	if (!recheck->awaits_set)
-		idem_connection_fail(&recheck->link.base, "out of memory");
+	recheck->del.replied = deleted;
+	send_command(recheck, &recheck->set, link);
 }
 
 static void
@@ -171,7 +210,7 @@ idem_redis_recheck(struct keeper *keeper)
 	const struct link *used = any_link(store);
 
 	idem_redis_sentinel_renew(store);
-	if (used == NULL || recheck->awaits_set) {
+	if (used == NULL || recheck->awaits_reply) {
 		idem_keeper_rechecked(keeper, NULL);
 		return;
 	}

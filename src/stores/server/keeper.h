@@ -170,7 +170,7 @@ void idem_keeper_server_changed(struct keeper *keeper, const char *server, const
 /* Sets the time of the next check.  why: the reason why this one has failed, or NULL. */
 void idem_keeper_rechecked(struct keeper *keeper, const char *why);
 /* Reports, once for each check, that the open connections lead to one server and the new one to another. */
-void idem_keeper_found_another(struct keeper *keeper, const char *server);
+void idem_keeper_found_another(struct keeper *keeper, const char *server, bool was_promoted);
 /* Not for secrets.  It differs between processes, also in containers that start at the same time. */
 uint64_t idem_keeper_random(void);
 

@@ -52,12 +52,13 @@ idem_keeper_rechecked(struct keeper *keeper, const char *why)
 }
 
 void
-idem_keeper_found_another(struct keeper *keeper, const char *server)
+idem_keeper_found_another(struct keeper *keeper, const char *server, bool was_promoted)
 {
 	idem_keeper_server_changed(
 		keeper, server,
-		"new connections reach it, so the open ones leave the previous server: stop "
-		"that one, or point the proxy back at it");
+		was_promoted ? "it was promoted, and the previous server still takes writes: stop that one"
+			     : "new connections reach it, so the open ones leave the previous server: stop "
+			       "that one, or point the proxy back at it");
 	keeper->recheck.found_another = true;
 }
 

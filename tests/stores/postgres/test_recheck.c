@@ -3,11 +3,32 @@
 
 #include "../servers/recheck.h"
 #include "../tools/pooler.h"
+#include "../tools/postgres_connections.h"
 
 static void
 open_at(struct proxied *proxied, unsigned port, const char *before)
 {
 	proxied_open(proxied, port, before, "/postgres?connections=1", 1);
+}
+
+/* The store may ask the previous server, and leave it, after the check has ended. */
+static void
+check_and_move(struct proxied *proxied)
+{
+	unsigned made = proxy_made(proxied->proxy);
+
+	proxied_check(proxied);
+	for (int i = 0; proxy_made(proxied->proxy) < made + 2; i++) {
+		assert_true(i < 4000);
+		scene_run(&proxied->scene, 5);
+	}
+	(void)scene_recover(&proxied->scene);
+}
+
+static void
+promote(const struct postgres_server *standby)
+{
+	assert_string_equal(postgres_server_say(standby, "SELECT pg_promote()"), "t");
 }
 
 TEST(a_store_follows_its_proxy_to_another_server_and_says_so_even_if_both_hide_their_identity)
@@ -53,16 +74,103 @@ TEST(a_standby_is_followed_only_after_its_promotion_and_the_old_primary_never_ag
 	proxy_aim(proxied.proxy, standby.port);
 	proxied_check(&proxied);
 	proxied_assert_at_postgres(&proxied, primary);
-	assert_string_equal(postgres_server_say(&standby, "SELECT pg_promote()"), "t");
-	proxied_check(&proxied);
+	promote(&standby);
+	check_and_move(&proxied);
 	proxied_assert_at_postgres(&proxied, &standby);
-	assert_string_equal(proxied.scene.world.report, "");
-	assert_int_equal(proxied.changes, 0);
+	scene_assert_reported(&proxied.scene, ANOTHER_SERVER);
+	scene_assert_reported(&proxied.scene, STILL_WRITABLE);
+	assert_int_equal(proxied.changes, 1);
 
 	proxy_aim(proxied.proxy, primary->port);
 	proxied_check(&proxied);
 	scene_assert_reported(&proxied.scene, "it is on timeline 1");
+	scene_assert_reported(&proxied.scene, "timeline 2: stop it");
 	proxied_assert_at_postgres(&proxied, &standby);
+	proxied_close(&proxied);
+	scene_free(&proxied.scene);
+	postgres_server_free(&standby);
+}
+
+TEST(a_failover_raises_no_alarm_if_the_old_primary_takes_no_writes)
+{
+	struct proxied proxied;
+	struct postgres_server standby = {0}, *primary = &proxied.scene.world.postgres;
+
+	scene_make_postgres(&proxied.scene, NULL);
+	postgres_server_start_standby(&standby, primary);
+	open_at(&proxied, primary->port, "postgres://gateway@");
+	(void)postgres_server_say(primary, "ALTER SYSTEM SET default_transaction_read_only = on");
+	(void)postgres_server_say(primary, "SELECT pg_reload_conf()");
+	postgres_server_await(primary, "SHOW transaction_read_only", "on");
+	promote(&standby);
+	proxy_aim(proxied.proxy, standby.port);
+	check_and_move(&proxied);
+	proxied_assert_at_postgres(&proxied, &standby);
+	assert_null(strstr(proxied.scene.world.report, ANOTHER_SERVER));
+	assert_int_equal(proxied.changes, 0);
+	proxied_close(&proxied);
+	scene_free(&proxied.scene);
+	postgres_server_free(&standby);
+}
+
+static void
+move_between_poolers(bool stops_primary)
+{
+	struct proxied proxied;
+	struct postgres_server standby = {0}, *primary = &proxied.scene.world.postgres;
+	struct pooler poolers[2] = {0};
+
+	scene_make_postgres(&proxied.scene, NULL);
+	postgres_server_start_standby(&standby, primary);
+	pooler_start(&poolers[0], primary, 2);
+	pooler_start(&poolers[1], &standby, 2); /* later, it would inherit the sockets of the proxy */
+	open_at(&proxied, poolers[0].port, "postgres://gateway@");
+	if (stops_primary)
+		postgres_server_end(primary, SIGINT);
+	promote(&standby);
+	proxy_aim(proxied.proxy, poolers[1].port);
+	if (stops_primary) {
+		pooler_free(&poolers[0]);
+		proxied_check(&proxied);
+		(void)scene_recover(&proxied.scene);
+	} else {
+		check_and_move(&proxied);
+	}
+	proxied_assert_at_postgres(&proxied, &standby);
+	assert_int_equal(strstr(proxied.scene.world.report, STILL_WRITABLE) == NULL, stops_primary);
+	assert_int_equal(proxied.changes, !stops_primary);
+	proxied_close(&proxied);
+	if (!stops_primary)
+		pooler_free(&poolers[0]);
+	pooler_free(&poolers[1]);
+	scene_free(&proxied.scene);
+	postgres_server_free(&standby);
+}
+
+TEST(two_primaries_behind_two_poolers_are_reported)
+{
+	move_between_poolers(false);
+}
+
+TEST(a_failover_between_poolers_raises_no_alarm_if_the_old_primary_is_gone)
+{
+	move_between_poolers(true);
+}
+
+TEST(nobody_is_told_to_stop_the_server_that_a_proxy_now_leads_to)
+{
+	struct proxied proxied;
+	struct postgres_server standby = {0}, *primary = &proxied.scene.world.postgres;
+
+	scene_make_postgres(&proxied.scene, NULL);
+	postgres_server_start_standby(&standby, primary);
+	proxied_open(&proxied, primary->port, "postgres://gateway@", "/postgres?connections=2", 1);
+	promote(&standby);
+	proxy_aim(proxied.proxy, standby.port);
+	scene_use_all_connections(&proxied.scene);
+	scene_await_report(&proxied.scene,
+	                   "it is on timeline 1, and another server was promoted to timeline 2: "
+	                   "this means the previous server behind this address");
 	proxied_close(&proxied);
 	scene_free(&proxied.scene);
 	postgres_server_free(&standby);

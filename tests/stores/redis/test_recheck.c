@@ -75,22 +75,75 @@ TEST(a_server_that_names_itself_is_checked_without_a_write)
 	end(&proxied, NULL);
 }
 
-TEST(a_full_server_is_left_for_another_one)
+static void
+assert_leaves_a_full_server(const char *rights)
 {
 	struct proxied proxied;
 	struct redis_server other = {0};
 
-	begin(&proxied, "+info");
+	begin(&proxied, rights);
 	redis_server_start(&other, NULL);
-	add_user(&other, "+info");
+	add_user(&other, rights);
 	assert_string_equal(redis_server_say(&proxied.scene.world.redis, "CONFIG SET maxmemory 1"), "OK");
 	proxy_aim(proxied.proxy, other.port);
 	proxied_check(&proxied);
+	scene_assert_reported(&proxied.scene, ANOTHER_SERVER);
 	proxied_assert_at_redis(&proxied, &other);
 	end(&proxied, &other);
 }
 
-TEST(a_replica_is_followed_only_after_its_promotion_and_without_an_alarm)
+TEST(a_full_server_is_left_for_another_one)
+{
+	assert_leaves_a_full_server("+info");
+}
+
+TEST(a_full_server_without_info_is_left_too)
+{
+	assert_leaves_a_full_server("-info");
+}
+
+TEST(a_check_fails_if_neither_info_nor_a_write_is_possible)
+{
+	struct proxied proxied;
+
+	begin(&proxied, "-info");
+	assert_string_equal(redis_server_say(&proxied.scene.world.redis, "CONFIG SET maxmemory 1"), "OK");
+	for (int i = 0; i < 3; i++)
+		proxied_check(&proxied);
+	scene_assert_reported(&proxied.scene, UNCHECKED);
+	assert_int_equal(proxied.changes, 0);
+	end(&proxied, NULL);
+}
+
+static void
+assert_quiet_failover(const char *rights)
+{
+	struct proxied proxied;
+	struct redis_server replica = {0}, *master = &proxied.scene.world.redis;
+
+	scene_make_redis(&proxied.scene, NULL);
+	redis_server_start_replica(&replica, master);
+	add_user(master, rights);
+	add_user(&replica, rights);
+	proxied_open(&proxied, master->port, "redis://gateway:secret@", "", 2);
+	redis_server_await(&replica, "DBSIZE", "1");
+	assert_string_equal(redis_server_say(&replica, "REPLICAOF NO ONE"), "OK");
+	assert_string_equal(redis_server_say(master, "REPLICAOF 127.0.0.1 %u", replica.port), "OK");
+	proxy_aim(proxied.proxy, replica.port);
+	proxied_check(&proxied);
+	proxied_assert_at_redis(&proxied, &replica);
+	assert_null(strstr(proxied.scene.world.report, ANOTHER_SERVER));
+	assert_int_equal(proxied.changes, 0);
+	end(&proxied, &replica);
+}
+
+TEST(a_failover_raises_no_alarm_if_the_old_master_has_become_a_replica)
+{
+	assert_quiet_failover("+info");
+	assert_quiet_failover("-info");
+}
+
+TEST(a_replica_is_followed_only_after_its_promotion_and_two_masters_are_reported)
 {
 	struct proxied proxied;
 	struct redis_server replica = {0}, *master = &proxied.scene.world.redis;
@@ -105,8 +158,9 @@ TEST(a_replica_is_followed_only_after_its_promotion_and_without_an_alarm)
 	assert_string_equal(redis_server_say(&replica, "REPLICAOF NO ONE"), "OK");
 	proxied_check(&proxied);
 	proxied_assert_at_redis(&proxied, &replica);
-	assert_string_equal(proxied.scene.world.report, "");
-	assert_int_equal(proxied.changes, 0);
+	scene_assert_reported(&proxied.scene, ANOTHER_SERVER);
+	scene_assert_reported(&proxied.scene, STILL_WRITABLE);
+	assert_int_equal(proxied.changes, 1);
 	end(&proxied, &replica);
 }
 
