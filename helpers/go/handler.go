@@ -16,13 +16,6 @@ const (
 	closeGuard   = "CLOSE idem_guard"
 )
 
-// A local setting marks the first transaction, and any kind of rollback removes it. A success then needs later writes.
-const (
-	mark    = "SET LOCAL idem.first_transaction = on"
-	hasWork = "SELECT current_setting('idem.first_transaction', true) IS NOT DISTINCT FROM 'on' " +
-		"OR pg_current_xact_id_if_assigned() IS NOT NULL"
-)
-
 // A HandlerFunc does a request's work in tx and writes the response. It does not commit.
 type HandlerFunc func(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error
 
@@ -60,9 +53,6 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		return err
 	}
 	defer tx.Rollback()
-	if _, err := tx.ExecContext(r.Context(), mark); err != nil {
-		return err
-	}
 	if o.Guard {
 		if _, err := tx.ExecContext(r.Context(), declareGuard); err != nil {
 			return err
@@ -82,10 +72,7 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	if held.status >= 500 {
 		return nil
 	}
-	if held.status < 400 {
-		err = requireWork(r, tx)
-	}
-	if err == nil && o.Guard {
+	if o.Guard {
 		_, err = tx.ExecContext(r.Context(), closeGuard)
 	}
 	if err == nil {
@@ -101,16 +88,6 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	default:
 		return o.recordFailure(db, r)
 	}
-}
-
-// requireWork returns sql.ErrTxDone also if the work has ended its transaction in SQL, which tx does not notice.
-func requireWork(r *http.Request, tx *sql.Tx) error {
-	var found bool
-	if err := tx.QueryRowContext(r.Context(), hasWork).Scan(&found); err != nil || found {
-		return err
-	}
-	_ = tx.Rollback() // It frees the connection. A driver may complain that there is no transaction.
-	return sql.ErrTxDone
 }
 
 // recordFailure keeps retries from running work that has ended its own transaction, and may have committed it.

@@ -8,7 +8,7 @@ const NO_ACTIVE_TRANSACTION = "25P01";
 const isPool = (db) => isObject(db) && "idleCount" in db;
 const ignore = () => {};
 
-// Runs work(tx), and then conclude(tx, its result). Commits if both resolve, and rolls back otherwise.
+// Runs work(tx), and then conclude(tx, its result, isLost). Commits if both resolve, and rolls back otherwise.
 async function inTransaction(db, joins, work, conclude) {
   if (db?.Sequelize || (db?.transactionProvider && !db.isTransaction)) return inManagedTransaction(db, joins, work, conclude);
   if (!isPool(db)) refuse("db", "a Pool of pg, or an instance of Sequelize or Knex", db);
@@ -18,7 +18,7 @@ async function inTransaction(db, joins, work, conclude) {
   client.on("error", ignore);
   try {
     await client.query("BEGIN");
-    const commit = await guarded(client, () => false, async () => conclude(client, await work(client)));
+    const commit = await guarded(client, () => false, async (isLost) => conclude(client, await work(client), isLost));
     await client.query(commit);
     committed = true;
   } finally {
@@ -32,7 +32,7 @@ async function inManagedTransaction(db, joins, work, conclude) {
   async function workAndCommit(tx) {
     const client = tx.sequelize ? tx.connection : await tx.client.acquireConnection();
     const commit = await guarded(client, () => hasEnded(tx),
-      async () => conclude(tx, await joiningNested(db, tx, () => work(tx), joins)));
+      async (isLost) => conclude(tx, await joiningNested(db, tx, () => work(tx), joins), isLost));
     const sql = `${commit} AND CHAIN`; // It leaves an empty transaction for the library to end.
     await (tx.sequelize ? db.query(sql, { transaction: tx }) : tx.raw(sql));
   }

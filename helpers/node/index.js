@@ -2,7 +2,6 @@
 "use strict";
 const { claimOf, refuse, schemaOf, valuesOf } = require("./arguments");
 const { inTransaction, isTransaction, query } = require("./database");
-const { REQUIRE_WORK } = require("./guard");
 const { hasEnded } = require("./nested");
 const { hold } = require("./response");
 
@@ -25,6 +24,9 @@ async function finish(tx, req, response, options) {
 }
 
 const ROLL_BACK = new Error("idem: the response needs no commit");
+const LOST = "idem: the handler reports success, but its work is rolled back: answer with an error, or roll back to a savepoint. "
+  + "Retries get a 500";
+const FAILURE = { status: 500, headers: { "Content-Type": "text/plain" }, body: "Internal Server Error\n" };
 
 function exactlyOnce(db, handler, options) {
   if (typeof handler !== "function") refuse("handler", "a function", handler);
@@ -33,17 +35,21 @@ function exactlyOnce(db, handler, options) {
   if (typeof guard !== "boolean") refuse("guard", "a boolean", guard);
   return async (req, res, next) => {
     const held = hold(res);
+    let lost = false;
     try {
       await inTransaction(db, guard, async (tx) => {
         await handler(req, res, tx);
         return held.response();
-      }, async (tx, response) => {
+      }, async (tx, response, isLost) => {
         if (response.status >= (hasEnded(tx) ? 400 : 500)) throw ROLL_BACK; // A commit would have failed.
-        if (response.status < 400) await query(tx, REQUIRE_WORK);
-        await record(tx, sql, req, response);
+        lost = response.status < 400 && !hasEnded(tx) && await isLost();
+        if (lost) await query(tx, "ROLLBACK");
+        // The handler may have committed other work unseen, so retries must not run it again.
+        await record(tx, sql, req, lost ? FAILURE : response);
       }).catch((error) => {
         if (error !== ROLL_BACK) throw error;
       });
+      if (lost) throw new Error(LOST);
       held.send();
     } catch (error) {
       held.discard();

@@ -15,12 +15,6 @@ final class Database
     // instead. It never outlives its transaction, which makes it safe behind PgBouncer.
     private const COMMITTED = 'idem: the handler must not commit: the helper commits the work together with its response';
     private const DECLARE_GUARD = "DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('" . self::COMMITTED . "')";
-
-    // A local setting marks the first transaction, and any kind of rollback removes it. A success then needs later writes.
-    private const MARK = 'SET LOCAL idem.first_transaction = on';
-    private const FIND_WORK = "SELECT 1 WHERE current_setting('idem.first_transaction', true) = 'on' "
-        . 'OR pg_current_xact_id_if_assigned() IS NOT NULL';
-
     private const ISOLATION_LEVELS = ['read committed', 'repeatable read', 'serializable'];
 
     public function __construct(private readonly PDO $db, private readonly string $schema)
@@ -70,19 +64,21 @@ final class Database
             if ($isolation !== null) {
                 $this->db->exec("SET TRANSACTION ISOLATION LEVEL $isolation");
             }
-            $this->db->exec($guard ? self::MARK . '; ' . self::DECLARE_GUARD : self::MARK);
+            if ($guard) {
+                $this->db->exec(self::DECLARE_GUARD);
+            }
             $record = $work();
             if ($record->status >= 500) {
                 return;
             }
             $ended = !$this->db->inTransaction();
-            // The work may have committed, so retries must not run it again. And it may have rolled back, so it is no success.
-            $failed = $record->status < 400 && ($ended || !$this->hasWork());
             if ($ended) {
                 $this->db->beginTransaction();
-            } elseif ($guard && !$failed) {
+            } elseif ($guard) {
                 $this->db->exec('CLOSE idem_guard');
             }
+            // The work may have committed, so retries must not run it again. And it may have rolled back, so it is no success.
+            $failed = $ended && $record->status < 400;
             $this->finish($failed ? $record->failure() : $record);
             $this->db->commit();
             if ($failed) {
@@ -95,27 +91,16 @@ final class Database
         }
     }
 
-    private function hasWork(): bool
-    {
-        $statement = $this->prepare(self::FIND_WORK);
-        return $statement->execute() && $statement->rowCount() > 0;
-    }
-
-    /** PDO cannot deallocate a named statement that has failed, and PgBouncer would pass it on to the next client. */
-    private function prepare(string $sql): \PDOStatement
-    {
-        $unnamed = PHP_VERSION_ID >= 80400 ? \Pdo\Pgsql::ATTR_DISABLE_PREPARES : PDO::PGSQL_ATTR_DISABLE_PREPARES;
-        return $this->db->prepare($sql, [$unnamed => true]);
-    }
-
     public function finish(Record $record): bool
     {
         if (!$this->db->inTransaction()) {
             throw new \LogicException('idem: the connection is in autocommit mode: begin a transaction before the work, and commit last');
         }
+        // PDO cannot deallocate a named statement that has failed, and PgBouncer would pass it on to the next client.
+        $unnamed = PHP_VERSION_ID >= 80400 ? \Pdo\Pgsql::ATTR_DISABLE_PREPARES : PDO::PGSQL_ATTR_DISABLE_PREPARES;
         // In version 2 of the schema, finish() has no result and refuses an empty claim.
         $sql = "SELECT \"$this->schema\".finish(?::text, ?::integer, ?::jsonb, ?::bytea) WHERE ?::text <> ''";
-        $statement = $this->prepare($sql);
+        $statement = $this->db->prepare($sql, [$unnamed => true]);
         $statement->bindValue(1, $record->claim);
         $statement->bindValue(2, $record->status, PDO::PARAM_INT);
         $statement->bindValue(3, json_encode($record->headers, JSON_THROW_ON_ERROR));

@@ -1,9 +1,9 @@
-"""Keeps a view from ending its transaction apart from the response.
+"""Keeps a view from committing its work without the response.
 
 COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
 It never outlives its transaction, which makes it safe behind PgBouncer.
 
-A local setting marks the first transaction, and any kind of rollback removes it. A success then needs later writes.
+A view may roll back and go on. Its work is lost if the rollback undid rows that it was seen to change, and it writes nothing more.
 """
 import functools
 import re
@@ -18,17 +18,18 @@ DECLARE = f"DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('{EAR
 DECLARE_IF_GONE = f"""DO $$ BEGIN
     IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN EXECUTE $guard${DECLARE}$guard$; END IF; END $$"""
 CLOSE = "CLOSE idem_guard"
-ROLLED_BACK = "idem: the handler reports success, but its work is rolled back: answer with an error, or roll back to a savepoint"
-MARK = "SET LOCAL idem.first_transaction = on"
-REQUIRE_WORK = f"""DO $$ BEGIN
-    IF current_setting('idem.first_transaction', true) IS DISTINCT FROM 'on' AND pg_current_xact_id_if_assigned() IS NULL
-    THEN RAISE '{ROLLED_BACK}'; END IF; END $$"""
+FIND_GUARD = "SELECT 1 FROM pg_cursors WHERE name = 'idem_guard'"
+# Each write locks its table. A savepoint's rollback releases those locks, except on sequences.
+FIND_WRITES = """SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation'
+    AND mode NOT IN ('AccessShareLock', 'RowShareLock') AND relation NOT IN (SELECT seqrelid FROM pg_sequence)"""
 PSYCOPG2_BEGUN = 2  # STATUS_BEGIN
 
 # DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These statements take none.
 PREAMBLE = re.compile(r"(?:\s|--[^\n]*\n|/\*[^*]*\*/)*(?:SET|SHOW|LOCK|SAVEPOINT|RELEASE|ROLLBACK)\b(?!.*;\s*(?:COMMIT|END)\b)", re.I | re.S)
 WRITES_AFTER_PREAMBLE = re.compile(r";\s*(?:INSERT|UPDATE|DELETE|MERGE|WITH|SELECT|CALL|DO)\b", re.I)
 ROLLBACK_TO = re.compile(r"\bROLLBACK\s+(?:\w+\s+)?TO\b", re.I)
+WRITE = re.compile(r"\s*(?:INSERT|UPDATE|DELETE|MERGE)\b", re.I)
+WRITES_AFTER_ROLLBACK = re.compile(r"\b(?:ROLLBACK|ABORT)\b.*" + WRITES_AFTER_PREAMBLE.pattern, re.I | re.S)
 
 
 class Guard:
@@ -36,20 +37,13 @@ class Guard:
 
     def __init__(self, execute: Callable[[str], object], driver_connection: Callable[[], Any]) -> None:
         self.execute, self.driver_connection = execute, driver_connection
-        self.marked = self.declared = False
+        self.declared = self.wrote = self.lost = False
         self.in_savepoint = self.may_be_gone = False  # A savepoint's rollback takes the cursors that were declared in it.
-
-    def mark(self) -> None:
-        """Not before the view's first statement: until then, the driver can set the isolation level."""
-        if not self.marked:
-            self.marked = True
-            self.execute(MARK)
 
     def before(self, statement: object) -> None:
         text = statement if isinstance(statement, str) else ""
-        if text in (MARK, REQUIRE_WORK, DECLARE, DECLARE_IF_GONE):
+        if text in (DECLARE, DECLARE_IF_GONE):
             return
-        self.mark()
         # Drivers would go on in autocommit mode after a COMMIT or ROLLBACK in SQL.
         if self.declared and transaction_status(self.driver_connection()) == IDLE:
             raise UsageError("the view has ended the transaction of exactly_once(), and its work is rolled back")
@@ -60,9 +54,19 @@ class Guard:
         self.in_savepoint |= not self.declared and "SAVEPOINT" in text.upper()
         self.may_be_gone |= self.in_savepoint and bool(ROLLBACK_TO.search(text))
 
-    def close(self, succeeded: bool = False) -> None:
-        if succeeded and self.marked:
-            self.execute(REQUIRE_WORK)
+    def after(self, statement: object, cursor: Any) -> None:
+        text = statement if isinstance(statement, str) else ""
+        self.wrote |= cursor.rowcount != 0 and bool(WRITE.match(getattr(cursor, "statusmessage", None) or text))
+        if transaction_status(getattr(cursor, "connection", None)) == IDLE and WRITES_AFTER_ROLLBACK.search(text):
+            # PostgreSQL has committed what followed the rollback, so the response must be recorded.
+            self.declared = self.wrote = self.lost = False
+            cursor.connection.rollback()  # psycopg2 would go on in autocommit mode.
+
+    def rolled_back(self) -> None:
+        self.lost |= self.wrote
+        self.declared = self.wrote = False
+
+    def close(self) -> None:
         if self.declared and transaction_status(self.driver_connection()) != FAILED:
             self.before(CLOSE)
             self.execute(CLOSE)
@@ -73,31 +77,35 @@ class AlchemyGuard:
     """Guards each transaction that a Session or Connection of SQLAlchemy runs until detach(). It takes no connection itself."""
 
     def __init__(self, db: Any) -> None:
-        self.db, self.listeners, self.ended = db, ExitStack(), False
+        self.db, self.listeners, self.lost = db, ExitStack(), False
         self.guards: dict[Any, Guard] = {}
         if is_session(db):
             self._listen(db, "before_commit", self._before_commit)
             self._listen(db, "after_begin", self._after_begin)
-            self._listen(db, "after_transaction_end", self._after_transaction_end)
+            for name in ("rollback", "close"):
+                self._watch_unflushed(db() if callable(db) else db, name)  # Threads share a scoped_session.
 
     def watch(self, connection: Any) -> None:
         if connection in self.guards:
             return
         refuse_autocommit(connection)
         guard = self.guards[connection] = Guard(connection.exec_driver_sql, lambda: connection.connection.driver_connection)
-        guard.marked = self.ended
         self._listen(connection, "before_cursor_execute", lambda _connection, _cursor, statement, *_: guard.before(statement))
-        self._listen(connection, "rollback", lambda _: setattr(guard, "declared", False))
+        self._listen(connection, "after_cursor_execute", lambda _connection, cursor, statement, *_: guard.after(statement, cursor))
+        self._listen(connection, "rollback", lambda _: guard.rolled_back())
         self._listen(connection, "commit", self._refuse)
 
-    def close(self, succeeded: bool) -> None:
-        """Allows the commit."""
-        if succeeded and self.ended:
-            self.db.flush()
-            self.db.connection().exec_driver_sql(REQUIRE_WORK)
+    def close(self, succeeded: bool) -> bool:
+        """Allows the commit. Returns whether the view reports success for work that is lost."""
+        lost = succeeded and (self.lost or any(guard.lost for guard in self.guards.values()))
+        if lost:
+            if is_session(self.db):
+                self.db.flush()
+            lost = not (self.db.connection() if is_session(self.db) else self.db).exec_driver_sql(FIND_WRITES).first()
         for guard in self.guards.values():
-            guard.close(succeeded and not self.ended)
+            guard.close()
         self.detach()
+        return lost
 
     def detach(self) -> None:
         self.listeners.close()
@@ -107,13 +115,24 @@ class AlchemyGuard:
         event.listen(target, name, listener)
         self.listeners.callback(event.remove, target, name, listener)
 
+    def _watch_unflushed(self, session: Any, name: str) -> None:
+        """The method drops changes that no statement has sent yet, and no event comes before that."""
+        method = getattr(session, name)
+
+        def watching(*args: Any, **kwargs: Any) -> Any:
+            if not session.in_nested_transaction():
+                self.lost |= bool(session.new or session.deleted or any(map(session.is_modified, session.dirty)))
+            return method(*args, **kwargs)
+
+        if name in vars(session):
+            self.listeners.callback(setattr, session, name, method)
+        else:
+            self.listeners.callback(delattr, session, name)
+        setattr(session, name, watching)
+
     def _after_begin(self, session: Any, _transaction: Any, connection: Any) -> None:
         if connection.engine is session.get_bind().engine:  # A session may use other databases, too.
             self.watch(connection)
-
-    def _after_transaction_end(self, _session: Any, transaction: Any) -> None:
-        """rollback() and close() also drop objects that no statement has sent yet."""
-        self.ended |= transaction.parent is None
 
     def _before_commit(self, session: Any) -> None:
         if not session.in_nested_transaction():
@@ -132,7 +151,7 @@ class PsycopgGuard:
         with db.cursor() as cursor:
             self.connection, self.cursor_class = cursor.connection, type(cursor)
         self.guard = Guard(self._execute, lambda: None)
-        self.attached, self.ended, self.refused = True, False, False
+        self.attached, self.refused = True, False
         self.earlier_factory = self.connection.cursor_factory
         names = ("execute", "executemany", "callproc", "copy", "copy_expert", "copy_from", "stream")
         self.factory = self.connection.cursor_factory = type(self.cursor_class.__name__, (self.cursor_class,), {
@@ -148,12 +167,14 @@ class PsycopgGuard:
                 self.connection.rollback()
             self.guard.before(statement)
 
-    def close(self, succeeded: bool) -> None:
-        """Allows the commit."""
+    def close(self, succeeded: bool) -> bool:
+        """Allows the commit. Returns whether the view reports success for work that is lost."""
         self._notice_end()
-        self.guard.may_be_gone = True  # An unseen statement may have begun another transaction.
-        # If the cursor was never declared, the transaction may have ended in a commit, and a 500 would repeat its work.
-        self.guard.close(succeeded and (self.guard.declared or self.ended))
+        if self.guard.declared and transaction_status(self.connection) != FAILED and not self._execute(FIND_GUARD):
+            self.guard.declared = False
+            self.guard.lost |= not self.guard.may_be_gone  # An unseen commit may have been refused.
+        self.guard.close()
+        return succeeded and self.guard.lost and not self._execute(FIND_WRITES)
 
     def detach(self) -> None:
         self.attached = False
@@ -165,7 +186,7 @@ class PsycopgGuard:
     def _notice_end(self) -> None:
         if self.guard.declared and transaction_status(self.connection) == IDLE:
             self.refused = EARLY in (self.connection.info.error_message or "")
-            self.guard.declared, self.ended = False, True  # The view may roll back and go on.
+            self.guard.rolled_back()  # The view may roll back and go on.
         if self.refused:
             raise UsageError(EARLY)
 
@@ -175,6 +196,7 @@ class PsycopgGuard:
             text = statement.as_string(cursor) if hasattr(statement, "as_string") else statement
             self.before(text)
             result = method(cursor, *args, **kwargs)
+            self.guard.after(text, cursor)
             if not self.guard.declared and isinstance(text, str) and WRITES_AFTER_PREAMBLE.search(text):
                 self.before(None)
             return result
@@ -185,7 +207,6 @@ class PsycopgGuard:
     def _savepoint(self, transaction: Callable[..., Any], *args: Any, **kwargs: Any) -> Iterator[Any]:
         """psycopg's "with db.transaction()" commits, unless a statement has begun the transaction."""
         self._notice_end()
-        self.guard.mark()
         self._execute("SHOW transaction_isolation")
         self.guard.in_savepoint |= not self.guard.declared
         try:
@@ -194,9 +215,11 @@ class PsycopgGuard:
         finally:
             self.guard.may_be_gone |= self.guard.in_savepoint
 
-    def _execute(self, statement: str) -> None:
+    def _execute(self, statement: str) -> bool:
+        """Returns whether it has found rows."""
         with self.cursor_class(self.connection) as cursor:
             cursor.execute(statement, **unprepared(self.connection))
+            return bool(cursor.rowcount > 0)
 
 
 def unprepared(connection: Any) -> dict[str, bool]:

@@ -17,9 +17,11 @@ View = Callable[..., Any]
 class _Watch(Guard):
     """A guard in the form of an execute_wrapper."""
 
-    def __call__(self, proceed: View, statement: object, *rest: Any) -> Any:
+    def __call__(self, proceed: View, statement: object, values: Any, many: bool, context: dict[str, Any]) -> Any:
         self.before(statement)
-        return proceed(statement, *rest)
+        result = proceed(statement, values, many, context)
+        self.after(statement, context["cursor"])
+        return result
 
 
 def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Callable[[View], View]:
@@ -50,7 +52,7 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                 record = functools.partial(finish, db, request.headers.get(CLAIM_HEADER), response.status_code,
                                            [*response.items(), *cookies], body, schema=schema)
                 if not transaction.get_rollback(using):
-                    guard.close(succeeded=response.status_code < 400)
+                    guard.close()
                     record()
                     return response
                 if response.status_code < 400:  # Django also marks the transaction after an error that the view has caught.

@@ -30,9 +30,9 @@ def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem", guard: bool
                 return _whole(make_response(current_app.ensure_sync(view)(*args, **kwargs)))
 
             try:
-                response = _run_with_driver(db, respond, guard) if hasattr(db, "cursor") else _run_with_alchemy(db, respond)
+                response, lost = _run_with_driver(db, respond, guard) if hasattr(db, "cursor") else _run_with_alchemy(db, respond)
                 conclude(db, request.headers.get(CLAIM_HEADER), response.status_code,
-                         response.get_wsgi_headers(request.environ).to_wsgi_list(), response.get_data(), schema)
+                         response.get_wsgi_headers(request.environ).to_wsgi_list(), response.get_data(), schema, lost)
             except BaseException:
                 db.rollback()
                 raise
@@ -52,26 +52,22 @@ def _whole(response: Response) -> Response:
     return response
 
 
-def _run_with_alchemy(db: Any, view: Callable[[], Response]) -> Response:
+def _run_with_alchemy(db: Any, view: Callable[[], Response]) -> tuple[Response, bool]:
     guard = AlchemyGuard(db)
     try:
         guard.watch(db.connection() if is_session(db) else db)
         response = view()
-        if response.status_code < 500:
-            guard.close(succeeded=response.status_code < 400)
-        return response
+        return response, response.status_code < 500 and guard.close(succeeded=response.status_code < 400)
     finally:
         guard.detach()
 
 
-def _run_with_driver(db: Any, view: Callable[[], Response], at_once: bool) -> Response:
+def _run_with_driver(db: Any, view: Callable[[], Response], at_once: bool) -> tuple[Response, bool]:
     guard = PsycopgGuard(db)
     try:
         if at_once:
             guard.before(None)
         response = view()
-        if response.status_code < 500:
-            guard.close(succeeded=response.status_code < 400)
-        return response
+        return response, response.status_code < 500 and guard.close(succeeded=response.status_code < 400)
     finally:
         guard.detach()

@@ -72,7 +72,9 @@ func echo(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 	case "savepoint":
 		must(tx.Exec("SAVEPOINT a; " + insert + "; ROLLBACK TO a"))
 	}
-	must(tx.Exec(insert))
+	if r.FormValue("do") != "steps" {
+		must(tx.Exec(insert))
+	}
 	for _, step := range strings.Split(r.FormValue("then"), "|") {
 		if step == "rollback()" {
 			must(0, tx.Rollback())

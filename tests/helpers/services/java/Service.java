@@ -70,7 +70,9 @@ public final class Service {
                 }
                 default -> { }
             }
-            insertCharge(connection);
+            if (!argument(exchange, "do").equals("steps")) {
+                insertCharge(connection);
+            }
             for (String step : argument(exchange, "then").split("\\|")) {
                 takeStep(connection, step);
             }
@@ -101,6 +103,10 @@ public final class Service {
         try {
             if (step.equals("rollback()")) {
                 connection.rollback();
+            } else if (step.equals("elsewhere()")) {
+                try (Connection other = java.sql.DriverManager.getConnection(pool.getJdbcUrl(), pool.getUsername(), "")) {
+                    insertCharge(other);
+                }
             } else if (!step.isEmpty()) {
                 connection.createStatement().execute(step.replaceFirst("^try ", ""));
             }

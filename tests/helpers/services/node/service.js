@@ -93,9 +93,11 @@ async function echo(req, res, tx) {
   if (req.query.do === "savepoint") for (const sql of ["SAVEPOINT a", INSERT, "ROLLBACK TO a"]) await query(tx, sql);
   if (req.query.do === "script") for (const sql of req.query.sql.split("|")) await query(tx, sql);
   if (req.query.do === "again") for (const sql of [INSERT, "ROLLBACK"]) await query(tx, sql);
-  await (NESTED[req.query.do]?.(tx) ?? query(tx, INSERT));
+  if (req.query.do !== "steps") await (NESTED[req.query.do]?.(tx) ?? query(tx, INSERT));
   for (const step of req.query.then?.split("|") ?? []) {
     if (step === "rollback()") await (tx.rollback?.() ?? query(tx, "ROLLBACK"));
+    else if (step === "elsewhere()") await db.query(INSERT);
+    else if (step.startsWith("unawaited ")) query(tx, step.slice(10)).catch(console.error);
     else if (step.startsWith("try ")) await query(tx, step.slice(4)).catch(console.error);
     else await query(tx, step);
   }

@@ -23,11 +23,12 @@ function work(PDO $db): void
         'again' => insertCharge($db) && $db->rollBack() && $db->beginTransaction(),
         default => null,
     };
-    insertCharge($db);
+    $_GET['do'] === 'steps' || insertCharge($db);
     foreach (array_filter(explode('|', $_GET['then'] ?? '')) as $step) {
         try {
             match ($step) {
                 'rollback()' => $db->rollBack(),
+                'commit()' => $db->commit(),
                 'begin()' => $db->beginTransaction(),
                 default => $db->exec(preg_replace('/^try /', '', $step)),
             };

@@ -110,7 +110,8 @@ def echo(request):
         with transaction.atomic():
             Charge.objects.create(amount=1)
             transaction.set_rollback(True)
-    Charge.objects.create(amount=10)
+    if do != "steps":
+        Charge.objects.create(amount=10)
     take_steps(request.GET.get("then"), sql, rollback=connection.connection.rollback)
     if do == "file":
         return FileResponse(io.BytesIO(request.body))

@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, sessionmaker
 
 from models import Charge
-from steps import take_steps
+from steps import session_calls, take_steps
 
 app = FastAPI()
 engine = create_engine("postgresql://")
@@ -67,8 +67,9 @@ def respond(db, do, status, body, script, steps):
         savepoint.rollback()
     if do == "autocommit":
         db.connection(execution_options={"isolation_level": "AUTOCOMMIT"})
-    db.add(Charge(amount=10))
-    take_steps(steps, sql, rollback=db.rollback, close=db.close, add=lambda: db.add(Charge(amount=10)))
+    if do != "steps":
+        db.add(Charge(amount=10))
+    take_steps(steps, sql, **session_calls(db, Charge))
     if do == "file":
         pathlib.Path("answer").write_bytes(body)
         return FileResponse("answer")

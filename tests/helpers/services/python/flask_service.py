@@ -10,7 +10,7 @@ from idem_transaction import finish
 from idem_transaction.flask import exactly_once
 from werkzeug.exceptions import Conflict
 
-from steps import take_steps
+from steps import driver_calls, session_calls, take_steps
 
 app = Flask(__name__)
 VARIANT = os.environ["VARIANT"]
@@ -124,8 +124,9 @@ def echo():
         if do == "savepoint":
             for statement in ("SAVEPOINT a", "INSERT INTO charges (amount) VALUES (1)", "ROLLBACK TO a"):
                 sql(statement)
-        insert()
-        take_steps(request.args.get("then"), sql, rollback=get_db().rollback, close=get_db().close, add=insert)
+        if do != "steps":
+            insert()
+        take_steps(request.args.get("then"), sql, **(session_calls(get_db(), Charge) if VARIANT == "sqlalchemy" else driver_calls(get_db())))
         if do == "conflict":
             return Conflict("taken")
         if do == "file":

@@ -11,9 +11,10 @@ import java.util.stream.Stream;
 import org.postgresql.PGConnection;
 import org.postgresql.PGStatement;
 import org.postgresql.core.BaseConnection;
+import org.postgresql.core.TransactionState;
 
 /**
- * Keeps the work from ending its transaction apart from the response.
+ * Keeps the work from committing without its response.
  *
  * <p>COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back
  * instead. It never outlives its transaction, which makes it safe behind PgBouncer.
@@ -24,24 +25,28 @@ final class Guard {
     private static final String DECLARE_IF_GONE = "DO $$ BEGIN IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') "
             + "THEN EXECUTE $guard$" + DECLARE + "$guard$; END IF; END $$";
 
-    /** A local setting marks the first transaction, and any kind of rollback removes it. A success then needs later writes. */
-    private static final String MARK = "SET LOCAL idem.first_transaction = on";
-    private static final String ROLLED_BACK =
-            "idem: the handler reports success, but its work is rolled back: answer with an error, or roll back to a savepoint";
-    private static final String REQUIRE_WORK = "DO $$ BEGIN IF current_setting('idem.first_transaction', true) IS DISTINCT FROM 'on' "
-            + "AND pg_current_xact_id_if_assigned() IS NULL THEN RAISE '" + ROLLED_BACK + "'; END IF; END $$";
-
     /** DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These take none. */
     private static final Pattern PREAMBLE = Pattern.compile(
             "(?is)(?:\\s|--[^\\n]*\\n|/\\*[^*]*\\*/)*+(?:SET|SHOW|LOCK|SAVEPOINT|RELEASE|ROLLBACK)\\b(?!.*;\\s*(?:COMMIT|END)\\b)");
     private static final Pattern ROLLBACK_TO = Pattern.compile("(?i)\\bROLLBACK\\s+(?:\\w+\\s+)?TO\\b");
+    private static final Pattern WRITE = Pattern.compile("(?i)\\s*(?:INSERT|UPDATE|DELETE|MERGE)\\b");
+    private static final Pattern WRITES_AFTER_ROLLBACK = Pattern.compile(
+            "(?is)\\b(?:ROLLBACK|ABORT)\\b.*;\\s*(?:INSERT|UPDATE|DELETE|MERGE|WITH|SELECT|CALL|DO)\\b");
+
+    private static final String FIND_CHANGES = "SELECT 1 WHERE pg_current_xact_id_if_assigned() IS NOT NULL";
+    /** Each write locks its table. A savepoint's rollback releases those locks, except on sequences. */
+    private static final String FIND_WRITES = "SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation' "
+            + "AND mode NOT IN ('AccessShareLock', 'RowShareLock') AND relation NOT IN (SELECT seqrelid FROM pg_sequence)";
 
     private final Connection connection;
     private final Connection watched;
-    private boolean marked;
     private boolean declared;
     /** A savepoint's rollback takes the cursors that were declared in it. */
     private boolean mayBeGone;
+    private boolean mayHaveWritten;
+    private boolean wrote;
+    private boolean lost;
+    private String lastSql = "";
 
     Guard(Connection connection) {
         this.connection = connection;
@@ -53,11 +58,15 @@ final class Guard {
         return watched;
     }
 
+    /** Whether a rollback has undone changes to rows, and the work has written nothing since. */
+    boolean isLost() throws SQLException {
+        noticeCommit();
+        return lost && !finds(FIND_WRITES);
+    }
+
     /** Allows the commit. It fails if the work has ended the transaction in SQL. */
-    void close(boolean succeeded) throws SQLException {
-        if (succeeded && marked) {
-            execute(REQUIRE_WORK);
-        }
+    void close() throws SQLException {
+        noticeCommit();
         if (declared) {
             declare();
             execute("CLOSE idem_guard");
@@ -85,14 +94,19 @@ final class Guard {
                 return watched;
             }
             case "rollback" -> {
-                declared &= first != null;
+                if (first == null) {
+                    noticeWrites();
+                    lost |= wrote;
+                    declared = mayHaveWritten = wrote = false;
+                }
                 mayBeGone = true;
             }
-            case "setSavepoint" -> mark();
             case "getCopyAPI", "getLargeObjectAPI" -> declare();
             case "prepareStatement", "prepareCall", "addBatch", "execute", "executeQuery", "executeUpdate", "executeLargeUpdate" -> {
                 if (first instanceof String sql) {
-                    mark();
+                    noticeWrites();
+                    lastSql = sql;
+                    mayHaveWritten |= WRITE.matcher(sql).lookingAt();
                     if (!PREAMBLE.matcher(sql).lookingAt()) {
                         declare();
                     }
@@ -109,16 +123,33 @@ final class Guard {
         }
     }
 
-    /** Not before the work's first statement: until then, the driver can set the isolation level. */
-    private void mark() throws SQLException {
-        if (!marked) {
-            execute(MARK);
-            marked = true;
+    /** It asks before the next statement, because a transaction that has failed cannot answer. */
+    private void noticeWrites() throws SQLException {
+        noticeCommit();
+        if (mayHaveWritten && !wrote && state() == TransactionState.OPEN) {
+            wrote = finds(FIND_CHANGES);
+        }
+    }
+
+    /** PostgreSQL commits what follows a rollback in one text, so the response must be recorded. */
+    private void noticeCommit() throws SQLException {
+        if (state() == TransactionState.IDLE && WRITES_AFTER_ROLLBACK.matcher(lastSql).find()) {
+            declared = mayHaveWritten = wrote = lost = false;
+            lastSql = "";
+        }
+    }
+
+    private TransactionState state() throws SQLException {
+        return connection.unwrap(BaseConnection.class).getTransactionState();
+    }
+
+    private boolean finds(String sql) throws SQLException {
+        try (Statement statement = connection.createStatement()) {
+            return statement.executeQuery(sql).next();
         }
     }
 
     private void declare() throws SQLException {
-        mark();
         if (!declared || mayBeGone) {
             execute(declared ? DECLARE_IF_GONE : DECLARE);
             declared = true;

@@ -1,0 +1,30 @@
+// Follows the server's messages to a client of pg, to learn whether a rollback has undone the handler's work.
+"use strict";
+
+const CHANGED_ROWS = /^(?:INSERT|UPDATE|DELETE|MERGE) .*[1-9]/;
+// Each write locks its table. A savepoint's rollback releases those locks, except on sequences.
+const FIND_WRITES = `SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation'
+  AND mode NOT IN ('AccessShareLock', 'RowShareLock') AND relation NOT IN (SELECT seqrelid FROM pg_sequence)`;
+
+// In the result, idle says that the server has no transaction, and lost that a rollback has undone changes to rows.
+function followRollbacks(client) {
+  let wrote = false;
+  let undone = false; // The server also says ROLLBACK for a savepoint.
+  function onCommand({ text }) {
+    wrote ||= CHANGED_ROWS.test(text);
+    if (text !== "ROLLBACK") return;
+    undone ||= wrote;
+    wrote = false;
+  }
+  function onReady({ status }) {
+    seen.idle = status === "I";
+    if (!seen.idle) return;
+    seen.lost = !wrote && (seen.lost || undone); // The INSERT of "ROLLBACK; INSERT" is committed.
+    wrote = undone = false;
+  }
+  client.connection?.on("commandComplete", onCommand).prependListener("readyForQuery", onReady);
+  const seen = { idle: false, lost: false, stop: () => client.connection?.off("commandComplete", onCommand).off("readyForQuery", onReady) };
+  return seen;
+}
+
+module.exports = { FIND_WRITES, followRollbacks };
