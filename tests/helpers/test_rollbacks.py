@@ -87,6 +87,8 @@ def test_a_commit_that_the_guard_misses_is_not_repeated(shop):
     then = {"psycopg2": "SELECT 1|rollback()|unseen()|commit()", "psycopg": "SELECT 1|rollback()|in_autocommit()"}
     unguarded = "SET LOCAL statement_timeout = '1min'|unseen()|commit()"
     assert outcome(shop, unguarded if shop.name in ALCHEMY else then[shop.variant], guard=1) == (201, 201, 1)
+    if shop.name in ALCHEMY:
+        assert outcome(shop, "SELECT 1|raw_rollback()|unseen()|commit()") == (500, 500, 1)
 
 
 @services(*ALL, but=(*ON_REQUEST, "fastapi-asyncpg"))

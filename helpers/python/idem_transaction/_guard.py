@@ -97,6 +97,9 @@ class AlchemyGuard:
 
     def close(self, succeeded: bool) -> bool:
         """Allows the commit. Returns whether the view reports success for work that is lost."""
+        if any(guard.declared and transaction_status(guard.driver_connection()) == IDLE for guard in self.guards.values()):
+            self.detach()  # The transaction has ended unseen, and another may have committed.
+            return True
         lost = succeeded and (self.lost or any(guard.lost for guard in self.guards.values()))
         if lost:
             if is_session(self.db):

@@ -30,7 +30,7 @@ def session_calls(db, charge):
 
     return {"rollback": db.rollback, "close": db.close, "elsewhere": elsewhere, "add": lambda: db.add(charge(amount=10)),
             "add_invalid": add_invalid, "unseen": lambda: db.connection().connection.cursor().execute(INSERT),
-            "commit": lambda: db.connection().connection.commit(),
+            "commit": lambda: db.connection().connection.commit(), "raw_rollback": lambda: db.connection().connection.rollback(),
             "serializable": lambda: db.connection(execution_options={"isolation_level": "SERIALIZABLE"})}
 
 
