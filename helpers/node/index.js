@@ -24,9 +24,7 @@ async function finish(tx, req, response, options) {
 }
 
 const ROLL_BACK = new Error("idem: the response needs no commit");
-const LOST = "idem: the handler reports success, but its work is rolled back: answer with an error, or roll back to a savepoint. "
-  + "Retries get a 500";
-const FAILURE = { status: 500, headers: { "Content-Type": "text/plain" }, body: "Internal Server Error\n" };
+const LOST = "idem: the handler reports success, but its work is rolled back: answer with an error, or roll back to a savepoint";
 
 function exactlyOnce(db, handler, options) {
   if (typeof handler !== "function") refuse("handler", "a function", handler);
@@ -35,21 +33,17 @@ function exactlyOnce(db, handler, options) {
   if (typeof guard !== "boolean") refuse("guard", "a boolean", guard);
   return async (req, res, next) => {
     const held = hold(res);
-    let lost = false;
     try {
       await inTransaction(db, guard, async (tx) => {
         await handler(req, res, tx);
         return held.response();
       }, async (tx, response, isLost) => {
         if (response.status >= (hasEnded(tx) ? 400 : 500)) throw ROLL_BACK; // A commit would have failed.
-        lost = response.status < 400 && !hasEnded(tx) && await isLost();
-        if (lost) await query(tx, "ROLLBACK");
-        // The handler may have committed other work unseen, so retries must not run it again.
-        await record(tx, sql, req, lost ? FAILURE : response);
+        if (response.status < 400 && !hasEnded(tx) && await isLost()) throw new Error(LOST);
+        await record(tx, sql, req, response);
       }).catch((error) => {
         if (error !== ROLL_BACK) throw error;
       });
-      if (lost) throw new Error(LOST);
       held.send();
     } catch (error) {
       held.discard();

@@ -1,4 +1,4 @@
-"""A success is refused if a rollback has lost the handler's writes, and only then. Committed work is never repeated.
+"""A success is refused if a rollback has lost the handler's writes, and only then.
 
 /echo takes the steps of ?then=, with "|" between them: SQL, "try SQL" whose error it swallows, or a call of the driver or session,
 such as "rollback()". "elsewhere()" commits a charge on another connection, and "unseen()" makes one that the helper cannot see.
@@ -43,6 +43,7 @@ def test_a_success_for_lost_writes_gets_500_and_the_log_says_why(shop, options):
     for then in ways:
         assert outcome(shop, then, **options) == (500, 500, 0), then
         shop.wait_for_log("its work is rolled back")
+        assert not shop.post("/echo", do="steps", then=then, **options).replayed, "nothing was done, so a retry may try again"
 
 
 @services(*ALL)
@@ -77,9 +78,8 @@ def test_a_success_stands_after_a_rollback_to_a_savepoint(shop):
 
 
 @services(*GO_ON)
-def test_work_on_another_connection_is_not_repeated(shop):
+def test_work_on_another_connection_after_a_read_is_not_repeated(shop):
     assert outcome(shop, f"SELECT 1|{'close' if shop.name in ALCHEMY else 'rollback'}()|elsewhere()") == (201, 201, 1)
-    assert outcome(shop, f"{INSERT}|rollback()|elsewhere()") == (500, 500, 1)
 
 
 @services("flask", "fastapi-psycopg2")

@@ -8,7 +8,8 @@ from typing import Any
 
 CLAIM_HEADER = "Idempotency-Claim"
 STREAMED = "a streamed response cannot be recorded: return the whole body"
-LOST = "the view reports success, but its work is rolled back: answer with an error, or roll back to a savepoint. Retries get a 500"
+LOST = "the view reports success, but its work is rolled back: answer with an error, or roll back to a savepoint"
+UNSEEN = "the view has ended its transaction where the helper cannot see it, and may have committed work. Retries get a 500"
 IDLE, FAILED = 0, 3  # libpq's PQTRANS_IDLE and PQTRANS_INERROR
 
 Headers = Mapping[str, str] | Iterable[tuple[str, str]]
@@ -64,15 +65,15 @@ def encode_headers(headers: Headers) -> str:
     return json.dumps(fields)
 
 
-def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: bytes, schema: str, lost: bool) -> None:
-    """Ends the transaction as its response asks, unless that reports success for lost work."""
-    if lost:  # The view may have committed other work unseen, so retries must not run it again.
+def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: bytes, schema: str, unseen: bool) -> None:
+    """Ends the transaction as its response asks. After an unseen end of it, records a 500 instead."""
+    if unseen:
         db.rollback()
         if hasattr(db, "exec_driver_sql"):
             db.begin()
         finish(db, claim, 500, {"Content-Type": "text/plain"}, "Internal Server Error\n", schema=schema)
         db.commit()
-        raise UsageError(LOST)
+        raise UsageError(UNSEEN)
     if status >= 500:
         db.rollback()
     else:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
-from ._database import FAILED, IDLE, UsageError, is_session, refuse_autocommit, transaction_status
+from ._database import FAILED, IDLE, LOST, UsageError, is_session, refuse_autocommit, transaction_status
 
 EARLY = "idem: the handler must not commit: the helper commits the work together with its response"
 DECLARE = f"DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('{EARLY}')"
@@ -96,19 +96,19 @@ class AlchemyGuard:
         self._listen(connection, "commit", self._refuse)
 
     def close(self, succeeded: bool) -> bool:
-        """Allows the commit. Returns whether the view reports success for work that is lost."""
+        """Allows the commit. Refuses a success for lost work. Returns whether a transaction has ended unseen."""
         if any(guard.declared and transaction_status(guard.driver_connection()) == IDLE for guard in self.guards.values()):
             self.detach()  # The transaction has ended unseen, and another may have committed.
             return True
-        lost = succeeded and (self.lost or any(guard.lost for guard in self.guards.values()))
-        if lost:
+        if succeeded and (self.lost or any(guard.lost for guard in self.guards.values())):
             if is_session(self.db):
                 self.db.flush()
-            lost = not (self.db.connection() if is_session(self.db) else self.db).exec_driver_sql(FIND_WRITES).first()
+            if not (self.db.connection() if is_session(self.db) else self.db).exec_driver_sql(FIND_WRITES).first():
+                raise UsageError(LOST)
         for guard in self.guards.values():
             guard.close()
         self.detach()
-        return lost
+        return False
 
     def detach(self) -> None:
         self.listeners.close()
@@ -171,13 +171,18 @@ class PsycopgGuard:
             self.guard.before(statement)
 
     def close(self, succeeded: bool) -> bool:
-        """Allows the commit. Returns whether the view reports success for work that is lost."""
+        """Allows the commit. Refuses a success for lost work. Returns whether a transaction has ended unseen."""
         self._notice_end()
+        unseen = False
         if self.guard.declared and transaction_status(self.connection) != FAILED and not self._execute(FIND_GUARD):
             self.guard.declared = False
-            self.guard.lost |= not self.guard.may_be_gone  # An unseen commit may have been refused.
+            unseen = not self.guard.may_be_gone
         self.guard.close()
-        return succeeded and self.guard.lost and not self._execute(FIND_WRITES)
+        if not succeeded or not (unseen or self.guard.lost) or self._execute(FIND_WRITES):
+            return False
+        if not unseen:
+            raise UsageError(LOST)
+        return True
 
     def detach(self) -> None:
         self.attached = False

@@ -94,8 +94,8 @@ async def _body(response: Response) -> bytes:
 
 
 def _conclude(session: Any, guard: AlchemyGuard, claim: str | None, response: Response, body: bytes, schema: str) -> None:
-    lost = response.status_code < 500 and guard.close(succeeded=response.status_code < 400)
-    conclude(session, claim, response.status_code, response.headers.items(), body, schema, lost)
+    unseen = response.status_code < 500 and guard.close(succeeded=response.status_code < 400)
+    conclude(session, claim, response.status_code, response.headers.items(), body, schema, unseen)
 
 
 async def _call(db: Any, function: Callable[..., None], *args: Any) -> None:

@@ -30,9 +30,9 @@ def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem", guard: bool
                 return _whole(make_response(current_app.ensure_sync(view)(*args, **kwargs)))
 
             try:
-                response, lost = _run_with_driver(db, respond, guard) if hasattr(db, "cursor") else _run_with_alchemy(db, respond)
+                response, unseen = _run_with_driver(db, respond, guard) if hasattr(db, "cursor") else _run_with_alchemy(db, respond)
                 conclude(db, request.headers.get(CLAIM_HEADER), response.status_code,
-                         response.get_wsgi_headers(request.environ).to_wsgi_list(), response.get_data(), schema, lost)
+                         response.get_wsgi_headers(request.environ).to_wsgi_list(), response.get_data(), schema, unseen)
             except BaseException:
                 db.rollback()
                 raise

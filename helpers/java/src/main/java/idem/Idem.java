@@ -47,12 +47,8 @@ public final class Idem {
             Guard guard = new Guard(connection);
             Response response = Objects.requireNonNull(work.run(guard.connection()), "idem: the work must return a Response, not null");
             if (response.status() < 400 && guard.isLost()) {
-                // The work may have committed other work unseen, so retries must not run it again.
-                connection.rollback();
-                finish(connection, requestHeader, new Response(500, "text/plain", "Internal Server Error\n"));
-                transaction.commit();
                 throw new SQLException("idem: the handler reports success, but its work is rolled back: answer with an error, "
-                        + "or roll back to a savepoint. Retries get a 500", "2D000");
+                        + "or roll back to a savepoint", "2D000");
             }
             if (response.status() < 500) {
                 guard.close();
