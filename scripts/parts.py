@@ -184,7 +184,8 @@ def versions(build: str) -> Iterator[Part]:
                server(build, "valkey-8"), "redis")
     yield Part("valkey-8-c", "meson", [build, "redis cells", "redis outage"], server(build, "valkey-8"))
     for suite in ("sid", "trixie"):
-        yield Part(f"nginx-{suite}", "pytest", OF_NGINX, nginx(build, suite))
+        # Debian 12's Lua module fits only its own nginx.
+        yield Part(f"nginx-{suite}", "pytest", [*OF_NGINX, "-k", "not from_lua"], nginx(build, suite))
         yield Part(f"nginx-{suite}-serve", "pytest", SERVE, nginx(build, suite), "lmdb")
 
 
