@@ -66,7 +66,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "audience=AUDIENCE;\" (idem serve: --token), replace the "
                    "token with $idempotency_caller in any "
                    "\"idempotency_scope\""
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY] = {
         "often-empty",
@@ -74,7 +74,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "other's responses"),
         ngx_string("use \"idempotency_scope $account required;\" with a "
                    "variable that names each caller (docs/callers.md)"
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED] = {
         "cookie-renewed",
@@ -82,7 +82,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "the new cookie is executed again"),
         ngx_string("use \"idempotency_scope $account required;\" with the "
                    "account from \"auth_request\" (docs/callers.md)"
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_SIGNED] = {
         "request-signed",
@@ -91,7 +91,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
         ngx_string("take the scope, or the fallback scope, from an "
                    "\"auth_request\" that checks the signature "
                    "(docs/callers.md)"
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES] = {
         "scopes-collide",
@@ -99,7 +99,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "and key, and the later one was refused"),
         ngx_string("add \"unverified\" to the scope that clients can choose, "
                    "or \"verified\" if they cannot (docs/callers.md)"
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_HOST_IGNORED] = {
         "host-ignored",
@@ -109,7 +109,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "caller, in a \"map\" that stays empty for anonymous "
                    "callers (docs/callers.md); add it to a fallback scope "
                    "directly"
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED] = {
         "claim-ignored",
@@ -120,7 +120,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "\"idempotency_scope '$tenant $idempotency_caller';\", or "
                    "add $tenant to the \"idempotency_scope\" that you have "
                    "(docs/callers.md)"
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED] = {
         "token-dropped",
@@ -129,7 +129,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "retry with a new token may be executed again"),
         ngx_string("write \"idempotency_token off;\" in this location, or "
                    "repeat \"idempotency_token\" and its scope in it"
-                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER) },
+                   NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_TOKEN_READ_EARLY] = {
         "token-read-early",
@@ -139,7 +139,7 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
         ngx_string("read $%s only in a location that has "
                    "\"idempotency_token\": move each \"set\" or \"if\" that "
                    "uses it there, also if it does so through a \"map\", and "
-                   "leave none in \"server\"") },
+                   "leave none in \"server\""), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_KEY_NOT_FOUND] = {
         "key-not-found",
