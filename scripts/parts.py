@@ -1,9 +1,11 @@
 """The parts of `make check`, `make test`, `make test-extra` and `make sweep`. test.py runs them."""
 import dataclasses
 import os
+import pathlib
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Literal
 
+ROOT = pathlib.Path(__file__).resolve().parents[1]
 MESON = "/usr/bin/meson" if os.path.exists("/usr/bin/meson") else "meson"
 MODULE = "nginx/ngx_http_idempotency_module.so"
 # The module over a memory store that answers later, as a store behind a socket does.
@@ -33,7 +35,8 @@ class Part:
 
 
 def files(names: str) -> list[str]:
-    return [f"tests/e2e/test_{name}.py" for name in names.split()]
+    """Finds each test_NAME.py in its folder. A name that is missing or ambiguous raises ValueError."""
+    return [str(path.relative_to(ROOT)) for (path,) in (ROOT.glob(f"tests/e2e/*/test_{name}.py") for name in names.split())]
 
 
 def all_but(paths: Sequence[str]) -> list[str]:

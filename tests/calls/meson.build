@@ -34,5 +34,5 @@ test('calls nomem', executable('test_calls_nomem', 'test_calls_nomem.c',
   c_args: store_test_args),
   suite: 'calls', timeout: 180)
 
-# For tests/e2e/test_service.py.
+# For tests/e2e/library/test_service.py.
 executable('guarded', 'guarded.c', dependencies: idem_dep, c_args: store_test_args)

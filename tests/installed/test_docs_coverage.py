@@ -134,17 +134,22 @@ def test_links_lead_somewhere(page):
             assert anchor in anchors(str(target.resolve().relative_to(ROOT))), f"{page}: {link}"
 
 
+def scenario(name):
+    """The text of the file of that name in any folder of tests/e2e, or "" if there is none."""
+    return "".join(path.read_text("utf-8") for path in ROOT.glob(f"tests/e2e/*/{name}"))
+
+
 def test_each_threat_names_tests_that_exist():
     rows = re.findall(r"^\| .*", read("docs/threats.md"), re.M)[1:]
     assert len(rows) > 10
     for row in rows:
         named = re.findall(r"`(test_\w+\.py)::(\w+)`", row)
-        assert named and all(f"def {test}(" in read("tests/e2e/" + name) for name, test in named), row
+        assert named and all(f"def {test}(" in scenario(name) for name, test in named), row
 
 
 def test_each_failure_names_tests_that_exist():
     named = re.findall(r"`(test_\w+\.py)`", read("docs/guarantees.md"))
-    assert len(named) > 10 and [name for name in named if not (ROOT / "tests/e2e" / name).exists()] == []
+    assert len(named) > 10 and [name for name in named if not scenario(name)] == []
 
 
 @pytest.mark.parametrize("page", pages())

@@ -1,4 +1,4 @@
-# A scripted service behind the adapter, for tests/e2e/test_microhttpd.py, and races that the sanitizers watch.
+# A scripted service behind the adapter, for tests/e2e/library/test_microhttpd.py, and races that the sanitizers watch.
 adapter_libraries = [libidem_microhttpd, libidem]
 
 service_tools = static_library('service_tools', 'client.c', 'daemon.c', 'script.c',

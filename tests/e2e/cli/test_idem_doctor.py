@@ -453,7 +453,7 @@ def test_rows_that_nobody_removes_are_warned_of(guarded):
 @pytest.mark.postgres_only
 def test_a_role_without_rights_is_told():
     server = Postgres()
-    server.psql("-f", os.path.join(os.path.dirname(__file__), "../../src/stores/postgres/schema.sql"))
+    server.psql("-f", os.path.join(os.path.dirname(__file__), "../../../src/stores/postgres/schema.sql"))
     uri = f"postgres://gateway@{server.host}:{server.port}/postgres"
     assert has(doctor(uri, code=3)["problem"], "permission denied for schema idem — idem init STORE --role ROLE")
 

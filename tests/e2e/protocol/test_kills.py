@@ -130,7 +130,7 @@ def test_valgrind_finds_nothing(guarded, tally, tmp_path, key):
     log = tmp_path / "valgrind.log"
     process = subprocess.Popen(
         ["valgrind", "--leak-check=full", "--num-callers=40", "--errors-for-leak-kinds=definite", "--error-exitcode=99",
-         f"--suppressions={os.path.join(os.path.dirname(__file__), 'nginx.supp')}", f"--log-file={log}",
+         f"--suppressions={os.path.join(os.path.dirname(__file__), '..', 'nginx.supp')}", f"--log-file={log}",
          *gateway.command()], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         wait_until(lambda: answers(gateway), 60, "nginx under valgrind")
