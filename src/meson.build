@@ -1,5 +1,10 @@
+subdir('stores/lmdb')
+subdir('stores/server') # linked into each plugin
+subdir('stores/redis')
+subdir('stores/postgres')
+
 # Without those that speak to servers.
-core_sources = files(
+core_sources = lmdb_sources + files(
   'calls/call.c',
   'calls/handle.c',
   'engine/body.c',
@@ -36,23 +41,6 @@ core_sources = files(
   'stores/encryption/cipher.c',
   'stores/encryption/keyring.c',
   'stores/encryption/store.c',
-  'stores/lmdb/apart.c',
-  'stores/lmdb/batch.c',
-  'stores/lmdb/boot.c',
-  'stores/lmdb/cells.c',
-  'stores/lmdb/clock.c',
-  'stores/lmdb/env.c',
-  'stores/lmdb/index.c',
-  'stores/lmdb/length.c',
-  'stores/lmdb/registry.c',
-  'stores/lmdb/room.c',
-  'stores/lmdb/run.c',
-  'stores/lmdb/scan.c',
-  'stores/lmdb/store.c',
-  'stores/lmdb/txn.c',
-  'stores/lmdb/verify.c',
-  'stores/lmdb/why.c',
-  'stores/lmdb/writer.c',
   'stores/memory/cells.c',
   'stores/memory/format.c',
   'stores/memory/lock.c',
@@ -81,71 +69,6 @@ shared_sources = files(
   'stores/offload.c',
   'stores/path.c',
   'stores/report.c',
-)
-
-# Linked into each plugin.
-server_sources = files(
-  'stores/server/call.c',
-  'stores/server/condition.c',
-  'stores/server/connection.c',
-  'stores/server/follow.c',
-  'stores/server/keeper.c',
-  'stores/server/password.c',
-  'stores/server/recheck.c',
-  'stores/server/resolve.c',
-  'stores/server/watch.c',
-)
-
-redis_sources = files(
-  'stores/redis/cell.c',
-  'stores/redis/cluster.c',
-  'stores/redis/greeting.c',
-  'stores/redis/hints.c',
-  'stores/redis/identity.c',
-  'stores/redis/info.c',
-  'stores/redis/link.c',
-  'stores/redis/login.c',
-  'stores/redis/mark.c',
-  'stores/redis/node.c',
-  'stores/redis/probe.c',
-  'stores/redis/recheck.c',
-  'stores/redis/replicas.c',
-  'stores/redis/reply.c',
-  'stores/redis/room.c',
-  'stores/redis/route.c',
-  'stores/redis/scan.c',
-  'stores/redis/script.c',
-  'stores/redis/seed.c',
-  'stores/redis/sentinel.c',
-  'stores/redis/share.c',
-  'stores/redis/store.c',
-  'stores/redis/stream.c',
-  'stores/redis/survey.c',
-  'stores/redis/swap.c',
-  'stores/redis/uri.c',
-  'stores/redis/wire.c',
-  'stores/redis/witness.c',
-)
-
-postgres_sources = files(
-  'stores/postgres/batch.c',
-  'stores/postgres/cell.c',
-  'stores/postgres/columns.c',
-  'stores/postgres/connect.c',
-  'stores/postgres/hints.c',
-  'stores/postgres/link.c',
-  'stores/postgres/login.c',
-  'stores/postgres/lookout.c',
-  'stores/postgres/pool.c',
-  'stores/postgres/recheck.c',
-  'stores/postgres/scan.c',
-  'stores/postgres/statement.c',
-  'stores/postgres/store.c',
-  'stores/postgres/survey.c',
-  'stores/postgres/sweep.c',
-  'stores/postgres/transaction.c',
-  'stores/postgres/uri.c',
-  'stores/postgres/why.c',
 )
 
 # For who compiles all of it otherwise.

@@ -7,7 +7,7 @@
 
 /* What the URI says is the store's to know. */
 #include "stores/options.h"
-#include "stores/postgres/layout.h"
+#include "stores/postgres/internal.h"
 
 const int postgres_schema_version = SCHEMA_VERSION, postgres_oldest_schema_version = GATEWAY_VERSION;
 

@@ -270,7 +270,7 @@ find_id(const struct redis_store *store, const struct node *master, struct idem_
 		size_t len;
 
 		memcpy(id->b + sizeof id->b - sizeof n, &n, sizeof n);
-		len = idem_redis_cell_name(store->hub.uri.prefix, id, name);
+		len = idem_redis_cell_name(store->shared.uri.prefix, id, name);
 		if (store->cluster->slots[idem_redis_slot(name, len)] == master)
 			return true;
 	}

@@ -4,7 +4,7 @@
  * and as an error message.  Each swap ends exactly once, and only its own row applies it.
  */
 #include "fuzz.h"
-#include "stores/postgres/layout.h"
+#include "stores/postgres/internal.h"
 
 #define SWAPS 2
 #define VALUES_MAX 64
@@ -37,13 +37,13 @@ static char message[4096];
 	(PQgetisnull(result, row, field) ? 0 : value_at(result, row, field)->len)
 
 /* What the store does about a result is not the subject. */
-#define idem_keeper_queue_first(call) (void)ends[(struct swap *)(call)-swaps]++
-#define idem_keeper_queue_later(call, ms) idem_keeper_queue_first(call)
-#define idem_keeper_finish(call, status) ((void)(status), idem_keeper_queue_first(call))
-#define idem_keeper_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
-#define idem_keeper_now_ms(keeper) ((void)(keeper), (uint64_t)1000)
-#define idem_keeper_ear(keeper, id) ((void)(keeper), (void)(id), NULL)
-#define idem_keeper_data_lost(keeper, server, evidence) (void)(keeper)
+#define idem_server_store_queue_first(call) (void)ends[(struct swap *)(call)-swaps]++
+#define idem_server_store_queue_later(call, ms) idem_server_store_queue_first(call)
+#define idem_server_store_finish(call, status) ((void)(status), idem_server_store_queue_first(call))
+#define idem_server_store_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
+#define idem_server_store_now_ms(core) ((void)(core), (uint64_t)1000)
+#define idem_server_store_find_watchers(core, id) ((void)(core), (void)(id), NULL)
+#define idem_server_store_data_lost(core, server, evidence) (void)(core)
 #define idem_postgres_fail(link, why) ((void)(link), (void)(why))
 #define idem_report(reporter, kind, ...)                                                                     \
 	((void)(reporter), (void)!snprintf(message, sizeof message, __VA_ARGS__))
@@ -71,11 +71,11 @@ has_int4(const PGresult *result, int row, int field, char number)
 static void
 read_as_swaps(const PGresult *result, bool fast)
 {
-	struct batch batch = {.store = &store, .link.hub = &store.hub, .count = SWAPS, .fast = fast};
+	struct batch batch = {.store = &store, .link.shared = &store.shared, .count = SWAPS, .fast = fast};
 	struct idem_io ios[SWAPS] = {0};
 
 	for (size_t i = 0; i < SWAPS; i++) {
-		swaps[i] = (struct swap){.base = {.keeper = &store.hub.keeper, .io = &ios[i]}};
+		swaps[i] = (struct swap){.base = {.core = &store.shared.core, .io = &ios[i]}};
 		batch.calls[i] = &swaps[i].base;
 		ends[i] = 0;
 	}
@@ -104,12 +104,12 @@ require_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem
 static void
 read_as_others(const PGresult *result)
 {
-	struct lock_ear ear = {0}, *ears[] = {&ear};
-	struct link link = {.hub = &store.hub, .asked[0].until_ms = UINT64_MAX};
+	struct lock_ear watchers = {0}, *watched[] = {&watchers};
+	struct link link = {.shared = &store.shared, .asked[0].until_ms = UINT64_MAX};
 	char why[WHY_MAX] = "";
 
 	(void)take_rows(&(struct idem_scan){.found = require_cell}, result);
-	keep_locked(&(struct hints){.looked_at = ears, .looked_count = 1}, result);
+	keep_locked(&(struct hints){.looked_at = watched, .looked_count = 1}, result);
 	if (judge_greeting(&link, result, why, sizeof why))
 		require(has_int4(result, 0, 0, GATEWAY_VERSION));
 	else

@@ -4,7 +4,7 @@
  */
 #include "redis.h"
 
-#define idem_keeper_now_ms(keeper) 0
+#define idem_server_store_now_ms(core) 0
 #include "stores/redis/cluster.c" /* NOLINT(bugprone-suspicious-include) */
 
 static void
@@ -31,7 +31,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	store = (struct redis_store){.cluster = &cluster};
 	cluster = (struct cluster){.store = &store, .asked = true}; /* so it sets no timer */
-	TAILQ_INIT(&store.hub.keeper.calls);
+	TAILQ_INIT(&store.shared.core.calls);
 	each_reply(data, size, take, &store);
 	for (size_t i = 0; i < SLOTS; i += 127)
 		require(cluster.slots[i] == NULL || cluster.slots[i]->known);

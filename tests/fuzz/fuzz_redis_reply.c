@@ -16,8 +16,8 @@ static char message[4096];
 #define idem_redis_hints_promise(hints, id, heard) (void)(hints)
 #define idem_redis_witness_note(swap) (void)(swap)
 #define idem_redis_witness_forget(swap) (void)(swap)
-#define idem_keeper_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
-#define idem_keeper_now_ms(keeper) 1
+#define idem_server_store_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
+#define idem_server_store_now_ms(core) 1
 #define idem_connection_fail(connection, why) (void)(connection)
 #define idem_report(reporter, kind, ...) ((void)(kind), (void)!snprintf(message, sizeof message, __VA_ARGS__))
 #define idem_recovered(reporter, kind, text) (void)(kind)
@@ -29,7 +29,7 @@ take_for_swap(const redisReply *reply, struct redis_store *store)
 {
 	static struct link link;
 	struct idem_io io = {0}, duplicate = {0};
-	struct swap swap = {.base = {.io = &io, .keeper = &store->hub.keeper, .until_ms = 1},
+	struct swap swap = {.base = {.io = &io, .core = &store->shared.core, .until_ms = 1},
 	                    .store = store,
 	                    .sent_on = &link,
 	                    .serial = 7};
@@ -73,7 +73,7 @@ take(const redisReply *reply, void *store)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static struct redis_store store = {.hub.uri.prefix = "idem:"};
+	static struct redis_store store = {.shared.uri.prefix = "idem:"};
 
 	each_reply(data, size, take, &store);
 	return 0;

@@ -5,7 +5,7 @@
 #include "redis.h"
 
 #define idem_redis_hints_move(hints) (void)(hints)
-#define idem_keeper_go_on(keeper) (void)(keeper)
+#define idem_server_store_go_on(core) (void)(core)
 #include "stores/redis/sentinel.c" /* NOLINT(bugprone-suspicious-include) */
 
 static void
@@ -25,7 +25,7 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static struct node node;
-	static struct redis_store store = {.hub.uri.master = "ours", .nodes = &node};
+	static struct redis_store store = {.shared.uri.master = "ours", .nodes = &node};
 
 	store.sentinel.store = &store;
 	store.sentinel.link.base.user_data = &store.sentinel;

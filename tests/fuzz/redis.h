@@ -6,7 +6,7 @@
 #define IDEM_FUZZ_REDIS_H
 
 #include "fuzz.h"
-#include "stores/redis/layout.h"
+#include "stores/redis/internal.h"
 
 #define idem_redis_node_open note_address
 

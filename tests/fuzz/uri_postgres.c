@@ -1,6 +1,6 @@
 /* What an accepted URI of PostgreSQL promises. */
 #include "fuzz.h"
-#include "stores/postgres/layout.h"
+#include "stores/postgres/internal.h"
 #include "uris.h"
 
 bool

@@ -1,6 +1,6 @@
 /* What an accepted URI of Redis promises. */
 #include "fuzz.h"
-#include "stores/redis/layout.h"
+#include "stores/redis/internal.h"
 #include "uris.h"
 
 bool

@@ -10,7 +10,7 @@
 #include <idem/key.h>
 
 #include "../rules.h"
-#include "layout.h"
+#include "internal.h"
 
 /* A batch that met another one (SQLSTATE 40001, 40P01) is made again so often. */
 #define AGAIN_MAX 20
@@ -74,7 +74,7 @@ put_call(struct batch *batch, const struct call *call)
 	idem_postgres_column_put_bool(&columns[COLUMN_WANT], io->want_payload);
 	idem_postgres_column_put_bool(&columns[COLUMN_WAIT],
 	                              !((const struct swap *)call)->unhinted &&
-	                                      idem_keeper_ear(call->keeper, &io->id) != NULL);
+	                                      idem_server_store_find_watchers(call->core, &io->id) != NULL);
 	if (batch->link.clock_known && idem_rule_is_claim(io))
 		idem_postgres_column_put_int8(&columns[COLUMN_NOT_AFTER],
 		                              (int64_t)call->until_ms * 1000 + batch->link.clock_us);
@@ -89,19 +89,20 @@ is_fast(const struct call *call)
 	const struct swap *swap = (const struct swap *)call;
 	const struct idem_io *io = call->io;
 
-	if (!((const struct hub *)call->keeper)->survey.has_fast_path || swap->declined || swap->alone)
+	if (!((const struct postgres_shared *)call->core)->survey.has_fast_path || swap->declined ||
+	    swap->alone)
 		return false;
 	if (!idem_tag_is_zero(&io->expect))
 		return io->write.state == IDEM_STORED;
-	return io->write.state != IDEM_ABSENT && idem_keeper_ear(call->keeper, &io->id) == NULL;
+	return io->write.state != IDEM_ABSENT && idem_server_store_find_watchers(call->core, &io->id) == NULL;
 }
 
 /* The first call that waits, and as many of its kind as go together, in order. */
 static void
 gather(struct batch *batch)
 {
-	struct keeper *keeper = &batch->store->hub.keeper;
-	struct call *next = TAILQ_FIRST(&keeper->waiting);
+	struct server_store *core = &batch->store->shared.core;
+	struct call *next = TAILQ_FIRST(&core->waiting);
 
 	for (size_t i = 0; i < COLUMNS; i++)
 		idem_postgres_column_begin(&batch->columns[i], types[i].element);
@@ -117,7 +118,7 @@ gather(struct batch *batch)
 			continue;
 		if (batch->count > 0 && (alone || batch->columns[COLUMN_PAYLOAD].len + len > BATCH_BYTES))
 			break;
-		idem_keeper_leave_queue(call);
+		idem_server_store_leave_queue(call);
 		batch->calls[batch->count++] = call;
 		put_call(batch, call);
 		if (alone)
@@ -169,7 +170,7 @@ send(struct batch *batch)
 	for (size_t i = 0; i < COLUMNS; i++)
 		parameters[i] =
 			(struct parameter){types[i].array, batch->columns[i].data, batch->columns[i].len};
-	idem_postgres_put_int4(patience, (uint32_t)batch->store->hub.keeper.options.timeout_ms);
+	idem_postgres_put_int4(patience, (uint32_t)batch->store->shared.core.options.timeout_ms);
 	parameters[COLUMNS] = (struct parameter){OID_INT4, patience, sizeof patience};
 	return idem_postgres_send(&batch->link, swapped, batch->fast ? fast_text : text, COLUMNS + 1,
 	                          parameters);
@@ -184,7 +185,7 @@ finish_all(struct batch *batch, int status)
 	batch->count =
 		0; /* a callback may begin something new, but not on this link, which is not idle yet */
 	for (size_t i = 0; i < count; i++)
-		idem_keeper_finish(batch->calls[i], status);
+		idem_server_store_finish(batch->calls[i], status);
 }
 
 static void
@@ -219,9 +220,9 @@ take_cell(struct call *call, const PGresult *result, int row)
 	if (rc != IDEM_OK)
 		return rc;
 	if (PQgetisnull(result, row, FIELD_PAYLOAD) != 0)
-		return idem_keeper_keep_payload(call, NULL, 0);
-	return idem_keeper_keep_payload(call, PQgetvalue(result, row, FIELD_PAYLOAD),
-	                                (size_t)PQgetlength(result, row, FIELD_PAYLOAD));
+		return idem_server_store_keep_payload(call, NULL, 0);
+	return idem_server_store_keep_payload(call, PQgetvalue(result, row, FIELD_PAYLOAD),
+	                                      (size_t)PQgetlength(result, row, FIELD_PAYLOAD));
 }
 
 /* finish() marks such a record with a lease.  The owner of the claim reports it. */
@@ -234,7 +235,7 @@ report_finish_without_work(struct call *call, const PGresult *result, int row)
 	if (!idem_postgres_get_int8(result, row, FIELD_LEASE, &lease_ms) || lease_ms == 0)
 		return;
 	idem_id_text(&call->io->id, id);
-	idem_report(&call->keeper->reporter, TROUBLE_NO_WORK,
+	idem_report(&call->core->reporter, TROUBLE_NO_WORK,
 	            "the backend finished key %s in a transaction that wrote nothing else: "
 	            "if it did any work, a crash can repeat it: "
 	            "turn its autocommit off, and use one connection",
@@ -244,25 +245,25 @@ report_finish_without_work(struct call *call, const PGresult *result, int row)
 static void
 refused(struct call *call, const PGresult *result, int row)
 {
-	struct postgres_store *store = (struct postgres_store *)call->keeper;
+	struct postgres_store *store = (struct postgres_store *)call->core;
 	struct idem_io *io = call->io;
 	int rc = take_cell(call, result, row);
 
 	if (rc == IDEM_E_CORRUPT)
-		idem_report(&store->hub.keeper.reporter, TROUBLE_CELL,
+		idem_report(&store->shared.core.reporter, TROUBLE_CELL,
 		            "a row of \"%s\".cells is invalid: another program has changed it",
-		            store->hub.uri.schema);
+		            store->shared.uri.schema);
 	if (rc == IDEM_OK && io->seen.state == IDEM_LOCKED)
 		idem_postgres_hints_promise(&store->hints, &io->id, &io->seen.tag);
 	if (rc == IDEM_OK && io->seen.state == IDEM_STORED &&
 	    idem_tag_same_owner(&io->seen.tag, &io->expect)) {
 		/* A service has finished the claim. */
 		if (io->seen.retain_ms > io->seen.age_ms)
-			idem_postgres_survey_note_record(&store->hub, &io->id, &io->seen,
+			idem_postgres_survey_note_record(&store->shared, &io->id, &io->seen,
 			                                 io->seen.retain_ms - io->seen.age_ms);
 		report_finish_without_work(call, result, row);
 	}
-	idem_keeper_finish(call, rc);
+	idem_server_store_finish(call, rc);
 }
 
 /* The server's clock is known anew: if it was set, there is time left. */
@@ -270,9 +271,9 @@ static void
 too_late(struct call *call, uint64_t now_ms)
 {
 	if (call->until_ms > now_ms && call->again++ < 2)
-		idem_keeper_queue_first(call);
+		idem_server_store_queue_first(call);
 	else
-		idem_keeper_finish(call, IDEM_E_UNAVAILABLE);
+		idem_server_store_finish(call, IDEM_E_UNAVAILABLE);
 }
 
 /* Another transaction holds its row.  It waits here, so that the connection is free for other keys. */
@@ -280,32 +281,32 @@ static void
 locked(struct call *call, uint64_t now_ms)
 {
 	uint64_t left_ms = call->until_ms > now_ms ? call->until_ms - now_ms : 0;
-	uint64_t spent_ms = call->keeper->options.timeout_ms - left_ms;
+	uint64_t spent_ms = call->core->options.timeout_ms - left_ms;
 	char id[IDEM_ID_TEXT_LEN];
 
 	if (spent_ms >= left_ms) {
 		idem_id_text(&call->io->id, id);
-		idem_report(&call->keeper->reporter, TROUBLE_LOCKED,
+		idem_report(&call->core->reporter, TROUBLE_LOCKED,
 		            "a transaction keeps key %s locked: a backend must commit right after finish()",
 		            id);
 	}
 	((struct swap *)call)->unhinted = spent_ms >= left_ms || spent_ms >= COMMIT_MS;
-	idem_keeper_queue_later(call, 1 + (spent_ms < COMMIT_MS ? spent_ms : COMMIT_MS) / 4);
+	idem_server_store_queue_later(call, 1 + (spent_ms < COMMIT_MS ? spent_ms : COMMIT_MS) / 4);
 }
 
 static void
 settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 {
-	struct hub *hub = &batch->store->hub;
+	struct postgres_shared *shared = &batch->store->shared;
 	int32_t outcome;
 
 	if (call->io == NULL) {
-		idem_keeper_finish(call, IDEM_OK); /* nobody waits any more */
+		idem_server_store_finish(call, IDEM_OK); /* nobody waits any more */
 		return;
 	}
 	if (row < 0) {
 		((struct swap *)call)->declined = true;
-		idem_keeper_queue_first(call);
+		idem_server_store_queue_first(call);
 		return;
 	}
 	if (!idem_postgres_get_int4(result, row, FIELD_OUTCOME, &outcome))
@@ -314,23 +315,23 @@ settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 	case OUTCOME_APPLIED:
 		call->io->applied = true;
 		if (call->io->write.state == IDEM_STORED)
-			idem_postgres_survey_note_record(hub, &call->io->id, &call->io->write,
+			idem_postgres_survey_note_record(shared, &call->io->id, &call->io->write,
 			                                 call->io->write.retain_ms);
-		idem_recovered(&hub->keeper.reporter, TROUBLE_FULL, "%s: new keys are taken again",
+		idem_recovered(&shared->core.reporter, TROUBLE_FULL, "%s: new keys are taken again",
 		               batch->link.base.server);
-		idem_keeper_finish(call, IDEM_OK);
+		idem_server_store_finish(call, IDEM_OK);
 		break;
 	case OUTCOME_REFUSED:
 		refused(call, result, row);
 		break;
 	case OUTCOME_TOO_LATE:
-		too_late(call, idem_keeper_now_ms(&hub->keeper));
+		too_late(call, idem_server_store_now_ms(&shared->core));
 		break;
 	case OUTCOME_LOCKED:
-		locked(call, idem_keeper_now_ms(&hub->keeper));
+		locked(call, idem_server_store_now_ms(&shared->core));
 		break;
 	default:
-		idem_keeper_finish(call, IDEM_E_INDOUBT);
+		idem_server_store_finish(call, IDEM_E_INDOUBT);
 		break;
 	}
 }
@@ -370,7 +371,7 @@ answered(struct batch *batch, const PGresult *result)
 	if (PQntuples(result) > 0 && idem_postgres_get_int8(result, PQntuples(result) - 1, FIELD_AT, &at_us))
 		idem_postgres_link_set_clock(&batch->link, at_us);
 	if (PQntuples(result) > 0)
-		batch->store->hub.schema_version =
+		batch->store->shared.schema_version =
 			idem_postgres_is_true(result, 0, FIELD_IS_VERSION_3) ? 3 : 2;
 	batch->count = 0;
 	for (size_t i = 0; i < count; i++)
@@ -388,10 +389,10 @@ again(struct batch *batch, bool alone, int otherwise)
 		struct call *call = batch->calls[i];
 
 		if (call->io == NULL || call->again++ >= AGAIN_MAX) {
-			idem_keeper_finish(call, otherwise);
+			idem_server_store_finish(call, otherwise);
 		} else {
 			((struct swap *)call)->alone |= alone;
-			idem_keeper_queue_first(call);
+			idem_server_store_queue_first(call);
 		}
 	}
 }
@@ -417,7 +418,7 @@ trouble_of(const PGresult *result)
 static void
 failed(struct batch *batch, const PGresult *result)
 {
-	struct hub *hub = &batch->store->hub;
+	struct postgres_shared *shared = &batch->store->shared;
 	char why[WHY_MAX];
 	unsigned trouble;
 
@@ -429,12 +430,12 @@ failed(struct batch *batch, const PGresult *result)
 	}
 	trouble = trouble_of(result);
 	if (batch->fast && (trouble == TROUBLE_SCHEMA || trouble == TROUBLE_RIGHTS)) {
-		hub->survey.has_fast_path = false; /* if more than that is gone, swap() will report it */
+		shared->survey.has_fast_path = false; /* if more than that is gone, swap() will report it */
 		again(batch, false, IDEM_E_UNAVAILABLE);
 		return;
 	}
-	idem_postgres_explain(hub, result, why, sizeof why);
-	idem_report(&hub->keeper.reporter, trouble, "%s: %s", batch->link.base.server, why);
+	idem_postgres_explain(shared, result, why, sizeof why);
+	idem_report(&shared->core.reporter, trouble, "%s: %s", batch->link.base.server, why);
 	/* One of them or swap_fast() may be the cause, so each is repeated alone with swap(). */
 	if (trouble == TROUBLE_STATEMENT && (batch->count > 1 || batch->fast))
 		again(batch, true, IDEM_E_UNAVAILABLE);

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "../rules.h"
-#include "layout.h"
+#include "internal.h"
 
 const char *const idem_postgres_states[] = {"absent", "locked", "stored", "doubt"};
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /* Number of dimensions, whether there are NULLs, type; of the one dimension: how many, and the first index.
  */

@@ -18,7 +18,7 @@
 
 #include "../address.h"
 #include "../server/password.h"
-#include "layout.h"
+#include "internal.h"
 
 /* Statements of connections that were given up, which wait for a server to hear that they are to end. */
 #define LET_GO_MAX 32
@@ -467,15 +467,15 @@ discard(void *data)
 static const struct idem_offload_ops connect_ops = {work, done, discard};
 
 int
-idem_postgres_connect(struct attempt **ret, struct hub *hub, PGconn *before,
+idem_postgres_connect(struct attempt **ret, struct postgres_shared *shared, PGconn *before,
                       void (*then)(void *data, struct reached *reached), void *data)
 {
 	struct attempt *attempt = calloc(1, sizeof *attempt);
 	int rc = IDEM_E_NOMEM;
 
 	if (attempt != NULL) {
-		attempt->uri = hub->uri;
-		attempt->uri.conninfo = strdup(hub->uri.conninfo);
+		attempt->uri = shared->uri;
+		attempt->uri.conninfo = strdup(shared->uri.conninfo);
 	}
 	if (attempt == NULL || attempt->uri.conninfo == NULL) {
 		PQfinish(before);
@@ -483,11 +483,11 @@ idem_postgres_connect(struct attempt **ret, struct hub *hub, PGconn *before,
 		return rc;
 	}
 	attempt->uri.conninfo_len = strlen(attempt->uri.conninfo);
-	attempt->timeout_ms = hub->keeper.options.timeout_ms;
+	attempt->timeout_ms = shared->core.options.timeout_ms;
 	attempt->before = before;
 	attempt->then = then;
 	attempt->data = data;
-	rc = idem_offload_start(&attempt->offload, hub->keeper.options.loop, &connect_ops, attempt);
+	rc = idem_offload_start(&attempt->offload, shared->core.options.loop, &connect_ops, attempt);
 	if (rc == IDEM_OK) {
 		*ret = attempt;
 		return IDEM_OK;

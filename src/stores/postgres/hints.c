@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "../../engine/hex.h"
-#include "layout.h"
+#include "internal.h"
 
 #define LOOK_MS 250
 #define LOOKED_MAX 1024
@@ -18,24 +18,25 @@
 /* ---- ears ---- */
 
 static void
-hint(struct hints *hints, struct lock_ear *ear)
+hint(struct hints *hints, struct lock_ear *watchers)
 {
-	ear->tag = (struct idem_tag){{0}};
-	idem_keeper_hint(&hints->store->hub.keeper, &ear->base);
+	watchers->tag = (struct idem_tag){{0}};
+	idem_server_store_hint(&hints->store->shared.core, &watchers->base);
 }
 
 /* As many of a bucket as there is room for.  False: there was none for one of them. */
 static bool
 collect_from(struct hints *hints, size_t bucket)
 {
-	for (struct ear *each = hints->store->hub.keeper.ears[bucket]; each != NULL; each = each->next) {
-		struct lock_ear *ear = (struct lock_ear *)each;
+	for (struct watchers *each = hints->store->shared.core.watched[bucket]; each != NULL;
+	     each = each->next) {
+		struct lock_ear *watchers = (struct lock_ear *)each;
 
-		if (idem_tag_is_zero(&ear->tag))
+		if (idem_tag_is_zero(&watchers->tag))
 			continue;
 		if (hints->looked_count == LOOKED_MAX)
 			return false;
-		hints->looked_at[hints->looked_count++] = ear;
+		hints->looked_at[hints->looked_count++] = watchers;
 	}
 	return true;
 }
@@ -54,9 +55,10 @@ collect(struct hints *hints)
 		hints->looked_at = calloc(LOOKED_MAX, sizeof(struct lock_ear *));
 	if (hints->looked_at == NULL)
 		return 0;
-	while (buckets < EAR_BUCKETS && collect_from(hints, (hints->look_from + buckets) % EAR_BUCKETS))
+	while (buckets < WATCHERS_BUCKETS &&
+	       collect_from(hints, (hints->look_from + buckets) % WATCHERS_BUCKETS))
 		buckets++;
-	hints->look_from = (hints->look_from + buckets) % EAR_BUCKETS;
+	hints->look_from = (hints->look_from + buckets) % WATCHERS_BUCKETS;
 	return hints->looked_count;
 }
 
@@ -66,15 +68,15 @@ static void
 start_timer(struct hints *hints)
 {
 	if (!hints->timer.armed &&
-	    (hints->store->hub.keeper.ear_count > 0 || hints->link.base.state != CONNECTION_CLOSED))
-		idem_keeper_arm(&hints->store->hub.keeper, &hints->timer,
-		                hints->listening ? PING_MS : LOOK_MS);
+	    (hints->store->shared.core.watched_count > 0 || hints->link.base.state != CONNECTION_CLOSED))
+		idem_server_store_arm(&hints->store->shared.core, &hints->timer,
+		                      hints->listening ? PING_MS : LOOK_MS);
 }
 
 static void
 restart_timer(struct hints *hints)
 {
-	idem_keeper_disarm(&hints->store->hub.keeper, &hints->timer);
+	idem_server_store_disarm(&hints->store->shared.core, &hints->timer);
 	start_timer(hints);
 }
 
@@ -88,14 +90,14 @@ keep_locked(struct hints *hints, const PGresult *result)
 	int32_t number;
 
 	for (int row = 0; row < PQntuples(result); row++) {
-		struct lock_ear *ear;
+		struct lock_ear *watchers;
 
 		if (!idem_postgres_get_int4(result, row, 0, &number) || number < 1 ||
 		    (size_t)number > hints->looked_count ||
 		    !idem_postgres_get_bytes(result, row, 1, owner, sizeof owner))
 			continue;
-		ear = hints->looked_at[number - 1];
-		if (ear != NULL && memcmp(ear->tag.b, owner, sizeof owner) == 0)
+		watchers = hints->looked_at[number - 1];
+		if (watchers != NULL && memcmp(watchers->tag.b, owner, sizeof owner) == 0)
 			hints->looked_at[number - 1] = NULL;
 	}
 }
@@ -136,10 +138,10 @@ idem_postgres_hints_go(struct hints *hints, struct batch *batch)
 	for (size_t i = 0; i < 2; i++)
 		idem_postgres_column_begin(&columns[i], OID_BYTEA);
 	for (size_t i = 0; i < hints->looked_count; i++) {
-		const struct lock_ear *ear = hints->looked_at[i];
+		const struct lock_ear *watchers = hints->looked_at[i];
 
-		idem_postgres_column_put(&columns[0], ear->base.id.b, IDEM_ID_LEN / 2);
-		idem_postgres_column_put(&columns[1], ear->base.id.b + IDEM_ID_LEN / 2, IDEM_ID_LEN / 2);
+		idem_postgres_column_put(&columns[0], watchers->base.id.b, IDEM_ID_LEN / 2);
+		idem_postgres_column_put(&columns[1], watchers->base.id.b + IDEM_ID_LEN / 2, IDEM_ID_LEN / 2);
 	}
 	for (size_t i = 0; i < 2; i++)
 		parameters[i] = (struct parameter){OID_BYTEA_ARRAY, columns[i].data, columns[i].len};
@@ -156,7 +158,7 @@ look_once(struct hints *hints)
 	struct postgres_store *store = hints->store;
 
 	hints->due = true;
-	for (size_t i = 0; i < store->hub.uri.connections && hints->due; i++)
+	for (size_t i = 0; i < store->shared.uri.connections && hints->due; i++)
 		if (idem_postgres_link_is_free(&store->batches[i].link))
 			idem_postgres_hints_go(hints, &store->batches[i]);
 }
@@ -170,7 +172,7 @@ listens(struct link *link, enum ending ending, const PGresult *result)
 	char why[WHY_MAX];
 
 	if (ending == ENDED_REFUSED) {
-		idem_postgres_explain(link->hub, result, why, sizeof why);
+		idem_postgres_explain(link->shared, result, why, sizeof why);
 		idem_postgres_fail(link, why);
 	} else if (ending == ENDED_LOST) {
 		idem_postgres_fail(link, "no response to LISTEN");
@@ -178,7 +180,7 @@ listens(struct link *link, enum ending ending, const PGresult *result)
 	if (ending != ENDED_DONE)
 		return;
 	hints->listening = true;
-	idem_recovered(&link->hub->keeper.reporter, TROUBLE_HINTS, "%s: LISTEN works again",
+	idem_recovered(&link->shared->core.reporter, TROUBLE_HINTS, "%s: LISTEN works again",
 	               link->base.server);
 	restart_timer(hints);
 	look_once(hints); /* what was told before was told to nobody */
@@ -200,7 +202,7 @@ is_up(struct connection *connection)
 
 	if (link->pooled) {
 		hints->pooled = true;
-		idem_report(&connection->keeper->reporter, TROUBLE_HINTS,
+		idem_report(&connection->core->reporter, TROUBLE_HINTS,
 		            "%s: LISTEN does not work through a pooler, so waiting duplicates wake up to %d "
 		            "ms later; connect directly to avoid that",
 		            connection->server, LOOK_MS);
@@ -225,13 +227,13 @@ notified(struct link *link, const PGnotify *notice)
 {
 	struct hints *hints = link->base.user_data;
 	struct idem_id id = {{0}};
-	struct lock_ear *ear;
+	struct lock_ear *watchers;
 
 	if (strlen(notice->extra) != 2 * sizeof id.b || !idem_hex_read(notice->extra, sizeof id.b, id.b))
 		return; /* somebody else's */
-	ear = (struct lock_ear *)idem_keeper_ear(&hints->store->hub.keeper, &id);
-	if (ear != NULL)
-		hint(hints, ear);
+	watchers = (struct lock_ear *)idem_server_store_find_watchers(&hints->store->shared.core, &id);
+	if (watchers != NULL)
+		hint(hints, watchers);
 }
 
 static const struct connection_user hints_user = {
@@ -252,9 +254,9 @@ static void
 time_has_come(struct idem_timer *timer)
 {
 	struct hints *hints = CONTAINER_OF(timer, struct hints, timer);
-	const struct keeper *keeper = &hints->store->hub.keeper;
+	const struct server_store *core = &hints->store->shared.core;
 
-	if (keeper->ear_count == 0 && idem_keeper_now_ms(keeper) - hints->watched_ms >= IDLE_MS) {
+	if (core->watched_count == 0 && idem_server_store_now_ms(core) - hints->watched_ms >= IDLE_MS) {
 		hints->listening = false;
 		hints->link.base.broke = false;
 		idem_connection_close(&hints->link.base);
@@ -273,14 +275,14 @@ idem_postgres_hints_init(struct hints *hints, struct postgres_store *store)
 {
 	hints->store = store;
 	hints->timer.fire = time_has_come;
-	idem_postgres_link_init(&hints->link, &store->hub, &hints_user, hints);
+	idem_postgres_link_init(&hints->link, &store->shared, &hints_user, hints);
 	hints->link.notified = notified;
 }
 
 void
 idem_postgres_hints_close(struct hints *hints)
 {
-	idem_keeper_disarm(&hints->store->hub.keeper, &hints->timer);
+	idem_server_store_disarm(&hints->store->shared.core, &hints->timer);
 	idem_connection_close(&hints->link.base);
 	free(hints->looked_at);
 }
@@ -288,18 +290,19 @@ idem_postgres_hints_close(struct hints *hints)
 void
 idem_postgres_hints_promise(struct hints *hints, const struct idem_id *id, const struct idem_tag *tag)
 {
-	struct lock_ear *ear = (struct lock_ear *)idem_keeper_ear(&hints->store->hub.keeper, id);
+	struct lock_ear *watchers =
+		(struct lock_ear *)idem_server_store_find_watchers(&hints->store->shared.core, id);
 
-	if (ear != NULL)
-		ear->tag = *tag;
+	if (watchers != NULL)
+		watchers->tag = *tag;
 }
 
 void
-idem_postgres_watched(struct keeper *keeper, struct ear *ear, bool is_first)
+idem_postgres_watched(struct server_store *core, struct watchers *watchers, bool is_first)
 {
-	struct hints *hints = &((struct postgres_store *)keeper)->hints;
+	struct hints *hints = &((struct postgres_store *)core)->hints;
 
-	(void)ear;
+	(void)watchers;
 	(void)is_first; /* all cells share one channel */
 	if (hints->link.base.state == CONNECTION_CLOSED && !hints->pooled)
 		idem_connection_open(&hints->link.base);
@@ -307,12 +310,12 @@ idem_postgres_watched(struct keeper *keeper, struct ear *ear, bool is_first)
 }
 
 void
-idem_postgres_unwatched(struct keeper *keeper, struct ear *ear)
+idem_postgres_unwatched(struct server_store *core, struct watchers *watchers)
 {
-	struct hints *hints = &((struct postgres_store *)keeper)->hints;
+	struct hints *hints = &((struct postgres_store *)core)->hints;
 
-	hints->watched_ms = idem_keeper_now_ms(keeper);
+	hints->watched_ms = idem_server_store_now_ms(core);
 	for (size_t i = 0; i < hints->looked_count; i++)
-		if (hints->looked_at[i] == (struct lock_ear *)ear)
+		if (hints->looked_at[i] == (struct lock_ear *)watchers)
 			hints->looked_at[i] = NULL;
 }

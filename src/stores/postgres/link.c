@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /*
  * libpq closes its socket as it likes, inside many of its functions, and a loop must be told before: so what
@@ -28,7 +28,7 @@ idem_postgres_link_set_clock(struct link *link, int64_t at_us)
 	/* Sums with a time such as "infinity" would overflow. */
 	link->clock_known = at_us > INT64_MIN / 2 && at_us < INT64_MAX / 2;
 	if (link->clock_known)
-		link->clock_us = at_us - (int64_t)idem_keeper_now_ms(link->base.keeper) * 1000;
+		link->clock_us = at_us - (int64_t)idem_server_store_now_ms(link->base.core) * 1000;
 }
 
 static bool
@@ -41,12 +41,12 @@ static void
 report_settings(struct link *link, const PGresult *result)
 {
 	if (is_text(result, 5, "off"))
-		idem_report(&link->hub->keeper.reporter, TROUBLE_DURABILITY,
+		idem_report(&link->shared->core.reporter, TROUBLE_DURABILITY,
 		            "%s: fsync is off: a crash of the machine can lose records, and retries are then "
 		            "executed again: turn it on",
 		            link->base.server);
 	if (!is_text(result, 3, "read committed"))
-		idem_report(&link->hub->keeper.reporter, TROUBLE_ISOLATION,
+		idem_report(&link->shared->core.reporter, TROUBLE_ISOLATION,
 		            "%s: default_transaction_isolation is \"%s\": concurrent requests conflict and "
 		            "are repeated: set it to \"read committed\" for this role",
 		            link->base.server, PQgetvalue(result, 0, 3));
@@ -57,7 +57,7 @@ explain_version(const struct link *link, int32_t version, char *why, size_t cap)
 {
 	(void)snprintf(why, cap,
 	               "the schema \"%s\" has version %d, but this Idem supports versions %d and %d: %s",
-	               link->hub->uri.schema, (int)version, GATEWAY_VERSION, SCHEMA_VERSION,
+	               link->shared->uri.schema, (int)version, GATEWAY_VERSION, SCHEMA_VERSION,
 	               version < GATEWAY_VERSION ? "run idem init --upgrade" : "upgrade Idem");
 }
 
@@ -72,7 +72,7 @@ judge_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 		(void)snprintf(why, cap,
 		               "the schema \"%s\" is not one of Idem's: create another with idem init and "
 		               "?schema=NAME",
-		               link->hub->uri.schema);
+		               link->shared->uri.schema);
 		return false;
 	}
 	if (version != GATEWAY_VERSION) {
@@ -102,7 +102,7 @@ greeted(struct link *link, enum ending ending, const PGresult *result)
 		return;
 	}
 	if (ending == ENDED_REFUSED)
-		idem_postgres_explain(link->hub, result, why, sizeof why);
+		idem_postgres_explain(link->shared, result, why, sizeof why);
 	if (ending == ENDED_REFUSED || !judge_greeting(link, result, why, sizeof why)) {
 		idem_postgres_fail(link, why);
 		return;
@@ -117,7 +117,7 @@ greeted(struct link *link, enum ending ending, const PGresult *result)
 static void
 report_other_system(struct link *link)
 {
-	uint64_t before = link->hub->newest.system;
+	uint64_t before = link->shared->newest.system;
 	char evidence[WHY_MAX];
 
 	if (before == 0 || before == link->lineage.system)
@@ -126,7 +126,7 @@ report_other_system(struct link *link)
 	               "its system identifier was %" PRIu64 " and is now %" PRIu64
 	               ": unless its data was migrated, point all gateways back at the old server",
 	               before, link->lineage.system);
-	idem_keeper_server_changed(link->base.keeper, link->base.server, evidence);
+	idem_server_store_server_changed(link->base.core, link->base.server, evidence);
 }
 
 void
@@ -134,8 +134,8 @@ idem_postgres_link_up(struct link *link)
 {
 	if (link->lineage.timeline > 0) {
 		report_other_system(link);
-		link->hub->newest = link->lineage;
-		memcpy(link->hub->newest_server, link->base.server, SERVER_NAME_MAX);
+		link->shared->newest = link->lineage;
+		memcpy(link->shared->newest_server, link->base.server, SERVER_NAME_MAX);
 	}
 	if (link->by_name)
 		idem_connection_follow(&link->base, PQhost(link->conn));
@@ -167,24 +167,24 @@ take_notice(void *data, const PGresult *result)
 		return;
 	link->warned = true;
 	idem_postgres_one_line(PQresultErrorMessage(result), line, sizeof line);
-	idem_report(&link->hub->keeper.reporter, TROUBLE_WARNING, "%s: %s", link->base.server, line);
+	idem_report(&link->shared->core.reporter, TROUBLE_WARNING, "%s: %s", link->base.server, line);
 }
 
 /* It may be back by itself after a failover, or have been left alone by a network. */
 static bool
 is_overtaken(const struct link *link)
 {
-	return link->lineage.timeline > 0 && idem_postgres_is_older(&link->lineage, &link->hub->newest);
+	return link->lineage.timeline > 0 && idem_postgres_is_older(&link->lineage, &link->shared->newest);
 }
 
 void
-idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct lineage *lineage,
-                               bool has_moved)
+idem_postgres_report_overtaken(struct postgres_shared *shared, const char *server,
+                               const struct lineage *lineage, bool has_moved)
 {
-	idem_report(&hub->keeper.reporter, TROUBLE_OVERTAKEN,
+	idem_report(&shared->core.reporter, TROUBLE_OVERTAKEN,
 	            "%s: it is on timeline %u, and another server was promoted to timeline %u: %s, or "
 	            "make it a standby",
-	            server, (unsigned)lineage->timeline, (unsigned)hub->newest.timeline,
+	            server, (unsigned)lineage->timeline, (unsigned)shared->newest.timeline,
 	            has_moved ? "this means the previous server behind this address, which now leads to the "
 	                        "promoted one: stop the previous server"
 	                      : "stop it");
@@ -193,7 +193,7 @@ idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct
 static void
 fail_overtaken(struct link *link, bool has_moved)
 {
-	idem_postgres_report_overtaken(link->hub, link->base.server, &link->lineage, has_moved);
+	idem_postgres_report_overtaken(link->shared, link->base.server, &link->lineage, has_moved);
 	idem_postgres_fail(link, "another server was promoted");
 }
 
@@ -202,7 +202,7 @@ idem_postgres_link_leave_older(struct link *link)
 {
 	if ((link->base.state == CONNECTION_GREETING || link->base.state == CONNECTION_UP) &&
 	    is_overtaken(link))
-		fail_overtaken(link, strcmp(link->base.server, link->hub->newest_server) == 0);
+		fail_overtaken(link, strcmp(link->base.server, link->shared->newest_server) == 0);
 }
 
 /* While requests are served, the listener was most likely turned away by a connection limit. */
@@ -210,7 +210,7 @@ static bool
 can_back_off(const struct link *link)
 {
 	return link->notified != NULL &&
-	       idem_postgres_connections_up((const struct postgres_store *)link->hub) > 0;
+	       idem_postgres_connections_up((const struct postgres_store *)link->shared) > 0;
 }
 
 static void
@@ -219,7 +219,7 @@ connected(void *data, struct reached *reached)
 	struct link *link = data;
 	PGconn *made = reached->conn;
 
-	idem_keeper_disarm(link->base.keeper, &link->base.timer);
+	idem_server_store_disarm(link->base.core, &link->base.timer);
 	link->attempt = NULL;
 	link->conn = made;
 	link->lineage = reached->lineage;
@@ -250,7 +250,7 @@ connected(void *data, struct reached *reached)
 		idem_postgres_fail(link, "out of memory");
 }
 
-/* ---- for the keeper ---- */
+/* ---- for the server store ---- */
 
 static void
 dial(struct connection *connection)
@@ -262,7 +262,7 @@ dial(struct connection *connection)
 	link->clock_known = false;
 	link->started_us = 0;
 	link->is_suspect = false;
-	if (idem_postgres_connect(&link->attempt, link->hub, before, connected, link) == IDEM_OK)
+	if (idem_postgres_connect(&link->attempt, link->shared, before, connected, link) == IDEM_OK)
 		return;
 	link->base.server[0] = '\0';
 	idem_postgres_fail(link, "cannot connect: out of memory, file descriptors or threads");
@@ -315,9 +315,9 @@ static const struct connection_ops ops = {.dial = dial,
                                           .is_busy = is_busy};
 
 void
-idem_postgres_link_init(struct link *link, struct hub *hub, const struct connection_user *user,
+idem_postgres_link_init(struct link *link, struct postgres_shared *shared, const struct connection_user *user,
                         void *user_data)
 {
-	*link = (struct link){.hub = hub};
-	idem_connection_init(&link->base, &hub->keeper, &ops, user, user_data);
+	*link = (struct link){.shared = shared};
+	idem_connection_init(&link->base, &shared->core, &ops, user, user_data);
 }

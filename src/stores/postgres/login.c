@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /* Where a host does not even refuse.  libpq takes no less. */
 #define CONNECT_TIMEOUT_S "2"

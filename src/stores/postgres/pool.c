@@ -4,7 +4,7 @@
  * One connection does it all while it keeps up, because a statement costs the server as much as a dozen
  * requests in it.  Others are opened when calls wait too long, and closed when they are idle.
  */
-#include "layout.h"
+#include "internal.h"
 
 /* How long a call waits for a busy connection before it takes another. */
 #define OVERFLOW_MS 5
@@ -14,7 +14,7 @@ static const struct connection_user pool_user, extra_user;
 static uint64_t
 now_ms(const struct postgres_store *store)
 {
-	return idem_keeper_now_ms(&store->hub.keeper);
+	return idem_server_store_now_ms(&store->shared.core);
 }
 
 static size_t
@@ -22,7 +22,7 @@ count_in(const struct postgres_store *store, enum connection_state state)
 {
 	size_t count = 0;
 
-	for (size_t i = 0; i < store->hub.uri.connections; i++)
+	for (size_t i = 0; i < store->shared.uri.connections; i++)
 		count += store->batches[i].link.base.state == state;
 	return count;
 }
@@ -37,7 +37,7 @@ idem_postgres_connections_up(const struct postgres_store *store)
 static bool
 is_hope(const struct postgres_store *store)
 {
-	for (size_t i = 0; i < store->hub.uri.connections; i++) {
+	for (size_t i = 0; i < store->shared.uri.connections; i++) {
 		const struct connection *connection = &store->batches[i].link.base;
 
 		if (connection->state == CONNECTION_UP ||
@@ -56,7 +56,7 @@ open_one_more(struct postgres_store *store)
 	struct batch *batch = store->batches;
 	size_t closed = count_in(store, CONNECTION_CLOSED);
 
-	if (closed == 0 || closed + count_in(store, CONNECTION_UP) < store->hub.uri.connections ||
+	if (closed == 0 || closed + count_in(store, CONNECTION_UP) < store->shared.uri.connections ||
 	    now_ms(store) < store->no_extra_until_ms)
 		return;
 	while (batch->link.base.state != CONNECTION_CLOSED)
@@ -74,7 +74,7 @@ close_idle(struct idem_timer *timer)
 	struct postgres_store *store = CONTAINER_OF(timer, struct postgres_store, idle);
 	bool has_one = false;
 
-	for (size_t i = 0; i < store->hub.uri.connections; i++) {
+	for (size_t i = 0; i < store->shared.uri.connections; i++) {
 		struct batch *batch = &store->batches[i];
 
 		if (has_one && idem_postgres_link_is_free(&batch->link) &&
@@ -83,7 +83,7 @@ close_idle(struct idem_timer *timer)
 		has_one |= batch->link.base.state == CONNECTION_UP;
 	}
 	if (idem_postgres_connections_up(store) > 1)
-		idem_keeper_arm(&store->hub.keeper, timer, IDLE_MS / 10);
+		idem_server_store_arm(&store->shared.core, timer, IDLE_MS / 10);
 }
 
 static void
@@ -94,7 +94,7 @@ is_up(struct connection *connection)
 
 	connection->user = &pool_user;
 	if (!store->idle.armed && idem_postgres_connections_up(store) > 1)
-		idem_keeper_arm(&store->hub.keeper, &store->idle, IDLE_MS);
+		idem_server_store_arm(&store->shared.core, &store->idle, IDLE_MS);
 	idem_postgres_lookout_update(store, batch->link.unheard, batch->link.refused);
 }
 
@@ -133,13 +133,13 @@ static const struct connection_user extra_user = {
 int
 idem_postgres_start(struct call *call)
 {
-	if (!is_hope((struct postgres_store *)call->keeper))
+	if (!is_hope((struct postgres_store *)call->core))
 		return IDEM_E_UNAVAILABLE;
 	if (call->scan != NULL)
-		idem_keeper_queue_first(call);
+		idem_server_store_queue_first(call);
 	else
-		idem_keeper_queue(call);
-	idem_keeper_go_on(call->keeper);
+		idem_server_store_queue(call);
+	idem_server_store_go_on(call->core);
 	return IDEM_PENDING;
 }
 
@@ -148,17 +148,17 @@ idem_postgres_start(struct call *call)
 static bool
 is_due(struct postgres_store *store, bool for_first)
 {
-	struct keeper *keeper = &store->hub.keeper;
-	const struct call *call = TAILQ_FIRST(&keeper->waiting);
+	struct server_store *core = &store->shared.core;
+	const struct call *call = TAILQ_FIRST(&core->waiting);
 	uint64_t due_ms;
 
 	if (call == NULL)
 		return false;
-	due_ms = call->until_ms - keeper->options.timeout_ms + OVERFLOW_MS;
+	due_ms = call->until_ms - core->options.timeout_ms + OVERFLOW_MS;
 	if (for_first || due_ms <= now_ms(store))
 		return true;
 	if (!store->overflow.armed)
-		idem_keeper_arm(keeper, &store->overflow, due_ms - now_ms(store));
+		idem_server_store_arm(core, &store->overflow, due_ms - now_ms(store));
 	return false;
 }
 
@@ -167,14 +167,14 @@ send_waiting(struct postgres_store *store)
 {
 	bool for_first = true;
 
-	for (size_t i = 0; i < store->hub.uri.connections && is_due(store, for_first); i++) {
+	for (size_t i = 0; i < store->shared.uri.connections && is_due(store, for_first); i++) {
 		struct batch *batch = &store->batches[i];
 
 		for_first &= batch->link.base.state != CONNECTION_UP;
 		if (!idem_postgres_link_is_free(&batch->link))
 			continue;
 		batch->used_ms = now_ms(store);
-		if (TAILQ_FIRST(&store->hub.keeper.waiting)->scan != NULL)
+		if (TAILQ_FIRST(&store->shared.core.waiting)->scan != NULL)
 			idem_postgres_page_go(batch);
 		else
 			idem_postgres_batch_go(batch);
@@ -184,15 +184,15 @@ send_waiting(struct postgres_store *store)
 }
 
 void
-idem_postgres_take_turn(struct keeper *keeper)
+idem_postgres_take_turn(struct server_store *core)
 {
-	struct postgres_store *store = (struct postgres_store *)keeper;
+	struct postgres_store *store = (struct postgres_store *)core;
 	struct call *call;
 
 	send_waiting(store);
 	/* This loop ends: without hope, no new call enters the queue. */
-	while (!is_hope(store) && (call = idem_keeper_take(keeper)) != NULL)
-		idem_keeper_finish(call, IDEM_E_UNAVAILABLE);
+	while (!is_hope(store) && (call = idem_server_store_take(core)) != NULL)
+		idem_server_store_finish(call, IDEM_E_UNAVAILABLE);
 }
 
 static void
@@ -211,7 +211,7 @@ is_idle(struct link *link)
 	idem_postgres_recheck_go(link);
 	if (idem_postgres_link_is_free(link))
 		idem_postgres_hints_go(&store->hints, batch);
-	if (idem_postgres_link_is_free(link) && now_ms(store) >= store->hub.survey.next_ms)
+	if (idem_postgres_link_is_free(link) && now_ms(store) >= store->shared.survey.next_ms)
 		idem_postgres_survey_go(link);
 	if (idem_postgres_link_is_free(link))
 		idem_postgres_sweep_go(&store->sweep, batch);
@@ -223,11 +223,11 @@ is_idle(struct link *link)
 void
 idem_postgres_pool_open(struct postgres_store *store)
 {
-	for (size_t i = 0; i < store->hub.uri.connections; i++) {
+	for (size_t i = 0; i < store->shared.uri.connections; i++) {
 		struct batch *batch = &store->batches[i];
 
 		batch->store = store;
-		idem_postgres_link_init(&batch->link, &store->hub, &pool_user, batch);
+		idem_postgres_link_init(&batch->link, &store->shared, &pool_user, batch);
 		batch->link.idle = is_idle;
 	}
 	store->overflow.fire = overflow;
@@ -238,9 +238,9 @@ idem_postgres_pool_open(struct postgres_store *store)
 void
 idem_postgres_pool_close(struct postgres_store *store)
 {
-	idem_keeper_disarm(&store->hub.keeper, &store->overflow);
-	idem_keeper_disarm(&store->hub.keeper, &store->idle);
-	for (size_t i = 0; i < store->hub.uri.connections; i++) {
+	idem_server_store_disarm(&store->shared.core, &store->overflow);
+	idem_server_store_disarm(&store->shared.core, &store->idle);
+	for (size_t i = 0; i < store->shared.uri.connections; i++) {
 		idem_connection_close(&store->batches[i].link.base);
 		for (size_t j = 0; j < COLUMNS; j++)
 			idem_postgres_column_end(&store->batches[i].columns[j], false);

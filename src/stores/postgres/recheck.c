@@ -6,7 +6,7 @@
  */
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 static bool
 differ(const struct lineage *one, const struct lineage *other)
@@ -20,7 +20,7 @@ differ(const struct lineage *one, const struct lineage *other)
 static void
 answered(struct link *link, enum ending ending, const PGresult *result)
 {
-	const struct recheck *recheck = &((struct postgres_store *)link->hub)->recheck;
+	const struct recheck *recheck = &((struct postgres_store *)link->shared)->recheck;
 
 	if (ending == ENDED_LOST) {
 		idem_postgres_fail(link, result != NULL ? PQresultErrorMessage(result)
@@ -29,8 +29,8 @@ answered(struct link *link, enum ending ending, const PGresult *result)
 	}
 	if (ending == ENDED_DONE && PQntuples(result) == 1 && PQnfields(result) == 1 &&
 	    strcmp(PQgetvalue(result, 0, 0), recheck->lineage.started) != 0)
-		idem_keeper_found_another(link->base.keeper, recheck->server,
-		                          idem_postgres_is_older(&link->lineage, &recheck->lineage));
+		idem_server_store_found_another(link->base.core, recheck->server,
+		                                idem_postgres_is_older(&link->lineage, &recheck->lineage));
 	idem_connection_move(&link->base);
 }
 
@@ -65,7 +65,7 @@ compare(struct link *link, const struct reached *reached, const char *server)
 	if (reached->unheard && !was_promoted && strcmp(server, link->base.server) != 0)
 		return;
 	if (!was_promoted && !link->pooled) {
-		idem_keeper_found_another(link->base.keeper, server, false);
+		idem_server_store_found_another(link->base.core, server, false);
 	} else if (link->notified == NULL) { /* the listener leaves the question to the others */
 		link->is_suspect = true;
 		idem_postgres_recheck_go(link);
@@ -78,37 +78,37 @@ static void
 connected(void *data, struct reached *reached)
 {
 	struct postgres_store *store = data;
-	struct hub *hub = &store->hub;
+	struct postgres_shared *shared = &store->shared;
 	char *server = store->recheck.server, why[WHY_MAX];
 
 	store->recheck.attempt = NULL;
 	if (reached->conn == NULL) {
 		idem_postgres_one_line(reached->why, why, sizeof why);
-		idem_keeper_rechecked(&hub->keeper, why);
+		idem_server_store_rechecked(&shared->core, why);
 		return;
 	}
 	idem_postgres_name_server(reached->conn, server);
 	PQfinish(reached->conn);
 	store->recheck.lineage = reached->lineage;
-	if (reached->lineage.timeline > 0 && idem_postgres_is_older(&reached->lineage, &hub->newest)) {
-		idem_postgres_report_overtaken(hub, server, &reached->lineage, false);
+	if (reached->lineage.timeline > 0 && idem_postgres_is_older(&reached->lineage, &shared->newest)) {
+		idem_postgres_report_overtaken(shared, server, &reached->lineage, false);
 	} else {
-		for (size_t i = 0; i < hub->uri.connections; i++)
+		for (size_t i = 0; i < shared->uri.connections; i++)
 			compare(&store->batches[i].link, reached, server);
 		compare(&store->hints.link, reached, server);
 	}
-	idem_keeper_rechecked(&hub->keeper, NULL);
+	idem_server_store_rechecked(&shared->core, NULL);
 }
 
 /* If no connection is up, the next one will be checked by its greeting. */
 void
-idem_postgres_recheck(struct keeper *keeper)
+idem_postgres_recheck(struct server_store *core)
 {
-	struct postgres_store *store = (struct postgres_store *)keeper;
+	struct postgres_store *store = (struct postgres_store *)core;
 
 	if (idem_postgres_connections_up(store) == 0)
-		idem_keeper_rechecked(keeper, NULL);
-	else if (idem_postgres_connect(&store->recheck.attempt, &store->hub, NULL, connected, store) !=
+		idem_server_store_rechecked(core, NULL);
+	else if (idem_postgres_connect(&store->recheck.attempt, &store->shared, NULL, connected, store) !=
 	         IDEM_OK)
-		idem_keeper_rechecked(keeper, "out of memory, file descriptors or threads");
+		idem_server_store_rechecked(core, "out of memory, file descriptors or threads");
 }

@@ -1,7 +1,7 @@
 /* All cells, in the order of their ids: a page is a statement of its own, which waits for a connection. */
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define PAGE_CELLS 256
 
@@ -57,22 +57,23 @@ listed(struct link *link, enum ending ending, const PGresult *result)
 	char why[WHY_MAX];
 
 	if (page->scan == NULL || ending == ENDED_LOST) {
-		idem_keeper_finish(page, rc);
+		idem_server_store_finish(page, rc);
 		return;
 	}
 	if (ending == ENDED_DONE) {
 		rc = take_rows(page->scan, result);
 	} else {
-		idem_postgres_explain(link->hub, result, why, sizeof why);
-		idem_report(&link->hub->keeper.reporter, TROUBLE_STATEMENT, "%s: %s", link->base.server, why);
+		idem_postgres_explain(link->shared, result, why, sizeof why);
+		idem_report(&link->shared->core.reporter, TROUBLE_STATEMENT, "%s: %s", link->base.server,
+		            why);
 	}
-	idem_keeper_finish(page, rc);
+	idem_server_store_finish(page, rc);
 }
 
 void
 idem_postgres_page_go(struct batch *batch)
 {
-	struct call *page = idem_keeper_take(&batch->store->hub.keeper);
+	struct call *page = idem_server_store_take(&batch->store->shared.core);
 	const uint8_t *cursor = page->scan->cursor;
 	size_t len = cursor[IDEM_ID_LEN] != 0 ? IDEM_ID_LEN / 2 : 0; /* nothing is below an empty scope */
 	unsigned char count[4];
@@ -86,5 +87,5 @@ idem_postgres_page_go(struct batch *batch)
 	if (rc == IDEM_OK)
 		batch->page = page;
 	else
-		idem_keeper_finish(page, rc);
+		idem_server_store_finish(page, rc);
 }

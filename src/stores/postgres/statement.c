@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 void
 idem_postgres_fail(struct link *link, const char *why)
@@ -58,7 +58,7 @@ idem_postgres_send(struct link *link, statement_ended *ended, const char *text, 
 	const char *values[COLUMNS + 1];
 	int lengths[COLUMNS + 1], formats[COLUMNS + 1];
 
-	(void)snprintf(whole, sizeof whole, text, link->hub->uri.schema);
+	(void)snprintf(whole, sizeof whole, text, link->shared->uri.schema);
 	for (int i = 0; i < count; i++) {
 		types[i] = parameters[i].type;
 		values[i] = parameters[i].data;
@@ -74,7 +74,7 @@ idem_postgres_send(struct link *link, statement_ended *ended, const char *text, 
 	}
 	link->current = ended;
 	link->warned = false;
-	idem_connection_arm(&link->base, link->hub->keeper.options.timeout_ms);
+	idem_connection_arm(&link->base, link->shared->core.options.timeout_ms);
 	return IDEM_OK;
 }
 
@@ -132,7 +132,7 @@ read_results(struct link *link)
 		}
 		if (PQstatus(link->conn) != CONNECTION_OK)
 			return true; /* who called sees that too */
-		idem_keeper_disarm(link->base.keeper, &link->base.timer);
+		idem_server_store_disarm(link->base.core, &link->base.timer);
 		idem_postgres_statement_end(link, link->warned ? ENDED_LOST : ending_of(link->result));
 		if (link->base.life != life)
 			return false;

@@ -1,8 +1,8 @@
-/* The PostgreSQL store, as its users and the keeper see it. */
+/* The PostgreSQL store, as its users and the server store see it. */
 #include <openssl/crypto.h>
 
 #include "../server/password.h"
-#include "layout.h"
+#include "internal.h"
 
 static uint64_t
 timeout_of(const struct idem_postgres_options *options)
@@ -40,10 +40,10 @@ idem_postgres_check(const struct idem_postgres_options *options, char *why, size
 }
 
 static int
-open_store(struct keeper *keeper, char *why, size_t cap)
+open_store(struct server_store *core, char *why, size_t cap)
 {
-	struct postgres_store *store = (struct postgres_store *)keeper;
-	int rc = check(keeper->options.uri, &store->hub.uri, why, cap);
+	struct postgres_store *store = (struct postgres_store *)core;
+	int rc = check(core->options.uri, &store->shared.uri, why, cap);
 
 	idem_postgres_hints_init(&store->hints, store);
 	if (rc != IDEM_OK)
@@ -54,26 +54,26 @@ open_store(struct keeper *keeper, char *why, size_t cap)
 }
 
 static void
-close_store(struct keeper *keeper)
+close_store(struct server_store *core)
 {
-	struct postgres_store *store = (struct postgres_store *)keeper;
+	struct postgres_store *store = (struct postgres_store *)core;
 
 	idem_postgres_pool_close(store);
-	idem_keeper_disarm(keeper, &store->sweep.timer);
+	idem_server_store_disarm(core, &store->sweep.timer);
 	idem_postgres_lookout_close(store);
 	if (store->recheck.attempt != NULL)
 		idem_postgres_connect_cancel(store->recheck.attempt);
 	idem_postgres_hints_close(&store->hints);
-	idem_postgres_uri_free(&store->hub.uri);
+	idem_postgres_uri_free(&store->shared.uri);
 }
 
 static const struct protocol protocol = {
-	.ops = KEEPER_OPS("postgres"),
+	.ops = SERVER_STORE_OPS("postgres"),
 	.title = "PostgreSQL",
 	.store_size = sizeof(struct postgres_store),
 	.call_size = sizeof(struct swap),
 	.page_size = sizeof(struct call),
-	.ear_size = sizeof(struct lock_ear),
+	.watchers_size = sizeof(struct lock_ear),
 	.payload_max = IDEM_POSTGRES_PAYLOAD_MAX,
 	.has_deadlines = true,
 	.open = open_store,
@@ -90,14 +90,14 @@ int
 idem_postgres_open(const struct idem_postgres_options *options, struct idem_store **ret_store, char *why,
                    size_t cap)
 {
-	const struct keeper_options common = {.uri = options->uri,
-	                                      .loop = options->loop,
-	                                      .timeout_ms = timeout_of(options),
-	                                      .report = options->report,
-	                                      .connected = options->connected,
-	                                      .report_data = options->report_data};
+	const struct server_store_options common = {.uri = options->uri,
+	                                            .loop = options->loop,
+	                                            .timeout_ms = timeout_of(options),
+	                                            .report = options->report,
+	                                            .connected = options->connected,
+	                                            .report_data = options->report_data};
 
-	return idem_keeper_open(&protocol, &common, ret_store, why, cap);
+	return idem_server_store_open(&protocol, &common, ret_store, why, cap);
 }
 
 int
@@ -116,5 +116,5 @@ idem_postgres_usage(struct idem_store *base, struct idem_postgres_usage *ret_usa
 unsigned
 idem_postgres_schema_version(struct idem_store *base)
 {
-	return base->ops == &protocol.ops ? ((const struct postgres_store *)base)->hub.schema_version : 0;
+	return base->ops == &protocol.ops ? ((const struct postgres_store *)base)->shared.schema_version : 0;
 }

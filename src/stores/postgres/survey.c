@@ -8,7 +8,7 @@
 
 #include <idem/step.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define SURVEY_MS 4000
 #define HALF_ID (IDEM_ID_LEN / 2)
@@ -29,15 +29,15 @@ static const char statement[] =
 
 /* A refusal is no witness, because a corrected request may replace it. */
 void
-idem_postgres_survey_note_record(struct hub *hub, const struct idem_id *id, const struct idem_cell *cell,
-                                 uint64_t retain_ms)
+idem_postgres_survey_note_record(struct postgres_shared *shared, const struct idem_id *id,
+                                 const struct idem_cell *cell, uint64_t retain_ms)
 {
 	/* The record may be as old as the timeout, and the survey may take as long. */
-	uint64_t margin_ms = 2 * hub->keeper.options.timeout_ms;
+	uint64_t margin_ms = 2 * shared->core.options.timeout_ms;
 
 	if (retain_ms > margin_ms && retain_ms < INT64_MAX && !idem_cell_is_correctable(cell))
-		hub->survey.witnesses[WITNESS_NEWEST] = (struct witness){
-			*id, cell->tag, idem_keeper_now_ms(&hub->keeper) + retain_ms - margin_ms};
+		shared->survey.witnesses[WITNESS_NEWEST] = (struct witness){
+			*id, cell->tag, idem_server_store_now_ms(&shared->core) + retain_ms - margin_ms};
 }
 
 /* Keeps the newest witness that is there.  True: one is missing.  Another tag is of another key or execution.
@@ -45,8 +45,8 @@ idem_postgres_survey_note_record(struct hub *hub, const struct idem_id *id, cons
 static bool
 check_witnesses(struct link *link, const PGresult *result)
 {
-	struct witness *witnesses = link->hub->survey.witnesses;
-	uint64_t now_ms = idem_keeper_now_ms(link->base.keeper);
+	struct witness *witnesses = link->shared->survey.witnesses;
+	uint64_t now_ms = idem_server_store_now_ms(link->base.core);
 	bool missing = false;
 
 	for (int i = 0; i < WITNESSES; i++) {
@@ -70,18 +70,20 @@ check_witnesses(struct link *link, const PGresult *result)
 static void
 check_data(struct link *link, const PGresult *result, int64_t started_us)
 {
-	struct survey *survey = &link->hub->survey;
+	struct survey *survey = &link->shared->survey;
 	bool missing = check_witnesses(link, result);
 	int64_t table_file = 0;
 
 	(void)idem_postgres_get_int8(result, 0, TABLE_FILE, &table_file);
 	if (missing && started_us != survey->started_us)
-		idem_keeper_data_lost(link->base.keeper, link->base.server,
-		                      "a recorded response is gone after a failover, a restore or a restart: "
-		                      "only a synchronous standby has all keys");
+		idem_server_store_data_lost(
+			link->base.core, link->base.server,
+			"a recorded response is gone after a failover, a restore or a restart: "
+			"only a synchronous standby has all keys");
 	else if (missing && table_file != survey->table_file)
-		idem_keeper_data_lost(link->base.keeper, link->base.server,
-		                      "a recorded response is gone, and the table was truncated or replaced");
+		idem_server_store_data_lost(
+			link->base.core, link->base.server,
+			"a recorded response is gone, and the table was truncated or replaced");
 	survey->started_us = started_us;
 	survey->table_file = table_file;
 }
@@ -100,11 +102,11 @@ take_answer(struct link *link, const PGresult *result)
 			why, sizeof why,
 			"no response could be recorded: the owner of the functions in the schema \"%s\" "
 			"may not UPDATE its table cells: give the functions and the tables one owner",
-			link->hub->uri.schema);
+			link->shared->uri.schema);
 		idem_postgres_fail(link, why);
 		return false;
 	}
-	link->hub->survey.has_fast_path = idem_postgres_is_true(result, 0, HAS_FAST_PATH);
+	link->shared->survey.has_fast_path = idem_postgres_is_true(result, 0, HAS_FAST_PATH);
 	(void)idem_postgres_get_int8(result, 0, STARTED, &started_us);
 	check_data(link, result, started_us);
 	/* A pooler has put another server behind the connection, which must pass the checks of a new one. */
@@ -122,9 +124,9 @@ surveyed(struct link *link, enum ending ending, const PGresult *result)
 	char why[WHY_MAX];
 
 	if (ending == ENDED_REFUSED) {
-		idem_postgres_explain(link->hub, result, why, sizeof why);
-		idem_report(&link->hub->keeper.reporter, TROUBLE_SURVEY, "%s: cannot check for lost data: %s",
-		            link->base.server, why);
+		idem_postgres_explain(link->shared, result, why, sizeof why);
+		idem_report(&link->shared->core.reporter, TROUBLE_SURVEY,
+		            "%s: cannot check for lost data: %s", link->base.server, why);
 	} else if (ending == ENDED_LOST || PQntuples(result) != 1 || PQnfields(result) != FIELDS) {
 		idem_postgres_fail(link, result != NULL && ending == ENDED_LOST
 		                                 ? PQresultErrorMessage(result)
@@ -154,7 +156,7 @@ key_before(const uint8_t *key, uint8_t before[HALF_ID])
 void
 idem_postgres_survey_go(struct link *link)
 {
-	struct survey *survey = &link->hub->survey;
+	struct survey *survey = &link->shared->survey;
 	struct parameter parameters[2 * WITNESSES];
 	uint8_t keys[WITNESSES][HALF_ID] = {{0}};
 
@@ -166,7 +168,7 @@ idem_postgres_survey_go(struct link *link)
 		parameters[2 * i + 1] =
 			(struct parameter){OID_BYTEA, keys[i], key_before(id + HALF_ID, keys[i])};
 	}
-	survey->next_ms = idem_keeper_now_ms(link->base.keeper) + SURVEY_MS;
+	survey->next_ms = idem_server_store_now_ms(link->base.core) + SURVEY_MS;
 	/* One that is not sent breaks the link. */
 	(void)(idem_postgres_send(link, surveyed, statement, 2 * WITNESSES, parameters) == IDEM_OK);
 }

@@ -1,6 +1,6 @@
 /* Cells whose time is over leave the table a few at a time, whenever there are some; its size is asked for
  * with that. */
-#include "layout.h"
+#include "internal.h"
 
 #define SWEEP_MAX 500
 /* Between two of them, while more is there than one takes. */
@@ -21,8 +21,8 @@ swept(struct link *link, enum ending ending, const PGresult *result)
 	if (link->base.state == CONNECTION_CLOSED)
 		return;
 	if (ending == ENDED_REFUSED) {
-		idem_postgres_explain(link->hub, result, why, sizeof why);
-		idem_report(&link->hub->keeper.reporter, TROUBLE_STATEMENT, "%s: sweep: %s",
+		idem_postgres_explain(link->shared, result, why, sizeof why);
+		idem_report(&link->shared->core.reporter, TROUBLE_STATEMENT, "%s: sweep: %s",
 		            link->base.server, why);
 	} else if (ending == ENDED_DONE && PQntuples(result) == 1) {
 		(void)idem_postgres_get_int4(result, 0, 0, &count);
@@ -30,9 +30,10 @@ swept(struct link *link, enum ending ending, const PGresult *result)
 			sweep->table_bytes = (uint64_t)bytes;
 	}
 	if (count == SWEEP_MAX)
-		idem_keeper_arm(&sweep->store->hub.keeper, &sweep->timer, NEXT_MS);
+		idem_server_store_arm(&sweep->store->shared.core, &sweep->timer, NEXT_MS);
 	else
-		idem_keeper_arm(&sweep->store->hub.keeper, &sweep->timer, count > 0 ? SOON_MS : LATER_MS);
+		idem_server_store_arm(&sweep->store->shared.core, &sweep->timer,
+		                      count > 0 ? SOON_MS : LATER_MS);
 }
 
 void
@@ -50,7 +51,7 @@ idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch)
 	if (idem_postgres_send(&batch->link, swept, text, 1, &parameter) == IDEM_OK)
 		sweep->busy = true;
 	else
-		idem_keeper_arm(&sweep->store->hub.keeper, &sweep->timer, SOON_MS);
+		idem_server_store_arm(&sweep->store->shared.core, &sweep->timer, SOON_MS);
 }
 
 static void
@@ -60,7 +61,7 @@ is_due(struct idem_timer *timer)
 	struct postgres_store *store = sweep->store;
 
 	sweep->due = true;
-	for (size_t i = 0; i < store->hub.uri.connections && sweep->due; i++)
+	for (size_t i = 0; i < store->shared.uri.connections && sweep->due; i++)
 		if (idem_postgres_link_is_free(&store->batches[i].link))
 			idem_postgres_sweep_go(sweep, &store->batches[i]);
 }
@@ -70,5 +71,5 @@ idem_postgres_sweep_init(struct sweep *sweep, struct postgres_store *store)
 {
 	sweep->store = store;
 	sweep->timer.fire = is_due;
-	idem_keeper_arm(&sweep->store->hub.keeper, &sweep->timer, SOON_MS);
+	idem_server_store_arm(&sweep->store->shared.core, &sweep->timer, SOON_MS);
 }

@@ -5,7 +5,7 @@
 
 #include <idem/postgres_transaction.h>
 
-#include "layout.h"
+#include "internal.h"
 
 static int
 fail(int status, char *why, size_t cap, const char *sentence)

@@ -5,11 +5,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <libpq-fe.h>
 #include <openssl/crypto.h>
 
 #include "../address.h"
 #include "../path.h"
-#include "layout.h"
+#include "internal.h"
 
 /* Where we are, and where to complain. */
 struct parse {

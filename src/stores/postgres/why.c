@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 void
 idem_postgres_one_line(const char *message, char *line, size_t cap)
@@ -77,7 +77,7 @@ put_name(const char *text, const char *schema, char *cure, size_t cap)
 }
 
 void
-idem_postgres_explain(const struct hub *hub, const PGresult *result, char *why, size_t cap)
+idem_postgres_explain(const struct postgres_shared *shared, const PGresult *result, char *why, size_t cap)
 {
 	const char *sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 	const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
@@ -85,7 +85,7 @@ idem_postgres_explain(const struct hub *hub, const PGresult *result, char *why, 
 
 	for (size_t i = 0; sqlstate != NULL && i < sizeof cures / sizeof *cures; i++)
 		if (strcmp(sqlstate, cures[i].sqlstate) == 0)
-			put_name(cures[i].text, hub->uri.schema, cure, sizeof cure);
+			put_name(cures[i].text, shared->uri.schema, cure, sizeof cure);
 	if (message == NULL)
 		message = PQresultErrorMessage(result);
 	idem_postgres_one_line(message, why, cap);

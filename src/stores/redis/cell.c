@@ -7,7 +7,7 @@
  */
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define MS_MAX UINT64_C(999999999999999) /* 15 digits: 31 thousand years */
 

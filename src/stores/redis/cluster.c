@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /* Between two maps. */
 #define ASK_EVERY_MS 100
@@ -58,7 +58,7 @@ find_or_make(struct redis_store *store, const struct address *address)
 static void
 forget(struct redis_store *store, struct node *node)
 {
-	for (struct call *call = TAILQ_FIRST(&store->hub.keeper.calls); call != NULL;
+	for (struct call *call = TAILQ_FIRST(&store->shared.core.calls); call != NULL;
 	     call = TAILQ_NEXT(call, by_age))
 		if (call->io != NULL && ((struct swap *)call)->ask == node)
 			((struct swap *)call)->ask = NULL;
@@ -81,7 +81,7 @@ forget_unwanted(struct redis_store *store)
 static bool
 open_seeds(struct redis_store *store)
 {
-	const struct redis_uri *uri = &store->hub.uri;
+	const struct redis_uri *uri = &store->shared.uri;
 
 	for (size_t i = 0; i < uri->count; i++)
 		if (find_or_make(store, &uri->addresses[i]) == NULL)
@@ -158,7 +158,7 @@ take_map(struct redis_store *store, const redisReply *reply, const struct addres
 	if (cluster->mapped) {
 		idem_redis_seed_open(&cluster->seed, store);
 	} else {
-		idem_report(&store->hub.keeper.reporter, TROUBLE_SERVER,
+		idem_report(&store->shared.core.reporter, TROUBLE_SERVER,
 		            "cannot read the cluster's slot map: %s",
 		            reply->type == REDIS_REPLY_ERROR ? reply->str
 		                                             : "check that all slots are "
@@ -166,7 +166,7 @@ take_map(struct redis_store *store, const redisReply *reply, const struct addres
 		idem_redis_cluster_ask(store);
 	}
 	idem_redis_hints_move(&store->hints);
-	idem_keeper_go_on(&store->hub.keeper);
+	idem_server_store_go_on(&store->shared.core);
 }
 
 static void
@@ -207,8 +207,8 @@ idem_redis_cluster_offer(struct redis_store *store, const redisReply *reply, con
 	for (struct node *node = store->nodes; node != NULL; node = node->next)
 		has_node |= idem_redis_node_link(node, &hope) != NULL;
 	if (has_node)
-		idem_keeper_server_changed(
-			&store->hub.keeper, seed->base.server,
+		idem_server_store_server_changed(
+			&store->shared.core, seed->base.server,
 			"the cluster shares no node with the previous one: point all gateways to one "
 			"cluster");
 	idem_redis_hints_leave(&store->hints);
@@ -243,7 +243,7 @@ ask(struct idem_timer *timer)
 	struct redis_store *store = cluster->store;
 	struct link *link = whom_to_ask(cluster);
 
-	cluster->asked_ms = idem_keeper_now_ms(&store->hub.keeper);
+	cluster->asked_ms = idem_server_store_now_ms(&store->shared.core);
 	if (link == NULL) {
 		if (!open_seeds(store))
 			idem_redis_cluster_ask(store); /* memory may be there later */
@@ -262,12 +262,12 @@ void
 idem_redis_cluster_ask(struct redis_store *store)
 {
 	struct cluster *cluster = store->cluster;
-	uint64_t now_ms = idem_keeper_now_ms(&store->hub.keeper);
+	uint64_t now_ms = idem_server_store_now_ms(&store->shared.core);
 
 	if (cluster->asked || cluster->timer.armed)
 		return;
-	idem_keeper_arm(
-		&store->hub.keeper, &cluster->timer,
+	idem_server_store_arm(
+		&store->shared.core, &cluster->timer,
 		now_ms - cluster->asked_ms < ASK_EVERY_MS ? ASK_EVERY_MS - (now_ms - cluster->asked_ms) : 0);
 }
 
@@ -358,7 +358,7 @@ idem_redis_cluster_close(struct redis_store *store)
 	if (store->cluster == NULL)
 		return;
 	idem_connection_close(&store->cluster->seed.link.base);
-	idem_keeper_disarm(&store->hub.keeper, &store->cluster->timer);
+	idem_server_store_disarm(&store->shared.core, &store->cluster->timer);
 	free(store->cluster);
 	store->cluster = NULL;
 }

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define VERSION_MIN 7
 
@@ -23,21 +23,21 @@ idem_redis_is_forbidden(const char *error)
 static void
 warn_of_replicas(struct link *link, const char *info)
 {
-	struct hub *hub = link->hub;
+	struct redis_shared *shared = link->shared;
 
-	if (hub->uri.wait_replicas == 0 || !idem_redis_info_is(info, "role", "master"))
+	if (shared->uri.wait_replicas == 0 || !idem_redis_info_is(info, "role", "master"))
 		return;
 	if (idem_redis_info_is(info, "aof_enabled", "0"))
-		idem_report(&hub->keeper.reporter, TROUBLE_RESTART,
+		idem_report(&shared->core.reporter, TROUBLE_RESTART,
 		            "%s: if it restarts before a replica takes over, it loses its keys, and its "
 		            "replicas then lose them too: set appendonly yes and appendfsync always "
 		            "with CONFIG SET, then in redis.conf (a restart to turn it on loses all keys)",
 		            link->base.server);
-	if (hub->uri.plan == PLAN_CLUSTER && idem_redis_info_field(info, "min_slaves_good_slaves") == NULL)
-		idem_report(&hub->keeper.reporter, TROUBLE_SLOTS,
+	if (shared->uri.plan == PLAN_CLUSTER && idem_redis_info_field(info, "min_slaves_good_slaves") == NULL)
+		idem_report(&shared->core.reporter, TROUBLE_SLOTS,
 		            "%s: slots can move to it while it has no replica, and are lost with it: set "
 		            "min-replicas-to-write to %u",
-		            link->base.server, hub->uri.wait_replicas);
+		            link->base.server, shared->uri.wait_replicas);
 }
 
 static void
@@ -55,7 +55,7 @@ set_clock(struct link *link, const char *info)
 static const char *
 find_fault(const struct link *link, const char *info)
 {
-	bool in_cluster = link->hub->uri.plan == PLAN_CLUSTER;
+	bool in_cluster = link->shared->uri.plan == PLAN_CLUSTER;
 	uint64_t version;
 
 	if (link->kind == LINK_FOR_SENTINEL)
@@ -136,7 +136,7 @@ selected(struct command *command, const redisReply *reply)
 		return;
 	}
 	(void)snprintf(why, sizeof why, "the server rejected the URI's database %u: %s",
-	               link->hub->uri.database, reply->str);
+	               link->shared->uri.database, reply->str);
 	idem_connection_fail(&link->base, why);
 }
 
@@ -149,8 +149,8 @@ idem_redis_greet(struct link *link)
 
 	link->select.replied = selected;
 	link->info.replied = told_of_itself;
-	idem_redis_decimal(link->hub->uri.database, database);
-	if (link->hub->uri.database != 0 && link->kind != LINK_FOR_SENTINEL)
+	idem_redis_decimal(link->shared->uri.database, database);
+	if (link->shared->uri.database != 0 && link->kind != LINK_FOR_SENTINEL)
 		rc = idem_redis_send(link, &link->select, 2,
 		                     (const struct idem_bytes[]){{"SELECT", 6}, idem_redis_word(database)});
 	if (rc == IDEM_OK)

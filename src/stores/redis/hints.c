@@ -7,14 +7,14 @@
  */
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /* ---- subscriptions ---- */
 
 static struct subscription *
 find(const struct hints *hints, const struct idem_id *id)
 {
-	return (struct subscription *)idem_keeper_ear(&hints->store->hub.keeper, id);
+	return (struct subscription *)idem_server_store_find_watchers(&hints->store->shared.core, id);
 }
 
 static bool
@@ -27,7 +27,7 @@ static void
 hint(struct hints *hints, struct subscription *sub)
 {
 	sub->owed = false;
-	idem_keeper_hint(&hints->store->hub.keeper, &sub->ear);
+	idem_server_store_hint(&hints->store->shared.core, &sub->watchers);
 }
 
 /* ---- the connection ---- */
@@ -36,7 +36,7 @@ static int
 send_word(struct hints *hints, const char *word, const struct subscription *sub)
 {
 	char name[NAME_MAX_LEN + 1];
-	size_t len = idem_redis_cell_name(hints->store->hub.uri.prefix, &sub->ear.id, name);
+	size_t len = idem_redis_cell_name(hints->store->shared.uri.prefix, &sub->watchers.id, name);
 	const struct idem_bytes words[] = {{word, strlen(word)}, {name, len}};
 
 	return idem_redis_listen(&hints->link, 2, words);
@@ -56,9 +56,10 @@ subscribe(struct hints *hints, struct subscription *sub)
 static void
 for_each(struct hints *hints, void (*act)(struct hints *hints, struct subscription *sub))
 {
-	for (size_t i = 0; i < EAR_BUCKETS; i++)
-		for (struct ear *ear = hints->store->hub.keeper.ears[i]; ear != NULL; ear = ear->next)
-			act(hints, (struct subscription *)ear);
+	for (size_t i = 0; i < WATCHERS_BUCKETS; i++)
+		for (struct watchers *watchers = hints->store->shared.core.watched[i]; watchers != NULL;
+		     watchers = watchers->next)
+			act(hints, (struct subscription *)watchers);
 }
 
 static void
@@ -68,7 +69,7 @@ is_up(struct connection *connection)
 
 	hints->subscribed = hints->acknowledged = 0;
 	hints->refused = false;
-	idem_recovered(&connection->keeper->reporter, TROUBLE_HINTS,
+	idem_recovered(&connection->core->reporter, TROUBLE_HINTS,
 	               "notifications for waiting duplicates "
 	               "work again");
 	for_each(hints, subscribe);
@@ -116,15 +117,16 @@ pushed(struct link *link, const redisReply *reply)
 	if (reply->type == REDIS_REPLY_ERROR) {
 		hints->refused |= hints->subscribed > hints->acknowledged; /* nobody can tell which */
 		idem_report(
-			&link->hub->keeper.reporter, TROUBLE_HINTS,
+			&link->shared->core.reporter, TROUBLE_HINTS,
 			"waiting duplicates get no notifications and poll once a second: %s: grant the user "
 			"&%s* +subscribe +unsubscribe +ping",
-			reply->str, link->hub->uri.prefix);
+			reply->str, link->shared->uri.prefix);
 		return;
 	}
 	if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 3 ||
 	    reply->element[0]->type != REDIS_REPLY_STRING || reply->element[1]->type != REDIS_REPLY_STRING ||
-	    !idem_redis_cell_id(link->hub->uri.prefix, reply->element[1]->str, reply->element[1]->len, &id))
+	    !idem_redis_cell_id(link->shared->uri.prefix, reply->element[1]->str, reply->element[1]->len,
+	                        &id))
 		return; /* an answer to PING */
 	sub = find(hints, &id);
 	if (strcmp(reply->element[0]->str, "subscribe") == 0)
@@ -145,7 +147,7 @@ void
 idem_redis_hints_init(struct hints *hints, struct redis_store *store)
 {
 	hints->store = store;
-	idem_redis_link_init(&hints->link, &store->hub, LINK_FOR_HINTS, &hints_user, hints);
+	idem_redis_link_init(&hints->link, &store->shared, LINK_FOR_HINTS, &hints_user, hints);
 	hints->link.pushed = pushed;
 }
 
@@ -161,11 +163,12 @@ idem_redis_hints_move(struct hints *hints)
 {
 	const struct address *address = idem_redis_route_for_hints(hints->store);
 
-	if (address == NULL || hints->store->hub.keeper.ear_count == 0)
+	if (address == NULL || hints->store->shared.core.watched_count == 0)
 		return;
 	if (hints->link.base.state != CONNECTION_CLOSED) {
 		if (idem_redis_address_same(&hints->link.address, address) ||
-		    (hints->store->hub.uri.plan == PLAN_CLUSTER && hints->link.base.state == CONNECTION_UP))
+		    (hints->store->shared.uri.plan == PLAN_CLUSTER &&
+		     hints->link.base.state == CONNECTION_UP))
 			return;
 		idem_redis_hints_leave(hints);
 	}
@@ -195,21 +198,21 @@ idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool hea
 }
 
 void
-idem_redis_watched(struct keeper *keeper, struct ear *ear, bool is_first)
+idem_redis_watched(struct server_store *core, struct watchers *watchers, bool is_first)
 {
-	struct hints *hints = &((struct redis_store *)keeper)->hints;
+	struct hints *hints = &((struct redis_store *)core)->hints;
 
 	if (is_first)
-		subscribe(hints, (struct subscription *)ear);
+		subscribe(hints, (struct subscription *)watchers);
 	idem_redis_hints_move(hints);
 }
 
 void
-idem_redis_unwatched(struct keeper *keeper, struct ear *ear)
+idem_redis_unwatched(struct server_store *core, struct watchers *watchers)
 {
-	const struct subscription *sub = (struct subscription *)ear;
+	const struct subscription *sub = (struct subscription *)watchers;
 
 	/* If it cannot be sent, the server sends a hint too many. */
 	if (sub->number > 0)
-		(void)send_word(&((struct redis_store *)keeper)->hints, "UNSUBSCRIBE", sub);
+		(void)send_word(&((struct redis_store *)core)->hints, "UNSUBSCRIBE", sub);
 }

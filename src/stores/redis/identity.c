@@ -1,7 +1,7 @@
 /* Tells a restart or a failover from another server that has taken over the name. */
 #include <stdio.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /* A promoted replica keeps its master's replication id as its second one.  Without ids, it may be one. */
 static bool
@@ -29,7 +29,8 @@ may_be_successor(struct node *node, const struct identity *now)
 static bool
 ran_side_by_side(const struct node *node, const char *info)
 {
-	uint64_t uptime_s, gap_ms = idem_keeper_now_ms(&node->store->hub.keeper) - node->identity.seen_ms;
+	uint64_t uptime_s,
+		gap_ms = idem_server_store_now_ms(&node->store->shared.core) - node->identity.seen_ms;
 
 	return idem_redis_info_number(info, "uptime_in_seconds", &uptime_s) && uptime_s > gap_ms / 1000 + 1;
 }
@@ -37,7 +38,7 @@ ran_side_by_side(const struct node *node, const char *info)
 static void
 process_changed(struct node *node, const struct identity *now, const char *info)
 {
-	struct keeper *keeper = &node->store->hub.keeper;
+	struct server_store *core = &node->store->shared.core;
 	const char *server = node->links[0].base.server;
 	bool related = may_be_related(&node->identity, now) || may_be_successor(node, now);
 	char evidence[WHY_MAX];
@@ -49,11 +50,11 @@ process_changed(struct node *node, const struct identity *now, const char *info)
 			"its run_id was %.8s and is now %.8s, and it was not a replica of the previous "
 			"server: point all gateways to one server",
 			node->identity.process, now->process);
-		idem_keeper_server_changed(keeper, server, evidence);
+		idem_server_store_server_changed(core, server, evidence);
 	} else if (!idem_redis_has_witness(node) && now->emptied) {
-		idem_keeper_data_lost(keeper, server, "it was restarted or replaced, and is empty");
+		idem_server_store_data_lost(core, server, "it was restarted or replaced, and is empty");
 	} else if (!idem_redis_has_witness(node) && node->identity.has_keys && !related) {
-		idem_report(&keeper->reporter, TROUBLE_UNCHECKED,
+		idem_report(&core->reporter, TROUBLE_UNCHECKED,
 		            "%s: it was restarted or replaced; whether it kept its keys cannot be checked",
 		            server);
 	}
@@ -89,9 +90,9 @@ idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 	now.is_unreplicated = idem_redis_info_is(info, "repl_backlog_active", "0");
 	now.lacks_replicas =
 		idem_redis_info_number(info, "connected_slaves", &replicas) &&
-		replicas < node->store->hub.uri.wait_replicas &&
+		replicas < node->store->shared.uri.wait_replicas &&
 		(node->identity.lacks_replicas || strcmp(now.process, node->identity.process) != 0);
-	(void)snprintf(database, sizeof database, "db%u", node->store->hub.uri.database);
+	(void)snprintf(database, sizeof database, "db%u", node->store->shared.uri.database);
 	now.has_keys = idem_redis_info_field(info, database) != NULL;
 	now.emptied = node->identity.has_keys && !now.has_keys && strstr(info, "# Keyspace") != NULL &&
 	              !idem_redis_info_is(info, "role", "slave");

@@ -1,7 +1,7 @@
 /* Reads the answer to INFO.  Managed servers leave out any field that they like. */
 #include <stdlib.h>
 
-#include "layout.h"
+#include "internal.h"
 
 const char *
 idem_redis_info_field(const char *info, const char *name)

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/un.h>
 
-#include "layout.h"
+#include "internal.h"
 
 static void connect_next(struct link *link);
 
@@ -59,12 +59,12 @@ connected(struct link *link)
 		next_or_fail(link, strerror(error));
 		return;
 	}
-	if (link->hub->tls.context == NULL) {
+	if (link->shared->tls.context == NULL) {
 		idem_redis_log_in(link);
 		return;
 	}
-	idem_connection_arm(&link->base, link->hub->keeper.options.timeout_ms);
-	if (idem_redis_stream_secure(&link->stream, &link->hub->tls, link->address.host) != IDEM_OK)
+	idem_connection_arm(&link->base, link->shared->core.options.timeout_ms);
+	if (idem_redis_stream_secure(&link->stream, &link->shared->tls, link->address.host) != IDEM_OK)
 		idem_connection_fail(&link->base, "out of memory");
 	else
 		shake_hands(link);
@@ -88,8 +88,8 @@ begin_connect(struct link *link, const struct sockaddr *address, socklen_t len)
 static void
 connect_next(struct link *link)
 {
-	uint64_t limit_ms = link->hub->keeper.options.timeout_ms < CONNECT_MS
-	                            ? link->hub->keeper.options.timeout_ms
+	uint64_t limit_ms = link->shared->core.options.timeout_ms < CONNECT_MS
+	                            ? link->shared->core.options.timeout_ms
 	                            : CONNECT_MS;
 
 	idem_connection_arm(&link->base, limit_ms);
@@ -141,7 +141,7 @@ dial(struct connection *connection)
 		connect_path(link);
 		return;
 	}
-	link->resolution = idem_resolve(link->hub->keeper.options.loop, link->address.host,
+	link->resolution = idem_resolve(link->shared->core.options.loop, link->address.host,
 	                                link->address.port, AI_ADDRCONFIG, resolved, link, &found);
 	if (link->resolution != NULL)
 		return;
@@ -152,7 +152,7 @@ dial(struct connection *connection)
 		idem_connection_fail(&link->base, "out of memory");
 }
 
-/* ---- for the keeper ---- */
+/* ---- for the server store ---- */
 
 static void
 is_ready(struct connection *connection, unsigned readiness)
@@ -210,11 +210,11 @@ static const struct connection_ops ops = {
 	.dial = dial, .ready = is_ready, .time_is_over = time_is_over, .drop = drop, .is_busy = is_busy};
 
 void
-idem_redis_link_init(struct link *link, struct hub *hub, enum link_kind kind,
+idem_redis_link_init(struct link *link, struct redis_shared *shared, enum link_kind kind,
                      const struct connection_user *user, void *user_data)
 {
-	*link = (struct link){.hub = hub, .kind = kind, .stream.fd = -1, .last = &link->first};
-	idem_connection_init(&link->base, &hub->keeper, &ops, user, user_data);
+	*link = (struct link){.shared = shared, .kind = kind, .stream.fd = -1, .last = &link->first};
+	idem_connection_init(&link->base, &shared->core, &ops, user, user_data);
 }
 
 void

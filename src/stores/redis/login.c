@@ -2,12 +2,12 @@
 #include <stdlib.h>
 
 #include "../server/password.h"
-#include "layout.h"
+#include "internal.h"
 
 static const struct login *
 login_of(const struct link *link)
 {
-	return link->kind == LINK_FOR_SENTINEL ? &link->hub->uri.sentinel_login : &link->hub->uri.login;
+	return link->kind == LINK_FOR_SENTINEL ? &link->shared->uri.sentinel_login : &link->shared->uri.login;
 }
 
 #define NOT_TAKEN "it does not take the password, or does not know the user: see "
@@ -38,7 +38,7 @@ idem_redis_login_refused(struct link *link, const char *error)
 {
 	bool takes_turns = link->kind == LINK_FOR_SENTINEL || link->kind == LINK_FOR_SEED;
 
-	if (takes_turns && ++link->refusals % link->hub->uri.count != 0)
+	if (takes_turns && ++link->refusals % link->shared->uri.count != 0)
 		idem_connection_fail(&link->base, why_refused(link, error));
 	else
 		idem_connection_refused(&link->base, why_refused(link, error));
@@ -127,7 +127,7 @@ read_password(struct link *link, const struct login *login)
 	reading->option = login->file_option;
 	memcpy(reading->path, login->password_file, size);
 	(void)idem_connection_want(&link->base, 0);
-	if (idem_offload_start(&link->reading, link->hub->keeper.options.loop, &ops, reading) == IDEM_OK)
+	if (idem_offload_start(&link->reading, link->shared->core.options.loop, &ops, reading) == IDEM_OK)
 		return true;
 	link->reading = NULL;
 	free(reading);
@@ -140,7 +140,7 @@ idem_redis_log_in(struct link *link)
 	const struct login *login = login_of(link);
 
 	link->base.state = CONNECTION_GREETING;
-	idem_connection_arm(&link->base, link->hub->keeper.options.timeout_ms);
+	idem_connection_arm(&link->base, link->shared->core.options.timeout_ms);
 	if (!idem_redis_wire_open(link) || (login->password_file != NULL && !read_password(link, login)))
 		idem_connection_fail(&link->base, "out of memory");
 	else if (login->password_file == NULL)

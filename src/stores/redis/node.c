@@ -1,7 +1,7 @@
 /* A server, and our few connections to it. */
 #include <stdlib.h>
 
-#include "layout.h"
+#include "internal.h"
 
 static void
 is_up(struct connection *connection)
@@ -47,8 +47,8 @@ idem_redis_node_get(struct redis_store *store)
 		return NULL;
 	node->store = store;
 	*last = node;
-	for (size_t i = 0; i < store->hub.uri.connections; i++) {
-		idem_redis_link_init(&node->links[i], &store->hub, LINK_FOR_DATA, &node_user, node);
+	for (size_t i = 0; i < store->shared.uri.connections; i++) {
+		idem_redis_link_init(&node->links[i], &store->shared, LINK_FOR_DATA, &node_user, node);
 		node->links[i].before_write = before_write;
 	}
 	return node;
@@ -84,7 +84,7 @@ idem_redis_node_open(struct node *node, const struct address *address)
 	idem_redis_node_close(node);
 	idem_redis_witnesses_doubt(node, "after a failover");
 	node->known = true;
-	for (size_t i = 0; i < node->store->hub.uri.connections; i++)
+	for (size_t i = 0; i < node->store->shared.uri.connections; i++)
 		idem_redis_link_open(&node->links[i], address);
 }
 
@@ -94,14 +94,14 @@ idem_redis_node_close(struct node *node)
 	if (!node->known)
 		return;
 	node->known = false;
-	for (size_t i = 0; i < node->store->hub.uri.connections; i++) {
+	for (size_t i = 0; i < node->store->shared.uri.connections; i++) {
 		idem_connection_close(&node->links[i].base);
 		idem_redis_replicas_lost(&node->links[i]);
 	}
 	node->survey.has_flushes = false;
 	/* In a cluster it will stand for another server.  The Sentinels' master stays the same in its role.
 	 */
-	if (node->store->hub.uri.plan == PLAN_CLUSTER) {
+	if (node->store->shared.uri.plan == PLAN_CLUSTER) {
 		node->identity = (struct identity){0};
 		node->room = (struct room){0};
 	}
@@ -116,7 +116,7 @@ static size_t
 crowd(const struct link *link)
 {
 	static const size_t few = 64, few_bytes = 65536;
-	bool waits = link->hub->uri.wait_replicas > 0;
+	bool waits = link->shared->uri.wait_replicas > 0;
 
 	return (waits ? link->pending : link->pending / few) + (link->out_len - link->out_sent) / few_bytes;
 }
@@ -127,7 +127,7 @@ idem_redis_node_link(struct node *node, bool *ret_hope)
 	struct link *best = NULL;
 
 	*ret_hope = false;
-	for (size_t i = 0; node->known && i < node->store->hub.uri.connections; i++) {
+	for (size_t i = 0; node->known && i < node->store->shared.uri.connections; i++) {
 		struct link *link = &node->links[i];
 
 		if (link->base.state == CONNECTION_UP && !link->base.leaving &&

@@ -5,7 +5,7 @@
  * Both scripts of the step are run with a deadline that has passed, so they only read the clock.  A
  * connection is refused only on proof that a claim would work and its record would not.
  */
-#include "layout.h"
+#include "internal.h"
 
 static bool
 is_error(const redisReply *reply, const char *kind)
@@ -24,7 +24,7 @@ has_run(const redisReply *reply)
 static void
 report_unchecked(struct link *link, const redisReply *reply)
 {
-	idem_report(&link->hub->keeper.reporter, TROUBLE_UNCHECKED,
+	idem_report(&link->shared->core.reporter, TROUBLE_UNCHECKED,
 	            "%s: whether it can record responses cannot be checked: %s", link->base.server,
 	            reply->type == REDIS_REPLY_ERROR ? reply->str
 	                                             : "the server does not show permissions "
@@ -73,7 +73,7 @@ static void
 rights_told(struct command *command, const redisReply *reply)
 {
 	struct link *link = CONTAINER_OF(command, struct link, probe[2]);
-	const char *prefix = link->hub->uri.prefix;
+	const char *prefix = link->shared->uri.prefix;
 	char why[WHY_MAX];
 
 	if (reply == NULL)
@@ -90,7 +90,7 @@ rights_told(struct command *command, const redisReply *reply)
 		return;
 	} else if (strstr(reply->str, "+set") == NULL &&
 	           (strstr(reply->str, "+pttl") != NULL || strstr(reply->str, "+del") != NULL)) {
-		idem_report(&link->hub->keeper.reporter, TROUBLE_RIGHTS,
+		idem_report(&link->shared->core.reporter, TROUBLE_RIGHTS,
 		            "%s: replays need PTTL, and releases DEL: grant the user%s", link->base.server,
 		            reply->str);
 	}
@@ -104,8 +104,8 @@ run(struct link *link, size_t number, void (*replied)(struct command *, const re
 {
 	static const struct idem_id nobody;
 	char name[NAME_MAX_LEN + 1];
-	const struct idem_bytes key = {name, idem_redis_cell_name(link->hub->uri.prefix, &nobody, name)};
-	bool has_key = link->hub->uri.plan != PLAN_CLUSTER;
+	const struct idem_bytes key = {name, idem_redis_cell_name(link->shared->uri.prefix, &nobody, name)};
+	bool has_key = link->shared->uri.plan != PLAN_CLUSTER;
 	struct idem_bytes words[8] = {{"EVAL", 4}, idem_redis_word(script), {has_key ? "1" : "0", 1}, key};
 	size_t count = has_key ? 4 : 3;
 

@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /* For a key that is not deleted. */
 #define KEY_LIFE_MS "60000"
@@ -24,7 +24,7 @@ static void
 finish(struct recheck *recheck)
 {
 	idem_connection_close(&recheck->link.base);
-	idem_keeper_rechecked(recheck->link.base.keeper, NULL);
+	idem_server_store_rechecked(recheck->link.base.core, NULL);
 }
 
 /* The open connection whose turn it is.  NULL: it has ended or is newer than the check. */
@@ -48,8 +48,8 @@ conclude(struct recheck *recheck, enum finding finding)
 
 	if (finding != FOUND_NOTHING && link != NULL) {
 		if (finding == FOUND_ANOTHER)
-			idem_keeper_found_another(&store->hub.keeper, link->base.server,
-			                          recheck->is_successor);
+			idem_server_store_found_another(&store->shared.core, link->base.server,
+			                                recheck->is_successor);
 		idem_connection_move(&link->base);
 		idem_connection_move(&store->hints.link.base);
 	}
@@ -127,8 +127,8 @@ written(struct command *command, const redisReply *reply)
 static void
 write_key(struct recheck *recheck, struct link *link)
 {
-	(void)snprintf(recheck->key, sizeof recheck->key, "%scheck:%016" PRIx64, link->hub->uri.prefix,
-	               idem_keeper_random());
+	(void)snprintf(recheck->key, sizeof recheck->key, "%scheck:%016" PRIx64, link->shared->uri.prefix,
+	               idem_server_store_random());
 	recheck->is_reversed = false;
 	recheck->set.replied = written;
 	recheck->del.replied = deleted;
@@ -138,7 +138,7 @@ write_key(struct recheck *recheck, struct link *link)
 static void
 compare_next(struct recheck *recheck)
 {
-	for (; recheck->node != NULL && recheck->at < recheck->link.hub->uri.connections; recheck->at++) {
+	for (; recheck->node != NULL && recheck->at < recheck->link.shared->uri.connections; recheck->at++) {
 		struct link *link = open_link(recheck);
 
 		if (link != NULL &&
@@ -181,7 +181,7 @@ is_up(struct connection *connection)
 	struct recheck *recheck = CONTAINER_OF(connection, struct recheck, link.base);
 
 	recheck->slots.replied = mapped;
-	if (recheck->link.hub->uri.plan != PLAN_CLUSTER)
+	if (recheck->link.shared->uri.plan != PLAN_CLUSTER)
 		compare_next(recheck);
 	else if (idem_redis_send(&recheck->link, &recheck->slots, 2, words) != IDEM_OK)
 		idem_connection_fail(connection, "out of memory");
@@ -202,21 +202,21 @@ any_link(struct redis_store *store)
 }
 
 void
-idem_redis_recheck(struct keeper *keeper)
+idem_redis_recheck(struct server_store *core)
 {
-	struct redis_store *store = (struct redis_store *)keeper;
-	const struct redis_uri *uri = &store->hub.uri;
+	struct redis_store *store = (struct redis_store *)core;
+	const struct redis_uri *uri = &store->shared.uri;
 	struct recheck *recheck = &store->recheck;
 	const struct link *used = any_link(store);
 
 	idem_redis_sentinel_renew(store);
 	if (used == NULL || recheck->awaits_reply) {
-		idem_keeper_rechecked(keeper, NULL);
+		idem_server_store_rechecked(core, NULL);
 		return;
 	}
-	if (keeper->recheck.failures > 0)
+	if (core->recheck.failures > 0)
 		recheck->address = (recheck->address + 1) % uri->count;
-	idem_redis_link_init(&recheck->link, &store->hub, LINK_FOR_RECHECK, &recheck_user, store);
+	idem_redis_link_init(&recheck->link, &store->shared, LINK_FOR_RECHECK, &recheck_user, store);
 	recheck->link.skips_info =
 		used->process[0] == '\0'; /* providers raise an alarm for denied commands */
 	idem_redis_link_open(&recheck->link,

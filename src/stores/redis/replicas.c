@@ -10,16 +10,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 void
 idem_redis_swap_finish(struct swap *swap, int status)
 {
 	swap->end = SWAP_ANSWERED;
 	if (swap->attached)
-		idem_keeper_answer(&swap->base, status);
+		idem_server_store_answer(&swap->base, status);
 	else
-		idem_keeper_finish(&swap->base, status);
+		idem_server_store_finish(&swap->base, status);
 }
 
 /* No more replies are to come. */
@@ -31,13 +31,13 @@ conclude(struct swap *swap, bool replicated)
 	if (io == NULL) {
 		free(swap); /* answered or cancelled */
 	} else if (swap->end == SWAP_AGAIN) {
-		idem_keeper_queue(&swap->base);
-		idem_keeper_go_on(swap->base.keeper);
+		idem_server_store_queue(&swap->base);
+		idem_server_store_go_on(swap->base.core);
 	} else if (replicated) {
 		idem_redis_witness_note(swap);
-		idem_keeper_finish(&swap->base, IDEM_OK);
+		idem_server_store_finish(&swap->base, IDEM_OK);
 	} else {
-		idem_keeper_finish(&swap->base, io->applied ? IDEM_E_INDOUBT : IDEM_E_UNAVAILABLE);
+		idem_server_store_finish(&swap->base, io->applied ? IDEM_E_INDOUBT : IDEM_E_UNAVAILABLE);
 	}
 }
 
@@ -79,10 +79,10 @@ awaited(struct command *command, const redisReply *reply)
 {
 	struct await *await = CONTAINER_OF(command, struct await, command);
 	struct redis_store *store = await->node->store;
-	struct hub *hub = &store->hub;
+	struct redis_shared *shared = &store->shared;
 	struct swap *swaps = await->swaps;
 	bool enough = reply != NULL && reply->type == REDIS_REPLY_INTEGER &&
-	              reply->integer >= (long long)hub->uri.wait_replicas;
+	              reply->integer >= (long long)shared->uri.wait_replicas;
 
 	if (await->patient) {
 		await->node->patient_waits--;
@@ -90,15 +90,15 @@ awaited(struct command *command, const redisReply *reply)
 	}
 	free(await);
 	if (enough)
-		idem_recovered(&hub->keeper.reporter, TROUBLE_REPLICAS,
+		idem_recovered(&shared->core.reporter, TROUBLE_REPLICAS,
 		               "enough replicas acknowledge writes again");
 	else if (reply != NULL && reply->type == REDIS_REPLY_INTEGER)
 		idem_report(
-			&hub->keeper.reporter, TROUBLE_REPLICAS,
+			&shared->core.reporter, TROUBLE_REPLICAS,
 			"%lld replicas have what was written, and wait_replicas wants %u: keys are refused",
-			reply->integer, hub->uri.wait_replicas);
+			reply->integer, shared->uri.wait_replicas);
 	else if (reply != NULL)
-		idem_report(&hub->keeper.reporter, TROUBLE_RIGHTS, "WAIT: %s",
+		idem_report(&shared->core.reporter, TROUBLE_RIGHTS, "WAIT: %s",
 		            reply->str != NULL ? reply->str : "?");
 	if (!enough)
 		idem_redis_route_doubt(store);
@@ -109,7 +109,7 @@ bool
 idem_redis_replicas_await(struct link *link)
 {
 	struct node *node = link->base.user_data;
-	const struct redis_uri *uri = &node->store->hub.uri;
+	const struct redis_uri *uri = &node->store->shared.uri;
 	char count[16], ms[24];
 	struct idem_bytes words[] = {{"WAIT", 4}, {count, 0}, {ms, 0}};
 	/* A WAIT holds up its connection.  While replicas are away, replays must get past most of them. */

@@ -1,7 +1,7 @@
 /* What the reply to a compare-and-swap means for its caller. */
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 static bool
 begins(const char *text, const char *with)
@@ -22,16 +22,16 @@ report_server(struct swap *swap, unsigned kind, const char *error)
 {
 	if (kind == TROUBLE_FULL)
 		idem_report(
-			&swap->base.keeper->reporter, kind,
+			&swap->base.core->reporter, kind,
 			"%s: new keys are refused: the server is at its maxmemory: raise it, or lower the "
 			"ttl",
 			swap->sent_on->base.server);
 	else if (idem_redis_is_denied(error))
-		idem_report(&swap->base.keeper->reporter, kind,
+		idem_report(&swap->base.core->reporter, kind,
 		            "%s: %s: grant the user ~%s* &%s* " REDIS_RIGHTS, swap->sent_on->base.server,
-		            error, swap->store->hub.uri.prefix, swap->store->hub.uri.prefix);
+		            error, swap->store->shared.uri.prefix, swap->store->shared.uri.prefix);
 	else
-		idem_report(&swap->base.keeper->reporter, kind, "%s: %s", swap->sent_on->base.server, error);
+		idem_report(&swap->base.core->reporter, kind, "%s: %s", swap->sent_on->base.server, error);
 }
 
 static const char damaged[] = "is a damaged cell: inspect it, then delete it";
@@ -39,8 +39,8 @@ static const char damaged[] = "is a damaged cell: inspect it, then delete it";
 static void
 report_cell(struct swap *swap, const char *what)
 {
-	idem_report(&swap->base.keeper->reporter, TROUBLE_CELL, "%s: the key %s %s",
-	            swap->sent_on->base.server, swap->name, what);
+	idem_report(&swap->base.core->reporter, TROUBLE_CELL, "%s: the key %s %s", swap->sent_on->base.server,
+	            swap->name, what);
 }
 
 /* An error means that nothing was written: the script has but one write, and looks at nothing after it. */
@@ -87,8 +87,8 @@ take_cell(struct swap *swap, const redisReply *reply)
 	                          &io->seen);
 	if (rc != IDEM_OK)
 		return rc;
-	return idem_keeper_keep_payload(&swap->base, reply->element[2]->str + HEAD_LEN,
-	                                (size_t)reply->element[2]->len - HEAD_LEN);
+	return idem_server_store_keep_payload(&swap->base, reply->element[2]->str + HEAD_LEN,
+	                                      (size_t)reply->element[2]->len - HEAD_LEN);
 }
 
 /*
@@ -109,7 +109,7 @@ must_last(const struct idem_io *io)
 static void
 report_untold(struct swap *swap, const char *error)
 {
-	idem_report(&swap->base.keeper->reporter, TROUBLE_HINTS,
+	idem_report(&swap->base.core->reporter, TROUBLE_HINTS,
 	            "%s: waiting duplicates get no notifications and poll once a second: %s",
 	            swap->sent_on->base.server, error);
 }
@@ -119,8 +119,8 @@ applied(struct swap *swap, const redisReply *reply)
 {
 	swap->base.io->applied = true;
 	idem_redis_witness_forget(swap);
-	idem_recovered(&swap->base.keeper->reporter, TROUBLE_FULL, "new keys are taken again");
-	idem_recovered(&swap->base.keeper->reporter, TROUBLE_REFUSED, "commands succeed again");
+	idem_recovered(&swap->base.core->reporter, TROUBLE_FULL, "new keys are taken again");
+	idem_recovered(&swap->base.core->reporter, TROUBLE_REFUSED, "commands succeed again");
 	if (reply->elements > 2 && is_text(reply->element[2]))
 		report_untold(swap, reply->element[2]->str);
 	idem_redis_swap_settle(swap, SWAP_HELD);
@@ -137,7 +137,7 @@ take_leaders_lock(struct swap *swap)
 	io->seen.tag = swap->leaders_tag;
 	io->seen.age_ms = 0;
 	io->seen.payload = (struct idem_bytes){0};
-	return label.len > 0 ? idem_keeper_keep_payload(&swap->base, label.data, label.len) : IDEM_OK;
+	return label.len > 0 ? idem_server_store_keep_payload(&swap->base, label.data, label.len) : IDEM_OK;
 }
 
 /* rc: of filling in io->seen. */
@@ -196,7 +196,7 @@ foreign(struct swap *swap, const redisReply *reply)
 static void
 too_late(struct swap *swap, struct link *link, const redisReply *reply)
 {
-	if (idem_keeper_now_ms(swap->base.keeper) > swap->base.until_ms || reply->elements < 3 ||
+	if (idem_server_store_now_ms(swap->base.core) > swap->base.until_ms || reply->elements < 3 ||
 	    reply->element[2]->type != REDIS_REPLY_INTEGER) {
 		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
 		return;
@@ -208,7 +208,7 @@ too_late(struct swap *swap, struct link *link, const redisReply *reply)
 static void
 refuse_new_key(struct swap *swap, int status, const char *why)
 {
-	idem_report(&swap->base.keeper->reporter, TROUBLE_FULL, "%s: new keys are refused: %s",
+	idem_report(&swap->base.core->reporter, TROUBLE_FULL, "%s: new keys are refused: %s",
 	            swap->sent_on->base.server, why);
 	idem_redis_swap_finish(swap, status);
 }

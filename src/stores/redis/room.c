@@ -2,13 +2,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /* With evicting=refuse the operator knows of the policy, so it is reported only when it changes. */
 static void
 read_policy(struct node *node, const char *info)
 {
-	struct hub *hub = &node->store->hub;
+	struct redis_shared *shared = &node->store->shared;
 	const char *server = node->links[0].base.server;
 	char policy[INFO_VALUE_MAX];
 	enum idem_eviction eviction = IDEM_EVICTION_UNKNOWN;
@@ -16,21 +16,22 @@ read_policy(struct node *node, const char *info)
 
 	if (idem_redis_info_text(info, "maxmemory_policy", policy))
 		eviction = strcmp(policy, "noeviction") == 0 ? IDEM_EVICTION_NEVER : IDEM_EVICTION_POSSIBLE;
-	is_known = hub->uri.refuses_before_eviction && node->room.surveyed && node->room.eviction == eviction;
+	is_known =
+		shared->uri.refuses_before_eviction && node->room.surveyed && node->room.eviction == eviction;
 	node->room.surveyed = true;
 	node->room.eviction = eviction;
 	if (eviction == IDEM_EVICTION_POSSIBLE && !is_known)
 		idem_report(
-			&hub->keeper.reporter, TROUBLE_POLICY,
+			&shared->core.reporter, TROUBLE_POLICY,
 			"%s: its maxmemory-policy %s drops keys that are promised, and their requests can "
 			"be executed again: set it to noeviction%s",
 			server, policy,
-			hub->uri.refuses_before_eviction
+			shared->uri.refuses_before_eviction
 				? "; until then new keys are refused from " REFUSE_PERCENT
 				  " % of maxmemory on"
 				: ", or add evicting=refuse to the URI");
 	if (eviction == IDEM_EVICTION_UNKNOWN && !is_known)
-		idem_report(&hub->keeper.reporter, TROUBLE_POLICY_HIDDEN,
+		idem_report(&shared->core.reporter, TROUBLE_POLICY_HIDDEN,
 		            "%s: whether it evicts keys cannot be checked, because %s", server,
 		            info[0] == '\0'
 		                    ? "it does not answer INFO: grant the user +info"
@@ -40,25 +41,25 @@ read_policy(struct node *node, const char *info)
 static void
 tell_policy(const struct node *node)
 {
-	struct keeper *keeper = &node->store->hub.keeper;
+	struct server_store *core = &node->store->shared.core;
 	enum idem_eviction worst = IDEM_EVICTION_NEVER;
 
 	for (const struct node *other = node->store->nodes; other != NULL; other = other->next)
 		if (other->known && other->room.eviction > worst)
 			worst = other->room.eviction;
-	idem_keeper_tell(keeper, IDEM_CONDITION_EVICTION, worst);
+	idem_server_store_tell(core, IDEM_CONDITION_EVICTION, worst);
 	if (worst != IDEM_EVICTION_NEVER)
 		return;
-	idem_recovered(&keeper->reporter, TROUBLE_POLICY, "%s: its maxmemory-policy is noeviction",
+	idem_recovered(&core->reporter, TROUBLE_POLICY, "%s: its maxmemory-policy is noeviction",
 	               node->links[0].base.server);
-	idem_recovered(&keeper->reporter, TROUBLE_POLICY_HIDDEN, "%s: its maxmemory-policy is noeviction",
+	idem_recovered(&core->reporter, TROUBLE_POLICY_HIDDEN, "%s: its maxmemory-policy is noeviction",
 	               node->links[0].base.server);
 }
 
 static void
 read_evictions(struct node *node, const char *info)
 {
-	struct keeper *keeper = &node->store->hub.keeper;
+	struct server_store *core = &node->store->shared.core;
 	struct room *room = &node->room;
 	uint64_t total, count;
 
@@ -66,12 +67,12 @@ read_evictions(struct node *node, const char *info)
 		return;
 	count = total >= room->evicted ? total - room->evicted : total; /* CONFIG RESETSTAT begins anew */
 	if (room->has_evicted && count > 0) {
-		idem_report(&keeper->reporter, TROUBLE_EVICTED,
+		idem_report(&core->reporter, TROUBLE_EVICTED,
 		            "%s: it has evicted %" PRIu64
 		            " keys, and their requests can be executed again: raise "
 		            "maxmemory, and set maxmemory-policy to noeviction",
 		            node->links[0].base.server, count);
-		idem_keeper_tell(keeper, IDEM_CONDITION_KEYS_EVICTED, count);
+		idem_server_store_tell(core, IDEM_CONDITION_KEYS_EVICTED, count);
 	}
 	room->has_evicted = true;
 	room->evicted = total;

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define PAGE_CELLS "256"
 
@@ -39,7 +39,7 @@ finish(struct page *page, int status)
 		scan->end = page->end;
 	}
 	page->owed++; /* the page outlives done() */
-	idem_keeper_answer(&page->base, status);
+	idem_server_store_answer(&page->base, status);
 	page->owed--;
 	free_if_over(page);
 }
@@ -54,7 +54,7 @@ begin_look(struct redis_store *store, struct look *look, void (*done)(struct ide
 	memset(look->io.expect.b, 0xff, sizeof look->io.expect.b); /* nobody's: it never is written */
 	look->io.write.state = IDEM_DOUBT;
 	look->io.done = done;
-	rc = idem_keeper_start(&store->hub.keeper, &look->io, true);
+	rc = idem_server_store_start(&store->shared.core, &look->io, true);
 	look->pending = rc == IDEM_PENDING;
 	return rc;
 }
@@ -87,7 +87,7 @@ looked(struct idem_io *io)
 		tell_unreadable(page->base.scan, &io->id, io->status);
 	else if (io->status != IDEM_OK)
 		page->status = io->status;
-	idem_keeper_release(&page->base.keeper->base, io);
+	idem_server_store_release(&page->base.core->base, io);
 	one_less(page);
 }
 
@@ -165,7 +165,7 @@ look_at(struct page *page, struct look *look)
 {
 	static const struct idem_bytes zero = {"0", 1};
 	char name[NAME_MAX_LEN + 1], last[DECIMAL_MAX + 1];
-	size_t len = idem_redis_cell_name(page->store->hub.uri.prefix, &look->io.id, name);
+	size_t len = idem_redis_cell_name(page->store->shared.uri.prefix, &look->io.id, name);
 
 	idem_redis_decimal(sizeof look->cell - 1, last);
 	if (!ask_for(page, &look->range, ranged, 4,
@@ -192,7 +192,7 @@ take_name(struct page *page, const redisReply *name)
 	struct look *look = &page->looks[page->count];
 
 	if (name->type != REDIS_REPLY_STRING ||
-	    !idem_redis_cell_id(page->store->hub.uri.prefix, name->str, name->len, &look->io.id))
+	    !idem_redis_cell_id(page->store->shared.uri.prefix, name->str, name->len, &look->io.id))
 		return;
 	look->page = page;
 	page->count++;
@@ -221,7 +221,7 @@ go_to_next_node(struct page *page)
 {
 	unsigned slot;
 
-	page->end = page->store->hub.uri.plan != PLAN_CLUSTER ||
+	page->end = page->store->shared.uri.plan != PLAN_CLUSTER ||
 	            idem_redis_cluster_next(page->store, page->at.slot + 1u, &slot) == NULL;
 	if (!page->end)
 		page->at.slot = (uint16_t)slot;
@@ -239,7 +239,7 @@ replied(struct command *command, const redisReply *reply)
 		return;
 	}
 	if (reply != NULL && reply->type == REDIS_REPLY_ERROR)
-		idem_report(&page->store->hub.keeper.reporter, TROUBLE_RIGHTS, "SCAN: %s", reply->str);
+		idem_report(&page->store->shared.core.reporter, TROUBLE_RIGHTS, "SCAN: %s", reply->str);
 	else if (reply != NULL)
 		rc = take_names(page, reply);
 	if (rc != IDEM_OK) {
@@ -259,7 +259,7 @@ node_of(struct page *page)
 	unsigned slot;
 	struct node *node;
 
-	if (page->store->hub.uri.plan != PLAN_CLUSTER)
+	if (page->store->shared.uri.plan != PLAN_CLUSTER)
 		return page->store->nodes;
 	node = idem_redis_cluster_next(page->store, page->at.slot, &slot);
 	if (slot != page->at.slot) /* another node begins there now */
@@ -296,7 +296,7 @@ ask(struct page *page)
 	if (link == NULL)
 		return IDEM_E_UNAVAILABLE;
 	words[1].len = (size_t)snprintf(cursor, sizeof cursor, "%" PRIu64, page->at.cursor);
-	words[3].len = write_pattern(page->store->hub.uri.prefix, pattern);
+	words[3].len = write_pattern(page->store->shared.uri.prefix, pattern);
 	page->sent_on = link;
 	return ask_for(page, &page->command, replied, sizeof words / sizeof *words, words) ? IDEM_OK
 	                                                                                   : IDEM_E_NOMEM;
@@ -310,21 +310,21 @@ ready(struct idem_io *io)
 	int rc = io->status;
 
 	look->pending = false;
-	idem_keeper_release(&page->base.keeper->base, io);
+	idem_server_store_release(&page->base.core->base, io);
 	if (rc == IDEM_OK)
 		rc = ask(page);
 	if (rc != IDEM_OK)
 		finish(page, rc);
 }
 
-/* ---- for the keeper ---- */
+/* ---- for the server store ---- */
 
 int
 idem_redis_page_start(struct call *call)
 {
 	struct page *page = (struct page *)call;
 
-	page->store = (struct redis_store *)call->keeper;
+	page->store = (struct redis_store *)call->core;
 	memcpy(&page->at, call->scan->cursor, sizeof page->at);
 	page->first.page = page;
 	return begin_look(page->store, &page->first, ready);
@@ -334,7 +334,7 @@ static void
 cancel_look(struct look *look)
 {
 	if (look->pending)
-		idem_keeper_cancel(&look->page->base.keeper->base, &look->io);
+		idem_server_store_cancel(&look->page->base.core->base, &look->io);
 	look->pending = false;
 }
 

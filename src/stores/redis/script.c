@@ -33,7 +33,7 @@
 
 #include <openssl/evp.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define STEP                                                                                                 \
 	"local cell, until_ms, expect = ARGV[2], ARGV[4], ARGV[5] or ''\n"                                   \

@@ -5,7 +5,7 @@
  * to another cluster.  One more connection therefore stays with that name, and asks for the map whenever it
  * is made anew.
  */
-#include "layout.h"
+#include "internal.h"
 
 static void
 answered(struct command *command, const redisReply *reply)
@@ -31,7 +31,7 @@ is_up(struct connection *connection)
 static bool
 aim(struct seed *seed, size_t from)
 {
-	const struct redis_uri *uri = &seed->link.hub->uri;
+	const struct redis_uri *uri = &seed->link.shared->uri;
 
 	for (size_t i = 0; i < uri->count; i++) {
 		seed->at = (from + i) % uri->count;
@@ -58,9 +58,9 @@ static const struct connection_user seed_user = {
 void
 idem_redis_seed_open(struct seed *seed, struct redis_store *store)
 {
-	if (seed->link.hub != NULL)
+	if (seed->link.shared != NULL)
 		return;
-	idem_redis_link_init(&seed->link, &store->hub, LINK_FOR_SEED, &seed_user, store);
+	idem_redis_link_init(&seed->link, &store->shared, LINK_FOR_SEED, &seed_user, store);
 	if (aim(seed, 0))
 		idem_connection_open(&seed->link.base);
 }

@@ -6,14 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 static const char switched[] = "+switch-master";
 
 static void
 ask_next(struct sentinel *sentinel)
 {
-	const struct redis_uri *uri = &sentinel->store->hub.uri;
+	const struct redis_uri *uri = &sentinel->store->shared.uri;
 
 	idem_connection_close(&sentinel->link.base);
 	sentinel->at = (sentinel->at + 1) % uri->count;
@@ -39,7 +39,7 @@ set_master(struct sentinel *sentinel, const struct address *address)
 	sentinel->asked = 0;
 	idem_redis_node_open(store->nodes, address);
 	idem_redis_hints_move(&store->hints);
-	idem_keeper_go_on(&store->hub.keeper);
+	idem_server_store_go_on(&store->shared.core);
 }
 
 /* ---- listening ---- */
@@ -56,7 +56,7 @@ subscribe(struct sentinel *sentinel)
 static void
 heard(struct sentinel *sentinel, const char *message)
 {
-	const char *name = sentinel->store->hub.uri.master, *words[5] = {message};
+	const char *name = sentinel->store->shared.uri.master, *words[5] = {message};
 	struct address address = {{0}, 0};
 	size_t len;
 
@@ -104,13 +104,13 @@ static void
 answered(struct command *command, const redisReply *reply)
 {
 	struct sentinel *sentinel = CONTAINER_OF(command, struct sentinel, command);
-	struct hub *hub = &sentinel->store->hub;
+	struct redis_shared *shared = &sentinel->store->shared;
 	struct address address;
 
 	if (reply == NULL)
 		return;
 	if (!read_address(reply, &address)) {
-		idem_report(&hub->keeper.reporter, TROUBLE_SERVER, "%s",
+		idem_report(&shared->core.reporter, TROUBLE_SERVER, "%s",
 		            reply->type == REDIS_REPLY_ERROR
 		                    ? reply->str
 		                    : "a Sentinel does not know this master: check the name in the URI");
@@ -131,7 +131,7 @@ is_up(struct connection *connection)
 	struct sentinel *sentinel = connection->user_data;
 	const struct idem_bytes words[] = {idem_redis_word("SENTINEL"),
 	                                   idem_redis_word("GET-MASTER-ADDR-BY-NAME"),
-	                                   idem_redis_word(sentinel->store->hub.uri.master)};
+	                                   idem_redis_word(sentinel->store->shared.uri.master)};
 
 	sentinel->command.replied = answered;
 	if (idem_redis_send(link, &sentinel->command, 3, words) != IDEM_OK)
@@ -146,8 +146,8 @@ is_down(struct connection *connection)
 
 	if (connection->tried && sentinel->asked < SIZE_MAX)
 		sentinel->asked++;
-	sentinel->at = (sentinel->at + 1) % sentinel->store->hub.uri.count;
-	idem_redis_link_aim(link, &sentinel->store->hub.uri.addresses[sentinel->at]);
+	sentinel->at = (sentinel->at + 1) % sentinel->store->shared.uri.count;
+	idem_redis_link_aim(link, &sentinel->store->shared.uri.addresses[sentinel->at]);
 }
 
 static const struct connection_user sentinel_user = {
@@ -157,7 +157,7 @@ void
 idem_redis_sentinel_ask(struct redis_store *store)
 {
 	struct sentinel *sentinel = &store->sentinel;
-	uint64_t now_ms = idem_keeper_now_ms(&store->hub.keeper);
+	uint64_t now_ms = idem_server_store_now_ms(&store->shared.core);
 
 	/* One that is being asked will answer, or the next one will.  A master that refuses all does so
 	 * often. */
@@ -182,7 +182,7 @@ idem_redis_sentinel_open(struct redis_store *store)
 	struct sentinel *sentinel = &store->sentinel;
 
 	sentinel->store = store;
-	idem_redis_link_init(&sentinel->link, &store->hub, LINK_FOR_SENTINEL, &sentinel_user, sentinel);
+	idem_redis_link_init(&sentinel->link, &store->shared, LINK_FOR_SENTINEL, &sentinel_user, sentinel);
 	sentinel->link.pushed = pushed;
-	idem_redis_link_open(&sentinel->link, &store->hub.uri.addresses[0]);
+	idem_redis_link_open(&sentinel->link, &store->shared.uri.addresses[0]);
 }

@@ -8,7 +8,7 @@
  */
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 /*
  * Only a claim's first try: a later one may be redirected, or be near its deadline.  With wait_replicas, what
@@ -20,7 +20,7 @@ may_share(const struct swap *swap)
 	const struct idem_io *io = swap->base.io;
 
 	return io->write.state == IDEM_LOCKED && idem_tag_is_zero(&io->expect) && io->want_payload &&
-	       swap->base.again == 1 && swap->store->hub.uri.wait_replicas == 0;
+	       swap->base.again == 1 && swap->store->shared.uri.wait_replicas == 0;
 }
 
 static struct swap **

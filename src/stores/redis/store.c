@@ -1,5 +1,5 @@
-/* The Redis store, as its users and the keeper see it. */
-#include "layout.h"
+/* The Redis store, as its users and the server store see it. */
+#include "internal.h"
 
 static uint64_t
 timeout_of(const struct idem_redis_options *options)
@@ -50,11 +50,11 @@ idem_redis_check(const struct idem_redis_options *options, char *why, size_t cap
 }
 
 static int
-open_store(struct keeper *keeper, char *why, size_t cap)
+open_store(struct server_store *core, char *why, size_t cap)
 {
-	struct redis_store *store = (struct redis_store *)keeper;
-	int rc = check(keeper->options.uri, keeper->options.timeout_ms, &store->hub.uri, &store->hub.tls, why,
-	               cap);
+	struct redis_store *store = (struct redis_store *)core;
+	int rc = check(core->options.uri, core->options.timeout_ms, &store->shared.uri, &store->shared.tls,
+	               why, cap);
 
 	idem_redis_hints_init(&store->hints, store);
 	if (rc == IDEM_OK)
@@ -67,25 +67,25 @@ open_store(struct keeper *keeper, char *why, size_t cap)
 }
 
 static void
-close_store(struct keeper *keeper)
+close_store(struct server_store *core)
 {
-	struct redis_store *store = (struct redis_store *)keeper;
+	struct redis_store *store = (struct redis_store *)core;
 
-	idem_keeper_disarm(keeper, &store->survey);
+	idem_server_store_disarm(core, &store->survey);
 	idem_connection_close(&store->recheck.link.base);
 	idem_connection_close(&store->hints.link.base);
 	idem_redis_route_close(store);
-	idem_redis_tls_deinit(&store->hub.tls);
-	idem_redis_uri_free(&store->hub.uri);
+	idem_redis_tls_deinit(&store->shared.tls);
+	idem_redis_uri_free(&store->shared.uri);
 }
 
 static const struct protocol protocol = {
-	.ops = KEEPER_OPS("redis"),
+	.ops = SERVER_STORE_OPS("redis"),
 	.title = "Redis",
 	.store_size = sizeof(struct redis_store),
 	.call_size = sizeof(struct swap),
 	.page_size = sizeof(struct page),
-	.ear_size = sizeof(struct subscription),
+	.watchers_size = sizeof(struct subscription),
 	.payload_max = IDEM_REDIS_PAYLOAD_MAX,
 	.has_deadlines = false, /* replies come in order, so a link times its oldest command */
 	.open = open_store,
@@ -103,14 +103,14 @@ int
 idem_redis_open(const struct idem_redis_options *options, struct idem_store **ret_store, char *why,
                 size_t cap)
 {
-	const struct keeper_options common = {.uri = options->uri,
-	                                      .loop = options->loop,
-	                                      .timeout_ms = timeout_of(options),
-	                                      .report = options->report,
-	                                      .connected = options->connected,
-	                                      .report_data = options->report_data};
+	const struct server_store_options common = {.uri = options->uri,
+	                                            .loop = options->loop,
+	                                            .timeout_ms = timeout_of(options),
+	                                            .report = options->report,
+	                                            .connected = options->connected,
+	                                            .report_data = options->report_data};
 
-	return idem_keeper_open(&protocol, &common, ret_store, why, cap);
+	return idem_server_store_open(&protocol, &common, ret_store, why, cap);
 }
 
 int

@@ -1,7 +1,7 @@
 /* Asks each server every few seconds about its memory and its data. */
 #include <stdlib.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define SURVEY_MS 5000
 /* After INFO was denied, so many surveys go without it: providers raise an alarm for denied commands. */
@@ -11,7 +11,7 @@ void
 idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms)
 {
 	/* Each connection to the name in a cluster's URI may reach another node, so nothing is compared. */
-	if (node->store->hub.uri.plan == PLAN_CLUSTER && !node->wanted) {
+	if (node->store->shared.uri.plan == PLAN_CLUSTER && !node->wanted) {
 		node->identity = (struct identity){0};
 		node->room.has_evicted = false;
 	}
@@ -69,8 +69,8 @@ got_stats(struct command *command, const redisReply *reply)
 	flushes = count_flushes(text_of(reply));
 	if (node->survey.has_flushes && flushes != node->survey.flushes) {
 		if (node->identity.emptied && !idem_redis_has_witness(node))
-			idem_keeper_data_lost(&node->store->hub.keeper, node->links[0].base.server,
-			                      "its database was flushed");
+			idem_server_store_data_lost(&node->store->shared.core, node->links[0].base.server,
+			                            "its database was flushed");
 		idem_redis_witnesses_doubt(node, "after a flush");
 		idem_redis_witnesses_ask(node, false);
 	}
@@ -110,7 +110,7 @@ ask_all(struct idem_timer *timer)
 		if (link != NULL && node->survey.pending == 0 && node->survey.without_info == 0)
 			ask(node, link, true);
 	}
-	idem_keeper_arm(&store->hub.keeper, timer, SURVEY_MS);
+	idem_server_store_arm(&store->shared.core, timer, SURVEY_MS);
 }
 
 void
@@ -126,5 +126,5 @@ void
 idem_redis_survey_open(struct redis_store *store)
 {
 	store->survey.fire = ask_all;
-	idem_keeper_arm(&store->hub.keeper, &store->survey, SURVEY_MS);
+	idem_server_store_arm(&store->shared.core, &store->survey, SURVEY_MS);
 }

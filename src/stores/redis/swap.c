@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "../rules.h"
-#include "layout.h"
+#include "internal.h"
 
 /* A swap that is sent to and fro so often gives up: the cluster does not know where the key is. */
 #define AGAIN_MAX 16
@@ -12,7 +12,7 @@
 static bool
 awaits_replicas(const struct swap *swap)
 {
-	return swap->store->hub.uri.wait_replicas > 0 && !swap->base.for_scan;
+	return swap->store->shared.uri.wait_replicas > 0 && !swap->base.for_scan;
 }
 
 /*
@@ -62,7 +62,7 @@ choose_script(const struct swap *swap, const struct node *node)
 {
 	if (!is_new_key(swap->base.io))
 		return SCRIPT_KNOWN;
-	return swap->store->hub.uri.refuses_before_eviction && node->room.eviction != IDEM_EVICTION_NEVER
+	return swap->store->shared.uri.refuses_before_eviction && node->room.eviction != IDEM_EVICTION_NEVER
 	               ? SCRIPT_CAREFUL
 	               : SCRIPT_NEW;
 }
@@ -169,7 +169,7 @@ dispatch(struct swap *swap)
 	struct link *link = node != NULL ? idem_redis_node_link(node, &hope) : NULL;
 	int rc;
 
-	if (swap->base.again++ > AGAIN_MAX || idem_keeper_now_ms(swap->base.keeper) > swap->base.until_ms)
+	if (swap->base.again++ > AGAIN_MAX || idem_server_store_now_ms(swap->base.core) > swap->base.until_ms)
 		return IDEM_E_UNAVAILABLE;
 	if (link != NULL) {
 		swap->heard = idem_redis_hints_hears(&swap->store->hints, &swap->base.io->id);
@@ -182,34 +182,34 @@ dispatch(struct swap *swap)
 	if (!hope)
 		return IDEM_E_UNAVAILABLE;
 	swap->base.again--;
-	idem_keeper_queue(&swap->base);
+	idem_server_store_queue(&swap->base);
 	return IDEM_PENDING;
 }
 
 /* Each swap is tried once: it may go back into the queue. */
 void
-idem_redis_take_turn(struct keeper *keeper)
+idem_redis_take_turn(struct server_store *core)
 {
 	size_t count = 0;
 	struct call *call;
 
-	for (call = TAILQ_FIRST(&keeper->waiting); call != NULL; call = TAILQ_NEXT(call, in_queue))
+	for (call = TAILQ_FIRST(&core->waiting); call != NULL; call = TAILQ_NEXT(call, in_queue))
 		count++;
-	while (count-- > 0 && (call = idem_keeper_take(keeper)) != NULL) {
+	while (count-- > 0 && (call = idem_server_store_take(core)) != NULL) {
 		int rc = dispatch((struct swap *)call);
 
 		if (rc != IDEM_PENDING)
-			idem_keeper_finish(call, rc);
+			idem_server_store_finish(call, rc);
 	}
 }
 
 int
 idem_redis_swap_start(struct call *call)
 {
-	struct redis_store *store = (struct redis_store *)call->keeper;
+	struct redis_store *store = (struct redis_store *)call->core;
 	struct swap *swap = (struct swap *)call;
 
 	swap->store = store;
-	swap->name_len = idem_redis_cell_name(store->hub.uri.prefix, &call->io->id, swap->name);
+	swap->name_len = idem_redis_cell_name(store->shared.uri.prefix, &call->io->id, swap->name);
 	return dispatch(swap);
 }

@@ -4,9 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <openssl/crypto.h>
+
 #include "../../engine/ascii.h"
+#include "../../engine/hex.h"
 #include "../address.h"
-#include "layout.h"
+#include "uri.h"
 
 #define DEFAULT_PORT 6379
 #define DEFAULT_SENTINEL_PORT 26379

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define READ_BYTES ((size_t)64 << 10)
 /* What is kept of the memory for what is to be written. */
@@ -91,11 +91,11 @@ watch_time(struct link *link)
 	if (link->listens)
 		return; /* it pings */
 	if (link->first == NULL) {
-		idem_keeper_disarm(link->base.keeper, &link->base.timer);
+		idem_server_store_disarm(link->base.core, &link->base.timer);
 		return;
 	}
-	now = idem_keeper_now_ms(link->base.keeper);
-	until = link->first->since_ms + link->hub->keeper.options.timeout_ms + link->hub->uri.wait_ms;
+	now = idem_server_store_now_ms(link->base.core);
+	until = link->first->since_ms + link->shared->core.options.timeout_ms + link->shared->uri.wait_ms;
 	idem_connection_arm(&link->base, until > now ? until - now : 0);
 }
 
@@ -173,7 +173,7 @@ idem_redis_send(struct link *link, struct command *command, size_t count, const 
 	if (command == NULL)
 		return IDEM_OK; /* a listener's */
 	command->next = NULL;
-	command->since_ms = idem_keeper_now_ms(link->base.keeper);
+	command->since_ms = idem_server_store_now_ms(link->base.core);
 	*link->last = command;
 	link->last = &command->next;
 	link->pending++;
@@ -304,7 +304,7 @@ read_in(struct link *link)
 			idem_redis_wire_ended(link, n, why);
 			return;
 		}
-		link->heard_ms = idem_keeper_now_ms(link->base.keeper);
+		link->heard_ms = idem_server_store_now_ms(link->base.core);
 		if (redisReaderFeed(link->reader, buf, (size_t)n) != REDIS_OK) {
 			idem_connection_fail(&link->base, "out of memory");
 			return;
@@ -332,8 +332,8 @@ ping(struct link *link)
 {
 	static const struct idem_bytes word = {"PING", 4};
 
-	if (idem_keeper_now_ms(link->base.keeper) - link->heard_ms >
-	    PING_MS + link->hub->keeper.options.timeout_ms) {
+	if (idem_server_store_now_ms(link->base.core) - link->heard_ms >
+	    PING_MS + link->shared->core.options.timeout_ms) {
 		idem_connection_fail(&link->base, "the server does not answer");
 		return;
 	}

@@ -11,7 +11,7 @@
 
 #include <idem/step.h>
 
-#include "layout.h"
+#include "internal.h"
 
 #define LATEST (WITNESSES - 1)
 /* A witness is dropped this long before it expires, because the clocks of two servers differ. */
@@ -20,7 +20,7 @@
 static bool
 is_valid(const struct node *node, const struct witness *witness)
 {
-	return witness->until_ms > idem_keeper_now_ms(&node->store->hub.keeper);
+	return witness->until_ms > idem_server_store_now_ms(&node->store->shared.core);
 }
 
 bool
@@ -65,7 +65,7 @@ idem_redis_witness_note(const struct swap *swap)
 		*place = (struct witness){.node = node,
 		                          .id = io->id,
 		                          .tag = cell->tag,
-		                          .until_ms = idem_keeper_now_ms(swap->base.keeper) + retain_ms -
+		                          .until_ms = idem_server_store_now_ms(swap->base.core) + retain_ms -
 		                                      age_ms - MARGIN_MS};
 }
 
@@ -87,7 +87,7 @@ report_loss(struct node *node, const char *when)
 	for (size_t i = 0; i < WITNESSES; i++)
 		node->witnesses[i].until_ms = 0;
 	(void)snprintf(evidence, sizeof evidence, "a recorded response disappeared %s", when);
-	idem_keeper_data_lost(&node->store->hub.keeper, node->links[0].base.server, evidence);
+	idem_server_store_data_lost(&node->store->shared.core, node->links[0].base.server, evidence);
 }
 
 void
@@ -146,7 +146,7 @@ static void
 ask(struct redis_store *store, struct witness *witness)
 {
 	char name[NAME_MAX_LEN + 1];
-	size_t len = idem_redis_cell_name(store->hub.uri.prefix, &witness->id, name);
+	size_t len = idem_redis_cell_name(store->shared.uri.prefix, &witness->id, name);
 	const struct idem_bytes words[] = {{"GETRANGE", 8}, {name, len}, {"7", 1}, {"38", 2}}; /* the tag */
 	bool hope;
 	struct node *node = idem_redis_route(store, name, len, &hope);

@@ -3,22 +3,22 @@
 #include <string.h>
 
 #include "../rules.h"
-#include "keeper.h"
+#include "store.h"
 
 /* ---- the queue ---- */
 
 void
-idem_keeper_queue(struct call *call)
+idem_server_store_queue(struct call *call)
 {
 	call->waiting = true;
-	TAILQ_INSERT_TAIL(&call->keeper->waiting, call, in_queue);
+	TAILQ_INSERT_TAIL(&call->core->waiting, call, in_queue);
 }
 
 void
-idem_keeper_queue_first(struct call *call)
+idem_server_store_queue_first(struct call *call)
 {
 	call->waiting = true;
-	TAILQ_INSERT_HEAD(&call->keeper->waiting, call, in_queue);
+	TAILQ_INSERT_HEAD(&call->core->waiting, call, in_queue);
 }
 
 static void
@@ -26,57 +26,57 @@ pause_is_over(struct idem_timer *timer)
 {
 	struct call *call = CONTAINER_OF(timer, struct call, pause);
 
-	idem_keeper_queue(call);
-	idem_keeper_go_on(call->keeper);
+	idem_server_store_queue(call);
+	idem_server_store_go_on(call->core);
 }
 
 void
-idem_keeper_queue_later(struct call *call, uint64_t after_ms)
+idem_server_store_queue_later(struct call *call, uint64_t after_ms)
 {
 	call->waiting = true;
 	call->pause.fire = pause_is_over;
-	idem_keeper_arm(call->keeper, &call->pause, after_ms);
+	idem_server_store_arm(call->core, &call->pause, after_ms);
 }
 
 void
-idem_keeper_leave_queue(struct call *call)
+idem_server_store_leave_queue(struct call *call)
 {
 	call->waiting = false;
 	if (call->pause.armed)
-		idem_keeper_disarm(call->keeper, &call->pause);
+		idem_server_store_disarm(call->core, &call->pause);
 	else
-		TAILQ_REMOVE(&call->keeper->waiting, call, in_queue);
+		TAILQ_REMOVE(&call->core->waiting, call, in_queue);
 }
 
 struct call *
-idem_keeper_take(struct keeper *keeper)
+idem_server_store_take(struct server_store *core)
 {
-	struct call *call = TAILQ_FIRST(&keeper->waiting);
+	struct call *call = TAILQ_FIRST(&core->waiting);
 
 	if (call != NULL)
-		idem_keeper_leave_queue(call);
+		idem_server_store_leave_queue(call);
 	return call;
 }
 
 static void
 take_turn(struct idem_timer *timer)
 {
-	struct keeper *keeper = CONTAINER_OF(timer, struct keeper, turn);
+	struct server_store *core = CONTAINER_OF(timer, struct server_store, turn);
 
-	keeper->protocol->take_turn(keeper);
+	core->protocol->take_turn(core);
 }
 
 void
-idem_keeper_go_on(struct keeper *keeper)
+idem_server_store_go_on(struct server_store *core)
 {
-	if (!TAILQ_EMPTY(&keeper->waiting) && !keeper->turn.armed)
-		idem_keeper_arm(keeper, &keeper->turn, 0);
+	if (!TAILQ_EMPTY(&core->waiting) && !core->turn.armed)
+		idem_server_store_arm(core, &core->turn, 0);
 }
 
 /* ---- the answer ---- */
 
 int
-idem_keeper_keep_payload(struct call *call, const void *data, size_t len)
+idem_server_store_keep_payload(struct call *call, const void *data, size_t len)
 {
 	struct idem_io *io = call->io;
 
@@ -98,9 +98,9 @@ idem_keeper_keep_payload(struct call *call, const void *data, size_t len)
 static void
 forget_caller(struct call *call)
 {
-	TAILQ_REMOVE(&call->keeper->calls, call, by_age);
+	TAILQ_REMOVE(&call->core->calls, call, by_age);
 	if (call->waiting)
-		idem_keeper_leave_queue(call);
+		idem_server_store_leave_queue(call);
 	call->io = NULL;
 	call->scan = NULL;
 	free(call->payload);
@@ -108,7 +108,7 @@ forget_caller(struct call *call)
 }
 
 void
-idem_keeper_answer(struct call *call, int status)
+idem_server_store_answer(struct call *call, int status)
 {
 	struct idem_io *io = call->io;
 	struct idem_scan *scan = call->scan;
@@ -134,14 +134,14 @@ idem_keeper_answer(struct call *call, int status)
 }
 
 void
-idem_keeper_finish(struct call *call, int status)
+idem_server_store_finish(struct call *call, int status)
 {
-	idem_keeper_answer(call, status);
+	idem_server_store_answer(call, status);
 	free(call);
 }
 
 void
-idem_keeper_release(struct idem_store *store, struct idem_io *io)
+idem_server_store_release(struct idem_store *store, struct idem_io *io)
 {
 	(void)store;
 	free(io->store_data);
@@ -152,9 +152,9 @@ idem_keeper_release(struct idem_store *store, struct idem_io *io)
 
 /* A page that was sent has no deadline: its connection's timer ends it. */
 static struct call *
-next_due(const struct keeper *keeper)
+next_due(const struct server_store *core)
 {
-	struct call *call = TAILQ_FIRST(&keeper->calls);
+	struct call *call = TAILQ_FIRST(&core->calls);
 
 	while (call != NULL && call->scan != NULL && !call->waiting)
 		call = TAILQ_NEXT(call, by_age);
@@ -164,63 +164,63 @@ next_due(const struct keeper *keeper)
 static void
 time_is_over(struct idem_timer *timer)
 {
-	struct keeper *keeper = CONTAINER_OF(timer, struct keeper, deadline);
-	uint64_t now_ms = idem_keeper_now_ms(keeper);
+	struct server_store *core = CONTAINER_OF(timer, struct server_store, deadline);
+	uint64_t now_ms = idem_server_store_now_ms(core);
 	struct call *call;
 
-	while ((call = next_due(keeper)) != NULL && call->until_ms <= now_ms) {
+	while ((call = next_due(core)) != NULL && call->until_ms <= now_ms) {
 		if (call->waiting)
-			idem_keeper_finish(call, IDEM_E_UNAVAILABLE);
+			idem_server_store_finish(call, IDEM_E_UNAVAILABLE);
 		else
-			idem_keeper_answer(call, IDEM_E_INDOUBT); /* it may still take effect */
+			idem_server_store_answer(call, IDEM_E_INDOUBT); /* it may still take effect */
 	}
-	now_ms = idem_keeper_now_ms(keeper);
+	now_ms = idem_server_store_now_ms(core);
 	if (call != NULL)
-		idem_keeper_arm(keeper, timer, call->until_ms > now_ms ? call->until_ms - now_ms : 0);
+		idem_server_store_arm(core, timer, call->until_ms > now_ms ? call->until_ms - now_ms : 0);
 }
 
 /* ---- the start ---- */
 
 static int
-start(struct keeper *keeper, const struct call *asked, void **ret_call)
+start(struct server_store *core, const struct call *asked, void **ret_call)
 {
-	const struct protocol *protocol = keeper->protocol;
+	const struct protocol *protocol = core->protocol;
 	struct call *call = calloc(1, asked->scan != NULL ? protocol->page_size : protocol->call_size);
 	int rc;
 
 	if (call == NULL)
 		return IDEM_E_NOMEM;
 	*call = *asked;
-	call->keeper = keeper;
-	call->until_ms = idem_keeper_now_ms(keeper) + keeper->options.timeout_ms;
-	TAILQ_INSERT_TAIL(&keeper->calls, call, by_age);
+	call->core = core;
+	call->until_ms = idem_server_store_now_ms(core) + core->options.timeout_ms;
+	TAILQ_INSERT_TAIL(&core->calls, call, by_age);
 	rc = call->scan != NULL ? protocol->start_page(call) : protocol->start(call);
 	if (rc != IDEM_PENDING) {
 		forget_caller(call);
 		free(call);
 		return rc;
 	}
-	if (protocol->has_deadlines && !keeper->deadline.armed)
-		idem_keeper_arm(keeper, &keeper->deadline, keeper->options.timeout_ms);
+	if (protocol->has_deadlines && !core->deadline.armed)
+		idem_server_store_arm(core, &core->deadline, core->options.timeout_ms);
 	*ret_call = call;
 	return IDEM_PENDING;
 }
 
 int
-idem_keeper_start(struct keeper *keeper, struct idem_io *io, bool for_scan)
+idem_server_store_start(struct server_store *core, struct idem_io *io, bool for_scan)
 {
 	memset(&io->seen, 0, sizeof io->seen);
 	io->applied = false;
 	io->store_data = NULL;
-	if (io->write.payload.len > keeper->protocol->payload_max)
+	if (io->write.payload.len > core->protocol->payload_max)
 		return IDEM_E_FULL;
-	return start(keeper, &(struct call){.io = io, .for_scan = for_scan}, &io->store_data);
+	return start(core, &(struct call){.io = io, .for_scan = for_scan}, &io->store_data);
 }
 
 int
-idem_keeper_cas(struct idem_store *store, struct idem_io *io)
+idem_server_store_cas(struct idem_store *store, struct idem_io *io)
 {
-	int rc = idem_keeper_start((struct keeper *)store, io, false);
+	int rc = idem_server_store_start((struct server_store *)store, io, false);
 
 	if (rc == IDEM_PENDING)
 		return IDEM_PENDING;
@@ -229,60 +229,60 @@ idem_keeper_cas(struct idem_store *store, struct idem_io *io)
 }
 
 int
-idem_keeper_scan(struct idem_store *store, struct idem_scan *scan)
+idem_server_store_scan(struct idem_store *store, struct idem_scan *scan)
 {
 	scan->end = false;
 	scan->store_data = NULL;
-	scan->status = start((struct keeper *)store, &(struct call){.scan = scan}, &scan->store_data);
+	scan->status = start((struct server_store *)store, &(struct call){.scan = scan}, &scan->store_data);
 	return scan->status == IDEM_PENDING ? IDEM_PENDING : IDEM_OK;
 }
 
 /* ---- cancelling ---- */
 
 static void
-cancel(struct keeper *keeper, struct call *call)
+cancel(struct server_store *core, struct call *call)
 {
 	bool was_waiting = call->waiting, is_page = call->scan != NULL;
 
 	forget_caller(call);
 	if (was_waiting)
 		free(call);
-	else if (is_page && keeper->protocol->page_cancelled != NULL)
-		keeper->protocol->page_cancelled(call);
+	else if (is_page && core->protocol->page_cancelled != NULL)
+		core->protocol->page_cancelled(call);
 }
 
 void
-idem_keeper_cancel(struct idem_store *store, struct idem_io *io)
+idem_server_store_cancel(struct idem_store *store, struct idem_io *io)
 {
-	cancel((struct keeper *)store, io->store_data);
+	cancel((struct server_store *)store, io->store_data);
 	io->store_data = NULL;
 }
 
 void
-idem_keeper_scan_cancel(struct idem_store *store, struct idem_scan *scan)
+idem_server_store_scan_cancel(struct idem_store *store, struct idem_scan *scan)
 {
-	cancel((struct keeper *)store, scan->store_data);
+	cancel((struct server_store *)store, scan->store_data);
 	scan->store_data = NULL;
 }
 
 /* ---- all calls ---- */
 
 void
-idem_keeper_calls_init(struct keeper *keeper)
+idem_server_store_calls_init(struct server_store *core)
 {
-	TAILQ_INIT(&keeper->calls);
-	TAILQ_INIT(&keeper->waiting);
-	keeper->turn.fire = take_turn;
-	keeper->deadline.fire = time_is_over;
+	TAILQ_INIT(&core->calls);
+	TAILQ_INIT(&core->waiting);
+	core->turn.fire = take_turn;
+	core->deadline.fire = time_is_over;
 }
 
 /* Oldest first, because a page cancels the calls that it has started. */
 void
-idem_keeper_calls_close(struct keeper *keeper)
+idem_server_store_calls_close(struct server_store *core)
 {
 	/* The analyzer does not see that cancel() takes the call out of the list. */
-	while (!TAILQ_EMPTY(&keeper->calls))
-		cancel(keeper, TAILQ_FIRST(&keeper->calls)); /* NOLINT(clang-analyzer-unix.Malloc) */
-	idem_keeper_disarm(keeper, &keeper->turn);
-	idem_keeper_disarm(keeper, &keeper->deadline);
+	while (!TAILQ_EMPTY(&core->calls))
+		cancel(core, TAILQ_FIRST(&core->calls)); /* NOLINT(clang-analyzer-unix.Malloc) */
+	idem_server_store_disarm(core, &core->turn);
+	idem_server_store_disarm(core, &core->deadline);
 }

@@ -1,16 +1,16 @@
 /* The states of a connection, which is made again whenever it fails. */
-#include "keeper.h"
+#include "store.h"
 
 void
 idem_connection_arm(struct connection *connection, uint64_t after_ms)
 {
-	idem_keeper_arm(connection->keeper, &connection->timer, after_ms);
+	idem_server_store_arm(connection->core, &connection->timer, after_ms);
 }
 
 bool
 idem_connection_want(struct connection *connection, unsigned readiness)
 {
-	struct idem_loop *loop = connection->keeper->options.loop;
+	struct idem_loop *loop = connection->core->options.loop;
 
 	if (connection->readiness == readiness)
 		return true;
@@ -21,29 +21,29 @@ idem_connection_want(struct connection *connection, unsigned readiness)
 }
 
 static void
-count(const struct keeper *keeper, int change, bool again)
+count(const struct server_store *core, int change, bool again)
 {
-	if (keeper->options.connected != NULL)
-		keeper->options.connected(keeper->options.report_data, change, again);
+	if (core->options.connected != NULL)
+		core->options.connected(core->options.report_data, change, again);
 }
 
 void
 idem_connection_up(struct connection *connection)
 {
-	struct keeper *keeper = connection->keeper;
+	struct server_store *core = connection->core;
 
 	connection->state = CONNECTION_UP;
-	connection->up_ms = idem_keeper_now_ms(keeper);
+	connection->up_ms = idem_server_store_now_ms(core);
 	connection->tried = false;
 	connection->refused_ms = 0;
-	idem_keeper_disarm(keeper, &connection->timer);
-	count(keeper, 1, connection->broke);
+	idem_server_store_disarm(core, &connection->timer);
+	count(core, 1, connection->broke);
 	connection->broke = false;
 	connection->user->up(connection);
 	if (connection->user->trouble == TROUBLE_SERVER)
-		idem_recovered(&keeper->reporter, TROUBLE_SERVER, "%s: the store works again",
+		idem_recovered(&core->reporter, TROUBLE_SERVER, "%s: the store works again",
 		               connection->server);
-	idem_keeper_go_on(keeper);
+	idem_server_store_go_on(core);
 }
 
 /* ---- failure ---- */
@@ -55,7 +55,7 @@ drop(struct connection *connection, enum connection_state next)
 	unsigned life = ++connection->life;
 
 	if (connection->state == CONNECTION_UP)
-		count(connection->keeper, -1, false);
+		count(connection->core, -1, false);
 	connection->state = next;
 	idem_connection_unfollow(connection);
 	(void)idem_connection_want(connection, 0);
@@ -70,14 +70,14 @@ tell_down(struct connection *connection, const char *why)
 
 	if (user->trouble == TROUBLE_RECHECK) {
 		idem_connection_close(connection);
-		idem_keeper_rechecked(connection->keeper, why);
+		idem_server_store_rechecked(connection->core, why);
 		return;
 	}
 	if (connection->tried)
-		idem_report(&connection->keeper->reporter, user->trouble, "%s %s", user->outage, why);
+		idem_report(&connection->core->reporter, user->trouble, "%s %s", user->outage, why);
 	if (user->down != NULL)
 		user->down(connection);
-	idem_keeper_go_on(connection->keeper);
+	idem_server_store_go_on(connection->core);
 }
 
 /* With a pause before the next attempt, it is an outage. */
@@ -100,7 +100,7 @@ end(struct connection *connection, uint64_t pause_ms, const char *why)
 void
 idem_connection_fail(struct connection *connection, const char *why)
 {
-	uint64_t now_ms = idem_keeper_now_ms(connection->keeper);
+	uint64_t now_ms = idem_server_store_now_ms(connection->core);
 	uint64_t took_ms = now_ms - connection->dialed_ms;
 
 	/* A connection that has worked for a while is made again at once, and is no outage yet. */
@@ -152,18 +152,18 @@ time_is_over(struct idem_timer *timer)
 		return;
 	}
 	connection->state = CONNECTION_DIALING;
-	connection->dialed_ms = idem_keeper_now_ms(connection->keeper);
-	idem_connection_arm(connection, connection->keeper->options.timeout_ms);
+	connection->dialed_ms = idem_server_store_now_ms(connection->core);
+	idem_connection_arm(connection, connection->core->options.timeout_ms);
 	connection->ops->dial(connection);
 }
 
 /* ---- life ---- */
 
 void
-idem_connection_init(struct connection *connection, struct keeper *keeper, const struct connection_ops *ops,
-                     const struct connection_user *user, void *user_data)
+idem_connection_init(struct connection *connection, struct server_store *core,
+                     const struct connection_ops *ops, const struct connection_user *user, void *user_data)
 {
-	*connection = (struct connection){.keeper = keeper, .ops = ops, .user = user, .user_data = user_data};
+	*connection = (struct connection){.core = core, .ops = ops, .user = user, .user_data = user_data};
 	connection->timer.fire = time_is_over;
 	connection->watch = (struct idem_fd){.fd = -1, .ready = is_ready};
 }
@@ -181,6 +181,6 @@ idem_connection_close(struct connection *connection)
 {
 	if (connection->state == CONNECTION_CLOSED)
 		return;
-	idem_keeper_disarm(connection->keeper, &connection->timer);
+	idem_server_store_disarm(connection->core, &connection->timer);
 	(void)drop(connection, CONNECTION_CLOSED);
 }

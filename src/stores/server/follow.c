@@ -3,7 +3,7 @@
 #include <netinet/in.h>
 #include <string.h>
 
-#include "keeper.h"
+#include "store.h"
 
 /* How often a connection that has to move is asked whether its calls have ended. */
 #define DRAIN_MS 5
@@ -45,7 +45,8 @@ resolved(void *data, struct addrinfo *found, const char *error)
 		connection->leaving = has_moved(connection, found);
 		freeaddrinfo(found);
 	}
-	idem_keeper_arm(connection->keeper, &connection->follow.timer, connection->leaving ? 0 : RESOLVE_MS);
+	idem_server_store_arm(connection->core, &connection->follow.timer,
+	                      connection->leaving ? 0 : RESOLVE_MS);
 }
 
 static void
@@ -56,20 +57,19 @@ look_again(struct idem_timer *timer)
 
 	if (connection->leaving) {
 		if (connection->ops->is_busy(connection))
-			idem_keeper_arm(connection->keeper, timer, DRAIN_MS);
+			idem_server_store_arm(connection->core, timer, DRAIN_MS);
 		else
 			idem_connection_renew(connection);
 		return;
 	}
 	/* Without AI_ADDRCONFIG, which could hide the very address that libpq has connected to, such as ::1.
 	 */
-	connection->follow.resolution =
-		idem_resolve(connection->keeper->options.loop, connection->follow.host, 0, 0, resolved,
-	                     connection, &found);
+	connection->follow.resolution = idem_resolve(connection->core->options.loop, connection->follow.host,
+	                                             0, 0, resolved, connection, &found);
 	if (found != NULL)
 		freeaddrinfo(found); /* the host is an address, which cannot move */
 	else if (connection->follow.resolution == NULL)
-		idem_keeper_arm(connection->keeper, timer, RESOLVE_MS);
+		idem_server_store_arm(connection->core, timer, RESOLVE_MS);
 }
 
 void
@@ -82,7 +82,7 @@ idem_connection_follow(struct connection *connection, const char *host)
 		return;
 	memcpy(connection->follow.host, host, len + 1);
 	connection->follow.timer.fire = look_again;
-	idem_keeper_arm(connection->keeper, &connection->follow.timer, RESOLVE_MS);
+	idem_server_store_arm(connection->core, &connection->follow.timer, RESOLVE_MS);
 }
 
 void
@@ -93,7 +93,7 @@ idem_connection_move(struct connection *connection)
 	idem_connection_unfollow(connection);
 	connection->leaving = true;
 	connection->follow.timer.fire = look_again;
-	idem_keeper_arm(connection->keeper, &connection->follow.timer, 0);
+	idem_server_store_arm(connection->core, &connection->follow.timer, 0);
 }
 
 void
@@ -103,5 +103,5 @@ idem_connection_unfollow(struct connection *connection)
 		idem_resolve_cancel(connection->follow.resolution);
 	connection->follow.resolution = NULL;
 	connection->leaving = false;
-	idem_keeper_disarm(connection->keeper, &connection->follow.timer);
+	idem_server_store_disarm(connection->core, &connection->follow.timer);
 }

@@ -8,7 +8,7 @@
 #include <sys/random.h>
 #include <time.h>
 
-#include "keeper.h"
+#include "store.h"
 
 #define RECHECK_MS 60000
 /* Each check comes up to this much earlier, so that workers do not all take a connection at once. */
@@ -17,7 +17,7 @@
 #define FAILURES_REPORTED 3
 
 uint64_t
-idem_keeper_random(void)
+idem_server_store_random(void)
 {
 	struct timespec now;
 	uint64_t number;
@@ -31,40 +31,41 @@ idem_keeper_random(void)
 static void
 begin(struct idem_timer *timer)
 {
-	struct keeper *keeper = CONTAINER_OF(timer, struct keeper, recheck.timer);
+	struct server_store *core = CONTAINER_OF(timer, struct server_store, recheck.timer);
 
-	keeper->recheck.began_ms = idem_keeper_now_ms(keeper);
-	keeper->recheck.found_another = false;
-	keeper->protocol->recheck(keeper);
+	core->recheck.began_ms = idem_server_store_now_ms(core);
+	core->recheck.found_another = false;
+	core->protocol->recheck(core);
 }
 
 void
-idem_keeper_rechecked(struct keeper *keeper, const char *why)
+idem_server_store_rechecked(struct server_store *core, const char *why)
 {
 	if (why == NULL)
-		keeper->recheck.failures = 0;
-	else if (++keeper->recheck.failures == FAILURES_REPORTED)
-		idem_report(&keeper->reporter, TROUBLE_RECHECK,
+		core->recheck.failures = 0;
+	else if (++core->recheck.failures == FAILURES_REPORTED)
+		idem_report(&core->reporter, TROUBLE_RECHECK,
 		            "cannot check that new connections reach the same server; the open ones work: %s",
 		            why);
-	keeper->recheck.timer.fire = begin;
-	idem_keeper_arm(keeper, &keeper->recheck.timer, RECHECK_MS - idem_keeper_random() % SPREAD_MS);
+	core->recheck.timer.fire = begin;
+	idem_server_store_arm(core, &core->recheck.timer,
+	                      RECHECK_MS - idem_server_store_random() % SPREAD_MS);
 }
 
 void
-idem_keeper_found_another(struct keeper *keeper, const char *server, bool was_promoted)
+idem_server_store_found_another(struct server_store *core, const char *server, bool was_promoted)
 {
-	idem_keeper_server_changed(
-		keeper, server,
+	idem_server_store_server_changed(
+		core, server,
 		was_promoted ? "it was promoted, and the previous server still takes writes: stop that one"
 			     : "new connections reach it, so the open ones leave the previous server: stop "
 			       "that one, or point the proxy back at it");
-	keeper->recheck.found_another = true;
+	core->recheck.found_another = true;
 }
 
 bool
 idem_connection_predates_recheck(const struct connection *connection)
 {
 	return connection->state == CONNECTION_UP && !connection->leaving &&
-	       connection->up_ms <= connection->keeper->recheck.began_ms;
+	       connection->up_ms <= connection->core->recheck.began_ms;
 }

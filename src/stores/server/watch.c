@@ -2,101 +2,102 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "keeper.h"
+#include "store.h"
 
 static size_t
 bucket_of(const struct idem_id *id)
 {
-	return id->b[IDEM_ID_LEN - 1] % EAR_BUCKETS;
+	return id->b[IDEM_ID_LEN - 1] % WATCHERS_BUCKETS;
 }
 
-struct ear *
-idem_keeper_ear(const struct keeper *keeper, const struct idem_id *id)
+struct watchers *
+idem_server_store_find_watchers(const struct server_store *core, const struct idem_id *id)
 {
-	struct ear *ear = keeper->ear_count > 0 ? keeper->ears[bucket_of(id)] : NULL;
+	struct watchers *watchers = core->watched_count > 0 ? core->watched[bucket_of(id)] : NULL;
 
-	while (ear != NULL && memcmp(ear->id.b, id->b, IDEM_ID_LEN) != 0)
-		ear = ear->next;
-	return ear;
+	while (watchers != NULL && memcmp(watchers->id.b, id->b, IDEM_ID_LEN) != 0)
+		watchers = watchers->next;
+	return watchers;
 }
 
-static struct ear *
-make_ear(struct keeper *keeper, const struct idem_id *id)
+static struct watchers *
+make_ear(struct server_store *core, const struct idem_id *id)
 {
-	struct ear **bucket = &keeper->ears[bucket_of(id)], *ear = calloc(1, keeper->protocol->ear_size);
+	struct watchers **bucket = &core->watched[bucket_of(id)],
+			*watchers = calloc(1, core->protocol->watchers_size);
 
-	if (ear == NULL)
+	if (watchers == NULL)
 		return NULL;
-	ear->id = *id;
-	ear->next = *bucket;
-	*bucket = ear;
-	keeper->ear_count++;
-	return ear;
+	watchers->id = *id;
+	watchers->next = *bucket;
+	*bucket = watchers;
+	core->watched_count++;
+	return watchers;
 }
 
 int
-idem_keeper_watch(struct idem_store *store, struct idem_watch *watch)
+idem_server_store_watch(struct idem_store *store, struct idem_watch *watch)
 {
-	struct keeper *keeper = (struct keeper *)store;
-	struct ear *ear = idem_keeper_ear(keeper, &watch->id);
-	bool first = ear == NULL;
+	struct server_store *core = (struct server_store *)store;
+	struct watchers *watchers = idem_server_store_find_watchers(core, &watch->id);
+	bool first = watchers == NULL;
 
 	if (first)
-		ear = make_ear(keeper, &watch->id);
-	if (ear == NULL)
+		watchers = make_ear(core, &watch->id);
+	if (watchers == NULL)
 		return IDEM_E_NOMEM;
-	watch->store_data = ear;
-	watch->next = ear->watches;
-	watch->link = &ear->watches;
+	watch->store_data = watchers;
+	watch->next = watchers->watches;
+	watch->link = &watchers->watches;
 	if (watch->next != NULL)
 		watch->next->link = &watch->next;
-	ear->watches = watch;
-	keeper->protocol->watched(keeper, ear, first);
+	watchers->watches = watch;
+	core->protocol->watched(core, watchers, first);
 	return IDEM_OK;
 }
 
 void
-idem_keeper_unwatch(struct idem_store *store, struct idem_watch *watch)
+idem_server_store_unwatch(struct idem_store *store, struct idem_watch *watch)
 {
-	struct keeper *keeper = (struct keeper *)store;
-	struct ear *ear = watch->store_data, **place = &keeper->ears[bucket_of(&watch->id)];
+	struct server_store *core = (struct server_store *)store;
+	struct watchers *watchers = watch->store_data, **place = &core->watched[bucket_of(&watch->id)];
 
-	if (keeper->next_hinted == watch)
-		keeper->next_hinted = watch->next;
+	if (core->next_hinted == watch)
+		core->next_hinted = watch->next;
 	*watch->link = watch->next;
 	if (watch->next != NULL)
 		watch->next->link = watch->link;
-	if (ear->watches != NULL)
+	if (watchers->watches != NULL)
 		return;
-	while (*place != ear)
+	while (*place != watchers)
 		place = &(*place)->next;
-	*place = ear->next;
-	keeper->ear_count--;
-	keeper->protocol->unwatched(keeper, ear);
-	free(ear);
+	*place = watchers->next;
+	core->watched_count--;
+	core->protocol->unwatched(core, watchers);
+	free(watchers);
 }
 
 void
-idem_keeper_hint(struct keeper *keeper, const struct ear *ear)
+idem_server_store_hint(struct server_store *core, const struct watchers *watchers)
 {
-	struct idem_watch *watch = ear->watches;
+	struct idem_watch *watch = watchers->watches;
 
 	while (watch != NULL) {
-		keeper->next_hinted = watch->next;
+		core->next_hinted = watch->next;
 		watch->changed(watch);
-		watch = keeper->next_hinted;
+		watch = core->next_hinted;
 	}
-	keeper->next_hinted = NULL;
+	core->next_hinted = NULL;
 }
 
 void
-idem_keeper_ears_free(struct keeper *keeper)
+idem_server_store_free_watchers(struct server_store *core)
 {
-	struct ear *ear;
+	struct watchers *watchers;
 
-	for (size_t i = 0; i < EAR_BUCKETS; i++)
-		while ((ear = keeper->ears[i]) != NULL) {
-			keeper->ears[i] = ear->next;
-			free(ear);
+	for (size_t i = 0; i < WATCHERS_BUCKETS; i++)
+		while ((watchers = core->watched[i]) != NULL) {
+			core->watched[i] = watchers->next;
+			free(watchers);
 		}
 }

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "../../../src/stores/postgres/layout.h"
+#include "../../../src/stores/postgres/internal.h"
 #include "../tools/postgres_connections.h"
 
 #define TIMEOUT_MS 1000

@@ -6,7 +6,7 @@
 
 #include <libpq-fe.h>
 
-#include "../../../src/stores/postgres/layout.h"
+#include "../../../src/stores/postgres/internal.h"
 #include "../servers/cases.h"
 #include "../tools/postgres_connections.h"
 

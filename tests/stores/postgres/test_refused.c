@@ -2,7 +2,7 @@
  * database, on a server. */
 #include "../tools/server_scene.h"
 
-#include "../../../src/stores/postgres/layout.h"
+#include "../../../src/stores/postgres/internal.h"
 
 /* Nothing here waits for it. */
 #define TIMEOUT_MS 10000

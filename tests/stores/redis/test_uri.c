@@ -2,7 +2,7 @@
  * wrong and what would be right, and no password. */
 #include "../../support/test.h"
 
-#include "../../../src/stores/redis/layout.h"
+#include "../../../src/stores/redis/internal.h"
 
 static struct redis_uri
 parsed(const char *text)

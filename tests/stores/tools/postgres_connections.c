@@ -1,7 +1,7 @@
 /* All connections that a PostgreSQL store may have. */
 #include "postgres_connections.h"
 
-#include "../../../src/stores/postgres/layout.h"
+#include "../../../src/stores/postgres/internal.h"
 
 #define PATIENCE_MS 10000
 #define TURN_MS 10
@@ -18,7 +18,7 @@ all_are_up(const struct server_scene *scene)
 {
 	const struct postgres_store *store = (const struct postgres_store *)scene->actor.store;
 
-	return idem_postgres_connections_up(store) == store->hub.uri.connections;
+	return idem_postgres_connections_up(store) == store->shared.uri.connections;
 }
 
 static void
@@ -36,7 +36,7 @@ overlap(struct server_scene *scene)
 {
 	struct overlap asked[CONNECTIONS_MAX];
 	struct idem_store *store = scene->actor.store;
-	size_t count = ((struct postgres_store *)store)->hub.uri.connections;
+	size_t count = ((struct postgres_store *)store)->shared.uri.connections;
 
 	assert_string_equal(postgres_server_say(&scene->world.postgres, "BEGIN; LOCK idem.cells"), "");
 	for (size_t i = 0; i < count; i++) {

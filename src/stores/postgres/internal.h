@@ -1,5 +1,5 @@
 /*
- * The PostgreSQL store from the inside: its protocol for the keeper (../server/keeper.h).
+ * The PostgreSQL store from the inside: its protocol for the server store (../server/store.h).
  *
  *   uri          what the URI says
  *   login        logs in at one host, and finds out what server it is
@@ -20,8 +20,8 @@
  *   why          what libpq's and a server's errors mean
  *   store        all of it
  */
-#ifndef IDEM_STORES_POSTGRES_LAYOUT_H
-#define IDEM_STORES_POSTGRES_LAYOUT_H
+#ifndef IDEM_STORES_POSTGRES_INTERNAL_H
+#define IDEM_STORES_POSTGRES_INTERNAL_H
 
 #include <limits.h>
 
@@ -30,10 +30,9 @@
 #include <idem/postgres.h>
 
 #include "../offload.h"
-#include "../server/keeper.h"
+#include "../server/store.h"
+#include "uri.h"
 
-/* PostgreSQL's own limit to a name. */
-#define SCHEMA_MAX 63
 /* The newest schema, and the oldest that works: greet() answers with the latter in both. */
 #define SCHEMA_VERSION 3
 #define GATEWAY_VERSION 2
@@ -56,37 +55,19 @@ enum {
 	TROUBLES
 };
 
-_Static_assert(TROUBLES <= TROUBLES_MAX, "the keeper has room for all kinds");
+_Static_assert(TROUBLES <= TROUBLES_MAX, "the server store has room for all kinds");
 
 /* ---- why ---- */
 
-struct hub;
+struct postgres_shared;
 
 /* libpq's messages end in a newline, and may have more lines: as one sentence. */
 void idem_postgres_one_line(const char *message, char *line, size_t cap);
 /* Why there is no connection, and the cure if we know one. */
 void idem_postgres_explain_connection(const PGconn *conn, char *why, size_t cap);
 /* What a server said against a statement, and the cure if we know one. */
-void idem_postgres_explain(const struct hub *hub, const PGresult *result, char *why, size_t cap);
-
-/* ---- uri ---- */
-
-#define HOW_TO_WRITE_URI                                                                                     \
-	"write postgres://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE, and \"%\" as %25, \"@\" as %40, "   \
-	"\"/\" as %2F, \"?\" as %3F, \"&\" as %26 and \":\" as %3A within these"
-
-struct postgres_uri {
-	char *conninfo;      /* what is libpq's, with passwords */
-	size_t conninfo_len; /* of its memory: our own options were taken out of it */
-	char schema[SCHEMA_MAX + 1];
-	unsigned connections;
-	char password_file[PATH_MAX]; /* "": there is none */
-};
-
-/* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
-int idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why,
-                            size_t cap) IDEM_MUST_CHECK;
-void idem_postgres_uri_free(struct postgres_uri *uri);
+void idem_postgres_explain(const struct postgres_shared *shared, const PGresult *result, char *why,
+                           size_t cap);
 
 /* ---- login ---- */
 
@@ -140,7 +121,7 @@ struct attempt;
  * attempt's from the call on.  then() is called later, from the loop, unless it is cancelled; the connection
  * is its own.  IDEM_OK, IDEM_E_NOMEM, IDEM_E_SYSTEM.
  */
-int idem_postgres_connect(struct attempt **ret, struct hub *hub, PGconn *before,
+int idem_postgres_connect(struct attempt **ret, struct postgres_shared *shared, PGconn *before,
                           void (*then)(void *data, struct reached *reached), void *data) IDEM_MUST_CHECK;
 void idem_postgres_connect_cancel(struct attempt *attempt);
 
@@ -167,8 +148,8 @@ struct survey {
 
 /* Sends it.  The link has no statement; if it is greeting, it is up after the answer. */
 void idem_postgres_survey_go(struct link *link);
-void idem_postgres_survey_note_record(struct hub *hub, const struct idem_id *id, const struct idem_cell *cell,
-                                      uint64_t retain_ms);
+void idem_postgres_survey_note_record(struct postgres_shared *shared, const struct idem_id *id,
+                                      const struct idem_cell *cell, uint64_t retain_ms);
 
 /* ---- link ---- */
 
@@ -183,7 +164,7 @@ typedef void statement_ended(struct link *link, enum ending ending, const PGresu
 
 struct link {
 	struct connection base;
-	struct hub *hub;
+	struct postgres_shared *shared;
 	void (*idle)(struct link *link); /* optional: it is up, and has no statement */
 	void (*notified)(struct link *link, const PGnotify *notice); /* optional */
 	struct attempt *attempt;
@@ -202,8 +183,8 @@ struct link {
 };
 
 /* What all parts of a store share. */
-struct hub {
-	struct keeper keeper;
+struct postgres_shared {
+	struct server_store core;
 	struct postgres_uri uri;
 	struct lineage newest;               /* that was ever used: older ones are not */
 	char newest_server[SERVER_NAME_MAX]; /* where that was reached */
@@ -211,14 +192,14 @@ struct hub {
 	unsigned schema_version; /* as the last batch found it; 0: none was answered yet */
 };
 
-void idem_postgres_link_init(struct link *link, struct hub *hub, const struct connection_user *user,
-                             void *user_data);
+void idem_postgres_link_init(struct link *link, struct postgres_shared *shared,
+                             const struct connection_user *user, void *user_data);
 /* It has passed all checks. */
 void idem_postgres_link_up(struct link *link);
 /* A server that was reached is on an older timeline than the newest one.  has_moved: its address leads to
  * that one now. */
-void idem_postgres_report_overtaken(struct hub *hub, const char *server, const struct lineage *lineage,
-                                    bool has_moved);
+void idem_postgres_report_overtaken(struct postgres_shared *shared, const char *server,
+                                    const struct lineage *lineage, bool has_moved);
 /* "host:port", or "" if libpq does not know. */
 void idem_postgres_name_server(const PGconn *conn, char name[SERVER_NAME_MAX]);
 /* Breaks it if another server has taken over from its own. */
@@ -385,14 +366,14 @@ struct recheck {
 };
 
 /* recheck() of the protocol. */
-void idem_postgres_recheck(struct keeper *keeper);
+void idem_postgres_recheck(struct server_store *core);
 /* If the link is suspect and free, asks whether its server is a second primary, and then moves it. */
 void idem_postgres_recheck_go(struct link *link);
 
 /* ---- hints ---- */
 
 struct lock_ear {
-	struct ear base;
+	struct watchers base;
 	struct idem_tag tag; /* of the lock that a caller was told of; zero: none */
 };
 
@@ -413,8 +394,8 @@ void idem_postgres_hints_init(struct hints *hints, struct postgres_store *store)
 void idem_postgres_hints_close(struct hints *hints);
 /* Looks, on the link of that batch, which has nothing to do, if it is due. */
 void idem_postgres_hints_go(struct hints *hints, struct batch *batch);
-void idem_postgres_watched(struct keeper *keeper, struct ear *ear, bool is_first);
-void idem_postgres_unwatched(struct keeper *keeper, struct ear *ear);
+void idem_postgres_watched(struct server_store *core, struct watchers *watchers, bool is_first);
+void idem_postgres_unwatched(struct server_store *core, struct watchers *watchers);
 /* Somebody was told that this is there, locked: its end must be hinted. */
 void idem_postgres_hints_promise(struct hints *hints, const struct idem_id *id, const struct idem_tag *tag);
 
@@ -430,12 +411,12 @@ void idem_postgres_pool_close(struct postgres_store *store);
 size_t idem_postgres_connections_up(const struct postgres_store *store);
 /* start(), start_page() and take_turn() of the protocol. */
 int idem_postgres_start(struct call *call) IDEM_MUST_CHECK;
-void idem_postgres_take_turn(struct keeper *keeper);
+void idem_postgres_take_turn(struct server_store *core);
 
 /* ---- store ---- */
 
 struct postgres_store {
-	struct hub hub;
+	struct postgres_shared shared;
 	struct batch batches[CONNECTIONS_MAX];
 	struct idem_timer overflow, idle; /* to use another connection, and to close one */
 	uint64_t no_extra_until_ms;       /* after an extra connection has failed */

@@ -1,5 +1,5 @@
 /*
- * The Redis store from the inside: its protocol for the keeper (../server/keeper.h).
+ * The Redis store from the inside: its protocol for the server store (../server/store.h).
  *
  *   uri      what the URI says
  *   stream   a socket, plain or with TLS
@@ -28,8 +28,8 @@
  *   scan     all cells, for those who look after a store
  *   store    all of it
  */
-#ifndef IDEM_STORES_REDIS_LAYOUT_H
-#define IDEM_STORES_REDIS_LAYOUT_H
+#ifndef IDEM_STORES_REDIS_INTERNAL_H
+#define IDEM_STORES_REDIS_INTERNAL_H
 
 #include <hiredis/hiredis.h>
 #include <netdb.h>
@@ -41,10 +41,8 @@
 
 #include "../../engine/hex.h"
 #include "../offload.h"
-#include "../server/keeper.h"
-
-#define ADDRESSES_MAX 16
-#define PREFIX_MAX 128
+#include "../server/store.h"
+#include "uri.h"
 
 /* A host that does not even accept or refuse a connection for so long is tried anew. */
 #define CONNECT_MS 500
@@ -75,59 +73,7 @@ enum {
 	TROUBLES
 };
 
-_Static_assert(TROUBLES <= TROUBLES_MAX, "the keeper has room for all kinds");
-
-/* ---- uri ---- */
-
-struct address {
-	char host[HOST_MAX + 1];
-	unsigned port; /* 0: host is a path */
-};
-
-enum plan { PLAN_SINGLE, PLAN_SENTINEL, PLAN_CLUSTER };
-
-/* What is checked of a server's certificate: its authority and its name; only the first; nothing. */
-enum verify { VERIFY_FULL, VERIFY_CA, VERIFY_NONE };
-
-struct login {
-	const char *user, *password, *password_file; /* NULL: none */
-	const char *file_option;                     /* the name of that option, for messages */
-};
-
-/* What a URI says.  Its texts are in one block. */
-struct redis_uri {
-	enum plan plan;
-	bool tls;
-	struct address addresses[ADDRESSES_MAX];
-	size_t count;
-	struct login login, sentinel_login;
-	const char *master; /* what the Sentinels call it */
-	unsigned database;
-	const char *prefix;
-	unsigned wait_replicas;
-	uint64_t wait_ms;
-	unsigned connections;
-	bool refuses_before_eviction;
-	const char *ca, *cert, *key, *server_name;
-	enum verify verify;
-	char *text; /* the block */
-	size_t text_len;
-};
-
-/* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
-int idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t cap) IDEM_MUST_CHECK;
-void idem_redis_uri_free(struct redis_uri *uri);
-
-/* "host:port", as messages have it. */
-void idem_redis_address_text(const struct address *address, char *buf, size_t cap);
-/* Is the host an IPv4 or IPv6 address? */
-bool idem_redis_is_ip(const char *host);
-bool idem_redis_address_same(const struct address *a, const struct address *b);
-/* "HOST[:PORT]", "[V6]:PORT".  False: it is none. */
-bool idem_redis_address_parse(struct address *address, const char *text, size_t len, unsigned default_port);
-
-/* As servers write it: "HOST:PORT", where HOST may be IPv6 and has no brackets. */
-bool idem_redis_address_parse_last(struct address *address, const char *text);
+_Static_assert(TROUBLES <= TROUBLES_MAX, "the server store has room for all kinds");
 
 /* ---- stream ---- */
 
@@ -190,7 +136,7 @@ enum link_kind { LINK_FOR_DATA, LINK_FOR_HINTS, LINK_FOR_SENTINEL, LINK_FOR_SEED
 
 struct link {
 	struct connection base;
-	struct hub *hub;
+	struct redis_shared *shared;
 	enum link_kind kind;
 	struct address address;
 	/* Of a link that listens: what the server sends unasked. */
@@ -224,13 +170,13 @@ struct link {
 };
 
 /* What all parts of a store share. */
-struct hub {
-	struct keeper keeper;
+struct redis_shared {
+	struct server_store core;
 	struct redis_uri uri;
 	struct tls tls;
 };
 
-void idem_redis_link_init(struct link *link, struct hub *hub, enum link_kind kind,
+void idem_redis_link_init(struct link *link, struct redis_shared *shared, enum link_kind kind,
                           const struct connection_user *user, void *user_data);
 /* The greeting has ended well. */
 void idem_redis_link_up(struct link *link);
@@ -450,7 +396,7 @@ struct swap {
 
 /* start() and take_turn() of the protocol. */
 int idem_redis_swap_start(struct call *call) IDEM_MUST_CHECK;
-void idem_redis_take_turn(struct keeper *keeper);
+void idem_redis_take_turn(struct server_store *core);
 /* The swap is in the link's buffer: duplicates may follow it from now on. */
 void idem_redis_share_lead(struct swap *swap, struct link *link);
 /* True: the swap waits for the reply to another one, and must not be sent. */
@@ -540,7 +486,7 @@ struct node *idem_redis_cluster_next(struct redis_store *store, unsigned slot, u
 /* ---- hints ---- */
 
 struct subscription {
-	struct ear ear;
+	struct watchers watchers;
 	uint64_t number; /* of its SUBSCRIBE; 0: not sent on this connection */
 	bool owed;       /* a hint, when it is in effect */
 };
@@ -554,8 +500,8 @@ struct hints {
 };
 
 void idem_redis_hints_init(struct hints *hints, struct redis_store *store);
-void idem_redis_watched(struct keeper *keeper, struct ear *ear, bool is_first);
-void idem_redis_unwatched(struct keeper *keeper, struct ear *ear);
+void idem_redis_watched(struct server_store *core, struct watchers *watchers, bool is_first);
+void idem_redis_unwatched(struct server_store *core, struct watchers *watchers);
 /* Would a change of the cell be told, if it came now? */
 bool idem_redis_hints_hears(struct hints *hints, const struct idem_id *id);
 /* Somebody was told that the cell is locked: its end must be hinted.  heard: what idem_redis_hints_hears()
@@ -610,7 +556,7 @@ struct recheck {
 };
 
 /* recheck() of the protocol. */
-void idem_redis_recheck(struct keeper *keeper);
+void idem_redis_recheck(struct server_store *core);
 void idem_redis_recheck_greeted(struct link *link, const char *info);
 
 /* ---- scan ---- */
@@ -648,7 +594,7 @@ void idem_redis_page_cancelled(struct call *call);
 /* ---- store ---- */
 
 struct redis_store {
-	struct hub hub;
+	struct redis_shared shared;
 	struct script scripts[SCRIPTS];
 	uint64_t serial;
 	struct idem_timer survey;

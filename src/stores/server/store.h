@@ -1,7 +1,7 @@
 /*
- * The keeper does what every store on a server needs, whatever protocol the server speaks.
+ * The server store does what every store on a server needs, whatever protocol the server speaks.
  *
- *   keeper.c      opens and closes the store
+ *   store.c       opens and closes the store
  *   call.c        a compare-and-swap, or a page of a scan, from its start to its one answer
  *   connection.c  the states of a connection, and the next attempt when it fails
  *   follow.c      moves a connection when its host's name resolves to another address
@@ -9,11 +9,11 @@
  *   condition.c   tells the host of lost keys
  *   watch.c       which watches wait for which cell
  *
- * A store fills in a struct protocol and a struct connection_ops.  It extends the keeper, a call, a
+ * A store fills in a struct protocol and a struct connection_ops.  It extends the server store, a call, a
  * connection or an ear with a struct that has it as its first member.  Everything runs on the loop's thread.
  */
-#ifndef IDEM_STORES_SERVER_KEEPER_H
-#define IDEM_STORES_SERVER_KEEPER_H
+#ifndef IDEM_STORES_SERVER_STORE_H
+#define IDEM_STORES_SERVER_STORE_H
 
 #include <sys/queue.h>
 
@@ -39,7 +39,7 @@
 #define PING_MS 5000
 /* "host:port", with its NUL. */
 #define SERVER_NAME_MAX 272
-#define EAR_BUCKETS 256
+#define WATCHERS_BUCKETS 256
 
 /* Kinds of trouble.  A store numbers its own from TROUBLE_OWN on. */
 enum {
@@ -57,7 +57,7 @@ enum {
 /* ---- the store ---- */
 
 /* As in idem/redis.h and idem/postgres.h, but timeout_ms is never 0. */
-struct keeper_options {
+struct server_store_options {
 	const char *uri;
 	struct idem_loop *loop;
 	uint64_t timeout_ms;
@@ -68,15 +68,15 @@ struct keeper_options {
 
 TAILQ_HEAD(call_list, call);
 
-struct keeper {
+struct server_store {
 	struct idem_store base;
 	const struct protocol *protocol;
-	struct keeper_options options; /* uri: only during open() */
-	struct call_list calls;        /* all that have a caller, oldest first */
-	struct call_list waiting;      /* the queue for a connection */
+	struct server_store_options options; /* uri: only during open() */
+	struct call_list calls;              /* all that have a caller, oldest first */
+	struct call_list waiting;            /* the queue for a connection */
 	struct idem_timer turn, deadline;
-	struct ear *ears[EAR_BUCKETS];
-	size_t ear_count;
+	struct watchers *watched[WATCHERS_BUCKETS];
+	size_t watched_count;
 	struct idem_watch *next_hinted;
 	struct {
 		struct idem_timer timer;
@@ -90,100 +90,103 @@ struct keeper {
 };
 
 struct protocol {
-	struct idem_store_ops ops;                         /* KEEPER_OPS(name) */
-	const char *title;                                 /* for messages: "Redis" */
-	size_t store_size, call_size, page_size, ear_size; /* the keeper allocates these, zeroed */
+	struct idem_store_ops ops;                              /* SERVER_STORE_OPS(name) */
+	const char *title;                                      /* for messages: "Redis" */
+	size_t store_size, call_size, page_size, watchers_size; /* the server store allocates these, zeroed */
 	size_t payload_max;
-	/* The keeper ends calls after timeout_ms.  False: the timers of the connections must end them. */
+	/* The server store ends calls after timeout_ms.  False: the timers of the connections must end them.
+	 */
 	bool has_deadlines;
 
 	/* Reads the URI and opens connections.  IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
-	int (*open)(struct keeper *keeper, char *why, size_t cap);
+	int (*open)(struct server_store *core, char *why, size_t cap);
 	/* Closes all connections, which finishes the calls that were sent.  Also follows a failed open(). */
-	void (*close)(struct keeper *keeper);
+	void (*close)(struct server_store *core);
 	/* Send or queue a new call, and never answer it.  IDEM_PENDING, or an error if nothing was sent. */
 	int (*start)(struct call *call);
 	int (*start_page)(struct call *call);
 	/* Optional.  A page that is not in the queue has lost its caller. */
 	void (*page_cancelled)(struct call *call);
 	/* Sends the waiting calls, or fails them if no connection can be expected. */
-	void (*take_turn)(struct keeper *keeper);
-	/* Begins the check over a new connection, which ends in idem_keeper_rechecked() or in close(). */
-	void (*recheck)(struct keeper *keeper);
+	void (*take_turn)(struct server_store *core);
+	/* Begins the check over a new connection, which ends in idem_server_store_rechecked() or in close().
+	 */
+	void (*recheck)(struct server_store *core);
 	/* A watch was added.  is_first: the ear is new. */
-	void (*watched)(struct keeper *keeper, struct ear *ear, bool is_first);
+	void (*watched)(struct server_store *core, struct watchers *watchers, bool is_first);
 	/* The ear has lost its last watch, and is freed after this. */
-	void (*unwatched)(struct keeper *keeper, struct ear *ear);
+	void (*unwatched)(struct server_store *core, struct watchers *watchers);
 };
 
 /* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
-int idem_keeper_open(const struct protocol *protocol, const struct keeper_options *options,
-                     struct idem_store **ret_store, char *why, size_t cap) IDEM_MUST_CHECK;
+int idem_server_store_open(const struct protocol *protocol, const struct server_store_options *options,
+                           struct idem_store **ret_store, char *why, size_t cap) IDEM_MUST_CHECK;
 
 /* The operations of idem/store.h. */
-int idem_keeper_cas(struct idem_store *store, struct idem_io *io);
-void idem_keeper_cancel(struct idem_store *store, struct idem_io *io);
-void idem_keeper_release(struct idem_store *store, struct idem_io *io);
-int idem_keeper_watch(struct idem_store *store, struct idem_watch *watch);
-void idem_keeper_unwatch(struct idem_store *store, struct idem_watch *watch);
-void idem_keeper_close(struct idem_store *store);
-int idem_keeper_scan(struct idem_store *store, struct idem_scan *scan);
-void idem_keeper_scan_cancel(struct idem_store *store, struct idem_scan *scan);
+int idem_server_store_cas(struct idem_store *store, struct idem_io *io);
+void idem_server_store_cancel(struct idem_store *store, struct idem_io *io);
+void idem_server_store_release(struct idem_store *store, struct idem_io *io);
+int idem_server_store_watch(struct idem_store *store, struct idem_watch *watch);
+void idem_server_store_unwatch(struct idem_store *store, struct idem_watch *watch);
+void idem_server_store_close(struct idem_store *store);
+int idem_server_store_scan(struct idem_store *store, struct idem_scan *scan);
+void idem_server_store_scan_cancel(struct idem_store *store, struct idem_scan *scan);
 
-#define KEEPER_OPS(kind)                                                                                     \
+#define SERVER_STORE_OPS(kind)                                                                               \
 	{                                                                                                    \
-		.name = (kind), .cas = idem_keeper_cas, .cancel = idem_keeper_cancel,                        \
-		.release = idem_keeper_release, .watch = idem_keeper_watch, .unwatch = idem_keeper_unwatch,  \
-		.close = idem_keeper_close, .scan = idem_keeper_scan, .scan_cancel = idem_keeper_scan_cancel \
+		.name = (kind), .cas = idem_server_store_cas, .cancel = idem_server_store_cancel,            \
+		.release = idem_server_store_release, .watch = idem_server_store_watch,                      \
+		.unwatch = idem_server_store_unwatch, .close = idem_server_store_close,                      \
+		.scan = idem_server_store_scan, .scan_cancel = idem_server_store_scan_cancel                 \
 	}
 
 static inline uint64_t
-idem_keeper_now_ms(const struct keeper *keeper)
+idem_server_store_now_ms(const struct server_store *core)
 {
-	return keeper->options.loop->ops->now_ms(keeper->options.loop);
+	return core->options.loop->ops->now_ms(core->options.loop);
 }
 
 /* No timer of a store keeps a host alive that is shutting down. */
 static inline void
-idem_keeper_arm(const struct keeper *keeper, struct idem_timer *timer, uint64_t after_ms)
+idem_server_store_arm(const struct server_store *core, struct idem_timer *timer, uint64_t after_ms)
 {
 	timer->background = true;
-	keeper->options.loop->ops->timer_start(keeper->options.loop, timer, after_ms);
+	core->options.loop->ops->timer_start(core->options.loop, timer, after_ms);
 }
 
 static inline void
-idem_keeper_disarm(const struct keeper *keeper, struct idem_timer *timer)
+idem_server_store_disarm(const struct server_store *core, struct idem_timer *timer)
 {
-	keeper->options.loop->ops->timer_stop(keeper->options.loop, timer);
+	core->options.loop->ops->timer_stop(core->options.loop, timer);
 }
 
 /* ---- conditions ---- */
 
 /* Passes a condition of idem/condition.h to the host.  The protocol reports the sentence itself. */
-void idem_keeper_tell(const struct keeper *keeper, enum idem_condition condition, uint64_t value);
+void idem_server_store_tell(const struct server_store *core, enum idem_condition condition, uint64_t value);
 /* These report the sentence too, which ends in evidence: what was seen, and what to do.  Once per event. */
-void idem_keeper_data_lost(struct keeper *keeper, const char *server, const char *evidence);
-void idem_keeper_server_changed(struct keeper *keeper, const char *server, const char *evidence);
+void idem_server_store_data_lost(struct server_store *core, const char *server, const char *evidence);
+void idem_server_store_server_changed(struct server_store *core, const char *server, const char *evidence);
 
 /* ---- the check over a new connection ---- */
 
 /* Sets the time of the next check.  why: the reason why this one has failed, or NULL. */
-void idem_keeper_rechecked(struct keeper *keeper, const char *why);
+void idem_server_store_rechecked(struct server_store *core, const char *why);
 /* Reports, once for each check, that the open connections lead to one server and the new one to another. */
-void idem_keeper_found_another(struct keeper *keeper, const char *server, bool was_promoted);
+void idem_server_store_found_another(struct server_store *core, const char *server, bool was_promoted);
 /* Not for secrets.  It differs between processes, also in containers that start at the same time. */
-uint64_t idem_keeper_random(void);
+uint64_t idem_server_store_random(void);
 
 /* ---- calls ---- */
 
 /*
- * A call in the queue has had no effect, and belongs to the keeper.  Any other call counts as sent: the
+ * A call in the queue has had no effect, and belongs to the server store.  Any other call counts as sent: the
  * protocol must finish it or queue it again, and if it cannot know that the server wrote nothing, the only
  * error it may give is IDEM_E_INDOUBT.  The caller can leave during any callback, so test io or scan before
  * use.
  */
 struct call {
-	struct keeper *keeper;
+	struct server_store *core;
 	struct idem_io *io;     /* the caller, of a compare-and-swap */
 	struct idem_scan *scan; /* or of a page; both NULL: answered or cancelled */
 	TAILQ_ENTRY(call) by_age, in_queue;
@@ -196,28 +199,28 @@ struct call {
 };
 
 /* cas(), for the protocol's own use.  IDEM_PENDING, or an error. */
-int idem_keeper_start(struct keeper *keeper, struct idem_io *io, bool for_scan) IDEM_MUST_CHECK;
+int idem_server_store_start(struct server_store *core, struct idem_io *io, bool for_scan) IDEM_MUST_CHECK;
 /* Puts a call that has a caller at the end of the queue, or at its front. */
-void idem_keeper_queue(struct call *call);
-void idem_keeper_queue_first(struct call *call);
-/* The same after a pause, during which the call belongs to the keeper, too. */
-void idem_keeper_queue_later(struct call *call, uint64_t after_ms);
+void idem_server_store_queue(struct call *call);
+void idem_server_store_queue_first(struct call *call);
+/* The same after a pause, during which the call belongs to the server store, too. */
+void idem_server_store_queue_later(struct call *call, uint64_t after_ms);
 /* Takes the first call out of the queue.  NULL: it is empty. */
-struct call *idem_keeper_take(struct keeper *keeper);
+struct call *idem_server_store_take(struct server_store *core);
 /* Takes this call out of the queue. */
-void idem_keeper_leave_queue(struct call *call);
+void idem_server_store_leave_queue(struct call *call);
 /* If calls wait, the loop will call take_turn(). */
-void idem_keeper_go_on(struct keeper *keeper);
+void idem_server_store_go_on(struct server_store *core);
 /* Copies the payload of io->seen if the caller may see it.  data NULL: the server sent none.  IDEM_OK,
  * IDEM_E_CORRUPT, IDEM_E_NOMEM. */
-int idem_keeper_keep_payload(struct call *call, const void *data, size_t len) IDEM_MUST_CHECK;
+int idem_server_store_keep_payload(struct call *call, const void *data, size_t len) IDEM_MUST_CHECK;
 /* Calls done(), unless the call was answered or cancelled.  The call stays. */
-void idem_keeper_answer(struct call *call, int status);
+void idem_server_store_answer(struct call *call, int status);
 /* The same, and frees the call. */
-void idem_keeper_finish(struct call *call, int status);
-/* For keeper.c. */
-void idem_keeper_calls_init(struct keeper *keeper);
-void idem_keeper_calls_close(struct keeper *keeper);
+void idem_server_store_finish(struct call *call, int status);
+/* For store.c. */
+void idem_server_store_calls_init(struct server_store *core);
+void idem_server_store_calls_close(struct server_store *core);
 
 /* ---- connections ---- */
 
@@ -230,7 +233,7 @@ enum connection_state {
 };
 
 struct connection {
-	struct keeper *keeper;
+	struct server_store *core;
 	const struct connection_ops *ops;
 	const struct connection_user *user;
 	void *user_data;
@@ -273,7 +276,7 @@ struct connection_user {
 	void (*down)(struct connection *connection); /* optional */
 };
 
-void idem_connection_init(struct connection *connection, struct keeper *keeper,
+void idem_connection_init(struct connection *connection, struct server_store *core,
                           const struct connection_ops *ops, const struct connection_user *user,
                           void *user_data);
 /* Dials from the loop, and again after every failure. */
@@ -310,17 +313,17 @@ bool idem_connection_want(struct connection *connection, unsigned readiness);
 /* ---- watches ---- */
 
 /* All watches of one cell. */
-struct ear {
-	struct ear *next; /* in its bucket */
+struct watchers {
+	struct watchers *next; /* in its bucket */
 	struct idem_id id;
 	struct idem_watch *watches;
 };
 
 /* NULL: nobody watches the cell. */
-struct ear *idem_keeper_ear(const struct keeper *keeper, const struct idem_id *id);
+struct watchers *idem_server_store_find_watchers(const struct server_store *core, const struct idem_id *id);
 /* Calls the ear's watches, except those that are added meanwhile.  Any ear may be gone afterwards. */
-void idem_keeper_hint(struct keeper *keeper, const struct ear *ear);
-/* For keeper.c. */
-void idem_keeper_ears_free(struct keeper *keeper);
+void idem_server_store_hint(struct server_store *core, const struct watchers *watchers);
+/* For store.c. */
+void idem_server_store_free_watchers(struct server_store *core);
 
 #endif

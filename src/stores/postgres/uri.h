@@ -1,0 +1,29 @@
+/* The settings in the URI of a PostgreSQL store. */
+#ifndef IDEM_STORES_POSTGRES_URI_H
+#define IDEM_STORES_POSTGRES_URI_H
+
+#include <limits.h>
+
+#include "../server/store.h"
+
+/* PostgreSQL's own limit to a name. */
+#define SCHEMA_MAX 63
+
+#define HOW_TO_WRITE_URI                                                                                     \
+	"write postgres://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE, and \"%\" as %25, \"@\" as %40, "   \
+	"\"/\" as %2F, \"?\" as %3F, \"&\" as %26 and \":\" as %3A within these"
+
+struct postgres_uri {
+	char *conninfo;      /* what is libpq's, with passwords */
+	size_t conninfo_len; /* of its memory: our own options were taken out of it */
+	char schema[SCHEMA_MAX + 1];
+	unsigned connections;
+	char password_file[PATH_MAX]; /* "": there is none */
+};
+
+/* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+int idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why,
+                            size_t cap) IDEM_MUST_CHECK;
+void idem_postgres_uri_free(struct postgres_uri *uri);
+
+#endif

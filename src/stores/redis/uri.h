@@ -1,0 +1,60 @@
+/* The settings in the URI of a Redis store. */
+#ifndef IDEM_STORES_REDIS_URI_H
+#define IDEM_STORES_REDIS_URI_H
+
+#include "../server/store.h"
+
+#define ADDRESSES_MAX 16
+#define PREFIX_MAX 128
+
+struct address {
+	char host[HOST_MAX + 1];
+	unsigned port; /* 0: host is a path */
+};
+
+enum plan { PLAN_SINGLE, PLAN_SENTINEL, PLAN_CLUSTER };
+
+/* What is checked of a server's certificate: its authority and its name; only the first; nothing. */
+enum verify { VERIFY_FULL, VERIFY_CA, VERIFY_NONE };
+
+struct login {
+	const char *user, *password, *password_file; /* NULL: none */
+	const char *file_option;                     /* the name of that option, for messages */
+};
+
+/* What a URI says.  Its texts are in one block. */
+struct redis_uri {
+	enum plan plan;
+	bool tls;
+	struct address addresses[ADDRESSES_MAX];
+	size_t count;
+	struct login login, sentinel_login;
+	const char *master; /* what the Sentinels call it */
+	unsigned database;
+	const char *prefix;
+	unsigned wait_replicas;
+	uint64_t wait_ms;
+	unsigned connections;
+	bool refuses_before_eviction;
+	const char *ca, *cert, *key, *server_name;
+	enum verify verify;
+	char *text; /* the block */
+	size_t text_len;
+};
+
+/* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+int idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t cap) IDEM_MUST_CHECK;
+void idem_redis_uri_free(struct redis_uri *uri);
+
+/* "host:port", as messages have it. */
+void idem_redis_address_text(const struct address *address, char *buf, size_t cap);
+/* Is the host an IPv4 or IPv6 address? */
+bool idem_redis_is_ip(const char *host);
+bool idem_redis_address_same(const struct address *a, const struct address *b);
+/* "HOST[:PORT]", "[V6]:PORT".  False: it is none. */
+bool idem_redis_address_parse(struct address *address, const char *text, size_t len, unsigned default_port);
+
+/* As servers write it: "HOST:PORT", where HOST may be IPv6 and has no brackets. */
+bool idem_redis_address_parse_last(struct address *address, const char *text);
+
+#endif

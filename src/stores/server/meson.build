@@ -1,0 +1,11 @@
+server_sources = files(
+  'call.c',
+  'condition.c',
+  'connection.c',
+  'follow.c',
+  'password.c',
+  'recheck.c',
+  'resolve.c',
+  'store.c',
+  'watch.c',
+)

@@ -1,0 +1,46 @@
+/* The life of a store on a server. */
+#include "store.h"
+
+#include <stdlib.h>
+
+int
+idem_server_store_open(const struct protocol *protocol, const struct server_store_options *options,
+                       struct idem_store **ret_store, char *why, size_t cap)
+{
+	struct server_store *core;
+	int rc;
+
+	(void)idem_say(why, cap, 0, "%s", "");
+	if (options->loop == NULL)
+		return idem_say(why, cap, IDEM_E_INVALID, "a %s store needs an event loop", protocol->title);
+	core = calloc(1, protocol->store_size);
+	if (core == NULL)
+		return IDEM_E_NOMEM;
+	core->base.ops = &protocol->ops;
+	core->protocol = protocol;
+	core->options = *options;
+	core->reporter = (struct reporter){
+		.loop = options->loop, .report = options->report, .report_data = options->report_data};
+	idem_server_store_calls_init(core);
+	rc = protocol->open(core, why, cap);
+	core->options.uri = NULL;
+	if (rc != IDEM_OK) {
+		idem_server_store_close(&core->base);
+		return rc;
+	}
+	idem_server_store_rechecked(core, NULL);
+	*ret_store = &core->base;
+	return IDEM_OK;
+}
+
+void
+idem_server_store_close(struct idem_store *store)
+{
+	struct server_store *core = (struct server_store *)store;
+
+	idem_server_store_calls_close(core); /* first, so that no caller hears of the connections that end */
+	core->protocol->close(core);
+	idem_server_store_disarm(core, &core->recheck.timer);
+	idem_server_store_free_watchers(core);
+	free(core);
+}
