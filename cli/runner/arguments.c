@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/namespace.h"
 #include "io/message.h"
 #include "io/secrets.h"
 #include "io/text.h"

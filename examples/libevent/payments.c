@@ -78,7 +78,8 @@ replay(struct exchange *exchange)
 {
 	struct idem_response response;
 
-	if (idem_response_decode(idem_guard_found(exchange->guard)->payload, &response) != IDEM_OK) {
+	if (idem_response_decode(idem_guard_found(exchange->guard)->payload, &response) != IDEM_OK ||
+	    idem_response_has_route(&response)) {
 		refuse(exchange->http, IDEM_PROBLEM_OUTCOME_UNKNOWN);
 		return;
 	}

@@ -65,7 +65,8 @@ replay(const struct idem_guard *guard)
 {
 	struct idem_response response;
 
-	if (idem_response_decode(idem_guard_found(guard)->payload, &response) != IDEM_OK) {
+	if (idem_response_decode(idem_guard_found(guard)->payload, &response) != IDEM_OK ||
+	    idem_response_has_route(&response)) {
 		refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN);
 		return;
 	}

@@ -36,6 +36,7 @@
 
 #include <idem/claim.h>
 #include <idem/fingerprint.h>
+#include <idem/guard.h>
 #include <idem/key.h>
 #include <idem/response.h>
 #include <idem/step.h>
@@ -140,6 +141,22 @@ IDEM_API int idem_call_new(struct idem *idem, const struct idem_request *request
 IDEM_API int idem_call_begin(struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
+ * Says how far the request's scope can be trusted (idem/guard.h).  Call it between idem_call_new() and the
+ * beginning of the call.  The default is IDEM_TRUST_ANY, which can use every caller's records.  On a store
+ * that is shared with a gateway, pass IDEM_TRUST_COMPETING for a scope that the client has chosen, such as
+ * its Authorization field, and IDEM_TRUST_VERIFIED for an account whose credentials you have checked.
+ *
+ * IDEM_OK; IDEM_E_INVALID: the call has begun, or trust is none of its values; IDEM_E_FORKED.
+ */
+IDEM_API int idem_call_set_trust(struct idem_call *call, enum idem_trust trust) IDEM_MUST_CHECK;
+
+/*
+ * After IDEM_MISMATCH, tells whether the key belongs to a caller of the other kind of trust.  The request may
+ * then be a retry, so answer outcome-unknown: key-reused would make the client choose a new key.
+ */
+IDEM_API bool idem_call_met_other_trust(const struct idem_call *call) IDEM_MUST_CHECK;
+
+/*
  * After a claim has failed: did the store show that the key is in use before it failed, for example while
  * this call waited?  A program that executes requests unguarded during an outage must then refuse this one.
  */
@@ -160,10 +177,14 @@ IDEM_API uint64_t idem_call_lease_left_ms(const struct idem_call *call);
 
 /*
  * IDEM_REPLAY: the response, taken apart; it leads into the call, until that is freed.  IDEM_OK;
- * IDEM_E_INVALID (another verdict); IDEM_E_CORRUPT or IDEM_E_VERSION (a record that cannot be read: refuse).
+ * IDEM_E_INVALID (another verdict); IDEM_E_CORRUPT or IDEM_E_VERSION (the record cannot be read);
+ * IDEM_E_ROUTED (idem_response_has_route()).  After an error, answer outcome-unknown.
  */
 IDEM_API int idem_call_response(const struct idem_call *call,
                                 struct idem_response *ret_response) IDEM_MUST_CHECK;
+
+/* After IDEM_REPLAY, tells whether the response is a refusal that a corrected request may replace. */
+IDEM_API bool idem_call_is_correctable(const struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
  * Has the key been lost to somebody else meanwhile (the store was away for longer than a lease)?  The result

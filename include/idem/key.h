@@ -10,6 +10,7 @@
 #ifndef IDEM_KEY_H
 #define IDEM_KEY_H
 
+#include <idem/fingerprint.h>
 #include <idem/store.h>
 
 #ifdef __cplusplus
@@ -18,6 +19,9 @@ extern "C" {
 
 /* Characters of the longest key. */
 #define IDEM_KEY_MAX 255
+
+/* The most values that idem_key_from_parts() takes. */
+#define IDEM_KEY_PARTS_MAX 8
 
 /* How a field may spell its key. */
 enum idem_key_syntax {
@@ -97,6 +101,29 @@ IDEM_API bool idem_key_is_repeated(struct idem_bytes field);
  */
 IDEM_API int idem_key_join(const struct idem_bytes *parts, size_t count,
                            struct idem_key *ret_key) IDEM_MUST_CHECK;
+
+/*
+ * Makes a key from 1 to IDEM_KEY_PARTS_MAX values, as idempotency_key does.  The last value is the id proper.
+ * It is read by idem_key_parse() if last_is_field is true, else by idem_key_from_text().  With several
+ * values, one that breaks only the default rules is taken as it is, and all go to idem_key_join().
+ *
+ * IDEM_OK; IDEM_E_INVALID: the values are no key, and why (cap bytes, NUL included; 160 are enough) gets a
+ * sentence for the client; or IDEM_E_NOMEM when OpenSSL fails, which takes several values.
+ */
+IDEM_API int idem_key_from_parts(const struct idem_key_rules *rules, const struct idem_bytes *parts,
+                                 size_t count, bool last_is_field, struct idem_key *ret_key, char *why,
+                                 size_t cap) IDEM_MUST_CHECK;
+
+/*
+ * Puts a key into a namespace, as idempotency_namespace does: equal keys in different namespaces get
+ * different ids.  body is finished (idem_body_finish()), for the directive's word "body", or else NULL.  An
+ * empty namespace without a body changes nothing.  Call it once, before idem_id_make().  Afterwards the key's
+ * text is binary.
+ *
+ * IDEM_OK, or IDEM_E_NOMEM when OpenSSL fails; the key is then unchanged.
+ */
+IDEM_API int idem_key_add_namespace(struct idem_key *key, struct idem_bytes space,
+                                    const struct idem_body *body) IDEM_MUST_CHECK;
 
 /*
  * Writes a whole English sentence for a fault that names the rule it breaks ("The

@@ -74,6 +74,13 @@ IDEM_API int idem_response_decode(struct idem_bytes record,
                                   struct idem_response *ret_response) IDEM_MUST_CHECK;
 
 /*
+ * Tells whether a decoded record has a route: its execution passed internal redirects in a gateway.  Only
+ * those locations can tell whether a caller may see the response, so a program must not replay any part of
+ * it.  Answer outcome-unknown instead.
+ */
+IDEM_API bool idem_response_has_route(const struct idem_response *record) IDEM_MUST_CHECK;
+
+/*
  * The next field of a decoded run.  Begin with a copy of field_run or
  * trailer_run.  False: there is none.
  */

@@ -44,6 +44,7 @@ enum idem_status {
 	IDEM_E_LOST = -10,       /* a claim is its owner's no more; nothing was written */
 	IDEM_E_FORKED = -11,     /* it was opened before fork(), by the parent; nothing was done */
 	IDEM_E_ENCRYPTED = -12,  /* it is not possible with encrypted records; nothing was done */
+	IDEM_E_ROUTED = -13,     /* only a gateway may replay this record: see idem_response_has_route() */
 };
 
 /*

@@ -24,9 +24,6 @@
  */
 #define NGX_HTTP_IDEMPOTENCY_JSON_MAX  (1024 * 1024)
 
-/* of one key */
-#define NGX_HTTP_IDEMPOTENCY_PARTS_MAX  8
-
 
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_REJECT = 0,

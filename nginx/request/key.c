@@ -184,7 +184,7 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
     struct idem_key *key, ngx_http_idempotency_finding_t *found)
 {
     ngx_int_t            rc;
-    ngx_str_t            value[NGX_HTTP_IDEMPOTENCY_PARTS_MAX];
+    ngx_str_t            value[IDEM_KEY_PARTS_MAX];
     ngx_uint_t           i, absent, first_absent;
     enum idem_key_fault  fault;
 
@@ -243,49 +243,29 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
 }
 
 
-/* The last part is the id proper: rules other than the default apply to it. */
-
 static ngx_int_t
 ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_part_t *part, ngx_str_t *value, struct idem_key *key,
     ngx_http_idempotency_finding_t *found)
 {
-    ngx_uint_t           i, last;
-    struct idem_key      id;
-    struct idem_bytes    bytes[NGX_HTTP_IDEMPOTENCY_PARTS_MAX];
-    enum idem_key_fault  fault;
+    int                rc;
+    ngx_uint_t         i;
+    struct idem_bytes  bytes[IDEM_KEY_PARTS_MAX];
 
     for (i = 0; i < part->count; i++) {
-
-        if (value[i].len == 0) {
-            return ngx_http_idempotency_decline(found,
-                       NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
-                       "A part of the key is empty.");
-        }
-
         bytes[i] = ngx_http_idempotency_bytes(&value[i]);
     }
 
-    last = part->count - 1;
+    rc = idem_key_from_parts(&conf->key_rules, bytes, part->count,
+                             part[part->count - 1].expression != NULL, key,
+                             found->text, sizeof(found->text));
 
-    fault = ngx_http_idempotency_parse_part(conf, &part[last], &value[last],
-                                            &id);
-
-    if (fault == IDEM_KEY_OK) {
-        bytes[last].data = id.text;
-        bytes[last].len = id.len;
-
-    } else if (fault == IDEM_KEY_EMPTY
-               || conf->key_format != IDEM_KEY_ANY
-               || conf->key_min > 1 || conf->key_max < IDEM_KEY_MAX
-               || (conf->key_syntax == IDEM_KEY_STRICT
-                   && part[last].expression))
-    {
-        return ngx_http_idempotency_key_invalid(conf, found, fault);
+    if (rc == IDEM_E_INVALID) {
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                                        IDEM_PROBLEM_KEY_INVALID, found->text);
     }
 
-    return (idem_key_join(bytes, part->count, key) == IDEM_OK) ? NGX_OK
-                                                               : NGX_ERROR;
+    return (rc == IDEM_OK) ? NGX_OK : NGX_ERROR;
 }
 
 

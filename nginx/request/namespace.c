@@ -5,7 +5,6 @@
 
 
 #include "request.h"
-#include "../../src/engine/namespace.h"
 
 
 /* Changes the key.  NGX_AGAIN: that needs the body, which is not read yet. */

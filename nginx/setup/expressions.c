@@ -61,10 +61,10 @@ ngx_http_idempotency_set_key(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
             continue;
         }
 
-        if (++first->count > NGX_HTTP_IDEMPOTENCY_PARTS_MAX) {
+        if (++first->count > IDEM_KEY_PARTS_MAX) {
             return ngx_http_idempotency_invalid(cf, &value[i],
                        "a key has at most %d parts",
-                       NGX_HTTP_IDEMPOTENCY_PARTS_MAX);
+                       IDEM_KEY_PARTS_MAX);
         }
 
         if (ngx_http_idempotency_set_part(cf, cmd, &value[i], part)

@@ -16,6 +16,7 @@ struct idem_call {
 	struct idem_guard *guard;
 	struct idem_request request; /* its label points to the copy below */
 	struct idem_former_fingerprints former;
+	enum idem_trust trust;
 	enum settling settling;
 	void *record; /* of a response; the guard takes it over */
 	size_t record_len;
@@ -28,13 +29,13 @@ struct idem_call {
 	/* What came of the errand; written before it ends. */
 	int status;
 	enum idem_verdict verdict;
-	bool key_used, lease_expired;
+	bool key_used, met_other_trust, lease_expired;
 	uint32_t attempt;
 	uint64_t lease_left_ms;
 	unsigned schema_version;
 	struct idem_claim claim;
-	int claim_status;        /* IDEM_OK: claim is set */
-	struct idem_bytes found; /* the guard's, as long as that lives */
+	int claim_status;       /* IDEM_OK: claim is set */
+	struct idem_cell found; /* its payload belongs to the guard */
 
 	char label[]; /* the request's */
 };
@@ -78,13 +79,14 @@ decided(struct idem_guard *guard, void *host)
 		end(call, status, IDEM_UNDECIDED);
 		return;
 	}
+	call->met_other_trust = idem_guard_met_other_trust(guard);
 	call->schema_version = idem_postgres_schema_version(call->idem->env.store);
 	call->claim_status = idem_guard_claimed(guard, &call->claim);
 	if (idem_guard_verdict(guard) == IDEM_EXECUTE)
 		call->attempt = idem_guard_attempt(guard);
 	call->lease_left_ms = idem_guard_lease_left_ms(guard);
 	if (idem_guard_verdict(guard) == IDEM_REPLAY)
-		call->found = idem_guard_found(guard)->payload;
+		call->found = *idem_guard_found(guard);
 	end(call, IDEM_OK, idem_guard_verdict(guard));
 }
 
@@ -96,7 +98,7 @@ settled(struct idem_guard *guard, void *host)
 	enum idem_verdict verdict = status == IDEM_OK ? idem_guard_settled_verdict(guard) : IDEM_EXECUTE;
 
 	if (verdict == IDEM_REPLAY)
-		call->found = idem_guard_found(guard)->payload;
+		call->found = *idem_guard_found(guard);
 	/* A retry may have taken the key over, and the store cannot say. */
 	call->lease_expired = status != IDEM_OK && idem_guard_lease_is_over(guard);
 	if (call->lease_expired && call->idem->policy.retry_in_doubt)
@@ -133,6 +135,7 @@ begin(struct errand *errand)
 		return;
 	}
 	idem_guard_set_former(call->guard, &call->former);
+	idem_guard_set_trust(call->guard, call->trust, call->trust);
 	if (idem_guard_begin(call->guard) == IDEM_OK)
 		decided(call->guard, call);
 }
@@ -264,6 +267,23 @@ idem_begin_async(struct idem *idem, const struct idem_request *request, idem_tol
 	return rc == IDEM_OK ? idem_call_begin_async(*ret_call, told, data) : rc;
 }
 
+int
+idem_call_set_trust(struct idem_call *call, enum idem_trust trust)
+{
+	if (!idem_handle_is_ours(call->idem))
+		return IDEM_E_FORKED;
+	if (call->errand.run != NULL || (unsigned)trust > IDEM_TRUST_SUSPECT)
+		return IDEM_E_INVALID;
+	call->trust = trust;
+	return IDEM_OK;
+}
+
+bool
+idem_call_met_other_trust(const struct idem_call *call)
+{
+	return call->met_other_trust;
+}
+
 bool
 idem_call_key_used(const struct idem_call *call)
 {
@@ -291,9 +311,22 @@ idem_call_lease_left_ms(const struct idem_call *call)
 int
 idem_call_response(const struct idem_call *call, struct idem_response *ret_response)
 {
-	if (call->verdict != IDEM_REPLAY)
-		return IDEM_E_INVALID;
-	return idem_response_decode(call->found, ret_response);
+	struct idem_response response;
+	int rc = call->verdict == IDEM_REPLAY ? idem_response_decode(call->found.payload, &response)
+	                                      : IDEM_E_INVALID;
+
+	if (rc != IDEM_OK)
+		return rc;
+	if (idem_response_has_route(&response))
+		return IDEM_E_ROUTED;
+	*ret_response = response;
+	return IDEM_OK;
+}
+
+bool
+idem_call_is_correctable(const struct idem_call *call)
+{
+	return call->verdict == IDEM_REPLAY && idem_cell_is_correctable(&call->found);
 }
 
 bool

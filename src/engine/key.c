@@ -261,6 +261,71 @@ idem_key_join(const struct idem_bytes *parts, size_t count, struct idem_key *ret
 	return IDEM_OK;
 }
 
+static bool
+has_own_rules(const struct idem_key_rules *rules, bool is_field)
+{
+	return rules->format != IDEM_KEY_ANY || rules->min_len > 1 || rules->max_len < IDEM_KEY_MAX ||
+	       (is_field && rules->syntax == IDEM_KEY_STRICT);
+}
+
+static int
+refuse_parts(const char *sentence, char *why, size_t cap)
+{
+	(void)snprintf(why, cap, "%s", sentence);
+	return IDEM_E_INVALID;
+}
+
+int
+idem_key_from_parts(const struct idem_key_rules *rules, const struct idem_bytes *parts, size_t count,
+                    bool last_is_field, struct idem_key *ret_key, char *why, size_t cap)
+{
+	struct idem_bytes values[IDEM_KEY_PARTS_MAX];
+	struct idem_key last, *id = count == 1 ? ret_key : &last;
+	enum idem_key_fault fault;
+
+	if (count == 0 || count > IDEM_KEY_PARTS_MAX)
+		return refuse_parts("A key has 1 to 8 parts.", why, cap);
+	for (size_t i = 0; i < count; i++) {
+		if (count > 1 && parts[i].len == 0)
+			return refuse_parts("A part of the key is empty.", why, cap);
+		values[i] = parts[i];
+	}
+	fault = last_is_field ? idem_key_parse(rules, parts[count - 1], id)
+	                      : idem_key_from_text(rules, parts[count - 1], id);
+	if (fault == IDEM_KEY_OK) {
+		values[count - 1] = (struct idem_bytes){id->text, id->len};
+	} else if (count == 1 || fault == IDEM_KEY_EMPTY || has_own_rules(rules, last_is_field)) {
+		(void)idem_key_fault_text(fault, rules, why, cap);
+		return IDEM_E_INVALID;
+	}
+	return count == 1 ? IDEM_OK : idem_key_join(values, count, ret_key);
+}
+
+/* Stored ids depend on this format.  The scope's half of an id stays, so a caller's keys stay together. */
+int
+idem_key_add_namespace(struct idem_key *key, struct idem_bytes space, const struct idem_body *body)
+{
+	static const char mark[] = "\nnamespace\n"; /* no client's key has a line feed */
+	uint8_t both[IDEM_FINGERPRINT_LEN + IDEM_KEY_MAX];
+	struct idem_fingerprint digest;
+	int rc;
+
+	if (space.len == 0 && body == NULL)
+		return IDEM_OK;
+	rc = idem_fingerprint_make(space, body, &digest);
+	if (rc != IDEM_OK)
+		return rc;
+	memcpy(both, digest.b, sizeof digest.b);
+	memcpy(both + sizeof digest.b, key->text, key->len);
+	rc = idem_fingerprint_make((struct idem_bytes){both, sizeof digest.b + key->len}, NULL, &digest);
+	if (rc != IDEM_OK)
+		return rc;
+	memcpy(key->text, mark, sizeof mark - 1);
+	memcpy(key->text + sizeof mark - 1, digest.b, sizeof digest.b);
+	key->len = sizeof mark - 1 + sizeof digest.b;
+	return IDEM_OK;
+}
+
 /* ---- ids ---- */
 
 #define HALF_LEN (IDEM_ID_LEN / 2)

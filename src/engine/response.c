@@ -21,6 +21,7 @@
 #include <idem/response.h>
 #include <idem/store.h>
 
+#include "../http/flags.h"
 #include "ascii.h"
 
 #define VERSION 1
@@ -286,6 +287,19 @@ idem_response_field_left_out(struct idem_bytes name)
 
 	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
 		if (idem_ascii_is(name, names[i]))
+			return true;
+	return false;
+}
+
+/* The flag alone is no proof, because programs may use host_flags as they like. */
+bool
+idem_response_has_route(const struct idem_response *record)
+{
+	struct idem_bytes run = record->field_run;
+	struct idem_field field;
+
+	while ((record->host_flags & IDEM_RECORD_ROUTED) != 0 && idem_response_next(&run, &field))
+		if (idem_ascii_is(field.name, "idempotency-outcome"))
 			return true;
 	return false;
 }

@@ -33,6 +33,8 @@ idem_strerror(int status)
 		return "the handle was opened before fork(): open one in each process";
 	case IDEM_E_ENCRYPTED:
 		return "not possible with records that are encrypted by key_file";
+	case IDEM_E_ROUTED:
+		return "only a gateway may replay this record, because it has internal redirects";
 	default:
 		return "unknown status";
 	}

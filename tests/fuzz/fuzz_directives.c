@@ -86,7 +86,7 @@ static void
 require_key(const ngx_http_idempotency_key_t *key)
 {
 	for (size_t i = 0; key != NGX_CONF_UNSET_PTR && i < key->nparts; i += key->parts[i].count)
-		require(key->parts[i].count >= 1 && key->parts[i].count <= NGX_HTTP_IDEMPOTENCY_PARTS_MAX &&
+		require(key->parts[i].count >= 1 && key->parts[i].count <= IDEM_KEY_PARTS_MAX &&
 		        i + key->parts[i].count <= key->nparts);
 }
 
