@@ -3,6 +3,15 @@ subdir('stores/server') # linked into each plugin
 subdir('stores/redis')
 subdir('stores/postgres')
 
+# Private, so the shared library leaves them out, and the adapter's shared library has a copy.
+http_sources = files(
+  'http/answer.c',
+  'http/identify.c',
+  'http/next.c',
+  'http/record.c',
+  'http/replay.c',
+)
+
 # Without those that speak to servers.
 core_sources = lmdb_sources + files(
   'calls/call.c',
@@ -72,7 +81,7 @@ shared_sources = files(
 )
 
 # For who compiles all of it otherwise.
-idem_sources = core_sources + shared_sources + server_sources + redis_sources + postgres_sources
+idem_sources = core_sources + http_sources + shared_sources + server_sources + redis_sources + postgres_sources
 
 core_deps = [openssl, jansson, lmdb, threads, cc.find_library('m', required: false)]
 redis_deps = [openssl, ssl, hiredis, threads]
@@ -82,6 +91,7 @@ postgres_deps = [libpq, openssl, threads]
 parts = {}
 foreach name, what : {
     'core': [core_sources, core_deps],
+    'http': [http_sources, []],
     'shared': [shared_sources, [threads]],
     'server': [server_sources, [threads]],
     'redis': [redis_sources, redis_deps],
@@ -96,7 +106,7 @@ endforeach
 
 # The static library has everything in it: for nginx's module, "idem", the tests, and whoever wants one file.
 libidem_static = static_library('idem',
-  link_whole: [parts['core'], parts['shared'], parts['server'], parts['redis'], parts['postgres']],
+  link_whole: [parts['core'], parts['http'], parts['shared'], parts['server'], parts['redis'], parts['postgres']],
   install: true)
 
 # The shared one loads Redis and PostgreSQL when such a store is opened: see plugin.c.

@@ -41,7 +41,7 @@ typedef struct {
     ngx_http_idempotency_result_e    result;   /* BYPASS: it is not refused */
     enum idem_problem_code           code;
     const char                      *detail;   /* NULL: that of the code */
-    char                             text[160];  /* room for a detail */
+    char                             text[IDEM_HTTP_DETAIL_MAX];
 } ngx_http_idempotency_finding_t;
 
 

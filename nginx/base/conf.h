@@ -13,6 +13,8 @@
 
 #include <idem/idem.h>
 
+#include "../../src/http/rules.h"
+
 
 #define NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX  63
 
@@ -23,13 +25,6 @@
  * A body longer than this is not looked at as JSON (see idem/fingerprint.h).
  */
 #define NGX_HTTP_IDEMPOTENCY_JSON_MAX  (1024 * 1024)
-
-
-typedef enum {
-    NGX_HTTP_IDEMPOTENCY_REJECT = 0,
-    NGX_HTTP_IDEMPOTENCY_RETRY,
-    NGX_HTTP_IDEMPOTENCY_ASK
-} ngx_http_idempotency_in_doubt_e;
 
 
 typedef struct ngx_http_idempotency_store_kind_s
@@ -204,7 +199,6 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       key_format;
     ngx_uint_t                       key_min;
     ngx_uint_t                       key_max;
-    struct idem_key_rules            key_rules;
 
     ngx_flag_t                       required;
     ngx_array_t                     *methods;  /* ngx_str_t */
@@ -236,7 +230,6 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_array_t                     *retryable;   /* uint16_t; NULL: not set */
     ngx_array_t                     *unknown;
     ngx_array_t                     *correctable;
-    struct idem_judge_rules          outcomes;
     ngx_http_complex_value_t        *outcome;     /* NULL: none */
     ngx_uint_t                       in_doubt;
     ngx_str_t                        ask;      /* the URI of "ask=" */
@@ -251,6 +244,8 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_array_t                     *hide_headers;      /* ngx_str_t */
     ngx_str_t                        trace_header;      /* empty: none */
     ngx_str_t                        docs_url;
+
+    struct idem_http_rules           rules;    /* made from the above */
 
     const struct contract           *contract; /* NULL: none */
     ngx_http_idempotency_loc_conf_t *plain;    /* this level without it */

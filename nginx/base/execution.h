@@ -71,6 +71,7 @@ typedef struct {
     ngx_http_upstream_t             *upstream; /* the last to get the request */
     ngx_uint_t                       noted;    /* of r->upstream_states */
     ngx_int_t                        failure;  /* its status, if it failed */
+    unsigned                         schema;   /* of the store, if has_claim */
     struct idem_evidence             evidence;
     enum idem_judgement              outcome;
     ngx_array_t                     *route;    /* ngx_str_t, each a hop */
@@ -123,7 +124,6 @@ typedef struct {
 
     /* of the tries */
     unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
-    unsigned    must_finish:1;   /* and the store has schema 3 or later */
     unsigned    paused:1;        /* r->aio is ours */
     unsigned    redirected:1;    /* the last hop has not reached a handler */
     unsigned    scripted:1;      /* it has passed an "if" */

@@ -6,9 +6,6 @@
 #include "flow.h"
 
 
-static ngx_int_t ngx_http_idempotency_answer(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
-    const struct idem_problem *problem);
 static void ngx_http_idempotency_log_answer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem);
 
@@ -31,12 +28,9 @@ ngx_http_idempotency_refuse(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
     enum idem_problem_code code, const char *detail)
 {
-    struct idem_problem  problem = { .code = code };
+    struct idem_problem  problem;
 
-    if (detail) {
-        problem.detail.data = detail;
-        problem.detail.len = ngx_strlen(detail);
-    }
+    (void) idem_http_refuse(code, detail, &problem);
 
     return ngx_http_idempotency_answer(r, ctx, result, &problem);
 }
@@ -47,7 +41,7 @@ ngx_http_idempotency_refuse(ngx_http_request_t *r,
  * is logged.
  */
 
-static ngx_int_t
+ngx_int_t
 ngx_http_idempotency_answer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
     const struct idem_problem *problem)
@@ -119,64 +113,10 @@ ngx_http_idempotency_log_answer(ngx_http_request_t *r,
 
 
 ngx_int_t
-ngx_http_idempotency_store_failed(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, int status)
-{
-    ngx_uint_t                     level;
-    ngx_http_idempotency_store_t  *store;
-
-    store = ctx->conf->store;
-    level = ngx_http_idempotency_store_log_level(store, status);
-
-    ngx_log_error(level, r->connection->log, 0,
-                  "idempotency store \"%V\" failed a claim: %s",
-                  &store->name, idem_strerror(status));
-
-    /* a key that is known to be running, done or in doubt never passes */
-
-    if (ctx->conf->store_error_pass
-        && !(ctx->guard && idem_guard_key_used(ctx->guard)))
-    {
-        return ngx_http_idempotency_pass(ctx,
-                                         NGX_HTTP_IDEMPOTENCY_STORE_ERROR);
-    }
-
-    return ngx_http_idempotency_refuse(r, ctx,
-                                       NGX_HTTP_IDEMPOTENCY_STORE_ERROR,
-                                       IDEM_PROBLEM_STORE_UNAVAILABLE, NULL);
-}
-
-
-ngx_int_t
 ngx_http_idempotency_replay(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
-    ngx_chain_t          *out;
-    struct idem_problem   problem;
-
-    switch (ngx_http_idempotency_adapt_record(r, ctx, response)) {
-
-    case NGX_OK:
-        break;
-
-    case NGX_DECLINED:
-        return ngx_http_idempotency_refuse(r, ctx,
-                   NGX_HTTP_IDEMPOTENCY_IN_DOUBT, IDEM_PROBLEM_OUTCOME_UNKNOWN,
-                   "The first call with this key ended without a result. Find "
-                   "out by other means whether it was executed.");
-
-    default:
-        ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ANSWERED);
-        return NGX_HTTP_INTERNAL_SERVER_ERROR;
-    }
-
-    if (!response->body_kept) {
-        ngx_http_idempotency_not_kept(r, ctx, response, &problem);
-
-        return ngx_http_idempotency_answer(r, ctx,
-                                           NGX_HTTP_IDEMPOTENCY_NOT_KEPT,
-                                           &problem);
-    }
+    ngx_chain_t  *out;
 
     if (ctx->conf->observe) {
         ngx_log_error(NGX_LOG_INFO, r->connection->log, 0,

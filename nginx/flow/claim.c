@@ -210,9 +210,8 @@ ngx_http_idempotency_repeated(ngx_http_request_t *r,
 
     } else if (ctx->peek->cell.state == IDEM_ABSENT) {
         rc = ngx_http_idempotency_refuse(r, ctx, NGX_HTTP_IDEMPOTENCY_INVALID,
-                 IDEM_PROBLEM_KEY_INVALID,
-                 "The field that carries the key repeats itself after a "
-                 "comma, as if it was sent twice. Send it once, or in quotes.");
+                                         IDEM_PROBLEM_KEY_INVALID,
+                                         idem_http_key_joined);
 
     } else {
         ctx->repeated = 0;
@@ -249,7 +248,7 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     request.policy.ttl_ms = ctx->outer ? NGX_HTTP_IDEMPOTENCY_NESTED_TTL
                                        : conf->ttl;
     request.policy.retry_in_doubt =
-                              (conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY);
+                              (conf->in_doubt == IDEM_HTTP_DOUBT_RETRY);
     request.wait_ms = 0;
     request.label = ngx_http_idempotency_bytes(&ctx->label);
 

@@ -24,8 +24,9 @@ ngx_int_t ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
 ngx_int_t ngx_http_idempotency_refuse(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
     enum idem_problem_code code, const char *detail);
-ngx_int_t ngx_http_idempotency_store_failed(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, int status);
+ngx_int_t ngx_http_idempotency_answer(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    const struct idem_problem *problem);
 ngx_int_t ngx_http_idempotency_replay(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 
@@ -46,6 +47,8 @@ void ngx_http_idempotency_follow_verdict(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_resume(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_int_t rc);
+ngx_int_t ngx_http_idempotency_store_failed(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, int status);
 ngx_int_t ngx_http_idempotency_found_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_park(ngx_http_request_t *r);

@@ -8,12 +8,12 @@
 
 static ngx_int_t ngx_http_idempotency_decide(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_follow(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_claim *claim);
 static ngx_int_t ngx_http_idempotency_execute(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_retrace(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *record);
-static ngx_int_t ngx_http_idempotency_mismatch(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_start_ask(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_await_ask(ngx_http_request_t *r);
@@ -62,10 +62,15 @@ static ngx_int_t
 ngx_http_idempotency_decide(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    int         status;
-    ngx_uint_t  waited;
+    struct idem_http_claim  claim = {
+        .status = idem_guard_status(ctx->guard),
+        .verdict = idem_guard_verdict(ctx->guard),
+        .may_wait = !ctx->waiting && ctx->conf->wait && !ctx->conf->observe,
+        .may_ask = ngx_http_idempotency_may_ask(ctx),
+        .offered_body = ctx->ask && idem_http_is_kept(ctx->ask->outcome)
+                        && ctx->ask->body == NGX_HTTP_IDEMPOTENCY_KEPT
+    };
 
-    waited = ctx->waiting;
     ngx_http_idempotency_waiter_remove(ctx);
 
     ctx->wait_time = (ngx_msec_t) idem_guard_waited_ms(ctx->guard);
@@ -75,58 +80,101 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
 
     ctx->id = *idem_guard_found_id(ctx->guard);
 
-    status = idem_guard_status(ctx->guard);
-
-    if (status == IDEM_E_FULL && ctx->ask
-        && ngx_http_idempotency_is_kept(ctx->ask->outcome)
-        && ctx->ask->body == NGX_HTTP_IDEMPOTENCY_KEPT)
+    if (claim.status == IDEM_OK
+        && (claim.verdict == IDEM_REPLAY || claim.verdict == IDEM_MISMATCH))
     {
-        /* there may be room for the fact that there was a response */
-
-        ctx->ask->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;
-
-        return ngx_http_idempotency_ask_keep(r, ctx);
+        ngx_http_idempotency_watch_tenants(r, ctx);
     }
 
-    if (status != IDEM_OK) {
-        return ngx_http_idempotency_store_failed(r, ctx, status);
+    return ngx_http_idempotency_follow(r, ctx, &claim);
+}
+
+
+/* The store has failed before the claim could begin. */
+
+ngx_int_t
+ngx_http_idempotency_store_failed(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, int status)
+{
+    struct idem_http_claim  claim = { .status = status };
+
+    return ngx_http_idempotency_follow(r, ctx, &claim);
+}
+
+
+/* Completes the facts of a claim, and takes the step that the rules name. */
+
+static ngx_int_t
+ngx_http_idempotency_follow(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_claim *claim)
+{
+    ngx_uint_t                     level;
+    enum idem_http_step            step;
+    struct idem_problem            problem;
+    ngx_http_idempotency_result_e  result;
+
+    if (claim->status != IDEM_OK) {
+        result = NGX_HTTP_IDEMPOTENCY_STORE_ERROR;
+        claim->key_used = ctx->guard && idem_guard_key_used(ctx->guard);
+
+    } else if (claim->verdict == IDEM_MISMATCH) {
+        result = NGX_HTTP_IDEMPOTENCY_MISMATCH;
+        claim->met_other_trust = idem_guard_met_other_trust(ctx->guard);
+        claim->json_too_long = ctx->conf->body.mode == IDEM_BODY_JSON
+                               && ngx_http_idempotency_body_too_long(r);
+
+    } else {
+        result = (claim->verdict == IDEM_IN_PROGRESS)
+                 ? NGX_HTTP_IDEMPOTENCY_IN_PROGRESS
+                 : NGX_HTTP_IDEMPOTENCY_IN_DOUBT;
     }
 
-    switch (idem_guard_verdict(ctx->guard)) {
+    step = idem_http_follow_claim(&ctx->conf->rules, claim, &problem);
 
-    case IDEM_EXECUTE:
+    if (claim->met_other_trust) {
+        ngx_http_idempotency_warn(r, ctx->conf->watch,
+                                  NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES);
+    }
+
+    if (claim->status != IDEM_OK && step != IDEM_HTTP_DROP_BODY) {
+        level = ngx_http_idempotency_store_log_level(ctx->conf->store,
+                                                     claim->status);
+
+        ngx_log_error(level, r->connection->log, 0,
+                      "idempotency store \"%V\" failed a claim: %s",
+                      &ctx->conf->store->name, idem_strerror(claim->status));
+    }
+
+    switch (step) {
+
+    case IDEM_HTTP_EXECUTE:
         return ngx_http_idempotency_execute(r, ctx);
 
-    case IDEM_REPLAY:
-        ngx_http_idempotency_watch_tenants(r, ctx);
+    case IDEM_HTTP_SEND_RECORD:
         return ngx_http_idempotency_found_record(r, ctx);
 
-    case IDEM_IN_PROGRESS:
+    case IDEM_HTTP_WAIT:
 
-        if (!waited && ctx->conf->wait && !ctx->conf->observe
-            && ngx_http_idempotency_waiter_add(ctx) == NGX_OK)
-        {
-            return ngx_http_idempotency_claim_again(r, ctx,
+        if (ngx_http_idempotency_waiter_add(ctx) != NGX_OK) {
+            claim->may_wait = 0;
+            return ngx_http_idempotency_follow(r, ctx, claim);
+        }
+
+        return ngx_http_idempotency_claim_again(r, ctx,
                                idem_guard_await(ctx->guard, ctx->conf->wait));
-        }
 
-        return ngx_http_idempotency_refuse(r, ctx,
-                                           NGX_HTTP_IDEMPOTENCY_IN_PROGRESS,
-                                           IDEM_PROBLEM_IN_PROGRESS, NULL);
+    case IDEM_HTTP_ASK:
+        return ngx_http_idempotency_start_ask(r, ctx);
 
-    case IDEM_MISMATCH:
-        ngx_http_idempotency_watch_tenants(r, ctx);
-        return ngx_http_idempotency_mismatch(r, ctx);
+    case IDEM_HTTP_DROP_BODY:
+        ctx->ask->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;
+        return ngx_http_idempotency_ask_keep(r, ctx);
 
-    case IDEM_IN_DOUBT:
+    case IDEM_HTTP_PASS:
+        return ngx_http_idempotency_pass(ctx, result);
 
-        if (ngx_http_idempotency_may_ask(ctx)) {
-            return ngx_http_idempotency_start_ask(r, ctx);
-        }
-
-        return ngx_http_idempotency_refuse(r, ctx,
-                                           NGX_HTTP_IDEMPOTENCY_IN_DOUBT,
-                                           IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL);
+    case IDEM_HTTP_ANSWER:
+        return ngx_http_idempotency_answer(r, ctx, result, &problem);
 
     default:
         ngx_log_error(NGX_LOG_ALERT, r->connection->log, 0,
@@ -173,29 +221,52 @@ ngx_int_t
 ngx_http_idempotency_found_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
+    int                   status;
     ngx_int_t             rc;
-    struct idem_response  response;
+    struct idem_problem   problem;
+    struct idem_response  record;
 
-    if (ngx_http_idempotency_read_record(r, ctx, &response) != IDEM_OK) {
-        return ngx_http_idempotency_refuse(r, ctx,
-                                           NGX_HTTP_IDEMPOTENCY_STORE_ERROR,
-                                           IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL);
+    status = ngx_http_idempotency_read_record(r, ctx, &record);
+
+    if (status == IDEM_OK) {
+        rc = ctx->conf->observe ? NGX_DECLINED
+                                : ngx_http_idempotency_retrace(r, ctx, &record);
+        if (rc != NGX_DECLINED) {
+            return rc;
+        }
+
+        rc = ngx_http_idempotency_adapt_record(r, ctx, &record);
+
+        if (rc == NGX_DECLINED) {
+            return ngx_http_idempotency_refuse(r, ctx,
+                   NGX_HTTP_IDEMPOTENCY_IN_DOUBT, IDEM_PROBLEM_OUTCOME_UNKNOWN,
+                   "The first call with this key ended without a result. Find "
+                   "out by other means whether it was executed.");
+        }
+
+        if (rc != NGX_OK) {
+            ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ANSWERED);
+            return NGX_HTTP_INTERNAL_SERVER_ERROR;
+        }
     }
 
-    rc = ctx->conf->observe ? NGX_DECLINED
-                            : ngx_http_idempotency_retrace(r, ctx, &response);
-    if (rc != NGX_DECLINED) {
-        return rc;
-    }
-
-    if (!response.body_kept
-        && (response.host_flags & NGX_HTTP_IDEMPOTENCY_UNPROVEN)
-        && ngx_http_idempotency_may_ask(ctx))
+    switch (idem_http_plan_replay(status, &record,
+                                  ngx_http_idempotency_may_ask(ctx), &problem))
     {
-        return ngx_http_idempotency_start_ask(r, ctx);
-    }
+    case IDEM_HTTP_SEND_RECORD:
+        return ngx_http_idempotency_replay(r, ctx, &record);
 
-    return ngx_http_idempotency_replay(r, ctx, &response);
+    case IDEM_HTTP_ASK:
+        return ngx_http_idempotency_start_ask(r, ctx);
+
+    default:
+        ngx_http_idempotency_log_encrypted(r, ctx);
+
+        return ngx_http_idempotency_answer(r, ctx,
+                         (status == IDEM_OK) ? NGX_HTTP_IDEMPOTENCY_NOT_KEPT
+                                             : NGX_HTTP_IDEMPOTENCY_STORE_ERROR,
+                         &problem);
+    }
 }
 
 
@@ -256,39 +327,8 @@ ngx_http_idempotency_retrace(ngx_http_request_t *r,
                       "and keep the old scope as \"idempotency_former_scope\"");
     }
 
-    return ngx_http_idempotency_mismatch(r, ctx);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_mismatch(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx)
-{
-    char  *detail;
-
-    if (idem_guard_met_other_trust(ctx->guard)) {
-        ngx_http_idempotency_warn(r, ctx->conf->watch,
-                                  NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES);
-
-        /* it may be a retry, and "key-reused" would ask for a new key */
-
-        return ngx_http_idempotency_refuse(r, ctx,
-                                           NGX_HTTP_IDEMPOTENCY_MISMATCH,
-                                           IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL);
-    }
-
-    detail = NULL;
-
-    if (ctx->conf->body.mode == IDEM_BODY_JSON
-        && ngx_http_idempotency_body_too_long(r))
-    {
-        detail = "This key was used before for a different request. A body "
-                 "above 1 MB is not read as JSON: a retry must repeat it byte "
-                 "for byte.";
-    }
-
-    return ngx_http_idempotency_refuse(r, ctx, NGX_HTTP_IDEMPOTENCY_MISMATCH,
-                                       IDEM_PROBLEM_KEY_REUSED, detail);
+    return ngx_http_idempotency_follow(r, ctx,
+                        &(struct idem_http_claim) { .verdict = IDEM_MISMATCH });
 }
 
 
@@ -339,7 +379,7 @@ ngx_http_idempotency_ask_answered(ngx_http_request_t *r,
 
     status = ctx->ask->request->headers_out.status;
 
-    answer = ngx_http_idempotency_is_kept(ctx->ask->outcome)
+    answer = idem_http_is_kept(ctx->ask->outcome)
              ? NGX_HTTP_IDEMPOTENCY_ASK_DONE
              : (ctx->ask->outcome == IDEM_JUDGED_NOT_EXECUTED)
                ? NGX_HTTP_IDEMPOTENCY_ASK_NEVER

@@ -77,7 +77,7 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
         return conf->scope_required;
 
     case IDEM_PROBLEM_OUTCOME_UNKNOWN:
-        return conf->in_doubt != NGX_HTTP_IDEMPOTENCY_RETRY;
+        return conf->in_doubt != IDEM_HTTP_DOUBT_RETRY;
 
     case IDEM_PROBLEM_TOKEN_INVALID:
     case IDEM_PROBLEM_TOKEN_KEY_UNKNOWN:

@@ -185,7 +185,7 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
                                          1);
     ngx_http_idempotency_print(text, "%s.\n<li>Statuses after which a "
                                "corrected request may reuse the key: ",
-                               conf->outcomes.trust_retry_after
+                               conf->rules.outcomes.trust_retry_after
                                ? ", and 503 with <code>Retry-After</code>"
                                : "");
     ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED, 1);
@@ -197,9 +197,9 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
                                "stays unknown if a later attempt gets an error "
                                "with <code>Retry-After</code>. While it is "
                                "unknown, %s.</p>\n",
-                               conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY
+                               conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
                                ? "a retry is executed again"
-                               : conf->in_doubt == NGX_HTTP_IDEMPOTENCY_ASK
+                               : conf->in_doubt == IDEM_HTTP_DOUBT_ASK
                                ? "each retry makes the service check what "
                                  "happened. The retry then gets the first "
                                  "response, is executed, or is refused"

@@ -79,14 +79,14 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text, "],\"correctable_statuses\":[");
     ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED, 0);
     ngx_http_idempotency_print(text, "],\"not_kept_with_retry_after\":[%s],",
-                               conf->outcomes.trust_retry_after ? "503" : "");
+                               conf->rules.outcomes.trust_retry_after ? "503" : "");
 
     ngx_http_idempotency_print(text,
                                "\"in_doubt\":\"%s\",\"store_error\":\"%s\","
                                "\"max_response_bytes\":%uz,\"problems\":[",
-                               conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY
+                               conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
                                ? "retry"
-                               : conf->in_doubt == NGX_HTTP_IDEMPOTENCY_ASK
+                               : conf->in_doubt == IDEM_HTTP_DOUBT_ASK
                                ? "ask" : "reject",
                                conf->store_error_pass ? "pass" : "fail",
                                conf->max_response);

@@ -53,7 +53,7 @@ static ngx_str_t  ngx_http_idempotency_ask_omitted[] = {
 ngx_uint_t
 ngx_http_idempotency_may_ask(ngx_http_idempotency_ctx_t *ctx)
 {
-    return ctx->conf->in_doubt == NGX_HTTP_IDEMPOTENCY_ASK
+    return ctx->conf->in_doubt == IDEM_HTTP_DOUBT_ASK
            && !ctx->conf->observe && !ctx->refused && ctx->ask == NULL;
 }
 

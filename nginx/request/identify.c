@@ -161,8 +161,6 @@ ngx_http_idempotency_make_id(ngx_http_idempotency_ctx_t *ctx, ngx_str_t scope,
 }
 
 
-/* One that is too long is cut, at the end of a character of UTF-8. */
-
 ngx_int_t
 ngx_http_idempotency_label(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
@@ -177,15 +175,8 @@ ngx_http_idempotency_label(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    if (ctx->label.len <= IDEM_LABEL_MAX) {
-        return NGX_OK;
-    }
-
-    ctx->label.len = IDEM_LABEL_MAX;
-
-    while (ctx->label.len && (ctx->label.data[ctx->label.len] & 0xc0) == 0x80) {
-        ctx->label.len--;
-    }
+    ctx->label.len =
+                  idem_http_cut_label(ngx_http_idempotency_bytes(&ctx->label));
 
     return NGX_OK;
 }

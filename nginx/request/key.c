@@ -256,7 +256,7 @@ ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
         bytes[i] = ngx_http_idempotency_bytes(&value[i]);
     }
 
-    rc = idem_key_from_parts(&conf->key_rules, bytes, part->count,
+    rc = idem_key_from_parts(&conf->rules.key, bytes, part->count,
                              part[part->count - 1].expression != NULL, key,
                              found->text, sizeof(found->text));
 
@@ -289,8 +289,8 @@ ngx_http_idempotency_parse_part(ngx_http_idempotency_loc_conf_t *conf,
 
     bytes = ngx_http_idempotency_bytes(value);
 
-    return part->expression ? idem_key_parse(&conf->key_rules, bytes, key)
-                            : idem_key_from_text(&conf->key_rules, bytes, key);
+    return part->expression ? idem_key_parse(&conf->rules.key, bytes, key)
+                            : idem_key_from_text(&conf->rules.key, bytes, key);
 }
 
 
@@ -328,7 +328,7 @@ static ngx_int_t
 ngx_http_idempotency_key_invalid(ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_finding_t *found, enum idem_key_fault fault)
 {
-    (void) idem_key_fault_text(fault, &conf->key_rules, found->text,
+    (void) idem_key_fault_text(fault, &conf->rules.key, found->text,
                                sizeof(found->text));
 
     return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,

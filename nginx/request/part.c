@@ -90,8 +90,7 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
 
             return ngx_http_idempotency_decline(found,
                        NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
-                       "The field that carries the key was sent more than "
-                       "once. Send it in one field line.");
+                       idem_http_key_sent_twice);
         }
 
         fields += n;

@@ -293,7 +293,7 @@ static ngx_uint_t
 ngx_http_idempotency_resends_wanted(ngx_http_idempotency_exec_t *ex,
     ngx_http_upstream_t *u)
 {
-    return ex->conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY
+    return ex->conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
            || (u->conf->next_upstream & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT);
 }
 
@@ -304,13 +304,17 @@ static ngx_int_t
 ngx_http_idempotency_refuse_resend(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
 {
+    struct idem_http_ending  ending;
+
     ngx_http_idempotency_log_resend(r);
 
     r->error_page = 1;
     ex->error_page = 0;
 
+    ending = ngx_http_idempotency_describe_ending(ex);
+
     if (ex->state == NGX_HTTP_IDEMPOTENCY_DELIVERING && !r->filter_finalize
-        && ngx_http_idempotency_doubt_is_final(ex))
+        && idem_http_doubt_is_final(&ex->conf->rules, &ending))
     {
         return ngx_http_idempotency_replace_by_problem(ex,
                                               IDEM_PROBLEM_OUTCOME_UNKNOWN);
@@ -353,7 +357,7 @@ ngx_http_idempotency_log_second_backend(ngx_http_request_t *r,
     last = ex->evidence;
     last.earlier_doubt = 0;
 
-    if (idem_judge(&ex->conf->outcomes, &last) != IDEM_JUDGED_EXECUTED
+    if (idem_judge(&ex->conf->rules.outcomes, &last) != IDEM_JUDGED_EXECUTED
         || !ngx_http_idempotency_log_due(&logged))
     {
         return;
@@ -486,7 +490,7 @@ ngx_http_idempotency_finalize_request(ngx_http_request_t *r, ngx_int_t rc)
     last = ex->evidence;
     last.earlier_doubt = 0;
 
-    outcome = idem_judge(&ex->conf->outcomes, &last);
+    outcome = idem_judge(&ex->conf->rules.outcomes, &last);
 
     /* an intercepted 404 or 302 routes a request; a 500 may follow its work */
 

@@ -14,29 +14,23 @@
 static void ngx_http_idempotency_next_try(ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_note_fields(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex, ngx_list_t *fields);
-static enum idem_judgement ngx_http_idempotency_word(ngx_http_request_t *r,
+static void ngx_http_idempotency_log_word(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *word, char *source);
 
 
-/*
- * The backend is given the claim.  Services that were written for schema 2 may
- * commit without idem.finish(), so there a missing record proves nothing.
- */
+/* Notes that the backend is given the claim. */
 
 void
 ngx_http_idempotency_note_claim(ngx_http_idempotency_exec_t *ex)
 {
-    unsigned  version;
-
     if (ex->has_claim) {
         return;
     }
 
-    version = idem_postgres_schema_version(ex->conf->store->env.store);
-
     ex->has_claim = 1;
-    ex->must_finish = (version >= 3);
-    ex->evidence.claim_sent = (version != 2);
+    ex->schema = idem_postgres_schema_version(ex->conf->store->env.store);
+
+    idem_http_note_claim(ex->schema, &ex->evidence);
 }
 
 
@@ -103,7 +97,7 @@ ngx_http_idempotency_next_try(ngx_http_idempotency_exec_t *ex)
 {
     enum idem_judgement  last;
 
-    last = idem_judge(&ex->conf->outcomes, &ex->evidence);
+    last = idem_judge(&ex->conf->rules.outcomes, &ex->evidence);
 
     ex->evidence = (struct idem_evidence) {
         .claim_sent = ex->evidence.claim_sent,
@@ -188,12 +182,8 @@ static void
 ngx_http_idempotency_note_fields(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex, ngx_list_t *fields)
 {
-    ngx_int_t              status;
-    ngx_table_elt_t       *h;
-    enum idem_judgement    word;
-    struct idem_evidence  *e;
-
-    e = &ex->evidence;
+    ngx_table_elt_t    *h;
+    struct idem_field   field;
 
     ngx_http_idempotency_each_field(h, fields) {
 
@@ -201,24 +191,18 @@ ngx_http_idempotency_note_fields(ngx_http_request_t *r,
             continue;
         }
 
-        if (ngx_http_idempotency_key_is(h->key, IDEM_OUTCOME_FIELD)) {
-            word = ngx_http_idempotency_word(r, ex->conf, &h->value,
-                                             IDEM_OUTCOME_FIELD);
-            e->said = idem_judgement_join(e->said, word);
+        field.name = ngx_http_idempotency_bytes(&h->key);
+        field.value = ngx_http_idempotency_bytes(&h->value);
 
-        } else if (ngx_http_idempotency_key_is(h->key,
-                                          NGX_HTTP_IDEMPOTENCY_BODY_FIELD))
+        if (!idem_http_note_field(&ex->conf->rules, field, &ex->evidence)) {
+            ngx_http_idempotency_log_word(r, ex->conf, &h->value,
+                                          IDEM_OUTCOME_FIELD);
+        }
+
+        if (ngx_http_idempotency_key_is(h->key,
+                                        NGX_HTTP_IDEMPOTENCY_BODY_FIELD))
         {
             ex->said_unproven = 1;
-
-        } else if (ngx_http_idempotency_key_is(h->key, "Retry-After")) {
-            e->retry_after = 1;
-
-        } else if (ngx_http_idempotency_key_is(h->key, "grpc-status")) {
-            status = ngx_atoi(h->value.data, h->value.len);
-
-            e->grpc = (status != NGX_ERROR && status < NGX_MAX_INT32_VALUE);
-            e->grpc_status = status;
         }
     }
 }
@@ -237,6 +221,7 @@ ngx_http_idempotency_configured(ngx_http_idempotency_exec_t *ex,
     ngx_str_t                        word;
     ngx_uint_t                       err_status;
     ngx_http_request_t              *r;
+    enum idem_judgement              judgement;
     ngx_http_idempotency_scratch_t   scratch;
 
     r = ex->request;
@@ -258,27 +243,28 @@ ngx_http_idempotency_configured(ngx_http_idempotency_exec_t *ex,
         return IDEM_JUDGED_UNKNOWN;
     }
 
-    return ngx_http_idempotency_word(r, ex->conf, &word,
-                                     "idempotency_outcome");
+    judgement = idem_judgement_parse(ngx_http_idempotency_bytes(&word));
+
+    if (judgement == IDEM_JUDGED_NONE && word.len) {
+        ngx_http_idempotency_log_word(r, ex->conf, &word,
+                                      "idempotency_outcome");
+    }
+
+    return judgement;
 }
 
 
-/* An unknown word counts as none.  A worker logs one for each location. */
+/* Logs an unknown word, once for each location and worker. */
 
-static enum idem_judgement
-ngx_http_idempotency_word(ngx_http_request_t *r,
+static void
+ngx_http_idempotency_log_word(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *word, char *source)
 {
-    u_char               ch, shown[33];
-    ngx_uint_t           i;
-    enum idem_judgement  judgement;
+    u_char      ch, shown[33];
+    ngx_uint_t  i;
 
-    judgement = idem_judgement_parse(ngx_http_idempotency_bytes(word));
-
-    if (judgement != IDEM_JUDGED_NONE || word->len == 0
-        || conf->watch->word_logged)
-    {
-        return judgement;
+    if (conf->watch->word_logged) {
+        return;
     }
 
     conf->watch->word_logged = 1;
@@ -294,6 +280,4 @@ ngx_http_idempotency_word(ngx_http_request_t *r,
                   "idempotency: the word \"%s\" of \"%s\" is ignored, it must "
                   "be \"executed\", \"refused\", \"not-executed\" or "
                   "\"unknown\"", shown, source);
-
-    return IDEM_JUDGED_NONE;
 }

@@ -65,7 +65,7 @@ ngx_http_idempotency_is_recorded(ngx_http_idempotency_ctx_t *ctx)
     }
 
     return ctx->problem == NULL && ex->state >= NGX_HTTP_IDEMPOTENCY_JUDGED
-           && ngx_http_idempotency_is_kept(ex->outcome);
+           && idem_http_is_kept(ex->outcome);
 }
 
 

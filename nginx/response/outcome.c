@@ -33,9 +33,9 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
 
     e->whole = (ex->end != NGX_HTTP_IDEMPOTENCY_CUT);
 
-    ex->outcome = idem_judge(&ex->conf->outcomes, e);
+    ex->outcome = idem_judge(&ex->conf->rules.outcomes, e);
 
-    if (!ngx_http_idempotency_is_kept(ex->outcome)) {
+    if (!idem_http_is_kept(ex->outcome)) {
         return;
     }
 
@@ -61,7 +61,7 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
     }
 
     ex->body = NGX_HTTP_IDEMPOTENCY_MAYBE_CUT;
-    ex->outcome = idem_judge(&ex->conf->outcomes, e);
+    ex->outcome = idem_judge(&ex->conf->rules.outcomes, e);
 }
 
 
@@ -83,7 +83,7 @@ ngx_http_idempotency_page_failed(ngx_http_idempotency_exec_t *ex)
 
     judgement = ngx_http_idempotency_status_means(ex->conf, status);
 
-    return !ngx_http_idempotency_is_kept(judgement);
+    return !idem_http_is_kept(judgement);
 }
 
 
@@ -122,5 +122,5 @@ ngx_http_idempotency_status_means(ngx_http_idempotency_loc_conf_t *conf,
         .sent = 1, .answered = 1, .whole = 1, .status = status
     };
 
-    return idem_judge(&conf->outcomes, &evidence);
+    return idem_judge(&conf->rules.outcomes, &evidence);
 }

@@ -10,12 +10,13 @@
 static ngx_int_t ngx_http_idempotency_keep_problem(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem);
 static ngx_int_t ngx_http_idempotency_document(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t **out);
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_answer *plan,
+    ngx_chain_t **out);
 static ngx_int_t ngx_http_idempotency_render(ngx_http_request_t *r,
     const struct idem_problem *problem, ngx_str_t *body);
 static ngx_int_t ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code,
-    ngx_str_t *docs_url);
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_answer *plan,
+    struct idem_bytes docs_url);
 static ngx_int_t ngx_http_idempotency_challenge(ngx_http_request_t *r,
     ngx_http_idempotency_result_e result);
 static void ngx_http_idempotency_docs_url(ngx_http_request_t *r,
@@ -29,26 +30,21 @@ ngx_http_idempotency_problem(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem,
     ngx_chain_t **out)
 {
-    enum idem_judgement  judgement;
-
-    judgement = idem_judgement_of_problem(problem->code);
+    struct idem_http_answer  plan;
 
     /* a derived key would not guard the outer guard's next execution */
 
-    if (judgement == IDEM_JUDGED_NOT_EXECUTED
-        && (ctx->exec || ctx->ask || ctx->outer))
-    {
-        judgement = IDEM_JUDGED_UNKNOWN;
-    }
+    plan = idem_http_plan_answer(&ctx->conf->rules, problem->code,
+                                 ctx->exec || ctx->ask || ctx->outer);
 
-    if (ngx_http_idempotency_tell_outcome(r, ctx, judgement) != NGX_OK
+    if (ngx_http_idempotency_tell_outcome(r, ctx, plan.outcome) != NGX_OK
         || ngx_http_idempotency_keep_problem(r, ctx, problem) != NGX_OK)
     {
         return NGX_ERROR;
     }
 
     if (!ngx_http_idempotency_is_grpc(r)) {
-        return ngx_http_idempotency_document(r, ctx, out);
+        return ngx_http_idempotency_document(r, ctx, &plan, out);
     }
 
     *out = ngx_http_idempotency_chain(r, NULL, 0);
@@ -104,7 +100,8 @@ ngx_http_idempotency_keep_problem(ngx_http_request_t *r,
 
 static ngx_int_t
 ngx_http_idempotency_document(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_chain_t **out)
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_answer *plan,
+    ngx_chain_t **out)
 {
     char                           *type;
     ngx_int_t                       rc;
@@ -154,7 +151,7 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
         ngx_str_set(&r->headers_out.status_line, "422 Unprocessable Content");
     }
 
-    if (ngx_http_idempotency_problem_headers(r, ctx, full.code, &docs_url)
+    if (ngx_http_idempotency_problem_headers(r, ctx, plan, full.docs_url)
         != NGX_OK)
     {
         return NGX_ERROR;
@@ -187,45 +184,32 @@ ngx_http_idempotency_render(ngx_http_request_t *r,
 
 static ngx_int_t
 ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, enum idem_problem_code code,
-    ngx_str_t *docs_url)
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_answer *plan,
+    struct idem_bytes docs_url)
 {
-    u_char  *p;
+    char               *buf;
+    size_t              i, n;
+    struct idem_field   fields[IDEM_HTTP_ANSWER_FIELDS_MAX];
 
-    if (docs_url->len) {
-
-        p = ngx_pnalloc(r->pool,
-                        docs_url->len + sizeof("<>; rel=\"describedby\""));
-        if (p == NULL) {
-            return NGX_ERROR;
-        }
-
-        ngx_sprintf(p, "<%V>; rel=\"describedby\"%Z", docs_url);
-
-        if (ngx_http_idempotency_add_field(r, "Link", (char *) p) != NGX_OK) {
-            return NGX_ERROR;
-        }
-    }
-
-    if (code == IDEM_PROBLEM_TOKEN_INVALID) {
-        return ngx_http_idempotency_challenge(r, ctx->result);
-    }
-
-    if (code != IDEM_PROBLEM_IN_PROGRESS
-        && code != IDEM_PROBLEM_TOKEN_KEY_UNKNOWN
-        && code != IDEM_PROBLEM_STORE_UNAVAILABLE)
-    {
-        return NGX_OK;
-    }
-
-    p = ngx_pnalloc(r->pool, NGX_TIME_T_LEN + 1);
-    if (p == NULL) {
+    buf = ngx_pnalloc(r->pool, IDEM_HTTP_ANSWER_BUF_LEN + docs_url.len);
+    if (buf == NULL) {
         return NGX_ERROR;
     }
 
-    ngx_sprintf(p, "%M%Z", (ctx->conf->retry_after + 999) / 1000);
+    n = idem_http_list_answer_fields(&ctx->conf->rules, plan, docs_url, buf,
+                                     fields);
 
-    return ngx_http_idempotency_add_field(r, "Retry-After", (char *) p);
+    for (i = 0; i < n; i++) {
+
+        if (ngx_http_idempotency_push(r, &r->headers_out.headers, fields[i])
+            == NULL)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    return (ctx->problem->code == IDEM_PROBLEM_TOKEN_INVALID)
+           ? ngx_http_idempotency_challenge(r, ctx->result) : NGX_OK;
 }
 
 
@@ -317,8 +301,7 @@ ngx_http_idempotency_find_answer(ngx_http_idempotency_loc_conf_t *conf,
     }
 
     if (answer.status == 0) {
-        answer.status = (code == IDEM_PROBLEM_IN_PROGRESS)
-                        ? conf->conflict_status : idem_problem_status(code);
+        answer.status = idem_http_plan_answer(&conf->rules, code, 0).status;
     }
 
     return answer;

@@ -36,10 +36,10 @@ ngx_http_idempotency_record(ngx_http_idempotency_exec_t *ex, size_t *len)
     response = ex->response;
     response.label = ngx_http_idempotency_bytes(&ex->ctx->label);
     response.body_kept = (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT);
-    response.body.len = response.body_kept ? (size_t) ex->received : 0;
+    response.body.len = (size_t) ex->received;
 
     if (ex->body == NGX_HTTP_IDEMPOTENCY_MAYBE_CUT) {
-        response.host_flags |= NGX_HTTP_IDEMPOTENCY_UNPROVEN;
+        response.host_flags |= IDEM_RECORD_UNPROVEN;
     }
 
     if (ngx_http_idempotency_record_trailers(ex->request, &response) != NGX_OK)
@@ -47,24 +47,12 @@ ngx_http_idempotency_record(ngx_http_idempotency_exec_t *ex, size_t *len)
         return NULL;
     }
 
-    head = idem_response_head_len(&response);
-
-    if (head == 0) {
-
-        /* that it was executed can be kept of every response */
-
+    if (!idem_http_fit_record(&response, &head)) {
         ngx_log_error(NGX_LOG_ERR, log, 0,
                       "idempotency: a response has header fields that cannot "
                       "be recorded: its status is recorded alone");
 
         ex->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;
-
-        response.body_kept = 0;
-        response.body.len = 0;
-        response.field_count = 0;
-        response.trailer_count = 0;
-
-        head = idem_response_head_len(&response);
     }
 
     *len = head + response.body.len;
@@ -105,7 +93,7 @@ ngx_http_idempotency_record_header(ngx_http_request_t *r,
     response->status = r->headers_out.status;
     response->reason = ngx_http_idempotency_bytes(value);
     response->host_flags = r->headers_out.location
-                           ? NGX_HTTP_IDEMPOTENCY_LOCATION : 0;
+                           ? IDEM_RECORD_LOCATION : 0;
 
     /* three fields that nginx keeps beside its list, and ours */
 
@@ -120,7 +108,7 @@ ngx_http_idempotency_record_header(ngx_http_request_t *r,
     n = 0;
 
     if (r->headers_out.override_charset) {
-        response->host_flags |= NGX_HTTP_IDEMPOTENCY_CHARSET;
+        response->host_flags |= IDEM_RECORD_CHARSET;
 
         value = r->headers_out.override_charset;
         fields[n++] = ngx_http_idempotency_field("X-Accel-Charset", value->data,
@@ -144,7 +132,7 @@ ngx_http_idempotency_record_header(ngx_http_request_t *r,
             return NGX_ERROR;
         }
 
-        response->host_flags |= NGX_HTTP_IDEMPOTENCY_LAST_MODIFIED;
+        response->host_flags |= IDEM_RECORD_LAST_MODIFIED;
 
         last = ngx_http_time(time, r->headers_out.last_modified_time);
         fields[n++] = ngx_http_idempotency_field("Last-Modified", time,
@@ -227,7 +215,7 @@ ngx_http_idempotency_copy_list(ngx_list_t *list,
 
         if (h->hash == 0
             || idem_response_field_left_out(name)
-            || (conf && ngx_http_idempotency_hidden(conf, h)))
+            || (conf && idem_http_is_hidden(&conf->rules, name)))
         {
             continue;
         }
@@ -235,18 +223,6 @@ ngx_http_idempotency_copy_list(ngx_list_t *list,
         fields[*n].name = name;
         fields[(*n)++].value = ngx_http_idempotency_bytes(&h->value);
     }
-}
-
-
-ngx_uint_t
-ngx_http_idempotency_hidden(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_table_elt_t *h)
-{
-    /* in a record, the trace field and that of the hops are ours alone */
-
-    return ngx_http_idempotency_key_is(h->key, IDEM_OUTCOME_FIELD)
-           || ngx_http_idempotency_same_name(&h->key, &conf->trace_header)
-           || ngx_http_idempotency_is_among(&h->key, conf->hide_headers);
 }
 
 

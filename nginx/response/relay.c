@@ -26,7 +26,7 @@ ngx_http_idempotency_tell_outcome(ngx_http_request_t *r,
 ngx_int_t
 ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
 {
-    ngx_uint_t                    unproven, worded;
+    ngx_uint_t                    unproven;
     ngx_http_request_t           *r;
     struct idem_evidence         *e;
     ngx_http_idempotency_exec_t   now;
@@ -44,7 +44,7 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
     if (ex->state == NGX_HTTP_IDEMPOTENCY_RECEIVING) {
         ngx_http_idempotency_note_live_try(&now);
 
-        now.outcome = idem_judge(&ex->conf->outcomes, e);
+        now.outcome = idem_judge(&ex->conf->rules.outcomes, e);
         unproven = !ex->conf->clean_close
                    && (now.said_unproven
                        || ngx_http_idempotency_ends_by_close(ex));
@@ -60,20 +60,22 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
         return NGX_ERROR;
     }
 
-    worded = (e->said != IDEM_JUDGED_NONE || e->configured != IDEM_JUDGED_NONE);
+    /* "executed" would hold for an outer Idem even if the stream breaks */
 
-    /*
-     * What only our default lists say, an outer Idem judges by its own.  And
-     * "executed" would hold for it even if the stream breaks.
-     */
+    if (ex->state == NGX_HTTP_IDEMPOTENCY_RECEIVING && e->status < 300
+        && now.outcome == IDEM_JUDGED_EXECUTED
+        && e->said == IDEM_JUDGED_NONE && e->configured == IDEM_JUDGED_NONE
+        && idem_judge(&idem_judge_rules_default, e) == now.outcome)
+    {
+        return NGX_OK;
+    }
 
-    if (!worded && idem_judge(&idem_judge_rules_default, e) == now.outcome
-        && ((ex->state == NGX_HTTP_IDEMPOTENCY_RECEIVING && e->status < 300
-             && now.outcome == IDEM_JUDGED_EXECUTED)
-            || (e->answered && e->status == r->headers_out.status
-                && !ex->page && (ex->upstreamed || ex->upstream == NULL)
-                && !e->earlier_doubt
-                && !(e->claim_sent && now.outcome == IDEM_JUDGED_UNKNOWN))))
+    /* the outer Idem sees the backend's own answer, and no page */
+
+    if (e->status == r->headers_out.status && !ex->page
+        && (ex->upstreamed || ex->upstream == NULL)
+        && idem_http_status_tells_outcome(&idem_judge_rules_default, e,
+                                          now.outcome))
     {
         return NGX_OK;
     }

@@ -7,54 +7,21 @@
 #include "response.h"
 
 
-static void ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
-static ngx_uint_t ngx_http_idempotency_is_left_out(
-    ngx_http_idempotency_loc_conf_t *conf, struct idem_bytes field_name);
 static void ngx_http_idempotency_replay_length(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 static ngx_int_t ngx_http_idempotency_replay_charset(ngx_http_request_t *r,
-    struct idem_field *field);
+    struct idem_bytes name);
 static ngx_int_t ngx_http_idempotency_replay_field(ngx_http_request_t *r,
     struct idem_response *response, struct idem_field *field);
 static ngx_int_t ngx_http_idempotency_replay_trailers(ngx_http_request_t *r,
     struct idem_response *response);
-static void ngx_http_idempotency_content_type(ngx_http_request_t *r,
+static void ngx_http_idempotency_set_content_type(ngx_http_request_t *r,
     u_char *data, size_t len);
-
-
-/* The problem that stands for a record without a body. */
-
-void
-ngx_http_idempotency_not_kept(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response,
-    struct idem_problem *problem)
-{
-    struct idem_bytes  run;
-    struct idem_field  field;
-
-    ngx_http_idempotency_log_encrypted(r, ctx);
-
-    ngx_memzero(problem, sizeof(struct idem_problem));
-
-    problem->code = IDEM_PROBLEM_RESPONSE_NOT_KEPT;
-    problem->original_status = response->status;
-
-    run = response->field_run;
-
-    while (idem_response_next(&run, &field)) {
-
-        if (ngx_http_idempotency_key_is(field.name, "Location")) {
-            problem->original_location = field.value;
-            break;
-        }
-    }
-}
 
 
 /* A store with a key file reports by itself what it cannot decrypt. */
 
-static void
+void
 ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
@@ -107,7 +74,7 @@ ngx_chain_t *
 ngx_http_idempotency_restore(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
-    struct idem_bytes    run;
+    struct idem_bytes    run, charset;
     struct idem_field    field;
     enum idem_judgement  outcome;
 
@@ -125,20 +92,15 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
     r->disable_not_modified = 1;
     r->allow_ranges = 0;
 
-    run = response->field_run;
+    run = idem_http_begin_replay(response, &charset);
 
-    if ((response->host_flags & NGX_HTTP_IDEMPOTENCY_CHARSET)
-        && idem_response_next(&run, &field)
-        && ngx_http_idempotency_replay_charset(r, &field) != NGX_OK)
+    if (charset.data
+        && ngx_http_idempotency_replay_charset(r, charset) != NGX_OK)
     {
         return NULL;
     }
 
-    while (idem_response_next(&run, &field)) {
-
-        if (ngx_http_idempotency_is_left_out(ctx->conf, field.name)) {
-            continue;
-        }
+    while (idem_http_next_replayed(&ctx->conf->rules, &run, &field)) {
 
         if (ngx_http_idempotency_replay_field(r, response, &field) != NGX_OK) {
             return NULL;
@@ -189,23 +151,6 @@ ngx_http_idempotency_send_replay(ngx_http_request_t *r,
 }
 
 
-/* A backend that writes its own record ignores "idempotency_hide_header". */
-
-static ngx_uint_t
-ngx_http_idempotency_is_left_out(ngx_http_idempotency_loc_conf_t *conf,
-    struct idem_bytes field_name)
-{
-    ngx_str_t  name;
-
-    name.data = (u_char *) field_name.data;
-    name.len = field_name.len;
-
-    return ngx_http_idempotency_is_among(&name, conf->hide_headers)
-           && !ngx_http_idempotency_same_name(&name, &conf->trace_header)
-           && !ngx_http_idempotency_key_is(field_name, "Content-Type");
-}
-
-
 static void
 ngx_http_idempotency_replay_length(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
@@ -225,7 +170,7 @@ ngx_http_idempotency_replay_length(ngx_http_request_t *r,
 
 static ngx_int_t
 ngx_http_idempotency_replay_charset(ngx_http_request_t *r,
-    struct idem_field *field)
+    struct idem_bytes name)
 {
     ngx_str_t  *charset;
 
@@ -234,8 +179,8 @@ ngx_http_idempotency_replay_charset(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    charset->data = (u_char *) field->value.data;
-    charset->len = field->value.len;
+    charset->data = (u_char *) name.data;
+    charset->len = name.len;
 
     r->headers_out.override_charset = charset;
 
@@ -251,20 +196,13 @@ ngx_http_idempotency_replay_field(ngx_http_request_t *r,
 {
     ngx_table_elt_t  *h;
 
-    if (ngx_http_idempotency_key_is(field->name, IDEM_OUTCOME_FIELD)) {
-
-        /* a hop of route.c, or recorded by a service or by version 0.1 */
-
-        return NGX_OK;
-    }
-
     if (ngx_http_idempotency_key_is(field->name, "Content-Type")) {
-        ngx_http_idempotency_content_type(r, (u_char *) field->value.data,
-                                          field->value.len);
+        ngx_http_idempotency_set_content_type(r, (u_char *) field->value.data,
+                                              field->value.len);
         return NGX_OK;
     }
 
-    if ((response->host_flags & NGX_HTTP_IDEMPOTENCY_LAST_MODIFIED)
+    if ((response->host_flags & IDEM_RECORD_LAST_MODIFIED)
         && ngx_http_idempotency_key_is(field->name, "Last-Modified"))
     {
         r->headers_out.last_modified_time =
@@ -283,7 +221,7 @@ ngx_http_idempotency_replay_field(ngx_http_request_t *r,
 
     } else if (ngx_http_idempotency_key_is(field->name, "Location")) {
 
-        if (response->host_flags & NGX_HTTP_IDEMPOTENCY_LOCATION) {
+        if (response->host_flags & IDEM_RECORD_LOCATION) {
             r->headers_out.location = h;
         }
 
@@ -344,10 +282,10 @@ ngx_http_idempotency_replay_trailers(ngx_http_request_t *r,
 }
 
 
-/* As an upstream's: the charset stands beside the whole value. */
+/* Sets the type as nginx does for an upstream: whole, and the charset apart. */
 
 static void
-ngx_http_idempotency_content_type(ngx_http_request_t *r, u_char *data,
+ngx_http_idempotency_set_content_type(ngx_http_request_t *r, u_char *data,
     size_t len)
 {
     u_char  *p, *last, *charset;

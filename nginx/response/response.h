@@ -13,27 +13,11 @@
 #include "answer.h"
 
 
-/*
- * In idem_response.host_flags: r->headers_out.location was set; the time of
- * Last-Modified was, and not the field; the first field is an X-Accel-Charset
- * that is for nginx; the body is not kept, for it may have been cut short;
- * the last fields are the hops of route.c.
- */
-#define NGX_HTTP_IDEMPOTENCY_LOCATION       0x01
-#define NGX_HTTP_IDEMPOTENCY_LAST_MODIFIED  0x02
-#define NGX_HTTP_IDEMPOTENCY_CHARSET        0x04
-#define NGX_HTTP_IDEMPOTENCY_UNPROVEN       0x08
-#define NGX_HTTP_IDEMPOTENCY_ROUTED         0x10
-
 /* An inner Idem tells an outer one that the body may be cut short. */
 #define NGX_HTTP_IDEMPOTENCY_BODY_FIELD  "Idempotency-Body"
 
 /* In r->buffered: SSI has 1, SUB 2, COPY 4, and the field has four bits. */
 #define NGX_HTTP_IDEMPOTENCY_BUFFERED  0x08
-
-
-#define ngx_http_idempotency_is_kept(judgement)                               \
-    ((judgement) == IDEM_JUDGED_EXECUTED || (judgement) == IDEM_JUDGED_REFUSED)
 
 
 extern ngx_http_output_header_filter_pt  ngx_http_idempotency_next_header_filter;
@@ -118,8 +102,6 @@ u_char *ngx_http_idempotency_record(ngx_http_idempotency_exec_t *ex,
     size_t *len);
 ngx_int_t ngx_http_idempotency_record_header(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
-ngx_uint_t ngx_http_idempotency_hidden(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_table_elt_t *h);
 ngx_uint_t ngx_http_idempotency_matches_record(ngx_http_idempotency_exec_t *ex,
     struct idem_response *record);
 
@@ -133,9 +115,8 @@ void ngx_http_idempotency_discard_own(ngx_list_t *fields,
 
 /* replay.c */
 
-void ngx_http_idempotency_not_kept(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response,
-    struct idem_problem *problem);
+void ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 int ngx_http_idempotency_read_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 ngx_chain_t *ngx_http_idempotency_restore(ngx_http_request_t *r,
@@ -166,7 +147,8 @@ ngx_int_t ngx_http_idempotency_take_hop(ngx_http_request_t *r,
 void ngx_http_idempotency_wake_writer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_deliver(ngx_http_idempotency_exec_t *ex);
-ngx_uint_t ngx_http_idempotency_doubt_is_final(ngx_http_idempotency_exec_t *ex);
+struct idem_http_ending ngx_http_idempotency_describe_ending(
+    ngx_http_idempotency_exec_t *ex);
 ngx_int_t ngx_http_idempotency_replace_by_problem(
     ngx_http_idempotency_exec_t *ex, enum idem_problem_code code);
 

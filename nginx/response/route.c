@@ -283,7 +283,7 @@ ngx_http_idempotency_record_route(ngx_http_idempotency_exec_t *ex,
 
         ngx_encode_base64(&text, entry);
 
-        ex->response.host_flags |= NGX_HTTP_IDEMPOTENCY_ROUTED;
+        ex->response.host_flags |= IDEM_RECORD_ROUTED;
         fields[ex->response.field_count++] =
             ngx_http_idempotency_field(IDEM_OUTCOME_FIELD, text.data, text.len);
     }
@@ -307,7 +307,7 @@ ngx_http_idempotency_next_hop(ngx_http_idempotency_ctx_t *ctx,
     n = 0;
 
     do {
-        if (!(record->host_flags & NGX_HTTP_IDEMPOTENCY_ROUTED)
+        if (!(record->host_flags & IDEM_RECORD_ROUTED)
             || !idem_response_next(&run, &field))
         {
             return NGX_DECLINED;

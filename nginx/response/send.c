@@ -95,7 +95,7 @@ ngx_http_idempotency_end_stream(ngx_http_idempotency_exec_t *ex)
     struct idem_response  record;
 
     if (ex->end == NGX_HTTP_IDEMPOTENCY_CUT
-        || (ex->lost && ngx_http_idempotency_is_kept(ex->outcome)))
+        || (ex->lost && idem_http_is_kept(ex->outcome)))
     {
         return NGX_ERROR;
     }
@@ -116,37 +116,31 @@ static ngx_int_t
 ngx_http_idempotency_choose_response(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
 {
+    struct idem_problem      problem;
+    struct idem_http_ending  ending;
+
     ex->delivery = NGX_HTTP_IDEMPOTENCY_FORWARD;
 
-    if (ex->evidence.recorded) {
+    ending = ngx_http_idempotency_describe_ending(ex);
+
+    switch (idem_http_choose_response(&ex->conf->rules, &ending, &problem)) {
+
+    case IDEM_HTTP_SEND_RESPONSE:
+        break;
+
+    case IDEM_HTTP_SEND_RECORD:
         return ngx_http_idempotency_replace_by_record(r, ex);
-    }
 
-    if (ngx_http_idempotency_doubt_is_final(ex)
-        && !(ex->evidence.answered && ex->evidence.whole) && !ex->error_page)
-    {
-        /* nginx's 502 or 504 would invite a retry that is only refused */
+    case IDEM_HTTP_ANSWER:
+        return ngx_http_idempotency_replace_by_problem(ex, problem.code);
 
-        return ngx_http_idempotency_replace_by_problem(ex,
-                                              IDEM_PROBLEM_OUTCOME_UNKNOWN);
-    }
-
-    if (ex->end == NGX_HTTP_IDEMPOTENCY_CUT && !ex->superseded) {
+    default:
 
         /* nothing was sent, so nginx can finalize it like any other error */
 
         ngx_http_idempotency_drop_response(ex);
 
         return NGX_HTTP_BAD_GATEWAY;
-    }
-
-    if (ex->superseded
-        || (ex->lost && ngx_http_idempotency_is_kept(ex->outcome)))
-    {
-        /* retries get the response of the execution that has the key now */
-
-        return ngx_http_idempotency_replace_by_problem(ex,
-                                                    IDEM_PROBLEM_IN_PROGRESS);
     }
 
     if (ex->evidence.whole
@@ -167,13 +161,18 @@ ngx_http_idempotency_choose_response(ngx_http_request_t *r,
 }
 
 
-/* Neither a retry nor an outer guard will end it. */
-
-ngx_uint_t
-ngx_http_idempotency_doubt_is_final(ngx_http_idempotency_exec_t *ex)
+struct idem_http_ending
+ngx_http_idempotency_describe_ending(ngx_http_idempotency_exec_t *ex)
 {
-    return ex->outcome == IDEM_JUDGED_UNKNOWN && !ex->lost && !ex->ctx->outer
-           && ex->conf->in_doubt == NGX_HTTP_IDEMPOTENCY_REJECT;
+    return (struct idem_http_ending) {
+        .evidence = &ex->evidence,
+        .outcome = ex->outcome,
+        .taken_over = ex->lost,
+        .cut = (ex->end == NGX_HTTP_IDEMPOTENCY_CUT),
+        .superseded = ex->superseded,
+        .has_error_page = ex->error_page,
+        .has_outer = (ex->ctx->outer != NULL)
+    };
 }
 
 

@@ -10,8 +10,6 @@
 
 static ngx_int_t ngx_http_idempotency_write_outcome(
     ngx_http_idempotency_exec_t *ex);
-static ngx_uint_t ngx_http_idempotency_needs_record(
-    ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_check_outer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex);
@@ -61,7 +59,9 @@ ngx_http_idempotency_settle(ngx_http_idempotency_exec_t *ex)
      * write cannot tell.  Only a warning depends on this read: nothing waits.
      */
 
-    if (ctx->outer && ngx_http_idempotency_needs_record(ex)) {
+    if (ctx->outer
+        && idem_http_expects_record(ex->schema, &ex->evidence, ex->outcome))
+    {
         ngx_http_idempotency_peek_cancel(ctx);
         (void) ngx_http_idempotency_peek(ctx, &ctx->outer->id,
                                          ngx_http_idempotency_check_outer);
@@ -81,7 +81,7 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
 
     ctx = ex->ctx;
 
-    record = ngx_http_idempotency_is_kept(ex->outcome)
+    record = idem_http_is_kept(ex->outcome)
              ? ngx_http_idempotency_record(ex, &len) : NULL;
 
     if (record) {
@@ -129,7 +129,8 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
     char                           id[IDEM_ID_TEXT_LEN];
     ngx_log_t                     *log;
     ngx_uint_t                     level;
-    enum idem_verdict              verdict;
+    enum idem_http_settled         settled;
+    struct idem_http_settlement    facts;
     ngx_http_idempotency_ctx_t    *ctx;
     ngx_http_idempotency_store_t  *store;
 
@@ -140,9 +141,17 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
     log->action = NULL;
 
     status = idem_guard_settled_status(ctx->guard);
-    verdict = idem_guard_settled_verdict(ctx->guard);
 
-    if (status == IDEM_E_FULL && ctx->result == NGX_HTTP_IDEMPOTENCY_EXECUTED) {
+    facts.status = status;
+    facts.verdict = idem_guard_settled_verdict(ctx->guard);
+    facts.offered_body = (ctx->result == NGX_HTTP_IDEMPOTENCY_EXECUTED);
+    facts.lost = ex->lost;
+    facts.lease_expired = (status != IDEM_OK
+                           && idem_guard_lease_is_over(ctx->guard));
+
+    settled = idem_http_follow_settlement(&ex->conf->rules, &facts);
+
+    if (settled == IDEM_HTTP_NO_ROOM_FOR_BODY) {
         level = ngx_http_idempotency_store_log_level(store, status);
 
         ngx_log_error(level, log, 0,
@@ -159,15 +168,15 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
 
     ctx->store_time = (ngx_msec_t) idem_guard_store_ms(ctx->guard);
 
-    ex->lost = (status == IDEM_OK) ? verdict == IDEM_LOST : ex->lost;
+    ex->lost = (settled == IDEM_HTTP_TAKEN_OVER);
 
-    if (status != IDEM_OK || verdict != IDEM_RECORDED) {
+    if (status != IDEM_OK || facts.verdict != IDEM_RECORDED) {
         idem_id_text(&ctx->id, id);
     }
 
-    if (status == IDEM_OK && verdict == IDEM_REPLAY) {
+    if (settled == IDEM_HTTP_RECORDED_BY_BACKEND) {
 
-        if (!ngx_http_idempotency_is_kept(ex->outcome)) {
+        if (!idem_http_is_kept(ex->outcome)) {
             ngx_log_error(NGX_LOG_NOTICE, log, 0,
                           "idempotency: the answer to attempt %uD of key %s is "
                           "taken from its record, for its backend had recorded "
@@ -193,21 +202,16 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
                       "key %s: %s; it is tried again while the lease lasts",
                       &store->name, id, idem_strerror(status));
 
-        /* a retry may have taken the key over, and the store cannot say */
-
-        if (ex->conf->in_doubt != NGX_HTTP_IDEMPOTENCY_REJECT
-            && idem_guard_lease_is_over(ctx->guard))
-        {
-            ex->lost = 1;
-        }
-
     } else if (ex->lost) {
         ngx_log_error(NGX_LOG_ERR, log, 0,
                       "idempotency: attempt %uD of key %s ended after its key "
                       "was taken over; its response is not kept",
                       ctx->attempt, id);
 
-    } else if (ctx->outer == NULL && ngx_http_idempotency_needs_record(ex)) {
+    } else if (ctx->outer == NULL
+               && idem_http_expects_record(ex->schema, &ex->evidence,
+                                           ex->outcome))
+    {
         ngx_http_idempotency_warn(ex->request, ex->conf->watch,
                                   NGX_HTTP_IDEMPOTENCY_NO_RECORD);
     }
@@ -218,27 +222,6 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
     ctx->guard = NULL;
 
     return NGX_OK;
-}
-
-
-/*
- * A success where a record is expected.  Of the redirects only 303 counts: the
- * others may lead to a login, with nothing done.
- */
-
-static ngx_uint_t
-ngx_http_idempotency_needs_record(ngx_http_idempotency_exec_t *ex)
-{
-    struct idem_evidence  *e;
-
-    e = &ex->evidence;
-
-    if (!ex->must_finish || ex->outcome != IDEM_JUDGED_EXECUTED) {
-        return 0;
-    }
-
-    return e->grpc ? e->grpc_status == 0
-                   : (e->status / 100 == 2 || e->status == NGX_HTTP_SEE_OTHER);
 }
 
 
@@ -262,7 +245,7 @@ ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
     alone = ex->evidence;
     alone.earlier_doubt = 0;
 
-    if (idem_judge(&ex->conf->outcomes, &alone) == IDEM_JUDGED_NOT_EXECUTED) {
+    if (idem_judge(&ex->conf->rules.outcomes, &alone) == IDEM_JUDGED_NOT_EXECUTED) {
         why = "was not executed, but an earlier try may have been";
 
     } else if (alone.answered && alone.whole) {

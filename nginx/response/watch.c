@@ -67,7 +67,8 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
         }
 
         if (!conf->watch->session_logged
-            && !ngx_http_idempotency_hidden(conf, h)
+            && !idem_http_is_hidden(&conf->rules,
+                                    ngx_http_idempotency_bytes(&h->key))
             && ngx_http_idempotency_is_session(&h->value))
         {
             conf->watch->session_logged = 1;

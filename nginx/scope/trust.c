@@ -15,8 +15,6 @@ static enum idem_trust ngx_http_idempotency_judge_unknown(
 static enum idem_trust ngx_http_idempotency_distrust(
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_key_t *expression,
     ngx_str_t *scope);
-static ngx_uint_t ngx_http_idempotency_has_issuer(ngx_str_t *scope,
-    ngx_http_idempotency_key_t *expression, ngx_str_t *issuer);
 
 
 /*
@@ -158,8 +156,7 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
 
 /*
  * Cells are marked only on a store with verified callers: elsewhere, a scope
- * that becomes verified still finds its records.  Versions before 0.3 mark
- * none, so a text like $idempotency_caller cannot use those either.
+ * that becomes verified still finds its records.
  */
 
 static enum idem_trust
@@ -185,9 +182,12 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
             continue;
         }
 
-        if (conf->verifier && scope->len
-            && ngx_http_idempotency_has_issuer(scope, expression,
-                                               &conf->verifier->issuer))
+        /* a "#" in the expression is not the client's */
+
+        if (conf->verifier && ngx_strchr(expression->text.data, '#') == NULL
+            && idem_http_distrust_scope(ngx_http_idempotency_bytes(scope),
+                          ngx_http_idempotency_bytes(&conf->verifier->issuer))
+               == IDEM_TRUST_SUSPECT)
         {
             return IDEM_TRUST_SUSPECT;
         }
@@ -250,38 +250,6 @@ ngx_http_idempotency_same_store(ngx_http_idempotency_loc_conf_t *a,
                || (a->store->uri.len
                    && ngx_http_idempotency_equal(&a->store->uri,
                                                  &b->store->uri)));
-}
-
-
-/* "ISSUER#", with a "#" that the client sent.  Without "issuer=", any URL. */
-
-static ngx_uint_t
-ngx_http_idempotency_has_issuer(ngx_str_t *scope,
-    ngx_http_idempotency_key_t *expression, ngx_str_t *issuer)
-{
-    u_char  *p, *last;
-
-    if (ngx_strchr(expression->text.data, '#')) {
-        return 0;
-    }
-
-    last = scope->data + scope->len;
-
-    if (issuer->len == 0) {
-        p = memmem(scope->data, scope->len, "://", 3);
-
-        return p && ngx_strlchr(p, last, '#');
-    }
-
-    for (p = scope->data + issuer->len; p < last; p++) {
-        if (*p == '#'
-            && ngx_memcmp(p - issuer->len, issuer->data, issuer->len) == 0)
-        {
-            return 1;
-        }
-    }
-
-    return 0;
 }
 
 

@@ -10,6 +10,8 @@
 static ngx_int_t ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
+static ngx_int_t ngx_http_idempotency_make_rules(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
 static char *ngx_http_idempotency_guard(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 static char *ngx_http_idempotency_find_store(ngx_conf_t *cf,
@@ -202,11 +204,6 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_uint_value(conf->key_min, prev->key_min, 1);
     ngx_conf_merge_uint_value(conf->key_max, prev->key_max, IDEM_KEY_MAX);
 
-    conf->key_rules.syntax = conf->key_syntax;
-    conf->key_rules.format = conf->key_format;
-    conf->key_rules.min_len = conf->key_min;
-    conf->key_rules.max_len = conf->key_max;
-
     ngx_conf_merge_value(conf->required, prev->required, 1);
     ngx_conf_merge_msec_value(conf->ttl, prev->ttl, 24 * 3600 * 1000);
     ngx_conf_merge_msec_value(conf->lease, prev->lease, 60000);
@@ -221,7 +218,7 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     }
 
     ngx_conf_merge_uint_value(conf->in_doubt, prev->in_doubt,
-                              NGX_HTTP_IDEMPOTENCY_REJECT);
+                              IDEM_HTTP_DOUBT_REJECT);
     ngx_conf_merge_uint_value(conf->store_error_pass, prev->store_error_pass,
                               0);
     ngx_conf_merge_size_value(conf->max_response, prev->max_response,
@@ -251,7 +248,59 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
 
     ngx_http_idempotency_merge_expressions(cf, prev, conf);
 
+    if (ngx_http_idempotency_make_rules(cf, conf) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
     return ngx_http_idempotency_inherit_answers(cf, prev, conf);
+}
+
+
+/* Fills conf->rules, except for the lists of statuses: see statuses.c. */
+
+static ngx_int_t
+ngx_http_idempotency_make_rules(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_str_t               *name;
+    ngx_uint_t               i;
+    struct idem_bytes       *hidden;
+    struct idem_http_rules  *rules;
+
+    rules = &conf->rules;
+
+    rules->key.syntax = conf->key_syntax;
+    rules->key.format = conf->key_format;
+    rules->key.min_len = conf->key_min;
+    rules->key.max_len = conf->key_max;
+    rules->key_required = conf->required;
+    rules->reads_grpc_status = 1;
+    rules->in_doubt = conf->in_doubt;
+    rules->pass_store_errors = conf->store_error_pass;
+    rules->conflict_status = conf->conflict_status;
+    rules->retry_after_ms = conf->retry_after;
+    rules->trace_field = ngx_http_idempotency_bytes(&conf->trace_header);
+    rules->hidden_count = conf->hide_headers ? conf->hide_headers->nelts : 0;
+
+    if (rules->hidden_count == 0) {
+        return NGX_OK;
+    }
+
+    hidden = ngx_palloc(cf->pool,
+                        rules->hidden_count * sizeof(struct idem_bytes));
+    if (hidden == NULL) {
+        return NGX_ERROR;
+    }
+
+    name = conf->hide_headers->elts;
+
+    for (i = 0; i < rules->hidden_count; i++) {
+        hidden[i] = ngx_http_idempotency_bytes(&name[i]);
+    }
+
+    rules->hidden = hidden;
+
+    return NGX_OK;
 }
 
 

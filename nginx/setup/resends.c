@@ -252,7 +252,7 @@ ngx_http_idempotency_page_resends(ngx_conf_t *cf,
                            ngx_http_idempotency_is_among(&get, conf->methods));
     resend.allowed = (declared == IDEM_JUDGED_NONE
                       && page->status < NGX_HTTP_INTERNAL_SERVER_ERROR)
-                     || conf->in_doubt == NGX_HTTP_IDEMPOTENCY_RETRY
+                     || conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
                      || (ngx_http_idempotency_upstream_conf(cf)->next_upstream
                          & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT);
     resend.made_get = (page->value.value.data[0] == '/');
@@ -415,8 +415,8 @@ ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
     page = pages->elts;
     p = list;
 
-    for (i = 0; i < conf->outcomes.refused.count; i++) {
-        entry = conf->outcomes.refused.entries[i];
+    for (i = 0; i < conf->rules.outcomes.refused.count; i++) {
+        entry = conf->rules.outcomes.refused.entries[i];
 
         p = ngx_slprintf(p, list + sizeof(list), " %ui%s",
                          entry % IDEM_STATUS_CLASS,

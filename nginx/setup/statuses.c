@@ -117,7 +117,7 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
 
     correctable = conf->correctable;
 
-    rules = &conf->outcomes;
+    rules = &conf->rules.outcomes;
     *rules = idem_judge_rules_default;
 
     if (conf->retryable || conf->unknown) {

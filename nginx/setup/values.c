@@ -257,12 +257,12 @@ ngx_http_idempotency_set_in_doubt(ngx_conf_t *cf, ngx_command_t *cmd,
     value = cf->args->elts;
 
     if (ngx_strcmp(value[1].data, "reject") == 0) {
-        lcf->in_doubt = NGX_HTTP_IDEMPOTENCY_REJECT;
+        lcf->in_doubt = IDEM_HTTP_DOUBT_REJECT;
         return NGX_CONF_OK;
     }
 
     if (ngx_strcmp(value[1].data, "retry") == 0) {
-        lcf->in_doubt = NGX_HTTP_IDEMPOTENCY_RETRY;
+        lcf->in_doubt = IDEM_HTTP_DOUBT_RETRY;
         return NGX_CONF_OK;
     }
 
@@ -302,7 +302,7 @@ ngx_http_idempotency_set_ask(ngx_conf_t *cf,
         }
     }
 
-    conf->in_doubt = NGX_HTTP_IDEMPOTENCY_ASK;
+    conf->in_doubt = IDEM_HTTP_DOUBT_ASK;
     conf->ask = uri;
     conf->ask_uri = uri;
     ngx_str_null(&conf->ask_args);

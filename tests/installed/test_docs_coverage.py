@@ -60,7 +60,7 @@ def test_a_default_is_taken(default, tmp_path):
     ("conflict_status", "409", "idempotency_conflict_status 409;"),
     ("key_syntax", "IDEM_KEY_LENIENT", "idempotency_key_syntax lenient;"),
     ("key_format", "IDEM_KEY_ANY", "idempotency_key_format any;"),
-    ("in_doubt", "NGX_HTTP_IDEMPOTENCY_REJECT", "idempotency_in_doubt reject;"),
+    ("in_doubt", "IDEM_HTTP_DOUBT_REJECT", "idempotency_in_doubt reject;"),
     ("store_error_pass", "0", "idempotency_store_error fail;"),
     ("max_response", "1024 * 1024", "idempotency_max_response 1m;"),
 ])

@@ -1,0 +1,34 @@
+/* Compares the names of header fields. */
+#ifndef IDEM_HTTP_FIELDS_H
+#define IDEM_HTTP_FIELDS_H
+
+#include "../engine/ascii.h"
+#include "rules.h"
+
+/* Ignores letter case. */
+static inline bool
+is_same_name(struct idem_bytes a, struct idem_bytes b)
+{
+	const char *p = a.data, *q = b.data;
+
+	if (a.len != b.len)
+		return false;
+	for (size_t i = 0; i < a.len; i++)
+		if (idem_ascii_lower(p[i]) != idem_ascii_lower(q[i]))
+			return false;
+	return true;
+}
+
+#define IS_NAMED(name, literal) is_same_name(name, (struct idem_bytes){literal, sizeof(literal) - 1})
+
+/* Tells whether the configuration names the field as hidden. */
+static inline bool
+is_listed_as_hidden(const struct idem_http_rules *rules, struct idem_bytes name)
+{
+	for (size_t i = 0; i < rules->hidden_count; i++)
+		if (is_same_name(name, rules->hidden[i]))
+			return true;
+	return false;
+}
+
+#endif

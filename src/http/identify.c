@@ -1,0 +1,61 @@
+/* Finds out which key a request has, and how far its scope is trusted. */
+#include <string.h>
+
+#include "rules.h"
+
+const char idem_http_key_sent_twice[] =
+	"The field that carries the key was sent more than once. Send it in one field line.";
+const char idem_http_key_joined[] = "The field that carries the key repeats itself after a comma, as if it "
+				    "was sent twice. Send it once, or in quotes.";
+
+enum idem_http_step
+idem_http_read_key(const struct idem_http_rules *rules, size_t lines, struct idem_bytes value,
+                   char buf[IDEM_HTTP_DETAIL_MAX], struct idem_key *ret_key, struct idem_problem *ret_problem)
+{
+	if (lines == 0)
+		return rules->key_required ? idem_http_refuse(IDEM_PROBLEM_KEY_MISSING, NULL, ret_problem)
+		                           : IDEM_HTTP_PASS;
+	if (lines > 1)
+		return idem_http_refuse(IDEM_PROBLEM_KEY_INVALID, idem_http_key_sent_twice, ret_problem);
+	if (idem_key_is_repeated(value))
+		return idem_http_refuse(IDEM_PROBLEM_KEY_INVALID, idem_http_key_joined, ret_problem);
+	if (idem_key_from_parts(&rules->key, &value, 1, true, ret_key, buf, IDEM_HTTP_DETAIL_MAX) != IDEM_OK)
+		return idem_http_refuse(IDEM_PROBLEM_KEY_INVALID, buf, ret_problem);
+	return IDEM_HTTP_CLAIM;
+}
+
+/* Looks for "ISSUER#", which begins the name of a token's caller. */
+static bool
+names_issuer(struct idem_bytes scope, struct idem_bytes issuer)
+{
+	const char *text = scope.data;
+	bool in_url = false;
+
+	for (size_t i = issuer.len; i < scope.len; i++) {
+		in_url |= issuer.len == 0 && scope.len - i >= 3 && memcmp(text + i, "://", 3) == 0;
+		if (text[i] == '#' &&
+		    (issuer.len == 0 ? in_url : memcmp(text + i - issuer.len, issuer.data, issuer.len) == 0))
+			return true;
+	}
+	return false;
+}
+
+/* Versions before 0.3 do not mark their cells, so a scope that imitates a token's caller cannot use those. */
+enum idem_trust
+idem_http_distrust_scope(struct idem_bytes scope, struct idem_bytes issuer)
+{
+	return names_issuer(scope, issuer) ? IDEM_TRUST_SUSPECT : IDEM_TRUST_COMPETING;
+}
+
+size_t
+idem_http_cut_label(struct idem_bytes label)
+{
+	const unsigned char *text = label.data;
+	size_t len = IDEM_LABEL_MAX;
+
+	if (label.len <= len)
+		return label.len;
+	while (len > 0 && (text[len] & 0xc0) == 0x80)
+		len--;
+	return len;
+}

@@ -1,0 +1,95 @@
+/* Decides what follows the store's answer to a claim or to a settlement. */
+#include "rules.h"
+
+static enum idem_http_step
+follow_failure(const struct idem_http_rules *rules, const struct idem_http_claim *claim,
+               struct idem_problem *ret_problem)
+{
+	/* There may be room for the fact that there was a response. */
+	if (claim->status == IDEM_E_FULL && claim->offered_body)
+		return IDEM_HTTP_DROP_BODY;
+	/* A key that is known to be running, done or in doubt never passes. */
+	if (rules->pass_store_errors && !claim->key_used)
+		return IDEM_HTTP_PASS;
+	return idem_http_refuse(IDEM_PROBLEM_STORE_UNAVAILABLE, NULL, ret_problem);
+}
+
+static enum idem_http_step
+follow_mismatch(const struct idem_http_claim *claim, struct idem_problem *ret_problem)
+{
+	static const char too_long[] = "This key was used before for a different request. A body above 1 MB "
+				       "is not read as JSON: a retry must repeat it byte for byte.";
+
+	/* It may be a retry, and key-reused would ask for a new key. */
+	if (claim->met_other_trust)
+		return idem_http_refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL, ret_problem);
+	return idem_http_refuse(IDEM_PROBLEM_KEY_REUSED, claim->json_too_long ? too_long : NULL, ret_problem);
+}
+
+enum idem_http_step
+idem_http_follow_claim(const struct idem_http_rules *rules, const struct idem_http_claim *claim,
+                       struct idem_problem *ret_problem)
+{
+	if (claim->status != IDEM_OK)
+		return follow_failure(rules, claim, ret_problem);
+	switch (claim->verdict) {
+	case IDEM_EXECUTE:
+		return IDEM_HTTP_EXECUTE;
+	case IDEM_REPLAY:
+		return IDEM_HTTP_SEND_RECORD;
+	case IDEM_IN_PROGRESS:
+		return claim->may_wait ? IDEM_HTTP_WAIT
+		                       : idem_http_refuse(IDEM_PROBLEM_IN_PROGRESS, NULL, ret_problem);
+	case IDEM_MISMATCH:
+		return follow_mismatch(claim, ret_problem);
+	case IDEM_IN_DOUBT:
+		return claim->may_ask ? IDEM_HTTP_ASK
+		                      : idem_http_refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL, ret_problem);
+	default:
+		return IDEM_HTTP_FAIL;
+	}
+}
+
+enum idem_http_settled
+idem_http_follow_settlement(const struct idem_http_rules *rules,
+                            const struct idem_http_settlement *settlement)
+{
+	if (settlement->status == IDEM_OK && settlement->verdict == IDEM_REPLAY)
+		return IDEM_HTTP_RECORDED_BY_BACKEND;
+	if (settlement->status == IDEM_OK)
+		return settlement->verdict == IDEM_LOST ? IDEM_HTTP_TAKEN_OVER : IDEM_HTTP_SETTLED;
+	if (settlement->status == IDEM_E_FULL && settlement->offered_body)
+		return IDEM_HTTP_NO_ROOM_FOR_BODY;
+	/* After the lease a retry may have taken the key over, and the store cannot say. */
+	return settlement->lost || (settlement->lease_expired && rules->in_doubt != IDEM_HTTP_DOUBT_REJECT)
+	               ? IDEM_HTTP_TAKEN_OVER
+	               : IDEM_HTTP_SETTLED;
+}
+
+bool
+idem_http_doubt_is_final(const struct idem_http_rules *rules, const struct idem_http_ending *ending)
+{
+	return ending->outcome == IDEM_JUDGED_UNKNOWN && !ending->taken_over && !ending->has_outer &&
+	       rules->in_doubt == IDEM_HTTP_DOUBT_REJECT;
+}
+
+enum idem_http_step
+idem_http_choose_response(const struct idem_http_rules *rules, const struct idem_http_ending *ending,
+                          struct idem_problem *ret_problem)
+{
+	const struct idem_evidence *evidence = ending->evidence;
+
+	if (evidence->recorded)
+		return IDEM_HTTP_SEND_RECORD;
+	/* A 502 or 504 would invite a retry that is only refused. */
+	if (idem_http_doubt_is_final(rules, ending) && !(evidence->answered && evidence->whole) &&
+	    !ending->has_error_page)
+		return idem_http_refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL, ret_problem);
+	if (ending->cut && !ending->superseded)
+		return IDEM_HTTP_FAIL;
+	/* Retries get the response of the execution that has the key now. */
+	if (ending->superseded || (ending->taken_over && idem_http_is_kept(ending->outcome)))
+		return idem_http_refuse(IDEM_PROBLEM_IN_PROGRESS, NULL, ret_problem);
+	/* Also if the store has failed: a client that has paid is told so. */
+	return IDEM_HTTP_SEND_RESPONSE;
+}

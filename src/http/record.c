@@ -1,0 +1,89 @@
+/* Reads from a response what became of its execution, and decides what is recorded of it. */
+#include "fields.h"
+
+/* Reads a decimal number below INT32_MAX. */
+static bool
+read_grpc_status(struct idem_bytes value, unsigned *ret_status)
+{
+	const char *text = value.data;
+	uint64_t status = 0;
+
+	for (size_t i = 0; i < value.len; i++) {
+		if (text[i] < '0' || text[i] > '9')
+			return false;
+		status = 10 * status + (uint64_t)(text[i] - '0');
+		if (status >= INT32_MAX)
+			return false;
+	}
+	*ret_status = (unsigned)status;
+	return true;
+}
+
+bool
+idem_http_note_field(const struct idem_http_rules *rules, struct idem_field field,
+                     struct idem_evidence *evidence)
+{
+	if (field.value.len == 0)
+		return true;
+	if (IS_NAMED(field.name, IDEM_OUTCOME_FIELD)) {
+		enum idem_judgement word = idem_judgement_parse(field.value);
+
+		evidence->said = idem_judgement_join(evidence->said, word);
+		return word != IDEM_JUDGED_NONE;
+	}
+	if (IS_NAMED(field.name, "Retry-After"))
+		evidence->retry_after = true;
+	else if (rules->reads_grpc_status && IS_NAMED(field.name, "grpc-status"))
+		evidence->grpc = read_grpc_status(field.value, &evidence->grpc_status);
+	return true;
+}
+
+/* Services that were written for schema 2 may commit without finish(), so a missing record proves nothing. */
+void
+idem_http_note_claim(unsigned schema, struct idem_evidence *evidence)
+{
+	evidence->claim_sent = schema != 2;
+}
+
+/* Of the redirects only 303 counts as a success: the others may lead to a login, with nothing done. */
+bool
+idem_http_expects_record(unsigned schema, const struct idem_evidence *evidence, enum idem_judgement outcome)
+{
+	if (schema < 3 || outcome != IDEM_JUDGED_EXECUTED)
+		return false;
+	return evidence->grpc ? evidence->grpc_status == 0
+	                      : evidence->status / 100 == 2 || evidence->status == 303;
+}
+
+bool
+idem_http_status_tells_outcome(const struct idem_judge_rules *usual, const struct idem_evidence *evidence,
+                               enum idem_judgement outcome)
+{
+	return evidence->answered && evidence->said == IDEM_JUDGED_NONE &&
+	       evidence->configured == IDEM_JUDGED_NONE && !evidence->earlier_doubt &&
+	       !(evidence->claim_sent && outcome == IDEM_JUDGED_UNKNOWN) &&
+	       idem_judge(usual, evidence) == outcome;
+}
+
+/* In a record, the trace field and IDEM_OUTCOME_FIELD, which holds the route, come only from the host. */
+bool
+idem_http_is_hidden(const struct idem_http_rules *rules, struct idem_bytes name)
+{
+	return IS_NAMED(name, IDEM_OUTCOME_FIELD) || is_same_name(name, rules->trace_field) ||
+	       is_listed_as_hidden(rules, name);
+}
+
+/* That a request was executed can be recorded of every response. */
+bool
+idem_http_fit_record(struct idem_response *response, size_t *ret_head_len)
+{
+	if (!response->body_kept)
+		response->body.len = 0;
+	*ret_head_len = idem_response_head_len(response);
+	if (*ret_head_len > 0)
+		return true;
+	response->body_kept = false;
+	response->body.len = response->field_count = response->trailer_count = 0;
+	*ret_head_len = idem_response_head_len(response);
+	return false;
+}

@@ -1,0 +1,72 @@
+/* Decides whether a record is replayed, and with which fields. */
+#include "fields.h"
+
+/* Answers for a record without a body: with its status, and its Location if it has one. */
+static enum idem_http_step
+refuse_as_not_kept(const struct idem_response *record, struct idem_problem *ret_problem)
+{
+	struct idem_bytes run = record->field_run;
+	struct idem_field field;
+
+	*ret_problem = (struct idem_problem){.code = IDEM_PROBLEM_RESPONSE_NOT_KEPT,
+	                                     .original_status = record->status};
+	while (idem_response_next(&run, &field)) {
+		if (IS_NAMED(field.name, "Location")) {
+			ret_problem->original_location = field.value;
+			break;
+		}
+	}
+	return IDEM_HTTP_ANSWER;
+}
+
+enum idem_http_step
+idem_http_plan_replay(int status, const struct idem_response *record, bool may_ask,
+                      struct idem_problem *ret_problem)
+{
+	/*
+	 * Only the route tells whether a record is this caller's.  So response-not-kept would be wrong: it
+	 * shows parts of the record, and says that this very request was executed.
+	 */
+	if (status != IDEM_OK)
+		return idem_http_refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL, ret_problem);
+	if (record->body_kept)
+		return IDEM_HTTP_SEND_RECORD;
+	if (may_ask && (record->host_flags & IDEM_RECORD_UNPROVEN) != 0)
+		return IDEM_HTTP_ASK;
+	return refuse_as_not_kept(record, ret_problem);
+}
+
+struct idem_bytes
+idem_http_begin_replay(const struct idem_response *record, struct idem_bytes *ret_charset)
+{
+	struct idem_bytes rest = record->field_run;
+	struct idem_field first;
+	bool has_charset = (record->host_flags & IDEM_RECORD_CHARSET) != 0 &&
+	                   idem_response_next(&rest, &first) && IS_NAMED(first.name, "X-Accel-Charset");
+
+	*ret_charset = has_charset ? first.value : (struct idem_bytes){0};
+	return has_charset ? rest : record->field_run;
+}
+
+/*
+ * IDEM_OUTCOME_FIELD is part of a route, or was recorded by a service or by version 0.1.  Hidden fields are
+ * in the records that backends write themselves, and in those of hosts with other settings.
+ */
+static bool
+is_replayed(const struct idem_http_rules *rules, struct idem_bytes name)
+{
+	if (IS_NAMED(name, IDEM_OUTCOME_FIELD))
+		return false;
+	return !is_listed_as_hidden(rules, name) || is_same_name(name, rules->trace_field) ||
+	       IS_NAMED(name, "Content-Type");
+}
+
+bool
+idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_bytes *run,
+                        struct idem_field *ret_field)
+{
+	while (idem_response_next(run, ret_field))
+		if (is_replayed(rules, ret_field->name))
+			return true;
+	return false;
+}

@@ -1,0 +1,226 @@
+/*
+ * The HTTP rules that every host follows: the nginx module and the libmicrohttpd adapter.
+ *
+ * A host reads requests, drives a guard or a call, and writes responses.  Whenever there is something to
+ * decide, it collects the facts and asks here:
+ *
+ *   identify.c  which key a request has, and how far its scope is trusted
+ *   next.c      what follows a claim, and what follows a settlement
+ *   record.c    what a response tells about its execution, and what is recorded of it
+ *   replay.c    whether a record is replayed, and with which fields
+ *   answer.c    Idem's own answers
+ *
+ * All functions are pure: they do no I/O, keep nothing, allocate nothing, and any thread may call them.
+ * They use only the library's public functions, because the adapter's shared library has its own copy of
+ * them.  This header is not installed.
+ */
+#ifndef IDEM_HTTP_RULES_H
+#define IDEM_HTTP_RULES_H
+
+#include <idem/guard.h>
+#include <idem/judge.h>
+#include <idem/key.h>
+
+#include "flags.h"
+
+/* What happens to the retry of a key that is in doubt. */
+enum idem_http_doubt {
+	IDEM_HTTP_DOUBT_REJECT,
+	IDEM_HTTP_DOUBT_RETRY,
+	IDEM_HTTP_DOUBT_ASK,
+};
+
+/* What hosts configure.  Each has its own defaults, and owns what the members point to. */
+struct idem_http_rules {
+	struct idem_key_rules key;
+	bool key_required;
+	struct idem_judge_rules outcomes;
+	bool reads_grpc_status;
+	enum idem_http_doubt in_doubt;
+	bool pass_store_errors;
+	unsigned conflict_status;
+	uint64_t retry_after_ms;
+	const struct idem_bytes *hidden; /* the names of the fields that only the first client gets */
+	size_t hidden_count;
+	struct idem_bytes trace_field; /* the name of a field that the host adds to records, or empty */
+};
+
+/* What the host must do next.  Each function lists the steps that it can return. */
+enum idem_http_step {
+	IDEM_HTTP_ANSWER,        /* send Idem's own answer for *ret_problem */
+	IDEM_HTTP_PASS,          /* execute the request unguarded */
+	IDEM_HTTP_CLAIM,         /* claim the key */
+	IDEM_HTTP_EXECUTE,       /* execute the request under its claim */
+	IDEM_HTTP_WAIT,          /* wait for the execution that has the key */
+	IDEM_HTTP_ASK,           /* ask the backend what became of the key */
+	IDEM_HTTP_DROP_BODY,     /* give the store the same record again, without its body */
+	IDEM_HTTP_SEND_RECORD,   /* send the record, as idem_http_plan_replay() says */
+	IDEM_HTTP_SEND_RESPONSE, /* send the execution's response, or the host's own error if it has none */
+	IDEM_HTTP_FAIL,          /* report an error in the host's own way */
+};
+
+/* Returns IDEM_HTTP_ANSWER and sets the problem.  detail may be NULL, and must outlive the problem. */
+enum idem_http_step idem_http_refuse(enum idem_problem_code code, const char *detail,
+                                     struct idem_problem *ret_problem);
+
+/* Tells whether an execution with this outcome gets a record. */
+static inline bool
+idem_http_is_kept(enum idem_judgement outcome)
+{
+	return outcome == IDEM_JUDGED_EXECUTED || outcome == IDEM_JUDGED_REFUSED;
+}
+
+/* ---- identify.c ---- */
+
+#define IDEM_HTTP_DETAIL_MAX 160
+
+/* The details of key-invalid for a field that came in two lines, or that a proxy has joined from two. */
+extern const char idem_http_key_sent_twice[], idem_http_key_joined[];
+
+/*
+ * Reads the key from a header field that came in so many lines; value is that of one of them.  Returns CLAIM
+ * with the key, PASS, or ANSWER, whose detail may be in buf.
+ */
+enum idem_http_step idem_http_read_key(const struct idem_http_rules *rules, size_t lines,
+                                       struct idem_bytes value, char buf[IDEM_HTTP_DETAIL_MAX],
+                                       struct idem_key *ret_key, struct idem_problem *ret_problem);
+
+/*
+ * Returns the trust in a scope that the client has chosen, on a store that may have verified callers.
+ * issuer is that of their tokens; if it is empty, any URL counts as one.
+ */
+enum idem_trust idem_http_distrust_scope(struct idem_bytes scope, struct idem_bytes issuer);
+
+/* Returns the length of a label, cut to IDEM_LABEL_MAX at the end of a UTF-8 character. */
+size_t idem_http_cut_label(struct idem_bytes label);
+
+/* ---- next.c ---- */
+
+/* What came of a claim, of a wait, or of resolving a doubt. */
+struct idem_http_claim {
+	int status;
+	enum idem_verdict verdict; /* if the status is IDEM_OK */
+	bool key_used;             /* idem_guard_key_used() */
+	bool met_other_trust;      /* idem_guard_met_other_trust() */
+	bool offered_body;         /* a doubt was to be resolved by a record with a body */
+	bool may_wait;             /* the host can still hold this request */
+	bool may_ask;              /* the host can still ask about this request */
+	bool json_too_long;        /* the request's body counts as bytes, and not as JSON as configured */
+};
+
+/* Returns EXECUTE, SEND_RECORD, WAIT, ASK, PASS, DROP_BODY or ANSWER; or FAIL if there is no verdict. */
+enum idem_http_step idem_http_follow_claim(const struct idem_http_rules *rules,
+                                           const struct idem_http_claim *claim,
+                                           struct idem_problem *ret_problem);
+
+/* What came of telling the store the outcome of an execution. */
+struct idem_http_settlement {
+	int status;
+	enum idem_verdict verdict; /* if the status is IDEM_OK */
+	bool offered_body;         /* the store was given a record with a body */
+	bool lost;                 /* a renewal had found the key taken over */
+	bool lease_expired;        /* matters only if the status is not IDEM_OK */
+};
+
+enum idem_http_settled {
+	IDEM_HTTP_SETTLED,             /* the outcome stands, even if the store has failed to record it */
+	IDEM_HTTP_NO_ROOM_FOR_BODY,    /* settle again, with the record without its body */
+	IDEM_HTTP_RECORDED_BY_BACKEND, /* in its own transaction; that record counts */
+	IDEM_HTTP_TAKEN_OVER,          /* another execution has the key, or may have it */
+};
+
+/* Tells what a settlement means for its execution. */
+enum idem_http_settled idem_http_follow_settlement(const struct idem_http_rules *rules,
+                                                   const struct idem_http_settlement *settlement);
+
+/* An execution that is settled. */
+struct idem_http_ending {
+	const struct idem_evidence *evidence; /* its recorded is set for IDEM_HTTP_RECORDED_BY_BACKEND */
+	enum idem_judgement outcome;
+	bool taken_over;
+	bool cut;            /* the response that the host holds is incomplete */
+	bool superseded;     /* the host has cut it, because the store had a record already */
+	bool has_error_page; /* the host is configured to report a missing response in its own way */
+	bool has_outer;      /* a guard around this one holds the client's key */
+};
+
+/* Decides what the execution's own client gets.  Returns SEND_RESPONSE, SEND_RECORD, ANSWER or FAIL. */
+enum idem_http_step idem_http_choose_response(const struct idem_http_rules *rules,
+                                              const struct idem_http_ending *ending,
+                                              struct idem_problem *ret_problem);
+
+/* Tells whether the execution leaves a doubt that neither a retry nor an outer guard will end. */
+bool idem_http_doubt_is_final(const struct idem_http_rules *rules, const struct idem_http_ending *ending);
+
+/* ---- record.c ---- */
+
+/* Adds a field of the backend's answer to the evidence.  False: IDEM_OUTCOME_FIELD has an unknown word. */
+bool idem_http_note_field(const struct idem_http_rules *rules, struct idem_field field,
+                          struct idem_evidence *evidence);
+
+/* Notes that the backend was given the claim.  schema is idem_postgres_schema_version(). */
+void idem_http_note_claim(unsigned schema, struct idem_evidence *evidence);
+
+/* Tells whether a backend with the claim should have recorded this response itself.  schema 0: no claim. */
+bool idem_http_expects_record(unsigned schema, const struct idem_evidence *evidence,
+                              enum idem_judgement outcome);
+
+/*
+ * Tells whether an outer Idem may judge the backend's answer by its own lists.  If not, it is told the
+ * outcome.  What follows from the lists in usual needs no telling.
+ */
+bool idem_http_status_tells_outcome(const struct idem_judge_rules *usual,
+                                    const struct idem_evidence *evidence, enum idem_judgement outcome);
+
+/* Tells whether a field is left out of records, although the first client may get it. */
+bool idem_http_is_hidden(const struct idem_http_rules *rules, struct idem_bytes name);
+
+/*
+ * Makes a response fit the limits of a record, and sets the length of that record's head.  False: only its
+ * status and its label are left.  *ret_head_len is 0 if even they do not fit.
+ */
+bool idem_http_fit_record(struct idem_response *response, size_t *ret_head_len);
+
+/* ---- replay.c ---- */
+
+/*
+ * Decides what a retry gets for a record.  status is that of decoding it, and IDEM_E_ROUTED if it has a route
+ * that the host has not followed.  Returns SEND_RECORD, ASK or ANSWER, whose problem may point into the
+ * record.
+ */
+enum idem_http_step idem_http_plan_replay(int status, const struct idem_response *record, bool may_ask,
+                                          struct idem_problem *ret_problem);
+
+/* Returns the fields for idem_http_next_replayed().  *ret_charset is nginx's charset, or has no data. */
+struct idem_bytes idem_http_begin_replay(const struct idem_response *record, struct idem_bytes *ret_charset);
+
+/* Takes the next field that a replay sends.  False: there is none. */
+bool idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_bytes *run,
+                             struct idem_field *ret_field);
+
+/* ---- answer.c ---- */
+
+/* One of Idem's own answers, apart from its body. */
+struct idem_http_answer {
+	unsigned status;
+	enum idem_judgement outcome; /* for an Idem in front of this one */
+	bool invites_retry;
+};
+
+/* Describes the answer for a problem.  may_have_run: a backend has got this request, or a question about it.
+ */
+struct idem_http_answer idem_http_plan_answer(const struct idem_http_rules *rules,
+                                              enum idem_problem_code code, bool may_have_run);
+
+#define IDEM_HTTP_ANSWER_FIELDS_MAX 2
+#define IDEM_HTTP_ANSWER_BUF_LEN 48
+
+/*
+ * Lists the fields of an answer that do not depend on its body, and returns their number.  Their values are
+ * written to buf, which has IDEM_HTTP_ANSWER_BUF_LEN + docs_url.len bytes.
+ */
+size_t idem_http_list_answer_fields(const struct idem_http_rules *rules,
+                                    const struct idem_http_answer *answer, struct idem_bytes docs_url,
+                                    char *buf, struct idem_field ret_fields[IDEM_HTTP_ANSWER_FIELDS_MAX]);
+
+#endif
