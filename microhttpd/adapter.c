@@ -75,6 +75,40 @@ cond_init(pthread_cond_t *cond)
 	return error;
 }
 
+static size_t
+count_names(const char *const *names)
+{
+	size_t count = 0;
+
+	while (names != NULL && names[count] != NULL)
+		count++;
+	return count;
+}
+
+/* Unlike the nginx module, the adapter ignores grpc-status, and has the lists of statuses of version 0.1. */
+static void
+make_rules(struct idem_mhd *mhd)
+{
+	const struct idem_mhd_settings *settings = &mhd->settings;
+
+	mhd->rules = (struct idem_http_rules){
+		.key = settings->key_rules,
+		.key_required = settings->required,
+		.outcomes = {.unknown = {settings->outcomes.unknown, settings->outcomes.unknown_count},
+	                     .not_executed = {settings->outcomes.retryable,
+	                                      settings->outcomes.retryable_count}},
+		.in_doubt = settings->ask != NULL ? IDEM_HTTP_DOUBT_ASK : IDEM_HTTP_DOUBT_REJECT,
+		.pass_store_errors = settings->pass_store_errors,
+		.conflict_status = settings->conflict_status,
+		.retry_after_ms = settings->retry_after_ms,
+		.hidden = mhd->hidden,
+		.hidden_count = count_names(settings->hide_fields),
+	};
+	for (size_t i = 0; i < mhd->rules.hidden_count; i++)
+		mhd->hidden[i] =
+			(struct idem_bytes){settings->hide_fields[i], strlen(settings->hide_fields[i])};
+}
+
 int
 idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct idem_mhd **ret_mhd)
 {
@@ -83,7 +117,7 @@ idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct
 
 	if (rc != IDEM_OK)
 		return rc;
-	mhd = calloc(1, sizeof *mhd);
+	mhd = calloc(1, sizeof *mhd + count_names(settings->hide_fields) * sizeof *mhd->hidden);
 	if (mhd == NULL)
 		return IDEM_E_NOMEM;
 	if (pthread_mutex_init(&mhd->lock, NULL) != 0) {
@@ -97,10 +131,7 @@ idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct
 	}
 	mhd->idem = idem;
 	mhd->settings = *settings;
-	mhd->rules = (struct idem_judge_rules){
-		.unknown = {settings->outcomes.unknown, settings->outcomes.unknown_count},
-		.not_executed = {settings->outcomes.retryable, settings->outcomes.retryable_count},
-	};
+	make_rules(mhd);
 	mhd->options[0] =
 		(struct MHD_OptionItem){MHD_OPTION_URI_LOG_CALLBACK, (intptr_t)idem_mhd_arrived, mhd};
 	mhd->options[1] =
@@ -113,7 +144,17 @@ idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct
 void
 idem_mhd_set_rules(struct idem_mhd *mhd, const struct idem_judge_rules *rules)
 {
-	mhd->rules = *rules;
+	mhd->rules.outcomes = *rules;
+}
+
+int
+idem_mhd_set_trust(struct idem_mhd *mhd, enum idem_trust trust)
+{
+	if ((unsigned)trust > IDEM_TRUST_SUSPECT)
+		return IDEM_E_INVALID;
+	mhd->trust = trust;
+	mhd->has_trust = true;
+	return IDEM_OK;
 }
 
 struct MHD_OptionItem *

@@ -6,19 +6,24 @@
 #include <stdatomic.h>
 
 #include <idem/microhttpd.h>
-#include <idem/problem.h>
+
+#include "../src/http/rules.h"
 
 struct idem_mhd {
 	struct idem *idem;
 	struct idem_mhd_settings settings;
-	struct idem_judge_rules rules;
+	struct idem_http_rules rules;
+	enum idem_trust trust; /* in every scope, if has_trust */
+	bool has_trust;
 	struct MHD_OptionItem options[3];
-	atomic_bool odd_word_reported, no_record_reported;
+	atomic_bool odd_word_reported, no_record_reported, route_reported, trust_reported;
 
 	pthread_mutex_t lock;
 	pthread_cond_t left;
 	size_t under_way; /* requests that may be suspended, or will */
 	bool stopping;
+
+	struct idem_bytes hidden[]; /* for the rules */
 };
 
 struct reply_field {
@@ -34,9 +39,9 @@ struct idem_mhd_reply {
 	char *body;
 	size_t len;
 	bool may_queue;
-	enum idem_judgement said; /* by IDEM_OUTCOME_FIELD */
-	bool odd_word;            /* that field had an unknown word */
-	bool retry_after;
+	const struct idem_http_rules *rules;
+	struct idem_evidence evidence; /* what its fields say */
+	bool odd_word;                 /* IDEM_OUTCOME_FIELD had an unknown word */
 
 	/* Of a guarded request; otherwise "" and NULL. */
 	char id[IDEM_ID_TEXT_LEN];
@@ -66,7 +71,7 @@ struct request {
 
 	enum refusal refusal;
 	struct idem_problem problem; /* of REFUSED */
-	char detail[160];
+	char detail[IDEM_HTTP_DETAIL_MAX];
 
 	struct idem_body *hashed;
 	char *body;
@@ -74,14 +79,18 @@ struct request {
 
 	struct idem_request claim;
 	struct idem_former_fingerprints former;
-	char label[IDEM_LABEL_MAX + 1];
-	struct idem_call *call; /* NULL: executed unguarded */
-	int result;             /* of what the store was asked for last */
-	bool not_kept;          /* there was no room for the body */
+	enum idem_trust trust;
+	char label[IDEM_LABEL_MAX + 2]; /* with the first byte that is cut off, and a NUL */
+	struct idem_call *call;         /* NULL: executed unguarded */
+	int result;                     /* of what the store was asked for last */
+	bool offered_body;              /* in the last record that it was given */
+	bool drops_body;                /* it had no room for that */
+	bool was_asked;                 /* settings.ask */
 
-	enum idem_judgement judgement; /* of the execution */
-	bool was_called;               /* the handler */
-	void *req_cls;                 /* its own */
+	struct idem_evidence evidence; /* of the execution */
+	enum idem_judgement judgement;
+	bool was_called; /* the handler */
+	void *req_cls;   /* its own */
 	bool claim_sent;
 	struct idem_mhd_reply reply;
 };
@@ -120,7 +129,6 @@ enum MHD_Result idem_mhd_send_reply(struct request *request) IDEM_MUST_CHECK;
 enum MHD_Result idem_mhd_send_refusal(struct request *request) IDEM_MUST_CHECK;
 enum MHD_Result idem_mhd_send_problem(struct request *request,
                                       const struct idem_problem *problem) IDEM_MUST_CHECK;
-enum MHD_Result idem_mhd_send_code(struct request *request, enum idem_problem_code code) IDEM_MUST_CHECK;
 /* MHD_NO: no memory, or a field that libmicrohttpd refuses. */
 enum MHD_Result idem_mhd_add_field(struct MHD_Response *response, struct idem_bytes name,
                                    struct idem_bytes value) IDEM_MUST_CHECK;
@@ -129,6 +137,7 @@ enum MHD_Result idem_mhd_add_outcome(const struct request *request, struct MHD_R
                                      enum idem_judgement judgement) IDEM_MUST_CHECK;
 
 /* replay.c */
+/* Sends the call's record, or the answer that must stand for it. */
 enum MHD_Result idem_mhd_replay(struct request *request) IDEM_MUST_CHECK;
 
 #endif

@@ -1,7 +1,6 @@
 /* Responses that are sent: what the handler answered, and what is answered in its stead. */
 #include "adapter.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,6 +32,18 @@ idem_mhd_add_outcome(const struct request *request, struct MHD_Response *respons
 	return MHD_add_response_header(response, IDEM_OUTCOME_FIELD, idem_judgement_name(judgement));
 }
 
+/* Returns what an outer Idem is told of the handler's answer.  It judges a bare status by its own lists. */
+static enum idem_judgement
+find_outcome_to_tell(const struct request *request)
+{
+	if (request->call == NULL)
+		return request->reply.evidence.said;
+	return idem_http_status_tells_outcome(&request->mhd->rules.outcomes, &request->evidence,
+	                                      request->judgement)
+	               ? IDEM_JUDGED_NONE
+	               : request->judgement;
+}
+
 enum MHD_Result
 idem_mhd_send_reply(struct request *request)
 {
@@ -44,9 +55,7 @@ idem_mhd_send_reply(struct request *request)
 	if (response == NULL)
 		return MHD_NO;
 	reply->body = NULL;
-	/* A bare status is for an outer Idem to judge by its own lists. */
-	result = idem_mhd_add_outcome(request, response,
-	                              idem_mhd_attempt(reply) > 1 ? request->judgement : reply->said);
+	result = idem_mhd_add_outcome(request, response, find_outcome_to_tell(request));
 	for (size_t i = 0; result == MHD_YES && i < reply->count; i++)
 		result = idem_mhd_add_field(response, reply->fields[i].field.name,
 		                            reply->fields[i].field.value);
@@ -56,35 +65,23 @@ idem_mhd_send_reply(struct request *request)
 	return result;
 }
 
-static enum MHD_Result
-add_link(struct MHD_Response *response, const char *url)
+static struct idem_bytes
+get_docs_url(const struct request *request)
 {
-	char *link = malloc(strlen(url) + sizeof "<>; rel=\"describedby\"");
-	enum MHD_Result result;
+	const char *url = request->mhd->settings.docs_url;
 
-	if (link == NULL)
-		return MHD_NO;
-	(void)sprintf(link, "<%s>; rel=\"describedby\"", url);
-	result = MHD_add_response_header(response, "Link", link);
-	free(link);
-	return result;
+	return (struct idem_bytes){url, url != NULL ? strlen(url) : 0};
 }
 
+/* Sends one of Idem's own answers, and frees json. */
 static enum MHD_Result
-add_retry_after(struct MHD_Response *response, uint64_t ms)
+send_json(struct request *request, const struct idem_http_answer *answer, char *json, size_t len)
 {
-	char seconds[24];
-
-	(void)snprintf(seconds, sizeof seconds, "%" PRIu64, ms / 1000 + (ms % 1000 > 0));
-	return MHD_add_response_header(response, "Retry-After", seconds);
-}
-
-/* Takes json over. */
-static enum MHD_Result
-send_json(struct request *request, unsigned status, char *json, size_t len, enum idem_judgement judgement,
-          bool come_again)
-{
-	const struct idem_mhd_settings *settings = &request->mhd->settings;
+	char values[IDEM_HTTP_ANSWER_BUF_LEN +
+	            IDEM_PROBLEM_URL_MAX]; /* idem_mhd_new() refuses a longer URL */
+	struct idem_field fields[IDEM_HTTP_ANSWER_FIELDS_MAX];
+	size_t count = idem_http_list_answer_fields(&request->mhd->rules, answer, get_docs_url(request),
+	                                            values, fields);
 	struct MHD_Response *response = MHD_create_response_from_buffer(len, json, MHD_RESPMEM_MUST_FREE);
 	enum MHD_Result result;
 
@@ -95,14 +92,12 @@ send_json(struct request *request, unsigned status, char *json, size_t len, enum
 	result = MHD_add_response_header(response, "Content-Type", IDEM_PROBLEM_MEDIA_TYPE);
 	if (result == MHD_YES)
 		result = MHD_add_response_header(response, "Content-Language", "en");
-	if (result == MHD_YES && settings->docs_url != NULL)
-		result = add_link(response, settings->docs_url);
 	if (result == MHD_YES)
-		result = idem_mhd_add_outcome(request, response, judgement);
-	if (result == MHD_YES && come_again)
-		result = add_retry_after(response, settings->retry_after_ms);
+		result = idem_mhd_add_outcome(request, response, answer->outcome);
+	for (size_t i = 0; result == MHD_YES && i < count; i++)
+		result = idem_mhd_add_field(response, fields[i].name, fields[i].value);
 	if (result == MHD_YES)
-		result = MHD_queue_response(request->connection, status, response);
+		result = MHD_queue_response(request->connection, answer->status, response);
 	MHD_destroy_response(response);
 	return result;
 }
@@ -110,39 +105,24 @@ send_json(struct request *request, unsigned status, char *json, size_t len, enum
 enum MHD_Result
 idem_mhd_send_problem(struct request *request, const struct idem_problem *problem)
 {
-	const struct idem_mhd_settings *settings = &request->mhd->settings;
+	const struct idem_http_answer answer = idem_http_plan_answer(
+		&request->mhd->rules, problem->code, request->was_called || request->was_asked);
 	struct idem_problem full = *problem;
 	char *json;
 	size_t len;
-	enum idem_judgement judgement = idem_judgement_of_problem(full.code);
 
-	/* An outer Idem must not release its key once the handler has run. */
-	if (request->was_called && judgement == IDEM_JUDGED_NOT_EXECUTED)
-		judgement = IDEM_JUDGED_UNKNOWN;
-	full.status = idem_problem_status(full.code);
-	if (full.code == IDEM_PROBLEM_IN_PROGRESS)
-		full.status = settings->conflict_status;
-	if (settings->docs_url != NULL)
-		full.docs_url = (struct idem_bytes){settings->docs_url, strlen(settings->docs_url)};
+	full.status = answer.status;
+	full.docs_url = get_docs_url(request);
 	if (idem_problem_render(&full, &json, &len) != IDEM_OK)
 		return MHD_NO;
-	return send_json(request, full.status, json, len, judgement,
-	                 full.code == IDEM_PROBLEM_IN_PROGRESS ||
-	                         full.code == IDEM_PROBLEM_STORE_UNAVAILABLE);
-}
-
-enum MHD_Result
-idem_mhd_send_code(struct request *request, enum idem_problem_code code)
-{
-	const struct idem_problem problem = {.code = code};
-
-	return idem_mhd_send_problem(request, &problem);
+	return send_json(request, &answer, json, len);
 }
 
 /* What has nothing to do with keys: RFC 9457, section 4.2.1. */
 static enum MHD_Result
 send_blank(struct request *request, unsigned status, const char *title, const char *detail)
 {
+	const struct idem_http_answer answer = {.status = status, .outcome = IDEM_JUDGED_NOT_EXECUTED};
 	size_t cap = 96 + strlen(title) + strlen(detail);
 	char *json = malloc(cap);
 	int len;
@@ -152,7 +132,7 @@ send_blank(struct request *request, unsigned status, const char *title, const ch
 	len = snprintf(json, cap,
 	               "{\"type\":\"about:blank\",\"title\":\"%s\",\"status\":%u,\"detail\":\"%s\"}", title,
 	               status, detail);
-	return send_json(request, status, json, (size_t)len, IDEM_JUDGED_NOT_EXECUTED, false);
+	return send_json(request, &answer, json, (size_t)len);
 }
 
 enum MHD_Result

@@ -7,18 +7,15 @@
 #include "adapter.h"
 
 #include <stdlib.h>
-#include <string.h>
-#include <strings.h>
 
-static enum MHD_Result decided(const struct turn *turn);
-static enum MHD_Result resolved(const struct turn *turn);
-static enum MHD_Result settled(const struct turn *turn);
+static enum MHD_Result follow_claim(const struct turn *turn);
+static enum MHD_Result follow_settlement(const struct turn *turn);
 
 /* ---- suspended ---- */
 
-/* On the handle's thread. */
+/* Resumes the connection when the store has answered.  It runs on the handle's thread. */
 static void
-told(struct idem_call *call, int result, void *data)
+resume(struct idem_call *call, int result, void *data)
 {
 	struct request *request = data;
 	struct MHD_Connection *connection = request->connection;
@@ -32,12 +29,12 @@ told(struct idem_call *call, int result, void *data)
 		wake(wake_cls);
 }
 
-/* rc: whether told() will come. */
+/* Leaves the connection suspended, unless rc says that the store was not asked. */
 static enum MHD_Result
-come_back(struct request *request, int rc)
+await_store(struct request *request, int rc)
 {
 	if (rc != IDEM_OK)
-		told(NULL, rc, request);
+		resume(NULL, rc, request);
 	return MHD_YES;
 }
 
@@ -55,7 +52,7 @@ call_handler(const struct turn *turn, const char *data, size_t *len)
 	                         turn->version, data, len, &request->req_cls, &request->reply);
 }
 
-/* False: it failed, or does not take what it is given. */
+/* Gives the body to the handler.  False: it has failed, or does not take the body. */
 static bool
 give_upload(const struct turn *turn)
 {
@@ -71,7 +68,7 @@ give_upload(const struct turn *turn)
 	return true;
 }
 
-/* Whether it answered. */
+/* Runs the handler from its first call to its last, and tells whether it has answered. */
 static bool
 run_handler(const struct turn *turn)
 {
@@ -88,7 +85,7 @@ run_handler(const struct turn *turn)
 	return call_handler(turn, NULL, &nothing) == MHD_YES && request->reply.status != 0;
 }
 
-/* As if there were no adapter. */
+/* Calls the handler for an unguarded request, as libmicrohttpd would. */
 static enum MHD_Result
 pass(const struct turn *turn, const char *data, size_t *len)
 {
@@ -99,66 +96,51 @@ pass(const struct turn *turn, const char *data, size_t *len)
 	return result;
 }
 
-/* ---- what is kept ---- */
-
-static bool
-is_hidden(const struct idem_mhd_settings *settings, struct idem_bytes name)
-{
-	if (settings->hide_fields == NULL)
-		return false;
-	for (const char *const *hidden = settings->hide_fields; *hidden != NULL; hidden++)
-		if (strlen(*hidden) == name.len && strncasecmp(*hidden, name.data, name.len) == 0)
-			return true;
-	return false;
-}
+/* ---- recording ---- */
 
 static int
-give(struct request *request, const struct idem_response *response)
+send_to_store(struct request *request, const struct idem_response *response)
 {
 	struct idem_call *call = request->call;
 
 	if (request->stage == RESOLVING)
-		return request->must_not_wait ? idem_resolve_done_async(call, response, told, request)
+		return request->must_not_wait ? idem_resolve_done_async(call, response, resume, request)
 		                              : idem_resolve_done(call, response);
 	if (request->judgement == IDEM_JUDGED_REFUSED)
-		return request->must_not_wait ? idem_refuse_async(call, response, told, request)
+		return request->must_not_wait ? idem_refuse_async(call, response, resume, request)
 		                              : idem_refuse(call, response);
-	return request->must_not_wait ? idem_finish_async(call, response, told, request)
+	return request->must_not_wait ? idem_finish_async(call, response, resume, request)
 	                              : idem_finish(call, response);
 }
 
 /* Gives the reply to the store. */
 static int
-keep(struct request *request)
+record_reply(struct request *request)
 {
-	const struct idem_mhd_settings *settings = &request->mhd->settings;
+	const struct idem_mhd *mhd = request->mhd;
 	const struct idem_mhd_reply *reply = &request->reply;
 	struct idem_field *fields = calloc(reply->count + 1, sizeof *fields);
 	struct idem_response response = {.status = reply->status,
-	                                 .body_kept =
-	                                         !request->not_kept && reply->len <= settings->max_response,
+	                                 .label = request->claim.label,
+	                                 .body_kept = !request->drops_body &&
+	                                              reply->len <= mhd->settings.max_response,
 	                                 .body = {reply->body, reply->len},
 	                                 .fields = fields};
+	size_t head_len;
 	int rc;
 
 	if (fields == NULL)
 		return IDEM_E_NOMEM;
 	for (size_t i = 0; i < reply->count; i++)
-		if (!is_hidden(settings, reply->fields[i].field.name))
+		if (!idem_http_is_hidden(&mhd->rules, reply->fields[i].field.name))
 			fields[response.field_count++] = reply->fields[i].field;
-	rc = give(request, &response);
+	if (!idem_http_fit_record(&response, &head_len))
+		idem_mhd_trouble(mhd, "A response exceeds the limits of a record, so only its status is "
+		                      "recorded. Send fewer or shorter header fields.");
+	request->offered_body = response.body_kept;
+	rc = send_to_store(request, &response);
 	free(fields);
 	return rc;
-}
-
-/* There may be room for the fact that there was a response. */
-static bool
-can_keep_less(struct request *request)
-{
-	if (request->result != IDEM_E_FULL || request->not_kept)
-		return false;
-	request->not_kept = true;
-	return true;
 }
 
 /* ---- settling ---- */
@@ -167,38 +149,31 @@ static void
 judge(struct request *request)
 {
 	const struct idem_mhd_reply *reply = &request->reply;
-	const struct idem_evidence evidence = {.earlier_doubt = idem_mhd_attempt(reply) > 1,
-	                                       .sent = true,
-	                                       .claim_sent = request->claim_sent &&
-	                                                     idem_call_schema_version(request->call) != 2,
-	                                       .answered = reply->status != 0,
-	                                       .whole = true,
-	                                       .status = reply->status,
-	                                       .retry_after = reply->retry_after,
-	                                       .said = reply->said};
+	struct idem_evidence *evidence = &request->evidence;
 
+	*evidence = reply->evidence;
+	evidence->earlier_doubt = idem_mhd_attempt(reply) > 1;
+	evidence->sent = evidence->whole = true;
+	evidence->answered = reply->status != 0;
+	evidence->status = reply->status;
+	if (request->claim_sent)
+		idem_http_note_claim(idem_call_schema_version(request->call), evidence);
 	if (reply->odd_word && !atomic_exchange(&request->mhd->odd_word_reported, true))
 		idem_mhd_trouble(request->mhd,
 		                 "The handler's " IDEM_OUTCOME_FIELD
 		                 " is ignored: it must be executed, refused, not-executed or unknown.");
-	request->judgement = idem_judge(&request->mhd->rules, &evidence);
-}
-
-static bool
-is_kept(const struct request *request)
-{
-	return request->judgement == IDEM_JUDGED_EXECUTED || request->judgement == IDEM_JUDGED_REFUSED;
+	request->judgement = idem_judge(&request->mhd->rules.outcomes, evidence);
 }
 
 static int
-tell_store(struct request *request)
+write_outcome(struct request *request)
 {
-	if (is_kept(request))
-		return keep(request);
+	if (idem_http_is_kept(request->judgement))
+		return record_reply(request);
 	if (request->judgement == IDEM_JUDGED_NOT_EXECUTED)
-		return request->must_not_wait ? idem_release_async(request->call, told, request)
+		return request->must_not_wait ? idem_release_async(request->call, resume, request)
 		                              : idem_release(request->call);
-	return request->must_not_wait ? idem_abandon_async(request->call, told, request)
+	return request->must_not_wait ? idem_abandon_async(request->call, resume, request)
 	                              : idem_abandon(request->call);
 }
 
@@ -208,70 +183,80 @@ settle(const struct turn *turn)
 	struct request *request = turn->request;
 
 	request->stage = SETTLING;
+	request->offered_body = false;
 	if (request->must_not_wait) {
 		MHD_suspend_connection(request->connection);
-		return come_back(request, tell_store(request));
+		return await_store(request, write_outcome(request));
 	}
-	request->result = tell_store(request);
-	return settled(turn);
+	request->result = write_outcome(request);
+	return follow_settlement(turn);
 }
 
-/* Also after a failure of the store: whoever paid is told so. */
+/* Sends the handler's answer, or closes the connection if there is none. */
 static enum MHD_Result
-answer(struct request *request)
+send_response(struct request *request)
 {
 	return request->reply.status != 0 ? idem_mhd_send_reply(request) : MHD_NO;
 }
 
-/* On schema 3 a 5xx of that handler would not be kept, although its work may be committed. */
 static void
-report_success_without_record(const struct request *request)
+report_settlement(const struct request *request, enum idem_http_settled settled)
 {
-	if (request->claim_sent && idem_call_schema_version(request->call) >= 3 &&
-	    request->judgement == IDEM_JUDGED_EXECUTED &&
-	    (request->reply.status / 100 == 2 || request->reply.status == 303) &&
-	    !atomic_exchange(&request->mhd->no_record_reported, true))
+	unsigned schema = request->claim_sent ? idem_call_schema_version(request->call) : 0;
+
+	if (request->result != IDEM_OK)
+		idem_mhd_trouble(request->mhd,
+		                 "The store failed to record a request's outcome. Idem retries until the "
+		                 "lease expires; after that, the key is in doubt.");
+	else if (settled == IDEM_HTTP_TAKEN_OVER)
+		idem_mhd_trouble(request->mhd,
+		                 "An execution ended after its key was taken over; its response is "
+		                 "not kept. If this recurs, raise lease_ms.");
+	else if (settled == IDEM_HTTP_SETTLED &&
+	         idem_http_expects_record(schema, &request->evidence, request->judgement) &&
+	         !atomic_exchange(&request->mhd->no_record_reported, true))
 		idem_mhd_trouble(
 			request->mhd,
 			"A handler took the claim and succeeded without committing idem.finish(), so it "
 			"can run twice. Finish every claim, or do not call idem_mhd_claimed().");
 }
 
-/* Was its key taken over, or may it have been? */
-static bool
-is_stale(const struct request *request)
-{
-	if (request->result == IDEM_OK)
-		return idem_call_verdict(request->call) == IDEM_LOST;
-	return idem_call_is_lost(request->call) ||
-	       (request->mhd->settings.ask != NULL && idem_call_lease_expired(request->call));
-}
-
 static enum MHD_Result
-settled(const struct turn *turn)
+follow_settlement(const struct turn *turn)
 {
 	struct request *request = turn->request;
+	const struct idem_http_rules *rules = &request->mhd->rules;
+	const struct idem_http_settlement settlement = {.status = request->result,
+	                                                .verdict = idem_call_verdict(request->call),
+	                                                .offered_body = request->offered_body,
+	                                                .lost = idem_call_is_lost(request->call),
+	                                                .lease_expired =
+	                                                        idem_call_lease_expired(request->call)};
+	enum idem_http_settled settled = idem_http_follow_settlement(rules, &settlement);
+	/* A handler that returns MHD_NO wants its connection closed, which stands for an error page. */
+	const struct idem_http_ending ending = {.evidence = &request->evidence,
+	                                        .outcome = request->judgement,
+	                                        .taken_over = settled == IDEM_HTTP_TAKEN_OVER,
+	                                        .has_error_page = true};
+	struct idem_problem problem;
 
-	if (is_kept(request) && can_keep_less(request))
+	if (settled == IDEM_HTTP_NO_ROOM_FOR_BODY) {
+		request->drops_body = true;
 		return settle(turn);
-	if (request->result != IDEM_OK)
-		idem_mhd_trouble(request->mhd,
-		                 "The store failed to record a request's outcome. Idem retries until the "
-		                 "lease expires; after that, the key is in doubt.");
-	else if (idem_call_verdict(request->call) == IDEM_LOST)
-		idem_mhd_trouble(request->mhd,
-		                 "An execution ended after its key was taken over; its response is "
-		                 "not kept. If this recurs, raise lease_ms.");
-	else if (idem_call_verdict(request->call) == IDEM_REPLAY)
-		return idem_mhd_replay(request); /* the handler has recorded it in its own transaction */
-	else
-		report_success_without_record(request);
-	if (is_kept(request) && is_stale(request)) /* retries get the response of its successor */
-		return idem_mhd_send_code(request, IDEM_PROBLEM_IN_PROGRESS);
-	return answer(request);
+	}
+	report_settlement(request, settled);
+	request->evidence.recorded = settled == IDEM_HTTP_RECORDED_BY_BACKEND;
+	switch (idem_http_choose_response(rules, &ending, &problem)) {
+	case IDEM_HTTP_SEND_RESPONSE:
+		return send_response(request);
+	case IDEM_HTTP_SEND_RECORD:
+		return idem_mhd_replay(request);
+	case IDEM_HTTP_ANSWER:
+		return idem_mhd_send_problem(request, &problem);
+	default:
+		return MHD_NO;
+	}
 }
-
-/* ---- after a verdict ---- */
 
 static enum MHD_Result
 execute(const struct turn *turn)
@@ -281,54 +266,36 @@ execute(const struct turn *turn)
 	if (!run_handler(turn))
 		idem_mhd_reply_reset(&request->reply);
 	if (request->call == NULL)
-		return answer(request);
+		return send_response(request);
 	judge(request);
 	return settle(turn);
 }
 
-static enum MHD_Result
-do_as_decided(const struct turn *turn)
-{
-	struct request *request = turn->request;
-
-	switch (idem_call_verdict(request->call)) {
-	case IDEM_EXECUTE:
-		return execute(turn);
-	case IDEM_REPLAY:
-		return idem_mhd_replay(request);
-	case IDEM_IN_PROGRESS:
-		return idem_mhd_send_code(request, IDEM_PROBLEM_IN_PROGRESS);
-	case IDEM_MISMATCH:
-		return idem_mhd_send_code(request, IDEM_PROBLEM_KEY_REUSED);
-	default:
-		return idem_mhd_send_code(request, IDEM_PROBLEM_OUTCOME_UNKNOWN);
-	}
-}
-
 /* ---- resolving a doubt ---- */
 
+/* A reply means that the request was executed. */
 static int
-tell_outcome(struct request *request)
+write_resolution(struct request *request)
 {
 	if (request->reply.status != 0)
-		return keep(request);
-	return request->must_not_wait ? idem_resolve_retry_async(request->call, told, request)
+		return record_reply(request);
+	return request->must_not_wait ? idem_resolve_retry_async(request->call, resume, request)
 	                              : idem_resolve_retry(request->call);
 }
 
-/* With a reply, it was done. */
 static enum MHD_Result
 resolve(const struct turn *turn)
 {
 	struct request *request = turn->request;
 
 	request->stage = RESOLVING;
+	request->offered_body = false;
 	if (request->must_not_wait) {
 		MHD_suspend_connection(request->connection);
-		return come_back(request, tell_outcome(request));
+		return await_store(request, write_resolution(request));
 	}
-	request->result = tell_outcome(request);
-	return resolved(turn);
+	request->result = write_resolution(request);
+	return follow_claim(turn);
 }
 
 static enum MHD_Result
@@ -338,43 +305,78 @@ ask(const struct turn *turn)
 	const struct idem_mhd_settings *settings = &request->mhd->settings;
 	enum idem_outcome outcome;
 
+	request->was_asked = true;
 	request->reply.may_queue = true;
 	outcome = settings->ask(settings->ask_cls, request->connection, &request->reply);
 	if (outcome != IDEM_OUTCOME_KEEP)
 		idem_mhd_reply_reset(&request->reply);
-	if (outcome == IDEM_OUTCOME_RELEASE || request->reply.status != 0)
-		return resolve(turn);
-	return idem_mhd_send_code(request, IDEM_PROBLEM_OUTCOME_UNKNOWN);
-}
-
-static enum MHD_Result
-resolved(const struct turn *turn)
-{
-	struct request *request = turn->request;
-
-	if (request->reply.status != 0 && can_keep_less(request))
-		return resolve(turn);
-	idem_mhd_reply_reset(&request->reply);
-	request->not_kept = false;
-	/* Never passed by unguarded: this one may have been executed. */
-	return request->result == IDEM_OK ? do_as_decided(turn)
-	                                  : idem_mhd_send_code(request, IDEM_PROBLEM_STORE_UNAVAILABLE);
+	return outcome == IDEM_OUTCOME_RELEASE || request->reply.status != 0 ? resolve(turn)
+	                                                                     : follow_claim(turn);
 }
 
 /* ---- claiming ---- */
 
+static struct idem_http_claim
+describe_claim(const struct request *request)
+{
+	struct idem_http_claim claim = {.status = request->result,
+	                                .offered_body = request->offered_body,
+	                                .may_ask = request->mhd->settings.ask != NULL && !request->was_asked};
+
+	if (request->call != NULL) {
+		claim.verdict = idem_call_verdict(request->call);
+		claim.key_used = request->was_asked || idem_call_key_used(request->call);
+		claim.met_other_trust = idem_call_met_other_trust(request->call);
+	}
+	return claim;
+}
+
+static void
+report_other_trust(struct idem_mhd *mhd)
+{
+	if (!atomic_exchange(&mhd->trust_reported, true))
+		idem_mhd_trouble(
+			mhd,
+			"A request got outcome-unknown, because a verified and an unverified caller have "
+			"the same scope and key. If both are one caller, see idem_mhd_set_trust().");
+}
+
+/* Takes the step that follows a claim, or the resolution of a doubt.  The call itself does the waiting. */
 static enum MHD_Result
-store_failed(const struct turn *turn)
+follow_claim(const struct turn *turn)
 {
 	struct request *request = turn->request;
-	bool key_used = request->call != NULL && idem_call_key_used(request->call);
+	const struct idem_http_claim claim = describe_claim(request);
+	struct idem_problem problem;
+	enum idem_http_step step = idem_http_follow_claim(&request->mhd->rules, &claim, &problem);
 
-	idem_call_free(request->call);
-	request->call = NULL;
-	request->reply.call = NULL;
-	if (request->mhd->settings.pass_store_errors && !key_used)
+	request->drops_body = step == IDEM_HTTP_DROP_BODY;
+	if (request->drops_body)
+		return resolve(turn);
+	idem_mhd_reply_reset(&request->reply);
+	if (claim.status == IDEM_OK) {
+		request->reply.call = request->call;
+		request->reply.claim_sent = &request->claim_sent;
+		idem_id_text(&request->claim.id, request->reply.id);
+	}
+	switch (step) {
+	case IDEM_HTTP_PASS:
+		idem_call_free(request->call);
+		request->call = NULL;
 		return execute(turn);
-	return idem_mhd_send_code(request, IDEM_PROBLEM_STORE_UNAVAILABLE);
+	case IDEM_HTTP_EXECUTE:
+		return execute(turn);
+	case IDEM_HTTP_SEND_RECORD:
+		return idem_mhd_replay(request);
+	case IDEM_HTTP_ASK:
+		return ask(turn);
+	case IDEM_HTTP_ANSWER:
+		if (claim.met_other_trust)
+			report_other_trust(request->mhd);
+		return idem_mhd_send_problem(request, &problem);
+	default:
+		return MHD_NO;
+	}
 }
 
 static enum MHD_Result
@@ -385,29 +387,16 @@ begin(const struct turn *turn)
 	request->stage = CLAIMING;
 	request->result =
 		idem_call_new(request->mhd->idem, &request->claim, &request->former, &request->call);
+	if (request->result == IDEM_OK)
+		request->result = idem_call_set_trust(request->call, request->trust);
 	if (request->result != IDEM_OK)
-		return store_failed(turn);
+		return follow_claim(turn);
 	if (request->must_not_wait) {
 		MHD_suspend_connection(request->connection);
-		return come_back(request, idem_call_begin_async(request->call, told, request));
+		return await_store(request, idem_call_begin_async(request->call, resume, request));
 	}
 	request->result = idem_call_begin(request->call);
-	return decided(turn);
-}
-
-static enum MHD_Result
-decided(const struct turn *turn)
-{
-	struct request *request = turn->request;
-
-	if (request->result != IDEM_OK)
-		return store_failed(turn);
-	request->reply.call = request->call;
-	request->reply.claim_sent = &request->claim_sent;
-	idem_id_text(&request->claim.id, request->reply.id);
-	if (idem_call_verdict(request->call) == IDEM_IN_DOUBT && request->mhd->settings.ask != NULL)
-		return ask(turn);
-	return do_as_decided(turn);
+	return follow_claim(turn);
 }
 
 static enum MHD_Result
@@ -437,7 +426,7 @@ look_at_head(const struct turn *turn, const char *data, size_t *len)
 		return MHD_NO;
 	if (request->stage == UNGUARDED)
 		return pass(turn, data, len);
-	/* Who asks before he sends is told at once. */
+	/* A client that waits for "100 Continue" is refused before it sends its body. */
 	if (request->refusal != NOT_REFUSED &&
 	    MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Expect") != NULL)
 		return idem_mhd_send_refusal(request);
@@ -476,10 +465,9 @@ idem_mhd_handle(void *mhd, struct MHD_Connection *connection, const char *url, c
 	case UPLOADING:
 		return upload(&turn, upload_data, upload_data_size);
 	case CLAIMING:
-		return decided(&turn);
 	case RESOLVING:
-		return resolved(&turn);
+		return follow_claim(&turn);
 	default:
-		return settled(&turn);
+		return follow_settlement(&turn);
 	}
 }

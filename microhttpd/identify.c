@@ -7,19 +7,11 @@
 #include <string.h>
 #include <strings.h>
 
-static struct idem_bytes
-bytes_of(const char *text)
-{
-	return (struct idem_bytes){text, strlen(text)};
-}
-
 static void
 refuse(struct request *request, enum idem_problem_code code, const char *detail)
 {
 	request->refusal = REFUSED;
-	request->problem = (struct idem_problem){.code = code};
-	if (detail != NULL)
-		request->problem.detail = bytes_of(detail);
+	(void)idem_http_refuse(code, detail, &request->problem);
 }
 
 /* ---- the key ---- */
@@ -51,26 +43,14 @@ read_key(struct request *request, struct idem_key *ret_key)
 {
 	const struct idem_mhd_settings *settings = &request->mhd->settings;
 	struct search search = {.name = settings->key_field, .name_len = strlen(settings->key_field)};
-	enum idem_key_fault fault;
+	enum idem_http_step step;
 
 	(void)MHD_get_connection_values_n(request->connection, MHD_HEADER_KIND, look_at_field, &search);
-	if (search.lines == 0) {
-		if (settings->required)
-			refuse(request, IDEM_PROBLEM_KEY_MISSING, NULL);
-		return false;
-	}
-	if (search.lines > 1 || idem_key_is_repeated(search.value)) {
-		refuse(request, IDEM_PROBLEM_KEY_INVALID,
-		       "The field that carries the key was sent more than once. Send it in one field line.");
-		return false;
-	}
-	fault = idem_key_parse(&settings->key_rules, search.value, ret_key);
-	if (fault != IDEM_KEY_OK) {
-		(void)idem_key_fault_text(fault, &settings->key_rules, request->detail,
-		                          sizeof request->detail);
-		refuse(request, IDEM_PROBLEM_KEY_INVALID, request->detail);
-	}
-	return fault == IDEM_KEY_OK;
+	step = idem_http_read_key(&request->mhd->rules, search.lines, search.value, request->detail, ret_key,
+	                          &request->problem);
+	if (step == IDEM_HTTP_ANSWER)
+		request->refusal = REFUSED;
+	return step == IDEM_HTTP_CLAIM;
 }
 
 /* ---- the scope ---- */
@@ -97,6 +77,9 @@ read_scope(struct request *request, struct idem_bytes *ret_scope)
 		refuse(request, IDEM_PROBLEM_SCOPE_MISSING, NULL);
 		return false;
 	}
+	request->trust = request->mhd->has_trust || settings->scope != NULL
+	                         ? request->mhd->trust
+	                         : idem_http_distrust_scope(scope, (struct idem_bytes){0});
 	*ret_scope = scope;
 	return true;
 }
@@ -207,22 +190,15 @@ idem_mhd_examine(struct request *request, const char *method)
 
 /* ---- the whole ---- */
 
-/* One that is too long is cut, at the end of a character of UTF-8. */
 static void
 make_label(struct request *request, const char *url, const char *method)
 {
-	int whole = snprintf(request->label, sizeof request->label, "%s %s", method, url);
-	size_t len = strlen(request->label);
+	struct idem_bytes *label = &request->claim.label;
 
-	if (whole < 0)
+	if (snprintf(request->label, sizeof request->label, "%s %s", method, url) < 0)
 		return;
-	if ((size_t)whole > len) {
-		while (len > 0 && ((unsigned char)request->label[len - 1] & 0xc0) == 0x80)
-			len--;
-		if (len > 0 && (unsigned char)request->label[len - 1] >= 0xc0)
-			len--;
-	}
-	request->claim.label = (struct idem_bytes){request->label, len};
+	*label = (struct idem_bytes){request->label, strlen(request->label)};
+	label->len = idem_http_cut_label(*label);
 }
 
 int

@@ -46,14 +46,10 @@ idem_mhd_header(struct idem_mhd_reply *reply, const char *name, const char *valu
 		return MHD_NO;
 	if (is(names, "Idempotent-Replayed"))
 		return MHD_YES; /* only a replay says that it is one */
-	if (is(names, IDEM_OUTCOME_FIELD)) {
-		enum idem_judgement word = idem_judgement_parse(values);
-
-		reply->odd_word |= word == IDEM_JUDGED_NONE;
-		reply->said = idem_judgement_join(reply->said, word);
+	reply->odd_word |=
+		!idem_http_note_field(reply->rules, (struct idem_field){names, values}, &reply->evidence);
+	if (is(names, IDEM_OUTCOME_FIELD))
 		return MHD_YES;
-	}
-	reply->retry_after |= is(names, "Retry-After");
 	fields = realloc(reply->fields, (reply->count + 1) * sizeof *fields);
 	if (fields == NULL)
 		return MHD_NO;
@@ -124,6 +120,5 @@ idem_mhd_reply_reset(struct idem_mhd_reply *reply)
 	reply->body = NULL;
 	reply->len = 0;
 	reply->status = 0;
-	reply->said = IDEM_JUDGED_NONE;
-	reply->retry_after = false;
+	reply->evidence = (struct idem_evidence){0};
 }

@@ -12,6 +12,7 @@ idem_mhd_arrived(void *cls, const char *uri, struct MHD_Connection *connection)
 	if (request == NULL)
 		return NULL;
 	request->mhd = cls;
+	request->reply.rules = &request->mhd->rules;
 	request->connection = connection;
 	request->target = strdup(uri);
 	if (request->target == NULL) {

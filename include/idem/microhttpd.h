@@ -25,6 +25,8 @@
  *  - If the key was taken over meanwhile (idem_call_is_lost()), the client gets in-progress instead.
  *  - A handler that has begun and returns MHD_NO, or ends without an answer, leaves its key in doubt, which
  *    only the service itself can resolve (settings.ask).
+ *  - A gateway's record with a route (idem_response_has_route()) is not replayed: the client gets
+ *    outcome-unknown, and settings.report is told once.
  *  - When a client goes away, the work that was begun is completed and kept.
  *
  * Daemons.  With MHD_USE_THREAD_PER_CONNECTION the connection's own thread waits for the store.  In every
@@ -211,6 +213,16 @@ IDEM_API int idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *set
  * copied; their lists must outlive the adapter.
  */
 IDEM_API void idem_mhd_set_rules(struct idem_mhd *mhd, const struct idem_judge_rules *rules);
+
+/*
+ * Says how far the scopes can be trusted (idem/guard.h), which matters on a store that is shared with a
+ * gateway.  Without it, the default scope cannot use a verified caller's records, and the scopes of
+ * settings.scope can use all.  Pass IDEM_TRUST_VERIFIED if settings.scope checks the caller's credentials,
+ * and IDEM_TRUST_COMPETING if it returns what the client has sent.  Call it before MHD_start_daemon().
+ *
+ * IDEM_OK, or IDEM_E_INVALID: trust is none of its values.
+ */
+IDEM_API int idem_mhd_set_trust(struct idem_mhd *mhd, enum idem_trust trust) IDEM_MUST_CHECK;
 
 /* For MHD_start_daemon(): its handler, whose cls is the adapter, and MHD_OPTION_ARRAY with what this returns,
  * which is the adapter's.  They replace MHD_OPTION_URI_LOG_CALLBACK and MHD_OPTION_NOTIFY_COMPLETED. */
