@@ -4,17 +4,11 @@ import uuid
 
 import pytest
 
+from drivers import ALCHEMY, ALL, INSERT, NODE, OPTIONAL_GUARD, PDO, PSYCOPG
 from harness.wait import wait_until
 from shop import case, connect, services
 
 EARLY = "must not commit"
-INSERT = "INSERT INTO charges (amount) VALUES (1)"
-ALCHEMY = ("flask-sqlalchemy", "fastapi-psycopg2", "fastapi-asyncpg")
-PSYCOPG = ("flask-psycopg2", "flask-psycopg")
-PDO = ("php-native", "php-emulated", "php-symfony")
-ON_REQUEST = (*PDO, "go-pq")  # Their guard is an option.
-NODE = ("node-pg", "orm-knex", "orm-sequelize")
-ALL = (*ALCHEMY, *PSYCOPG, *PDO, *NODE, "django-plain", "java-jdbc", "go-pq")
 
 
 def cases(**names):
@@ -35,7 +29,7 @@ def assert_committed_once(shop, **arguments):
        loop=("flask-psycopg2",), forgotten=PSYCOPG, recommit=PSYCOPG, factory=("flask-psycopg2",),
        caught=[name for name in ALL if name != "java-jdbc"], autocommit=("java-jdbc", "fastapi-psycopg2", "fastapi-asyncpg"))
 def test_an_early_commit_commits_nothing(shop, do):
-    options = {"guard": 1} if shop.name in ON_REQUEST or do == "factory" else {}
+    options = {"guard": 1} if shop.name in OPTIONAL_GUARD or do == "factory" else {}
     assert [shop.post("/echo", do=do, **options).status for _ in range(2)] == [500, 500]
     shop.database.wait_for_service()
     assert shop.database.charges() == []
@@ -44,14 +38,14 @@ def test_an_early_commit_commits_nothing(shop, do):
     assert_committed_once(shop, **options)
 
 
-@services(*ON_REQUEST)
+@services(*OPTIONAL_GUARD)
 def test_without_the_guard_an_early_commit_is_not_repeated(shop):
     first, again = (shop.post("/echo", do="commit") for _ in range(2))
     assert (first.status, again.status, again.replayed, len(shop.database.charges())) == (500, 500, True, 1)
     shop.wait_for_log(EARLY)
 
 
-@services(*ALL, but=(*ON_REQUEST, "fastapi-asyncpg"))  # asyncpg takes one statement at a time.
+@services(*ALL, but=(*OPTIONAL_GUARD, "fastapi-asyncpg"))  # asyncpg takes one statement at a time.
 @pytest.mark.parametrize("script", [f"LOCK TABLE charges; {INSERT}; COMMIT", f"SAVEPOINT a|{INSERT}|ROLLBACK TO a|{INSERT}|COMMIT"],
                          ids=["in one text", "after a savepoint"])
 def test_the_guard_is_there_whatever_comes_first(shop, script):

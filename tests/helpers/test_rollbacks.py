@@ -5,8 +5,8 @@ such as "rollback()". "elsewhere()" commits a charge on another connection, and 
 """
 import pytest
 
+from drivers import ALCHEMY, ALL, INSERT, NODE, OPTIONAL_GUARD, PDO, PSYCOPG
 from shop import services
-from test_commits import ALCHEMY, ALL, INSERT, NODE, ON_REQUEST, PDO, PSYCOPG
 
 GO_ON = (*ALCHEMY, *PSYCOPG, "node-pg", "java-jdbc")  # Their handlers may go on after rollback().
 FAIL = "try INSERT INTO charges (amount) VALUES (1 / 0)"
@@ -91,7 +91,7 @@ def test_a_commit_that_the_guard_misses_is_not_repeated(shop):
         assert outcome(shop, "SELECT 1|raw_rollback()|unseen()|commit()") == (500, 500, 1)
 
 
-@services(*ALL, but=(*ON_REQUEST, "fastapi-asyncpg"))
+@services(*ALL, but=(*OPTIONAL_GUARD, "fastapi-asyncpg"))
 def test_a_write_in_one_text_with_a_rollback_is_not_repeated(shop):
     assert_outcome(shop, (201, 201, 1), [f"{first}ROLLBACK; {INSERT}{last}"
                                          for first in ("", "SELECT 1|", f"{INSERT}|") for last in ("", "|SELECT 1")])
@@ -104,7 +104,7 @@ def test_work_after_a_rollback_in_sql_is_committed_with_its_response(shop):
     assert outcome(shop, steps, status=500) == (500, 500, 0)
 
 
-@services(*ON_REQUEST)
+@services(*OPTIONAL_GUARD)
 def test_without_the_guard_a_handler_may_commit_and_begin_again(shop):
     ways = ["COMMIT AND CHAIN", *(["commit()|begin()"] if shop.name in PDO else [])]
     assert_outcome(shop, (201, 201, 1), [f"{INSERT}|{rest}" for rest in ways])

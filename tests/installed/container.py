@@ -1,10 +1,13 @@
 """Containers without an engine: commands run as any user on a read-only root, and see the ports of this machine."""
+import contextlib
 import os
 import shutil
 import signal
 import subprocess
 
 from chroot import run
+from harness.client import request
+from harness.ports import free_port
 from harness.wait import wait_until
 
 PLACE = "/opt/idem"
@@ -91,3 +94,20 @@ class Container:
         """At once: on the second signal, the gateway waits for nothing."""
         if self.process:
             wait_until(lambda: self.terminate() or self.process.poll() is not None, 60, what="the gateway's exit")
+
+
+@contextlib.contextmanager
+def run_gateway(system, directory, upstream, *words, program="idem", **more):
+    """Runs "idem serve" in a container until the block ends. Yields the container once the gateway is healthy."""
+    gateway = Container(system, directory, {"HOME": "/tmp", **more.pop("environment", {})}, **more)
+    gateway.port = free_port()
+    with contextlib.closing(gateway):
+        gateway.start(program, "serve", "--upstream", upstream, "--listen", f"127.0.0.1:{gateway.port}", "--workers", "1", *words)
+        yield gateway.wait_until(lambda: gateway.succeeds(program, "health"))
+
+
+def assert_charges_once(gateway, tally):
+    """Sends a request and its retry. Asserts that the first is executed and the second is replayed."""
+    first, retry = (request(gateway, "/charges", "once", headers=[("Authorization", "me")]) for _ in range(2))
+    assert first.status == 200 and not first.replayed and retry.replayed and retry.same_as(first), gateway.output.read_text()
+    assert tally.count("/charges") == 1, gateway.output.read_text()

@@ -121,3 +121,16 @@ class Gateway:
             for stream in (process.stdout, process.stderr):
                 if stream:
                     stream.close()
+
+
+def compile_c(source, *arguments):
+    """Compiles a C file against this build's static library. A warning fails the test."""
+    strict = ["-std=gnu11", "-Wall", "-Wextra", "-Wshadow", "-Wconversion", "-Werror"]
+    includes = subprocess.run(["pkg-config", "--cflags", "libpq"], check=True, capture_output=True, text=True).stdout.split()
+    printed = subprocess.run(["pkg-config", "--static", "--libs-only-l", "--libs-only-other", "libidem"], check=True,
+                             capture_output=True, text=True,
+                             env=dict(os.environ, PKG_CONFIG_PATH=str(BUILD / "meson-uninstalled"))).stdout
+    libraries = printed.replace("-lidem ", f"{BUILD / 'src' / 'libidem.a'} ").split()
+    run = subprocess.run(["cc", *strict, "-I", str(ROOT / "include"), *includes, str(source), *arguments, *libraries],
+                         capture_output=True, text=True, check=False)
+    assert run.returncode == 0, run.stderr

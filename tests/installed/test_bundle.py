@@ -1,5 +1,4 @@
 """The bundle runs on a system that has nothing to offer, or the wrong things. test_debian_packages.py runs that of a release."""
-import contextlib
 import os
 import pathlib
 import re
@@ -11,9 +10,8 @@ import pytest
 
 from checkout import VERSION
 from chroot import run
-from container import PLACE, Container, with_bundle
+from container import PLACE, assert_charges_once, run_gateway, with_bundle
 from fences import ROOT
-from harness.client import request
 from harness.ports import free_port
 from harness.postgres import Postgres
 from harness.redis import Redis
@@ -27,24 +25,9 @@ def system(bundle, tmp_path):
     return with_bundle(tmp_path / "root", bundle)
 
 
-@contextlib.contextmanager
-def serving(system, directory, upstream, *words, program="idem", **more):
-    gateway = Container(system, directory, {"HOME": "/tmp", **more.pop("environment", {})}, **more)
-    gateway.port = free_port()
-    with contextlib.closing(gateway):
-        gateway.start(program, "serve", "--upstream", upstream, "--listen", f"127.0.0.1:{gateway.port}", "--workers", "1", *words)
-        yield gateway.wait_until(lambda: gateway.succeeds(program, "health"))
-
-
-def charges_once(gateway, tally):
-    first, retry = (request(gateway, "/charges", "once", headers=[("Authorization", "me")]) for _ in range(2))
-    assert first.status == 200 and not first.replayed and retry.replayed and retry.same_as(first), gateway.output.read_text()
-    assert tally.count("/charges") == 1
-
-
 def test_a_user_without_a_name_serves_on_a_system_with_only_a_shell(system, tally, tmp_path):
-    with serving(system, tmp_path, f"http://127.0.0.1:{tally.port}") as gateway:
-        charges_once(gateway, tally)
+    with run_gateway(system, tmp_path, f"http://127.0.0.1:{tally.port}") as gateway:
+        assert_charges_once(gateway, tally)
         assert gateway("idem", "list", "--store", "lmdb:/tmp/.local/state/idem").count("done") == 1
         assert pathlib.Path(f"/proc/{gateway.process.pid}/comm").read_text() == "idem\n"
         gateway.terminate()
@@ -54,8 +37,8 @@ def test_a_user_without_a_name_serves_on_a_system_with_only_a_shell(system, tall
 @pytest.mark.parametrize("place", ["/home/a user/it's \"här\"", "/srv/2000-01-01T00:00;$HOME"])
 def test_it_runs_from_any_directory(bundle, tally, tmp_path, place):
     system = with_bundle(tmp_path / "root", bundle, place)
-    with serving(system, tmp_path, f"http://127.0.0.1:{tally.port}", program=f".{place}/bin/idem") as gateway:
-        charges_once(gateway, tally)
+    with run_gateway(system, tmp_path, f"http://127.0.0.1:{tally.port}", program=f".{place}/bin/idem") as gateway:
+        assert_charges_once(gateway, tally)
 
 
 def test_it_runs_through_links_of_another_name(system, tmp_path):
@@ -70,8 +53,8 @@ def test_root_serves_on_a_system_without_debians_users_and_groups(system, tally,
     system.write("/etc/passwd", "root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/sbin/nologin\n")
     system.write("/etc/group", "root:x:0:\nnobody:x:65534:\n")
     system.write("/etc/nsswitch.conf", "passwd: compat sss systemd\ngroup: compat sss systemd\n")
-    with serving(system, tmp_path, f"http://127.0.0.1:{tally.port}", "--store", "lmdb:/tmp/keys", user="0:0") as gateway:
-        charges_once(gateway, tally)
+    with run_gateway(system, tmp_path, f"http://127.0.0.1:{tally.port}", "--store", "lmdb:/tmp/keys", user="0:0") as gateway:
+        assert_charges_once(gateway, tally)
         assert (gateway.mounts["/tmp"] / "keys/data.mdb").stat().st_uid == 65534
 
 
@@ -79,8 +62,8 @@ def test_it_ignores_the_systems_libraries_and_openssl_configuration(system, tall
     for name in ("libc.so.6", "libcrypto.so.3", "libpq.so.5"):
         system.write(f"/usr/lib/{name}", "another version")
     system.write("/usr/lib/ssl/openssl.cnf", "openssl_conf = a\n[a]\nalg_section = b\n[b]\ndefault_properties = fips=yes\n")
-    with serving(system, tmp_path, f"http://127.0.0.1:{tally.port}", environment={"LD_LIBRARY_PATH": "/usr/lib"}) as gateway:
-        charges_once(gateway, tally)
+    with run_gateway(system, tmp_path, f"http://127.0.0.1:{tally.port}", environment={"LD_LIBRARY_PATH": "/usr/lib"}) as gateway:
+        assert_charges_once(gateway, tally)
 
 
 def test_it_resolves_names_without_the_systems_modules_and_reaches_postgresql(system, tally, tmp_path, request):
@@ -90,15 +73,15 @@ def test_it_resolves_names_without_the_systems_modules_and_reaches_postgresql(sy
     system.write("/etc/hosts", "127.0.0.1 api.test db.test\n")
     system.write("/etc/nsswitch.conf", "hosts: mdns4_minimal [NOTFOUND=return] resolve [!UNAVAIL=return] files\n")
     store = f"postgres://gateway@db.test:{server.port}/postgres?schema=keys"
-    with serving(system, tmp_path, f"http://api.test:{tally.port}", "--store", store) as gateway:
-        charges_once(gateway, tally)
+    with run_gateway(system, tmp_path, f"http://api.test:{tally.port}", "--store", store) as gateway:
+        assert_charges_once(gateway, tally)
 
 
 def test_it_outlives_the_thread_that_resolves_the_upstreams_name(system, tally, tmp_path):
     system.write("/etc/hosts", "127.0.0.1 api.test\n")
-    with serving(system, tmp_path, f"http://api.test:{tally.port}") as gateway:
+    with run_gateway(system, tmp_path, f"http://api.test:{tally.port}") as gateway:
         gateway.wait_until(lambda: len(os.listdir(f"/proc/{gateway.process.pid}/task")) == 1)
-        charges_once(gateway, tally)
+        assert_charges_once(gateway, tally)
 
 
 @pytest.mark.parametrize("authorities", ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"])
@@ -114,8 +97,8 @@ def test_it_trusts_the_systems_authorities_for_the_api_and_the_store(system, tmp
     request.addfinalizer(tally.close)
     redis = Redis("--port", "0", "--tls-port", str(port), "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-auth-clients", "no")
     request.addfinalizer(redis.stop)
-    with serving(system, tmp_path, f"https://tls.test:{tally.port}", "--store", f"rediss://tls.test:{port}") as gateway:
-        charges_once(gateway, tally)
+    with run_gateway(system, tmp_path, f"https://tls.test:{tally.port}", "--store", f"rediss://tls.test:{port}") as gateway:
+        assert_charges_once(gateway, tally)
 
 
 def test_each_library_has_its_license_and_its_source(system):

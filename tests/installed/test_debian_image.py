@@ -11,13 +11,12 @@ import types
 import pytest
 
 from checkout import VERSION
-from container import Container, System
+from container import Container, System, assert_charges_once
 from fences import ROOT
 from harness.ports import free_port
 from harness.wait import wait_until
 from chroot import run
 from fresh import commands
-from test_bundle import charges_once
 
 CONTAINERFILE = ROOT / "packaging" / "Containerfile"
 
@@ -92,7 +91,7 @@ def test_it_has_the_version_a_numeric_user_and_a_volume(image):
 
 def test_it_serves_an_api_and_executes_a_request_once(images, image, tally, tmp_path):
     with by_buildah(images, image, tmp_path, "--upstream", f"http://127.0.0.1:{tally.port}") as gateway:
-        charges_once(gateway, tally)
+        assert_charges_once(gateway, tally)
     assert "replayed" in gateway.output.read_text() and "keys in lmdb:/var/lib/idem;" in gateway.output.read_text()
 
 
@@ -116,5 +115,5 @@ def test_any_uid_serves_on_a_read_only_root_with_only_variables(root, image, tal
         volume.chmod(0o700 if old_volume else original.st_mode)
         assert kind == "CMD" and not gateway.succeeds(*check)
         gateway.start(*image["Entrypoint"], *image.get("Cmd") or ()).wait_until(lambda: gateway.succeeds(*check))
-        charges_once(gateway, tally)
+        assert_charges_once(gateway, tally)
         assert (volume / "data.mdb").stat().st_mode & 0o777 == 0o600

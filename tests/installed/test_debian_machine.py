@@ -2,55 +2,18 @@
 import contextlib
 import os
 import re
-import signal
 import subprocess
 import threading
 
 import pytest
+from debian_nginx import Nginx
 from fences import fences, read
 
 from harness.client import request
-from harness.ports import free_port
 from harness.wait import wait_until
 
 MODULE = "libnginx-mod-http-idempotency"
 LINK = "etc/nginx/modules-enabled/70-mod-http-idempotency.conf"
-SITE = """
-idempotency_store keys lmdb:/var/lib/idem;
-server {{
-    listen 127.0.0.1:{port};
-    location / {{
-        idempotency keys;
-        proxy_pass http://127.0.0.1:{upstream};
-    }}
-}}
-"""
-
-
-class Nginx:
-    """Debian's nginx in the machine, with its own configuration and one site."""
-
-    def __init__(self, machine, upstream):
-        self.machine = machine
-        self.port = free_port()
-        machine.path("etc/nginx/sites-enabled/default").unlink(missing_ok=True)
-        machine.path("etc/nginx/sites-enabled/api").write_text(SITE.format(port=self.port, upstream=upstream))
-        machine("nginx")
-
-    def pid(self):
-        return int(self.machine.path("run/nginx.pid").read_text())
-
-    def workers(self):
-        with open(f"/proc/{self.pid()}/task/{self.pid()}/children", encoding="ascii") as children:
-            return set(children.read().split())
-
-    def post(self, key):
-        return request(self, "/charges", key, method="POST", body=b"{}")
-
-    def stop(self):
-        pid = self.pid()
-        os.kill(pid, signal.SIGTERM)
-        wait_until(lambda: not os.path.exists(f"/proc/{pid}"), what="the end of nginx")
 
 
 @pytest.fixture(scope="module")
@@ -156,10 +119,10 @@ def reinstall(machine, packages):
 
 
 def test_while_they_are_installed_anew_nginx_reloads_and_serves_on(nginx, installed, packages):
-    first, workers = nginx.post("before"), nginx.workers()
+    first, workers = nginx.post("before"), nginx.list_workers()
     with retried_requests(nginx) as wrong:
         reinstall(installed, packages)
-        wait_until(lambda: nginx.workers() and not workers & nginx.workers(), what="other workers")
+        wait_until(lambda: nginx.list_workers() and not workers & nginx.list_workers(), what="other workers")
     assert not wrong
     retry = nginx.post("before")
     assert retry.replayed and retry.same_as(first)

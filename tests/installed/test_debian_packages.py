@@ -6,9 +6,8 @@ import pytest
 
 from checkout import VERSION
 from chroot import run
-from container import with_bundle
+from container import assert_charges_once, run_gateway, with_bundle
 from fresh import copy_of
-from test_bundle import charges_once, serving
 
 NAMES = {"idem", "libidem0", "libidem0-redis", "libidem0-postgres", "libidem-dev", "libidem-microhttpd0", "libidem-microhttpd-dev",
          "libnginx-mod-http-idempotency"}
@@ -38,8 +37,8 @@ def test_the_bundle_of_the_release_executes_a_charge_once(packages, base, machin
         copy_of(base(suite), root)("apt-get", "install", "ca-certificates", "libnss-myhostname")
     system = with_bundle(root, bundle)
     system.write("/etc/hosts", "127.0.0.1 api.test\n")
-    with serving(system, tmp_path, f"http://api.test:{tally.port}") as gateway:
-        charges_once(gateway, tally)
+    with run_gateway(system, tmp_path, f"http://api.test:{tally.port}") as gateway:
+        assert_charges_once(gateway, tally)
 
 
 def test_lintian_finds_neither_errors_nor_warnings(packages):

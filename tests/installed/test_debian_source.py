@@ -5,10 +5,9 @@ import subprocess
 import pytest
 
 from chroot import ENVIRONMENT
-from container import with_bundle
+from container import assert_charges_once, run_gateway, with_bundle
+from debian_nginx import Nginx
 from fresh import commands
-from test_bundle import charges_once, serving
-from test_debian_machine import Nginx
 
 PAGE = "docs/install.md"
 MODULE = "ngx_http_idempotency_module.so"
@@ -66,8 +65,8 @@ def test_an_interrupted_installation_is_finished(person):
 def test_make_bundle_installs_no_nginx_and_its_tarball_executes_a_charge_once(person, tally, tmp_path):
     person(commands(PAGE, "make bundle").rstrip() + " --check\ntest ! -e /usr/sbin/nginx")
     bundle, = person.clone.glob("build/idem-*.tar.gz")
-    with serving(with_bundle(tmp_path / "root", bundle), tmp_path, f"http://127.0.0.1:{tally.port}") as gateway:
-        charges_once(gateway, tally)
+    with run_gateway(with_bundle(tmp_path / "root", bundle), tmp_path, f"http://127.0.0.1:{tally.port}") as gateway:
+        assert_charges_once(gateway, tally)
 
 
 def test_built_installed_and_loaded_it_executes_a_charge_once(person, tally):
@@ -80,7 +79,7 @@ def test_built_installed_and_loaded_it_executes_a_charge_once(person, tally):
 
 def test_a_running_nginx_is_left_alone(person, tally):
     def state():
-        return nginx.workers(), person.services(), person("ls -lR /etc/nginx /usr/sbin/nginx")
+        return nginx.list_workers(), person.services(), person("ls -lR /etc/nginx /usr/sbin/nginx")
 
     with charged_once(person, tally, "alone") as nginx:
         before = state()

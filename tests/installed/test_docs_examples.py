@@ -65,18 +65,6 @@ def test_a_log_line_is_one_that_the_module_writes(fence):
         assert any(re.fullmatch(pattern, line) for pattern in patterns), f"{fence}: nothing writes: {line}"
 
 
-def compile_c(source, *arguments):
-    strict = ["-std=gnu11", "-Wall", "-Wextra", "-Wshadow", "-Wconversion", "-Werror"]
-    includes = subprocess.run(["pkg-config", "--cflags", "libpq"], check=True, capture_output=True, text=True).stdout.split()
-    printed = subprocess.run(["pkg-config", "--static", "--libs-only-l", "--libs-only-other", "libidem"], check=True,
-                             capture_output=True, text=True,
-                             env=dict(os.environ, PKG_CONFIG_PATH=str(BUILD / "meson-uninstalled"))).stdout
-    libraries = printed.replace("-lidem ", f"{BUILD / 'src' / 'libidem.a'} ").split()
-    run = subprocess.run(["cc", *strict, "-I", str(ROOT / "include"), *includes, str(source), *arguments, *libraries],
-                         capture_output=True, text=True, check=False)
-    assert run.returncode == 0, run.stderr
-
-
 def told_by_console(page):
     return [fence for fence in fences(page) if fence.info == "console"]
 

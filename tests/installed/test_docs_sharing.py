@@ -5,8 +5,7 @@ import re
 import subprocess
 
 from fences import Fence, read
-from machine import Gateway
-from test_docs_examples import compile_c
+from machine import Gateway, compile_c
 
 CONFIGURATION = """
 idempotency_store keys lmdb:/var/lib/idem;

@@ -11,8 +11,7 @@ import urllib.request
 import pytest
 
 from fences import ROOT, fences
-from machine import NGINX, framed
-from test_docs_examples import compile_c
+from machine import NGINX, compile_c, framed
 
 from harness.ports import free_ports
 from harness.postgres import PROGRAMS, Postgres

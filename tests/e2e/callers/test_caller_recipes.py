@@ -2,34 +2,19 @@
 import base64
 import functools
 import json
-import pathlib
-import re
 import uuid
 
 import pytest
 
-from harness.apps import RECIPES, cookies
+from harness.apps import cookies
 from harness.client import request
-from harness.gateway import ROOT
 from harness.packaged import load_module
-from harness.status import LOCATION, status, store
-from harness.stores import store_line
+from harness.recipes import EXAMPLES, start_recipe
+from harness.status import status, store
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the recipes do not depend on the store")
-
-EXAMPLES = {path.name: path.read_text("utf-8") for path in pathlib.Path(ROOT, "examples/callers").iterdir()}
-
-
-def start_recipe(nginx, name, backend, changes=None, server="", **parts):
-    """A gateway with the named recipe, in which each of changes is replaced."""
-    text = (RECIPES | EXAMPLES)[name]
-    for old, new in {":9000": f":{backend.port}", **(changes or {})}.items():
-        assert old in text
-        text = text.replace(old, new)
-    http, inside = re.fullmatch(r"(.*)server \{\s*listen 8080;(.*)\}\n", text, re.S).groups()
-    return nginx(inside + server + LOCATION, http=store_line() + http, **parts)
 
 
 @pytest.fixture

@@ -2,10 +2,10 @@
 import pytest
 
 from harness.client import request
+from harness.packaged import LUA_MODULES
 from harness.status import LOCATION, status
 from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
-from test_odd_configurations import LUA
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
 
@@ -85,7 +85,7 @@ def test_such_a_request_is_refused_with_the_reason(start, tally, key, server, lo
 @pytest.mark.extra
 def test_the_same_holds_for_a_value_from_lua(start, tally, key):
     gateway = start("set_by_lua_block $caller { return 'user ' .. (ngx.var.idempotency_caller or '') }",
-                    "TOKEN; idempotency_scope $caller;", modules=LUA)
+                    "TOKEN; idempotency_scope $caller;", modules=LUA_MODULES)
     assert_refused(gateway, tally, key)
 
 

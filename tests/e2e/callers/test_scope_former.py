@@ -13,8 +13,8 @@ from harness.ports import free_port
 from harness.status import LOCATION, status, wait_for_waiters
 from harness.stores import line_to, own_server, store_line
 from harness.tokens import Signer, bearer, publish
+from harness.transactions import RETRY, TARGET, Execution
 from harness.wait import wait_until
-from test_transaction_faults import RETRY, TARGET, Execution
 
 ALICE = [("Authorization", "old-alice"), ("X-Account", "alice")]
 BOB = [("Authorization", "old-bob"), ("X-Account", "bob")]
@@ -184,7 +184,7 @@ def test_a_stalled_transaction_cannot_commit_beside_its_successor(guarded, tally
         stack.callback(old.kill_worker, worker)
         tally.open("g")
         assert request(new, TARGET, key).status == 200 and tally.count() == 2
-        run.work()
+        run.begin_work()
         with pytest.raises(psycopg2.Error):
             run.finish()
 

@@ -11,8 +11,8 @@ import uuid
 import pytest
 
 from harness.client import request
+from harness.recipes import start_recipe
 from harness.status import LOCATION, status
-from test_caller_recipes import start_recipe
 
 pytestmark = pytest.mark.memory_only("the recipe does not depend on the store")
 

@@ -2,10 +2,10 @@
 import pytest
 
 from harness.client import Http1, request
+from harness.idem import run_doctors
 from harness.status import LOCATION, status
 from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
-from test_scope_warnings import doctors
 
 SIGNER = Signer("HS256")
 CURE = 'idempotency_token_claim $org /org_id optional; idempotency_scope "$org $idempotency_caller";'
@@ -22,7 +22,7 @@ def assert_warned(gateway, code, subject):
     (warning,) = status(gateway)["scope_warnings"]
     (line,) = [line for line in gateway.log().splitlines() if "will not hold" in line]
     assert warning["code"] == code and f'"{subject}"' in warning["problem"] and "idempotency_former_scope" in warning["cure"]
-    for text in (line, *doctors(gateway, 1)):
+    for text in (line, *run_doctors(gateway, 1)):
         assert warning["problem"] in text and warning["cure"] in text and "hush" not in text
 
 

@@ -6,11 +6,9 @@ import pytest
 from harness.client import request
 from harness.load import code
 from harness.ports import free_port
+from harness.scopes import ACCOUNT, ALICE, CLAIM, SESSION, SIGNER, prepare_site
 from harness.status import status
 from harness.tokens import bearer
-from test_scope_unverified import ACCOUNT, ALICE, CLAIM, SESSION, SIGNER, site
-
-__all__ = ["site"]
 
 LOGIN = "auth_request /whoami; auth_request_set $user $found;"
 PASSWORD = "auth_basic shop; auth_basic_user_file /dev/null;"
@@ -22,6 +20,11 @@ AFTER_THE_RUN = int(time.time()) + 10 * 3600  # these tokens are made when the t
 OWNER = [("X-Session", "42"), *bearer(SIGNER.token(account=42, exp=AFTER_THE_RUN))]
 ANONYMOUS = [("X-Api-Key", "42")]
 MALLORY = [*ANONYMOUS, ("X-Session", "7"), *bearer(SIGNER.token(sub="mallory", exp=AFTER_THE_RUN))]
+
+
+@pytest.fixture
+def site(nginx, tally, tmp_path):
+    return prepare_site(nginx, tally, tmp_path)
 
 
 def change(gateway, site, **locations):

@@ -8,31 +8,15 @@ import pytest
 from harness.client import request
 from harness.idem import Store
 from harness.load import code
-from harness.status import LOCATION, status
+from harness.scopes import ACCOUNT, ALICE, CLAIM, SESSION, SIGNER, prepare_site
+from harness.status import status
 from harness.stores import store_line
-from harness.tokens import ISSUER, Signer, bearer, publish
-
-SIGNER = Signer("HS256")
-ALICE = f"{ISSUER}#alice"
-ACCOUNT = "idempotency_token_claim $account /account; idempotency_scope $account;"
-CLAIM = "TOKEN; idempotency_token_claim $account /account;"
-SESSION = "auth_request /whoami; auth_request_set $user $found; idempotency_scope $user"
-SERVER = """add_header X-Id $idempotency_id always; idempotency_fingerprint same;
-            location = /whoami { set $found $http_x_session; return 204; }"""
-MAPS = "map $http_x_api_key $mapped { default $http_x_api_key; } map $host $mapped_caller { default $idempotency_caller; }"
+from harness.tokens import ISSUER, Signer, bearer
 
 
 @pytest.fixture
 def site(nginx, tally, tmp_path):
-    """A location for each argument, on one store. TOKEN stands for the directive without its semicolon."""
-    token = f"idempotency_token {publish(tmp_path / 'jwks.json', SIGNER.jwk)}"
-
-    def start(run=True, **locations):
-        text = "".join(f"location /{name} {{ {'' if 'idempotency other' in lines else 'idempotency keys;'} {lines} "
-                       f"proxy_pass http://127.0.0.1:{tally.port}; }}" for name, lines in locations.items())
-        return nginx(text.replace("TOKEN", token) + SERVER + LOCATION, http=store_line() + store_line("other") + MAPS, run=run)
-
-    return start
+    return prepare_site(nginx, tally, tmp_path)
 
 
 def id_of(scope, key):

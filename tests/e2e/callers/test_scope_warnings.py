@@ -9,7 +9,7 @@ import pytest
 from harness.browser import Browser
 from harness.client import request
 from harness.gateway import NGINX
-from harness.idem import idem
+from harness.idem import idem, run_doctors
 from harness.status import LOCATION, status
 from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
@@ -30,11 +30,6 @@ def warned(gateway):
     return sorted((warning["location"], warning["code"]) for warning in status(gateway)["scope_warnings"])
 
 
-def doctors(gateway, code):
-    return [idem("doctor", gateway.path("nginx.conf"), "--nginx", NGINX, code=code or None),
-            idem("doctor", f"http://127.0.0.1:{gateway.port}/idem/", code=code)]
-
-
 @pytest.mark.parametrize("code,scope,target,headers", [
     ("token-expires", "", "/a", bearer(TOKEN)),
     ("token-expires", "idempotency_scope '$host $arg_token';", f"/a?token={TOKEN}", []),
@@ -50,7 +45,7 @@ def test_it_is_said_once_in_each_place_with_its_cure(guarded, code, scope, targe
     (warning,) = status(gateway)["scope_warnings"]
     (line,) = [line for line in gateway.log().splitlines() if "will not hold" in line]
     assert "[error]" in line and 'use "idempotency_' in warning["cure"]
-    for text in (line, *doctors(gateway, 1)):
+    for text in (line, *run_doctors(gateway, 1)):
         assert 'location "/"' in text and text.count(warning["problem"]) == 1 and warning["cure"] in text
         assert "hush" not in text and "eyJ" not in text
 
@@ -92,11 +87,11 @@ def test_each_location_is_warned_of_until_a_reload_brings_the_cure(guarded, tall
     for target in ("/a", "/a?x=1", "/b"):
         send(gateway, target, bearer(TOKEN), 1)
     assert warned(gateway) == [("/", "token-expires"), ("/b", "token-expires")]
-    assert [text.count("will not hold") for text in doctors(gateway, 1)] == [2, 2]
+    assert [text.count("will not hold") for text in run_doctors(gateway, 1)] == [2, 2]
     gateway.parts["server"] += f"idempotency_token {publish(tmp_path / 'jwks.json', SIGNER.jwk)};"
     assert gateway.reload() == "reloaded"
     send(gateway, headers=bearer(TOKEN))
-    assert all("has no warnings about scopes" in text for text in doctors(gateway, 0))
+    assert all("has no warnings about scopes" in text for text in run_doctors(gateway, 0))
 
 
 def test_the_doctor_says_when_it_cannot_ask(guarded):

@@ -8,12 +8,13 @@ import types
 import pytest
 
 from harness.client import Http1, request
+from harness.clock import measure_minutes_ahead
 from harness.gateway import ROOT, alive
 from harness.idem import Store, idem
+from harness.load import code
 from harness.ports import free_ports
 from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
-from test_many_gateways import code, minutes_ahead
 
 
 def section(title):
@@ -121,7 +122,7 @@ def test_a_clock_of_a_gateway_that_jumps(clock, guarded, tally, key, monkeypatch
         wait_until(lambda: tally.count("/b") == 1)
         for hours in (50, -50):
             clock.set(hours)
-            wait_until(lambda: round(minutes_ahead(gateway) / 60) == hours, what="the clock to be another one")
+            wait_until(lambda: round(measure_minutes_ahead(gateway) / 60) == hours, what="the clock to be another one")
             assert request(gateway, "/a", key).same_as(first)
             assert code(request(gateway, "/b?gate=g", key + "-b")) == "in-progress"
         tally.open("g")

@@ -5,7 +5,7 @@ import os
 import re
 import subprocess
 
-from .gateway import BUILD
+from .gateway import BUILD, NGINX
 
 IDEM = os.path.join(BUILD, "cli", "idem")
 
@@ -59,3 +59,12 @@ class Store:
 
     def list(self, *words):
         return [json.loads(line) for line in self("list", "--json", *words).splitlines()]
+
+
+def run_doctors(gateway, code):
+    """Runs "idem doctor" on the gateway's configuration and on its status page, and returns both outputs.
+
+    Both must exit with `code`, except that 0 allows any exit code for the configuration.
+    """
+    return [idem("doctor", gateway.path("nginx.conf"), "--nginx", NGINX, code=code or None),
+            idem("doctor", f"http://127.0.0.1:{gateway.port}/idem/", code=code)]

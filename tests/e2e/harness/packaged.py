@@ -9,3 +9,6 @@ def packaged(path):
 
 def load_module(name):
     return "load_module " + packaged(f"/usr/lib/nginx/modules/{name}_module.so") + ";"
+
+
+LUA_MODULES = load_module("ndk_http") + load_module("ngx_http_lua")

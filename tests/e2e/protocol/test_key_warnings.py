@@ -5,8 +5,8 @@ import re
 import pytest
 
 from harness.client import Http1
+from harness.idem import run_doctors
 from harness.status import LOCATION, status
-from test_scope_warnings import doctors
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
 
@@ -38,7 +38,7 @@ def told(gateway, code):
     """The warning, which each of the three places must show once."""
     (warning,) = status(gateway)["scope_warnings"]
     assert warning["code"] == code
-    for text in (gateway.log(), *doctors(gateway, 0)):
+    for text in (gateway.log(), *run_doctors(gateway, 0)):
         assert text.count(f'location "/" of server "_" can execute a request twice: {warning["problem"]}') == 1
         assert warning["cure"] in text and "hush" not in text
     return warning
@@ -92,7 +92,7 @@ def test_one_key_hides_nothing_but_several_withdraw_the_warning(guarded):
     send(gateway, 200, header("Svix-Id"))
     told(gateway, "key-not-found")
     send(gateway, 8, header("Idempotency-Key", 1))
-    assert warnings(gateway) == [] and not any("twice" in text for text in doctors(gateway, 0))
+    assert warnings(gateway) == [] and not any("twice" in text for text in run_doctors(gateway, 0))
 
 
 def deliver(gateway, attempt, target="/a"):

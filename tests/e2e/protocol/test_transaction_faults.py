@@ -1,7 +1,6 @@
 """Transactions that fail, stall, or use finish() wrongly. The story itself is the service, while Tally holds the answer back."""
 import concurrent.futures
 import contextlib
-import select
 
 import psycopg2
 import pytest
@@ -11,74 +10,12 @@ from harness.gateway import settle
 from harness.load import code
 from harness.postgres import postgres
 from harness.stores import schema
+from harness.transactions import CLAIM, RETRY, TARGET, Execution, Session
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
 
-CLAIM = "proxy_set_header Idempotency-Claim $idempotency_claim;"
-RETRY = CLAIM + "idempotency_in_doubt retry;"
-TARGET = "/a?gate=g"
 LEVELS = pytest.mark.parametrize("level", ["read committed", "repeatable read", "serializable"])
-
-
-class Session:
-    """A connection in autocommit. IDEM in a statement is the gateway's schema."""
-
-    def __init__(self, gateway, user):
-        self.schema = schema(gateway.dir)
-        self.connection = psycopg2.connect(host=postgres().dir, port=postgres().port, user=user, dbname="postgres",
-                                           client_encoding="UTF8")
-        self.connection.autocommit = True
-
-    def __call__(self, statement, *values):
-        with self.connection.cursor() as cursor:
-            cursor.execute(statement.replace("IDEM", self.schema), values)
-            return cursor.fetchone()[0] if cursor.description else None
-
-    @property
-    def warnings(self):
-        return "".join(self.connection.notices)
-
-    def hears(self):
-        select.select([self.connection], [], [], 30)
-        self.connection.poll()
-        return self.connection.notifies
-
-
-class Execution:
-    """A request that has reached the backend."""
-
-    def __init__(self, gateway, tally, key, stack):
-        self.gateway, self.tally = gateway, tally
-        self.sql, self.owner = Session(gateway, "service"), Session(gateway, "owner")
-        stack.callback(self.sql.connection.close)
-        stack.callback(self.owner.connection.close)
-        self.owner("CREATE TABLE IDEM.work (); GRANT ALL ON IDEM.work TO service")
-        self.client = stack.enter_context(Http1(gateway.port))
-        self.client.send(TARGET, key)
-        stack.callback(tally.open, "g")
-        self.claim, = wait_until(lambda: tally.seen("/a"))[0].header("Idempotency-Claim")
-
-    def work(self, level="read committed"):
-        self.sql(f"BEGIN ISOLATION LEVEL {level}; INSERT INTO IDEM.work DEFAULT VALUES")
-
-    def finish(self, body=b"paid", status=201):
-        return self.sql("SELECT IDEM.finish(%s, %s, NULL, %s)", self.claim, status, body)
-
-    def commit(self):
-        self.sql("COMMIT")
-        return self.answer()
-
-    def answer(self):
-        self.tally.open("g")
-        return self.client.read()
-
-    def done(self):
-        return self.owner("SELECT count(*) FROM IDEM.work")
-
-    def wait_for_renewal(self):
-        now = self.owner("SELECT now()")
-        wait_until(lambda: self.owner("SELECT max(written) > %s FROM IDEM.cells_readable", now), what="a renewal")
 
 
 @pytest.fixture
@@ -130,14 +67,14 @@ def test_only_a_location_that_sends_the_claim_doubts_a_server_error(nginx, tally
 
 def test_a_transaction_that_is_never_committed_ends_and_the_retry_is_executed(execute, tally, key):
     run = execute("proxy_read_timeout 1s; idempotency_lease 1s;")
-    run.work()
+    run.begin_work()
     run.finish()
     assert run.client.read().status != 201
     tally.open("g")
     wait_until(lambda: request(run.gateway, TARGET, key).status == 200, what="the key to heal")
     with pytest.raises(psycopg2.Error):
         run.sql("COMMIT")
-    assert run.done() == 0 and tally.count() == 2
+    assert run.count_commits() == 0 and tally.count() == 2
 
 
 def test_the_bound_is_for_one_transaction_and_can_be_set(execute):
@@ -145,7 +82,7 @@ def test_the_bound_is_for_one_transaction_and_can_be_set(execute):
     for ours, own, wanted in (("", "0", "2s"), ("", "1h", "2s"), ("", "1900ms", "1900ms"), ("10s", "1d", "10s"),
                               ("5000", "0", "5s"), ("0", "1min", "1min")):
         run.sql("SET idem.commit_timeout = %s; SET idle_in_transaction_session_timeout = %s", ours, own)
-        run.work()
+        run.begin_work()
         run.finish()
         assert run.sql("SHOW idle_in_transaction_session_timeout") == wanted
         assert run.sql("ROLLBACK; SHOW idle_in_transaction_session_timeout") == own
@@ -158,7 +95,7 @@ def test_a_locked_key_holds_up_no_other_key(execute, key, tmp_path):
     run = execute("idempotency_lease 300ms; idempotency_wait 60s;", workers=1,
                   http=f"idempotency_store keys {postgres().uri(own)}&connections=1 timeout=60s;")
     run.sql("SET idem.commit_timeout = 0")
-    run.work()
+    run.begin_work()
     run.finish()
     wait_until(lambda: run.owner("SELECT lease_ends < now() FROM IDEM.cells_readable"), what="the lease to end")
     with Http1(run.gateway.port) as retry, concurrent.futures.ThreadPoolExecutor(4) as pool:
@@ -170,7 +107,7 @@ def test_a_locked_key_holds_up_no_other_key(execute, key, tmp_path):
 def test_a_duplicate_of_a_locked_key_is_told_that_it_is_in_progress(execute, key):
     run = execute("idempotency_wait 100ms;")
     run.sql("SET idem.commit_timeout = 0")
-    run.work()
+    run.begin_work()
     run.finish()
     assert code(request(run.gateway, TARGET, key)) == "in-progress"
     assert run.commit().body == b"paid"
@@ -183,14 +120,14 @@ def test_a_duplicate_of_a_locked_key_is_told_that_it_is_in_progress(execute, key
                                   b"\x00\xff\\\\", br"\x41"])
 def test_a_body_reaches_the_client_as_it_was_given(execute, body):
     run = execute()
-    run.work()
+    run.begin_work()
     assert run.finish(body) is True and not run.sql.warnings
     assert run.commit().body == (body if isinstance(body, bytes) else body.encode())
 
 
 def test_bytes_in_hexadecimal_without_a_type_are_bytes_with_a_warning(execute):
     run = execute()
-    run.work()
+    run.begin_work()
     run.finish(r"\x00ff")
     assert "CAST(body AS bytea)" in run.sql.warnings and run.commit().body == b"\x00\xff"
 
@@ -201,7 +138,7 @@ def test_bytes_in_hexadecimal_without_a_type_are_bytes_with_a_warning(execute):
 @LEVELS
 def test_duplicates_and_renewals_do_not_fail_the_transaction(execute, key, level):
     run = execute("idempotency_lease 1500ms; idempotency_wait 20s;")
-    run.work(level)
+    run.begin_work(level)
     run.sql("SELECT IDEM.confirm(%s)", run.claim)
     with Http1(run.gateway.port) as duplicate:
         duplicate.send(TARGET, key)
@@ -210,29 +147,29 @@ def test_duplicates_and_renewals_do_not_fail_the_transaction(execute, key, level
         run.owner("LISTEN IDEM")
         run.finish()
         assert run.commit().body == duplicate.read().body == b"paid"
-    assert run.owner.hears()
-    assert run.done() == 1 and run.owner("SELECT count(*) FROM IDEM.leases") == 0
+    assert run.owner.wait_for_notifications()
+    assert run.count_commits() == 1 and run.owner("SELECT count(*) FROM IDEM.leases") == 0
 
 
 @LEVELS
 def test_a_transaction_may_outlast_the_first_lease_and_the_ttl(execute, level):
     run = execute("idempotency_lease 600ms; idempotency_ttl 2s;")
-    run.work(level)
+    run.begin_work(level)
     settle(2.6)
     run.owner("SELECT IDEM.sweep(100)")
     run.finish()
-    assert run.commit().body == b"paid" and run.done() == 1
+    assert run.commit().body == b"paid" and run.count_commits() == 1
 
 
 @LEVELS
 def test_a_claim_that_was_given_up_behind_the_snapshot_commits_nothing(execute, level):
     run = execute("proxy_read_timeout 500ms;")
-    run.work(level)
+    run.begin_work(level)
     run.client.read()
     with pytest.raises(psycopg2.Error) as raised:
         run.finish()
     run.sql("COMMIT")
-    assert raised.value.pgcode in ("ID003", "40001") and run.done() == 0
+    assert raised.value.pgcode in ("ID003", "40001") and run.count_commits() == 0
 
 
 def test_a_gateway_with_an_old_snapshot_does_not_replace_a_renewed_claim(execute):
@@ -262,10 +199,10 @@ def test_the_lease_of_a_gateway_that_died_is_swept_with_its_key(execute):
 def test_without_a_claim_nothing_is_recorded_and_the_service_is_told(execute, claim):
     run = execute()
     run.claim = claim
-    run.work()
+    run.begin_work()
     assert run.finish() is False and run.finish("text") is False
     assert "WARNING:  finish() has no claim and records nothing" in run.sql.warnings
-    assert run.commit().status == 200 and run.done() == 1
+    assert run.commit().status == 200 and run.count_commits() == 1
     with pytest.raises(psycopg2.Error) as raised:
         run.sql("SELECT IDEM.confirm(%s)", claim)
     assert raised.value.pgcode == "ID002"

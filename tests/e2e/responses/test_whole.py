@@ -7,7 +7,7 @@ import struct
 import pytest
 
 from harness.client import Http1, request
-from test_upstreams import PARAMS, Raw, fastcgi_record
+from harness.raw import CGI_PARAMS, RawBackend, make_fastcgi_record
 
 BUFFERING = pytest.mark.parametrize("buffering", ["on", "off"])
 PACKED = "application/json\r\nContent-Encoding: gzip"
@@ -25,13 +25,13 @@ def backend_of(kind, content_type, body):
     if kind == "fastcgi":
         pieces = [head + body[:7], body[7:]]
         records = [(6, piece) for piece in pieces if piece] + [(6, b""), (3, struct.pack(">IBxxx", 0, 0))]
-        return Raw(b"".join(fastcgi_record(number, content) for number, content in records))
-    return Raw({"proxy": b"HTTP/1.1 201 Made\r\nConnection: close\r\n", "uwsgi": b"HTTP/1.1 201 Made\r\n",
+        return RawBackend(b"".join(make_fastcgi_record(number, content) for number, content in records))
+    return RawBackend({"proxy": b"HTTP/1.1 201 Made\r\nConnection: close\r\n", "uwsgi": b"HTTP/1.1 201 Made\r\n",
                 "scgi": b"Status: 201 Made\r\n"}[kind] + head + body)
 
 
 def location(kind, port, extra=""):
-    params = "" if kind == "proxy" else PARAMS.format(kind=kind)
+    params = "" if kind == "proxy" else CGI_PARAMS.format(kind=kind)
     where = f"http://127.0.0.1:{port}" if kind == "proxy" else f"127.0.0.1:{port}"
     return f"location / {{ idempotency keys; {extra} {params} {kind}_pass {where}; }}"
 
@@ -131,7 +131,7 @@ def test_a_reset_after_a_whole_fastcgi_response_loses_none_of_it(nginx, key):
             client.send("/a", key)
             with backend.accept()[0] as peer:
                 peer.recv(9999)
-                peer.sendall(fastcgi_record(6, b"Content-Type: text/plain\r\n\r\nbody") + fastcgi_record(6, b""))
+                peer.sendall(make_fastcgi_record(6, b"Content-Type: text/plain\r\n\r\nbody") + make_fastcgi_record(6, b""))
                 gateway.wait_until_idle()
                 peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             assert client.read().body == request(gateway, "/a", key).body == b"body"

@@ -7,8 +7,8 @@ import pytest
 from harness.client import Http1, request
 from harness.gateway import version as nginx_version
 from harness.outcomes import problem
+from harness.raw import RawBackend
 from harness.stores import store_line
-from test_upstreams import Raw
 
 UPLOAD = bytes(8 << 20)
 
@@ -19,7 +19,7 @@ def before(nginx):
     backends = []
 
     def start(answer, extra="", way="proxy_pass http://", reset=False):
-        backends.append(Raw(answer))
+        backends.append(RawBackend(answer))
         backends[-1].listener.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", reset, 0))
         return nginx(f"""location / {{ idempotency keys; client_max_body_size 0; proxy_http_version 1.1; {extra}
                                        {way}127.0.0.1:{backends[-1].port}; }}""")

@@ -7,7 +7,7 @@ from hyperframe.frame import DataFrame
 
 from harness.client import Http1, Http2, request
 from harness.gateway import NGINX, open_files
-from harness.packaged import load_module
+from harness.packaged import LUA_MODULES, load_module
 from harness.load import code
 from harness.stores import DESCRIPTORS, is_store, store_line
 from harness.wait import wait_until
@@ -145,9 +145,6 @@ def test_a_filter_that_would_change_replays_twice_is_warned_of(guarded):
     assert code == 0 and '"ngx_http_echo_module"' in warning and "load" in warning
 
 
-LUA = load_module("ndk_http") + load_module("ngx_http_lua")
-
-
 @BOTH
 @pytest.mark.parametrize("limit, length, kept", [("1m", 5, True), ("32m", 20000000, True), ("1m", 20000000, False)])
 @pytest.mark.extra
@@ -156,7 +153,7 @@ def test_a_response_does_not_wait_for_what_its_handler_does_later(nginx, key, ve
         content_by_lua_block {{
             ngx.req.read_body() ngx.status = 201
             ngx.print(string.rep("x", {length})) ngx.flush(true) ngx.eof() ngx.sleep(60)
-        }} }}""", modules=LUA, http=store_line(size="64m"), shutdown="1s")
+        }} }}""", modules=LUA_MODULES, http=store_line(size="64m"), shutdown="1s")
     first = request(gateway, "/a", key, version)  # it gives up after less
     assert (first.status, len(first.body)) == (201, length)
     again = request(gateway, "/a", key, version)

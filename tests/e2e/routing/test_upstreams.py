@@ -1,7 +1,6 @@
 """Every way of passing a request on: FastCGI, uwsgi, SCGI, gRPC, and what their cut answers mean."""
 import json
 import socket
-import struct
 import threading
 
 import grpc
@@ -12,6 +11,7 @@ import pytest
 
 from harness.client import Http1, Http2, request
 from harness.ports import free_port
+from harness.raw import CGI_PARAMS, RawBackend, make_fastcgi_record
 from harness.tools import Server, tool
 from harness.wait import wait_until
 
@@ -57,15 +57,9 @@ def backend(request, tmp_path):
 
 KINDS = pytest.mark.parametrize("backend", ["fastcgi", "uwsgi", "scgi"], indirect=True)
 
-PARAMS = """
-    {kind}_param REQUEST_METHOD $request_method; {kind}_param QUERY_STRING $query_string;
-    {kind}_param PATH_INFO $uri; {kind}_param CONTENT_LENGTH $content_length; {kind}_param REQUEST_URI $request_uri;
-    {kind}_param SERVER_PROTOCOL $server_protocol; {kind}_param SERVER_NAME g; {kind}_param SERVER_PORT 80;
-"""
-
 
 def location(kind, port, extra="", path="/"):
-    return f"location {path} {{ idempotency keys; {extra} {PARAMS.format(kind=kind)} {kind}_pass 127.0.0.1:{port}; }}"
+    return f"location {path} {{ idempotency keys; {extra} {CGI_PARAMS.format(kind=kind)} {kind}_pass 127.0.0.1:{port}; }}"
 
 
 @BOTH
@@ -120,43 +114,12 @@ def test_a_request_that_never_left_is_released_by_whatever_it_is_passed(nginx, k
     assert all(" released " in line for line in gateway.results(4))
 
 
-class Raw:
-    """Answers each connection with these bytes, whatever it is asked, and closes it."""
-
-    def __init__(self, answer):
-        self.answer = answer
-        self.served = 0
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.port = self.listener.getsockname()[1]
-        threading.Thread(target=self._serve, daemon=True).start()
-
-    def _serve(self):
-        while True:
-            try:
-                connection, _ = self.listener.accept()
-            except OSError:
-                return
-            with connection:
-                connection.recv(65536)
-                self.served += 1
-                connection.sendall(self.answer)
-
-    def close(self):
-        """Wakes the thread: an accept() that goes on would serve whoever gets the descriptor next."""
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
-
-
 def whole_or_in_doubt(gateway, backend, key, whole):
     request(gateway, "/a", key)
     retry = request(gateway, "/a", key)
     backend.close()
     assert retry.replayed == whole and backend.served == 1
     assert whole or json.loads(retry.body)["code"] == "outcome-unknown"
-
-
-def fastcgi_record(kind, content):
-    return struct.pack(">BBHHBB", 1, kind, 1, len(content), 0, 0) + content
 
 
 @pytest.mark.parametrize("buffering", ["on", "off"])
@@ -170,7 +133,7 @@ def fastcgi_record(kind, content):
     ([(6, b"Content-Type: text/plain\r\nContent-Length: 9\r\n\r\n")], False),
 ])
 def test_a_fastcgi_answer_is_whole_when_its_end_record_came(nginx, key, buffering, records, whole):
-    backend = Raw(b"".join(fastcgi_record(kind, content) for kind, content in records))
+    backend = RawBackend(b"".join(make_fastcgi_record(kind, content) for kind, content in records))
     gateway = nginx(location("fastcgi", backend.port, f"fastcgi_buffering {buffering};"))
     whole_or_in_doubt(gateway, backend, key, whole)
 
@@ -180,7 +143,7 @@ def test_a_fastcgi_answer_is_whole_when_its_end_record_came(nginx, key, bufferin
 @pytest.mark.parametrize("rest,whole", [(b"Content-Length: 4\r\n\r\nbody", True),
                                         (b"Content-Length: 9\r\n\r\nbody", False), (b"X-Half", False)])
 def test_an_scgi_or_uwsgi_answer_is_whole_by_its_length(nginx, key, buffering, kind, status, rest, whole):
-    backend = Raw(status + rest)
+    backend = RawBackend(status + rest)
     gateway = nginx(location(kind, backend.port, f"{kind}_buffering {buffering};"))
     whole_or_in_doubt(gateway, backend, key, whole)
 

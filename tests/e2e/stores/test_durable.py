@@ -24,8 +24,8 @@ from harness.load import Load, code, key_of, target_of
 from harness.outcomes import insist
 from harness.status import LOCATION, wait_for_waiters
 from harness.stores import store_directory, store_line
+from harness.threads import start_threads
 from harness.wait import wait_until
-from test_many_gateways import in_threads
 
 pytestmark = pytest.mark.durable_only
 
@@ -276,9 +276,9 @@ def wake_up(one, other, tally, key):
             answers[gateway] = (client.read(), time.monotonic())
 
     before = tally.count("/a")
-    join_first = in_threads([lambda: ask(one)])
+    join_first = start_threads([lambda: ask(one)])
     wait_until(lambda: tally.count("/a") > before, what="the execution to begin")
-    join_other = in_threads([lambda: ask(other)])
+    join_other = start_threads([lambda: ask(other)])
     wait_for_waiters(other, 1)
     assert not answers
     tally.open(gate)
@@ -347,7 +347,7 @@ def test_two_nginx_and_a_service_share_a_directory_whichever_is_killed(pair, tal
             with contextlib.suppress(OSError, ValueError):  # it was killed
                 answers[n] = request(service, "/a", f"service-{n}")
 
-    join = in_threads([ask_the_service])
+    join = start_threads([ask_the_service])
     for _ in range(times):
         settle(chooser.uniform(0, 0.2))
         victim = chooser.choice([one, other, service])
@@ -458,8 +458,8 @@ def test_no_worker_waits_for_the_disk(guarded, tally, key):
     answers = []
     with nobody_writes(gateway):
         tally.open("g")
-        joins = [in_threads([lambda: answers.append(runs.read())]),
-                 in_threads([lambda: answers.append(request(gateway, "/c", key + "-new"))])]
+        joins = [start_threads([lambda: answers.append(runs.read())]),
+                 start_threads([lambda: answers.append(request(gateway, "/c", key + "-new"))])]
         for _ in range(20):
             assert request(gateway, "/free", None).body == b"free"
             assert request(gateway, "/b", key).same_as(first)

@@ -1,15 +1,15 @@
 """Several gateways, each as on a machine of its own, over one store on a server."""
-import email.utils
-import threading
 import time
 
 import pytest
 
 from harness.client import Http1, request
+from harness.clock import measure_minutes_ahead
 from harness.load import code
 from harness.outcomes import insist
 from harness.status import LOCATION, wait_for_waiters
 from harness.stores import store_line
+from harness.threads import start_threads
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.server_only
@@ -35,19 +35,6 @@ def executing(gateway, tally, key):
     return client
 
 
-def in_threads(works):
-    """Starts each; returns a function that waits for all of them."""
-    threads = [threading.Thread(target=work, daemon=True) for work in works]
-    for thread in threads:
-        thread.start()
-
-    def join():
-        for thread in threads:
-            thread.join(60)
-
-    return join
-
-
 @HOW_MANY
 def test_200_clients_spread_over_gateways_with_one_key_are_one_execution_and_one_answer(many, tally, key, count):
     gateways = many(count, "idempotency_wait 30s;")
@@ -56,7 +43,7 @@ def test_200_clients_spread_over_gateways_with_one_key_are_one_execution_and_one
     def ask(n):
         answers.append(insist(gateways[n % count], "/a?sleep=0.2", key))
 
-    in_threads([lambda n=n: ask(n) for n in range(200)])()
+    start_threads([lambda n=n: ask(n) for n in range(200)])()
     assert tally.count("/a") == 1 and len(answers) == 200
     assert {(a.status, a.body) for a in answers} == {(200, answers[0].body)}
     assert sum(not a.replayed for a in answers) == 1
@@ -73,7 +60,7 @@ def test_keys_that_all_gateways_are_asked_for_at_once_are_executed_once_each(man
                 client.send(f"/a?len={n * 100}", f"{key}-{n}")
                 answers[n].append(client.read())
 
-    in_threads([lambda g=g: ask(g) for g in gateways * 4])()
+    start_threads([lambda g=g: ask(g) for g in gateways * 4])()
     assert tally.count("/a") == len(answers)
     for of_one in answers.values():
         assert len(of_one) == 4 * count and all(a.same_as(of_one[0]) for a in of_one)
@@ -88,7 +75,7 @@ def test_waiters_at_all_other_gateways_are_woken(many, tally, key):
         stamps.append(time.monotonic())
 
     client = executing(gateways[0], tally, key)
-    join = in_threads([lambda g=g: wait(g) for g in gateways * 10])
+    join = start_threads([lambda g=g: wait(g) for g in gateways * 10])
     for gateway in gateways:
         wait_for_waiters(gateway, 10)
     assert not stamps
@@ -125,7 +112,7 @@ def test_what_a_killed_gateway_was_executing_is_in_progress_for_its_lease_and_th
 def test_a_duplicate_that_waits_when_the_executing_gateway_is_killed_learns_that_nobody_knows(many, tally, key):
     one, other = many(2, "idempotency_lease 1s; idempotency_wait 30s;")
     client, answers = executing(one, tally, key), []
-    join = in_threads([lambda: answers.append(request(other, "/a?gate=g", key))] * 5)
+    join = start_threads([lambda: answers.append(request(other, "/a?gate=g", key))] * 5)
     wait_for_waiters(other, 5)
     one.kill()
     client.close()
@@ -149,12 +136,6 @@ def test_under_retry_another_gateway_executes_what_a_killed_one_left(many, tally
 # Clocks
 
 
-def minutes_ahead(gateway):
-    """Of this machine's clock, by what nginx says."""
-    date = request(gateway, "/time", None).get("Date")
-    return round((email.utils.parsedate_to_datetime(date).timestamp() - time.time()) / 60)
-
-
 @pytest.mark.parametrize("minutes", [-10, 10])
 def test_the_clock_of_a_gateway_may_be_wrong(clock, guarded, tally, tmp_path, key, monkeypatch, minutes):
     line = store_line(directory=str(tmp_path))
@@ -165,7 +146,7 @@ def test_the_clock_of_a_gateway_may_be_wrong(clock, guarded, tally, tmp_path, ke
         monkeypatch.setenv(name, value)
     wrong = guarded("idempotency_wait 0; idempotency_lease 30s;", own, http=line,
                     main="env LD_PRELOAD; env IDEM_CLOCK;")
-    assert (minutes_ahead(right), minutes_ahead(wrong)) == (0, minutes)
+    assert (measure_minutes_ahead(right), measure_minutes_ahead(wrong)) == (0, minutes)
     ways = [(right, wrong, key + "-a"), (wrong, right, key + "-b")]
     clients = [executing(one, tally, name) for one, _, name in ways]
     for _, other, name in ways:

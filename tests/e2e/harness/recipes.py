@@ -1,0 +1,20 @@
+"""Gateways that are configured by a recipe of docs/callers.md or a file of examples/callers."""
+import pathlib
+import re
+
+from .apps import RECIPES
+from .gateway import ROOT
+from .status import LOCATION
+from .stores import store_line
+
+EXAMPLES = {path.name: path.read_text("utf-8") for path in pathlib.Path(ROOT, "examples/callers").iterdir()}
+
+
+def start_recipe(nginx, name, backend, changes=None, server="", **parts):
+    """Starts a gateway with the named recipe. `changes` maps parts of the recipe to their replacements."""
+    text = (RECIPES | EXAMPLES)[name]
+    for old, new in {":9000": f":{backend.port}", **(changes or {})}.items():
+        assert old in text, f"{name} does not contain: {old}"
+        text = text.replace(old, new)
+    http, inside = re.fullmatch(r"(.*)server \{\s*listen 8080;(.*)\}\n", text, re.S).groups()
+    return nginx(inside + server + LOCATION, http=store_line() + http, **parts)
