@@ -1,17 +1,17 @@
 /* A host resolves a key that is in doubt. */
 #include "world.h"
 
-/* A guard that has found a doubt. */
+/* Leaves the key in doubt, and begins a guard that finds it so. */
 static struct idem_guard *
-doubting(struct world *world, struct host *host)
+begin_in_doubt(struct world *world, struct host *host)
 {
 	struct host gone = {0};
-	struct idem_guard *guard = guard_make(world, 'a', &gone);
+	struct idem_guard *guard = make_guard(world, 'a', &gone);
 
 	assert_ok(idem_guard_begin(guard));
 	assert_ok(idem_guard_give_up(guard));
 	idem_guard_free(guard);
-	guard = guard_make(world, 'a', host);
+	guard = make_guard(world, 'a', host);
 	assert_ok(idem_guard_begin(guard));
 	assert_int_equal(idem_guard_verdict(guard), IDEM_IN_DOUBT);
 	return guard;
@@ -21,7 +21,7 @@ TEST(a_doubt_is_resolved_by_its_response)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = doubting(&world, &host);
+	struct idem_guard *guard = begin_in_doubt(&world, &host);
 
 	assert_ok(resolve_done(guard, "charged"));
 	assert_ok(idem_guard_status(guard));
@@ -30,7 +30,7 @@ TEST(a_doubt_is_resolved_by_its_response)
 	assert_int_equal(resolve_done(guard, "again"), IDEM_E_INVALID);
 	assert_int_equal(idem_guard_resolve_retry(guard), IDEM_E_INVALID);
 	idem_guard_free(guard);
-	assert_int_equal(ask(&world), IDEM_REPLAY);
+	assert_int_equal(probe_verdict(&world), IDEM_REPLAY);
 	assert_int_equal(host.decided, 0);
 	assert_quiet(&world);
 }
@@ -39,16 +39,16 @@ TEST(a_doubt_is_resolved_by_executing_again)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = doubting(&world, &host);
+	struct idem_guard *guard = begin_in_doubt(&world, &host);
 
 	assert_ok(idem_guard_resolve_retry(guard));
 	assert_int_equal(idem_guard_verdict(guard), IDEM_EXECUTE);
 	assert_int_equal(idem_guard_attempt(guard), 2);
 	sim_pass(&world.loop, 10000); /* its lease is renewed */
-	assert_int_equal(ask(&world), IDEM_IN_PROGRESS);
+	assert_int_equal(probe_verdict(&world), IDEM_IN_PROGRESS);
 	assert_ok(complete(guard, "second"));
 	idem_guard_free(guard);
-	assert_int_equal(ask(&world), IDEM_REPLAY);
+	assert_int_equal(probe_verdict(&world), IDEM_REPLAY);
 	assert_quiet(&world);
 }
 
@@ -56,7 +56,7 @@ TEST(only_a_doubt_can_be_resolved)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host);
+	struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 	assert_int_equal(resolve_done(guard, "x"), IDEM_E_INVALID);
 	assert_ok(idem_guard_begin(guard));
@@ -74,8 +74,8 @@ TEST(of_two_that_resolve_one_executes_and_the_other_waits_for_it)
 	struct idem_guard *one, *other;
 
 	world.wait_ms = 2000;
-	one = doubting(&world, &one_host);
-	other = guard_make(&world, 'a', &other_host);
+	one = begin_in_doubt(&world, &one_host);
+	other = make_guard(&world, 'a', &other_host);
 	assert_ok(idem_guard_begin(other));
 	assert_ok(idem_guard_resolve_retry(one));
 	assert_int_equal(idem_guard_verdict(one), IDEM_EXECUTE);
@@ -97,7 +97,7 @@ TEST(a_resolution_without_room_may_be_followed_by_a_shorter_one)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = doubting(&world, &host);
+	struct idem_guard *guard = begin_in_doubt(&world, &host);
 
 	world.store.faults[world.store.calls] = SIM_FULL;
 	assert_ok(resolve_done(guard, "a long response"));
@@ -111,13 +111,16 @@ TEST(a_resolution_without_room_may_be_followed_by_a_shorter_one)
 	assert_quiet(&world);
 }
 
-/* What a resolution meets, whether its host waits for it, and what a retry is told in the end. */
+/*
+ * Resolves a doubt while the store has the fault, and asserts that a later retry gets the verdict `later`.
+ * With `leave`, the host does not wait for the resolution.
+ */
 static void
-resolve_badly(bool done, enum sim_fault fault, bool leave, enum idem_verdict later)
+resolve_with_fault(bool done, enum sim_fault fault, bool leave, enum idem_verdict later)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = doubting(&world, &host);
+	struct idem_guard *guard = begin_in_doubt(&world, &host);
 	int rc;
 
 	world.store.faults[world.store.calls] = fault;
@@ -132,18 +135,18 @@ resolve_badly(bool done, enum sim_fault fault, bool leave, enum idem_verdict lat
 		idem_guard_free(guard);
 	}
 	sim_pass(&world.loop, 10000);
-	assert_int_equal(ask(&world), later);
+	assert_int_equal(probe_verdict(&world), later);
 	assert_quiet(&world);
 }
 
 TEST(a_failing_store_never_turns_a_doubt_into_a_wrong_answer)
 {
 	for (int leave = 0; leave < 2; leave++) {
-		resolve_badly(true, SIM_UNAVAILABLE, leave == 1, IDEM_REPLAY);
-		resolve_badly(true, SIM_NEVER_BEFORE, leave == 1, IDEM_IN_DOUBT);
-		resolve_badly(true, SIM_NEVER_AFTER, leave == 1, IDEM_REPLAY);
-		resolve_badly(false, SIM_UNAVAILABLE, leave == 1, IDEM_IN_DOUBT);
-		resolve_badly(false, SIM_NEVER_BEFORE, leave == 1, IDEM_IN_DOUBT);
-		resolve_badly(false, SIM_NEVER_AFTER, leave == 1, IDEM_IN_DOUBT);
+		resolve_with_fault(true, SIM_UNAVAILABLE, leave == 1, IDEM_REPLAY);
+		resolve_with_fault(true, SIM_NEVER_BEFORE, leave == 1, IDEM_IN_DOUBT);
+		resolve_with_fault(true, SIM_NEVER_AFTER, leave == 1, IDEM_REPLAY);
+		resolve_with_fault(false, SIM_UNAVAILABLE, leave == 1, IDEM_IN_DOUBT);
+		resolve_with_fault(false, SIM_NEVER_BEFORE, leave == 1, IDEM_IN_DOUBT);
+		resolve_with_fault(false, SIM_NEVER_AFTER, leave == 1, IDEM_IN_DOUBT);
 	}
 }

@@ -5,7 +5,7 @@ TEST(an_execution_is_recorded_and_replayed_at_once)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host), *second;
+	struct idem_guard *guard = make_guard(&world, 'a', &host), *second;
 
 	assert_ok(idem_guard_begin(guard));
 	assert_int_equal(idem_guard_verdict(guard), IDEM_EXECUTE);
@@ -13,7 +13,7 @@ TEST(an_execution_is_recorded_and_replayed_at_once)
 	assert_ok(complete(guard, "answer"));
 	assert_int_equal(idem_guard_settled_verdict(guard), IDEM_RECORDED);
 	idem_guard_free(guard);
-	second = guard_make(&world, 'a', &host);
+	second = make_guard(&world, 'a', &host);
 	assert_ok(idem_guard_begin(second));
 	assert_int_equal(idem_guard_verdict(second), IDEM_REPLAY);
 	assert_memory_equal(idem_guard_found(second)->payload.data, "answer", 6);
@@ -40,7 +40,7 @@ TEST(a_store_that_answers_later_calls_back_once)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host);
+	struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 	world.store.faults[0] = SIM_LATE;
 	world.store.faults[1] = SIM_LATE;

@@ -8,7 +8,7 @@ TEST(a_claim_whose_reply_was_lost_is_asked_again_and_won)
 	for (size_t i = 0; i < 2; i++) {
 		WORLD(world);
 		struct host host = {0};
-		struct idem_guard *guard = guard_make(&world, 'a', &host);
+		struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 		world.store.faults[0] = faults[i];
 		assert_int_equal(idem_guard_begin(guard), IDEM_PENDING);
@@ -28,7 +28,7 @@ TEST(a_claim_that_stays_in_doubt_is_refused_and_released_behind)
 	for (size_t i = 0; i < 2; i++) {
 		WORLD(world);
 		struct host host = {.leave = true};
-		struct idem_guard *guard = guard_make(&world, 'a', &host);
+		struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 		world.store.faults[0] = faults[i];
 		world.store.faults[1] = SIM_UNAVAILABLE;
@@ -36,10 +36,10 @@ TEST(a_claim_that_stays_in_doubt_is_refused_and_released_behind)
 		sim_pass(&world.loop, 499);
 		assert_int_equal(host.decided, 0);
 		sim_pass(&world.loop, 1);
-		assert_int_equal(host.decided, 1); /* and the host has freed it from inside */
+		assert_int_equal(host.decided, 1); /* the host has freed the guard in that callback */
 		sim_pass(&world.loop, 1500);
-		assert_int_equal(ask(&world), IDEM_EXECUTE);
-		sim_pass(&world.loop, 1500); /* a release that finds nothing is repeated for the lease */
+		assert_int_equal(probe_verdict(&world), IDEM_EXECUTE);
+		sim_pass(&world.loop, 1500); /* a release that finds nothing repeats until the lease ends */
 		assert_quiet(&world);
 	}
 }
@@ -52,7 +52,7 @@ overtake_claim(struct world *world, struct host *host)
 
 	world->store.faults[world->store.calls] = SIM_NEVER_BEFORE;
 	host->leave = true;
-	assert_int_equal(idem_guard_begin(guard_make(world, 'a', host)), IDEM_PENDING);
+	assert_int_equal(idem_guard_begin(make_guard(world, 'a', host)), IDEM_PENDING);
 	claim = *world->store.pending[0].io;
 	sim_pass(&world->loop, 500);
 	assert_int_equal(host->decided, 1);
@@ -68,7 +68,7 @@ TEST(a_claim_that_lands_after_its_release_is_released)
 			struct idem_io claim;
 
 			if (corrects) {
-				struct idem_guard *invalid = guard_make(&world, 'b', &host);
+				struct idem_guard *invalid = make_guard(&world, 'b', &host);
 
 				assert_ok(idem_guard_begin(invalid));
 				assert_ok(idem_guard_refuse(invalid, strdup("no"), 2));
@@ -81,7 +81,7 @@ TEST(a_claim_that_lands_after_its_release_is_released)
 			assert_true(claim.applied);
 			sim_pass(&world.loop, 3000 - late_ms);
 			assert_quiet(&world);
-			assert_int_equal(ask(&world), IDEM_EXECUTE);
+			assert_int_equal(probe_verdict(&world), IDEM_EXECUTE);
 		}
 	}
 }
@@ -90,16 +90,16 @@ TEST(a_repeated_release_leaves_the_claim_of_a_retry_alone)
 {
 	WORLD(world);
 	struct host host = {0}, other = {0};
-	struct idem_guard *retry = guard_make(&world, 'a', &other);
+	struct idem_guard *retry = make_guard(&world, 'a', &other);
 
 	(void)overtake_claim(&world, &host);
 	assert_ok(idem_guard_begin(retry));
 	sim_pass(&world.loop, 1000);
 	assert_int_equal(world.env.busy, 1);
-	assert_int_equal(ask(&world), IDEM_IN_PROGRESS);
+	assert_int_equal(probe_verdict(&world), IDEM_IN_PROGRESS);
 	assert_ok(complete(retry, "done"));
 	idem_guard_free(retry);
-	assert_int_equal(ask(&world), IDEM_REPLAY);
+	assert_int_equal(probe_verdict(&world), IDEM_REPLAY);
 	assert_quiet(&world);
 }
 
@@ -122,7 +122,7 @@ TEST(a_claim_in_doubt_stays_so_when_the_store_is_gone_afterwards)
 	for (size_t i = 0; i < 2; i++) {
 		WORLD(world);
 		struct host host = {0};
-		struct idem_guard *guard = guard_make(&world, 'a', &host);
+		struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 		world.store.faults[0] = SIM_LOSE_AFTER;
 		for (size_t call = 1; call < 6; call++)
@@ -133,7 +133,7 @@ TEST(a_claim_in_doubt_stays_so_when_the_store_is_gone_afterwards)
 		assert_int_equal(idem_guard_status(guard), IDEM_E_INDOUBT);
 		idem_guard_free(guard);
 		sim_pass(&world.loop, 3000);
-		assert_int_equal(ask(&world), IDEM_EXECUTE);
+		assert_int_equal(probe_verdict(&world), IDEM_EXECUTE);
 		assert_quiet(&world);
 	}
 }
@@ -146,7 +146,7 @@ TEST(a_store_that_refuses_a_claim_is_told_at_once)
 	for (size_t i = 0; i < 2; i++) {
 		WORLD(world);
 		struct host host = {0};
-		struct idem_guard *guard = guard_make(&world, 'a', &host);
+		struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 		world.store.faults[0] = faults[i];
 		assert_ok(idem_guard_begin(guard));
@@ -168,8 +168,8 @@ TEST(a_failed_claim_tells_whether_it_saw_the_key_in_use)
 		world.wait_ms = 1000;
 		world.policy.retry_in_doubt = true;
 		world.store.faults[found == IDEM_ABSENT ? 0 : 1] = SIM_UNAVAILABLE;
-		plant(&world, found, 'a');
-		guard = guard_with_former(&world, 'n', &host);
+		plant_cell(&world, found, 'a');
+		guard = make_guard_with_former_fingerprints(&world, 'n', &host);
 		if (idem_guard_begin(guard) == IDEM_PENDING)
 			sim_pass(&world.loop, 200);
 		assert_int_equal(idem_guard_status(guard), IDEM_E_UNAVAILABLE);

@@ -8,7 +8,7 @@ TEST(a_completion_that_fails_is_told_and_goes_on_behind)
 	for (size_t i = 0; i < 4; i++) {
 		WORLD(world);
 		struct host host = {0};
-		struct idem_guard *guard = guard_make(&world, 'a', &host);
+		struct idem_guard *guard = make_guard(&world, 'a', &host);
 		int rc;
 
 		world.store.faults[1] = faults[i];
@@ -22,7 +22,7 @@ TEST(a_completion_that_fails_is_told_and_goes_on_behind)
 		assert_int_equal(host.settled, faults[i] == SIM_FULL ? 0 : 1);
 		idem_guard_free(guard);
 		sim_pass(&world.loop, 2400);
-		assert_int_equal(ask(&world), IDEM_REPLAY);
+		assert_int_equal(probe_verdict(&world), IDEM_REPLAY);
 		assert_quiet(&world);
 	}
 }
@@ -31,7 +31,7 @@ TEST(a_completion_outlasts_a_short_outage_before_its_host_is_told)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host);
+	struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 	world.store.faults[1] = SIM_UNAVAILABLE;
 	world.store.faults[2] = SIM_UNAVAILABLE;
@@ -49,7 +49,7 @@ TEST(a_completion_that_never_succeeds_ends_with_its_lease)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host);
+	struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 	for (size_t i = 1; i < 20; i++)
 		world.store.faults[i] = SIM_UNAVAILABLE;
@@ -59,14 +59,14 @@ TEST(a_completion_that_never_succeeds_ends_with_its_lease)
 	sim_pass(&world.loop, 5000);
 	assert_quiet(&world);
 	world.store.calls = 63;
-	assert_int_equal(ask(&world), IDEM_IN_DOUBT);
+	assert_int_equal(probe_verdict(&world), IDEM_IN_DOUBT);
 }
 
 TEST(a_record_that_is_too_long_may_be_replaced_by_a_shorter_one)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host), *second;
+	struct idem_guard *guard = make_guard(&world, 'a', &host), *second;
 
 	world.store.faults[1] = SIM_FULL;
 	assert_ok(idem_guard_begin(guard));
@@ -76,7 +76,7 @@ TEST(a_record_that_is_too_long_may_be_replaced_by_a_shorter_one)
 	assert_int_equal(idem_guard_settled_verdict(guard), IDEM_RECORDED);
 	assert_int_equal(complete(guard, "again"), IDEM_E_INVALID);
 	idem_guard_free(guard);
-	second = guard_make(&world, 'a', &host);
+	second = make_guard(&world, 'a', &host);
 	assert_ok(idem_guard_begin(second));
 	assert_int_equal(idem_guard_found(second)->payload.len, 5);
 	idem_guard_free(second);

@@ -14,13 +14,13 @@ struct counts {
 };
 
 static uint64_t
-meter_now(struct idem_guard_meter *meter)
+read_clock_us(struct idem_guard_meter *meter)
 {
 	return 1000 * ((struct counts *)meter)->loop->now_ms;
 }
 
 static void
-meter_op(struct idem_guard_meter *meter, const struct idem_op *op, uint64_t took_us)
+count_op(struct idem_guard_meter *meter, const struct idem_op *op, uint64_t took_us)
 {
 	struct counts *counts = (struct counts *)meter;
 
@@ -32,7 +32,7 @@ meter_op(struct idem_guard_meter *meter, const struct idem_op *op, uint64_t took
 }
 
 static void
-meter_wait_began(struct idem_guard_meter *meter)
+count_wait_begin(struct idem_guard_meter *meter)
 {
 	struct counts *counts = (struct counts *)meter;
 
@@ -41,13 +41,13 @@ meter_wait_began(struct idem_guard_meter *meter)
 }
 
 static void
-meter_wait_ended(struct idem_guard_meter *meter)
+count_wait_end(struct idem_guard_meter *meter)
 {
 	((struct counts *)meter)->waiting--;
 }
 
 #define COUNTS(counts, world)                                                                                \
-	struct counts counts = {.meter = {meter_now, meter_op, meter_wait_began, meter_wait_ended},          \
+	struct counts counts = {.meter = {read_clock_us, count_op, count_wait_begin, count_wait_end},        \
 	                        .loop = &(world).loop};                                                      \
 	(world).env.meter = &counts.meter
 
@@ -56,7 +56,7 @@ TEST(a_meter_hears_of_each_operation_and_how_long_it_took)
 	WORLD(world);
 	COUNTS(counts, world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host);
+	struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 	world.store.faults[0] = SIM_LATE;
 	assert_int_equal(idem_guard_begin(guard), IDEM_PENDING);
@@ -74,7 +74,7 @@ TEST(a_meter_hears_of_each_operation_and_how_long_it_took)
 	assert_int_equal(counts.last.verb, IDEM_COMPLETE);
 	assert_int_equal(counts.last.status, IDEM_E_FULL);
 	idem_guard_free(guard);
-	sim_pass(&world.loop, 1000); /* behind the host */
+	sim_pass(&world.loop, 1000); /* the completion is retried after the host has left */
 	assert_int_equal(counts.ops, 4);
 	assert_int_equal(counts.last.status, IDEM_OK);
 	assert_int_equal(counts.waits, 0);
@@ -86,12 +86,12 @@ TEST(a_meter_hears_that_a_waiter_waits_until_it_is_decided_or_leaves)
 	WORLD(world);
 	COUNTS(counts, world);
 	struct host first_host = {0}, host = {0}, other_host = {0};
-	struct idem_guard *first = guard_make(&world, 'a', &first_host), *waiter, *leaver;
+	struct idem_guard *first = make_guard(&world, 'a', &first_host), *waiter, *leaver;
 
 	assert_ok(idem_guard_begin(first));
 	world.wait_ms = 1000;
-	waiter = guard_make(&world, 'a', &host);
-	leaver = guard_make(&world, 'a', &other_host);
+	waiter = make_guard(&world, 'a', &host);
+	leaver = make_guard(&world, 'a', &other_host);
 	assert_int_equal(idem_guard_begin(waiter), IDEM_PENDING);
 	assert_int_equal(idem_guard_begin(leaver), IDEM_PENDING);
 	assert_int_equal(counts.waiting, 2);

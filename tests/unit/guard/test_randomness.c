@@ -5,7 +5,7 @@
 #include "world.h"
 
 static int
-no_random(void *data, void *buf, size_t len)
+fail_random(void *data, void *buf, size_t len)
 {
 	(void)data;
 	(void)buf;
@@ -17,9 +17,9 @@ TEST(without_randomness_nothing_is_executed_or_written)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host);
+	struct idem_guard *guard = make_guard(&world, 'a', &host);
 
-	world.env.random = no_random;
+	world.env.random = fail_random;
 	assert_ok(idem_guard_begin(guard));
 	assert_int_equal(idem_guard_status(guard), IDEM_E_RANDOM);
 	idem_guard_free(guard);
@@ -31,10 +31,10 @@ TEST(a_completion_waits_for_randomness)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host);
+	struct idem_guard *guard = make_guard(&world, 'a', &host);
 
 	assert_ok(idem_guard_begin(guard));
-	world.env.random = no_random;
+	world.env.random = fail_random;
 	world.env.spare_random_len = 0;
 	assert_ok(complete(guard, "x"));
 	assert_int_equal(idem_guard_settled_status(guard), IDEM_E_RANDOM);
@@ -42,7 +42,7 @@ TEST(a_completion_waits_for_randomness)
 	sim_pass(&world.loop, 1500);
 	world.env.random = sim_random;
 	sim_pass(&world.loop, 1000);
-	assert_int_equal(ask(&world), IDEM_REPLAY);
+	assert_int_equal(probe_verdict(&world), IDEM_REPLAY);
 	assert_quiet(&world);
 }
 
@@ -50,7 +50,7 @@ TEST(a_child_of_fork_shares_no_tag_with_its_parent)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_make(&world, 'a', &host), *second;
+	struct idem_guard *guard = make_guard(&world, 'a', &host), *second;
 	struct idem_tag of_child;
 	const struct idem_tag *tag;
 	struct idem_id id;
@@ -58,12 +58,12 @@ TEST(a_child_of_fork_shares_no_tag_with_its_parent)
 	pid_t child;
 
 	world.env.random = NULL;
-	assert_ok(idem_guard_begin(guard)); /* and the environment has bytes to spare */
+	assert_ok(idem_guard_begin(guard)); /* leaves spare random bytes in the environment */
 	assert_ok(idem_guard_release(guard));
 	idem_guard_free(guard);
 	assert_int_equal(pipe(pipes), 0);
 	child = fork();
-	second = guard_make(&world, 'a', &host);
+	second = make_guard(&world, 'a', &host);
 	assert_ok(idem_guard_begin(second));
 	memset(id.b, 7, sizeof id.b);
 	tag = &sim_find(&world.store, &id)->cell.tag;

@@ -3,9 +3,9 @@
 
 /* Begins a guard that executes, and records a response in its name. */
 static struct idem_guard *
-recorded_by_a_service(struct world *world, struct host *host)
+begin_and_record_as_service(struct world *world, struct host *host)
 {
-	struct idem_guard *guard = guard_make(world, 'a', host);
+	struct idem_guard *guard = make_guard(world, 'a', host);
 	struct idem_claim claim;
 
 	assert_int_equal(idem_guard_claimed(guard, &claim), IDEM_E_INVALID);
@@ -32,7 +32,7 @@ TEST(what_a_service_recorded_is_what_every_settlement_finds)
 	for (int i = 0; i < 3; i++) {
 		WORLD(world);
 		struct host host = {0};
-		struct idem_guard *guard = recorded_by_a_service(&world, &host);
+		struct idem_guard *guard = begin_and_record_as_service(&world, &host);
 		struct idem_claim claim;
 
 		if (i == 0)
@@ -42,7 +42,7 @@ TEST(what_a_service_recorded_is_what_every_settlement_finds)
 		assert_replay(guard, "theirs");
 		assert_int_equal(idem_guard_claimed(guard, &claim), IDEM_E_INVALID);
 		idem_guard_free(guard);
-		assert_int_equal(ask(&world), IDEM_REPLAY);
+		assert_int_equal(probe_verdict(&world), IDEM_REPLAY);
 		assert_quiet(&world);
 	}
 }
@@ -51,7 +51,7 @@ TEST(a_lease_is_not_renewed_when_its_service_has_recorded)
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = recorded_by_a_service(&world, &host);
+	struct idem_guard *guard = begin_and_record_as_service(&world, &host);
 	size_t calls;
 
 	sim_pass(&world.loop, 1000); /* the renewal that finds it */
@@ -70,7 +70,7 @@ TEST(a_host_that_leaves_what_its_service_has_recorded_leaves_no_doubt)
 	WORLD(world);
 	struct host host = {0};
 
-	idem_guard_free(recorded_by_a_service(&world, &host));
-	assert_int_equal(ask(&world), IDEM_REPLAY);
+	idem_guard_free(begin_and_record_as_service(&world, &host));
+	assert_int_equal(probe_verdict(&world), IDEM_REPLAY);
 	assert_quiet(&world);
 }

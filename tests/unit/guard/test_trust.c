@@ -2,9 +2,9 @@
 #include "world.h"
 
 static struct idem_guard *
-guard_with_trust(struct world *world, enum idem_trust trust, char request, struct host *host)
+begin_with_trust(struct world *world, enum idem_trust trust, char request, struct host *host)
 {
-	struct idem_guard *guard = guard_make(world, request, host);
+	struct idem_guard *guard = make_guard(world, request, host);
 
 	idem_guard_set_trust(guard, trust, IDEM_TRUST_ANY);
 	if (idem_guard_begin(guard) == IDEM_PENDING)
@@ -17,13 +17,13 @@ claim_beside_other_trust(enum idem_trust first, enum idem_trust second, char req
 {
 	WORLD(world);
 	struct host host = {0};
-	struct idem_guard *guard = guard_with_trust(&world, first, 'a', &host);
+	struct idem_guard *guard = begin_with_trust(&world, first, 'a', &host);
 
 	assert_ok(complete(guard, "first"));
 	idem_guard_free(guard);
 	world.store.faults[world.store.calls] = faults % SIM_FAULTS;
 	world.store.faults[world.store.calls + 1] = faults / SIM_FAULTS;
-	guard = guard_with_trust(&world, second, request, &host);
+	guard = begin_with_trust(&world, second, request, &host);
 	assert_true(idem_guard_status(guard) == IDEM_OK || faults != 0);
 	if (idem_guard_status(guard) == IDEM_OK) {
 		assert_int_equal(idem_guard_verdict(guard), IDEM_MISMATCH);
@@ -32,7 +32,7 @@ claim_beside_other_trust(enum idem_trust first, enum idem_trust second, char req
 	}
 	idem_guard_free(guard);
 	sim_pass(&world.loop, 5000);
-	assert_memory_equal(sim_find(&world.store, id_of(7))->cell.payload.data, "first", 5);
+	assert_memory_equal(sim_find(&world.store, make_id(7))->cell.payload.data, "first", 5);
 	assert_quiet(&world);
 }
 

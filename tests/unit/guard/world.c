@@ -2,7 +2,7 @@
 #include "world.h"
 
 static void
-on_decided(struct idem_guard *guard, void *data)
+count_decided(struct idem_guard *guard, void *data)
 {
 	struct host *host = data;
 
@@ -12,7 +12,7 @@ on_decided(struct idem_guard *guard, void *data)
 }
 
 static void
-on_settled(struct idem_guard *guard, void *data)
+count_settled(struct idem_guard *guard, void *data)
 {
 	struct host *host = data;
 
@@ -22,13 +22,13 @@ on_settled(struct idem_guard *guard, void *data)
 }
 
 static void
-on_lost(struct idem_guard *guard, void *data)
+count_lost(struct idem_guard *guard, void *data)
 {
 	(void)guard;
 	((struct host *)data)->lost++;
 }
 
-const struct idem_guard_events events = {on_decided, on_settled, on_lost};
+const struct idem_guard_events events = {count_decided, count_settled, count_lost};
 
 void
 init_world(struct world *world)
@@ -52,7 +52,7 @@ assert_quiet(struct world *world)
 }
 
 struct idem_guard *
-guard_make(struct world *world, char request, struct host *host)
+make_guard(struct world *world, char request, struct host *host)
 {
 	struct idem_guard_request wanted = {.policy = world->policy, .wait_ms = world->wait_ms};
 	struct idem_guard *guard = NULL;
@@ -70,7 +70,7 @@ complete(struct idem_guard *guard, const char *text)
 }
 
 enum idem_verdict
-ask(struct world *world)
+probe_verdict(struct world *world)
 {
 	struct host host = {0};
 	uint64_t wait_ms = world->wait_ms;
@@ -78,7 +78,7 @@ ask(struct world *world)
 	enum idem_verdict verdict;
 
 	world->wait_ms = 0;
-	guard = guard_make(world, 'a', &host);
+	guard = make_guard(world, 'a', &host);
 	assert_ok(idem_guard_begin(guard));
 	assert_ok(idem_guard_status(guard));
 	verdict = idem_guard_verdict(guard);
@@ -96,9 +96,9 @@ resolve_done(struct idem_guard *guard, const char *text)
 }
 
 struct idem_guard *
-guard_with_former(struct world *world, char request, struct host *host)
+make_guard_with_former_fingerprints(struct world *world, char request, struct host *host)
 {
-	struct idem_guard *guard = guard_make(world, request, host);
+	struct idem_guard *guard = make_guard(world, request, host);
 	struct idem_former_fingerprints former = {.count = 2};
 
 	memset(former.each[0].b, 'z', IDEM_FINGERPRINT_LEN);
@@ -108,7 +108,7 @@ guard_with_former(struct world *world, char request, struct host *host)
 }
 
 const struct idem_cell *
-plant(struct world *world, enum idem_state state, char request)
+plant_cell(struct world *world, enum idem_state state, char request)
 {
 	struct sim_cell *slot;
 	struct idem_id id;
@@ -129,7 +129,7 @@ plant(struct world *world, enum idem_state state, char request)
 }
 
 enum idem_verdict
-verdict_for(enum idem_state state, char request, bool retry)
+predict_verdict(enum idem_state state, char request, bool retry)
 {
 	if (state == IDEM_ABSENT)
 		return IDEM_EXECUTE;
@@ -141,7 +141,7 @@ verdict_for(enum idem_state state, char request, bool retry)
 }
 
 const struct idem_id *
-id_of(char letter)
+make_id(char letter)
 {
 	static struct idem_id id;
 

@@ -13,7 +13,7 @@ struct world {
 	uint64_t wait_ms;
 };
 
-/* What a host has heard. */
+/* Counts the callbacks that a host has received. */
 struct host {
 	int decided, settled, lost;
 	bool leave; /* free the guard from inside the callback */
@@ -28,26 +28,31 @@ extern const struct idem_guard_events events;
 	init_world(&name)
 void init_world(struct world *world);
 
-/* Everything has ended: no guard, no timer, no watch, each finished io released. */
+/* Asserts that no guard, timer or watch is left, and that each finished io was released. */
 void assert_quiet(struct world *world);
 
-struct idem_guard *guard_make(struct world *world, char request, struct host *host);
+/* Makes a guard for the key make_id(7).  Its fingerprint consists of the letter `request`. */
+struct idem_guard *make_guard(struct world *world, char request, struct host *host);
 
+/* Completes the execution with a copy of the text as its response. */
 int complete(struct idem_guard *guard, const char *text);
 
-/* What a new request is told now; its guard is freed, released if it was to execute. */
-enum idem_verdict ask(struct world *world);
+/* Returns the verdict that request 'a' gets now, without waiting.  Releases the key if it was claimed. */
+enum idem_verdict probe_verdict(struct world *world);
 
+/* Resolves a doubt with a copy of the text as its response. */
 int resolve_done(struct idem_guard *guard, const char *text);
 
-/* A request for which version 0.1 may have recorded the fingerprint 'z' or 'a'. */
-struct idem_guard *guard_with_former(struct world *world, char request, struct host *host);
+/* Makes a guard for a request that version 0.1 may have recorded with the fingerprint 'z' or 'a'. */
+struct idem_guard *make_guard_with_former_fingerprints(struct world *world, char request, struct host *host);
 
 /* Replaces the key's cell, as another gateway would.  Its payload is the letter of its request. */
-const struct idem_cell *plant(struct world *world, enum idem_state state, char request);
+const struct idem_cell *plant_cell(struct world *world, enum idem_state state, char request);
 
-enum idem_verdict verdict_for(enum idem_state state, char request, bool retry);
+/* Returns the verdict expected for a cell of that state and request.  Only request 'x' is a mismatch. */
+enum idem_verdict predict_verdict(enum idem_state state, char request, bool retry);
 
-const struct idem_id *id_of(char letter);
+/* Returns an id that consists of the letter.  The next call overwrites it. */
+const struct idem_id *make_id(char letter);
 
 #endif
