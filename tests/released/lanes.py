@@ -21,7 +21,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 LANES = 8
 FILES_PER_PROCESS = 8
 
-# Paths below tests/. These install the build and compile against it, so they get today's own build directory.
+# Paths below tests/, as flatten() gives them.
+# These install the build and compile against it, so they get today's own build directory.
 INSTALLING = ["*/test_*languages.py", "*/test_*linking.py"]
 RUN = ["e2e/test_*.py", "helpers/test_stories.py", "helpers/test_without_helper.py", "examples/test_*.py", "*/test_*example*.py",
        "*/test_*transaction.py", *INSTALLING]
@@ -32,8 +33,13 @@ NOT_RUN = [f"e2e/test_{name}.py" for name in ("status_page http3 rooms kills tok
 OWN = [f"released/{path.name}" for path in sorted(HERE.glob("check_*.py"))]
 
 
+def flatten(file):
+    """Returns a scenario's path without its subject's folder. Releases up to 0.3.0 have no such folders."""
+    return re.sub(r"^e2e/\w+/(?=test_)", "e2e/", file)
+
+
 def matches(file, patterns):
-    return any(fnmatch.fnmatch(file, pattern) for pattern in patterns)
+    return any(fnmatch.fnmatch(flatten(file), pattern) for pattern in patterns)
 
 
 def files_of(version):
@@ -61,7 +67,7 @@ def jobs(selected):
     for version, file in selected:
         source = path_of(version, file).read_text("utf-8")
         for store in {"memory", *(store for mark, store in CHEAPEST.items() if mark in source)}:
-            groups[store, os.path.dirname(file), matches(file, INSTALLING), version].append(file)
+            groups[store, os.path.dirname(flatten(file)), matches(file, INSTALLING), version].append(file)
     for (store, _, _, version), files in sorted(groups.items(), key=lambda group: group[0][:2] == ("memory", "e2e")):
         count = -(-len(files) // FILES_PER_PROCESS)
         yield from ((version, store, files[first::count]) for first in range(count))
@@ -82,6 +88,8 @@ def run_job(version, store, files, cases, ports, scratch):
                                   "-q", "--tb=short", "--durations=5", f"--basetemp={scratch}", *(path_of(version, file) for file in files)],
                                  cwd=tree, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
     found = [json.loads(line) for line in results.read_text("utf-8").splitlines()]
+    for result in found:  # the plugin names only the innermost folder
+        result["file"], = (file for file in files if f"/{file}".endswith("/" + result["file"]))
     if status not in (0, 1, 5) or (status == 1 and not found):  # 1: tests failed; 5: none uses this store
         found += [{"file": file, "name": "pytest", "line": "", "failure": log.read_text(errors="replace")} for file in files]
     return found
