@@ -9,6 +9,7 @@ The words after a fence say what an example is, and so how it is tested:
     console                               "$ " commands are run; what they print is compared, "…" is anything
     sql NAME                              run by the test of its page, test_docs_transaction.py
     LANGUAGE recipe NAME                  run with real servers by tests/e2e/callers/test_caller_recipes.py or in tests/helpers
+    python scenario                       a test file, run by pytest with the fixtures of tests/e2e
     sh by-hand                            not run, because it changes the machine; its syntax is checked
     log                                   a line that the sources can write
     text                                  no example: a formula, a drawing, a syntax
@@ -19,7 +20,7 @@ import re
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 KINDS = re.compile(
     r"nginx (main|http|server|location)( gateway| refused| warned)?|console|"
-    r"sql \S+\.sql|\w+ recipe \S+|sh by-hand|log|text")
+    r"sql \S+\.sql|\w+ recipe \S+|python scenario|sh by-hand|log|text")
 
 
 class Fence:
@@ -36,7 +37,7 @@ class Fence:
 
 def pages():
     """Every page, relative to the root."""
-    found = sorted(ROOT.glob("*.md")) + sorted(ROOT.glob("docs/**/*.md"))
+    found = sorted(ROOT.glob("*.md")) + sorted(ROOT.glob("docs/**/*.md")) + [ROOT / "tests/README.md"]
     return [str(page.relative_to(ROOT)) for page in found]
 
 

@@ -2,6 +2,7 @@
 import os
 import re
 import subprocess
+import sys
 import time
 
 import pytest
@@ -56,6 +57,15 @@ def test_a_configuration_is_warned_of_as_the_page_says(fence, tmp_path):
 @examples("sh by-hand")
 def test_a_command_for_hands_is_proper_shell(fence):
     subprocess.run(["bash", "-n"], input=fence.text, text=True, check=True)
+
+
+@examples("python scenario")
+def test_a_scenario_passes(fence, tmp_path):
+    (tmp_path / "test_scenario.py").write_text(fence.text, "utf-8")
+    (tmp_path / "conftest.py").symlink_to(ROOT / "tests/e2e/conftest.py")
+    run = subprocess.run([sys.executable, "-m", "pytest", "-c", ROOT / "tests/pytest.ini", "--rootdir=.", "--confcutdir=.", "--basetemp=scratch"],
+                         cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert run.returncode == 0, run.stdout + run.stderr
 
 
 @examples("log")
