@@ -13,7 +13,7 @@
  *   sweep        cells whose time is over
  *   hints        watches, by LISTEN or by looking
  *   scan         all cells, for those who look after a store
- *   lookout      looks for a newer primary
+ *   primary_check  looks for a newer primary
  *   recheck      whether a new connection reaches the same server
  *   pool         gives work to the connections
  *   transaction  a response recorded in a service's own transaction
@@ -346,16 +346,16 @@ void idem_postgres_sweep_init(struct sweep *sweep, struct postgres_store *store)
 /* Sends it on that link, which has nothing to do, if it is due. */
 void idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch);
 
-/* ---- lookout ---- */
+/* ---- primary_check ---- */
 
-struct lookout {
+struct primary_check {
 	struct idem_timer timer;
 	struct attempt *attempt;
 };
 
 /* After the hosts were asked: leaves older primaries, and asks again later if a host was not heard. */
-void idem_postgres_lookout_update(struct postgres_store *store, bool unheard, bool refused);
-void idem_postgres_lookout_close(struct postgres_store *store);
+void idem_postgres_primary_check_update(struct postgres_store *store, bool unheard, bool refused);
+void idem_postgres_primary_check_close(struct postgres_store *store);
 
 /* ---- recheck ---- */
 
@@ -421,7 +421,7 @@ struct postgres_store {
 	struct idem_timer overflow, idle; /* to use another connection, and to close one */
 	uint64_t no_extra_until_ms;       /* after an extra connection has failed */
 	struct sweep sweep;
-	struct lookout lookout;
+	struct primary_check primary_check;
 	struct recheck recheck;
 	struct hints hints;
 };

@@ -95,7 +95,7 @@ is_up(struct connection *connection)
 	connection->user = &pool_user;
 	if (!store->idle.armed && idem_postgres_connections_up(store) > 1)
 		idem_server_store_arm(&store->shared.core, &store->idle, IDLE_MS);
-	idem_postgres_lookout_update(store, batch->link.unheard, batch->link.refused);
+	idem_postgres_primary_check_update(store, batch->link.unheard, batch->link.refused);
 }
 
 /* Only the last connection keeps trying.  An extra one tries once, which also cancels its statement. */

@@ -60,7 +60,7 @@ close_store(struct server_store *core)
 
 	idem_postgres_pool_close(store);
 	idem_server_store_disarm(core, &store->sweep.timer);
-	idem_postgres_lookout_close(store);
+	idem_postgres_primary_check_close(store);
 	if (store->recheck.attempt != NULL)
 		idem_postgres_connect_cancel(store->recheck.attempt);
 	idem_postgres_hints_close(&store->hints);
