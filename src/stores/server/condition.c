@@ -1,21 +1,5 @@
 /* Tells the host of a store that keys were lost, or may be. */
-#include <idem/encryption.h>
-
 #include "store.h"
-
-int
-idem_store_observe(struct idem_store *store,
-                   void (*observe)(void *data, enum idem_condition condition, uint64_t value), void *data)
-{
-	struct idem_store *inner = idem_store_unwrap(store);
-	struct server_store *core = (struct server_store *)inner;
-
-	if (inner->ops->close != idem_server_store_close)
-		return IDEM_E_INVALID;
-	core->observe = observe;
-	core->observe_data = data;
-	return IDEM_OK;
-}
 
 void
 idem_server_store_tell(const struct server_store *core, enum idem_condition condition, uint64_t value)

@@ -48,6 +48,16 @@ idem_connection_up(struct connection *connection)
 
 /* ---- failure ---- */
 
+void
+idem_connection_unfollow(struct connection *connection)
+{
+	if (connection->follow.resolution != NULL)
+		idem_resolve_cancel(connection->follow.resolution);
+	connection->follow.resolution = NULL;
+	connection->leaving = false;
+	idem_server_store_disarm(connection->core, &connection->follow.timer);
+}
+
 /* False: a callback has closed it meanwhile. */
 static bool
 drop(struct connection *connection, enum connection_state next)

@@ -95,13 +95,3 @@ idem_connection_move(struct connection *connection)
 	connection->follow.timer.fire = look_again;
 	idem_server_store_arm(connection->core, &connection->follow.timer, 0);
 }
-
-void
-idem_connection_unfollow(struct connection *connection)
-{
-	if (connection->follow.resolution != NULL)
-		idem_resolve_cancel(connection->follow.resolution);
-	connection->follow.resolution = NULL;
-	connection->leaving = false;
-	idem_server_store_disarm(connection->core, &connection->follow.timer);
-}

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include <idem/encryption.h>
+
 int
 idem_server_store_open(const struct protocol *protocol, const struct server_store_options *options,
                        struct idem_store **ret_store, char *why, size_t cap)
@@ -43,4 +45,18 @@ idem_server_store_close(struct idem_store *store)
 	idem_server_store_disarm(core, &core->recheck.timer);
 	idem_server_store_free_watchers(core);
 	free(core);
+}
+
+int
+idem_store_observe(struct idem_store *store,
+                   void (*observe)(void *data, enum idem_condition condition, uint64_t value), void *data)
+{
+	struct idem_store *inner = idem_store_unwrap(store);
+	struct server_store *core = (struct server_store *)inner;
+
+	if (inner->ops->close != idem_server_store_close)
+		return IDEM_E_INVALID;
+	core->observe = observe;
+	core->observe_data = data;
+	return IDEM_OK;
 }

@@ -1,13 +1,16 @@
 /*
- * The server store does what every store on a server needs, whatever protocol the server speaks.
+ * The server store does what every store on a server needs, whatever protocol the server speaks.  Its
+ * files follow from the bottom up, and each uses only those before it.
  *
- *   store.c       opens and closes the store
- *   call.c        a compare-and-swap, or a page of a scan, from its start to its one answer
- *   connection.c  the states of a connection, and the next attempt when it fails
- *   follow.c      moves a connection when its host's name resolves to another address
- *   recheck.c     checks each minute that a new connection reaches the same server
+ *   password.c    reads a password from a file
+ *   resolve.c     resolves a host's name without blocking
+ *   watch.c       finds the watches that wait for a cell
+ *   call.c        takes a compare-and-swap, or a page of a scan, from its start to its one answer
  *   condition.c   tells the host of lost keys
- *   watch.c       which watches wait for which cell
+ *   recheck.c     checks each minute that a new connection reaches the same server
+ *   connection.c  keeps the state of a connection, and tries again when it fails
+ *   follow.c      moves a connection when its host's name resolves to another address
+ *   store.c       opens and closes the store
  *
  * A store fills in a struct protocol and a struct connection_ops.  It extends the server store, a call, a
  * connection or an ear with a struct that has it as its first member.  Everything runs on the loop's thread.
@@ -301,7 +304,7 @@ void idem_connection_follow(struct connection *connection, const char *host);
 void idem_connection_move(struct connection *connection);
 /* Has it been up since before the check began?  A later one may be newer than what the check has found. */
 bool idem_connection_predates_recheck(const struct connection *connection);
-/* For connection.c. */
+/* For follow.c. */
 void idem_connection_unfollow(struct connection *connection);
 /* The attempt goes on, but counts as an outage from now on: calls down(). */
 void idem_connection_overdue(struct connection *connection, const char *why);
