@@ -236,6 +236,15 @@ notified(struct link *link, const PGnotify *notice)
 		hint(hints, watchers);
 }
 
+/* While requests are served, the listener was most likely turned away by a connection limit. */
+static bool
+can_back_off(const struct link *link)
+{
+	const struct hints *hints = link->base.user_data;
+
+	return idem_postgres_count_connections(hints->store, CONNECTION_UP) > 0;
+}
+
 static const struct connection_user hints_user = {
 	.trouble = TROUBLE_HINTS,
 	.outage = "cannot use LISTEN, so waiting duplicates wake up later:",
@@ -276,6 +285,8 @@ idem_postgres_hints_init(struct hints *hints, struct postgres_store *store)
 	hints->store = store;
 	hints->timer.fire = time_has_come;
 	idem_postgres_link_init(&hints->link, &store->shared, &hints_user, hints);
+	hints->link.greeted = idem_postgres_link_up; /* a link that only listens needs no survey */
+	hints->link.can_back_off = can_back_off;
 	hints->link.notified = notified;
 }
 

@@ -1,24 +1,25 @@
 /*
- * The PostgreSQL store from the inside: its protocol for the server store (../server/store.h).
+ * The inside of the PostgreSQL store, which implements a protocol for the server store (../server/store.h).
+ * Its files follow from the bottom up, and each uses only those before it.
  *
- *   uri          what the URI says
- *   login        logs in at one host, and finds out what server it is
- *   connect      a connection being made, on a thread of its own
- *   statement    sends one, and tells how it ended
- *   link         makes a connection, and checks its server
- *   survey       what can change under a running store: lost data, rights, the fast path
- *   columns      arrays, as parameters of a statement
- *   cell         a cell, as a row has it
- *   batch        many compare-and-swaps in one statement
- *   sweep        cells whose time is over
- *   hints        watches, by LISTEN or by looking
- *   scan         all cells, for those who look after a store
- *   primary_check  looks for a newer primary
- *   recheck      whether a new connection reaches the same server
- *   pool         gives work to the connections
- *   transaction  a response recorded in a service's own transaction
- *   why          what libpq's and a server's errors mean
- *   store        all of it
+ *   why.c            explains the errors of libpq and of the server
+ *   uri.c            parses the URI
+ *   columns.c        writes array parameters, and reads the fields of results
+ *   cell.c           reads a cell from a row
+ *   login.c          logs in at one host, and identifies its server
+ *   connect.c        connects to the newest primary, on threads
+ *   statement.c      sends a statement over a link, and tells how it ended
+ *   link.c           makes a connection, and checks its server
+ *   survey.c         checks for lost data, missing rights and the fast path
+ *   hints.c          wakes watches, by LISTEN or by polling
+ *   batch.c          sends many compare-and-swaps as one statement
+ *   scan.c           lists all cells, page by page
+ *   sweep.c          deletes expired cells
+ *   primary_check.c  looks for a newer primary among the hosts that were down
+ *   recheck.c        checks that a new connection reaches the same server
+ *   pool.c           gives work to the connections
+ *   store.c          joins these files into a store
+ *   transaction.c    records a response in a service's own transaction, without a store
  */
 #ifndef IDEM_STORES_POSTGRES_INTERNAL_H
 #define IDEM_STORES_POSTGRES_INTERNAL_H
@@ -165,6 +166,10 @@ typedef void statement_ended(struct link *link, enum ending ending, const PGresu
 struct link {
 	struct connection base;
 	struct postgres_shared *shared;
+	/* The server has passed the greeting.  This must lead to idem_postgres_link_up(), or to a failure. */
+	void (*greeted)(struct link *link);
+	/* Optional.  Returns true if a failed attempt is to be repeated as slowly as a refused login. */
+	bool (*can_back_off)(const struct link *link);
 	void (*idle)(struct link *link); /* optional: it is up, and has no statement */
 	void (*notified)(struct link *link, const PGnotify *notice); /* optional */
 	struct attempt *attempt;
@@ -408,7 +413,6 @@ void idem_postgres_page_go(struct batch *batch);
 
 void idem_postgres_pool_open(struct postgres_store *store);
 void idem_postgres_pool_close(struct postgres_store *store);
-size_t idem_postgres_connections_up(const struct postgres_store *store);
 /* start(), start_page() and take_turn() of the protocol. */
 int idem_postgres_start(struct call *call) IDEM_MUST_CHECK;
 void idem_postgres_take_turn(struct server_store *core);
@@ -425,5 +429,16 @@ struct postgres_store {
 	struct recheck recheck;
 	struct hints hints;
 };
+
+/* Counts the pool's connections that are in this state. */
+static inline size_t
+idem_postgres_count_connections(const struct postgres_store *store, enum connection_state state)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < store->shared.uri.connections; i++)
+		count += store->batches[i].link.base.state == state;
+	return count;
+}
 
 #endif

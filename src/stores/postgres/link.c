@@ -107,10 +107,7 @@ greeted(struct link *link, enum ending ending, const PGresult *result)
 		idem_postgres_fail(link, why);
 		return;
 	}
-	if (link->notified != NULL)
-		idem_postgres_link_up(link); /* it only listens */
-	else
-		idem_postgres_survey_go(link);
+	link->greeted(link);
 }
 
 /* A primary and its standbys have one system identifier, and any other server has another. */
@@ -205,14 +202,6 @@ idem_postgres_link_leave_older(struct link *link)
 		fail_overtaken(link, strcmp(link->base.server, link->shared->newest_server) == 0);
 }
 
-/* While requests are served, the listener was most likely turned away by a connection limit. */
-static bool
-can_back_off(const struct link *link)
-{
-	return link->notified != NULL &&
-	       idem_postgres_connections_up((const struct postgres_store *)link->shared) > 0;
-}
-
 static void
 connected(void *data, struct reached *reached)
 {
@@ -228,7 +217,7 @@ connected(void *data, struct reached *reached)
 	link->by_name = reached->by_name;
 	if (made == NULL) {
 		link->base.server[0] = '\0'; /* libpq says it */
-		if (reached->refused || can_back_off(link))
+		if (reached->refused || (link->can_back_off != NULL && link->can_back_off(link)))
 			idem_connection_refused(&link->base, reached->why);
 		else
 			idem_postgres_fail(link, reached->why);

@@ -17,22 +17,6 @@ now_ms(const struct postgres_store *store)
 	return idem_server_store_now_ms(&store->shared.core);
 }
 
-static size_t
-count_in(const struct postgres_store *store, enum connection_state state)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < store->shared.uri.connections; i++)
-		count += store->batches[i].link.base.state == state;
-	return count;
-}
-
-size_t
-idem_postgres_connections_up(const struct postgres_store *store)
-{
-	return count_in(store, CONNECTION_UP);
-}
-
 /* A connection is up, or may be soon. */
 static bool
 is_hope(const struct postgres_store *store)
@@ -54,9 +38,10 @@ static void
 open_one_more(struct postgres_store *store)
 {
 	struct batch *batch = store->batches;
-	size_t closed = count_in(store, CONNECTION_CLOSED);
+	size_t closed = idem_postgres_count_connections(store, CONNECTION_CLOSED);
 
-	if (closed == 0 || closed + count_in(store, CONNECTION_UP) < store->shared.uri.connections ||
+	if (closed == 0 ||
+	    closed + idem_postgres_count_connections(store, CONNECTION_UP) < store->shared.uri.connections ||
 	    now_ms(store) < store->no_extra_until_ms)
 		return;
 	while (batch->link.base.state != CONNECTION_CLOSED)
@@ -82,7 +67,7 @@ close_idle(struct idem_timer *timer)
 			idem_connection_close(&batch->link.base);
 		has_one |= batch->link.base.state == CONNECTION_UP;
 	}
-	if (idem_postgres_connections_up(store) > 1)
+	if (idem_postgres_count_connections(store, CONNECTION_UP) > 1)
 		idem_server_store_arm(&store->shared.core, timer, IDLE_MS / 10);
 }
 
@@ -93,7 +78,7 @@ is_up(struct connection *connection)
 	struct postgres_store *store = batch->store;
 
 	connection->user = &pool_user;
-	if (!store->idle.armed && idem_postgres_connections_up(store) > 1)
+	if (!store->idle.armed && idem_postgres_count_connections(store, CONNECTION_UP) > 1)
 		idem_server_store_arm(&store->shared.core, &store->idle, IDLE_MS);
 	idem_postgres_primary_check_update(store, batch->link.unheard, batch->link.refused);
 }
@@ -104,7 +89,7 @@ is_down(struct connection *connection)
 {
 	struct batch *batch = connection->user_data;
 	struct postgres_store *store = batch->store;
-	bool others_work = idem_postgres_connections_up(store) > 0;
+	bool others_work = idem_postgres_count_connections(store, CONNECTION_UP) > 0;
 
 	if (connection->user == &pool_user) {
 		if (others_work)
@@ -228,6 +213,7 @@ idem_postgres_pool_open(struct postgres_store *store)
 
 		batch->store = store;
 		idem_postgres_link_init(&batch->link, &store->shared, &pool_user, batch);
+		batch->link.greeted = idem_postgres_survey_go;
 		batch->link.idle = is_idle;
 	}
 	store->overflow.fire = overflow;

@@ -106,7 +106,7 @@ idem_postgres_recheck(struct server_store *core)
 {
 	struct postgres_store *store = (struct postgres_store *)core;
 
-	if (idem_postgres_connections_up(store) == 0)
+	if (idem_postgres_count_connections(store, CONNECTION_UP) == 0)
 		idem_server_store_rechecked(core, NULL);
 	else if (idem_postgres_connect(&store->recheck.attempt, &store->shared, NULL, connected, store) !=
 	         IDEM_OK)

@@ -107,7 +107,7 @@ idem_postgres_usage(struct idem_store *base, struct idem_postgres_usage *ret_usa
 
 	if (base->ops != &protocol.ops)
 		return IDEM_E_INVALID;
-	if (idem_postgres_connections_up(store) == 0 || store->sweep.table_bytes == 0)
+	if (idem_postgres_count_connections(store, CONNECTION_UP) == 0 || store->sweep.table_bytes == 0)
 		return IDEM_E_UNAVAILABLE;
 	ret_usage->bytes_used = store->sweep.table_bytes;
 	return IDEM_OK;

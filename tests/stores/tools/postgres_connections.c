@@ -18,7 +18,7 @@ all_are_up(const struct server_scene *scene)
 {
 	const struct postgres_store *store = (const struct postgres_store *)scene->actor.store;
 
-	return idem_postgres_connections_up(store) == store->shared.uri.connections;
+	return idem_postgres_count_connections(store, CONNECTION_UP) == store->shared.uri.connections;
 }
 
 static void
