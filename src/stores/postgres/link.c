@@ -263,7 +263,7 @@ time_is_over(struct connection *connection)
 	struct link *link = (struct link *)connection;
 
 	if (connection->state == CONNECTION_DIALING) /* the server may still come back during this attempt */
-		idem_connection_overdue(connection, "no connection in time");
+		idem_connection_mark_overdue(connection, "no connection in time");
 	else if (link->current != NULL)
 		idem_postgres_fail(link, "no answer in time");
 	else if (PQstatus(link->conn) == CONNECTION_BAD) /* a statement could not be sent */

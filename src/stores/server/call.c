@@ -1,4 +1,4 @@
-/* A call from its start to its one answer. */
+/* Takes a call from its start to its one answer. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,7 +22,7 @@ idem_server_store_queue_first(struct call *call)
 }
 
 static void
-pause_is_over(struct idem_timer *timer)
+end_pause(struct idem_timer *timer)
 {
 	struct call *call = CONTAINER_OF(timer, struct call, pause);
 
@@ -34,7 +34,7 @@ void
 idem_server_store_queue_later(struct call *call, uint64_t after_ms)
 {
 	call->waiting = true;
-	call->pause.fire = pause_is_over;
+	call->pause.fire = end_pause;
 	idem_server_store_arm(call->core, &call->pause, after_ms);
 }
 
@@ -150,9 +150,11 @@ idem_server_store_release(struct idem_store *store, struct idem_io *io)
 
 /* ---- deadlines ---- */
 
-/* A page that was sent has no deadline: its connection's timer ends it. */
+/*
+ * Returns the call with the first deadline.  A page that was sent has none: its connection's timer ends it.
+ */
 static struct call *
-next_due(const struct server_store *core)
+find_next_due(const struct server_store *core)
 {
 	struct call *call = TAILQ_FIRST(&core->calls);
 
@@ -162,13 +164,13 @@ next_due(const struct server_store *core)
 }
 
 static void
-time_is_over(struct idem_timer *timer)
+expire_calls(struct idem_timer *timer)
 {
 	struct server_store *core = CONTAINER_OF(timer, struct server_store, deadline);
 	uint64_t now_ms = idem_server_store_now_ms(core);
 	struct call *call;
 
-	while ((call = next_due(core)) != NULL && call->until_ms <= now_ms) {
+	while ((call = find_next_due(core)) != NULL && call->until_ms <= now_ms) {
 		if (call->waiting)
 			idem_server_store_finish(call, IDEM_E_UNAVAILABLE);
 		else
@@ -182,7 +184,7 @@ time_is_over(struct idem_timer *timer)
 /* ---- the start ---- */
 
 static int
-start(struct server_store *core, const struct call *asked, void **ret_call)
+start_call(struct server_store *core, const struct call *asked, void **ret_call)
 {
 	const struct protocol *protocol = core->protocol;
 	struct call *call = calloc(1, asked->scan != NULL ? protocol->page_size : protocol->call_size);
@@ -214,7 +216,7 @@ idem_server_store_start(struct server_store *core, struct idem_io *io, bool for_
 	io->store_data = NULL;
 	if (io->write.payload.len > core->protocol->payload_max)
 		return IDEM_E_FULL;
-	return start(core, &(struct call){.io = io, .for_scan = for_scan}, &io->store_data);
+	return start_call(core, &(struct call){.io = io, .for_scan = for_scan}, &io->store_data);
 }
 
 int
@@ -233,14 +235,15 @@ idem_server_store_scan(struct idem_store *store, struct idem_scan *scan)
 {
 	scan->end = false;
 	scan->store_data = NULL;
-	scan->status = start((struct server_store *)store, &(struct call){.scan = scan}, &scan->store_data);
+	scan->status =
+		start_call((struct server_store *)store, &(struct call){.scan = scan}, &scan->store_data);
 	return scan->status == IDEM_PENDING ? IDEM_PENDING : IDEM_OK;
 }
 
 /* ---- cancelling ---- */
 
 static void
-cancel(struct server_store *core, struct call *call)
+cancel_call(struct server_store *core, struct call *call)
 {
 	bool was_waiting = call->waiting, is_page = call->scan != NULL;
 
@@ -254,14 +257,14 @@ cancel(struct server_store *core, struct call *call)
 void
 idem_server_store_cancel(struct idem_store *store, struct idem_io *io)
 {
-	cancel((struct server_store *)store, io->store_data);
+	cancel_call((struct server_store *)store, io->store_data);
 	io->store_data = NULL;
 }
 
 void
 idem_server_store_scan_cancel(struct idem_store *store, struct idem_scan *scan)
 {
-	cancel((struct server_store *)store, scan->store_data);
+	cancel_call((struct server_store *)store, scan->store_data);
 	scan->store_data = NULL;
 }
 
@@ -273,16 +276,16 @@ idem_server_store_calls_init(struct server_store *core)
 	TAILQ_INIT(&core->calls);
 	TAILQ_INIT(&core->waiting);
 	core->turn.fire = take_turn;
-	core->deadline.fire = time_is_over;
+	core->deadline.fire = expire_calls;
 }
 
-/* Oldest first, because a page cancels the calls that it has started. */
+/* Cancels the oldest call first, because a page cancels the calls that it has started. */
 void
 idem_server_store_calls_close(struct server_store *core)
 {
-	/* The analyzer does not see that cancel() takes the call out of the list. */
+	/* The analyzer does not see that cancel_call() takes the call out of the list. */
 	while (!TAILQ_EMPTY(&core->calls))
-		cancel(core, TAILQ_FIRST(&core->calls)); /* NOLINT(clang-analyzer-unix.Malloc) */
+		cancel_call(core, TAILQ_FIRST(&core->calls)); /* NOLINT(clang-analyzer-unix.Malloc) */
 	idem_server_store_disarm(core, &core->turn);
 	idem_server_store_disarm(core, &core->deadline);
 }

@@ -1,4 +1,4 @@
-/* Tells the host of a store that keys were lost, or may be. */
+/* Tells the program that hosts a store that keys were lost, or may be lost. */
 #include "store.h"
 
 void
@@ -21,7 +21,7 @@ void
 idem_server_store_server_changed(struct server_store *core, const char *server, const char *evidence)
 {
 	if (core->recheck.found_another)
-		return; /* the connections that have moved see the same event */
+		return; /* the recheck has reported this change already */
 	idem_report(&core->reporter, TROUBLE_SERVER_CHANGED,
 	            "%s: it is another server than before, and requests with earlier keys can be executed "
 	            "again: %s",

@@ -1,4 +1,4 @@
-/* The states of a connection, which is made again whenever it fails. */
+/* Keeps the state of a connection, and connects again whenever it fails. */
 #include "store.h"
 
 void
@@ -21,7 +21,7 @@ idem_connection_want(struct connection *connection, unsigned readiness)
 }
 
 static void
-count(const struct server_store *core, int change, bool again)
+report_count_change(const struct server_store *core, int change, bool again)
 {
 	if (core->options.connected != NULL)
 		core->options.connected(core->options.report_data, change, again);
@@ -37,7 +37,7 @@ idem_connection_up(struct connection *connection)
 	connection->tried = false;
 	connection->refused_ms = 0;
 	idem_server_store_disarm(core, &connection->timer);
-	count(core, 1, connection->broke);
+	report_count_change(core, 1, connection->broke);
 	connection->broke = false;
 	connection->user->up(connection);
 	if (connection->user->trouble == TROUBLE_SERVER)
@@ -58,14 +58,14 @@ idem_connection_unfollow(struct connection *connection)
 	idem_server_store_disarm(connection->core, &connection->follow.timer);
 }
 
-/* False: a callback has closed it meanwhile. */
+/* Releases the socket, and enters the next state.  Returns false if a callback has closed the connection. */
 static bool
-drop(struct connection *connection, enum connection_state next)
+drop_socket(struct connection *connection, enum connection_state next)
 {
 	unsigned life = ++connection->life;
 
 	if (connection->state == CONNECTION_UP)
-		count(connection->core, -1, false);
+		report_count_change(connection->core, -1, false);
 	connection->state = next;
 	idem_connection_unfollow(connection);
 	(void)idem_connection_want(connection, 0);
@@ -74,7 +74,7 @@ drop(struct connection *connection, enum connection_state next)
 }
 
 static void
-tell_down(struct connection *connection, const char *why)
+report_down(struct connection *connection, const char *why)
 {
 	const struct connection_user *user = connection->user;
 
@@ -90,9 +90,9 @@ tell_down(struct connection *connection, const char *why)
 	idem_server_store_go_on(connection->core);
 }
 
-/* With a pause before the next attempt, it is an outage. */
+/* Ends the connection or the attempt, and dials again after pause_ms.  Unless that is 0, it is an outage. */
 static void
-end(struct connection *connection, uint64_t pause_ms, const char *why)
+end_and_retry(struct connection *connection, uint64_t pause_ms, const char *why)
 {
 	const char *server = connection->server;
 	char sentence[WHY_MAX]; /* why may be in memory that drop() frees */
@@ -103,8 +103,8 @@ end(struct connection *connection, uint64_t pause_ms, const char *why)
 	connection->broke |= connection->state == CONNECTION_UP;
 	connection->tried = pause_ms > 0;
 	idem_connection_arm(connection, pause_ms);
-	if (drop(connection, CONNECTION_WAITING))
-		tell_down(connection, sentence);
+	if (drop_socket(connection, CONNECTION_WAITING))
+		report_down(connection, sentence);
 }
 
 void
@@ -113,11 +113,11 @@ idem_connection_fail(struct connection *connection, const char *why)
 	uint64_t now_ms = idem_server_store_now_ms(connection->core);
 	uint64_t took_ms = now_ms - connection->dialed_ms;
 
-	/* A connection that has worked for a while is made again at once, and is no outage yet. */
+	/* A connection that has worked for a while is reopened at once, which is no outage yet. */
 	if (connection->state == CONNECTION_UP)
-		end(connection, now_ms - connection->up_ms >= RETRY_MS ? 0 : RETRY_MS, why);
+		end_and_retry(connection, now_ms - connection->up_ms >= RETRY_MS ? 0 : RETRY_MS, why);
 	else
-		end(connection, took_ms < RETRY_MS ? RETRY_MS - took_ms : 1, why);
+		end_and_retry(connection, took_ms < RETRY_MS ? RETRY_MS - took_ms : 1, why);
 }
 
 void
@@ -126,26 +126,26 @@ idem_connection_refused(struct connection *connection, const char *why)
 	uint64_t pause_ms = connection->refused_ms > 0 ? 2 * connection->refused_ms : REFUSED_MIN_MS;
 
 	connection->refused_ms = pause_ms < REFUSED_MAX_MS ? pause_ms : REFUSED_MAX_MS;
-	end(connection, connection->refused_ms, why);
+	end_and_retry(connection, connection->refused_ms, why);
 }
 
 void
 idem_connection_renew(struct connection *connection)
 {
-	end(connection, 0, "");
+	end_and_retry(connection, 0, "");
 }
 
 void
-idem_connection_overdue(struct connection *connection, const char *why)
+idem_connection_mark_overdue(struct connection *connection, const char *why)
 {
 	connection->tried = true;
-	tell_down(connection, why);
+	report_down(connection, why);
 }
 
 /* ---- events ---- */
 
 static void
-is_ready(struct idem_fd *watch, unsigned readiness)
+handle_ready(struct idem_fd *watch, unsigned readiness)
 {
 	struct connection *connection = CONTAINER_OF(watch, struct connection, watch);
 
@@ -153,7 +153,7 @@ is_ready(struct idem_fd *watch, unsigned readiness)
 }
 
 static void
-time_is_over(struct idem_timer *timer)
+handle_timer(struct idem_timer *timer)
 {
 	struct connection *connection = CONTAINER_OF(timer, struct connection, timer);
 
@@ -167,15 +167,15 @@ time_is_over(struct idem_timer *timer)
 	connection->ops->dial(connection);
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 void
 idem_connection_init(struct connection *connection, struct server_store *core,
                      const struct connection_ops *ops, const struct connection_user *user, void *user_data)
 {
 	*connection = (struct connection){.core = core, .ops = ops, .user = user, .user_data = user_data};
-	connection->timer.fire = time_is_over;
-	connection->watch = (struct idem_fd){.fd = -1, .ready = is_ready};
+	connection->timer.fire = handle_timer;
+	connection->watch = (struct idem_fd){.fd = -1, .ready = handle_ready};
 }
 
 void
@@ -192,5 +192,5 @@ idem_connection_close(struct connection *connection)
 	if (connection->state == CONNECTION_CLOSED)
 		return;
 	idem_server_store_disarm(connection->core, &connection->timer);
-	(void)drop(connection, CONNECTION_CLOSED);
+	(void)drop_socket(connection, CONNECTION_CLOSED);
 }

@@ -5,11 +5,11 @@
 
 #include "store.h"
 
-/* How often a connection that has to move is asked whether its calls have ended. */
+/* A connection that has to move is checked this often, until its calls have ended. */
 #define DRAIN_MS 5
 
 static bool
-same_host(const struct sockaddr *a, const struct sockaddr_storage *b)
+is_same_host(const struct sockaddr *a, const struct sockaddr_storage *b)
 {
 	if (a->sa_family != b->ss_family)
 		return false;
@@ -29,14 +29,14 @@ has_moved(const struct connection *connection, const struct addrinfo *found)
 	if (getpeername(connection->watch.fd, (struct sockaddr *)&peer, &len) != 0)
 		return false; /* it is broken, which the protocol will notice */
 	for (; found != NULL; found = found->ai_next)
-		if (same_host(found->ai_addr, &peer))
+		if (is_same_host(found->ai_addr, &peer))
 			return false;
 	return true;
 }
 
-/* A name that cannot be resolved is no reason to leave a server that works. */
+/* Marks the connection as leaving if its address has moved.  A failed lookup is no reason to leave. */
 static void
-resolved(void *data, struct addrinfo *found, const char *error)
+handle_addresses(void *data, struct addrinfo *found, const char *error)
 {
 	struct connection *connection = data;
 
@@ -49,8 +49,9 @@ resolved(void *data, struct addrinfo *found, const char *error)
 	                      connection->leaving ? 0 : RESOLVE_MS);
 }
 
+/* Renews a leaving connection once it is idle.  For any other connection, it starts the next lookup. */
 static void
-look_again(struct idem_timer *timer)
+resolve_or_renew(struct idem_timer *timer)
 {
 	struct connection *connection = CONTAINER_OF(timer, struct connection, follow.timer);
 	struct addrinfo *found;
@@ -62,10 +63,9 @@ look_again(struct idem_timer *timer)
 			idem_connection_renew(connection);
 		return;
 	}
-	/* Without AI_ADDRCONFIG, which could hide the very address that libpq has connected to, such as ::1.
-	 */
+	/* AI_ADDRCONFIG is not set: it could hide the address that libpq has connected to, such as ::1. */
 	connection->follow.resolution = idem_resolve(connection->core->options.loop, connection->follow.host,
-	                                             0, 0, resolved, connection, &found);
+	                                             0, 0, handle_addresses, connection, &found);
 	if (found != NULL)
 		freeaddrinfo(found); /* the host is an address, which cannot move */
 	else if (connection->follow.resolution == NULL)
@@ -81,7 +81,7 @@ idem_connection_follow(struct connection *connection, const char *host)
 	if (len >= sizeof connection->follow.host)
 		return;
 	memcpy(connection->follow.host, host, len + 1);
-	connection->follow.timer.fire = look_again;
+	connection->follow.timer.fire = resolve_or_renew;
 	idem_server_store_arm(connection->core, &connection->follow.timer, RESOLVE_MS);
 }
 
@@ -92,6 +92,6 @@ idem_connection_move(struct connection *connection)
 		return;
 	idem_connection_unfollow(connection);
 	connection->leaving = true;
-	connection->follow.timer.fire = look_again;
+	connection->follow.timer.fire = resolve_or_renew;
 	idem_server_store_arm(connection->core, &connection->follow.timer, 0);
 }

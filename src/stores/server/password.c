@@ -9,10 +9,10 @@
 
 #include "../report.h"
 
-/* Editors on Windows begin a file with it. */
+/* Some editors on Windows begin a file with these bytes. */
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
-/* Returns what is wrong, or NULL. */
+/* Reads the file's only line into password.  Returns NULL, or what is wrong with the file. */
 static const char *
 read_line(int fd, char password[PASSWORD_MAX])
 {
@@ -46,7 +46,7 @@ read_line(int fd, char password[PASSWORD_MAX])
 int
 idem_password_read(const char *option, const char *path, char password[PASSWORD_MAX], char *why, size_t cap)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a FIFO must not hold it up */
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a FIFO must not block the call */
 	const char *wrong = fd < 0 ? strerror(errno) : read_line(fd, password);
 
 	if (fd >= 0)

@@ -29,7 +29,7 @@ idem_server_store_random(void)
 }
 
 static void
-begin(struct idem_timer *timer)
+begin_recheck(struct idem_timer *timer)
 {
 	struct server_store *core = CONTAINER_OF(timer, struct server_store, recheck.timer);
 
@@ -47,7 +47,7 @@ idem_server_store_rechecked(struct server_store *core, const char *why)
 		idem_report(&core->reporter, TROUBLE_RECHECK,
 		            "cannot check that new connections reach the same server; the open ones work: %s",
 		            why);
-	core->recheck.timer.fire = begin;
+	core->recheck.timer.fire = begin_recheck;
 	idem_server_store_arm(core, &core->recheck.timer,
 	                      RECHECK_MS - idem_server_store_random() % SPREAD_MS);
 }

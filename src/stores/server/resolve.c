@@ -1,4 +1,4 @@
-/* From a name to addresses, on a thread of its own: getaddrinfo(3) blocks. */
+/* Resolves a host's name on a thread of its own, because getaddrinfo(3) blocks. */
 #include "resolve.h"
 
 #include <netdb.h>
@@ -26,7 +26,7 @@ look_up(struct resolution *resolution, int flags)
 }
 
 static void
-work(void *data)
+resolve_on_thread(void *data)
 {
 	struct resolution *resolution = data;
 
@@ -34,7 +34,7 @@ work(void *data)
 }
 
 static void
-done(void *data)
+deliver_result(void *data)
 {
 	struct resolution *resolution = data;
 
@@ -44,7 +44,7 @@ done(void *data)
 }
 
 static void
-discard(void *data)
+discard_result(void *data)
 {
 	struct resolution *resolution = data;
 
@@ -53,7 +53,7 @@ discard(void *data)
 	free(resolution);
 }
 
-static const struct idem_offload_ops resolve_ops = {work, done, discard};
+static const struct idem_offload_ops resolve_ops = {resolve_on_thread, deliver_result, discard_result};
 
 struct resolution *
 idem_resolve(struct idem_loop *loop, const char *host, unsigned port, int flags,

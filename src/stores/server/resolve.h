@@ -1,25 +1,26 @@
-/* From a name to addresses, without blocking. */
+/* Resolves a host's name to addresses, without blocking. */
 #ifndef IDEM_STORES_SERVER_RESOLVE_H
 #define IDEM_STORES_SERVER_RESOLVE_H
 
 #include <idem/loop.h>
 
-/* A host's name, or the path of a socket. */
+/* The longest name of a host, or path of a socket. */
 #define HOST_MAX 255
 
 struct addrinfo;
 struct resolution;
 
 /*
- * flags: as for getaddrinfo(3).
+ * Starts to resolve host, with the flags of getaddrinfo(3).  If it returns a resolution, the loop calls
+ * then() later, with addresses or an error.
  *
- * Not NULL: then() is called later, with addresses or an error.  NULL: host is an address, and *ret_found has
- * it; or that is NULL too, because memory was short.  The caller frees addresses with freeaddrinfo(3).
+ * It returns NULL if host is an address already, and *ret_found then holds that address.  If both are NULL,
+ * it has run out of memory, file descriptors or threads.  The caller frees addresses with freeaddrinfo(3).
  */
 struct resolution *idem_resolve(struct idem_loop *loop, const char *host, unsigned port, int flags,
                                 void (*then)(void *data, struct addrinfo *found, const char *error),
                                 void *data, struct addrinfo **ret_found);
-/* then() will not be called. */
+/* Cancels a resolution, so that then() is not called. */
 void idem_resolve_cancel(struct resolution *resolution);
 
 #endif

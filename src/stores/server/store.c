@@ -1,4 +1,4 @@
-/* The life of a store on a server. */
+/* Opens and closes a server store. */
 #include "store.h"
 
 #include <stdlib.h>
@@ -40,7 +40,8 @@ idem_server_store_close(struct idem_store *store)
 {
 	struct server_store *core = (struct server_store *)store;
 
-	idem_server_store_calls_close(core); /* first, so that no caller hears of the connections that end */
+	/* The calls are cancelled first, so that closing their connections answers no caller. */
+	idem_server_store_calls_close(core);
 	core->protocol->close(core);
 	idem_server_store_disarm(core, &core->recheck.timer);
 	idem_server_store_free_watchers(core);

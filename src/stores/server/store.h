@@ -6,14 +6,16 @@
  *   resolve.c     resolves a host's name without blocking
  *   watch.c       finds the watches that wait for a cell
  *   call.c        takes a compare-and-swap, or a page of a scan, from its start to its one answer
- *   condition.c   tells the host of lost keys
+ *   condition.c   tells the hosting program of lost keys
  *   recheck.c     checks each minute that a new connection reaches the same server
  *   connection.c  keeps the state of a connection, and tries again when it fails
  *   follow.c      moves a connection when its host's name resolves to another address
  *   store.c       opens and closes the store
  *
- * A store fills in a struct protocol and a struct connection_ops.  It extends the server store, a call, a
- * connection or an ear with a struct that has it as its first member.  Everything runs on the loop's thread.
+ * To write such a store, fill in a struct protocol and a struct connection_ops, and call
+ * idem_server_store_open().  "The protocol" below means that code of yours.  It can extend a struct
+ * server_store, call, connection or watchers by making it the first member of a struct of its own.
+ * Everything runs on the loop's thread.
  */
 #ifndef IDEM_STORES_SERVER_STORE_H
 #define IDEM_STORES_SERVER_STORE_H
@@ -28,23 +30,22 @@
 #include "../report.h"
 #include "resolve.h"
 
-/* To one server. */
+/* A store opens at most this many connections for calls to one server. */
 #define CONNECTIONS_MAX 16
-/* Between the starts of two attempts to connect: a server that comes back is found within a second. */
+/* Attempts to connect start this far apart, so a server that comes back is found within a second. */
 #define RETRY_MS 250
-/* After a refused login the pause doubles, from the first to the second: servers ban those who keep trying.
- */
+/* The pause doubles within these limits after each refused login: servers ban clients that keep trying. */
 #define REFUSED_MIN_MS 1000
 #define REFUSED_MAX_MS 30000
-/* Between two lookups of the name of a server that is connected. */
+/* The name of a connected server is resolved again this often. */
 #define RESOLVE_MS 5000
 /* A connection that only listens pings this often, to notice a server that is gone. */
 #define PING_MS 5000
-/* "host:port", with its NUL. */
+/* The size of "host:port", including the NUL. */
 #define SERVER_NAME_MAX 272
 #define WATCHERS_BUCKETS 256
 
-/* Kinds of trouble.  A store numbers its own from TROUBLE_OWN on. */
+/* Reports are rate-limited by these kinds (../report.h).  A protocol numbers its own from TROUBLE_OWN on. */
 enum {
 	TROUBLE_SERVER,
 	TROUBLE_HINTS,
@@ -59,7 +60,7 @@ enum {
 
 /* ---- the store ---- */
 
-/* As in idem/redis.h and idem/postgres.h, but timeout_ms is never 0. */
+/* These options mean the same as in idem/redis.h and idem/postgres.h, but timeout_ms is never 0. */
 struct server_store_options {
 	const char *uri;
 	struct idem_loop *loop;
@@ -71,16 +72,17 @@ struct server_store_options {
 
 TAILQ_HEAD(call_list, call);
 
+/* The state that every store on a server has.  Variables of this type are named core. */
 struct server_store {
 	struct idem_store base;
 	const struct protocol *protocol;
-	struct server_store_options options; /* uri: only during open() */
-	struct call_list calls;              /* all that have a caller, oldest first */
-	struct call_list waiting;            /* the queue for a connection */
+	struct server_store_options options; /* its uri is valid only during open() */
+	struct call_list calls;              /* the calls that have a caller, oldest first */
+	struct call_list waiting;            /* the queue of calls that wait for a connection */
 	struct idem_timer turn, deadline;
-	struct watchers *watched[WATCHERS_BUCKETS];
+	struct watchers *watched[WATCHERS_BUCKETS]; /* a hash table, by the cell's id */
 	size_t watched_count;
-	struct idem_watch *next_hinted;
+	struct idem_watch *next_hinted; /* lets a watch be removed while watches are being called */
 	struct {
 		struct idem_timer timer;
 		uint64_t began_ms;
@@ -92,40 +94,44 @@ struct server_store {
 	void *observe_data;
 };
 
+/* Describes one kind of store.  The server store calls these functions. */
 struct protocol {
 	struct idem_store_ops ops;                              /* SERVER_STORE_OPS(name) */
 	const char *title;                                      /* for messages: "Redis" */
 	size_t store_size, call_size, page_size, watchers_size; /* the server store allocates these, zeroed */
 	size_t payload_max;
-	/* The server store ends calls after timeout_ms.  False: the timers of the connections must end them.
-	 */
+	/* If true, calls are ended after timeout_ms.  If false, the connections' timers must end them. */
 	bool has_deadlines;
 
-	/* Reads the URI and opens connections.  IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+	/* Parses the URI and opens connections.  Returns the same as idem_server_store_open(). */
 	int (*open)(struct server_store *core, char *why, size_t cap);
-	/* Closes all connections, which finishes the calls that were sent.  Also follows a failed open(). */
+	/* Closes all connections, which finishes the calls that were sent.  Also runs after open() fails. */
 	void (*close)(struct server_store *core);
-	/* Send or queue a new call, and never answer it.  IDEM_PENDING, or an error if nothing was sent. */
+	/*
+	 * These send or queue a new compare-and-swap, or a page of a scan, and must not answer it.  They
+	 * return IDEM_PENDING, or an error if nothing was sent.
+	 */
 	int (*start)(struct call *call);
 	int (*start_page)(struct call *call);
-	/* Optional.  A page that is not in the queue has lost its caller. */
+	/* Optional.  Is called when the caller cancels a page that is not in the queue. */
 	void (*page_cancelled)(struct call *call);
 	/* Sends the waiting calls, or fails them if no connection can be expected. */
 	void (*take_turn)(struct server_store *core);
-	/* Begins the check over a new connection, which ends in idem_server_store_rechecked() or in close().
+	/*
+	 * Begins a recheck.  Unless the store is closed first, it must end in idem_server_store_rechecked().
 	 */
 	void (*recheck)(struct server_store *core);
-	/* A watch was added.  is_first: the ear is new. */
+	/* Is called after a watch was added.  is_first is true if it is the first watch of its cell. */
 	void (*watched)(struct server_store *core, struct watchers *watchers, bool is_first);
-	/* The ear has lost its last watch, and is freed after this. */
+	/* Is called after the last watch of a cell was removed.  watchers is freed afterwards. */
 	void (*unwatched)(struct server_store *core, struct watchers *watchers);
 };
 
-/* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+/* Opens a store.  Returns IDEM_OK, IDEM_E_INVALID (see why) or IDEM_E_NOMEM. */
 int idem_server_store_open(const struct protocol *protocol, const struct server_store_options *options,
                            struct idem_store **ret_store, char *why, size_t cap) IDEM_MUST_CHECK;
 
-/* The operations of idem/store.h. */
+/* These implement the operations of idem/store.h. */
 int idem_server_store_cas(struct idem_store *store, struct idem_io *io);
 void idem_server_store_cancel(struct idem_store *store, struct idem_io *io);
 void idem_server_store_release(struct idem_store *store, struct idem_io *io);
@@ -149,7 +155,7 @@ idem_server_store_now_ms(const struct server_store *core)
 	return core->options.loop->ops->now_ms(core->options.loop);
 }
 
-/* No timer of a store keeps a host alive that is shutting down. */
+/* Starts a timer in the background, so that it does not delay the shutdown of the hosting program. */
 static inline void
 idem_server_store_arm(const struct server_store *core, struct idem_timer *timer, uint64_t after_ms)
 {
@@ -165,63 +171,73 @@ idem_server_store_disarm(const struct server_store *core, struct idem_timer *tim
 
 /* ---- conditions ---- */
 
-/* Passes a condition of idem/condition.h to the host.  The protocol reports the sentence itself. */
+/* Passes a condition of idem/condition.h to the observer.  The protocol must report the message itself. */
 void idem_server_store_tell(const struct server_store *core, enum idem_condition condition, uint64_t value);
-/* These report the sentence too, which ends in evidence: what was seen, and what to do.  Once per event. */
+/*
+ * These pass on the condition, and also report a message.  It ends in evidence, which says what was seen and
+ * what to do.  Call them once per event.
+ */
 void idem_server_store_data_lost(struct server_store *core, const char *server, const char *evidence);
 void idem_server_store_server_changed(struct server_store *core, const char *server, const char *evidence);
 
-/* ---- the check over a new connection ---- */
+/* ---- the recheck: does a new connection reach the same server? ---- */
 
-/* Sets the time of the next check.  why: the reason why this one has failed, or NULL. */
+/* Ends a recheck, and schedules the next one.  why is NULL, or the reason why this one has failed. */
 void idem_server_store_rechecked(struct server_store *core, const char *why);
-/* Reports, once for each check, that the open connections lead to one server and the new one to another. */
+/* Reports, once per recheck, that the open connections reach one server and the new one reaches another. */
 void idem_server_store_found_another(struct server_store *core, const char *server, bool was_promoted);
-/* Not for secrets.  It differs between processes, also in containers that start at the same time. */
+/*
+ * Returns a number that differs between processes, even in containers that start together.  It is not fit for
+ * secrets.
+ */
 uint64_t idem_server_store_random(void);
 
 /* ---- calls ---- */
 
 /*
- * A call in the queue has had no effect, and belongs to the server store.  Any other call counts as sent: the
- * protocol must finish it or queue it again, and if it cannot know that the server wrote nothing, the only
- * error it may give is IDEM_E_INDOUBT.  The caller can leave during any callback, so test io or scan before
- * use.
+ * A call is a compare-and-swap, or one page of a scan.
+ *
+ * A call in the queue has had no effect, and belongs to the server store.  Any other call counts as sent, and
+ * the protocol must finish it or queue it again.  Unless the protocol knows that the server wrote nothing,
+ * the only error that it may give is IDEM_E_INDOUBT.  The caller can cancel during any callback, so test io
+ * or scan before each use.
  */
 struct call {
 	struct server_store *core;
-	struct idem_io *io;     /* the caller, of a compare-and-swap */
-	struct idem_scan *scan; /* or of a page; both NULL: answered or cancelled */
+	struct idem_io *io;     /* the caller of a compare-and-swap */
+	struct idem_scan *scan; /* the caller of a page; both are NULL once it is answered or cancelled */
 	TAILQ_ENTRY(call) by_age, in_queue;
 	struct idem_timer pause; /* while it is armed, the call waits outside the queue */
-	bool waiting;
-	bool for_scan;     /* a read for a page: it sees the payload whatever the fingerprint */
-	unsigned again;    /* the protocol's count of its tries */
-	void *payload;     /* of io->seen, until the answer hands it over */
-	uint64_t until_ms; /* the deadline */
+	bool waiting;            /* it is in the queue, or pausing */
+	bool for_scan;           /* it reads for a page, so it gets the payload whatever the fingerprint */
+	unsigned again;          /* the protocol may count its retries here */
+	void *payload;           /* the copy of io->seen.payload, until the answer hands it over */
+	uint64_t until_ms;       /* the deadline */
 };
 
-/* cas(), for the protocol's own use.  IDEM_PENDING, or an error. */
+/* Starts a compare-and-swap for the protocol's own use.  Returns IDEM_PENDING, or an error. */
 int idem_server_store_start(struct server_store *core, struct idem_io *io, bool for_scan) IDEM_MUST_CHECK;
-/* Puts a call that has a caller at the end of the queue, or at its front. */
+/* These put a call at the end of the queue, or at its front.  The call must still have a caller. */
 void idem_server_store_queue(struct call *call);
 void idem_server_store_queue_first(struct call *call);
-/* The same after a pause, during which the call belongs to the server store, too. */
+/* Queues a call after a pause.  The call belongs to the server store during the pause, too. */
 void idem_server_store_queue_later(struct call *call, uint64_t after_ms);
-/* Takes the first call out of the queue.  NULL: it is empty. */
+/* Takes the first call out of the queue.  Returns NULL if the queue is empty. */
 struct call *idem_server_store_take(struct server_store *core);
 /* Takes this call out of the queue. */
 void idem_server_store_leave_queue(struct call *call);
-/* If calls wait, the loop will call take_turn(). */
+/* Makes the loop call the protocol's take_turn(), if calls are waiting. */
 void idem_server_store_go_on(struct server_store *core);
-/* Copies the payload of io->seen if the caller may see it.  data NULL: the server sent none.  IDEM_OK,
- * IDEM_E_CORRUPT, IDEM_E_NOMEM. */
+/*
+ * Copies the payload into io->seen, if the caller may see it.  Pass NULL as data if the server sent none.
+ * Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_CORRUPT if the caller's payload is missing.
+ */
 int idem_server_store_keep_payload(struct call *call, const void *data, size_t len) IDEM_MUST_CHECK;
-/* Calls done(), unless the call was answered or cancelled.  The call stays. */
+/* Calls the caller's done(), unless the call was answered or cancelled before.  Does not free the call. */
 void idem_server_store_answer(struct call *call, int status);
-/* The same, and frees the call. */
+/* Answers the call as above, and frees it. */
 void idem_server_store_finish(struct call *call, int status);
-/* For store.c. */
+/* These set up the lists of calls, and cancel all calls.  Only store.c uses them. */
 void idem_server_store_calls_init(struct server_store *core);
 void idem_server_store_calls_close(struct server_store *core);
 
@@ -235,6 +251,7 @@ enum connection_state {
 	CONNECTION_UP,
 };
 
+/* A connection to a server, which is made again whenever it fails. */
 struct connection {
 	struct server_store *core;
 	const struct connection_ops *ops;
@@ -245,36 +262,41 @@ struct connection {
 	struct idem_fd watch; /* the protocol sets fd */
 	unsigned readiness;
 	uint64_t dialed_ms;  /* when the latest attempt began */
-	uint64_t up_ms;      /* since when it is up */
-	unsigned life;       /* changes when it fails or is closed: compare it after a callback */
+	uint64_t up_ms;      /* when it came up */
+	unsigned life;       /* changes when it fails or is closed, so compare it after a callback */
 	bool broke;          /* it was up, and has not come back yet */
-	bool tried;          /* an attempt has failed since it was up or opened: calls do not wait for it */
-	bool leaving;        /* its address has moved: the protocol must send no new call on it */
-	uint64_t refused_ms; /* the pause after its last refused login; 0: none since it was up */
+	bool tried;          /* it is in an outage, so calls do not wait for it */
+	bool leaving;        /* it is about to be renewed, so the protocol must send no new call on it */
+	uint64_t refused_ms; /* the pause after its last refused login, or 0 if it was up since */
 	struct {
 		struct idem_timer timer;
-		struct resolution *resolution; /* under way */
+		struct resolution *resolution; /* the lookup in progress, or NULL */
 		char host[HOST_MAX + 1];
 	} follow;
 	char server[SERVER_NAME_MAX]; /* the protocol sets it, for messages; may be empty */
 };
 
-/* How a protocol makes and uses a connection. */
+/* The protocol makes and uses a connection through these functions. */
 struct connection_ops {
-	/* Begins an attempt, which ends in idem_connection_up() or _fail().  It has timeout_ms. */
+	/*
+	 * Begins an attempt, which must end in idem_connection_up() or idem_connection_fail().  The timer is
+	 * already set to timeout_ms.
+	 */
 	void (*dial)(struct connection *connection);
+	/* Is called when the socket is ready for what idem_connection_want() has asked. */
 	void (*ready)(struct connection *connection, unsigned readiness);
+	/* Is called when the connection's timer expires. */
 	void (*time_is_over)(struct connection *connection);
-	/* It has failed or was closed: releases the socket, and ends all that was sent as lost. */
+	/* Releases the socket after a failure or a close, and ends everything that was sent as lost. */
 	void (*drop)(struct connection *connection);
-	/* For idem_connection_follow(): would drop() lose a call? */
+	/* Returns true if drop() would lose a call.  A leaving connection waits until it is false. */
 	bool (*is_busy)(const struct connection *connection);
 };
 
-/* What a connection is used for.  The callbacks may close it. */
+/* Describes what a connection is used for.  The callbacks may close the connection. */
 struct connection_user {
-	unsigned trouble;   /* an outage is reported as this kind; TROUBLE_RECHECK: it ends the check */
-	const char *outage; /* with these words before the reason */
+	unsigned trouble;   /* the kind of an outage; with TROUBLE_RECHECK, a failure ends the recheck */
+	const char *outage; /* the report of an outage begins with these words */
 	void (*up)(struct connection *connection);
 	void (*down)(struct connection *connection); /* optional */
 };
@@ -284,49 +306,58 @@ void idem_connection_init(struct connection *connection, struct server_store *co
                           void *user_data);
 /* Dials from the loop, and again after every failure. */
 void idem_connection_open(struct connection *connection);
-/* Calls drop(), but not down().  Harmless if it is closed, or all zero. */
+/* Closes it, and calls drop() but not down().  Does nothing if it is closed already, or all zero. */
 void idem_connection_close(struct connection *connection);
-/* The server has greeted, and can be used. */
+/* Marks it as usable once the server has passed the greeting, and calls up(). */
 void idem_connection_up(struct connection *connection);
-/* Ends the connection or the attempt, if there is one: calls drop(), then down(). */
+/* Ends the connection or the attempt, if there is one.  Calls drop(), then down(). */
 void idem_connection_fail(struct connection *connection, const char *why);
-/* The same, when the server has refused the user or the password: the next attempt comes ever later. */
+/* Fails it as above after a refused login, and waits longer each time before the next attempt. */
 void idem_connection_refused(struct connection *connection, const char *why);
-/* Ends a connection that is up and makes it again at once, without an outage: calls drop(), then down(). */
+/* Replaces a connection that is up, at once and without an outage.  Calls drop(), then down(). */
 void idem_connection_renew(struct connection *connection);
 /*
- * While the connection stays up, resolves host every RESOLVE_MS.  When the peer of watch.fd is no longer
- * among its addresses, sets leaving, and renews the connection as soon as it is not busy.  host may be an
- * address, but no path.
+ * Resolves host every RESOLVE_MS while the connection stays up.  When the peer of watch.fd is no longer among
+ * its addresses, sets leaving, and renews the connection as soon as it is not busy.  host may be an address,
+ * but not a path.
  */
 void idem_connection_follow(struct connection *connection, const char *host);
 /* Sets leaving, and renews the connection as soon as it is not busy.  Does nothing unless it is up. */
 void idem_connection_move(struct connection *connection);
-/* Has it been up since before the check began?  A later one may be newer than what the check has found. */
+/*
+ * Returns true if it has been up since before the recheck began, and is not leaving.  A later connection may
+ * be more recent than the recheck's result.
+ */
 bool idem_connection_predates_recheck(const struct connection *connection);
-/* For follow.c. */
+/* Stops following the host's name, and cancels a move.  Only this folder uses it. */
 void idem_connection_unfollow(struct connection *connection);
-/* The attempt goes on, but counts as an outage from now on: calls down(). */
-void idem_connection_overdue(struct connection *connection, const char *why);
-/* Sets the timer for time_is_over().  Only between dial() and drop(). */
+/* Counts a slow attempt as an outage from now on, and calls down().  The attempt continues. */
+void idem_connection_mark_overdue(struct connection *connection, const char *why);
+/* Sets the timer for time_is_over().  Call it only between dial() and drop(). */
 void idem_connection_arm(struct connection *connection, uint64_t after_ms);
-/* What ready() is called for.  False: the loop cannot watch it; 0 never fails. */
+/*
+ * Sets the events for which ready() is called.  Returns false if the loop cannot watch the socket, which
+ * never happens for 0.
+ */
 bool idem_connection_want(struct connection *connection, unsigned readiness);
 
 /* ---- watches ---- */
 
-/* All watches of one cell. */
+/* Lists all watches of one cell. */
 struct watchers {
 	struct watchers *next; /* in its bucket */
 	struct idem_id id;
 	struct idem_watch *watches;
 };
 
-/* NULL: nobody watches the cell. */
+/* Returns the watchers of a cell, or NULL if it has no watch. */
 struct watchers *idem_server_store_find_watchers(const struct server_store *core, const struct idem_id *id);
-/* Calls the ear's watches, except those that are added meanwhile.  Any ear may be gone afterwards. */
+/*
+ * Calls changed() of each watch, except those that are added meanwhile.  The callbacks may remove watches, so
+ * these or any other watchers may have been freed afterwards.
+ */
 void idem_server_store_hint(struct server_store *core, const struct watchers *watchers);
-/* For store.c. */
+/* Frees all watchers.  Only store.c uses it. */
 void idem_server_store_free_watchers(struct server_store *core);
 
 #endif

@@ -1,11 +1,11 @@
-/* Which watches wait for which cell. */
+/* Keeps a hash table of the watches that wait for each cell. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "store.h"
 
 static size_t
-bucket_of(const struct idem_id *id)
+choose_bucket(const struct idem_id *id)
 {
 	return id->b[IDEM_ID_LEN - 1] % WATCHERS_BUCKETS;
 }
@@ -13,7 +13,7 @@ bucket_of(const struct idem_id *id)
 struct watchers *
 idem_server_store_find_watchers(const struct server_store *core, const struct idem_id *id)
 {
-	struct watchers *watchers = core->watched_count > 0 ? core->watched[bucket_of(id)] : NULL;
+	struct watchers *watchers = core->watched_count > 0 ? core->watched[choose_bucket(id)] : NULL;
 
 	while (watchers != NULL && memcmp(watchers->id.b, id->b, IDEM_ID_LEN) != 0)
 		watchers = watchers->next;
@@ -21,9 +21,9 @@ idem_server_store_find_watchers(const struct server_store *core, const struct id
 }
 
 static struct watchers *
-make_ear(struct server_store *core, const struct idem_id *id)
+add_watchers(struct server_store *core, const struct idem_id *id)
 {
-	struct watchers **bucket = &core->watched[bucket_of(id)],
+	struct watchers **bucket = &core->watched[choose_bucket(id)],
 			*watchers = calloc(1, core->protocol->watchers_size);
 
 	if (watchers == NULL)
@@ -43,7 +43,7 @@ idem_server_store_watch(struct idem_store *store, struct idem_watch *watch)
 	bool first = watchers == NULL;
 
 	if (first)
-		watchers = make_ear(core, &watch->id);
+		watchers = add_watchers(core, &watch->id);
 	if (watchers == NULL)
 		return IDEM_E_NOMEM;
 	watch->store_data = watchers;
@@ -60,7 +60,7 @@ void
 idem_server_store_unwatch(struct idem_store *store, struct idem_watch *watch)
 {
 	struct server_store *core = (struct server_store *)store;
-	struct watchers *watchers = watch->store_data, **place = &core->watched[bucket_of(&watch->id)];
+	struct watchers *watchers = watch->store_data, **place = &core->watched[choose_bucket(&watch->id)];
 
 	if (core->next_hinted == watch)
 		core->next_hinted = watch->next;
