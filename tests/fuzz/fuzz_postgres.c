@@ -79,7 +79,7 @@ read_as_swaps(const PGresult *result, bool fast)
 		batch.calls[i] = &swaps[i].base;
 		ends[i] = 0;
 	}
-	answered(&batch, result);
+	settle_batch(&batch, result);
 	require(batch.link.clock_us > INT64_MIN / 4 * 3 && batch.link.clock_us < INT64_MAX / 4 * 3);
 	for (size_t i = 0; i < SWAPS; i++) {
 		int own_rows = 0;
@@ -104,17 +104,17 @@ require_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem
 static void
 read_as_others(const PGresult *result)
 {
-	struct lock_ear watchers = {0}, *watched[] = {&watchers};
+	struct lock_watchers watchers = {0}, *watched[] = {&watchers};
 	struct link link = {.shared = &store.shared, .asked[0].until_ms = UINT64_MAX};
 	char why[WHY_MAX] = "";
 
 	(void)take_rows(&(struct idem_scan){.found = require_cell}, result);
-	keep_locked(&(struct hints){.looked_at = watched, .looked_count = 1}, result);
-	if (judge_greeting(&link, result, why, sizeof why))
+	skip_still_locked(&(struct hints){.polled = watched, .polled_count = 1}, result);
+	if (check_greeting(&link, result, why, sizeof why))
 		require(has_int4(result, 0, 0, GATEWAY_VERSION));
 	else
 		require(why[0] != '\0');
-	surveyed(&link, ENDED_DONE, result);
+	handle_survey(&link, ENDED_DONE, result);
 }
 
 static void
@@ -122,7 +122,7 @@ read_as_text(char *text)
 {
 	char line[64];
 
-	notified(&(struct link){.base.user_data = &store.hints}, &(PGnotify){.extra = text});
+	handle_notification(&(struct link){.base.user_data = &store.hints}, &(PGnotify){.extra = text});
 	idem_postgres_one_line(text, line, sizeof line);
 	require(strpbrk(line, "\r\n\t") == NULL && strstr(line, "  ") == NULL);
 }

@@ -1,6 +1,6 @@
 /*
- * What waits when a connection has nothing to do, as one statement: so it is one round trip and one commit,
- * and the more is asked for, the more goes together.
+ * Sends the waiting compare-and-swaps as one statement when a connection is free.  They share one round trip
+ * and one commit, so batches grow with the load.
  *
  * If the schema has the fast path, the common steps form batches of their own for swap_fast().
  */
@@ -12,19 +12,19 @@
 #include "../rules.h"
 #include "internal.h"
 
-/* A batch that met another one (SQLSTATE 40001, 40P01) is made again so often. */
-#define AGAIN_MAX 20
+/* A call is repeated at most this often after an error, such as a conflict (SQLSTATE 40001, 40P01). */
+#define RETRIES_MAX 20
 
-/* A row that is locked for longer than this is not just being committed. */
+/* A row that stays locked for longer than this is held by more than a commit. */
 #define COMMIT_MS 250
 
 #define MS_MAX UINT64_C(999999999999999) /* 31 thousand years */
 
 enum { OUTCOME_REFUSED, OUTCOME_APPLIED, OUTCOME_TOO_LATE, OUTCOME_LOCKED };
 
-static statement_ended swapped;
+static statement_ended handle_swaps;
 
-/* ---- out ---- */
+/* ---- sending ---- */
 
 static const struct {
 	Oid element, array;
@@ -45,7 +45,7 @@ static const struct {
 };
 
 static int64_t
-at_most(uint64_t ms)
+clamp_ms(uint64_t ms)
 {
 	return (int64_t)(ms < MS_MAX ? ms : MS_MAX);
 }
@@ -66,8 +66,8 @@ put_call(struct batch *batch, const struct call *call)
 	idem_postgres_column_put(&columns[COLUMN_TAG], io->write.tag.b, IDEM_TAG_LEN);
 	idem_postgres_column_put(&columns[COLUMN_STATE], state, strlen(state));
 	idem_postgres_column_put_int8(&columns[COLUMN_ATTEMPT], io->write.attempt);
-	idem_postgres_column_put_int8(&columns[COLUMN_LEASE], at_most(io->write.lease_ms));
-	idem_postgres_column_put_int8(&columns[COLUMN_RETAIN], at_most(io->write.retain_ms));
+	idem_postgres_column_put_int8(&columns[COLUMN_LEASE], clamp_ms(io->write.lease_ms));
+	idem_postgres_column_put_int8(&columns[COLUMN_RETAIN], clamp_ms(io->write.retain_ms));
 	idem_postgres_column_put(&columns[COLUMN_FINGERPRINT], io->write.fingerprint.b, IDEM_FINGERPRINT_LEN);
 	idem_postgres_column_put(&columns[COLUMN_PAYLOAD], io->write.payload.data,
 	                         io->write.state != IDEM_ABSENT ? io->write.payload.len : 0);
@@ -82,7 +82,7 @@ put_call(struct batch *batch, const struct call *call)
 		idem_postgres_column_put_null(&columns[COLUMN_NOT_AFTER]);
 }
 
-/* Whether swap_fast() may be able to do it: a new cell without a waiter, or a response. */
+/* Returns true for a call that swap_fast() may accept: a new cell without a waiter, or a response. */
 static bool
 is_fast(const struct call *call)
 {
@@ -97,9 +97,9 @@ is_fast(const struct call *call)
 	return io->write.state != IDEM_ABSENT && idem_server_store_find_watchers(call->core, &io->id) == NULL;
 }
 
-/* The first call that waits, and as many of its kind as go together, in order. */
+/* Moves the first waiting call into the batch, then as many later ones of its kind as fit, in order. */
 static void
-gather(struct batch *batch)
+gather_calls(struct batch *batch)
 {
 	struct server_store *core = &batch->store->shared.core;
 	struct call *next = TAILQ_FIRST(&core->waiting);
@@ -127,7 +127,7 @@ gather(struct batch *batch)
 }
 
 static bool
-is_whole(const struct batch *batch)
+has_all_columns(const struct batch *batch)
 {
 	for (size_t i = 0; i < COLUMNS; i++)
 		if (batch->columns[i].failed)
@@ -136,10 +136,10 @@ is_whole(const struct batch *batch)
 }
 
 /*
- * What the role, the database or the server says of these two must not count: a commit whose wait for a
- * standby was cancelled is told by a warning alone.  They are set for this transaction, by its only
- * statement, since a pooler may give the next one to another session; and as part of an argument, which is
- * known before swap() begins.
+ * This argument passes the timeout, and overrides two settings of the role, the database or the server.  The
+ * commit must wait for a standby, and only a warning tells that this wait was cancelled.  The transaction's
+ * only statement sets both, because a pooler may give the next statement to another session.  It does so in
+ * an argument, which is evaluated before swap() begins.
  */
 #define PATIENCE                                                                                             \
 	"CASE WHEN pg_catalog.set_config('client_min_messages','warning',true) IS NOT NULL "                 \
@@ -156,7 +156,7 @@ is_whole(const struct batch *batch)
 enum { FIELD_IS_VERSION_3 = CELL_FIELDS, SWAP_FIELDS };
 
 static int
-send(struct batch *batch)
+send_statement(struct batch *batch)
 {
 	static const char text[] =
 		SELECT_FROM_SCHEMA ".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
@@ -165,57 +165,57 @@ send(struct batch *batch)
 	struct parameter parameters[COLUMNS + 1];
 	unsigned char patience[4];
 
-	if (!is_whole(batch))
+	if (!has_all_columns(batch))
 		return IDEM_E_NOMEM;
 	for (size_t i = 0; i < COLUMNS; i++)
 		parameters[i] =
 			(struct parameter){types[i].array, batch->columns[i].data, batch->columns[i].len};
 	idem_postgres_put_int4(patience, (uint32_t)batch->store->shared.core.options.timeout_ms);
 	parameters[COLUMNS] = (struct parameter){OID_INT4, patience, sizeof patience};
-	return idem_postgres_send(&batch->link, swapped, batch->fast ? fast_text : text, COLUMNS + 1,
+	return idem_postgres_send(&batch->link, handle_swaps, batch->fast ? fast_text : text, COLUMNS + 1,
 	                          parameters);
 }
 
-/* All of it with one status. */
+/* Finishes all calls of the batch with the same status. */
 static void
 finish_all(struct batch *batch, int status)
 {
 	size_t count = batch->count;
 
-	batch->count =
-		0; /* a callback may begin something new, but not on this link, which is not idle yet */
+	/* A callback may start a new call, but not on this link, which is not idle yet. */
+	batch->count = 0;
 	for (size_t i = 0; i < count; i++)
 		idem_server_store_finish(batch->calls[i], status);
 }
 
 static void
-free_memory(struct batch *batch)
+trim_columns(struct batch *batch)
 {
 	for (size_t i = 0; i < COLUMNS; i++)
 		idem_postgres_column_end(&batch->columns[i], batch->columns[i].cap <= (size_t)64 << 10);
 }
 
 void
-idem_postgres_batch_go(struct batch *batch)
+idem_postgres_batch_send(struct batch *batch)
 {
 	int rc;
 
-	gather(batch);
-	rc = send(batch);
-	free_memory(batch);
+	gather_calls(batch);
+	rc = send_statement(batch);
+	trim_columns(batch);
 	if (rc != IDEM_OK)
 		finish_all(batch, rc);
 }
 
-/* ---- back ---- */
+/* ---- the answer ---- */
 
 static int
-take_cell(struct call *call, const PGresult *result, int row)
+read_seen_cell(struct call *call, const PGresult *result, int row)
 {
 	int rc;
 
 	if (PQgetisnull(result, row, FIELD_TAG) != 0)
-		return IDEM_OK; /* there is none */
+		return IDEM_OK; /* there is no cell */
 	rc = idem_postgres_get_cell(result, row, &call->io->seen);
 	if (rc != IDEM_OK)
 		return rc;
@@ -225,7 +225,10 @@ take_cell(struct call *call, const PGresult *result, int row)
 	                                      (size_t)PQgetlength(result, row, FIELD_PAYLOAD));
 }
 
-/* finish() marks such a record with a lease.  The owner of the claim reports it. */
+/*
+ * Reports a record whose transaction wrote nothing else, which finish() marks with a lease.  Only the gateway
+ * that owns the claim reports it.
+ */
 static void
 report_finish_without_work(struct call *call, const PGresult *result, int row)
 {
@@ -242,19 +245,20 @@ report_finish_without_work(struct call *call, const PGresult *result, int row)
 	            id);
 }
 
+/* Finishes a call that expected another tag, and gives it the cell that the server found. */
 static void
-refused(struct call *call, const PGresult *result, int row)
+settle_refused(struct call *call, const PGresult *result, int row)
 {
 	struct postgres_store *store = (struct postgres_store *)call->core;
 	struct idem_io *io = call->io;
-	int rc = take_cell(call, result, row);
+	int rc = read_seen_cell(call, result, row);
 
 	if (rc == IDEM_E_CORRUPT)
 		idem_report(&store->shared.core.reporter, TROUBLE_CELL,
 		            "a row of \"%s\".cells is invalid: another program has changed it",
 		            store->shared.uri.schema);
 	if (rc == IDEM_OK && io->seen.state == IDEM_LOCKED)
-		idem_postgres_hints_promise(&store->hints, &io->id, &io->seen.tag);
+		idem_postgres_hints_note_lock(&store->hints, &io->id, &io->seen.tag);
 	if (rc == IDEM_OK && io->seen.state == IDEM_STORED &&
 	    idem_tag_same_owner(&io->seen.tag, &io->expect)) {
 		/* A service has finished the claim. */
@@ -266,9 +270,12 @@ refused(struct call *call, const PGresult *result, int row)
 	idem_server_store_finish(call, rc);
 }
 
-/* The server's clock is known anew: if it was set, there is time left. */
+/*
+ * Repeats or fails a claim that the server found to be past its deadline.  If it has time left, the server's
+ * clock has jumped, and this answer has corrected our offset to it.
+ */
 static void
-too_late(struct call *call, uint64_t now_ms)
+settle_too_late(struct call *call, uint64_t now_ms)
 {
 	if (call->until_ms > now_ms && call->again++ < 2)
 		idem_server_store_queue_first(call);
@@ -276,9 +283,12 @@ too_late(struct call *call, uint64_t now_ms)
 		idem_server_store_finish(call, IDEM_E_UNAVAILABLE);
 }
 
-/* Another transaction holds its row.  It waits here, so that the connection is free for other keys. */
+/*
+ * Repeats a call later, because another transaction holds its row.  The call waits here and not in the
+ * server, so that the connection is free for other keys.
+ */
 static void
-locked(struct call *call, uint64_t now_ms)
+settle_locked(struct call *call, uint64_t now_ms)
 {
 	uint64_t left_ms = call->until_ms > now_ms ? call->until_ms - now_ms : 0;
 	uint64_t spent_ms = call->core->options.timeout_ms - left_ms;
@@ -295,13 +305,13 @@ locked(struct call *call, uint64_t now_ms)
 }
 
 static void
-settle(struct batch *batch, struct call *call, const PGresult *result, int row)
+settle_call(struct batch *batch, struct call *call, const PGresult *result, int row)
 {
 	struct postgres_shared *shared = &batch->store->shared;
 	int32_t outcome;
 
 	if (call->io == NULL) {
-		idem_server_store_finish(call, IDEM_OK); /* nobody waits any more */
+		idem_server_store_finish(call, IDEM_OK); /* the caller has gone */
 		return;
 	}
 	if (row < 0) {
@@ -322,13 +332,13 @@ settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 		idem_server_store_finish(call, IDEM_OK);
 		break;
 	case OUTCOME_REFUSED:
-		refused(call, result, row);
+		settle_refused(call, result, row);
 		break;
 	case OUTCOME_TOO_LATE:
-		too_late(call, idem_server_store_now_ms(&shared->core));
+		settle_too_late(call, idem_server_store_now_ms(&shared->core));
 		break;
 	case OUTCOME_LOCKED:
-		locked(call, idem_server_store_now_ms(&shared->core));
+		settle_locked(call, idem_server_store_now_ms(&shared->core));
 		break;
 	default:
 		idem_server_store_finish(call, IDEM_E_INDOUBT);
@@ -336,8 +346,10 @@ settle(struct batch *batch, struct call *call, const PGresult *result, int row)
 	}
 }
 
-/* Each call has one row, in whatever order, or -1 if swap_fast() has declined it.  Otherwise nothing of the
- * answer is believed. */
+/*
+ * Finds each call's row, since they come in any order.  A call that swap_fast() has declined gets -1.
+ * Returns false if the rows do not match the calls, and no part of the answer may then be trusted.
+ */
 static bool
 find_rows(const struct batch *batch, const PGresult *result, int rows[BATCH_MAX])
 {
@@ -357,7 +369,7 @@ find_rows(const struct batch *batch, const PGresult *result, int rows[BATCH_MAX]
 }
 
 static void
-answered(struct batch *batch, const PGresult *result)
+settle_batch(struct batch *batch, const PGresult *result)
 {
 	int rows[BATCH_MAX];
 	size_t count = batch->count;
@@ -375,12 +387,15 @@ answered(struct batch *batch, const PGresult *result)
 			idem_postgres_is_true(result, 0, FIELD_IS_VERSION_3) ? 3 : 2;
 	batch->count = 0;
 	for (size_t i = 0; i < count; i++)
-		settle(batch, batch->calls[i], result, rows[i]);
+		settle_call(batch, batch->calls[i], result, rows[i]);
 }
 
-/* Nothing was written: those that have time left wait again, before all others and in their order. */
+/*
+ * Puts the calls of a batch that wrote nothing back at the front of the queue, in their order.  A call
+ * without a caller, or without retries left, is finished with the status otherwise.
+ */
 static void
-again(struct batch *batch, bool alone, int otherwise)
+requeue_all(struct batch *batch, bool alone, int otherwise)
 {
 	size_t count = batch->count;
 
@@ -388,7 +403,7 @@ again(struct batch *batch, bool alone, int otherwise)
 	for (size_t i = count; i-- > 0;) {
 		struct call *call = batch->calls[i];
 
-		if (call->io == NULL || call->again++ >= AGAIN_MAX) {
+		if (call->io == NULL || call->again++ >= RETRIES_MAX) {
 			idem_server_store_finish(call, otherwise);
 		} else {
 			((struct swap *)call)->alone |= alone;
@@ -404,7 +419,7 @@ is_error(const PGresult *result, const char *sqlstate)
 }
 
 static unsigned
-trouble_of(const PGresult *result)
+classify_error(const PGresult *result)
 {
 	if (is_error(result, "53100"))
 		return TROUBLE_FULL;
@@ -416,29 +431,29 @@ trouble_of(const PGresult *result)
 }
 
 static void
-failed(struct batch *batch, const PGresult *result)
+handle_error(struct batch *batch, const PGresult *result)
 {
 	struct postgres_shared *shared = &batch->store->shared;
 	char why[WHY_MAX];
 	unsigned trouble;
 
-	/* It met another transaction (40001, 40P01), or waited for one for too long (55P03, ID001). */
+	/* It conflicted with another transaction (40001, 40P01), or waited too long (55P03, ID001). */
 	if (is_error(result, "40001") || is_error(result, "40P01") || is_error(result, "ID001") ||
 	    is_error(result, "55P03")) {
-		again(batch, false, IDEM_E_UNAVAILABLE);
+		requeue_all(batch, false, IDEM_E_UNAVAILABLE);
 		return;
 	}
-	trouble = trouble_of(result);
+	trouble = classify_error(result);
 	if (batch->fast && (trouble == TROUBLE_SCHEMA || trouble == TROUBLE_RIGHTS)) {
 		shared->survey.has_fast_path = false; /* if more than that is gone, swap() will report it */
-		again(batch, false, IDEM_E_UNAVAILABLE);
+		requeue_all(batch, false, IDEM_E_UNAVAILABLE);
 		return;
 	}
 	idem_postgres_explain(shared, result, why, sizeof why);
 	idem_report(&shared->core.reporter, trouble, "%s: %s", batch->link.base.server, why);
-	/* One of them or swap_fast() may be the cause, so each is repeated alone with swap(). */
+	/* One call, or swap_fast(), may be the cause, so each call is repeated alone with swap(). */
 	if (trouble == TROUBLE_STATEMENT && (batch->count > 1 || batch->fast))
-		again(batch, true, IDEM_E_UNAVAILABLE);
+		requeue_all(batch, true, IDEM_E_UNAVAILABLE);
 	else
 		finish_all(batch, trouble == TROUBLE_FULL ? IDEM_E_FULL : IDEM_E_UNAVAILABLE);
 	if (is_error(result, "25006"))
@@ -446,16 +461,16 @@ failed(struct batch *batch, const PGresult *result)
 }
 
 static void
-swapped(struct link *link, enum ending ending, const PGresult *result)
+handle_swaps(struct link *link, enum ending ending, const PGresult *result)
 {
 	struct batch *batch = link->base.user_data;
 
 	switch (ending) {
 	case ENDED_DONE:
-		answered(batch, result);
+		settle_batch(batch, result);
 		break;
 	case ENDED_REFUSED:
-		failed(batch, result);
+		handle_error(batch, result);
 		break;
 	case ENDED_LOST:
 		finish_all(batch, IDEM_E_INDOUBT);

@@ -139,7 +139,7 @@ static void
 hand_over(struct host *host, const struct reached *reached)
 {
 	struct race *race = host->race;
-	uint64_t again_ms = idem_postgres_now_ms() + RETRY_MS;
+	uint64_t again_ms = idem_postgres_read_clock_ms() + RETRY_MS;
 
 	host->reached = *reached;
 	host->answered = true;
@@ -226,8 +226,9 @@ wait_for_hosts(struct race *race)
 
 	while (!all_have_answered(race)) {
 		if (until_ms == 0 && best_of(race) != NULL)
-			until_ms = idem_postgres_now_ms() + race->timeout_ms * 3 / 4;
-		if (!wait_for_change(race, until_ms != 0 ? until_ms : idem_postgres_now_ms() + RETRY_MS) &&
+			until_ms = idem_postgres_read_clock_ms() + race->timeout_ms * 3 / 4;
+		if (!wait_for_change(race,
+		                     until_ms != 0 ? until_ms : idem_postgres_read_clock_ms() + RETRY_MS) &&
 		    until_ms != 0)
 			return;
 	}

@@ -1,10 +1,12 @@
 /*
- * Watches.  A connection of its own listens while there are any; all cells share one channel, and only
- * the ends of those that somebody waits for are told on it.
+ * Wakes the watches of a cell when its lock ends.
  *
- * While nobody listens yet, or nobody can (behind a pooler, which hands connections out for one transaction),
- * the cells that somebody was told to be locked are looked at now and then instead, all in one statement; and
- * seldom while it listens, for what was not heard.
+ * A separate connection listens while there are watches.  All cells share one channel, and the server
+ * notifies only of locks that a request waits for.
+ *
+ * Before LISTEN is in effect, the store polls the watched cells that it has found locked, all in one
+ * statement.  It also polls behind a pooler, which lends a connection for only one transaction.  While it
+ * listens, it polls less often, to make up for lost notifications.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -12,57 +14,57 @@
 #include "../../engine/hex.h"
 #include "internal.h"
 
-#define LOOK_MS 250
-#define LOOKED_MAX 1024
+#define POLL_MS 250
+#define POLLED_MAX 1024
 
-/* ---- ears ---- */
+/* ---- watchers ---- */
 
 static void
-hint(struct hints *hints, struct lock_ear *watchers)
+wake_watchers(struct hints *hints, struct lock_watchers *watchers)
 {
 	watchers->tag = (struct idem_tag){{0}};
 	idem_server_store_hint(&hints->store->shared.core, &watchers->base);
 }
 
-/* As many of a bucket as there is room for.  False: there was none for one of them. */
+/* Adds a bucket's watchers of locked cells to hints->polled.  Returns false if they do not all fit. */
 static bool
-collect_from(struct hints *hints, size_t bucket)
+collect_bucket(struct hints *hints, size_t bucket)
 {
 	for (struct watchers *each = hints->store->shared.core.watched[bucket]; each != NULL;
 	     each = each->next) {
-		struct lock_ear *watchers = (struct lock_ear *)each;
+		struct lock_watchers *watchers = (struct lock_watchers *)each;
 
 		if (idem_tag_is_zero(&watchers->tag))
 			continue;
-		if (hints->looked_count == LOOKED_MAX)
+		if (hints->polled_count == POLLED_MAX)
 			return false;
-		hints->looked_at[hints->looked_count++] = watchers;
+		hints->polled[hints->polled_count++] = watchers;
 	}
 	return true;
 }
 
 /*
- * The ears at hand, for whoever calls them one by one: each may go meanwhile.  Those that there is no room
- * for come first the next time.
+ * Fills hints->polled with the watchers of locked cells, and returns their number.  They are kept in an array
+ * because any of them may be freed before it is woken.  Those that do not fit come first the next time.
  */
 static size_t
-collect(struct hints *hints)
+collect_locked(struct hints *hints)
 {
 	size_t buckets = 0;
 
-	hints->looked_count = 0;
-	if (hints->looked_at == NULL)
-		hints->looked_at = calloc(LOOKED_MAX, sizeof(struct lock_ear *));
-	if (hints->looked_at == NULL)
+	hints->polled_count = 0;
+	if (hints->polled == NULL)
+		hints->polled = calloc(POLLED_MAX, sizeof(struct lock_watchers *));
+	if (hints->polled == NULL)
 		return 0;
 	while (buckets < WATCHERS_BUCKETS &&
-	       collect_from(hints, (hints->look_from + buckets) % WATCHERS_BUCKETS))
+	       collect_bucket(hints, (hints->poll_from + buckets) % WATCHERS_BUCKETS))
 		buckets++;
-	hints->look_from = (hints->look_from + buckets) % WATCHERS_BUCKETS;
-	return hints->looked_count;
+	hints->poll_from = (hints->poll_from + buckets) % WATCHERS_BUCKETS;
+	return hints->polled_count;
 }
 
-/* ---- time ---- */
+/* ---- the timer ---- */
 
 static void
 start_timer(struct hints *hints)
@@ -70,7 +72,7 @@ start_timer(struct hints *hints)
 	if (!hints->timer.armed &&
 	    (hints->store->shared.core.watched_count > 0 || hints->link.base.state != CONNECTION_CLOSED))
 		idem_server_store_arm(&hints->store->shared.core, &hints->timer,
-		                      hints->listening ? PING_MS : LOOK_MS);
+		                      hints->listening ? PING_MS : POLL_MS);
 }
 
 static void
@@ -80,65 +82,65 @@ restart_timer(struct hints *hints)
 	start_timer(hints);
 }
 
-/* ---- looking ---- */
+/* ---- polling ---- */
 
-/* The ones that are still locked by whom they were, by number. */
+/* Removes from hints->polled the cells that the same owner still locks.  Each row names one by its number. */
 static void
-keep_locked(struct hints *hints, const PGresult *result)
+skip_still_locked(struct hints *hints, const PGresult *result)
 {
 	uint8_t owner[IDEM_TAG_OWNER_LEN];
 	int32_t number;
 
 	for (int row = 0; row < PQntuples(result); row++) {
-		struct lock_ear *watchers;
+		struct lock_watchers *watchers;
 
 		if (!idem_postgres_get_int4(result, row, 0, &number) || number < 1 ||
-		    (size_t)number > hints->looked_count ||
+		    (size_t)number > hints->polled_count ||
 		    !idem_postgres_get_bytes(result, row, 1, owner, sizeof owner))
 			continue;
-		watchers = hints->looked_at[number - 1];
+		watchers = hints->polled[number - 1];
 		if (watchers != NULL && memcmp(watchers->tag.b, owner, sizeof owner) == 0)
-			hints->looked_at[number - 1] = NULL;
+			hints->polled[number - 1] = NULL;
 	}
 }
 
 static void
-hint_collected(struct hints *hints)
+wake_collected(struct hints *hints)
 {
-	for (size_t i = 0; i < hints->looked_count; i++)
-		if (hints->looked_at[i] != NULL)
-			hint(hints, hints->looked_at[i]);
-	hints->looked_count = 0;
+	for (size_t i = 0; i < hints->polled_count; i++)
+		if (hints->polled[i] != NULL)
+			wake_watchers(hints, hints->polled[i]);
+	hints->polled_count = 0;
 }
 
 static void
-looked(struct link *link, enum ending ending, const PGresult *result)
+handle_poll(struct link *link, enum ending ending, const PGresult *result)
 {
 	struct hints *hints = &((struct batch *)link->base.user_data)->store->hints;
 
-	hints->looking = false;
+	hints->polling = false;
 	if (ending == ENDED_DONE) {
-		keep_locked(hints, result);
-		hint_collected(hints);
+		skip_still_locked(hints, result);
+		wake_collected(hints);
 	}
-	hints->looked_count = 0;
+	hints->polled_count = 0;
 }
 
 void
-idem_postgres_hints_go(struct hints *hints, struct batch *batch)
+idem_postgres_hints_poll_if_due(struct hints *hints, struct batch *batch)
 {
 	struct column columns[2] = {{0}};
 	struct parameter parameters[2];
 
-	if (!hints->due || hints->looking)
+	if (!hints->due || hints->polling)
 		return;
 	hints->due = false;
-	if (collect(hints) == 0)
+	if (collect_locked(hints) == 0)
 		return;
 	for (size_t i = 0; i < 2; i++)
 		idem_postgres_column_begin(&columns[i], OID_BYTEA);
-	for (size_t i = 0; i < hints->looked_count; i++) {
-		const struct lock_ear *watchers = hints->looked_at[i];
+	for (size_t i = 0; i < hints->polled_count; i++) {
+		const struct lock_watchers *watchers = hints->polled[i];
 
 		idem_postgres_column_put(&columns[0], watchers->base.id.b, IDEM_ID_LEN / 2);
 		idem_postgres_column_put(&columns[1], watchers->base.id.b + IDEM_ID_LEN / 2, IDEM_ID_LEN / 2);
@@ -146,27 +148,29 @@ idem_postgres_hints_go(struct hints *hints, struct batch *batch)
 	for (size_t i = 0; i < 2; i++)
 		parameters[i] = (struct parameter){OID_BYTEA_ARRAY, columns[i].data, columns[i].len};
 	if (!columns[0].failed && !columns[1].failed)
-		hints->looking = idem_postgres_send(&batch->link, looked, "SELECT * FROM \"%s\".peek($1,$2)",
-		                                    2, parameters) == IDEM_OK;
+		hints->polling =
+			idem_postgres_send(&batch->link, handle_poll, "SELECT * FROM \"%s\".peek($1,$2)", 2,
+		                           parameters) == IDEM_OK;
 	for (size_t i = 0; i < 2; i++)
 		idem_postgres_column_end(&columns[i], false);
 }
 
+/* Polls on a free link of the pool, or else on the next one that becomes idle. */
 static void
-look_once(struct hints *hints)
+poll_soon(struct hints *hints)
 {
 	struct postgres_store *store = hints->store;
 
 	hints->due = true;
 	for (size_t i = 0; i < store->shared.uri.connections && hints->due; i++)
 		if (idem_postgres_link_is_free(&store->batches[i].link))
-			idem_postgres_hints_go(hints, &store->batches[i]);
+			idem_postgres_hints_poll_if_due(hints, &store->batches[i]);
 }
 
 /* ---- listening ---- */
 
 static void
-listens(struct link *link, enum ending ending, const PGresult *result)
+handle_listen(struct link *link, enum ending ending, const PGresult *result)
 {
 	struct hints *hints = link->base.user_data;
 	char why[WHY_MAX];
@@ -183,19 +187,19 @@ listens(struct link *link, enum ending ending, const PGresult *result)
 	idem_recovered(&link->shared->core.reporter, TROUBLE_HINTS, "%s: LISTEN works again",
 	               link->base.server);
 	restart_timer(hints);
-	look_once(hints); /* what was told before was told to nobody */
+	poll_soon(hints); /* notifications from before LISTEN were missed */
 }
 
 static void
-pinged(struct link *link, enum ending ending, const PGresult *result)
+handle_ping(struct link *link, enum ending ending, const PGresult *result)
 {
 	(void)link;
 	(void)ending;
-	(void)result; /* that it came is enough */
+	(void)result; /* any answer shows that the server is alive */
 }
 
 static void
-is_up(struct connection *connection)
+start_listening(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 	struct hints *hints = connection->user_data;
@@ -205,16 +209,16 @@ is_up(struct connection *connection)
 		idem_report(&connection->core->reporter, TROUBLE_HINTS,
 		            "%s: LISTEN does not work through a pooler, so waiting duplicates wake up to %d "
 		            "ms later; connect directly to avoid that",
-		            connection->server, LOOK_MS);
+		            connection->server, POLL_MS);
 		idem_connection_close(connection);
 		return;
 	}
-	/* One that is not sent breaks the link. */
-	(void)(idem_postgres_send(link, listens, "LISTEN \"%s\"", 0, NULL) == IDEM_OK);
+	/* If the statement cannot be sent, the link fails by itself. */
+	(void)(idem_postgres_send(link, handle_listen, "LISTEN \"%s\"", 0, NULL) == IDEM_OK);
 }
 
 static void
-is_down(struct connection *connection)
+fall_back_to_polling(struct connection *connection)
 {
 	struct hints *hints = connection->user_data;
 
@@ -223,20 +227,20 @@ is_down(struct connection *connection)
 }
 
 static void
-notified(struct link *link, const PGnotify *notice)
+handle_notification(struct link *link, const PGnotify *notice)
 {
 	struct hints *hints = link->base.user_data;
 	struct idem_id id = {{0}};
-	struct lock_ear *watchers;
+	struct lock_watchers *watchers;
 
 	if (strlen(notice->extra) != 2 * sizeof id.b || !idem_hex_read(notice->extra, sizeof id.b, id.b))
-		return; /* somebody else's */
-	watchers = (struct lock_ear *)idem_server_store_find_watchers(&hints->store->shared.core, &id);
+		return; /* another program has sent it */
+	watchers = (struct lock_watchers *)idem_server_store_find_watchers(&hints->store->shared.core, &id);
 	if (watchers != NULL)
-		hint(hints, watchers);
+		wake_watchers(hints, watchers);
 }
 
-/* While requests are served, the listener was most likely turned away by a connection limit. */
+/* Returns true while requests are served, since the listener has then most likely hit a connection limit. */
 static bool
 can_back_off(const struct link *link)
 {
@@ -248,19 +252,19 @@ can_back_off(const struct link *link)
 static const struct connection_user hints_user = {
 	.trouble = TROUBLE_HINTS,
 	.outage = "cannot use LISTEN, so waiting duplicates wake up later:",
-	.up = is_up,
-	.down = is_down};
+	.up = start_listening,
+	.down = fall_back_to_polling};
 
 static void
 ping(struct hints *hints)
 {
 	if (!idem_postgres_link_is_free(&hints->link))
 		return;
-	(void)(idem_postgres_send(&hints->link, pinged, "SELECT 1", 0, NULL) == IDEM_OK);
+	(void)(idem_postgres_send(&hints->link, handle_ping, "SELECT 1", 0, NULL) == IDEM_OK);
 }
 
 static void
-time_has_come(struct idem_timer *timer)
+handle_timer(struct idem_timer *timer)
 {
 	struct hints *hints = CONTAINER_OF(timer, struct hints, timer);
 	const struct server_store *core = &hints->store->shared.core;
@@ -273,7 +277,7 @@ time_has_come(struct idem_timer *timer)
 	}
 	if (hints->listening)
 		ping(hints);
-	look_once(hints); /* while it listens as well: libpq drops what it has no memory for */
+	poll_soon(hints); /* even while listening: libpq drops notifications if memory is short */
 	start_timer(hints);
 }
 
@@ -283,11 +287,11 @@ void
 idem_postgres_hints_init(struct hints *hints, struct postgres_store *store)
 {
 	hints->store = store;
-	hints->timer.fire = time_has_come;
+	hints->timer.fire = handle_timer;
 	idem_postgres_link_init(&hints->link, &store->shared, &hints_user, hints);
-	hints->link.greeted = idem_postgres_link_up; /* a link that only listens needs no survey */
+	hints->link.greeted = idem_postgres_link_mark_up; /* a link that only listens needs no survey */
 	hints->link.can_back_off = can_back_off;
-	hints->link.notified = notified;
+	hints->link.notified = handle_notification;
 }
 
 void
@@ -295,21 +299,21 @@ idem_postgres_hints_close(struct hints *hints)
 {
 	idem_server_store_disarm(&hints->store->shared.core, &hints->timer);
 	idem_connection_close(&hints->link.base);
-	free(hints->looked_at);
+	free(hints->polled);
 }
 
 void
-idem_postgres_hints_promise(struct hints *hints, const struct idem_id *id, const struct idem_tag *tag)
+idem_postgres_hints_note_lock(struct hints *hints, const struct idem_id *id, const struct idem_tag *tag)
 {
-	struct lock_ear *watchers =
-		(struct lock_ear *)idem_server_store_find_watchers(&hints->store->shared.core, id);
+	struct lock_watchers *watchers =
+		(struct lock_watchers *)idem_server_store_find_watchers(&hints->store->shared.core, id);
 
 	if (watchers != NULL)
 		watchers->tag = *tag;
 }
 
 void
-idem_postgres_watched(struct server_store *core, struct watchers *watchers, bool is_first)
+idem_postgres_hints_add_watch(struct server_store *core, struct watchers *watchers, bool is_first)
 {
 	struct hints *hints = &((struct postgres_store *)core)->hints;
 
@@ -321,12 +325,12 @@ idem_postgres_watched(struct server_store *core, struct watchers *watchers, bool
 }
 
 void
-idem_postgres_unwatched(struct server_store *core, struct watchers *watchers)
+idem_postgres_hints_forget_watchers(struct server_store *core, struct watchers *watchers)
 {
 	struct hints *hints = &((struct postgres_store *)core)->hints;
 
 	hints->watched_ms = idem_server_store_now_ms(core);
-	for (size_t i = 0; i < hints->looked_count; i++)
-		if (hints->looked_at[i] == (struct lock_ear *)watchers)
-			hints->looked_at[i] = NULL;
+	for (size_t i = 0; i < hints->polled_count; i++)
+		if (hints->polled[i] == (struct lock_watchers *)watchers)
+			hints->polled[i] = NULL;
 }

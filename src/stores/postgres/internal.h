@@ -34,7 +34,7 @@
 #include "../server/store.h"
 #include "uri.h"
 
-/* The newest schema, and the oldest that works: greet() answers with the latter in both. */
+/* These are the newest schema, and the oldest one that works.  In both, greet() returns the latter number. */
 #define SCHEMA_VERSION 3
 #define GATEWAY_VERSION 2
 /* All connections but one are closed when they have had no work for this long. */
@@ -48,7 +48,7 @@ enum {
 	TROUBLE_ISOLATION,
 	TROUBLE_WARNING,
 	TROUBLE_STATEMENT,
-	TROUBLE_OVERTAKEN,
+	TROUBLE_OLD_PRIMARY,
 	TROUBLE_LOCKED,
 	TROUBLE_NO_WORK,
 	TROUBLE_EXTRA,
@@ -62,65 +62,68 @@ _Static_assert(TROUBLES <= TROUBLES_MAX, "the server store has room for all kind
 
 struct postgres_shared;
 
-/* libpq's messages end in a newline, and may have more lines: as one sentence. */
+/* Joins a message of libpq, which may have several lines and ends in a newline, into one line. */
 void idem_postgres_one_line(const char *message, char *line, size_t cap);
-/* Why there is no connection, and the cure if we know one. */
+/* Writes why a connection has failed, and the fix if one is known. */
 void idem_postgres_explain_connection(const PGconn *conn, char *why, size_t cap);
-/* What a server said against a statement, and the cure if we know one. */
+/* Writes why the server has refused a statement, and the fix if one is known. */
 void idem_postgres_explain(const struct postgres_shared *shared, const PGresult *result, char *why,
                            size_t cap);
 
 /* ---- login ---- */
 
-/* Which server it is.  A standby goes on with the next timeline when it is promoted.  Zeros: it does not
- * tell. */
+/*
+ * Identifies a server.  A standby starts the next timeline when it is promoted.  Members are zero if the
+ * server does not reveal them.
+ */
 struct lineage {
 	uint64_t system; /* the same for a primary and all of its standbys */
 	uint32_t timeline;
-	char started[32]; /* when its process began, in seconds; tells it from a copy of itself */
+	char started[32]; /* its start time in seconds, which distinguishes it from a copy */
 };
 
-/* Has the other one taken over from it, or from one that did? */
+/* Returns true if other has taken over from one, directly or through further promotions. */
 bool idem_postgres_is_older(const struct lineage *one, const struct lineage *other);
 
+/* The result of an attempt to connect. */
 struct reached {
-	PGconn *conn; /* NULL: there is none */
+	PGconn *conn; /* NULL if the attempt has failed */
 	struct lineage lineage;
-	bool unheard;      /* a host has not told whether it is a primary */
+	bool unheard;      /* some host has not said whether it is a primary */
 	bool refused;      /* a host has refused the role or the password */
 	bool by_name;      /* the address of conn came from resolving its host */
 	bool rival;        /* another host is an older primary */
-	char why[WHY_MAX]; /* there is none: with the hosts' names */
+	char why[WHY_MAX]; /* why it has failed, with the hosts' names */
 };
 
-/* What tells one host of a URI from the others: lists, with as many elements as there are hosts. */
+/* These settings distinguish the hosts of a URI.  Each is a list with one element per host. */
 enum { PART_HOST, PART_ADDRESS, PART_PORT, PARTS };
 
 struct login {
 	const char *conninfo;
-	const char *parts[PARTS]; /* NULL: as the URI says */
-	const char *password;     /* "": as the URI says */
-	bool endless;             /* the URI sets no limit to a connection that is being made */
+	const char *parts[PARTS]; /* each overrides the URI, unless it is NULL */
+	const char *password;     /* overrides the URI, unless it is empty */
+	bool endless;             /* the URI's connect_timeout sets no limit */
 	bool only_host;
 	uint64_t timeout_ms;
 };
 
-/* Blocks. */
+/* Logs in at one host, and identifies its server.  It blocks. */
 void idem_postgres_login(const struct login *login, struct reached *ret);
-/* The monotonic clock, for threads. */
-uint64_t idem_postgres_now_ms(void);
+/* Reads the monotonic clock, for threads that cannot use the loop's. */
+uint64_t idem_postgres_read_clock_ms(void);
 
 /* ---- connect ---- */
 
-/* Connects to the one of the hosts that can be written to and was promoted last.  Blocks. */
+/* Connects to the writable host that was promoted last.  It blocks. */
 void idem_postgres_reach(const struct postgres_uri *uri, uint64_t timeout_ms, struct reached *ret);
 
 struct attempt;
 
 /*
- * The same, on a thread.  before, if not NULL, is closed, and what it executes is cancelled; it is the
- * attempt's from the call on.  then() is called later, from the loop, unless it is cancelled; the connection
- * is its own.  IDEM_OK, IDEM_E_NOMEM, IDEM_E_SYSTEM.
+ * Runs idem_postgres_reach() on a thread.  It takes over before, which may be NULL, cancels its statement and
+ * closes it.  Unless the attempt is cancelled, the loop later calls then(), which takes over the new
+ * connection.  Returns IDEM_OK, IDEM_E_NOMEM or IDEM_E_SYSTEM.
  */
 int idem_postgres_connect(struct attempt **ret, struct postgres_shared *shared, PGconn *before,
                           void (*then)(void *data, struct reached *reached), void *data) IDEM_MUST_CHECK;
@@ -134,10 +137,10 @@ struct link;
 struct witness {
 	struct idem_id id;
 	struct idem_tag tag;
-	uint64_t until_ms; /* 0: there is none */
+	uint64_t until_ms; /* 0 if there is no witness */
 };
 
-/* The one that the last survey found, and the newest one since. */
+/* A store keeps the witness that the last survey found, and the newest one since. */
 enum { WITNESS_FOUND, WITNESS_NEWEST, WITNESSES };
 
 struct survey {
@@ -147,89 +150,100 @@ struct survey {
 	bool has_fast_path;
 };
 
-/* Sends it.  The link has no statement; if it is greeting, it is up after the answer. */
-void idem_postgres_survey_go(struct link *link);
+/* Sends a survey.  The link must be free, or greeting: it then comes up after the answer. */
+void idem_postgres_survey_send(struct link *link);
 void idem_postgres_survey_note_record(struct postgres_shared *shared, const struct idem_id *id,
                                       const struct idem_cell *cell, uint64_t retain_ms);
 
 /* ---- link ---- */
 
+/* Tells how a statement has ended. */
 enum ending {
-	ENDED_DONE,    /* and committed */
-	ENDED_REFUSED, /* an error: nothing was written */
-	ENDED_LOST,    /* nobody knows */
+	ENDED_DONE,    /* it was committed */
+	ENDED_REFUSED, /* it failed, and wrote nothing */
+	ENDED_LOST,    /* its outcome is unknown */
 };
 
-/* Called once for each statement that was sent.  The result is the link's; NULL if there is none. */
+/* Is called once for each statement that was sent.  The link owns the result, which may be NULL. */
 typedef void statement_ended(struct link *link, enum ending ending, const PGresult *result);
 
+/* A connection to PostgreSQL, which runs one statement at a time. */
 struct link {
 	struct connection base;
 	struct postgres_shared *shared;
-	/* The server has passed the greeting.  This must lead to idem_postgres_link_up(), or to a failure. */
+	/* Is called after a good greeting, and must lead to idem_postgres_link_mark_up() or a failure. */
 	void (*greeted)(struct link *link);
 	/* Optional.  Returns true if a failed attempt is to be repeated as slowly as a refused login. */
 	bool (*can_back_off)(const struct link *link);
-	void (*idle)(struct link *link); /* optional: it is up, and has no statement */
-	void (*notified)(struct link *link, const PGnotify *notice); /* optional */
+	/* Optional.  Is called when the link is up, and has no statement. */
+	void (*idle)(struct link *link);
+	/* Receives notifications.  Only the listener has it. */
+	void (*notified)(struct link *link, const PGnotify *notice);
 	struct attempt *attempt;
 	PGconn *conn;
 	struct lineage lineage;         /* of the server */
-	bool unheard, refused, by_name; /* as struct reached said */
-	statement_ended *current;       /* NULL: it has nothing to do */
-	PGresult *result;               /* of it, so far */
-	bool warned;                    /* of it */
-	bool pooled;                    /* what answers is not what was connected to */
+	bool unheard, refused, by_name; /* copied from struct reached */
+	statement_ended *current;       /* the callback of the running statement, or NULL */
+	PGresult *result;               /* that statement's latest result */
+	bool warned;                    /* that statement has caused a warning */
+	bool pooled;                    /* a pooler stands between the link and the server */
 	bool is_suspect;                /* a new connection has reached another server */
 	bool clock_known;
-	int64_t clock_us;                /* the server's, less the loop's */
-	int64_t started_us;              /* of the server that lineage describes */
-	struct witness asked[WITNESSES]; /* by its survey, while that runs */
+	int64_t clock_us;                /* the server's clock minus the loop's */
+	int64_t started_us;              /* the start time of the server that lineage describes */
+	struct witness asked[WITNESSES]; /* what its running survey has asked for */
 };
 
-/* What all parts of a store share. */
+/* The part of a store that every link can use. */
 struct postgres_shared {
 	struct server_store core;
 	struct postgres_uri uri;
-	struct lineage newest;               /* that was ever used: older ones are not */
-	char newest_server[SERVER_NAME_MAX]; /* where that was reached */
+	struct lineage newest;               /* the newest primary so far; older ones are refused */
+	char newest_server[SERVER_NAME_MAX]; /* the address of that primary */
 	struct survey survey;
-	unsigned schema_version; /* as the last batch found it; 0: none was answered yet */
+	unsigned schema_version; /* as the last batch found it, or 0 before the first answer */
 };
 
 void idem_postgres_link_init(struct link *link, struct postgres_shared *shared,
                              const struct connection_user *user, void *user_data);
-/* It has passed all checks. */
-void idem_postgres_link_up(struct link *link);
-/* A server that was reached is on an older timeline than the newest one.  has_moved: its address leads to
- * that one now. */
-void idem_postgres_report_overtaken(struct postgres_shared *shared, const char *server,
-                                    const struct lineage *lineage, bool has_moved);
-/* "host:port", or "" if libpq does not know. */
-void idem_postgres_name_server(const PGconn *conn, char name[SERVER_NAME_MAX]);
-/* Breaks it if another server has taken over from its own. */
-void idem_postgres_link_leave_older(struct link *link);
-/* The server's clock, as a timestamptz: microseconds since 2000. */
+/* Marks a link as usable, after it has passed all checks. */
+void idem_postgres_link_mark_up(struct link *link);
+/*
+ * Reports that a server is on an older timeline than the newest primary.  has_moved is true if its address
+ * now leads to that primary.
+ */
+void idem_postgres_report_old_primary(struct postgres_shared *shared, const char *server,
+                                      const struct lineage *lineage, bool has_moved);
+/* Writes "host:port", or "" if libpq does not know the host. */
+void idem_postgres_format_server_name(const PGconn *conn, char name[SERVER_NAME_MAX]);
+/* Fails the link if another server has taken over from its server. */
+void idem_postgres_link_leave_old_primary(struct link *link);
+/* Notes the server's clock.  at_us is a timestamptz, which counts microseconds since 2000. */
 void idem_postgres_link_set_clock(struct link *link, int64_t at_us);
 
 /* ---- statement ---- */
 
-/* In binary form. */
+/* A parameter of a statement, in binary form. */
 struct parameter {
 	Oid type;
 	const void *data;
 	size_t len;
 };
 
-/* It is up, and has nothing to do. */
+/* Returns true if the link is up, and can take a statement. */
 bool idem_postgres_link_is_free(const struct link *link);
-/* Only while the link is free.  text: with %s for the schema.  IDEM_OK: ended() will be called, never from
- * inside this.  IDEM_E_NOMEM, IDEM_E_UNAVAILABLE: nothing was sent, and the link will break. */
+/*
+ * Sends a statement on a link that is free or greeting.  %s in text stands for the schema.  After IDEM_OK,
+ * ended() is called later, never from inside this function.  After IDEM_E_NOMEM or IDEM_E_UNAVAILABLE,
+ * nothing was sent, and the link is about to fail.
+ */
 int idem_postgres_send(struct link *link, statement_ended *ended, const char *text, int count,
                        const struct parameter *parameters) IDEM_MUST_CHECK;
-void idem_postgres_statement_ready(struct connection *connection, unsigned readiness);
+/* Writes and reads what the socket is ready for. */
+void idem_postgres_handle_ready(struct connection *connection, unsigned readiness);
+/* Ends the running statement, and calls its callback. */
 void idem_postgres_statement_end(struct link *link, enum ending ending);
-/* idem_connection_fail(), for a message that may have several lines. */
+/* Calls idem_connection_fail() with a message that may have several lines. */
 void idem_postgres_fail(struct link *link, const char *why);
 
 /* ---- columns ---- */
@@ -246,12 +260,12 @@ void idem_postgres_fail(struct link *link, const char *why);
 #define OID_INT8_ARRAY 1016
 #define OID_TIMESTAMPTZ_ARRAY 1185
 
-/* An array with one dimension, in PostgreSQL's binary form, which grows. */
+/* A growing one-dimensional array, in PostgreSQL's binary form. */
 struct column {
 	unsigned char *data;
 	size_t len, cap;
 	unsigned count;
-	bool failed; /* memory was short: sticky */
+	bool failed; /* an allocation has failed since the array was begun */
 };
 
 void idem_postgres_column_begin(struct column *column, Oid element);
@@ -261,7 +275,7 @@ void idem_postgres_column_put_int8(struct column *column, int64_t value);
 void idem_postgres_column_put_bool(struct column *column, bool value);
 void idem_postgres_column_end(struct column *column, bool keep_memory);
 void idem_postgres_put_int4(unsigned char *at, uint32_t value);
-/* Of a result's field.  False: it has another length, or is NULL. */
+/* These read a field of a result.  They return false if it is NULL, or has another length. */
 bool idem_postgres_get_int4(const PGresult *result, int row, int field, int32_t *ret);
 bool idem_postgres_get_int8(const PGresult *result, int row, int field, int64_t *ret);
 bool idem_postgres_get_bytes(const PGresult *result, int row, int field, void *ret, size_t len);
@@ -269,7 +283,7 @@ bool idem_postgres_is_true(const PGresult *result, int row, int field);
 
 /* ---- cell ---- */
 
-/* What swap() and list() answer, by field. */
+/* These are the fields of the rows that swap() and list() return. */
 enum {
 	FIELD_NUMBER = 0, /* swap() */
 	FIELD_OUTCOME,
@@ -283,19 +297,19 @@ enum {
 	FIELD_RETAIN,
 	FIELD_WRITTEN,
 	FIELD_FINGERPRINT,
-	FIELD_PAYLOAD, /* list(): its beginning */
+	FIELD_PAYLOAD, /* list() returns only its beginning */
 	CELL_FIELDS
 };
 
-/* By enum idem_state. */
+/* The names of the states in SQL, indexed by enum idem_state. */
 extern const char *const idem_postgres_states[];
-/* Without the payload.  IDEM_OK, IDEM_E_CORRUPT. */
+/* Reads a cell from a row, without its payload.  Returns IDEM_OK or IDEM_E_CORRUPT. */
 int idem_postgres_get_cell(const PGresult *result, int row, struct idem_cell *ret) IDEM_MUST_CHECK;
 
 /* ---- batch ---- */
 
 #define BATCH_MAX 256
-/* No further call is put into a batch that is so long. */
+/* A batch takes no further call that would make its payloads longer than this. */
 #define BATCH_BYTES ((size_t)4 << 20)
 
 enum {
@@ -315,19 +329,19 @@ enum {
 	COLUMNS
 };
 
-/* A compare-and-swap on its way. */
+/* A compare-and-swap in progress. */
 struct swap {
 	struct call base;
-	bool alone;    /* in a batch of its own: those that it was sent with failed */
-	bool declined; /* by swap_fast() */
+	bool alone;    /* it needs a batch of its own, because its last batch failed */
+	bool declined; /* swap_fast() has declined it */
 	bool unhinted; /* its row stays locked, so it does not ask for a hint, which would need that lock */
 };
 
-/* One of the store's connections, and what it is at. */
+/* One connection of the pool, with the calls that it is running. */
 struct batch {
 	struct postgres_store *store;
 	struct link link;
-	struct call *page; /* of a scan, while its statement runs */
+	struct call *page; /* the page of a scan, while its statement runs */
 	struct call *calls[BATCH_MAX];
 	size_t count;
 	bool fast;        /* they were sent to swap_fast() */
@@ -335,8 +349,8 @@ struct batch {
 	struct column columns[COLUMNS];
 };
 
-/* Sends the swaps at the front of the queue.  The link is free. */
-void idem_postgres_batch_go(struct batch *batch);
+/* Sends the swaps at the front of the queue.  The link must be free. */
+void idem_postgres_batch_send(struct batch *batch);
 
 /* ---- sweep ---- */
 
@@ -344,12 +358,12 @@ struct sweep {
 	struct postgres_store *store;
 	struct idem_timer timer;
 	bool due, busy;
-	uint64_t table_bytes; /* when it was swept last; 0: it was not yet */
+	uint64_t table_bytes; /* the table's size at the last sweep, or 0 before the first */
 };
 
 void idem_postgres_sweep_init(struct sweep *sweep, struct postgres_store *store);
-/* Sends it on that link, which has nothing to do, if it is due. */
-void idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch);
+/* Sends a sweep if one is due.  The batch's link must be free. */
+void idem_postgres_sweep_if_due(struct sweep *sweep, struct batch *batch);
 
 /* ---- primary_check ---- */
 
@@ -358,62 +372,67 @@ struct primary_check {
 	struct attempt *attempt;
 };
 
-/* After the hosts were asked: leaves older primaries, and asks again later if a host was not heard. */
+/*
+ * Fails the links to old primaries after an attempt to connect.  If a host has not answered (unheard), it
+ * schedules another attempt, and waits longer after a refused login.
+ */
 void idem_postgres_primary_check_update(struct postgres_store *store, bool unheard, bool refused);
 void idem_postgres_primary_check_close(struct postgres_store *store);
 
 /* ---- recheck ---- */
 
 struct recheck {
-	struct attempt *attempt; /* under way */
+	struct attempt *attempt; /* the attempt in progress, or NULL */
 	struct lineage lineage;  /* of the server that the latest check reached */
 	char server[SERVER_NAME_MAX];
 };
 
-/* recheck() of the protocol. */
+/* Implements the protocol's recheck(). */
 void idem_postgres_recheck(struct server_store *core);
 /* If the link is suspect and free, asks whether its server is a second primary, and then moves it. */
-void idem_postgres_recheck_go(struct link *link);
+void idem_postgres_recheck_if_suspect(struct link *link);
 
 /* ---- hints ---- */
 
-struct lock_ear {
+/* The watchers of a cell, with the lock whose end they wait for. */
+struct lock_watchers {
 	struct watchers base;
-	struct idem_tag tag; /* of the lock that a caller was told of; zero: none */
+	struct idem_tag tag; /* of the lock that a call has found, or zero */
 };
 
 struct hints {
 	struct postgres_store *store;
 	struct link link;
-	struct idem_timer timer;     /* to say something, or to look */
-	struct lock_ear **looked_at; /* those of the statement that looks; NULL where one went */
-	size_t looked_count;
-	size_t look_from;    /* the bucket that the next look begins with */
+	struct idem_timer timer;       /* for the next ping or poll */
+	struct lock_watchers **polled; /* what the running poll asks for; NULL where one was freed */
+	size_t polled_count;
+	size_t poll_from;    /* the bucket that the next poll begins with */
 	uint64_t watched_ms; /* when the last watch ended */
-	bool due, looking;
+	bool due, polling;
 	bool listening; /* LISTEN is in effect */
-	bool pooled;    /* nobody can listen */
+	bool pooled;    /* a pooler makes LISTEN useless */
 };
 
 void idem_postgres_hints_init(struct hints *hints, struct postgres_store *store);
 void idem_postgres_hints_close(struct hints *hints);
-/* Looks, on the link of that batch, which has nothing to do, if it is due. */
-void idem_postgres_hints_go(struct hints *hints, struct batch *batch);
-void idem_postgres_watched(struct server_store *core, struct watchers *watchers, bool is_first);
-void idem_postgres_unwatched(struct server_store *core, struct watchers *watchers);
-/* Somebody was told that this is there, locked: its end must be hinted. */
-void idem_postgres_hints_promise(struct hints *hints, const struct idem_id *id, const struct idem_tag *tag);
+/* Sends a poll if one is due.  The batch's link must be free. */
+void idem_postgres_hints_poll_if_due(struct hints *hints, struct batch *batch);
+/* These implement the protocol's watched() and unwatched(). */
+void idem_postgres_hints_add_watch(struct server_store *core, struct watchers *watchers, bool is_first);
+void idem_postgres_hints_forget_watchers(struct server_store *core, struct watchers *watchers);
+/* Notes that a call has found the cell locked, so that its watches are woken when this lock ends. */
+void idem_postgres_hints_note_lock(struct hints *hints, const struct idem_id *id, const struct idem_tag *tag);
 
 /* ---- scan ---- */
 
-/* Sends the page at the front of the queue.  The link is free. */
-void idem_postgres_page_go(struct batch *batch);
+/* Sends the page at the front of the queue.  The link must be free. */
+void idem_postgres_page_send(struct batch *batch);
 
 /* ---- pool ---- */
 
 void idem_postgres_pool_open(struct postgres_store *store);
 void idem_postgres_pool_close(struct postgres_store *store);
-/* start(), start_page() and take_turn() of the protocol. */
+/* These implement the protocol's start(), start_page() and take_turn(). */
 int idem_postgres_start(struct call *call) IDEM_MUST_CHECK;
 void idem_postgres_take_turn(struct server_store *core);
 
@@ -422,8 +441,8 @@ void idem_postgres_take_turn(struct server_store *core);
 struct postgres_store {
 	struct postgres_shared shared;
 	struct batch batches[CONNECTIONS_MAX];
-	struct idem_timer overflow, idle; /* to use another connection, and to close one */
-	uint64_t no_extra_until_ms;       /* after an extra connection has failed */
+	struct idem_timer overflow, idle; /* the timers to use another connection, and to close one */
+	uint64_t no_extra_until_ms;       /* the end of the pause after an extra connection has failed */
 	struct sweep sweep;
 	struct primary_check primary_check;
 	struct recheck recheck;

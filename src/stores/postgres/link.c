@@ -1,4 +1,4 @@
-/* Makes a connection to a server that can be used. */
+/* Makes a connection, and checks that its server can be used. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -10,8 +10,8 @@
 #include "internal.h"
 
 /*
- * libpq closes its socket as it likes, inside many of its functions, and a loop must be told before: so what
- * is watched is a descriptor of our own, of the same socket.
+ * Gives the loop a duplicate of libpq's socket to watch.  The loop must be told before a descriptor is
+ * closed, and many functions of libpq close theirs without warning.
  */
 static bool
 begin_watching(struct link *link)
@@ -62,7 +62,7 @@ explain_version(const struct link *link, int32_t version, char *why, size_t cap)
 }
 
 static bool
-judge_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
+check_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 {
 	int32_t version, process;
 	int64_t at_us;
@@ -91,26 +91,26 @@ judge_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 }
 
 static void
-greeted(struct link *link, enum ending ending, const PGresult *result)
+handle_greeting(struct link *link, enum ending ending, const PGresult *result)
 {
 	char why[WHY_MAX];
 
 	if (ending == ENDED_LOST) {
-		/* It may be the answer alone that is lost, for want of memory. */
+		/* The connection may still be open, if libpq had no memory for the answer. */
 		idem_postgres_fail(link,
 		                   result != NULL ? PQresultErrorMessage(result) : "no response to greet()");
 		return;
 	}
 	if (ending == ENDED_REFUSED)
 		idem_postgres_explain(link->shared, result, why, sizeof why);
-	if (ending == ENDED_REFUSED || !judge_greeting(link, result, why, sizeof why)) {
+	if (ending == ENDED_REFUSED || !check_greeting(link, result, why, sizeof why)) {
 		idem_postgres_fail(link, why);
 		return;
 	}
 	link->greeted(link);
 }
 
-/* A primary and its standbys have one system identifier, and any other server has another. */
+/* Reports a change of the system identifier, which only a primary and its standbys share. */
 static void
 report_other_system(struct link *link)
 {
@@ -127,7 +127,7 @@ report_other_system(struct link *link)
 }
 
 void
-idem_postgres_link_up(struct link *link)
+idem_postgres_link_mark_up(struct link *link)
 {
 	if (link->lineage.timeline > 0) {
 		report_other_system(link);
@@ -142,7 +142,7 @@ idem_postgres_link_up(struct link *link)
 /* ---- connecting ---- */
 
 void
-idem_postgres_name_server(const PGconn *conn, char name[SERVER_NAME_MAX])
+idem_postgres_format_server_name(const PGconn *conn, char name[SERVER_NAME_MAX])
 {
 	const char *host = PQhost(conn), *port = PQport(conn);
 
@@ -151,9 +151,12 @@ idem_postgres_name_server(const PGconn *conn, char name[SERVER_NAME_MAX])
 		(void)snprintf(name, SERVER_NAME_MAX, "%s:%s", host, port != NULL ? port : "");
 }
 
-/* A warning may say that somebody has ended the wait of a commit for a standby. */
+/*
+ * Reports a warning, and notes it for the running statement.  It may mean that the commit's wait for a
+ * standby was cancelled.
+ */
 static void
-take_notice(void *data, const PGresult *result)
+handle_notice(void *data, const PGresult *result)
 {
 	struct link *link = data;
 	const char *severity = PQresultErrorField(result, PG_DIAG_SEVERITY_NONLOCALIZED);
@@ -167,18 +170,21 @@ take_notice(void *data, const PGresult *result)
 	idem_report(&link->shared->core.reporter, TROUBLE_WARNING, "%s: %s", link->base.server, line);
 }
 
-/* It may be back by itself after a failover, or have been left alone by a network. */
+/*
+ * Returns true if a standby of the link's server was promoted.  An old primary may have restarted after a
+ * failover, or have been cut off by a network partition.
+ */
 static bool
-is_overtaken(const struct link *link)
+is_old_primary(const struct link *link)
 {
 	return link->lineage.timeline > 0 && idem_postgres_is_older(&link->lineage, &link->shared->newest);
 }
 
 void
-idem_postgres_report_overtaken(struct postgres_shared *shared, const char *server,
-                               const struct lineage *lineage, bool has_moved)
+idem_postgres_report_old_primary(struct postgres_shared *shared, const char *server,
+                                 const struct lineage *lineage, bool has_moved)
 {
-	idem_report(&shared->core.reporter, TROUBLE_OVERTAKEN,
+	idem_report(&shared->core.reporter, TROUBLE_OLD_PRIMARY,
 	            "%s: it is on timeline %u, and another server was promoted to timeline %u: %s, or "
 	            "make it a standby",
 	            server, (unsigned)lineage->timeline, (unsigned)shared->newest.timeline,
@@ -188,22 +194,22 @@ idem_postgres_report_overtaken(struct postgres_shared *shared, const char *serve
 }
 
 static void
-fail_overtaken(struct link *link, bool has_moved)
+fail_old_primary(struct link *link, bool has_moved)
 {
-	idem_postgres_report_overtaken(link->shared, link->base.server, &link->lineage, has_moved);
+	idem_postgres_report_old_primary(link->shared, link->base.server, &link->lineage, has_moved);
 	idem_postgres_fail(link, "another server was promoted");
 }
 
 void
-idem_postgres_link_leave_older(struct link *link)
+idem_postgres_link_leave_old_primary(struct link *link)
 {
 	if ((link->base.state == CONNECTION_GREETING || link->base.state == CONNECTION_UP) &&
-	    is_overtaken(link))
-		fail_overtaken(link, strcmp(link->base.server, link->shared->newest_server) == 0);
+	    is_old_primary(link))
+		fail_old_primary(link, strcmp(link->base.server, link->shared->newest_server) == 0);
 }
 
 static void
-connected(void *data, struct reached *reached)
+handle_connect(void *data, struct reached *reached)
 {
 	struct link *link = data;
 	PGconn *made = reached->conn;
@@ -216,26 +222,26 @@ connected(void *data, struct reached *reached)
 	link->refused = reached->refused;
 	link->by_name = reached->by_name;
 	if (made == NULL) {
-		link->base.server[0] = '\0'; /* libpq says it */
+		link->base.server[0] = '\0'; /* libpq's message names the server */
 		if (reached->refused || (link->can_back_off != NULL && link->can_back_off(link)))
 			idem_connection_refused(&link->base, reached->why);
 		else
 			idem_postgres_fail(link, reached->why);
 		return;
 	}
-	idem_postgres_name_server(made, link->base.server);
-	if (is_overtaken(link)) {
-		fail_overtaken(link, false);
+	idem_postgres_format_server_name(made, link->base.server);
+	if (is_old_primary(link)) {
+		fail_old_primary(link, false);
 		return;
 	}
 	if (!begin_watching(link)) {
 		idem_postgres_fail(link, strerror(errno));
 		return;
 	}
-	(void)PQsetNoticeReceiver(made, take_notice, link);
+	(void)PQsetNoticeReceiver(made, handle_notice, link);
 	link->base.state = CONNECTION_GREETING;
 	if (PQsetnonblocking(made, 1) != 0 ||
-	    idem_postgres_send(link, greeted, "SELECT * FROM \"%s\".greet()", 0, NULL) != IDEM_OK)
+	    idem_postgres_send(link, handle_greeting, "SELECT * FROM \"%s\".greet()", 0, NULL) != IDEM_OK)
 		idem_postgres_fail(link, "out of memory");
 }
 
@@ -251,14 +257,14 @@ dial(struct connection *connection)
 	link->clock_known = false;
 	link->started_us = 0;
 	link->is_suspect = false;
-	if (idem_postgres_connect(&link->attempt, link->shared, before, connected, link) == IDEM_OK)
+	if (idem_postgres_connect(&link->attempt, link->shared, before, handle_connect, link) == IDEM_OK)
 		return;
 	link->base.server[0] = '\0';
 	idem_postgres_fail(link, "cannot connect: out of memory, file descriptors or threads");
 }
 
 static void
-time_is_over(struct connection *connection)
+handle_timeout(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 
@@ -298,8 +304,8 @@ is_busy(const struct connection *connection)
 }
 
 static const struct connection_ops ops = {.dial = dial,
-                                          .ready = idem_postgres_statement_ready,
-                                          .time_is_over = time_is_over,
+                                          .ready = idem_postgres_handle_ready,
+                                          .time_is_over = handle_timeout,
                                           .drop = drop,
                                           .is_busy = is_busy};
 

@@ -12,7 +12,7 @@
 #define CONNECT_TIMEOUT_S "2"
 
 uint64_t
-idem_postgres_now_ms(void)
+idem_postgres_read_clock_ms(void)
 {
 	struct timespec now;
 
@@ -60,7 +60,7 @@ ask(PGconn *conn, const char *statements, uint64_t until_ms, struct facts *facts
 
 		while (PQisBusy(conn) != 0) {
 			struct pollfd socket = {.fd = PQsocket(conn), .events = POLLIN};
-			uint64_t now = idem_postgres_now_ms();
+			uint64_t now = idem_postgres_read_clock_ms();
 
 			if (now >= until_ms || poll(&socket, 1, (int)(until_ms - now)) < 0 ||
 			    PQconsumeInput(conn) == 0)
@@ -211,7 +211,7 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 		conn = connect_to(login, "any");
 	}
 	*ret = (struct reached){.unheard = true};
-	until_ms = idem_postgres_now_ms() + login->timeout_ms;
+	until_ms = idem_postgres_read_clock_ms() + login->timeout_ms;
 	if (PQstatus(conn) != CONNECTION_OK) {
 		idem_postgres_explain_connection(conn, ret->why, sizeof ret->why);
 		ret->refused = was_refused(login, conn);

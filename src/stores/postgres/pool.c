@@ -1,8 +1,8 @@
 /*
  * Gives work to the connections of a store.
  *
- * One connection does it all while it keeps up, because a statement costs the server as much as a dozen
- * requests in it.  Others are opened when calls wait too long, and closed when they are idle.
+ * One connection does all the work while it keeps up, because a statement costs the server as much as a dozen
+ * requests within it.  Others are opened when calls wait too long, and closed when they are idle.
  */
 #include "internal.h"
 
@@ -12,14 +12,14 @@
 static const struct connection_user pool_user, extra_user;
 
 static uint64_t
-now_ms(const struct postgres_store *store)
+read_clock_ms(const struct postgres_store *store)
 {
 	return idem_server_store_now_ms(&store->shared.core);
 }
 
-/* A connection is up, or may be soon. */
+/* Returns true if a connection is up, or may be up soon. */
 static bool
-is_hope(const struct postgres_store *store)
+can_expect_connection(const struct postgres_store *store)
 {
 	for (size_t i = 0; i < store->shared.uri.connections; i++) {
 		const struct connection *connection = &store->batches[i].link.base;
@@ -33,7 +33,7 @@ is_hope(const struct postgres_store *store)
 
 /* ---- opening and closing ---- */
 
-/* One after another: if many began at once, the first would come late. */
+/* Opens an extra connection, unless one is being opened: many attempts at once would delay the first. */
 static void
 open_one_more(struct postgres_store *store)
 {
@@ -42,17 +42,17 @@ open_one_more(struct postgres_store *store)
 
 	if (closed == 0 ||
 	    closed + idem_postgres_count_connections(store, CONNECTION_UP) < store->shared.uri.connections ||
-	    now_ms(store) < store->no_extra_until_ms)
+	    read_clock_ms(store) < store->no_extra_until_ms)
 		return;
 	while (batch->link.base.state != CONNECTION_CLOSED)
 		batch++;
 	batch->link.base.user = &extra_user;
 	batch->link.base.broke = false;
-	batch->used_ms = now_ms(store);
+	batch->used_ms = read_clock_ms(store);
 	idem_connection_open(&batch->link.base);
 }
 
-/* The first one that is up stays. */
+/* Closes the idle connections, except the first one that is up. */
 static void
 close_idle(struct idem_timer *timer)
 {
@@ -63,7 +63,7 @@ close_idle(struct idem_timer *timer)
 		struct batch *batch = &store->batches[i];
 
 		if (has_one && idem_postgres_link_is_free(&batch->link) &&
-		    now_ms(store) - batch->used_ms >= IDLE_MS)
+		    read_clock_ms(store) - batch->used_ms >= IDLE_MS)
 			idem_connection_close(&batch->link.base);
 		has_one |= batch->link.base.state == CONNECTION_UP;
 	}
@@ -72,7 +72,7 @@ close_idle(struct idem_timer *timer)
 }
 
 static void
-is_up(struct connection *connection)
+handle_up(struct connection *connection)
 {
 	struct batch *batch = connection->user_data;
 	struct postgres_store *store = batch->store;
@@ -83,9 +83,12 @@ is_up(struct connection *connection)
 	idem_postgres_primary_check_update(store, batch->link.unheard, batch->link.refused);
 }
 
-/* Only the last connection keeps trying.  An extra one tries once, which also cancels its statement. */
+/*
+ * Decides whether a failed connection tries again.  Only the last connection keeps trying.  An extra one
+ * tries once, which also cancels its statement.
+ */
 static void
-is_down(struct connection *connection)
+handle_down(struct connection *connection)
 {
 	struct batch *batch = connection->user_data;
 	struct postgres_store *store = batch->store;
@@ -98,27 +101,27 @@ is_down(struct connection *connection)
 			store->no_extra_until_ms = 0;
 	} else if (connection->tried) {
 		if (others_work)
-			store->no_extra_until_ms = now_ms(store) + REFUSED_MAX_MS;
+			store->no_extra_until_ms = read_clock_ms(store) + REFUSED_MAX_MS;
 		idem_connection_close(connection);
 	}
 }
 
 static const struct connection_user pool_user = {
-	.trouble = TROUBLE_SERVER, .outage = "cannot use the server:", .up = is_up, .down = is_down};
-/* Of a connection that is being made while another one works: its failure is no outage. */
+	.trouble = TROUBLE_SERVER, .outage = "cannot use the server:", .up = handle_up, .down = handle_down};
+/* A connection has this user while it is being made and another one works.  Its failure is no outage. */
 static const struct connection_user extra_user = {
 	.trouble = TROUBLE_EXTRA,
 	.outage = "cannot open an extra connection, so requests may be slower:",
-	.up = is_up,
-	.down = is_down};
+	.up = handle_up,
+	.down = handle_down};
 
 /* ---- work ---- */
 
-/* Calls that arrive in one turn of the loop are sent together. */
+/* Queues a call, so that all calls that arrive in one turn of the loop are sent together. */
 int
 idem_postgres_start(struct call *call)
 {
-	if (!is_hope((struct postgres_store *)call->core))
+	if (!can_expect_connection((struct postgres_store *)call->core))
 		return IDEM_E_UNAVAILABLE;
 	if (call->scan != NULL)
 		idem_server_store_queue_first(call);
@@ -128,8 +131,10 @@ idem_postgres_start(struct call *call)
 	return IDEM_PENDING;
 }
 
-/* For the first connection that is up and for any other, in the order of the pool.  False: nothing more is
- * to be sent now. */
+/*
+ * Returns true if the first waiting call is to be sent now.  The first connection that is up (for_first)
+ * takes it at once.  Any other takes it only after OVERFLOW_MS, and a timer is set for that time.
+ */
 static bool
 is_due(struct postgres_store *store, bool for_first)
 {
@@ -140,10 +145,10 @@ is_due(struct postgres_store *store, bool for_first)
 	if (call == NULL)
 		return false;
 	due_ms = call->until_ms - core->options.timeout_ms + OVERFLOW_MS;
-	if (for_first || due_ms <= now_ms(store))
+	if (for_first || due_ms <= read_clock_ms(store))
 		return true;
 	if (!store->overflow.armed)
-		idem_server_store_arm(core, &store->overflow, due_ms - now_ms(store));
+		idem_server_store_arm(core, &store->overflow, due_ms - read_clock_ms(store));
 	return false;
 }
 
@@ -158,11 +163,11 @@ send_waiting(struct postgres_store *store)
 		for_first &= batch->link.base.state != CONNECTION_UP;
 		if (!idem_postgres_link_is_free(&batch->link))
 			continue;
-		batch->used_ms = now_ms(store);
+		batch->used_ms = read_clock_ms(store);
 		if (TAILQ_FIRST(&store->shared.core.waiting)->scan != NULL)
-			idem_postgres_page_go(batch);
+			idem_postgres_page_send(batch);
 		else
-			idem_postgres_batch_go(batch);
+			idem_postgres_batch_send(batch);
 	}
 	if (is_due(store, false))
 		open_one_more(store);
@@ -175,31 +180,32 @@ idem_postgres_take_turn(struct server_store *core)
 	struct call *call;
 
 	send_waiting(store);
-	/* This loop ends: without hope, no new call enters the queue. */
-	while (!is_hope(store) && (call = idem_server_store_take(core)) != NULL)
+	/* This loop ends, because no new call is queued while no connection can be expected. */
+	while (!can_expect_connection(store) && (call = idem_server_store_take(core)) != NULL)
 		idem_server_store_finish(call, IDEM_E_UNAVAILABLE);
 }
 
 static void
-overflow(struct idem_timer *timer)
+handle_overflow(struct idem_timer *timer)
 {
 	send_waiting(CONTAINER_OF(timer, struct postgres_store, overflow));
 }
 
+/* Gives a link that has become idle its next statement. */
 static void
-is_idle(struct link *link)
+give_work(struct link *link)
 {
 	struct batch *batch = link->base.user_data;
 	struct postgres_store *store = batch->store;
 
-	/* These are seldom due, and must not wait until there is nothing else to do. */
-	idem_postgres_recheck_go(link);
+	/* These come first: they are seldom due, and a busy store would otherwise never send them. */
+	idem_postgres_recheck_if_suspect(link);
 	if (idem_postgres_link_is_free(link))
-		idem_postgres_hints_go(&store->hints, batch);
-	if (idem_postgres_link_is_free(link) && now_ms(store) >= store->shared.survey.next_ms)
-		idem_postgres_survey_go(link);
+		idem_postgres_hints_poll_if_due(&store->hints, batch);
+	if (idem_postgres_link_is_free(link) && read_clock_ms(store) >= store->shared.survey.next_ms)
+		idem_postgres_survey_send(link);
 	if (idem_postgres_link_is_free(link))
-		idem_postgres_sweep_go(&store->sweep, batch);
+		idem_postgres_sweep_if_due(&store->sweep, batch);
 	send_waiting(store);
 }
 
@@ -213,10 +219,10 @@ idem_postgres_pool_open(struct postgres_store *store)
 
 		batch->store = store;
 		idem_postgres_link_init(&batch->link, &store->shared, &pool_user, batch);
-		batch->link.greeted = idem_postgres_survey_go;
-		batch->link.idle = is_idle;
+		batch->link.greeted = idem_postgres_survey_send;
+		batch->link.idle = give_work;
 	}
-	store->overflow.fire = overflow;
+	store->overflow.fire = handle_overflow;
 	store->idle.fire = close_idle;
 	idem_connection_open(&store->batches[0].link.base);
 }

@@ -1,10 +1,10 @@
-/* Watches for a newer primary among the hosts that were down when the connections were made. */
+/* Looks for a newer primary among the hosts that were down when the connections were made. */
 #include "internal.h"
 
-#define LOOK_MS 3000
+#define CHECK_MS 3000
 
 static void
-looked(void *data, struct reached *reached)
+finish_check(void *data, struct reached *reached)
 {
 	struct postgres_store *store = data;
 	bool unheard = reached->unheard || reached->conn == NULL;
@@ -12,18 +12,18 @@ looked(void *data, struct reached *reached)
 	store->primary_check.attempt = NULL;
 	if (idem_postgres_is_older(&store->shared.newest, &reached->lineage)) {
 		store->shared.newest = reached->lineage;
-		idem_postgres_name_server(reached->conn, store->shared.newest_server);
+		idem_postgres_format_server_name(reached->conn, store->shared.newest_server);
 	}
 	PQfinish(reached->conn);
 	idem_postgres_primary_check_update(store, unheard, reached->refused);
 }
 
 static void
-look(struct idem_timer *timer)
+begin_check(struct idem_timer *timer)
 {
 	struct postgres_store *store = CONTAINER_OF(timer, struct postgres_store, primary_check.timer);
 
-	if (idem_postgres_connect(&store->primary_check.attempt, &store->shared, NULL, looked, store) !=
+	if (idem_postgres_connect(&store->primary_check.attempt, &store->shared, NULL, finish_check, store) !=
 	    IDEM_OK)
 		idem_postgres_primary_check_update(store, true, false);
 }
@@ -34,12 +34,12 @@ idem_postgres_primary_check_update(struct postgres_store *store, bool unheard, b
 	struct primary_check *check = &store->primary_check;
 
 	for (size_t i = 0; i < store->shared.uri.connections; i++)
-		idem_postgres_link_leave_older(&store->batches[i].link);
-	idem_postgres_link_leave_older(&store->hints.link);
+		idem_postgres_link_leave_old_primary(&store->batches[i].link);
+	idem_postgres_link_leave_old_primary(&store->hints.link);
 	if (!unheard || check->attempt != NULL || check->timer.armed)
 		return;
-	check->timer.fire = look;
-	idem_server_store_arm(&store->shared.core, &check->timer, refused ? REFUSED_MAX_MS : LOOK_MS);
+	check->timer.fire = begin_check;
+	idem_server_store_arm(&store->shared.core, &check->timer, refused ? REFUSED_MAX_MS : CHECK_MS);
 }
 
 void

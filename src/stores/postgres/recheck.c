@@ -1,15 +1,15 @@
 /*
  * Compares the server of a new connection with that of each open one (../server/recheck.c).
  *
- * The time at which a server started tells it from all others, even from a restored copy with the same
- * system identifier, and even if that identifier is hidden.
+ * A server's start time distinguishes it from all others, even from a restored copy with the same system
+ * identifier, and even if that identifier is hidden.
  */
 #include <string.h>
 
 #include "internal.h"
 
 static bool
-differ(const struct lineage *one, const struct lineage *other)
+are_different_servers(const struct lineage *one, const struct lineage *other)
 {
 	if (one->started[0] != '\0' && other->started[0] != '\0')
 		return strcmp(one->started, other->started) != 0;
@@ -17,8 +17,9 @@ differ(const struct lineage *one, const struct lineage *other)
 	       (one->system != other->system || one->timeline != other->timeline);
 }
 
+/* Reports a second primary if the link's server takes writes and is not the new one, and moves the link. */
 static void
-answered(struct link *link, enum ending ending, const PGresult *result)
+handle_start_time(struct link *link, enum ending ending, const PGresult *result)
 {
 	const struct recheck *recheck = &((struct postgres_store *)link->shared)->recheck;
 
@@ -34,10 +35,10 @@ answered(struct link *link, enum ending ending, const PGresult *result)
 	idem_connection_move(&link->base);
 }
 
-/* The server answers with its start time if it takes writes, and otherwise with no row. */
 void
-idem_postgres_recheck_go(struct link *link)
+idem_postgres_recheck_if_suspect(struct link *link)
 {
+	/* The server answers with its start time if it takes writes, and otherwise with no row. */
 	static const char statement[] =
 		"SELECT EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text "
 		"WHERE pg_catalog.current_setting('transaction_read_only') OPERATOR(pg_catalog.=) 'off'";
@@ -45,37 +46,40 @@ idem_postgres_recheck_go(struct link *link)
 	if (!link->is_suspect || !idem_postgres_link_is_free(link))
 		return;
 	link->is_suspect = false;
-	/* One that is not sent breaks the link. */
-	(void)(idem_postgres_send(link, answered, statement, 0, NULL) == IDEM_OK);
+	/* If the statement cannot be sent, the link fails by itself. */
+	(void)(idem_postgres_send(link, handle_start_time, statement, 0, NULL) == IDEM_OK);
 }
 
 /*
+ * Moves a link whose server is not the one that the new connection has reached.
+ *
  * A promotion is an orderly failover unless the old primary still takes writes.  Behind a pooler, whose
- * connections outlast their server, the link may reach the new one already.  So these links ask before they
- * move.
+ * connections outlast their server, the link may reach the new server already.  In these two cases the link
+ * asks its server before it moves.
  */
 static void
-compare(struct link *link, const struct reached *reached, const char *server)
+move_if_on_other_server(struct link *link, const struct reached *reached, const char *server)
 {
 	bool was_promoted = idem_postgres_is_older(&link->lineage, &reached->lineage);
 
-	if (!idem_connection_predates_recheck(&link->base) || !differ(&link->lineage, &reached->lineage))
+	if (!idem_connection_predates_recheck(&link->base) ||
+	    !are_different_servers(&link->lineage, &reached->lineage))
 		return;
-	/* Of several hosts, ours may be the one that has not answered, as at its connection limit. */
+	/* Of several hosts, ours may be the one that has not answered, say at its connection limit. */
 	if (reached->unheard && !was_promoted && strcmp(server, link->base.server) != 0)
 		return;
 	if (!was_promoted && !link->pooled) {
 		idem_server_store_found_another(link->base.core, server, false);
-	} else if (link->notified == NULL) { /* the listener leaves the question to the others */
+	} else if (link->notified == NULL) { /* the listener does not ask; the pool's links do */
 		link->is_suspect = true;
-		idem_postgres_recheck_go(link);
+		idem_postgres_recheck_if_suspect(link);
 		return;
 	}
 	idem_connection_move(&link->base);
 }
 
 static void
-connected(void *data, struct reached *reached)
+handle_connect(void *data, struct reached *reached)
 {
 	struct postgres_store *store = data;
 	struct postgres_shared *shared = &store->shared;
@@ -87,20 +91,20 @@ connected(void *data, struct reached *reached)
 		idem_server_store_rechecked(&shared->core, why);
 		return;
 	}
-	idem_postgres_name_server(reached->conn, server);
+	idem_postgres_format_server_name(reached->conn, server);
 	PQfinish(reached->conn);
 	store->recheck.lineage = reached->lineage;
 	if (reached->lineage.timeline > 0 && idem_postgres_is_older(&reached->lineage, &shared->newest)) {
-		idem_postgres_report_overtaken(shared, server, &reached->lineage, false);
+		idem_postgres_report_old_primary(shared, server, &reached->lineage, false);
 	} else {
 		for (size_t i = 0; i < shared->uri.connections; i++)
-			compare(&store->batches[i].link, reached, server);
-		compare(&store->hints.link, reached, server);
+			move_if_on_other_server(&store->batches[i].link, reached, server);
+		move_if_on_other_server(&store->hints.link, reached, server);
 	}
 	idem_server_store_rechecked(&shared->core, NULL);
 }
 
-/* If no connection is up, the next one will be checked by its greeting. */
+/* Opens the new connection.  If none is up, it does nothing: the next greeting checks the server. */
 void
 idem_postgres_recheck(struct server_store *core)
 {
@@ -108,7 +112,7 @@ idem_postgres_recheck(struct server_store *core)
 
 	if (idem_postgres_count_connections(store, CONNECTION_UP) == 0)
 		idem_server_store_rechecked(core, NULL);
-	else if (idem_postgres_connect(&store->recheck.attempt, &store->shared, NULL, connected, store) !=
-	         IDEM_OK)
+	else if (idem_postgres_connect(&store->recheck.attempt, &store->shared, NULL, handle_connect,
+	                               store) != IDEM_OK)
 		idem_server_store_rechecked(core, "out of memory, file descriptors or threads");
 }

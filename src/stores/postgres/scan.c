@@ -71,7 +71,7 @@ listed(struct link *link, enum ending ending, const PGresult *result)
 }
 
 void
-idem_postgres_page_go(struct batch *batch)
+idem_postgres_page_send(struct batch *batch)
 {
 	struct call *page = idem_server_store_take(&batch->store->shared.core);
 	const uint8_t *cursor = page->scan->cursor;

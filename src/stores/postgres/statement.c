@@ -168,7 +168,7 @@ read_in(struct link *link)
 }
 
 void
-idem_postgres_statement_ready(struct connection *connection, unsigned readiness)
+idem_postgres_handle_ready(struct connection *connection, unsigned readiness)
 {
 	struct link *link = (struct link *)connection;
 

@@ -73,7 +73,7 @@ static const struct protocol protocol = {
 	.store_size = sizeof(struct postgres_store),
 	.call_size = sizeof(struct swap),
 	.page_size = sizeof(struct call),
-	.watchers_size = sizeof(struct lock_ear),
+	.watchers_size = sizeof(struct lock_watchers),
 	.payload_max = IDEM_POSTGRES_PAYLOAD_MAX,
 	.has_deadlines = true,
 	.open = open_store,
@@ -82,8 +82,8 @@ static const struct protocol protocol = {
 	.start_page = idem_postgres_start,
 	.take_turn = idem_postgres_take_turn,
 	.recheck = idem_postgres_recheck,
-	.watched = idem_postgres_watched,
-	.unwatched = idem_postgres_unwatched,
+	.watched = idem_postgres_hints_add_watch,
+	.unwatched = idem_postgres_hints_forget_watchers,
 };
 
 int

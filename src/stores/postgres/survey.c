@@ -27,7 +27,7 @@ static const char statement[] =
 
 /* ---- lost data ---- */
 
-/* A refusal is no witness, because a corrected request may replace it. */
+/* Makes a record the newest witness.  A refusal cannot be one, because a corrected request may replace it. */
 void
 idem_postgres_survey_note_record(struct postgres_shared *shared, const struct idem_id *id,
                                  const struct idem_cell *cell, uint64_t retain_ms)
@@ -40,7 +40,9 @@ idem_postgres_survey_note_record(struct postgres_shared *shared, const struct id
 			*id, cell->tag, idem_server_store_now_ms(&shared->core) + retain_ms - margin_ms};
 }
 
-/* Keeps the newest witness that is there.  True: one is missing.  Another tag is of another key or execution.
+/*
+ * Keeps the newest witness that the server still has, and returns true if one is missing.  A row with another
+ * tag belongs to another key or execution, so it does not count.
  */
 static bool
 check_witnesses(struct link *link, const PGresult *result)
@@ -66,7 +68,10 @@ check_witnesses(struct link *link, const PGresult *result)
 	return missing;
 }
 
-/* A witness that is missing from the same server and table was deleted on purpose, as by "idem forget". */
+/*
+ * Reports lost data if a witness is missing, and the server or the table has changed.  If neither has
+ * changed, the witness was deleted on purpose, as by "idem forget".
+ */
 static void
 check_data(struct link *link, const PGresult *result, int64_t started_us)
 {
@@ -90,9 +95,9 @@ check_data(struct link *link, const PGresult *result, int64_t started_us)
 
 /* ---- the answer ---- */
 
-/* False: the link is no more. */
+/* Acts on the server's answer.  Returns false if that has ended the link's connection. */
 static bool
-take_answer(struct link *link, const PGresult *result)
+apply_answer(struct link *link, const PGresult *result)
 {
 	char why[WHY_MAX];
 	int64_t started_us = 0;
@@ -119,7 +124,7 @@ take_answer(struct link *link, const PGresult *result)
 }
 
 static void
-surveyed(struct link *link, enum ending ending, const PGresult *result)
+handle_survey(struct link *link, enum ending ending, const PGresult *result)
 {
 	char why[WHY_MAX];
 
@@ -132,19 +137,21 @@ surveyed(struct link *link, enum ending ending, const PGresult *result)
 		                                 ? PQresultErrorMessage(result)
 		                                 : "no response to the check for lost data");
 		return;
-	} else if (!take_answer(link, result)) {
+	} else if (!apply_answer(link, result)) {
 		return;
 	}
 	if (link->base.state == CONNECTION_GREETING)
-		idem_postgres_link_up(link);
+		idem_postgres_link_mark_up(link);
 }
 
 /* ---- the question ---- */
 
-/* list() begins behind a key.  Returns the length of the one just before this: nothing is below an empty one.
+/*
+ * Makes the key just before this one, because list() starts after the key that it is given.  Returns its
+ * length, which is 0 before the all-zero key: the empty key sorts first.
  */
 static size_t
-key_before(const uint8_t *key, uint8_t before[HALF_ID])
+make_previous_key(const uint8_t *key, uint8_t before[HALF_ID])
 {
 	memcpy(before, key, HALF_ID);
 	for (size_t i = HALF_ID; i-- > 0;)
@@ -154,7 +161,7 @@ key_before(const uint8_t *key, uint8_t before[HALF_ID])
 }
 
 void
-idem_postgres_survey_go(struct link *link)
+idem_postgres_survey_send(struct link *link)
 {
 	struct survey *survey = &link->shared->survey;
 	struct parameter parameters[2 * WITNESSES];
@@ -166,9 +173,9 @@ idem_postgres_survey_go(struct link *link)
 		link->asked[i] = survey->witnesses[i];
 		parameters[2 * i] = (struct parameter){OID_BYTEA, id, HALF_ID};
 		parameters[2 * i + 1] =
-			(struct parameter){OID_BYTEA, keys[i], key_before(id + HALF_ID, keys[i])};
+			(struct parameter){OID_BYTEA, keys[i], make_previous_key(id + HALF_ID, keys[i])};
 	}
 	survey->next_ms = idem_server_store_now_ms(link->base.core) + SURVEY_MS;
-	/* One that is not sent breaks the link. */
-	(void)(idem_postgres_send(link, surveyed, statement, 2 * WITNESSES, parameters) == IDEM_OK);
+	/* If the statement cannot be sent, the link fails by itself. */
+	(void)(idem_postgres_send(link, handle_survey, statement, 2 * WITNESSES, parameters) == IDEM_OK);
 }

@@ -37,7 +37,7 @@ swept(struct link *link, enum ending ending, const PGresult *result)
 }
 
 void
-idem_postgres_sweep_go(struct sweep *sweep, struct batch *batch)
+idem_postgres_sweep_if_due(struct sweep *sweep, struct batch *batch)
 {
 	static const char text[] =
 		"SELECT \"%1$s\".sweep($1), pg_catalog.pg_total_relation_size('%1$s.cells')";
@@ -63,7 +63,7 @@ is_due(struct idem_timer *timer)
 	sweep->due = true;
 	for (size_t i = 0; i < store->shared.uri.connections && sweep->due; i++)
 		if (idem_postgres_link_is_free(&store->batches[i].link))
-			idem_postgres_sweep_go(sweep, &store->batches[i]);
+			idem_postgres_sweep_if_due(sweep, &store->batches[i]);
 }
 
 void

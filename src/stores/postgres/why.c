@@ -64,7 +64,7 @@ static const struct cure {
 	{"53100", "its disk is full: new keys are refused until there is room"},
 };
 
-/* The schema's name for the mark. */
+/* Replaces $ in text with the schema's name. */
 static void
 put_name(const char *text, const char *schema, char *cure, size_t cap)
 {
