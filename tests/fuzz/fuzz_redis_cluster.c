@@ -5,7 +5,7 @@
 #include "redis.h"
 
 #define idem_server_store_now_ms(core) 0
-#include "stores/redis/cluster.c" /* NOLINT(bugprone-suspicious-include) */
+#include "stores/redis/topology/cluster.c" /* NOLINT(bugprone-suspicious-include) */
 
 static void
 take(const redisReply *reply, void *user)

@@ -21,8 +21,8 @@ static char message[4096];
 #define idem_connection_fail(connection, why) (void)(connection)
 #define idem_report(reporter, kind, ...) ((void)(kind), (void)!snprintf(message, sizeof message, __VA_ARGS__))
 #define idem_recovered(reporter, kind, text) (void)(kind)
-#include "stores/redis/reply.c" /* NOLINT(bugprone-suspicious-include) */
-#include "stores/redis/scan.c"  /* NOLINT(bugprone-suspicious-include) */
+#include "stores/redis/ops/reply.c" /* NOLINT(bugprone-suspicious-include) */
+#include "stores/redis/ops/scan.c"  /* NOLINT(bugprone-suspicious-include) */
 
 static void
 take_for_swap(const redisReply *reply, struct redis_store *store)

@@ -6,7 +6,7 @@
 
 #define idem_redis_hints_move(hints) (void)(hints)
 #define idem_server_store_go_on(core) (void)(core)
-#include "stores/redis/sentinel.c" /* NOLINT(bugprone-suspicious-include) */
+#include "stores/redis/topology/sentinel.c" /* NOLINT(bugprone-suspicious-include) */
 
 static void
 take(const redisReply *reply, void *user)

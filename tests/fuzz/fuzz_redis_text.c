@@ -3,7 +3,7 @@
  * first two have one spelling each.
  */
 #include "fuzz.h"
-#include "stores/redis/survey.c" /* NOLINT(bugprone-suspicious-include) */
+#include "stores/redis/health/survey.c" /* NOLINT(bugprone-suspicious-include) */
 
 static void
 read_cell(const char *text, size_t len)

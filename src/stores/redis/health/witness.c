@@ -11,7 +11,7 @@
 
 #include <idem/step.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 #define LATEST (WITNESSES - 1)
 /* A witness is dropped this long before it expires, because the clocks of two servers differ. */

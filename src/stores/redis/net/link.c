@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/un.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 static void connect_next(struct link *link);
 

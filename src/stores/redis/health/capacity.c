@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 /* With evicting=refuse the operator knows of the policy, so it is reported only when it changes. */
 static void

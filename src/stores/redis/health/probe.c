@@ -5,7 +5,7 @@
  * Both scripts of the step are run with a deadline that has passed, so they only read the clock.  A
  * connection is refused only on proof that a claim would work and its record would not.
  */
-#include "internal.h"
+#include "../internal.h"
 
 static bool
 is_error(const redisReply *reply, const char *kind)

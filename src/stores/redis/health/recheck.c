@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 /* For a key that is not deleted. */
 #define KEY_LIFE_MS "60000"

@@ -1,7 +1,7 @@
 /* Which server has a cell: the one, the one that Sentinels name, or the one that has its slot. */
 #include <string.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 struct node *
 idem_redis_route(struct redis_store *store, const char *name, size_t len, bool *ret_hope)

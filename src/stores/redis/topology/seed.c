@@ -5,7 +5,7 @@
  * to another cluster.  One more connection therefore stays with that name, and asks for the map whenever it
  * is made anew.
  */
-#include "internal.h"
+#include "../internal.h"
 
 static void
 answered(struct command *command, const redisReply *reply)

@@ -1,7 +1,7 @@
 /* What the reply to a compare-and-swap means for its caller. */
 #include <string.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 static bool
 begins(const char *text, const char *with)

@@ -1,7 +1,7 @@
 /* Asks each server every few seconds about its memory and its data. */
 #include <stdlib.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 #define SURVEY_MS 5000
 /* After INFO was denied, so many surveys go without it: providers raise an alarm for denied commands. */

@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../rules.h"
-#include "internal.h"
+#include "../../rules.h"
+#include "../internal.h"
 
 /* A swap that is sent to and fro so often gives up: the cluster does not know where the key is. */
 #define AGAIN_MAX 16

@@ -1,7 +1,7 @@
 /* A server, and our few connections to it. */
 #include <stdlib.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 static void
 is_up(struct connection *connection)

@@ -1,7 +1,7 @@
 /* Tells a restart or a failover from another server that has taken over the name. */
 #include <stdio.h>
 
-#include "internal.h"
+#include "../internal.h"
 
 /* A promoted replica keeps its master's replication id as its second one.  Without ids, it may be one. */
 static bool

@@ -1,8 +1,8 @@
 /* Logs in on a new connection, with a password from the URI or from a file. */
 #include <stdlib.h>
 
-#include "../server/password.h"
-#include "internal.h"
+#include "../../server/password.h"
+#include "../internal.h"
 
 static const struct login *
 login_of(const struct link *link)
