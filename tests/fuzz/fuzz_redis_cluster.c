@@ -10,31 +10,60 @@
 static void
 take(const redisReply *reply, void *user)
 {
-	static struct link link = {.address = {"asked", 6379}};
-	struct redis_store *store = user;
-	struct swap swap = {.sent_on = &link};
+	static const struct address asked = {"asked", 6379};
+	struct topology *topology = user;
+	struct node *ask = NULL;
 
-	store->cluster->asked_address = link.address;
+	topology->cluster->asked_address = asked;
 	if (reply->type == REDIS_REPLY_ERROR) {
-		(void)idem_redis_cluster_redirect(store, &swap, reply->str);
-		require(swap.ask == NULL || swap.ask->known);
-	} else if (read_map(store->cluster, reply, &link.address)) {
-		require(shares_a_node(store, reply));
+		(void)idem_redis_cluster_redirect(topology, reply->str, &asked, &ask);
+		require(ask == NULL || ask->known);
+	} else if (read_map(topology->cluster, reply, &asked)) {
+		require(shares_a_node(topology, reply));
 	}
+}
+
+static bool
+accept_node(struct node *node)
+{
+	(void)node;
+	return true;
+}
+
+static void
+check_open(const struct node *node)
+{
+	require(node->known);
+}
+
+static void
+check_closed(struct node *node)
+{
+	require(!node->known);
+}
+
+static void
+check_replaced(struct node *node, const char *when)
+{
+	require(!node->known && when != NULL);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static struct redis_store store;
+	static const struct node_user user = {.created = accept_node,
+	                                      .unmapped = check_open,
+	                                      .closed = check_closed,
+	                                      .replaced = check_replaced};
+	static struct redis_shared shared;
+	static struct topology topology;
 	static struct cluster cluster;
 
-	store = (struct redis_store){.cluster = &cluster};
-	cluster = (struct cluster){.store = &store, .asked = true}; /* so it sets no timer */
-	TAILQ_INIT(&store.shared.core.calls);
-	each_reply(data, size, take, &store);
+	topology = (struct topology){.shared = &shared, .user = &user, .cluster = &cluster};
+	cluster = (struct cluster){.topology = &topology, .asked = true}; /* so it sets no timer */
+	each_reply(data, size, take, &topology);
 	for (size_t i = 0; i < SLOTS; i += 127)
 		require(cluster.slots[i] == NULL || cluster.slots[i]->known);
-	idem_redis_nodes_free(&store);
+	idem_redis_nodes_free(&topology);
 	return 0;
 }

@@ -11,11 +11,11 @@ static char message[4096];
 #define idem_redis_swap_finish(swap, status) ((void)(swap), (void)(status), (void)ends++)
 #define idem_redis_swap_settle(swap, end) ((void)(swap), (void)ends++)
 #define idem_redis_share_end(swap) (void)(swap)
-#define idem_redis_route_redirect(store, swap, error) false
-#define idem_redis_route_doubt(store) (void)(store)
+#define idem_redis_route_redirect(topology, error, from, ret_ask) false
+#define idem_redis_route_doubt(topology) (void)(topology)
 #define idem_redis_hints_promise(hints, id, heard) (void)(hints)
-#define idem_redis_witness_note(swap) (void)(swap)
-#define idem_redis_witness_forget(swap) (void)(swap)
+#define idem_redis_witness_note(node, call) (void)(node)
+#define idem_redis_witness_forget(node, tag) (void)(node)
 #define idem_server_store_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
 #define idem_server_store_now_ms(core) 1
 #define idem_connection_fail(connection, why) (void)(connection)

@@ -11,24 +11,25 @@
 static void
 take(const redisReply *reply, void *user)
 {
-	struct redis_store *store = user;
+	struct topology *topology = user;
 	struct address address;
 
-	store->nodes->known = false;
-	pushed(&store->sentinel.link, reply);
-	require(!store->nodes->known || strncmp(reply->element[2]->str, "ours ", 5) == 0);
+	topology->nodes->known = false;
+	pushed(&topology->sentinel.link, reply);
+	require(!topology->nodes->known || strncmp(reply->element[2]->str, "ours ", 5) == 0);
 	if (read_address(reply, &address))
-		note_address(store->nodes, &address);
+		note_address(topology->nodes, &address);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static struct node node;
-	static struct redis_store store = {.shared.uri.master = "ours", .nodes = &node};
+	static struct redis_shared shared = {.uri.master = "ours"};
+	static struct topology topology = {.shared = &shared, .nodes = &node};
 
-	store.sentinel.store = &store;
-	store.sentinel.link.base.user_data = &store.sentinel;
-	each_reply(data, size, take, &store);
+	topology.sentinel.topology = &topology;
+	topology.sentinel.link.base.user_data = &topology.sentinel;
+	each_reply(data, size, take, &topology);
 	return 0;
 }

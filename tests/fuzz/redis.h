@@ -6,7 +6,7 @@
 #define IDEM_FUZZ_REDIS_H
 
 #include "fuzz.h"
-#include "stores/redis/internal.h"
+#include "stores/redis/ops/ops.h"
 
 #define idem_redis_node_open note_address
 

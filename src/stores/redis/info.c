@@ -46,3 +46,17 @@ idem_redis_info_text(const char *info, const char *name, char value[INFO_VALUE_M
 	(void)idem_say(value, INFO_VALUE_MAX, 0, "%.*s", (int)strcspn(found, "\r\n"), found);
 	return value[0] != '\0';
 }
+
+/* Servers of different versions say it in different words. */
+bool
+idem_redis_is_denied(const char *error)
+{
+	return strncmp(error, "NOPERM", 6) == 0 || strstr(error, "user executing the script can't") != NULL ||
+	       strstr(error, "ACL failure in script") != NULL;
+}
+
+bool
+idem_redis_is_forbidden(const char *error)
+{
+	return strncmp(error, "NOPERM", 6) == 0 || strncmp(error, "ERR unknown command", 19) == 0;
+}

@@ -24,7 +24,6 @@ redis_sources = files(
   'topology/hints.c',
   'topology/node.c',
   'topology/route.c',
-  'topology/seed.c',
   'topology/sentinel.c',
   'uri.c',
 )

@@ -1,5 +1,54 @@
 /* The Redis store, as its users and the server store see it. */
-#include "internal.h"
+#include "ops/ops.h"
+
+/* ---- what happens to a node ---- */
+
+static void
+is_up(struct connection *connection)
+{
+	struct link *link = (struct link *)connection;
+	struct node *node = connection->user_data;
+
+	idem_redis_survey_node_up(node, link);
+	idem_redis_route_node_up(node->topology);
+}
+
+static void
+is_down(struct connection *connection)
+{
+	struct link *link = (struct link *)connection;
+	struct node *node = connection->user_data;
+
+	idem_redis_replicas_lost(link);
+	idem_redis_witnesses_doubt(node, "after a restart, a failover or a change of server");
+	idem_redis_route_doubt(node->topology);
+}
+
+static bool
+before_write(struct link *link)
+{
+	idem_redis_share_close(link);
+	return idem_redis_replicas_await(link);
+}
+
+static bool
+prepare_node(struct node *node)
+{
+	for (size_t i = 0; i < node->shared->uri.connections; i++)
+		node->links[i].before_write = before_write;
+	return idem_redis_survey_add_node(node);
+}
+
+static const struct node_user node_user = {
+	.links = {.trouble = TROUBLE_SERVER, .outage = "cannot use the server", .up = is_up, .down = is_down},
+	.created = prepare_node,
+	.unmapped = idem_redis_swap_drop_redirects,
+	.link_closed = idem_redis_replicas_lost,
+	.closed = idem_redis_survey_reset_node,
+	.replaced = idem_redis_witnesses_doubt,
+};
+
+/* ---- the store ---- */
 
 static uint64_t
 timeout_of(const struct idem_redis_options *options)
@@ -56,13 +105,14 @@ open_store(struct server_store *core, char *why, size_t cap)
 	int rc = check(core->options.uri, core->options.timeout_ms, &store->shared.uri, &store->shared.tls,
 	               why, cap);
 
-	idem_redis_hints_init(&store->hints, store);
+	store->shared.greet = idem_redis_greet;
+	idem_redis_route_init(&store->topology, &store->shared, &node_user);
 	if (rc == IDEM_OK)
-		rc = idem_redis_scripts_make(store->scripts);
+		rc = idem_redis_scripts_make(store->shared.scripts);
 	if (rc == IDEM_OK)
-		rc = idem_redis_route_open(store);
+		rc = idem_redis_route_open(&store->topology);
 	if (rc == IDEM_OK)
-		idem_redis_survey_open(store);
+		idem_redis_survey_open(&store->survey, &store->topology);
 	return rc;
 }
 
@@ -71,12 +121,32 @@ close_store(struct server_store *core)
 {
 	struct redis_store *store = (struct redis_store *)core;
 
-	idem_server_store_disarm(core, &store->survey);
+	idem_server_store_disarm(core, &store->survey.timer);
 	idem_connection_close(&store->recheck.link.base);
-	idem_connection_close(&store->hints.link.base);
-	idem_redis_route_close(store);
+	idem_connection_close(&store->topology.hints.link.base);
+	idem_redis_route_close(&store->topology);
 	idem_redis_tls_deinit(&store->shared.tls);
 	idem_redis_uri_free(&store->shared.uri);
+}
+
+static void
+start_recheck(struct server_store *core)
+{
+	struct redis_store *store = (struct redis_store *)core;
+
+	idem_redis_recheck(&store->recheck, &store->topology);
+}
+
+static void
+add_watch(struct server_store *core, struct watchers *watchers, bool is_first)
+{
+	idem_redis_watched(&((struct redis_store *)core)->topology.hints, watchers, is_first);
+}
+
+static void
+remove_watchers(struct server_store *core, struct watchers *watchers)
+{
+	idem_redis_unwatched(&((struct redis_store *)core)->topology.hints, watchers);
 }
 
 static const struct protocol protocol = {
@@ -94,9 +164,9 @@ static const struct protocol protocol = {
 	.start_page = idem_redis_page_start,
 	.page_cancelled = idem_redis_page_cancelled,
 	.take_turn = idem_redis_take_turn,
-	.recheck = idem_redis_recheck,
-	.watched = idem_redis_watched,
-	.unwatched = idem_redis_unwatched,
+	.recheck = start_recheck,
+	.watched = add_watch,
+	.unwatched = remove_watchers,
 };
 
 int
@@ -120,7 +190,7 @@ idem_redis_usage(struct idem_store *base, struct idem_redis_usage *ret_usage)
 
 	if (base->ops != &protocol.ops)
 		return IDEM_E_INVALID;
-	room = idem_redis_fullest((struct redis_store *)base);
+	room = idem_redis_fullest(&((struct redis_store *)base)->topology);
 	if (room == NULL)
 		return IDEM_E_UNAVAILABLE;
 	*ret_usage = (struct idem_redis_usage){.bytes_total = room->limit, .bytes_used = room->used};

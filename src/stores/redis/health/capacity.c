@@ -2,13 +2,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "../internal.h"
+#include "health.h"
 
 /* With evicting=refuse the operator knows of the policy, so it is reported only when it changes. */
 static void
 read_policy(struct node *node, const char *info)
 {
-	struct redis_shared *shared = &node->store->shared;
+	struct redis_shared *shared = node->shared;
+	struct room *room = &node->health->room;
 	const char *server = node->links[0].base.server;
 	char policy[INFO_VALUE_MAX];
 	enum idem_eviction eviction = IDEM_EVICTION_UNKNOWN;
@@ -16,10 +17,9 @@ read_policy(struct node *node, const char *info)
 
 	if (idem_redis_info_text(info, "maxmemory_policy", policy))
 		eviction = strcmp(policy, "noeviction") == 0 ? IDEM_EVICTION_NEVER : IDEM_EVICTION_POSSIBLE;
-	is_known =
-		shared->uri.refuses_before_eviction && node->room.surveyed && node->room.eviction == eviction;
-	node->room.surveyed = true;
-	node->room.eviction = eviction;
+	is_known = shared->uri.refuses_before_eviction && room->surveyed && room->eviction == eviction;
+	room->surveyed = true;
+	room->eviction = eviction;
 	if (eviction == IDEM_EVICTION_POSSIBLE && !is_known)
 		idem_report(
 			&shared->core.reporter, TROUBLE_POLICY,
@@ -41,12 +41,12 @@ read_policy(struct node *node, const char *info)
 static void
 tell_policy(const struct node *node)
 {
-	struct server_store *core = &node->store->shared.core;
+	struct server_store *core = &node->shared->core;
 	enum idem_eviction worst = IDEM_EVICTION_NEVER;
 
-	for (const struct node *other = node->store->nodes; other != NULL; other = other->next)
-		if (other->known && other->room.eviction > worst)
-			worst = other->room.eviction;
+	for (const struct node *other = node->topology->nodes; other != NULL; other = other->next)
+		if (other->known && other->health->room.eviction > worst)
+			worst = other->health->room.eviction;
 	idem_server_store_tell(core, IDEM_CONDITION_EVICTION, worst);
 	if (worst != IDEM_EVICTION_NEVER)
 		return;
@@ -59,8 +59,8 @@ tell_policy(const struct node *node)
 static void
 read_evictions(struct node *node, const char *info)
 {
-	struct server_store *core = &node->store->shared.core;
-	struct room *room = &node->room;
+	struct server_store *core = &node->shared->core;
+	struct room *room = &node->health->room;
 	uint64_t total, count;
 
 	if (!idem_redis_info_number(info, "evicted_keys", &total))
@@ -81,7 +81,7 @@ read_evictions(struct node *node, const char *info)
 void
 idem_redis_room_read(struct node *node, const char *info)
 {
-	struct room *room = &node->room;
+	struct room *room = &node->health->room;
 
 	room->known = idem_redis_info_number(info, "used_memory", &room->used) &&
 	              idem_redis_info_number(info, "maxmemory", &room->limit);
@@ -106,14 +106,14 @@ is_fuller(const struct room *a, const struct room *b)
 }
 
 const struct room *
-idem_redis_fullest(struct redis_store *store)
+idem_redis_fullest(struct topology *topology)
 {
 	const struct room *fullest = NULL;
 	bool hope;
 
-	for (struct node *node = store->nodes; node != NULL; node = node->next)
-		if (node->room.known && idem_redis_node_link(node, &hope) != NULL &&
-		    (fullest == NULL || is_fuller(&node->room, fullest)))
-			fullest = &node->room;
+	for (struct node *node = topology->nodes; node != NULL; node = node->next)
+		if (node->health->room.known && idem_redis_node_link(node, &hope) != NULL &&
+		    (fullest == NULL || is_fuller(&node->health->room, fullest)))
+			fullest = &node->health->room;
 	return fullest;
 }

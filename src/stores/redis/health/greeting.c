@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "../internal.h"
+#include "health.h"
 
 #define VERSION_MIN 7
 
@@ -11,12 +11,6 @@ static bool
 is_in_mode(const char *info, const char *mode)
 {
 	return idem_redis_info_is(info, "redis_mode", mode) || idem_redis_info_is(info, "server_mode", mode);
-}
-
-bool
-idem_redis_is_forbidden(const char *error)
-{
-	return strncmp(error, "NOPERM", 6) == 0 || strncmp(error, "ERR unknown command", 19) == 0;
 }
 
 /* Replicas copy their master, whatever it has forgotten; and a slot comes with no replica of its own. */

@@ -1,7 +1,7 @@
 /* Tells a restart or a failover from another server that has taken over the name. */
 #include <stdio.h>
 
-#include "../internal.h"
+#include "health.h"
 
 /* A promoted replica keeps its master's replication id as its second one.  Without ids, it may be one. */
 static bool
@@ -18,7 +18,7 @@ may_be_related(const struct identity *a, const struct identity *b)
 static bool
 may_be_successor(struct node *node, const struct identity *now)
 {
-	const struct identity *before = &node->identity;
+	const struct identity *before = &node->health->identity;
 	bool was_promoted = now->former_history[strspn(now->former_history, "0")] != '\0';
 
 	return was_promoted &&
@@ -30,7 +30,7 @@ static bool
 ran_side_by_side(const struct node *node, const char *info)
 {
 	uint64_t uptime_s,
-		gap_ms = idem_server_store_now_ms(&node->store->shared.core) - node->identity.seen_ms;
+		gap_ms = idem_server_store_now_ms(&node->shared->core) - node->health->identity.seen_ms;
 
 	return idem_redis_info_number(info, "uptime_in_seconds", &uptime_s) && uptime_s > gap_ms / 1000 + 1;
 }
@@ -38,22 +38,23 @@ ran_side_by_side(const struct node *node, const char *info)
 static void
 process_changed(struct node *node, const struct identity *now, const char *info)
 {
-	struct server_store *core = &node->store->shared.core;
+	const struct identity *before = &node->health->identity;
+	struct server_store *core = &node->shared->core;
 	const char *server = node->links[0].base.server;
-	bool related = may_be_related(&node->identity, now) || may_be_successor(node, now);
+	bool related = may_be_related(before, now) || may_be_successor(node, now);
 	char evidence[WHY_MAX];
 
-	node->room.has_evicted = false; /* each process has its own count */
+	node->health->room.has_evicted = false; /* each process has its own count */
 	if (!related && ran_side_by_side(node, info)) {
 		(void)snprintf(
 			evidence, sizeof evidence,
 			"its run_id was %.8s and is now %.8s, and it was not a replica of the previous "
 			"server: point all gateways to one server",
-			node->identity.process, now->process);
+			before->process, now->process);
 		idem_server_store_server_changed(core, server, evidence);
 	} else if (!idem_redis_has_witness(node) && now->emptied) {
 		idem_server_store_data_lost(core, server, "it was restarted or replaced, and is empty");
-	} else if (!idem_redis_has_witness(node) && node->identity.has_keys && !related) {
+	} else if (!idem_redis_has_witness(node) && before->has_keys && !related) {
 		idem_report(&core->reporter, TROUBLE_UNCHECKED,
 		            "%s: it was restarted or replaced; whether it kept its keys cannot be checked",
 		            server);
@@ -72,34 +73,34 @@ read_ids(const char *info, struct identity *identity)
 bool
 idem_redis_is_successor(struct node *node, const char *info)
 {
+	const struct identity *before = &node->health->identity;
 	struct identity now = {0};
 
 	read_ids(info, &now);
-	return now.history[0] != '\0' && node->identity.history[0] != '\0' &&
-	       (may_be_related(&node->identity, &now) || may_be_successor(node, &now));
+	return now.history[0] != '\0' && before->history[0] != '\0' &&
+	       (may_be_related(before, &now) || may_be_successor(node, &now));
 }
 
 void
 idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 {
+	const struct identity *before = &node->health->identity;
 	struct identity now = {.seen_ms = asked_ms};
 	char database[16];
 	uint64_t replicas;
 
 	read_ids(info, &now);
 	now.is_unreplicated = idem_redis_info_is(info, "repl_backlog_active", "0");
-	now.lacks_replicas =
-		idem_redis_info_number(info, "connected_slaves", &replicas) &&
-		replicas < node->store->shared.uri.wait_replicas &&
-		(node->identity.lacks_replicas || strcmp(now.process, node->identity.process) != 0);
-	(void)snprintf(database, sizeof database, "db%u", node->store->shared.uri.database);
+	now.lacks_replicas = idem_redis_info_number(info, "connected_slaves", &replicas) &&
+	                     replicas < node->shared->uri.wait_replicas &&
+	                     (before->lacks_replicas || strcmp(now.process, before->process) != 0);
+	(void)snprintf(database, sizeof database, "db%u", node->shared->uri.database);
 	now.has_keys = idem_redis_info_field(info, database) != NULL;
-	now.emptied = node->identity.has_keys && !now.has_keys && strstr(info, "# Keyspace") != NULL &&
+	now.emptied = before->has_keys && !now.has_keys && strstr(info, "# Keyspace") != NULL &&
 	              !idem_redis_info_is(info, "role", "slave");
-	if (node->identity.process[0] != '\0' && strcmp(now.process, node->identity.process) != 0 &&
-	    now.process[0] != '\0')
+	if (before->process[0] != '\0' && strcmp(now.process, before->process) != 0 && now.process[0] != '\0')
 		process_changed(node, &now, info);
-	else if (strcmp(now.history, node->identity.history) != 0)
+	else if (strcmp(now.history, before->history) != 0)
 		idem_redis_witnesses_doubt(node, "after a change of its replication history");
-	node->identity = now;
+	node->health->identity = now;
 }

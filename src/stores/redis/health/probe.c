@@ -5,7 +5,7 @@
  * Both scripts of the step are run with a deadline that has passed, so they only read the clock.  A
  * connection is refused only on proof that a claim would work and its record would not.
  */
-#include "../internal.h"
+#include "health.h"
 
 static bool
 is_error(const redisReply *reply, const char *kind)
@@ -120,10 +120,9 @@ run(struct link *link, size_t number, void (*replied)(struct command *, const re
 int
 idem_redis_probe(struct link *link)
 {
-	const struct node *node = link->base.user_data;
-	int rc = run(link, 0, claim_ran, node->store->scripts[SCRIPT_NEW].text);
+	int rc = run(link, 0, claim_ran, link->shared->scripts[SCRIPT_NEW].text);
 
 	if (rc == IDEM_OK)
-		rc = run(link, 1, record_ran, node->store->scripts[SCRIPT_KNOWN].text);
+		rc = run(link, 1, record_ran, link->shared->scripts[SCRIPT_KNOWN].text);
 	return rc == IDEM_OK ? run(link, 2, rights_told, idem_redis_rights_script) : rc;
 }

@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "../internal.h"
+#include "health.h"
 
 /* For a key that is not deleted. */
 #define KEY_LIFE_MS "60000"
@@ -43,15 +43,15 @@ enum finding { FOUND_NOTHING, FOUND_FAILOVER, FOUND_ANOTHER };
 static void
 conclude(struct recheck *recheck, enum finding finding)
 {
-	struct redis_store *store = recheck->link.base.user_data;
+	struct topology *topology = recheck->link.base.user_data;
 	struct link *link = open_link(recheck);
 
 	if (finding != FOUND_NOTHING && link != NULL) {
 		if (finding == FOUND_ANOTHER)
-			idem_server_store_found_another(&store->shared.core, link->base.server,
+			idem_server_store_found_another(&topology->shared->core, link->base.server,
 			                                recheck->is_successor);
 		idem_connection_move(&link->base);
-		idem_connection_move(&store->hints.link.base);
+		idem_connection_move(&topology->hints.link.base);
 	}
 	recheck->at++;
 	compare_next(recheck);
@@ -155,10 +155,10 @@ compare_next(struct recheck *recheck)
 void
 idem_redis_recheck_greeted(struct link *link, const char *info)
 {
-	struct redis_store *store = link->base.user_data;
-	struct recheck *recheck = &store->recheck;
+	struct topology *topology = link->base.user_data;
+	struct recheck *recheck = CONTAINER_OF(link, struct recheck, link);
 
-	recheck->node = idem_redis_node_find(store, &link->address);
+	recheck->node = idem_redis_node_find(topology, &link->address);
 	recheck->at = 0;
 	recheck->is_successor = recheck->node != NULL && idem_redis_is_successor(recheck->node, info);
 }
@@ -191,32 +191,31 @@ static const struct connection_user recheck_user = {.trouble = TROUBLE_RECHECK, 
 
 /* NULL: no connection is up, so the next one will be checked by its greeting. */
 static const struct link *
-any_link(struct redis_store *store)
+any_link(struct topology *topology)
 {
 	const struct link *link = NULL;
 	bool hope;
 
-	for (struct node *node = store->nodes; node != NULL && link == NULL; node = node->next)
+	for (struct node *node = topology->nodes; node != NULL && link == NULL; node = node->next)
 		link = idem_redis_node_link(node, &hope);
 	return link;
 }
 
 void
-idem_redis_recheck(struct server_store *core)
+idem_redis_recheck(struct recheck *recheck, struct topology *topology)
 {
-	struct redis_store *store = (struct redis_store *)core;
-	const struct redis_uri *uri = &store->shared.uri;
-	struct recheck *recheck = &store->recheck;
-	const struct link *used = any_link(store);
+	struct server_store *core = &topology->shared->core;
+	const struct redis_uri *uri = &topology->shared->uri;
+	const struct link *used = any_link(topology);
 
-	idem_redis_sentinel_renew(store);
+	idem_redis_sentinel_renew(topology);
 	if (used == NULL || recheck->awaits_reply) {
 		idem_server_store_rechecked(core, NULL);
 		return;
 	}
 	if (core->recheck.failures > 0)
 		recheck->address = (recheck->address + 1) % uri->count;
-	idem_redis_link_init(&recheck->link, &store->shared, LINK_FOR_RECHECK, &recheck_user, store);
+	idem_redis_link_init(&recheck->link, topology->shared, LINK_FOR_RECHECK, &recheck_user, topology);
 	recheck->link.skips_info =
 		used->process[0] == '\0'; /* providers raise an alarm for denied commands */
 	idem_redis_link_open(&recheck->link,

@@ -1,7 +1,7 @@
 /* Asks each server every few seconds about its memory and its data. */
 #include <stdlib.h>
 
-#include "../internal.h"
+#include "health.h"
 
 #define SURVEY_MS 5000
 /* After INFO was denied, so many surveys go without it: providers raise an alarm for denied commands. */
@@ -10,12 +10,14 @@
 void
 idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms)
 {
+	struct health *health = node->health;
+
 	/* Each connection to the name in a cluster's URI may reach another node, so nothing is compared. */
-	if (node->store->shared.uri.plan == PLAN_CLUSTER && !node->wanted) {
-		node->identity = (struct identity){0};
-		node->room.has_evicted = false;
+	if (node->shared->uri.plan == PLAN_CLUSTER && !node->wanted) {
+		health->identity = (struct identity){0};
+		health->room.has_evicted = false;
 	}
-	node->survey.without_info = info[0] == '\0' ? SURVEYS_WITHOUT_INFO : 0;
+	health->without_info = info[0] == '\0' ? SURVEYS_WITHOUT_INFO : 0;
 	idem_redis_identity_read(node, info, asked_ms);
 	idem_redis_room_read(node, info);
 }
@@ -36,11 +38,11 @@ is_answer(const redisReply *reply)
 static void
 got_info(struct command *command, const redisReply *reply)
 {
-	struct node *node = CONTAINER_OF(command, struct node, survey.info);
+	struct health *health = CONTAINER_OF(command, struct health, info);
 
-	node->survey.pending--;
+	health->pending--;
 	if (is_answer(reply))
-		idem_redis_survey_read(node, text_of(reply), command->since_ms);
+		idem_redis_survey_read(health->node, text_of(reply), command->since_ms);
 }
 
 /* How often the server has run a command that empties a database. */
@@ -60,71 +62,100 @@ count_flushes(const char *stats)
 static void
 got_stats(struct command *command, const redisReply *reply)
 {
-	struct node *node = CONTAINER_OF(command, struct node, survey.stats);
+	struct health *health = CONTAINER_OF(command, struct health, stats);
+	struct node *node = health->node;
 	uint64_t flushes;
 
-	node->survey.pending--;
+	health->pending--;
 	if (!is_answer(reply))
 		return;
 	flushes = count_flushes(text_of(reply));
-	if (node->survey.has_flushes && flushes != node->survey.flushes) {
-		if (node->identity.emptied && !idem_redis_has_witness(node))
-			idem_server_store_data_lost(&node->store->shared.core, node->links[0].base.server,
+	if (health->has_flushes && flushes != health->flushes) {
+		if (health->identity.emptied && !idem_redis_has_witness(node))
+			idem_server_store_data_lost(&node->shared->core, node->links[0].base.server,
 			                            "its database was flushed");
 		idem_redis_witnesses_doubt(node, "after a flush");
 		idem_redis_witnesses_ask(node, false);
 	}
-	node->survey.flushes = flushes;
-	node->survey.has_flushes = true;
+	health->flushes = flushes;
+	health->has_flushes = true;
 	idem_redis_witnesses_conclude(node, strstr(text_of(reply), "cmdstat_") != NULL);
 }
 
 /* If memory is short, the next survey will do. */
 static void
-ask(struct node *node, struct link *link, bool with_info)
+ask(struct health *health, struct link *link, bool with_info)
 {
 	static const struct idem_bytes words[] = {{"INFO", 4}, {"commandstats", 12}};
 
-	node->survey.info.replied = got_info;
-	node->survey.stats.replied = got_stats;
+	health->info.replied = got_info;
+	health->stats.replied = got_stats;
 	if (with_info)
-		node->survey.pending += idem_redis_send(link, &node->survey.info, 1, words) == IDEM_OK;
-	node->survey.pending += idem_redis_send(link, &node->survey.stats, 2, words) == IDEM_OK;
+		health->pending += idem_redis_send(link, &health->info, 1, words) == IDEM_OK;
+	health->pending += idem_redis_send(link, &health->stats, 2, words) == IDEM_OK;
 }
 
 /* The witnesses come first, so that INFO shows the cause if one of them is gone. */
 static void
 ask_all(struct idem_timer *timer)
 {
-	struct redis_store *store = CONTAINER_OF(timer, struct redis_store, survey);
+	struct topology *topology = CONTAINER_OF(timer, struct survey, timer)->topology;
 	bool hope;
 
-	for (struct node *node = store->nodes; node != NULL; node = node->next) {
+	for (struct node *node = topology->nodes; node != NULL; node = node->next) {
+		struct health *health = node->health;
 		struct link *link = idem_redis_node_link(node, &hope);
 
-		if (node->survey.without_info > 0) {
-			node->survey.without_info--;
+		if (health->without_info > 0) {
+			health->without_info--;
 			idem_redis_witnesses_conclude(node, false); /* of the survey before */
 		}
 		idem_redis_witnesses_ask(node, link != NULL);
-		if (link != NULL && node->survey.pending == 0 && node->survey.without_info == 0)
-			ask(node, link, true);
+		if (link != NULL && health->pending == 0 && health->without_info == 0)
+			ask(health, link, true);
 	}
-	idem_server_store_arm(&store->shared.core, timer, SURVEY_MS);
+	idem_server_store_arm(&topology->shared->core, timer, SURVEY_MS);
+}
+
+bool
+idem_redis_survey_add_node(struct node *node)
+{
+	node->health = calloc(1, sizeof *node->health);
+	if (node->health == NULL)
+		return false;
+	node->health->node = node;
+	return true;
+}
+
+void
+idem_redis_survey_reset_node(struct node *node)
+{
+	struct health *health = node->health;
+
+	health->has_flushes = false;
+	/* In a cluster it will stand for another server.  The Sentinels' master stays the same in its role.
+	 */
+	if (node->shared->uri.plan == PLAN_CLUSTER) {
+		health->identity = (struct identity){0};
+		health->room = (struct room){0};
+	}
 }
 
 void
 idem_redis_survey_node_up(struct node *node, struct link *link)
 {
-	for (struct node *other = node->store->nodes; other != NULL; other = other->next)
+	struct health *health = node->health;
+
+	for (struct node *other = node->topology->nodes; other != NULL; other = other->next)
 		idem_redis_witnesses_ask(other, false);
-	if (!node->survey.has_flushes && node->survey.pending == 0 && node->survey.without_info == 0)
-		ask(node, link, false);
+	if (!health->has_flushes && health->pending == 0 && health->without_info == 0)
+		ask(health, link, false);
 }
 
 void
-idem_redis_survey_open(struct redis_store *store)
+idem_redis_survey_open(struct survey *survey, struct topology *topology)
 {
-	store->survey.fire = ask_all;
-	idem_server_store_arm(&store->shared.core, &store->survey, SURVEY_MS);
+	survey->topology = topology;
+	survey->timer.fire = ask_all;
+	idem_server_store_arm(&topology->shared->core, &survey->timer, SURVEY_MS);
 }

@@ -11,7 +11,7 @@
 
 #include <idem/step.h>
 
-#include "../internal.h"
+#include "health.h"
 
 #define LATEST (WITNESSES - 1)
 /* A witness is dropped this long before it expires, because the clocks of two servers differ. */
@@ -20,14 +20,14 @@
 static bool
 is_valid(const struct node *node, const struct witness *witness)
 {
-	return witness->until_ms > idem_server_store_now_ms(&node->store->shared.core);
+	return witness->until_ms > idem_server_store_now_ms(&node->shared->core);
 }
 
 bool
 idem_redis_has_witness(const struct node *node)
 {
 	for (size_t i = 0; i < WITNESSES; i++)
-		if (is_valid(node, &node->witnesses[i]))
+		if (is_valid(node, &node->health->witnesses[i]))
 			return true;
 	return false;
 }
@@ -35,7 +35,7 @@ idem_redis_has_witness(const struct node *node)
 static bool
 is_replaceable(const struct node *node, size_t i)
 {
-	const struct witness *witness = &node->witnesses[i];
+	const struct witness *witness = &node->health->witnesses[i];
 
 	return !witness->asked &&
 	       (!is_valid(node, witness) || (i == LATEST && witness->doubt == NULL && !witness->gone));
@@ -43,40 +43,37 @@ is_replaceable(const struct node *node, size_t i)
 
 /* A refusal is no witness, because a corrected request may replace it. */
 void
-idem_redis_witness_note(const struct swap *swap)
+idem_redis_witness_note(struct node *node, const struct call *call)
 {
-	const struct idem_io *io = swap->base.io;
+	const struct idem_io *io = call->io;
 	const struct idem_cell *cell = io->applied ? &io->write : &io->seen;
 	uint64_t retain_ms = idem_redis_retain_ms(cell->retain_ms), age_ms = io->applied ? 0 : cell->age_ms;
-	struct node *node = swap->sent_on->base.user_data;
 	struct witness *place = NULL;
 
-	if (cell->state != IDEM_STORED || swap->base.for_scan || retain_ms <= age_ms + MARGIN_MS ||
+	if (cell->state != IDEM_STORED || call->for_scan || retain_ms <= age_ms + MARGIN_MS ||
 	    idem_cell_is_correctable(cell))
 		return;
 	for (size_t i = 0; i < WITNESSES; i++) {
-		if (memcmp(&node->witnesses[i].tag, &cell->tag, sizeof cell->tag) == 0 &&
-		    is_valid(node, &node->witnesses[i]))
+		if (memcmp(&node->health->witnesses[i].tag, &cell->tag, sizeof cell->tag) == 0 &&
+		    is_valid(node, &node->health->witnesses[i]))
 			return;
 		if (place == NULL && is_replaceable(node, i))
-			place = &node->witnesses[i];
+			place = &node->health->witnesses[i];
 	}
 	if (place != NULL)
 		*place = (struct witness){.node = node,
 		                          .id = io->id,
 		                          .tag = cell->tag,
-		                          .until_ms = idem_server_store_now_ms(swap->base.core) + retain_ms -
+		                          .until_ms = idem_server_store_now_ms(call->core) + retain_ms -
 		                                      age_ms - MARGIN_MS};
 }
 
 void
-idem_redis_witness_forget(const struct swap *swap)
+idem_redis_witness_forget(struct node *node, const struct idem_tag *tag)
 {
-	struct node *node = swap->sent_on->base.user_data;
-
 	for (size_t i = 0; i < WITNESSES; i++)
-		if (memcmp(&node->witnesses[i].tag, &swap->base.io->expect, sizeof(struct idem_tag)) == 0)
-			node->witnesses[i].until_ms = 0;
+		if (memcmp(&node->health->witnesses[i].tag, tag, sizeof *tag) == 0)
+			node->health->witnesses[i].until_ms = 0;
 }
 
 static void
@@ -85,16 +82,16 @@ report_loss(struct node *node, const char *when)
 	char evidence[WHY_MAX];
 
 	for (size_t i = 0; i < WITNESSES; i++)
-		node->witnesses[i].until_ms = 0;
+		node->health->witnesses[i].until_ms = 0;
 	(void)snprintf(evidence, sizeof evidence, "a recorded response disappeared %s", when);
-	idem_server_store_data_lost(&node->store->shared.core, node->links[0].base.server, evidence);
+	idem_server_store_data_lost(&node->shared->core, node->links[0].base.server, evidence);
 }
 
 void
 idem_redis_witnesses_doubt(struct node *node, const char *when)
 {
 	for (size_t i = 0; i < WITNESSES; i++) {
-		struct witness *witness = &node->witnesses[i];
+		struct witness *witness = &node->health->witnesses[i];
 
 		witness->doubt = when;
 		witness->asked_in_doubt = false;
@@ -109,7 +106,7 @@ idem_redis_witnesses_conclude(struct node *node, bool sees_flushes)
 	size_t gone = 0;
 
 	for (size_t i = 0; i < WITNESSES; i++) {
-		struct witness *witness = &node->witnesses[i];
+		struct witness *witness = &node->health->witnesses[i];
 
 		gone += i != LATEST && is_valid(node, witness) && witness->gone;
 		if (witness->gone)
@@ -143,13 +140,13 @@ answered(struct command *command, const redisReply *reply)
 /* In a cluster, another node may have the key by now.  Once it was seen there, it makes room for a new
  * witness. */
 static void
-ask(struct redis_store *store, struct witness *witness)
+ask(struct topology *topology, struct witness *witness)
 {
 	char name[NAME_MAX_LEN + 1];
-	size_t len = idem_redis_cell_name(store->shared.uri.prefix, &witness->id, name);
+	size_t len = idem_redis_cell_name(topology->shared->uri.prefix, &witness->id, name);
 	const struct idem_bytes words[] = {{"GETRANGE", 8}, {name, len}, {"7", 1}, {"38", 2}}; /* the tag */
 	bool hope;
-	struct node *node = idem_redis_route(store, name, len, &hope);
+	struct node *node = idem_redis_route(topology, name, len, &hope);
 	struct link *link = node != NULL ? idem_redis_node_link(node, &hope) : NULL;
 
 	if (node != NULL && node != witness->node && witness->doubt == NULL) {
@@ -165,9 +162,9 @@ void
 idem_redis_witnesses_ask(struct node *node, bool all)
 {
 	for (size_t i = 0; i < WITNESSES; i++) {
-		struct witness *witness = &node->witnesses[i];
+		struct witness *witness = &node->health->witnesses[i];
 
 		if (is_valid(node, witness) && !witness->asked && (all || witness->doubt != NULL))
-			ask(node->store, witness);
+			ask(node->topology, witness);
 	}
 }

@@ -6,7 +6,10 @@
 #include <string.h>
 #include <sys/un.h>
 
-#include "../internal.h"
+#include "net.h"
+
+/* A host that does not even accept or refuse a connection for so long is tried anew. */
+#define CONNECT_MS 500
 
 static void connect_next(struct link *link);
 

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "../../server/password.h"
-#include "../internal.h"
+#include "net.h"
 
 static const struct login *
 login_of(const struct link *link)
@@ -71,7 +71,7 @@ log_in(struct link *link, const char *password)
 		words[count++] = idem_redis_word(password);
 	link->auth.replied = authenticated;
 	if ((password != NULL && idem_redis_send(link, &link->auth, count, words) != IDEM_OK) ||
-	    idem_redis_greet(link) != IDEM_OK)
+	    link->shared->greet(link) != IDEM_OK)
 		idem_connection_fail(&link->base, "out of memory");
 }
 

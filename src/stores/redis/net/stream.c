@@ -10,7 +10,7 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
-#include "../internal.h"
+#include "net.h"
 
 /* A peer that is gone without a word is found out after some 30 seconds, also when nobody asks for anything.
  */

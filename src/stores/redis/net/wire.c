@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../internal.h"
+#include "net.h"
 
 #define READ_BYTES ((size_t)64 << 10)
 /* What is kept of the memory for what is to be written. */

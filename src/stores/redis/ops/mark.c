@@ -6,7 +6,7 @@
  */
 #include <stdlib.h>
 
-#include "../internal.h"
+#include "ops.h"
 
 #define MARK_LEASE_MS 1
 

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../internal.h"
+#include "ops.h"
 
 void
 idem_redis_swap_finish(struct swap *swap, int status)
@@ -34,7 +34,7 @@ conclude(struct swap *swap, bool replicated)
 		idem_server_store_queue(&swap->base);
 		idem_server_store_go_on(swap->base.core);
 	} else if (replicated) {
-		idem_redis_witness_note(swap);
+		idem_redis_witness_note(swap->sent_on->base.user_data, &swap->base);
 		idem_server_store_finish(&swap->base, IDEM_OK);
 	} else {
 		idem_server_store_finish(&swap->base, io->applied ? IDEM_E_INDOUBT : IDEM_E_UNAVAILABLE);
@@ -78,8 +78,8 @@ static void
 awaited(struct command *command, const redisReply *reply)
 {
 	struct await *await = CONTAINER_OF(command, struct await, command);
-	struct redis_store *store = await->node->store;
-	struct redis_shared *shared = &store->shared;
+	struct topology *topology = await->node->topology;
+	struct redis_shared *shared = topology->shared;
 	struct swap *swaps = await->swaps;
 	bool enough = reply != NULL && reply->type == REDIS_REPLY_INTEGER &&
 	              reply->integer >= (long long)shared->uri.wait_replicas;
@@ -101,7 +101,7 @@ awaited(struct command *command, const redisReply *reply)
 		idem_report(&shared->core.reporter, TROUBLE_RIGHTS, "WAIT: %s",
 		            reply->str != NULL ? reply->str : "?");
 	if (!enough)
-		idem_redis_route_doubt(store);
+		idem_redis_route_doubt(topology);
 	conclude_all(swaps, enough);
 }
 
@@ -109,7 +109,7 @@ bool
 idem_redis_replicas_await(struct link *link)
 {
 	struct node *node = link->base.user_data;
-	const struct redis_uri *uri = &node->store->shared.uri;
+	const struct redis_uri *uri = &node->shared->uri;
 	char count[16], ms[24];
 	struct idem_bytes words[] = {{"WAIT", 4}, {count, 0}, {ms, 0}};
 	/* A WAIT holds up its connection.  While replicas are away, replays must get past most of them. */

@@ -1,20 +1,12 @@
 /* What the reply to a compare-and-swap means for its caller. */
 #include <string.h>
 
-#include "../internal.h"
+#include "ops.h"
 
 static bool
 begins(const char *text, const char *with)
 {
 	return strncmp(text, with, strlen(with)) == 0;
-}
-
-/* Servers of different versions say it in different words. */
-bool
-idem_redis_is_denied(const char *error)
-{
-	return begins(error, "NOPERM") || strstr(error, "user executing the script can't") != NULL ||
-	       strstr(error, "ACL failure in script") != NULL;
 }
 
 static void
@@ -50,7 +42,7 @@ refused(struct swap *swap, struct link *link, const char *error)
 	if (begins(error, "NOSCRIPT") && !swap->by_text) {
 		swap->by_text = true;
 		idem_redis_swap_settle(swap, SWAP_AGAIN);
-	} else if (idem_redis_route_redirect(swap->store, swap, error)) {
+	} else if (idem_redis_route_redirect(&swap->store->topology, error, &link->address, &swap->ask)) {
 		idem_redis_swap_settle(swap, SWAP_AGAIN);
 	} else if (begins(error, "OOM")) {
 		report_server(swap, TROUBLE_FULL, error);
@@ -63,7 +55,7 @@ refused(struct swap *swap, struct link *link, const char *error)
 		idem_connection_fail(&link->base, "it is a replica now: use the master's address");
 	} else {
 		report_server(swap, TROUBLE_REFUSED, error);
-		idem_redis_route_doubt(swap->store);
+		idem_redis_route_doubt(&swap->store->topology);
 		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
 	}
 }
@@ -118,7 +110,7 @@ static void
 applied(struct swap *swap, const redisReply *reply)
 {
 	swap->base.io->applied = true;
-	idem_redis_witness_forget(swap);
+	idem_redis_witness_forget(swap->sent_on->base.user_data, &swap->base.io->expect);
 	idem_recovered(&swap->base.core->reporter, TROUBLE_FULL, "new keys are taken again");
 	idem_recovered(&swap->base.core->reporter, TROUBLE_REFUSED, "commands succeed again");
 	if (reply->elements > 2 && is_text(reply->element[2]))
@@ -153,12 +145,12 @@ conflict(struct swap *swap, int rc)
 		return;
 	}
 	if (io->seen.state == IDEM_LOCKED)
-		idem_redis_hints_promise(&swap->store->hints, &io->id, swap->heard);
+		idem_redis_hints_promise(&swap->store->topology.hints, &io->id, swap->heard);
 	if (!idem_redis_take_mark(&io->seen) && must_last(io)) {
 		idem_redis_swap_settle(swap, SWAP_HELD);
 		return;
 	}
-	idem_redis_witness_note(swap);
+	idem_redis_witness_note(swap->sent_on->base.user_data, &swap->base);
 	idem_redis_swap_finish(swap, IDEM_OK);
 }
 

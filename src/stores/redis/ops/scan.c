@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../internal.h"
+#include "ops.h"
 
 #define PAGE_CELLS "256"
 
@@ -222,7 +222,7 @@ go_to_next_node(struct page *page)
 	unsigned slot;
 
 	page->end = page->store->shared.uri.plan != PLAN_CLUSTER ||
-	            idem_redis_cluster_next(page->store, page->at.slot + 1u, &slot) == NULL;
+	            idem_redis_cluster_next(&page->store->topology, page->at.slot + 1u, &slot) == NULL;
 	if (!page->end)
 		page->at.slot = (uint16_t)slot;
 }
@@ -260,8 +260,8 @@ node_of(struct page *page)
 	struct node *node;
 
 	if (page->store->shared.uri.plan != PLAN_CLUSTER)
-		return page->store->nodes;
-	node = idem_redis_cluster_next(page->store, page->at.slot, &slot);
+		return page->store->topology.nodes;
+	node = idem_redis_cluster_next(&page->store->topology, page->at.slot, &slot);
 	if (slot != page->at.slot) /* another node begins there now */
 		page->at.cursor = 0;
 	page->at.slot = (uint16_t)slot;

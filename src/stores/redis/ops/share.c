@@ -8,7 +8,7 @@
  */
 #include <string.h>
 
-#include "../internal.h"
+#include "ops.h"
 
 /*
  * Only a claim's first try: a later one may be redirected, or be near its deadline.  With wait_replicas, what

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "../../rules.h"
-#include "../internal.h"
+#include "ops.h"
 
 /* A swap that is sent to and fro so often gives up: the cluster does not know where the key is. */
 #define AGAIN_MAX 16
@@ -62,7 +62,8 @@ choose_script(const struct swap *swap, const struct node *node)
 {
 	if (!is_new_key(swap->base.io))
 		return SCRIPT_KNOWN;
-	return swap->store->shared.uri.refuses_before_eviction && node->room.eviction != IDEM_EVICTION_NEVER
+	return swap->store->shared.uri.refuses_before_eviction &&
+	                       node->health->room.eviction != IDEM_EVICTION_NEVER
 	               ? SCRIPT_CAREFUL
 	               : SCRIPT_NEW;
 }
@@ -100,7 +101,7 @@ write_options(const struct swap *swap, const struct node *node, struct words *wo
 	words->all[9] = idem_redis_word(words->fingerprint);
 	words->all[10] = idem_redis_word(idem_rule_is_news(&io->write, &io->expect) ? "1" : "");
 	words->all[11] = idem_redis_word(words->owner);
-	words->all[12] = idem_redis_word(describe_room(&node->room));
+	words->all[12] = idem_redis_word(describe_room(&node->health->room));
 	words->count = 13;
 }
 
@@ -111,7 +112,7 @@ write_words(const struct swap *swap, const struct link *link, struct words *word
 	const struct idem_io *io = swap->base.io;
 	const struct node *node = link->base.user_data;
 	size_t choice = choose_script(swap, node);
-	const struct script *script = &swap->store->scripts[choice];
+	const struct script *script = &swap->store->shared.scripts[choice];
 
 	*words = (struct words){.count = 8};
 	idem_redis_decimal(swap->serial, words->serial);
@@ -163,16 +164,16 @@ static int
 dispatch(struct swap *swap)
 {
 	bool hope = false;
-	struct node *node = swap->ask != NULL
-	                            ? swap->ask
-	                            : idem_redis_route(swap->store, swap->name, swap->name_len, &hope);
+	struct node *node = swap->ask != NULL ? swap->ask
+	                                      : idem_redis_route(&swap->store->topology, swap->name,
+	                                                         swap->name_len, &hope);
 	struct link *link = node != NULL ? idem_redis_node_link(node, &hope) : NULL;
 	int rc;
 
 	if (swap->base.again++ > AGAIN_MAX || idem_server_store_now_ms(swap->base.core) > swap->base.until_ms)
 		return IDEM_E_UNAVAILABLE;
 	if (link != NULL) {
-		swap->heard = idem_redis_hints_hears(&swap->store->hints, &swap->base.io->id);
+		swap->heard = idem_redis_hints_hears(&swap->store->topology.hints, &swap->base.io->id);
 		swap->serial = ++swap->store->serial;
 		swap->sent_on = link;
 		swap->end = SWAP_UNSENT;
@@ -201,6 +202,15 @@ idem_redis_take_turn(struct server_store *core)
 		if (rc != IDEM_PENDING)
 			idem_server_store_finish(call, rc);
 	}
+}
+
+void
+idem_redis_swap_drop_redirects(const struct node *node)
+{
+	for (struct call *call = TAILQ_FIRST(&node->shared->core.calls); call != NULL;
+	     call = TAILQ_NEXT(call, by_age))
+		if (call->io != NULL && ((struct swap *)call)->ask == node)
+			((struct swap *)call)->ask = NULL;
 }
 
 int

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../internal.h"
+#include "topology.h"
 
 /* Between two maps. */
 #define ASK_EVERY_MS 100
@@ -43,50 +43,114 @@ idem_redis_slot(const char *name, size_t len)
 
 /* NULL: memory is short. */
 static struct node *
-find_or_make(struct redis_store *store, const struct address *address)
+find_or_make(struct topology *topology, const struct address *address)
 {
-	struct node *node = idem_redis_node_find(store, address);
+	struct node *node = idem_redis_node_find(topology, address);
 
 	if (node != NULL)
 		return node;
-	node = idem_redis_node_get(store);
+	node = idem_redis_node_get(topology);
 	if (node != NULL)
 		idem_redis_node_open(node, address);
 	return node;
 }
 
 static void
-forget(struct redis_store *store, struct node *node)
+forget(struct topology *topology, struct node *node)
 {
-	for (struct call *call = TAILQ_FIRST(&store->shared.core.calls); call != NULL;
-	     call = TAILQ_NEXT(call, by_age))
-		if (call->io != NULL && ((struct swap *)call)->ask == node)
-			((struct swap *)call)->ask = NULL;
+	topology->user->unmapped(node);
 	for (size_t i = 0; i < SLOTS; i++)
-		if (store->cluster->slots[i] == node)
-			store->cluster->slots[i] = NULL;
+		if (topology->cluster->slots[i] == node)
+			topology->cluster->slots[i] = NULL;
 	idem_redis_node_close(node);
-	idem_redis_witnesses_doubt(node, "after a failover or a change of cluster");
+	topology->user->replaced(node, "after a failover or a change of cluster");
 }
 
 static void
-forget_unwanted(struct redis_store *store)
+forget_unwanted(struct topology *topology)
 {
-	for (struct node *node = store->nodes; node != NULL; node = node->next)
+	for (struct node *node = topology->nodes; node != NULL; node = node->next)
 		if (node->known && !node->wanted)
-			forget(store, node);
+			forget(topology, node);
 }
 
 /* When all that we know are gone, those of the URI may know more. */
 static bool
-open_seeds(struct redis_store *store)
+open_seeds(struct topology *topology)
 {
-	const struct redis_uri *uri = &store->shared.uri;
+	const struct redis_uri *uri = &topology->shared->uri;
 
 	for (size_t i = 0; i < uri->count; i++)
-		if (find_or_make(store, &uri->addresses[i]) == NULL)
+		if (find_or_make(topology, &uri->addresses[i]) == NULL)
 			return false;
 	return true;
+}
+
+/* ---- the name in the URI ---- */
+
+/*
+ * A cluster announces its nodes by address, so their connections never notice that the URI's name has moved
+ * to another cluster.  One more connection therefore stays with that name, and asks for the map whenever it
+ * is made anew.
+ */
+
+static void
+seed_answered(struct command *command, const redisReply *reply)
+{
+	struct seed *seed = CONTAINER_OF(command, struct seed, command);
+
+	if (reply != NULL)
+		idem_redis_cluster_offer(seed->link.base.user_data, reply, &seed->link);
+}
+
+static void
+is_up(struct connection *connection)
+{
+	static const struct idem_bytes words[] = {{"CLUSTER", 7}, {"SLOTS", 5}};
+	struct seed *seed = CONTAINER_OF(connection, struct seed, link.base);
+
+	seed->command.replied = seed_answered;
+	if (idem_redis_send(&seed->link, &seed->command, 2, words) != IDEM_OK)
+		idem_connection_fail(connection, "out of memory");
+}
+
+/* Aims at the first name from that place on.  False: the URI has only addresses. */
+static bool
+aim(struct seed *seed, size_t from)
+{
+	const struct redis_uri *uri = &seed->link.shared->uri;
+
+	for (size_t i = 0; i < uri->count; i++) {
+		seed->at = (from + i) % uri->count;
+		if (!idem_redis_is_ip(uri->addresses[seed->at].host)) {
+			idem_redis_link_aim(&seed->link, &uri->addresses[seed->at]);
+			return true;
+		}
+	}
+	return false;
+}
+
+static void
+is_down(struct connection *connection)
+{
+	struct seed *seed = CONTAINER_OF(connection, struct seed, link.base);
+
+	if (connection->tried)
+		(void)aim(seed, seed->at + 1);
+}
+
+static const struct connection_user seed_user = {
+	.trouble = TROUBLE_SEED, .outage = "cannot check the URI's node", .up = is_up, .down = is_down};
+
+/* Does nothing the second time, or if the URI has no name. */
+static void
+open_seed(struct seed *seed, struct topology *topology)
+{
+	if (seed->link.shared != NULL)
+		return;
+	idem_redis_link_init(&seed->link, topology->shared, LINK_FOR_SEED, &seed_user, topology);
+	if (aim(seed, 0))
+		idem_connection_open(&seed->link.base);
 }
 
 /* ---- the map ---- */
@@ -125,7 +189,7 @@ read_range(struct cluster *cluster, const redisReply *reply, const struct addres
 	last = reply->element[1]->integer;
 	if (first < 0 || last >= SLOTS || first > last || !read_node(reply->element[2], asked, &address))
 		return false;
-	node = find_or_make(cluster->store, &address);
+	node = find_or_make(cluster->topology, &address);
 	if (node == NULL)
 		return false;
 	node->wanted = true;
@@ -139,34 +203,34 @@ read_map(struct cluster *cluster, const redisReply *reply, const struct address 
 {
 	if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0)
 		return false;
-	for (struct node *node = cluster->store->nodes; node != NULL; node = node->next)
+	for (struct node *node = cluster->topology->nodes; node != NULL; node = node->next)
 		node->wanted = false;
 	memset(cluster->slots, 0, sizeof cluster->slots);
 	for (size_t i = 0; i < reply->elements; i++)
 		if (!read_range(cluster, reply->element[i], asked))
 			return false;
-	forget_unwanted(cluster->store);
+	forget_unwanted(cluster->topology);
 	return true;
 }
 
 static void
-take_map(struct redis_store *store, const redisReply *reply, const struct address *asked)
+take_map(struct topology *topology, const redisReply *reply, const struct address *asked)
 {
-	struct cluster *cluster = store->cluster;
+	struct cluster *cluster = topology->cluster;
 
 	cluster->mapped = read_map(cluster, reply, asked);
 	if (cluster->mapped) {
-		idem_redis_seed_open(&cluster->seed, store);
+		open_seed(&cluster->seed, topology);
 	} else {
-		idem_report(&store->shared.core.reporter, TROUBLE_SERVER,
+		idem_report(&topology->shared->core.reporter, TROUBLE_SERVER,
 		            "cannot read the cluster's slot map: %s",
 		            reply->type == REDIS_REPLY_ERROR ? reply->str
 		                                             : "check that all slots are "
 		                                               "assigned");
-		idem_redis_cluster_ask(store);
+		idem_redis_cluster_ask(topology);
 	}
-	idem_redis_hints_move(&store->hints);
-	idem_server_store_go_on(&store->shared.core);
+	idem_redis_hints_move(&topology->hints);
+	idem_server_store_go_on(&topology->shared->core);
 }
 
 static void
@@ -176,50 +240,51 @@ answered(struct command *command, const redisReply *reply)
 
 	cluster->asked = false;
 	if (reply == NULL)
-		idem_redis_cluster_ask(cluster->store);
+		idem_redis_cluster_ask(cluster->topology);
 	else
-		take_map(cluster->store, reply, &cluster->asked_address);
+		take_map(cluster->topology, reply, &cluster->asked_address);
 }
 
 /* Does the map have a node that we use, as a master or as a replica? */
 static bool
-shares_a_node(struct redis_store *store, const redisReply *map)
+shares_a_node(struct topology *topology, const redisReply *map)
 {
-	const struct address *asked = &store->cluster->asked_address; /* as our own map has filled in hosts */
+	const struct address *asked =
+		&topology->cluster->asked_address; /* as our own map has filled in hosts */
 	struct address address;
 
 	for (size_t i = 0; i < map->elements; i++)
 		for (size_t j = 2; j < map->element[i]->elements; j++)
 			if (read_node(map->element[i]->element[j], asked, &address) &&
-			    idem_redis_node_find(store, &address) != NULL)
+			    idem_redis_node_find(topology, &address) != NULL)
 				return true;
 	return false;
 }
 
 /* If no node of ours is left, the cluster may only have moved to new addresses: the witnesses will tell. */
 void
-idem_redis_cluster_offer(struct redis_store *store, const redisReply *reply, const struct link *seed)
+idem_redis_cluster_offer(struct topology *topology, const redisReply *reply, const struct link *seed)
 {
 	bool hope, has_node = false;
 
-	if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0 || shares_a_node(store, reply))
+	if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0 || shares_a_node(topology, reply))
 		return;
-	for (struct node *node = store->nodes; node != NULL; node = node->next)
+	for (struct node *node = topology->nodes; node != NULL; node = node->next)
 		has_node |= idem_redis_node_link(node, &hope) != NULL;
 	if (has_node)
 		idem_server_store_server_changed(
-			&store->shared.core, seed->base.server,
+			&topology->shared->core, seed->base.server,
 			"the cluster shares no node with the previous one: point all gateways to one "
 			"cluster");
-	idem_redis_hints_leave(&store->hints);
-	take_map(store, reply, &seed->address);
+	idem_redis_hints_leave(&topology->hints);
+	take_map(topology, reply, &seed->address);
 }
 
 /* Of any node that is there, another one each time. */
 static struct link *
 whom_to_ask(struct cluster *cluster)
 {
-	struct node *node = cluster->store->nodes;
+	struct node *node = cluster->topology->nodes;
 	struct link *link, *first = NULL;
 	bool hope, passed = false;
 
@@ -240,18 +305,18 @@ ask(struct idem_timer *timer)
 {
 	static const struct idem_bytes words[] = {{"CLUSTER", 7}, {"SLOTS", 5}};
 	struct cluster *cluster = CONTAINER_OF(timer, struct cluster, timer);
-	struct redis_store *store = cluster->store;
+	struct topology *topology = cluster->topology;
 	struct link *link = whom_to_ask(cluster);
 
-	cluster->asked_ms = idem_server_store_now_ms(&store->shared.core);
+	cluster->asked_ms = idem_server_store_now_ms(&topology->shared->core);
 	if (link == NULL) {
-		if (!open_seeds(store))
-			idem_redis_cluster_ask(store); /* memory may be there later */
+		if (!open_seeds(topology))
+			idem_redis_cluster_ask(topology); /* memory may be there later */
 		return;
 	}
 	cluster->command.replied = answered;
 	if (idem_redis_send(link, &cluster->command, 2, words) != IDEM_OK) {
-		idem_redis_cluster_ask(store);
+		idem_redis_cluster_ask(topology);
 		return;
 	}
 	cluster->asked = true;
@@ -259,30 +324,30 @@ ask(struct idem_timer *timer)
 }
 
 void
-idem_redis_cluster_ask(struct redis_store *store)
+idem_redis_cluster_ask(struct topology *topology)
 {
-	struct cluster *cluster = store->cluster;
-	uint64_t now_ms = idem_server_store_now_ms(&store->shared.core);
+	struct cluster *cluster = topology->cluster;
+	uint64_t now_ms = idem_server_store_now_ms(&topology->shared->core);
 
 	if (cluster->asked || cluster->timer.armed)
 		return;
 	idem_server_store_arm(
-		&store->shared.core, &cluster->timer,
+		&topology->shared->core, &cluster->timer,
 		now_ms - cluster->asked_ms < ASK_EVERY_MS ? ASK_EVERY_MS - (now_ms - cluster->asked_ms) : 0);
 }
 
 /* ---- for calls ---- */
 
 struct node *
-idem_redis_cluster_node(struct redis_store *store, const char *name, size_t len, bool *ret_hope)
+idem_redis_cluster_node(struct topology *topology, const char *name, size_t len, bool *ret_hope)
 {
-	struct cluster *cluster = store->cluster;
+	struct cluster *cluster = topology->cluster;
 	bool hope;
 
 	if (cluster->mapped)
 		return cluster->slots[idem_redis_slot(name, len)];
 	*ret_hope = cluster->asked;
-	for (struct node *node = store->nodes; node != NULL; node = node->next) {
+	for (struct node *node = topology->nodes; node != NULL; node = node->next) {
 		if (idem_redis_node_link(node, &hope) != NULL)
 			hope = true;
 		*ret_hope |= hope;
@@ -292,7 +357,8 @@ idem_redis_cluster_node(struct redis_store *store, const char *name, size_t len,
 
 /* "MOVED 3999 127.0.0.1:6381", "ASK 3999 127.0.0.1:6381"; without a host it is the one that said it. */
 bool
-idem_redis_cluster_redirect(struct redis_store *store, struct swap *swap, const char *error)
+idem_redis_cluster_redirect(struct topology *topology, const char *error, const struct address *from,
+                            struct node **ret_ask)
 {
 	bool moved = strncmp(error, "MOVED ", 6) == 0;
 	struct address address;
@@ -313,54 +379,54 @@ idem_redis_cluster_redirect(struct redis_store *store, struct swap *swap, const 
 
 		if (*end != '\0' || port == 0 || port > 65535)
 			return false;
-		address = swap->sent_on->address;
+		address = *from;
 		address.port = (unsigned)port;
 	} else if (!idem_redis_address_parse_last(&address, target)) {
 		return false;
 	}
-	node = find_or_make(store, &address);
+	node = find_or_make(topology, &address);
 	if (node == NULL)
 		return false;
 	if (moved) {
-		store->cluster->slots[slot] = node;
-		idem_redis_cluster_ask(store);
+		topology->cluster->slots[slot] = node;
+		idem_redis_cluster_ask(topology);
 	} else {
-		swap->ask = node;
+		*ret_ask = node;
 	}
 	return true;
 }
 
 void
-idem_redis_cluster_node_up(struct redis_store *store)
+idem_redis_cluster_node_up(struct topology *topology)
 {
-	if (!store->cluster->mapped)
-		idem_redis_cluster_ask(store);
+	if (!topology->cluster->mapped)
+		idem_redis_cluster_ask(topology);
 }
 
 /* ---- life ---- */
 
 int
-idem_redis_cluster_open(struct redis_store *store)
+idem_redis_cluster_open(struct topology *topology)
 {
 	struct cluster *cluster = calloc(1, sizeof *cluster);
 
 	if (cluster == NULL)
 		return IDEM_E_NOMEM;
-	store->cluster = cluster;
-	cluster->store = store;
+	topology->cluster = cluster;
+	cluster->topology = topology;
 	cluster->timer.fire = ask;
-	return open_seeds(store) ? IDEM_OK : IDEM_E_NOMEM;
+	return open_seeds(topology) ? IDEM_OK : IDEM_E_NOMEM;
 }
 
 void
-idem_redis_cluster_close(struct redis_store *store)
+idem_redis_cluster_close(struct topology *topology)
 {
-	if (store->cluster == NULL)
+	if (topology->cluster == NULL)
 		return;
-	idem_connection_close(&store->cluster->seed.link.base);
-	idem_server_store_disarm(&store->shared.core, &store->cluster->timer);
-	free(store->cluster);
-	store->cluster = NULL;
+	idem_connection_close(&topology->cluster->seed.link.base);
+	idem_server_store_disarm(&topology->shared->core, &topology->cluster->timer);
+	free(topology->cluster);
+	topology->cluster = NULL;
 }
 
 /* ---- one node after another ---- */
@@ -375,9 +441,9 @@ is_first(const struct cluster *cluster, unsigned slot)
 }
 
 struct node *
-idem_redis_cluster_next(struct redis_store *store, unsigned slot, unsigned *ret_slot)
+idem_redis_cluster_next(struct topology *topology, unsigned slot, unsigned *ret_slot)
 {
-	const struct cluster *cluster = store->cluster;
+	const struct cluster *cluster = topology->cluster;
 
 	for (; slot < SLOTS; slot++)
 		if (cluster->slots[slot] != NULL && is_first(cluster, slot)) {

@@ -7,14 +7,14 @@
  */
 #include <string.h>
 
-#include "../internal.h"
+#include "topology.h"
 
 /* ---- subscriptions ---- */
 
 static struct subscription *
 find(const struct hints *hints, const struct idem_id *id)
 {
-	return (struct subscription *)idem_server_store_find_watchers(&hints->store->shared.core, id);
+	return (struct subscription *)idem_server_store_find_watchers(hints->link.base.core, id);
 }
 
 static bool
@@ -27,7 +27,7 @@ static void
 hint(struct hints *hints, struct subscription *sub)
 {
 	sub->owed = false;
-	idem_server_store_hint(&hints->store->shared.core, &sub->watchers);
+	idem_server_store_hint(hints->link.base.core, &sub->watchers);
 }
 
 /* ---- the connection ---- */
@@ -36,7 +36,7 @@ static int
 send_word(struct hints *hints, const char *word, const struct subscription *sub)
 {
 	char name[NAME_MAX_LEN + 1];
-	size_t len = idem_redis_cell_name(hints->store->shared.uri.prefix, &sub->watchers.id, name);
+	size_t len = idem_redis_cell_name(hints->link.shared->uri.prefix, &sub->watchers.id, name);
 	const struct idem_bytes words[] = {{word, strlen(word)}, {name, len}};
 
 	return idem_redis_listen(&hints->link, 2, words);
@@ -57,7 +57,7 @@ static void
 for_each(struct hints *hints, void (*act)(struct hints *hints, struct subscription *sub))
 {
 	for (size_t i = 0; i < WATCHERS_BUCKETS; i++)
-		for (struct watchers *watchers = hints->store->shared.core.watched[i]; watchers != NULL;
+		for (struct watchers *watchers = hints->link.base.core->watched[i]; watchers != NULL;
 		     watchers = watchers->next)
 			act(hints, (struct subscription *)watchers);
 }
@@ -144,10 +144,10 @@ static const struct connection_user hints_user = {
 /* ---- for the store ---- */
 
 void
-idem_redis_hints_init(struct hints *hints, struct redis_store *store)
+idem_redis_hints_init(struct hints *hints, struct topology *topology)
 {
-	hints->store = store;
-	idem_redis_link_init(&hints->link, &store->shared, LINK_FOR_HINTS, &hints_user, hints);
+	hints->topology = topology;
+	idem_redis_link_init(&hints->link, topology->shared, LINK_FOR_HINTS, &hints_user, hints);
 	hints->link.pushed = pushed;
 }
 
@@ -158,17 +158,29 @@ idem_redis_hints_leave(struct hints *hints)
 	for_each(hints, lose);
 }
 
+/* In a cluster every node hears of everything that is published. */
+static const struct address *
+choose_address(struct topology *topology)
+{
+	bool hope;
+
+	for (struct node *node = topology->nodes; node != NULL; node = node->next)
+		if (node->known &&
+		    (topology->shared->uri.plan != PLAN_CLUSTER || idem_redis_node_link(node, &hope) != NULL))
+			return &node->links[0].address;
+	return NULL;
+}
+
 void
 idem_redis_hints_move(struct hints *hints)
 {
-	const struct address *address = idem_redis_route_for_hints(hints->store);
+	const struct address *address = choose_address(hints->topology);
 
-	if (address == NULL || hints->store->shared.core.watched_count == 0)
+	if (address == NULL || hints->link.base.core->watched_count == 0)
 		return;
 	if (hints->link.base.state != CONNECTION_CLOSED) {
 		if (idem_redis_address_same(&hints->link.address, address) ||
-		    (hints->store->shared.uri.plan == PLAN_CLUSTER &&
-		     hints->link.base.state == CONNECTION_UP))
+		    (hints->link.shared->uri.plan == PLAN_CLUSTER && hints->link.base.state == CONNECTION_UP))
 			return;
 		idem_redis_hints_leave(hints);
 	}
@@ -198,21 +210,19 @@ idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool hea
 }
 
 void
-idem_redis_watched(struct server_store *core, struct watchers *watchers, bool is_first)
+idem_redis_watched(struct hints *hints, struct watchers *watchers, bool is_first)
 {
-	struct hints *hints = &((struct redis_store *)core)->hints;
-
 	if (is_first)
 		subscribe(hints, (struct subscription *)watchers);
 	idem_redis_hints_move(hints);
 }
 
 void
-idem_redis_unwatched(struct server_store *core, struct watchers *watchers)
+idem_redis_unwatched(struct hints *hints, struct watchers *watchers)
 {
 	const struct subscription *sub = (struct subscription *)watchers;
 
 	/* If it cannot be sent, the server sends a hint too many. */
 	if (sub->number > 0)
-		(void)send_word(&((struct redis_store *)core)->hints, "UNSUBSCRIBE", sub);
+		(void)send_word(hints, "UNSUBSCRIBE", sub);
 }

@@ -1,75 +1,72 @@
 /* Which server has a cell: the one, the one that Sentinels name, or the one that has its slot. */
 #include <string.h>
 
-#include "../internal.h"
+#include "topology.h"
 
 struct node *
-idem_redis_route(struct redis_store *store, const char *name, size_t len, bool *ret_hope)
+idem_redis_route(struct topology *topology, const char *name, size_t len, bool *ret_hope)
 {
-	if (store->shared.uri.plan == PLAN_CLUSTER)
-		return idem_redis_cluster_node(store, name, len, ret_hope);
-	if (store->nodes->known)
-		return store->nodes;
-	*ret_hope = store->sentinel.asked <= store->shared.uri.count; /* not yet every one in vain */
+	if (topology->shared->uri.plan == PLAN_CLUSTER)
+		return idem_redis_cluster_node(topology, name, len, ret_hope);
+	if (topology->nodes->known)
+		return topology->nodes;
+	*ret_hope = topology->sentinel.asked <= topology->shared->uri.count; /* not yet every one in vain */
 	return NULL;
 }
 
-int
-idem_redis_route_open(struct redis_store *store)
+void
+idem_redis_route_init(struct topology *topology, struct redis_shared *shared, const struct node_user *user)
 {
-	if (store->shared.uri.plan == PLAN_CLUSTER)
-		return idem_redis_cluster_open(store);
-	store->nodes = idem_redis_node_get(store);
-	if (store->nodes == NULL)
+	topology->shared = shared;
+	topology->user = user;
+	idem_redis_hints_init(&topology->hints, topology);
+}
+
+int
+idem_redis_route_open(struct topology *topology)
+{
+	if (topology->shared->uri.plan == PLAN_CLUSTER)
+		return idem_redis_cluster_open(topology);
+	topology->nodes = idem_redis_node_get(topology);
+	if (topology->nodes == NULL)
 		return IDEM_E_NOMEM;
-	if (store->shared.uri.plan == PLAN_SENTINEL)
-		idem_redis_sentinel_open(store);
+	if (topology->shared->uri.plan == PLAN_SENTINEL)
+		idem_redis_sentinel_open(topology);
 	else
-		idem_redis_node_open(store->nodes, &store->shared.uri.addresses[0]);
+		idem_redis_node_open(topology->nodes, &topology->shared->uri.addresses[0]);
 	return IDEM_OK;
 }
 
 void
-idem_redis_route_close(struct redis_store *store)
+idem_redis_route_close(struct topology *topology)
 {
-	idem_connection_close(&store->sentinel.link.base);
-	idem_redis_nodes_free(store);
-	if (store->shared.uri.plan == PLAN_CLUSTER)
-		idem_redis_cluster_close(store);
+	idem_connection_close(&topology->sentinel.link.base);
+	idem_redis_nodes_free(topology);
+	if (topology->shared->uri.plan == PLAN_CLUSTER)
+		idem_redis_cluster_close(topology);
 }
 
 void
-idem_redis_route_node_up(struct redis_store *store)
+idem_redis_route_node_up(struct topology *topology)
 {
-	if (store->shared.uri.plan == PLAN_CLUSTER)
-		idem_redis_cluster_node_up(store);
-	idem_redis_hints_move(&store->hints);
+	if (topology->shared->uri.plan == PLAN_CLUSTER)
+		idem_redis_cluster_node_up(topology);
+	idem_redis_hints_move(&topology->hints);
 }
 
 void
-idem_redis_route_doubt(struct redis_store *store)
+idem_redis_route_doubt(struct topology *topology)
 {
-	if (store->shared.uri.plan == PLAN_SENTINEL)
-		idem_redis_sentinel_ask(store);
-	if (store->shared.uri.plan == PLAN_CLUSTER)
-		idem_redis_cluster_ask(store);
+	if (topology->shared->uri.plan == PLAN_SENTINEL)
+		idem_redis_sentinel_ask(topology);
+	if (topology->shared->uri.plan == PLAN_CLUSTER)
+		idem_redis_cluster_ask(topology);
 }
 
 bool
-idem_redis_route_redirect(struct redis_store *store, struct swap *swap, const char *error)
+idem_redis_route_redirect(struct topology *topology, const char *error, const struct address *from,
+                          struct node **ret_ask)
 {
-	return store->shared.uri.plan == PLAN_CLUSTER && idem_redis_cluster_redirect(store, swap, error);
-}
-
-/* In a cluster every node hears of everything that is published. */
-const struct address *
-idem_redis_route_for_hints(struct redis_store *store)
-{
-	bool hope;
-
-	for (struct node *node = store->nodes; node != NULL; node = node->next)
-		if (node->known &&
-		    (store->shared.uri.plan != PLAN_CLUSTER || idem_redis_node_link(node, &hope) != NULL))
-			return &node->links[0].address;
-	return NULL;
+	return topology->shared->uri.plan == PLAN_CLUSTER &&
+	       idem_redis_cluster_redirect(topology, error, from, ret_ask);
 }

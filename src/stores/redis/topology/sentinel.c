@@ -6,14 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../internal.h"
+#include "topology.h"
 
 static const char switched[] = "+switch-master";
 
 static void
 ask_next(struct sentinel *sentinel)
 {
-	const struct redis_uri *uri = &sentinel->store->shared.uri;
+	const struct redis_uri *uri = &sentinel->topology->shared->uri;
 
 	idem_connection_close(&sentinel->link.base);
 	sentinel->at = (sentinel->at + 1) % uri->count;
@@ -34,12 +34,12 @@ parse_port(const char *text, unsigned *ret)
 static void
 set_master(struct sentinel *sentinel, const struct address *address)
 {
-	struct redis_store *store = sentinel->store;
+	struct topology *topology = sentinel->topology;
 
 	sentinel->asked = 0;
-	idem_redis_node_open(store->nodes, address);
-	idem_redis_hints_move(&store->hints);
-	idem_server_store_go_on(&store->shared.core);
+	idem_redis_node_open(topology->nodes, address);
+	idem_redis_hints_move(&topology->hints);
+	idem_server_store_go_on(&topology->shared->core);
 }
 
 /* ---- listening ---- */
@@ -56,7 +56,7 @@ subscribe(struct sentinel *sentinel)
 static void
 heard(struct sentinel *sentinel, const char *message)
 {
-	const char *name = sentinel->store->shared.uri.master, *words[5] = {message};
+	const char *name = sentinel->topology->shared->uri.master, *words[5] = {message};
 	struct address address = {{0}, 0};
 	size_t len;
 
@@ -104,7 +104,7 @@ static void
 answered(struct command *command, const redisReply *reply)
 {
 	struct sentinel *sentinel = CONTAINER_OF(command, struct sentinel, command);
-	struct redis_shared *shared = &sentinel->store->shared;
+	struct redis_shared *shared = sentinel->topology->shared;
 	struct address address;
 
 	if (reply == NULL)
@@ -131,7 +131,7 @@ is_up(struct connection *connection)
 	struct sentinel *sentinel = connection->user_data;
 	const struct idem_bytes words[] = {idem_redis_word("SENTINEL"),
 	                                   idem_redis_word("GET-MASTER-ADDR-BY-NAME"),
-	                                   idem_redis_word(sentinel->store->shared.uri.master)};
+	                                   idem_redis_word(sentinel->topology->shared->uri.master)};
 
 	sentinel->command.replied = answered;
 	if (idem_redis_send(link, &sentinel->command, 3, words) != IDEM_OK)
@@ -146,18 +146,18 @@ is_down(struct connection *connection)
 
 	if (connection->tried && sentinel->asked < SIZE_MAX)
 		sentinel->asked++;
-	sentinel->at = (sentinel->at + 1) % sentinel->store->shared.uri.count;
-	idem_redis_link_aim(link, &sentinel->store->shared.uri.addresses[sentinel->at]);
+	sentinel->at = (sentinel->at + 1) % sentinel->topology->shared->uri.count;
+	idem_redis_link_aim(link, &sentinel->topology->shared->uri.addresses[sentinel->at]);
 }
 
 static const struct connection_user sentinel_user = {
 	.trouble = TROUBLE_SENTINEL, .outage = "cannot query the Sentinel", .up = is_up, .down = is_down};
 
 void
-idem_redis_sentinel_ask(struct redis_store *store)
+idem_redis_sentinel_ask(struct topology *topology)
 {
-	struct sentinel *sentinel = &store->sentinel;
-	uint64_t now_ms = idem_server_store_now_ms(&store->shared.core);
+	struct sentinel *sentinel = &topology->sentinel;
+	uint64_t now_ms = idem_server_store_now_ms(&topology->shared->core);
 
 	/* One that is being asked will answer, or the next one will.  A master that refuses all does so
 	 * often. */
@@ -166,9 +166,9 @@ idem_redis_sentinel_ask(struct redis_store *store)
 }
 
 void
-idem_redis_sentinel_renew(struct redis_store *store)
+idem_redis_sentinel_renew(struct topology *topology)
 {
-	struct link *link = &store->sentinel.link;
+	struct link *link = &topology->sentinel.link;
 
 	if (!link->listens)
 		return;
@@ -177,12 +177,12 @@ idem_redis_sentinel_renew(struct redis_store *store)
 }
 
 void
-idem_redis_sentinel_open(struct redis_store *store)
+idem_redis_sentinel_open(struct topology *topology)
 {
-	struct sentinel *sentinel = &store->sentinel;
+	struct sentinel *sentinel = &topology->sentinel;
 
-	sentinel->store = store;
-	idem_redis_link_init(&sentinel->link, &store->shared, LINK_FOR_SENTINEL, &sentinel_user, sentinel);
+	sentinel->topology = topology;
+	idem_redis_link_init(&sentinel->link, topology->shared, LINK_FOR_SENTINEL, &sentinel_user, sentinel);
 	sentinel->link.pushed = pushed;
-	idem_redis_link_open(&sentinel->link, &store->shared.uri.addresses[0]);
+	idem_redis_link_open(&sentinel->link, &topology->shared->uri.addresses[0]);
 }
