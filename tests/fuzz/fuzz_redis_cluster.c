@@ -16,7 +16,7 @@ take(const redisReply *reply, void *user)
 
 	topology->cluster->asked_address = asked;
 	if (reply->type == REDIS_REPLY_ERROR) {
-		(void)idem_redis_cluster_redirect(topology, reply->str, &asked, &ask);
+		(void)idem_redis_cluster_follow_redirect(topology, reply->str, &asked, &ask);
 		require(ask == NULL || ask->known);
 	} else if (read_map(topology->cluster, reply, &asked)) {
 		require(shares_a_node(topology, reply));

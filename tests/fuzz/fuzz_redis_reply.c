@@ -11,11 +11,11 @@ static char message[4096];
 #define idem_redis_swap_finish(swap, status) ((void)(swap), (void)(status), (void)ends++)
 #define idem_redis_swap_settle(swap, end) ((void)(swap), (void)ends++)
 #define idem_redis_share_end(swap) (void)(swap)
-#define idem_redis_route_redirect(topology, error, from, ret_ask) false
-#define idem_redis_route_doubt(topology) (void)(topology)
+#define idem_redis_route_follow_redirect(topology, error, from, ret_ask) false
+#define idem_redis_route_refresh(topology) (void)(topology)
 #define idem_redis_hints_promise(hints, id, heard) (void)(hints)
-#define idem_redis_witness_note(node, call) (void)(node)
-#define idem_redis_witness_forget(node, tag) (void)(node)
+#define idem_redis_witness_add(node, call) (void)(node)
+#define idem_redis_witness_remove(node, tag) (void)(node)
 #define idem_server_store_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
 #define idem_server_store_now_ms(core) 1
 #define idem_connection_fail(connection, why) (void)(connection)
@@ -40,7 +40,7 @@ take_for_swap(const redisReply *reply, struct redis_store *store)
 	follower.follows = true;
 	swap.next_follower = &follower;
 	ends = 0;
-	idem_redis_swap_replied(&swap.command, reply);
+	idem_redis_swap_handle_reply(&swap.command, reply);
 	require(ends == 2 && !duplicate.applied);
 	require(!io.applied || (io.seen.state == IDEM_ABSENT && serial->str[0] == '7' &&
 	                        (serial == reply || reply->element[1]->integer == STEP_APPLIED)));
@@ -56,9 +56,9 @@ take_for_scan(const redisReply *reply, struct redis_store *store)
 
 	if (take_names(&page, reply) == IDEM_OK)
 		require(page.count <= reply->element[1]->elements);
-	free(page.looks);
-	ranged(&page.first.range, reply);
-	if (read_plainly(&page.first, &ttl, &cell))
+	free(page.lookups);
+	handle_range_reply(&page.first.range, reply);
+	if (read_plain_lookup(&page.first, &ttl, &cell))
 		require(HEAD_LEN + cell.payload.len == (size_t)reply->len &&
 		        cell.payload.len <= IDEM_SCAN_PAYLOAD);
 }

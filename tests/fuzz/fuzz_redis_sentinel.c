@@ -4,7 +4,7 @@
  */
 #include "redis.h"
 
-#define idem_redis_hints_move(hints) (void)(hints)
+#define idem_redis_hints_connect(hints) (void)(hints)
 #define idem_server_store_go_on(core) (void)(core)
 #include "stores/redis/topology/sentinel.c" /* NOLINT(bugprone-suspicious-include) */
 
@@ -15,7 +15,7 @@ take(const redisReply *reply, void *user)
 	struct address address;
 
 	topology->nodes->known = false;
-	pushed(&topology->sentinel.link, reply);
+	handle_push(&topology->sentinel.link, reply);
 	require(!topology->nodes->known || strncmp(reply->element[2]->str, "ours ", 5) == 0);
 	if (read_address(reply, &address))
 		note_address(topology->nodes, &address);

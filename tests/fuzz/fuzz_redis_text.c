@@ -27,7 +27,7 @@ read_name(const char *text, size_t len)
 
 	if (idem_redis_cell_id("idem:", text, len, &id))
 		require(idem_redis_cell_name("idem:", &id, again) == len && memcmp(again, text, len) == 0);
-	require(idem_redis_slot(text, len) < SLOTS);
+	require(idem_redis_compute_slot(text, len) < SLOTS);
 }
 
 static void

@@ -92,7 +92,7 @@
 #define MAY_EXCEED "#!lua flags=allow-oom\n"
 
 /* Memory can fill between two surveys, so each new key looks for itself, where a script may run INFO. */
-#define ONLY_WITH_ROOM                                                                                       \
+#define ONLY_WITH_CAPACITY                                                                                   \
 	"if redis.call('EXISTS', KEYS[1]) == 0 then\n"                                                       \
 	"  local info, room = redis.pcall('INFO', 'memory'), tonumber(ARGV[9])\n"                            \
 	"  if type(info) == 'string' then\n"                                                                 \
@@ -137,6 +137,6 @@ idem_redis_scripts_make(struct script scripts[SCRIPTS])
 	int rc = hash(&scripts[SCRIPT_NEW], STEP);
 
 	if (rc == IDEM_OK)
-		rc = hash(&scripts[SCRIPT_CAREFUL], ONLY_WITH_ROOM STEP);
+		rc = hash(&scripts[SCRIPT_CAREFUL], ONLY_WITH_CAPACITY STEP);
 	return rc == IDEM_OK ? hash(&scripts[SCRIPT_KNOWN], MAY_EXCEED STEP) : rc;
 }

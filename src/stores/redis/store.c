@@ -4,28 +4,28 @@
 /* ---- what happens to a node ---- */
 
 static void
-is_up(struct connection *connection)
+handle_link_up(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 	struct node *node = connection->user_data;
 
-	idem_redis_survey_node_up(node, link);
-	idem_redis_route_node_up(node->topology);
+	idem_redis_survey_handle_node_up(node, link);
+	idem_redis_route_handle_node_up(node->topology);
 }
 
 static void
-is_down(struct connection *connection)
+handle_link_down(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 	struct node *node = connection->user_data;
 
-	idem_redis_replicas_lost(link);
+	idem_redis_replicas_abandon(link);
 	idem_redis_witnesses_doubt(node, "after a restart, a failover or a change of server");
-	idem_redis_route_doubt(node->topology);
+	idem_redis_route_refresh(node->topology);
 }
 
 static bool
-before_write(struct link *link)
+prepare_write(struct link *link)
 {
 	idem_redis_share_close(link);
 	return idem_redis_replicas_await(link);
@@ -35,15 +35,18 @@ static bool
 prepare_node(struct node *node)
 {
 	for (size_t i = 0; i < node->shared->uri.connections; i++)
-		node->links[i].before_write = before_write;
+		node->links[i].before_write = prepare_write;
 	return idem_redis_survey_add_node(node);
 }
 
 static const struct node_user node_user = {
-	.links = {.trouble = TROUBLE_SERVER, .outage = "cannot use the server", .up = is_up, .down = is_down},
+	.links = {.trouble = TROUBLE_SERVER,
+                  .outage = "cannot use the server",
+                  .up = handle_link_up,
+                  .down = handle_link_down},
 	.created = prepare_node,
 	.unmapped = idem_redis_swap_drop_redirects,
-	.link_closed = idem_redis_replicas_lost,
+	.link_closed = idem_redis_replicas_abandon,
 	.closed = idem_redis_survey_reset_node,
 	.replaced = idem_redis_witnesses_doubt,
 };
@@ -51,7 +54,7 @@ static const struct node_user node_user = {
 /* ---- the store ---- */
 
 static uint64_t
-timeout_of(const struct idem_redis_options *options)
+get_timeout_ms(const struct idem_redis_options *options)
 {
 	return options->timeout_ms > 0 ? options->timeout_ms : IDEM_REDIS_DEFAULT_TIMEOUT_MS;
 }
@@ -90,7 +93,7 @@ idem_redis_check(const struct idem_redis_options *options, char *why, size_t cap
 	int rc;
 
 	(void)idem_say(why, cap, 0, "%s", "");
-	rc = check(options->uri, timeout_of(options), &uri, &tls, why, cap);
+	rc = check(options->uri, get_timeout_ms(options), &uri, &tls, why, cap);
 	if (rc != IDEM_OK)
 		return rc;
 	idem_redis_tls_deinit(&tls);
@@ -134,19 +137,19 @@ start_recheck(struct server_store *core)
 {
 	struct redis_store *store = (struct redis_store *)core;
 
-	idem_redis_recheck(&store->recheck, &store->topology);
+	idem_redis_recheck_start(&store->recheck, &store->topology);
 }
 
 static void
 add_watch(struct server_store *core, struct watchers *watchers, bool is_first)
 {
-	idem_redis_watched(&((struct redis_store *)core)->topology.hints, watchers, is_first);
+	idem_redis_hints_add_watch(&((struct redis_store *)core)->topology.hints, watchers, is_first);
 }
 
 static void
 remove_watchers(struct server_store *core, struct watchers *watchers)
 {
-	idem_redis_unwatched(&((struct redis_store *)core)->topology.hints, watchers);
+	idem_redis_hints_unsubscribe(&((struct redis_store *)core)->topology.hints, watchers);
 }
 
 static const struct protocol protocol = {
@@ -162,8 +165,8 @@ static const struct protocol protocol = {
 	.close = close_store,
 	.start = idem_redis_swap_start,
 	.start_page = idem_redis_page_start,
-	.page_cancelled = idem_redis_page_cancelled,
-	.take_turn = idem_redis_take_turn,
+	.page_cancelled = idem_redis_page_cancel,
+	.take_turn = idem_redis_swap_send_queued,
 	.recheck = start_recheck,
 	.watched = add_watch,
 	.unwatched = remove_watchers,
@@ -175,7 +178,7 @@ idem_redis_open(const struct idem_redis_options *options, struct idem_store **re
 {
 	const struct server_store_options common = {.uri = options->uri,
 	                                            .loop = options->loop,
-	                                            .timeout_ms = timeout_of(options),
+	                                            .timeout_ms = get_timeout_ms(options),
 	                                            .report = options->report,
 	                                            .connected = options->connected,
 	                                            .report_data = options->report_data};
@@ -186,13 +189,13 @@ idem_redis_open(const struct idem_redis_options *options, struct idem_store **re
 int
 idem_redis_usage(struct idem_store *base, struct idem_redis_usage *ret_usage)
 {
-	const struct room *room;
+	const struct capacity *capacity;
 
 	if (base->ops != &protocol.ops)
 		return IDEM_E_INVALID;
-	room = idem_redis_fullest(&((struct redis_store *)base)->topology);
-	if (room == NULL)
+	capacity = idem_redis_capacity_find_fullest(&((struct redis_store *)base)->topology);
+	if (capacity == NULL)
 		return IDEM_E_UNAVAILABLE;
-	*ret_usage = (struct idem_redis_usage){.bytes_total = room->limit, .bytes_used = room->used};
+	*ret_usage = (struct idem_redis_usage){.bytes_total = capacity->limit, .bytes_used = capacity->used};
 	return IDEM_OK;
 }

@@ -9,18 +9,19 @@ static void
 read_policy(struct node *node, const char *info)
 {
 	struct redis_shared *shared = node->shared;
-	struct room *room = &node->health->room;
+	struct capacity *capacity = &node->health->capacity;
 	const char *server = node->links[0].base.server;
 	char policy[INFO_VALUE_MAX];
 	enum idem_eviction eviction = IDEM_EVICTION_UNKNOWN;
-	bool is_known;
+	bool was_reported;
 
 	if (idem_redis_info_text(info, "maxmemory_policy", policy))
 		eviction = strcmp(policy, "noeviction") == 0 ? IDEM_EVICTION_NEVER : IDEM_EVICTION_POSSIBLE;
-	is_known = shared->uri.refuses_before_eviction && room->surveyed && room->eviction == eviction;
-	room->surveyed = true;
-	room->eviction = eviction;
-	if (eviction == IDEM_EVICTION_POSSIBLE && !is_known)
+	was_reported =
+		shared->uri.refuses_before_eviction && capacity->surveyed && capacity->eviction == eviction;
+	capacity->surveyed = true;
+	capacity->eviction = eviction;
+	if (eviction == IDEM_EVICTION_POSSIBLE && !was_reported)
 		idem_report(
 			&shared->core.reporter, TROUBLE_POLICY,
 			"%s: its maxmemory-policy %s drops keys that are promised, and their requests can "
@@ -30,7 +31,7 @@ read_policy(struct node *node, const char *info)
 				? "; until then new keys are refused from " REFUSE_PERCENT
 				  " % of maxmemory on"
 				: ", or add evicting=refuse to the URI");
-	if (eviction == IDEM_EVICTION_UNKNOWN && !is_known)
+	if (eviction == IDEM_EVICTION_UNKNOWN && !was_reported)
 		idem_report(&shared->core.reporter, TROUBLE_POLICY_HIDDEN,
 		            "%s: whether it evicts keys cannot be checked, because %s", server,
 		            info[0] == '\0'
@@ -39,14 +40,14 @@ read_policy(struct node *node, const char *info)
 }
 
 static void
-tell_policy(const struct node *node)
+publish_policy(const struct node *node)
 {
 	struct server_store *core = &node->shared->core;
 	enum idem_eviction worst = IDEM_EVICTION_NEVER;
 
 	for (const struct node *other = node->topology->nodes; other != NULL; other = other->next)
-		if (other->known && other->health->room.eviction > worst)
-			worst = other->health->room.eviction;
+		if (other->known && other->health->capacity.eviction > worst)
+			worst = other->health->capacity.eviction;
 	idem_server_store_tell(core, IDEM_CONDITION_EVICTION, worst);
 	if (worst != IDEM_EVICTION_NEVER)
 		return;
@@ -60,13 +61,14 @@ static void
 read_evictions(struct node *node, const char *info)
 {
 	struct server_store *core = &node->shared->core;
-	struct room *room = &node->health->room;
+	struct capacity *capacity = &node->health->capacity;
 	uint64_t total, count;
 
 	if (!idem_redis_info_number(info, "evicted_keys", &total))
 		return;
-	count = total >= room->evicted ? total - room->evicted : total; /* CONFIG RESETSTAT begins anew */
-	if (room->has_evicted && count > 0) {
+	count = total >= capacity->evicted ? total - capacity->evicted
+	                                   : total; /* CONFIG RESETSTAT begins anew */
+	if (capacity->has_evicted_count && count > 0) {
 		idem_report(&core->reporter, TROUBLE_EVICTED,
 		            "%s: it has evicted %" PRIu64
 		            " keys, and their requests can be executed again: raise "
@@ -74,46 +76,47 @@ read_evictions(struct node *node, const char *info)
 		            node->links[0].base.server, count);
 		idem_server_store_tell(core, IDEM_CONDITION_KEYS_EVICTED, count);
 	}
-	room->has_evicted = true;
-	room->evicted = total;
+	capacity->has_evicted_count = true;
+	capacity->evicted = total;
 }
 
 void
-idem_redis_room_read(struct node *node, const char *info)
+idem_redis_capacity_read(struct node *node, const char *info)
 {
-	struct room *room = &node->health->room;
+	struct capacity *capacity = &node->health->capacity;
 
-	room->known = idem_redis_info_number(info, "used_memory", &room->used) &&
-	              idem_redis_info_number(info, "maxmemory", &room->limit);
+	capacity->known = idem_redis_info_number(info, "used_memory", &capacity->used) &&
+	                  idem_redis_info_number(info, "maxmemory", &capacity->limit);
 	read_policy(node, info);
-	tell_policy(node);
+	publish_policy(node);
 	read_evictions(node, info);
 }
 
 bool
-idem_redis_has_room(const struct room *room)
+idem_redis_has_capacity(const struct capacity *capacity)
 {
-	return room->limit == 0 || room->used < room->limit / 100 * strtoul(REFUSE_PERCENT, NULL, 10);
+	return capacity->limit == 0 ||
+	       capacity->used < capacity->limit / 100 * strtoul(REFUSE_PERCENT, NULL, 10);
 }
 
 /* One without a limit is emptier than any other, and of two of them the one that uses less. */
 static bool
-is_fuller(const struct room *a, const struct room *b)
+is_fuller(const struct capacity *a, const struct capacity *b)
 {
 	if (a->limit == 0 || b->limit == 0)
 		return a->limit != b->limit ? a->limit > 0 : a->used > b->used;
 	return (double)a->used / (double)a->limit > (double)b->used / (double)b->limit;
 }
 
-const struct room *
-idem_redis_fullest(struct topology *topology)
+const struct capacity *
+idem_redis_capacity_find_fullest(struct topology *topology)
 {
-	const struct room *fullest = NULL;
-	bool hope;
+	const struct capacity *fullest = NULL;
+	bool may_wait;
 
 	for (struct node *node = topology->nodes; node != NULL; node = node->next)
-		if (node->health->room.known && idem_redis_node_link(node, &hope) != NULL &&
-		    (fullest == NULL || is_fuller(&node->health->room, fullest)))
-			fullest = &node->health->room;
+		if (node->health->capacity.known && idem_redis_node_pick_link(node, &may_wait) != NULL &&
+		    (fullest == NULL || is_fuller(&node->health->capacity, fullest)))
+			fullest = &node->health->capacity;
 	return fullest;
 }

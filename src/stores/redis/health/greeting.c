@@ -72,7 +72,7 @@ find_fault(const struct link *link, const char *info)
 
 /* A link for data comes up when its probe has ended. */
 static void
-take_info(struct link *link, const char *info)
+read_info(struct link *link, const char *info)
 {
 	const char *fault;
 
@@ -82,11 +82,11 @@ take_info(struct link *link, const char *info)
 		idem_connection_fail(&link->base, fault);
 		return;
 	}
-	(void)idem_redis_info_text(info, "run_id", link->process);
+	(void)idem_redis_info_text(info, "run_id", link->run_id);
 	if (link->kind == LINK_FOR_RECHECK)
-		idem_redis_recheck_greeted(link, info);
+		idem_redis_recheck_read_info(link, info);
 	if (link->kind != LINK_FOR_DATA) {
-		idem_redis_link_up(link);
+		idem_redis_link_mark_up(link);
 		return;
 	}
 	idem_redis_survey_read(link->base.user_data, info, link->info.since_ms);
@@ -97,28 +97,28 @@ take_info(struct link *link, const char *info)
 /* ---- the commands ---- */
 
 static void
-told_of_itself(struct command *command, const redisReply *reply)
+handle_info_reply(struct command *command, const redisReply *reply)
 {
 	struct link *link = CONTAINER_OF(command, struct link, info);
 
 	if (reply == NULL)
 		return;
 	if (reply->type == REDIS_REPLY_STRING)
-		take_info(link, reply->str);
+		read_info(link, reply->str);
 	else if (reply->type == REDIS_REPLY_STATUS && link->skips_info)
-		take_info(link, "");
+		read_info(link, "");
 	else if (reply->type != REDIS_REPLY_ERROR)
 		idem_connection_fail(&link->base, "the server's reply to INFO is not from Redis");
 	else if (idem_redis_is_forbidden(reply->str))
-		take_info(link, "");
+		read_info(link, "");
 	else if (strncmp(reply->str, "NOAUTH", 6) == 0)
-		idem_redis_login_refused(link, reply->str);
+		idem_redis_login_fail(link, reply->str);
 	else
 		idem_connection_fail(&link->base, reply->str);
 }
 
 static void
-selected(struct command *command, const redisReply *reply)
+handle_select_reply(struct command *command, const redisReply *reply)
 {
 	struct link *link = CONTAINER_OF(command, struct link, select);
 	char why[WHY_MAX];
@@ -126,7 +126,7 @@ selected(struct command *command, const redisReply *reply)
 	if (reply == NULL || reply->type != REDIS_REPLY_ERROR)
 		return;
 	if (strncmp(reply->str, "NOAUTH", 6) == 0) {
-		idem_redis_login_refused(link, reply->str);
+		idem_redis_login_fail(link, reply->str);
 		return;
 	}
 	(void)snprintf(why, sizeof why, "the server rejected the URI's database %u: %s",
@@ -137,16 +137,17 @@ selected(struct command *command, const redisReply *reply)
 int
 idem_redis_greet(struct link *link)
 {
-	const struct idem_bytes info = idem_redis_word(link->skips_info ? "PING" : "INFO");
+	const struct idem_bytes info = idem_redis_make_word(link->skips_info ? "PING" : "INFO");
 	char database[DECIMAL_MAX + 1];
 	int rc = IDEM_OK;
 
-	link->select.replied = selected;
-	link->info.replied = told_of_itself;
+	link->select.replied = handle_select_reply;
+	link->info.replied = handle_info_reply;
 	idem_redis_decimal(link->shared->uri.database, database);
 	if (link->shared->uri.database != 0 && link->kind != LINK_FOR_SENTINEL)
-		rc = idem_redis_send(link, &link->select, 2,
-		                     (const struct idem_bytes[]){{"SELECT", 6}, idem_redis_word(database)});
+		rc = idem_redis_send(
+			link, &link->select, 2,
+			(const struct idem_bytes[]){{"SELECT", 6}, idem_redis_make_word(database)});
 	if (rc == IDEM_OK)
 		rc = idem_redis_send(link, &link->info, 1, &info);
 	return rc == IDEM_OK && link->kind == LINK_FOR_DATA ? idem_redis_probe(link) : rc;

@@ -5,19 +5,19 @@
 #include "../topology/topology.h"
 
 /* What INFO last said of a server's memory. */
-struct room {
+struct capacity {
 	bool surveyed; /* eviction is set */
 	enum idem_eviction eviction;
-	bool known;           /* used and limit are */
-	uint64_t used, limit; /* in bytes; limit 0: it has none */
-	bool has_evicted;     /* the next is set */
+	bool known;             /* used and limit are */
+	uint64_t used, limit;   /* in bytes; limit 0: it has none */
+	bool has_evicted_count; /* the next is set */
 	uint64_t evicted;
 };
 
 /* What INFO last said of who a server is.  A text that it did not show is empty. */
 struct identity {
-	char process[INFO_VALUE_MAX];                                 /* run_id */
-	char history[INFO_VALUE_MAX], former_history[INFO_VALUE_MAX]; /* the replication ids */
+	char run_id[INFO_VALUE_MAX];                          /* run_id */
+	char replid[INFO_VALUE_MAX], replid2[INFO_VALUE_MAX]; /* the replication ids */
 	uint64_t seen_ms;
 	bool is_unreplicated;   /* it keeps no backlog for replicas */
 	bool lacks_replicas;    /* this process was never seen with wait_replicas replicas */
@@ -40,7 +40,7 @@ struct witness {
 
 struct health {
 	struct node *node;
-	struct room room;
+	struct capacity capacity;
 	struct identity identity;
 	struct witness witnesses[WITNESSES];
 	struct command info, stats;
@@ -66,7 +66,7 @@ struct survey {
 void idem_redis_survey_open(struct survey *survey, struct topology *topology);
 bool idem_redis_survey_add_node(struct node *node);
 void idem_redis_survey_reset_node(struct node *node);
-void idem_redis_survey_node_up(struct node *node, struct link *link);
+void idem_redis_survey_handle_node_up(struct node *node, struct link *link);
 /* info: the answer to an INFO that was sent at asked_ms; empty if it was refused. */
 void idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms);
 void idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms);
@@ -74,23 +74,23 @@ void idem_redis_identity_read(struct node *node, const char *info, uint64_t aske
 bool idem_redis_is_successor(struct node *node, const char *info);
 
 /* The swap has succeeded: its cell may become a witness. */
-void idem_redis_witness_note(struct node *node, const struct call *call);
+void idem_redis_witness_add(struct node *node, const struct call *call);
 /* The swap was applied: the cell that it replaced is no witness any more. */
-void idem_redis_witness_forget(struct node *node, const struct idem_tag *tag);
+void idem_redis_witness_remove(struct node *node, const struct idem_tag *tag);
 bool idem_redis_has_witness(const struct node *node);
 /* Something has happened that can lose data.  when: a constant text, as in "after a flush". */
 void idem_redis_witnesses_doubt(struct node *node, const char *when);
 /* Asks for all of them, or for those in doubt. */
-void idem_redis_witnesses_ask(struct node *node, bool all);
+void idem_redis_witnesses_check(struct node *node, bool all);
 /* Ends a survey.  sees_flushes: the server counts them, so those that are gone were removed on purpose.
  * Otherwise it is a loss if all but the latest are gone at once. */
 void idem_redis_witnesses_conclude(struct node *node, bool sees_flushes);
 
-void idem_redis_room_read(struct node *node, const char *info);
+void idem_redis_capacity_read(struct node *node, const char *info);
 /* For evicting=refuse: was there room for new keys at the last survey?  room must be known. */
-bool idem_redis_has_room(const struct room *room);
+bool idem_redis_has_capacity(const struct capacity *capacity);
 /* That of the server that will be full first.  NULL: none has told yet, or none is there. */
-const struct room *idem_redis_fullest(struct topology *topology);
+const struct capacity *idem_redis_capacity_find_fullest(struct topology *topology);
 
 /* ---- recheck ---- */
 
@@ -107,7 +107,7 @@ struct recheck {
 };
 
 /* recheck() of the protocol. */
-void idem_redis_recheck(struct recheck *recheck, struct topology *topology);
-void idem_redis_recheck_greeted(struct link *link, const char *info);
+void idem_redis_recheck_start(struct recheck *recheck, struct topology *topology);
+void idem_redis_recheck_read_info(struct link *link, const char *info);
 
 #endif

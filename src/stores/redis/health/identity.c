@@ -7,8 +7,8 @@
 static bool
 may_be_related(const struct identity *a, const struct identity *b)
 {
-	return a->history[0] == '\0' || b->history[0] == '\0' || strcmp(a->history, b->history) == 0 ||
-	       strcmp(a->history, b->former_history) == 0 || strcmp(a->former_history, b->history) == 0;
+	return a->replid[0] == '\0' || b->replid[0] == '\0' || strcmp(a->replid, b->replid) == 0 ||
+	       strcmp(a->replid, b->replid2) == 0 || strcmp(a->replid2, b->replid) == 0;
 }
 
 /*
@@ -19,7 +19,7 @@ static bool
 may_be_successor(struct node *node, const struct identity *now)
 {
 	const struct identity *before = &node->health->identity;
-	bool was_promoted = now->former_history[strspn(now->former_history, "0")] != '\0';
+	bool was_promoted = now->replid2[strspn(now->replid2, "0")] != '\0';
 
 	return was_promoted &&
 	       (before->lacks_replicas || (before->is_unreplicated && idem_redis_has_witness(node)));
@@ -36,7 +36,7 @@ ran_side_by_side(const struct node *node, const char *info)
 }
 
 static void
-process_changed(struct node *node, const struct identity *now, const char *info)
+handle_new_run_id(struct node *node, const struct identity *now, const char *info)
 {
 	const struct identity *before = &node->health->identity;
 	struct server_store *core = &node->shared->core;
@@ -44,13 +44,13 @@ process_changed(struct node *node, const struct identity *now, const char *info)
 	bool related = may_be_related(before, now) || may_be_successor(node, now);
 	char evidence[WHY_MAX];
 
-	node->health->room.has_evicted = false; /* each process has its own count */
+	node->health->capacity.has_evicted_count = false; /* each process has its own count */
 	if (!related && ran_side_by_side(node, info)) {
 		(void)snprintf(
 			evidence, sizeof evidence,
 			"its run_id was %.8s and is now %.8s, and it was not a replica of the previous "
 			"server: point all gateways to one server",
-			before->process, now->process);
+			before->run_id, now->run_id);
 		idem_server_store_server_changed(core, server, evidence);
 	} else if (!idem_redis_has_witness(node) && now->emptied) {
 		idem_server_store_data_lost(core, server, "it was restarted or replaced, and is empty");
@@ -65,9 +65,9 @@ process_changed(struct node *node, const struct identity *now, const char *info)
 static void
 read_ids(const char *info, struct identity *identity)
 {
-	(void)idem_redis_info_text(info, "run_id", identity->process);
-	(void)idem_redis_info_text(info, "master_replid", identity->history);
-	(void)idem_redis_info_text(info, "master_replid2", identity->former_history);
+	(void)idem_redis_info_text(info, "run_id", identity->run_id);
+	(void)idem_redis_info_text(info, "master_replid", identity->replid);
+	(void)idem_redis_info_text(info, "master_replid2", identity->replid2);
 }
 
 bool
@@ -77,7 +77,7 @@ idem_redis_is_successor(struct node *node, const char *info)
 	struct identity now = {0};
 
 	read_ids(info, &now);
-	return now.history[0] != '\0' && before->history[0] != '\0' &&
+	return now.replid[0] != '\0' && before->replid[0] != '\0' &&
 	       (may_be_related(before, &now) || may_be_successor(node, &now));
 }
 
@@ -93,14 +93,14 @@ idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 	now.is_unreplicated = idem_redis_info_is(info, "repl_backlog_active", "0");
 	now.lacks_replicas = idem_redis_info_number(info, "connected_slaves", &replicas) &&
 	                     replicas < node->shared->uri.wait_replicas &&
-	                     (before->lacks_replicas || strcmp(now.process, before->process) != 0);
+	                     (before->lacks_replicas || strcmp(now.run_id, before->run_id) != 0);
 	(void)snprintf(database, sizeof database, "db%u", node->shared->uri.database);
 	now.has_keys = idem_redis_info_field(info, database) != NULL;
 	now.emptied = before->has_keys && !now.has_keys && strstr(info, "# Keyspace") != NULL &&
 	              !idem_redis_info_is(info, "role", "slave");
-	if (before->process[0] != '\0' && strcmp(now.process, before->process) != 0 && now.process[0] != '\0')
-		process_changed(node, &now, info);
-	else if (strcmp(now.history, before->history) != 0)
+	if (before->run_id[0] != '\0' && strcmp(now.run_id, before->run_id) != 0 && now.run_id[0] != '\0')
+		handle_new_run_id(node, &now, info);
+	else if (strcmp(now.replid, before->replid) != 0)
 		idem_redis_witnesses_doubt(node, "after a change of its replication history");
 	node->health->identity = now;
 }

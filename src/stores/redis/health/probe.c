@@ -32,7 +32,7 @@ report_unchecked(struct link *link, const redisReply *reply)
 }
 
 static void
-claim_ran(struct command *command, const redisReply *reply)
+handle_claim_reply(struct command *command, const redisReply *reply)
 {
 	struct link *link = CONTAINER_OF(command, struct link, probe[0]);
 
@@ -40,7 +40,7 @@ claim_ran(struct command *command, const redisReply *reply)
 		return;
 	link->takes_claims = has_run(reply);
 	if (is_error(reply, "NOAUTH"))
-		idem_redis_login_refused(link, reply->str);
+		idem_redis_login_fail(link, reply->str);
 	else if (is_error(reply, "ERR") || is_error(reply, "NOPERM"))
 		report_unchecked(link, reply);
 	/* INFO may lack the time. */
@@ -53,7 +53,7 @@ claim_ran(struct command *command, const redisReply *reply)
 
 /* Errors of other kinds, such as NOREPLICAS, are about the server's state and not about the script. */
 static void
-record_ran(struct command *command, const redisReply *reply)
+handle_record_reply(struct command *command, const redisReply *reply)
 {
 	struct link *link = CONTAINER_OF(command, struct link, probe[1]);
 	char why[WHY_MAX];
@@ -70,7 +70,7 @@ record_ran(struct command *command, const redisReply *reply)
 
 /* Without SET no claim succeeds, and the first one says why. */
 static void
-rights_told(struct command *command, const redisReply *reply)
+handle_rights_reply(struct command *command, const redisReply *reply)
 {
 	struct link *link = CONTAINER_OF(command, struct link, probe[2]);
 	const char *prefix = link->shared->uri.prefix;
@@ -94,25 +94,26 @@ rights_told(struct command *command, const redisReply *reply)
 		            "%s: replays need PTTL, and releases DEL: grant the user%s", link->base.server,
 		            reply->str);
 	}
-	idem_redis_link_up(link);
+	idem_redis_link_mark_up(link);
 }
 
 /* Some proxies want a key with every script.  In a cluster it would belong to another node. */
 static int
-run(struct link *link, size_t number, void (*replied)(struct command *, const redisReply *),
-    const char *script)
+send_script(struct link *link, size_t number, void (*replied)(struct command *, const redisReply *),
+            const char *script)
 {
-	static const struct idem_id nobody;
+	static const struct idem_id zero_id;
 	char name[NAME_MAX_LEN + 1];
-	const struct idem_bytes key = {name, idem_redis_cell_name(link->shared->uri.prefix, &nobody, name)};
+	const struct idem_bytes key = {name, idem_redis_cell_name(link->shared->uri.prefix, &zero_id, name)};
 	bool has_key = link->shared->uri.plan != PLAN_CLUSTER;
-	struct idem_bytes words[8] = {{"EVAL", 4}, idem_redis_word(script), {has_key ? "1" : "0", 1}, key};
+	struct idem_bytes words[8] = {
+		{"EVAL", 4}, idem_redis_make_word(script), {has_key ? "1" : "0", 1}, key};
 	size_t count = has_key ? 4 : 3;
 
 	words[count++] = key; /* the step's serial */
-	words[count++] = idem_redis_word("");
-	words[count++] = idem_redis_word("");
-	words[count++] = idem_redis_word("1"); /* its deadline */
+	words[count++] = idem_redis_make_word("");
+	words[count++] = idem_redis_make_word("");
+	words[count++] = idem_redis_make_word("1"); /* its deadline */
 	link->probe[number].replied = replied;
 	return idem_redis_send(link, &link->probe[number], count, words);
 }
@@ -120,9 +121,9 @@ run(struct link *link, size_t number, void (*replied)(struct command *, const re
 int
 idem_redis_probe(struct link *link)
 {
-	int rc = run(link, 0, claim_ran, link->shared->scripts[SCRIPT_NEW].text);
+	int rc = send_script(link, 0, handle_claim_reply, link->shared->scripts[SCRIPT_NEW].text);
 
 	if (rc == IDEM_OK)
-		rc = run(link, 1, record_ran, link->shared->scripts[SCRIPT_KNOWN].text);
-	return rc == IDEM_OK ? run(link, 2, rights_told, idem_redis_rights_script) : rc;
+		rc = send_script(link, 1, handle_record_reply, link->shared->scripts[SCRIPT_KNOWN].text);
+	return rc == IDEM_OK ? send_script(link, 2, handle_rights_reply, idem_redis_rights_script) : rc;
 }

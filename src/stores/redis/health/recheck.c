@@ -29,7 +29,7 @@ finish(struct recheck *recheck)
 
 /* The open connection whose turn it is.  NULL: it has ended or is newer than the check. */
 static struct link *
-open_link(struct recheck *recheck)
+get_compared_link(struct recheck *recheck)
 {
 	struct link *link = &recheck->node->links[recheck->at];
 
@@ -44,7 +44,7 @@ static void
 conclude(struct recheck *recheck, enum finding finding)
 {
 	struct topology *topology = recheck->link.base.user_data;
-	struct link *link = open_link(recheck);
+	struct link *link = get_compared_link(recheck);
 
 	if (finding != FOUND_NOTHING && link != NULL) {
 		if (finding == FOUND_ANOTHER)
@@ -61,8 +61,9 @@ conclude(struct recheck *recheck, enum finding finding)
 static void
 send_command(struct recheck *recheck, struct command *command, struct link *link)
 {
-	const struct idem_bytes key = idem_redis_word(recheck->key);
-	const struct idem_bytes set[] = {{"SET", 3}, key, {"1", 1}, {"PX", 2}, idem_redis_word(KEY_LIFE_MS)};
+	const struct idem_bytes key = idem_redis_make_word(recheck->key);
+	const struct idem_bytes set[] = {
+		{"SET", 3}, key, {"1", 1}, {"PX", 2}, idem_redis_make_word(KEY_LIFE_MS)};
 	const struct idem_bytes del[] = {{"DEL", 3}, key};
 	bool is_set = command == &recheck->set;
 
@@ -74,7 +75,7 @@ send_command(struct recheck *recheck, struct command *command, struct link *link
 
 /* False: there is nothing to read, because the check or the open connection has ended. */
 static bool
-take_reply(struct recheck *recheck, const redisReply *reply, bool on_new_link)
+accept_reply(struct recheck *recheck, const redisReply *reply, bool on_new_link)
 {
 	recheck->awaits_reply = false;
 	if (recheck->link.base.state != CONNECTION_UP)
@@ -85,11 +86,11 @@ take_reply(struct recheck *recheck, const redisReply *reply, bool on_new_link)
 }
 
 static void
-deleted(struct command *command, const redisReply *reply)
+handle_del_reply(struct command *command, const redisReply *reply)
 {
 	struct recheck *recheck = CONTAINER_OF(command, struct recheck, del);
 
-	if (!take_reply(recheck, reply, !recheck->is_reversed))
+	if (!accept_reply(recheck, reply, !recheck->is_reversed))
 		return;
 	if (reply->type != REDIS_REPLY_ERROR)
 		conclude(recheck, reply->type == REDIS_REPLY_INTEGER && reply->integer == 0 ? FOUND_ANOTHER
@@ -102,21 +103,21 @@ deleted(struct command *command, const redisReply *reply)
 
 /* A server that is full refuses the SET, but not the DEL.  A replica refuses both. */
 static void
-written(struct command *command, const redisReply *reply)
+handle_set_reply(struct command *command, const redisReply *reply)
 {
 	struct recheck *recheck = CONTAINER_OF(command, struct recheck, set);
 	struct link *link;
 
-	if (!take_reply(recheck, reply, recheck->is_reversed))
+	if (!accept_reply(recheck, reply, recheck->is_reversed))
 		return;
-	link = open_link(recheck);
+	link = get_compared_link(recheck);
 	if (link == NULL) {
 		conclude(recheck, FOUND_NOTHING);
 	} else if (reply->type != REDIS_REPLY_ERROR) {
 		send_command(recheck, &recheck->del, recheck->is_reversed ? link : &recheck->link);
 	} else if (recheck->is_reversed) {
 		idem_connection_fail(&recheck->link.base, reply->str);
-	} else if (recheck->link.process[0] != '\0' && link->process[0] != '\0') {
+	} else if (recheck->link.run_id[0] != '\0' && link->run_id[0] != '\0') {
 		conclude(recheck, recheck->is_successor ? FOUND_FAILOVER : FOUND_ANOTHER);
 	} else {
 		recheck->is_reversed = true;
@@ -130,8 +131,8 @@ write_key(struct recheck *recheck, struct link *link)
 	(void)snprintf(recheck->key, sizeof recheck->key, "%scheck:%016" PRIx64, link->shared->uri.prefix,
 	               idem_server_store_random());
 	recheck->is_reversed = false;
-	recheck->set.replied = written;
-	recheck->del.replied = deleted;
+	recheck->set.replied = handle_set_reply;
+	recheck->del.replied = handle_del_reply;
 	send_command(recheck, &recheck->set, link);
 }
 
@@ -139,10 +140,10 @@ static void
 compare_next(struct recheck *recheck)
 {
 	for (; recheck->node != NULL && recheck->at < recheck->link.shared->uri.connections; recheck->at++) {
-		struct link *link = open_link(recheck);
+		struct link *link = get_compared_link(recheck);
 
 		if (link != NULL &&
-		    (link->process[0] == '\0' || strcmp(link->process, recheck->link.process) != 0)) {
+		    (link->run_id[0] == '\0' || strcmp(link->run_id, recheck->link.run_id) != 0)) {
 			write_key(recheck, link);
 			return;
 		}
@@ -153,7 +154,7 @@ compare_next(struct recheck *recheck)
 /* ---- the new connection ---- */
 
 void
-idem_redis_recheck_greeted(struct link *link, const char *info)
+idem_redis_recheck_read_info(struct link *link, const char *info)
 {
 	struct topology *topology = link->base.user_data;
 	struct recheck *recheck = CONTAINER_OF(link, struct recheck, link);
@@ -164,51 +165,51 @@ idem_redis_recheck_greeted(struct link *link, const char *info)
 }
 
 static void
-mapped(struct command *command, const redisReply *reply)
+handle_map_reply(struct command *command, const redisReply *reply)
 {
 	struct recheck *recheck = CONTAINER_OF(command, struct recheck, slots);
 
 	if (reply == NULL)
 		return;
-	idem_redis_cluster_offer(recheck->link.base.user_data, reply, &recheck->link);
+	idem_redis_cluster_offer_map(recheck->link.base.user_data, reply, &recheck->link);
 	compare_next(recheck);
 }
 
 static void
-is_up(struct connection *connection)
+handle_up(struct connection *connection)
 {
 	static const struct idem_bytes words[] = {{"CLUSTER", 7}, {"SLOTS", 5}};
 	struct recheck *recheck = CONTAINER_OF(connection, struct recheck, link.base);
 
-	recheck->slots.replied = mapped;
+	recheck->slots.replied = handle_map_reply;
 	if (recheck->link.shared->uri.plan != PLAN_CLUSTER)
 		compare_next(recheck);
 	else if (idem_redis_send(&recheck->link, &recheck->slots, 2, words) != IDEM_OK)
 		idem_connection_fail(connection, "out of memory");
 }
 
-static const struct connection_user recheck_user = {.trouble = TROUBLE_RECHECK, .up = is_up};
+static const struct connection_user recheck_user = {.trouble = TROUBLE_RECHECK, .up = handle_up};
 
 /* NULL: no connection is up, so the next one will be checked by its greeting. */
 static const struct link *
-any_link(struct topology *topology)
+find_any_link(struct topology *topology)
 {
 	const struct link *link = NULL;
-	bool hope;
+	bool may_wait;
 
 	for (struct node *node = topology->nodes; node != NULL && link == NULL; node = node->next)
-		link = idem_redis_node_link(node, &hope);
+		link = idem_redis_node_pick_link(node, &may_wait);
 	return link;
 }
 
 void
-idem_redis_recheck(struct recheck *recheck, struct topology *topology)
+idem_redis_recheck_start(struct recheck *recheck, struct topology *topology)
 {
 	struct server_store *core = &topology->shared->core;
 	const struct redis_uri *uri = &topology->shared->uri;
-	const struct link *used = any_link(topology);
+	const struct link *used = find_any_link(topology);
 
-	idem_redis_sentinel_renew(topology);
+	idem_redis_sentinel_reconnect(topology);
 	if (used == NULL || recheck->awaits_reply) {
 		idem_server_store_rechecked(core, NULL);
 		return;
@@ -216,8 +217,7 @@ idem_redis_recheck(struct recheck *recheck, struct topology *topology)
 	if (core->recheck.failures > 0)
 		recheck->address = (recheck->address + 1) % uri->count;
 	idem_redis_link_init(&recheck->link, topology->shared, LINK_FOR_RECHECK, &recheck_user, topology);
-	recheck->link.skips_info =
-		used->process[0] == '\0'; /* providers raise an alarm for denied commands */
+	recheck->link.skips_info = used->run_id[0] == '\0'; /* providers raise an alarm for denied commands */
 	idem_redis_link_open(&recheck->link,
 	                     uri->plan == PLAN_CLUSTER ? &uri->addresses[recheck->address] : &used->address);
 }

@@ -15,15 +15,15 @@ idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms)
 	/* Each connection to the name in a cluster's URI may reach another node, so nothing is compared. */
 	if (node->shared->uri.plan == PLAN_CLUSTER && !node->wanted) {
 		health->identity = (struct identity){0};
-		health->room.has_evicted = false;
+		health->capacity.has_evicted_count = false;
 	}
 	health->without_info = info[0] == '\0' ? SURVEYS_WITHOUT_INFO : 0;
 	idem_redis_identity_read(node, info, asked_ms);
-	idem_redis_room_read(node, info);
+	idem_redis_capacity_read(node, info);
 }
 
 static const char *
-text_of(const redisReply *reply)
+get_text(const redisReply *reply)
 {
 	return reply->type == REDIS_REPLY_STRING ? reply->str : "";
 }
@@ -36,13 +36,13 @@ is_answer(const redisReply *reply)
 }
 
 static void
-got_info(struct command *command, const redisReply *reply)
+handle_info_reply(struct command *command, const redisReply *reply)
 {
 	struct health *health = CONTAINER_OF(command, struct health, info);
 
 	health->pending--;
 	if (is_answer(reply))
-		idem_redis_survey_read(health->node, text_of(reply), command->since_ms);
+		idem_redis_survey_read(health->node, get_text(reply), command->since_ms);
 }
 
 /* How often the server has run a command that empties a database. */
@@ -60,7 +60,7 @@ count_flushes(const char *stats)
 }
 
 static void
-got_stats(struct command *command, const redisReply *reply)
+handle_stats_reply(struct command *command, const redisReply *reply)
 {
 	struct health *health = CONTAINER_OF(command, struct health, stats);
 	struct node *node = health->node;
@@ -69,27 +69,27 @@ got_stats(struct command *command, const redisReply *reply)
 	health->pending--;
 	if (!is_answer(reply))
 		return;
-	flushes = count_flushes(text_of(reply));
+	flushes = count_flushes(get_text(reply));
 	if (health->has_flushes && flushes != health->flushes) {
 		if (health->identity.emptied && !idem_redis_has_witness(node))
 			idem_server_store_data_lost(&node->shared->core, node->links[0].base.server,
 			                            "its database was flushed");
 		idem_redis_witnesses_doubt(node, "after a flush");
-		idem_redis_witnesses_ask(node, false);
+		idem_redis_witnesses_check(node, false);
 	}
 	health->flushes = flushes;
 	health->has_flushes = true;
-	idem_redis_witnesses_conclude(node, strstr(text_of(reply), "cmdstat_") != NULL);
+	idem_redis_witnesses_conclude(node, strstr(get_text(reply), "cmdstat_") != NULL);
 }
 
 /* If memory is short, the next survey will do. */
 static void
-ask(struct health *health, struct link *link, bool with_info)
+send_queries(struct health *health, struct link *link, bool with_info)
 {
 	static const struct idem_bytes words[] = {{"INFO", 4}, {"commandstats", 12}};
 
-	health->info.replied = got_info;
-	health->stats.replied = got_stats;
+	health->info.replied = handle_info_reply;
+	health->stats.replied = handle_stats_reply;
 	if (with_info)
 		health->pending += idem_redis_send(link, &health->info, 1, words) == IDEM_OK;
 	health->pending += idem_redis_send(link, &health->stats, 2, words) == IDEM_OK;
@@ -97,22 +97,22 @@ ask(struct health *health, struct link *link, bool with_info)
 
 /* The witnesses come first, so that INFO shows the cause if one of them is gone. */
 static void
-ask_all(struct idem_timer *timer)
+survey_all(struct idem_timer *timer)
 {
 	struct topology *topology = CONTAINER_OF(timer, struct survey, timer)->topology;
-	bool hope;
+	bool may_wait;
 
 	for (struct node *node = topology->nodes; node != NULL; node = node->next) {
 		struct health *health = node->health;
-		struct link *link = idem_redis_node_link(node, &hope);
+		struct link *link = idem_redis_node_pick_link(node, &may_wait);
 
 		if (health->without_info > 0) {
 			health->without_info--;
 			idem_redis_witnesses_conclude(node, false); /* of the survey before */
 		}
-		idem_redis_witnesses_ask(node, link != NULL);
+		idem_redis_witnesses_check(node, link != NULL);
 		if (link != NULL && health->pending == 0 && health->without_info == 0)
-			ask(health, link, true);
+			send_queries(health, link, true);
 	}
 	idem_server_store_arm(&topology->shared->core, timer, SURVEY_MS);
 }
@@ -137,25 +137,25 @@ idem_redis_survey_reset_node(struct node *node)
 	 */
 	if (node->shared->uri.plan == PLAN_CLUSTER) {
 		health->identity = (struct identity){0};
-		health->room = (struct room){0};
+		health->capacity = (struct capacity){0};
 	}
 }
 
 void
-idem_redis_survey_node_up(struct node *node, struct link *link)
+idem_redis_survey_handle_node_up(struct node *node, struct link *link)
 {
 	struct health *health = node->health;
 
 	for (struct node *other = node->topology->nodes; other != NULL; other = other->next)
-		idem_redis_witnesses_ask(other, false);
+		idem_redis_witnesses_check(other, false);
 	if (!health->has_flushes && health->pending == 0 && health->without_info == 0)
-		ask(health, link, false);
+		send_queries(health, link, false);
 }
 
 void
 idem_redis_survey_open(struct survey *survey, struct topology *topology)
 {
 	survey->topology = topology;
-	survey->timer.fire = ask_all;
+	survey->timer.fire = survey_all;
 	idem_server_store_arm(&topology->shared->core, &survey->timer, SURVEY_MS);
 }

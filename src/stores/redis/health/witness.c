@@ -43,7 +43,7 @@ is_replaceable(const struct node *node, size_t i)
 
 /* A refusal is no witness, because a corrected request may replace it. */
 void
-idem_redis_witness_note(struct node *node, const struct call *call)
+idem_redis_witness_add(struct node *node, const struct call *call)
 {
 	const struct idem_io *io = call->io;
 	const struct idem_cell *cell = io->applied ? &io->write : &io->seen;
@@ -69,7 +69,7 @@ idem_redis_witness_note(struct node *node, const struct call *call)
 }
 
 void
-idem_redis_witness_forget(struct node *node, const struct idem_tag *tag)
+idem_redis_witness_remove(struct node *node, const struct idem_tag *tag)
 {
 	for (size_t i = 0; i < WITNESSES; i++)
 		if (memcmp(&node->health->witnesses[i].tag, tag, sizeof *tag) == 0)
@@ -118,7 +118,7 @@ idem_redis_witnesses_conclude(struct node *node, bool sees_flushes)
 
 /* A cell with another tag is of a second execution.  An error, such as MOVED, is left to the next survey. */
 static void
-answered(struct command *command, const redisReply *reply)
+handle_tag_reply(struct command *command, const redisReply *reply)
 {
 	struct witness *witness = CONTAINER_OF(command, struct witness, command);
 	char tag[TAG_TEXT_LEN];
@@ -140,31 +140,31 @@ answered(struct command *command, const redisReply *reply)
 /* In a cluster, another node may have the key by now.  Once it was seen there, it makes room for a new
  * witness. */
 static void
-ask(struct topology *topology, struct witness *witness)
+check_witness(struct topology *topology, struct witness *witness)
 {
 	char name[NAME_MAX_LEN + 1];
 	size_t len = idem_redis_cell_name(topology->shared->uri.prefix, &witness->id, name);
 	const struct idem_bytes words[] = {{"GETRANGE", 8}, {name, len}, {"7", 1}, {"38", 2}}; /* the tag */
-	bool hope;
-	struct node *node = idem_redis_route(topology, name, len, &hope);
-	struct link *link = node != NULL ? idem_redis_node_link(node, &hope) : NULL;
+	bool may_wait;
+	struct node *node = idem_redis_route_key(topology, name, len, &may_wait);
+	struct link *link = node != NULL ? idem_redis_node_pick_link(node, &may_wait) : NULL;
 
 	if (node != NULL && node != witness->node && witness->doubt == NULL) {
 		witness->until_ms = 0;
 		return;
 	}
-	witness->command.replied = answered;
+	witness->command.replied = handle_tag_reply;
 	witness->asked_in_doubt = witness->doubt != NULL;
 	witness->asked = link != NULL && idem_redis_send(link, &witness->command, 4, words) == IDEM_OK;
 }
 
 void
-idem_redis_witnesses_ask(struct node *node, bool all)
+idem_redis_witnesses_check(struct node *node, bool all)
 {
 	for (size_t i = 0; i < WITNESSES; i++) {
 		struct witness *witness = &node->health->witnesses[i];
 
 		if (is_valid(node, witness) && !witness->asked && (all || witness->doubt != NULL))
-			ask(node->topology, witness);
+			check_witness(node->topology, witness);
 	}
 }

@@ -16,7 +16,7 @@ static void connect_next(struct link *link);
 /* ---- connecting ---- */
 
 static void
-next_or_fail(struct link *link, const char *why)
+try_next_address(struct link *link, const char *why)
 {
 	if (link->next == NULL) {
 		idem_connection_fail(&link->base, why);
@@ -28,7 +28,7 @@ next_or_fail(struct link *link, const char *why)
 }
 
 static void
-shake_hands(struct link *link)
+continue_handshake(struct link *link)
 {
 	char why[WHY_MAX];
 	int rc = idem_redis_stream_handshake(&link->stream, why, sizeof why);
@@ -39,7 +39,7 @@ shake_hands(struct link *link)
 	else if (rc == STREAM_WANTS_WRITE)
 		fine = idem_connection_want(&link->base, IDEM_WRITABLE);
 	else if (rc < 0)
-		idem_redis_wire_ended(link, rc, why);
+		idem_redis_wire_fail(link, rc, why);
 	else
 		idem_redis_log_in(link);
 	if (!fine)
@@ -47,19 +47,19 @@ shake_hands(struct link *link)
 }
 
 static void
-connected(struct link *link)
+finish_connect(struct link *link)
 {
 	int error = 0;
 	socklen_t len = sizeof error;
 
 	if (link->stream.tls != NULL) {
-		shake_hands(link);
+		continue_handshake(link);
 		return;
 	}
 	if (getsockopt(link->stream.fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0)
 		error = errno;
 	if (error != 0) {
-		next_or_fail(link, strerror(error));
+		try_next_address(link, strerror(error));
 		return;
 	}
 	if (link->shared->tls.context == NULL) {
@@ -70,7 +70,7 @@ connected(struct link *link)
 	if (idem_redis_stream_secure(&link->stream, &link->shared->tls, link->address.host) != IDEM_OK)
 		idem_connection_fail(&link->base, "out of memory");
 	else
-		shake_hands(link);
+		continue_handshake(link);
 }
 
 static int
@@ -119,7 +119,7 @@ connect_path(struct link *link)
 }
 
 static void
-resolved(void *data, struct addrinfo *found, const char *error)
+handle_resolved(void *data, struct addrinfo *found, const char *error)
 {
 	struct link *link = data;
 	char why[WHY_MAX];
@@ -145,7 +145,7 @@ dial(struct connection *connection)
 		return;
 	}
 	link->resolution = idem_resolve(link->shared->core.options.loop, link->address.host,
-	                                link->address.port, AI_ADDRCONFIG, resolved, link, &found);
+	                                link->address.port, AI_ADDRCONFIG, handle_resolved, link, &found);
 	if (link->resolution != NULL)
 		return;
 	link->found = link->next = found;
@@ -158,27 +158,27 @@ dial(struct connection *connection)
 /* ---- for the server store ---- */
 
 static void
-is_ready(struct connection *connection, unsigned readiness)
+handle_ready(struct connection *connection, unsigned readiness)
 {
 	if (connection->state == CONNECTION_DIALING)
-		connected((struct link *)connection);
+		finish_connect((struct link *)connection);
 	else
-		idem_redis_wire_ready((struct link *)connection, readiness);
+		idem_redis_wire_handle_ready((struct link *)connection, readiness);
 }
 
 static void
-time_is_over(struct connection *connection)
+handle_timeout(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 
 	if (link->reading != NULL)
 		idem_connection_fail(connection, "the password file was not read in time");
 	else if (connection->state != CONNECTION_DIALING)
-		idem_redis_wire_time_is_over(link);
+		idem_redis_wire_handle_timeout(link);
 	else if (link->resolution != NULL)
 		idem_connection_fail(connection, "its name was not resolved in time");
 	else if (link->stream.tls == NULL)
-		next_or_fail(link, "no connection in time");
+		try_next_address(link, "no connection in time");
 	else
 		idem_connection_fail(connection, "no TLS in time");
 }
@@ -209,8 +209,11 @@ is_busy(const struct connection *connection)
 	return link->pending > 0;
 }
 
-static const struct connection_ops ops = {
-	.dial = dial, .ready = is_ready, .time_is_over = time_is_over, .drop = drop, .is_busy = is_busy};
+static const struct connection_ops ops = {.dial = dial,
+                                          .ready = handle_ready,
+                                          .time_is_over = handle_timeout,
+                                          .drop = drop,
+                                          .is_busy = is_busy};
 
 void
 idem_redis_link_init(struct link *link, struct redis_shared *shared, enum link_kind kind,
@@ -221,7 +224,7 @@ idem_redis_link_init(struct link *link, struct redis_shared *shared, enum link_k
 }
 
 void
-idem_redis_link_up(struct link *link)
+idem_redis_link_mark_up(struct link *link)
 {
 	if (link->address.port != 0)
 		idem_connection_follow(&link->base, link->address.host);
@@ -230,7 +233,7 @@ idem_redis_link_up(struct link *link)
 }
 
 void
-idem_redis_link_aim(struct link *link, const struct address *address)
+idem_redis_link_set_address(struct link *link, const struct address *address)
 {
 	link->address = *address;
 	idem_redis_address_text(address, link->base.server, sizeof link->base.server);
@@ -239,6 +242,6 @@ idem_redis_link_aim(struct link *link, const struct address *address)
 void
 idem_redis_link_open(struct link *link, const struct address *address)
 {
-	idem_redis_link_aim(link, address);
+	idem_redis_link_set_address(link, address);
 	idem_connection_open(&link->base);
 }

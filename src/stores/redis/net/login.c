@@ -5,7 +5,7 @@
 #include "net.h"
 
 static const struct login *
-login_of(const struct link *link)
+get_login(const struct link *link)
 {
 	return link->kind == LINK_FOR_SENTINEL ? &link->shared->uri.sentinel_login : &link->shared->uri.login;
 }
@@ -14,7 +14,7 @@ login_of(const struct link *link)
 
 /* The server's words are not repeated: where it knows no AUTH, they quote the password. */
 static const char *
-why_refused(const struct link *link, const char *error)
+explain_refusal(const struct link *link, const char *error)
 {
 	bool is_sentinel = link->kind == LINK_FOR_SENTINEL;
 
@@ -22,7 +22,7 @@ why_refused(const struct link *link, const char *error)
 		return is_sentinel ? "the server requires a password: add sentinel_password=PASSWORD to the "
 		                     "URI"
 		                   : "the server requires a password: add USER:PASSWORD@ to the URI";
-	if (strncmp(error, "WRONGPASS", 9) == 0 && login_of(link)->password_file != NULL)
+	if (strncmp(error, "WRONGPASS", 9) == 0 && get_login(link)->password_file != NULL)
 		return is_sentinel ? NOT_TAKEN "sentinel_password_file and sentinel_user"
 		                   : NOT_TAKEN "password_file and the user in the URI";
 	if (strncmp(error, "WRONGPASS", 9) == 0)
@@ -34,42 +34,42 @@ why_refused(const struct link *link, const char *error)
 
 /* A link that takes turns among the URI's addresses backs off only after a round of refusals. */
 void
-idem_redis_login_refused(struct link *link, const char *error)
+idem_redis_login_fail(struct link *link, const char *error)
 {
 	bool takes_turns = link->kind == LINK_FOR_SENTINEL || link->kind == LINK_FOR_SEED;
 
 	if (takes_turns && ++link->refusals % link->shared->uri.count != 0)
-		idem_connection_fail(&link->base, why_refused(link, error));
+		idem_connection_fail(&link->base, explain_refusal(link, error));
 	else
-		idem_connection_refused(&link->base, why_refused(link, error));
+		idem_connection_refused(&link->base, explain_refusal(link, error));
 }
 
 static void
-authenticated(struct command *command, const redisReply *reply)
+handle_auth_reply(struct command *command, const redisReply *reply)
 {
-	static const char no_room[] = "ERR max number of clients reached";
+	static const char too_many_clients[] = "ERR max number of clients reached";
 	struct link *link = CONTAINER_OF(command, struct link, auth);
 
 	if (reply == NULL || reply->type != REDIS_REPLY_ERROR)
 		return;
-	if (strncmp(reply->str, no_room, sizeof no_room - 1) == 0)
-		idem_connection_fail(&link->base, no_room);
+	if (strncmp(reply->str, too_many_clients, sizeof too_many_clients - 1) == 0)
+		idem_connection_fail(&link->base, too_many_clients);
 	else
-		idem_redis_login_refused(link, reply->str);
+		idem_redis_login_fail(link, reply->str);
 }
 
 static void
-log_in(struct link *link, const char *password)
+send_login(struct link *link, const char *password)
 {
-	const char *user = login_of(link)->user;
+	const char *user = get_login(link)->user;
 	struct idem_bytes words[3] = {{"AUTH", 4}};
 	size_t count = 1;
 
 	if (user != NULL)
-		words[count++] = idem_redis_word(user);
+		words[count++] = idem_redis_make_word(user);
 	if (password != NULL)
-		words[count++] = idem_redis_word(password);
-	link->auth.replied = authenticated;
+		words[count++] = idem_redis_make_word(password);
+	link->auth.replied = handle_auth_reply;
 	if ((password != NULL && idem_redis_send(link, &link->auth, count, words) != IDEM_OK) ||
 	    link->shared->greet(link) != IDEM_OK)
 		idem_connection_fail(&link->base, "out of memory");
@@ -86,7 +86,7 @@ struct reading {
 };
 
 static void
-work(void *data)
+read_file(void *data)
 {
 	struct reading *reading = data;
 
@@ -95,29 +95,29 @@ work(void *data)
 }
 
 static void
-discard(void *data)
+free_reading(void *data)
 {
 	explicit_bzero(data, sizeof(struct reading));
 	free(data);
 }
 
 static void
-done(void *data)
+finish_reading(void *data)
 {
 	struct reading *reading = data;
 
 	reading->link->reading = NULL;
 	if (reading->status == IDEM_OK)
-		log_in(reading->link, reading->password);
+		send_login(reading->link, reading->password);
 	else
 		idem_connection_fail(&reading->link->base, reading->why);
-	discard(reading);
+	free_reading(reading);
 }
 
 static bool
-read_password(struct link *link, const struct login *login)
+start_reading(struct link *link, const struct login *login)
 {
-	static const struct idem_offload_ops ops = {work, done, discard};
+	static const struct idem_offload_ops ops = {read_file, finish_reading, free_reading};
 	size_t size = strlen(login->password_file) + 1;
 	struct reading *reading = calloc(1, sizeof *reading + size);
 
@@ -137,14 +137,14 @@ read_password(struct link *link, const struct login *login)
 void
 idem_redis_log_in(struct link *link)
 {
-	const struct login *login = login_of(link);
+	const struct login *login = get_login(link);
 
 	link->base.state = CONNECTION_GREETING;
 	idem_connection_arm(&link->base, link->shared->core.options.timeout_ms);
-	if (!idem_redis_wire_open(link) || (login->password_file != NULL && !read_password(link, login)))
+	if (!idem_redis_wire_open(link) || (login->password_file != NULL && !start_reading(link, login)))
 		idem_connection_fail(&link->base, "out of memory");
 	else if (login->password_file == NULL)
-		log_in(link, login->password);
+		send_login(link, login->password);
 }
 
 int

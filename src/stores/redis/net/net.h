@@ -90,7 +90,7 @@ struct link {
 	size_t pending;
 	struct swap *unwaited; /* sent, and no WAIT behind them yet */
 	struct swap *leaders[LEADERS];
-	uint64_t heard_ms;
+	uint64_t received_ms;
 	bool listens; /* what comes is no reply any more */
 	bool clock_known;
 	int64_t clock_ms;              /* the server's, less the loop's */
@@ -98,7 +98,7 @@ struct link {
 	unsigned refusals;             /* of its logins */
 	bool is_replica, takes_claims; /* as the greeting and the probe found */
 	bool skips_info;               /* it greets with PING instead */
-	char process[INFO_VALUE_MAX];  /* the run_id in its greeting, or empty */
+	char run_id[INFO_VALUE_MAX];   /* the run_id in its greeting, or empty */
 	struct command auth, select, info, probe[3];
 };
 
@@ -115,15 +115,15 @@ struct redis_shared {
 void idem_redis_link_init(struct link *link, struct redis_shared *shared, enum link_kind kind,
                           const struct connection_user *user, void *user_data);
 /* The greeting has ended well. */
-void idem_redis_link_up(struct link *link);
+void idem_redis_link_mark_up(struct link *link);
 /* Sets the address of the next attempt. */
-void idem_redis_link_aim(struct link *link, const struct address *address);
+void idem_redis_link_set_address(struct link *link, const struct address *address);
 void idem_redis_link_open(struct link *link, const struct address *address);
 
 /* ---- wire ---- */
 
 static inline struct idem_bytes
-idem_redis_word(const char *text)
+idem_redis_make_word(const char *text)
 {
 	return (struct idem_bytes){text, strlen(text)};
 }
@@ -132,10 +132,10 @@ idem_redis_word(const char *text)
 bool idem_redis_wire_open(struct link *link);
 /* Commands are replied to with NULL. */
 void idem_redis_wire_close(struct link *link);
-void idem_redis_wire_ready(struct link *link, unsigned readiness);
-void idem_redis_wire_time_is_over(struct link *link);
+void idem_redis_wire_handle_ready(struct link *link, unsigned readiness);
+void idem_redis_wire_handle_timeout(struct link *link);
 /* Fails the connection after STREAM_ENDED or STREAM_BROKEN. */
-void idem_redis_wire_ended(struct link *link, ssize_t n, const char *why);
+void idem_redis_wire_fail(struct link *link, ssize_t n, const char *why);
 /* IDEM_OK: replied() will be called, never from inside this; or IDEM_E_NOMEM, and nothing was sent.  Only
  * while it is up, and does not listen. */
 int idem_redis_send(struct link *link, struct command *command, size_t count,
@@ -150,7 +150,7 @@ int idem_redis_listen(struct link *link, size_t count, const struct idem_bytes *
 /* The stream is connected.  Logs in and greets, which brings the connection up or fails it. */
 void idem_redis_log_in(struct link *link);
 /* Fails the connection after that error of the server. */
-void idem_redis_login_refused(struct link *link, const char *error);
+void idem_redis_login_fail(struct link *link, const char *error);
 /* Can its password file be read?  Blocks.  IDEM_OK, or IDEM_E_INVALID (why). */
 int idem_redis_login_check(const struct login *login, char *why, size_t cap) IDEM_MUST_CHECK;
 

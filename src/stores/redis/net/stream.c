@@ -38,7 +38,7 @@ is_shut(void)
 }
 
 static int
-socket_read(BIO *bio, char *buf, int len)
+read_socket(BIO *bio, char *buf, int len)
 {
 	const struct stream *stream = BIO_get_data(bio);
 	ssize_t n = recv(stream->fd, buf, (size_t)len, 0);
@@ -51,7 +51,7 @@ socket_read(BIO *bio, char *buf, int len)
 
 /* Where nothing can be written any more, a TLS that is up stays so, for what can still be read. */
 static int
-socket_write(BIO *bio, const char *buf, int len)
+write_socket(BIO *bio, const char *buf, int len)
 {
 	struct stream *stream = BIO_get_data(bio);
 	ssize_t n = send(stream->fd, buf, (size_t)len, MSG_NOSIGNAL);
@@ -64,7 +64,7 @@ socket_write(BIO *bio, const char *buf, int len)
 }
 
 static long
-socket_control(BIO *bio, int command, long number, void *data)
+control_socket(BIO *bio, int command, long number, void *data)
 {
 	(void)bio;
 	(void)number;
@@ -78,8 +78,8 @@ make_method(void)
 {
 	BIO_METHOD *method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "idem socket");
 
-	if (method != NULL && BIO_meth_set_read(method, socket_read) == 1 &&
-	    BIO_meth_set_write(method, socket_write) == 1 && BIO_meth_set_ctrl(method, socket_control) == 1)
+	if (method != NULL && BIO_meth_set_read(method, read_socket) == 1 &&
+	    BIO_meth_set_write(method, write_socket) == 1 && BIO_meth_set_ctrl(method, control_socket) == 1)
 		return method;
 	BIO_meth_free(method);
 	return NULL;
@@ -101,7 +101,7 @@ attach_socket(struct stream *stream, const struct tls *tls)
 /* ---- TLS ---- */
 
 static const char *
-tls_reason(void)
+describe_tls_error(void)
 {
 	const char *reason = ERR_reason_error_string(ERR_peek_last_error());
 
@@ -112,7 +112,7 @@ tls_reason(void)
 }
 
 static int
-load(SSL_CTX *tls, const struct redis_uri *uri, char *why, size_t cap)
+load_certificates(SSL_CTX *tls, const struct redis_uri *uri, char *why, size_t cap)
 {
 	int fine;
 
@@ -120,21 +120,21 @@ load(SSL_CTX *tls, const struct redis_uri *uri, char *why, size_t cap)
 	                       : SSL_CTX_set_default_verify_paths(tls);
 	if (fine != 1)
 		return idem_say(why, cap, IDEM_E_INVALID, "cannot use the certificates in ca=%s: %s",
-		                uri->ca != NULL ? uri->ca : "(the system's)", tls_reason());
+		                uri->ca != NULL ? uri->ca : "(the system's)", describe_tls_error());
 	if (uri->cert == NULL)
 		return IDEM_OK;
 	if (SSL_CTX_use_certificate_chain_file(tls, uri->cert) != 1)
 		return idem_say(why, cap, IDEM_E_INVALID, "cannot use the certificate in cert=%s: %s",
-		                uri->cert, tls_reason());
+		                uri->cert, describe_tls_error());
 	if (SSL_CTX_use_PrivateKey_file(tls, uri->key, SSL_FILETYPE_PEM) != 1)
 		return idem_say(why, cap, IDEM_E_INVALID, "cannot use the private key in key=%s: %s",
-		                uri->key, tls_reason());
+		                uri->key, describe_tls_error());
 	return IDEM_OK;
 }
 
 /* One that is not known is missing: asking for it would hold up the process, at its terminal. */
 static int
-no_passphrase(char *buf, int size, int rwflag, void *data)
+refuse_passphrase(char *buf, int size, int rwflag, void *data)
 {
 	(void)buf;
 	(void)size;
@@ -153,7 +153,7 @@ make_context(const struct redis_uri *uri)
 	(void)SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
 	(void)SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
 	SSL_CTX_set_verify(context, uri->verify == VERIFY_NONE ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, NULL);
-	SSL_CTX_set_default_passwd_cb(context, no_passphrase);
+	SSL_CTX_set_default_passwd_cb(context, refuse_passphrase);
 	return context;
 }
 
@@ -169,7 +169,7 @@ idem_redis_tls_init(struct tls *tls, const struct redis_uri *uri, char *why, siz
 	tls->context = make_context(uri);
 	tls->socket = make_method();
 	if (tls->context != NULL && tls->socket != NULL)
-		rc = load(tls->context, uri, why, cap);
+		rc = load_certificates(tls->context, uri, why, cap);
 	if (rc != IDEM_OK)
 		idem_redis_tls_deinit(tls);
 	ERR_clear_error();
@@ -238,7 +238,7 @@ idem_redis_stream_secure(struct stream *stream, const struct tls *tls, const cha
 }
 
 static const char *
-cure_for(long verified)
+suggest_fix(long verified)
 {
 	switch (verified) {
 	case X509_V_ERR_HOSTNAME_MISMATCH:
@@ -254,7 +254,7 @@ cure_for(long verified)
 }
 
 static ssize_t
-tls_result(SSL *tls, int rc, char *why, size_t cap)
+convert_tls_result(SSL *tls, int rc, char *why, size_t cap)
 {
 	long verified = SSL_get_verify_result(tls);
 
@@ -272,8 +272,8 @@ tls_result(SSL *tls, int rc, char *why, size_t cap)
 	default:
 		if (verified != X509_V_OK && SSL_get_verify_mode(tls) != SSL_VERIFY_NONE)
 			return idem_say(why, cap, STREAM_BROKEN, "its certificate is not to be trusted: %s%s",
-			                X509_verify_cert_error_string(verified), cure_for(verified));
-		return idem_say(why, cap, STREAM_BROKEN, "TLS: %s", tls_reason());
+			                X509_verify_cert_error_string(verified), suggest_fix(verified));
+		return idem_say(why, cap, STREAM_BROKEN, "TLS: %s", describe_tls_error());
 	}
 }
 
@@ -285,13 +285,13 @@ idem_redis_stream_handshake(struct stream *stream, char *why, size_t cap)
 	ERR_clear_error();
 	errno = 0;
 	rc = SSL_do_handshake(stream->tls);
-	return rc == 1 ? 0 : (int)tls_result(stream->tls, rc, why, cap);
+	return rc == 1 ? 0 : (int)convert_tls_result(stream->tls, rc, why, cap);
 }
 
 /* ---- bytes ---- */
 
 static ssize_t
-plain_result(ssize_t n, int wants, char *why, size_t cap)
+convert_plain_result(ssize_t n, int wants, char *why, size_t cap)
 {
 	if (n >= 0)
 		return n;
@@ -310,11 +310,11 @@ idem_redis_stream_read(struct stream *stream, void *buf, size_t len, char *why, 
 	errno = 0;
 	if (stream->tls == NULL) {
 		n = recv(stream->fd, buf, len, 0);
-		return n == 0 ? STREAM_ENDED : plain_result(n, STREAM_WANTS_READ, why, cap);
+		return n == 0 ? STREAM_ENDED : convert_plain_result(n, STREAM_WANTS_READ, why, cap);
 	}
 	ERR_clear_error();
 	n = SSL_read(stream->tls, buf, (int)len);
-	return n > 0 ? n : tls_result(stream->tls, (int)n, why, cap);
+	return n > 0 ? n : convert_tls_result(stream->tls, (int)n, why, cap);
 }
 
 ssize_t
@@ -324,18 +324,19 @@ idem_redis_stream_write(struct stream *stream, const void *buf, size_t len, char
 
 	errno = 0;
 	if (stream->tls == NULL)
-		return plain_result(send(stream->fd, buf, len, MSG_NOSIGNAL), STREAM_WANTS_WRITE, why, cap);
+		return convert_plain_result(send(stream->fd, buf, len, MSG_NOSIGNAL), STREAM_WANTS_WRITE, why,
+		                            cap);
 	ERR_clear_error();
 	n = SSL_write(stream->tls, buf, (int)(len < INT32_MAX ? len : INT32_MAX));
 	if (n <= 0 && stream->shut)
 		return STREAM_SHUT;
-	return n > 0 ? n : tls_result(stream->tls, n, why, cap);
+	return n > 0 ? n : convert_tls_result(stream->tls, n, why, cap);
 }
 
 /* ---- life ---- */
 
 static void
-set(int fd, int level, int option, int value)
+set_option(int fd, int level, int option, int value)
 {
 	int rc = setsockopt(fd, level, option, &value, sizeof value);
 
@@ -350,11 +351,11 @@ idem_redis_stream_connect(struct stream *stream, const struct sockaddr *address,
 	if (fd < 0)
 		return IDEM_E_SYSTEM;
 	if (address->sa_family != AF_UNIX) {
-		set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-		set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-		set(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
-		set(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_EVERY_S);
-		set(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_COUNT);
+		set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+		set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+		set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
+		set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_EVERY_S);
+		set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_COUNT);
 	}
 	if (connect(fd, address, len) != 0 && errno != EINPROGRESS) {
 		int error = errno;

@@ -84,7 +84,7 @@ idem_redis_wire_close(struct link *link)
 
 /* The oldest command's end, or none. */
 static void
-watch_time(struct link *link)
+update_timeout(struct link *link)
 {
 	uint64_t now, until;
 
@@ -139,7 +139,7 @@ put_number(char *p, char kind, size_t number)
 
 /* A command is an array of strings.  hiredis makes it too, in memory of its own, at ten times the cost. */
 static bool
-append(struct link *link, size_t count, const struct idem_bytes *words)
+append_command(struct link *link, size_t count, const struct idem_bytes *words)
 {
 	size_t len = FRAME_MAX;
 	char *p;
@@ -164,8 +164,8 @@ idem_redis_send(struct link *link, struct command *command, size_t count, const 
 	static const struct idem_bytes asking = {"ASKING", 6};
 	size_t before = link->out_len;
 
-	if ((command != NULL && command->asking && !append(link, 1, &asking)) ||
-	    !append(link, count, words) ||
+	if ((command != NULL && command->asking && !append_command(link, 1, &asking)) ||
+	    !append_command(link, count, words) ||
 	    !idem_connection_want(&link->base, IDEM_READABLE | IDEM_WRITABLE)) {
 		link->out_len = before;
 		return IDEM_E_NOMEM;
@@ -178,7 +178,7 @@ idem_redis_send(struct link *link, struct command *command, size_t count, const 
 	link->last = &command->next;
 	link->pending++;
 	if (!link->base.timer.armed)
-		watch_time(link);
+		update_timeout(link);
 	return IDEM_OK;
 }
 
@@ -197,7 +197,7 @@ idem_redis_listen(struct link *link, size_t count, const struct idem_bytes *word
 /* ---- bytes ---- */
 
 void
-idem_redis_wire_ended(struct link *link, ssize_t n, const char *why)
+idem_redis_wire_fail(struct link *link, ssize_t n, const char *why)
 {
 	idem_connection_fail(&link->base, n == STREAM_ENDED ? "the server closed the connection" : why);
 }
@@ -224,7 +224,7 @@ write_out(struct link *link)
 			return true;
 		}
 		if (n < 0) {
-			idem_redis_wire_ended(link, n, why);
+			idem_redis_wire_fail(link, n, why);
 			return false;
 		}
 		link->out_sent += (size_t)n;
@@ -244,7 +244,7 @@ write_out(struct link *link)
 
 /* False: the connection or the link is no more. */
 static bool
-hand_over(struct link *link, const redisReply *reply)
+deliver_reply(struct link *link, const redisReply *reply)
 {
 	unsigned life = link->base.life;
 	struct command *command;
@@ -283,7 +283,7 @@ read_replies(struct link *link)
 		}
 		if (reply == NULL)
 			return true;
-		goes_on = hand_over(link, reply);
+		goes_on = deliver_reply(link, reply);
 		freeReplyObject(reply);
 	}
 	return false;
@@ -301,10 +301,10 @@ read_in(struct link *link)
 		if (n == STREAM_WANTS_READ || n == STREAM_WANTS_WRITE)
 			break;
 		if (n < 0) {
-			idem_redis_wire_ended(link, n, why);
+			idem_redis_wire_fail(link, n, why);
 			return;
 		}
-		link->heard_ms = idem_server_store_now_ms(link->base.core);
+		link->received_ms = idem_server_store_now_ms(link->base.core);
 		if (redisReaderFeed(link->reader, buf, (size_t)n) != REDIS_OK) {
 			idem_connection_fail(&link->base, "out of memory");
 			return;
@@ -315,13 +315,13 @@ read_in(struct link *link)
 		if ((size_t)n < sizeof buf && link->stream.tls == NULL)
 			break;
 	}
-	watch_time(link);
+	update_timeout(link);
 }
 
 /* ---- events ---- */
 
 void
-idem_redis_wire_ready(struct link *link, unsigned readiness)
+idem_redis_wire_handle_ready(struct link *link, unsigned readiness)
 {
 	if ((!(readiness & IDEM_WRITABLE) || write_out(link)) && readiness & IDEM_READABLE)
 		read_in(link);
@@ -332,7 +332,7 @@ ping(struct link *link)
 {
 	static const struct idem_bytes word = {"PING", 4};
 
-	if (idem_server_store_now_ms(link->base.core) - link->heard_ms >
+	if (idem_server_store_now_ms(link->base.core) - link->received_ms >
 	    PING_MS + link->shared->core.options.timeout_ms) {
 		idem_connection_fail(&link->base, "the server does not answer");
 		return;
@@ -343,7 +343,7 @@ ping(struct link *link)
 }
 
 void
-idem_redis_wire_time_is_over(struct link *link)
+idem_redis_wire_handle_timeout(struct link *link)
 {
 	if (link->listens)
 		ping(link);

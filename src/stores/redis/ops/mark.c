@@ -19,7 +19,7 @@ static const char script[] =
 	"redis.call('SET', KEYS[1], string.sub(cell, 1, 151) .. '1' .. string.sub(cell, 153), 'KEEPTTL')\n";
 
 static void
-marked(struct command *command, const redisReply *reply)
+handle_mark_reply(struct command *command, const redisReply *reply)
 {
 	(void)reply;
 	free(command);
@@ -38,7 +38,7 @@ idem_redis_mark(struct link *link, struct idem_bytes name, const struct idem_cel
 	command = calloc(1, sizeof *command);
 	if (command == NULL)
 		return;
-	command->replied = marked;
+	command->replied = handle_mark_reply;
 	idem_hex_write(cell->tag.b, IDEM_TAG_LEN, tag);
 	if (idem_redis_send(link, command, sizeof words / sizeof *words, words) != IDEM_OK)
 		free(command);

@@ -33,10 +33,10 @@ struct swap {
 	struct link *sent_on;
 	struct node *ask; /* where it is to be sent next, once, whatever the map says */
 	enum swap_end end;
-	bool heard;    /* changes of the cell would have been told when it was sent */
-	bool attached; /* to a WAIT, or to those that will be */
-	bool follows;  /* it was not sent, and gets its leader's reply */
-	bool by_text;  /* the server does not know the script */
+	bool was_subscribed; /* changes of the cell would have been told when it was sent */
+	bool attached;       /* to a WAIT, or to those that will be */
+	bool follows;        /* it was not sent, and gets its leader's reply */
+	bool by_text;        /* the server does not know the script */
 	uint64_t serial;
 	char name[NAME_MAX_LEN + 1];
 	size_t name_len;
@@ -44,7 +44,7 @@ struct swap {
 
 /* start() and take_turn() of the protocol. */
 int idem_redis_swap_start(struct call *call) IDEM_MUST_CHECK;
-void idem_redis_take_turn(struct server_store *core);
+void idem_redis_swap_send_queued(struct server_store *core);
 void idem_redis_swap_drop_redirects(const struct node *node);
 /* The swap is in the link's buffer: duplicates may follow it from now on. */
 void idem_redis_share_lead(struct swap *swap, struct link *link);
@@ -54,7 +54,7 @@ bool idem_redis_share_follow(struct swap *swap, struct link *link);
 void idem_redis_share_close(struct link *link);
 /* The swap's reply has come, or will not. */
 void idem_redis_share_end(struct swap *swap);
-void idem_redis_swap_replied(struct command *command, const redisReply *reply);
+void idem_redis_swap_handle_reply(struct command *command, const redisReply *reply);
 /* Answers now.  The swap is freed when its WAIT, if it has one, was replied to. */
 void idem_redis_swap_finish(struct swap *swap, int status);
 /* Its own reply has come: end is carried out now, or after its WAIT. */
@@ -62,7 +62,7 @@ void idem_redis_swap_settle(struct swap *swap, enum swap_end end);
 /* Sends one WAIT for the link's unwaited swaps.  False: memory is short. */
 bool idem_redis_replicas_await(struct link *link);
 /* The link is down: its unwaited swaps end as not replicated. */
-void idem_redis_replicas_lost(struct link *link);
+void idem_redis_replicas_abandon(struct link *link);
 
 /* ---- mark ---- */
 
@@ -73,7 +73,7 @@ bool idem_redis_take_mark(struct idem_cell *cell);
 
 /* ---- scan ---- */
 
-struct look {
+struct lookup {
 	struct idem_io io;
 	struct page *page;
 	bool pending;
@@ -89,10 +89,10 @@ struct page {
 	struct link *sent_on;   /* it was */
 	size_t owed;            /* answers to commands that are under way */
 	struct redis_store *store;
-	struct look first;
-	struct look *looks;
+	struct lookup first;
+	struct lookup *lookups;
 	size_t count, left;
-	struct place { /* what a cursor says */
+	struct position { /* what a cursor says */
 		uint64_t cursor;
 		uint16_t slot;
 	} at;
@@ -101,6 +101,6 @@ struct page {
 };
 
 int idem_redis_page_start(struct call *call) IDEM_MUST_CHECK;
-void idem_redis_page_cancelled(struct call *call);
+void idem_redis_page_cancel(struct call *call);
 
 #endif

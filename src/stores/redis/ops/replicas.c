@@ -34,7 +34,7 @@ conclude(struct swap *swap, bool replicated)
 		idem_server_store_queue(&swap->base);
 		idem_server_store_go_on(swap->base.core);
 	} else if (replicated) {
-		idem_redis_witness_note(swap->sent_on->base.user_data, &swap->base);
+		idem_redis_witness_add(swap->sent_on->base.user_data, &swap->base);
 		idem_server_store_finish(&swap->base, IDEM_OK);
 	} else {
 		idem_server_store_finish(&swap->base, io->applied ? IDEM_E_INDOUBT : IDEM_E_UNAVAILABLE);
@@ -75,7 +75,7 @@ conclude_all(struct swap *swaps, bool replicated)
 }
 
 static void
-awaited(struct command *command, const redisReply *reply)
+handle_wait_reply(struct command *command, const redisReply *reply)
 {
 	struct await *await = CONTAINER_OF(command, struct await, command);
 	struct topology *topology = await->node->topology;
@@ -101,7 +101,7 @@ awaited(struct command *command, const redisReply *reply)
 		idem_report(&shared->core.reporter, TROUBLE_RIGHTS, "WAIT: %s",
 		            reply->str != NULL ? reply->str : "?");
 	if (!enough)
-		idem_redis_route_doubt(topology);
+		idem_redis_route_refresh(topology);
 	conclude_all(swaps, enough);
 }
 
@@ -125,7 +125,7 @@ idem_redis_replicas_await(struct link *link)
 		return false; /* there may be no other turn, and they are not to be held for ever */
 	await->node = node;
 	await->patient = patient;
-	await->command.replied = awaited;
+	await->command.replied = handle_wait_reply;
 	await->swaps = link->unwaited;
 	if (idem_redis_send(link, &await->command, 3, words) != IDEM_OK) {
 		free(await);
@@ -137,7 +137,7 @@ idem_redis_replicas_await(struct link *link)
 }
 
 void
-idem_redis_replicas_lost(struct link *link)
+idem_redis_replicas_abandon(struct link *link)
 {
 	struct swap *swaps = link->unwaited;
 

@@ -4,7 +4,7 @@
 #include "ops.h"
 
 static bool
-begins(const char *text, const char *with)
+starts_with(const char *text, const char *with)
 {
 	return strncmp(text, with, strlen(with)) == 0;
 }
@@ -37,25 +37,26 @@ report_cell(struct swap *swap, const char *what)
 
 /* An error means that nothing was written: the script has but one write, and looks at nothing after it. */
 static void
-refused(struct swap *swap, struct link *link, const char *error)
+handle_error(struct swap *swap, struct link *link, const char *error)
 {
-	if (begins(error, "NOSCRIPT") && !swap->by_text) {
+	if (starts_with(error, "NOSCRIPT") && !swap->by_text) {
 		swap->by_text = true;
 		idem_redis_swap_settle(swap, SWAP_AGAIN);
-	} else if (idem_redis_route_redirect(&swap->store->topology, error, &link->address, &swap->ask)) {
+	} else if (idem_redis_route_follow_redirect(&swap->store->topology, error, &link->address,
+	                                            &swap->ask)) {
 		idem_redis_swap_settle(swap, SWAP_AGAIN);
-	} else if (begins(error, "OOM")) {
+	} else if (starts_with(error, "OOM")) {
 		report_server(swap, TROUBLE_FULL, error);
 		idem_redis_swap_finish(swap, IDEM_E_FULL);
-	} else if (begins(error, "WRONGTYPE")) {
+	} else if (starts_with(error, "WRONGTYPE")) {
 		report_cell(swap, "is no cell, but has another type: give the store its own prefix");
 		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
-	} else if (begins(error, "READONLY")) {
+	} else if (starts_with(error, "READONLY")) {
 		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
 		idem_connection_fail(&link->base, "it is a replica now: use the master's address");
 	} else {
 		report_server(swap, TROUBLE_REFUSED, error);
-		idem_redis_route_doubt(&swap->store->topology);
+		idem_redis_route_refresh(&swap->store->topology);
 		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
 	}
 }
@@ -67,7 +68,7 @@ is_text(const redisReply *reply)
 }
 
 static int
-take_cell(struct swap *swap, const redisReply *reply)
+read_cell(struct swap *swap, const redisReply *reply)
 {
 	struct idem_io *io = swap->base.io;
 	int rc;
@@ -88,7 +89,7 @@ take_cell(struct swap *swap, const redisReply *reply)
  * cell is also gone if another claim has replaced it.  A removal without a tag is only a look.
  */
 static bool
-must_last(const struct idem_io *io)
+must_be_replicated(const struct idem_io *io)
 {
 	bool is_removed = io->write.state == IDEM_ABSENT &&
 	                  (io->seen.state == IDEM_ABSENT || !idem_tag_is_zero(&io->write.tag));
@@ -99,7 +100,7 @@ must_last(const struct idem_io *io)
 
 /* It is written all the same: those who wait find out by themselves. */
 static void
-report_untold(struct swap *swap, const char *error)
+report_publish_error(struct swap *swap, const char *error)
 {
 	idem_report(&swap->base.core->reporter, TROUBLE_HINTS,
 	            "%s: waiting duplicates get no notifications and poll once a second: %s",
@@ -107,14 +108,14 @@ report_untold(struct swap *swap, const char *error)
 }
 
 static void
-applied(struct swap *swap, const redisReply *reply)
+handle_applied(struct swap *swap, const redisReply *reply)
 {
 	swap->base.io->applied = true;
-	idem_redis_witness_forget(swap->sent_on->base.user_data, &swap->base.io->expect);
+	idem_redis_witness_remove(swap->sent_on->base.user_data, &swap->base.io->expect);
 	idem_recovered(&swap->base.core->reporter, TROUBLE_FULL, "new keys are taken again");
 	idem_recovered(&swap->base.core->reporter, TROUBLE_REFUSED, "commands succeed again");
 	if (reply->elements > 2 && is_text(reply->element[2]))
-		report_untold(swap, reply->element[2]->str);
+		report_publish_error(swap, reply->element[2]->str);
 	idem_redis_swap_settle(swap, SWAP_HELD);
 }
 
@@ -134,7 +135,7 @@ take_leaders_lock(struct swap *swap)
 
 /* rc: of filling in io->seen. */
 static void
-conflict(struct swap *swap, int rc)
+handle_conflict(struct swap *swap, int rc)
 {
 	struct idem_io *io = swap->base.io;
 
@@ -145,12 +146,12 @@ conflict(struct swap *swap, int rc)
 		return;
 	}
 	if (io->seen.state == IDEM_LOCKED)
-		idem_redis_hints_promise(&swap->store->topology.hints, &io->id, swap->heard);
-	if (!idem_redis_take_mark(&io->seen) && must_last(io)) {
+		idem_redis_hints_promise(&swap->store->topology.hints, &io->id, swap->was_subscribed);
+	if (!idem_redis_take_mark(&io->seen) && must_be_replicated(io)) {
 		idem_redis_swap_settle(swap, SWAP_HELD);
 		return;
 	}
-	idem_redis_witness_note(swap->sent_on->base.user_data, &swap->base);
+	idem_redis_witness_add(swap->sent_on->base.user_data, &swap->base);
 	idem_redis_swap_finish(swap, IDEM_OK);
 }
 
@@ -158,17 +159,17 @@ conflict(struct swap *swap, int rc)
 static bool
 has_version(const char *text)
 {
-	size_t digits = begins(text, "idem/") ? strspn(text + 5, "0123456789") : 0;
+	size_t digits = starts_with(text, "idem/") ? strspn(text + 5, "0123456789") : 0;
 
 	return digits > 0 && text[5 + digits] == ' ';
 }
 
 static void
-foreign(struct swap *swap, const redisReply *reply)
+handle_foreign_key(struct swap *swap, const redisReply *reply)
 {
 	const char *there = reply->elements > 2 && is_text(reply->element[2]) ? reply->element[2]->str : "";
 
-	if (begins(there, CELL_MAGIC)) {
+	if (starts_with(there, CELL_MAGIC)) {
 		report_cell(swap, damaged);
 		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
 	} else if (has_version(there)) {
@@ -186,7 +187,7 @@ foreign(struct swap *swap, const redisReply *reply)
  * one, and ask again, for nothing was done.
  */
 static void
-too_late(struct swap *swap, struct link *link, const redisReply *reply)
+handle_too_late(struct swap *swap, struct link *link, const redisReply *reply)
 {
 	if (idem_server_store_now_ms(swap->base.core) > swap->base.until_ms || reply->elements < 3 ||
 	    reply->element[2]->type != REDIS_REPLY_INTEGER) {
@@ -206,45 +207,45 @@ refuse_new_key(struct swap *swap, int status, const char *why)
 }
 
 static long long
-outcome(const redisReply *reply)
+get_outcome(const redisReply *reply)
 {
 	return is_text(reply) ? STEP_APPLIED : reply->element[1]->integer;
 }
 
 static void
-step_done(struct swap *swap, struct link *link, const redisReply *reply)
+handle_outcome(struct swap *swap, struct link *link, const redisReply *reply)
 {
-	switch (outcome(reply)) {
+	switch (get_outcome(reply)) {
 	case STEP_APPLIED:
 		if (swap->follows)
-			conflict(swap, take_leaders_lock(swap));
+			handle_conflict(swap, take_leaders_lock(swap));
 		else
-			applied(swap, reply);
+			handle_applied(swap, reply);
 		break;
 	case STEP_REFUSED:
-		conflict(swap, reply->elements > 2 ? take_cell(swap, reply) : IDEM_OK);
+		handle_conflict(swap, reply->elements > 2 ? read_cell(swap, reply) : IDEM_OK);
 		break;
 	case STEP_FOREIGN:
-		foreign(swap, reply);
+		handle_foreign_key(swap, reply);
 		break;
-	case STEP_NO_ROOM:
+	case STEP_NO_CAPACITY:
 		refuse_new_key(swap, IDEM_E_FULL,
 		               "the server uses " REFUSE_PERCENT " % of its maxmemory and would soon "
 		               "evict: raise maxmemory, or lower the ttl");
 		break;
-	case STEP_ROOM_UNKNOWN:
+	case STEP_CAPACITY_UNKNOWN:
 		refuse_new_key(swap, IDEM_E_UNAVAILABLE,
 		               "evicting=refuse needs used_memory and maxmemory, which INFO does not show: "
 		               "grant the user +info, or set noeviction and remove the option");
 		break;
 	default:
-		too_late(swap, link, reply);
+		handle_too_late(swap, link, reply);
 		break;
 	}
 }
 
 static bool
-is_ours(const struct swap *swap, const redisReply *reply)
+has_own_serial(const struct swap *swap, const redisReply *reply)
 {
 	char serial[DECIMAL_MAX + 1];
 
@@ -256,7 +257,7 @@ is_ours(const struct swap *swap, const redisReply *reply)
 }
 
 static void
-take_reply(struct swap *swap, const redisReply *reply)
+handle_reply(struct swap *swap, const redisReply *reply)
 {
 	struct link *link = swap->sent_on;
 
@@ -265,9 +266,9 @@ take_reply(struct swap *swap, const redisReply *reply)
 	} else if (reply == NULL) {
 		idem_redis_swap_finish(swap, IDEM_E_INDOUBT);
 	} else if (reply->type == REDIS_REPLY_ERROR) {
-		refused(swap, link, reply->str);
-	} else if (is_ours(swap, reply)) {
-		step_done(swap, link, reply);
+		handle_error(swap, link, reply->str);
+	} else if (has_own_serial(swap, reply)) {
+		handle_outcome(swap, link, reply);
 	} else {
 		idem_redis_swap_finish(swap, IDEM_E_INDOUBT);
 		idem_connection_fail(&link->base, "the server's replies do not match the commands");
@@ -275,7 +276,7 @@ take_reply(struct swap *swap, const redisReply *reply)
 }
 
 void
-idem_redis_swap_replied(struct command *command, const redisReply *reply)
+idem_redis_swap_handle_reply(struct command *command, const redisReply *reply)
 {
 	struct swap *swap = CONTAINER_OF(command, struct swap, command), *next;
 
@@ -283,6 +284,6 @@ idem_redis_swap_replied(struct command *command, const redisReply *reply)
 	for (; swap != NULL; swap = next) {
 		next = swap->next_follower;
 		swap->next_follower = NULL;
-		take_reply(swap, reply);
+		handle_reply(swap, reply);
 	}
 }

@@ -24,7 +24,7 @@ may_share(const struct swap *swap)
 }
 
 static struct swap **
-place_of(const struct swap *swap, struct link *link)
+find_leader_entry(const struct swap *swap, struct link *link)
 {
 	return &link->leaders[swap->base.io->id.b[IDEM_ID_LEN - 1] % LEADERS];
 }
@@ -34,7 +34,7 @@ idem_redis_share_lead(struct swap *swap, struct link *link)
 {
 	if (!may_share(swap))
 		return;
-	swap->leads = place_of(swap, link);
+	swap->leads = find_leader_entry(swap, link);
 	*swap->leads = swap;
 }
 
@@ -53,7 +53,7 @@ differs_only_in_tag(const struct idem_io *one, const struct idem_io *other)
 bool
 idem_redis_share_follow(struct swap *swap, struct link *link)
 {
-	struct swap *leader = *place_of(swap, link);
+	struct swap *leader = *find_leader_entry(swap, link);
 
 	swap->follows = leader != NULL && leader->base.io != NULL && may_share(swap) &&
 	                differs_only_in_tag(leader->base.io, swap->base.io);

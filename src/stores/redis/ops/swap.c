@@ -63,22 +63,22 @@ choose_script(const struct swap *swap, const struct node *node)
 	if (!is_new_key(swap->base.io))
 		return SCRIPT_KNOWN;
 	return swap->store->shared.uri.refuses_before_eviction &&
-	                       node->health->room.eviction != IDEM_EVICTION_NEVER
+	                       node->health->capacity.eviction != IDEM_EVICTION_NEVER
 	               ? SCRIPT_CAREFUL
 	               : SCRIPT_NEW;
 }
 
 static const char *
-describe_room(const struct room *room)
+describe_capacity(const struct capacity *capacity)
 {
-	if (!room->known)
+	if (!capacity->known)
 		return "";
-	return idem_redis_has_room(room) ? "1" : "0";
+	return idem_redis_has_capacity(capacity) ? "1" : "0";
 }
 
 /* Does the script assume all that write_options() would say? */
 static bool
-is_usual(const struct swap *swap)
+uses_defaults(const struct swap *swap)
 {
 	const struct idem_io *io = swap->base.io;
 
@@ -98,10 +98,10 @@ write_options(const struct swap *swap, const struct node *node, struct words *wo
 		idem_hex_write(io->write.fingerprint.b, IDEM_FINGERPRINT_LEN, words->fingerprint);
 	if (awaits_replicas(swap))
 		idem_hex_write(io->write.tag.b, IDEM_TAG_OWNER_LEN, words->owner);
-	words->all[9] = idem_redis_word(words->fingerprint);
-	words->all[10] = idem_redis_word(idem_rule_is_news(&io->write, &io->expect) ? "1" : "");
-	words->all[11] = idem_redis_word(words->owner);
-	words->all[12] = idem_redis_word(describe_room(&node->health->room));
+	words->all[9] = idem_redis_make_word(words->fingerprint);
+	words->all[10] = idem_redis_make_word(idem_rule_is_news(&io->write, &io->expect) ? "1" : "");
+	words->all[11] = idem_redis_make_word(words->owner);
+	words->all[12] = idem_redis_make_word(describe_capacity(&node->health->capacity));
 	words->count = 13;
 }
 
@@ -124,15 +124,15 @@ write_words(const struct swap *swap, const struct link *link, struct words *word
 		idem_hex_write(io->expect.b, IDEM_TAG_LEN, words->expect + strlen(CELL_MAGIC));
 		words->count = 9;
 	}
-	words->all[0] = idem_redis_word(swap->by_text ? "EVAL" : "EVALSHA");
-	words->all[1] = idem_redis_word(swap->by_text ? script->text : script->sha);
-	words->all[2] = idem_redis_word("1");
+	words->all[0] = idem_redis_make_word(swap->by_text ? "EVAL" : "EVALSHA");
+	words->all[1] = idem_redis_make_word(swap->by_text ? script->text : script->sha);
+	words->all[2] = idem_redis_make_word("1");
 	words->all[3] = (struct idem_bytes){swap->name, swap->name_len};
-	words->all[4] = idem_redis_word(words->serial);
-	words->all[6] = idem_redis_word(words->retain);
-	words->all[7] = idem_redis_word(words->until);
-	words->all[8] = idem_redis_word(words->expect);
-	if (choice == SCRIPT_CAREFUL || !is_usual(swap))
+	words->all[4] = idem_redis_make_word(words->serial);
+	words->all[6] = idem_redis_make_word(words->retain);
+	words->all[7] = idem_redis_make_word(words->until);
+	words->all[8] = idem_redis_make_word(words->expect);
+	if (choice == SCRIPT_CAREFUL || !uses_defaults(swap))
 		write_options(swap, node, words);
 	return write_cell(&io->write, words, &words->all[5]);
 }
@@ -143,7 +143,7 @@ send_on(struct swap *swap, struct link *link)
 	struct words words;
 	int rc = write_words(swap, link, &words);
 
-	swap->command.replied = idem_redis_swap_replied;
+	swap->command.replied = idem_redis_swap_handle_reply;
 	swap->command.asking = swap->ask != NULL;
 	if (rc == IDEM_OK)
 		rc = idem_redis_send(link, &swap->command, words.count, words.all);
@@ -163,24 +163,25 @@ send_on(struct swap *swap, struct link *link)
 static int
 dispatch(struct swap *swap)
 {
-	bool hope = false;
+	bool may_wait = false;
 	struct node *node = swap->ask != NULL ? swap->ask
-	                                      : idem_redis_route(&swap->store->topology, swap->name,
-	                                                         swap->name_len, &hope);
-	struct link *link = node != NULL ? idem_redis_node_link(node, &hope) : NULL;
+	                                      : idem_redis_route_key(&swap->store->topology, swap->name,
+	                                                             swap->name_len, &may_wait);
+	struct link *link = node != NULL ? idem_redis_node_pick_link(node, &may_wait) : NULL;
 	int rc;
 
 	if (swap->base.again++ > AGAIN_MAX || idem_server_store_now_ms(swap->base.core) > swap->base.until_ms)
 		return IDEM_E_UNAVAILABLE;
 	if (link != NULL) {
-		swap->heard = idem_redis_hints_hears(&swap->store->topology.hints, &swap->base.io->id);
+		swap->was_subscribed =
+			idem_redis_hints_is_subscribed(&swap->store->topology.hints, &swap->base.io->id);
 		swap->serial = ++swap->store->serial;
 		swap->sent_on = link;
 		swap->end = SWAP_UNSENT;
 		rc = idem_redis_share_follow(swap, link) ? IDEM_OK : send_on(swap, link);
 		return rc == IDEM_OK ? IDEM_PENDING : rc;
 	}
-	if (!hope)
+	if (!may_wait)
 		return IDEM_E_UNAVAILABLE;
 	swap->base.again--;
 	idem_server_store_queue(&swap->base);
@@ -189,7 +190,7 @@ dispatch(struct swap *swap)
 
 /* Each swap is tried once: it may go back into the queue. */
 void
-idem_redis_take_turn(struct server_store *core)
+idem_redis_swap_send_queued(struct server_store *core)
 {
 	size_t count = 0;
 	struct call *call;

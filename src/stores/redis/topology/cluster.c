@@ -13,7 +13,7 @@
 
 /* CRC-16/XMODEM, as the Redis Cluster specification has it. */
 static unsigned
-crc16(const char *text, size_t len)
+compute_crc16(const char *text, size_t len)
 {
 	unsigned crc = 0;
 
@@ -27,23 +27,23 @@ crc16(const char *text, size_t len)
 
 /* Of what is between the first "{" and the next "}", if there is something; it may come with a prefix. */
 unsigned
-idem_redis_slot(const char *name, size_t len)
+idem_redis_compute_slot(const char *name, size_t len)
 {
 	const char *open = memchr(name, '{', len), *close;
 
 	if (open != NULL) {
 		close = memchr(open, '}', len - (size_t)(open - name));
 		if (close != NULL && close > open + 1)
-			return crc16(open + 1, (size_t)(close - open - 1)) % SLOTS;
+			return compute_crc16(open + 1, (size_t)(close - open - 1)) % SLOTS;
 	}
-	return crc16(name, len) % SLOTS;
+	return compute_crc16(name, len) % SLOTS;
 }
 
 /* ---- nodes ---- */
 
 /* NULL: memory is short. */
 static struct node *
-find_or_make(struct topology *topology, const struct address *address)
+find_or_open_node(struct topology *topology, const struct address *address)
 {
 	struct node *node = idem_redis_node_find(topology, address);
 
@@ -56,7 +56,7 @@ find_or_make(struct topology *topology, const struct address *address)
 }
 
 static void
-forget(struct topology *topology, struct node *node)
+remove_node(struct topology *topology, struct node *node)
 {
 	topology->user->unmapped(node);
 	for (size_t i = 0; i < SLOTS; i++)
@@ -67,21 +67,21 @@ forget(struct topology *topology, struct node *node)
 }
 
 static void
-forget_unwanted(struct topology *topology)
+remove_unwanted_nodes(struct topology *topology)
 {
 	for (struct node *node = topology->nodes; node != NULL; node = node->next)
 		if (node->known && !node->wanted)
-			forget(topology, node);
+			remove_node(topology, node);
 }
 
 /* When all that we know are gone, those of the URI may know more. */
 static bool
-open_seeds(struct topology *topology)
+open_uri_nodes(struct topology *topology)
 {
 	const struct redis_uri *uri = &topology->shared->uri;
 
 	for (size_t i = 0; i < uri->count; i++)
-		if (find_or_make(topology, &uri->addresses[i]) == NULL)
+		if (find_or_open_node(topology, &uri->addresses[i]) == NULL)
 			return false;
 	return true;
 }
@@ -95,35 +95,35 @@ open_seeds(struct topology *topology)
  */
 
 static void
-seed_answered(struct command *command, const redisReply *reply)
+handle_seed_reply(struct command *command, const redisReply *reply)
 {
 	struct seed *seed = CONTAINER_OF(command, struct seed, command);
 
 	if (reply != NULL)
-		idem_redis_cluster_offer(seed->link.base.user_data, reply, &seed->link);
+		idem_redis_cluster_offer_map(seed->link.base.user_data, reply, &seed->link);
 }
 
 static void
-is_up(struct connection *connection)
+handle_seed_up(struct connection *connection)
 {
 	static const struct idem_bytes words[] = {{"CLUSTER", 7}, {"SLOTS", 5}};
 	struct seed *seed = CONTAINER_OF(connection, struct seed, link.base);
 
-	seed->command.replied = seed_answered;
+	seed->command.replied = handle_seed_reply;
 	if (idem_redis_send(&seed->link, &seed->command, 2, words) != IDEM_OK)
 		idem_connection_fail(connection, "out of memory");
 }
 
 /* Aims at the first name from that place on.  False: the URI has only addresses. */
 static bool
-aim(struct seed *seed, size_t from)
+choose_seed_name(struct seed *seed, size_t from)
 {
 	const struct redis_uri *uri = &seed->link.shared->uri;
 
 	for (size_t i = 0; i < uri->count; i++) {
 		seed->at = (from + i) % uri->count;
 		if (!idem_redis_is_ip(uri->addresses[seed->at].host)) {
-			idem_redis_link_aim(&seed->link, &uri->addresses[seed->at]);
+			idem_redis_link_set_address(&seed->link, &uri->addresses[seed->at]);
 			return true;
 		}
 	}
@@ -131,16 +131,18 @@ aim(struct seed *seed, size_t from)
 }
 
 static void
-is_down(struct connection *connection)
+handle_seed_down(struct connection *connection)
 {
 	struct seed *seed = CONTAINER_OF(connection, struct seed, link.base);
 
 	if (connection->tried)
-		(void)aim(seed, seed->at + 1);
+		(void)choose_seed_name(seed, seed->at + 1);
 }
 
-static const struct connection_user seed_user = {
-	.trouble = TROUBLE_SEED, .outage = "cannot check the URI's node", .up = is_up, .down = is_down};
+static const struct connection_user seed_user = {.trouble = TROUBLE_SEED,
+                                                 .outage = "cannot check the URI's node",
+                                                 .up = handle_seed_up,
+                                                 .down = handle_seed_down};
 
 /* Does nothing the second time, or if the URI has no name. */
 static void
@@ -149,7 +151,7 @@ open_seed(struct seed *seed, struct topology *topology)
 	if (seed->link.shared != NULL)
 		return;
 	idem_redis_link_init(&seed->link, topology->shared, LINK_FOR_SEED, &seed_user, topology);
-	if (aim(seed, 0))
+	if (choose_seed_name(seed, 0))
 		idem_connection_open(&seed->link.base);
 }
 
@@ -189,7 +191,7 @@ read_range(struct cluster *cluster, const redisReply *reply, const struct addres
 	last = reply->element[1]->integer;
 	if (first < 0 || last >= SLOTS || first > last || !read_node(reply->element[2], asked, &address))
 		return false;
-	node = find_or_make(cluster->topology, &address);
+	node = find_or_open_node(cluster->topology, &address);
 	if (node == NULL)
 		return false;
 	node->wanted = true;
@@ -209,12 +211,12 @@ read_map(struct cluster *cluster, const redisReply *reply, const struct address 
 	for (size_t i = 0; i < reply->elements; i++)
 		if (!read_range(cluster, reply->element[i], asked))
 			return false;
-	forget_unwanted(cluster->topology);
+	remove_unwanted_nodes(cluster->topology);
 	return true;
 }
 
 static void
-take_map(struct topology *topology, const redisReply *reply, const struct address *asked)
+apply_map(struct topology *topology, const redisReply *reply, const struct address *asked)
 {
 	struct cluster *cluster = topology->cluster;
 
@@ -227,22 +229,22 @@ take_map(struct topology *topology, const redisReply *reply, const struct addres
 		            reply->type == REDIS_REPLY_ERROR ? reply->str
 		                                             : "check that all slots are "
 		                                               "assigned");
-		idem_redis_cluster_ask(topology);
+		idem_redis_cluster_refresh(topology);
 	}
-	idem_redis_hints_move(&topology->hints);
+	idem_redis_hints_connect(&topology->hints);
 	idem_server_store_go_on(&topology->shared->core);
 }
 
 static void
-answered(struct command *command, const redisReply *reply)
+handle_map_reply(struct command *command, const redisReply *reply)
 {
 	struct cluster *cluster = CONTAINER_OF(command, struct cluster, command);
 
 	cluster->asked = false;
 	if (reply == NULL)
-		idem_redis_cluster_ask(cluster->topology);
+		idem_redis_cluster_refresh(cluster->topology);
 	else
-		take_map(cluster->topology, reply, &cluster->asked_address);
+		apply_map(cluster->topology, reply, &cluster->asked_address);
 }
 
 /* Does the map have a node that we use, as a master or as a replica? */
@@ -263,33 +265,33 @@ shares_a_node(struct topology *topology, const redisReply *map)
 
 /* If no node of ours is left, the cluster may only have moved to new addresses: the witnesses will tell. */
 void
-idem_redis_cluster_offer(struct topology *topology, const redisReply *reply, const struct link *seed)
+idem_redis_cluster_offer_map(struct topology *topology, const redisReply *reply, const struct link *seed)
 {
-	bool hope, has_node = false;
+	bool may_wait, has_node = false;
 
 	if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0 || shares_a_node(topology, reply))
 		return;
 	for (struct node *node = topology->nodes; node != NULL; node = node->next)
-		has_node |= idem_redis_node_link(node, &hope) != NULL;
+		has_node |= idem_redis_node_pick_link(node, &may_wait) != NULL;
 	if (has_node)
 		idem_server_store_server_changed(
 			&topology->shared->core, seed->base.server,
 			"the cluster shares no node with the previous one: point all gateways to one "
 			"cluster");
-	idem_redis_hints_leave(&topology->hints);
-	take_map(topology, reply, &seed->address);
+	idem_redis_hints_close(&topology->hints);
+	apply_map(topology, reply, &seed->address);
 }
 
 /* Of any node that is there, another one each time. */
 static struct link *
-whom_to_ask(struct cluster *cluster)
+pick_next_link(struct cluster *cluster)
 {
 	struct node *node = cluster->topology->nodes;
 	struct link *link, *first = NULL;
-	bool hope, passed = false;
+	bool may_wait, passed = false;
 
 	for (; node != NULL; node = node->next) {
-		link = idem_redis_node_link(node, &hope);
+		link = idem_redis_node_pick_link(node, &may_wait);
 		if (link != NULL && first == NULL)
 			first = link;
 		if (link != NULL && passed)
@@ -301,22 +303,22 @@ whom_to_ask(struct cluster *cluster)
 }
 
 static void
-ask(struct idem_timer *timer)
+request_map(struct idem_timer *timer)
 {
 	static const struct idem_bytes words[] = {{"CLUSTER", 7}, {"SLOTS", 5}};
 	struct cluster *cluster = CONTAINER_OF(timer, struct cluster, timer);
 	struct topology *topology = cluster->topology;
-	struct link *link = whom_to_ask(cluster);
+	struct link *link = pick_next_link(cluster);
 
 	cluster->asked_ms = idem_server_store_now_ms(&topology->shared->core);
 	if (link == NULL) {
-		if (!open_seeds(topology))
-			idem_redis_cluster_ask(topology); /* memory may be there later */
+		if (!open_uri_nodes(topology))
+			idem_redis_cluster_refresh(topology); /* memory may be there later */
 		return;
 	}
-	cluster->command.replied = answered;
+	cluster->command.replied = handle_map_reply;
 	if (idem_redis_send(link, &cluster->command, 2, words) != IDEM_OK) {
-		idem_redis_cluster_ask(topology);
+		idem_redis_cluster_refresh(topology);
 		return;
 	}
 	cluster->asked = true;
@@ -324,7 +326,7 @@ ask(struct idem_timer *timer)
 }
 
 void
-idem_redis_cluster_ask(struct topology *topology)
+idem_redis_cluster_refresh(struct topology *topology)
 {
 	struct cluster *cluster = topology->cluster;
 	uint64_t now_ms = idem_server_store_now_ms(&topology->shared->core);
@@ -339,26 +341,26 @@ idem_redis_cluster_ask(struct topology *topology)
 /* ---- for calls ---- */
 
 struct node *
-idem_redis_cluster_node(struct topology *topology, const char *name, size_t len, bool *ret_hope)
+idem_redis_cluster_route_key(struct topology *topology, const char *name, size_t len, bool *ret_may_wait)
 {
 	struct cluster *cluster = topology->cluster;
-	bool hope;
+	bool may_wait;
 
 	if (cluster->mapped)
-		return cluster->slots[idem_redis_slot(name, len)];
-	*ret_hope = cluster->asked;
+		return cluster->slots[idem_redis_compute_slot(name, len)];
+	*ret_may_wait = cluster->asked;
 	for (struct node *node = topology->nodes; node != NULL; node = node->next) {
-		if (idem_redis_node_link(node, &hope) != NULL)
-			hope = true;
-		*ret_hope |= hope;
+		if (idem_redis_node_pick_link(node, &may_wait) != NULL)
+			may_wait = true;
+		*ret_may_wait |= may_wait;
 	}
 	return NULL;
 }
 
 /* "MOVED 3999 127.0.0.1:6381", "ASK 3999 127.0.0.1:6381"; without a host it is the one that said it. */
 bool
-idem_redis_cluster_redirect(struct topology *topology, const char *error, const struct address *from,
-                            struct node **ret_ask)
+idem_redis_cluster_follow_redirect(struct topology *topology, const char *error, const struct address *from,
+                                   struct node **ret_ask)
 {
 	bool moved = strncmp(error, "MOVED ", 6) == 0;
 	struct address address;
@@ -384,12 +386,12 @@ idem_redis_cluster_redirect(struct topology *topology, const char *error, const 
 	} else if (!idem_redis_address_parse_last(&address, target)) {
 		return false;
 	}
-	node = find_or_make(topology, &address);
+	node = find_or_open_node(topology, &address);
 	if (node == NULL)
 		return false;
 	if (moved) {
 		topology->cluster->slots[slot] = node;
-		idem_redis_cluster_ask(topology);
+		idem_redis_cluster_refresh(topology);
 	} else {
 		*ret_ask = node;
 	}
@@ -397,10 +399,10 @@ idem_redis_cluster_redirect(struct topology *topology, const char *error, const 
 }
 
 void
-idem_redis_cluster_node_up(struct topology *topology)
+idem_redis_cluster_handle_node_up(struct topology *topology)
 {
 	if (!topology->cluster->mapped)
-		idem_redis_cluster_ask(topology);
+		idem_redis_cluster_refresh(topology);
 }
 
 /* ---- life ---- */
@@ -414,8 +416,8 @@ idem_redis_cluster_open(struct topology *topology)
 		return IDEM_E_NOMEM;
 	topology->cluster = cluster;
 	cluster->topology = topology;
-	cluster->timer.fire = ask;
-	return open_seeds(topology) ? IDEM_OK : IDEM_E_NOMEM;
+	cluster->timer.fire = request_map;
+	return open_uri_nodes(topology) ? IDEM_OK : IDEM_E_NOMEM;
 }
 
 void
@@ -432,7 +434,7 @@ idem_redis_cluster_close(struct topology *topology)
 /* ---- one node after another ---- */
 
 static bool
-is_first(const struct cluster *cluster, unsigned slot)
+is_first_slot(const struct cluster *cluster, unsigned slot)
 {
 	for (unsigned before = 0; before < slot; before++)
 		if (cluster->slots[before] == cluster->slots[slot])
@@ -441,12 +443,12 @@ is_first(const struct cluster *cluster, unsigned slot)
 }
 
 struct node *
-idem_redis_cluster_next(struct topology *topology, unsigned slot, unsigned *ret_slot)
+idem_redis_cluster_find_next(struct topology *topology, unsigned slot, unsigned *ret_slot)
 {
 	const struct cluster *cluster = topology->cluster;
 
 	for (; slot < SLOTS; slot++)
-		if (cluster->slots[slot] != NULL && is_first(cluster, slot)) {
+		if (cluster->slots[slot] != NULL && is_first_slot(cluster, slot)) {
 			*ret_slot = slot;
 			return cluster->slots[slot];
 		}

@@ -12,19 +12,19 @@
 /* ---- subscriptions ---- */
 
 static struct subscription *
-find(const struct hints *hints, const struct idem_id *id)
+find_subscription(const struct hints *hints, const struct idem_id *id)
 {
 	return (struct subscription *)idem_server_store_find_watchers(hints->link.base.core, id);
 }
 
 static bool
-in_effect(const struct hints *hints, const struct subscription *sub)
+is_active(const struct hints *hints, const struct subscription *sub)
 {
 	return sub->number > 0 && sub->number <= hints->acknowledged;
 }
 
 static void
-hint(struct hints *hints, struct subscription *sub)
+deliver_hint(struct hints *hints, struct subscription *sub)
 {
 	sub->owed = false;
 	idem_server_store_hint(hints->link.base.core, &sub->watchers);
@@ -33,7 +33,7 @@ hint(struct hints *hints, struct subscription *sub)
 /* ---- the connection ---- */
 
 static int
-send_word(struct hints *hints, const char *word, const struct subscription *sub)
+send_for_channel(struct hints *hints, const char *word, const struct subscription *sub)
 {
 	char name[NAME_MAX_LEN + 1];
 	size_t len = idem_redis_cell_name(hints->link.shared->uri.prefix, &sub->watchers.id, name);
@@ -47,14 +47,14 @@ subscribe(struct hints *hints, struct subscription *sub)
 {
 	if (hints->link.base.state != CONNECTION_UP)
 		return; /* when it is */
-	if (send_word(hints, "SUBSCRIBE", sub) == IDEM_OK)
+	if (send_for_channel(hints, "SUBSCRIBE", sub) == IDEM_OK)
 		sub->number = ++hints->subscribed;
 	else
 		idem_connection_fail(&hints->link.base, "out of memory"); /* and all begin anew */
 }
 
 static void
-for_each(struct hints *hints, void (*act)(struct hints *hints, struct subscription *sub))
+visit_subscriptions(struct hints *hints, void (*act)(struct hints *hints, struct subscription *sub))
 {
 	for (size_t i = 0; i < WATCHERS_BUCKETS; i++)
 		for (struct watchers *watchers = hints->link.base.core->watched[i]; watchers != NULL;
@@ -63,7 +63,7 @@ for_each(struct hints *hints, void (*act)(struct hints *hints, struct subscripti
 }
 
 static void
-is_up(struct connection *connection)
+handle_up(struct connection *connection)
 {
 	struct hints *hints = connection->user_data;
 
@@ -72,11 +72,11 @@ is_up(struct connection *connection)
 	idem_recovered(&connection->core->reporter, TROUBLE_HINTS,
 	               "notifications for waiting duplicates "
 	               "work again");
-	for_each(hints, subscribe);
+	visit_subscriptions(hints, subscribe);
 }
 
 static void
-lose(struct hints *hints, struct subscription *sub)
+mark_lost(struct hints *hints, struct subscription *sub)
 {
 	(void)hints;
 	sub->number = 0;
@@ -84,18 +84,18 @@ lose(struct hints *hints, struct subscription *sub)
 }
 
 static void
-is_down(struct connection *connection)
+handle_down(struct connection *connection)
 {
 	struct hints *hints = connection->user_data;
 
-	for_each(hints, lose);
-	idem_redis_hints_move(hints);
+	visit_subscriptions(hints, mark_lost);
+	idem_redis_hints_connect(hints);
 }
 
 /* They take effect in the order in which they were sent; this one may be of a subscription that is no more.
  */
 static void
-acknowledged(struct hints *hints, struct subscription *sub)
+handle_acknowledgement(struct hints *hints, struct subscription *sub)
 {
 	if (hints->refused) {
 		idem_connection_fail(&hints->link.base, "other subscriptions were rejected: subscribing to "
@@ -103,12 +103,12 @@ acknowledged(struct hints *hints, struct subscription *sub)
 		return;
 	}
 	hints->acknowledged++;
-	if (sub != NULL && sub->owed && in_effect(hints, sub))
-		hint(hints, sub);
+	if (sub != NULL && sub->owed && is_active(hints, sub))
+		deliver_hint(hints, sub);
 }
 
 static void
-pushed(struct link *link, const redisReply *reply)
+handle_push(struct link *link, const redisReply *reply)
 {
 	struct hints *hints = link->base.user_data;
 	struct subscription *sub;
@@ -128,18 +128,18 @@ pushed(struct link *link, const redisReply *reply)
 	    !idem_redis_cell_id(link->shared->uri.prefix, reply->element[1]->str, reply->element[1]->len,
 	                        &id))
 		return; /* an answer to PING */
-	sub = find(hints, &id);
+	sub = find_subscription(hints, &id);
 	if (strcmp(reply->element[0]->str, "subscribe") == 0)
-		acknowledged(hints, sub);
+		handle_acknowledgement(hints, sub);
 	else if (strcmp(reply->element[0]->str, "message") == 0 && sub != NULL)
-		hint(hints, sub);
+		deliver_hint(hints, sub);
 }
 
 static const struct connection_user hints_user = {
 	.trouble = TROUBLE_HINTS,
 	.outage = "waiting duplicates get no notifications and poll once a second:",
-	.up = is_up,
-	.down = is_down};
+	.up = handle_up,
+	.down = handle_down};
 
 /* ---- for the store ---- */
 
@@ -148,31 +148,31 @@ idem_redis_hints_init(struct hints *hints, struct topology *topology)
 {
 	hints->topology = topology;
 	idem_redis_link_init(&hints->link, topology->shared, LINK_FOR_HINTS, &hints_user, hints);
-	hints->link.pushed = pushed;
+	hints->link.pushed = handle_push;
 }
 
 void
-idem_redis_hints_leave(struct hints *hints)
+idem_redis_hints_close(struct hints *hints)
 {
 	idem_connection_close(&hints->link.base);
-	for_each(hints, lose);
+	visit_subscriptions(hints, mark_lost);
 }
 
 /* In a cluster every node hears of everything that is published. */
 static const struct address *
 choose_address(struct topology *topology)
 {
-	bool hope;
+	bool may_wait;
 
 	for (struct node *node = topology->nodes; node != NULL; node = node->next)
-		if (node->known &&
-		    (topology->shared->uri.plan != PLAN_CLUSTER || idem_redis_node_link(node, &hope) != NULL))
+		if (node->known && (topology->shared->uri.plan != PLAN_CLUSTER ||
+		                    idem_redis_node_pick_link(node, &may_wait) != NULL))
 			return &node->links[0].address;
 	return NULL;
 }
 
 void
-idem_redis_hints_move(struct hints *hints)
+idem_redis_hints_connect(struct hints *hints)
 {
 	const struct address *address = choose_address(hints->topology);
 
@@ -182,47 +182,47 @@ idem_redis_hints_move(struct hints *hints)
 		if (idem_redis_address_same(&hints->link.address, address) ||
 		    (hints->link.shared->uri.plan == PLAN_CLUSTER && hints->link.base.state == CONNECTION_UP))
 			return;
-		idem_redis_hints_leave(hints);
+		idem_redis_hints_close(hints);
 	}
 	idem_redis_link_open(&hints->link, address);
 }
 
 bool
-idem_redis_hints_hears(struct hints *hints, const struct idem_id *id)
+idem_redis_hints_is_subscribed(struct hints *hints, const struct idem_id *id)
 {
-	struct subscription *sub = find(hints, id);
+	struct subscription *sub = find_subscription(hints, id);
 
-	return sub != NULL && in_effect(hints, sub);
+	return sub != NULL && is_active(hints, sub);
 }
 
 void
-idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool heard)
+idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool was_subscribed)
 {
-	struct subscription *sub = find(hints, id);
+	struct subscription *sub = find_subscription(hints, id);
 
-	if (sub == NULL || (heard && in_effect(hints, sub)))
+	if (sub == NULL || (was_subscribed && is_active(hints, sub)))
 		return;
 	sub->owed = true;
 	/* It has taken effect since the question was sent, before its answer or after it: on two connections
 	 * nobody can tell.  The next answer to the same word comes after both. */
-	if (in_effect(hints, sub))
+	if (is_active(hints, sub))
 		subscribe(hints, sub);
 }
 
 void
-idem_redis_watched(struct hints *hints, struct watchers *watchers, bool is_first)
+idem_redis_hints_add_watch(struct hints *hints, struct watchers *watchers, bool is_first)
 {
 	if (is_first)
 		subscribe(hints, (struct subscription *)watchers);
-	idem_redis_hints_move(hints);
+	idem_redis_hints_connect(hints);
 }
 
 void
-idem_redis_unwatched(struct hints *hints, struct watchers *watchers)
+idem_redis_hints_unsubscribe(struct hints *hints, struct watchers *watchers)
 {
 	const struct subscription *sub = (struct subscription *)watchers;
 
 	/* If it cannot be sent, the server sends a hint too many. */
 	if (sub->number > 0)
-		(void)send_word(hints, "UNSUBSCRIBE", sub);
+		(void)send_for_channel(hints, "UNSUBSCRIBE", sub);
 }

@@ -81,7 +81,7 @@ idem_redis_node_close(struct node *node)
  * that a WAIT will hold up.
  */
 static size_t
-crowd(const struct link *link)
+estimate_load(const struct link *link)
 {
 	static const size_t few = 64, few_bytes = 65536;
 	bool waits = link->shared->uri.wait_replicas > 0;
@@ -90,18 +90,18 @@ crowd(const struct link *link)
 }
 
 struct link *
-idem_redis_node_link(struct node *node, bool *ret_hope)
+idem_redis_node_pick_link(struct node *node, bool *ret_may_wait)
 {
 	struct link *best = NULL;
 
-	*ret_hope = false;
+	*ret_may_wait = false;
 	for (size_t i = 0; node->known && i < node->shared->uri.connections; i++) {
 		struct link *link = &node->links[i];
 
 		if (link->base.state == CONNECTION_UP && !link->base.leaving &&
-		    (best == NULL || crowd(link) < crowd(best)))
+		    (best == NULL || estimate_load(link) < estimate_load(best)))
 			best = link;
-		*ret_hope |= !link->base.tried;
+		*ret_may_wait |= !link->base.tried;
 	}
 	return best;
 }

@@ -4,13 +4,14 @@
 #include "topology.h"
 
 struct node *
-idem_redis_route(struct topology *topology, const char *name, size_t len, bool *ret_hope)
+idem_redis_route_key(struct topology *topology, const char *name, size_t len, bool *ret_may_wait)
 {
 	if (topology->shared->uri.plan == PLAN_CLUSTER)
-		return idem_redis_cluster_node(topology, name, len, ret_hope);
+		return idem_redis_cluster_route_key(topology, name, len, ret_may_wait);
 	if (topology->nodes->known)
 		return topology->nodes;
-	*ret_hope = topology->sentinel.asked <= topology->shared->uri.count; /* not yet every one in vain */
+	*ret_may_wait =
+		topology->sentinel.asked <= topology->shared->uri.count; /* not yet every one in vain */
 	return NULL;
 }
 
@@ -47,26 +48,26 @@ idem_redis_route_close(struct topology *topology)
 }
 
 void
-idem_redis_route_node_up(struct topology *topology)
+idem_redis_route_handle_node_up(struct topology *topology)
 {
 	if (topology->shared->uri.plan == PLAN_CLUSTER)
-		idem_redis_cluster_node_up(topology);
-	idem_redis_hints_move(&topology->hints);
+		idem_redis_cluster_handle_node_up(topology);
+	idem_redis_hints_connect(&topology->hints);
 }
 
 void
-idem_redis_route_doubt(struct topology *topology)
+idem_redis_route_refresh(struct topology *topology)
 {
 	if (topology->shared->uri.plan == PLAN_SENTINEL)
-		idem_redis_sentinel_ask(topology);
+		idem_redis_sentinel_refresh(topology);
 	if (topology->shared->uri.plan == PLAN_CLUSTER)
-		idem_redis_cluster_ask(topology);
+		idem_redis_cluster_refresh(topology);
 }
 
 bool
-idem_redis_route_redirect(struct topology *topology, const char *error, const struct address *from,
-                          struct node **ret_ask)
+idem_redis_route_follow_redirect(struct topology *topology, const char *error, const struct address *from,
+                                 struct node **ret_ask)
 {
 	return topology->shared->uri.plan == PLAN_CLUSTER &&
-	       idem_redis_cluster_redirect(topology, error, from, ret_ask);
+	       idem_redis_cluster_follow_redirect(topology, error, from, ret_ask);
 }

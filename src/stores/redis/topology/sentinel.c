@@ -8,7 +8,7 @@
 
 #include "topology.h"
 
-static const char switched[] = "+switch-master";
+static const char switch_channel[] = "+switch-master";
 
 static void
 ask_next(struct sentinel *sentinel)
@@ -38,7 +38,7 @@ set_master(struct sentinel *sentinel, const struct address *address)
 
 	sentinel->asked = 0;
 	idem_redis_node_open(topology->nodes, address);
-	idem_redis_hints_move(&topology->hints);
+	idem_redis_hints_connect(&topology->hints);
 	idem_server_store_go_on(&topology->shared->core);
 }
 
@@ -47,14 +47,15 @@ set_master(struct sentinel *sentinel, const struct address *address)
 static int
 subscribe(struct sentinel *sentinel)
 {
-	const struct idem_bytes words[] = {idem_redis_word("SUBSCRIBE"), idem_redis_word(switched)};
+	const struct idem_bytes words[] = {idem_redis_make_word("SUBSCRIBE"),
+	                                   idem_redis_make_word(switch_channel)};
 
 	return idem_redis_listen(&sentinel->link, 2, words);
 }
 
 /* "NAME OLD-IP OLD-PORT NEW-IP NEW-PORT" */
 static void
-heard(struct sentinel *sentinel, const char *message)
+read_switch_message(struct sentinel *sentinel, const char *message)
 {
 	const char *name = sentinel->topology->shared->uri.master, *words[5] = {message};
 	struct address address = {{0}, 0};
@@ -76,12 +77,12 @@ heard(struct sentinel *sentinel, const char *message)
 }
 
 static void
-pushed(struct link *link, const redisReply *reply)
+handle_push(struct link *link, const redisReply *reply)
 {
 	if (reply->type == REDIS_REPLY_ARRAY && reply->elements == 3 &&
 	    reply->element[0]->type == REDIS_REPLY_STRING && strcmp(reply->element[0]->str, "message") == 0 &&
 	    reply->element[2]->type == REDIS_REPLY_STRING)
-		heard(link->base.user_data, reply->element[2]->str);
+		read_switch_message(link->base.user_data, reply->element[2]->str);
 }
 
 /* ---- asking ---- */
@@ -101,7 +102,7 @@ read_address(const redisReply *reply, struct address *ret)
 }
 
 static void
-answered(struct command *command, const redisReply *reply)
+handle_master_reply(struct command *command, const redisReply *reply)
 {
 	struct sentinel *sentinel = CONTAINER_OF(command, struct sentinel, command);
 	struct redis_shared *shared = sentinel->topology->shared;
@@ -125,21 +126,21 @@ answered(struct command *command, const redisReply *reply)
 }
 
 static void
-is_up(struct connection *connection)
+handle_up(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 	struct sentinel *sentinel = connection->user_data;
-	const struct idem_bytes words[] = {idem_redis_word("SENTINEL"),
-	                                   idem_redis_word("GET-MASTER-ADDR-BY-NAME"),
-	                                   idem_redis_word(sentinel->topology->shared->uri.master)};
+	const struct idem_bytes words[] = {idem_redis_make_word("SENTINEL"),
+	                                   idem_redis_make_word("GET-MASTER-ADDR-BY-NAME"),
+	                                   idem_redis_make_word(sentinel->topology->shared->uri.master)};
 
-	sentinel->command.replied = answered;
+	sentinel->command.replied = handle_master_reply;
 	if (idem_redis_send(link, &sentinel->command, 3, words) != IDEM_OK)
 		idem_connection_fail(&link->base, "out of memory");
 }
 
 static void
-is_down(struct connection *connection)
+handle_down(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 	struct sentinel *sentinel = connection->user_data;
@@ -147,14 +148,16 @@ is_down(struct connection *connection)
 	if (connection->tried && sentinel->asked < SIZE_MAX)
 		sentinel->asked++;
 	sentinel->at = (sentinel->at + 1) % sentinel->topology->shared->uri.count;
-	idem_redis_link_aim(link, &sentinel->topology->shared->uri.addresses[sentinel->at]);
+	idem_redis_link_set_address(link, &sentinel->topology->shared->uri.addresses[sentinel->at]);
 }
 
-static const struct connection_user sentinel_user = {
-	.trouble = TROUBLE_SENTINEL, .outage = "cannot query the Sentinel", .up = is_up, .down = is_down};
+static const struct connection_user sentinel_user = {.trouble = TROUBLE_SENTINEL,
+                                                     .outage = "cannot query the Sentinel",
+                                                     .up = handle_up,
+                                                     .down = handle_down};
 
 void
-idem_redis_sentinel_ask(struct topology *topology)
+idem_redis_sentinel_refresh(struct topology *topology)
 {
 	struct sentinel *sentinel = &topology->sentinel;
 	uint64_t now_ms = idem_server_store_now_ms(&topology->shared->core);
@@ -166,7 +169,7 @@ idem_redis_sentinel_ask(struct topology *topology)
 }
 
 void
-idem_redis_sentinel_renew(struct topology *topology)
+idem_redis_sentinel_reconnect(struct topology *topology)
 {
 	struct link *link = &topology->sentinel.link;
 
@@ -183,6 +186,6 @@ idem_redis_sentinel_open(struct topology *topology)
 
 	sentinel->topology = topology;
 	idem_redis_link_init(&sentinel->link, topology->shared, LINK_FOR_SENTINEL, &sentinel_user, sentinel);
-	sentinel->link.pushed = pushed;
+	sentinel->link.pushed = handle_push;
 	idem_redis_link_open(&sentinel->link, &topology->shared->uri.addresses[0]);
 }

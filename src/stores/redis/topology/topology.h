@@ -47,22 +47,23 @@ void idem_redis_node_open(struct node *node, const struct address *address);
 void idem_redis_node_close(struct node *node);
 /* The connection with the least to do.  NULL: there is none; *ret_hope: the first attempt is still under way.
  */
-struct link *idem_redis_node_link(struct node *node, bool *ret_hope);
+struct link *idem_redis_node_pick_link(struct node *node, bool *ret_may_wait);
 
 /* ---- route ---- */
 
 /* Where the cell is.  NULL: nobody knows; *ret_hope: that is being found out. */
-struct node *idem_redis_route(struct topology *topology, const char *name, size_t len, bool *ret_hope);
+struct node *idem_redis_route_key(struct topology *topology, const char *name, size_t len,
+                                  bool *ret_may_wait);
 void idem_redis_route_init(struct topology *topology, struct redis_shared *shared,
                            const struct node_user *user);
 int idem_redis_route_open(struct topology *topology) IDEM_MUST_CHECK;
 void idem_redis_route_close(struct topology *topology);
-void idem_redis_route_node_up(struct topology *topology);
+void idem_redis_route_handle_node_up(struct topology *topology);
 /* A node cannot be reached, or refuses: another one may have taken over from it. */
-void idem_redis_route_doubt(struct topology *topology);
+void idem_redis_route_refresh(struct topology *topology);
 /* "MOVED slot address" or "ASK slot address". False: it is neither, or makes no sense. */
-bool idem_redis_route_redirect(struct topology *topology, const char *error, const struct address *from,
-                               struct node **ret_ask);
+bool idem_redis_route_follow_redirect(struct topology *topology, const char *error,
+                                      const struct address *from, struct node **ret_ask);
 
 /* Asks Sentinels for the master, and listens to them. */
 struct sentinel {
@@ -95,24 +96,26 @@ struct cluster {
 
 void idem_redis_sentinel_open(struct topology *topology);
 /* The master may be another one. */
-void idem_redis_sentinel_ask(struct topology *topology);
+void idem_redis_sentinel_refresh(struct topology *topology);
 /* Asks the same address again, over a new connection. */
-void idem_redis_sentinel_renew(struct topology *topology);
+void idem_redis_sentinel_reconnect(struct topology *topology);
 
 int idem_redis_cluster_open(struct topology *topology) IDEM_MUST_CHECK;
 void idem_redis_cluster_close(struct topology *topology);
-struct node *idem_redis_cluster_node(struct topology *topology, const char *name, size_t len, bool *ret_hope);
+struct node *idem_redis_cluster_route_key(struct topology *topology, const char *name, size_t len,
+                                          bool *ret_may_wait);
 /* The map may be another one. */
-void idem_redis_cluster_ask(struct topology *topology);
+void idem_redis_cluster_refresh(struct topology *topology);
 /* The seed's answer to CLUSTER SLOTS: it replaces the map if it is of another cluster. */
-void idem_redis_cluster_offer(struct topology *topology, const redisReply *reply, const struct link *seed);
-bool idem_redis_cluster_redirect(struct topology *topology, const char *error, const struct address *from,
-                                 struct node **ret_ask);
+void idem_redis_cluster_offer_map(struct topology *topology, const redisReply *reply,
+                                  const struct link *seed);
+bool idem_redis_cluster_follow_redirect(struct topology *topology, const char *error,
+                                        const struct address *from, struct node **ret_ask);
 /* A node's connection is there. */
-void idem_redis_cluster_node_up(struct topology *topology);
-unsigned idem_redis_slot(const char *name, size_t len);
+void idem_redis_cluster_handle_node_up(struct topology *topology);
+unsigned idem_redis_compute_slot(const char *name, size_t len);
 /* The node whose first slot is that one, or the next one that is some node's first.  NULL: none follows. */
-struct node *idem_redis_cluster_next(struct topology *topology, unsigned slot, unsigned *ret_slot);
+struct node *idem_redis_cluster_find_next(struct topology *topology, unsigned slot, unsigned *ret_slot);
 
 /* ---- hints ---- */
 
@@ -131,17 +134,17 @@ struct hints {
 };
 
 void idem_redis_hints_init(struct hints *hints, struct topology *topology);
-void idem_redis_watched(struct hints *hints, struct watchers *watchers, bool is_first);
-void idem_redis_unwatched(struct hints *hints, struct watchers *watchers);
+void idem_redis_hints_add_watch(struct hints *hints, struct watchers *watchers, bool is_first);
+void idem_redis_hints_unsubscribe(struct hints *hints, struct watchers *watchers);
 /* Would a change of the cell be told, if it came now? */
-bool idem_redis_hints_hears(struct hints *hints, const struct idem_id *id);
+bool idem_redis_hints_is_subscribed(struct hints *hints, const struct idem_id *id);
 /* Somebody was told that the cell is locked: its end must be hinted.  heard: what idem_redis_hints_hears()
  * said before the question was sent. */
-void idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool heard);
+void idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool was_subscribed);
 /* Where to listen may have changed. */
-void idem_redis_hints_move(struct hints *hints);
+void idem_redis_hints_connect(struct hints *hints);
 /* Stops listening until the next move. */
-void idem_redis_hints_leave(struct hints *hints);
+void idem_redis_hints_close(struct hints *hints);
 
 /* ---- all of it ---- */
 
