@@ -1,4 +1,4 @@
-/* Reads the answer to INFO.  Managed servers leave out any field that they like. */
+/* Reads a server's texts: the answer to INFO, and errors.  Managed servers may omit any field of INFO. */
 #include <stdlib.h>
 
 #include "internal.h"

@@ -1,32 +1,17 @@
 /*
- * The Redis store from the inside: its protocol for the server store (../server/store.h).
+ * The base of the Redis store, which implements the protocol of the server store (../server/store.h).
  *
- *   uri      what the URI says
- *   stream   a socket, plain or with TLS
- *   wire     commands go out, and replies come back in order
- *   login    logs in
- *   greeting checks what the server says of itself
- *   probe    checks that it can record responses
- *   info     reads the answer to INFO
- *   link     makes a connection
- *   script   the one step, in Lua
- *   cell     a cell as text
- *   mark     a response that the replicas have
- *   node     a server, with its few links
- *   swap     sends a compare-and-swap
- *   share    lets simultaneous duplicates share one
- *   reply    what its reply means
- *   replicas holds its answer until the replicas have the cell
- *   route    which server: the one; the one that Sentinels name; the one that has the slot
- *   seed     follows the names in the URI of a cluster
- *   hints    watches, by channels
- *   survey   asks the servers now and then, for the next three
- *   room     how full they are, and whether they evict
- *   identity whether they are still the same
- *   witness  whether they still have their data
- *   recheck  whether a new connection reaches the same server
- *   scan     all cells, for those who look after a store
- *   store    all of it
+ * Each part uses only those before it, and each folder's header describes its files.
+ *
+ *   uri.c      parses the URI
+ *   info.c     reads INFO and errors
+ *   script.c   the compare-and-swap, in Lua
+ *   cell.c     writes and reads a cell as text
+ *   net/       one connection
+ *   topology/  the servers, and which one has a cell
+ *   health/    checks the servers and their data
+ *   ops/       compare-and-swap and scan
+ *   store.c    joins the layers, and fills in the callbacks by which the lower ones reach the upper ones
  */
 #ifndef IDEM_STORES_REDIS_INTERNAL_H
 #define IDEM_STORES_REDIS_INTERNAL_H
@@ -52,12 +37,12 @@
 /* ---- trouble ---- */
 
 enum {
-	TROUBLE_REFUSED = TROUBLE_OWN, /* it carries out no step */
+	TROUBLE_REFUSED = TROUBLE_OWN, /* the server rejects the script */
 	TROUBLE_POLICY,
 	TROUBLE_REPLICAS,
 	TROUBLE_SENTINEL,
-	TROUBLE_RESTART, /* wait_replicas cannot keep what a master forgets */
-	TROUBLE_SLOTS,   /* nor what moves to one that has no replica */
+	TROUBLE_RESTART, /* a restart of the master would defeat wait_replicas */
+	TROUBLE_SLOTS,   /* so would a slot that moves to a master without a replica */
 	TROUBLE_POLICY_HIDDEN,
 	TROUBLE_EVICTED,
 	TROUBLE_UNCHECKED,
@@ -71,32 +56,34 @@ _Static_assert(TROUBLES <= TROUBLES_MAX, "the server store has room for all kind
 
 #define INFO_VALUE_MAX 128
 
-/* The value of a line "name:value", up to the end of info.  NULL: there is none. */
+/* Returns the value of the line "name:value", with the rest of info after it, or NULL. */
 const char *idem_redis_info_field(const char *info, const char *name);
-/* Does it begin with value? */
+/* Tells whether the field begins with value. */
 bool idem_redis_info_is(const char *info, const char *name, const char *value);
-/* False: there is none; *ret is left as it is, and value is empty. */
+/* These copy a field.  If it is missing they return false: *ret is unchanged, and value is empty. */
 bool idem_redis_info_number(const char *info, const char *name, uint64_t *ret);
 bool idem_redis_info_text(const char *info, const char *name, char value[INFO_VALUE_MAX]);
-/* Is the error about a right, of a command or of what a script does? */
+/* Tells whether an ACL has denied a command, directly or inside a script. */
 bool idem_redis_is_denied(const char *error);
-/* Does the error say that the user may not run the command, or that the server does not have it? */
+/* Tells whether the user may not run the command, or the server does not have it. */
 bool idem_redis_is_forbidden(const char *error);
 
 /* ---- script ---- */
 
 #define SHA_LEN 40
 
-/* The step, in Lua: for new keys; for known ones, which may go over maxmemory; and for new keys with
- * evicting=refuse. */
+/*
+ * The compare-and-swap has three variants: for new keys; for known ones, which may exceed maxmemory; and for
+ * new keys with evicting=refuse.
+ */
 struct script {
 	const char *text;
-	char sha[SHA_LEN + 1]; /* by which EVALSHA knows it */
+	char sha[SHA_LEN + 1]; /* for EVALSHA */
 };
 
 enum { SCRIPT_NEW, SCRIPT_KNOWN, SCRIPT_CAREFUL, SCRIPTS };
 
-/* What it answers, behind the serial. */
+/* The script's result, which follows the serial in its reply. */
 enum {
 	STEP_REFUSED = 0,
 	STEP_APPLIED = 1,
@@ -106,7 +93,7 @@ enum {
 	STEP_CAPACITY_UNKNOWN = 5
 };
 
-/* IDEM_OK, or IDEM_E_NOMEM. */
+/* Fills in the texts and their digests.  IDEM_OK, or IDEM_E_NOMEM. */
 int idem_redis_scripts_make(struct script scripts[SCRIPTS]) IDEM_MUST_CHECK;
 
 /* Takes the name of a cell as its first argument, and answers what the user lacks, as in " +set +del"; or nil
@@ -116,23 +103,24 @@ extern const char idem_redis_rights_script[];
 /* ---- cell ---- */
 
 #define CELL_MAGIC "idem/1 "
-/* A cell's first line, all of a length, with its end. */
+/* The fixed length of a cell's first line, with its newline. */
 #define HEAD_LEN 176
 #define TAG_TEXT_LEN ((size_t)2 * IDEM_TAG_LEN)
 #define NAME_MAX_LEN (PREFIX_MAX + 2 * IDEM_ID_LEN + 1)
 
-/* printf() would take half of the time that a swap spends in its gateway. */
+/* The most digits of a uint64_t. */
 #define DECIMAL_MAX 20
+/* Writes a number.  printf() would take half of the time that a swap spends in its gateway. */
 void idem_redis_decimal(uint64_t number, char text[DECIMAL_MAX + 1]);
-/* The key's name: its length.  name has NAME_MAX_LEN + 1 bytes. */
+/* Writes the name of the cell's key, and returns its length.  name has NAME_MAX_LEN + 1 bytes. */
 size_t idem_redis_cell_name(const char *prefix, const struct idem_id *id, char *name);
-/* The cell of that name.  False: it is no cell's. */
+/* Reads the id from a key's name.  Returns false if that is not the name of a cell. */
 bool idem_redis_cell_id(const char *prefix, const char *name, size_t len, struct idem_id *ret_id);
-/* For how long a key is kept, as Redis takes it. */
+/* Limits a key's lifetime to what Redis accepts. */
 uint64_t idem_redis_retain_ms(uint64_t retain_ms);
-/* head has HEAD_LEN + 1 bytes. */
+/* Writes the cell's first line.  head has HEAD_LEN + 1 bytes. */
 void idem_redis_cell_write(const struct idem_cell *cell, char *head);
-/* ttl_ms: what PTTL says.  The payload is left out.  IDEM_OK, IDEM_E_CORRUPT, IDEM_E_VERSION. */
+/* Reads a cell without its payload.  ttl_ms is PTTL's reply.  IDEM_OK, IDEM_E_CORRUPT, IDEM_E_VERSION. */
 int idem_redis_cell_read(const char *head, size_t len, int64_t ttl_ms, struct idem_cell *ret) IDEM_MUST_CHECK;
 
 #endif

@@ -12,7 +12,7 @@
  *        6   the fingerprint that may see the payload; "": nobody wants it; "*": a scan wants its beginning
  *        7   "1": those who watch the cell want to hear that it was replaced
  *        8   the owner of the new cell, if replicas are waited for; "": they are not
- *        9   only with evicting=refuse; did the server have room at the last survey?  "1", "0", "": unknown
+ *        9   only with evicting=refuse: did the last survey find capacity?  "1", "0", "": unknown
  *
  * Arguments, tables and commands are what a script costs the server.  So the usual calls end after ARGV[4] or
  * ARGV[5]; ARGV[6] then defaults to the new cell's fingerprint, ARGV[7] to "1" and ARGV[8] to "".  Success is
@@ -23,9 +23,9 @@
  *
  * WAIT waits only for what its connection has written (Redis since 7.2, Valkey).  So what is found and must
  * last is written once more as it is: by its end, or as a whole for a user who may not use PEXPIRE.  What
- * must last is must_last()'s to say, in reply.c; what has the mark of mark.c has lasted.
+ * must last is decided by must_be_replicated() in ops/reply.c; a cell with the mark of ops/mark.c has lasted.
  *
- * The answer to a plain success is the serial.  Any other is a list: the serial, a number (layout.h), and
+ * The answer to a plain success is the serial.  Any other is a list: the serial, a number (internal.h), and
  * either the cell that is there and its time to live, or why nobody could be told of the change.  The cell
  * is cut off after its first line unless the caller may see the payload.
  */

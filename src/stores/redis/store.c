@@ -1,7 +1,7 @@
-/* The Redis store, as its users and the server store see it. */
+/* Joins the layers of the Redis store, and presents them to its users and to the server store. */
 #include "ops/ops.h"
 
-/* ---- what happens to a node ---- */
+/* ---- the events of a node ---- */
 
 static void
 handle_link_up(struct connection *connection)

@@ -1,10 +1,13 @@
-/* How full the servers are, and whether they evict keys when they are. */
+/* Tracks how full the servers are, and whether they evict keys. */
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "health.h"
 
-/* With evicting=refuse the operator knows of the policy, so it is reported only when it changes. */
+/*
+ * Reads and reports the eviction policy.  With evicting=refuse the operator knows of it, so it is reported
+ * only when it changes.
+ */
 static void
 read_policy(struct node *node, const char *info)
 {
@@ -39,6 +42,7 @@ read_policy(struct node *node, const char *info)
 		                    : "INFO does not show maxmemory_policy: make sure that it is noeviction");
 }
 
+/* Tells the host the worst policy of all nodes. */
 static void
 publish_policy(const struct node *node)
 {
@@ -67,7 +71,7 @@ read_evictions(struct node *node, const char *info)
 	if (!idem_redis_info_number(info, "evicted_keys", &total))
 		return;
 	count = total >= capacity->evicted ? total - capacity->evicted
-	                                   : total; /* CONFIG RESETSTAT begins anew */
+	                                   : total; /* CONFIG RESETSTAT resets it */
 	if (capacity->has_evicted_count && count > 0) {
 		idem_report(&core->reporter, TROUBLE_EVICTED,
 		            "%s: it has evicted %" PRIu64
@@ -99,7 +103,10 @@ idem_redis_has_capacity(const struct capacity *capacity)
 	       capacity->used < capacity->limit / 100 * strtoul(REFUSE_PERCENT, NULL, 10);
 }
 
-/* One without a limit is emptier than any other, and of two of them the one that uses less. */
+/*
+ * Tells whether a is fuller than b.  A server without a limit is emptier than any with one, and two of them
+ * are compared by their use.
+ */
 static bool
 is_fuller(const struct capacity *a, const struct capacity *b)
 {

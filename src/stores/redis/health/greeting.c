@@ -1,4 +1,4 @@
-/* The first commands on a connection, which tell whether the server can be used. */
+/* Sends the first commands on a connection, which tell whether the server can be used. */
 #include <stdio.h>
 #include <string.h>
 
@@ -6,14 +6,19 @@
 
 #define VERSION_MIN 7
 
-/* Alone, in a cluster, or as a Sentinel.  Valkey has had another name for it since version 8. */
+/*
+ * Tells whether the server runs in that mode, such as "cluster" or "sentinel".  Valkey 8 renamed the field.
+ */
 static bool
 is_in_mode(const char *info, const char *mode)
 {
 	return idem_redis_info_is(info, "redis_mode", mode) || idem_redis_info_is(info, "server_mode", mode);
 }
 
-/* Replicas copy their master, whatever it has forgotten; and a slot comes with no replica of its own. */
+/*
+ * Warns of settings that defeat wait_replicas.  Replicas copy a master that has restarted empty, and a slot
+ * can move to a master that has no replica.
+ */
 static void
 warn_of_replicas(struct link *link, const char *info)
 {
@@ -39,13 +44,13 @@ set_clock(struct link *link, const char *info)
 {
 	uint64_t usec;
 
-	/* INFO was sent after "since": the server's clock is not ahead of this. */
+	/* The server read its clock after since_ms, so this offset is never too small. */
 	link->clock_known = idem_redis_info_number(info, "server_time_usec", &usec);
 	if (link->clock_known)
 		link->clock_ms = (int64_t)(usec / 1000) - (int64_t)link->info.since_ms;
 }
 
-/* Why the server cannot be used, or NULL.  A field that is missing is no reason. */
+/* Returns why the server cannot be used, or NULL.  A missing field is no reason. */
 static const char *
 find_fault(const struct link *link, const char *info)
 {
@@ -70,7 +75,7 @@ find_fault(const struct link *link, const char *info)
 	return NULL;
 }
 
-/* A link for data comes up when its probe has ended. */
+/* Checks the server, and brings the link up.  A link for data comes up later, when its probe has ended. */
 static void
 read_info(struct link *link, const char *info)
 {

@@ -1,4 +1,14 @@
-/* Checks of the servers and their data. */
+/*
+ * Checks that the servers can be used, and that they keep their data.
+ *
+ *   capacity.c  how full they are, and whether they evict keys
+ *   witness.c   whether they still have their data
+ *   identity.c  whether they are still the same servers
+ *   survey.c    runs these three checks every few seconds
+ *   recheck.c   whether a new connection reaches the same server
+ *   probe.c     whether a server can record responses
+ *   greeting.c  checks each new connection
+ */
 #ifndef IDEM_STORES_REDIS_HEALTH_H
 #define IDEM_STORES_REDIS_HEALTH_H
 
@@ -8,20 +18,20 @@
 struct capacity {
 	bool surveyed; /* eviction is set */
 	enum idem_eviction eviction;
-	bool known;             /* used and limit are */
+	bool known;             /* used and limit are set */
 	uint64_t used, limit;   /* in bytes; limit 0: it has none */
-	bool has_evicted_count; /* the next is set */
+	bool has_evicted_count; /* evicted is set */
 	uint64_t evicted;
 };
 
-/* What INFO last said of who a server is.  A text that it did not show is empty. */
+/* What INFO last said of a server's identity.  A text that it did not show is empty. */
 struct identity {
-	char run_id[INFO_VALUE_MAX];                          /* run_id */
-	char replid[INFO_VALUE_MAX], replid2[INFO_VALUE_MAX]; /* the replication ids */
+	char run_id[INFO_VALUE_MAX];
+	char replid[INFO_VALUE_MAX], replid2[INFO_VALUE_MAX];
 	uint64_t seen_ms;
 	bool is_unreplicated;   /* it keeps no backlog for replicas */
 	bool lacks_replicas;    /* this process was never seen with wait_replicas replicas */
-	bool has_keys, emptied; /* its database; emptied: since the INFO before */
+	bool has_keys, emptied; /* of its database; emptied: since the previous INFO */
 };
 
 #define WITNESSES 4
@@ -32,19 +42,20 @@ struct witness {
 	struct node *node;
 	struct idem_id id;
 	struct idem_tag tag;
-	uint64_t until_ms; /* it must be there until then; after that the place is free */
+	uint64_t until_ms; /* it must exist until then; afterwards the entry is free */
 	const char *doubt; /* NULL, or the event since which it has not been seen: "after a flush" */
-	bool gone;         /* and the cause is not known yet */
+	bool gone;         /* it is missing, and the cause is not known yet */
 	bool asked, asked_in_doubt;
 };
 
+/* What the checks know of one node. */
 struct health {
 	struct node *node;
 	struct capacity capacity;
 	struct identity identity;
 	struct witness witnesses[WITNESSES];
 	struct command info, stats;
-	unsigned pending;      /* of these */
+	unsigned pending;      /* how many of these two await a reply */
 	unsigned without_info; /* surveys until INFO is tried again */
 	bool has_flushes;
 	uint64_t flushes;
@@ -52,44 +63,63 @@ struct health {
 
 /* ---- greeting, probe ---- */
 
-/* These send their commands: IDEM_OK, or IDEM_E_NOMEM.  The replies set link->clock_ms. */
+/*
+ * These send their commands: IDEM_OK, or IDEM_E_NOMEM.  The replies set link->clock_ms, and bring the link up
+ * or fail it.
+ */
 int idem_redis_greet(struct link *link) IDEM_MUST_CHECK;
 int idem_redis_probe(struct link *link) IDEM_MUST_CHECK;
 
-/* ---- survey, identity, witness, room ---- */
+/* ---- survey, identity ---- */
 
 struct survey {
 	struct topology *topology;
 	struct idem_timer timer;
 };
 
+/* Starts the periodic surveys. */
 void idem_redis_survey_open(struct survey *survey, struct topology *topology);
+/* Allocates node->health.  False: out of memory. */
 bool idem_redis_survey_add_node(struct node *node);
+/* Forgets what no longer holds after the node was closed. */
 void idem_redis_survey_reset_node(struct node *node);
+/* Checks all witnesses in doubt, and reads the node's count of flushes if it is unknown. */
 void idem_redis_survey_handle_node_up(struct node *node, struct link *link);
-/* info: the answer to an INFO that was sent at asked_ms; empty if it was refused. */
+/* These read the answer to an INFO that was sent at asked_ms.  info is empty if it was refused. */
 void idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms);
 void idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms);
-/* Does info show a server that has taken over the node's data, as a promoted replica has? */
+/* Tells whether info shows a server that has taken over the node's data, as a promoted replica has. */
 bool idem_redis_is_successor(struct node *node, const char *info);
 
-/* The swap has succeeded: its cell may become a witness. */
+/* ---- witness ---- */
+
+/* Makes the cell of a successful call a witness, if it is suitable and an entry is free. */
 void idem_redis_witness_add(struct node *node, const struct call *call);
-/* The swap was applied: the cell that it replaced is no witness any more. */
+/* Drops the witness with this tag, because a swap has replaced its cell. */
 void idem_redis_witness_remove(struct node *node, const struct idem_tag *tag);
 bool idem_redis_has_witness(const struct node *node);
-/* Something has happened that can lose data.  when: a constant text, as in "after a flush". */
+/*
+ * Puts the witnesses in doubt after an event that can lose data.  when: a constant text, as in "after a
+ * flush".
+ */
 void idem_redis_witnesses_doubt(struct node *node, const char *when);
-/* Asks for all of them, or for those in doubt. */
+/* Checks all witnesses, or only those in doubt. */
 void idem_redis_witnesses_check(struct node *node, bool all);
-/* Ends a survey.  sees_flushes: the server counts them, so those that are gone were removed on purpose.
- * Otherwise it is a loss if all but the latest are gone at once. */
+/*
+ * Ends a survey.  sees_flushes: the server counts flushes, so missing witnesses were removed on purpose.
+ * Otherwise a loss is reported if all but the latest are gone at once.
+ */
 void idem_redis_witnesses_conclude(struct node *node, bool sees_flushes);
 
+/* ---- capacity ---- */
+
 void idem_redis_capacity_read(struct node *node, const char *info);
-/* For evicting=refuse: was there room for new keys at the last survey?  room must be known. */
+/*
+ * Tells whether the last survey found capacity for new keys, for evicting=refuse.  capacity->known must be
+ * set.
+ */
 bool idem_redis_has_capacity(const struct capacity *capacity);
-/* That of the server that will be full first.  NULL: none has told yet, or none is there. */
+/* Returns the capacity of the fullest connected server, or NULL if none is known. */
 const struct capacity *idem_redis_capacity_find_fullest(struct topology *topology);
 
 /* ---- recheck ---- */
@@ -106,8 +136,9 @@ struct recheck {
 	char key[NAME_MAX_LEN + 1];
 };
 
-/* recheck() of the protocol. */
+/* Begins a check, as recheck() of the protocol. */
 void idem_redis_recheck_start(struct recheck *recheck, struct topology *topology);
+/* Finds the node to compare with, when the new connection has answered INFO. */
 void idem_redis_recheck_read_info(struct link *link, const char *info);
 
 #endif

@@ -3,7 +3,10 @@
 
 #include "health.h"
 
-/* A promoted replica keeps its master's replication id as its second one.  Without ids, it may be one. */
+/*
+ * Tells whether one server may have been a replica of the other.  A promoted replica keeps its master's
+ * replication id as its second one.  Without ids, this cannot be ruled out.
+ */
 static bool
 may_be_related(const struct identity *a, const struct identity *b)
 {
@@ -12,8 +15,9 @@ may_be_related(const struct identity *a, const struct identity *b)
 }
 
 /*
- * A master takes a new id, which its successor does not know, in two cases: when its first replica connects,
- * which may take over before the next survey, and when it restarts while a replica takes over.
+ * Tells whether the server may be a promoted replica although the ids differ.  A master takes a new id, which
+ * its successor does not know, in two cases: when its first replica connects, which may take over before the
+ * next survey, and when it restarts while a replica takes over.
  */
 static bool
 may_be_successor(struct node *node, const struct identity *now)
@@ -25,7 +29,10 @@ may_be_successor(struct node *node, const struct identity *now)
 	       (before->lacks_replicas || (before->is_unreplicated && idem_redis_has_witness(node)));
 }
 
-/* Was this process running when the earlier one was last seen?  Its uptime may be rounded up by a second. */
+/*
+ * Tells whether this process was running when the earlier one was last seen.  Its uptime may be rounded up by
+ * a second.
+ */
 static bool
 ran_side_by_side(const struct node *node, const char *info)
 {

@@ -13,7 +13,7 @@ is_error(const redisReply *reply, const char *kind)
 	return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, kind, strlen(kind)) == 0;
 }
 
-/* A script that is denied the clock has been compiled. */
+/* Tells whether the server accepted the script.  One that is denied the clock has been compiled, too. */
 static bool
 has_run(const redisReply *reply)
 {
@@ -51,7 +51,10 @@ handle_claim_reply(struct command *command, const redisReply *reply)
 	}
 }
 
-/* Errors of other kinds, such as NOREPLICAS, are about the server's state and not about the script. */
+/*
+ * Fails the connection if only the script for records is rejected.  Errors other than ERR, such as
+ * NOREPLICAS, are about the server's state and not about the script.
+ */
 static void
 handle_record_reply(struct command *command, const redisReply *reply)
 {
@@ -68,7 +71,10 @@ handle_record_reply(struct command *command, const redisReply *reply)
 	idem_connection_fail(&link->base, why);
 }
 
-/* Without SET no claim succeeds, and the first one says why. */
+/*
+ * Checks the user's permissions, and brings the link up.  A missing SET is left to the first claim, which
+ * fails and reports it.
+ */
 static void
 handle_rights_reply(struct command *command, const redisReply *reply)
 {
@@ -97,7 +103,10 @@ handle_rights_reply(struct command *command, const redisReply *reply)
 	idem_redis_link_mark_up(link);
 }
 
-/* Some proxies want a key with every script.  In a cluster it would belong to another node. */
+/*
+ * Sends a script with a key, because some proxies demand one.  A cluster gets none: it might belong to
+ * another node.
+ */
 static int
 send_script(struct link *link, size_t number, void (*replied)(struct command *, const redisReply *),
             const char *script)

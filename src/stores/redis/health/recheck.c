@@ -1,10 +1,10 @@
 /*
- * Compares the server of a new connection with that of each open one (../server/recheck.c).
+ * Compares the server of a new connection with that of each open one (../../server/recheck.c).
  *
- * The same run_id settles it.  Another one does not, because a sharding proxy may show any of its servers,
- * and a managed one none.  Then the open connection writes a key, and the new one deletes it: if it is not
- * there, they have different data.  Both commands write, so no proxy sends them to a replica that lags.
- * If the open connection cannot write and there are no run_ids, the two swap roles.
+ * The same run_id proves that they are one server.  Another run_id proves nothing, because a sharding proxy
+ * may show any of its servers, and a managed one none.  Then the open connection writes a key, and the new
+ * one deletes it: if it is not there, they have different data.  Both commands write, so no proxy sends them
+ * to a replica that lags.  If the open connection cannot write and there are no run_ids, the two swap roles.
  *
  * A promoted replica is reported only if its old master still takes writes.
  *
@@ -15,7 +15,7 @@
 
 #include "health.h"
 
-/* For a key that is not deleted. */
+/* The key expires after this time if it is not deleted. */
 #define KEY_LIFE_MS "60000"
 
 static void compare_next(struct recheck *recheck);
@@ -27,7 +27,7 @@ finish(struct recheck *recheck)
 	idem_server_store_rechecked(recheck->link.base.core, NULL);
 }
 
-/* The open connection whose turn it is.  NULL: it has ended or is newer than the check. */
+/* Returns the open connection that is being compared, or NULL if it has ended or is newer than the check. */
 static struct link *
 get_compared_link(struct recheck *recheck)
 {
@@ -73,7 +73,10 @@ send_command(struct recheck *recheck, struct command *command, struct link *link
 		idem_connection_fail(&recheck->link.base, "out of memory");
 }
 
-/* False: there is nothing to read, because the check or the open connection has ended. */
+/*
+ * Notes that the reply has come.  Returns false if there is nothing to read, because the check or the open
+ * connection has ended.
+ */
 static bool
 accept_reply(struct recheck *recheck, const redisReply *reply, bool on_new_link)
 {
@@ -101,7 +104,10 @@ handle_del_reply(struct command *command, const redisReply *reply)
 		idem_connection_fail(&recheck->link.base, reply->str);
 }
 
-/* A server that is full refuses the SET, but not the DEL.  A replica refuses both. */
+/*
+ * Sends the DEL, or handles a refused SET.  A full server refuses the SET, but not the DEL.  A replica
+ * refuses both.
+ */
 static void
 handle_set_reply(struct command *command, const redisReply *reply)
 {
@@ -190,7 +196,9 @@ handle_up(struct connection *connection)
 
 static const struct connection_user recheck_user = {.trouble = TROUBLE_RECHECK, .up = handle_up};
 
-/* NULL: no connection is up, so the next one will be checked by its greeting. */
+/*
+ * Returns a connection that is up.  If there is none, no check is needed: the greeting checks the next one.
+ */
 static const struct link *
 find_any_link(struct topology *topology)
 {

@@ -4,7 +4,7 @@
 #include "health.h"
 
 #define SURVEY_MS 5000
-/* After INFO was denied, so many surveys go without it: providers raise an alarm for denied commands. */
+/* After INFO was denied, this many surveys omit it: providers raise an alarm for denied commands. */
 #define SURVEYS_WITHOUT_INFO 60
 
 void
@@ -28,7 +28,10 @@ get_text(const redisReply *reply)
 	return reply->type == REDIS_REPLY_STRING ? reply->str : "";
 }
 
-/* An error such as BUSY or LOADING passes, and says nothing about the server's settings. */
+/*
+ * Tells whether the reply says something about the server's settings.  A temporary error, such as BUSY or
+ * LOADING, does not.
+ */
 static bool
 is_answer(const redisReply *reply)
 {
@@ -45,7 +48,7 @@ handle_info_reply(struct command *command, const redisReply *reply)
 		idem_redis_survey_read(health->node, get_text(reply), command->since_ms);
 }
 
-/* How often the server has run a command that empties a database. */
+/* Counts how often the server has run a command that empties a database. */
 static uint64_t
 count_flushes(const char *stats)
 {
@@ -82,7 +85,9 @@ handle_stats_reply(struct command *command, const redisReply *reply)
 	idem_redis_witnesses_conclude(node, strstr(get_text(reply), "cmdstat_") != NULL);
 }
 
-/* If memory is short, the next survey will do. */
+/*
+ * Sends INFO commandstats, after INFO if with_info is set.  If memory is short, the next survey tries again.
+ */
 static void
 send_queries(struct health *health, struct link *link, bool with_info)
 {
@@ -95,7 +100,9 @@ send_queries(struct health *health, struct link *link, bool with_info)
 	health->pending += idem_redis_send(link, &health->stats, 2, words) == IDEM_OK;
 }
 
-/* The witnesses come first, so that INFO shows the cause if one of them is gone. */
+/*
+ * Surveys every node.  The witnesses are checked first, so that INFO shows the cause if one of them is gone.
+ */
 static void
 survey_all(struct idem_timer *timer)
 {
@@ -108,7 +115,7 @@ survey_all(struct idem_timer *timer)
 
 		if (health->without_info > 0) {
 			health->without_info--;
-			idem_redis_witnesses_conclude(node, false); /* of the survey before */
+			idem_redis_witnesses_conclude(node, false); /* ends the previous survey */
 		}
 		idem_redis_witnesses_check(node, link != NULL);
 		if (link != NULL && health->pending == 0 && health->without_info == 0)
@@ -133,7 +140,9 @@ idem_redis_survey_reset_node(struct node *node)
 	struct health *health = node->health;
 
 	health->has_flushes = false;
-	/* In a cluster it will stand for another server.  The Sentinels' master stays the same in its role.
+	/*
+	 * In a cluster, the node will be reused for another server.  With Sentinels it stays the master, and
+	 * the next server is compared with this one.
 	 */
 	if (node->shared->uri.plan == PLAN_CLUSTER) {
 		health->identity = (struct identity){0};

@@ -41,7 +41,7 @@ is_replaceable(const struct node *node, size_t i)
 	       (!is_valid(node, witness) || (i == LATEST && witness->doubt == NULL && !witness->gone));
 }
 
-/* A refusal is no witness, because a corrected request may replace it. */
+/* A recorded refusal is no witness, because a corrected request may replace it. */
 void
 idem_redis_witness_add(struct node *node, const struct call *call)
 {
@@ -116,7 +116,10 @@ idem_redis_witnesses_conclude(struct node *node, bool sees_flushes)
 		report_loss(node, "along with all others that were checked");
 }
 
-/* A cell with another tag is of a second execution.  An error, such as MOVED, is left to the next survey. */
+/*
+ * Compares the stored tag with the witness's.  Another tag means a second execution.  An error, such as
+ * MOVED, is left to the next survey.
+ */
 static void
 handle_tag_reply(struct command *command, const redisReply *reply)
 {
@@ -137,8 +140,10 @@ handle_tag_reply(struct command *command, const redisReply *reply)
 	}
 }
 
-/* In a cluster, another node may have the key by now.  Once it was seen there, it makes room for a new
- * witness. */
+/*
+ * Requests the witness's tag.  In a cluster, the key may have moved to another node.  Once it was seen there,
+ * its entry is freed for a new witness.
+ */
 static void
 check_witness(struct topology *topology, struct witness *witness)
 {

@@ -1,4 +1,4 @@
-/* Makes a connection to a server: its name, its socket, TLS. */
+/* Connects to a server: resolves its name, opens the socket and does the TLS handshake. */
 #include <errno.h>
 #include <netdb.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 
 #include "net.h"
 
-/* A host that does not even accept or refuse a connection for so long is tried anew. */
+/* An attempt ends if the host neither accepts nor refuses the connection in this time. */
 #define CONNECT_MS 500
 
 static void connect_next(struct link *link);
@@ -111,7 +111,7 @@ connect_path(struct link *link)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 
-	/* The URI was refused where the path does not fit; what is behind it is zero already. */
+	/* The URI's parser refuses a path that does not fit.  The terminating zero is there already. */
 	memcpy(address.sun_path, link->address.host,
 	       strnlen(link->address.host, sizeof address.sun_path - 1));
 	if (begin_connect(link, (const struct sockaddr *)&address, sizeof address) != IDEM_OK)

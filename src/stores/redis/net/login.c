@@ -12,7 +12,10 @@ get_login(const struct link *link)
 
 #define NOT_TAKEN "it does not take the password, or does not know the user: see "
 
-/* The server's words are not repeated: where it knows no AUTH, they quote the password. */
+/*
+ * Explains why the login failed.  It never repeats the server's error, which quotes the password if AUTH is
+ * unknown.
+ */
 static const char *
 explain_refusal(const struct link *link, const char *error)
 {
@@ -32,7 +35,7 @@ explain_refusal(const struct link *link, const char *error)
 	return "the server rejected AUTH: check that the command is not renamed";
 }
 
-/* A link that takes turns among the URI's addresses backs off only after a round of refusals. */
+/* A link that rotates through the URI's addresses backs off only after a full round of refusals. */
 void
 idem_redis_login_fail(struct link *link, const char *error)
 {
@@ -77,7 +80,7 @@ send_login(struct link *link, const char *password)
 
 /* ---- the file, which is read on a thread of its own ---- */
 
-/* It may outlive the store, so it has its own copy of the path. */
+/* A read may outlive the store, so it has its own copy of the path. */
 struct reading {
 	struct link *link;
 	const char *option;

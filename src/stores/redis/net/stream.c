@@ -1,4 +1,4 @@
-/* A socket that never blocks, plain or with TLS. */
+/* A non-blocking socket, plain or with TLS. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -12,8 +12,7 @@
 
 #include "net.h"
 
-/* A peer that is gone without a word is found out after some 30 seconds, also when nobody asks for anything.
- */
+/* Keepalive detects a dead peer after about 30 seconds, even on an idle connection. */
 #define KEEPALIVE_IDLE_S 15
 #define KEEPALIVE_EVERY_S 5
 #define KEEPALIVE_COUNT 3
@@ -21,8 +20,8 @@
 /* ---- a socket for OpenSSL ---- */
 
 /*
- * OpenSSL's own writes by write(2), and a host that does not ignore SIGPIPE would be killed by a server that
- * closes its connections.
+ * OpenSSL's own socket BIO uses write(2).  A server that closes its connections would then kill a host that
+ * does not ignore SIGPIPE.
  */
 
 static bool
@@ -49,7 +48,10 @@ read_socket(BIO *bio, char *buf, int len)
 	return (int)n;
 }
 
-/* Where nothing can be written any more, a TLS that is up stays so, for what can still be read. */
+/*
+ * Writes for OpenSSL.  After the handshake, a closed socket is no error yet, so the server's last replies can
+ * still be read.
+ */
 static int
 write_socket(BIO *bio, const char *buf, int len)
 {
@@ -69,10 +71,10 @@ control_socket(BIO *bio, int command, long number, void *data)
 	(void)bio;
 	(void)number;
 	(void)data;
-	return command == BIO_CTRL_FLUSH; /* nothing is held back */
+	return command == BIO_CTRL_FLUSH; /* nothing is buffered */
 }
 
-/* Of no type of its own: there are few, and none is ever given back. */
+/* Makes the BIO method.  It gets no type number of its own, because those are few and never released. */
 static BIO_METHOD *
 make_method(void)
 {
@@ -94,7 +96,7 @@ attach_socket(struct stream *stream, const struct tls *tls)
 		return IDEM_E_NOMEM;
 	BIO_set_data(bio, stream);
 	BIO_set_init(bio, 1);
-	SSL_set_bio(stream->tls, bio, bio); /* takes it */
+	SSL_set_bio(stream->tls, bio, bio); /* takes ownership */
 	return IDEM_OK;
 }
 
@@ -132,7 +134,7 @@ load_certificates(SSL_CTX *tls, const struct redis_uri *uri, char *why, size_t c
 	return IDEM_OK;
 }
 
-/* One that is not known is missing: asking for it would hold up the process, at its terminal. */
+/* Refuses to give a passphrase.  OpenSSL would otherwise block the process with a prompt on its terminal. */
 static int
 refuse_passphrase(char *buf, int size, int rwflag, void *data)
 {
@@ -179,13 +181,15 @@ idem_redis_tls_init(struct tls *tls, const struct redis_uri *uri, char *why, siz
 void
 idem_redis_tls_deinit(struct tls *tls)
 {
-	SSL_CTX_free(tls->context); /* NULL is allowed here and there */
+	SSL_CTX_free(tls->context); /* both accept NULL */
 	BIO_meth_free(tls->socket);
 	*tls = (struct tls){0};
 }
 
-/* Clusters and Sentinels announce servers by address, while their certificates often have only the URI's
- * name. */
+/*
+ * Accepts a certificate for a name in the URI.  Clusters and Sentinels announce servers by address, while
+ * their certificates often have only that name.
+ */
 static int
 accept_uri_name(int is_good, X509_STORE_CTX *chain)
 {
@@ -206,7 +210,7 @@ accept_uri_name(int is_good, X509_STORE_CTX *chain)
 	return 0;
 }
 
-/* The name must be in the certificate: RFC 9525. */
+/* Requires the name to be in the certificate (RFC 9525). */
 static bool
 expect_name(SSL *ssl, const struct tls *tls, const char *name)
 {
@@ -333,14 +337,14 @@ idem_redis_stream_write(struct stream *stream, const void *buf, size_t len, char
 	return n > 0 ? n : convert_tls_result(stream->tls, n, why, cap);
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 static void
 set_option(int fd, int level, int option, int value)
 {
 	int rc = setsockopt(fd, level, option, &value, sizeof value);
 
-	(void)rc; /* it would only be slower, or notice later */
+	(void)rc; /* without the option, the connection is only slower, or a dead peer is noticed later */
 }
 
 int

@@ -1,10 +1,10 @@
 /*
- * Commands go out over a link, and replies come back in order.
+ * Sends commands over a link, and matches the replies to them in order.
  *
- * Bytes are ours, and hiredis parses the replies (RESP).  Its asynchronous layer is
- * not used. In the oldest version that we support it looks names up in the caller's thread, has no limit of
- * time, ends the process (assert(3)) over a reply that nobody asked for, and when memory is short it forgets
- * who asked for a reply, which then goes to somebody else.
+ * This file does the I/O, and hiredis only parses the replies (RESP).  Its asynchronous layer is not used.
+ * In the oldest version that we support, that layer resolves names in the caller's thread, has no timeout,
+ * and aborts (assert(3)) on an unexpected reply.  When memory is short, it also loses a command's callback,
+ * so the reply goes to another command.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,11 +13,15 @@
 #include "net.h"
 
 #define READ_BYTES ((size_t)64 << 10)
-/* What is kept of the memory for what is to be written. */
+/* A larger output buffer is freed when it is empty. */
 #define OUT_KEPT_BYTES ((size_t)256 << 10)
+
 /* ---- opening and closing ---- */
 
-/* No list of a Redis server's is longer, and of what is none hiredis would make one of any length. */
+/*
+ * Redis sends no longer array.  For another kind of server, hiredis would allocate any length that it
+ * announces.
+ */
 #define ELEMENTS_MAX 100000
 
 #if HIREDIS_MAJOR == 0
@@ -82,14 +86,14 @@ idem_redis_wire_close(struct link *link)
 
 /* ---- commands out ---- */
 
-/* The oldest command's end, or none. */
+/* Sets the timer to the deadline of the oldest command, or stops it if there is none. */
 static void
 update_timeout(struct link *link)
 {
 	uint64_t now, until;
 
 	if (link->listens)
-		return; /* it pings */
+		return; /* its timer sends PING */
 	if (link->first == NULL) {
 		idem_server_store_disarm(link->base.core, &link->base.timer);
 		return;
@@ -134,10 +138,13 @@ put_number(char *p, char kind, size_t number)
 	return put(p + strlen(p), "\r\n", 2);
 }
 
-/* The longest of put_number(), and the end of a word. */
+/* The most bytes that put_number() writes, plus the end of a word. */
 #define FRAME_MAX (1 + DECIMAL_MAX + 2 + 2)
 
-/* A command is an array of strings.  hiredis makes it too, in memory of its own, at ten times the cost. */
+/*
+ * Appends a command as an array of strings.  hiredis could format it, but in its own memory and at ten times
+ * the cost.
+ */
 static bool
 append_command(struct link *link, size_t count, const struct idem_bytes *words)
 {
@@ -171,7 +178,7 @@ idem_redis_send(struct link *link, struct command *command, size_t count, const 
 		return IDEM_E_NOMEM;
 	}
 	if (command == NULL)
-		return IDEM_OK; /* a listener's */
+		return IDEM_OK; /* a listening link expects no reply */
 	command->next = NULL;
 	command->since_ms = idem_server_store_now_ms(link->base.core);
 	*link->last = command;
@@ -202,7 +209,7 @@ idem_redis_wire_fail(struct link *link, ssize_t n, const char *why)
 	idem_connection_fail(&link->base, n == STREAM_ENDED ? "the server closed the connection" : why);
 }
 
-/* False: the connection or the link is no more. */
+/* Writes the output buffer.  Returns false if the connection has ended. */
 static bool
 write_out(struct link *link)
 {
@@ -219,8 +226,9 @@ write_out(struct link *link)
 		if (n == STREAM_WANTS_WRITE || n == STREAM_WANTS_READ)
 			return true;
 		if (n == STREAM_SHUT) {
-			(void)idem_connection_want(&link->base,
-			                           IDEM_READABLE); /* else we are told again and again */
+			(void)idem_connection_want(
+				&link->base,
+				IDEM_READABLE); /* or the loop would report it as writable forever */
 			return true;
 		}
 		if (n < 0) {
@@ -235,14 +243,13 @@ write_out(struct link *link)
 		link->out = NULL;
 		link->out_cap = 0;
 	}
-	(void)idem_connection_want(&link->base,
-	                           IDEM_READABLE); /* at worst we are told once more that it is writable */
+	(void)idem_connection_want(&link->base, IDEM_READABLE); /* a failure only costs another event */
 	return true;
 }
 
 /* ---- replies in ---- */
 
-/* False: the connection or the link is no more. */
+/* Passes a reply to its command, or to pushed().  Returns false if the connection has ended. */
 static bool
 deliver_reply(struct link *link, const redisReply *reply)
 {
@@ -292,7 +299,7 @@ read_replies(struct link *link)
 static void
 read_in(struct link *link)
 {
-	static const size_t turns = 16; /* others want their turn too */
+	static const size_t turns = 16; /* other connections must not starve */
 	char buf[READ_BYTES], why[WHY_MAX];
 
 	for (size_t i = 0; i < turns; i++) {

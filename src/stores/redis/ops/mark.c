@@ -1,5 +1,5 @@
 /*
- * The mark of a response that the replicas have acknowledged: its replays need no replica.
+ * Marks a response that the replicas have acknowledged, so that its replays need no replica.
  *
  * A stored cell has no lease, so the last digit of that field is free, and every version reads the cell.  A
  * mark that gets lost costs a replay one more WAIT, which marks the cell again.

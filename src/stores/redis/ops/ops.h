@@ -1,4 +1,13 @@
-/* The operations of the store. */
+/*
+ * The operations of the store: compare-and-swap and scan.
+ *
+ *   mark.c      marks a response that the replicas have
+ *   replicas.c  ends a swap, after WAIT if it needs replicas
+ *   share.c     lets simultaneous duplicates share one swap
+ *   reply.c     turns the reply into the caller's answer
+ *   swap.c      sends a swap
+ *   scan.c      lists all cells
+ */
 #ifndef IDEM_STORES_REDIS_OPS_H
 #define IDEM_STORES_REDIS_OPS_H
 
@@ -9,32 +18,32 @@ struct redis_store {
 	struct topology topology;
 	struct survey survey;
 	struct recheck recheck;
-	uint64_t serial;
+	uint64_t serial; /* of the latest swap */
 };
 
 /* ---- swap, share, reply, replicas ---- */
 
 enum swap_end {
 	SWAP_UNSENT,   /* or sent, and no reply came yet */
-	SWAP_ANSWERED, /* nothing more is to be told */
+	SWAP_ANSWERED, /* the caller needs nothing more */
 	SWAP_HELD,     /* until the replicas have it */
-	SWAP_AGAIN,    /* to be sent once more, somewhere */
+	SWAP_AGAIN,    /* it must be sent again */
 };
 
-/* One compare-and-swap on its way.  Lives until the last of its replies has come. */
+/* One compare-and-swap.  It lives until its last reply has come. */
 struct swap {
 	struct call base;
 	struct command command;
 	struct redis_store *store;
 	struct swap *next_unwaited;
-	struct swap **leads;        /* its place among the link's leaders, or NULL */
+	struct swap **leads;        /* its entry in the link's leaders, or NULL */
 	struct swap *next_follower; /* of this swap, or of its leader */
 	struct idem_tag leaders_tag;
 	struct link *sent_on;
-	struct node *ask; /* where it is to be sent next, once, whatever the map says */
+	struct node *ask; /* the target of an ASK, for the next try only */
 	enum swap_end end;
-	bool was_subscribed; /* changes of the cell would have been told when it was sent */
-	bool attached;       /* to a WAIT, or to those that will be */
+	bool was_subscribed; /* to the cell's channel, when it was sent */
+	bool attached;       /* to a WAIT, or to the link's unwaited swaps */
 	bool follows;        /* it was not sent, and gets its leader's reply */
 	bool by_text;        /* the server does not know the script */
 	uint64_t serial;
@@ -42,37 +51,39 @@ struct swap {
 	size_t name_len;
 };
 
-/* start() and take_turn() of the protocol. */
+/* These implement start() and take_turn() of the protocol. */
 int idem_redis_swap_start(struct call *call) IDEM_MUST_CHECK;
 void idem_redis_swap_send_queued(struct server_store *core);
+/* Cancels each ASK that leads to the node, which is about to be closed. */
 void idem_redis_swap_drop_redirects(const struct node *node);
-/* The swap is in the link's buffer: duplicates may follow it from now on. */
+/* Lets duplicates follow a swap that is in the link's buffer. */
 void idem_redis_share_lead(struct swap *swap, struct link *link);
-/* True: the swap waits for the reply to another one, and must not be sent. */
+/* Attaches the swap to an equal one, if possible.  True: it gets that one's reply, and must not be sent. */
 bool idem_redis_share_follow(struct swap *swap, struct link *link);
-/* The link is about to write: nobody may follow what is in its buffer any more. */
+/* Accepts no more followers for the swaps in the link's buffer, which is about to be written. */
 void idem_redis_share_close(struct link *link);
-/* The swap's reply has come, or will not. */
+/* Removes the swap from the leaders, because its reply has come or is lost. */
 void idem_redis_share_end(struct swap *swap);
 void idem_redis_swap_handle_reply(struct command *command, const redisReply *reply);
-/* Answers now.  The swap is freed when its WAIT, if it has one, was replied to. */
+/* Answers the caller now.  A swap that is attached to a WAIT is freed after that one's reply. */
 void idem_redis_swap_finish(struct swap *swap, int status);
-/* Its own reply has come: end is carried out now, or after its WAIT. */
+/* Carries out end for a swap whose own reply has come: now, or after its WAIT. */
 void idem_redis_swap_settle(struct swap *swap, enum swap_end end);
-/* Sends one WAIT for the link's unwaited swaps.  False: memory is short. */
+/* Sends one WAIT for the link's unwaited swaps.  False: out of memory. */
 bool idem_redis_replicas_await(struct link *link);
-/* The link is down: its unwaited swaps end as not replicated. */
+/* Ends the unwaited swaps of a link that is down, as not replicated. */
 void idem_redis_replicas_abandon(struct link *link);
 
 /* ---- mark ---- */
 
-/* The replicas have this cell: marks it if it is a response.  Nobody waits for that. */
+/* Marks a cell that the replicas have, if it is a response.  The reply is ignored. */
 void idem_redis_mark(struct link *link, struct idem_bytes name, const struct idem_cell *cell);
-/* Of a cell that was read: removes the mark, and tells whether it was there. */
+/* Removes the mark from a cell that was read, and tells whether it was there. */
 bool idem_redis_take_mark(struct idem_cell *cell);
 
 /* ---- scan ---- */
 
+/* The read of one cell for a page. */
 struct lookup {
 	struct idem_io io;
 	struct page *page;
@@ -82,17 +93,17 @@ struct lookup {
 	size_t len;
 };
 
-/* Lives until the last answer to it has come, or will not. */
+/* One page of a scan.  It lives until its last reply has come or is lost. */
 struct page {
 	struct call base;
 	struct command command; /* SCAN */
-	struct link *sent_on;   /* it was */
-	size_t owed;            /* answers to commands that are under way */
+	struct link *sent_on;   /* the link that carries SCAN */
+	size_t owed;            /* replies that are still to come */
 	struct redis_store *store;
 	struct lookup first;
 	struct lookup *lookups;
 	size_t count, left;
-	struct position { /* what a cursor says */
+	struct position { /* the contents of a cursor */
 		uint64_t cursor;
 		uint16_t slot;
 	} at;

@@ -1,5 +1,5 @@
 /*
- * The end of a compare-and-swap, which may have to wait for replicas.
+ * Ends a compare-and-swap, which may have to wait for replicas.
  *
  * With wait_replicas, one WAIT follows all swaps that were sent in one turn.  An answer that the caller
  * relies on is held until that WAIT returns.  This applies to writes, and also to cells that were only found:
@@ -22,7 +22,7 @@ idem_redis_swap_finish(struct swap *swap, int status)
 		idem_server_store_finish(&swap->base, status);
 }
 
-/* No more replies are to come. */
+/* Answers, queues or frees a swap that expects no more replies. */
 static void
 conclude(struct swap *swap, bool replicated)
 {
@@ -112,7 +112,10 @@ idem_redis_replicas_await(struct link *link)
 	const struct redis_uri *uri = &node->shared->uri;
 	char count[16], ms[24];
 	struct idem_bytes words[] = {{"WAIT", 4}, {count, 0}, {ms, 0}};
-	/* A WAIT holds up its connection.  While replicas are away, replays must get past most of them. */
+	/*
+	 * A WAIT blocks its connection.  While replicas are missing, only one WAIT of the node is patient,
+	 * which means that it takes the full time.  Replays can then use the other connections.
+	 */
 	bool patient = !node->lacks_replicas || node->patient_waits == 0;
 	struct await *await;
 
@@ -122,7 +125,7 @@ idem_redis_replicas_await(struct link *link)
 	words[2].len = (size_t)snprintf(ms, sizeof ms, "%" PRIu64, patient ? uri->wait_ms : 1);
 	await = calloc(1, sizeof *await);
 	if (await == NULL)
-		return false; /* there may be no other turn, and they are not to be held for ever */
+		return false; /* no other turn may come, and the swaps must not be held forever */
 	await->node = node;
 	await->patient = patient;
 	await->command.replied = handle_wait_reply;

@@ -1,4 +1,4 @@
-/* What the reply to a compare-and-swap means for its caller. */
+/* Turns the reply to a compare-and-swap into its caller's answer. */
 #include <string.h>
 
 #include "ops.h"
@@ -35,7 +35,10 @@ report_cell(struct swap *swap, const char *what)
 	            swap->name, what);
 }
 
-/* An error means that nothing was written: the script has but one write, and looks at nothing after it. */
+/*
+ * Handles an error reply.  It means that nothing was written, because the script writes only once and reads
+ * nothing after that.
+ */
 static void
 handle_error(struct swap *swap, struct link *link, const char *error)
 {
@@ -85,8 +88,9 @@ read_cell(struct swap *swap, const redisReply *reply)
 }
 
 /*
- * What the caller relies on: an end of a claim, its own claim, or that the cell it removes is gone.  That
- * cell is also gone if another claim has replaced it.  A removal without a tag is only a look.
+ * Tells whether the caller relies on the result: the end of a claim, its own claim, or that the cell it
+ * removes is gone.  That cell is also gone if another claim has replaced it.  A removal without a tag is only
+ * a read.
  */
 static bool
 must_be_replicated(const struct idem_io *io)
@@ -98,7 +102,10 @@ must_be_replicated(const struct idem_io *io)
 	       (io->seen.state == IDEM_LOCKED && idem_tag_same_owner(&io->seen.tag, &io->write.tag));
 }
 
-/* It is written all the same: those who wait find out by themselves. */
+/*
+ * Reports that PUBLISH has failed.  The cell was written all the same, and waiting duplicates find it by
+ * polling.
+ */
 static void
 report_publish_error(struct swap *swap, const char *error)
 {
@@ -119,7 +126,9 @@ handle_applied(struct swap *swap, const redisReply *reply)
 	idem_redis_swap_settle(swap, SWAP_HELD);
 }
 
-/* The leader wrote what this swap would have written, except for the tag. */
+/*
+ * Fills in io->seen with the leader's lock.  It equals what this swap would have written, except for the tag.
+ */
 static int
 take_leaders_lock(struct swap *swap)
 {
@@ -133,7 +142,7 @@ take_leaders_lock(struct swap *swap)
 	return label.len > 0 ? idem_server_store_keep_payload(&swap->base, label.data, label.len) : IDEM_OK;
 }
 
-/* rc: of filling in io->seen. */
+/* Answers a swap that found another cell than it expected.  rc is the result of filling in io->seen. */
 static void
 handle_conflict(struct swap *swap, int rc)
 {
@@ -155,7 +164,7 @@ handle_conflict(struct swap *swap, int rc)
 	idem_redis_swap_finish(swap, IDEM_OK);
 }
 
-/* "idem/", a number, and a space. */
+/* Tells whether the text begins with "idem/", a number and a space. */
 static bool
 has_version(const char *text)
 {
@@ -183,8 +192,8 @@ handle_foreign_key(struct swap *swap, const redisReply *reply)
 }
 
 /*
- * For the server it is too late.  If it is not for us, its clock has been set: from now on we know the new
- * one, and ask again, for nothing was done.
+ * Handles a deadline that has passed on the server.  If it has not passed here, the server's clock was set.
+ * Nothing was written, so the swap is sent again with the new offset.
  */
 static void
 handle_too_late(struct swap *swap, struct link *link, const redisReply *reply)
@@ -262,7 +271,7 @@ handle_reply(struct swap *swap, const redisReply *reply)
 	struct link *link = swap->sent_on;
 
 	if (swap->base.io == NULL) {
-		idem_redis_swap_settle(swap, SWAP_ANSWERED); /* nobody cares any more */
+		idem_redis_swap_settle(swap, SWAP_ANSWERED); /* the caller has left */
 	} else if (reply == NULL) {
 		idem_redis_swap_finish(swap, IDEM_E_INDOUBT);
 	} else if (reply->type == REDIS_REPLY_ERROR) {

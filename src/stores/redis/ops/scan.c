@@ -1,10 +1,11 @@
 /*
- * All cells, a page at a time: the names that SCAN gives, and a look at each of them.  That is two plain
- * commands, which cost the server a part of what the script does; whatever they do not settle is left to the
- * script, which finds a cell wherever it is, and reports what is wrong with it.
+ * Lists all cells, a page at a time: SCAN gives the names, and each one is looked up.
  *
- * A look at a cell that nobody has comes first: it waits until there is a connection, and in a cluster until
- * it is known who has which slots.  Masters are scanned in the order of their first slots.
+ * A lookup is two plain commands, which cost the server less than the script.  If they give no clear result,
+ * the script is used: it follows redirections, and reports what is wrong with a cell.
+ *
+ * Each page begins with a lookup of an unused id.  That waits for a connection, and in a cluster for the slot
+ * map.  Masters are scanned in the order of their first slots.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,7 +18,7 @@
 
 _Static_assert(sizeof(struct position) <= IDEM_CURSOR_LEN, "a place is a cursor");
 
-/* ---- the end ---- */
+/* ---- ending a page ---- */
 
 static void
 free_if_done(struct page *page)
@@ -44,14 +45,15 @@ finish(struct page *page, int status)
 	free_if_done(page);
 }
 
-/* ---- looks ---- */
+/* ---- lookups by script ---- */
 
 static int
 start_script_lookup(struct redis_store *store, struct lookup *lookup, void (*done)(struct idem_io *io))
 {
 	int rc;
 
-	memset(lookup->io.expect.b, 0xff, sizeof lookup->io.expect.b); /* nobody's: it never is written */
+	memset(lookup->io.expect.b, 0xff,
+	       sizeof lookup->io.expect.b); /* no cell has it: nothing is written */
 	lookup->io.write.state = IDEM_DOUBT;
 	lookup->io.done = done;
 	rc = idem_server_store_start(&store->shared.core, &lookup->io, true);
@@ -59,7 +61,7 @@ start_script_lookup(struct redis_store *store, struct lookup *lookup, void (*don
 	return rc;
 }
 
-/* Why, was reported. */
+/* Tells the caller of a cell that cannot be read.  reply.c has logged the reason. */
 static void
 report_unreadable(struct idem_scan *scan, const struct idem_id *id, int status)
 {
@@ -102,7 +104,7 @@ look_up_by_script(struct page *page, struct lookup *lookup)
 	}
 }
 
-/* ---- plain looks ---- */
+/* ---- plain lookups ---- */
 
 static void
 handle_range_reply(struct command *command, const redisReply *reply)
@@ -117,8 +119,10 @@ handle_range_reply(struct command *command, const redisReply *reply)
 	free_if_done(lookup->page);
 }
 
-/* Another cell may have come between the two answers: then this one is shown as older or younger than it is.
- * One that has gone (-2) is left to the script. */
+/*
+ * Reads the cell from the two replies.  If it was replaced between them, only its age is wrong.  A cell that
+ * is gone (-2) is left to the script.
+ */
 static bool
 read_plain_lookup(struct lookup *lookup, const redisReply *ttl, struct idem_cell *ret)
 {
@@ -179,7 +183,7 @@ look_up(struct page *page, struct lookup *lookup)
 static void
 look_up_all(struct page *page)
 {
-	page->left = page->count + 1; /* one for ourselves: none of them is to end it meanwhile */
+	page->left = page->count + 1; /* one more, so that no lookup ends the page during the loop */
 	for (size_t i = 0; i < page->count; i++)
 		look_up(page, &page->lookups[i]);
 	count_down(page);
@@ -187,7 +191,7 @@ look_up_all(struct page *page)
 
 /* ---- names ---- */
 
-/* Something else may have the prefix too. */
+/* Adds a lookup for the name, unless it is a foreign key with the same prefix. */
 static void
 take_name(struct page *page, const redisReply *name)
 {
@@ -270,7 +274,7 @@ find_node(struct page *page)
 	return node;
 }
 
-/* The prefix, and whatever follows; what stands for something else in a pattern stands for itself. */
+/* Writes the pattern for all names with the prefix, and escapes the prefix's special characters. */
 static size_t
 write_pattern(const char *prefix, char pattern[2 * PREFIX_MAX + 2])
 {

@@ -11,8 +11,9 @@
 #include "ops.h"
 
 /*
- * Only a claim's first try: a later one may be redirected, or be near its deadline.  With wait_replicas, what
- * the script writes for a cell that it finds depends on who asks.
+ * Tells whether the swap may lead or follow.  Only a claim's first try may: a later one may be redirected, or
+ * be near its deadline.  With wait_replicas none may, because the script's handling of an existing cell
+ * depends on the claim's owner.
  */
 static bool
 may_share(const struct swap *swap)

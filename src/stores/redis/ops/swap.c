@@ -5,10 +5,10 @@
 #include "../../rules.h"
 #include "ops.h"
 
-/* A swap that is sent to and fro so often gives up: the cluster does not know where the key is. */
+/* A swap gives up after this many tries: the cluster does not know where the key is. */
 #define AGAIN_MAX 16
 
-/* A look at all cells counts on none. */
+/* Tells whether the answer must wait for replicas.  A scan's reads never do. */
 static bool
 awaits_replicas(const struct swap *swap)
 {
@@ -16,9 +16,10 @@ awaits_replicas(const struct swap *swap)
 }
 
 /*
- * idem_step() wants the response that may be there for a claim and for a completion, but not for a renewal.
- * So this tells a claim from a lock that its owner puts back because the store has lost it, and a completion
- * that does so from a copy out of another store.
+ * Tells whether the swap adds a new key, which a full server may refuse.  idem_step() asks for the payload
+ * with a claim and with a completion, but not with a renewal.  That distinguishes a claim from a lock that
+ * its owner restores after the store has lost it, and a completion that restores its cell from a copy out of
+ * another store.
  */
 static bool
 is_new_key(const struct idem_io *io)
@@ -34,10 +35,10 @@ struct words {
 	char owner[2 * IDEM_TAG_OWNER_LEN + 1];
 	char *cell; /* the head with a payload, or NULL */
 	struct idem_bytes all[13];
-	size_t count; /* of them */
+	size_t count; /* of all[] that are used */
 };
 
-/* What script.c calls the new cell. */
+/* Writes the new cell, which is the script's ARGV[2]. */
 static int
 write_cell(const struct idem_cell *cell, struct words *words, struct idem_bytes *ret)
 {
@@ -76,7 +77,7 @@ describe_capacity(const struct capacity *capacity)
 	return idem_redis_has_capacity(capacity) ? "1" : "0";
 }
 
-/* Does the script assume all that write_options() would say? */
+/* Tells whether the script's defaults equal all that write_options() would write. */
 static bool
 uses_defaults(const struct swap *swap)
 {
@@ -105,7 +106,7 @@ write_options(const struct swap *swap, const struct node *node, struct words *wo
 	words->count = 13;
 }
 
-/* words->cell is to be freed. */
+/* Writes the command.  The caller frees words->cell. */
 static int
 write_words(const struct swap *swap, const struct link *link, struct words *words)
 {
@@ -188,7 +189,7 @@ dispatch(struct swap *swap)
 	return IDEM_PENDING;
 }
 
-/* Each swap is tried once: it may go back into the queue. */
+/* Each swap is tried only once, because it may go back into the queue. */
 void
 idem_redis_swap_send_queued(struct server_store *core)
 {

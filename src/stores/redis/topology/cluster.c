@@ -1,17 +1,15 @@
-/*
- * Redis Cluster: a map of slots, asked for when a connection is made and whenever it turns out to be wrong.
- */
+/* Keeps the slot map of a Redis Cluster.  It is requested at the start, and whenever it may be wrong. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "topology.h"
 
-/* Between two maps. */
+/* The shortest time between two requests for the map. */
 #define ASK_EVERY_MS 100
 
 /* ---- slots ---- */
 
-/* CRC-16/XMODEM, as the Redis Cluster specification has it. */
+/* Computes CRC-16/XMODEM, as the Redis Cluster specification demands. */
 static unsigned
 compute_crc16(const char *text, size_t len)
 {
@@ -25,7 +23,10 @@ compute_crc16(const char *text, size_t len)
 	return crc;
 }
 
-/* Of what is between the first "{" and the next "}", if there is something; it may come with a prefix. */
+/*
+ * Hashes only the text between the first "{" and the next "}", if there is any.  A prefix may contain such a
+ * hash tag.
+ */
 unsigned
 idem_redis_compute_slot(const char *name, size_t len)
 {
@@ -41,7 +42,7 @@ idem_redis_compute_slot(const char *name, size_t len)
 
 /* ---- nodes ---- */
 
-/* NULL: memory is short. */
+/* Returns the node at that address, and opens one if there is none.  NULL: out of memory. */
 static struct node *
 find_or_open_node(struct topology *topology, const struct address *address)
 {
@@ -74,7 +75,7 @@ remove_unwanted_nodes(struct topology *topology)
 			remove_node(topology, node);
 }
 
-/* When all that we know are gone, those of the URI may know more. */
+/* Connects to the addresses in the URI: at the start, and when no known node is reachable. */
 static bool
 open_uri_nodes(struct topology *topology)
 {
@@ -90,8 +91,8 @@ open_uri_nodes(struct topology *topology)
 
 /*
  * A cluster announces its nodes by address, so their connections never notice that the URI's name has moved
- * to another cluster.  One more connection therefore stays with that name, and asks for the map whenever it
- * is made anew.
+ * to another cluster.  One more connection, the seed, therefore stays with that name, and requests the map
+ * whenever it connects.
  */
 
 static void
@@ -114,7 +115,10 @@ handle_seed_up(struct connection *connection)
 		idem_connection_fail(connection, "out of memory");
 }
 
-/* Aims at the first name from that place on.  False: the URI has only addresses. */
+/*
+ * Points the seed at the URI's first host name from that index on.  Returns false if the URI has only IP
+ * addresses.
+ */
 static bool
 choose_seed_name(struct seed *seed, size_t from)
 {
@@ -144,7 +148,7 @@ static const struct connection_user seed_user = {.trouble = TROUBLE_SEED,
                                                  .up = handle_seed_up,
                                                  .down = handle_seed_down};
 
-/* Does nothing the second time, or if the URI has no name. */
+/* Connects the seed, unless that was done before or the URI has no host name. */
 static void
 open_seed(struct seed *seed, struct topology *topology)
 {
@@ -157,7 +161,7 @@ open_seed(struct seed *seed, struct topology *topology)
 
 /* ---- the map ---- */
 
-/* [ip, port, id, ...].  No ip: the host that was asked. */
+/* Reads [ip, port, id, ...].  An empty ip stands for the host that was asked. */
 static bool
 read_node(const redisReply *reply, const struct address *asked, struct address *ret)
 {
@@ -176,7 +180,7 @@ read_node(const redisReply *reply, const struct address *asked, struct address *
 	return true;
 }
 
-/* [first, last, master, replica, ...] */
+/* Reads [first, last, master, replica, ...], and assigns these slots to the master. */
 static bool
 read_range(struct cluster *cluster, const redisReply *reply, const struct address *asked)
 {
@@ -247,12 +251,12 @@ handle_map_reply(struct command *command, const redisReply *reply)
 		apply_map(cluster->topology, reply, &cluster->asked_address);
 }
 
-/* Does the map have a node that we use, as a master or as a replica? */
+/* Tells whether the map lists one of our nodes, as a master or as a replica. */
 static bool
 shares_a_node(struct topology *topology, const redisReply *map)
 {
 	const struct address *asked =
-		&topology->cluster->asked_address; /* as our own map has filled in hosts */
+		&topology->cluster->asked_address; /* our map filled in empty hosts from this */
 	struct address address;
 
 	for (size_t i = 0; i < map->elements; i++)
@@ -263,7 +267,10 @@ shares_a_node(struct topology *topology, const redisReply *map)
 	return false;
 }
 
-/* If no node of ours is left, the cluster may only have moved to new addresses: the witnesses will tell. */
+/*
+ * If none of our nodes is reachable, the cluster may only have moved to new addresses.  The witnesses will
+ * show that.
+ */
 void
 idem_redis_cluster_offer_map(struct topology *topology, const redisReply *reply, const struct link *seed)
 {
@@ -282,7 +289,7 @@ idem_redis_cluster_offer_map(struct topology *topology, const redisReply *reply,
 	apply_map(topology, reply, &seed->address);
 }
 
-/* Of any node that is there, another one each time. */
+/* Picks a link to a connected node, and rotates through the nodes. */
 static struct link *
 pick_next_link(struct cluster *cluster)
 {
@@ -313,7 +320,7 @@ request_map(struct idem_timer *timer)
 	cluster->asked_ms = idem_server_store_now_ms(&topology->shared->core);
 	if (link == NULL) {
 		if (!open_uri_nodes(topology))
-			idem_redis_cluster_refresh(topology); /* memory may be there later */
+			idem_redis_cluster_refresh(topology); /* out of memory: try again later */
 		return;
 	}
 	cluster->command.replied = handle_map_reply;
@@ -357,7 +364,7 @@ idem_redis_cluster_route_key(struct topology *topology, const char *name, size_t
 	return NULL;
 }
 
-/* "MOVED 3999 127.0.0.1:6381", "ASK 3999 127.0.0.1:6381"; without a host it is the one that said it. */
+/* The error looks like "MOVED 3999 127.0.0.1:6381" or "ASK 3999 127.0.0.1:6381". */
 bool
 idem_redis_cluster_follow_redirect(struct topology *topology, const char *error, const struct address *from,
                                    struct node **ret_ask)
@@ -375,7 +382,7 @@ idem_redis_cluster_follow_redirect(struct topology *topology, const char *error,
 	if (*end != ' ' || slot >= SLOTS)
 		return false;
 	target = end + 1;
-	/* Without a host it is the one that was asked.  An IPv6 address may begin with a colon, too. */
+	/* An empty host stands for the one that replied.  An IPv6 address may begin with a colon, too. */
 	if (strrchr(target, ':') == target) {
 		unsigned long port = strtoul(target + 1, &end, 10);
 
@@ -405,7 +412,7 @@ idem_redis_cluster_handle_node_up(struct topology *topology)
 		idem_redis_cluster_refresh(topology);
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 int
 idem_redis_cluster_open(struct topology *topology)
@@ -431,7 +438,7 @@ idem_redis_cluster_close(struct topology *topology)
 	topology->cluster = NULL;
 }
 
-/* ---- one node after another ---- */
+/* ---- iterating over the masters ---- */
 
 static bool
 is_first_slot(const struct cluster *cluster, unsigned slot)

@@ -1,9 +1,10 @@
 /*
- * Watches: a subscription to a channel for each cell that is watched, on a connection of its own, which is
- * made when the first watch is.
+ * Implements watches: subscribes to one channel for each watched cell, on a separate connection that the
+ * first watch opens.
  *
- * A SUBSCRIBE takes effect some time after it was sent.  Whoever asked for the cell in between may have
- * missed its end, and gets a hint when it has taken effect; so do all when the connection was lost.
+ * A SUBSCRIBE takes effect some time after it was sent.  A caller that read the cell in between may have
+ * missed the end of its lock, so it gets a hint when the subscription becomes active.  After a lost
+ * connection, all watches get one.
  */
 #include <string.h>
 
@@ -46,11 +47,11 @@ static void
 subscribe(struct hints *hints, struct subscription *sub)
 {
 	if (hints->link.base.state != CONNECTION_UP)
-		return; /* when it is */
+		return; /* handle_up() will subscribe */
 	if (send_for_channel(hints, "SUBSCRIBE", sub) == IDEM_OK)
 		sub->number = ++hints->subscribed;
 	else
-		idem_connection_fail(&hints->link.base, "out of memory"); /* and all begin anew */
+		idem_connection_fail(&hints->link.base, "out of memory"); /* the next connection renews all */
 }
 
 static void
@@ -92,7 +93,9 @@ handle_down(struct connection *connection)
 	idem_redis_hints_connect(hints);
 }
 
-/* They take effect in the order in which they were sent; this one may be of a subscription that is no more.
+/*
+ * Counts an acknowledged SUBSCRIBE.  They take effect in the order of sending, and this one may have been
+ * cancelled since.
  */
 static void
 handle_acknowledgement(struct hints *hints, struct subscription *sub)
@@ -115,7 +118,7 @@ handle_push(struct link *link, const redisReply *reply)
 	struct idem_id id;
 
 	if (reply->type == REDIS_REPLY_ERROR) {
-		hints->refused |= hints->subscribed > hints->acknowledged; /* nobody can tell which */
+		hints->refused |= hints->subscribed > hints->acknowledged; /* the error names no channel */
 		idem_report(
 			&link->shared->core.reporter, TROUBLE_HINTS,
 			"waiting duplicates get no notifications and poll once a second: %s: grant the user "
@@ -158,7 +161,10 @@ idem_redis_hints_close(struct hints *hints)
 	visit_subscriptions(hints, mark_lost);
 }
 
-/* In a cluster every node hears of everything that is published. */
+/*
+ * Chooses the server to listen to, or NULL.  In a cluster any node will do, because each receives all
+ * messages.
+ */
 static const struct address *
 choose_address(struct topology *topology)
 {
@@ -203,8 +209,11 @@ idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool was
 	if (sub == NULL || (was_subscribed && is_active(hints, sub)))
 		return;
 	sub->owed = true;
-	/* It has taken effect since the question was sent, before its answer or after it: on two connections
-	 * nobody can tell.  The next answer to the same word comes after both. */
+	/*
+	 * The subscription became active after the command was sent.  Two connections have no common order,
+	 * so that may have been before or after its reply.  The acknowledgement of another SUBSCRIBE comes
+	 * after both.
+	 */
 	if (is_active(hints, sub))
 		subscribe(hints, sub);
 }
@@ -222,7 +231,7 @@ idem_redis_hints_unsubscribe(struct hints *hints, struct watchers *watchers)
 {
 	const struct subscription *sub = (struct subscription *)watchers;
 
-	/* If it cannot be sent, the server sends a hint too many. */
+	/* If this fails, the server only sends needless messages. */
 	if (sub->number > 0)
 		(void)send_for_channel(hints, "UNSUBSCRIBE", sub);
 }

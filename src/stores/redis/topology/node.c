@@ -1,4 +1,4 @@
-/* A server, and our few connections to it. */
+/* Keeps the list of servers, each with its connections. */
 #include <stdlib.h>
 
 #include "topology.h"
@@ -76,9 +76,9 @@ idem_redis_node_close(struct node *node)
 }
 
 /*
- * How much is before the next command.  What goes over one connection in one turn is one write and one read,
- * here and at the server, so that few commands make no crowd; much to write does, and so does any command
- * that a WAIT will hold up.
+ * Estimates how long a new command would wait on the link.  All commands of one turn share one write and one
+ * read, here and at the server, so a few of them count as no load.  Many unsent bytes do count, and so does
+ * every command that a WAIT will hold up.
  */
 static size_t
 estimate_load(const struct link *link)

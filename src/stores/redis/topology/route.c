@@ -1,4 +1,6 @@
-/* Which server has a cell: the one, the one that Sentinels name, or the one that has its slot. */
+/*
+ * Finds the server that has a cell: the only one, the master that Sentinels name, or the owner of its slot.
+ */
 #include <string.h>
 
 #include "topology.h"
@@ -10,8 +12,8 @@ idem_redis_route_key(struct topology *topology, const char *name, size_t len, bo
 		return idem_redis_cluster_route_key(topology, name, len, ret_may_wait);
 	if (topology->nodes->known)
 		return topology->nodes;
-	*ret_may_wait =
-		topology->sentinel.asked <= topology->shared->uri.count; /* not yet every one in vain */
+	*ret_may_wait = topology->sentinel.asked <=
+	                topology->shared->uri.count; /* some Sentinel has yet to be asked */
 	return NULL;
 }
 

@@ -1,7 +1,9 @@
 /*
- * Sentinels: they are asked for the master, one after the other until one knows, and the one that knew is
- * listened to.  When the master cannot be reached, or refuses, the next one is asked: a failover can be
- * missed, and a Sentinel that is cut off with the old master never hears of it.
+ * Follows the master that Sentinels name.
+ *
+ * They are asked in turn until one knows the master, and the link then listens to that one.  When the master
+ * is unreachable or refuses commands, the next one is asked: a message can be missed, and a Sentinel that is
+ * cut off with the old master never learns of the failover.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -53,7 +55,7 @@ subscribe(struct sentinel *sentinel)
 	return idem_redis_listen(&sentinel->link, 2, words);
 }
 
-/* "NAME OLD-IP OLD-PORT NEW-IP NEW-PORT" */
+/* Follows a failover of our master.  The message is "NAME OLD-IP OLD-PORT NEW-IP NEW-PORT". */
 static void
 read_switch_message(struct sentinel *sentinel, const char *message)
 {
@@ -162,8 +164,10 @@ idem_redis_sentinel_refresh(struct topology *topology)
 	struct sentinel *sentinel = &topology->sentinel;
 	uint64_t now_ms = idem_server_store_now_ms(&topology->shared->core);
 
-	/* One that is being asked will answer, or the next one will.  A master that refuses all does so
-	 * often. */
+	/*
+	 * A query that is under way needs no second one.  The pause limits the queries while a master refuses
+	 * every command.
+	 */
 	if (sentinel->link.listens && now_ms - sentinel->link.base.up_ms >= RETRY_MS)
 		ask_next(sentinel);
 }

@@ -1,4 +1,15 @@
-/* The servers of a store, and which one has a cell. */
+/*
+ * The servers of a store, and which one has a cell.
+ *
+ *   node.c      a server and its links
+ *   hints.c     subscribes to the channels of watched cells
+ *   sentinel.c  follows the master that Sentinels name
+ *   cluster.c   keeps a cluster's slot map
+ *   route.c     chooses between a single server, Sentinels and a cluster
+ *
+ * A function that finds no node or link sets *ret_may_wait if one is still expected: a first attempt to
+ * connect, or a query, is under way.
+ */
 #ifndef IDEM_STORES_REDIS_TOPOLOGY_H
 #define IDEM_STORES_REDIS_TOPOLOGY_H
 
@@ -9,17 +20,17 @@
 struct topology;
 struct health;
 
-/* A server, and our connections to it. */
+/* A server and the connections to it. */
 struct node {
 	struct topology *topology;
 	struct redis_shared *shared;
 	struct node *next;
 	struct link links[CONNECTIONS_MAX];
-	struct health *health;
-	bool known;             /* it has an address */
+	struct health *health;  /* only the layers above know its contents */
+	bool known;             /* it is open, and has an address */
 	bool wanted;            /* in the cluster's newest map */
-	bool lacks_replicas;    /* its last patient WAIT fell short */
-	unsigned patient_waits; /* under way */
+	bool lacks_replicas;    /* for ops/replicas.c: the last patient WAIT fell short */
+	unsigned patient_waits; /* and how many of those are under way */
 };
 
 /* How the layers above learn what happens to a node. */
@@ -36,57 +47,83 @@ struct node_user {
 	void (*replaced)(struct node *node, const char *when);
 };
 
-/* One that has no address yet: a closed one, or a new one in the store's list.  NULL: memory is short. */
+/* Returns a node without an address: a closed one, or a new one.  NULL: out of memory. */
 struct node *idem_redis_node_get(struct topology *topology);
-/* All of them.  Until then a closed one stays, for its link may be the one whose reply is at hand. */
+/*
+ * Closes and frees all nodes.  A closed node is kept until then, because one of its links may be delivering a
+ * reply.
+ */
 void idem_redis_nodes_free(struct topology *topology);
-/* NULL: none has that address. */
+/* Returns the open node with that address, or NULL. */
 struct node *idem_redis_node_find(struct topology *topology, const struct address *address);
-/* Connects, if it is not connected to that address already. */
+/* Connects the node, unless it is open with that address already. */
 void idem_redis_node_open(struct node *node, const struct address *address);
 void idem_redis_node_close(struct node *node);
-/* The connection with the least to do.  NULL: there is none; *ret_hope: the first attempt is still under way.
- */
+/* Returns the usable link with the least load, or NULL. */
 struct link *idem_redis_node_pick_link(struct node *node, bool *ret_may_wait);
 
-/* ---- route ---- */
+/* ---- hints ---- */
 
-/* Where the cell is.  NULL: nobody knows; *ret_hope: that is being found out. */
-struct node *idem_redis_route_key(struct topology *topology, const char *name, size_t len,
-                                  bool *ret_may_wait);
-void idem_redis_route_init(struct topology *topology, struct redis_shared *shared,
-                           const struct node_user *user);
-int idem_redis_route_open(struct topology *topology) IDEM_MUST_CHECK;
-void idem_redis_route_close(struct topology *topology);
-void idem_redis_route_handle_node_up(struct topology *topology);
-/* A node cannot be reached, or refuses: another one may have taken over from it. */
-void idem_redis_route_refresh(struct topology *topology);
-/* "MOVED slot address" or "ASK slot address". False: it is neither, or makes no sense. */
-bool idem_redis_route_follow_redirect(struct topology *topology, const char *error,
-                                      const struct address *from, struct node **ret_ask);
+struct subscription {
+	struct watchers watchers;
+	uint64_t number; /* of its SUBSCRIBE; 0: not sent on this connection */
+	bool owed;       /* it gets a hint when it becomes active */
+};
 
-/* Asks Sentinels for the master, and listens to them. */
+struct hints {
+	struct topology *topology;
+	struct link link;
+	uint64_t subscribed;   /* SUBSCRIBEs sent on this connection */
+	uint64_t acknowledged; /* SUBSCRIBEs that have taken effect */
+	bool refused;          /* the server has rejected one */
+};
+
+void idem_redis_hints_init(struct hints *hints, struct topology *topology);
+void idem_redis_hints_add_watch(struct hints *hints, struct watchers *watchers, bool is_first);
+void idem_redis_hints_unsubscribe(struct hints *hints, struct watchers *watchers);
+/* Tells whether a change of the cell would be noticed from now on. */
+bool idem_redis_hints_is_subscribed(struct hints *hints, const struct idem_id *id);
+/*
+ * Ensures a hint at the end of a lock that a caller has just seen.  was_subscribed: what
+ * idem_redis_hints_is_subscribed() returned before that command was sent.
+ */
+void idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool was_subscribed);
+/* Connects to a suitable server if any cell is watched.  Called whenever that server may have changed. */
+void idem_redis_hints_connect(struct hints *hints);
+/* Stops listening until the next idem_redis_hints_connect(). */
+void idem_redis_hints_close(struct hints *hints);
+
+/* ---- sentinel ---- */
 struct sentinel {
 	struct topology *topology;
 	struct link link;
 	struct command command;
-	size_t at;    /* of the addresses that are asked */
-	size_t asked; /* since the last answer */
+	size_t at;    /* the index of the current Sentinel in the URI */
+	size_t asked; /* attempts since the last answer */
 };
 
+void idem_redis_sentinel_open(struct topology *topology);
+/* Asks the next Sentinel, because the master may have changed. */
+void idem_redis_sentinel_refresh(struct topology *topology);
+/* Asks the same address again, over a new connection. */
+void idem_redis_sentinel_reconnect(struct topology *topology);
+
+/* ---- cluster ---- */
+
+/* The connection that stays with a host name in the URI. */
 struct seed {
 	struct link link;
 	struct command command;
-	size_t at; /* of the URI's addresses */
+	size_t at; /* the index of its address in the URI */
 };
 
 #define SLOTS 16384
 
 struct cluster {
 	struct topology *topology;
-	struct node *slots[SLOTS]; /* NULL: nobody has it */
+	struct node *slots[SLOTS]; /* NULL: unassigned */
 	struct command command;
-	bool asked; /* for the map, and the answer is to come */
+	bool asked; /* a request for the map is under way */
 	bool mapped;
 	uint64_t asked_ms;
 	struct address asked_address;
@@ -94,59 +131,27 @@ struct cluster {
 	struct seed seed;
 };
 
-void idem_redis_sentinel_open(struct topology *topology);
-/* The master may be another one. */
-void idem_redis_sentinel_refresh(struct topology *topology);
-/* Asks the same address again, over a new connection. */
-void idem_redis_sentinel_reconnect(struct topology *topology);
-
 int idem_redis_cluster_open(struct topology *topology) IDEM_MUST_CHECK;
 void idem_redis_cluster_close(struct topology *topology);
 struct node *idem_redis_cluster_route_key(struct topology *topology, const char *name, size_t len,
                                           bool *ret_may_wait);
-/* The map may be another one. */
+/* Requests the map soon, because it may have changed. */
 void idem_redis_cluster_refresh(struct topology *topology);
-/* The seed's answer to CLUSTER SLOTS: it replaces the map if it is of another cluster. */
+/*
+ * Takes a reply to CLUSTER SLOTS from an address in the URI.  It replaces the map if it describes another
+ * cluster.
+ */
 void idem_redis_cluster_offer_map(struct topology *topology, const redisReply *reply,
                                   const struct link *seed);
 bool idem_redis_cluster_follow_redirect(struct topology *topology, const char *error,
                                         const struct address *from, struct node **ret_ask);
-/* A node's connection is there. */
+/* Requests the map if there is none yet. */
 void idem_redis_cluster_handle_node_up(struct topology *topology);
 unsigned idem_redis_compute_slot(const char *name, size_t len);
-/* The node whose first slot is that one, or the next one that is some node's first.  NULL: none follows. */
+/* Returns the first master whose lowest slot is at least slot, or NULL.  *ret_slot is that lowest slot. */
 struct node *idem_redis_cluster_find_next(struct topology *topology, unsigned slot, unsigned *ret_slot);
 
-/* ---- hints ---- */
-
-struct subscription {
-	struct watchers watchers;
-	uint64_t number; /* of its SUBSCRIBE; 0: not sent on this connection */
-	bool owed;       /* a hint, when it is in effect */
-};
-
-struct hints {
-	struct topology *topology;
-	struct link link;
-	uint64_t subscribed,
-		acknowledged; /* how many SUBSCRIBEs on this connection, and how many of them took effect */
-	bool refused;         /* one of them */
-};
-
-void idem_redis_hints_init(struct hints *hints, struct topology *topology);
-void idem_redis_hints_add_watch(struct hints *hints, struct watchers *watchers, bool is_first);
-void idem_redis_hints_unsubscribe(struct hints *hints, struct watchers *watchers);
-/* Would a change of the cell be told, if it came now? */
-bool idem_redis_hints_is_subscribed(struct hints *hints, const struct idem_id *id);
-/* Somebody was told that the cell is locked: its end must be hinted.  heard: what idem_redis_hints_hears()
- * said before the question was sent. */
-void idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool was_subscribed);
-/* Where to listen may have changed. */
-void idem_redis_hints_connect(struct hints *hints);
-/* Stops listening until the next move. */
-void idem_redis_hints_close(struct hints *hints);
-
-/* ---- all of it ---- */
+/* ---- route ---- */
 
 struct topology {
 	struct redis_shared *shared;
@@ -156,5 +161,22 @@ struct topology {
 	struct cluster *cluster;
 	struct hints hints;
 };
+
+/* Returns the node that has the key, or NULL. */
+struct node *idem_redis_route_key(struct topology *topology, const char *name, size_t len,
+                                  bool *ret_may_wait);
+void idem_redis_route_init(struct topology *topology, struct redis_shared *shared,
+                           const struct node_user *user);
+int idem_redis_route_open(struct topology *topology) IDEM_MUST_CHECK;
+void idem_redis_route_close(struct topology *topology);
+void idem_redis_route_handle_node_up(struct topology *topology);
+/* Asks the Sentinels or the cluster again.  Called when a node fails, because another may have taken over. */
+void idem_redis_route_refresh(struct topology *topology);
+/*
+ * Follows a MOVED or ASK error of the server at from.  MOVED updates the map, and ASK sets *ret_ask to the
+ * node for the next try.  Returns false for any other or malformed error.
+ */
+bool idem_redis_route_follow_redirect(struct topology *topology, const char *error,
+                                      const struct address *from, struct node **ret_ask);
 
 #endif
