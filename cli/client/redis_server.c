@@ -11,6 +11,7 @@
 #include <idem/encryption.h>
 
 #include "stores/options.h"
+#include "stores/redis/ops/ops.h"
 #include "stores/server/password.h"
 
 /* Of a command. */
@@ -271,7 +272,7 @@ find_id(const struct redis_store *store, const struct node *master, struct idem_
 
 		memcpy(id->b + sizeof id->b - sizeof n, &n, sizeof n);
 		len = idem_redis_cell_name(store->shared.uri.prefix, id, name);
-		if (store->cluster->slots[idem_redis_slot(name, len)] == master)
+		if (store->topology.cluster->slots[idem_redis_compute_slot(name, len)] == master)
 			return true;
 	}
 	return false;
@@ -283,7 +284,8 @@ redis_id_on_next_master(struct idem_store *open, unsigned *slot, struct idem_id 
 	struct redis_store *store = (struct redis_store *)idem_store_unwrap(open);
 	const struct node *master;
 
-	while (store->cluster != NULL && (master = idem_redis_cluster_next(store, *slot, slot)) != NULL) {
+	while (store->topology.cluster != NULL &&
+	       (master = idem_redis_cluster_find_next(&store->topology, *slot, slot)) != NULL) {
 		++*slot;
 		if (find_id(store, master, id))
 			return true;

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 /* What the URI says is the store's to know, and so is TLS. */
-#include "stores/redis/internal.h"
+#include "stores/redis/net/net.h"
 
 #define REDIS_WHY_MAX 512
 
