@@ -300,6 +300,11 @@ int idem_lmdb_boot(char boot[BOOT_MAX]) IDEM_MUST_CHECK;
 /* How long ago it was; the time of suspend counts. */
 uint64_t idem_lmdb_uptime_ms(void);
 
+/* trouble.c */
+
+void idem_lmdb_report(struct lmdb_env *env, enum trouble kind, const char *sentence);
+void idem_lmdb_recovered(struct lmdb_env *env, enum trouble kind);
+
 /* clock.c */
 
 uint64_t idem_lmdb_now(const struct lmdb_env *env);
@@ -463,8 +468,6 @@ bool idem_lmdb_is_undurable(const struct lmdb_env *env, const struct found *foun
 int idem_lmdb_writer_start(struct lmdb_env *env) IDEM_MUST_CHECK;
 /* Writes what is queued, and ends the thread. */
 void idem_lmdb_writer_stop(struct lmdb_env *env);
-void idem_lmdb_report(struct lmdb_env *env, enum trouble kind, const char *sentence);
-void idem_lmdb_recovered(struct lmdb_env *env, enum trouble kind);
 
 void idem_lmdb_list_init(struct op_list *list);
 void idem_lmdb_list_add(struct op_list *list, struct op *op);
@@ -473,9 +476,8 @@ struct op *idem_lmdb_list_take(struct op_list *list);
 bool idem_lmdb_list_remove(struct op_list *list, struct op *op);
 void idem_lmdb_op_free(struct op *op);
 
-/* store.c */
+/* read.c */
 
-struct lmdb_store *idem_lmdb_downcast(struct idem_store *base);
 /* A read transaction of the handle's own; the gate is held for reading while it is used. */
 int idem_lmdb_read_begin(struct lmdb_store *store, MDB_txn **ret_txn) IDEM_MUST_CHECK;
 void idem_lmdb_read_end(struct lmdb_store *store);
@@ -484,6 +486,7 @@ void idem_lmdb_read_end(struct lmdb_store *store);
 /* Shows view() what is committed, in the handle's own thread.  view()'s result, or an error. */
 int idem_lmdb_read(struct lmdb_store *store, int (*view)(struct lmdb_store *store, MDB_txn *txn, void *data),
                    void *data) IDEM_MUST_CHECK;
+int idem_lmdb_try_read(struct lmdb_store *store, struct idem_io *io) IDEM_MUST_CHECK;
 
 /* scan.c */
 
@@ -492,5 +495,9 @@ int idem_lmdb_behind(MDB_cursor *at, const struct place *last, MDB_val *ret_key,
                      MDB_val *ret_value) IDEM_MUST_CHECK;
 int idem_lmdb_scan(struct idem_store *base, struct idem_scan *scan) IDEM_MUST_CHECK;
 void idem_lmdb_scan_cancel(struct idem_store *base, struct idem_scan *scan);
+
+/* store.c */
+
+struct lmdb_store *idem_lmdb_downcast(struct idem_store *base);
 
 #endif

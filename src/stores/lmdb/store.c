@@ -35,125 +35,6 @@ tell_reports(struct lmdb_env *env, uint64_t *heard, void (*report)(void *report_
 	report(report_data, sentence);
 }
 
-/* ---- reading ---- */
-
-static int
-begin_reader(struct lmdb_store *store)
-{
-	if (store->reader != NULL)
-		return mdb_txn_renew(store->reader);
-	store->generation = store->env->generation;
-	return mdb_txn_begin(store->env->mdb, NULL, MDB_RDONLY, &store->reader);
-}
-
-int
-idem_lmdb_read_begin(struct lmdb_store *store, MDB_txn **ret_txn)
-{
-	int dead, rc = begin_reader(store);
-
-	if (rc == MDB_READERS_FULL && mdb_reader_check(store->env->mdb, &dead) == 0)
-		rc = begin_reader(store);
-	*ret_txn = store->reader;
-	return rc;
-}
-
-void
-idem_lmdb_read_end(struct lmdb_store *store)
-{
-	mdb_txn_reset(store->reader);
-}
-
-/* view()'s result, or an error; *ret_resized: it could not begin. */
-static int
-read_in_gate(struct lmdb_store *store, int (*view)(struct lmdb_store *store, MDB_txn *txn, void *data),
-             void *data, bool *ret_resized)
-{
-	MDB_txn *txn;
-	int rc = idem_lmdb_env_health(store->env);
-
-	*ret_resized = false;
-	if (rc != IDEM_OK) {
-		idem_lmdb_env_fail(store->env, rc); /* the writer will open it again */
-		return rc;
-	}
-	rc = idem_lmdb_read_begin(store, &txn);
-	if (rc == MDB_BAD_RSLOT) /* lock.mdb was overwritten, and our place in it is gone for good */
-		idem_lmdb_env_fail(store->env, IDEM_E_UNAVAILABLE);
-	if (rc != 0) {
-		*ret_resized = rc == MDB_MAP_RESIZED;
-		return rc == MDB_PANIC ? IDEM_LMDB_ASK_WRITER : idem_lmdb_status(rc);
-	}
-	rc = view(store, txn, data);
-	idem_lmdb_read_end(store);
-	return rc;
-}
-
-int
-idem_lmdb_read(struct lmdb_store *store, int (*view)(struct lmdb_store *store, MDB_txn *txn, void *data),
-               void *data)
-{
-	bool resized;
-	int rc;
-
-	do {
-		(void)pthread_rwlock_rdlock(&store->env->gate);
-		rc = read_in_gate(store, view, data, &resized);
-		(void)pthread_rwlock_unlock(&store->env->gate);
-		/* Another process made the map larger. */
-	} while (resized && idem_lmdb_env_remap(store->env, 0) == 0);
-	return rc;
-}
-
-/* False for nearly all new keys: there is nothing to read.  The gate is held. */
-static bool
-may_be_there(const struct lmdb_env *env, const struct idem_id *id)
-{
-	struct search search = idem_lmdb_index_search(env, idem_lmdb_tag_of(env, id));
-	struct place place;
-
-	return atomic_load(&env->status) == IDEM_OK &&
-	       idem_lmdb_index_next(&search, idem_lmdb_now(env), &place);
-}
-
-/* What a committed transaction tells already. */
-static int
-look_up(struct lmdb_store *store, MDB_txn *txn, void *data)
-{
-	struct lmdb_env *env = store->env;
-	struct idem_io *io = data;
-	uint64_t now_ms = idem_lmdb_now(env);
-	struct found found;
-	void *payload;
-	int rc = idem_lmdb_find(env, txn, &io->id, now_ms, &found);
-
-	if (rc != 0)
-		return idem_lmdb_status(rc);
-	if (!found.live || idem_lmdb_is_undurable(env, &found))
-		return IDEM_LMDB_ASK_WRITER;
-	rc = idem_lmdb_show(env, txn, &found, now_ms, &io->write.fingerprint, io->want_payload, &io->seen,
-	                    &payload);
-	io->store_data = payload;
-	return idem_lmdb_status(rc);
-}
-
-/*
- * What can be told without waiting.  The writer has the gate while it waits for the disk, or alone while it
- * opens the files again: then neither the gate nor a larger map can be had, and the writer itself is asked.
- */
-static int
-look(struct lmdb_store *store, struct idem_io *io)
-{
-	int rc = IDEM_LMDB_ASK_WRITER;
-	bool resized = false;
-
-	if (pthread_rwlock_tryrdlock(&store->env->gate) != 0)
-		return rc;
-	if (may_be_there(store->env, &io->id))
-		rc = read_in_gate(store, look_up, io, &resized);
-	(void)pthread_rwlock_unlock(&store->env->gate);
-	return resized ? IDEM_LMDB_ASK_WRITER : rc;
-}
-
 /* ---- writing ---- */
 
 static struct op *
@@ -203,7 +84,7 @@ start(struct lmdb_store *store, struct idem_io *io)
 	if (io->write.payload.len > IDEM_PAYLOAD_MAX)
 		return IDEM_E_FULL;
 	if (idem_tag_is_zero(&io->expect))
-		rc = look(store, io);
+		rc = idem_lmdb_try_read(store, io);
 	if (rc != IDEM_LMDB_ASK_WRITER)
 		return rc;
 	rc = enqueue(store, io);
