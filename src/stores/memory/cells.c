@@ -47,6 +47,23 @@ idem_memory_is_over(const struct first_half *cell, uint64_t now_ms)
 	return idem_rule_is_over(cell->stamp_ms, cell->retain_ms, now_ms);
 }
 
+void
+idem_memory_show(const struct memory_store *store, const struct first_half *first, uint64_t now_ms,
+                 struct idem_cell *ret_seen)
+{
+	const struct second_half *second = &block_at(store, first->second)->second;
+
+	*ret_seen = (struct idem_cell){
+		.tag = second->tag,
+		.state = (enum idem_state)first->state,
+		.attempt = first->attempt,
+		.lease_ms = second->lease_ms,
+		.retain_ms = first->retain_ms,
+		.age_ms = idem_rule_age_ms(first->stamp_ms, now_ms),
+		.fingerprint = second->fingerprint,
+	};
+}
+
 /* ---- payloads ---- */
 
 uint32_t

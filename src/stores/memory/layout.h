@@ -23,6 +23,7 @@
 #define IDEM_MEMORY_LAYOUT_H
 
 #include <pthread.h>
+#include <time.h>
 
 #include <idem/memory.h>
 
@@ -158,6 +159,19 @@ void idem_memory_point(void);
 #define POINT() ((void)0)
 #endif
 
+/* Returns the time of the store, in milliseconds. */
+static inline uint64_t
+idem_memory_now(const struct memory_store *store)
+{
+	struct timespec now;
+
+	if (store->options.clock_ms != NULL)
+		return store->options.clock_ms(store->options.clock_data);
+	/* The coarse clock lags a few milliseconds, equally in all processes, and is four times as fast. */
+	(void)clock_gettime(CLOCK_MONOTONIC_COARSE, &now); /* cannot fail for this clock */
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
 static inline union block *
 block_at(const struct memory_store *store, uint32_t number)
 {
@@ -224,6 +238,9 @@ int idem_memory_tidy(struct memory_store *store, struct shard *shard) IDEM_MUST_
 uint32_t idem_memory_find(const struct memory_store *store, const struct place *place,
                           const struct idem_id *id, uint32_t **ret_link);
 bool idem_memory_is_over(const struct first_half *cell, uint64_t now_ms);
+/* Fills in *ret_seen from a stored cell, without its payload. */
+void idem_memory_show(const struct memory_store *store, const struct first_half *first, uint64_t now_ms,
+                      struct idem_cell *ret_seen);
 /* When a cell is over, as buckets count; never too late. */
 uint32_t idem_memory_until(uint64_t stamp_ms, uint64_t retain_ms);
 /* Takes the cell out of its bucket and puts its blocks on the shard's garbage. */
@@ -252,19 +269,31 @@ void idem_memory_forget_ends(struct shard *shard);
 uint32_t idem_memory_sweep(struct memory_store *store, struct shard *shard, uint64_t now_ms, unsigned lines,
                            unsigned max_removed);
 
-/* store.c */
+/* Locks a shard. If the last owner of the lock died, repairs the shard first. */
+static inline IDEM_MUST_CHECK int
+idem_memory_enter(struct memory_store *store, struct shard *shard)
+{
+	bool died;
+	int rc = idem_memory_lock(store, &shard->lock, &died);
 
-/* Locks a shard and repairs it if its owner died. */
-int idem_memory_enter(struct memory_store *store, struct shard *shard) IDEM_MUST_CHECK;
-struct memory_store *idem_memory_downcast(struct idem_store *base);
-uint64_t idem_memory_now(const struct memory_store *store);
-/* A cell as others see it, without its payload.  The shard is locked. */
-void idem_memory_show(const struct memory_store *store, const struct first_half *first, uint64_t now_ms,
-                      struct idem_cell *ret_seen);
+	if (rc != IDEM_OK)
+		return rc;
+	if (died) {
+		idem_memory_forget_ends(shard);
+		rc = idem_memory_give_back(store, shard);
+	}
+	if (rc != IDEM_OK)
+		idem_memory_unlock(&shard->lock);
+	return rc;
+}
 
 /* scan.c */
 
 int idem_memory_scan(struct idem_store *base, struct idem_scan *scan) IDEM_MUST_CHECK;
 void idem_memory_scan_cancel(struct idem_store *base, struct idem_scan *scan);
+
+/* store.c */
+
+struct memory_store *idem_memory_downcast(struct idem_store *base);
 
 #endif

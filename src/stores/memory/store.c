@@ -1,7 +1,6 @@
 /* The memory store: one compare-and-swap under a shard's lock. */
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "../rules.h"
 #include "layout.h"
@@ -21,35 +20,6 @@ struct memory_store *
 idem_memory_downcast(struct idem_store *base)
 {
 	return base->ops == &memory_ops ? (struct memory_store *)base : NULL;
-}
-
-uint64_t
-idem_memory_now(const struct memory_store *store)
-{
-	struct timespec now;
-
-	if (store->options.clock_ms != NULL)
-		return store->options.clock_ms(store->options.clock_data);
-	/* A few milliseconds late for all processes alike, and four times as fast as the exact one. */
-	(void)clock_gettime(CLOCK_MONOTONIC_COARSE, &now); /* cannot fail for this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-int
-idem_memory_enter(struct memory_store *store, struct shard *shard)
-{
-	bool died;
-	int rc = idem_memory_lock(store, &shard->lock, &died);
-
-	if (rc != IDEM_OK)
-		return rc;
-	if (died) {
-		idem_memory_forget_ends(shard);
-		rc = idem_memory_give_back(store, shard);
-	}
-	if (rc != IDEM_OK)
-		idem_memory_unlock(&shard->lock);
-	return rc;
 }
 
 static int
@@ -77,23 +47,6 @@ show_payload(struct memory_store *store, struct idem_io *io, const struct second
 	io->store_data = copy;
 	io->seen.payload = (struct idem_bytes){copy, second->payload_len};
 	return IDEM_OK;
-}
-
-void
-idem_memory_show(const struct memory_store *store, const struct first_half *first, uint64_t now_ms,
-                 struct idem_cell *ret_seen)
-{
-	const struct second_half *second = &block_at(store, first->second)->second;
-
-	*ret_seen = (struct idem_cell){
-		.tag = second->tag,
-		.state = (enum idem_state)first->state,
-		.attempt = first->attempt,
-		.lease_ms = second->lease_ms,
-		.retain_ms = first->retain_ms,
-		.age_ms = idem_rule_age_ms(first->stamp_ms, now_ms),
-		.fingerprint = second->fingerprint,
-	};
 }
 
 static int
