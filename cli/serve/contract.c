@@ -1,11 +1,9 @@
 /* --contract: a short form of "--set contract=NAME", and what a contract changes in the gateway's defaults.
  */
-#include <stdlib.h>
 #include <string.h>
 
 #include "contracts.h"
 #include "io/message.h"
-#include "io/text.h"
 #include "serve/serve.h"
 
 static bool
@@ -59,8 +57,8 @@ serve_is_for_webhooks(const struct directive *contract)
 	return find_line(contract_of(contract), "idempotency_namespace", NULL, &line) && line.count == 3;
 }
 
-static const char *
-name_in(const char *text)
+const char *
+serve_find_contract_name(const char *text)
 {
 	const char *space = strrchr(text, ' ');
 
@@ -70,25 +68,11 @@ name_in(const char *text)
 bool
 serve_is_contract(const char *option, const char *text)
 {
-	if (strcmp(name_in(text), "off") == 0 || idem_contract_find(name_in(text)) != NULL)
+	const char *name = serve_find_contract_name(text);
+
+	if (strcmp(name, "off") == 0 || idem_contract_find(name) != NULL)
 		return true;
 	say("--%s: \"%s\" is not a contract, or a path and a contract; the contracts are %s", option, text,
 	    idem_contract_names);
 	return false;
-}
-
-bool
-serve_add_contracts(struct serve *serve)
-{
-	bool good = true;
-
-	for (size_t i = 0; good && i < serve->contracts.count; i++) {
-		const char *text = serve->contracts.all[i], *name = name_in(text);
-		char *set = NULL;
-
-		good = set_text(&set, "%.*scontract=%s", (int)(name - text), text, name) &&
-		       serve_set_once(serve, "set", set);
-		free(set);
-	}
-	return good;
 }

@@ -14,6 +14,22 @@ set_default(char **setting, const char *text)
 }
 
 static bool
+add_contracts(struct serve *serve)
+{
+	bool good = true;
+
+	for (size_t i = 0; good && i < serve->contracts.count; i++) {
+		const char *text = serve->contracts.all[i], *name = serve_find_contract_name(text);
+		char *set = NULL;
+
+		good = set_text(&set, "%.*scontract=%s", (int)(name - text), text, name) &&
+		       serve_set_once(serve, "set", set);
+		free(set);
+	}
+	return good;
+}
+
+static bool
 has_default_scope(const struct serve *serve)
 {
 	const char *token = serve_find_set(serve, "idempotency_token");
@@ -131,7 +147,7 @@ serve_complete(struct serve *serve)
 		say("TLS needs both --tls-cert and --tls-key");
 		return false;
 	}
-	return serve_read_upstreams(serve, &upstream) && serve_add_contracts(serve) &&
+	return serve_read_upstreams(serve, &upstream) && add_contracts(serve) &&
 	       note_without_effect(serve, &upstream) && note_unused_places(serve) && set_defaults(serve) &&
 	       serve_make_absolute(serve) && are_clean(serve) && serve_replace_jwks_urls(serve) &&
 	       serve_choose_user(serve) && serve_choose_http2(serve) && serve_note_routes(serve);

@@ -36,11 +36,8 @@ struct block {
 	const struct directive *contract; /* the one for its path, even if it is not guarded; or NULL */
 };
 
-/* plan.c */
+/* block.c */
 
-/* False, said why.  Call plan_free() in either case. */
-bool plan_make(struct plan *plan, const struct serve *serve);
-void plan_free(struct plan *plan);
 /* A block other than a route. */
 struct block plan_block(const struct plan *plan, enum level level);
 /* The location of this path, which must outlive the block. */
@@ -51,12 +48,18 @@ bool plan_needs_boundary(const struct directive *directive);
 bool plan_applies(const struct directive *directive, const struct block *block);
 /* The directive of this name that counts in the block, or NULL. */
 const struct directive *plan_find(const struct block *block, const char *name);
+/* Whether the one that counts is set at the block's own level. */
+bool plan_has_own(const struct block *block, const char *name);
+
+/* plan.c */
+
+/* False, said why.  Call plan_free() in either case. */
+bool plan_make(struct plan *plan, const struct serve *serve);
+void plan_free(struct plan *plan);
 /* Whether the block's contract is more specific, and sets the same. */
 bool plan_contract_overrides(const struct block *block, const struct directive *directive);
 /* Whether another directive is more specific, and sets the same. */
 bool plan_is_overridden(const struct block *block, const struct directive *directive);
-/* Whether the one that counts is set at the block's own level. */
-bool plan_has_own(const struct block *block, const char *name);
 void plan_put(FILE *out, const struct plan *plan, const struct block *block);
 
 /* builtin.c */

@@ -41,15 +41,6 @@ write_file(const struct serve *serve, const char *dir, const char *path)
 /* As a shell has it; why was said. */
 #define NO_NGINX 127
 
-/* They ask for a reload or for new logs, and would kill a process that is still starting. */
-static void
-early_signals(sigset_t *ret)
-{
-	(void)sigemptyset(ret);
-	(void)sigaddset(ret, SIGHUP);
-	(void)sigaddset(ret, SIGUSR1);
-}
-
 /* test: NULL, or the option that only looks at the configuration.  In a group of its own: what a terminal
  * sends to ours, we hand on in our own way. */
 static void
@@ -65,7 +56,7 @@ become_nginx(const struct serve *serve, const char *dir, const char *config, con
 		if (argv[i] == NULL)
 			_exit(NO_NGINX);
 	}
-	early_signals(&early); /* nginx unblocks them once it has handlers */
+	serve_get_early_signals(&early); /* nginx unblocks them once it has handlers */
 	(void)sigprocmask(SIG_SETMASK, &early, NULL);
 	(void)setpgid(0, 0);
 	/* It has a default.  NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker) */
@@ -279,38 +270,6 @@ drain(struct service *service)
 	    service->serve->drain_delay);
 }
 
-static void
-watched_signals(sigset_t *ret)
-{
-	static const int numbers[] = {SIGHUP, SIGINT, SIGTERM, SIGQUIT, SIGUSR1, SIGCHLD};
-
-	(void)sigemptyset(ret);
-	for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
-		(void)sigaddset(ret, numbers[i]);
-}
-
-static void
-exit_at_once(int number)
-{
-	_exit(128 + number);
-}
-
-void
-serve_expect_signals(void)
-{
-	const struct sigaction action = {.sa_handler = exit_at_once};
-	sigset_t early;
-
-	early_signals(&early);
-	(void)sigprocmask(SIG_BLOCK, &early, NULL);
-	/* Process 1 of a container loses a signal that is neither blocked nor handled. */
-	if (getpid() == 1) {
-		(void)sigaction(SIGTERM, &action, NULL);
-		(void)sigaction(SIGINT, &action, NULL);
-		(void)sigaction(SIGQUIT, &action, NULL);
-	}
-}
-
 enum { GOES_ON = -1 };
 
 /* Its workers would go on without it, and keep the port. */
@@ -393,7 +352,7 @@ attend(struct service *service)
 	sigset_t signals;
 	int code = GOES_ON, number;
 
-	watched_signals(&signals);
+	serve_get_watched_signals(&signals);
 	while (code == GOES_ON) {
 		struct timespec wait = keep_time(service);
 
@@ -421,22 +380,12 @@ prepare_unheard(const struct service *service)
 	       write_file(service->serve, service->dir, service->config);
 }
 
-bool
-serve_is_told_to_end(void)
-{
-	sigset_t pending;
-
-	return sigpending(&pending) == 0 &&
-	       (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1 ||
-	        sigismember(&pending, SIGQUIT) == 1);
-}
-
 static int
 run_nginx(struct service *service)
 {
 	sigset_t signals;
 
-	watched_signals(&signals);
+	serve_get_watched_signals(&signals);
 	(void)sigprocmask(SIG_BLOCK, &signals, NULL);
 	serve_say_notes(service->serve);
 	/* Only a warning: a certificate may have the address as its name. */

@@ -4,6 +4,7 @@
 #define IDEM_CLI_SERVE_H
 
 #include <limits.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -30,7 +31,7 @@ struct serve {
 	struct words listens;   /* [ADDRESS:]PORT */
 	struct words guards;    /* prefixes of paths */
 	struct words sets;      /* [PLACE ]NAME=VALUE */
-	struct words contracts; /* [PATH ]NAME; serve_add_contracts() copies them to the sets */
+	struct words contracts; /* [PATH ]NAME; serve_complete() copies them to the sets */
 	struct words trusted;   /* addresses and CIDRs of balancers */
 	struct words set_files; /* empty after serve_read_value_files(), as is store_file */
 	struct words notes;     /* settings that have no effect; serve_say_notes() logs them */
@@ -212,8 +213,8 @@ bool serve_read_scope(const char *text, struct serve_scope *ret);
 
 /* Checks the value of --contract.  False, said why. */
 bool serve_is_contract(const char *option, const char *text);
-/* False, said why. */
-bool serve_add_contracts(struct serve *serve);
+/* Returns the NAME within "[PATH ]NAME", a value of --contract. */
+const char *serve_find_contract_name(const char *text);
 /* For these two, contract may be any directive, or NULL. */
 bool serve_contract_sets(const struct directive *contract, const struct directive *directive);
 /* Such a contract counts the body as a part of the key, so it needs no caller to keep requests apart. */
@@ -321,6 +322,15 @@ void serve_start_draining(struct serve_state *state);
 void serve_free_state(struct serve_state *state);
 uint64_t serve_now_ms(void);
 
+/* signals.c */
+
+void serve_get_early_signals(sigset_t *ret);
+void serve_get_watched_signals(sigset_t *ret);
+/* Call it before the settings are read, which can take long. */
+void serve_expect_signals(void);
+/* Whether a stop signal is pending. */
+bool serve_is_told_to_end(void);
+
 /* jwks.c */
 
 /* The key sets that are kept up to date; NULL: there are none. */
@@ -364,10 +374,6 @@ bool serve_print_config(const struct serve *serve);
 
 /* run.c */
 
-/* Call it before the settings are read, which can take long. */
-void serve_expect_signals(void);
-/* Whether a stop signal is pending. */
-bool serve_is_told_to_end(void);
 /*
  * Runs nginx until it ends: an exit code.  load() asks for everything anew, for a reload.
  */

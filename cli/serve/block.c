@@ -1,0 +1,91 @@
+/* Finds the directives of a plan that apply in a block. */
+#include <string.h>
+
+#include "serve/plan.h"
+
+static bool
+is_contract(const struct directive *directive)
+{
+	return strcmp(directive->name, "idempotency_contract") == 0;
+}
+
+bool
+plan_needs_boundary(const struct directive *directive)
+{
+	return directive->path_len > 0 && directive->path[directive->path_len - 1] != '/' &&
+	       (directive->in_contract || is_contract(directive));
+}
+
+static bool
+covers_path(const struct directive *directive, const struct block *route)
+{
+	size_t len = directive->path_len;
+
+	if (strncmp(route->path, directive->path, len) != 0)
+		return false;
+	if (directive->in_contract)
+		return route->contract != NULL && route->contract->path_len == len;
+	return !plan_needs_boundary(directive) || route->path[len] == '/' ||
+	       (route->path[len] == '\0' && route->exact);
+}
+
+struct block
+plan_block(const struct plan *plan, enum level level)
+{
+	return (struct block){.level = level, .path = "", .first = lookup_get(&plan->first, "", 0)};
+}
+
+/* A --set for a path can switch the guard off below a --guard, or on outside of one. */
+struct block
+plan_route(const struct plan *plan, const char *path, bool exact)
+{
+	struct block route = {.level = LEVEL_ROUTE,
+	                      .path = path,
+	                      .exact = exact,
+	                      .below_guard = lookup_get_prefix(&plan->guards, path, strlen(path)) != NULL,
+	                      .first = lookup_get_prefix(&plan->first, path, strlen(path))};
+	const struct directive *own = plan_find(&route, "idempotency");
+
+	route.guarded = own != NULL ? strcmp(own->value, "off") != 0 : route.below_guard;
+	route.contract = route.first;
+	while (route.contract != NULL &&
+	       !(is_contract(route.contract) && covers_path(route.contract, &route)))
+		route.contract = route.contract->next;
+	return route;
+}
+
+bool
+plan_applies(const struct directive *directive, const struct block *block)
+{
+	bool route = block->level == LEVEL_ROUTE;
+
+	switch (directive->level) {
+	case LEVEL_HTTP:
+		return block->level == LEVEL_HTTP || block->level >= LEVEL_SERVER;
+	case LEVEL_SERVER:
+		return block->level == LEVEL_SERVER || route;
+	case LEVEL_ROUTE:
+		return route && covers_path(directive, block) &&
+		       (block->guarded ||
+		        (!directive->own && (directive->path_len > 0 || block->below_guard)));
+	default:
+		return block->level == directive->level;
+	}
+}
+
+const struct directive *
+plan_find(const struct block *block, const char *name)
+{
+	for (const struct directive *each = block->first; each != NULL; each = each->next)
+		if (strcmp(each->name, name) == 0 && plan_applies(each, block))
+			return each;
+	return NULL;
+}
+
+bool
+plan_has_own(const struct block *block, const char *name)
+{
+	const struct directive *found = plan_find(block, name);
+
+	return found != NULL && found->level == block->level;
+}
