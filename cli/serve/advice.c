@@ -155,14 +155,14 @@ note_escaped(struct serve *serve, const struct plan *plan, const char *name)
 	if (exposed == NULL)
 		return out_of_memory();
 	for (size_t i = 0; i < plan->paths.count; i++) {
-		struct block route = plan_route(plan, plan->paths.all[i], false);
+		struct block route = plan_get_route(plan, plan->paths.all[i], false);
 		const struct directive *found = find_permissive(&route, name);
 
 		if (found != NULL && !serve_is_for_webhooks(route.contract))
 			exposed[found->number] = route.path;
 	}
 	for (size_t i = 0; good && i < plan->paths.count; i++) {
-		struct block route = plan_route(plan, plan->paths.all[i], false);
+		struct block route = plan_get_route(plan, plan->paths.all[i], false);
 		const struct directive *found = find_permissive(&route, name);
 
 		if (found != NULL && exposed[found->number] != NULL && is_start_of_contract(&route) &&
@@ -187,7 +187,7 @@ note_unguarded_twin(struct serve *serve, const struct plan *plan, const struct b
 		return true;
 	if (!set_text(&shorter, "%.*s", (int)len - 1, longer->path))
 		return false;
-	route = plan_route(plan, shorter, true);
+	route = plan_get_route(plan, shorter, true);
 	good = route.guarded || plan_find(&route, "idempotency") != NULL ||
 	       plan_differs_from_prefix(plan, &route) ||
 	       words_add(&serve->notes,
@@ -205,7 +205,7 @@ serve_note_routes(struct serve *serve)
 	bool good = plan_make(&plan, serve);
 
 	for (size_t i = 0; good && i < plan.paths.count; i++) {
-		struct block route = plan_route(&plan, plan.paths.all[i], false);
+		struct block route = plan_get_route(&plan, plan.paths.all[i], false);
 
 		good = (!is_start_of_contract(&route) || note_contract(serve, route)) &&
 		       note_unguarded_twin(serve, &plan, &route);

@@ -30,14 +30,13 @@ covers_path(const struct directive *directive, const struct block *route)
 }
 
 struct block
-plan_block(const struct plan *plan, enum level level)
+plan_get_block(const struct plan *plan, enum level level)
 {
 	return (struct block){.level = level, .path = "", .first = lookup_get(&plan->first, "", 0)};
 }
 
-/* A --set for a path can switch the guard off below a --guard, or on outside of one. */
 struct block
-plan_route(const struct plan *plan, const char *path, bool exact)
+plan_get_route(const struct plan *plan, const char *path, bool exact)
 {
 	struct block route = {.level = LEVEL_ROUTE,
 	                      .path = path,
@@ -46,6 +45,7 @@ plan_route(const struct plan *plan, const char *path, bool exact)
 	                      .first = lookup_get_prefix(&plan->first, path, strlen(path))};
 	const struct directive *own = plan_find(&route, "idempotency");
 
+	/* A --set for a path can switch the guard off below a --guard, or on outside of one. */
 	route.guarded = own != NULL ? strcmp(own->value, "off") != 0 : route.below_guard;
 	route.contract = route.first;
 	while (route.contract != NULL &&

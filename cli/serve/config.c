@@ -10,7 +10,7 @@
 static void
 put_level(FILE *out, const struct plan *plan, enum level level)
 {
-	struct block block = plan_block(plan, level);
+	struct block block = plan_get_block(plan, level);
 
 	plan_put(out, plan, &block);
 }
@@ -18,7 +18,7 @@ put_level(FILE *out, const struct plan *plan, enum level level)
 static bool
 is_set_in_http(const struct plan *plan, const char *name)
 {
-	struct block http = plan_block(plan, LEVEL_HTTP);
+	struct block http = plan_get_block(plan, LEVEL_HTTP);
 
 	return plan_find(&http, name) != NULL;
 }

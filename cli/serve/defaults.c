@@ -13,6 +13,7 @@ set_default(char **setting, const char *text)
 	return *setting != NULL || set_text(setting, "%s", text);
 }
 
+/* Turns each --contract into a --set. */
 static bool
 add_contracts(struct serve *serve)
 {

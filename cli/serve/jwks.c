@@ -204,7 +204,7 @@ download_all(struct serve_jwks *all, const struct serve *serve, bool patient)
 {
 	uint64_t hurry_ms = patient ? UINT64_MAX : serve_now_ms() + MOMENT_MS;
 
-	for (bool waiting = true; waiting && !serve_is_told_to_end();) {
+	for (bool waiting = true; waiting && !serve_is_stop_pending();) {
 		waiting = false;
 		for (struct serve_jwks *one = all; one != NULL; one = one->next) {
 			if (one->due_ms == 0)
@@ -227,7 +227,7 @@ serve_fetch_jwks(const struct serve *serve, const char *dir, bool patient, struc
 		download_all(all, serve, patient);
 	for (const struct serve_jwks *one = all; good && one != NULL; one = one->next) {
 		good = access(one->path, F_OK) == 0;
-		if (!good && !serve_is_told_to_end())
+		if (!good && !serve_is_stop_pending())
 			say("no token can be verified without these keys: check the URL%s",
 			    serve->jwks_dir == NULL
 			            ? "; with --jwks-dir, a gateway can restart while the issuer is down"

@@ -7,22 +7,23 @@
 #include "io/message.h"
 #include "io/text.h"
 
+/* Ranks a directive by how specific its place is.  The higher rank wins. */
 static size_t
-specificity(const struct directive *directive)
+rank(const struct directive *directive)
 {
 	if (directive->level == LEVEL_ROUTE)
 		return 4 + 2 * directive->path_len + directive->in_contract;
 	return (directive->level >= LEVEL_SERVER ? 2U : 0U) + !directive->is_default;
 }
 
-/* Equals keep their order, which matters for "allow" and "deny". */
+/* Sorts the most specific first.  Equals keep their order, which matters for "allow" and "deny". */
 static int
 compare_directives(const void *left, const void *right)
 {
 	const struct directive *one = left, *other = right;
 
-	if (specificity(one) != specificity(other))
-		return specificity(one) > specificity(other) ? -1 : 1;
+	if (rank(one) != rank(other))
+		return rank(one) > rank(other) ? -1 : 1;
 	return (one->number > other->number) - (one->number < other->number);
 }
 
@@ -38,7 +39,10 @@ append(struct plan *plan, const struct words *texts, bool is_default)
 	}
 }
 
-/* So that a route never looks at the directives of other routes, of which there may be thousands. */
+/*
+ * Chains the directives by path, so that a route skips those of other routes, of which there may be
+ * thousands.
+ */
 static bool
 link_directives(struct plan *plan)
 {
@@ -116,22 +120,24 @@ plan_contract_overrides(const struct block *block, const struct directive *direc
 {
 	const struct directive *contract = block->contract;
 
-	return contract != NULL && specificity(contract) > specificity(directive) &&
+	return contract != NULL && rank(contract) > rank(directive) &&
 	       serve_contract_sets(contract, directive);
 }
 
-/* Two that are equally specific both stay, and nginx refuses them if they conflict. */
+/* Keeps two directives that are equally specific.  nginx refuses them if they conflict. */
 bool
 plan_is_overridden(const struct block *block, const struct directive *directive)
 {
-	for (const struct directive *other = block->first; specificity(other) > specificity(directive);
-	     other = other->next)
+	for (const struct directive *other = block->first; rank(other) > rank(directive); other = other->next)
 		if (plan_applies(other, block) && serve_set_the_same(other, directive))
 			return true;
 	return false;
 }
 
-/* nginx forgets an inherited list in a block that adds to it. */
+/*
+ * Tells whether the block must repeat an inherited directive: nginx drops an inherited list in a block that
+ * adds to it.
+ */
 static bool
 must_repeat(const struct block *block, const struct directive *directive)
 {

@@ -38,28 +38,29 @@ struct block {
 
 /* block.c */
 
-/* A block other than a route. */
-struct block plan_block(const struct plan *plan, enum level level);
-/* The location of this path, which must outlive the block. */
-struct block plan_route(const struct plan *plan, const char *path, bool exact);
-/* Whether its path must be followed by "/" or by nothing: a contract for /hooks is none for /hooks-admin. */
+/* Describes a block other than a route. */
+struct block plan_get_block(const struct plan *plan, enum level level);
+/* Describes the location of this path.  The path must outlive the block. */
+struct block plan_get_route(const struct plan *plan, const char *path, bool exact);
+/* Tells whether its path matches only whole segments: a contract for /hooks does not cover /hooks-admin. */
 bool plan_needs_boundary(const struct directive *directive);
-/* Whether the directive stands in the block, or in one around it. */
+/* Tells whether the directive is set in the block, or in an enclosing one. */
 bool plan_applies(const struct directive *directive, const struct block *block);
-/* The directive of this name that counts in the block, or NULL. */
+/* Returns the most specific directive of this name that applies in the block, or NULL. */
 const struct directive *plan_find(const struct block *block, const char *name);
-/* Whether the one that counts is set at the block's own level. */
+/* Tells whether that directive is set at the block's own level. */
 bool plan_has_own(const struct block *block, const char *name);
 
 /* plan.c */
 
-/* False, said why.  Call plan_free() in either case. */
+/* Builds the plan.  Logs the cause and returns false on failure.  Call plan_free() in either case. */
 bool plan_make(struct plan *plan, const struct serve *serve);
 void plan_free(struct plan *plan);
-/* Whether the block's contract is more specific, and sets the same. */
+/* Tells whether the block's contract is more specific than the directive, and sets the same thing. */
 bool plan_contract_overrides(const struct block *block, const struct directive *directive);
-/* Whether another directive is more specific, and sets the same. */
+/* Tells whether a more specific directive sets the same thing in the block. */
 bool plan_is_overridden(const struct block *block, const struct directive *directive);
+/* Writes the block's directives to out. */
 void plan_put(FILE *out, const struct plan *plan, const struct block *block);
 
 /* builtin.c */

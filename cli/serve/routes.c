@@ -111,7 +111,7 @@ put_location(FILE *out, const struct plan *plan, const char *path, bool exact, s
 bool
 plan_differs_from_prefix(const struct plan *plan, const struct block *exact)
 {
-	struct block prefix = plan_route(plan, exact->path, false);
+	struct block prefix = plan_get_route(plan, exact->path, false);
 
 	for (const struct directive *each = exact->first; each != NULL; each = each->next)
 		if (plan_applies(each, exact) != plan_applies(each, &prefix))
@@ -135,7 +135,7 @@ put_without_slash(FILE *out, const struct plan *plan, const struct block *longer
 		return true;
 	if (!set_text(&shorter, "%.*s", (int)len - 1, path))
 		return false;
-	route = plan_route(plan, shorter, true);
+	route = plan_get_route(plan, shorter, true);
 	if ((lookup_get(&plan->listed, shorter, len - 1) == NULL || plan_differs_from_prefix(plan, &route)) &&
 	    (policy == NULL || strcmp(policy, shorter) != 0))
 		put_location(out, plan, shorter, true, longer->guarded && !route.guarded ? *longer : route);
@@ -172,7 +172,7 @@ put_policies(FILE *out, const struct plan *plan)
 		return true;
 	put_policy(out, policy, plan->serve->guards.all[0]);
 	for (size_t i = 1; good && i < plan->paths.count; i++) {
-		struct block route = plan_route(plan, plan->paths.all[i], false);
+		struct block route = plan_get_route(plan, plan->paths.all[i], false);
 
 		if (!route.guarded || !has_own_rules(&route))
 			continue;
@@ -195,7 +195,7 @@ refuse_unused(const struct plan *plan, const struct directive *directive)
 	/* With the slash, a guard has the paths of the contract and no others. */
 	if (!set_text(&path, "%.*s%s", len, directive->path, plan_needs_boundary(directive) ? "/" : ""))
 		return;
-	route = plan_route(plan, path, false);
+	route = plan_get_route(plan, path, false);
 	if (directive->in_contract &&
 	    (route.contract == NULL || route.contract->path_len != directive->path_len))
 		say("%s is set for the contract of %.*s, but no --contract has that path: write the path as "
@@ -222,7 +222,7 @@ all_have_effect(const struct plan *plan)
 	if (used == NULL)
 		return out_of_memory();
 	for (size_t i = 0; i < plan->paths.count; i++) {
-		struct block route = plan_route(plan, plan->paths.all[i], false);
+		struct block route = plan_get_route(plan, plan->paths.all[i], false);
 
 		for (const struct directive *each = route.first; each != NULL; each = each->next)
 			used[each->number] |= plan_applies(each, &route);
@@ -240,7 +240,7 @@ all_have_effect(const struct plan *plan)
 static bool
 stays_guarded(const struct plan *plan, const char *guard)
 {
-	struct block route = plan_route(plan, guard, false);
+	struct block route = plan_get_route(plan, guard, false);
 	const struct directive *own = plan_find(&route, "idempotency");
 	const char *observe = strcmp(plan->serve->observe, "on") == 0 ? " observe" : "";
 	char *cure = NULL;
@@ -284,7 +284,7 @@ plan_put_routes(FILE *out, const struct plan *plan)
 		good = stays_guarded(plan, plan->serve->guards.all[i]);
 	good = good && all_have_effect(plan);
 	for (size_t i = 0; good && i < plan->paths.count; i++) {
-		struct block route = plan_route(plan, plan->paths.all[i], false);
+		struct block route = plan_get_route(plan, plan->paths.all[i], false);
 
 		put_location(out, plan, route.path, false, route);
 		good = keeps_its_path(&route) && put_without_slash(out, plan, &route);

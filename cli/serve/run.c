@@ -391,12 +391,12 @@ run_nginx(struct service *service)
 	/* Only a warning: a certificate may have the address as its name. */
 	(void)serve_can_verify(service->serve);
 	if (!serve_fetch_jwks(service->serve, service->dir, false, &service->jwks))
-		return serve_is_told_to_end() ? EXIT_DONE : EXIT_NO;
+		return serve_is_stop_pending() ? EXIT_DONE : EXIT_NO;
 	if (!serve_make_way(service->serve) || !prepare_unheard(service))
 		return EXIT_USAGE;
 	if (!serve_follow(&service->state, service->serve))
 		return EXIT_NO;
-	if (serve_is_told_to_end())
+	if (serve_is_stop_pending())
 		return EXIT_DONE;
 	service->nginx = start_nginx(service->serve, service->dir, service->config, NULL, STDERR_FILENO);
 	if (service->nginx == -1)

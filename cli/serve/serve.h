@@ -324,12 +324,14 @@ uint64_t serve_now_ms(void);
 
 /* signals.c */
 
+/* Gets the signals for a reload and for new logs, which would kill a process that is still starting. */
 void serve_get_early_signals(sigset_t *ret);
+/* Gets the signals that the main loop waits for. */
 void serve_get_watched_signals(sigset_t *ret);
-/* Call it before the settings are read, which can take long. */
+/* Sets up the signals for the start.  Call it before the settings are read, which can take long. */
 void serve_expect_signals(void);
-/* Whether a stop signal is pending. */
-bool serve_is_told_to_end(void);
+/* Tells whether SIGTERM, SIGINT or SIGQUIT is pending. */
+bool serve_is_stop_pending(void);
 
 /* jwks.c */
 

@@ -4,7 +4,6 @@
 
 #include "serve/serve.h"
 
-/* They ask for a reload or for new logs, and would kill a process that is still starting. */
 void
 serve_get_early_signals(sigset_t *ret)
 {
@@ -46,7 +45,7 @@ serve_expect_signals(void)
 }
 
 bool
-serve_is_told_to_end(void)
+serve_is_stop_pending(void)
 {
 	sigset_t pending;
 

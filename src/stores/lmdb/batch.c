@@ -410,9 +410,9 @@ report_ops(struct lmdb_env *env, struct op **ops, size_t count)
 	if (full)
 		report_full(env);
 	else if (applied)
-		idem_lmdb_recovered(env, TROUBLE_FULL);
+		idem_lmdb_report_recovery(env, TROUBLE_FULL);
 	if (applied)
-		idem_lmdb_recovered(env, TROUBLE_WRITE);
+		idem_lmdb_report_recovery(env, TROUBLE_WRITE);
 }
 
 /* A reader that was killed keeps pages from being used again. */

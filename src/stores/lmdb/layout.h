@@ -302,8 +302,10 @@ uint64_t idem_lmdb_uptime_ms(void);
 
 /* trouble.c */
 
+/* Reports a trouble, at most once a minute for each kind. */
 void idem_lmdb_report(struct lmdb_env *env, enum trouble kind, const char *sentence);
-void idem_lmdb_recovered(struct lmdb_env *env, enum trouble kind);
+/* Reports that the store works again, if the last trouble that was reported is of this kind. */
+void idem_lmdb_report_recovery(struct lmdb_env *env, enum trouble kind);
 
 /* clock.c */
 
@@ -478,14 +480,18 @@ void idem_lmdb_op_free(struct op *op);
 
 /* read.c */
 
-/* A read transaction of the handle's own; the gate is held for reading while it is used. */
+/* Begins the handle's read transaction.  The caller holds the gate for reading until it ends. */
 int idem_lmdb_read_begin(struct lmdb_store *store, MDB_txn **ret_txn) IDEM_MUST_CHECK;
 void idem_lmdb_read_end(struct lmdb_store *store);
-/* A status of view()'s: what was committed does not tell. */
+/* A result of a read: the committed data cannot answer, so the writer must. */
 #define IDEM_LMDB_ASK_WRITER 1
-/* Shows view() what is committed, in the handle's own thread.  view()'s result, or an error. */
+/* Calls view() in a read transaction, on the handle's thread.  Returns its result, or an error. */
 int idem_lmdb_read(struct lmdb_store *store, int (*view)(struct lmdb_store *store, MDB_txn *txn, void *data),
                    void *data) IDEM_MUST_CHECK;
+/*
+ * Answers io from a committed cell, without waiting.  Returns IDEM_LMDB_ASK_WRITER if there is no live and
+ * durable cell, or if reading it would block.
+ */
 int idem_lmdb_try_read(struct lmdb_store *store, struct idem_io *io) IDEM_MUST_CHECK;
 
 /* scan.c */
@@ -498,6 +504,7 @@ void idem_lmdb_scan_cancel(struct idem_store *base, struct idem_scan *scan);
 
 /* store.c */
 
+/* Returns NULL for a store of another kind. */
 struct lmdb_store *idem_lmdb_downcast(struct idem_store *base);
 
 #endif

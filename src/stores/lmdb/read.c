@@ -27,7 +27,10 @@ idem_lmdb_read_end(struct lmdb_store *store)
 	mdb_txn_reset(store->reader);
 }
 
-/* view()'s result, or an error; *ret_resized: it could not begin. */
+/*
+ * Calls view() in a read transaction, and returns its result or an error.  The caller holds the gate.
+ * Sets *ret_resized if the transaction could not begin because another process has enlarged the map.
+ */
 static int
 read_in_gate(struct lmdb_store *store, int (*view)(struct lmdb_store *store, MDB_txn *txn, void *data),
              void *data, bool *ret_resized)
@@ -41,7 +44,7 @@ read_in_gate(struct lmdb_store *store, int (*view)(struct lmdb_store *store, MDB
 		return rc;
 	}
 	rc = idem_lmdb_read_begin(store, &txn);
-	if (rc == MDB_BAD_RSLOT) /* lock.mdb was overwritten, and our place in it is gone for good */
+	if (rc == MDB_BAD_RSLOT) /* lock.mdb was overwritten, and our reader slot is lost */
 		idem_lmdb_env_fail(store->env, IDEM_E_UNAVAILABLE);
 	if (rc != 0) {
 		*ret_resized = rc == MDB_MAP_RESIZED;
@@ -68,9 +71,11 @@ idem_lmdb_read(struct lmdb_store *store, int (*view)(struct lmdb_store *store, M
 	return rc;
 }
 
-/* False for nearly all new keys: there is nothing to read.  The gate is held. */
+/*
+ * Asks the index whether the cell may exist, which rules out nearly all new keys.  The caller holds the gate.
+ */
 static bool
-may_be_there(const struct lmdb_env *env, const struct idem_id *id)
+may_exist(const struct lmdb_env *env, const struct idem_id *id)
 {
 	struct search search = idem_lmdb_index_search(env, idem_lmdb_tag_of(env, id));
 	struct place place;
@@ -79,7 +84,7 @@ may_be_there(const struct lmdb_env *env, const struct idem_id *id)
 	       idem_lmdb_index_next(&search, idem_lmdb_now(env), &place);
 }
 
-/* What a committed transaction tells already. */
+/* Fills in io->seen if the cell is live and durable. */
 static int
 look_up(struct lmdb_store *store, MDB_txn *txn, void *data)
 {
@@ -101,8 +106,8 @@ look_up(struct lmdb_store *store, MDB_txn *txn, void *data)
 }
 
 /*
- * What can be told without waiting.  The writer has the gate while it waits for the disk, or alone while it
- * opens the files again: then neither the gate nor a larger map can be had, and the writer itself is asked.
+ * Never waits for the gate or for a larger map, because the writer holds the gate for reading during an
+ * fsync, and for writing while it reopens the files.
  */
 int
 idem_lmdb_try_read(struct lmdb_store *store, struct idem_io *io)
@@ -112,7 +117,7 @@ idem_lmdb_try_read(struct lmdb_store *store, struct idem_io *io)
 
 	if (pthread_rwlock_tryrdlock(&store->env->gate) != 0)
 		return rc;
-	if (may_be_there(store->env, &io->id))
+	if (may_exist(store->env, &io->id))
 		rc = read_in_gate(store, look_up, io, &resized);
 	(void)pthread_rwlock_unlock(&store->env->gate);
 	return resized ? IDEM_LMDB_ASK_WRITER : rc;

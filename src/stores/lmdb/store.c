@@ -1,4 +1,4 @@
-/* A handle: reads in its own thread, and hands writes to the environment's writer. */
+/* Implements idem/store.h for a handle, which passes writes to the environment's writer thread. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,12 +17,12 @@ idem_lmdb_downcast(struct idem_store *base)
 	return base->ops == &lmdb_ops ? (struct lmdb_store *)base : NULL;
 }
 
-/* ---- trouble ---- */
+/* ---- reports ---- */
 
-/* Since the report with the number *heard, which becomes the last one's. */
+/* Passes the latest report to report(), unless its number is *heard, and updates *heard. */
 static void
-tell_reports(struct lmdb_env *env, uint64_t *heard, void (*report)(void *report_data, const char *sentence),
-             void *report_data)
+forward_report(struct lmdb_env *env, uint64_t *heard, void (*report)(void *report_data, const char *sentence),
+               void *report_data)
 {
 	char sentence[WHY_MAX];
 
@@ -38,7 +38,7 @@ tell_reports(struct lmdb_env *env, uint64_t *heard, void (*report)(void *report_
 /* ---- writing ---- */
 
 static struct op *
-op_new(struct lmdb_store *store, struct idem_io *io)
+create_op(struct lmdb_store *store, struct idem_io *io)
 {
 	struct op *op = calloc(1, sizeof *op + io->write.payload.len);
 
@@ -60,7 +60,7 @@ static int
 enqueue(struct lmdb_store *store, struct idem_io *io)
 {
 	struct lmdb_env *env = store->env;
-	struct op *op = op_new(store, io);
+	struct op *op = create_op(store, io);
 	bool was_empty;
 
 	if (op == NULL)
@@ -97,7 +97,7 @@ lmdb_cas(struct idem_store *base, struct idem_io *io)
 	struct lmdb_store *store = (struct lmdb_store *)base;
 	int rc;
 
-	tell_reports(store->env, &store->reports_heard, store->report, store->report_data);
+	forward_report(store->env, &store->reports_heard, store->report, store->report_data);
 	memset(&io->seen, 0, sizeof io->seen);
 	io->applied = false;
 	io->store_data = NULL;
@@ -113,16 +113,16 @@ lmdb_cancel(struct idem_store *base, struct idem_io *io)
 {
 	struct lmdb_store *store = (struct lmdb_store *)base;
 	struct op *op = io->store_data;
-	bool waited;
+	bool was_queued;
 
 	io->store_data = NULL;
 	op->io = NULL;
-	/* A disk that hangs would gather one for each repetition. */
+	/* Remove it from the queue, which would otherwise grow with each retry while the disk hangs. */
 	(void)pthread_mutex_lock(&store->env->lock);
-	waited = idem_lmdb_list_remove(&store->env->queue, op);
-	store->pending -= waited;
+	was_queued = idem_lmdb_list_remove(&store->env->queue, op);
+	store->pending -= was_queued;
 	(void)pthread_mutex_unlock(&store->env->lock);
-	if (waited)
+	if (was_queued)
 		idem_lmdb_op_free(op);
 }
 
@@ -154,29 +154,33 @@ answer(struct op *op)
 	io->done(io);
 }
 
+/* Delivers the results that the writer has finished. */
 static void
-bell_rang(struct idem_fd *bell, unsigned readiness)
+deliver_results(struct idem_fd *bell, unsigned readiness)
 {
 	struct lmdb_store *store = CONTAINER_OF(bell, struct lmdb_store, bell);
 	uint64_t count;
 	struct op *op;
 
 	(void)readiness;
-	/* Before the list is taken, so that no ring is lost; that it did not ring after all is no harm. */
+	/* Reset the eventfd before taking the list, so that no wake-up is lost.  A spurious one is harmless.
+	 */
 	if (read(bell->fd, &count, sizeof count) != (ssize_t)sizeof count)
 		count = 0;
 	(void)pthread_mutex_lock(&store->env->lock);
 	while ((op = idem_lmdb_list_take(&store->done)) != NULL)
 		idem_lmdb_list_add(&store->delivered, op);
 	(void)pthread_mutex_unlock(&store->env->lock);
-	tell_reports(store->env, &store->reports_heard, store->report, store->report_data);
+	forward_report(store->env, &store->reports_heard, store->report, store->report_data);
 	while ((op = idem_lmdb_list_take(&store->delivered)) != NULL)
 		answer(op);
 }
 
 /* ---- hints ---- */
 
-/* Files that were opened again may have another board: a slot on the old one would hear nothing more. */
+/*
+ * Moves to the current wake-up board.  Reopened files may have a new one, and the old one gets no more hints.
+ */
 static void
 choose_board(struct lmdb_store *store)
 {
@@ -206,7 +210,7 @@ lmdb_unwatch(struct idem_store *base, struct idem_watch *watch)
 	idem_wake_unwatch(&store->wake, watch);
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 static void
 drop_reader(struct lmdb_store *store)
@@ -224,7 +228,7 @@ link_store(struct lmdb_store *store)
 	struct lmdb_env *env = store->env;
 
 	(void)pthread_mutex_lock(&env->lock);
-	/* What was told to others, and is over, is no news. */
+	/* Skip a report that other handles have received, if its trouble is over. */
 	if (env->stores != NULL && env->trouble == TROUBLE_NONE)
 		store->reports_heard = atomic_load(&env->report_count);
 	store->next = env->stores;
@@ -235,7 +239,7 @@ link_store(struct lmdb_store *store)
 	(void)pthread_mutex_unlock(&env->lock);
 }
 
-/* True: nothing of it is under way. */
+/* Removes the handle from its environment.  Returns true if the writer has none of its operations left. */
 static bool
 unlink_store(struct lmdb_store *store)
 {
@@ -269,7 +273,7 @@ lmdb_close(struct idem_store *base)
 	drop_reader(store);
 	if (store->loop->ops->fd_watch(store->loop, &store->bell, 0) != IDEM_OK)
 		fd = -1; /* stopping cannot fail */
-	/* What is queued is still written; the writer frees the handle then. */
+	/* Queued operations are still written, and the writer frees the handle after the last one. */
 	if (unlink_store(store))
 		free(store);
 	if (fd >= 0)
@@ -313,7 +317,7 @@ start_bell(struct lmdb_store *store, char *why, size_t cap)
 	int rc = IDEM_E_SYSTEM;
 
 	store->bell.fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-	store->bell.ready = bell_rang;
+	store->bell.ready = deliver_results;
 	if (store->bell.fd >= 0)
 		rc = store->loop->ops->fd_watch(store->loop, &store->bell, IDEM_READABLE);
 	if (rc == IDEM_OK)
@@ -325,7 +329,7 @@ start_bell(struct lmdb_store *store, char *why, size_t cap)
 }
 
 static struct lmdb_store *
-store_new(const struct idem_lmdb_options *options, struct lmdb_env *env)
+create_store(const struct idem_lmdb_options *options, struct lmdb_env *env)
 {
 	struct lmdb_store *store = calloc(1, sizeof *store);
 
@@ -347,7 +351,7 @@ static int
 open_handle(const struct idem_lmdb_options *options, struct lmdb_env *env, struct idem_store **ret_store,
             char *why, size_t cap)
 {
-	struct lmdb_store *store = store_new(options, env);
+	struct lmdb_store *store = create_store(options, env);
 	int rc;
 
 	if (store == NULL)
@@ -382,9 +386,9 @@ idem_lmdb_open(const struct idem_lmdb_options *options, struct idem_store **ret_
 	return rc;
 }
 
-/* Where this process has it open, its options must go together with those it has. */
+/* Checks the options against those with which this process has already opened the directory. */
 static int
-check_here(const struct idem_lmdb_options *options, char *why, size_t cap)
+check_open_env(const struct idem_lmdb_options *options, char *why, size_t cap)
 {
 	struct lmdb_env *env;
 	uint64_t heard = 0;
@@ -392,7 +396,7 @@ check_here(const struct idem_lmdb_options *options, char *why, size_t cap)
 
 	if (rc != IDEM_OK)
 		return rc;
-	tell_reports(env, &heard, options->report, options->report_data);
+	forward_report(env, &heard, options->report, options->report_data);
 	idem_lmdb_env_put(env);
 	return IDEM_OK;
 }
@@ -403,7 +407,7 @@ idem_lmdb_check(const struct idem_lmdb_options *options, char *why, size_t cap)
 	int rc = check_options(options, why, cap);
 
 	if (rc == IDEM_OK)
-		rc = idem_lmdb_env_is_known(options->path) ? check_here(options, why, cap)
+		rc = idem_lmdb_env_is_known(options->path) ? check_open_env(options, why, cap)
 		                                           : idem_lmdb_check_apart(options, why, cap);
 	if (rc == IDEM_OK && cap > 0)
 		why[0] = '\0';

@@ -5,8 +5,9 @@
 
 #define REPORT_EVERY_MS 60000
 
+/* Replaces the latest report. The caller holds env->lock. */
 static void
-say(struct lmdb_env *env, const char *sentence)
+set_report(struct lmdb_env *env, const char *sentence)
 {
 	(void)snprintf(env->report, sizeof env->report, "%s", sentence);
 	atomic_fetch_add(&env->report_count, 1);
@@ -21,13 +22,13 @@ idem_lmdb_report(struct lmdb_env *env, enum trouble kind, const char *sentence)
 	if (env->reported_ms[kind] == 0 || now_ms - env->reported_ms[kind] >= REPORT_EVERY_MS) {
 		env->reported_ms[kind] = now_ms;
 		env->trouble = kind;
-		say(env, sentence);
+		set_report(env, sentence);
 	}
 	(void)pthread_mutex_unlock(&env->lock);
 }
 
 void
-idem_lmdb_recovered(struct lmdb_env *env, enum trouble kind)
+idem_lmdb_report_recovery(struct lmdb_env *env, enum trouble kind)
 {
 	char sentence[WHY_MAX];
 
@@ -35,7 +36,7 @@ idem_lmdb_recovered(struct lmdb_env *env, enum trouble kind)
 	if (env->trouble == kind) {
 		env->trouble = TROUBLE_NONE;
 		(void)snprintf(sentence, sizeof sentence, "%s: the store works again", env->path);
-		say(env, sentence);
+		set_report(env, sentence);
 	}
 	(void)pthread_mutex_unlock(&env->lock);
 }

@@ -198,7 +198,7 @@ repair(struct lmdb_env *env)
 		return;
 	}
 	(void)idem_lmdb_run_claim_thread(env); /* closing has ended the claim */
-	idem_lmdb_recovered(env, TROUBLE_OPEN);
+	idem_lmdb_report_recovery(env, TROUBLE_OPEN);
 }
 
 static void

@@ -48,8 +48,8 @@ idem_memory_is_over(const struct first_half *cell, uint64_t now_ms)
 }
 
 void
-idem_memory_show(const struct memory_store *store, const struct first_half *first, uint64_t now_ms,
-                 struct idem_cell *ret_seen)
+idem_memory_read_cell(const struct memory_store *store, const struct first_half *first, uint64_t now_ms,
+                      struct idem_cell *ret_seen)
 {
 	const struct second_half *second = &block_at(store, first->second)->second;
 

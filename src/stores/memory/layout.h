@@ -161,7 +161,7 @@ void idem_memory_point(void);
 
 /* Returns the time of the store, in milliseconds. */
 static inline uint64_t
-idem_memory_now(const struct memory_store *store)
+idem_memory_read_clock(const struct memory_store *store)
 {
 	struct timespec now;
 
@@ -239,8 +239,8 @@ uint32_t idem_memory_find(const struct memory_store *store, const struct place *
                           const struct idem_id *id, uint32_t **ret_link);
 bool idem_memory_is_over(const struct first_half *cell, uint64_t now_ms);
 /* Fills in *ret_seen from a stored cell, without its payload. */
-void idem_memory_show(const struct memory_store *store, const struct first_half *first, uint64_t now_ms,
-                      struct idem_cell *ret_seen);
+void idem_memory_read_cell(const struct memory_store *store, const struct first_half *first, uint64_t now_ms,
+                           struct idem_cell *ret_seen);
 /* When a cell is over, as buckets count; never too late. */
 uint32_t idem_memory_until(uint64_t stamp_ms, uint64_t retain_ms);
 /* Takes the cell out of its bucket and puts its blocks on the shard's garbage. */

@@ -46,7 +46,7 @@ copy_cell(const struct memory_store *store, const struct first_half *first, uint
 	size_t len = second->payload_len < sizeof ret_copy->payload ? second->payload_len
 	                                                            : sizeof ret_copy->payload;
 
-	idem_memory_show(store, first, now_ms, &ret_copy->cell);
+	idem_memory_read_cell(store, first, now_ms, &ret_copy->cell);
 	idem_memory_copy(store, second->next, ret_copy->payload, len);
 	ret_copy->id = first->id;
 	ret_copy->cell.payload.len = len;
@@ -60,7 +60,7 @@ copy_bucket(struct memory_store *store, struct page *page, struct shard *shard, 
 
 	if (rc != IDEM_OK)
 		return rc;
-	now_ms = idem_memory_now(store);
+	now_ms = idem_memory_read_clock(store);
 	for (uint32_t at = bucket_of(store, shard, number)->first; at != 0 && rc == IDEM_OK;) {
 		const struct first_half *first = &block_at(store, at)->first;
 

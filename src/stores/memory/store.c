@@ -58,7 +58,7 @@ show(struct memory_store *store, struct idem_io *io, uint32_t number, uint64_t n
 	if (number == 0)
 		return IDEM_OK;
 	first = &block_at(store, number)->first;
-	idem_memory_show(store, first, now_ms, &io->seen);
+	idem_memory_read_cell(store, first, now_ms, &io->seen);
 	if (!idem_rule_may_see_payload(&io->seen.fingerprint, &io->write.fingerprint, io->want_payload))
 		return IDEM_OK;
 	return show_payload(store, io, &block_at(store, first->second)->second);
@@ -130,7 +130,7 @@ expected(const struct memory_store *store, uint32_t number, const struct idem_ta
 static int
 swap(struct memory_store *store, const struct place *place, struct idem_io *io)
 {
-	uint64_t now_ms = idem_memory_now(store);
+	uint64_t now_ms = idem_memory_read_clock(store);
 	uint32_t number = find_live(store, place, &io->id, now_ms);
 	int rc;
 
@@ -173,7 +173,7 @@ clear_out(struct memory_store *store, struct shard *shard, uint32_t *buckets, bo
 
 	if (rc != IDEM_OK)
 		return rc;
-	*buckets += idem_memory_sweep(store, shard, idem_memory_now(store), STEP_LINES, STEP_CELLS);
+	*buckets += idem_memory_sweep(store, shard, idem_memory_read_clock(store), STEP_LINES, STEP_CELLS);
 	*ret_freed = shard->garbage != 0 || shard->stock_count != 0;
 	if (*ret_freed)
 		rc = idem_memory_give_back(store, shard);
@@ -209,14 +209,15 @@ search_room(struct memory_store *store, const struct place *place, struct idem_i
 static void
 find_room(struct memory_store *store, const struct place *place, struct idem_io *io)
 {
-	uint64_t now_ms = idem_memory_now(store);
+	uint64_t now_ms = idem_memory_read_clock(store);
 
 	search_room(store, place, io, 1);
 	if (io->status != IDEM_E_FULL || now_ms < store->next_search_ms)
 		return;
 	search_room(store, place, io, store->region->buckets_per_shard);
 	if (io->status == IDEM_E_FULL)
-		store->next_search_ms = idem_memory_now(store) + store->region->len / SEARCH_BYTES_PER_MS;
+		store->next_search_ms =
+			idem_memory_read_clock(store) + store->region->len / SEARCH_BYTES_PER_MS;
 }
 
 static int

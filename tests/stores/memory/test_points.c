@@ -358,7 +358,7 @@ sweep(struct actor *actor, unsigned lines)
 
 	if (!fine)
 		return false;
-	idem_memory_sweep(store, shard, idem_memory_now(store), lines, 1000);
+	idem_memory_sweep(store, shard, idem_memory_read_clock(store), lines, 1000);
 	fine = idem_memory_give_back(store, shard) == IDEM_OK;
 	idem_memory_unlock(&shard->lock);
 	return fine;
