@@ -1,13 +1,13 @@
 /*
- * idem/claim.h - the right to finish one execution, as a text that travels with the request.
+ * idem/claim.h - the right to finish one execution, as a text that is sent with the request.
  *
- * Whoever claimed a key (a gateway, a guard) can hand the claim to the service that does the work.  A service
- * whose data are in the database of the store finishes it there, in the transaction of its work: then the
- * work and the record of its response are committed together, or neither is (idem/postgres_transaction.h, and
- * finish() in SQL).
+ * A gateway or guard that has claimed a key can pass the claim to the service that does the work.  If that
+ * service keeps its data in the store's PostgreSQL database, it can record the response in the same
+ * transaction as the work.  Then both are committed, or neither is.  See idem/postgres_transaction.h, and
+ * finish() in SQL.
  *
- * A claim is a secret of those two: who has it can decide what a key's retries are answered with, once.  It
- * is worth nothing when the execution has ended.
+ * Keep a claim secret: anyone who has it and may call finish() can choose the response to the key's retries.
+ * It becomes useless when the execution has ended.
  */
 #ifndef IDEM_CLAIM_H
 #define IDEM_CLAIM_H
@@ -18,23 +18,23 @@
 extern "C" {
 #endif
 
-/* What is claimed, and by whom.  It is read and written by the functions below. */
+/* A claim.  idem_guard_claimed() and idem_claim_decode() fill it in. */
 struct idem_claim {
-	struct idem_id id;                 /* the key's */
-	uint8_t owner[IDEM_TAG_OWNER_LEN]; /* the beginning of the tags of this execution */
-	uint32_t attempt;                  /* which execution of the key it is */
-	uint64_t ttl_ms;                   /* how long the response answers retries */
+	struct idem_id id;                 /* the cell of the key */
+	uint8_t owner[IDEM_TAG_OWNER_LEN]; /* the start of this execution's tags */
+	uint32_t attempt;                  /* the number of this execution, from 1 */
+	uint64_t ttl_ms;                   /* how long the response is to be replayed */
 };
 
-/* What idem_claim_encode() writes, without the NUL at its end. */
+/* The length of a claim's text, without its final NUL. */
 #define IDEM_CLAIM_TEXT_LEN 114
 
-/* The claim as a text of hexadecimal digits, with a NUL at its end.  Any thread. */
+/* Writes the claim to text as hexadecimal digits, followed by a NUL.  Any thread. */
 IDEM_API void idem_claim_encode(const struct idem_claim *claim, char text[IDEM_CLAIM_TEXT_LEN + 1]);
 
 /*
- * Reads such a text.  IDEM_OK; IDEM_E_INVALID: it is none; IDEM_E_VERSION: it is one of a later version.
- * *ret_claim is untouched on failure.  Any thread.
+ * Parses the text of a claim.  Returns IDEM_OK, IDEM_E_INVALID if it is malformed, or IDEM_E_VERSION if it
+ * starts with a later version number.  *ret_claim is untouched on failure.  Any thread.
  */
 IDEM_API int idem_claim_decode(struct idem_bytes text, struct idem_claim *ret_claim) IDEM_MUST_CHECK;
 

@@ -1,23 +1,24 @@
 /*
  * idem/encryption.h - encrypted records, in any store.
  *
- * Most programs need nothing of this header: they add key_file=FILE to the URI of their store (idem/open.h,
- * idem/call.h).  It is for programs that open a store by its own function, or that read the key file before
- * they give up their privileges.
+ * Most programs only add key_file=FILE to the URI of their store (idem/open.h, idem/call.h).  These functions
+ * are for programs that open a store without a URI, or that read the key file before they drop privileges.
  *
  * An encrypting store wraps another store.  It encrypts each payload with AES-256-GCM, bound to the id,
- * fingerprint and state of its cell, and decrypts what cas() finds.  The rest of a cell, the status of a
- * response and, by default, the label stay readable.  Payloads that are not encrypted are read as they are.
+ * fingerprint and state of its cell, and decrypts the payloads that cas() finds.  The rest of a cell, the
+ * status of a response and, by default, the label stay readable.  Unencrypted payloads are returned
+ * unchanged.
  *
- * An encrypted payload is itself a record (idem/response.h): that of a response whose body was not kept.  A
- * reader that cannot decrypt it gets this record and no error, so it never executes the request again.  A
- * scan does not decrypt: it shows the beginning of this record, with the label.
+ * An encrypted payload has the form of a record whose body was not kept (idem/response.h).  A reader that
+ * cannot decrypt it gets that record and no error, so it does not execute the request again.  A scan does not
+ * decrypt: it shows the beginning of that record, with the label.
  *
- * The key file is text of at most 64 kB.  "#" begins a comment.  Each line that is not empty is one of:
+ * The key file is text of at most 64 kB, with at least one key.  "#" begins a comment.  Each other line is
+ * empty, or one of:
  *
- *   64 hexadecimal digits    a key ("openssl rand -hex 32").  The first one encrypts, all decrypt
- *   encrypt-labels           labels are encrypted too, and read IDEM_LABEL_ENCRYPTED
- *   decrypt-only             nothing is encrypted: for turning encryption on or off in several processes
+ *   64 hexadecimal digits    a key ("openssl rand -hex 32").  The first encrypts, and all decrypt
+ *   encrypt-labels           encrypt labels too, and show IDEM_LABEL_ENCRYPTED in their place
+ *   decrypt-only             encrypt nothing: for turning encryption on or off in several processes
  */
 #ifndef IDEM_ENCRYPTION_H
 #define IDEM_ENCRYPTION_H
@@ -29,59 +30,66 @@
 extern "C" {
 #endif
 
-/* The most keys in one key file. */
+/* The maximum number of keys in a key file. */
 #define IDEM_KEYRING_MAX 32
 
-/* Characters of the name of an encryption key.  It is derived from the key, and is no secret. */
+/* The length of an encryption key's name.  The name is derived from the key, and is not secret. */
 #define IDEM_KEY_NAME_LEN 16
 
-/* What stands in the place of an encrypted label. */
+/* The text that is shown in place of an encrypted label. */
 #define IDEM_LABEL_ENCRYPTED "encrypted"
 
-/* The contents of a key file.  It never changes, so any thread may use it, and a child of fork(2) too. */
+/* The contents of a key file.  It is immutable, so any thread and any child of fork(2) may use it. */
 struct idem_keyring;
 
 /*
- * Reads a key file; the caller frees *ret_keyring.  IDEM_OK; IDEM_E_SYSTEM: the file cannot be read;
- * IDEM_E_INVALID: it is no key file; IDEM_E_NOMEM.  why (cap bytes, NUL included) gets one sentence after an
- * error, with nothing of the file's contents.  Any thread.
+ * Reads a key file, which may block.  The caller frees *ret_keyring with idem_keyring_free().  Any thread.
+ *
+ * Returns IDEM_OK, IDEM_E_SYSTEM if the file cannot be read, IDEM_E_INVALID if it is not a valid key file, or
+ * IDEM_E_NOMEM.  After an error, why holds a message of at most cap bytes, NUL included, which never quotes
+ * the file's contents.
  */
 IDEM_API int idem_keyring_read(const char *path, struct idem_keyring **ret_keyring, char *why,
                                size_t cap) IDEM_MUST_CHECK;
 
-/* Erases the keys and frees them; NULL is allowed. */
+/* Erases the keys from memory, and frees the keyring.  NULL is allowed. */
 IDEM_API void idem_keyring_free(struct idem_keyring *keyring);
 
-/* How a store is to be encrypted. */
+/* The options of idem_store_encrypt(). */
 struct idem_encryption_options {
-	const struct idem_keyring *keyring; /* required; read during the call only */
+	const struct idem_keyring *keyring; /* required; copied during the call */
 	struct idem_loop *loop;             /* required: the loop of the store */
 
-	/* Told of responses that cannot be decrypted, at most once a minute for each cause.  May be NULL. */
+	/*
+	 * Receives a message when a response cannot be decrypted, on the store's thread, at most once a
+	 * minute for each cause.  May be NULL.
+	 */
 	void (*report)(void *report_data, const char *sentence);
 	void *report_data;
 };
 
 /*
- * Replaces *store, which is open, by an encrypting store that owns it.  On the store's thread.  IDEM_OK;
- * IDEM_E_INVALID: something required is missing; IDEM_E_NOMEM.  After an error the store is closed and *store
- * is NULL, so that nothing is written in plain text by mistake.
+ * Replaces the open store *store with an encrypting store that owns it.  Call it on the store's thread.
  *
- * cas() has the errors of the wrapped store, and IDEM_E_NOMEM and IDEM_E_RANDOM.  A payload grows by 106
- * bytes and its label, which count toward the store's limits.
+ * Returns IDEM_OK, IDEM_E_INVALID if the store or a required option is NULL, or IDEM_E_NOMEM.  After an error
+ * the store is closed and *store is NULL, so that nothing is written in plain text by mistake.
+ *
+ * cas() then has the errors of the wrapped store, and IDEM_E_NOMEM and IDEM_E_RANDOM.  A payload grows by 106
+ * bytes, by a copy of its label with a length byte, and by 7 bytes for each further 8 MB.  This counts toward
+ * the store's limits.
  */
 IDEM_API int idem_store_encrypt(struct idem_store **store,
                                 const struct idem_encryption_options *options) IDEM_MUST_CHECK;
 
 /*
- * The store inside an encrypting store, which still owns it; any other store is returned itself.  For the
- * functions that take one kind of store, such as idem_lmdb_usage().  Any thread.
+ * Returns the store inside an encrypting store, which still owns it.  Returns any other store unchanged.  Use
+ * it for functions that take one kind of store, such as idem_lmdb_usage().  Any thread.
  */
 IDEM_API struct idem_store *idem_store_unwrap(struct idem_store *store);
 
 /*
- * If a payload is still encrypted: the name of its encryption key, IDEM_KEY_NAME_LEN hexadecimal digits
- * inside the payload, without a NUL.  Otherwise NULL.  Any thread.
+ * Returns the name of the key with which a payload is encrypted, or NULL if it is not encrypted.  The name
+ * points into the payload, and has IDEM_KEY_NAME_LEN hexadecimal digits and no NUL.  Any thread.
  */
 IDEM_API const char *idem_payload_key_name(struct idem_bytes payload);
 

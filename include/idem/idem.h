@@ -1,13 +1,21 @@
 /*
- * idem/idem.h - everything a program needs to guard requests.
+ * idem/idem.h - the headers that a program needs to guard requests.
  *
- * Read in this order: types.h (results), then call.h if your threads may wait, or guard.h (the life of a
- * request) if they have an event loop, key.h and fingerprint.h (what goes in), response.h, judge.h, outcome.h
- * and problem.h (what comes out), then open.h and the header of a store: lmdb.h, memory.h, postgres.h or
- * redis.h. Those who write a store read store.h and step.h; those who bring their own event loop read loop.h.
- * A service that records its responses in its own transactions reads claim.h and, by itself,
- * postgres_transaction.h; one on libmicrohttpd needs microhttpd.h alone. Key files are described in
- * encryption.h, and the signs of lost keys in condition.h.
+ * Read them in this order:
+ *
+ *  - types.h: results and units.
+ *  - call.h if your threads may block, or guard.h if they run an event loop.
+ *  - key.h and fingerprint.h: how a request is identified.
+ *  - response.h, judge.h and problem.h: the record of a response, the outcome of a request, and Idem's own
+ *    error responses.  outcome.h is the predecessor of judge.h.
+ *  - open.h, and the header of your store: lmdb.h, memory.h, postgres.h or redis.h.
+ *
+ * Read loop.h to use your own event loop, store.h and step.h to write a store, encryption.h for key files,
+ * and condition.h to monitor a store for lost keys.  claim.h lets a service record responses in its own
+ * transactions.
+ *
+ * Two headers need other libraries, and must be included separately: postgres_transaction.h for libpq, and
+ * microhttpd.h for libmicrohttpd.
  */
 #ifndef IDEM_IDEM_H
 #define IDEM_IDEM_H

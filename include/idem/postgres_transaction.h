@@ -1,17 +1,17 @@
 /*
- * idem/postgres_transaction.h - a response, recorded in the transaction of a service's own work.
+ * idem/postgres_transaction.h - recording a response in a service's own transaction.
  *
- * For services whose data are in the database of Idem's PostgreSQL store.  The work and the record of its
- * response are committed together, or neither is: a crash at any instant leaves a key whose retry either
- * replays the response or executes what was never done.
+ * This is for services that keep their data in the database of Idem's PostgreSQL store.  The work and the
+ * record of its response are committed together, or neither is.  After any crash, a retry therefore either
+ * gets the record, or executes work that was never committed.
  *
  *   BEGIN
- *   the work
- *   idem_postgres_finish_in_transaction()    after IDEM_OK: COMMIT; after anything else: ROLLBACK
- *   COMMIT
- *   the answer
+ *   do the work
+ *   idem_postgres_finish_in_transaction()
+ *   COMMIT after IDEM_OK, otherwise ROLLBACK
+ *   send the response
  *
- * This header stands for itself: idem/idem.h does not include it.  Programs that use it link with libpq.
+ * idem/idem.h does not include this header.  Programs that use it link with libpq.
  */
 #ifndef IDEM_POSTGRES_TRANSACTION_H
 #define IDEM_POSTGRES_TRANSACTION_H
@@ -26,31 +26,35 @@ extern "C" {
 struct pg_conn; /* libpq's PGconn */
 
 /*
- * Records the response under the claim, when the transaction that is open on conn is committed.  As the last
- * statement of it: from here to the COMMIT the key's row is locked.  On schema 3, the server ends a
- * session that stays idle for longer than the setting idem.commit_timeout (2 s).
+ * Records the response under the claim, as part of the transaction that is open on conn.  Make this its last
+ * statement, because the key's row stays locked until COMMIT.  On schema 3, the server ends a session that
+ * then idles for longer than the setting idem.commit_timeout (2 s by default).
  *
- * schema: that of the store; NULL: "idem".  The role of conn needs the rights of "idem init
- * --service ROLE". Everything is the caller's, and read during the call only, which waits for the server.
+ * schema is the store's schema, or NULL for "idem".  The role of conn needs the rights that "idem init
+ * --service ROLE" grants.  The call blocks until the server answers, and keeps no argument.  As with libpq,
+ * only one thread at a time may use a connection.
  *
- * The record has the status (200 to 999), the reason, the header fields (but for those that
- * idem_response_field_left_out() names), the body, and the claim's label; label, trailers and host_flags of
- * response are not looked at.  It is what every client gets, the first one too: a gateway sends it in the
- * place of whatever the service answers.
+ * The record has the status (200 to 999), the reason, the header fields except those that
+ * idem_response_field_left_out() names, the body, and the label of the key's lock.  The other members of
+ * response are ignored.  Every client gets this record, even the first: a gateway sends it in place of the
+ * service's HTTP response.
  *
- * IDEM_OK: recorded, once COMMIT has succeeded.
- * IDEM_E_LOST: not any more, for somebody else has taken the key over, or it was given up, or the claim is
- * finished already.
- * IDEM_E_INVALID: no transaction is open on conn, or the response breaks a limit.
- * IDEM_E_NOMEM.
- * IDEM_E_UNAVAILABLE: the server refused, or is gone: a serialization failure, a deadlock, missing rights.
- * What is on conn tells more (PQstatus(), PQtransactionStatus()).
+ * Returns:
  *
- * After anything but IDEM_OK the transaction must be rolled back; the server commits it no more, but after
- * IDEM_E_INVALID and IDEM_E_NOMEM, when it was not asked.  why (cap bytes, NUL included; cap may be 0) gets
- * one sentence, or "" after IDEM_OK.
+ *  - IDEM_OK: the response is recorded once COMMIT succeeds.
+ *  - IDEM_E_LOST: the key was taken over, released or given up, or has expired, or the claim is already
+ *    finished.
+ *  - IDEM_E_INVALID: conn has no open transaction, or one that has failed; or the response exceeds a limit,
+ *    has an empty field name, or has a control character other than a tab in its reason or fields.
+ *  - IDEM_E_UNAVAILABLE: the connection is lost, or the server refused the statement, as after a
+ *    serialization failure, a deadlock or missing rights.  PQstatus() and PQtransactionStatus() tell these
+ *    two apart.  Or libidem.so cannot load its PostgreSQL plugin.
+ *  - IDEM_E_VERSION: that plugin has another version.
+ *  - IDEM_E_NOMEM.
  *
- * Threads: as libpq has it, one at a time for each connection.
+ * Roll back after every error.  If the error came before the statement was sent, the server would still
+ * commit the work, without a record.  why gets a message of at most cap bytes, NUL included, or "" after
+ * IDEM_OK.  cap may be 0.
  */
 IDEM_API int idem_postgres_finish_in_transaction(struct pg_conn *conn, const char *schema,
                                                  const struct idem_claim *claim,

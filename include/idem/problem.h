@@ -1,9 +1,12 @@
 /*
- * idem/problem.h - the answers Idem gives itself, as problem details (RFC 9457).
+ * idem/problem.h - Idem's own error responses, as problem details (RFC 9457).
  *
- * Each has a stable code, a status, a title (the one of
- * draft-ietf-httpapi-idempotency-key-header where it has one) and a detail.
- * None of them ever holds a word of another request's data, nor the key.
+ * Each problem has a stable code, an HTTP status, a title and a detail.  The title comes from
+ * draft-ietf-httpapi-idempotency-key-header if that has one.  The default texts contain neither the key nor
+ * any other data of a request.
+ *
+ * Any thread may call these functions.  They do not check the code, which must be one of enum
+ * idem_problem_code.
  */
 #ifndef IDEM_PROBLEM_H
 #define IDEM_PROBLEM_H
@@ -14,7 +17,7 @@
 extern "C" {
 #endif
 
-/* What is wrong. */
+/* The problems, each with its default status and its name. */
 enum idem_problem_code {
 	IDEM_PROBLEM_KEY_MISSING,       /* 400 key-missing */
 	IDEM_PROBLEM_KEY_INVALID,       /* 400 key-invalid */
@@ -28,37 +31,36 @@ enum idem_problem_code {
 	IDEM_PROBLEM_TOKEN_KEY_UNKNOWN, /* 503 token-key-unknown */
 };
 
-#define IDEM_PROBLEM_COUNT 10     /* of the codes */
-#define IDEM_PROBLEM_URL_MAX 4096 /* bytes of docs_url */
+#define IDEM_PROBLEM_COUNT 10     /* the number of codes */
+#define IDEM_PROBLEM_URL_MAX 4096 /* the maximum length of docs_url, in bytes */
 
 /* The Content-Type of the document. */
 #define IDEM_PROBLEM_MEDIA_TYPE "application/problem+json"
 
-/* All zero but code is a good start. */
+/* A problem to render.  Only code is required: zero selects the default for each other member. */
 struct idem_problem {
-	enum idem_problem_code code; /* what is wrong */
-	unsigned status;             /* 0: the code's own */
-	struct idem_bytes detail;    /* empty: the code's own sentence */
-	struct idem_bytes
-		docs_url;         /* empty: none.  type is then "urn:idem:problem:CODE", else docs_url#CODE */
-	unsigned original_status; /* RESPONSE_NOT_KEPT: 0 leaves the member out */
-	struct idem_bytes original_location; /* RESPONSE_NOT_KEPT: empty leaves the member out */
+	enum idem_problem_code code; /* the problem */
+	unsigned status;             /* 0: the default status */
+	struct idem_bytes detail;    /* empty: the default detail */
+	struct idem_bytes docs_url;  /* the type is docs_url#NAME, or without it urn:idem:problem:NAME */
+	unsigned original_status;    /* for RESPONSE_NOT_KEPT; 0 omits the member */
+	struct idem_bytes original_location; /* for RESPONSE_NOT_KEPT; empty omits the member */
 };
 
-/* The code's stable name ("key-missing"), and the status it has by default.  Static. */
+/* Return a code's stable name, as static text ("key-missing"), and its default HTTP status. */
 IDEM_API const char *idem_problem_name(enum idem_problem_code code);
 IDEM_API unsigned idem_problem_status(enum idem_problem_code code);
 
-/* The title and the sentence that it has by default: UTF-8 without characters that JSON or HTML escapes.
- * Static. */
+/* Return a code's title and its default detail.  Both are static, and need no escaping in JSON or HTML. */
 IDEM_API const char *idem_problem_title(enum idem_problem_code code);
 IDEM_API const char *idem_problem_detail(enum idem_problem_code code);
 
 /*
- * Writes the JSON document.  IDEM_OK and a buffer of *ret_len bytes that the
- * caller frees with free(3); IDEM_E_NOMEM; IDEM_E_INVALID if detail or docs_url is not
- * UTF-8, or docs_url is longer than IDEM_PROBLEM_URL_MAX (an original_location that is not UTF-8 is left out
- * instead: it is the backend's).
+ * Renders the JSON document.  *ret_json gets *ret_len bytes without a final NUL, which the caller frees with
+ * free(3).  An original_location that is not UTF-8 is omitted, because it comes from the backend.
+ *
+ * Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID if detail or docs_url is not UTF-8, or docs_url is longer
+ * than IDEM_PROBLEM_URL_MAX.
  */
 IDEM_API int idem_problem_render(const struct idem_problem *problem, char **ret_json,
                                  size_t *ret_len) IDEM_MUST_CHECK;

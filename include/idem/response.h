@@ -1,15 +1,14 @@
 /*
- * idem/response.h - the record of a response: what is kept and how it is spelled.
+ * idem/response.h - the record of a response, and its encoding.
  *
- * A record is one run of bytes, the payload of a STORED cell: a version byte, flags,
- * the label, the status, the reason phrase, the header fields in order (repeated ones too),
- * the trailer fields, and the body as the backend gave it.  The same in every
- * store that keeps bytes.  Numbers are little-endian and of fixed width, so that
- * a record may be read on another machine.
+ * A record is the payload of a STORED cell.  It holds a version, flags, the status, the label, the reason
+ * phrase, the header and trailer fields in their order, and the body as the backend sent it.  The format is
+ * the same in every store and on every machine: numbers are little-endian and have a fixed width.
  *
- * A response too large to keep has a record too: status, header fields, and the
- * flag that says that there is no body.  An execution is never forgotten because
- * its answer was long.
+ * A response that is too large to keep is recorded without its body, so that its request is not executed
+ * again.
+ *
+ * These functions allocate nothing and keep no argument.  Any thread may call them.
  */
 #ifndef IDEM_RESPONSE_H
 #define IDEM_RESPONSE_H
@@ -20,55 +19,53 @@
 extern "C" {
 #endif
 
-/* Bytes of the longest label. */
+/* The maximum length of a label, in bytes. */
 #define IDEM_LABEL_MAX 255
 
 /* A header field, or a trailer field. */
 struct idem_field {
-	struct idem_bytes name;  /* in the letter case that it came in */
+	struct idem_bytes name;  /* in its original letter case */
 	struct idem_bytes value; /* without white space around it */
 };
 
 /*
- * A response.  When it is to be encoded, everything is the caller's.  When it
- * was decoded, every pointer leads into the record that was decoded, fields is
- * NULL, and idem_response_next() walks the fields.
+ * A response.  For encoding, the caller owns all that it points to.  After decoding, its bytes point into the
+ * record, fields and trailers are NULL, and idem_response_next() iterates over the fields.
  */
 struct idem_response {
-	unsigned status;          /* 100 to 999 */
-	struct idem_bytes reason; /* the whole status line after the version ("201 Created"), or empty; at
-	                             most 255 bytes */
-	struct idem_bytes label;  /* what people call the request by ("POST /v1/charges"), or empty; at most
-	                             IDEM_LABEL_MAX bytes, any of them */
-	uint8_t host_flags;       /* for the host alone; kept as it is */
-	bool body_kept;           /* false: it was too long or cannot be decrypted, and body is empty */
-	const struct idem_field *fields; /* the header's, in their order; repeated ones too */
-	size_t field_count; /* at most 65535; each name at most 255 bytes, each value below 2^24 */
-	const struct idem_field *trailers; /* those behind the body */
+	unsigned status; /* 100 to 999 */
+	struct idem_bytes
+		reason; /* the status line after the version ("201 Created"), or empty; at most 255 bytes */
+	struct idem_bytes label; /* a name of the request for operators ("POST /v1/charges"), or empty; any
+	                            bytes, at most IDEM_LABEL_MAX */
+	uint8_t host_flags;      /* stored unchanged, for the host's own use */
+	bool body_kept; /* false: the body was too long, incomplete or undecryptable; body must be empty */
+	const struct idem_field *fields;   /* the header fields in order, repeated ones too */
+	size_t field_count;                /* at most 65535; names of at most 255 bytes, values below 2^24 */
+	const struct idem_field *trailers; /* the trailer fields */
 	size_t trailer_count;              /* the same limits */
-	struct idem_bytes body;            /* as the backend gave it: any bytes */
+	struct idem_bytes body;            /* any bytes, as the backend sent them */
 
-	/* Set by decoding: the encoded runs of fields. */
+	/* Set by decoding: the encoded header and trailer fields, for idem_response_next(). */
 	struct idem_bytes field_run, trailer_run;
 };
 
 /*
- * The length of the record up to its body; the whole record is that plus
- * body.len.  0: the response breaks a limit above (also if the whole would pass IDEM_PAYLOAD_MAX).
+ * Returns the length of the record without its body.  The whole record has body.len more bytes.  Returns 0 if
+ * the status or a length is outside its limits above, or if the whole record would exceed IDEM_PAYLOAD_MAX.
  */
 IDEM_API size_t idem_response_head_len(const struct idem_response *response);
 
 /*
- * Writes the record up to its body to buf, which has room for
- * idem_response_head_len() bytes.  The body's bytes belong right behind it; body.data is not
- * looked at, body.len is.
+ * Writes the record without its body to buf, which must hold idem_response_head_len() bytes.  That length
+ * must not be 0.  The caller appends the body: this function uses body.len, but not body.data.
  */
 IDEM_API void idem_response_encode_head(const struct idem_response *response, void *buf);
 
 /*
- * Takes a record apart without copying.  Every length is checked against the
- * record's end, every field too, so that idem_response_next() cannot fail on it.  IDEM_OK, IDEM_E_VERSION (a
- * newer version byte), or IDEM_E_CORRUPT.  *ret_response is untouched on failure.
+ * Decodes a record without copying, so the record must outlive *ret_response.  Checks every length, including
+ * those of all fields.  Returns IDEM_OK, IDEM_E_VERSION for a record of a later version, or IDEM_E_CORRUPT.
+ * *ret_response is untouched on failure.
  */
 IDEM_API int idem_response_decode(struct idem_bytes record,
                                   struct idem_response *ret_response) IDEM_MUST_CHECK;
@@ -81,31 +78,36 @@ IDEM_API int idem_response_decode(struct idem_bytes record,
 IDEM_API bool idem_response_has_route(const struct idem_response *record) IDEM_MUST_CHECK;
 
 /*
- * The next field of a decoded run.  Begin with a copy of field_run or
- * trailer_run.  False: there is none.
+ * Takes the next field from *run, and advances *run.  Start with a copy of field_run or trailer_run.
+ * *ret_field points into the record.  Returns false if no field is left.
  */
 IDEM_API bool idem_response_next(struct idem_bytes *run, struct idem_field *ret_field) IDEM_MUST_CHECK;
 
+/* The maximum length of an encoded label, in bytes.  A scan shows that much (IDEM_SCAN_PAYLOAD). */
+#define IDEM_LABEL_PAYLOAD_MAX ((size_t)15 + IDEM_LABEL_MAX)
+
 /*
- * Before there is a response, and when nobody knows it, its label alone is kept: the payload of a LOCKED or
- * DOUBT cell.
- *
- * idem_label_encode() writes it to buf, which has room for IDEM_LABEL_PAYLOAD_MAX bytes.  How many it wrote:
- * 0 for an empty label, and for one that is too long.
- *
- * idem_label_decode() takes the label out of any cell's payload, also if only its beginning is there.
- * *ret_label leads into it, and is empty where there is none.  IDEM_OK, IDEM_E_VERSION, or IDEM_E_CORRUPT;
+ * Encodes a label as the payload of a LOCKED or DOUBT cell, which has no response.  buf must hold
+ * IDEM_LABEL_PAYLOAD_MAX bytes.  Returns the number of bytes written, which is 0 if the label is empty or too
+ * long.
+ */
+IDEM_API size_t idem_label_encode(struct idem_bytes label, void *buf);
+
+/*
+ * Finds the label in the payload of any cell, or in the beginning that a scan shows.  *ret_label points into
+ * the payload, and is empty if there is no label.  Returns IDEM_OK, IDEM_E_VERSION or IDEM_E_CORRUPT.
  * *ret_label is untouched on failure.
  */
-#define IDEM_LABEL_PAYLOAD_MAX ((size_t)15 + IDEM_LABEL_MAX) /* IDEM_SCAN_PAYLOAD: a scan shows it */
-IDEM_API size_t idem_label_encode(struct idem_bytes label, void *buf);
 IDEM_API int idem_label_decode(struct idem_bytes payload, struct idem_bytes *ret_label) IDEM_MUST_CHECK;
 
 /*
- * Is a field of this name left out of every record?  Hop-by-hop fields (RFC
- * 9110, section 7.6.1: Connection, Keep-Alive, Proxy-Connection, TE, Trailer,
- * Transfer-Encoding, Upgrade, and Proxy-Authenticate/-Authentication-Info), and those every answer gets anew:
- * Date, Server, Content-Length.  And Idempotent-Replayed, which only Idem sets.  Any letter case.
+ * Returns true if a field of this name, in any letter case, should not be recorded.  The caller must omit
+ * such fields, because encoding does not.  They are:
+ *
+ *  - the hop-by-hop fields Connection, Keep-Alive, Proxy-Authenticate, Proxy-Authentication-Info,
+ *    Proxy-Connection, TE, Trailer, Transfer-Encoding and Upgrade;
+ *  - Content-Length, Date and Server, which are set anew for each response;
+ *  - Idempotent-Replayed, which only Idem sets.
  */
 IDEM_API bool idem_response_field_left_out(struct idem_bytes name);
 

@@ -1,43 +1,38 @@
 /*
- * idem/step.h - the protocol: what to write to a cell, and what an answer means.
+ * idem/step.h - the protocol: what to write to a cell, and what the store's answer means.
  *
- * idem_step() is a pure function over a struct idem_op: no I/O, no clock, no
- * memory of its own, no randomness.  Somebody else (idem/guard.h, or a test)
- * performs the idem_io it asks for and hands the result back.
+ * idem_step() is a pure function over a struct idem_op, without I/O, clock, allocation or randomness.  Its
+ * caller, usually a guard (idem/guard.h), performs each idem_io that it asks for, and passes the result back.
  *
- *            claim (absent or expired)
- *  absent --------------------------------> LOCKED (owner, attempt, lease)
- *    ^                                        |    |   ^
- *    |  release: known not to have executed   |    |   | renew
- *    +----------------------------------------+    |   |
- *    ^                                    complete |   | give up, or lease over
- *    |  retain_ms over                             v   v
- *    +------------------------------------- STORED    DOUBT
- *                                                      | claim, if policy says retry:
- *                                                      | LOCKED again, attempt + 1
- *                                                      | resolve: STORED, or LOCKED likewise
+ *             claim (absent or expired)
+ *   absent --------------------------------> LOCKED (owner, attempt, lease)
+ *     ^                                        |    |   ^
+ *     |  release: known not to have executed   |    |   | renew
+ *     +----------------------------------------+    |   |
+ *     ^                                    complete |   | give up, or lease over
+ *     |  retain_ms over                             v   v
+ *     +------------------------------------- STORED    DOUBT
+ *                                                       | claim, with retry_in_doubt:
+ *                                                       | LOCKED again, attempt + 1
+ *                                                       | resolve: STORED, or LOCKED likewise
  *
- * Rules that the store cannot know and this function keeps:
+ * It enforces these rules:
  *
- *  - A fingerprint that differs is a mismatch in every state, with one exception:
- *    a refusal of the first attempt does not bind the key.  Another request
- *    replaces it by its own lock, as attempt 1.
- *  - A lock whose lease is over stays as it is under the policy "reject": its
- *    owner, if it lives after all, may still complete it.  Everybody else is told
- *    IDEM_IN_DOUBT.
- *  - A release after a second attempt does not forget the first: the cell goes
- *    back to DOUBT, because what the first attempt did is still unknown.
- *  - A doubt is settled by a resolution only while it is the very one that was
- *    seen.  Whoever comes second is told what a claim would find there now.
- *  - The lock is kept for lease_ms + ttl_ms, so that a dead owner's key stays in
- *    doubt and is not taken for a new one.
- *  - A store can lose cells: it came back empty, or somebody emptied it.  An owner
- *    whose lease is not over puts its own back, with whatever it has to say.
- *  - An owner can hand its claim to somebody who records the response under the owner's name, in one step of
- *    his own (idem/claim.h).  Whatever the owner wants to settle then, that record stays, and it is told so.
- *  - An io that ended IDEM_E_INDOUBT may be performed again unchanged, while the
- *    ttl is not over: a write that did take effect the first time is recognised by
- *    its tag.
+ *  - Another fingerprint is a mismatch in every state.  The exception is a refusal of the first attempt:
+ *    another request replaces it with its own lock, as attempt 1.
+ *  - Without retry_in_doubt, a claim leaves a lock with an expired lease unchanged, and gets IDEM_IN_DOUBT.
+ *    The lock's owner can still complete it.
+ *  - Releasing a later attempt puts the cell back in DOUBT, because the outcome of the first is still
+ *    unknown.
+ *  - A resolution replaces only the version of the cell that was found in doubt.  If the cell has changed, it
+ *    gets the verdict that a claim would get.  But IDEM_RESOLVE_DONE gets IDEM_IN_DOUBT if the cell is gone.
+ *  - A lock is retained for lease_ms + ttl_ms, so that the key of a dead owner stays in doubt, and is not
+ *    taken for a new one.
+ *  - If the store has lost a lock whose lease has not expired, the owner's next write creates the cell again.
+ *  - An owner can pass its claim to a service that records the response itself (idem/claim.h).  That record
+ *    then stays, however the owner settles, and the owner gets IDEM_REPLAY.
+ *  - An io that ended with IDEM_E_INDOUBT may be repeated unchanged within the ttl.  If the first write took
+ *    effect, it is recognized by its tag.
  */
 #ifndef IDEM_STEP_H
 #define IDEM_STEP_H
@@ -48,95 +43,98 @@
 extern "C" {
 #endif
 
-/* Bytes at the start of a tag that may say who wrote it: idem_guard_set_trust().  Keep them in a rewrite. */
+/*
+ * The number of bytes at the start of a tag that may hold a mark of trust (idem_guard_set_trust()).  A
+ * program that rewrites a cell must preserve them.
+ */
 #define IDEM_TAG_TRUST_LEN 4
 
-/* What is wanted of a cell. */
+/* The operations on a cell. */
 enum idem_verb {
-	IDEM_CLAIM,    /* may I execute this request? */
-	IDEM_COMPLETE, /* I did; here is the response */
-	IDEM_RELEASE,  /* I did not, and can prove it */
-	IDEM_RENEW,    /* I am still at it */
-	IDEM_GIVE_UP,  /* I do not know whether it was executed */
+	IDEM_CLAIM,    /* ask for the right to execute the request */
+	IDEM_COMPLETE, /* record the response of the execution */
+	IDEM_RELEASE,  /* free the key: the request was certainly not executed */
+	IDEM_RENEW,    /* renew the lease */
+	IDEM_GIVE_UP,  /* put the key in doubt: the outcome is unknown */
 
-	/* After a claim was told IDEM_IN_DOUBT, and somebody who knows was asked: */
-	IDEM_RESOLVE_DONE,  /* it was executed; here is the response */
-	IDEM_RESOLVE_RETRY, /* it was not; may I execute it? */
+	/* The resolutions, for a caller that got IDEM_IN_DOUBT and has learned the outcome: */
+	IDEM_RESOLVE_DONE,  /* the request was executed: record its response */
+	IDEM_RESOLVE_RETRY, /* it was not: ask for the right to execute it */
 
-	/* As IDEM_COMPLETE, wherever that is named below: */
-	IDEM_REFUSE, /* I did nothing, because the request is wrong; here is the response */
+	/* Whatever is said of IDEM_COMPLETE below also holds for this: */
+	IDEM_REFUSE, /* record a response that rejects the request, so that a corrected one may follow */
 };
 
-/* What came of it.  A resolution has the verdicts of a claim. */
+/* The result of an operation.  A resolution has the verdicts of a claim. */
 enum idem_verdict {
-	IDEM_UNDECIDED = 0, /* nothing as yet, or an error */
-	IDEM_EXECUTE,       /* claim: yours.  Execute, then complete, release or give up */
-	IDEM_REPLAY,        /* claim: executed before; the other verbs: recorded already in the owner's name;
-	                     * found.payload is the response (not after RENEW) */
-	IDEM_IN_PROGRESS,   /* claim: another owner is at it; wait_ms is what its lease has left */
-	IDEM_MISMATCH,      /* claim: the key was used for a different request */
-	IDEM_IN_DOUBT,      /* claim: an earlier execution's outcome is not known */
-	IDEM_RECORDED,      /* the other verbs: done, or found to be done already */
-	IDEM_LOST,          /* the other verbs: no longer the owner; nothing was written */
+	IDEM_UNDECIDED = 0, /* not finished, or failed */
+	IDEM_EXECUTE,       /* claim: execute the request, then complete, refuse, release or give up */
+	IDEM_REPLAY, /* found.payload is the recorded response, except after RENEW.  For verbs other than a
+	                claim, the service that was given the claim has recorded it */
+	IDEM_IN_PROGRESS, /* claim: another owner holds the lock; see wait_ms */
+	IDEM_MISMATCH,    /* claim: the key was used for a different request */
+	IDEM_IN_DOUBT,    /* claim: the outcome of an earlier execution is unknown */
+	IDEM_RECORDED,    /* other verbs: the write has taken effect, now or earlier */
+	IDEM_LOST,        /* other verbs: the lock was lost; nothing was written */
 };
 
-/* How long things may take, and what becomes of a doubt. */
+/* The durations of a key, and the handling of doubt. */
 struct idem_policy {
-	uint64_t lease_ms;   /* how long an owner is trusted without a sign of life; > 0 */
-	uint64_t ttl_ms;     /* how long a response answers retries, from its completion; > 0 */
+	uint64_t lease_ms;   /* how long a lock holds without a renewal; > 0 */
+	uint64_t ttl_ms;     /* how long a response is replayed after it was recorded; > 0 */
 	bool retry_in_doubt; /* execute again when the outcome is not known (at least once) */
 };
 
 /* One operation, from its verb to its verdict. */
 struct idem_op {
 	/* in */
-	enum idem_verb verb;                 /* what is wanted */
-	struct idem_policy policy;           /* of this operation; it may differ from the last one's */
-	struct idem_id id;                   /* which cell */
-	struct idem_fingerprint fingerprint; /* which request */
+	enum idem_verb verb;                 /* the operation */
+	struct idem_policy policy;           /* may differ between the operations on one cell */
+	struct idem_id id;                   /* the cell */
+	struct idem_fingerprint fingerprint; /* the request */
 	struct idem_bytes payload; /* COMPLETE, RESOLVE_DONE: the encoded response; must stay valid */
-	struct idem_bytes label;   /* the payload of a cell without a response: idem_label_encode(), or empty;
-	                            * must stay valid */
-	struct idem_tag owner;     /* all but CLAIM: the tag of the lock that is held, from won.  A
-	                            * resolution: the tag of the doubt, from found */
-	uint32_t attempt;          /* all but CLAIM: the attempt a claim was won with, or that of the doubt */
-	bool held; /* COMPLETE, RELEASE, RENEW, GIVE_UP: the owner's lease is not over.  If its cell
-	            * is gone, the store has lost it, and it is written anew */
+	struct idem_bytes label;   /* from idem_label_encode(), or empty; must stay valid */
+	struct idem_tag owner;     /* all but CLAIM: the tag of the lock (won) or of the doubt (found) */
+	uint32_t attempt; /* all but CLAIM: the attempt of that lock or doubt.  Out, with EXECUTE: the attempt
+	                     that was won */
+	bool held; /* COMPLETE, RELEASE, RENEW, GIVE_UP: the lease has not expired, so a lost cell may be
+	              written again */
 	struct idem_tag fresh; /* all but RENEW: random, new for each op, not zero */
 
 	/* out, once idem_step() has returned false */
-	int status; /* IDEM_OK, or why there is no verdict */
+	int status; /* IDEM_OK, or the error that prevented a verdict */
 	enum idem_verdict verdict;
-	struct idem_tag won;    /* EXECUTE, and RENEW recorded: the tag of the lock from now on.  A claim
-	                         * that ended with an error: the tag it may hold a lock with */
-	struct idem_cell found; /* claim, not EXECUTE, and REPLAY: what was there; after MISMATCH only zeros.
-	                         * A resolution that was written: that cell */
-	uint64_t wait_ms;       /* IN_PROGRESS; at least 1 */
+	struct idem_tag won; /* EXECUTE, or RECORDED after RENEW: the lock's new tag.  After a failed claim:
+	                        the tag that it may have written */
+	struct idem_cell found; /* REPLAY, IN_PROGRESS, IN_DOUBT: the cell that was found, or that
+	                           RESOLVE_DONE wrote.  MISMATCH: all zero */
+	uint64_t wait_ms;       /* IN_PROGRESS: the rest of the other owner's lease; at least 1 */
 };
 
 /*
- * Advances op.  Pass result = NULL at first, then the idem_io that was
- * performed.  True: perform *next (this function fills in all its "in" members
- * except done) and come back.  False: op->status and op->verdict are set.
+ * Advances op by one step.  Pass NULL as result at first, and after that the idem_io that was performed.
+ * result and next may be the same object.  Any thread.
  *
- * result and next may be the same object.  found.payload points into
- * result->seen, so release the io only after use.  For an io that ended IDEM_E_INDOUBT this
- * returns false with that status; the caller may perform the same io again and
- * call again, as if the first had not been.  An attempt number that would pass UINT32_MAX stays there.
+ * Returns true if the caller must perform *next and call again.  All "in" members of *next except done are
+ * then set.  A claim takes further steps for as long as other writers change the cell between two of them.
  *
- * Ends: at most one cas per call; a claim whose cell keeps changing under it (which
- * takes a state change between two of its own steps each time) asks again.
+ * Returns false when op->status and op->verdict are set.  found.payload may point into result->seen, so
+ * release the io only after using it.  The status is the io's error, IDEM_E_CORRUPT for a cell in an unknown
+ * state, or IDEM_E_INVALID for an unknown verb or a resolution with retry_in_doubt.  After IDEM_E_INDOUBT,
+ * the caller may perform the same io again, and continue with that result.
+ *
+ * The attempt number stops at UINT32_MAX.
  */
 IDEM_API bool idem_step(struct idem_op *op, const struct idem_io *result,
                         struct idem_io *next) IDEM_MUST_CHECK;
 
 /*
- * Is this a refusal that another request may replace?  It is a STORED cell with a mark in its tag, so stores
- * and version 0.1 take it for any response.  Any thread.
+ * Returns true for a refusal that another request may replace.  This is a STORED cell with a mark at the end
+ * of its tag, so stores and version 0.1 treat it as an ordinary record.  Any thread.
  */
 IDEM_API bool idem_cell_is_correctable(const struct idem_cell *cell) IDEM_MUST_CHECK;
 
-/* The name of a verdict, in lower case with underscores ("in_progress").  Static text. */
+/* Returns the static name of a verdict, such as "in_progress", or "invalid".  Any thread. */
 IDEM_API const char *idem_verdict_name(enum idem_verdict verdict);
 
 #ifdef __cplusplus

@@ -1,33 +1,29 @@
 /*
  * idem/store.h - the contract between the engine and a store.
  *
- * For whom.  Those who write a store, or who drive one without the guard.
- * Whoever wants to guard requests needs idem/guard.h alone.
+ * Read this to write a store, or to use one without a guard.  To guard requests, idem/guard.h is enough.
  *
- * The idea.  A store keeps one *cell* per (scope, key) and knows one verb:
- * replace a cell if its tag is still the expected one (compare-and-swap).  All
- * meaning - claiming, replaying, leases, doubt - is decided by idem_step()
- * (idem/step.h), which does no I/O.  A store that swaps cells faithfully is a
- * correct store.
+ * A store keeps one cell for each scope and key.  It changes a cell only by compare-and-swap: the write takes
+ * effect if the cell still has the expected tag.  Claims, replays, leases and doubt are decided by
+ * idem_step() (idem/step.h), so a store need not know the protocol.
  *
- * What every store guarantees:
+ * Every store guarantees:
  *
- *  - cas() is one atomic step.  No other writer comes between the comparison
- *    of the tag and the write.
- *  - A cell is kept for at least its retain_ms after it was written.  After
- *    that it is as if it had never been, whether or not its bytes are gone.
- *  - Ages are measured by the store's own clock, which every user of that store
- *    shares; a store never compares two hosts' clocks.
- *  - A store that has no room refuses (IDEM_E_FULL).  It never drops a cell
- *    whose time is not over to make room for another.
- *  - An error that may hide a write that took effect is IDEM_E_INDOUBT, and no
- *    other error is.
- *  - The payload of a cell leaves the store only for a caller that wants it and
- *    brings the cell's own fingerprint.
+ *  - cas() is atomic: no other write comes between the comparison of the tag and the write.
+ *  - A cell is kept for at least its retain_ms after it was written.  An expired cell counts as absent, even
+ *    if its bytes are still there.
+ *  - Ages are measured by one clock that all users of the store share.  The clocks of two hosts are never
+ *    compared.
+ *  - A full store refuses a write with IDEM_E_FULL.  It never evicts a cell that has not expired.
+ *  - An error is IDEM_E_INDOUBT if, and only if, the write may have taken effect.
+ *  - cas() returns a payload only to a caller that asks for it and has the cell's fingerprint.  A scan shows
+ *    the beginning of every payload.
  *
- * Threads.  A struct idem_store belongs to one thread: every call on it and
- * every callback from it happens there.  Many stores, in many threads, processes
- * or machines, may be opened on the same cells.
+ * A server can still lose cells, for example by its eviction policy or in a failover.  See the header of each
+ * store, and idem/condition.h.
+ *
+ * Threads.  A struct idem_store belongs to one thread, on which all its calls and callbacks happen.  Many
+ * stores may be open on the same cells, in other threads, processes or machines.
  */
 #ifndef IDEM_STORE_H
 #define IDEM_STORE_H
@@ -38,224 +34,210 @@
 extern "C" {
 #endif
 
-/* Bytes of what stands in a cell. */
+/* The lengths of a cell's id, tag and fingerprint, in bytes. */
 #define IDEM_ID_LEN 32
 #define IDEM_TAG_LEN 16
 #define IDEM_FINGERPRINT_LEN 32
 
-/* A payload longer than this is refused by every store. */
+/* Every store refuses a longer payload with IDEM_E_FULL.  Some have lower limits. */
 #define IDEM_PAYLOAD_MAX ((size_t)1 << 30)
 
 /*
- * Which cell.  The first half names the scope, the second the key within the
- * scope (idem_id_make() in idem/key.h); a store may use the first half to count
- * or list one scope's cells.  Both are digests: neither key nor scope can be
- * read back from them.
+ * Identifies a cell.  The first half is a hash of the scope, and the second a hash of the first half and the
+ * key (idem_id_make() in idem/key.h).  A store may use the first half to count or list the cells of a scope.
  */
 struct idem_id {
-	uint8_t b[IDEM_ID_LEN]; /* two digests */
+	uint8_t b[IDEM_ID_LEN]; /* two hashes of 16 bytes */
 };
 
 /*
- * Which version of the cell.  Every write brings one that was never there before: it
- * is at once the lock's token and the fence.  The first bytes are random and
- * name the owner, one execution; the last ones count the owner's writes.  All
- * zero: there is no cell.
+ * Identifies one version of a cell, and serves as lock token and fencing token.  Every write has a new tag.
+ * In a lock's tag, the first IDEM_TAG_OWNER_LEN bytes identify its owner, one execution, and the rest counts
+ * that owner's writes.  Tags start out random, apart from the marks that idem/step.h describes.  All zero
+ * means that there is no cell.
  */
 struct idem_tag {
-	uint8_t b[IDEM_TAG_LEN]; /* the owner, and a number */
+	uint8_t b[IDEM_TAG_LEN]; /* the owner, then a counter */
 };
 
-/* Bytes of a tag that name its owner. */
+/* The number of bytes at the start of a tag that identify its owner. */
 #define IDEM_TAG_OWNER_LEN 12
 
-/* Which request.  See idem/fingerprint.h. */
+/* Identifies a request: see idem/fingerprint.h. */
 struct idem_fingerprint {
-	uint8_t b[IDEM_FINGERPRINT_LEN]; /* a digest */
+	uint8_t b[IDEM_FINGERPRINT_LEN]; /* a SHA-256 hash */
 };
 
-/* What is known of a key. */
+/* The state of a key. */
 enum idem_state {
-	IDEM_ABSENT = 0, /* no cell; in a write: remove it */
-	IDEM_LOCKED = 1, /* somebody executes the request */
+	IDEM_ABSENT = 0, /* there is no cell; a write with this state removes it */
+	IDEM_LOCKED = 1, /* claimed for an execution */
 	IDEM_STORED = 2, /* executed; the payload is its response */
-	IDEM_DOUBT = 3,  /* it may have been executed; nobody knows */
+	IDEM_DOUBT = 3,  /* it is unknown whether the request was executed */
 };
 
 /* What a store keeps for a key. */
 struct idem_cell {
 	struct idem_tag tag;                 /* new with every write */
-	enum idem_state state;               /* what is known of the key */
+	enum idem_state state;               /* the state of the key */
 	uint32_t attempt;                    /* 1, and one more for each further execution */
-	uint64_t lease_ms;                   /* LOCKED: its owner is trusted for this long */
-	uint64_t retain_ms;                  /* the store keeps the cell for at least this long */
+	uint64_t lease_ms;                   /* LOCKED: the lease, counted from the write */
+	uint64_t retain_ms;                  /* the cell expires this long after the write */
 	uint64_t age_ms;                     /* read only: time since the cell was written */
-	struct idem_fingerprint fingerprint; /* of the first request with the key */
-	struct idem_bytes payload; /* STORED: the response; otherwise what people call the request by, or
-	                              nothing (idem/response.h).  The store does not look inside */
+	struct idem_fingerprint fingerprint; /* of the request that has the key */
+
+	/* The record of a STORED cell, or else the encoded label or nothing (idem/response.h). */
+	struct idem_bytes payload;
 };
 
-/*
- * One compare-and-swap.  The caller owns it, embeds it where it likes, and
- * neither moves nor changes it while it is pending.
- */
+/* One compare-and-swap.  The caller owns it, and must not move or change it while it is pending. */
 struct idem_io {
 	/* in */
 	struct idem_id id;
-	struct idem_tag expect; /* all zero: only if there is no cell */
+	struct idem_tag expect; /* all zero: the cell must be absent */
 	struct idem_cell write; /* age_ms is ignored; payload must stay valid */
-	bool want_payload;      /* fill seen.payload on a conflict, see there */
+	bool want_payload;      /* fill in seen.payload after a conflict */
 	void (*done)(struct idem_io *io);
 
 	/* out */
 	int status;   /* IDEM_OK, or a negative enum idem_status */
-	bool applied; /* the write took effect; seen is not set */
+	bool applied; /* the write took effect, and seen is undefined */
 
 	/*
-	 * What was there instead (status IDEM_OK, applied false).  state is
-	 * IDEM_ABSENT when a cell was expected and none is there.  payload is
-	 * filled only if want_payload was set and seen.fingerprint equals
-	 * write.fingerprint; its bytes are valid until release().  An
-	 * empty one has no data.
+	 * The cell that was found instead, if status is IDEM_OK and applied is false.  Its state is
+	 * IDEM_ABSENT if there is none.  The payload is filled in only if want_payload is set and
+	 * seen.fingerprint equals write.fingerprint, and is valid until release().  The data of an empty
+	 * payload is NULL.
 	 */
 	struct idem_cell seen;
 
-	/* The store's own, from cas() until release(). */
+	/* Private to the store, from cas() until release(). */
 	void *store_data;
 	struct idem_io *next, **link;
 };
 
 /*
- * A wish to hear of changes to a cell.  The caller owns it; it must not move
- * between watch() and unwatch().
+ * A subscription to the changes of a cell.  The caller owns it, and must not move it between watch() and
+ * unwatch().
  */
 struct idem_watch {
-	struct idem_id id; /* which cell */
+	struct idem_id id; /* the cell to watch */
 
 	/*
-	 * A hint that the cell may have changed; a renewal by its owner is no change.  It can come too often;
-	 * it can be lost (a process died, a connection broke), so ask again now and then anyway.  Never
-	 * called from inside watch() or cas(); may be called more than once; calling cas() and unwatch(),
-	 * also for other watches, from inside it is allowed.
+	 * Is called when the cell may have changed.  A renewal of its lock is not a change.  These hints can
+	 * be spurious, repeated or lost, so also read the cell periodically.  It is never called from inside
+	 * watch() or cas().  It may call cas() and unwatch(), also for other watches.
 	 */
 	void (*changed)(struct idem_watch *watch);
 
-	/* The store's own, until unwatch(). */
+	/* Private to the store, until unwatch(). */
 	void *store_data;
 	struct idem_watch *next, **link;
 };
 
-#define IDEM_CURSOR_LEN 40    /* bytes by which a scan knows where it is */
-#define IDEM_SCAN_PAYLOAD 270 /* bytes of a payload that it shows: a label fits */
+#define IDEM_CURSOR_LEN 40    /* the bytes of a scan's cursor */
+#define IDEM_SCAN_PAYLOAD 270 /* the bytes of a payload that a scan shows; a label fits */
 
 /*
- * A look at one cell after another, page by page, for those who look after a store: on no request's way.
- * The caller owns it, and neither moves nor changes it while it is pending.
+ * A listing of all cells, page by page, for administration.  No request needs one.  The caller owns it, and
+ * must not move or change it while it is pending.
  */
 struct idem_scan {
 	/* in */
 
 	/*
-	 * A cell whose time is not over.  Of its payload there are the first IDEM_SCAN_PAYLOAD bytes at most,
-	 * enough for a label, and only while found() runs: who needs all of it brings the fingerprint to
-	 * cas(). Nothing of the store may be called from inside.  It may take long, as writing to a terminal
-	 * does: it keeps no lock and no transaction.
+	 * Is called for each cell that has not expired.  The arguments are valid only during the call.  The
+	 * payload is cut to IDEM_SCAN_PAYLOAD bytes: to read all of it, pass the cell's fingerprint to cas().
+	 * The callback must not use the store.  It may block, because no lock or transaction is held.
 	 */
 	void (*found)(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *cell);
 
 	/*
-	 * Optional.  There is a cell that cannot be read (status IDEM_E_CORRUPT or IDEM_E_VERSION); the scan
-	 * goes on behind it.  Where a store cannot go on, the scan ends with that status instead.  As
-	 * found().
+	 * Optional.  Is called, under the rules of found(), for a cell that cannot be read.  status is
+	 * IDEM_E_CORRUPT or IDEM_E_VERSION, and the scan continues.  Only the Redis store calls it: the LMDB
+	 * and PostgreSQL stores skip a damaged cell.  A store that cannot continue fails the page.
 	 */
 	void (*unreadable)(struct idem_scan *scan, const struct idem_id *id, int status);
 	void (*done)(struct idem_scan *scan);
 
-	/* in and out: all zero begins; otherwise as the last page left it, which may be kept for another day
-	 */
+	/* in and out: all zero for the first page, then as the last page left it; it may be saved */
 	uint8_t cursor[IDEM_CURSOR_LEN];
 
 	/* out */
-	int status; /* IDEM_OK, or a negative enum idem_status; then the cursor is as it was */
+	int status; /* IDEM_OK, or a negative enum idem_status, which leaves the cursor unchanged */
 	bool end;   /* this was the last page */
 
-	/* The store's own, while it is pending. */
+	/* Private to the store, while the scan is pending. */
 	void *store_data;
 };
 
-/* A store that is open, of any kind. */
+/* An open store of any kind. */
 struct idem_store;
 
-/* What a store can do. */
+/* The functions that a store implements. */
 struct idem_store_ops {
 	const char *name; /* "memory", "redis", ... */
 
 	/*
-	 * Required.  Starts io.
+	 * Required.  Starts io.  A write with the state IDEM_ABSENT removes the cell.  io->write.payload must
+	 * stay valid until io has finished.
 	 *
-	 * IDEM_OK: io is finished (look at io->status, which may be an error)
-	 * and done() will not be called.  IDEM_PENDING: done() is called exactly
-	 * once, later, and never from inside cas().  Nothing else is returned.
-	 *
-	 * A write with state IDEM_ABSENT removes the cell.
-	 * io->write.payload is read until the io has finished.
+	 * Returns IDEM_OK if io has finished: io->status has the result, which may be an error, and done() is
+	 * not called.  Otherwise returns IDEM_PENDING, and calls done() exactly once, never from inside
+	 * cas().
 	 */
 	IDEM_MUST_CHECK int (*cas)(struct idem_store *store, struct idem_io *io);
 
 	/*
-	 * Required unless cas() always finishes at once.  Forgets a pending io:
-	 * done() will not be called, the io may be reused.  Its write may still
-	 * take effect.
+	 * Required unless cas() always finishes at once.  Cancels a pending io: done() is not called, and the
+	 * io may be reused.  Its write may still take effect.
 	 */
 	void (*cancel)(struct idem_store *store, struct idem_io *io);
 
 	/*
-	 * Required.  Ends the life of seen.payload.  Called once for each io
-	 * that finished, whatever its status; harmless where nothing is held.
+	 * Required.  Frees seen.payload, if there is one.  Call it once for each finished io, whatever its
+	 * status.
 	 */
 	void (*release)(struct idem_store *store, struct idem_io *io);
 
-	/*
-	 * Optional.  A cas() on this cell will come soon, so that what it has to look at can be on its way
-	 * meanwhile.  It need not come.
-	 */
+	/* Optional.  Announces a likely cas() on this cell, so that the store can load it into a cache. */
 	void (*prefetch)(struct idem_store *store, const struct idem_id *id);
 
 	/*
-	 * Optional, both or neither.  watch() returns IDEM_OK when hints can be
-	 * expected, or an error, after which unwatch() is not called.  To close
-	 * the race between reading a cell and watching it: watch first, then
-	 * ask again.  A cas() on a watched cell that finds it locked makes sure that the
-	 * end of that lock will be hinted.
+	 * Optional, both or neither.  watch() starts the hints and returns IDEM_OK, or returns an error,
+	 * after which unwatch() must not be called.  unwatch() ends them.
+	 *
+	 * To miss no change, call watch() first, and then read the cell again.  If that cas() finds a lock,
+	 * the store sends a hint when the lock ends.
 	 */
 	IDEM_MUST_CHECK int (*watch)(struct idem_store *store, struct idem_watch *watch);
 	void (*unwatch)(struct idem_store *store, struct idem_watch *watch);
 
 	/*
-	 * Required.  Frees the store.  Pending ios and scans are cancelled, watches are
-	 * gone.  What is stored stays.  Not from inside done() or changed().
+	 * Required.  Frees the store, cancels its pending ios and scans, and ends its watches.  The cells
+	 * stay.  Do not call it from done() or changed().
 	 */
 	void (*close)(struct idem_store *store);
 
 	/*
-	 * Optional, both or neither.  The next page: some cells or none.  IDEM_OK: it is finished, found()
-	 * was called from inside, and done() will not be.  IDEM_PENDING: done() is called exactly once,
-	 * later.
+	 * Optional, together with scan_cancel().  Reads the next page, which may be empty.  Returns IDEM_OK
+	 * if the page is finished: scan->status has the result, and done() is not called.  Otherwise returns
+	 * IDEM_PENDING, and later calls found() for each cell, and done() exactly once.
 	 *
-	 * A cell that is there from the first page to the last is found; it may be found more than once.  Of
-	 * those that come, change or go meanwhile any version may be found, or none.  There is no order.
+	 * A cell that exists throughout the scan is found at least once.  A cell that is added, changed or
+	 * removed meanwhile may be found in any version, or not at all.  The order is undefined.
 	 */
 	IDEM_MUST_CHECK int (*scan)(struct idem_store *store, struct idem_scan *scan);
-	/* Forgets a pending one: neither found() nor done() will be called. */
+	/* Cancels a pending scan: neither found() nor done() is called again. */
 	void (*scan_cancel)(struct idem_store *store, struct idem_scan *scan);
 };
 
-/* Concrete stores embed this as their first member. */
+/* Each implementation of a store has this as its first member. */
 struct idem_store {
-	const struct idem_store_ops *ops; /* the same for all stores of one kind */
+	const struct idem_store_ops *ops; /* valid until the store is closed */
 };
 
-/* Does this tag say that there is no cell? */
+/* Returns true if the tag is all zero, which means that there is no cell.  Any thread. */
 static inline bool
 idem_tag_is_zero(const struct idem_tag *tag)
 {
@@ -266,7 +248,7 @@ idem_tag_is_zero(const struct idem_tag *tag)
 	return all == 0;
 }
 
-/* Are these tags of one owner? */
+/* Returns true if both tags have the same owner.  Any thread. */
 static inline bool
 idem_tag_same_owner(const struct idem_tag *a, const struct idem_tag *b)
 {
@@ -277,7 +259,10 @@ idem_tag_same_owner(const struct idem_tag *a, const struct idem_tag *b)
 	return differ == 0;
 }
 
-/* For as soon as an id is known: to hash the rest of a request takes as long as a look into memory. */
+/*
+ * Calls prefetch(), if the store has it.  Call this as soon as the id is known, so that the cell is loaded
+ * while the rest of the request is hashed.
+ */
 static inline void
 idem_store_prefetch(struct idem_store *store, const struct idem_id *id)
 {
@@ -285,7 +270,7 @@ idem_store_prefetch(struct idem_store *store, const struct idem_id *id)
 		store->ops->prefetch(store, id);
 }
 
-/* Closes a store; NULL is allowed. */
+/* Closes and frees a store: see close().  NULL is allowed. */
 static inline void
 idem_store_close(struct idem_store *store)
 {
