@@ -50,6 +50,8 @@ core_sources = lmdb_sources + files(
   'stores/encryption/cipher.c',
   'stores/encryption/keyring.c',
   'stores/encryption/store.c',
+  'stores/kinds.c',
+  'stores/lmdb/estimate.c',
   'stores/memory/cells.c',
   'stores/memory/format.c',
   'stores/memory/lock.c',
@@ -60,8 +62,9 @@ core_sources = lmdb_sources + files(
   'stores/memory/verify.c',
   'stores/memory/sweep.c',
   'stores/open.c',
-  'stores/options.c',
   'stores/shared_lock.c',
+  'stores/units.c',
+  'stores/uri.c',
   'stores/wake.c',
 )
 
@@ -76,6 +79,7 @@ module_engine_sources = files(
 shared_sources = files(
   'stores/address.c',
   'stores/offload.c',
+  'stores/options.c',
   'stores/path.c',
   'stores/report.c',
 )

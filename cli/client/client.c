@@ -9,14 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <idem/open.h>
-
 #include "client/crash.h"
 #include "io/message.h"
 #include "io/progress.h"
-#include "stores/address.h"
 #include "stores/encryption/keyring.h"
-#include "stores/options.h"
 
 static void
 hear(void *data, const char *sentence)
@@ -55,11 +51,11 @@ become_owner(const char *path)
 
 /* Opening would make one where there is none. */
 static bool
-lmdb_is_there(const char *rest)
+lmdb_is_there(const char *path)
 {
 	char data[4200];
 
-	(void)snprintf(data, sizeof data, "%.*s/data.mdb", (int)strcspn(rest, "?"), rest);
+	(void)snprintf(data, sizeof data, "%s/data.mdb", path);
 	if (!become_owner(data))
 		return false;
 	crash_blame(data);
@@ -68,43 +64,55 @@ lmdb_is_there(const char *rest)
 
 /* ---- any store ---- */
 
-static bool
-begins(const char *uri, const char *with)
+bool
+client_read_uri(const char *text, struct store_uri *ret_uri)
 {
-	return strncmp(uri, with, strlen(with)) == 0;
+	struct uri_fault fault;
+
+	if (idem_uri_parse(text, ret_uri, &fault) == IDEM_OK)
+		return true;
+	client_explain(&fault);
+	return false;
 }
 
-enum store_kind
-store_kind(const char *uri)
+void
+client_explain(const struct uri_fault *fault)
 {
-	if (begins(uri, "lmdb:"))
-		return STORE_LMDB;
-	if (begins(uri, "memory:"))
-		return STORE_MEMORY;
-	return begins(uri, "postgres://") || begins(uri, "postgresql://") ? STORE_POSTGRES : STORE_REDIS;
+	char why[REASON_MAX];
+
+	idem_uri_explain(fault, why, sizeof why);
+	say("%s", why);
+}
+
+bool
+store_is(const struct store_uri *uri, const char *kind)
+{
+	return uri->kind != NULL && strcmp(uri->kind->name, kind) == 0;
 }
 
 /* False: it is said why not. */
 static bool
-can_be_looked_into(struct client *client, const struct idem_store_options *options)
+can_be_looked_into(struct client *client, const struct store_host *host)
 {
+	const struct store_uri *uri = client->uri;
 	int rc;
 
-	if (store_kind(client->uri) == STORE_MEMORY) {
-		say("memory: a memory store exists only inside its nginx; use the status page to inspect it");
+	if (uri->kind->in_region) {
+		say("%s: a %s store exists only inside its nginx; use the status page to inspect it",
+		    uri->kind->name, uri->kind->name);
 		return false;
 	}
-	rc = idem_store_check(options, client->reason, sizeof client->reason);
+	rc = idem_uri_check(uri, host, client->reason, sizeof client->reason);
 	if (rc != IDEM_OK) {
 		client_complain(client, rc);
 		return false;
 	}
-	return store_kind(client->uri) != STORE_LMDB || lmdb_is_there(client->uri + strlen("lmdb:"));
+	return !store_is(uri, "lmdb") || lmdb_is_there(uri->address);
 }
 
 /* With the rights of the user who ran the command, even if an earlier store made us its owner. */
-static bool
-take_keyring(char *uri, struct idem_keyring **ret_keyring)
+bool
+client_read_keyring(const struct store_uri *uri, struct idem_keyring **ret_keyring)
 {
 	char why[REASON_MAX];
 	uid_t acting = geteuid();
@@ -114,7 +122,7 @@ take_keyring(char *uri, struct idem_keyring **ret_keyring)
 		say("cannot switch back to root: %s", strerror(errno));
 		return false;
 	}
-	rc = idem_take_keyring(uri, ret_keyring, why, sizeof why);
+	rc = idem_uri_read_keyring(uri, ret_keyring, why, sizeof why);
 	if (rc != IDEM_OK)
 		say("%s", why);
 	if (seteuid(acting) == 0)
@@ -123,44 +131,17 @@ take_keyring(char *uri, struct idem_keyring **ret_keyring)
 	return false;
 }
 
-/* A copy of the URI without its key_file, which is read.  NULL: it is said why not. */
-static char *
-split_uri(const char *uri, struct idem_keyring **ret_keyring)
-{
-	char *rest = strdup(uri);
-
-	if (rest == NULL)
-		say("out of memory");
-	else if (take_keyring(rest, ret_keyring))
-		return rest;
-	free(rest);
-	return NULL;
-}
-
-bool
-client_read_keyring(const char *uri, struct idem_keyring **ret_keyring)
-{
-	char *rest = split_uri(uri, ret_keyring);
-	bool read = rest != NULL;
-
-	free(rest);
-	return read;
-}
-
 static bool
-open_store(struct client *client, const char *uri, uint64_t timeout_ms)
+open_store(struct client *client, uint64_t timeout_ms)
 {
-	const struct idem_store_options options = {.uri = uri,
-	                                           .loop = client->loop,
-	                                           .timeout_ms = timeout_ms,
-	                                           .report = hear,
-	                                           .report_data = client};
+	const struct store_host host = {
+		.loop = client->loop, .timeout_ms = timeout_ms, .report = hear, .report_data = client};
 	const struct idem_encryption_options encryption = {.keyring = client->keyring, .loop = client->loop};
 	int rc;
 
-	if (!can_be_looked_into(client, &options))
+	if (!can_be_looked_into(client, &host))
 		return false;
-	rc = idem_store_open(&options, &client->store, client->reason, sizeof client->reason);
+	rc = idem_uri_open(client->uri, &host, NULL, &client->store, client->reason, sizeof client->reason);
 	if (rc == IDEM_OK && client->keyring != NULL)
 		rc = idem_store_encrypt(&client->store, &encryption);
 	if (rc != IDEM_OK)
@@ -172,17 +153,15 @@ open_store(struct client *client, const char *uri, uint64_t timeout_ms)
 static bool
 open_on_loop(struct client *client, uint64_t timeout_ms)
 {
-	char *uri = split_uri(client->uri, &client->keyring);
-	bool opened = uri != NULL && open_store(client, uri, timeout_ms);
+	bool opened = client_read_keyring(client->uri, &client->keyring) && open_store(client, timeout_ms);
 
-	free(uri);
 	if (!opened)
 		client_close(client);
 	return opened;
 }
 
 bool
-client_open(struct client *client, const char *uri, uint64_t timeout_ms)
+client_open(struct client *client, const struct store_uri *uri, uint64_t timeout_ms)
 {
 	*client = (struct client){.uri = uri};
 	if (idem_poll_loop_new(&client->loop) != IDEM_OK)
@@ -191,7 +170,8 @@ client_open(struct client *client, const char *uri, uint64_t timeout_ms)
 }
 
 bool
-client_open_beside(struct client *client, const struct client *host, const char *uri, uint64_t timeout_ms)
+client_open_beside(struct client *client, const struct client *host, const struct store_uri *uri,
+                   uint64_t timeout_ms)
 {
 	*client = (struct client){.uri = uri, .loop = host->loop, .guest = true};
 	return open_on_loop(client, timeout_ms);
@@ -216,7 +196,8 @@ client_complain(const struct client *client, int status)
 	if (client->reason[0] != '\0')
 		say("%s", client->reason);
 	else
-		say("%s: %s", PUBLIC_ADDRESS(client->uri), idem_strerror(status));
+		say("%s%s: %s", client->uri->kind->on_server ? "" : client->uri->kind->schemes[0],
+		    PUBLIC_ADDRESS(client->uri->address), idem_strerror(status));
 	return EXIT_STORE;
 }
 

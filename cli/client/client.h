@@ -5,17 +5,21 @@
 #include <idem/idem.h>
 
 #include "io/exit_code.h"
+#include "stores/open.h"
 
 #define REASON_MAX 512
 /* Longer than a store needs to report a timeout. */
 #define PATIENCE_MS 60000
 
-/* By the scheme of its URI.  An unknown scheme counts as Redis, and client_open() refuses it. */
-enum store_kind { STORE_LMDB, STORE_MEMORY, STORE_POSTGRES, STORE_REDIS };
-enum store_kind store_kind(const char *uri);
+/* Parses a URI, which the caller then frees.  Says on stderr why it returns false. */
+bool client_read_uri(const char *text, struct store_uri *ret_uri);
+/* Says on stderr why a URI was refused. */
+void client_explain(const struct uri_fault *fault);
+/* Tells whether the store is of the named kind.  It is for what only one kind can do. */
+bool store_is(const struct store_uri *uri, const char *kind);
 
 struct client {
-	const char *uri;
+	const struct store_uri *uri;
 	struct idem_loop *loop;
 	struct idem_store *store;
 	struct idem_keyring *keyring; /* of the URI's key_file, or NULL */
@@ -24,16 +28,16 @@ struct client {
 	uint64_t unreadable;          /* cells that a scan found and nobody can read: it is said which */
 };
 
-/* False: said on stderr why not. */
-bool client_open(struct client *client, const char *uri, uint64_t timeout_ms);
+/* The URI must outlive the client, and its timeout comes first.  False: said on stderr why not. */
+bool client_open(struct client *client, const struct store_uri *uri, uint64_t timeout_ms);
 /* On the loop of another one, which is closed after it. */
-bool client_open_beside(struct client *client, const struct client *host, const char *uri,
+bool client_open_beside(struct client *client, const struct client *host, const struct store_uri *uri,
                         uint64_t timeout_ms);
 void client_close(struct client *client);
 
 /* Reads the key_file of a URI; *ret_keyring is left as it is if there is none.  False: said on stderr why
  * not. */
-bool client_read_keyring(const char *uri, struct idem_keyring **ret_keyring);
+bool client_read_keyring(const struct store_uri *uri, struct idem_keyring **ret_keyring);
 
 /* Performs a compare-and-swap, which ends with client_forget().  Returns its status. */
 int client_run(struct client *client, struct idem_io *io);

@@ -6,7 +6,6 @@
 #include <string.h>
 
 /* What the URI says is the store's to know. */
-#include "stores/options.h"
 #include "stores/postgres/internal.h"
 
 const int postgres_schema_version = SCHEMA_VERSION, postgres_oldest_schema_version = GATEWAY_VERSION;
@@ -20,17 +19,6 @@ fail(struct postgres_server *server, const char *message)
 	return false;
 }
 
-static int
-parse_uri(struct postgres_server *server, const char *uri, struct postgres_uri *ret_parsed)
-{
-	char *own = idem_uri_without_options(uri);
-	int rc = own != NULL ? idem_postgres_uri_parse(ret_parsed, own, server->why, sizeof server->why)
-	                     : IDEM_E_NOMEM;
-
-	free(own);
-	return rc;
-}
-
 bool
 postgres_server_schema(struct postgres_server *server, const char *uri)
 {
@@ -38,7 +26,7 @@ postgres_server_schema(struct postgres_server *server, const char *uri)
 	int rc;
 
 	*server = (struct postgres_server){0};
-	rc = parse_uri(server, uri, &parsed);
+	rc = idem_postgres_uri_parse(&parsed, uri, server->why, sizeof server->why);
 	if (rc != IDEM_OK)
 		return server->why[0] != '\0' ? false : fail(server, idem_strerror(rc));
 	(void)snprintf(server->schema, sizeof server->schema, "%s", parsed.schema);
@@ -55,7 +43,7 @@ postgres_server_connect(struct postgres_server *server, const char *uri, uint64_
 
 	if (!postgres_server_schema(server, uri))
 		return false;
-	if (parse_uri(server, uri, &parsed) != IDEM_OK)
+	if (idem_postgres_uri_parse(&parsed, uri, server->why, sizeof server->why) != IDEM_OK)
 		return false;
 	idem_postgres_reach(&parsed, timeout_ms, &reached);
 	idem_postgres_uri_free(&parsed);

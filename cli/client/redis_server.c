@@ -10,7 +10,6 @@
 
 #include <idem/encryption.h>
 
-#include "stores/options.h"
 #include "stores/redis/ops/ops.h"
 #include "stores/server/password.h"
 
@@ -29,13 +28,11 @@ fail(struct redis_server *server, const char *what)
 bool
 redis_access_read(struct redis_access *access, const char *uri, uint64_t timeout_ms, char why[REDIS_WHY_MAX])
 {
-	char *own = idem_uri_without_options(uri);
 	int rc;
 
 	*access = (struct redis_access){.timeout_ms = timeout_ms};
 	why[0] = '\0';
-	rc = own != NULL ? idem_redis_uri_parse(&access->uri, own, why, REDIS_WHY_MAX) : IDEM_E_NOMEM;
-	free(own);
+	rc = idem_redis_uri_parse(&access->uri, uri, why, REDIS_WHY_MAX);
 	if (rc == IDEM_OK) {
 		rc = idem_redis_tls_init(&access->tls, &access->uri, why, REDIS_WHY_MAX);
 		if (rc == IDEM_OK)

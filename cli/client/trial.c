@@ -120,7 +120,7 @@ try_key(struct client *client, const struct idem_id *id, char why[TRIAL_WHY_MAX]
 int
 trial_run(struct client *client, char why[TRIAL_WHY_MAX])
 {
-	bool is_redis = store_kind(client->uri) == STORE_REDIS;
+	bool is_redis = store_is(client->uri, "redis");
 	struct idem_id id;
 	unsigned slot = 0;
 	int rc = idem_random(NULL, id.b, sizeof id.b);

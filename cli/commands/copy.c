@@ -114,21 +114,34 @@ would_expose(const struct client *from, const struct client *to)
 }
 
 static int
-run(struct context *context)
+open_and_copy(const struct arguments *arguments, const struct store_uri *from_uri,
+              const struct store_uri *to_uri)
 {
-	const struct arguments *arguments = &context->arguments;
 	uint64_t timeout_ms = arguments->timeout_ms != 0 ? arguments->timeout_ms : DEFAULT_TIMEOUT_MS;
 	struct client from, to;
 	int code = EXIT_STORE;
 
 	options.transfer.filter = &arguments->filter;
-	if (!client_open(&from, options.from, timeout_ms))
+	if (!client_open(&from, from_uri, timeout_ms))
 		return EXIT_STORE;
-	if (client_open_beside(&to, &from, options.to, timeout_ms)) {
+	if (client_open_beside(&to, &from, to_uri, timeout_ms)) {
 		code = would_expose(&from, &to) ? EXIT_USAGE : copy(&from, &to);
 		client_close(&to);
 	}
 	client_close(&from);
+	return code;
+}
+
+static int
+run(struct context *context)
+{
+	struct store_uri from = {0}, to = {0};
+	int code = EXIT_STORE;
+
+	if (client_read_uri(options.from, &from) && client_read_uri(options.to, &to))
+		code = open_and_copy(&context->arguments, &from, &to);
+	idem_uri_free(&from);
+	idem_uri_free(&to);
 	return code;
 }
 

@@ -31,8 +31,10 @@ run(struct context *context)
 		             context->arguments.timeout_ms);
 	else if (strncmp(what, "http://", 7) == 0 || strncmp(what, "https://", 8) == 0)
 		doctor_scopes_of_page(&findings, what, context->arguments.timeout_ms);
+	else if (context->arguments.store.kind == NULL)
+		doctor_refused_uri(&findings, &context->arguments.fault);
 	else
-		doctor_store(&findings, what, context->arguments.timeout_ms);
+		doctor_store(&findings, &context->arguments.store, context->arguments.timeout_ms);
 	if (findings.unusable > 0)
 		return EXIT_STORE;
 	return findings.problems > 0 ? EXIT_NO : EXIT_DONE;

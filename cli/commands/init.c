@@ -23,12 +23,13 @@ take_schema_version(const char *text, struct argp_state *state)
 static void
 prepare(const struct arguments *arguments, struct argp_state *state)
 {
-	if (options.schema_version != 0 && store_kind(arguments->uri) != STORE_POSTGRES)
+	if (options.schema_version != 0 && arguments->store.kind != NULL &&
+	    !store_is(&arguments->store, "postgres"))
 		argp_error(state, "--schema-version applies only to PostgreSQL stores");
 }
 
 static bool
-key_file_is_good(const char *uri)
+key_file_is_good(const struct store_uri *uri)
 {
 	struct idem_keyring *keyring = NULL;
 	bool good = client_read_keyring(uri, &keyring);
@@ -60,26 +61,25 @@ try_store(const char *success)
 static int
 run(struct context *context)
 {
+	const struct store_uri *uri = &context->arguments.store;
 	int code;
 
-	if (!key_file_is_good(context->arguments.uri))
+	if (!has_valid_store(&context->arguments) || !key_file_is_good(uri))
 		return EXIT_STORE;
-	options.uri = context->arguments.uri;
+	options.uri = uri;
 	options.timeout_ms = context->arguments.timeout_ms;
-	switch (store_kind(context->arguments.uri)) {
-	case STORE_LMDB:
-		code = init_lmdb(&options);
-		break;
-	case STORE_POSTGRES:
-		code = init_postgres(&options);
-		break;
-	case STORE_MEMORY:
-		(void)puts("nothing to create: nginx creates a memory store when it starts");
+	if (uri->kind->in_region) {
+		(void)printf("nothing to create: nginx creates a %s store when it starts\n", uri->kind->name);
 		return EXIT_DONE;
-	default:
-		return options.print ? init_redis_print(&options)
-		                     : try_store("nothing to create: the store works\n");
 	}
+	if (store_is(uri, "lmdb"))
+		code = init_lmdb(&options);
+	else if (store_is(uri, "postgres"))
+		code = init_postgres(&options);
+	else if (store_is(uri, "redis") && options.print)
+		code = init_redis_print(&options);
+	else
+		return options.print ? EXIT_DONE : try_store("nothing to create: the store works\n");
 	return code == EXIT_DONE && !options.print ? try_store("") : code;
 }
 

@@ -110,7 +110,7 @@ verify(struct check *check)
 	uint64_t total;
 	int rc;
 
-	if (strcmp(check->census.raw.store->ops->name, "lmdb") == 0) {
+	if (store_is(check->client->uri, "lmdb")) {
 		progress_begin(&check->progress, "checked", 0);
 		rc = idem_lmdb_verify(check->census.raw.store, progress_told, &check->progress, why,
 		                      sizeof why);

@@ -28,15 +28,19 @@ void found_clock(struct findings *findings, int64_t server_ms);
  * Whatever the store: it is opened, and tried with a key of its own.  False: it cannot be
  * used, and that was found.  Otherwise it is to be closed.
  */
-bool doctor_open(struct findings *findings, struct client *client, const char *uri, uint64_t timeout_ms);
+bool doctor_open(struct findings *findings, struct client *client, const struct store_uri *uri,
+                 uint64_t timeout_ms);
 /* Checks a key file alone; NULL: there is none. */
 void doctor_keyring(struct findings *findings, const struct idem_keyring *keyring);
 
+/* Reports a URI that the parser has refused. */
+void doctor_refused_uri(struct findings *findings, const struct uri_fault *fault);
+
 /* A store, by its URI. */
-void doctor_store(struct findings *findings, const char *uri, uint64_t timeout_ms);
-void doctor_lmdb(struct findings *findings, const char *uri, uint64_t timeout_ms);
-void doctor_memory(struct findings *findings, const char *uri, uint64_t timeout_ms);
-void doctor_postgres(struct findings *findings, const char *uri, uint64_t timeout_ms);
+void doctor_store(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms);
+void doctor_lmdb(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms);
+void doctor_memory(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms);
+void doctor_postgres(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms);
 
 /* All stores of a configuration. */
 void doctor_nginx(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms);

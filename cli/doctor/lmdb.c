@@ -240,13 +240,11 @@ check_inside(struct findings *findings, struct client *client, const char *path)
 }
 
 void
-doctor_lmdb(struct findings *findings, const char *uri, uint64_t timeout_ms)
+doctor_lmdb(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms)
 {
-	const char *rest = strchr(uri, ':') + 1;
+	const char *path = uri->address;
 	struct client client;
-	char path[4096];
 
-	(void)snprintf(path, sizeof path, "%.*s", (int)strcspn(rest, "?"), rest);
 	if (access(path, F_OK) != 0) {
 		findings->unusable++;
 		found_problem(findings, "create it with idem init STORE", "%s: %s", path, strerror(errno));

@@ -1,15 +1,10 @@
 /* idem doctor: a memory store, of which nothing but its line in the configuration can be seen from here. */
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include <idem/memory.h>
-#include <idem/open.h>
 
 #include "doctor/doctor.h"
 
 static void
-check_key_file(struct findings *findings, const char *uri)
+check_key_file(struct findings *findings, const struct store_uri *uri)
 {
 	struct idem_keyring *keyring = NULL;
 
@@ -23,22 +18,16 @@ check_key_file(struct findings *findings, const char *uri)
 }
 
 void
-doctor_memory(struct findings *findings, const char *uri, uint64_t timeout_ms)
+doctor_memory(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms)
 {
-	const char *size = strstr(uri, "size=");
 	char wants[SIZE_TEXT_LEN], has[SIZE_TEXT_LEN];
 	struct idem_memory_room room;
-	size_t bytes = 0;
+	size_t bytes = idem_uri_size(uri);
 
 	(void)timeout_ms;
 	check_key_file(findings, uri);
 	idem_memory_room(&room);
 	size_text(room.bytes_total, has);
-	size = size != NULL ? size + strlen("size=") : "0";
-	if (!idem_size_parse(size, strcspn(size, "&"), &bytes)) {
-		found_problem(findings, "write a size such as 8m or 1g", "\"%s\" has an invalid size", uri);
-		return;
-	}
 	size_text(bytes, wants);
 	if (bytes > room.bytes_total)
 		found_problem(findings, "nginx will not start: set a smaller size",

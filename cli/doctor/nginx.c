@@ -1,5 +1,4 @@
 /* idem doctor: all stores of a configuration, as nginx itself reads it. */
-#define _GNU_SOURCE /* asprintf() */
 #include <ctype.h>
 #include <errno.h>
 #include <limits.h>
@@ -116,24 +115,21 @@ take_errors(struct findings *findings, FILE *errors)
 	}
 }
 
-/* rest: the words behind the URI, of which "key_file=FILE" becomes a part of it. */
+/* rest: the words behind the URI. */
 static void
-take_store(struct findings *findings, const char *uri, char *rest, uint64_t timeout_ms)
+take_store(struct findings *findings, const char *text, char *rest, uint64_t timeout_ms)
 {
-	static const char option[] = "key_file=";
-	char *word, *whole;
+	struct store_uri uri = {0};
+	struct uri_fault fault;
+	int rc = idem_uri_parse(text, &uri, &fault);
 
-	do
-		word = next_word(&rest);
-	while (word != NULL && strncmp(word, option, strlen(option)) != 0);
-	if (word == NULL) {
-		doctor_store(findings, uri, timeout_ms);
-	} else if (asprintf(&whole, "%s%c%s", uri, strchr(uri, '?') != NULL ? '&' : '?', word) == -1) {
-		found_problem(findings, NULL, "out of memory");
-	} else {
-		doctor_store(findings, whole, timeout_ms);
-		free(whole);
-	}
+	for (const char *word; rc == IDEM_OK && (word = next_word(&rest)) != NULL;)
+		rc = idem_uri_add_word(&uri, word, &fault);
+	if (rc == IDEM_OK)
+		doctor_store(findings, &uri, timeout_ms);
+	else
+		doctor_refused_uri(findings, &fault);
+	idem_uri_free(&uri);
 }
 
 /* "idempotency_store NAME URI ...;" */

@@ -84,7 +84,8 @@ check_encryption(struct findings *findings, struct client *client)
 }
 
 bool
-doctor_open(struct findings *findings, struct client *client, const char *uri, uint64_t timeout_ms)
+doctor_open(struct findings *findings, struct client *client, const struct store_uri *uri,
+            uint64_t timeout_ms)
 {
 	char why[TRIAL_WHY_MAX];
 

@@ -283,12 +283,12 @@ check_server(struct findings *findings, struct postgres_server *server)
 }
 
 void
-doctor_postgres(struct findings *findings, const char *uri, uint64_t timeout_ms)
+doctor_postgres(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms)
 {
 	struct postgres_server server;
 	struct client client;
 
-	if (!postgres_server_connect(&server, uri, timeout_ms)) {
+	if (!postgres_server_connect(&server, uri->address, timeout_ms)) {
 		findings->unusable++;
 		found_problem(findings,
 		              "start the server or correct the URI: until then, guarded requests are refused",

@@ -3,7 +3,7 @@
 
 /* Also if the store cannot be used: why not, its servers may tell. */
 static void
-doctor_redis(struct findings *findings, const char *uri, uint64_t timeout_ms)
+doctor_redis(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms)
 {
 	struct redis_access access;
 	struct client client;
@@ -11,7 +11,7 @@ doctor_redis(struct findings *findings, const char *uri, uint64_t timeout_ms)
 
 	if (doctor_open(findings, &client, uri, timeout_ms))
 		client_close(&client);
-	if (!redis_access_read(&access, uri, timeout_ms, why))
+	if (!redis_access_read(&access, uri->address, timeout_ms, why))
 		return; /* the client has said why */
 	if (access.uri.plan == PLAN_SENTINEL)
 		doctor_redis_sentinels(findings, &access);
@@ -23,14 +23,46 @@ doctor_redis(struct findings *findings, const char *uri, uint64_t timeout_ms)
 }
 
 void
-doctor_store(struct findings *findings, const char *uri, uint64_t timeout_ms)
+doctor_store(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms)
 {
-	static void (*const checks[])(struct findings *, const char *, uint64_t) = {
-		[STORE_LMDB] = doctor_lmdb,
-		[STORE_MEMORY] = doctor_memory,
-		[STORE_POSTGRES] = doctor_postgres,
-		[STORE_REDIS] = doctor_redis,
+	static const struct {
+		const char *kind;
+		void (*check)(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms);
+	} checks[] = {
+		{"lmdb", doctor_lmdb},
+		{"memory", doctor_memory},
+		{"postgres", doctor_postgres},
+		{"redis", doctor_redis},
 	};
+	struct client client;
 
-	checks[store_kind(uri)](findings, uri, timeout_ms);
+	for (size_t i = 0; i < sizeof checks / sizeof *checks; i++)
+		if (store_is(uri, checks[i].kind)) {
+			checks[i].check(findings, uri, timeout_ms);
+			return;
+		}
+	if (doctor_open(findings, &client, uri, timeout_ms))
+		client_close(&client);
+}
+
+void
+doctor_refused_uri(struct findings *findings, const struct uri_fault *fault)
+{
+	bool in_region = fault->kind != NULL && fault->kind->in_region;
+	char why[REASON_MAX];
+
+	/* The doctor never opens a store in a region, so a wrong size does not count as a failure to open it.
+	 */
+	if (in_region && fault->type == URI_FAULT_SIZE) {
+		found_problem(findings, "write a size such as 8m or 1g", "\"%s\" has an invalid size",
+		              fault->text);
+	} else if (in_region && fault->type == URI_FAULT_SIZE_RANGE) {
+		idem_uri_explain(fault, why, sizeof why);
+		found_problem(findings, "nginx will not start: set a smaller size, or a larger one", "%s",
+		              why);
+	} else {
+		client_explain(fault);
+		findings->unusable++;
+		found_problem(findings, NULL, "cannot open the store; the reason is above");
+	}
 }

@@ -6,9 +6,10 @@
 #include <stdint.h>
 
 #include "io/exit_code.h"
+#include "stores/uri.h"
 
 struct init_options {
-	const char *uri;
+	const struct store_uri *uri;
 	uint64_t timeout_ms;
 	const char *role, *service; /* NULL: not given */
 	int schema_version;         /* 0: not given */

@@ -147,14 +147,13 @@ keep_environment(const struct init_options *options, const char *path)
 int
 init_lmdb(const struct init_options *options)
 {
-	const char *rest = strchr(options->uri, ':') + 1;
-	char path[4096], data[4200];
+	const char *path = options->uri->address;
+	char data[4200];
 
 	if (options->print) {
 		say("--print does not apply to an LMDB store, which is only a directory");
 		return EXIT_USAGE;
 	}
-	(void)snprintf(path, sizeof path, "%.*s", (int)strcspn(rest, "?"), rest);
 	(void)snprintf(data, sizeof data, "%s/data.mdb", path);
 	return access(data, F_OK) == 0 ? keep_environment(options, path) : make_environment(options, path);
 }

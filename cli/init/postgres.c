@@ -40,7 +40,7 @@ print_schema(const struct init_options *options)
 	struct postgres_server server;
 	char *sql;
 
-	if (!postgres_server_schema(&server, options->uri)) {
+	if (!postgres_server_schema(&server, options->uri->address)) {
 		say("%s", server.why);
 		return EXIT_STORE;
 	}
@@ -253,7 +253,7 @@ init_postgres(const struct init_options *options)
 
 	if (options->print)
 		return print_schema(options);
-	if (!postgres_server_connect(&server, options->uri, options->timeout_ms)) {
+	if (!postgres_server_connect(&server, options->uri->address, options->timeout_ms)) {
 		say("%s", server.why);
 		return EXIT_STORE;
 	}

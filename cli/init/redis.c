@@ -11,7 +11,7 @@ init_redis_print(const struct init_options *options)
 	struct redis_access access;
 	char why[REDIS_WHY_MAX];
 
-	if (!redis_access_read(&access, options->uri, options->timeout_ms, why)) {
+	if (!redis_access_read(&access, options->uri->address, options->timeout_ms, why)) {
 		say("%s", why);
 		return EXIT_STORE;
 	}

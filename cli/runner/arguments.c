@@ -8,8 +8,6 @@
 #include "io/secrets.h"
 #include "io/text.h"
 #include "serve/serve.h"
-#include "stores/address.h"
-#include "stores/options.h"
 
 #define SCOPE_MAX 65536
 
@@ -39,7 +37,7 @@ take_timeout(const char *text, struct argp_state *state)
 
 /* The environment's is the one that is meant if nothing is said. */
 static void
-take_store(struct arguments *arguments, char *uri, struct argp_state *state)
+take_store(struct arguments *arguments, const char *uri, struct argp_state *state)
 {
 	/* After --scope Bearer TOKEN without quotes, this word is the token. */
 	if (arguments->scope != NULL && strchr(uri, ':') == NULL)
@@ -70,21 +68,35 @@ take_gateways_store(struct arguments *arguments, const struct argp_state *state)
 	arguments->uri = gateway.store;
 }
 
-/* Its URI may be the one of nginx' configuration, with a timeout; --timeout goes before that. */
+/* Parses the store's URI.  --timeout overrides the timeout in it. */
 static void
 want_store(struct arguments *arguments, const char *how, const struct argp_state *state)
 {
-	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
-	char why[256];
+	struct store_uri *store = &arguments->store;
+	char why[REASON_MAX];
 
 	if (arguments->uri == NULL)
 		take_gateways_store(arguments, state);
 	if (arguments->uri == NULL || arguments->uri[0] == '\0')
 		argp_error(state, "no store given: %s, or set IDEM_STORE_URI", how);
-	if (idem_take_timeout(arguments->uri, &timeout_ms, why, sizeof why) != IDEM_OK)
+	/* The command reports other faults, with another exit code.  To the doctor it may be a file's name.
+	 */
+	if (idem_uri_parse(arguments->uri, store, &arguments->fault) != IDEM_OK &&
+	    (arguments->fault.type == URI_FAULT_TIMEOUT || arguments->fault.type == URI_FAULT_NESTED)) {
+		idem_uri_explain(&arguments->fault, why, sizeof why);
 		argp_error(state, "%s", why);
+	}
 	if (arguments->timeout_ms == 0)
-		arguments->timeout_ms = timeout_ms;
+		arguments->timeout_ms = store->timeout_ms != 0 ? store->timeout_ms : DEFAULT_TIMEOUT_MS;
+	store->timeout_ms = arguments->timeout_ms;
+}
+
+bool
+has_valid_store(const struct arguments *arguments)
+{
+	if (arguments->store.kind == NULL)
+		client_explain(&arguments->fault);
+	return arguments->store.kind != NULL;
 }
 
 static error_t

@@ -5,12 +5,15 @@
 #include <argp.h>
 
 #include "client/filter.h"
+#include "stores/uri.h"
 
 #define DEFAULT_TIMEOUT_MS 5000
 #define PARTS_MAX 8 /* as in nginx's idempotency_key */
 
 struct arguments {
-	char *uri;
+	const char *uri;        /* as it was given */
+	struct store_uri store; /* zeroed if the URI was refused */
+	struct uri_fault fault; /* then says why */
 	uint64_t timeout_ms;
 	const char *key; /* KEY, or the last --part */
 	struct idem_bytes parts[PARTS_MAX];
@@ -28,6 +31,8 @@ extern const struct argp key_argp;         /* the argument KEY, --scope, --id, a
 extern const struct argp parts_argp;       /* --part, --nocase */
 extern const struct argp filter_argp;      /* --state, --older, --scope, --prefix, --label */
 
+/* Tells whether the store's URI was accepted, and says on stderr why not. */
+bool has_valid_store(const struct arguments *arguments);
 /* Reads --timeout. */
 void take_timeout(const char *text, struct argp_state *state);
 /* KEY, or the key that the parts make.  False, said why. */

@@ -78,21 +78,30 @@ command_parse(struct context *context)
 	return argp_parse(&argp, context->argc, context->argv, 0, NULL, context) == 0;
 }
 
+static int
+run_with_store(struct context *context)
+{
+	const struct arguments *arguments = &context->arguments;
+	int code;
+
+	if (!has_valid_store(arguments) ||
+	    !client_open(&context->client, &arguments->store, arguments->timeout_ms))
+		return EXIT_STORE;
+	code = context->command->run(context);
+	client_close(&context->client);
+	return code;
+}
+
 int
 command_run(const struct command *command, int argc, char **argv)
 {
 	struct context context = {.command = command, .argc = argc, .argv = argv};
-	const struct arguments *arguments = &context.arguments;
-	int code;
+	struct arguments *arguments = &context.arguments;
+	int code = EXIT_USAGE;
 
-	if (!command_parse(&context) || (arguments->key != NULL && !key_id(arguments, &context.id)))
-		return EXIT_USAGE;
-	if (!command->opens_store)
-		return command->run(&context);
-	if (!client_open(&context.client, arguments->uri, arguments->timeout_ms))
-		return EXIT_STORE;
-	code = command->run(&context);
-	client_close(&context.client);
+	if (command_parse(&context) && (arguments->key == NULL || key_id(arguments, &context.id)))
+		code = command->opens_store ? run_with_store(&context) : command->run(&context);
+	idem_uri_free(&arguments->store);
 	return code;
 }
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <pwd.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -11,28 +12,63 @@
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/serve.h"
-#include "stores/address.h"
+#include "stores/kinds.h"
 
-static const char scheme[] = "lmdb:";
-
-/* The directory of an LMDB store; false: it is another one. */
+/* Parses the store's URI.  If it returns false, nginx will refuse the URI too, and say why. */
 static bool
-directory_of(const struct serve *serve, char ret[PATH_MAX])
+parse_store(const struct serve *serve, struct store_uri *ret_uri)
 {
-	const char *path = serve->store + sizeof scheme - 1;
-	size_t len;
+	struct uri_fault fault;
 
-	if (strncmp(serve->store, scheme, sizeof scheme - 1) != 0)
-		return false;
-	len = strcspn(path, "?");
-	if (len == 0 || len >= PATH_MAX)
-		return false;
-	memcpy(ret, path, len);
-	ret[len] = '\0';
-	return true;
+	return idem_uri_parse(serve->store, ret_uri, &fault) == IDEM_OK;
+}
+
+/* Copies the store's directory.  Returns false if the store has none. */
+static bool
+copy_directory(const struct serve *serve, char ret[PATH_MAX])
+{
+	struct store_uri uri = {0};
+	bool found = parse_store(serve, &uri) && uri.kind->in_directory;
+
+	if (found)
+		(void)snprintf(ret, PATH_MAX, "%s", uri.address);
+	idem_uri_free(&uri);
+	return found;
 }
 
 /* ---- where ---- */
+
+/* Inserts the working directory before a relative path that begins at this offset of the store's URI. */
+static bool
+insert_directory(struct serve *serve, size_t at)
+{
+	char here[PATH_MAX];
+
+	if (serve->store[at] == '/')
+		return true;
+	if (getcwd(here, sizeof here) == NULL) {
+		say("cannot find the working directory, where a path in the store's URI begins: %s",
+		    strerror(errno));
+		return false;
+	}
+	return set_text(&serve->store, "%.*s%s/%s", (int)at, serve->store, here, serve->store + at);
+}
+
+/* Makes the paths in the store's URI absolute, because nginx's prefix is a temporary directory. */
+static bool
+make_paths_absolute(struct serve *serve)
+{
+	struct store_uri uri;
+	bool done;
+
+	if (!parse_store(serve, &uri))
+		return true;
+	/* The later path goes first, so that the other offset stays valid. */
+	done = (uri.key_file == NULL || insert_directory(serve, uri.key_file_at)) &&
+	       (!uri.kind->in_directory || insert_directory(serve, uri.address_at));
+	idem_uri_free(&uri);
+	return done;
+}
 
 bool
 serve_choose_store(struct serve *serve)
@@ -40,7 +76,7 @@ serve_choose_store(struct serve *serve)
 	const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
 
 	if (serve->store != NULL)
-		return true;
+		return make_paths_absolute(serve);
 	if (geteuid() == 0)
 		return set_text(&serve->store, "lmdb:/var/lib/idem");
 	serve->below_home = true;
@@ -57,7 +93,7 @@ serve_make_way(const struct serve *serve)
 {
 	char path[PATH_MAX];
 
-	if (!serve->below_home || !directory_of(serve, path))
+	if (!serve->below_home || !copy_directory(serve, path))
 		return true;
 	for (char *p = path + 1; (p = strchr(p, '/')) != NULL; p++) {
 		int rc;
@@ -94,10 +130,12 @@ serve_store_to_try(const struct serve *serve, const char *dir)
 	char path[PATH_MAX], *store;
 	const char *options = strchr(serve->store, '?');
 
-	if (!directory_of(serve, path) || access(path, F_OK) == 0 || !can_be_made(serve, path))
+	if (!copy_directory(serve, path) || access(path, F_OK) == 0 || !can_be_made(serve, path))
 		return strdup(serve->store);
-	return asprintf(&store, "%s%s/keys%s", scheme, dir, options != NULL ? options : "") != -1 ? store
-	                                                                                          : NULL;
+	return asprintf(&store, "%s%s/keys%s", idem_kind_find(serve->store)->schemes[0], dir,
+	                options != NULL ? options : "") != -1
+	               ? store
+	               : NULL;
 }
 
 /* ---- whose directory ---- */
@@ -109,7 +147,7 @@ owner_of_store(const struct serve *serve)
 	char path[PATH_MAX];
 	struct stat st;
 
-	if (!directory_of(serve, path) || stat(path, &st) == -1 || st.st_uid == 0)
+	if (!copy_directory(serve, path) || stat(path, &st) == -1 || st.st_uid == 0)
 		return NULL;
 	return getpwuid(st.st_uid);
 }

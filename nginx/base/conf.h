@@ -14,6 +14,7 @@
 #include <idem/idem.h>
 
 #include "../../src/http/rules.h"
+#include "../../src/stores/kinds.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX  63
@@ -26,9 +27,6 @@
  */
 #define NGX_HTTP_IDEMPOTENCY_JSON_MAX  (1024 * 1024)
 
-
-typedef struct ngx_http_idempotency_store_kind_s
-    ngx_http_idempotency_store_kind_t;
 
 typedef struct ngx_http_idempotency_verifier_s  ngx_http_idempotency_verifier_t;
 typedef struct ngx_http_idempotency_table_s  ngx_http_idempotency_table_t;
@@ -63,26 +61,21 @@ typedef struct {
  */
 typedef struct {
     ngx_str_t                        name;
-    size_t                           size;
+
+    /* with nginx's defaults, and with paths that begin at the prefix */
+    struct store_uri                 parsed;
+    const struct store_kind         *kind;
     ngx_msec_t                       timeout;
-    ngx_uint_t                       options; /* a bit for each that was set */
 
-    const ngx_http_idempotency_store_kind_t  *kind;
-    ngx_str_t                        scheme;  /* with its ":" */
+    /* parsed.address is one of these, and the other is empty */
+    ngx_str_t                        path;
+    ngx_str_t                        uri;     /* may hold a password */
 
-    /* memory: a region that belongs to the cycle */
+    /* a region that belongs to the cycle, if the kind needs one */
     ngx_fd_t                         fd;
     u_char                          *region;
 
-    /* lmdb */
-    ngx_str_t                        path;
-    enum idem_lmdb_sync              sync;
-
-    /* on a server: may hold a password, ends with a null byte */
-    ngx_str_t                        uri;
-
-    /* "key_file", and what the master has read from it; or empty and NULL */
-    ngx_str_t                        key_file;
+    /* what the master has read from "key_file", or NULL */
     struct idem_keyring             *keyring;
 
     ngx_http_idempotency_row_t      *row;
@@ -95,7 +88,6 @@ typedef struct {
     int64_t                          unchecked;  /* bytes that may be written
                                                     before it */
     ngx_uint_t                       expiring; /* a round is under way */
-    size_t                         (*footprint)(size_t payload);  /* or NULL */
     int                              failure;  /* of the last opening */
     ngx_msec_t                       failed;
     int                              trouble;  /* that was logged last */

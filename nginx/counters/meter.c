@@ -164,8 +164,8 @@ ngx_http_idempotency_meter_record(ngx_http_idempotency_store_t *store,
 
     bytes = (op->verb == IDEM_GIVE_UP) ? op->label.len : op->payload.len;
 
-    if (store->footprint) {
-        bytes = store->footprint(bytes);
+    if (store->kind->footprint) {
+        bytes = store->kind->footprint(bytes);
     }
 
     ngx_http_idempotency_add(store->row, NGX_HTTP_IDEMPOTENCY_CELL_WRITTEN,

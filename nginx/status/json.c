@@ -15,8 +15,6 @@
 
 static void ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store);
-static char *ngx_http_idempotency_kind_name(
-    const ngx_http_idempotency_store_kind_t *kind);
 static void ngx_http_idempotency_json_bytes(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store);
 static void ngx_http_idempotency_json_capacity(
@@ -107,8 +105,7 @@ ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
 
     ngx_http_idempotency_print(text, "{\"store\":");
     ngx_http_idempotency_print_json(text, &store->name);
-    ngx_http_idempotency_print(text, ",\"kind\":\"%s\"",
-                               ngx_http_idempotency_kind_name(store->kind));
+    ngx_http_idempotency_print(text, ",\"kind\":\"%s\"", store->kind->name);
 
     ngx_http_idempotency_print(text, ",\"up\":%s,\"full\":%s,\"waiting\":%ui,"
                "\"leases_lost\":%ui",
@@ -128,17 +125,6 @@ ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_json_keys(text, store);
 
     ngx_http_idempotency_print(text, "}");
-}
-
-
-static char *
-ngx_http_idempotency_kind_name(const ngx_http_idempotency_store_kind_t *kind)
-{
-    if (kind->type == NGX_HTTP_IDEMPOTENCY_SERVER) {
-        return kind == &ngx_http_idempotency_redis_store ? "redis" : "postgres";
-    }
-
-    return kind->type == NGX_HTTP_IDEMPOTENCY_LMDB ? "lmdb" : "memory";
 }
 
 
@@ -211,7 +197,7 @@ ngx_http_idempotency_json_losses(ngx_http_idempotency_text_t *text,
     };
 
     ngx_http_idempotency_print(text, ",\"eviction\":\"%s\",\"losses\":{",
-                   evictions[store->kind == &ngx_http_idempotency_redis_store
+                   evictions[store->kind->may_evict
                              ? ngx_http_idempotency_store_eviction(store)
                              : IDEM_EVICTION_NEVER]);
 
@@ -233,7 +219,7 @@ static void
 ngx_http_idempotency_json_connections(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store)
 {
-    if (store->kind->type != NGX_HTTP_IDEMPOTENCY_SERVER) {
+    if (!store->kind->on_server) {
         ngx_http_idempotency_print(text, ",\"connections\":null");
         return;
     }

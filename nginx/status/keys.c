@@ -157,7 +157,7 @@ ngx_http_idempotency_look_at(ngx_http_idempotency_store_t *store,
 
     keys->lease = ngx_http_idempotency_progress_take(store, &keys->progress);
 
-    server = (store->kind->type == NGX_HTTP_IDEMPOTENCY_SERVER);
+    server = store->kind->on_server;
     keys->probes = server ? NGX_HTTP_IDEMPOTENCY_LOOK_PROBES : 0;
 
     if (keys->lease) {

@@ -27,7 +27,7 @@ typedef struct {
 
     ngx_uint_t     by_server;    /* for each server block, not each store */
     ngx_uint_t     by_key_file;  /* for each file of token keys */
-    ngx_uint_t     store_type;   /* only for such stores; 0: for all */
+    ngx_uint_t     on_server;    /* only for stores on a server */
 
     /* a cell; or, from that one on, a cell for each value of a label */
     ngx_uint_t     cell;
@@ -141,17 +141,17 @@ static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
 
     { "idempotency_store_loss_timestamp_seconds", "gauge", "seconds",
       "Unix time at which lost keys were last detected, by cause; 0 if never.",
-      .store_type = NGX_HTTP_IDEMPOTENCY_SERVER,
+      .on_server = 1,
       .print = ngx_http_idempotency_losses },
 
     { "idempotency_store_connections", "gauge", NULL,
       "Open connections to the servers of the store.",
-      .store_type = NGX_HTTP_IDEMPOTENCY_SERVER,
+      .on_server = 1,
       .cell = NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS },
 
     { "idempotency_store_reconnects", "counter", NULL,
       "Connections that were reopened after a failure.",
-      .store_type = NGX_HTTP_IDEMPOTENCY_SERVER,
+      .on_server = 1,
       .cell = NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS },
 
     { "idempotency_keys", "gauge", NULL,
@@ -230,7 +230,7 @@ ngx_http_idempotency_print_family(ngx_http_idempotency_text_t *text,
     store = mcf->stores.elts;
 
     for (i = 0; !family->by_server && i < mcf->stores.nelts; i++) {
-        if (!family->store_type || family->store_type == store[i]->kind->type) {
+        if (!family->on_server || store[i]->kind->on_server) {
             out.store = store[i];
             out.row = store[i]->row;
             ngx_http_idempotency_samples(&out, family);
@@ -407,7 +407,7 @@ ngx_http_idempotency_needed(ngx_http_idempotency_samples_t *out)
 static void
 ngx_http_idempotency_eviction(ngx_http_idempotency_samples_t *out)
 {
-    if (out->store->kind == &ngx_http_idempotency_redis_store) {
+    if (out->store->kind->may_evict) {
         ngx_http_idempotency_sample(out, "} %d",
                         (int) ngx_http_idempotency_store_eviction(out->store));
     }
@@ -417,14 +417,10 @@ ngx_http_idempotency_eviction(ngx_http_idempotency_samples_t *out)
 static void
 ngx_http_idempotency_refusing(ngx_http_idempotency_samples_t *out)
 {
-    u_char  *uri;
-
-    if (out->store->kind == &ngx_http_idempotency_redis_store) {
-        uri = out->store->uri.data;
-
+    if (out->store->kind->may_evict) {
         ngx_http_idempotency_sample(out, "} %d",
-                                    ngx_strstr(uri, "?evicting=refuse")
-                                    || ngx_strstr(uri, "&evicting=refuse"));
+                                    idem_uri_has_option(&out->store->parsed,
+                                                        "evicting", "refuse"));
     }
 }
 

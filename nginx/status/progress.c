@@ -154,13 +154,13 @@ ngx_http_idempotency_progress_save(ngx_http_idempotency_store_t *store,
 }
 
 
-/* Only Redis has a budget: the others read a page in one operation. */
+/* A store that reads a page in one operation needs no budget. */
 
 void
 ngx_http_idempotency_progress_spend(ngx_http_idempotency_store_t *store,
     ngx_http_idempotency_progress_t *p, ngx_msec_t cost)
 {
-    if (store->kind != &ngx_http_idempotency_redis_store) {
+    if (!store->kind->scans_key_by_key) {
         return;
     }
 

@@ -51,22 +51,17 @@ ngx_http_idempotency_capacity_watch(ngx_http_idempotency_store_t *store)
 {
     ngx_http_idempotency_growth_t  *growth;
 
-    if (store->kind == &ngx_http_idempotency_postgres_store) {
-
-        /* it has no limit that a client can see */
-
+    if (store->kind->limit_name == NULL) {
         return;
     }
 
     growth = &store->row->shared->growth;
 
-    if (growth->size != store->size) {
-        growth->size = store->size;
+    if (growth->size != store->parsed.size) {
+        growth->size = store->parsed.size;
         growth->warned_filling = 0;
         growth->warned_too_small = 0;
     }
-
-    store->footprint = store->kind->footprint;
 
     store->capacity.handler = ngx_http_idempotency_capacity_handler;
     store->capacity.data = store;
@@ -83,16 +78,18 @@ ngx_int_t
 ngx_http_idempotency_store_usage(ngx_http_idempotency_store_t *store,
     uint64_t *used, uint64_t *limit)
 {
+    struct store_usage  usage;
+
     if (store->env.store == NULL
-        || store->kind->room(idem_store_unwrap(store->env.store), used, limit)
+        || store->kind->usage(&store->parsed,
+                              idem_store_unwrap(store->env.store), &usage)
            != IDEM_OK)
     {
         return NGX_DECLINED;
     }
 
-    if (store->kind->fit) {
-        store->kind->fit(store, *used, limit);
-    }
+    *used = usage.used_bytes;
+    *limit = usage.limit_bytes;
 
     return NGX_OK;
 }
@@ -135,8 +132,8 @@ ngx_http_idempotency_capacity_handler(ngx_event_t *ev)
 
 
 /*
- * The other stores remove expired records by themselves.  One worker at a time
- * runs a round.  1: it has not come to its end.
+ * Removes expired records from a store that does not do so by itself.  One
+ * worker at a time runs a round.  Returns 1 if the round is not finished.
  */
 
 static ngx_uint_t
@@ -149,7 +146,7 @@ ngx_http_idempotency_expire(ngx_http_idempotency_store_t *store)
 
     expired = &store->row->shared->growth.expired;
 
-    if (store->kind->type != NGX_HTTP_IDEMPOTENCY_MEMORY
+    if (store->kind->expire == NULL
         || !(store->expiring
              || ngx_http_idempotency_is_due(expired,
                                             NGX_HTTP_IDEMPOTENCY_CHECK_EVERY)))
@@ -163,7 +160,7 @@ ngx_http_idempotency_expire(ngx_http_idempotency_store_t *store)
     until = meter->now_us(meter) + NGX_HTTP_IDEMPOTENCY_EXPIRE_SLICE;
 
     do {
-        if (idem_memory_expire(idem_store_unwrap(store->env.store), &more)
+        if (store->kind->expire(idem_store_unwrap(store->env.store), &more)
             != IDEM_OK)
         {
             /* requests meet the same error, and report it */
@@ -203,8 +200,8 @@ ngx_http_idempotency_measure(ngx_http_idempotency_store_t *store, uint64_t used,
     retained = ngx_http_idempotency_sum(store->row,
                                         NGX_HTTP_IDEMPOTENCY_CELL_RETAINED);
 
-    grown = store->footprint ? written - g->written
-                             : used - ngx_min(used, g->used);
+    grown = store->kind->footprint ? written - g->written
+                                   : used - ngx_min(used, g->used);
 
     if ((began && !ngx_http_idempotency_window_ends(length, g->last.length,
                                                     grown, limit))
@@ -292,7 +289,7 @@ ngx_http_idempotency_predict(ngx_http_idempotency_store_t *store,
         cap->full_in = (usable - cap->used) / window.rate;
     }
 
-    if (cap->measured && store->footprint == NULL) {
+    if (cap->measured && store->kind->footprint == NULL) {
 
         /* a server stops growing once records expire as fast as they come */
 
@@ -318,11 +315,12 @@ ngx_http_idempotency_advise(ngx_http_idempotency_store_t *store,
 
     cap->advice.data = cap->text;
 
-    if (size <= store->size && store->kind->type == NGX_HTTP_IDEMPOTENCY_LMDB) {
+    if (size <= store->parsed.size && store->kind->in_directory) {
 
         /* its size is enough, and only its disk is not */
 
-        size = ngx_max(size - cap->limit, NGX_HTTP_IDEMPOTENCY_LMDB_RESERVE);
+        size = ngx_max(size - cap->limit,
+                       (uint64_t) store->kind->reserve_pages * ngx_pagesize);
 
         cap->advice.len = ngx_snprintf(cap->text, sizeof(cap->text),
                                        "free %uL MB or more on its disk",
@@ -339,21 +337,21 @@ ngx_http_idempotency_advise(ngx_http_idempotency_store_t *store,
         unit = 'g';
     }
 
-    if (store->kind->type == NGX_HTTP_IDEMPOTENCY_SERVER) {
-        fmt = "set \"maxmemory %uL%cb\" on the server";
+    if (store->kind->on_server) {
+        fmt = "set \"%s %uL%cb\" on the server";
 
-    } else if (store->kind->type == NGX_HTTP_IDEMPOTENCY_MEMORY) {
-        fmt = "set \"size=%uL%c\" and restart nginx, which loses all keys";
+    } else if (store->kind->in_region) {
+        fmt = "set \"%s=%uL%c\" and restart nginx, which loses all keys";
 
-    } else if (cap->limit < store->size) {
-        fmt = "free space on its disk and set \"size=%uL%c\"";
+    } else if (cap->limit < store->parsed.size) {
+        fmt = "free space on its disk and set \"%s=%uL%c\"";
 
     } else {
-        fmt = "set \"size=%uL%c\"";
+        fmt = "set \"%s=%uL%c\"";
     }
 
-    cap->advice.len = ngx_snprintf(cap->text, sizeof(cap->text), fmt, size,
-                                   unit)
+    cap->advice.len = ngx_snprintf(cap->text, sizeof(cap->text), fmt,
+                                   store->kind->limit_name, size, unit)
                       - cap->text;
 }
 

@@ -10,7 +10,7 @@
 
 
 static ngx_uint_t ngx_http_idempotency_uses_claims(ngx_conf_t *cf);
-static ngx_uint_t ngx_http_idempotency_has_plain_postgres(ngx_conf_t *cf);
+static ngx_uint_t ngx_http_idempotency_has_plain_database(ngx_conf_t *cf);
 static void ngx_http_idempotency_free_keyring(void *data);
 
 
@@ -24,15 +24,17 @@ ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
 
     /* "nginx -s stop" must not fail because of a key file */
 
-    if (store->key_file.len == 0 || ngx_process == NGX_PROCESS_SIGNALLER) {
+    if (store->parsed.key_file == NULL
+        || ngx_process == NGX_PROCESS_SIGNALLER)
+    {
         return NGX_OK;
     }
 
     /* if the claims may be another store's, the variable refuses at run time */
 
-    if (store->kind == &ngx_http_idempotency_postgres_store
+    if (store->kind->has_transactions
         && ngx_http_idempotency_uses_claims(cf)
-        && !ngx_http_idempotency_has_plain_postgres(cf))
+        && !ngx_http_idempotency_has_plain_database(cf))
     {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                            "idempotency store \"%V\" has \"key_file\", so "
@@ -47,8 +49,8 @@ ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    status = idem_keyring_read((char *) store->key_file.data, &store->keyring,
-                               why, sizeof(why));
+    status = idem_keyring_read(store->parsed.key_file, &store->keyring, why,
+                               sizeof(why));
 
     cln->handler = ngx_http_idempotency_free_keyring;
     cln->data = store->keyring;
@@ -82,7 +84,7 @@ ngx_http_idempotency_uses_claims(ngx_conf_t *cf)
 
 
 static ngx_uint_t
-ngx_http_idempotency_has_plain_postgres(ngx_conf_t *cf)
+ngx_http_idempotency_has_plain_database(ngx_conf_t *cf)
 {
     ngx_uint_t                          i;
     ngx_http_idempotency_store_t      **store;
@@ -94,8 +96,8 @@ ngx_http_idempotency_has_plain_postgres(ngx_conf_t *cf)
 
     for (i = 0; i < mcf->stores.nelts; i++) {
 
-        if (store[i]->kind == &ngx_http_idempotency_postgres_store
-            && store[i]->key_file.len == 0)
+        if (store[i]->kind->has_transactions
+            && store[i]->parsed.key_file == NULL)
         {
             return 1;
         }
@@ -109,24 +111,4 @@ static void
 ngx_http_idempotency_free_keyring(void *data)
 {
     idem_keyring_free(data);
-}
-
-
-int
-ngx_http_idempotency_encryption_open(ngx_http_idempotency_store_t *store)
-{
-    struct idem_encryption_options  options;
-
-    if (store->key_file.len == 0) {
-        return IDEM_OK;
-    }
-
-    ngx_memzero(&options, sizeof(struct idem_encryption_options));
-
-    options.keyring = store->keyring;
-    options.loop = store->env.loop;
-    options.report = ngx_http_idempotency_store_report;
-    options.report_data = store;
-
-    return idem_store_encrypt(&store->env.store, &options);
 }

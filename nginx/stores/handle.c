@@ -10,6 +10,9 @@
 #define NGX_HTTP_IDEMPOTENCY_STORE_RETRY    500
 
 
+static ngx_int_t ngx_http_idempotency_store_check(ngx_conf_t *cf, void *data);
+
+
 /* Makes ready what all workers share; a configuration is refused here. */
 
 ngx_int_t
@@ -20,7 +23,44 @@ ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    return store->kind->prepare(cf, store);
+    if (store->kind->in_region) {
+        return ngx_http_idempotency_memory_prepare(cf, store);
+    }
+
+    if (ngx_process == NGX_PROCESS_SIGNALLER) {
+
+        /* "nginx -s stop" must not fail because of a store */
+
+        return NGX_OK;
+    }
+
+    if (store->kind->in_directory) {
+        return ngx_http_idempotency_lmdb_prepare(cf, store);
+    }
+
+    /* keys and certificates are read by workers */
+
+    return ngx_http_idempotency_as_worker(cf, ngx_http_idempotency_store_check,
+                                          store);
+}
+
+
+/* Checks a server's URI.  The server need not be there when nginx starts. */
+
+static ngx_int_t
+ngx_http_idempotency_store_check(ngx_conf_t *cf, void *data)
+{
+    ngx_http_idempotency_store_t *store = data;
+
+    int                status;
+    char               why[NGX_HTTP_IDEMPOTENCY_WHY_MAX];
+    struct store_host  host = { .timeout_ms = store->timeout };
+
+    why[0] = '\0';
+
+    status = idem_uri_check(&store->parsed, &host, why, sizeof(why));
+
+    return ngx_http_idempotency_store_checked(cf, store, status, why);
 }
 
 
@@ -60,8 +100,9 @@ int
 ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     ngx_log_t *log)
 {
-    int   status;
-    char  why[NGX_HTTP_IDEMPOTENCY_WHY_MAX];
+    int                status;
+    char               why[NGX_HTTP_IDEMPOTENCY_WHY_MAX];
+    struct store_host  host;
 
     if (store->env.store) {
         return IDEM_OK;
@@ -77,20 +118,28 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     store->env.store_timeout_ms = store->timeout;
     ngx_http_idempotency_meter_init(store);
 
+    ngx_memzero(&host, sizeof(struct store_host));
+
+    host.loop = store->env.loop;
+    host.timeout_ms = store->timeout;
+    host.report = ngx_http_idempotency_store_report;
+    host.connected = ngx_http_idempotency_store_connected;
+    host.report_data = store;
+    host.region = store->region;
+    host.region_len = store->parsed.size;
+
     why[0] = '\0';
 
-    status = store->kind->open(store, why, sizeof(why));
+    status = idem_uri_open(&store->parsed, &host, store->keyring,
+                           &store->env.store, why, sizeof(why));
 
-    if (status == IDEM_OK) {
-        status = ngx_http_idempotency_encryption_open(store);
-
-    } else {
+    if (status != IDEM_OK) {
         ngx_log_error(NGX_LOG_CRIT, log, 0,
                       "idempotency store \"%V\" cannot be opened: %s",
                       &store->name, *why ? why : idem_strerror(status));
     }
 
-    if (status == IDEM_OK && store->kind->type == NGX_HTTP_IDEMPOTENCY_SERVER) {
+    if (status == IDEM_OK && store->kind->on_server) {
         status = idem_store_observe(store->env.store,
                                     ngx_http_idempotency_store_condition,
                                     store);

@@ -7,32 +7,17 @@
 
 #include "stores.h"
 
-#include <sys/statvfs.h>
 
-
-static ngx_int_t ngx_http_idempotency_lmdb_address(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *address);
-static ngx_int_t ngx_http_idempotency_lmdb_prepare(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store);
 static ngx_int_t ngx_http_idempotency_lmdb_twice(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
 static ngx_int_t ngx_http_idempotency_lmdb_make(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, struct passwd *user);
-static void ngx_http_idempotency_lmdb_options(
-    ngx_http_idempotency_store_t *store, struct idem_lmdb_options *options);
 static ngx_int_t ngx_http_idempotency_lmdb_check(ngx_conf_t *cf, void *data);
 static void ngx_http_idempotency_lmdb_told(void *data, const char *sentence);
 static ngx_int_t ngx_http_idempotency_lmdb_tell_again(ngx_shm_zone_t *zone,
     void *data);
 static ngx_uint_t ngx_http_idempotency_lmdb_same_file(ngx_log_t *a,
     ngx_log_t *b);
-static int ngx_http_idempotency_lmdb_open(ngx_http_idempotency_store_t *store,
-    char *why, size_t len);
-static int ngx_http_idempotency_lmdb_room(struct idem_store *store,
-    uint64_t *used, uint64_t *limit);
-static void ngx_http_idempotency_lmdb_fit(ngx_http_idempotency_store_t *store,
-    uint64_t used, uint64_t *limit);
-static size_t ngx_http_idempotency_lmdb_footprint(size_t payload);
 
 
 /* For what a store has to say while the configuration is read. */
@@ -43,75 +28,16 @@ typedef struct {
 } ngx_http_idempotency_lmdb_check_t;
 
 
-static char  *ngx_http_idempotency_lmdb_schemes[] = { "lmdb:", NULL };
-
-const ngx_http_idempotency_store_kind_t  ngx_http_idempotency_lmdb_store = {
-    .type = NGX_HTTP_IDEMPOTENCY_LMDB,
-    .schemes = ngx_http_idempotency_lmdb_schemes,
-    .usage = "\"lmdb:DIRECTORY\", or "
-             "\"lmdb:DIRECTORY?size=SIZE&sync=full|completion|process\"",
-    .sizes = "1m to 16t",
-    .min_size = (off_t) IDEM_LMDB_MIN_BYTES,
-    .max_size = (off_t) IDEM_LMDB_MAX_BYTES,
-    .default_size = IDEM_LMDB_AUTO_BYTES,
-    .address = ngx_http_idempotency_lmdb_address,
-    .prepare = ngx_http_idempotency_lmdb_prepare,
-    .open = ngx_http_idempotency_lmdb_open,
-    .room = ngx_http_idempotency_lmdb_room,
-    .fit = ngx_http_idempotency_lmdb_fit,
-    .footprint = ngx_http_idempotency_lmdb_footprint
-};
-
-
-/* As other paths: relative to the prefix. */
-
-static ngx_int_t
-ngx_http_idempotency_lmdb_address(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *address)
-{
-    if (address->len == 0) {
-        return NGX_ERROR;
-    }
-
-    if (ngx_http_idempotency_format(cf->pool, &store->path, address->len, "%V",
-                                    address)
-        != NGX_OK)
-    {
-        return NGX_ERROR;
-    }
-
-    if (ngx_conf_full_name(cf->cycle, &store->path, 0) != NGX_OK) {
-        return NGX_ERROR;
-    }
-
-    /* a slash at the end is a matter of taste */
-
-    while (store->path.len > 1 && store->path.data[store->path.len - 1] == '/')
-    {
-        store->path.data[--store->path.len] = '\0';
-    }
-
-    return NGX_OK;
-}
-
-
 /*
  * A directory that cannot be used is told while the configuration is read.
  * One that is full can: what is stored is still replayed.
  */
 
-static ngx_int_t
+ngx_int_t
 ngx_http_idempotency_lmdb_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store)
 {
     struct passwd  *user;
-
-    if (ngx_process == NGX_PROCESS_SIGNALLER) {
-
-        /* "nginx -s stop" must not fail because of a store */
-
-        return NGX_OK;
-    }
 
     if (ngx_http_idempotency_lmdb_twice(cf, store) != NGX_OK) {
         return NGX_ERROR;
@@ -179,7 +105,7 @@ ngx_http_idempotency_lmdb_twice(ngx_conf_t *cf,
 
     for (i = 0; i < mcf->stores.nelts && other[i] != store; i++) {
 
-        if (other[i]->kind == store->kind
+        if (other[i]->kind->in_directory
             && ngx_file_info(other[i]->path.data, &ofi) != NGX_FILE_ERROR
             && ofi.st_dev == fi.st_dev
             && ngx_file_uniq(&ofi) == ngx_file_uniq(&fi))
@@ -243,20 +169,6 @@ ngx_http_idempotency_lmdb_make(ngx_conf_t *cf,
 }
 
 
-static void
-ngx_http_idempotency_lmdb_options(ngx_http_idempotency_store_t *store,
-    struct idem_lmdb_options *options)
-{
-    ngx_memzero(options, sizeof(struct idem_lmdb_options));
-
-    options->path = (char *) store->path.data;
-    options->size = store->size;
-    options->sync = store->sync;
-    options->report = ngx_http_idempotency_store_report;
-    options->report_data = store;
-}
-
-
 static ngx_int_t
 ngx_http_idempotency_lmdb_check(ngx_conf_t *cf, void *data)
 {
@@ -264,18 +176,18 @@ ngx_http_idempotency_lmdb_check(ngx_conf_t *cf, void *data)
 
     int                                status;
     char                               why[NGX_HTTP_IDEMPOTENCY_WHY_MAX];
-    struct idem_lmdb_options           options;
+    struct store_host                  host;
     ngx_http_idempotency_lmdb_check_t  check;
 
     check.cf = cf;
     check.store = store;
 
-    ngx_http_idempotency_lmdb_options(store, &options);
+    ngx_memzero(&host, sizeof(struct store_host));
 
-    options.report = ngx_http_idempotency_lmdb_told;
-    options.report_data = &check;
+    host.report = ngx_http_idempotency_lmdb_told;
+    host.report_data = &check;
 
-    status = idem_lmdb_check(&options, why, sizeof(why));
+    status = store->kind->create(&store->parsed, &host, why, sizeof(why));
 
     if (status == IDEM_E_FULL) {
         ngx_conf_log_error(NGX_LOG_ERR, cf, 0,
@@ -369,82 +281,4 @@ ngx_http_idempotency_lmdb_same_file(ngx_log_t *a, ngx_log_t *b)
            && ngx_fd_info(b->file->fd, &fb) != NGX_FILE_ERROR
            && fa.st_dev == fb.st_dev
            && ngx_file_uniq(&fa) == ngx_file_uniq(&fb);
-}
-
-
-static int
-ngx_http_idempotency_lmdb_open(ngx_http_idempotency_store_t *store, char *why,
-    size_t len)
-{
-    struct idem_lmdb_options  options;
-
-    ngx_http_idempotency_lmdb_options(store, &options);
-
-    options.loop = store->env.loop;
-
-    return idem_lmdb_open(&options, &store->env.store, why, len);
-}
-
-
-static int
-ngx_http_idempotency_lmdb_room(struct idem_store *store, uint64_t *used,
-    uint64_t *limit)
-{
-    int                     status;
-    struct idem_lmdb_usage  usage;
-
-    status = idem_lmdb_usage(store, &usage);
-
-    if (status == IDEM_OK) {
-        *used = usage.bytes_used;
-        *limit = usage.bytes_total;
-    }
-
-    return status;
-}
-
-
-/*
- * The reserve does not shrink with the disk.  So the limit is the size of a
- * store that refuses new keys at the same point: at 15/16 of it.
- */
-
-static void
-ngx_http_idempotency_lmdb_fit(ngx_http_idempotency_store_t *store,
-    uint64_t used, uint64_t *limit)
-{
-    u_char           name[NGX_MAX_PATH];
-    uint64_t         room, reserve;
-    struct statvfs   fs;
-    ngx_file_info_t  fi;
-
-    *ngx_snprintf(name, sizeof(name) - 1, "%V/data.mdb", &store->path) = '\0';
-
-    if (ngx_file_info(name, &fi) == NGX_FILE_ERROR
-        || statvfs((char *) name, &fs) != 0)
-    {
-        return;
-    }
-
-    room = (uint64_t) ngx_file_size(&fi) + (uint64_t) fs.f_bavail * fs.f_frsize;
-    reserve = ngx_min(store->size / 16, NGX_HTTP_IDEMPOTENCY_LMDB_RESERVE);
-
-    room = ngx_min(room, (room - ngx_min(room, reserve)) / 15 * 16);
-
-    *limit = ngx_min(*limit, ngx_max(room, used));
-}
-
-
-/* As in docs/stores.md: a cell, and a share of a page or whole ones. */
-
-static size_t
-ngx_http_idempotency_lmdb_footprint(size_t payload)
-{
-    size_t  page, sharing;
-
-    page = ngx_pagesize - 16;
-    sharing = page / (payload + 18);
-
-    return 200 + (sharing >= 2 ? page / sharing
-                               : ngx_align(payload + 16, ngx_pagesize));
 }

@@ -1,7 +1,7 @@
 
 /*
- * The memory store: a region that belongs to a configuration cycle, and the
- * handle by which a worker uses it.
+ * Provides the region of a memory store, which belongs to a configuration
+ * cycle.
  *
  * The memory is a memfd and not one of nginx's zones.  A descriptor outlives a
  * reload, a replaced module, and the exec() of a new binary, and it is found
@@ -14,8 +14,6 @@
 #include <sys/mman.h>
 
 
-static ngx_int_t ngx_http_idempotency_memory_prepare(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store);
 static ngx_fd_t ngx_http_idempotency_find_fd(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
 static ngx_int_t ngx_http_idempotency_create_fd(ngx_conf_t *cf,
@@ -27,33 +25,11 @@ static ngx_int_t ngx_http_idempotency_adopt_fd(ngx_conf_t *cf,
 static ngx_int_t ngx_http_idempotency_map(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
 static void ngx_http_idempotency_unmap(void *data);
-static int ngx_http_idempotency_memory_open(ngx_http_idempotency_store_t *store,
-    char *why, size_t len);
-static int ngx_http_idempotency_memory_room(struct idem_store *store,
-    uint64_t *used, uint64_t *limit);
-static size_t ngx_http_idempotency_memory_footprint(size_t payload);
-
-
-static char  *ngx_http_idempotency_memory_schemes[] = { "memory:", NULL };
-
-const ngx_http_idempotency_store_kind_t  ngx_http_idempotency_memory_store = {
-    .type = NGX_HTTP_IDEMPOTENCY_MEMORY,
-    .schemes = ngx_http_idempotency_memory_schemes,
-    .usage = "\"memory:\", or \"memory:?size=SIZE\"",
-    .sizes = "1m to 256g",
-    .min_size = (off_t) IDEM_MEMORY_MIN_BYTES,
-    .max_size = (off_t) 1 << 38,
-    .default_size = 64 * 1024 * 1024,
-    .prepare = ngx_http_idempotency_memory_prepare,
-    .open = ngx_http_idempotency_memory_open,
-    .room = ngx_http_idempotency_memory_room,
-    .footprint = ngx_http_idempotency_memory_footprint
-};
 
 
 /* Finds the store's memory or makes it, and maps it into this cycle. */
 
-static ngx_int_t
+ngx_int_t
 ngx_http_idempotency_memory_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store)
 {
@@ -152,17 +128,17 @@ ngx_http_idempotency_create_fd(ngx_conf_t *cf,
     /* memory that is missing must be missed now, and not by a SIGBUS later */
 
     if (ngx_test_config) {
-        err = (ftruncate(store->fd, store->size) == -1) ? ngx_errno : 0;
+        err = (ftruncate(store->fd, store->parsed.size) == -1) ? ngx_errno : 0;
 
     } else {
-        err = posix_fallocate(store->fd, 0, store->size);
+        err = posix_fallocate(store->fd, 0, store->parsed.size);
     }
 
     if (err) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, err,
                            "cannot get %uz bytes for idempotency store \"%V\", "
                            "give it a smaller \"size\"",
-                           store->size, &store->name);
+                           store->parsed.size, &store->name);
         return NGX_ERROR;
     }
 
@@ -170,7 +146,7 @@ ngx_http_idempotency_create_fd(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    status = idem_memory_format(store->region, store->size,
+    status = idem_memory_format(store->region, store->parsed.size,
                                 ngx_http_idempotency_bytes(&store->name));
 
     if (status != IDEM_OK) {
@@ -181,7 +157,7 @@ ngx_http_idempotency_create_fd(ngx_conf_t *cf,
     }
 
     if (!ngx_test_config) {
-        idem_memory_use_huge_pages(store->region, store->size);
+        idem_memory_use_huge_pages(store->region, store->parsed.size);
     }
 
     ngx_log_error(NGX_LOG_NOTICE, cf->log, 0,
@@ -212,14 +188,14 @@ ngx_http_idempotency_check_memory(ngx_conf_t *cf,
     most = ngx_test_config ? room.bytes_total
                            : room.bytes_free - room.bytes_free / 16;
 
-    if (store->size <= most) {
+    if (store->parsed.size <= most) {
         return NGX_OK;
     }
 
     ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                        "cannot get %uz bytes for idempotency store \"%V\", "
                        "%uL can be had, give it a smaller \"size\"",
-                       store->size, &store->name, most);
+                       store->parsed.size, &store->name, most);
     return NGX_ERROR;
 }
 
@@ -238,7 +214,7 @@ ngx_http_idempotency_adopt_fd(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    if ((size_t) st.st_size != store->size) {
+    if ((size_t) st.st_size != store->parsed.size) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                            "the size of idempotency store \"%V\" cannot be "
                            "changed from %OK to %uzK while nginx runs, "
@@ -246,7 +222,7 @@ ngx_http_idempotency_adopt_fd(ngx_conf_t *cf,
                            "\"size=%OK\", rename the store, or stop and start "
                            "nginx",
                            &store->name, st.st_size / 1024,
-                           store->size / 1024, st.st_size / 1024);
+                           store->parsed.size / 1024, st.st_size / 1024);
         return NGX_ERROR;
     }
 
@@ -268,7 +244,7 @@ ngx_http_idempotency_adopt_fd(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    status = idem_memory_check(store->region, store->size);
+    status = idem_memory_check(store->region, store->parsed.size);
 
     if (status != IDEM_OK) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
@@ -290,18 +266,19 @@ ngx_http_idempotency_map(ngx_conf_t *cf, ngx_http_idempotency_store_t *store)
 
     /* there is room for a multiple of a huge page, and it is free again */
 
-    p = mmap(NULL, store->size + IDEM_MEMORY_HUGE_PAGE, PROT_NONE,
+    p = mmap(NULL, store->parsed.size + IDEM_MEMORY_HUGE_PAGE, PROT_NONE,
              MAP_PRIVATE|MAP_ANONYMOUS|MAP_NORESERVE, -1, 0);
 
     if (p != MAP_FAILED) {
-        (void) munmap(p, store->size + IDEM_MEMORY_HUGE_PAGE);
+        (void) munmap(p, store->parsed.size + IDEM_MEMORY_HUGE_PAGE);
         p = ngx_align_ptr(p, IDEM_MEMORY_HUGE_PAGE);
 
     } else {
         p = NULL;
     }
 
-    p = mmap(p, store->size, PROT_READ|PROT_WRITE, MAP_SHARED, store->fd, 0);
+    p = mmap(p, store->parsed.size, PROT_READ|PROT_WRITE, MAP_SHARED,
+             store->fd, 0);
 
     if (p == MAP_FAILED) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, ngx_errno,
@@ -320,7 +297,7 @@ ngx_http_idempotency_map(ngx_conf_t *cf, ngx_http_idempotency_store_t *store)
      * shared memory, and is no condition.
      */
 
-    (void) madvise(p, store->size, MADV_HUGEPAGE);
+    (void) madvise(p, store->parsed.size, MADV_HUGEPAGE);
 
 #endif
 
@@ -334,7 +311,7 @@ ngx_http_idempotency_unmap(void *data)
     ngx_http_idempotency_store_t  *store = data;
 
     if (store->region) {
-        (void) munmap(store->region, store->size);
+        (void) munmap(store->region, store->parsed.size);
         store->region = NULL;
     }
 
@@ -342,47 +319,4 @@ ngx_http_idempotency_unmap(void *data)
         (void) close(store->fd);
         store->fd = NGX_INVALID_FILE;
     }
-}
-
-
-static int
-ngx_http_idempotency_memory_open(ngx_http_idempotency_store_t *store, char *why,
-    size_t len)
-{
-    struct idem_memory_options  options;
-
-    ngx_memzero(&options, sizeof(struct idem_memory_options));
-
-    options.region = store->region;
-    options.len = store->size;
-    options.loop = store->env.loop;
-
-    return idem_memory_open(&options, &store->env.store);
-}
-
-
-static int
-ngx_http_idempotency_memory_room(struct idem_store *store, uint64_t *used,
-    uint64_t *limit)
-{
-    int                       status;
-    struct idem_memory_usage  usage;
-
-    status = idem_memory_usage(store, &usage);
-
-    if (status == IDEM_OK) {
-        *used = usage.bytes_used;
-        *limit = usage.bytes_total;
-    }
-
-    return status;
-}
-
-
-/* Blocks of 64 bytes: two for the cell, and one for each 60 of the payload. */
-
-static size_t
-ngx_http_idempotency_memory_footprint(size_t payload)
-{
-    return 64 * (2 + (payload + 59) / 60);
 }

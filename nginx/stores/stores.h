@@ -1,6 +1,6 @@
 
 /*
- * "idempotency_store", and what a kind of store brings to it.
+ * "idempotency_store": what nginx adds to the library's stores.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_STORES_H_INCLUDED_
@@ -8,57 +8,11 @@
 
 
 #include "../counters/counters.h"
+#include "../../src/stores/open.h"
 
 
 /* Why a store cannot be used, in one sentence. */
 #define NGX_HTTP_IDEMPOTENCY_WHY_MAX         512
-
-
-#define NGX_HTTP_IDEMPOTENCY_MEMORY   0x01
-#define NGX_HTTP_IDEMPOTENCY_LMDB     0x02
-#define NGX_HTTP_IDEMPOTENCY_SERVER   0x04
-
-
-struct ngx_http_idempotency_store_kind_s {
-    ngx_uint_t      type;        /* one of the above */
-    char          **schemes;     /* up to a NULL */
-    char           *usage;       /* of the URI */
-    char        *sizes;    /* NULL: it has no "size" */
-    off_t        min_size;
-    off_t        max_size;
-    size_t       default_size;
-
-    /*
-     * What stands between store->scheme and "?"; NULL: nothing may.  NGX_OK
-     * or NGX_ERROR.
-     */
-    ngx_int_t  (*address)(ngx_conf_t *cf, ngx_http_idempotency_store_t *store,
-                   ngx_str_t *address);
-
-    /* While the configuration is read; logs what is wrong. */
-    ngx_int_t  (*prepare)(ngx_conf_t *cf,
-                   ngx_http_idempotency_store_t *store);
-
-    /* Of a store on a server: is its URI of use?  As open() otherwise. */
-    int (*check)(ngx_http_idempotency_store_t *store, char *why, size_t len);
-
-    /* Opens store->env.store in a worker.  A library status; may fill why. */
-    int (*open)(ngx_http_idempotency_store_t *store, char *why, size_t len);
-
-    /* The bytes in use, and the limit or 0.  A library status. */
-    int (*room)(struct idem_store *store, uint64_t *used, uint64_t *limit);
-
-    /* Lowers the limit to what the disk allows; may be NULL. */
-    void (*fit)(ngx_http_idempotency_store_t *store, uint64_t used,
-        uint64_t *limit);
-
-    /* The bytes that a record takes; NULL: they are measured instead. */
-    size_t (*footprint)(size_t payload);
-};
-
-
-/* The most that LMDB keeps for running requests: idem_lmdb_room_kept(). */
-#define NGX_HTTP_IDEMPOTENCY_LMDB_RESERVE  ((uint64_t) 16384 * ngx_pagesize)
 
 
 /* How full a store is, and will be. */
@@ -80,15 +34,6 @@ typedef struct {
 
 extern struct idem_loop  ngx_http_idempotency_loop;
 
-extern const ngx_http_idempotency_store_kind_t
-    ngx_http_idempotency_lmdb_store;
-extern const ngx_http_idempotency_store_kind_t
-    ngx_http_idempotency_memory_store;
-extern const ngx_http_idempotency_store_kind_t
-    ngx_http_idempotency_postgres_store;
-extern const ngx_http_idempotency_store_kind_t
-    ngx_http_idempotency_redis_store;
-
 
 /* capacity.c */
 
@@ -107,7 +52,6 @@ char *ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd,
 
 ngx_int_t ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store);
-int ngx_http_idempotency_encryption_open(ngx_http_idempotency_store_t *store);
 
 /* handle.c */
 
@@ -118,6 +62,11 @@ ngx_int_t ngx_http_idempotency_stores_init_process(ngx_cycle_t *cycle,
 int ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     ngx_log_t *log);
 void ngx_http_idempotency_store_close(ngx_http_idempotency_store_t *store);
+
+/* lmdb.c */
+
+ngx_int_t ngx_http_idempotency_lmdb_prepare(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store);
 
 /* lmdb_namespace.c */
 
@@ -132,21 +81,21 @@ void ngx_http_idempotency_store_report(void *data, const char *sentence);
 ngx_int_t ngx_http_idempotency_store_checked(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, int status, const char *why);
 
-/* parameters.c */
+/* memory.c */
 
-char *ngx_http_idempotency_store_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
-
-/* server.c */
-
-ngx_int_t ngx_http_idempotency_server_option(ngx_conf_t *cf,
-    ngx_http_idempotency_store_t *store, ngx_str_t *option);
+ngx_int_t ngx_http_idempotency_memory_prepare(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store);
 
 /* peek.c */
 
 int ngx_http_idempotency_peek(ngx_http_idempotency_ctx_t *ctx,
     struct idem_id *id, ngx_http_idempotency_handler_pt done);
 void ngx_http_idempotency_peek_cancel(ngx_http_idempotency_ctx_t *ctx);
+
+/* uri.c */
+
+ngx_int_t ngx_http_idempotency_store_parse(ngx_conf_t *cf,
+    ngx_http_idempotency_store_t *store);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_STORES_H_INCLUDED_ */

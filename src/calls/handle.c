@@ -2,23 +2,18 @@
 #include "handle.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
 
 #include <idem/memory.h>
-#include <idem/open.h>
 
 #include "../engine/container.h"
-#include "../stores/address.h"
-#include "../stores/options.h"
+#include "../stores/open.h"
 #include "../stores/thread.h"
 
-#define MEMORY_DEFAULT_BYTES ((size_t)64 << 20)
 /* After which poll(2) is tried again when the system had no memory for it. */
 #define BREATH_NS 10000000
 
@@ -203,68 +198,40 @@ idem_close(struct idem *idem)
 /* ---- opening ---- */
 
 static int
-open_region(struct idem *idem, const char *rest, char *why, size_t cap)
+make_region(struct idem *idem, size_t len)
 {
-	struct idem_memory_options options = {.loop = idem->env.loop};
-	int rc;
+	void *region = mmap(NULL, len, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 
-	idem->region_len = MEMORY_DEFAULT_BYTES;
-	if (*rest != '\0' && (strncmp(rest, "?size=", 6) != 0 ||
-	                      !idem_size_parse(rest + 6, strlen(rest + 6), &idem->region_len))) {
-		(void)snprintf(
-			why, cap,
-			"\"%.60s\": a memory store has one option besides key_file: \"memory:?size=SIZE\"",
-			PUBLIC_ADDRESS(rest + (*rest == '?')));
-		return IDEM_E_INVALID;
-	}
-	if (idem->region_len < IDEM_MEMORY_MIN_BYTES) {
-		(void)snprintf(why, cap, "\"%.60s\": the size of a memory store must be at least 1m", rest);
-		return IDEM_E_INVALID;
-	}
-	idem->region =
-		mmap(NULL, idem->region_len, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	if (idem->region == MAP_FAILED) {
-		idem->region = NULL;
+	if (region == MAP_FAILED)
 		return IDEM_E_NOMEM;
-	}
-	rc = idem_memory_format(idem->region, idem->region_len, (struct idem_bytes){"idem", 4});
-	options.region = idem->region;
-	options.len = idem->region_len;
-	return rc == IDEM_OK ? idem_memory_open(&options, &idem->env.store) : rc;
+	idem->region = region;
+	idem->region_len = len;
+	return idem_memory_format(region, len, (struct idem_bytes){"idem", 4});
 }
 
 static int
-open_memory(struct idem *idem, const char *rest, const struct idem_options *options, char *why, size_t cap)
+open_store(struct idem *idem, const char *text, const struct idem_options *options, char *why, size_t cap)
 {
+	struct store_host host = {.loop = idem->env.loop,
+	                          .timeout_ms = idem->env.store_timeout_ms,
+	                          .report = options->report,
+	                          .report_data = options->report_data};
 	struct idem_keyring *keyring = NULL;
-	char *own = strdup(rest);
-	int rc = own != NULL ? idem_take_keyring(own, &keyring, why, cap) : IDEM_E_NOMEM;
-	const struct idem_encryption_options encryption = {.keyring = keyring,
-	                                                   .loop = idem->env.loop,
-	                                                   .report = options->report,
-	                                                   .report_data = options->report_data};
+	struct store_uri uri;
+	int rc = idem_uri_read(text, &uri, why, cap);
 
+	if (rc != IDEM_OK)
+		return rc;
+	rc = idem_uri_read_keyring(&uri, &keyring, why, cap);
+	if (rc == IDEM_OK && uri.kind->in_region)
+		rc = make_region(idem, idem_uri_size(&uri));
+	host.region = idem->region;
+	host.region_len = idem->region_len;
 	if (rc == IDEM_OK)
-		rc = open_region(idem, own, why, cap);
-	if (rc == IDEM_OK && keyring != NULL)
-		rc = idem_store_encrypt(&idem->env.store, &encryption);
+		rc = idem_uri_open(&uri, &host, keyring, &idem->env.store, why, cap);
 	idem_keyring_free(keyring);
-	free(own);
+	idem_uri_free(&uri);
 	return rc;
-}
-
-static int
-open_store(struct idem *idem, const char *uri, const struct idem_options *options, char *why, size_t cap)
-{
-	const struct idem_store_options store = {.uri = uri,
-	                                         .loop = idem->env.loop,
-	                                         .timeout_ms = idem->env.store_timeout_ms,
-	                                         .report = options->report,
-	                                         .report_data = options->report_data};
-
-	if (strncmp(uri, "memory:", 7) == 0)
-		return open_memory(idem, uri + 7, options, why, cap);
-	return idem_store_open(&store, &idem->env.store, why, cap);
 }
 
 static int

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "../engine/ascii.h"
+#include "options.h"
 
 /* Pointers into the text; NULL if it has no such part. */
 struct parts {
@@ -15,16 +16,6 @@ struct parts {
 	const char *equals;   /* the "=" of the first secret option */
 	bool is_url;          /* the body follows "://" */
 };
-
-/* In any case. */
-static bool
-ends_with(const char *text, const char *end, const char *suffix)
-{
-	for (size_t i = strlen(suffix); i > 0; i--)
-		if (end == text || idem_ascii_lower(*--end) != suffix[i - 1])
-			return false;
-	return true;
-}
 
 static const char *
 start_of_name(const char *text, const char *end)
@@ -38,7 +29,7 @@ start_of_name(const char *text, const char *end)
 static bool
 is_word(const char *text, const char *end, const char *word)
 {
-	return (size_t)(end - text) == strlen(word) && ends_with(text, end, word);
+	return (size_t)(end - text) == strlen(word) && idem_text_ends_with(text, end, word);
 }
 
 static const char *
@@ -58,7 +49,7 @@ find_secret_option(const char *text)
 		while (end > text && end[-1] == ' ')
 			end--;
 		for (size_t i = 0; i < sizeof endings / sizeof *endings; i++)
-			if (ends_with(text, end, endings[i]))
+			if (idem_text_ends_with(text, end, endings[i]))
 				return equals;
 	}
 	return NULL;
@@ -84,9 +75,9 @@ find_bad_port(const char *hosts)
 static const char *
 find_path(const char *text, const char *colon)
 {
-	if (ends_with(text, colon, "lmdb") || ends_with(text, colon, "unix"))
+	if (idem_text_ends_with(text, colon, "lmdb") || idem_text_ends_with(text, colon, "unix"))
 		return strncmp(colon, "://", 3) != 0 || colon[3] == '/' ? colon + 1 : NULL;
-	if (ends_with(text, colon, "http") || ends_with(text, colon, "https"))
+	if (idem_text_ends_with(text, colon, "http") || idem_text_ends_with(text, colon, "https"))
 		return strncmp(colon, "://unix:", 8) == 0 ? colon + 8 : NULL;
 	return NULL;
 }
@@ -111,8 +102,8 @@ split(const char *text)
 		parts.password = colon + 1;
 	else if (path != NULL || text[0] == '/')
 		parts.at = NULL;
-	else if (parts.is_url && !ends_with(text, parts.body, "postgres://") &&
-	         !ends_with(text, parts.body, "postgresql://") &&
+	else if (parts.is_url && !idem_text_ends_with(text, parts.body, "postgres://") &&
+	         !idem_text_ends_with(text, parts.body, "postgresql://") &&
 	         strstr(parts.at, "?password_file=") == NULL && strstr(parts.at, "&password_file=") == NULL)
 		parts.password = parts.body; /* redis-cli takes redis://PASSWORD@HOST */
 	/* USER@HOST:PASSWORD, HOST@USER:PASSWORD */
@@ -199,7 +190,8 @@ has_stray_password(const char *text, const struct parts *parts)
 	for (const char *p = host; parts->is_url && strchr("/", *p) == NULL; p++)
 		if (*p == '@')
 			host = p + 1;
-	if (parts->equals == NULL || parts->equals < host || !ends_with(host, parts->equals, "password"))
+	if (parts->equals == NULL || parts->equals < host ||
+	    !idem_text_ends_with(host, parts->equals, "password"))
 		return false;
 	name = start_of_name(host, parts->equals);
 	if (name > host && name[-1] == '&')
@@ -207,108 +199,8 @@ has_stray_password(const char *text, const struct parts *parts)
 	return name != host + strcspn(host, "?") + 1;
 }
 
-enum { OF_REDIS = 1, OF_POSTGRES = 2, OF_LOCAL = 4, OF_SERVERS = OF_REDIS | OF_POSTGRES, OF_ALL = 7 };
-
-#define OPTION(name, stores, needs_separator)                                                                \
-	{                                                                                                    \
-		name, stores, needs_separator,                                                               \
-			"the option " name                                                                   \
-			" would be read as a part of what stands before it: write \"?\" before the first "   \
-			"option, and \"&\" before each other one; to keep it as a part of a Redis prefix "   \
-			"or password, write its \"=\" as %3D"                                                \
-	}
-
-/* A common word, as in "prefix=shop:db=1:", is taken for an option only after a mistaken separator, and never
- * in a password. */
-static const struct {
-	const char *name;
-	unsigned stores; /* that have it */
-	bool needs_separator;
-	const char *cure;
-} options[] = {
-	OPTION("key_file", OF_ALL, false),
-	OPTION("password_file", OF_SERVERS, false),
-	OPTION("wait_replicas", OF_REDIS, false),
-	OPTION("server_name", OF_REDIS, false),
-	OPTION("evicting", OF_REDIS, false),
-	OPTION("connections", OF_SERVERS, false),
-	OPTION("timeout", OF_ALL, true),
-	OPTION("size", OF_LOCAL, true),
-	OPTION("sync", OF_LOCAL, true),
-	OPTION("prefix", OF_REDIS, true),
-	OPTION("db", OF_REDIS, true),
-	OPTION("user", OF_SERVERS, true),
-	OPTION("password", OF_SERVERS, true),
-	OPTION("sentinel_user", OF_REDIS, true),
-	OPTION("sentinel_password", OF_REDIS, true),
-	OPTION("ca", OF_REDIS, true),
-	OPTION("cert", OF_REDIS, true),
-	OPTION("key", OF_REDIS, true),
-	OPTION("verify", OF_REDIS, true),
-	OPTION("schema", OF_POSTGRES, true),
-	OPTION("host", OF_POSTGRES, true),
-	OPTION("sslmode", OF_POSTGRES, true),
-	OPTION("sslrootcert", OF_POSTGRES, true),
-};
-
-/* The kinds of store that the text can be about. */
-static unsigned
-stores_of(const char *text)
-{
-	static const struct {
-		const char *start;
-		unsigned stores;
-	} schemes[] = {{"redis", OF_REDIS},       {"valkey", OF_REDIS}, {"unix:", OF_REDIS},
-	               {"postgres", OF_POSTGRES}, {"lmdb:", OF_LOCAL},  {"memory:", OF_LOCAL}};
-
-	for (size_t i = 0; i < sizeof schemes / sizeof *schemes; i++)
-		if (strncmp(text, schemes[i].start, strlen(schemes[i].start)) == 0)
-			return schemes[i].stores;
-	return OF_ALL;
-}
-
-static const char *
-cure_for_option(const char *text, const char *equals, unsigned stores, bool in_password)
-{
-	for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
-		const char *name;
-
-		if (!(options[i].stores & stores) || !ends_with(text, equals, options[i].name))
-			continue;
-		name = equals - strlen(options[i].name);
-		if (!options[i].needs_separator ||
-		    (!in_password && name > text && strchr("?&;,# \t\n", name[-1]) != NULL))
-			return options[i].cure;
-	}
-	return NULL;
-}
-
 const char *
-idem_address_nested_option(const char *text)
-{
-	bool in_options = text[strcspn(text, "=:?")] == '=', in_name = in_options, in_password = false;
-	const char *authority = strstr(text, "://"), *cure = NULL;
-	unsigned stores = stores_of(text);
-
-	if (!in_options && authority != NULL) /* a password may hold anything */
-		for (const char *p = authority + 3; strchr("/?", *p) == NULL; p++)
-			if (*p == '@')
-				text = p + 1;
-	for (const char *p = text; *p != '\0' && cure == NULL; p++) {
-		if (*p == (in_options ? '&' : '?')) {
-			in_options = in_name = true;
-		} else if (*p == '=' && in_name) {
-			in_name = false;
-			in_password = ends_with(text, p, "password");
-		} else if (*p == '=') {
-			cure = cure_for_option(text, p, stores, in_password);
-		}
-	}
-	return cure;
-}
-
-const char *
-idem_address_mistake(const char *text)
+idem_address_mistake(const struct uri_option *options, const char *text)
 {
 	struct parts parts = split(text);
 
@@ -317,5 +209,5 @@ idem_address_mistake(const char *text)
 		       "before each other one";
 	if (parts.at == NULL && parts.password != NULL)
 		return "a port is a number; if it is a password, percent-encode it and write @HOST after it";
-	return idem_address_nested_option(text);
+	return idem_option_find_nested(options, text);
 }

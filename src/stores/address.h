@@ -32,11 +32,17 @@ bool idem_address_has_secret(const char *text);
 /* Whether a parser could take a part of a password for the host, the port or the database. */
 bool idem_address_is_ambiguous(const char *text);
 
-/* For any store's URI, or one NAME=VALUE: NULL, or how to correct an option that would be read as a part of
- * another's value, or of the address. */
+/*
+ * Does idem_option_find_nested() with the options of the store that the URI names.  It is defined in uri.c,
+ * so a plugin cannot call it.
+ */
 const char *idem_address_nested_option(const char *text);
 
-/* For a server's URI: the same, or how to correct a mistake that would send its password into messages. */
-const char *idem_address_mistake(const char *text);
+/*
+ * Returns how to correct a server's URI, if it has a nested option of the list or a mistake that would send
+ * its password into messages.  Returns NULL otherwise.
+ */
+struct uri_option;
+const char *idem_address_mistake(const struct uri_option *options, const char *text);
 
 #endif

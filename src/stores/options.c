@@ -1,113 +1,110 @@
-/* The options timeout=TIME and key_file=FILE, which the URI of every store may have. */
+/* Finds the scheme and the options of a store in a text. */
 #include "options.h"
 
-#include <limits.h>
-#include <stdio.h>
 #include <string.h>
 
-#include "address.h"
-#include "report.h"
+#include "../engine/ascii.h"
+#include "../engine/hex.h"
 
-#define KEY_FILE "key_file="
-#define TIMEOUT "timeout="
-#define TIMEOUT_MAX_MS 60000
+const struct uri_option idem_common_options[] = {
+	{URI_OPTION("timeout"), .type = URI_OPTION_TIMEOUT, .usage = "\"timeout=TIME\"",
+         .is_common_word = true, .may_repeat = true},
+	{URI_OPTION("key_file"), .type = URI_OPTION_KEY_FILE, .usage = "\"key_file=FILE\""},
+	{0},
+};
 
-/* As nginx reads times: seconds, unless "ms" is behind them.  0: it is none. */
-static uint64_t
-time_parse(const char *text, size_t len)
+const char *
+idem_scheme_find(const char *const *schemes, const char *text)
 {
-	uint64_t time = 0, unit = 1000;
+	while (*schemes != NULL && strncmp(text, *schemes, strlen(*schemes)) != 0)
+		schemes++;
+	return *schemes;
+}
 
-	if (len > 2 && memcmp(text + len - 2, "ms", 2) == 0) {
-		unit = 1;
-		len -= 2;
-	} else if (len > 1 && text[len - 1] == 's') {
-		len--;
+const struct uri_option *
+idem_option_find(const struct uri_option *options, const char *text)
+{
+	for (; options->name != NULL; options++) {
+		size_t len = strlen(options->name);
+
+		if (strncmp(text, options->name, len) == 0 && text[len] == '=')
+			return options;
 	}
-	for (size_t i = 0; i < len; i++) {
-		if (text[i] < '0' || text[i] > '9' || time > TIMEOUT_MAX_MS)
-			return 0;
-		time = time * 10 + (uint64_t)(text[i] - '0');
+	return NULL;
+}
+
+/*
+ * Returns the cure for the option whose name ends at equals, or NULL.  A common word counts only after a
+ * mistaken separator, and never in a password.
+ */
+static const char *
+find_cure(const struct uri_option *options, const char *text, const char *equals, bool in_password)
+{
+	for (; options->name != NULL; options++) {
+		const char *name;
+
+		if (!idem_text_ends_with(text, equals, options->name))
+			continue;
+		name = equals - strlen(options->name);
+		if (!options->is_common_word ||
+		    (!in_password && name > text && strchr("?&;,# \t\n", name[-1]) != NULL))
+			return options->nested_cure;
 	}
-	return time * unit;
+	return NULL;
 }
 
-/* The "?" or "&" before the option that begins with name; NULL: there is none. */
-static char *
-find_option(char *uri, const char *name)
+const char *
+idem_option_find_nested(const struct uri_option *options, const char *text)
 {
-	char *mark = strchr(uri, '?');
+	bool in_options = text[strcspn(text, "=:?")] == '=', in_name = in_options, in_password = false;
+	const char *authority = strstr(text, "://"), *cure = NULL;
 
-	while (mark != NULL && strncmp(mark + 1, name, strlen(name)) != 0)
-		mark = strchr(mark + 1, '&');
-	return mark;
+	if (!in_options && authority != NULL) /* a password may hold anything */
+		for (const char *p = authority + 3; strchr("/?", *p) == NULL; p++)
+			if (*p == '@')
+				text = p + 1;
+	for (const char *p = text; *p != '\0' && cure == NULL; p++) {
+		if (*p == (in_options ? '&' : '?')) {
+			in_options = in_name = true;
+		} else if (*p == '=' && in_name) {
+			in_name = false;
+			in_password = idem_text_ends_with(text, p, "password");
+		} else if (*p == '=') {
+			cure = find_cure(idem_common_options, text, p, in_password);
+			if (cure == NULL)
+				cure = find_cure(options, text, p, in_password);
+		}
+	}
+	return cure;
 }
 
-static void
-remove_option(char *mark)
+bool
+idem_percent_decode(char *text)
 {
-	const char *next = strchr(mark + 1, '&');
+	char *to = text;
 
-	if (next != NULL)
-		memmove(mark + 1, next + 1, strlen(next + 1) + 1);
-	else
-		*mark = '\0';
+	for (; *text != '\0'; text++) {
+		if (*text == '%') {
+			int high = idem_hex_digit(idem_ascii_lower(text[1]));
+			int low = high < 0 ? -1 : idem_hex_digit(idem_ascii_lower(text[2]));
+
+			if (low < 0 || (high == 0 && low == 0))
+				return false;
+			*to++ = (char)(high << 4 | low);
+			text += 2;
+		} else {
+			*to++ = *text;
+		}
+	}
+	*to = '\0';
+	return true;
 }
 
-/* Before anything is taken out, for a nested option would go with it. */
-static int
-check_nesting(const char *uri, char *why, size_t cap)
+bool
+idem_text_ends_with(const char *text, const char *end, const char *suffix)
 {
-	const char *cure = idem_address_nested_option(uri);
-
-	return cure != NULL ? idem_say(why, cap, IDEM_E_INVALID, "invalid store URI: %s", cure) : IDEM_OK;
-}
-
-int
-idem_take_timeout(char *uri, uint64_t *ret_ms, char *why, size_t cap)
-{
-	char *mark = find_option(uri, TIMEOUT), shown[ADDRESS_MAX];
-	int rc = check_nesting(uri, why, cap);
-	size_t len;
-
-	if (rc != IDEM_OK || mark == NULL)
-		return rc;
-	len = strcspn(mark + 1, "&");
-	*ret_ms = time_parse(mark + 1 + strlen(TIMEOUT), len - strlen(TIMEOUT));
-	if (*ret_ms < 1 || *ret_ms > TIMEOUT_MAX_MS)
-		return idem_say(why, cap, IDEM_E_INVALID, "\"%s\": it must be a time from 1ms to 60s",
-		                idem_address_public(mark + 1, len, shown));
-	remove_option(mark);
-	return IDEM_OK;
-}
-
-int
-idem_take_keyring(char *uri, struct idem_keyring **ret_keyring, char *why, size_t cap)
-{
-	char *mark = find_option(uri, KEY_FILE), path[PATH_MAX];
-	int rc = check_nesting(uri, why, cap);
-	size_t len;
-
-	if (rc != IDEM_OK || mark == NULL)
-		return rc;
-	len = strcspn(mark + 1, "&") - strlen(KEY_FILE);
-	if (len == 0 || len >= sizeof path)
-		return idem_say(why, cap, IDEM_E_INVALID, "key_file must be the path of a file");
-	(void)snprintf(path, sizeof path, "%.*s", (int)len, mark + 1 + strlen(KEY_FILE));
-	remove_option(mark);
-	if (find_option(uri, KEY_FILE) != NULL)
-		return idem_say(why, cap, IDEM_E_INVALID,
-		                "key_file is given twice: put all keys into one file");
-	return idem_keyring_read(path, ret_keyring, why, cap);
-}
-
-char *
-idem_uri_without_options(const char *uri)
-{
-	char *copy = strdup(uri), *mark;
-
-	while (copy != NULL &&
-	       ((mark = find_option(copy, TIMEOUT)) != NULL || (mark = find_option(copy, KEY_FILE)) != NULL))
-		remove_option(mark);
-	return copy;
+	for (size_t i = strlen(suffix); i > 0; i--)
+		if (end == text || idem_ascii_lower(*--end) != suffix[i - 1])
+			return false;
+	return true;
 }

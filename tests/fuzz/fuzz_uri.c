@@ -3,26 +3,24 @@
  * password within one.  No message repeats a password, whatever characters stand around its middle.
  */
 #include "fuzz.h"
-#include "stores/address.h"
-#include "stores/options.h"
+#include "stores/open.h"
 #include "uris.h"
 
 static void
 require_messages(const char *uri, const char *secret)
 {
-	char why[512] = "", *copy = string_copy(uri, strlen(uri)), *rest = idem_uri_without_options(uri);
-	uint64_t timeout_ms = 1;
+	struct store_uri parsed = {0};
+	char why[512] = "";
+	bool accepted = idem_uri_read(uri, &parsed, why, sizeof why) == IDEM_OK;
 
-	require(rest != NULL && strlen(rest) <= strlen(uri));
 	require(secret == NULL || strstr(PUBLIC_ADDRESS(uri), secret) == NULL);
-	if (idem_take_timeout(copy, &timeout_ms, why, sizeof why) == IDEM_OK)
-		require(timeout_ms >= 1 && timeout_ms <= 60000);
-	require(secret == NULL || strstr(why, secret) == NULL);
-	if (!(strncmp(rest, "postgres", 8) == 0 ? parses_as_postgres : parses_as_redis)(rest, why,
-	                                                                                sizeof why))
-		require(why[0] != '\0' && (secret == NULL || strstr(why, secret) == NULL));
-	free(rest);
-	free(copy);
+	require(!accepted || (parsed.timeout_ms <= 60000 && strlen(parsed.address) <= strlen(uri)));
+	if (accepted && parsed.kind->on_server)
+		accepted = (strcmp(parsed.kind->name, "postgres") == 0
+		                    ? parses_as_postgres
+		                    : parses_as_redis)(parsed.address, why, sizeof why);
+	require(accepted || (why[0] != '\0' && (secret == NULL || strstr(why, secret) == NULL)));
+	idem_uri_free(&parsed);
 }
 
 static void

@@ -76,7 +76,7 @@ if not get_option('nginx').disabled()
     'scope/trust.c',
     'setup/answers.c', 'setup/conf.c', 'setup/contract.c', 'setup/directives.c', 'setup/expressions.c',
     'setup/namespace.c', 'setup/scope.c', 'setup/statuses.c', 'setup/values.c',
-    'stores/directive.c', 'stores/lmdb.c', 'stores/log.c', 'stores/memory.c', 'stores/parameters.c', 'stores/server.c',
+    'stores/directive.c', 'stores/log.c', 'stores/uri.c',
     'token/cache.c', 'token/conf.c', 'token/source.c',
   ]
     module_parsers += fuzzing ? files('../../nginx' / name) : nginx_module.extract_objects(name)

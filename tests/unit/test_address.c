@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../../src/stores/address.h"
+#include "../../src/stores/kinds.h"
 #include "../support/test.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
@@ -45,7 +45,7 @@ TEST(unusual_addresses_that_work_are_no_mistake)
 	};
 
 	for (size_t i = 0; i < COUNT(cases); i++)
-		if (idem_address_mistake(cases[i]) != NULL)
+		if (idem_address_mistake(idem_kind_find(cases[i])->options, cases[i]) != NULL)
 			fail_msg("%s is refused", cases[i]);
 }
 

@@ -1,5 +1,4 @@
 /* What the URI of a PostgreSQL store says: the store's own options; everything else is libpq's. */
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +10,7 @@
 #include "../address.h"
 #include "../path.h"
 #include "internal.h"
+#include "syntax.h"
 
 /* Where we are, and where to complain. */
 struct parse {
@@ -67,65 +67,35 @@ take_schema(struct parse *parse, const char *value, size_t len)
 	return IDEM_OK;
 }
 
-/* Two hexadecimal digits; NUL if they are none. */
-static char
-unescape(const char *digits)
-{
-	if (isxdigit((unsigned char)digits[0]) == 0 || isxdigit((unsigned char)digits[1]) == 0)
-		return '\0';
-	return (char)strtol((char[]){digits[0], digits[1], '\0'}, NULL, 16);
-}
-
 static int
 take_password_file(struct parse *parse, const char *value, size_t len)
 {
-	char *path = parse->uri->password_file;
-	size_t at = 0;
+	char path[3 * PATH_MAX]; /* each byte may be encoded */
 
-	for (size_t i = 0; i < len; i++) {
-		char byte = value[i];
-
-		if (byte == '%') {
-			byte = len - i > 2 ? unescape(value + i + 1) : '\0';
-			if (byte == '\0')
-				return wrong(parse, "invalid password_file", "write \"%\" as %25");
-			i += 2;
-		}
-		if (at == PATH_MAX - 1)
-			return wrong(parse, "invalid password_file", "the path is too long");
-		path[at++] = byte;
-	}
+	(void)snprintf(path, sizeof path, "%.*s", (int)len, value);
+	if (len < sizeof path && !idem_percent_decode(path))
+		return wrong(parse, "invalid password_file", "write \"%\" as %25");
+	if (strlen(path) >= PATH_MAX)
+		return wrong(parse, "invalid password_file", "the path is too long");
+	memcpy(parse->uri->password_file, path, strlen(path) + 1);
 	return path[0] == '/' ? IDEM_OK : wrong(parse, "invalid password_file", "give an absolute path");
 }
 
-static const struct option {
-	const char *name;
-	int (*take)(struct parse *parse, const char *value, size_t len);
-} options[] = {
-	{"connections=", take_connections},
-	{"password_file=", take_password_file},
-	{"schema=", take_schema},
-};
-
-static const struct option *
-own_option(const char *text)
-{
-	for (size_t i = 0; i < sizeof options / sizeof *options; i++)
-		if (strncmp(text, options[i].name, strlen(options[i].name)) == 0)
-			return &options[i];
-	return NULL;
-}
-
 static int
-take_option(struct parse *parse, const struct option *option, const char *text, size_t len, bool *taken)
+take_option(struct parse *parse, const struct uri_option *option, const char *text, size_t len, bool *taken)
 {
-	size_t name = strlen(option->name);
+	static int (*const take[POSTGRES_OWN_OPTIONS])(struct parse *, const char *, size_t) = {
+		[POSTGRES_CONNECTIONS] = take_connections,
+		[POSTGRES_PASSWORD_FILE] = take_password_file,
+		[POSTGRES_SCHEMA] = take_schema,
+	};
+	size_t value_at = strlen(option->name) + 1;
 
 	if (*taken)
 		return wrong(parse, "a repeated option",
 		             "give connections, schema and password_file only once each");
 	*taken = true;
-	return option->take(parse, text + name, len - name);
+	return take[option - postgres_options](parse, text + value_at, len - value_at);
 }
 
 /* Takes out what is ours; the rest moves together. */
@@ -133,15 +103,15 @@ static int
 take_options(struct parse *parse, char *query)
 {
 	char *from = query, *to = query;
-	bool taken[sizeof options / sizeof *options] = {false};
+	bool taken[POSTGRES_OWN_OPTIONS] = {false};
 	int rc = IDEM_OK;
 
 	while (*from != '\0' && rc == IDEM_OK) {
 		size_t len = strcspn(from, "&"), whole = len + (from[len] == '&');
-		const struct option *option = own_option(from);
+		const struct uri_option *option = idem_option_find(postgres_options, from);
 
-		if (option != NULL) {
-			rc = take_option(parse, option, from, len, &taken[option - options]);
+		if (option != NULL && option - postgres_options < POSTGRES_OWN_OPTIONS) {
+			rc = take_option(parse, option, from, len, &taken[option - postgres_options]);
 		} else {
 			memmove(to, from, whole);
 			to += whole;
@@ -272,12 +242,12 @@ int
 idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, size_t cap)
 {
 	struct parse parse = {.uri = uri, .why = why, .cap = cap};
-	const char *mistake = idem_address_mistake(text);
+	const char *mistake = idem_address_mistake(postgres_options, text);
 	char *query;
 	int rc = IDEM_OK;
 
 	*uri = (struct postgres_uri){.schema = "idem", .connections = 2};
-	if (strncmp(text, "postgres://", 11) != 0 && strncmp(text, "postgresql://", 13) != 0)
+	if (idem_scheme_find(postgres_schemes, text) == NULL)
 		return wrong(&parse, "unknown scheme", "start it with postgres:// or postgresql://");
 	if (mistake != NULL)
 		return wrong(&parse, "an error", mistake);

@@ -6,9 +6,8 @@
 
 #include <openssl/crypto.h>
 
-#include "../../engine/ascii.h"
-#include "../../engine/hex.h"
 #include "../address.h"
+#include "syntax.h"
 #include "uri.h"
 
 #define DEFAULT_PORT 6379
@@ -16,32 +15,12 @@
 #define WAIT_REPLICAS_MAX 100
 #define WAIT_MS_MAX 60000
 
-static const struct scheme {
-	const char *name;
-	enum plan plan;
-	bool tls;
-} schemes[] = {
-	{"redis://", PLAN_SINGLE, false},
-	{"rediss://", PLAN_SINGLE, true},
-	{"redis+sentinel://", PLAN_SENTINEL, false},
-	{"rediss+sentinel://", PLAN_SENTINEL, true},
-	{"redis+cluster://", PLAN_CLUSTER, false},
-	{"rediss+cluster://", PLAN_CLUSTER, true},
-	{"valkey://", PLAN_SINGLE, false},
-	{"valkeys://", PLAN_SINGLE, true},
-	{"valkey+sentinel://", PLAN_SENTINEL, false},
-	{"valkeys+sentinel://", PLAN_SENTINEL, true},
-	{"valkey+cluster://", PLAN_CLUSTER, false},
-	{"valkeys+cluster://", PLAN_CLUSTER, true},
-	{"unix:", PLAN_SINGLE, false},
-};
-
 /* Where we are, and where to complain. */
 struct parse {
 	struct redis_uri *uri;
 	char *why;
 	size_t cap;
-	unsigned taken; /* a bit for each option, in the order of the list of them */
+	unsigned taken; /* a bit for each enum redis_option */
 	bool has_database;
 	bool lacks_colon; /* USER@HOST */
 };
@@ -54,29 +33,6 @@ wrong(const struct parse *parse, const char *what, const char *cure)
 }
 
 /* ---- words ---- */
-
-/* In place.  False: no two digits after a "%", or a NUL. */
-static bool
-decode(char *text)
-{
-	char *to = text;
-
-	for (; *text != '\0'; text++) {
-		if (*text == '%') {
-			int high = idem_hex_digit(idem_ascii_lower(text[1]));
-			int low = high < 0 ? -1 : idem_hex_digit(idem_ascii_lower(text[2]));
-
-			if (low < 0 || (high == 0 && low == 0))
-				return false;
-			*to++ = (char)(high << 4 | low);
-			text += 2;
-		} else {
-			*to++ = *text;
-		}
-	}
-	*to = '\0';
-	return true;
-}
 
 /* Decimal digits alone. */
 static bool
@@ -202,7 +158,7 @@ take_credentials(struct parse *parse, char *text)
 
 	if (colon != NULL)
 		*colon++ = '\0';
-	if (!decode(text) || (colon != NULL && !decode(colon)))
+	if (!idem_percent_decode(text) || (colon != NULL && !idem_percent_decode(colon)))
 		return wrong(parse, "invalid user or password",
 		             "write \"%\" as %25, and other bytes as % and two hexadecimal digits");
 	parse->lacks_colon = colon == NULL;
@@ -238,7 +194,7 @@ take_path(struct parse *parse, char *path)
 	slash = strchr(path, '/');
 	if (slash != NULL)
 		*slash++ = '\0';
-	if (!decode(path) || *path == '\0')
+	if (!idem_percent_decode(path) || *path == '\0')
 		return wrong(parse, "missing master name", "write redis+sentinel://HOST,HOST/NAME");
 	parse->uri->master = path;
 	return slash == NULL || *slash == '\0' ? IDEM_OK : take_database(parse, slash);
@@ -271,7 +227,7 @@ take_socket(struct parse *parse, char *path)
 
 	if (strncmp(path, "//", 2) == 0)
 		path += 2;
-	if (!decode(path) || *path != '/')
+	if (!idem_percent_decode(path) || *path != '/')
 		return wrong(parse, "missing path", "write unix:/PATH/OF/THE/SOCKET");
 	if (strlen(path) > 107)
 		return wrong(parse, "a path that is too long",
@@ -355,7 +311,7 @@ take_verify(struct parse *parse, const char *value)
 	return wrong(parse, "invalid verify", "it must be full, ca or none");
 }
 
-/* Two would leave it to us which one is meant. */
+/* Takes a text that the part before "@" may have set already. */
 static int
 take_text(struct parse *parse, const char **text, const char *name, const char *value)
 {
@@ -367,52 +323,62 @@ take_text(struct parse *parse, const char **text, const char *name, const char *
 	return IDEM_OK;
 }
 
+/* Refuses an option that is not in the list, and names those that are. */
 static int
-take_option(struct parse *parse, char *option)
+refuse_unknown_option(const struct parse *parse)
+{
+	char cure[WHY_MAX] = "the options are";
+
+	for (const struct uri_option *option = redis_options; option->name != NULL; option++) {
+		const char *separator = option[1].name != NULL ? "," : " and";
+		size_t len = strlen(cure);
+
+		(void)snprintf(cure + len, sizeof cure - len, "%s %s",
+		               option == redis_options ? "" : separator, option->name);
+	}
+	return wrong(parse, "an unknown option", cure);
+}
+
+static int
+take_option(struct parse *parse, char *text)
 {
 	struct redis_uri *uri = parse->uri;
-	char *value = strchr(option, '=');
+	const struct uri_option *option = idem_option_find(redis_options, text);
+	char *value = strchr(text, '=');
 	const struct {
-		const char *name;
 		const char **text; /* or */
 		int (*take)(struct parse *parse, const char *value);
-	} options[] = {
-		{"prefix", NULL, take_prefix},
-		{"wait_replicas", NULL, take_wait},
-		{"connections", NULL, take_connections},
-		{"db", NULL, take_database},
-		{"evicting", NULL, take_evicting},
-		{"user", &uri->login.user, NULL},
-		{"password", &uri->login.password, NULL},
-		{"password_file", &uri->login.password_file, NULL},
-		{"sentinel_user", &uri->sentinel_login.user, NULL},
-		{"sentinel_password", &uri->sentinel_login.password, NULL},
-		{"sentinel_password_file", &uri->sentinel_login.password_file, NULL},
-		{"server_name", &uri->server_name, NULL},
-		{"verify", NULL, take_verify},
-		{"ca", &uri->ca, NULL},
-		{"cert", &uri->cert, NULL},
-		{"key", &uri->key, NULL},
+	} targets[REDIS_OPTIONS] = {
+		[REDIS_PREFIX] = {.take = take_prefix},
+		[REDIS_WAIT_REPLICAS] = {.take = take_wait},
+		[REDIS_CONNECTIONS] = {.take = take_connections},
+		[REDIS_DB] = {.take = take_database},
+		[REDIS_USER] = {.text = &uri->login.user},
+		[REDIS_PASSWORD] = {.text = &uri->login.password},
+		[REDIS_SENTINEL_USER] = {.text = &uri->sentinel_login.user},
+		[REDIS_SENTINEL_PASSWORD] = {.text = &uri->sentinel_login.password},
+		[REDIS_CA] = {.text = &uri->ca},
+		[REDIS_CERT] = {.text = &uri->cert},
+		[REDIS_KEY] = {.text = &uri->key},
+		[REDIS_EVICTING] = {.take = take_evicting},
+		[REDIS_PASSWORD_FILE] = {.text = &uri->login.password_file},
+		[REDIS_SENTINEL_PASSWORD_FILE] = {.text = &uri->sentinel_login.password_file},
+		[REDIS_SERVER_NAME] = {.text = &uri->server_name},
+		[REDIS_VERIFY] = {.take = take_verify},
 	};
+	size_t i;
 
-	if (value != NULL)
-		*value++ = '\0';
-	if (value == NULL || !decode(value))
+	if (value == NULL || !idem_percent_decode(++value))
 		return wrong(parse, "invalid option", "write NAME=VALUE, with \"%\" as %25");
-	for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
-		if (strcmp(option, options[i].name) != 0)
-			continue;
-		if (options[i].take == NULL)
-			return take_text(parse, options[i].text, option, value);
-		if (parse->taken & 1u << i)
-			return wrong_option(parse, option, "given twice", "give it once");
-		parse->taken |= 1u << i;
-		return options[i].take(parse, value);
-	}
-	return wrong(parse, "an unknown option",
-	             "the options are prefix, wait_replicas, connections, db, user, password, "
-	             "sentinel_user, sentinel_password, ca, cert, key, evicting, password_file, "
-	             "sentinel_password_file, server_name and verify");
+	if (option == NULL)
+		return refuse_unknown_option(parse);
+	i = (size_t)(option - redis_options);
+	if (targets[i].take == NULL)
+		return take_text(parse, targets[i].text, option->name, value);
+	if (parse->taken & 1u << i)
+		return wrong_option(parse, option->name, "given twice", "give it once");
+	parse->taken |= 1u << i;
+	return targets[i].take(parse, value);
 }
 
 static int
@@ -496,17 +462,20 @@ check_tls(const struct parse *parse)
 /* ---- the whole ---- */
 
 static int
-parse_as(struct parse *parse, const struct scheme *scheme)
+parse_as(struct parse *parse, const char *scheme)
 {
-	char *rest = parse->uri->text + strlen(scheme->name);
+	char *rest = parse->uri->text + strlen(scheme);
 	char *options = strchr(rest, '?');
 	int rc;
 
-	parse->uri->plan = scheme->plan;
-	parse->uri->tls = scheme->tls;
+	if (strstr(scheme, "+sentinel") != NULL)
+		parse->uri->plan = PLAN_SENTINEL;
+	else
+		parse->uri->plan = strstr(scheme, "+cluster") != NULL ? PLAN_CLUSTER : PLAN_SINGLE;
+	parse->uri->tls = strstr(scheme, "rediss") != NULL || strstr(scheme, "valkeys") != NULL;
 	if (options != NULL)
 		*options++ = '\0';
-	rc = strcmp(scheme->name, "unix:") == 0 ? take_socket(parse, rest) : take_authority(parse, rest);
+	rc = strcmp(scheme, "unix:") == 0 ? take_socket(parse, rest) : take_authority(parse, rest);
 	if (rc == IDEM_OK && options != NULL)
 		rc = take_options(parse, options);
 	if (rc == IDEM_OK)
@@ -518,8 +487,9 @@ int
 idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t cap)
 {
 	struct parse parse = {.uri = uri, .why = why, .cap = cap};
-	const char *mistake = idem_address_mistake(text);
-	int rc = IDEM_E_INVALID;
+	const char *mistake = idem_address_mistake(redis_options, text);
+	const char *scheme = idem_scheme_find(redis_schemes, text);
+	int rc;
 
 	*uri = (struct redis_uri){.prefix = "idem:",
 	                          .connections = 2,
@@ -529,14 +499,10 @@ idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t 
 	uri->text = strdup(text);
 	if (uri->text == NULL)
 		return IDEM_E_NOMEM;
-	(void)wrong(&parse, "unknown scheme",
-	            "use redis://, rediss://, redis+sentinel://, redis+cluster:// or unix:");
-	for (size_t i = 0; i < sizeof schemes / sizeof *schemes; i++)
-		if (strncmp(text, schemes[i].name, strlen(schemes[i].name)) == 0) {
-			idem_say(why, cap, 0, "%s", "");
-			rc = parse_as(&parse, &schemes[i]);
-			break;
-		}
+	idem_say(why, cap, 0, "%s", "");
+	rc = scheme != NULL ? parse_as(&parse, scheme)
+	                    : wrong(&parse, "unknown scheme",
+	                            "use redis://, rediss://, redis+sentinel://, redis+cluster:// or unix:");
 	if (rc == IDEM_OK && mistake != NULL)
 		rc = wrong(&parse, "an error", mistake);
 	if (rc != IDEM_OK)

@@ -26,7 +26,7 @@ BAD = [
     ("http", "idempotency_store x lmdb:x?size=t;", ["idempotency_store", "size=t", "1m", "16t"]),
     ("http", "idempotency_store x lmdb:;", ["idempotency_store", "lmdb:DIRECTORY"]),
     ("http", "idempotency_store x lmdb:x?sync=never;", ["sync=never", "sync=full", "sync=completion", "sync=process"]),
-    ("http", "idempotency_store x lmdb:x?sync=full&sync=full;", ["duplicate option", "sync=full"]),
+    ("http", "idempotency_store x lmdb:x?sync=full sync=full;", ["duplicate option", "sync=full"]),
     ("http", "idempotency_store x lmdb:x; idempotency_store y lmdb:x/;", ["same directory", '"x" and "y"']),
     ("http", "idempotency_store x lmdb:no/where;", ["no/where", "make the directory above it"]),
     ("http", "idempotency_store x file:/tmp;", ["idempotency_store", "\"file:\"", "memory:"]),

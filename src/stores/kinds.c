@@ -1,0 +1,257 @@
+/*
+ * The table of the kinds of store.
+ *
+ * Redis and PostgreSQL are reached only through their public functions, which libidem.so forwards to plugins.
+ */
+#include "kinds.h"
+
+#include <idem/lmdb.h>
+#include <idem/memory.h>
+#include <idem/postgres.h>
+#include <idem/redis.h>
+
+#include "lmdb/estimate.h"
+#include "memory/estimate.h"
+#include "postgres/syntax.h"
+#include "redis/syntax.h"
+
+#define SIZE_OPTION                                                                                          \
+	URI_OPTION("size"), .type = URI_OPTION_SIZE, .usage = "\"size=SIZE\"", .is_common_word = true
+
+/* The public options of all servers have the same members. */
+#define SERVER_OPTIONS(parsed, host)                                                                         \
+	{                                                                                                    \
+		.uri = (parsed)->address, .loop = (host)->loop,                                              \
+		.timeout_ms = (parsed)->timeout_ms != 0 ? (parsed)->timeout_ms : (host)->timeout_ms,         \
+		.report = (host)->report, .connected = (host)->connected, .report_data = (host)->report_data \
+	}
+
+/* ---- LMDB ---- */
+
+static const char *const lmdb_schemes[] = {"lmdb:", NULL};
+
+static const struct uri_option lmdb_options[] = {
+	{SIZE_OPTION, .may_repeat = true},
+	{URI_OPTION("sync"), .type = URI_OPTION_SYNC,
+         .usage = "\"sync=full\", \"sync=completion\", \"sync=process\"", .is_common_word = true,
+         .may_repeat = true},
+	{0},
+};
+
+static struct idem_lmdb_options
+make_lmdb_options(const struct store_uri *uri, const struct store_host *host)
+{
+	return (struct idem_lmdb_options){.path = uri->address,
+	                                  .size = uri->size,
+	                                  .sync = uri->sync,
+	                                  .loop = host->loop,
+	                                  .report = host->report,
+	                                  .report_data = host->report_data};
+}
+
+static int
+create_lmdb(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap)
+{
+	const struct idem_lmdb_options options = make_lmdb_options(uri, host);
+
+	return idem_lmdb_check(&options, why, cap);
+}
+
+static int
+open_lmdb(const struct store_uri *uri, const struct store_host *host, struct idem_store **ret_store,
+          char *why, size_t cap)
+{
+	const struct idem_lmdb_options options = make_lmdb_options(uri, host);
+
+	return idem_lmdb_open(&options, ret_store, why, cap);
+}
+
+static int
+measure_lmdb(const struct store_uri *uri, struct idem_store *store, struct store_usage *ret_usage)
+{
+	struct idem_lmdb_usage usage;
+	int rc = idem_lmdb_usage(store, &usage);
+
+	if (rc == IDEM_OK)
+		*ret_usage = (struct store_usage){usage.bytes_used,
+		                                  idem_lmdb_estimate_limit(uri->address, uri->size, &usage)};
+	return rc;
+}
+
+/* ---- memory ---- */
+
+static const char *const memory_schemes[] = {"memory:", NULL};
+static const struct uri_option memory_options[] = {{SIZE_OPTION}, {0}};
+
+static int
+open_memory(const struct store_uri *uri, const struct store_host *host, struct idem_store **ret_store,
+            char *why, size_t cap)
+{
+	const struct idem_memory_options options = {
+		.region = host->region, .len = host->region_len, .loop = host->loop};
+
+	(void)uri;
+	if (cap > 0)
+		why[0] = '\0';
+	return idem_memory_open(&options, ret_store);
+}
+
+static int
+measure_memory(const struct store_uri *uri, struct idem_store *store, struct store_usage *ret_usage)
+{
+	struct idem_memory_usage usage;
+	int rc = idem_memory_usage(store, &usage);
+
+	(void)uri;
+	if (rc == IDEM_OK)
+		*ret_usage = (struct store_usage){usage.bytes_used, usage.bytes_total};
+	return rc;
+}
+
+/* ---- PostgreSQL ---- */
+
+static int
+check_postgres(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap)
+{
+	const struct idem_postgres_options options = SERVER_OPTIONS(uri, host);
+
+	return idem_postgres_check(&options, why, cap);
+}
+
+static int
+open_postgres(const struct store_uri *uri, const struct store_host *host, struct idem_store **ret_store,
+              char *why, size_t cap)
+{
+	const struct idem_postgres_options options = SERVER_OPTIONS(uri, host);
+
+	return idem_postgres_open(&options, ret_store, why, cap);
+}
+
+static int
+measure_postgres(const struct store_uri *uri, struct idem_store *store, struct store_usage *ret_usage)
+{
+	struct idem_postgres_usage usage;
+	int rc = idem_postgres_usage(store, &usage);
+
+	(void)uri;
+	if (rc == IDEM_OK)
+		*ret_usage = (struct store_usage){usage.bytes_used, 0};
+	return rc;
+}
+
+/* ---- Redis ---- */
+
+static int
+check_redis(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap)
+{
+	const struct idem_redis_options options = SERVER_OPTIONS(uri, host);
+
+	return idem_redis_check(&options, why, cap);
+}
+
+static int
+open_redis(const struct store_uri *uri, const struct store_host *host, struct idem_store **ret_store,
+           char *why, size_t cap)
+{
+	const struct idem_redis_options options = SERVER_OPTIONS(uri, host);
+
+	return idem_redis_open(&options, ret_store, why, cap);
+}
+
+static int
+measure_redis(const struct store_uri *uri, struct idem_store *store, struct store_usage *ret_usage)
+{
+	struct idem_redis_usage usage;
+	int rc = idem_redis_usage(store, &usage);
+
+	(void)uri;
+	if (rc == IDEM_OK)
+		*ret_usage = (struct store_usage){usage.bytes_used, usage.bytes_total};
+	return rc;
+}
+
+/* ---- the table ---- */
+
+const struct store_kind idem_kinds[] = {
+	{
+		.name = "lmdb",
+		.schemes = lmdb_schemes,
+		.usual_schemes = 1,
+		.options = lmdb_options,
+		.uri_usage =
+			"\"lmdb:DIRECTORY\", or \"lmdb:DIRECTORY?size=SIZE&sync=full|completion|process\"",
+		.option_cure = "invalid option; an LMDB store takes \"size=SIZE\", \"key_file=FILE\" and "
+			       "\"sync=full|completion|process\"",
+		.min_size = IDEM_LMDB_MIN_BYTES,
+		.max_size = IDEM_LMDB_MAX_BYTES,
+		.default_size = IDEM_LMDB_AUTO_BYTES,
+		.min_size_text = "1m",
+		.max_size_text = "16t",
+		.remembers_size = true,
+		.in_directory = true,
+		.limit_name = "size",
+		.reserve_pages = LMDB_RESERVE_PAGES_MAX,
+		.create = create_lmdb,
+		.open = open_lmdb,
+		.usage = measure_lmdb,
+		.footprint = idem_lmdb_estimate_footprint,
+	},
+	{
+		.name = "memory",
+		.schemes = memory_schemes,
+		.usual_schemes = 1,
+		.options = memory_options,
+		.uri_usage = "\"memory:\", or \"memory:?size=SIZE\"",
+		.option_cure =
+			"a memory store has one option besides key_file and timeout: \"memory:?size=SIZE\"",
+		.min_size = IDEM_MEMORY_MIN_BYTES,
+		.max_size = (size_t)1 << 38,
+		.default_size = (size_t)64 << 20,
+		.min_size_text = "1m",
+		.max_size_text = "256g",
+		.in_region = true,
+		.limit_name = "size",
+		.open = open_memory,
+		.usage = measure_memory,
+		.expire = idem_memory_expire,
+		.footprint = idem_memory_estimate_footprint,
+	},
+	{
+		.name = "postgres",
+		.schemes = postgres_schemes,
+		.usual_schemes = 1,
+		.options = postgres_options,
+		.uri_usage = "\"postgres://USER@HOST:PORT/DATABASE\"",
+		.has_default_server = true,
+		.on_server = true,
+		.has_transactions = true,
+		.check = check_postgres,
+		.open = open_postgres,
+		.usage = measure_postgres,
+	},
+	{
+		.name = "redis",
+		.schemes = redis_schemes,
+		.usual_schemes = REDIS_USUAL_SCHEMES,
+		.options = redis_options,
+		.uri_usage = "\"redis://HOST:PORT/DATABASE\", \"redis+sentinel://HOST,HOST/NAME\", "
+			     "\"redis+cluster://HOST,HOST\" or \"unix:PATH\"",
+		.on_server = true,
+		.may_evict = true,
+		.scans_key_by_key = true,
+		.limit_name = "maxmemory",
+		.check = check_redis,
+		.open = open_redis,
+		.usage = measure_redis,
+	},
+	{0},
+};
+
+const struct store_kind *
+idem_kind_find(const char *uri)
+{
+	for (const struct store_kind *kind = idem_kinds; kind->name != NULL; kind++)
+		if (idem_scheme_find(kind->schemes, uri) != NULL)
+			return kind;
+	return NULL;
+}

@@ -1,0 +1,79 @@
+/* The kinds of store.  A host asks a kind for its traits, and never which kind it is. */
+#ifndef IDEM_STORES_KINDS_H
+#define IDEM_STORES_KINDS_H
+
+#include <idem/loop.h>
+#include <idem/store.h>
+
+#include "uri.h"
+
+/* What a host gives a store besides its URI.  The members are those of the stores' public options. */
+struct store_host {
+	struct idem_loop *loop;
+	uint64_t timeout_ms; /* applies if the URI has none; 0: the store's default */
+	void (*report)(void *report_data, const char *sentence);
+	void (*connected)(void *report_data, int change, bool again);
+	void *report_data;
+	void *region; /* formatted, for a store in a region */
+	size_t region_len;
+};
+
+struct store_usage {
+	uint64_t used_bytes, limit_bytes; /* a limit of 0: there is none */
+};
+
+struct store_kind {
+	const char *name; /* as in the status JSON, and in idem_store_ops */
+
+	/* Its URI. */
+	const char *const *schemes;       /* up to a NULL */
+	size_t usual_schemes;             /* messages name so many of them */
+	const struct uri_option *options; /* besides the common ones */
+	const char *uri_usage;            /* the forms of the URI, for messages */
+	const char *option_cure;          /* a local store's message for a wrong option */
+	bool has_default_server;          /* the address may be empty */
+
+	/* The option "size", if it has one. */
+	size_t min_size, max_size, default_size;
+	const char *min_size_text, *max_size_text;
+	bool remembers_size; /* a size of 0 keeps the one that it has */
+
+	/* Where the keys are.  Exactly one is true. */
+	bool in_region;    /* in shared memory that the host provides */
+	bool in_directory; /* in files of this machine */
+	bool on_server;    /* it has connections, and reports to idem_store_observe() */
+
+	bool may_evict;         /* its server may drop keys, and it has the option "evicting" */
+	bool scans_key_by_key;  /* a page of a scan costs an operation for each key */
+	bool has_transactions;  /* a backend can record a response in its own transaction */
+	const char *limit_name; /* the setting that limits its size; NULL: a client sees no limit */
+	size_t reserve_pages;   /* it keeps at most so many pages of its disk for running requests */
+
+	/*
+	 * These return a library status, and may explain a failure in why.  Only open() and usage() are
+	 * required.
+	 */
+
+	/* Checks what the parser left to the store.  It creates nothing, and connects to nothing. */
+	int (*check)(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap);
+	/* Creates the files that are missing, checks them, and leaves nothing open.  Required in a directory.
+	 */
+	int (*create)(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap);
+	int (*open)(const struct store_uri *uri, const struct store_host *host, struct idem_store **ret_store,
+	            char *why, size_t cap);
+	/* Tells how full the unwrapped store is, without waiting. */
+	int (*usage)(const struct store_uri *uri, struct idem_store *store, struct store_usage *ret_usage);
+	/* Removes some expired cells, as idem_memory_expire() does.  NULL: the store does that by itself. */
+	int (*expire)(struct idem_store *store, bool *ret_more);
+
+	/* Estimates the bytes that a record takes.  NULL: the host measures the store's growth instead. */
+	size_t (*footprint)(size_t payload_bytes);
+};
+
+/* All kinds, up to one with a NULL name. */
+extern const struct store_kind idem_kinds[];
+
+/* Returns the kind that has the URI's scheme, or NULL. */
+const struct store_kind *idem_kind_find(const char *uri);
+
+#endif

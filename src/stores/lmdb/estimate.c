@@ -1,0 +1,40 @@
+/* Estimates how much an LMDB store can hold. */
+#include "estimate.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+uint64_t
+idem_lmdb_estimate_limit(const char *path, size_t size, const struct idem_lmdb_usage *usage)
+{
+	uint64_t available, reserve = (size != 0 ? size : usage->bytes_total) / 16;
+	char name[PATH_MAX];
+	struct statvfs fs;
+	struct stat st;
+
+	(void)snprintf(name, sizeof name, "%s/data.mdb", path);
+	if (stat(name, &st) != 0 || statvfs(name, &fs) != 0)
+		return usage->bytes_total;
+	available = (uint64_t)st.st_size + (uint64_t)fs.f_bavail * fs.f_frsize;
+	reserve = MIN(reserve, LMDB_RESERVE_PAGES_MAX * (uint64_t)sysconf(_SC_PAGESIZE));
+	/*
+	 * The reserve does not shrink with the disk.  So the limit is the size of a store that refuses new
+	 * keys at the same point, which is at 15/16 of that size.
+	 */
+	available = MIN(available, (available - MIN(available, reserve)) / 15 * 16);
+	return MIN(usage->bytes_total, MAX(available, usage->bytes_used));
+}
+
+/* Follows docs/stores.md: a record takes a cell, and either a share of a page or whole pages. */
+size_t
+idem_lmdb_estimate_footprint(size_t payload_bytes)
+{
+	size_t page = (size_t)sysconf(_SC_PAGESIZE), usable = page - 16;
+	size_t sharing = usable / (payload_bytes + 18);
+
+	return 200 + (sharing >= 2 ? usable / sharing : roundup(payload_bytes + 16, page));
+}

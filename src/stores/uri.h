@@ -1,0 +1,84 @@
+/*
+ * The one parser of a store's URI, for nginx, the command and the library.
+ *
+ * It finds the kind of store, and reads the common options and those of a local store.  A server's address
+ * and options stay a URI, which that store's own parser reads.  Nothing is percent-decoded here.
+ */
+#ifndef IDEM_STORES_URI_H
+#define IDEM_STORES_URI_H
+
+#include <idem/lmdb.h>
+
+#include "address.h"
+#include "options.h"
+
+struct store_kind;
+
+struct store_uri {
+	const struct store_kind *kind;
+
+	/* A directory, "" for a region, or a server's URI without the common options, but with its password.
+	 */
+	char *address;
+
+	char *key_file;      /* NULL: not given */
+	uint64_t timeout_ms; /* 0: not given */
+	size_t size;         /* in bytes; 0 if it is not given, but see idem_uri_size() */
+	enum idem_lmdb_sync sync;
+
+	unsigned given;                    /* a bit for each enum uri_option_type */
+	const struct uri_option *repeated; /* an option whose earlier value was overridden, or NULL */
+	size_t address_at, key_file_at;    /* where a directory and the key file begin in the URI's text */
+};
+
+enum uri_fault_type {
+	URI_FAULT_NONE,
+	URI_FAULT_NO_MEMORY,
+	URI_FAULT_SCHEME,
+	URI_FAULT_ADDRESS,
+	URI_FAULT_NESTED,
+	URI_FAULT_OPTION, /* the store has no such option, or the option has no such keyword */
+	URI_FAULT_DUPLICATE,
+	URI_FAULT_SIZE,
+	URI_FAULT_SIZE_RANGE,
+	URI_FAULT_TIMEOUT,
+	URI_FAULT_KEY_FILE,
+};
+
+/* Why a URI was refused.  A host words it in its own style, or with idem_uri_explain(). */
+struct uri_fault {
+	enum uri_fault_type type;
+	const struct store_kind *kind;   /* NULL: the scheme is unknown */
+	const struct uri_option *option; /* NULL: no known option is at fault */
+	char text[ADDRESS_MAX];          /* the wrong part without secrets, or the cure for a nested option */
+};
+
+/* Parses a URI, which the caller then frees.  Returns IDEM_OK, or IDEM_E_INVALID or IDEM_E_NOMEM with a
+ * fault. */
+int idem_uri_parse(const char *text, struct store_uri *ret_uri, struct uri_fault *ret_fault) IDEM_MUST_CHECK;
+
+/*
+ * Adds a NAME=VALUE that follows the URI as a word of its own, as in nginx.conf.  It cannot override an
+ * option.  Returns as idem_uri_parse(), and the caller frees the URI in any case.
+ */
+int idem_uri_add_word(struct store_uri *uri, const char *word, struct uri_fault *ret_fault) IDEM_MUST_CHECK;
+
+/*
+ * Puts base, which ends with "/", before a relative directory and key file, and removes the slashes at the
+ * directory's end.  Returns IDEM_OK or IDEM_E_NOMEM.
+ */
+int idem_uri_resolve(struct store_uri *uri, struct idem_bytes base) IDEM_MUST_CHECK;
+
+/* Returns the size that was given, or else the default of a gateway. */
+size_t idem_uri_size(const struct store_uri *uri);
+
+/* Tells whether a server's URI has the option with this value, which is a short keyword. */
+bool idem_uri_has_option(const struct store_uri *uri, const char *name, const char *keyword);
+
+/* Wipes the password and frees the texts.  A zeroed URI may be freed too. */
+void idem_uri_free(struct store_uri *uri);
+
+/* Writes one sentence with the cause and the fix, cut to cap bytes with its NUL. */
+void idem_uri_explain(const struct uri_fault *fault, char *why, size_t cap);
+
+#endif
