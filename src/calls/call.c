@@ -11,7 +11,7 @@
 enum settling { FINISH, REFUSE, RELEASE, ABANDON };
 
 struct idem_call {
-	struct errand errand; /* the one that is under way; first, see call_of() */
+	struct job job; /* the one that is under way; first, see call_of() */
 	struct idem *idem;
 	struct idem_guard *guard;
 	struct idem_request request; /* its label points to the copy below */
@@ -22,11 +22,11 @@ struct idem_call {
 	size_t record_len;
 	atomic_bool lost; /* the handle's thread may find out at any time */
 
-	/* Who is told of the end of the errand; NULL: its thread waits for it. */
+	/* Who is told of the end of the job; NULL: its thread waits for it. */
 	idem_told told;
 	void *told_data;
 
-	/* What came of the errand; written before it ends. */
+	/* What came of the job; written before it ends. */
 	int status;
 	enum idem_verdict verdict;
 	bool key_used, met_other_trust, lease_expired;
@@ -41,9 +41,9 @@ struct idem_call {
 };
 
 static struct idem_call *
-call_of(struct errand *errand)
+call_of(struct job *job)
 {
-	return (struct idem_call *)(void *)errand;
+	return (struct idem_call *)(void *)job;
 }
 
 /* ---- on the handle's thread ---- */
@@ -58,7 +58,7 @@ end(struct idem_call *call, int status, enum idem_verdict verdict)
 	if (told != NULL)
 		told(call, status, call->told_data); /* and the call may be gone */
 	else
-		idem_errand_end(call->idem, &call->errand);
+		idem_handle_end_job(call->idem, &call->job);
 }
 
 static void
@@ -118,9 +118,9 @@ lost(struct idem_guard *guard, void *host)
 static const struct idem_guard_events events = {.decided = decided, .settled = settled, .lost = lost};
 
 static void
-begin(struct errand *errand)
+begin(struct job *job)
 {
-	struct idem_call *call = call_of(errand);
+	struct idem_call *call = call_of(job);
 	const struct idem_guard_request request = {
 		.id = call->request.id,
 		.fingerprint = call->request.fingerprint,
@@ -141,9 +141,9 @@ begin(struct errand *errand)
 }
 
 static void
-settle(struct errand *errand)
+settle(struct job *job)
 {
-	struct idem_call *call = call_of(errand);
+	struct idem_call *call = call_of(job);
 	int rc;
 
 	switch (call->settling) {
@@ -170,9 +170,9 @@ settle(struct errand *errand)
 
 /* With a record it was done. */
 static void
-resolve(struct errand *errand)
+resolve(struct job *job)
 {
-	struct idem_call *call = call_of(errand);
+	struct idem_call *call = call_of(job);
 	void *record = call->record;
 	int rc;
 
@@ -186,9 +186,9 @@ resolve(struct errand *errand)
 }
 
 static void
-free_call(struct errand *errand)
+free_call(struct job *job)
 {
-	struct idem_call *call = call_of(errand);
+	struct idem_call *call = call_of(job);
 
 	idem_guard_free(call->guard);
 	free(call);
@@ -272,7 +272,7 @@ idem_call_set_trust(struct idem_call *call, enum idem_trust trust)
 {
 	if (!idem_handle_is_ours(call->idem))
 		return IDEM_E_FORKED;
-	if (call->errand.run != NULL || (unsigned)trust > IDEM_TRUST_SUSPECT)
+	if (call->job.run != NULL || (unsigned)trust > IDEM_TRUST_SUSPECT)
 		return IDEM_E_INVALID;
 	call->trust = trust;
 	return IDEM_OK;
@@ -429,18 +429,18 @@ make_record(struct idem_call *call, const struct idem_response *response)
 
 /* told: NULL to wait. */
 static int
-send_errand(struct idem_call *call, void (*run)(struct errand *errand), idem_told told, void *data)
+send_job(struct idem_call *call, void (*run)(struct job *job), idem_told told, void *data)
 {
 	int rc;
 
-	call->errand.run = run;
+	call->job.run = run;
 	call->told = told;
 	call->told_data = data;
 	if (told != NULL) {
-		idem_handle_post(call->idem, &call->errand);
+		idem_handle_post(call->idem, &call->job);
 		return IDEM_OK;
 	}
-	rc = idem_handle_do(call->idem, &call->errand);
+	rc = idem_handle_do(call->idem, &call->job);
 	free(call->record); /* where nobody took it over */
 	call->record = NULL;
 	return rc == IDEM_OK ? call->status : rc;
@@ -451,7 +451,7 @@ begin_by(struct idem_call *call, idem_told told, void *data)
 {
 	if (!idem_handle_is_ours(call->idem))
 		return IDEM_E_FORKED;
-	return call->errand.run == NULL ? send_errand(call, begin, told, data) : IDEM_E_INVALID;
+	return call->job.run == NULL ? send_job(call, begin, told, data) : IDEM_E_INVALID;
 }
 
 static int
@@ -462,7 +462,7 @@ settle_by(struct idem_call *call, enum settling settling, idem_told told, void *
 	if (rc != IDEM_OK)
 		return rc;
 	call->settling = settling;
-	return send_errand(call, settle, told, data);
+	return send_job(call, settle, told, data);
 }
 
 static int
@@ -484,7 +484,7 @@ resolve_by(struct idem_call *call, const struct idem_response *response, idem_to
 
 	if (rc == IDEM_OK && response != NULL)
 		rc = make_record(call, response);
-	return rc == IDEM_OK ? send_errand(call, resolve, told, data) : rc;
+	return rc == IDEM_OK ? send_job(call, resolve, told, data) : rc;
 }
 
 int
@@ -577,6 +577,6 @@ idem_call_free(struct idem_call *call)
 {
 	if (call == NULL || !idem_handle_is_ours(call->idem))
 		return;
-	call->errand.run = free_call;
-	idem_handle_post(call->idem, &call->errand);
+	call->job.run = free_call;
+	idem_handle_post(call->idem, &call->job);
 }

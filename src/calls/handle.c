@@ -17,7 +17,7 @@
 /* After which poll(2) is tried again when the system had no memory for it. */
 #define BREATH_NS 10000000
 
-/* ---- errands ---- */
+/* ---- jobs ---- */
 
 bool
 idem_handle_is_ours(const struct idem *idem)
@@ -38,63 +38,63 @@ ring(struct idem *idem)
 }
 
 void
-idem_handle_post(struct idem *idem, struct errand *errand)
+idem_handle_post(struct idem *idem, struct job *job)
 {
 	bool was_empty;
 
-	errand->next = NULL;
+	job->next = NULL;
 	(void)pthread_mutex_lock(&idem->lock);
 	was_empty = idem->first == NULL;
-	*idem->last = errand;
-	idem->last = &errand->next;
+	*idem->last = job;
+	idem->last = &job->next;
 	(void)pthread_mutex_unlock(&idem->lock);
 	if (was_empty)
 		ring(idem);
 }
 
 int
-idem_handle_do(struct idem *idem, struct errand *errand)
+idem_handle_do(struct idem *idem, struct job *job)
 {
 	int cancelable;
 
-	errand->is_over = false;
-	if (pthread_cond_init(&errand->ended, NULL) != 0)
+	job->is_over = false;
+	if (pthread_cond_init(&job->ended, NULL) != 0)
 		return IDEM_E_NOMEM;
 	/* A thread that is cancelled must not leave behind what the other one works on. */
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancelable);
-	idem_handle_post(idem, errand);
+	idem_handle_post(idem, job);
 	(void)pthread_mutex_lock(&idem->lock);
-	while (!errand->is_over)
-		(void)pthread_cond_wait(&errand->ended, &idem->lock);
+	while (!job->is_over)
+		(void)pthread_cond_wait(&job->ended, &idem->lock);
 	(void)pthread_mutex_unlock(&idem->lock);
-	(void)pthread_cond_destroy(&errand->ended);
+	(void)pthread_cond_destroy(&job->ended);
 	(void)pthread_setcancelstate(cancelable, NULL);
 	return IDEM_OK;
 }
 
 void
-idem_errand_end(struct idem *idem, struct errand *errand)
+idem_handle_end_job(struct idem *idem, struct job *job)
 {
 	(void)pthread_mutex_lock(&idem->lock);
-	errand->is_over = true;
-	(void)pthread_cond_signal(&errand->ended);
+	job->is_over = true;
+	(void)pthread_cond_signal(&job->ended);
 	(void)pthread_mutex_unlock(&idem->lock);
 }
 
 /* All that have come by now, in their order. */
 static void
-run_errands(struct idem *idem)
+run_jobs(struct idem *idem)
 {
-	struct errand *errand, *next;
+	struct job *job, *next;
 
 	(void)pthread_mutex_lock(&idem->lock);
-	errand = idem->first;
+	job = idem->first;
 	idem->first = NULL;
 	idem->last = &idem->first;
 	(void)pthread_mutex_unlock(&idem->lock);
-	for (; errand != NULL; errand = next) {
-		next = errand->next; /* whoever waits for it may be gone at once */
-		errand->run(errand);
+	for (; job != NULL; job = next) {
+		next = job->next; /* whoever waits for it may be gone at once */
+		job->run(job);
 	}
 }
 
@@ -106,7 +106,7 @@ is_rung(struct idem_fd *watch, unsigned readiness)
 
 	(void)readiness;
 	if (read(watch->fd, &times, sizeof times) == (ssize_t)sizeof times)
-		run_errands(idem);
+		run_jobs(idem);
 }
 
 /* ---- the thread ---- */
@@ -165,14 +165,14 @@ work(void *data)
 }
 
 struct farewell {
-	struct errand errand;
+	struct job job;
 	struct idem *idem;
 };
 
 static void
-say_farewell(struct errand *errand)
+say_farewell(struct job *job)
 {
-	struct idem *idem = ((struct farewell *)(void *)errand)->idem;
+	struct idem *idem = ((struct farewell *)(void *)job)->idem;
 
 	idem->stopping = true;
 	idem->stop = true;
@@ -182,13 +182,13 @@ say_farewell(struct errand *errand)
 void
 idem_close(struct idem *idem)
 {
-	struct farewell farewell = {.errand = {.run = say_farewell}, .idem = idem};
+	struct farewell farewell = {.job = {.run = say_farewell}, .idem = idem};
 	int cancelable;
 
 	if (idem == NULL || !idem_handle_is_ours(idem))
 		return;
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancelable);
-	idem_handle_post(idem, &farewell.errand);
+	idem_handle_post(idem, &farewell.job);
 	(void)pthread_join(idem->thread, NULL);
 	(void)pthread_setcancelstate(cancelable, NULL);
 	(void)pthread_mutex_destroy(&idem->lock);

@@ -41,9 +41,9 @@ static char message[4096];
 #define idem_server_store_queue_later(call, ms) idem_server_store_queue_first(call)
 #define idem_server_store_finish(call, status) ((void)(status), idem_server_store_queue_first(call))
 #define idem_server_store_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
-#define idem_server_store_now_ms(core) ((void)(core), (uint64_t)1000)
+#define idem_server_store_read_clock_ms(core) ((void)(core), (uint64_t)1000)
 #define idem_server_store_find_watchers(core, id) ((void)(core), (void)(id), NULL)
-#define idem_server_store_data_lost(core, server, evidence) (void)(core)
+#define idem_server_store_report_data_lost(core, server, evidence) (void)(core)
 #define idem_postgres_fail(link, why) ((void)(link), (void)(why))
 #define idem_report(reporter, kind, ...)                                                                     \
 	((void)(reporter), (void)!snprintf(message, sizeof message, __VA_ARGS__))
@@ -123,7 +123,7 @@ read_as_text(char *text)
 	char line[64];
 
 	handle_notification(&(struct link){.base.user_data = &store.hints}, &(PGnotify){.extra = text});
-	idem_postgres_one_line(text, line, sizeof line);
+	idem_postgres_join_lines(text, line, sizeof line);
 	require(strpbrk(line, "\r\n\t") == NULL && strstr(line, "  ") == NULL);
 }
 

@@ -4,7 +4,7 @@
  */
 #include "redis.h"
 
-#define idem_server_store_now_ms(core) 0
+#define idem_server_store_read_clock_ms(core) 0
 #include "stores/redis/topology/cluster.c" /* NOLINT(bugprone-suspicious-include) */
 
 static void

@@ -17,7 +17,7 @@ static char message[4096];
 #define idem_redis_witness_add(node, call) (void)(node)
 #define idem_redis_witness_remove(node, tag) (void)(node)
 #define idem_server_store_keep_payload(call, data, len) (require_readable(data, len), IDEM_OK)
-#define idem_server_store_now_ms(core) 1
+#define idem_server_store_read_clock_ms(core) 1
 #define idem_connection_fail(connection, why) (void)(connection)
 #define idem_report(reporter, kind, ...) ((void)(kind), (void)!snprintf(message, sizeof message, __VA_ARGS__))
 #define idem_recovered(reporter, kind, text) (void)(kind)

@@ -5,7 +5,7 @@
 #include "redis.h"
 
 #define idem_redis_hints_connect(hints) (void)(hints)
-#define idem_server_store_go_on(core) (void)(core)
+#define idem_server_store_schedule_turn(core) (void)(core)
 #include "stores/redis/topology/sentinel.c" /* NOLINT(bugprone-suspicious-include) */
 
 static void

@@ -335,10 +335,10 @@ settle_call(struct batch *batch, struct call *call, const PGresult *result, int 
 		settle_refused(call, result, row);
 		break;
 	case OUTCOME_TOO_LATE:
-		settle_too_late(call, idem_server_store_now_ms(&shared->core));
+		settle_too_late(call, idem_server_store_read_clock_ms(&shared->core));
 		break;
 	case OUTCOME_LOCKED:
-		settle_locked(call, idem_server_store_now_ms(&shared->core));
+		settle_locked(call, idem_server_store_read_clock_ms(&shared->core));
 		break;
 	default:
 		idem_server_store_finish(call, IDEM_E_INDOUBT);

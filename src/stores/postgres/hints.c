@@ -23,7 +23,7 @@ static void
 wake_watchers(struct hints *hints, struct lock_watchers *watchers)
 {
 	watchers->tag = (struct idem_tag){{0}};
-	idem_server_store_hint(&hints->store->shared.core, &watchers->base);
+	idem_server_store_wake_watchers(&hints->store->shared.core, &watchers->base);
 }
 
 /* Adds a bucket's watchers of locked cells to hints->polled.  Returns false if they do not all fit. */
@@ -269,7 +269,8 @@ handle_timer(struct idem_timer *timer)
 	struct hints *hints = CONTAINER_OF(timer, struct hints, timer);
 	const struct server_store *core = &hints->store->shared.core;
 
-	if (core->watched_count == 0 && idem_server_store_now_ms(core) - hints->watched_ms >= IDLE_MS) {
+	if (core->watched_count == 0 &&
+	    idem_server_store_read_clock_ms(core) - hints->watched_ms >= IDLE_MS) {
 		hints->listening = false;
 		hints->link.base.broke = false;
 		idem_connection_close(&hints->link.base);
@@ -329,7 +330,7 @@ idem_postgres_hints_forget_watchers(struct server_store *core, struct watchers *
 {
 	struct hints *hints = &((struct postgres_store *)core)->hints;
 
-	hints->watched_ms = idem_server_store_now_ms(core);
+	hints->watched_ms = idem_server_store_read_clock_ms(core);
 	for (size_t i = 0; i < hints->polled_count; i++)
 		if (hints->polled[i] == (struct lock_watchers *)watchers)
 			hints->polled[i] = NULL;

@@ -63,7 +63,7 @@ _Static_assert(TROUBLES <= TROUBLES_MAX, "the server store has room for all kind
 struct postgres_shared;
 
 /* Joins a message of libpq, which may have several lines and ends in a newline, into one line. */
-void idem_postgres_one_line(const char *message, char *line, size_t cap);
+void idem_postgres_join_lines(const char *message, char *line, size_t cap);
 /* Writes why a connection has failed, and the fix if one is known. */
 void idem_postgres_explain_connection(const PGconn *conn, char *why, size_t cap);
 /* Writes why the server has refused a statement, and the fix if one is known. */

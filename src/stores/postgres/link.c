@@ -28,7 +28,7 @@ idem_postgres_link_set_clock(struct link *link, int64_t at_us)
 	/* Sums with a time such as "infinity" would overflow. */
 	link->clock_known = at_us > INT64_MIN / 2 && at_us < INT64_MAX / 2;
 	if (link->clock_known)
-		link->clock_us = at_us - (int64_t)idem_server_store_now_ms(link->base.core) * 1000;
+		link->clock_us = at_us - (int64_t)idem_server_store_read_clock_ms(link->base.core) * 1000;
 }
 
 static bool
@@ -123,7 +123,7 @@ report_other_system(struct link *link)
 	               "its system identifier was %" PRIu64 " and is now %" PRIu64
 	               ": unless its data was migrated, point all gateways back at the old server",
 	               before, link->lineage.system);
-	idem_server_store_server_changed(link->base.core, link->base.server, evidence);
+	idem_server_store_report_server_changed(link->base.core, link->base.server, evidence);
 }
 
 void
@@ -136,7 +136,7 @@ idem_postgres_link_mark_up(struct link *link)
 	}
 	if (link->by_name)
 		idem_connection_follow(&link->base, PQhost(link->conn));
-	idem_connection_up(&link->base);
+	idem_connection_mark_up(&link->base);
 }
 
 /* ---- connecting ---- */
@@ -166,7 +166,7 @@ handle_notice(void *data, const PGresult *result)
 	    strcmp(severity, "WARNING") != 0)
 		return;
 	link->warned = true;
-	idem_postgres_one_line(PQresultErrorMessage(result), line, sizeof line);
+	idem_postgres_join_lines(PQresultErrorMessage(result), line, sizeof line);
 	idem_report(&link->shared->core.reporter, TROUBLE_WARNING, "%s: %s", link->base.server, line);
 }
 
@@ -224,7 +224,7 @@ handle_connect(void *data, struct reached *reached)
 	if (made == NULL) {
 		link->base.server[0] = '\0'; /* libpq's message names the server */
 		if (reached->refused || (link->can_back_off != NULL && link->can_back_off(link)))
-			idem_connection_refused(&link->base, reached->why);
+			idem_connection_back_off(&link->base, reached->why);
 		else
 			idem_postgres_fail(link, reached->why);
 		return;

@@ -14,7 +14,7 @@ static const struct connection_user pool_user, extra_user;
 static uint64_t
 read_clock_ms(const struct postgres_store *store)
 {
-	return idem_server_store_now_ms(&store->shared.core);
+	return idem_server_store_read_clock_ms(&store->shared.core);
 }
 
 /* Returns true if a connection is up, or may be up soon. */
@@ -127,7 +127,7 @@ idem_postgres_start(struct call *call)
 		idem_server_store_queue_first(call);
 	else
 		idem_server_store_queue(call);
-	idem_server_store_go_on(call->core);
+	idem_server_store_schedule_turn(call->core);
 	return IDEM_PENDING;
 }
 
@@ -181,7 +181,7 @@ idem_postgres_take_turn(struct server_store *core)
 
 	send_waiting(store);
 	/* This loop ends, because no new call is queued while no connection can be expected. */
-	while (!can_expect_connection(store) && (call = idem_server_store_take(core)) != NULL)
+	while (!can_expect_connection(store) && (call = idem_server_store_dequeue(core)) != NULL)
 		idem_server_store_finish(call, IDEM_E_UNAVAILABLE);
 }
 

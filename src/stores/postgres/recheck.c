@@ -30,8 +30,9 @@ handle_start_time(struct link *link, enum ending ending, const PGresult *result)
 	}
 	if (ending == ENDED_DONE && PQntuples(result) == 1 && PQnfields(result) == 1 &&
 	    strcmp(PQgetvalue(result, 0, 0), recheck->lineage.started) != 0)
-		idem_server_store_found_another(link->base.core, recheck->server,
-		                                idem_postgres_is_older(&link->lineage, &recheck->lineage));
+		idem_server_store_report_other_server(
+			link->base.core, recheck->server,
+			idem_postgres_is_older(&link->lineage, &recheck->lineage));
 	idem_connection_move(&link->base);
 }
 
@@ -69,7 +70,7 @@ move_if_on_other_server(struct link *link, const struct reached *reached, const 
 	if (reached->unheard && !was_promoted && strcmp(server, link->base.server) != 0)
 		return;
 	if (!was_promoted && !link->pooled) {
-		idem_server_store_found_another(link->base.core, server, false);
+		idem_server_store_report_other_server(link->base.core, server, false);
 	} else if (link->notified == NULL) { /* the listener does not ask; the pool's links do */
 		link->is_suspect = true;
 		idem_postgres_recheck_if_suspect(link);
@@ -87,8 +88,8 @@ handle_connect(void *data, struct reached *reached)
 
 	store->recheck.attempt = NULL;
 	if (reached->conn == NULL) {
-		idem_postgres_one_line(reached->why, why, sizeof why);
-		idem_server_store_rechecked(&shared->core, why);
+		idem_postgres_join_lines(reached->why, why, sizeof why);
+		idem_server_store_finish_recheck(&shared->core, why);
 		return;
 	}
 	idem_postgres_format_server_name(reached->conn, server);
@@ -101,7 +102,7 @@ handle_connect(void *data, struct reached *reached)
 			move_if_on_other_server(&store->batches[i].link, reached, server);
 		move_if_on_other_server(&store->hints.link, reached, server);
 	}
-	idem_server_store_rechecked(&shared->core, NULL);
+	idem_server_store_finish_recheck(&shared->core, NULL);
 }
 
 /* Opens the new connection.  If none is up, it does nothing: the next greeting checks the server. */
@@ -111,8 +112,8 @@ idem_postgres_recheck(struct server_store *core)
 	struct postgres_store *store = (struct postgres_store *)core;
 
 	if (idem_postgres_count_connections(store, CONNECTION_UP) == 0)
-		idem_server_store_rechecked(core, NULL);
+		idem_server_store_finish_recheck(core, NULL);
 	else if (idem_postgres_connect(&store->recheck.attempt, &store->shared, NULL, handle_connect,
 	                               store) != IDEM_OK)
-		idem_server_store_rechecked(core, "out of memory, file descriptors or threads");
+		idem_server_store_finish_recheck(core, "out of memory, file descriptors or threads");
 }

@@ -73,7 +73,7 @@ listed(struct link *link, enum ending ending, const PGresult *result)
 void
 idem_postgres_page_send(struct batch *batch)
 {
-	struct call *page = idem_server_store_take(&batch->store->shared.core);
+	struct call *page = idem_server_store_dequeue(&batch->store->shared.core);
 	const uint8_t *cursor = page->scan->cursor;
 	size_t len = cursor[IDEM_ID_LEN] != 0 ? IDEM_ID_LEN / 2 : 0; /* nothing is below an empty scope */
 	unsigned char count[4];

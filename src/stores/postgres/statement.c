@@ -15,7 +15,7 @@ idem_postgres_fail(struct link *link, const char *why)
 {
 	char line[WHY_MAX];
 
-	idem_postgres_one_line(why, line, sizeof line);
+	idem_postgres_join_lines(why, line, sizeof line);
 	idem_connection_fail(&link->base, line);
 }
 
@@ -43,7 +43,7 @@ write_out(struct link *link)
 		idem_postgres_fail(link, PQerrorMessage(link->conn));
 		return false;
 	}
-	if (idem_connection_want(&link->base, rc > 0 ? IDEM_READABLE | IDEM_WRITABLE : IDEM_READABLE))
+	if (idem_connection_set_events(&link->base, rc > 0 ? IDEM_READABLE | IDEM_WRITABLE : IDEM_READABLE))
 		return true;
 	idem_postgres_fail(link, "out of memory");
 	return false;
@@ -66,7 +66,7 @@ idem_postgres_send(struct link *link, statement_ended *ended, const char *text, 
 		formats[i] = 1;
 	}
 	/* What is not flushed is when the socket is ready: nobody is called from inside this. */
-	if (!idem_connection_want(&link->base, IDEM_READABLE | IDEM_WRITABLE) ||
+	if (!idem_connection_set_events(&link->base, IDEM_READABLE | IDEM_WRITABLE) ||
 	    PQsendQueryParams(link->conn, whole, count, types, values, lengths, formats, 1) == 0) {
 		/* Half a message may be on its way: this connection is no use any more. */
 		idem_connection_arm(&link->base, 0);

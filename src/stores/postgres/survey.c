@@ -37,7 +37,8 @@ idem_postgres_survey_note_record(struct postgres_shared *shared, const struct id
 
 	if (retain_ms > margin_ms && retain_ms < INT64_MAX && !idem_cell_is_correctable(cell))
 		shared->survey.witnesses[WITNESS_NEWEST] = (struct witness){
-			*id, cell->tag, idem_server_store_now_ms(&shared->core) + retain_ms - margin_ms};
+			*id, cell->tag,
+			idem_server_store_read_clock_ms(&shared->core) + retain_ms - margin_ms};
 }
 
 /*
@@ -48,7 +49,7 @@ static bool
 check_witnesses(struct link *link, const PGresult *result)
 {
 	struct witness *witnesses = link->shared->survey.witnesses;
-	uint64_t now_ms = idem_server_store_now_ms(link->base.core);
+	uint64_t now_ms = idem_server_store_read_clock_ms(link->base.core);
 	bool missing = false;
 
 	for (int i = 0; i < WITNESSES; i++) {
@@ -81,12 +82,12 @@ check_data(struct link *link, const PGresult *result, int64_t started_us)
 
 	(void)idem_postgres_get_int8(result, 0, TABLE_FILE, &table_file);
 	if (missing && started_us != survey->started_us)
-		idem_server_store_data_lost(
+		idem_server_store_report_data_lost(
 			link->base.core, link->base.server,
 			"a recorded response is gone after a failover, a restore or a restart: "
 			"only a synchronous standby has all keys");
 	else if (missing && table_file != survey->table_file)
-		idem_server_store_data_lost(
+		idem_server_store_report_data_lost(
 			link->base.core, link->base.server,
 			"a recorded response is gone, and the table was truncated or replaced");
 	survey->started_us = started_us;
@@ -175,7 +176,7 @@ idem_postgres_survey_send(struct link *link)
 		parameters[2 * i + 1] =
 			(struct parameter){OID_BYTEA, keys[i], make_previous_key(id + HALF_ID, keys[i])};
 	}
-	survey->next_ms = idem_server_store_now_ms(link->base.core) + SURVEY_MS;
+	survey->next_ms = idem_server_store_read_clock_ms(link->base.core) + SURVEY_MS;
 	/* If the statement cannot be sent, the link fails by itself. */
 	(void)(idem_postgres_send(link, handle_survey, statement, 2 * WITNESSES, parameters) == IDEM_OK);
 }

@@ -125,7 +125,7 @@ judge(const PGconn *conn, const PGresult *result, char *why, size_t cap)
 	if (message == NULL)
 		message = PQerrorMessage(conn);
 	if (cap > 0)
-		idem_postgres_one_line(message, why, cap);
+		idem_postgres_join_lines(message, why, cap);
 	if (sqlstate != NULL && (strcmp(sqlstate, "ID003") == 0 || strcmp(sqlstate, "ID004") == 0))
 		return IDEM_E_LOST;
 	return IDEM_E_UNAVAILABLE;

@@ -189,7 +189,7 @@ refuse(const struct parse *parse, const char *error)
 		return IDEM_E_NOMEM;
 	for (size_t i = 0; may_quote && i < sizeof harmless / sizeof *harmless; i++)
 		if (strncmp(error, harmless[i], strlen(harmless[i])) == 0) {
-			idem_postgres_one_line(error, line, sizeof line);
+			idem_postgres_join_lines(error, line, sizeof line);
 			return wrong(parse, "invalid option", line);
 		}
 	return wrong(parse, "invalid syntax", HOW_TO_WRITE_URI);

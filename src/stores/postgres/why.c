@@ -6,7 +6,7 @@
 #include "internal.h"
 
 void
-idem_postgres_one_line(const char *message, char *line, size_t cap)
+idem_postgres_join_lines(const char *message, char *line, size_t cap)
 {
 	size_t len = 0;
 
@@ -43,7 +43,7 @@ idem_postgres_explain_connection(const PGconn *conn, char *why, size_t cap)
 	};
 	size_t len;
 
-	idem_postgres_one_line(conn != NULL ? PQerrorMessage(conn) : "out of memory", why, cap);
+	idem_postgres_join_lines(conn != NULL ? PQerrorMessage(conn) : "out of memory", why, cap);
 	for (size_t i = 0; i < sizeof known / sizeof *known; i++)
 		if (strstr(why, known[i].message) != NULL) {
 			len = strlen(why);
@@ -88,7 +88,7 @@ idem_postgres_explain(const struct postgres_shared *shared, const PGresult *resu
 			put_name(cures[i].text, shared->uri.schema, cure, sizeof cure);
 	if (message == NULL)
 		message = PQresultErrorMessage(result);
-	idem_postgres_one_line(message, why, cap);
+	idem_postgres_join_lines(message, why, cap);
 	if (cure[0] != '\0') {
 		size_t len = strlen(why);
 

@@ -27,7 +27,7 @@ end_pause(struct idem_timer *timer)
 	struct call *call = CONTAINER_OF(timer, struct call, pause);
 
 	idem_server_store_queue(call);
-	idem_server_store_go_on(call->core);
+	idem_server_store_schedule_turn(call->core);
 }
 
 void
@@ -49,7 +49,7 @@ idem_server_store_leave_queue(struct call *call)
 }
 
 struct call *
-idem_server_store_take(struct server_store *core)
+idem_server_store_dequeue(struct server_store *core)
 {
 	struct call *call = TAILQ_FIRST(&core->waiting);
 
@@ -67,7 +67,7 @@ take_turn(struct idem_timer *timer)
 }
 
 void
-idem_server_store_go_on(struct server_store *core)
+idem_server_store_schedule_turn(struct server_store *core)
 {
 	if (!TAILQ_EMPTY(&core->waiting) && !core->turn.armed)
 		idem_server_store_arm(core, &core->turn, 0);
@@ -167,7 +167,7 @@ static void
 expire_calls(struct idem_timer *timer)
 {
 	struct server_store *core = CONTAINER_OF(timer, struct server_store, deadline);
-	uint64_t now_ms = idem_server_store_now_ms(core);
+	uint64_t now_ms = idem_server_store_read_clock_ms(core);
 	struct call *call;
 
 	while ((call = find_next_due(core)) != NULL && call->until_ms <= now_ms) {
@@ -176,7 +176,7 @@ expire_calls(struct idem_timer *timer)
 		else
 			idem_server_store_answer(call, IDEM_E_INDOUBT); /* it may still take effect */
 	}
-	now_ms = idem_server_store_now_ms(core);
+	now_ms = idem_server_store_read_clock_ms(core);
 	if (call != NULL)
 		idem_server_store_arm(core, timer, call->until_ms > now_ms ? call->until_ms - now_ms : 0);
 }
@@ -194,7 +194,7 @@ start_call(struct server_store *core, const struct call *asked, void **ret_call)
 		return IDEM_E_NOMEM;
 	*call = *asked;
 	call->core = core;
-	call->until_ms = idem_server_store_now_ms(core) + core->options.timeout_ms;
+	call->until_ms = idem_server_store_read_clock_ms(core) + core->options.timeout_ms;
 	TAILQ_INSERT_TAIL(&core->calls, call, by_age);
 	rc = call->scan != NULL ? protocol->start_page(call) : protocol->start(call);
 	if (rc != IDEM_PENDING) {

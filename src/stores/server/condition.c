@@ -2,23 +2,24 @@
 #include "store.h"
 
 void
-idem_server_store_tell(const struct server_store *core, enum idem_condition condition, uint64_t value)
+idem_server_store_signal_condition(const struct server_store *core, enum idem_condition condition,
+                                   uint64_t value)
 {
 	if (core->observe != NULL)
 		core->observe(core->observe_data, condition, value);
 }
 
 void
-idem_server_store_data_lost(struct server_store *core, const char *server, const char *evidence)
+idem_server_store_report_data_lost(struct server_store *core, const char *server, const char *evidence)
 {
 	idem_report(&core->reporter, TROUBLE_DATA_LOST,
 	            "%s: the store has lost data, and requests with earlier keys can be executed again: %s",
 	            server, evidence);
-	idem_server_store_tell(core, IDEM_CONDITION_DATA_LOST, 1);
+	idem_server_store_signal_condition(core, IDEM_CONDITION_DATA_LOST, 1);
 }
 
 void
-idem_server_store_server_changed(struct server_store *core, const char *server, const char *evidence)
+idem_server_store_report_server_changed(struct server_store *core, const char *server, const char *evidence)
 {
 	if (core->recheck.found_another)
 		return; /* the recheck has reported this change already */
@@ -26,5 +27,5 @@ idem_server_store_server_changed(struct server_store *core, const char *server, 
 	            "%s: it is another server than before, and requests with earlier keys can be executed "
 	            "again: %s",
 	            server, evidence);
-	idem_server_store_tell(core, IDEM_CONDITION_SERVER_CHANGED, 1);
+	idem_server_store_signal_condition(core, IDEM_CONDITION_SERVER_CHANGED, 1);
 }

@@ -8,7 +8,7 @@ idem_connection_arm(struct connection *connection, uint64_t after_ms)
 }
 
 bool
-idem_connection_want(struct connection *connection, unsigned readiness)
+idem_connection_set_events(struct connection *connection, unsigned readiness)
 {
 	struct idem_loop *loop = connection->core->options.loop;
 
@@ -28,12 +28,12 @@ report_count_change(const struct server_store *core, int change, bool again)
 }
 
 void
-idem_connection_up(struct connection *connection)
+idem_connection_mark_up(struct connection *connection)
 {
 	struct server_store *core = connection->core;
 
 	connection->state = CONNECTION_UP;
-	connection->up_ms = idem_server_store_now_ms(core);
+	connection->up_ms = idem_server_store_read_clock_ms(core);
 	connection->tried = false;
 	connection->refused_ms = 0;
 	idem_server_store_disarm(core, &connection->timer);
@@ -43,7 +43,7 @@ idem_connection_up(struct connection *connection)
 	if (connection->user->trouble == TROUBLE_SERVER)
 		idem_recovered(&core->reporter, TROUBLE_SERVER, "%s: the store works again",
 		               connection->server);
-	idem_server_store_go_on(core);
+	idem_server_store_schedule_turn(core);
 }
 
 /* ---- failure ---- */
@@ -68,7 +68,7 @@ drop_socket(struct connection *connection, enum connection_state next)
 		report_count_change(connection->core, -1, false);
 	connection->state = next;
 	idem_connection_unfollow(connection);
-	(void)idem_connection_want(connection, 0);
+	(void)idem_connection_set_events(connection, 0);
 	connection->ops->drop(connection);
 	return connection->life == life;
 }
@@ -80,14 +80,14 @@ report_down(struct connection *connection, const char *why)
 
 	if (user->trouble == TROUBLE_RECHECK) {
 		idem_connection_close(connection);
-		idem_server_store_rechecked(connection->core, why);
+		idem_server_store_finish_recheck(connection->core, why);
 		return;
 	}
 	if (connection->tried)
 		idem_report(&connection->core->reporter, user->trouble, "%s %s", user->outage, why);
 	if (user->down != NULL)
 		user->down(connection);
-	idem_server_store_go_on(connection->core);
+	idem_server_store_schedule_turn(connection->core);
 }
 
 /* Ends the connection or the attempt, and dials again after pause_ms.  Unless that is 0, it is an outage. */
@@ -110,7 +110,7 @@ end_and_retry(struct connection *connection, uint64_t pause_ms, const char *why)
 void
 idem_connection_fail(struct connection *connection, const char *why)
 {
-	uint64_t now_ms = idem_server_store_now_ms(connection->core);
+	uint64_t now_ms = idem_server_store_read_clock_ms(connection->core);
 	uint64_t took_ms = now_ms - connection->dialed_ms;
 
 	/* A connection that has worked for a while is reopened at once, which is no outage yet. */
@@ -121,7 +121,7 @@ idem_connection_fail(struct connection *connection, const char *why)
 }
 
 void
-idem_connection_refused(struct connection *connection, const char *why)
+idem_connection_back_off(struct connection *connection, const char *why)
 {
 	uint64_t pause_ms = connection->refused_ms > 0 ? 2 * connection->refused_ms : REFUSED_MIN_MS;
 
@@ -162,7 +162,7 @@ handle_timer(struct idem_timer *timer)
 		return;
 	}
 	connection->state = CONNECTION_DIALING;
-	connection->dialed_ms = idem_server_store_now_ms(connection->core);
+	connection->dialed_ms = idem_server_store_read_clock_ms(connection->core);
 	idem_connection_arm(connection, connection->core->options.timeout_ms);
 	connection->ops->dial(connection);
 }

@@ -17,7 +17,7 @@
 #define FAILURES_REPORTED 3
 
 uint64_t
-idem_server_store_random(void)
+idem_server_store_get_random(void)
 {
 	struct timespec now;
 	uint64_t number;
@@ -33,13 +33,13 @@ begin_recheck(struct idem_timer *timer)
 {
 	struct server_store *core = CONTAINER_OF(timer, struct server_store, recheck.timer);
 
-	core->recheck.began_ms = idem_server_store_now_ms(core);
+	core->recheck.began_ms = idem_server_store_read_clock_ms(core);
 	core->recheck.found_another = false;
 	core->protocol->recheck(core);
 }
 
 void
-idem_server_store_rechecked(struct server_store *core, const char *why)
+idem_server_store_finish_recheck(struct server_store *core, const char *why)
 {
 	if (why == NULL)
 		core->recheck.failures = 0;
@@ -49,13 +49,13 @@ idem_server_store_rechecked(struct server_store *core, const char *why)
 		            why);
 	core->recheck.timer.fire = begin_recheck;
 	idem_server_store_arm(core, &core->recheck.timer,
-	                      RECHECK_MS - idem_server_store_random() % SPREAD_MS);
+	                      RECHECK_MS - idem_server_store_get_random() % SPREAD_MS);
 }
 
 void
-idem_server_store_found_another(struct server_store *core, const char *server, bool was_promoted)
+idem_server_store_report_other_server(struct server_store *core, const char *server, bool was_promoted)
 {
-	idem_server_store_server_changed(
+	idem_server_store_report_server_changed(
 		core, server,
 		was_promoted ? "it was promoted, and the previous server still takes writes: stop that one"
 			     : "new connections reach it, so the open ones leave the previous server: stop "

@@ -30,7 +30,7 @@ idem_server_store_open(const struct protocol *protocol, const struct server_stor
 		idem_server_store_close(&core->base);
 		return rc;
 	}
-	idem_server_store_rechecked(core, NULL);
+	idem_server_store_finish_recheck(core, NULL);
 	*ret_store = &core->base;
 	return IDEM_OK;
 }

@@ -118,7 +118,8 @@ struct protocol {
 	/* Sends the waiting calls, or fails them if no connection can be expected. */
 	void (*take_turn)(struct server_store *core);
 	/*
-	 * Begins a recheck.  Unless the store is closed first, it must end in idem_server_store_rechecked().
+	 * Begins a recheck.  Unless the store is closed first, it must end in
+	 * idem_server_store_finish_recheck().
 	 */
 	void (*recheck)(struct server_store *core);
 	/* Is called after a watch was added.  is_first is true if it is the first watch of its cell. */
@@ -150,7 +151,7 @@ void idem_server_store_scan_cancel(struct idem_store *store, struct idem_scan *s
 	}
 
 static inline uint64_t
-idem_server_store_now_ms(const struct server_store *core)
+idem_server_store_read_clock_ms(const struct server_store *core)
 {
 	return core->options.loop->ops->now_ms(core->options.loop);
 }
@@ -172,25 +173,27 @@ idem_server_store_disarm(const struct server_store *core, struct idem_timer *tim
 /* ---- conditions ---- */
 
 /* Passes a condition of idem/condition.h to the observer.  The protocol must report the message itself. */
-void idem_server_store_tell(const struct server_store *core, enum idem_condition condition, uint64_t value);
+void idem_server_store_signal_condition(const struct server_store *core, enum idem_condition condition,
+                                        uint64_t value);
 /*
  * These pass on the condition, and also report a message.  It ends in evidence, which says what was seen and
  * what to do.  Call them once per event.
  */
-void idem_server_store_data_lost(struct server_store *core, const char *server, const char *evidence);
-void idem_server_store_server_changed(struct server_store *core, const char *server, const char *evidence);
+void idem_server_store_report_data_lost(struct server_store *core, const char *server, const char *evidence);
+void idem_server_store_report_server_changed(struct server_store *core, const char *server,
+                                             const char *evidence);
 
 /* ---- the recheck: does a new connection reach the same server? ---- */
 
 /* Ends a recheck, and schedules the next one.  why is NULL, or the reason why this one has failed. */
-void idem_server_store_rechecked(struct server_store *core, const char *why);
+void idem_server_store_finish_recheck(struct server_store *core, const char *why);
 /* Reports, once per recheck, that the open connections reach one server and the new one reaches another. */
-void idem_server_store_found_another(struct server_store *core, const char *server, bool was_promoted);
+void idem_server_store_report_other_server(struct server_store *core, const char *server, bool was_promoted);
 /*
  * Returns a number that differs between processes, even in containers that start together.  It is not fit for
  * secrets.
  */
-uint64_t idem_server_store_random(void);
+uint64_t idem_server_store_get_random(void);
 
 /* ---- calls ---- */
 
@@ -223,11 +226,11 @@ void idem_server_store_queue_first(struct call *call);
 /* Queues a call after a pause.  The call belongs to the server store during the pause, too. */
 void idem_server_store_queue_later(struct call *call, uint64_t after_ms);
 /* Takes the first call out of the queue.  Returns NULL if the queue is empty. */
-struct call *idem_server_store_take(struct server_store *core);
+struct call *idem_server_store_dequeue(struct server_store *core);
 /* Takes this call out of the queue. */
 void idem_server_store_leave_queue(struct call *call);
 /* Makes the loop call the protocol's take_turn(), if calls are waiting. */
-void idem_server_store_go_on(struct server_store *core);
+void idem_server_store_schedule_turn(struct server_store *core);
 /*
  * Copies the payload into io->seen, if the caller may see it.  Pass NULL as data if the server sent none.
  * Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_CORRUPT if the caller's payload is missing.
@@ -279,11 +282,11 @@ struct connection {
 /* The protocol makes and uses a connection through these functions. */
 struct connection_ops {
 	/*
-	 * Begins an attempt, which must end in idem_connection_up() or idem_connection_fail().  The timer is
-	 * already set to timeout_ms.
+	 * Begins an attempt, which must end in idem_connection_mark_up() or idem_connection_fail().  The
+	 * timer is already set to timeout_ms.
 	 */
 	void (*dial)(struct connection *connection);
-	/* Is called when the socket is ready for what idem_connection_want() has asked. */
+	/* Is called when the socket is ready for what idem_connection_set_events() has asked. */
 	void (*ready)(struct connection *connection, unsigned readiness);
 	/* Is called when the connection's timer expires. */
 	void (*time_is_over)(struct connection *connection);
@@ -309,11 +312,11 @@ void idem_connection_open(struct connection *connection);
 /* Closes it, and calls drop() but not down().  Does nothing if it is closed already, or all zero. */
 void idem_connection_close(struct connection *connection);
 /* Marks it as usable once the server has passed the greeting, and calls up(). */
-void idem_connection_up(struct connection *connection);
+void idem_connection_mark_up(struct connection *connection);
 /* Ends the connection or the attempt, if there is one.  Calls drop(), then down(). */
 void idem_connection_fail(struct connection *connection, const char *why);
 /* Fails it as above after a refused login, and waits longer each time before the next attempt. */
-void idem_connection_refused(struct connection *connection, const char *why);
+void idem_connection_back_off(struct connection *connection, const char *why);
 /* Replaces a connection that is up, at once and without an outage.  Calls drop(), then down(). */
 void idem_connection_renew(struct connection *connection);
 /*
@@ -339,7 +342,7 @@ void idem_connection_arm(struct connection *connection, uint64_t after_ms);
  * Sets the events for which ready() is called.  Returns false if the loop cannot watch the socket, which
  * never happens for 0.
  */
-bool idem_connection_want(struct connection *connection, unsigned readiness);
+bool idem_connection_set_events(struct connection *connection, unsigned readiness);
 
 /* ---- watches ---- */
 
@@ -356,7 +359,7 @@ struct watchers *idem_server_store_find_watchers(const struct server_store *core
  * Calls changed() of each watch, except those that are added meanwhile.  The callbacks may remove watches, so
  * these or any other watchers may have been freed afterwards.
  */
-void idem_server_store_hint(struct server_store *core, const struct watchers *watchers);
+void idem_server_store_wake_watchers(struct server_store *core, const struct watchers *watchers);
 /* Frees all watchers.  Only store.c uses it. */
 void idem_server_store_free_watchers(struct server_store *core);
 

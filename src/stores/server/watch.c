@@ -78,7 +78,7 @@ idem_server_store_unwatch(struct idem_store *store, struct idem_watch *watch)
 }
 
 void
-idem_server_store_hint(struct server_store *core, const struct watchers *watchers)
+idem_server_store_wake_watchers(struct server_store *core, const struct watchers *watchers)
 {
 	struct idem_watch *watch = watchers->watches;
 

@@ -52,7 +52,7 @@ publish_policy(const struct node *node)
 	for (const struct node *other = node->topology->nodes; other != NULL; other = other->next)
 		if (other->known && other->health->capacity.eviction > worst)
 			worst = other->health->capacity.eviction;
-	idem_server_store_tell(core, IDEM_CONDITION_EVICTION, worst);
+	idem_server_store_signal_condition(core, IDEM_CONDITION_EVICTION, worst);
 	if (worst != IDEM_EVICTION_NEVER)
 		return;
 	idem_recovered(&core->reporter, TROUBLE_POLICY, "%s: its maxmemory-policy is noeviction",
@@ -78,7 +78,7 @@ read_evictions(struct node *node, const char *info)
 		            " keys, and their requests can be executed again: raise "
 		            "maxmemory, and set maxmemory-policy to noeviction",
 		            node->links[0].base.server, count);
-		idem_server_store_tell(core, IDEM_CONDITION_KEYS_EVICTED, count);
+		idem_server_store_signal_condition(core, IDEM_CONDITION_KEYS_EVICTED, count);
 	}
 	capacity->has_evicted_count = true;
 	capacity->evicted = total;

@@ -36,8 +36,8 @@ may_be_successor(struct node *node, const struct identity *now)
 static bool
 ran_side_by_side(const struct node *node, const char *info)
 {
-	uint64_t uptime_s,
-		gap_ms = idem_server_store_now_ms(&node->shared->core) - node->health->identity.seen_ms;
+	uint64_t uptime_s, gap_ms = idem_server_store_read_clock_ms(&node->shared->core) -
+	                            node->health->identity.seen_ms;
 
 	return idem_redis_info_number(info, "uptime_in_seconds", &uptime_s) && uptime_s > gap_ms / 1000 + 1;
 }
@@ -58,9 +58,10 @@ handle_new_run_id(struct node *node, const struct identity *now, const char *inf
 			"its run_id was %.8s and is now %.8s, and it was not a replica of the previous "
 			"server: point all gateways to one server",
 			before->run_id, now->run_id);
-		idem_server_store_server_changed(core, server, evidence);
+		idem_server_store_report_server_changed(core, server, evidence);
 	} else if (!idem_redis_has_witness(node) && now->emptied) {
-		idem_server_store_data_lost(core, server, "it was restarted or replaced, and is empty");
+		idem_server_store_report_data_lost(core, server,
+		                                   "it was restarted or replaced, and is empty");
 	} else if (!idem_redis_has_witness(node) && before->has_keys && !related) {
 		idem_report(&core->reporter, TROUBLE_UNCHECKED,
 		            "%s: it was restarted or replaced; whether it kept its keys cannot be checked",

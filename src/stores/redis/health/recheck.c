@@ -24,7 +24,7 @@ static void
 finish(struct recheck *recheck)
 {
 	idem_connection_close(&recheck->link.base);
-	idem_server_store_rechecked(recheck->link.base.core, NULL);
+	idem_server_store_finish_recheck(recheck->link.base.core, NULL);
 }
 
 /* Returns the open connection that is being compared, or NULL if it has ended or is newer than the check. */
@@ -48,8 +48,8 @@ conclude(struct recheck *recheck, enum finding finding)
 
 	if (finding != FOUND_NOTHING && link != NULL) {
 		if (finding == FOUND_ANOTHER)
-			idem_server_store_found_another(&topology->shared->core, link->base.server,
-			                                recheck->is_successor);
+			idem_server_store_report_other_server(&topology->shared->core, link->base.server,
+			                                      recheck->is_successor);
 		idem_connection_move(&link->base);
 		idem_connection_move(&topology->hints.link.base);
 	}
@@ -135,7 +135,7 @@ static void
 write_key(struct recheck *recheck, struct link *link)
 {
 	(void)snprintf(recheck->key, sizeof recheck->key, "%scheck:%016" PRIx64, link->shared->uri.prefix,
-	               idem_server_store_random());
+	               idem_server_store_get_random());
 	recheck->is_reversed = false;
 	recheck->set.replied = handle_set_reply;
 	recheck->del.replied = handle_del_reply;
@@ -219,7 +219,7 @@ idem_redis_recheck_start(struct recheck *recheck, struct topology *topology)
 
 	idem_redis_sentinel_reconnect(topology);
 	if (used == NULL || recheck->awaits_reply) {
-		idem_server_store_rechecked(core, NULL);
+		idem_server_store_finish_recheck(core, NULL);
 		return;
 	}
 	if (core->recheck.failures > 0)

@@ -75,8 +75,8 @@ handle_stats_reply(struct command *command, const redisReply *reply)
 	flushes = count_flushes(get_text(reply));
 	if (health->has_flushes && flushes != health->flushes) {
 		if (health->identity.emptied && !idem_redis_has_witness(node))
-			idem_server_store_data_lost(&node->shared->core, node->links[0].base.server,
-			                            "its database was flushed");
+			idem_server_store_report_data_lost(&node->shared->core, node->links[0].base.server,
+			                                   "its database was flushed");
 		idem_redis_witnesses_doubt(node, "after a flush");
 		idem_redis_witnesses_check(node, false);
 	}

@@ -20,7 +20,7 @@
 static bool
 is_valid(const struct node *node, const struct witness *witness)
 {
-	return witness->until_ms > idem_server_store_now_ms(&node->shared->core);
+	return witness->until_ms > idem_server_store_read_clock_ms(&node->shared->core);
 }
 
 bool
@@ -64,8 +64,8 @@ idem_redis_witness_add(struct node *node, const struct call *call)
 		*place = (struct witness){.node = node,
 		                          .id = io->id,
 		                          .tag = cell->tag,
-		                          .until_ms = idem_server_store_now_ms(call->core) + retain_ms -
-		                                      age_ms - MARGIN_MS};
+		                          .until_ms = idem_server_store_read_clock_ms(call->core) +
+		                                      retain_ms - age_ms - MARGIN_MS};
 }
 
 void
@@ -84,7 +84,7 @@ report_loss(struct node *node, const char *when)
 	for (size_t i = 0; i < WITNESSES; i++)
 		node->health->witnesses[i].until_ms = 0;
 	(void)snprintf(evidence, sizeof evidence, "a recorded response disappeared %s", when);
-	idem_server_store_data_lost(&node->shared->core, node->links[0].base.server, evidence);
+	idem_server_store_report_data_lost(&node->shared->core, node->links[0].base.server, evidence);
 }
 
 void

@@ -22,7 +22,7 @@ try_next_address(struct link *link, const char *why)
 		idem_connection_fail(&link->base, why);
 		return;
 	}
-	(void)idem_connection_want(&link->base, 0);
+	(void)idem_connection_set_events(&link->base, 0);
 	idem_redis_stream_close(&link->stream);
 	connect_next(link);
 }
@@ -35,9 +35,9 @@ continue_handshake(struct link *link)
 	bool fine = true;
 
 	if (rc == STREAM_WANTS_READ)
-		fine = idem_connection_want(&link->base, IDEM_READABLE);
+		fine = idem_connection_set_events(&link->base, IDEM_READABLE);
 	else if (rc == STREAM_WANTS_WRITE)
-		fine = idem_connection_want(&link->base, IDEM_WRITABLE);
+		fine = idem_connection_set_events(&link->base, IDEM_WRITABLE);
 	else if (rc < 0)
 		idem_redis_wire_fail(link, rc, why);
 	else
@@ -81,7 +81,7 @@ begin_connect(struct link *link, const struct sockaddr *address, socklen_t len)
 	if (rc != IDEM_OK)
 		return rc;
 	link->base.watch.fd = link->stream.fd;
-	if (idem_connection_want(&link->base, IDEM_WRITABLE))
+	if (idem_connection_set_events(&link->base, IDEM_WRITABLE))
 		return IDEM_OK;
 	idem_redis_stream_close(&link->stream);
 	errno = ENOMEM;
@@ -229,7 +229,7 @@ idem_redis_link_mark_up(struct link *link)
 	if (link->address.port != 0)
 		idem_connection_follow(&link->base, link->address.host);
 	link->refusals = 0;
-	idem_connection_up(&link->base);
+	idem_connection_mark_up(&link->base);
 }
 
 void

@@ -44,7 +44,7 @@ idem_redis_login_fail(struct link *link, const char *error)
 	if (takes_turns && ++link->refusals % link->shared->uri.count != 0)
 		idem_connection_fail(&link->base, explain_refusal(link, error));
 	else
-		idem_connection_refused(&link->base, explain_refusal(link, error));
+		idem_connection_back_off(&link->base, explain_refusal(link, error));
 }
 
 static void
@@ -129,7 +129,7 @@ start_reading(struct link *link, const struct login *login)
 	reading->link = link;
 	reading->option = login->file_option;
 	memcpy(reading->path, login->password_file, size);
-	(void)idem_connection_want(&link->base, 0);
+	(void)idem_connection_set_events(&link->base, 0);
 	if (idem_offload_start(&link->reading, link->shared->core.options.loop, &ops, reading) == IDEM_OK)
 		return true;
 	link->reading = NULL;

@@ -98,7 +98,7 @@ update_timeout(struct link *link)
 		idem_server_store_disarm(link->base.core, &link->base.timer);
 		return;
 	}
-	now = idem_server_store_now_ms(link->base.core);
+	now = idem_server_store_read_clock_ms(link->base.core);
 	until = link->first->since_ms + link->shared->core.options.timeout_ms + link->shared->uri.wait_ms;
 	idem_connection_arm(&link->base, until > now ? until - now : 0);
 }
@@ -173,14 +173,14 @@ idem_redis_send(struct link *link, struct command *command, size_t count, const 
 
 	if ((command != NULL && command->asking && !append_command(link, 1, &asking)) ||
 	    !append_command(link, count, words) ||
-	    !idem_connection_want(&link->base, IDEM_READABLE | IDEM_WRITABLE)) {
+	    !idem_connection_set_events(&link->base, IDEM_READABLE | IDEM_WRITABLE)) {
 		link->out_len = before;
 		return IDEM_E_NOMEM;
 	}
 	if (command == NULL)
 		return IDEM_OK; /* a listening link expects no reply */
 	command->next = NULL;
-	command->since_ms = idem_server_store_now_ms(link->base.core);
+	command->since_ms = idem_server_store_read_clock_ms(link->base.core);
 	*link->last = command;
 	link->last = &command->next;
 	link->pending++;
@@ -226,7 +226,7 @@ write_out(struct link *link)
 		if (n == STREAM_WANTS_WRITE || n == STREAM_WANTS_READ)
 			return true;
 		if (n == STREAM_SHUT) {
-			(void)idem_connection_want(
+			(void)idem_connection_set_events(
 				&link->base,
 				IDEM_READABLE); /* or the loop would report it as writable forever */
 			return true;
@@ -243,7 +243,7 @@ write_out(struct link *link)
 		link->out = NULL;
 		link->out_cap = 0;
 	}
-	(void)idem_connection_want(&link->base, IDEM_READABLE); /* a failure only costs another event */
+	(void)idem_connection_set_events(&link->base, IDEM_READABLE); /* a failure only costs another event */
 	return true;
 }
 
@@ -311,7 +311,7 @@ read_in(struct link *link)
 			idem_redis_wire_fail(link, n, why);
 			return;
 		}
-		link->received_ms = idem_server_store_now_ms(link->base.core);
+		link->received_ms = idem_server_store_read_clock_ms(link->base.core);
 		if (redisReaderFeed(link->reader, buf, (size_t)n) != REDIS_OK) {
 			idem_connection_fail(&link->base, "out of memory");
 			return;
@@ -339,7 +339,7 @@ ping(struct link *link)
 {
 	static const struct idem_bytes word = {"PING", 4};
 
-	if (idem_server_store_now_ms(link->base.core) - link->received_ms >
+	if (idem_server_store_read_clock_ms(link->base.core) - link->received_ms >
 	    PING_MS + link->shared->core.options.timeout_ms) {
 		idem_connection_fail(&link->base, "the server does not answer");
 		return;

@@ -32,7 +32,7 @@ conclude(struct swap *swap, bool replicated)
 		free(swap); /* answered or cancelled */
 	} else if (swap->end == SWAP_AGAIN) {
 		idem_server_store_queue(&swap->base);
-		idem_server_store_go_on(swap->base.core);
+		idem_server_store_schedule_turn(swap->base.core);
 	} else if (replicated) {
 		idem_redis_witness_add(swap->sent_on->base.user_data, &swap->base);
 		idem_server_store_finish(&swap->base, IDEM_OK);

@@ -198,7 +198,7 @@ handle_foreign_key(struct swap *swap, const redisReply *reply)
 static void
 handle_too_late(struct swap *swap, struct link *link, const redisReply *reply)
 {
-	if (idem_server_store_now_ms(swap->base.core) > swap->base.until_ms || reply->elements < 3 ||
+	if (idem_server_store_read_clock_ms(swap->base.core) > swap->base.until_ms || reply->elements < 3 ||
 	    reply->element[2]->type != REDIS_REPLY_INTEGER) {
 		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
 		return;

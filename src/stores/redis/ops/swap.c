@@ -171,7 +171,8 @@ dispatch(struct swap *swap)
 	struct link *link = node != NULL ? idem_redis_node_pick_link(node, &may_wait) : NULL;
 	int rc;
 
-	if (swap->base.again++ > AGAIN_MAX || idem_server_store_now_ms(swap->base.core) > swap->base.until_ms)
+	if (swap->base.again++ > AGAIN_MAX ||
+	    idem_server_store_read_clock_ms(swap->base.core) > swap->base.until_ms)
 		return IDEM_E_UNAVAILABLE;
 	if (link != NULL) {
 		swap->was_subscribed =
@@ -198,7 +199,7 @@ idem_redis_swap_send_queued(struct server_store *core)
 
 	for (call = TAILQ_FIRST(&core->waiting); call != NULL; call = TAILQ_NEXT(call, in_queue))
 		count++;
-	while (count-- > 0 && (call = idem_server_store_take(core)) != NULL) {
+	while (count-- > 0 && (call = idem_server_store_dequeue(core)) != NULL) {
 		int rc = dispatch((struct swap *)call);
 
 		if (rc != IDEM_PENDING)

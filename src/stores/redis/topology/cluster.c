@@ -236,7 +236,7 @@ apply_map(struct topology *topology, const redisReply *reply, const struct addre
 		idem_redis_cluster_refresh(topology);
 	}
 	idem_redis_hints_connect(&topology->hints);
-	idem_server_store_go_on(&topology->shared->core);
+	idem_server_store_schedule_turn(&topology->shared->core);
 }
 
 static void
@@ -281,7 +281,7 @@ idem_redis_cluster_offer_map(struct topology *topology, const redisReply *reply,
 	for (struct node *node = topology->nodes; node != NULL; node = node->next)
 		has_node |= idem_redis_node_pick_link(node, &may_wait) != NULL;
 	if (has_node)
-		idem_server_store_server_changed(
+		idem_server_store_report_server_changed(
 			&topology->shared->core, seed->base.server,
 			"the cluster shares no node with the previous one: point all gateways to one "
 			"cluster");
@@ -317,7 +317,7 @@ request_map(struct idem_timer *timer)
 	struct topology *topology = cluster->topology;
 	struct link *link = pick_next_link(cluster);
 
-	cluster->asked_ms = idem_server_store_now_ms(&topology->shared->core);
+	cluster->asked_ms = idem_server_store_read_clock_ms(&topology->shared->core);
 	if (link == NULL) {
 		if (!open_uri_nodes(topology))
 			idem_redis_cluster_refresh(topology); /* out of memory: try again later */
@@ -336,7 +336,7 @@ void
 idem_redis_cluster_refresh(struct topology *topology)
 {
 	struct cluster *cluster = topology->cluster;
-	uint64_t now_ms = idem_server_store_now_ms(&topology->shared->core);
+	uint64_t now_ms = idem_server_store_read_clock_ms(&topology->shared->core);
 
 	if (cluster->asked || cluster->timer.armed)
 		return;

@@ -28,7 +28,7 @@ static void
 deliver_hint(struct hints *hints, struct subscription *sub)
 {
 	sub->owed = false;
-	idem_server_store_hint(hints->link.base.core, &sub->watchers);
+	idem_server_store_wake_watchers(hints->link.base.core, &sub->watchers);
 }
 
 /* ---- the connection ---- */

@@ -41,7 +41,7 @@ set_master(struct sentinel *sentinel, const struct address *address)
 	sentinel->asked = 0;
 	idem_redis_node_open(topology->nodes, address);
 	idem_redis_hints_connect(&topology->hints);
-	idem_server_store_go_on(&topology->shared->core);
+	idem_server_store_schedule_turn(&topology->shared->core);
 }
 
 /* ---- listening ---- */
@@ -162,7 +162,7 @@ void
 idem_redis_sentinel_refresh(struct topology *topology)
 {
 	struct sentinel *sentinel = &topology->sentinel;
-	uint64_t now_ms = idem_server_store_now_ms(&topology->shared->core);
+	uint64_t now_ms = idem_server_store_read_clock_ms(&topology->shared->core);
 
 	/*
 	 * A query that is under way needs no second one.  The pause limits the queries while a master refuses
