@@ -1,12 +1,14 @@
-"""The order of the module's folders, read from its includes and from the symbols of its objects."""
+"""The order of the source's files and folders, read from their includes and from the symbols of their objects."""
+import functools
 import graphlib
+import json
 import pathlib
 import re
 import subprocess
 
 import pytest
 
-from harness.gateway import MODULE, ROOT
+from harness.gateway import BUILD, ROOT
 from harness.packaged import packaged
 
 pytestmark = pytest.mark.memory_only("no store is used")
@@ -14,24 +16,37 @@ pytestmark = pytest.mark.memory_only("no store is used")
 # From the bottom up. A room uses only those before it.
 ROOMS = ["base", "counters", "stores", "token", "scope", "response", "request", "flow", "status", "policy", "gateway", "setup"]
 HOUSE = pathlib.Path(ROOT, "nginx").resolve()
+# The same for the Redis store. Its other files are below all of these, except store.c, which joins them.
+REDIS_LAYERS = ["net", "topology", "health", "ops", "store.c"]
+WITHOUT_CIRCLES = ["nginx", "cli", "src/stores/server", "src/stores/redis", "src/stores/postgres", "src/stores/lmdb", "src/stores/memory"]
+# nginx finds contexts and configurations by these, so every file names them.
+MODULES = {"ngx_http_idempotency_module", "ngx_http_idem_serve_module"}
+
+
+@functools.cache
+def objects():
+    """The object of each source. Tests compile some sources again, and these objects are left out."""
+    commands = json.loads(pathlib.Path(BUILD, "compile_commands.json").read_text("utf-8"))
+    return {pathlib.Path(command["directory"], command["file"]).resolve(): pathlib.Path(command["directory"], command["output"])
+            for command in commands if not command["output"].startswith(("tests/", "bench/", "nginx/libidem_for_nginx"))}
 
 
 def symbols(source, which):
-    built = f"{MODULE}.p/{source.parent.name}_{source.name}.o"
-    return subprocess.check_output(["nm", "--extern-only", "--just-symbols", which, built], text=True).split()
+    return set(subprocess.check_output(["nm", "--extern-only", "--just-symbols", which, objects()[source]], text=True).split()) - MODULES
 
 
-@pytest.fixture(scope="module")
-def uses():
-    """For each file, the files that it includes and those whose functions or data it names."""
-    home = {symbol: source for source in HOUSE.glob("*/*.c") for symbol in symbols(source, "--defined-only")}
-    del home["ngx_http_idempotency_module"], home["ngx_http_idem_serve_module"]  # nginx finds contexts and configurations by them
+@functools.cache
+def uses(folder):
+    """For each file in the folder, the files there that it includes and those whose functions or data it names."""
+    top = pathlib.Path(ROOT, folder).resolve()
+    files = set(top.rglob("*.[ch]")) - {HOUSE / "ngx_modules.c"}
+    home = {symbol: source for source in files if source.suffix == ".c" for symbol in symbols(source, "--defined-only")}
     graph = {}
-    for path in HOUSE.glob("*/*.[ch]"):
-        included = re.findall(r'^#include "(?!ngx_|\.\./\.\./)(.*)"', path.read_text(encoding="utf-8"), re.M)
+    for path in files:
+        included = re.findall(r'^#include "(.*)"', path.read_text(encoding="utf-8"), re.M)
         named = symbols(path, "--undefined-only") if path.suffix == ".c" else []
-        used = {(path.parent / name).resolve() for name in included} | {home[name] for name in named if name in home}
-        graph[str(path.relative_to(HOUSE))] = {str(other.relative_to(HOUSE)) for other in used}
+        used = {(base / name).resolve() for name in included for base in (path.parent, top)} | {home[name] for name in named if name in home}
+        graph[str(path.relative_to(top))] = {str(other.relative_to(top)) for other in used & files}
     return graph
 
 
@@ -39,19 +54,24 @@ def room(file):
     return file.split("/")[0]
 
 
-def test_no_room_uses_one_above_it(uses):
-    assert {room(file) for file in uses} == set(ROOMS)
-    assert [f"{file} uses {other}" for file in uses for other in uses[file]
-            if ROOMS.index(room(other)) > ROOMS.index(room(file))] == []
+@pytest.mark.parametrize("folder, order", [("nginx", ROOMS), ("src/stores/redis", REDIS_LAYERS)], ids=["nginx", "redis"])
+def test_no_room_uses_one_above_it(folder, order):
+    def height(file):
+        return order.index(room(file)) if "/" in file or file in order else -1
+
+    assert {room(file) for file in uses(folder)} >= set(order)
+    assert [f"{file} uses {other}" for file, used in uses(folder).items() for other in used if height(other) > height(file)] == []
 
 
-def test_no_files_use_each_other_in_a_circle(uses):
-    graphlib.TopologicalSorter(uses).prepare()  # its error names the files of the circle
+@pytest.mark.parametrize("folder", WITHOUT_CIRCLES)
+def test_no_files_use_each_other_in_a_circle(folder):
+    assert any(uses(folder).values())
+    graphlib.TopologicalSorter(uses(folder)).prepare()  # its error names the files of the circle
 
 
 @pytest.mark.parametrize("deed", ["counters/zone.c", "response/problem.c", "response/replay.c", "base/turn.c"])
-def test_the_flow_counts_answers_and_goes_on_and_no_step_does(uses, deed):
-    assert {room(file) for file in uses if deed in uses[file]} & {"flow", "request", "token"} == {"flow"}
+def test_the_flow_counts_answers_and_goes_on_and_no_step_does(deed):
+    assert {room(file) for file, used in uses("nginx").items() if deed in used} & {"flow", "request", "token"} == {"flow"}
 
 
 def test_nginx_own_build_gets_every_source_under_a_name_of_its_own(tmp_path):
