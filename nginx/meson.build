@@ -32,6 +32,7 @@ module_sources = files(
   'base/scratch.c',
   'base/state.c',
   'base/text.c',
+  'base/tries.c',
   'base/turn.c',
   'base/user.c',
   'counters/meter.c',

@@ -9,6 +9,7 @@
 
 #include "conf.h"
 #include "state.h"
+#include "tries.h"
 
 
 typedef struct ngx_http_idempotency_ctx_s  ngx_http_idempotency_ctx_t;
@@ -68,6 +69,7 @@ typedef struct {
 
     /* the tries: request/try.c, response/evidence.c */
 
+    ngx_http_idempotency_tries_t     tries;
     ngx_http_upstream_t             *upstream; /* the last to get the request */
     ngx_uint_t                       noted;    /* of r->upstream_states */
     ngx_int_t                        failure;  /* its status, if it failed */
@@ -127,13 +129,6 @@ typedef struct {
     unsigned    paused:1;        /* r->aio is ours */
     unsigned    redirected:1;    /* the last hop has not reached a handler */
     unsigned    scripted:1;      /* it has passed an "if" */
-    unsigned    by_get:1;        /* the request itself is sent as a GET */
-    unsigned    may_resend:1;    /* to the backend of another location */
-    unsigned    delegated:1;     /* by "X-Accel-Redirect", and not to a page */
-    unsigned    after_error:1;   /* r->error_page at that time */
-    unsigned    handled:1;       /* by a handler without an upstream */
-    unsigned    forwarded:1;     /* by that handler, in a subrequest */
-    unsigned    page:1;          /* an upstream was asked for a page */
     unsigned    error_page:1;    /* for 502, 504, or a denied caller */
 
     /* of the response */

@@ -79,7 +79,8 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text, "],\"correctable_statuses\":[");
     ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_REFUSED, 0);
     ngx_http_idempotency_print(text, "],\"not_kept_with_retry_after\":[%s],",
-                               conf->rules.outcomes.trust_retry_after ? "503" : "");
+                               conf->rules.outcomes.trust_retry_after
+                               ? "503" : "");
 
     ngx_http_idempotency_print(text,
                                "\"in_doubt\":\"%s\",\"store_error\":\"%s\","

@@ -1,7 +1,7 @@
 
 /*
  * The content handler of an execution.  It runs the location's own handler, and
- * decides whether and how that handler's upstream may send the request.
+ * lets that handler's upstream send the request only if base/tries.c allows it.
  *
  * ngx_http_upstream_init() does nothing while r->aio is set.  So the upstream
  * of any module is paused before it has looked into a cache or sent a byte.
@@ -13,12 +13,10 @@
 
 static ngx_int_t ngx_http_idempotency_content_handler(ngx_http_request_t *r);
 static void ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
-    ngx_http_upstream_t *u, ngx_http_idempotency_exec_t *ex);
+    ngx_http_upstream_t *u, ngx_http_idempotency_exec_t *ex, bool was_handled);
 static ngx_uint_t ngx_http_idempotency_sends_get(ngx_http_request_t *r,
     ngx_http_upstream_t *u);
-static ngx_uint_t ngx_http_idempotency_may_resend(
-    ngx_http_idempotency_exec_t *ex, ngx_http_upstream_t *u);
-static ngx_uint_t ngx_http_idempotency_resends_wanted(
+static ngx_uint_t ngx_http_idempotency_wants_resends(
     ngx_http_idempotency_exec_t *ex, ngx_http_upstream_t *u);
 static ngx_int_t ngx_http_idempotency_refuse_resend(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
@@ -33,24 +31,27 @@ static void ngx_http_idempotency_finalize_request(ngx_http_request_t *r,
     ngx_int_t rc);
 
 
-/* For each location that the execution reaches. */
+/* Takes over the handler of each location that the execution reaches. */
 
 void
 ngx_http_idempotency_wrap_handler(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
 {
-    /* a backend that names a file or a failing page has not delegated */
+    ngx_http_idempotency_stop_t  stop = {
+        .is_get = (r->method == NGX_HTTP_GET),
+        .after_error = r->error_page,
+        .serves_file = !r->content_handler
+                       && !ngx_http_idempotency_is_directory(r),
+        .said_executed = (ex->evidence.said == IDEM_JUDGED_EXECUTED)
+    };
 
-    if (r->method == NGX_HTTP_GET
-        && (ex->evidence.said == IDEM_JUDGED_EXECUTED
-            || r->error_page != ex->after_error
-            || !(r->content_handler || ngx_http_idempotency_is_directory(r))))
-    {
-        ex->delegated = 0;
-    }
+    ngx_http_idempotency_tries_reach(&ex->tries, &stop);
 
     if (r->content_handler == NULL) {
-        ex->handled |= ngx_http_idempotency_has_backend(r);
+
+        if (ngx_http_idempotency_has_backend(r)) {
+            (void) ngx_http_idempotency_tries_run_handler(&ex->tries);
+        }
 
     } else if (r->content_handler != ngx_http_idempotency_content_handler) {
         ex->original.content_handler = r->content_handler;
@@ -62,8 +63,9 @@ ngx_http_idempotency_wrap_handler(ngx_http_request_t *r,
 static ngx_int_t
 ngx_http_idempotency_content_handler(ngx_http_request_t *r)
 {
+    bool                          was_handled;
     ngx_int_t                     rc;
-    ngx_uint_t                    paused, handled;
+    ngx_uint_t                    paused;
     ngx_http_upstream_t          *u, *before;
     ngx_http_idempotency_exec_t  *ex;
 
@@ -73,7 +75,7 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
 
         /* a clone, for another slice or to update a cache */
 
-        if (ex->page || ex->conf->observe) {
+        if (ex->tries.page || ex->conf->observe) {
             return ex->original.content_handler(r);
         }
 
@@ -82,13 +84,12 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
     }
 
     before = r->upstream;
-    handled = ex->handled;
+    was_handled = ngx_http_idempotency_tries_run_handler(&ex->tries);
 
     ex->error_page |= ngx_http_idempotency_has_error_page(r,
                                                         NGX_HTTP_BAD_GATEWAY)
                       || ngx_http_idempotency_has_error_page(r,
                                                    NGX_HTTP_GATEWAY_TIME_OUT);
-    ex->handled = 1;
     ex->paused = 1;
     r->aio = 1;
 
@@ -105,14 +106,11 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
         return rc;
     }
 
-    ex->handled = handled;
-
     if (rc == NGX_DONE) {
-        ngx_http_idempotency_start_upstream(r, u, ex);
+        ngx_http_idempotency_start_upstream(r, u, ex, was_handled);
 
-    } else if (ex->upstream == NULL && !handled) {
-        ex->upstream = u;  /* it has failed without a try */
-        ex->may_resend = 1;
+    } else if (ngx_http_idempotency_tries_skip(&ex->tries, was_handled)) {
+        ex->upstream = u;
     }
 
     return rc;
@@ -121,31 +119,31 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
 
 static void
 ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
-    ngx_http_upstream_t *u, ngx_http_idempotency_exec_t *ex)
+    ngx_http_upstream_t *u, ngx_http_idempotency_exec_t *ex, bool was_handled)
 {
-    ngx_uint_t                        get, marked;
     ngx_http_upstream_conf_t          conf;
+    ngx_http_idempotency_try_t        next;
     ngx_http_idempotency_loc_conf_t  *lcf;
 
     lcf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
-    get = ngx_http_idempotency_sends_get(r, u);
+    next.sends_get = ngx_http_idempotency_sends_get(r, u);
+    next.own_method = (lcf->proxy_method
+                       && lcf->proxy_method != ex->claimed_in->proxy_method);
+    next.wants_resends = ngx_http_idempotency_wants_resends(ex, u);
+    next.responding = (ex->state != NGX_HTTP_IDEMPOTENCY_TRYING);
+    next.observing = ex->conf->observe;
 
-    /* after an execution by GET, only its own "proxy_method" marks a page */
+    switch (ngx_http_idempotency_tries_start(&ex->tries, was_handled, &next)) {
 
-    marked = (lcf->proxy_method
-              && lcf->proxy_method != ex->claimed_in->proxy_method);
+    case NGX_HTTP_IDEMPOTENCY_SEND:
+        break;
 
-    if (ex->upstream == NULL && (!ex->handled || !get)) {
-        ex->by_get = get;
-
-    } else if (get && (!ex->by_get || marked)) {
-        ex->page = 1;
-        ex->delegated = 0;
+    case NGX_HTTP_IDEMPOTENCY_FETCH_PAGE:
         ngx_http_upstream_init(r);
         return;
 
-    } else if (!ngx_http_idempotency_may_resend(ex, u)) {
+    default:
         ngx_http_finalize_request(r, ngx_http_idempotency_refuse_resend(r, ex));
         return;
     }
@@ -155,9 +153,6 @@ ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
 
     ex->upstream = u;
     ex->noted = r->upstream_states ? r->upstream_states->nelts : 0;
-    ex->may_resend = 1;
-    ex->handled = 0;
-    ex->page = 0;
 
     ex->original.method = r->method;
     ex->original.reinit_request = u->reinit_request;
@@ -249,37 +244,29 @@ ngx_http_idempotency_sends_get(ngx_http_request_t *r, ngx_http_upstream_t *u)
 }
 
 
-/* u is the upstream that would do it, or NULL. */
-
-static ngx_uint_t
-ngx_http_idempotency_may_resend(ngx_http_idempotency_exec_t *ex,
-    ngx_http_upstream_t *u)
-{
-    /* a script may begin its response before it passes the request on */
-
-    if (ex->state != NGX_HTTP_IDEMPOTENCY_TRYING && (u || ex->upstreamed)) {
-        return ex->conf->observe;
-    }
-
-    return ex->may_resend || ex->delegated || ex->conf->observe
-           || (u && ngx_http_idempotency_resends_wanted(ex, u));
-}
-
-
-/* The script of an error page may pass the request on in a subrequest. */
+/* Refuses a subrequest that would send the request a second time. */
 
 ngx_int_t
 ngx_http_idempotency_check_subrequest(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
 {
-    if (ex == NULL || ex->upstream == NULL || !ex->handled || r->background
-        || r->method == NGX_HTTP_GET || r->method != ex->original.method)
-    {
+    ngx_http_idempotency_try_t  next = { 0 };
+
+    if (ex == NULL || r->background || r->method != ex->original.method) {
         return NGX_DECLINED;
     }
 
-    if (ngx_http_idempotency_may_resend(ex, NULL)) {
-        ex->forwarded = 1;
+    next.sends_get = (r->method == NGX_HTTP_GET);
+    next.observing = ex->conf->observe;
+
+    /* a script may begin its own response before it passes the request on */
+
+    next.responding = (ex->state != NGX_HTTP_IDEMPOTENCY_TRYING
+                       && ex->upstreamed);
+
+    if (ngx_http_idempotency_tries_forward(&ex->tries, &next)
+        != NGX_HTTP_IDEMPOTENCY_REFUSE)
+    {
         return NGX_DECLINED;
     }
 
@@ -290,7 +277,7 @@ ngx_http_idempotency_check_subrequest(ngx_http_request_t *r,
 
 
 static ngx_uint_t
-ngx_http_idempotency_resends_wanted(ngx_http_idempotency_exec_t *ex,
+ngx_http_idempotency_wants_resends(ngx_http_idempotency_exec_t *ex,
     ngx_http_upstream_t *u)
 {
     return ex->conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
@@ -400,7 +387,7 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
     /* once it is sent, ngx_http_upstream_next() spares only these methods */
 
     if (!(r->method & (NGX_HTTP_POST|NGX_HTTP_PATCH))
-        && !ngx_http_idempotency_resends_wanted(ex, u))
+        && !ngx_http_idempotency_wants_resends(ex, u))
     {
         r->method |= NGX_HTTP_LOCK;
     }
@@ -465,9 +452,8 @@ ngx_http_idempotency_reinit_request(ngx_http_request_t *r)
 static void
 ngx_http_idempotency_finalize_request(ngx_http_request_t *r, ngx_int_t rc)
 {
-    enum idem_judgement           outcome;
-    struct idem_evidence          last;
-    ngx_http_idempotency_exec_t  *ex;
+    ngx_http_idempotency_exec_t     *ex;
+    ngx_http_idempotency_try_end_t   end;
 
     ex = ngx_http_idempotency_get_exec(r);
 
@@ -478,27 +464,13 @@ ngx_http_idempotency_finalize_request(ngx_http_request_t *r, ngx_int_t rc)
     ngx_http_idempotency_note_tries(ex, r->upstream_states->nelts);
 
     ex->failure = (rc >= NGX_HTTP_SPECIAL_RESPONSE) ? rc : 0;
-    ex->delegated = (rc == NGX_DECLINED);
-    ex->after_error = r->error_page;
 
-    if (ex->state != NGX_HTTP_IDEMPOTENCY_TRYING
-        || ngx_http_idempotency_resends_wanted(ex, r->upstream))
-    {
-        return;
-    }
+    end.rules = &ex->conf->rules.outcomes;
+    end.evidence = &ex->evidence;
+    end.delegated = (rc == NGX_DECLINED);
+    end.after_error = r->error_page;
+    end.wants_resends = ngx_http_idempotency_wants_resends(ex, r->upstream);
+    end.responding = (ex->state != NGX_HTTP_IDEMPOTENCY_TRYING);
 
-    last = ex->evidence;
-    last.earlier_doubt = 0;
-
-    outcome = idem_judge(&ex->conf->rules.outcomes, &last);
-
-    /* an intercepted 404 or 302 routes a request; a 500 may follow its work */
-
-    ex->may_resend = (outcome == IDEM_JUDGED_EXECUTED)
-                     ? !ex->delegated
-                       && last.status >= NGX_HTTP_SPECIAL_RESPONSE
-                       && last.status < NGX_HTTP_INTERNAL_SERVER_ERROR
-                       && last.said == IDEM_JUDGED_NONE
-                       && last.configured == IDEM_JUDGED_NONE
-                     : outcome != IDEM_JUDGED_UNKNOWN;
+    ngx_http_idempotency_tries_end(&ex->tries, &end);
 }

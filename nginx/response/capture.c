@@ -213,7 +213,7 @@ ngx_http_idempotency_open_stream(ngx_http_idempotency_exec_t *ex)
                ? NGX_OK : NGX_ERROR;
     }
 
-    if (!ex->upstreamed && !ex->handled && ex->length != -1) {
+    if (!ex->upstreamed && !ex->tries.handled && ex->length != -1) {
 
         /* a large file: the backend has answered, whatever the client reads */
 

@@ -107,10 +107,7 @@ ngx_http_idempotency_next_try(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/*
- * At the header: is the location its own backend, as with Lua or DAV?  After an
- * upstream an error is only a page, unless the handler did the work.
- */
+/* At the header, notes the location's own answer, unless it is only a page. */
 
 void
 ngx_http_idempotency_note_handler(ngx_http_idempotency_exec_t *ex)
@@ -120,21 +117,18 @@ ngx_http_idempotency_note_handler(ngx_http_idempotency_exec_t *ex)
 
     r = ex->request;
 
-    executes = ex->handled && (ex->forwarded || r->method != NGX_HTTP_GET);
+    executes = ngx_http_idempotency_tries_handler_executes(&ex->tries,
+                           r->method == NGX_HTTP_GET, r->headers_out.status);
 
     if (ex->upstream) {
 
-        if (!executes
-            || !(ex->forwarded || ex->delegated
-                 || (ex->may_resend
-                     && r->headers_out.status < NGX_HTTP_BAD_REQUEST)))
-        {
+        if (!executes) {
             return;
         }
 
         ngx_http_idempotency_next_try(ex);
 
-    } else if (!ex->handled
+    } else if (!ex->tries.handled
                && r->err_status >= NGX_HTTP_INTERNAL_SERVER_ERROR)
     {
         return;  /* nginx has failed before any handler ran */

@@ -24,7 +24,7 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
     ngx_http_idempotency_advance(ex, NGX_HTTP_IDEMPOTENCY_JUDGED);
     ngx_http_idempotency_note_live_try(ex);
 
-    e->sent |= (ex->handled && ex->upstream == NULL);
+    e->sent |= (ex->tries.handled && ex->upstream == NULL);
 
     if (ex->end != NGX_HTTP_IDEMPOTENCY_CUT && !ngx_http_idempotency_whole(ex))
     {
@@ -75,7 +75,7 @@ ngx_http_idempotency_page_failed(ngx_http_idempotency_exec_t *ex)
 
     status = ex->response.status;
 
-    if (!ex->page || status < NGX_HTTP_BAD_REQUEST
+    if (!ex->tries.page || status < NGX_HTTP_BAD_REQUEST
         || status == ex->evidence.status)
     {
         return 0;

@@ -72,7 +72,7 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
 
     /* the outer Idem sees the backend's own answer, and no page */
 
-    if (e->status == r->headers_out.status && !ex->page
+    if (e->status == r->headers_out.status && !ex->tries.page
         && (ex->upstreamed || ex->upstream == NULL)
         && idem_http_status_tells_outcome(&idem_judge_rules_default, e,
                                           now.outcome))

@@ -245,7 +245,9 @@ ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
     alone = ex->evidence;
     alone.earlier_doubt = 0;
 
-    if (idem_judge(&ex->conf->rules.outcomes, &alone) == IDEM_JUDGED_NOT_EXECUTED) {
+    if (idem_judge(&ex->conf->rules.outcomes, &alone)
+        == IDEM_JUDGED_NOT_EXECUTED)
+    {
         why = "was not executed, but an earlier try may have been";
 
     } else if (alone.answered && alone.whole) {

@@ -42,7 +42,7 @@ ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
     type = ex->request->headers_out.content_type;
     type.len = ngx_min(type.len, sizeof("text/event-stream") - 1);
 
-    ex->events = (ex->upstreamed || ex->handled)
+    ex->events = (ex->upstreamed || ex->tries.handled)
                  && (ex->conf->stream
                      || ngx_http_idempotency_key_is(type, "text/event-stream"));
 

@@ -37,6 +37,13 @@ foreach name, sources : unit_tests
     suite: 'unit')
 endforeach
 
+# The module's decision whether to send a request again, which needs nothing of nginx.
+test('tries', executable('test_tries', ['test_tries.c', '../../nginx/base/tries.c'],
+  dependencies: [idem_dep, cmocka],
+  include_directories: include_directories('../support'),
+  c_args: ['-Wshadow', '-Wconversion']),
+  suite: 'unit')
+
 # What the command shows of long work.
 test('progress', executable('test_progress',
   ['test_progress.c', '../../cli/io/progress.c', '../../cli/io/message.c', '../../cli/io/show.c'],
