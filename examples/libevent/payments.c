@@ -235,7 +235,11 @@ make_guard(struct exchange *exchange, const struct idem_key *key)
 		return rc;
 	guard.id = request.id;
 	guard.fingerprint = request.fingerprint;
-	return idem_guard_new(&exchange->service->env, &guard, &events, exchange, &exchange->guard);
+	rc = idem_guard_new(&exchange->service->env, &guard, &events, exchange, &exchange->guard);
+	/* The client chooses this scope, so it must not reach the records of a gateway's verified callers. */
+	if (rc == IDEM_OK)
+		idem_guard_set_trust(exchange->guard, IDEM_TRUST_COMPETING, IDEM_TRUST_COMPETING);
+	return rc;
 }
 
 static void

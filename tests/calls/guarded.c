@@ -1,6 +1,7 @@
 /*
  * guarded raw|json URI SCOPE KEY OPERATION BODY: a service that guards one operation, as a gateway would that
  * has the same scope, key, and fingerprint.  Prints the verdict, and for a replay its status and its body.
+ * The environment may name the key's FIRST_PART, its NAMESPACE, and the TRUST in the scope as a number.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,11 +38,17 @@ static int
 identify(char **argv, struct idem_request *ret_request)
 {
 	static const struct idem_key_rules rules = IDEM_KEY_RULES_DEFAULT;
+	const char *first = getenv("FIRST_PART"), *space = getenv("NAMESPACE");
+	const struct idem_bytes parts[] = {bytes(first != NULL ? first : ""), bytes(argv[4])};
 	struct idem_key key;
-	int rc;
+	char why[160];
+	int rc = first != NULL ? idem_key_from_parts(&rules, parts, 2, true, &key, why, sizeof why)
+	                       : idem_key_from_parts(&rules, parts + 1, 1, true, &key, why, sizeof why);
 
-	if (idem_key_parse(&rules, bytes(argv[4]), &key) != IDEM_KEY_OK)
-		return IDEM_E_INVALID;
+	if (rc == IDEM_OK && space != NULL)
+		rc = idem_key_add_namespace(&key, bytes(space), NULL);
+	if (rc != IDEM_OK)
+		return rc;
 	rc = idem_request_make(bytes(argv[3]), &key, bytes(argv[5]), bytes(argv[6]), ret_request);
 	if (rc == IDEM_OK && strcmp(argv[1], "json") == 0)
 		rc = fingerprint_of_json(argv[5], argv[6], &ret_request->fingerprint);
@@ -68,6 +75,8 @@ replay(const struct idem_call *call)
 	struct idem_response response;
 	int rc = idem_call_response(call, &response);
 
+	if (rc == IDEM_E_ROUTED)
+		return puts("routed") >= 0 ? IDEM_OK : IDEM_E_SYSTEM;
 	if (rc != IDEM_OK)
 		return rc;
 	printf("%u ", response.status);
@@ -79,12 +88,20 @@ replay(const struct idem_call *call)
 static int
 serve(struct idem *idem, const struct idem_request *request)
 {
-	struct idem_call *call;
-	int rc = idem_begin(idem, request, &call);
+	const char *trust = getenv("TRUST");
+	struct idem_call *call = NULL;
+	int rc = idem_call_new(idem, request, NULL, &call);
 
-	if (rc != IDEM_OK)
+	if (rc == IDEM_OK && trust != NULL)
+		rc = idem_call_set_trust(call, (enum idem_trust)strtol(trust, NULL, 10));
+	if (rc == IDEM_OK)
+		rc = idem_call_begin(call);
+	if (rc != IDEM_OK) {
+		idem_call_free(call);
 		return rc;
-	(void)puts(idem_verdict_name(idem_call_verdict(call)));
+	}
+	(void)puts(idem_call_met_other_trust(call) ? "other trust"
+	                                           : idem_verdict_name(idem_call_verdict(call)));
 	if (idem_call_verdict(call) == IDEM_EXECUTE)
 		rc = execute(call);
 	else if (idem_call_verdict(call) == IDEM_REPLAY)

@@ -67,6 +67,8 @@ flags_of(const char *mode)
 	return MHD_USE_AUTO_INTERNAL_THREAD;
 }
 
+int daemon_trust = -1;
+
 bool
 daemon_start(struct daemon *daemon, const char *mode, uint16_t port, struct idem *idem,
              struct idem_mhd_settings *settings, const struct idem_judge_rules *rules)
@@ -89,6 +91,8 @@ daemon_start(struct daemon *daemon, const char *mode, uint16_t port, struct idem
 		return false;
 	if (rules != NULL)
 		idem_mhd_set_rules(daemon->mhd, rules);
+	if (daemon_trust >= 0 && idem_mhd_set_trust(daemon->mhd, (enum idem_trust)daemon_trust) != IDEM_OK)
+		return false;
 	daemon->daemon = MHD_start_daemon(flags_of(mode), 0, NULL, NULL, idem_mhd_handle, daemon->mhd,
 	                                  MHD_OPTION_SOCK_ADDR, &address, MHD_OPTION_ARRAY,
 	                                  idem_mhd_options(daemon->mhd), MHD_OPTION_ARRAY, pool,

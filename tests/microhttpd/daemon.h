@@ -29,4 +29,7 @@ bool daemon_start(struct daemon *daemon, const char *mode, uint16_t port, struct
 /* With what is under way.  False: something was left after ten seconds. */
 bool daemon_stop(struct daemon *daemon);
 
+/* For idem_mhd_set_trust() in daemon_start(), or -1. */
+extern int daemon_trust;
+
 #endif

@@ -67,6 +67,19 @@ number(struct MHD_Connection *connection, const char *name, size_t otherwise)
 	return text != NULL ? strtoul(text, NULL, 10) : otherwise;
 }
 
+/* Adds the field of h=Name:Value. */
+static enum MHD_Result
+add_scripted_field(struct MHD_Connection *connection, struct idem_mhd_reply *reply)
+{
+	const char *line = said(connection, "h"), *colon = line != NULL ? strchr(line, ':') : NULL;
+	char name[512];
+
+	if (colon == NULL)
+		return MHD_YES;
+	(void)snprintf(name, sizeof name, "%.*s", (int)(colon - line), line);
+	return idem_mhd_header(reply, name, colon + 1);
+}
+
 static enum MHD_Result
 answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const char *data, size_t len)
 {
@@ -78,6 +91,8 @@ answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const ch
 	    idem_mhd_header(reply, "Set-Cookie", "b=2") != MHD_YES ||
 	    idem_mhd_header(reply, "Location", "/things/1") != MHD_YES ||
 	    idem_mhd_header(reply, "Idempotent-Replayed", "true") != MHD_YES)
+		return MHD_NO;
+	if (add_scripted_field(connection, reply) != MHD_YES)
 		return MHD_NO;
 	if (word != NULL && idem_mhd_header(reply, IDEM_OUTCOME_FIELD, word) != MHD_YES)
 		return MHD_NO;

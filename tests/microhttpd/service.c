@@ -68,6 +68,8 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 		settings->label = n != 0;
 	else if (strcmp(name, "rules") == 0)
 		rules = &idem_judge_rules_default;
+	else if (strcmp(name, "trust") == 0)
+		daemon_trust = (int)n;
 	else if (strcmp(name, "hide") == 0)
 		hidden[0] = value, settings->hide_fields = hidden;
 	else if (strcmp(name, "ask") == 0)

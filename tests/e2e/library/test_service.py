@@ -12,6 +12,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.durable_only
 
+VERIFIED, COMPETING = "1", "3"  # enum idem_trust
 ALICE = [("Authorization", "Bearer alice")]
 
 
@@ -22,10 +23,10 @@ class Service:
         self.uri = uri(gateway)
         self.mode = mode
 
-    def __call__(self, key, body="{}", scope="Bearer alice", operation="POST /charges?from=app"):
+    def __call__(self, key, body="{}", scope="Bearer alice", operation="POST /charges?from=app", **settings):
         """What it prints, without the end of its last line."""
         run = subprocess.run([os.path.join(BUILD, "tests", "calls", "guarded"), self.mode, self.uri, scope, key, operation,
-                              body], capture_output=True, timeout=60, check=False)
+                              body], env={**os.environ, **settings}, capture_output=True, timeout=60, check=False)
         assert run.returncode == 0, run.stderr
         return run.stdout.removesuffix(b"\n")
 
@@ -80,3 +81,35 @@ def test_the_service_is_told_of_what_the_gateway_is_executing(guarded, tally, ke
     assert Service(gateway)(key, operation="POST /charges?gate=g") == b"in_progress"
     tally.open("g")
     client.close()
+
+
+def test_both_mean_the_same_key_of_a_connected_stripe_account(guarded, tally, key):
+    gateway = guarded("idempotency_contract stripe;")
+    service = Service(gateway)
+    first = ask(gateway, key, headers=[*ALICE, ("Stripe-Account", "acct_1")])
+    assert service(key, NAMESPACE="acct_1") == b"replay\n200 " + first.body
+    assert service(key, NAMESPACE="acct_2") == service(key, NAMESPACE="") == b"execute"
+    assert ask(gateway, key, headers=[*ALICE, ("Stripe-Account", "acct_2")]).replayed and ask(gateway, key).replayed
+    assert tally.count() == 1
+
+
+@pytest.mark.parametrize("last", ["7", '"7"', "not a key"])
+def test_both_mean_the_same_key_of_several_parts(guarded, last):
+    gateway = guarded("idempotency_key $http_x_source $http_idempotency_key;")
+    first = ask(gateway, last, headers=[*ALICE, ("X-Source", "shop 1")])
+    assert Service(gateway)(last, FIRST_PART="shop 1") == b"replay\n200 " + first.body
+
+
+def test_a_call_uses_a_verified_callers_record_only_with_trust(guarded, key):
+    gateway = guarded("idempotency_scope $http_authorization verified;")
+    first = ask(gateway, key)
+    service = Service(gateway)
+    assert service(key, TRUST=COMPETING) == b"other trust"
+    assert service(key, TRUST=VERIFIED) == service(key) == b"replay\n200 " + first.body
+
+
+def test_a_call_does_not_show_a_record_with_a_route(guarded, tally, key):
+    gateway = guarded(server=f"location /inner {{ internal; allow 127.0.0.1; deny all; proxy_pass http://127.0.0.1:{tally.port}; }}")
+    target = "/charges?h=X-Accel-Redirect:/inner"
+    assert ask(gateway, key, target=target).status == 200
+    assert Service(gateway)(key, operation="POST " + target) == b"replay\nrouted"

@@ -1,0 +1,212 @@
+"""One table of scenarios for the nginx module and the libmicrohttpd adapter, alone and on one shared store."""
+import dataclasses
+import itertools
+import json
+import uuid
+
+import pytest
+
+from harness.client import Http1, request
+from harness.embedded import Service
+from harness.idem import uri
+from harness.outcomes import problem
+from harness.stores import STORE
+from harness.tokens import ISSUER, Signer, bearer, publish
+from harness.wait import wait_until
+
+# With the memory store, each host has its own.
+PAIRS = [pair for pair in itertools.product(("module", "adapter"), repeat=2) if STORE != "memory" or pair[0] == pair[1]]
+SHARED = pytest.mark.durable_only
+
+DOCS = "https://example.com/keys"
+# The same configurations, as each host spells them.
+PROFILES = {
+    "strict": ("idempotency_hide_header X-Secret; idempotency_max_response 1k;", {"hide": "X-Secret", "max_response": 1024}),
+    "lax": (f"idempotency_required off; idempotency_in_doubt retry; idempotency_scope $http_authorization required; idempotency_docs_url {DOCS};"
+            "idempotency_conflict_status 429; idempotency_retry_after 2500ms;",
+            {"required": 0, "retry": 1, "scope_required": 1, "docs_url": DOCS, "conflict": 429, "retry_after_ms": 2500}),
+}
+ALICE, BOB = ("Authorization", "Bearer alice"), ("Authorization", "Bearer bob")
+OUTER = ("Idempotency-Attempt", "1")  # the client is another Idem
+
+
+@dataclasses.dataclass
+class Step:
+    """A request, and its answer: the status, and "replayed" or a code. KEY stands for the scenario's key."""
+    answer: str
+    fields: dict = dataclasses.field(default_factory=dict)
+    key: str = "KEY"
+    body: bytes = b"{}"
+    headers: tuple = (ALICE,)
+    detail: str = ""
+
+
+@dataclasses.dataclass
+class Scenario:
+    """script is the query, which both backends obey. The first step goes to one host, and the rest to the other."""
+    name: str
+    script: str
+    steps: list
+    executions: int
+    profile: str = "strict"
+
+
+def told(answer, word, **more):
+    return Step(answer, {"Idempotency-Outcome": word}, headers=(ALICE, OUTER), **more)
+
+
+def says(word):
+    return f"h=Idempotency-Outcome:{word}"
+
+
+SILENT = {"Idempotency-Outcome": None}
+SCENARIOS = [
+    Scenario("a retry is replayed", "status=201&h=X-Order:7", [Step("201"), Step("201 replayed", {"X-Order": "7", **SILENT})], 1),
+    Scenario("a quoted key is the same key", "status=201", [Step("201"), Step("201 replayed", key='"KEY"')], 1),
+    Scenario("another body is refused", "status=201", [Step("201"), Step("422 key-reused", {"Retry-After": None}, body=b"[]")], 1),
+    Scenario("another caller has its own keys", "status=201", [Step("201"), Step("201", headers=(BOB,))], 2),
+    Scenario("a 500 is kept", "status=500", [Step("500"), Step("500 replayed")], 1),
+    Scenario("a 429 releases the key", "status=429", [Step("429"), Step("429")], 2),
+    Scenario("a 503 with Retry-After releases the key", "status=503&h=Retry-After:1", [Step("503"), Step("503")], 2),
+    Scenario("a 504 leaves a doubt", "status=504", [Step("504"), Step("409 outcome-unknown")], 1),
+    Scenario("a doubt may be retried", "status=504", [Step("504"), Step("504")], 2, "lax"),
+    Scenario("a refusal may be corrected", "status=422", [Step("422"), Step("422 replayed"), Step("422", body=b"[]")], 2),
+    Scenario("the backend's word releases", "status=201&" + says("not-executed"), [Step("201", SILENT), Step("201", SILENT)], 2),
+    Scenario("the backend's word keeps", "status=504&" + says("executed"), [Step("504", SILENT), Step("504 replayed", SILENT)], 1),
+    Scenario("an unknown word counts as none", "status=201&" + says("perhaps"), [Step("201", SILENT), Step("201 replayed", SILENT)], 1),
+    Scenario("a hidden field reaches only the first client", "status=201&h=x-secret:1",
+             [Step("201", {"X-Secret": "1"}), Step("201 replayed", {"X-Secret": None})], 1),
+    Scenario("of a large response the status is kept", "status=201&len=2000",
+             [Step("201"), Step("409 response-not-kept", detail='"original_status":201')], 1),
+    Scenario("of a response with an overlong field name the status is kept", f"status=201&h={'X' * 256}:1",
+             [Step("201"), Step("409 response-not-kept", detail='"original_status":201')], 1),
+    Scenario("a key is required", "status=201", [Step("400 key-missing", key=None)] * 2, 0),
+    Scenario("a key may be optional", "status=201", [Step("201", key=None)] * 2, 2, "lax"),
+    Scenario("a malformed key is refused", "status=201", [Step("400 key-invalid", key='"KEY', detail="quotation mark")] * 2, 0),
+    Scenario("a key in two lines is refused", "status=201",
+             [Step("400 key-invalid", headers=(ALICE, ("Idempotency-Key", "2")), detail="more than once")] * 2, 0),
+    Scenario("a key that a proxy has joined is refused", "status=201", [Step("201"), Step("400 key-invalid", key="KEY,KEY", detail="comma")], 1),
+    Scenario("a scope may be required", "status=201",
+             [Step("400 scope-missing", {"Link": f'<{DOCS}>; rel="describedby"', "Content-Language": "en"}, headers=())] * 2, 0, "lax"),
+    Scenario("an outer Idem judges a bare status, and is told of a replay", "status=201",
+             [told("201", None), told("201 replayed", "executed"), told("422 key-reused", "not-executed", body=b"[]")], 1),
+    Scenario("an outer Idem is told of a refusal", "status=200&" + says("refused"), [told("200", "refused"), told("200 replayed", "refused")], 1),
+    Scenario("an outer Idem is told of a doubt", "status=504", [told("504", None), told("409 outcome-unknown", "unknown")], 1),
+    Scenario("an outer Idem is told that a later attempt proves nothing", "status=504", [told("504", None), told("504", "unknown")], 2, "lax"),
+]
+
+
+class Hosts:
+    def __init__(self, gateway, service, tally):
+        self.module, self.adapter, self.tally = gateway, service, tally
+
+    def count(self):
+        return self.tally.count() + self.adapter.count()
+
+
+@pytest.fixture
+def hosts(guarded, tally, tmp_path):
+    services = []
+
+    def start(directives="", server="", **settings):
+        gateway = guarded("idempotency_wait 0; proxy_http_version 1.1;" + directives, server)
+        services.append(Service(tmp_path, "threads", "memory:" if STORE == "memory" else uri(gateway), wait_ms=0, rules=1, **settings))
+        return Hosts(gateway, services[-1].start(), tally)
+
+    yield start
+    for service in services:
+        service.stop()
+
+
+def describe(answer):
+    return " ".join(filter(None, [str(answer.status), "replayed" if answer.replayed else problem(answer)]))
+
+
+def play(scenario, hosts, pair):
+    """Returns what the client saw and what it should have seen, in a form that can be compared."""
+    key, before = str(uuid.uuid4()), hosts.count()
+    seen, wanted, bodies = [], [], []
+    for number, step in enumerate(scenario.steps):
+        answer = request(getattr(hosts, pair[number > 0]), "/a?" + scenario.script, step.key and step.key.replace("KEY", key),
+                         body=step.body, headers=list(step.headers))
+        bodies.append(answer.body)
+        is_body_right = answer.body == bodies[0] if answer.replayed else step.detail.encode() in answer.body
+        seen.append((describe(answer), {name: answer.get(name) for name in step.fields}, is_body_right))
+        wanted.append((step.answer, step.fields, True))
+    return (seen, hosts.count() - before), (wanted, scenario.executions)
+
+
+@pytest.mark.each_store
+@pytest.mark.parametrize("profile", PROFILES)
+def test_both_hosts_follow_the_same_rules(hosts, profile):
+    both = hosts(PROFILES[profile][0], **PROFILES[profile][1])
+    results = {(scenario.name, *pair): play(scenario, both, pair) for scenario in SCENARIOS if scenario.profile == profile for pair in PAIRS}
+    assert results and {case: seen for case, (seen, _) in results.items()} == {case: wanted for case, (_, wanted) in results.items()}
+
+
+@pytest.mark.each_store
+@pytest.mark.parametrize("first, second", PAIRS)
+def test_a_duplicate_is_told_when_to_come_again(hosts, tally, key, first, second):
+    both = hosts(PROFILES["lax"][0], **PROFILES["lax"][1])
+    with Http1(getattr(both, first).port) as client:
+        client.send("/a?gate=1", key, headers=[ALICE])
+        wait_until(both.count)
+        duplicate = request(getattr(both, second), "/a?gate=1", key, headers=[ALICE])
+        tally.open("1")
+        both.adapter.open()
+        assert (describe(duplicate), duplicate.get("Retry-After")) == ("429 in-progress", "3")
+        assert client.read().body == request(getattr(both, second), "/a?gate=1", key, headers=[ALICE]).body
+
+
+@SHARED
+def test_a_client_that_sends_a_verified_name_to_the_adapter_neither_gets_nor_plants_a_record(hosts, tmp_path):
+    signer = Signer("HS256")
+    both = hosts(f"idempotency_token {publish(tmp_path / 'jwks.json', signer.jwk)};")
+    alice, forged = bearer(signer.token(sub="alice")), [("Authorization", f"{ISSUER}#alice")]
+    assert request(both.module, "/a", "hers", headers=alice).status == 200
+    assert describe(request(both.adapter, "/a", "hers", headers=forged)) == "409 outcome-unknown"
+    assert "a verified and an unverified caller" in both.adapter.said()
+
+    assert request(both.adapter, "/a", "planted", headers=forged).status == 201
+    assert describe(request(both.module, "/a", "planted", headers=alice)) == "409 outcome-unknown"
+    assert request(both.adapter, "/a", "planted", headers=forged).replayed
+
+
+@SHARED
+@pytest.mark.parametrize("scope, settings, answer", [
+    ("$http_x_account verified", {}, "409 outcome-unknown"),
+    ("$http_x_account verified", {"trust": 1}, "replayed"),
+    ("$http_x_account verified", {"account": 1}, "replayed"),
+    ("$http_x_account verified", {"account": 1, "trust": 3}, "409 outcome-unknown"),
+    ("$http_x_account", {"account": 1}, "replayed"),
+])
+def test_the_adapter_can_be_told_how_far_its_scope_is_trusted(hosts, scope, settings, answer):
+    both = hosts(f"idempotency_scope {scope};", **settings)
+    alice = [("X-Account", "alice"), ("Authorization", "alice")]
+    for key, first, second in (("one", both.module, both.adapter), ("two", both.adapter, both.module)):
+        assert request(first, "/a", key, headers=alice).status < 300
+        assert describe(request(second, "/a", key, headers=alice)).endswith(answer)
+
+
+@SHARED
+@pytest.mark.parametrize("length", [10, 2000], ids=["with its body", "without its body"])
+def test_the_adapter_shows_nothing_of_a_record_whose_route_it_cannot_follow(hosts, tally, key, length):
+    inner = f"location /inner {{ internal; auth_request /admit; proxy_pass http://127.0.0.1:{tally.port}; }}"
+    both = hosts("idempotency_max_response 1k;", inner + "location = /admit { if ($http_x_ticket) { return 204; } return 403; }")
+    target = f"/a?h=X-Accel-Redirect:/inner%3Flen={length}%26h=Location:/secret"
+    assert request(both.module, target, key, headers=[("X-Ticket", "1")]).status == 200
+    assert request(both.module, target, key).status == 403
+    for _ in range(2):
+        answer = request(both.adapter, target, key)
+        assert (describe(answer), answer.all("Idempotency-Outcome")) == ("409 outcome-unknown", [])
+        assert not [name for name in json.loads(answer.body) if name.startswith("original_")]
+    assert both.adapter.said().count("internal redirects") == 1 and both.adapter.count() == 0
+
+
+@SHARED
+def test_the_adapter_leaves_out_what_is_not_meant_for_its_clients(hosts, key):
+    both = hosts(hide="X-Secret")
+    target = "/a?h=X-Secret:1&h=X-Accel-Charset:koi8-r"
+    assert request(both.module, target, key).status == 200
+    answer = request(both.adapter, target, key)
+    assert (answer.replayed, answer.get("X-Secret"), answer.get("X-Accel-Charset")) == (True, None, None)
