@@ -186,7 +186,7 @@ decided(struct idem_guard *guard, void *host)
 		replay(exchange);
 	else if (idem_guard_verdict(guard) == IDEM_IN_PROGRESS)
 		refuse(exchange->http, IDEM_PROBLEM_IN_PROGRESS);
-	else if (idem_guard_verdict(guard) == IDEM_MISMATCH)
+	else if (idem_guard_verdict(guard) == IDEM_MISMATCH && !idem_guard_met_other_trust(guard))
 		refuse(exchange->http, IDEM_PROBLEM_KEY_REUSED);
 	else
 		refuse(exchange->http, IDEM_PROBLEM_OUTCOME_UNKNOWN);

@@ -1,35 +1,36 @@
 /*
- * idem/call.h - guard an operation from any thread, and wait for what comes of it.
+ * idem/call.h - guards an operation from any thread, and waits for the result.
  *
- * The idea.  A program opens a store once.  Whoever is asked to do something that must happen once begins a
- * call, does as its verdict says, and finishes it:
+ * The idea.  A program opens a store once.  For each operation that must happen once, it begins a call,
+ * follows its verdict, and settles it:
  *
  *   idem_open("lmdb:/var/lib/idem", ...)
  *
  *   idem_begin() -> EXECUTE: do it, then exactly one of
  *                              idem_finish()   here is the response
- *                              idem_release()  it was not done, and I can prove it
- *                              idem_abandon()  nobody knows
+ *                              idem_release()  it was certainly not executed
+ *                              idem_abandon()  the outcome is unknown
  *                   REPLAY: idem_call_response() is the response
  *                   IN_PROGRESS, MISMATCH: refuse
- *                   IN_DOUBT: refuse; or, if somebody knows, idem_resolve_done() or idem_resolve_retry(),
- *                             and do as the new verdict says
+ *                   IN_DOUBT: refuse; or, if you know the outcome, idem_resolve_done() or
+ *                             idem_resolve_retry(), and follow the new verdict
  *   idem_call_free()
  *
- * Meanwhile the lease is renewed, until the call is settled or freed.  A response may be given away only
+ * Meanwhile the lease is renewed, until the call is settled or freed.  Send a response only
  * after idem_finish() returned IDEM_OK and the verdict is IDEM_RECORDED.
  *
- * This is idem/guard.h with a thread and a loop of its own, for programs that wait; those with an event loop
- * use that instead.
+ * This is idem/guard.h with a thread and a loop of its own, for programs that may block.  Programs with an
+ * event loop use that header instead.
  *
  * Threads.  A handle may be used by any number of threads at once.  A call belongs to one thread at a time.
- * Functions that wait say so, and have a sister that does not (..._async()); no lock is held while a store is
- * asked.  None is a point of cancellation (pthread_cancel(3)), and none may be called by a signal's handler.
+ * Functions that block say so, and have a variant that does not (..._async()).  No lock is held while the
+ * store works.  No function is a cancellation point (pthread_cancel(3)), and none may be called from a signal
+ * handler.
  *
  * Processes.  Any number of them may have the same store open, each with a handle of its own.  After fork() a
- * child opens its own: on its parent's handle and calls every function returns IDEM_E_FORKED, and
- * idem_close() and idem_call_free() do nothing.  fork() may wait half a second for a handle that is
- * connecting (see idem/postgres.h), so fork before you open where you can.
+ * child must open its own.  On its parent's handle and calls, the functions that use the store return
+ * IDEM_E_FORKED, and idem_close() and idem_call_free() do nothing.  fork() may wait half a second for a
+ * handle that is connecting (see idem/postgres.h), so fork before you open where you can.
  */
 #ifndef IDEM_CALL_H
 #define IDEM_CALL_H
@@ -45,15 +46,15 @@
 extern "C" {
 #endif
 
-/* What a 0 in struct idem_options stands for. */
+/* The defaults of struct idem_options. */
 #define IDEM_DEFAULT_STORE_TIMEOUT_MS ((uint64_t)1000)
 #define IDEM_DEFAULT_LEASE_MS ((uint64_t)60 * 1000)
 #define IDEM_DEFAULT_TTL_MS ((uint64_t)24 * 3600 * 1000)
 
-/* A store that is open, and the thread that looks after it. */
+/* A handle: an open store, and the thread that works with it. */
 struct idem;
 
-/* All zero is a good start. */
+/* The settings of a handle.  All zero selects the defaults. */
 struct idem_options {
 	uint64_t store_timeout_ms; /* how long the store may take for one step; 0: the default */
 	uint64_t lease_ms;         /* how long a dead process' calls stay in progress; 0: the default */
@@ -61,9 +62,9 @@ struct idem_options {
 	bool retry_in_doubt; /* execute again when the outcome is not known (at least once) */
 
 	/*
-	 * Told of trouble with the store that began or ended, as one sentence that names the cure, at most
-	 * once a minute for one kind of trouble.  On the handle's own thread: it must not call functions of
-	 * this header.  May be NULL.
+	 * Receives one sentence when trouble with the store begins or ends, at most once a minute for each
+	 * kind.  It runs on the handle's thread, or inside idem_open(), and must not call functions of this
+	 * header.  May be NULL.
 	 */
 	void (*report)(void *report_data, const char *sentence);
 	void *report_data;
@@ -72,36 +73,36 @@ struct idem_options {
 /*
  * Opens a store (idem/open.h has the URIs; and "memory:[?size=SIZE&key_file=FILE]" is one of this handle
  * alone, of 64 MB if nothing is said) and starts its thread, in which all signals are blocked.  options may
- * be NULL.  Waits until the store is open; a server need not be there.
+ * be NULL.  Blocks until the store is open, but does not wait for a server.
  *
- * IDEM_OK; IDEM_E_INVALID (a URI that makes no sense), IDEM_E_NOMEM, IDEM_E_SYSTEM (no thread, no
+ * IDEM_OK; IDEM_E_INVALID (an invalid URI), IDEM_E_NOMEM, IDEM_E_SYSTEM (no thread, no
  * descriptor), or what the store's own function returns.  why (cap bytes, NUL included) gets one sentence
- * that names what is wrong and the cure, or "".
+ * that names the fault and its fix, or "".
  */
 IDEM_API int idem_open(const char *uri, const struct idem_options *options, struct idem **ret_idem, char *why,
                        size_t cap) IDEM_MUST_CHECK;
 
 /*
- * Closes the store and ends its thread; NULL is allowed.  Every call must have been freed.  Waits for what
- * they have left to do (a response that a store does not take is offered again), for no longer than a lease
- * and the time for two steps.  One that was not freed by then must not be touched any more: its operation
- * is in doubt when its lease is over.
+ * Closes the store and ends its thread; NULL is allowed.  Every call must have been freed.  Blocks until
+ * their background work is done, such as repeating a failed write, but at most for one lease and two store
+ * timeouts.  A call that was not freed must not be used afterwards, and its key is in doubt when its lease
+ * expires.
  */
 IDEM_API void idem_close(struct idem *idem);
 
-/* Which operation, and whose. */
+/* Identifies an operation and its caller. */
 struct idem_request {
-	struct idem_id id;                   /* whose key, and which: idem_id_make() */
-	struct idem_fingerprint fingerprint; /* what is asked for: idem_fingerprint_make() */
-	struct idem_bytes label; /* what people call it by ("POST /charges"), or empty; IDEM_LABEL_MAX */
+	struct idem_id id;                   /* of the scope and the key: idem_id_make() */
+	struct idem_fingerprint fingerprint; /* of the request: idem_fingerprint_make() */
+	struct idem_bytes label; /* for operators ("POST /charges"), or empty; up to IDEM_LABEL_MAX bytes */
 	uint64_t wait_ms; /* how long idem_begin() waits for an execution that is under way; 0: not at all */
 };
 
 /*
- * Fills *ret_request from what an HTTP server has: scope is whose key it is (an account), operation names
- * what is asked for ("POST /charges"), and body are its bytes.  label and wait_ms become empty and 0.  For
- * keys see idem/key.h; for bodies that come in pieces, or as JSON, idem/fingerprint.h.  With the same three,
- * nginx's module and this program mean the same: idempotency_scope, idempotency_key, idempotency_fingerprint.
+ * Fills *ret_request for an HTTP request.  scope names the caller (an account), operation names the request
+ * ("POST /charges"), and every byte of body counts.  label and wait_ms become empty and 0.  For keys see
+ * idem/key.h; for bodies that come in pieces, or as JSON, idem/fingerprint.h.  The first three arguments
+ * correspond to the module's idempotency_scope, idempotency_key and idempotency_fingerprint.
  *
  * IDEM_OK or IDEM_E_NOMEM.  Any thread.
  */
@@ -109,17 +110,17 @@ IDEM_API int idem_request_make(struct idem_bytes scope, const struct idem_key *k
                                struct idem_bytes operation, struct idem_bytes body,
                                struct idem_request *ret_request) IDEM_MUST_CHECK;
 
-/* One operation under guard. */
+/* One guarded operation. */
 struct idem_call;
 
 /*
- * Claims the key.  Waits for the store, and for up to wait_ms for somebody who executes it already.
+ * Claims the key.  Blocks for the store, and for up to wait_ms if the key is being executed.
  *
  * IDEM_OK: *ret_call is made, and its verdict is one of IDEM_EXECUTE, IDEM_REPLAY, IDEM_IN_PROGRESS,
  * IDEM_MISMATCH, IDEM_IN_DOUBT.  Else nothing is made, and nothing may be executed: IDEM_E_INVALID (a label
  * that is too long), IDEM_E_FORKED, IDEM_E_NOMEM, IDEM_E_RANDOM, and of the store: IDEM_E_FULL,
- * IDEM_E_UNAVAILABLE, IDEM_E_INDOUBT (there was no answer in time: a claim that was won unnoticed is released
- * in the background), IDEM_E_CORRUPT, IDEM_E_VERSION.
+ * IDEM_E_UNAVAILABLE, IDEM_E_INDOUBT (there was no answer in time: a claim that succeeded nevertheless is
+ * released in the background), IDEM_E_CORRUPT, IDEM_E_VERSION.
  */
 IDEM_API int idem_begin(struct idem *idem, const struct idem_request *request,
                         struct idem_call **ret_call) IDEM_MUST_CHECK;
@@ -157,27 +158,26 @@ IDEM_API int idem_call_set_trust(struct idem_call *call, enum idem_trust trust) 
 IDEM_API bool idem_call_met_other_trust(const struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
- * After a claim has failed: did the store show that the key is in use before it failed, for example while
- * this call waited?  A program that executes requests unguarded during an outage must then refuse this one.
+ * After a failed claim, tells whether the store had shown the key to be in use, for example while this call
+ * waited.  A program that executes requests unguarded during an outage must then refuse this one.
  */
 IDEM_API bool idem_call_key_used(const struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
- * What was decided: by idem_begin() or a resolution; or, after one of the four that settle, IDEM_RECORDED,
+ * Returns the verdict of idem_begin() or of a resolution.  After the call was settled, it is IDEM_RECORDED,
  * IDEM_LOST, or IDEM_REPLAY.
  */
 IDEM_API enum idem_verdict idem_call_verdict(const struct idem_call *call);
 
-/* IDEM_EXECUTE: which execution of this key it is; 1 is the first. */
+/* After IDEM_EXECUTE, returns the number of this execution of the key, from 1. */
 IDEM_API uint32_t idem_call_attempt(const struct idem_call *call);
 
-/* IDEM_IN_PROGRESS: for how long the one who executes it is trusted, if nothing is heard of him; at least 1.
- */
+/* After IDEM_IN_PROGRESS, returns what is left of the running execution's lease; at least 1. */
 IDEM_API uint64_t idem_call_lease_left_ms(const struct idem_call *call);
 
 /*
- * IDEM_REPLAY: the response, taken apart; it leads into the call, until that is freed.  IDEM_OK;
- * IDEM_E_INVALID (another verdict); IDEM_E_CORRUPT or IDEM_E_VERSION (the record cannot be read);
+ * After IDEM_REPLAY, decodes the response.  It points into the call, and is valid until that is freed.
+ * IDEM_OK; IDEM_E_INVALID (another verdict); IDEM_E_CORRUPT or IDEM_E_VERSION (the record cannot be read);
  * IDEM_E_ROUTED (idem_response_has_route()).  After an error, answer outcome-unknown.
  */
 IDEM_API int idem_call_response(const struct idem_call *call,
@@ -187,27 +187,27 @@ IDEM_API int idem_call_response(const struct idem_call *call,
 IDEM_API bool idem_call_is_correctable(const struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
- * Has the key been lost to somebody else meanwhile (the store was away for longer than a lease)?  The result
- * will not be kept.  With retry_in_doubt it is also true if settling failed after the lease had expired,
- * because a retry may have taken the key.
+ * Tells whether another execution has taken the key over, because the lease could not be renewed in time. The
+ * result will then not be recorded.  With retry_in_doubt it is also true if settling failed after the lease
+ * had expired, because a retry may have taken the key.
  */
 IDEM_API bool idem_call_is_lost(const struct idem_call *call);
 
 /*
- * After settling has failed: had the lease expired by then?  A program that calls idem_resolve_retry() must
- * then withhold its response, because a retry may have taken the key over.
+ * After settling has failed, tells whether the lease had expired by then.  A program that calls
+ * idem_resolve_retry() must then withhold its response, because a retry may have taken the key over.
  */
 IDEM_API bool idem_call_lease_expired(const struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
- * The four that settle a call whose verdict is IDEM_EXECUTE: exactly one of them, once.  They wait for the
- * store.  IDEM_OK: look at the verdict.  IDEM_RECORDED: done.  IDEM_LOST: the key was somebody else's by
- * then, and nothing was written.  IDEM_REPLAY: it was finished by its claim (idem_call_claimed()), and
- * idem_call_response() is what was recorded, and what everybody is to be told.
+ * These settle a call whose verdict is IDEM_EXECUTE.  Call exactly one of them, once.  They block for the
+ * store.  IDEM_OK: look at the verdict.  IDEM_RECORDED: done.  IDEM_LOST: another execution had taken the key
+ * over, and nothing was written.  IDEM_REPLAY: the service has recorded a response with its claim
+ * (idem_call_claimed()); send idem_call_response().
  *
  * Errors: IDEM_E_INVALID (nothing to settle, or a response that breaks a limit of idem/response.h);
- * IDEM_E_FORKED; IDEM_E_NOMEM; and those of the store, after which the same is tried again in the background
- * until the lease is over.  After IDEM_E_FULL the call may be settled once more, with a shorter response
+ * IDEM_E_FORKED; IDEM_E_NOMEM; and those of the store, after which the write is repeated in the background
+ * until the lease expires.  After IDEM_E_FULL the call may be settled once more, with a shorter response
  * (body_kept false) or by idem_abandon().
  *
  * idem_finish() copies the response, without the fields that every answer has anew
@@ -222,41 +222,42 @@ IDEM_API int idem_release(struct idem_call *call) IDEM_MUST_CHECK;
 IDEM_API int idem_abandon(struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
- * IDEM_EXECUTE: the claim, for a service whose data are in the PostgreSQL database of the store.  It records
- * its response by that, in the transaction of its work (idem/postgres_transaction.h), and settles the call
- * after the COMMIT, whatever came of that, by idem_abandon(): IDEM_REPLAY says that it was committed.
+ * After IDEM_EXECUTE, gets the claim, for a service whose data are in the store's PostgreSQL database.  With
+ * the claim, it records its response in the transaction of its work (idem/postgres_transaction.h).  After the
+ * COMMIT, whatever its result, settle the call with idem_abandon(): IDEM_REPLAY means that it was committed.
  * IDEM_OK; IDEM_E_INVALID (another verdict); IDEM_E_ENCRYPTED (the store has a key file, and the service
  * would record its response in plain text).  *ret_claim is untouched on failure.
  */
 IDEM_API int idem_call_claimed(const struct idem_call *call, struct idem_claim *ret_claim) IDEM_MUST_CHECK;
 
-/* idem_postgres_schema_version() at the time of the claim, for claim_sent in idem/judge.h.  Never fails. */
+/* Returns idem_postgres_schema_version() at the time of the claim, for claim_sent in idem/judge.h.  Never
+ * fails. */
 IDEM_API unsigned idem_call_schema_version(const struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
- * Resolve a call whose verdict is IDEM_IN_DOUBT, when somebody was asked who knows what became of the
- * operation: the service's own books, for one.  That may take any time: nothing is held meanwhile.
+ * These resolve a call whose verdict is IDEM_IN_DOUBT, once the program knows the outcome, for example from
+ * its own database.  Finding that out may take any time, because nothing is locked meanwhile.
  *
- * idem_resolve_done(): it was done, and this is its response, for this call and all that come.
- * idem_resolve_retry(): it was not done, and will not be: this call may do it.
+ * idem_resolve_done(): it was executed, and this response is recorded.
+ * idem_resolve_retry(): it was not executed and will not be, so this call may execute it.
  *
- * They wait for the store, and up to wait_ms for somebody who executes it by now.  IDEM_OK: there is a
- * verdict, as after idem_begin().  IDEM_IN_DOUBT once more: what was found is another doubt by now.  Errors:
- * IDEM_E_INVALID (there is no doubt, or a response that breaks a limit of idem/response.h); IDEM_E_FORKED;
- * IDEM_E_NOMEM; and those of the store, after which nothing may be executed, and only IDEM_E_FULL allows to
- * resolve once more, with a shorter response (body_kept false).
+ * They block for the store, and for up to wait_ms if the key is being executed by now.  IDEM_OK: there is a
+ * verdict, as after idem_begin().  IDEM_IN_DOUBT means that the key has changed and is in doubt again.
+ * Errors: IDEM_E_INVALID (there is no doubt, or a response that breaks a limit of idem/response.h);
+ * IDEM_E_FORKED; IDEM_E_NOMEM; and those of the store, after which nothing may be executed, and only
+ * IDEM_E_FULL allows to resolve once more, with a shorter response (body_kept false).
  */
 IDEM_API int idem_resolve_done(struct idem_call *call, const struct idem_response *response) IDEM_MUST_CHECK;
 IDEM_API int idem_resolve_retry(struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
- * The same without waiting, for threads that serve many requests at once.  IDEM_OK: it is under way, and
- * told() comes exactly once, maybe before the function has returned, with the result that the waiting
- * function would have returned; until then nothing else is asked of the call, and it is not freed.  Else
- * (IDEM_E_INVALID, IDEM_E_FORKED, IDEM_E_NOMEM) told() does not come.
+ * These variants do not block, for threads that serve many requests at once.  After IDEM_OK, told() is called
+ * exactly once, maybe before the function has returned, with the result of the blocking variant.  Until then,
+ * do not use or free the call.  After an error (IDEM_E_INVALID, IDEM_E_FORKED, IDEM_E_NOMEM) told() is not
+ * called.
  *
- * told() is called on the handle's own thread: it must not take long, and of this header it may call what
- * does not wait.
+ * told() runs on the handle's thread.  It must be quick, and may call only those functions of this header
+ * that do not block.
  *
  * idem_begin_async(): *ret_call is made before told() comes, also if the claim fails: free it in every case.
  */
@@ -274,7 +275,7 @@ IDEM_API int idem_resolve_done_async(struct idem_call *call, const struct idem_r
                                      idem_told told, void *data) IDEM_MUST_CHECK;
 IDEM_API int idem_resolve_retry_async(struct idem_call *call, idem_told told, void *data) IDEM_MUST_CHECK;
 
-/* Frees it; NULL is allowed.  One that was to be executed and was not settled is abandoned.  Does not wait.
+/* Frees the call without blocking; NULL is allowed.  An execution that was not settled is abandoned.
  */
 IDEM_API void idem_call_free(struct idem_call *call);
 

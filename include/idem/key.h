@@ -1,11 +1,12 @@
 /*
- * idem/key.h - from a header field (or any string) to a key, and from scope
- * and key to the name of a cell.
+ * idem/key.h - makes a key from a header field or any text, and an id from a scope and a key.
  *
  * Source: draft-ietf-httpapi-idempotency-key-header, section 2.1, where the field
  * is a String of RFC 9651 ("8e03978e-..."), and the practice of most clients, who
  * send the bare characters.  Both spellings of the same characters are the same
  * key.  Only the quoted spelling can hold spaces.
+ *
+ * Any thread may call these functions.  They keep no pointer to their arguments.
  */
 #ifndef IDEM_KEY_H
 #define IDEM_KEY_H
@@ -36,7 +37,7 @@ enum idem_key_format {
 	IDEM_KEY_UUID_NOCASE, /* the same, and the key is turned into lower case */
 };
 
-/* Which keys are taken.  IDEM_KEY_RULES_DEFAULT is a good start. */
+/* Which keys are accepted.  Start with IDEM_KEY_RULES_DEFAULT. */
 struct idem_key_rules {
 	enum idem_key_syntax syntax; /* how a field spells it */
 	enum idem_key_format format; /* which characters it has */
@@ -79,25 +80,25 @@ IDEM_API enum idem_key_fault idem_key_parse(const struct idem_key_rules *rules, 
                                             struct idem_key *ret_key) IDEM_MUST_CHECK;
 
 /*
- * As idem_key_parse() for a value that did not come as a field (a member of a JSON body): no
+ * Works as idem_key_parse() for a value that did not come as a field (a member of a JSON body): no
  * quoting, no trimming; the bytes are the key.
  */
 IDEM_API enum idem_key_fault idem_key_from_text(const struct idem_key_rules *rules, struct idem_bytes text,
                                                 struct idem_key *ret_key) IDEM_MUST_CHECK;
 
 /*
- * Is this field value one text several times, with commas between ("K,K" or "K, K")?  A proxy makes that of
+ * Tells whether a field value repeats one text with commas between ("K,K" or "K, K").  A proxy makes that of
  * a field that was sent twice (RFC 9110, section 5.3).  idem_key_parse() takes K,K for another key, so a
  * request that came once by each way would be executed twice: refuse it.
  */
 IDEM_API bool idem_key_is_repeated(struct idem_bytes field);
 
 /*
- * One key of several values, such as an event's source and id.  They may have any bytes and any length, and
- * different lists give different keys.  The key is the values with tabs between them, which no other key has,
- * and with %XX for '%' and for each byte that is not visible ASCII.  If that exceeds IDEM_KEY_MAX, its end
- * is replaced by two tabs and the SHA-256 of the whole in hexadecimal.
- * IDEM_OK, IDEM_E_INVALID (less than two values, or an empty one), or IDEM_E_NOMEM when OpenSSL fails.
+ * Joins several values into one key, such as an event's source and id.  They may have any bytes and any
+ * length, and different lists give different keys.  The key is the values with tabs between them, which no
+ * other key has, and with %XX for '%' and for each byte that is not visible ASCII.  If that exceeds
+ * IDEM_KEY_MAX, its end is replaced by two tabs and the SHA-256 of the whole in hexadecimal. IDEM_OK,
+ * IDEM_E_INVALID (less than two values, or an empty one), or IDEM_E_NOMEM when OpenSSL fails.
  */
 IDEM_API int idem_key_join(const struct idem_bytes *parts, size_t count,
                            struct idem_key *ret_key) IDEM_MUST_CHECK;
@@ -134,14 +135,14 @@ IDEM_API size_t idem_key_fault_text(enum idem_key_fault fault, const struct idem
                                     size_t cap);
 
 /*
- * The cell of a key within a scope.  Both parts are hashed (SHA-256, cut to 16 bytes each, the
- * second over the first and the key), so that different pairs never
- * meet and nothing can be read back.  IDEM_OK, or IDEM_E_NOMEM when OpenSSL fails.
+ * Computes the id of a key within a scope.  Both parts are hashed (SHA-256, cut to 16 bytes each, the
+ * second over the first and the key), so that different pairs get different ids, and an id reveals neither.
+ * IDEM_OK, or IDEM_E_NOMEM when OpenSSL fails.
  */
 IDEM_API int idem_id_make(struct idem_bytes scope, const struct idem_key *key,
                           struct idem_id *ret_id) IDEM_MUST_CHECK;
 
-/* Hexadecimal of the whole id and NUL, for logs and command lines: 65 bytes. */
+/* Writes the id as 64 hexadecimal digits and a NUL, for logs and command lines. */
 #define IDEM_ID_TEXT_LEN (2 * IDEM_ID_LEN + 1)
 IDEM_API void idem_id_text(const struct idem_id *id, char text[IDEM_ID_TEXT_LEN]);
 

@@ -14,8 +14,8 @@
  *   ...
  *   idem_mhd_stop(mhd, ...)   MHD_stop_daemon(...)   idem_mhd_free(mhd)   idem_close(idem)
  *
- * The handler is called as libmicrohttpd would call it, and has one argument more, by which it answers:
- * libmicrohttpd can send a response, but nobody can read one back to keep it.
+ * The handler is called as libmicrohttpd would call it, and answers through one more argument, because a
+ * libmicrohttpd response cannot be read back for the record.
  *
  * Invariants.
  *
@@ -36,10 +36,10 @@
  * Also pass MHD_USE_AUTO: with select(2), libmicrohttpd 1.0 can leave a resumed connection unanswered until
  * other traffic arrives.
  *
- * The handler runs on the daemon's thread, as it does without the adapter, and holds up what that thread
- * would serve meanwhile.
+ * The handler runs on the daemon's thread, as it does without the adapter, and blocks that thread's other
+ * connections meanwhile.
  *
- * Threads.  idem_mhd_handle() and what stands in idem_mhd_options() are for libmicrohttpd to call; a reply
+ * Threads.  idem_mhd_handle() and the callbacks in idem_mhd_options() are for libmicrohttpd to call; a reply
  * belongs to the call of the handler that it came with.
  */
 #ifndef IDEM_MICROHTTPD_H
@@ -56,7 +56,7 @@
 extern "C" {
 #endif
 
-/* An adapter: a store that is open, a handler, and the rules between them. */
+/* An adapter joins an open store, a handler and its settings. */
 struct idem_mhd;
 
 /* ---- what a handler uses ---- */
@@ -65,9 +65,9 @@ struct idem_mhd;
 struct idem_mhd_reply;
 
 /*
- * As MHD_AccessHandlerCallback, and reply.  *req_cls is NULL in the first call of a request.  A guarded
- * request's upload comes in as few pieces as the handler lets it come.  A handler that suspends its own
- * connection cannot be wrapped.
+ * The service's handler: an MHD_AccessHandlerCallback that also gets the reply.  *req_cls is NULL in the
+ * first call of a request.  A guarded request's upload comes in as few pieces as the handler lets it come.  A
+ * handler that suspends its own connection cannot be wrapped.
  */
 typedef enum MHD_Result (*idem_mhd_handler)(void *cls, struct MHD_Connection *connection, const char *url,
                                             const char *method, const char *version, const char *upload_data,
@@ -85,28 +85,28 @@ IDEM_API enum MHD_Result idem_mhd_header(struct idem_mhd_reply *reply, const cha
                                          const char *value) IDEM_MUST_CHECK;
 
 /*
- * The answer: once, in the first or the last call for a request, as with MHD_queue_response().  The body is
- * copied.  MHD_NO: no memory; answered already; while upload_data is there; a status below 200 or above 999;
- * a body with 204 or 304.  A handler returns what this returns.
+ * Queues the answer: once, in the first or the last call for a request, as with MHD_queue_response().  The
+ * body is copied.  MHD_NO: no memory; answered already; while upload_data is there; a status below 200 or
+ * above 999; a body with 204 or 304.  A handler returns what this returns.
  */
 IDEM_API enum MHD_Result idem_mhd_queue(struct idem_mhd_reply *reply, unsigned status, const void *body,
                                         size_t len) IDEM_MUST_CHECK;
 
 /*
- * Which execution of its key this is, for services that fence: 1 is the first; 0: the request is not guarded.
+ * Returns the number of this execution of its key, from 1, for fencing.  0: the request is not guarded.
  */
 IDEM_API uint32_t idem_mhd_attempt(const struct idem_mhd_reply *reply);
 
 /*
- * The name of the operation: 64 hexadecimal digits, the same for all requests with this key in this scope,
- * and for no others; "" if the request is not guarded.  For services that keep it with what they did
- * (settings.ask); "idem get" takes it too.  It is there for as long as the reply.
+ * Returns the id of the operation: 64 hexadecimal digits, the same for all requests with this key in this
+ * scope, and for no others; "" if the request is not guarded.  Store it with your work, for settings.ask;
+ * "idem get" takes it too.  It is valid as long as the reply.
  */
 IDEM_API const char *idem_mhd_id(const struct idem_mhd_reply *reply);
 
 /*
- * The claim, for a handler that records its response in the PostgreSQL transaction of its work
- * (idem/claim.h). What was recorded is what the client is sent, whatever the handler answers or returns.
+ * Gets the claim, for a handler that records its response in the PostgreSQL transaction of its work
+ * (idem/claim.h). The client then gets that record, whatever the handler answers or returns.
  * After this call, a 5xx without a record is not kept, except on schema 2 (claim_sent in idem/judge.h).
  * On schema 3, the first success without a record is reported.
  * IDEM_OK; IDEM_E_INVALID: the request is not guarded; IDEM_E_ENCRYPTED: the store has a key file.
@@ -157,9 +157,9 @@ struct idem_mhd_settings {
 	struct idem_outcome_rules outcomes;
 
 	/*
-	 * What became of a request that is in doubt, because its handler failed or its process died: asked
-	 * when it comes again, on the thread that the handler is called on.  The service looks for
-	 * idem_mhd_id(reply) in its books, and returns
+	 * Finds out what became of a key that is in doubt, because its handler failed or its process died. It
+	 * is called for a retry, on the handler's thread.  It looks up idem_mhd_id(reply) in the service's
+	 * database, and returns
 	 *
 	 *   IDEM_OUTCOME_KEEP      it was done, and this is its answer: by idem_mhd_queue(), as a handler's
 	 *   IDEM_OUTCOME_RELEASE   it was not done, and will not be: the handler is called
@@ -177,7 +177,7 @@ struct idem_mhd_settings {
 
 	size_t max_request;  /* a longer body is answered 413; default: 1 MB, as client_max_body_size */
 	size_t max_response; /* a longer answer is recorded without its body; default: 1 MB */
-	const char *const *hide_fields; /* sent but not kept; ends in NULL; default: NULL, none */
+	const char *const *hide_fields; /* only for the first client; ends in NULL; default: NULL */
 	bool label;           /* keep "METHOD PATH" with the key, in clear, for operators; default: false */
 	const char *docs_url; /* where clients can read about keys; default: NULL */
 
@@ -189,7 +189,7 @@ struct idem_mhd_settings {
 	void (*wake)(void *wake_cls);
 	void *wake_cls;
 
-	/* Gets one sentence about a fault and its cure, on any thread.  Default: NULL. */
+	/* Gets one sentence about a fault and its fix, on any thread.  Default: NULL. */
 	void (*report)(void *report_cls, const char *sentence);
 	void *report_cls;
 };
@@ -201,8 +201,8 @@ IDEM_API void idem_mhd_settings_init(struct idem_mhd_settings *settings);
  * Makes an adapter.  settings are copied; every string and list in them must outlive the adapter, and so must
  * idem, whose options have ttl, lease, and what happens to a key in doubt.
  *
- * IDEM_OK; IDEM_E_INVALID (no handler; key_rules, body_rules, conflict_status or docs_url that make no
- * sense), IDEM_E_NOMEM.
+ * IDEM_OK; IDEM_E_INVALID (no handler, methods or key_field; invalid key_rules, body_rules, conflict_status
+ * or docs_url), IDEM_E_NOMEM.
  */
 IDEM_API int idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings,
                           struct idem_mhd **ret_mhd) IDEM_MUST_CHECK;
@@ -232,14 +232,14 @@ IDEM_API enum MHD_Result idem_mhd_handle(void *mhd, struct MHD_Connection *conne
 IDEM_API struct MHD_OptionItem *idem_mhd_options(struct idem_mhd *mhd);
 
 /*
- * Before MHD_stop_daemon(), which ends the process if a connection is suspended: from now on guarded requests
- * are refused (503), and those under way are waited for, up to wait_ms.  How many are left: 0, unless a
- * handler or the store takes longer.  May be called again.  An external loop passes 0 between its
+ * Refuses further guarded requests (503), and waits up to wait_ms for running ones.  Call it before
+ * MHD_stop_daemon(), which ends the process if a connection is suspended.  Returns how many are left: 0,
+ * unless a handler or the store takes longer.  May be called again.  An external loop passes 0 between its
  * calls of MHD_run().
  */
 IDEM_API size_t idem_mhd_stop(struct idem_mhd *mhd, uint64_t wait_ms);
 
-/* After MHD_stop_daemon(), and before idem_close().  NULL is allowed. */
+/* Frees the adapter, after MHD_stop_daemon() and before idem_close().  NULL is allowed. */
 IDEM_API void idem_mhd_free(struct idem_mhd *mhd);
 
 #ifdef __cplusplus

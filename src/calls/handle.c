@@ -15,7 +15,7 @@
 #include "../stores/thread.h"
 
 /* After which poll(2) is tried again when the system had no memory for it. */
-#define BREATH_NS 10000000
+#define PAUSE_NS 10000000
 
 /* ---- jobs ---- */
 
@@ -26,12 +26,12 @@ idem_handle_is_ours(const struct idem *idem)
 }
 
 static void
-ring(struct idem *idem)
+wake_thread(struct idem *idem)
 {
 	static const uint64_t once = 1;
 	ssize_t n;
 
-	/* It cannot be full: it is rung once for each time that the list was empty. */
+	/* It cannot be full: it is written once for each time that the list was empty. */
 	do
 		n = write(idem->wake.fd, &once, sizeof once);
 	while (n < 0 && errno == EINTR);
@@ -49,7 +49,7 @@ idem_handle_post(struct idem *idem, struct job *job)
 	idem->last = &job->next;
 	(void)pthread_mutex_unlock(&idem->lock);
 	if (was_empty)
-		ring(idem);
+		wake_thread(idem);
 }
 
 int
@@ -81,7 +81,7 @@ idem_handle_end_job(struct idem *idem, struct job *job)
 	(void)pthread_mutex_unlock(&idem->lock);
 }
 
-/* All that have come by now, in their order. */
+/* Runs the jobs that have been posted, in their order. */
 static void
 run_jobs(struct idem *idem)
 {
@@ -93,13 +93,13 @@ run_jobs(struct idem *idem)
 	idem->last = &idem->first;
 	(void)pthread_mutex_unlock(&idem->lock);
 	for (; job != NULL; job = next) {
-		next = job->next; /* whoever waits for it may be gone at once */
+		next = job->next; /* its poster may free it at once */
 		job->run(job);
 	}
 }
 
 static void
-is_rung(struct idem_fd *watch, unsigned readiness)
+take_wakeup(struct idem_fd *watch, unsigned readiness)
 {
 	struct idem *idem = CONTAINER_OF(watch, struct idem, wake);
 	uint64_t times;
@@ -130,14 +130,14 @@ has_work(const struct idem *idem)
 static void
 run_loop(struct idem *idem)
 {
-	static const struct timespec breath = {.tv_nsec = BREATH_NS};
+	static const struct timespec interval = {.tv_nsec = PAUSE_NS};
 
 	while (has_work(idem)) {
 		int rc = idem_poll_loop_run(idem->env.loop, &idem->stop, idem->stopping ? END_POLL_MS : -1);
 
 		idem->stop = false;
 		if (rc == IDEM_E_SYSTEM)
-			(void)nanosleep(&breath, NULL); /* no memory for the moment */
+			(void)nanosleep(&interval, NULL); /* no memory for the moment */
 	}
 }
 
@@ -164,15 +164,15 @@ work(void *data)
 	return NULL;
 }
 
-struct farewell {
+struct stop_job {
 	struct job job;
 	struct idem *idem;
 };
 
 static void
-say_farewell(struct job *job)
+begin_stopping(struct job *job)
 {
-	struct idem *idem = ((struct farewell *)(void *)job)->idem;
+	struct idem *idem = ((struct stop_job *)(void *)job)->idem;
 
 	idem->stopping = true;
 	idem->stop = true;
@@ -182,13 +182,13 @@ say_farewell(struct job *job)
 void
 idem_close(struct idem *idem)
 {
-	struct farewell farewell = {.job = {.run = say_farewell}, .idem = idem};
+	struct stop_job stop_job = {.job = {.run = begin_stopping}, .idem = idem};
 	int cancelable;
 
 	if (idem == NULL || !idem_handle_is_ours(idem))
 		return;
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancelable);
-	idem_handle_post(idem, &farewell.job);
+	idem_handle_post(idem, &stop_job.job);
 	(void)pthread_join(idem->thread, NULL);
 	(void)pthread_setcancelstate(cancelable, NULL);
 	(void)pthread_mutex_destroy(&idem->lock);
@@ -242,7 +242,7 @@ open_all(struct idem *idem, const char *uri, const struct idem_options *options,
 	if (rc != IDEM_OK)
 		return rc;
 	idem->wake.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	idem->wake.ready = is_rung;
+	idem->wake.ready = take_wakeup;
 	if (idem->wake.fd < 0)
 		return IDEM_E_SYSTEM;
 	rc = idem->env.loop->ops->fd_watch(idem->env.loop, &idem->wake, IDEM_READABLE);

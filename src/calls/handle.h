@@ -1,6 +1,5 @@
 /*
- * A handle from the inside: a store and its loop on a thread of its own, and the jobs that other threads
- * have for it.
+ * A handle runs a store and its loop on a thread of its own, to which other threads post jobs.
  */
 #ifndef IDEM_CALLS_HANDLE_H
 #define IDEM_CALLS_HANDLE_H
@@ -11,13 +10,12 @@
 #include <idem/guard.h>
 
 /*
- * Something to do on the handle's thread.  It is its caller's, who may wait for it; one that nobody waits for
- * may be freed by run() itself.
+ * Work for the handle's thread.  The poster owns the job.  If it does not wait, run() may free the job.
  */
 struct job {
 	void (*run)(struct job *job);
 	struct job *next;
-	pthread_cond_t ended; /* only for who waits */
+	pthread_cond_t ended; /* used only if the poster waits */
 	bool is_over;
 };
 
@@ -40,16 +38,16 @@ struct idem {
 	struct job *first, **last;
 };
 
-/* Hands it over and returns. */
+/* Posts the job and returns at once. */
 void idem_handle_post(struct idem *idem, struct job *job);
 
-/* Hands it over, and waits until idem_handle_end_job() was called for it. */
+/* Posts the job, and waits until idem_handle_end_job() was called for it. */
 int idem_handle_do(struct idem *idem, struct job *job) IDEM_MUST_CHECK;
 
-/* On the thread: who waits may go on, and free the job. */
+/* Wakes the waiting poster, which may then free the job.  It runs on the handle's thread. */
 void idem_handle_end_job(struct idem *idem, struct job *job);
 
-/* Is this the process that opened it? */
+/* Tells whether this process has opened the handle. */
 bool idem_handle_is_ours(const struct idem *idem);
 
 #endif
