@@ -119,6 +119,8 @@ ngx_uint_t ngx_http_idempotency_admitted(ngx_http_request_t *r,
 
 void ngx_http_idempotency_wrap_handler(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
+ngx_uint_t ngx_http_idempotency_wants_resends(
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_upstream_conf_t *ucf);
 ngx_int_t ngx_http_idempotency_check_subrequest(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
 

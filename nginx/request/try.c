@@ -16,8 +16,6 @@ static void ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
     ngx_http_upstream_t *u, ngx_http_idempotency_exec_t *ex, bool was_handled);
 static ngx_uint_t ngx_http_idempotency_sends_get(ngx_http_request_t *r,
     ngx_http_upstream_t *u);
-static ngx_uint_t ngx_http_idempotency_wants_resends(
-    ngx_http_idempotency_exec_t *ex, ngx_http_upstream_t *u);
 static ngx_int_t ngx_http_idempotency_refuse_resend(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_log_resend(ngx_http_request_t *r);
@@ -130,7 +128,7 @@ ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
     next.sends_get = ngx_http_idempotency_sends_get(r, u);
     next.own_method = (lcf->proxy_method
                        && lcf->proxy_method != ex->claimed_in->proxy_method);
-    next.wants_resends = ngx_http_idempotency_wants_resends(ex, u);
+    next.wants_resends = ngx_http_idempotency_wants_resends(ex->conf, u->conf);
     next.responding = (ex->state != NGX_HTTP_IDEMPOTENCY_TRYING);
     next.observing = ex->conf->observe;
 
@@ -276,12 +274,14 @@ ngx_http_idempotency_check_subrequest(ngx_http_request_t *r,
 }
 
 
-static ngx_uint_t
-ngx_http_idempotency_wants_resends(ngx_http_idempotency_exec_t *ex,
-    ngx_http_upstream_t *u)
+/* Tells whether the guarded location or the upstream asks for resends. */
+
+ngx_uint_t
+ngx_http_idempotency_wants_resends(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_upstream_conf_t *ucf)
 {
-    return ex->conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
-           || (u->conf->next_upstream & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT);
+    return conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
+           || (ucf->next_upstream & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT);
 }
 
 
@@ -387,7 +387,7 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
     /* once it is sent, ngx_http_upstream_next() spares only these methods */
 
     if (!(r->method & (NGX_HTTP_POST|NGX_HTTP_PATCH))
-        && !ngx_http_idempotency_wants_resends(ex, u))
+        && !ngx_http_idempotency_wants_resends(ex->conf, u->conf))
     {
         r->method |= NGX_HTTP_LOCK;
     }
@@ -469,7 +469,8 @@ ngx_http_idempotency_finalize_request(ngx_http_request_t *r, ngx_int_t rc)
     end.evidence = &ex->evidence;
     end.delegated = (rc == NGX_DECLINED);
     end.after_error = r->error_page;
-    end.wants_resends = ngx_http_idempotency_wants_resends(ex, r->upstream);
+    end.wants_resends = ngx_http_idempotency_wants_resends(ex->conf,
+                                                           r->upstream->conf);
     end.responding = (ex->state != NGX_HTTP_IDEMPOTENCY_TRYING);
 
     ngx_http_idempotency_tries_end(&ex->tries, &end);

@@ -13,8 +13,7 @@ typedef struct {
     ngx_conf_t                       *cf;
     ngx_http_core_srv_conf_t         *server;
     ngx_http_idempotency_loc_conf_t  *conf;       /* of the guarded location */
-    ngx_uint_t                        by_get;     /* it may execute by GET */
-    ngx_uint_t                        allowed;    /* Idem permits a resend */
+    ngx_http_idempotency_tries_t      tries;      /* after the first backend */
     ngx_uint_t                        made_get;   /* by "error_page" */
     ngx_uint_t                        redirects;  /* that nginx still allows */
 } ngx_http_idempotency_resend_t;
@@ -225,36 +224,41 @@ static ngx_uint_t
 ngx_http_idempotency_page_resends(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf, ngx_http_err_page_t *page)
 {
-    enum idem_judgement            declared, outcome;
-    ngx_http_idempotency_resend_t  resend;
+    ngx_http_idempotency_try_t      first = { 0 };
+    ngx_http_idempotency_resend_t   resend = { 0 };
+    ngx_http_idempotency_try_end_t  end = { 0 };
+
+    struct idem_evidence  answer = {
+        .sent = 1, .answered = 1, .whole = 1, .status = page->status
+    };
 
     static ngx_str_t  get = ngx_string("GET");
 
     /* an expression with variables is no word, and may turn out empty */
 
-    declared = conf->outcome
-               ? idem_judgement_parse(
-                             ngx_http_idempotency_bytes(&conf->outcome->value))
-               : IDEM_JUDGED_NONE;
+    if (conf->outcome) {
+        answer.configured = idem_judgement_parse(
+                            ngx_http_idempotency_bytes(&conf->outcome->value));
+    }
 
-    outcome = (declared == IDEM_JUDGED_NONE)
-              ? ngx_http_idempotency_status_means(conf, page->status)
-              : declared;
-
-    if (outcome != IDEM_JUDGED_EXECUTED) {
+    if (idem_judge(&conf->rules.outcomes, &answer) != IDEM_JUDGED_EXECUTED) {
         return 0;
     }
+
+    first.sends_get = ngx_http_idempotency_passes_get(cf,
+                           ngx_http_idempotency_is_among(&get, conf->methods));
+
+    end.rules = &conf->rules.outcomes;
+    end.evidence = &answer;
+    end.wants_resends = ngx_http_idempotency_wants_resends(conf,
+                                       ngx_http_idempotency_upstream_conf(cf));
+
+    (void) ngx_http_idempotency_tries_start(&resend.tries, 0, &first);
+    ngx_http_idempotency_tries_end(&resend.tries, &end);
 
     resend.cf = cf;
     resend.server = ngx_http_conf_get_module_srv_conf(cf, ngx_http_core_module);
     resend.conf = conf;
-    resend.by_get = ngx_http_idempotency_passes_get(cf,
-                           ngx_http_idempotency_is_among(&get, conf->methods));
-    resend.allowed = (declared == IDEM_JUDGED_NONE
-                      && page->status < NGX_HTTP_INTERNAL_SERVER_ERROR)
-                     || conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
-                     || (ngx_http_idempotency_upstream_conf(cf)->next_upstream
-                         & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT);
     resend.made_get = (page->value.value.data[0] == '/');
     resend.redirects = NGX_HTTP_MAX_URI_CHANGES;
 
@@ -321,10 +325,11 @@ ngx_http_idempotency_location_resends(ngx_http_idempotency_resend_t *resend,
     void **loc_conf)
 {
     ngx_str_t                        *fallback;
-    ngx_uint_t                        page;
     ngx_conf_t                        there;
     ngx_http_conf_ctx_t               ctx;
     ngx_http_upstream_conf_t         *ucf;
+    ngx_http_idempotency_try_t        next = { 0 };
+    ngx_http_idempotency_tries_t      tries;
     ngx_http_idempotency_loc_conf_t  *conf;
 
     ctx = *(ngx_http_conf_ctx_t *) resend->cf->ctx;
@@ -337,14 +342,17 @@ ngx_http_idempotency_location_resends(ngx_http_idempotency_resend_t *resend,
     ucf = ngx_http_idempotency_upstream_conf(&there);
 
     if (ucf) {
-        page = ngx_http_idempotency_passes_get(&there, resend->made_get)
-               && (!resend->by_get
-                   || (conf->proxy_method
-                       && conf->proxy_method != resend->conf->proxy_method));
+        tries = resend->tries;
 
-        if (!page
-            && (resend->allowed
-                || (ucf->next_upstream & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT)))
+        next.sends_get = ngx_http_idempotency_passes_get(&there,
+                                                         resend->made_get);
+        next.own_method = (conf->proxy_method
+                           && conf->proxy_method != resend->conf->proxy_method);
+        next.wants_resends = ngx_http_idempotency_wants_resends(resend->conf,
+                                                                ucf);
+
+        if (ngx_http_idempotency_tries_start(&tries, 0, &next)
+            == NGX_HTTP_IDEMPOTENCY_SEND)
         {
             return 1;
         }
