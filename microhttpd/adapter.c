@@ -104,6 +104,7 @@ make_rules(struct idem_mhd *mhd)
 		.hidden = mhd->hidden,
 		.hidden_count = count_names(settings->hide_fields),
 	};
+	mhd->usual = &mhd->rules.outcomes;
 	for (size_t i = 0; i < mhd->rules.hidden_count; i++)
 		mhd->hidden[i] =
 			(struct idem_bytes){settings->hide_fields[i], strlen(settings->hide_fields[i])};
@@ -145,6 +146,7 @@ void
 idem_mhd_set_rules(struct idem_mhd *mhd, const struct idem_judge_rules *rules)
 {
 	mhd->rules.outcomes = *rules;
+	mhd->usual = &idem_judge_rules_default;
 }
 
 int

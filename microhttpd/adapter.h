@@ -13,7 +13,8 @@ struct idem_mhd {
 	struct idem *idem;
 	struct idem_mhd_settings settings;
 	struct idem_http_rules rules;
-	enum idem_trust trust; /* in every scope, if has_trust */
+	const struct idem_judge_rules *usual; /* an outer Idem is not told what follows from these */
+	enum idem_trust trust;                /* in every scope, if has_trust */
 	bool has_trust;
 	struct MHD_OptionItem options[3];
 	atomic_bool odd_word_reported, no_record_reported, route_reported, trust_reported;

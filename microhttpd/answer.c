@@ -38,8 +38,7 @@ find_outcome_to_tell(const struct request *request)
 {
 	if (request->call == NULL)
 		return request->reply.evidence.said;
-	return idem_http_status_tells_outcome(&request->mhd->rules.outcomes, &request->evidence,
-	                                      request->judgement)
+	return idem_http_status_tells_outcome(request->mhd->usual, &request->evidence, request->judgement)
 	               ? IDEM_JUDGED_NONE
 	               : request->judgement;
 }

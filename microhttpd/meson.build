@@ -10,7 +10,7 @@ microhttpd_sources = files(
 
 install_headers('../include/idem/microhttpd.h', subdir: 'idem')
 
-libidem_microhttpd_static = static_library('idem-microhttpd', microhttpd_sources,
+libidem_microhttpd_static = static_library('idem-microhttpd', microhttpd_sources + http_sources,
   include_directories: public_include,
   dependencies: [microhttpd, threads],
   c_args: strict_args,
@@ -20,7 +20,6 @@ libidem_microhttpd_static = static_library('idem-microhttpd', microhttpd_sources
 # On the shared libidem: a program that uses both has one of each.
 libidem_microhttpd = shared_library('idem-microhttpd',
   objects: libidem_microhttpd_static.extract_all_objects(recursive: false),
-  link_whole: parts['http'],
   link_with: libidem,
   dependencies: [microhttpd, threads],
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'exports.map',

@@ -3,7 +3,7 @@ subdir('stores/server') # linked into each plugin
 subdir('stores/redis')
 subdir('stores/postgres')
 
-# Private, so the shared library leaves them out, and the adapter's shared library has a copy.
+# Private, so the shared library leaves them out, and the adapter has a copy.
 http_sources = files(
   'http/answer.c',
   'http/identify.c',

@@ -126,8 +126,8 @@ IDEM_API int idem_begin(struct idem *idem, const struct idem_request *request,
                         struct idem_call **ret_call) IDEM_MUST_CHECK;
 
 /*
- * idem_begin() in two steps, for a program that has records of version 0.1, or that executes requests
- * unguarded while the store is down.
+ * idem_begin() in two steps, for a program that sets a trust, that has records of version 0.1, or that
+ * executes requests unguarded while the store is down.
  *
  * idem_call_new() copies request, its label, and former (idem_fingerprint_former(), or NULL).  A key with one
  * of the former fingerprints counts as this request's; they are compared and never written.  It does not

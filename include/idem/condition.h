@@ -25,8 +25,8 @@ enum idem_condition {
 	/* Redis only: a state, given after each check, every few seconds.  The value is an idem_eviction. */
 	IDEM_CONDITION_EVICTION = 0,
 	/*
-	 * Redis only: a server has evicted keys, Idem's or others.  The value is their number since the last
-	 * check.
+	 * Redis only: a server has evicted keys, Idem's or any other.  The value is their number since the
+	 * last check.
 	 */
 	IDEM_CONDITION_KEYS_EVICTED = 1,
 	/* The server has lost data, as after a flush or a restore.  The value is 1. */

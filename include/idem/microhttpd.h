@@ -218,7 +218,9 @@ IDEM_API void idem_mhd_set_rules(struct idem_mhd *mhd, const struct idem_judge_r
  * Says how far the scopes can be trusted (idem/guard.h), which matters on a store that is shared with a
  * gateway.  Without it, the default scope cannot use a verified caller's records, and the scopes of
  * settings.scope can use all.  Pass IDEM_TRUST_VERIFIED if settings.scope checks the caller's credentials,
- * and IDEM_TRUST_COMPETING if it returns what the client has sent.  Call it before MHD_start_daemon().
+ * and IDEM_TRUST_COMPETING if it returns what the client has sent.  Call it before MHD_start_daemon().  The
+ * records of one kind cannot be used by the other, so to change the kind, pass IDEM_TRUST_ANY for one ttl
+ * first.
  *
  * IDEM_OK, or IDEM_E_INVALID: trust is none of its values.
  */

@@ -11,8 +11,8 @@
  *   answer.c    Idem's own answers
  *
  * All functions are pure: they do no I/O, keep nothing, allocate nothing, and any thread may call them.
- * They use only the library's public functions, because the adapter's shared library has its own copy of
- * them.  This header is not installed.
+ * They use only the library's public functions, because the adapter has its own copy of them.
+ *  This header is not installed.
  */
 #ifndef IDEM_HTTP_RULES_H
 #define IDEM_HTTP_RULES_H

@@ -31,7 +31,8 @@ scope(void *cls, struct MHD_Connection *connection, struct idem_bytes *ret_scope
 	return account == NULL || strcmp(account, "nobody-knows") != 0;
 }
 
-static const struct idem_judge_rules *rules;
+static uint16_t unknown;
+static const struct idem_judge_rules own_rules = {.unknown = {&unknown, 1}}, *rules;
 
 static bool
 set(struct idem_options *options, struct idem_mhd_settings *settings, const char *name, const char *value)
@@ -68,6 +69,8 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 		settings->label = n != 0;
 	else if (strcmp(name, "rules") == 0)
 		rules = &idem_judge_rules_default;
+	else if (strcmp(name, "unknown") == 0)
+		unknown = (uint16_t)n, rules = &own_rules;
 	else if (strcmp(name, "trust") == 0)
 		daemon_trust = (int)n;
 	else if (strcmp(name, "hide") == 0)

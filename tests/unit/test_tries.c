@@ -26,6 +26,8 @@ static const struct ending {
 	{"422", {ANSWER(422)}, .is_safe = true},
 	{"404", {ANSWER(404)}, .is_safe = true},
 	{"500, not executed", {ANSWER(500), .said = IDEM_JUDGED_NOT_EXECUTED}, .is_safe = true},
+	{"429 after a doubt", {ANSWER(429), .earlier_doubt = true}, .is_safe = true},
+	{"200 that a filter has dropped", {ANSWER(200)}, .is_safe = false},
 	{"timeout", {.sent = true}, .is_safe = false},
 	{"500", {ANSWER(500)}, .is_safe = false},
 	{"502", {ANSWER(502)}, .is_safe = false},
@@ -55,6 +57,7 @@ static const struct location {
 	{"bad proxy_pass", .handler = BROKEN_UPSTREAM},
 	{"script", .handler = SCRIPT},
 	{"script with a subrequest", .handler = FORWARDING_SCRIPT},
+	{"script with a subrequest by GET", .handler = FORWARDING_SCRIPT, .sends_get = true},
 	{"file", .handler = FILE_ONLY, .is_get = true},
 };
 
@@ -62,7 +65,9 @@ static const struct location {
 struct history {
 	ngx_http_idempotency_tries_t tries;
 	bool observing, after_error, ended_after_error;
-	bool had_upstream, had_script, executes_by_get;
+	bool had_upstream, executes_by_get;
+	bool had_script, had_page; /* since the last upstream that got the request */
+	bool was_forwarded;
 	const struct ending *last; /* of the last upstream that got the request, or NULL */
 	bool last_wants_resends, is_delegated, is_responding;
 	char text[LENGTH * 80];
@@ -109,6 +114,28 @@ note(struct history *history, const char *separator, const char *name)
 	size_t len = strlen(history->text);
 
 	(void)snprintf(history->text + len, sizeof history->text - len, "%s%s", separator, name);
+}
+
+/* Checks whose answer a response would be if it began now. */
+static void
+expect_source(const struct history *history)
+{
+	bool is_open = history->last == NULL || history->last->is_safe || history->last_wants_resends ||
+	               history->is_responding;
+	bool has_request = history->was_forwarded || !history->had_upstream || history->is_delegated;
+	const bool wanted[] = {history->had_script && history->was_forwarded,
+	                       history->had_script && has_request,
+	                       history->had_script && (has_request || is_open), history->had_page};
+	const bool found[] = {ngx_http_idempotency_tries_handler_executes(&history->tries, true, 200),
+	                      ngx_http_idempotency_tries_handler_executes(&history->tries, false, 400),
+	                      ngx_http_idempotency_tries_handler_executes(&history->tries, false, 200),
+	                      history->tries.page};
+	static const char *const questions[] = {"a script executes a GET", "a script's error counts",
+	                                        "a script's success counts", "it is a page"};
+
+	for (size_t i = 0; i < sizeof found / sizeof *found; i++)
+		if (found[i] != wanted[i])
+			fail_msg("%s: \"%s\" should be %d", history->text, questions[i], wanted[i]);
 }
 
 static void visit_all(const struct history *history, int left);
@@ -176,24 +203,29 @@ visit(struct history history, const struct location *location, int left)
 		if (decision == SEND) {
 			history.executes_by_get |= !history.had_upstream && location->sends_get;
 			history.had_upstream = true;
+			history.had_script = history.had_page = false;
 			end_in_all_ways(&history, location, left);
 			return;
 		}
 		history.is_delegated &= decision != PAGE;
+		history.had_page |= decision == PAGE;
 	} else if (location->handler == BROKEN_UPSTREAM) {
 		bool is_first = !history.had_upstream && !history.had_script;
 
 		assert_int_equal(ngx_http_idempotency_tries_skip(&history.tries, was_handled), is_first);
 		history.had_upstream |= is_first;
 	} else if (location->handler == FORWARDING_SCRIPT) {
+		bool is_own_work = !history.had_upstream || location->sends_get;
+
 		decision = (int)ngx_http_idempotency_tries_forward(&history.tries, &next);
 		expect(&history, decision,
-		       !history.had_upstream                ? PAGE
+		       is_own_work                          ? PAGE
 		       : may_send_again(&history, location) ? SEND
 		                                            : REFUSE);
-		/* What was passed on is judged by the script's answer, even if that is an error. */
-		assert_true(decision != SEND ||
-		            ngx_http_idempotency_tries_handler_executes(&history.tries, true, 500));
+		history.was_forwarded |= decision == SEND;
+	} else if (location->handler == FILE_ONLY && !history.had_script) {
+		/* The subrequests of a file, such as SSI includes, are not the request. */
+		expect(&history, (int)ngx_http_idempotency_tries_forward(&history.tries, &next), PAGE);
 	}
 	history.had_script |= location->handler == SCRIPT || location->handler == FORWARDING_SCRIPT;
 	visit_all(&history, left);
@@ -202,6 +234,7 @@ visit(struct history history, const struct location *location, int left)
 static void
 visit_all(const struct history *history, int left)
 {
+	expect_source(history);
 	for (size_t i = 0; left > 0 && i < sizeof locations / sizeof *locations; i++)
 		visit(*history, &locations[i], left - 1);
 }

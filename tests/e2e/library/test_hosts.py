@@ -25,6 +25,7 @@ PROFILES = {
     "lax": (f"idempotency_required off; idempotency_in_doubt retry; idempotency_scope $http_authorization required; idempotency_docs_url {DOCS};"
             "idempotency_conflict_status 429; idempotency_retry_after 2500ms;",
             {"required": 0, "retry": 1, "scope_required": 1, "docs_url": DOCS, "conflict": 429, "retry_after_ms": 2500}),
+    "own lists": ("idempotency_unknown 500;", {"unknown": 500}),
 }
 ALICE, BOB = ("Authorization", "Bearer alice"), ("Authorization", "Bearer bob")
 OUTER = ("Idempotency-Attempt", "1")  # the client is another Idem
@@ -92,6 +93,7 @@ SCENARIOS = [
              [told("201", None), told("201 replayed", "executed"), told("422 key-reused", "not-executed", body=b"[]")], 1),
     Scenario("an outer Idem is told of a refusal", "status=200&" + says("refused"), [told("200", "refused"), told("200 replayed", "refused")], 1),
     Scenario("an outer Idem is told of a doubt", "status=504", [told("504", None), told("409 outcome-unknown", "unknown")], 1),
+    Scenario("an outer Idem is told what only our lists say", "status=500", [told("500", "unknown"), Step("409 outcome-unknown")], 1, "own lists"),
     Scenario("an outer Idem is told that a later attempt proves nothing", "status=504", [told("504", None), told("504", "unknown")], 2, "lax"),
 ]
 
