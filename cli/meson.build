@@ -59,6 +59,7 @@ executable('idem', [
     'doctor/redis.c',
     'doctor/redis_cluster.c',
     'doctor/redis_sentinel.c',
+    'doctor/report.c',
     'doctor/scopes.c',
     'doctor/store.c',
     'doctor/tokens.c',

@@ -117,6 +117,7 @@ module_sources = files(
   'status/round.c',
   'stores/capacity.c',
   'stores/directive.c',
+  'stores/doctor.c',
   'stores/encryption.c',
   'stores/handle.c',
   'stores/lmdb.c',

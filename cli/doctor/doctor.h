@@ -45,6 +45,10 @@ void doctor_postgres(struct findings *findings, const struct store_uri *uri, uin
 /* All stores of a configuration. */
 void doctor_nginx(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms);
 
+/* Checks the stores and the running nginx that the module has written to the descriptor in this variable. */
+#define DOCTOR_FD_VARIABLE "IDEM_DOCTOR_FD"
+void doctor_report(struct findings *findings, const char *report, size_t len, uint64_t timeout_ms);
+
 /* The scopes that a running nginx has warned of: asked of its master process, or of its status page. */
 void doctor_scopes_of_master(struct findings *findings, const char *pid_file);
 void doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeout_ms);

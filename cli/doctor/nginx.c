@@ -1,10 +1,13 @@
-/* idem doctor: all stores of a configuration, as nginx itself reads it. */
+/* idem doctor: runs "nginx -t" on a configuration, and passes on its messages and the module's report. */
+#define _GNU_SOURCE /* memfd_create() */
 #include <ctype.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -12,26 +15,30 @@
 #include "io/secrets.h"
 #include "stores/address.h"
 
-/* ---- nginx -T ---- */
+/* ---- nginx -t ---- */
 
 static void
-become_nginx(const char *nginx, const char *path, int out, int errors)
+become_nginx(const char *nginx, const char *path, int report, int errors)
 {
-	if (dup2(out, STDOUT_FILENO) != -1 && dup2(errors, STDERR_FILENO) != -1)
-		(void)execlp(nginx, nginx, "-T", "-q", "-c", path, (char *)NULL);
+	char number[16];
+
+	(void)snprintf(number, sizeof number, "%d", report);
+	if (dup2(errors, STDOUT_FILENO) != -1 && dup2(errors, STDERR_FILENO) != -1 &&
+	    setenv(DOCTOR_FD_VARIABLE, number, 1) == 0)
+		(void)execlp(nginx, nginx, "-t", "-q", "-c", path, (char *)NULL);
 	(void)dprintf(STDERR_FILENO, "nginx: [emerg] %s: %s\n", nginx, strerror(errno));
 	_exit(127);
 }
 
-/* Its dump and what it says go to files, of which none has to be read while it runs.  -1: it did not run. */
+/* Returns nginx's exit code, or -1.  It writes to files, so nothing has to be read while it runs. */
 static int
-run_nginx(const char *nginx, const char *path, FILE *out, FILE *errors)
+run_nginx(const char *nginx, const char *path, int report, FILE *errors)
 {
 	int status;
 	pid_t child = fork();
 
 	if (child == 0)
-		become_nginx(nginx, path, fileno(out), fileno(errors));
+		become_nginx(nginx, path, report, fileno(errors));
 	if (child == -1 || waitpid(child, &status, 0) == -1)
 		return -1;
 	return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
@@ -115,133 +122,50 @@ take_errors(struct findings *findings, FILE *errors)
 	}
 }
 
-/* rest: the words behind the URI. */
-static void
-take_store(struct findings *findings, const char *text, char *rest, uint64_t timeout_ms)
-{
-	struct store_uri uri = {0};
-	struct uri_fault fault;
-	int rc = idem_uri_parse(text, &uri, &fault);
-
-	for (const char *word; rc == IDEM_OK && (word = next_word(&rest)) != NULL;)
-		rc = idem_uri_add_word(&uri, word, &fault);
-	if (rc == IDEM_OK)
-		doctor_store(findings, &uri, timeout_ms);
-	else
-		doctor_refused_uri(findings, &fault);
-	idem_uri_free(&uri);
-}
-
-/* "idempotency_store NAME URI ...;" */
-static bool
-take_line(struct findings *findings, char *line, uint64_t timeout_ms)
-{
-	static const char directive[] = "idempotency_store";
-	char *at = line + strspn(line, " \t"), *name, *uri;
-
-	if (strncmp(at, directive, strlen(directive)) != 0 || !isspace((unsigned char)at[strlen(directive)]))
-		return false;
-	at += strlen(directive);
-	name = next_word(&at);
-	uri = name != NULL ? next_word(&at) : NULL;
-	if (uri == NULL)
-		return false;
-	findings->name = name;
-	take_store(findings, uri, at, timeout_ms);
-	findings->name = NULL;
-	return true;
-}
-
-static void
-take_dump(struct findings *findings, FILE *out, uint64_t timeout_ms)
-{
-	size_t cap = 0;
-	char *line = NULL;
-	unsigned stores = 0;
-
-	rewind(out);
-	while (getline(&line, &cap, out) != -1)
-		stores += take_line(findings, line, timeout_ms);
-	free(line);
-	if (stores == 0)
-		found_problem(findings, "declare one: idempotency_store NAME URI;", "no store is declared");
-}
-
-/* "pid FILE;" leads to the nginx that runs with this configuration. */
-static void
-take_scopes(struct findings *findings, FILE *out)
-{
-	size_t cap = 0;
-	char *line = NULL;
-	const char *pid_file = NULL;
-
-	rewind(out);
-	while (pid_file == NULL && getline(&line, &cap, out) != -1) {
-		char *at = line;
-		const char *name = next_word(&at);
-
-		if (name != NULL && strcmp(name, "pid") == 0)
-			pid_file = next_word(&at);
-	}
-	if (pid_file != NULL && pid_file[0] == '/')
-		doctor_scopes_of_master(findings, pid_file);
-	else
-		found_warning(
-			findings, "pass the URL of the status page",
-			"cannot read the running nginx's warnings: the configuration has no \"pid /PATH;\"");
-	free(line);
-}
-
 /* ---- all ---- */
 
 static void
-count_workers(struct findings *findings, FILE *out)
+take_report(struct findings *findings, int fd, uint64_t timeout_ms)
 {
-	size_t cap = 0;
-	char *line = NULL;
+	struct stat info;
+	char *report = fstat(fd, &info) == 0 ? malloc((size_t)info.st_size + 1) : NULL;
+	ssize_t len = report != NULL ? pread(fd, report, (size_t)info.st_size, 0) : -1;
 
-	findings->workers = 1;
-	rewind(out);
-	while (getline(&line, &cap, out) != -1) {
-		char *at = line;
-		const char *name = next_word(&at), *value = name != NULL ? next_word(&at) : NULL;
-
-		if (value != NULL && strcmp(name, "worker_processes") == 0)
-			findings->workers =
-				(unsigned)(strcmp(value, "auto") == 0 ? sysconf(_SC_NPROCESSORS_ONLN)
-			                                              : strtol(value, NULL, 10));
+	if (len == -1) {
+		found_problem(findings, NULL, "cannot read the module's list of stores: %s", strerror(errno));
+	} else {
+		doctor_report(findings, report, (size_t)len, timeout_ms);
+		explicit_bzero(report, (size_t)len);
 	}
-	free(line);
+	free(report);
 }
 
 static void
-look(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms, FILE *out,
+look(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms, int report,
      FILE *errors)
 {
-	int code = run_nginx(nginx, path, out, errors);
+	int code = run_nginx(nginx, path, report, errors);
 
 	take_errors(findings, errors);
 	if (code == 0) {
 		found_ok(findings, "nginx takes %s without errors", path);
-		take_scopes(findings, out);
-		count_workers(findings, out);
-		take_dump(findings, out, timeout_ms);
+		take_report(findings, report, timeout_ms);
 	} else {
 		findings->unusable++;
 		found_problem(findings, "run nginx -t for details, or select another binary with --nginx",
-		              "%s -T -c %s failed", nginx, path);
+		              "%s -t -c %s failed", nginx, path);
 	}
 }
 
 /* nginx takes a relative path for one below its own prefix. */
 static void
-look_at_path(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms, FILE *out,
+look_at_path(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms, int report,
              FILE *errors)
 {
 	char *whole = realpath(path, NULL);
 
 	if (whole != NULL) {
-		look(findings, nginx, whole, timeout_ms, out, errors);
+		look(findings, nginx, whole, timeout_ms, report, errors);
 	} else {
 		findings->unusable++;
 		found_problem(findings, "pass a store's URI, or the path of an nginx.conf", "%s: %s",
@@ -253,14 +177,15 @@ look_at_path(struct findings *findings, const char *nginx, const char *path, uin
 void
 doctor_nginx(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms)
 {
-	FILE *out = tmpfile(), *errors = tmpfile();
+	FILE *errors = tmpfile();
+	int report = memfd_create("idem-doctor", 0); /* nginx inherits it, and writes passwords into it */
 
-	if (out == NULL || errors == NULL)
+	if (report == -1 || errors == NULL)
 		found_problem(findings, NULL, "cannot create a temporary file: %s", strerror(errno));
 	else
-		look_at_path(findings, nginx, path, timeout_ms, out, errors);
-	if (out != NULL)
-		(void)fclose(out);
+		look_at_path(findings, nginx, path, timeout_ms, report, errors);
+	if (report != -1)
+		(void)close(report);
 	if (errors != NULL)
 		(void)fclose(errors);
 }

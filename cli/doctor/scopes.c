@@ -48,7 +48,7 @@ read_pid(const char *path)
 		return 0;
 	pid = fgets(line, sizeof line, file) != NULL ? strtol(line, NULL, 10) : 0;
 	(void)fclose(file);
-	errno = ENOENT; /* "nginx -T" leaves an empty file */
+	errno = ENOENT; /* "nginx -t" leaves an empty file */
 	return pid;
 }
 

@@ -62,6 +62,10 @@ typedef struct {
 typedef struct {
     ngx_str_t                        name;
 
+    /* the URI and the words after it, which may hold a password */
+    ngx_str_t                       *words;
+    ngx_uint_t                       nwords;
+
     /* with nginx's defaults, and with paths that begin at the prefix */
     struct store_uri                 parsed;
     const struct store_kind         *kind;

@@ -254,7 +254,7 @@ ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
     cln->handler = ngx_http_idempotency_warnings_cleanup;
     cln->data = mcf;
 
-    /* cli/doctor_scopes.c knows this name */
+    /* cli/doctor/scopes.c knows this name */
 
     mcf->doctor = memfd_create("idempotency-scopes", MFD_CLOEXEC);
 

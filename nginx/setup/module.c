@@ -40,7 +40,7 @@ ngx_module_t  ngx_http_idempotency_module = {
     ngx_http_idempotency_commands,             /* module directives */
     NGX_HTTP_MODULE,                           /* module type */
     NULL,                                      /* init master */
-    NULL,                                      /* init module */
+    ngx_http_idempotency_report_to_doctor,     /* init module */
     ngx_http_idempotency_init_process,         /* init process */
     NULL,                                      /* init thread */
     NULL,                                      /* exit thread */
@@ -53,6 +53,8 @@ ngx_module_t  ngx_http_idempotency_module = {
 static ngx_int_t
 ngx_http_idempotency_preconfiguration(ngx_conf_t *cf)
 {
+    ngx_http_idempotency_find_doctor();
+
     if (ngx_http_idempotency_add_variables(cf, 0) != NGX_OK) {
         return NGX_ERROR;
     }

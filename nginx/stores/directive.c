@@ -37,6 +37,15 @@ ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         return NGX_CONF_ERROR;
     }
 
+    store->nwords = cf->args->nelts - 2;
+
+    store->words = ngx_palloc(cf->pool, store->nwords * sizeof(ngx_str_t));
+    if (store->words == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    ngx_memcpy(store->words, &value[2], store->nwords * sizeof(ngx_str_t));
+
     store->row = ngx_http_idempotency_add_row(cf, &store->name, NULL);
     if (store->row == NULL) {
         return NGX_CONF_ERROR;

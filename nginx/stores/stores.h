@@ -48,6 +48,11 @@ ngx_int_t ngx_http_idempotency_capacity(ngx_http_idempotency_store_t *store,
 char *ngx_http_idempotency_set_store(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 
+/* doctor.c */
+
+void ngx_http_idempotency_find_doctor(void);
+ngx_int_t ngx_http_idempotency_report_to_doctor(ngx_cycle_t *cycle);
+
 /* encryption.c */
 
 ngx_int_t ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,

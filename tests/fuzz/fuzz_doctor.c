@@ -1,67 +1,98 @@
 /*
- * How idem doctor reads nginx's configuration and messages.  Input: their text, and also the URI within a
- * line.  The doctor gets the URI that nginx would get.  No store is opened, and every file is the input.
+ * How idem doctor reads the module's report and nginx's messages.  The input is each of them, and also the
+ * URI in a sound report, which must get the parser's own verdict.  No store is opened, and every file is the
+ * input.
  */
 #define _GNU_SOURCE /* as nginx.c has it */
 #include "fuzz.h"
 #include "io/secrets.h"
-#include "serve/serve.h"
 
 static const char *input_path;
 
 #define fopen(path, mode) ((void)(path), fopen(input_path, mode))
 #define secrets_remember(word) (require_readable(word, strlen(word)), true)
-#include "doctor/nginx.c" /* NOLINT(bugprone-suspicious-include) */
+#include "doctor/nginx.c"  /* NOLINT(bugprone-suspicious-include) */
+#include "doctor/report.c" /* NOLINT(bugprone-suspicious-include) */
 
 static char *examined;
+static unsigned refusals;
 
 void
-doctor_store(struct findings *findings, const char *uri, uint64_t timeout_ms)
+doctor_store(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms)
+{
+	(void)timeout_ms;
+	require_readable(findings->name, strlen(findings->name));
+	free(examined);
+	examined = string_copy(uri->address, strlen(uri->address));
+}
+
+void
+doctor_refused_uri(struct findings *findings, const struct uri_fault *fault)
 {
 	(void)findings;
-	(void)timeout_ms;
-	free(examined);
-	examined = string_copy(uri, strlen(uri));
+	require(fault->type != URI_FAULT_NONE);
+	refusals++;
 }
 
 void
 doctor_scopes_of_master(struct findings *findings, const char *pid_file)
 {
 	(void)findings;
-	require(pid_file[0] == '/');
+	require_readable(pid_file, strlen(pid_file));
 }
 
 static void
-require_uri(char *line, const char *uri)
+read_report(struct findings *findings, const void *data, size_t size)
 {
-	struct findings findings = {0};
+	char *report = exact_copy(data, size);
 
 	free(examined);
 	examined = NULL;
-	require(take_line(&findings, line, 1) && examined != NULL && strcmp(examined, uri) == 0);
+	refusals = 0;
+	doctor_report(findings, report, size, 1);
+	free(report);
+}
+
+static void
+require_verdict_of_parser(const char *text)
+{
+	struct findings findings = {0};
+	struct store_uri uri = {0};
+	struct uri_fault fault;
+	char *report;
+	int len = asprintf(&report, "/pid%c2%c/prefix/%c1%ckeys%c1%c%s%c", 0, 0, 0, 0, 0, 0, text, 0);
+
+	require(len > 0);
+	read_report(&findings, report, (size_t)len);
+	require(findings.problems == 0 && findings.workers == 2);
+	if (idem_uri_parse(text, &uri, &fault) == IDEM_OK) {
+		require(idem_uri_resolve(&uri, (struct idem_bytes){"/prefix/", 8}) == IDEM_OK);
+		require(refusals == 0 && examined != NULL && strcmp(examined, uri.address) == 0);
+	} else {
+		require(refusals == 1 && examined == NULL);
+	}
+	/* A report that is cut short is a problem, and its last store is not opened. */
+	read_report(&findings, report, (size_t)len - 1);
+	require(findings.problems == 1 && refusals == 0 && examined == NULL);
+	idem_uri_free(&uri);
+	free(report);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	char *text = string_copy(data, size), *line = NULL;
+	char *text = string_copy(data, size);
 	struct findings findings = {0};
-	size_t len;
-	FILE *out = open_memstream(&line, &len);
+	FILE *errors;
 
-	require(out != NULL && fputs("idempotency_store keys ", out) >= 0);
-	put_quoted(out, text, strlen(text));
-	require(fputs(" size=1g;\n", out) >= 0 && fclose(out) == 0);
-	require_uri(line, text);
+	require_verdict_of_parser(text);
+	read_report(&findings, data, size);
+	require(findings.problems > 0 || refusals > 0 || examined != NULL);
 	input_path = file_with(data, size);
-	out = fopen(input_path, "r");
-	require(out != NULL);
-	take_errors(&findings, out);
-	count_workers(&findings, out);
-	take_dump(&findings, out, 1);
-	take_scopes(&findings, out);
-	require(fclose(out) == 0);
-	free(line);
+	errors = fopen(input_path, "r");
+	require(errors != NULL);
+	take_errors(&findings, errors);
+	require(fclose(errors) == 0);
 	free(text);
 	return 0;
 }

@@ -80,6 +80,126 @@ def test_who_may_not_do_what_nginx_does_is_told_who_may():
     assert not any("will not start" in line for line in found)
 
 
+def doctor_of(gateway, code=None, program=NGINX):
+    gateway.write()
+    found = doctor(gateway.path("nginx.conf"), "--nginx", program, code=code)
+    assert "swordfish" not in str(found) + idem.said
+    return found
+
+
+def make_wrapper(directory, command):
+    """Returns a program that runs the shell command with nginx's arguments."""
+    wrapper = directory / "wrapper"
+    wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n', encoding="ascii")
+    wrapper.chmod(0o755)
+    return str(wrapper)
+
+
+WORKS = "keys: a test key was claimed, recorded, replayed and deleted"
+
+
+@pytest.fixture
+def locked(tmp_path):
+    """A Redis that wants the password in the file "password"."""
+    server = Redis()
+    (tmp_path / "password").write_text("swordfish\n", encoding="ascii")
+    server.cli("ACL", "SETUSER", "me", "on", ">swordfish", "~mine*", "&*", "+@all")
+    server.cli("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+    server.cli("CONFIG", "SET", "requirepass", "swordfish")
+    yield server
+    server.stop()
+
+
+@pytest.mark.redis_only
+@pytest.mark.parametrize("included", [False, True])
+@pytest.mark.parametrize("text", [
+    "idempotency_store keys {uri} password_file={file};",
+    "idempotency_store keys {uri} # not password=wrong;\n    password_file={file};",
+    "idempotency_store\nkeys\n{uri}\npassword=swordfish\n;",
+    "sendfile on; 'idempotency_store' \"keys\" '{uri}' \"password_file={file}\";"])
+def test_a_store_is_read_however_its_directive_is_written(nginx, locked, tmp_path, text, included):
+    text = text.format(uri=f"redis://{named(locked)}", file=tmp_path / "password")
+    (tmp_path / "store.conf").write_text(text, encoding="ascii")
+    gateway = nginx("", http=f"include {tmp_path}/store.conf;" if included else text, run=False)
+    assert has(doctor_of(gateway, code=1)["ok"], WORKS)
+
+
+@pytest.mark.redis_only
+@pytest.mark.parametrize("words, text", [
+    ("user=me prefix=mine", WORKS),
+    ("user=me prefix=other", "NOPERM"),
+    ("db=99", "DB index is out of range"),
+    ("wait_replicas=1,50", "wait_replicas needs 1"),
+    ("evicting=refuse", "new keys are refused from"),
+    ("connections=2 timeout=5s", WORKS),
+    ("key_file={dir}/keys", "new records are encrypted")])
+def test_options_after_the_uri_apply(nginx, locked, tmp_path, words, text):
+    (tmp_path / "keys").write_text("ab" * 32 + "\n", encoding="ascii")
+    words = ["password=swordfish", *words.format(dir=tmp_path).split()]
+    gateway = nginx("", http="\n".join([f"idempotency_store keys redis://{named(locked)}", *words, ";"]), run=False)
+    assert has(sum(doctor_of(gateway).values(), []), text)
+
+
+@pytest.mark.redis_only
+@pytest.mark.parametrize("words, code", [("ca={dir}/crt", 1), ("verify=none", 1), ("ca={dir}/crt server_name=other", 3)])
+def test_tls_options_after_the_uri_apply(nginx, tmp_path, words, code):
+    port = free_port()
+    server = Redis("--port", "0", "--tls-port", str(port), *make_certificate(tmp_path, 60))
+    gateway = nginx("", run=False, http=f"""idempotency_store keys rediss://127.0.0.1:{port}
+        cert={tmp_path}/crt key={tmp_path}/key {words.format(dir=tmp_path)};""")
+    found = doctor_of(gateway, code=code)
+    assert has(found["ok"], WORKS) if code == 1 else has(found["problem"], "mismatch")
+    server.stop()
+
+
+@pytest.mark.redis_only
+@pytest.mark.parametrize("word", ["sentinel_password=swordfish", "sentinel_password_file={dir}/password"])
+def test_a_sentinels_login_after_the_uri_applies(nginx, tmp_path, word):
+    (tmp_path / "password").write_text("swordfish\n", encoding="ascii")
+    group = Watched(replicas=0, sentinels=1)
+    group.sentinels[0].cli("ACL", "SETUSER", "me", "on", ">swordfish", "&*", "+@all")
+    group.sentinels[0].cli("ACL", "SETUSER", "default", "off")
+    line = f"{group.line().rstrip(';')}\nsentinel_user=me {word.format(dir=tmp_path)};"
+    assert has(doctor_of(nginx("", http=line, run=False))["ok"], WORKS)
+    group.stop()
+
+
+@pytest.mark.memory_only("it has its own stores")
+def test_relative_paths_begin_at_the_prefix(guarded, tmp_path):
+    gateway = guarded(http="idempotency_store keys lmdb:keys.idem size=8m;")
+    found = doctor_of(gateway, program=make_wrapper(tmp_path, f"{NGINX} -p {gateway.dir}"))
+    assert has(found["ok"], WORKS) and has(found["ok"], "the running nginx has no warnings")
+
+
+@pytest.mark.postgres_only
+def test_the_number_of_workers_is_the_one_that_nginx_reads(nginx):
+    found = doctor_of(nginx("", workers="\n7", run=False))
+    assert has(sum(found.values(), []), "7 workers need")
+
+
+@pytest.mark.memory_only("no store is used")
+def test_a_module_that_reports_nothing_is_a_problem(nginx, tmp_path):
+    """Without the variable, the module is as silent as an older one."""
+    found = doctor_of(nginx("", run=False), code=1, program=make_wrapper(tmp_path, f"env -u IDEM_DOCTOR_FD {NGINX}"))
+    assert has(found["problem"], "module is older than this command") and has(found["problem"], "pass the store's URI")
+
+
+@pytest.mark.memory_only("no store is used")
+def test_a_module_without_a_store_is_not_called_old(nginx):
+    problem, = doctor_of(nginx("", http="", run=False), code=1)["problem"]
+    assert problem.startswith("no store is declared — declare one")
+
+
+@pytest.mark.memory_only("no store is used")
+def test_the_module_writes_no_store_to_a_named_file(nginx, tmp_path):
+    gateway = nginx("", run=False)
+    gateway.write()
+    with open(tmp_path / "named", "wb") as file:
+        subprocess.run(gateway.command("-t", "-q"), check=True, pass_fds=[file.fileno()],
+                       env=dict(os.environ, IDEM_DOCTOR_FD=str(file.fileno())))
+    assert (tmp_path / "named").read_bytes() == b""
+
+
 # Memory
 
 
