@@ -123,10 +123,13 @@ require_location(const ngx_http_idempotency_loc_conf_t *conf)
 static void
 require_store(const ngx_http_idempotency_store_t *store)
 {
+	const struct store_kind *kind = store->kind;
+	size_t size = store->parsed.size;
+
 	require(store->timeout >= 1 && store->timeout <= 60000);
-	require(store->size == store->kind->default_size ||
-	        ((off_t)store->size >= store->kind->min_size && (off_t)store->size <= store->kind->max_size));
-	require(store->key_file.len == 0 || store->key_file.data[0] == '/');
+	require((size >= kind->min_size && size <= kind->max_size) || (size == 0 && kind->remembers_size));
+	require(store->parsed.key_file == NULL || store->parsed.key_file[0] == '/');
+	require(!kind->in_directory || store->path.data[0] == '/');
 	require_without(store->name, " \"\\<");
 }
 
@@ -134,9 +137,10 @@ static void
 configure(char *text)
 {
 	static ngx_conf_file_t file;
+	static ngx_cycle_t cycle = {.prefix = ngx_string("/nonexistent/")};
 	void *main_conf = NULL, *loc_conf = NULL;
 	ngx_http_conf_ctx_t ctx = {.main_conf = &main_conf, .loc_conf = &loc_conf};
-	ngx_conf_t cf = {.ctx = &ctx, .conf_file = &file};
+	ngx_conf_t cf = {.ctx = &ctx, .conf_file = &file, .cycle = &cycle};
 	ngx_http_idempotency_main_conf_t *all = main_conf = ngx_http_idempotency_create_main_conf(&cf);
 
 	loc_conf = ngx_http_idempotency_create_loc_conf(&cf);

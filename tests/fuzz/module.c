@@ -16,6 +16,7 @@ static ngx_log_t silent;
 /* Their configurations all have the index 0. */
 ngx_module_t ngx_http_idempotency_module, ngx_http_core_module;
 ngx_uint_t ngx_pagesize = 4096;
+ngx_uint_t ngx_process = NGX_PROCESS_SINGLE;
 volatile ngx_cycle_t *ngx_cycle = &(ngx_cycle_t){.log = &silent};
 volatile ngx_time_t *ngx_cached_time = &(ngx_time_t){.sec = 1000};
 
