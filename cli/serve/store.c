@@ -59,12 +59,14 @@ static bool
 make_paths_absolute(struct serve *serve)
 {
 	struct store_uri uri;
-	bool done;
+	bool has_key_file, done;
 
 	if (!parse_store(serve, &uri))
 		return true;
+	/* A value that names no file may be the key.  It stays relative, so nginx does not quote it. */
+	has_key_file = uri.key_file != NULL && access(uri.key_file, F_OK) == 0;
 	/* The later path goes first, so that the other offset stays valid. */
-	done = (uri.key_file == NULL || insert_directory(serve, uri.key_file_at)) &&
+	done = (!has_key_file || insert_directory(serve, uri.key_file_at)) &&
 	       (!uri.kind->in_directory || insert_directory(serve, uri.address_at));
 	idem_uri_free(&uri);
 	return done;

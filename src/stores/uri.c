@@ -185,7 +185,10 @@ take_option(struct store_uri *uri, const char *text, size_t len, struct uri_faul
 		type = len == 0 ? URI_FAULT_NONE : URI_FAULT_OPTION;
 	if (type == URI_FAULT_NONE)
 		return IDEM_OK;
-	rc = refuse(uri->kind, type, text, len, ret_fault);
+	if (option != NULL && option->type == URI_OPTION_KEY_FILE) /* its value may be the key itself */
+		rc = refuse(uri->kind, type, "key_file=...", SIZE_MAX, ret_fault);
+	else
+		rc = refuse(uri->kind, type, text, len, ret_fault);
 	ret_fault->option = option;
 	return rc;
 }

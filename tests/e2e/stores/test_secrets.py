@@ -145,7 +145,8 @@ def test_an_address_in_the_wrong_place_is_not_printed(address, serve):
 
 @pytest.mark.parametrize("spelling", [
     "redis://:zqx@{closed} keys", "keys redis://:zqx;zqx@{closed}", "keys postgres://127.0.0.1:zqx zqx@{closed}",
-    "keys memory: redis://:zqx@{closed}", "keys lmdb:keys password=zqx", "keys memory: key_file=zqx"])
+    "keys memory: redis://:zqx@{closed}", "keys lmdb:keys password=zqx", "keys memory: key_file=zqx",
+    "keys memory: key_file=zqx key_file=zqx"])
 def test_nginx_refuses_a_garbled_store_without_its_password(address, nginx):
     code, said = nginx("", http=f"idempotency_store {address};", run=False).test()
     assert code == 1 and "idempotency" in said and MARK not in said
@@ -175,6 +176,14 @@ def test_other_credentials_are_not_printed(serve, places):
     key = "0123456789abcdef" * 4
     Path("records.keys").write_text(key + "\n")
     assert key[:16] not in run(*serve, "--config", "records.keys").stdout + run("init", f"lmdb:keys?key_file={key}").stdout
+
+
+def test_serve_does_not_print_a_key_that_is_given_as_key_file(serve):
+    key = "0123456789abcdef" * 4
+    refused = run(*serve, "--store", f"memory:?key_file={key}", "--check")
+    assert refused.returncode != 0 and "key_file" in refused.stdout and key[:16] not in refused.stdout
+    Path("records.keys").write_text(key + "\n")
+    assert run(*serve, "--store", "memory:?key_file=records.keys", "--check").returncode == 0
 
 
 def test_a_password_that_is_a_common_word_does_not_garble_messages(places):
