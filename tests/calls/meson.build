@@ -36,3 +36,6 @@ test('calls nomem', executable('test_calls_nomem', 'test_calls_nomem.c',
 
 # For tests/e2e/library/test_service.py.
 executable('guarded', 'guarded.c', dependencies: idem_dep, c_args: store_test_args)
+
+# For tests/e2e/stores/test_store_uris.py.
+executable('check_uri', 'check_uri.c', dependencies: idem_dep, c_args: store_test_args)
