@@ -1,24 +1,25 @@
 /*
- * idem/lmdb.h - the LMDB store: cells in a directory of one machine, durable.
+ * idem/lmdb.h - the LMDB store, which keeps cells durably in a directory of one machine.
  *
- * Caveats first.
+ * Limits:
  *
- *  - One machine only, and a local file system: LMDB's locks do not work over NFS.
- *  - Processes that share a directory should share a PID namespace.  LMDB tells readers apart by process
- *    id, so a process is refused while one of another namespace uses the directory under the same id.
- *    To wake each other they must share a network namespace; otherwise waiting duplicates ask once a second.
- *  - Either all who share a directory open it with IDEM_LMDB_SYNC_PROCESS, or none does.
- *  - LMDB has no checksum of its own.  Each cell and each response has one here, so that a
- *    damaged one is an error and never an answer; damage to LMDB's own pages can still lose a key, or
- *    end the process that reads them.  idem_lmdb_check() looks beforehand, and survives it.
- *  - A store with IDEM_LMDB_SYNC_PROCESS starts empty after a power cut, and says so.
- *  - The first to open it after a boot reads all cells, to find them by: half a second for a million.
- *  - After fork() a child opens the store anew; what its parent opened is not for it.
+ *  - It needs one machine and a local file system.  LMDB's locks do not work over NFS.
+ *  - Processes that share a directory should share a PID namespace.  LMDB identifies readers by process id,
+ *    so a process is refused while a process of another namespace uses the directory with the same id.  To
+ *    wake each other they must share a network namespace; otherwise waiting duplicates poll once a second.
+ *  - Either all users of a directory open it with IDEM_LMDB_SYNC_PROCESS, or none does.
+ *  - LMDB has no checksums.  This store adds one to each cell and each response, so a damaged one gives an
+ *    error and is never replayed.  Damage to LMDB's own pages can still lose a key, or crash the process that
+ *    reads them.  idem_lmdb_check() opens the files in a child process, and so survives such a crash.
+ *  - A store with IDEM_LMDB_SYNC_PROCESS starts empty after a power cut, and reports that.
+ *  - The first open after a boot reads all cells to index them, which takes half a second for a million.
+ *  - After fork(), the child must open the store again.  It must not use its parent's handle.
  *
- * The directory holds data.mdb and lock.mdb, which are LMDB's, and idem.run, which is ours and needs no
- * backup.  LMDB lets one process open a directory only once: however many stores a process opens on one path,
- * they share one environment and one thread, which writes what all of them queue, many operations in
- * one transaction.
+ * The directory holds LMDB's data.mdb and lock.mdb, and Idem's idem.run, which needs no backup.
+ *
+ * Threads.  Each handle belongs to the thread of its loop.  LMDB lets a process open a directory only once,
+ * so all handles of a process on one directory share one environment and one writer thread.  That thread
+ * commits many queued operations in one transaction.
  */
 #ifndef IDEM_LMDB_H
 #define IDEM_LMDB_H
@@ -30,7 +31,7 @@
 extern "C" {
 #endif
 
-/* The sizes that a store may have, and the one that it has if nothing is said. */
+/* The smallest and the largest size of a store, and the size of a new store that is opened with size 0. */
 #define IDEM_LMDB_MIN_BYTES ((size_t)1 << 20)
 #define IDEM_LMDB_MAX_BYTES ((size_t)1 << 44)
 #define IDEM_LMDB_DEFAULT_BYTES ((size_t)1 << 30)
@@ -43,76 +44,89 @@ extern "C" {
  */
 #define IDEM_LMDB_AUTO_BYTES (((size_t)16 << 30) - 65536)
 
-/* When a write is acknowledged.  In each of these, what was acknowledged survives the end of every process.
- */
+/* When a write is acknowledged.  In every mode, an acknowledged write survives the end of all processes. */
 enum idem_lmdb_sync {
-	IDEM_LMDB_SYNC_FULL = 0,   /* when it would survive a power cut */
-	IDEM_LMDB_SYNC_COMPLETION, /* responses and doubt: as above; claims, renewals, releases: sooner */
+	IDEM_LMDB_SYNC_FULL = 0,   /* once it would survive a power cut */
+	IDEM_LMDB_SYNC_COMPLETION, /* as above, but sooner for claims, renewals and releases */
 	IDEM_LMDB_SYNC_PROCESS,    /* never waits for the disk; a power cut loses every key */
 };
 
-/* All zero but path and loop is a good start. */
+/* Set path and loop.  The other members may be zero. */
 struct idem_lmdb_options {
-	const char *path;         /* a directory; made if its parent is there.  Read during the call only */
-	size_t size;              /* how far data.mdb may grow; 0: as far as before, or the default */
-	enum idem_lmdb_sync sync; /* the same for all stores of a process on one path */
-	struct idem_loop *loop;   /* where answers and hints arrive; required, but not by idem_lmdb_check() */
+	const char *path;         /* a directory, whose parent must exist; read only during the call */
+	size_t size;              /* the limit of data.mdb; 0 keeps that of an existing store */
+	enum idem_lmdb_sync sync; /* must be the same for all handles of a process on one path */
+	struct idem_loop *loop;   /* delivers results and hints; required, except by idem_lmdb_check() */
 
 	/*
-	 * Told of trouble that began or ended while the store was open, as one sentence that names the path
-	 * and the cure.  At most once a minute for one kind of trouble.  Also told, once, that there was no
-	 * store and a new one was made: the path may be wrong.  On the thread that calls the store
-	 * (or idem_lmdb_check()). May be NULL.
+	 * Receives one sentence, with the path and the fix, when a problem begins or ends.  It is called at
+	 * most once a minute for each kind of problem.  It is also called once if a new store was created,
+	 * because the path may be wrong.  It runs on the thread that calls the store or idem_lmdb_check().
+	 * May be NULL.
 	 */
 	void (*report)(void *report_data, const char *sentence);
 	void *report_data;
 
-	/* The store's clock, shared by all who use the directory.  NULL: CLOCK_BOOTTIME, continued over
-	 * reboots; the time for which the machine is off does not count.  For tests. */
+	/*
+	 * For tests: a clock that all users of the directory share.  NULL selects CLOCK_BOOTTIME, continued
+	 * across reboots.  The time while the machine is off does not count.
+	 */
 	uint64_t (*clock_ms)(void *clock_data);
 	void *clock_data;
 };
 
 /*
- * Opens a directory, and makes it and its files if they are not there.  IDEM_OK; IDEM_E_INVALID
- * (no path, no loop, a size out of range, or a sync that does not go with those who have it open);
- * IDEM_E_NOMEM; IDEM_E_RANDOM; IDEM_E_SYSTEM (no boot id in /proc, no descriptor); IDEM_E_CORRUPT (not our
- * files, or cut short); IDEM_E_VERSION (of another version of Idem or LMDB); IDEM_E_FULL (no room on the
- * disk); IDEM_E_UNAVAILABLE (permissions, a read-only file system, a missing parent, ...).  why (cap bytes,
- * NUL included) gets one sentence that names the path and the cure, or "".
+ * Opens the store, and creates its directory and files if they are missing.  Returns IDEM_OK, or:
  *
- * cas() answers at once what a committed transaction tells (a replay, a lock, a mismatch) and later
- * what must be written.  Nothing here waits for the disk, but a page that is not in memory is read from it.
+ *   IDEM_E_INVALID       no path or loop, a size out of range, or a sync that is unknown or conflicts with
+ *                        that of other users
+ *   IDEM_E_UNAVAILABLE   wrong permissions, a read-only file system, a missing parent directory, and so on
+ *   IDEM_E_FULL          the disk is full
+ *   IDEM_E_CORRUPT       the files are not Idem's, or are truncated
+ *   IDEM_E_VERSION       the files are of another version of Idem or LMDB
+ *   IDEM_E_SYSTEM        /proc has no boot id, or no descriptor is left
+ *   IDEM_E_NOMEM, IDEM_E_RANDOM
+ *
+ * why receives one sentence with the path and the fix, or "".  It is cut to cap bytes, including the NUL.
+ *
+ * cas() finishes at once if committed data gives the result (a replay, a lock or a mismatch), and later if it
+ * must write.  It never waits for a write to the disk, but does wait for a page that is not in memory.
  */
 IDEM_API int idem_lmdb_open(const struct idem_lmdb_options *options, struct idem_store **ret_store, char *why,
                             size_t cap) IDEM_MUST_CHECK;
 
 /*
- * Would idem_lmdb_open() succeed?  Makes what is missing, and leaves nothing open: a parent that
- * forks its workers can ask before.  It opens the directory in a child of its own, unless this process has it
- * open: what damaged files do to LMDB is an error then, IDEM_E_CORRUPT, and ends no caller.  Errors as there.
+ * Checks whether idem_lmdb_open() would succeed, and returns as that does.  It creates what is missing and
+ * leaves nothing open, so a parent can call it before it forks its workers.  Unless this process has the
+ * directory open already, it opens it in a child process.  Damaged files that crash LMDB then give
+ * IDEM_E_CORRUPT.
  */
 IDEM_API int idem_lmdb_check(const struct idem_lmdb_options *options, char *why, size_t cap) IDEM_MUST_CHECK;
 
 /* How full a store is. */
 struct idem_lmdb_usage {
-	uint64_t cells;       /* kept now, those included that are over but not yet removed */
-	uint64_t bytes_total; /* how far the file may grow; with IDEM_LMDB_AUTO_BYTES, as the disk is now */
-	uint64_t bytes_used;  /* of it */
-	uint64_t bytes_file;  /* how long it is: more than is used, by pages that will be used again */
+	uint64_t cells;       /* includes expired cells that are not yet removed */
+	uint64_t bytes_total; /* the file's limit; with IDEM_LMDB_AUTO_BYTES, what the disk allows now */
+	uint64_t bytes_used;  /* the part of bytes_total that is in use */
+	uint64_t bytes_file;  /* the file's length, which includes free pages that will be reused */
 };
 
-/* Looks at a snapshot; cheap enough for a status page.  store must be an LMDB store: IDEM_E_INVALID. */
+/*
+ * Reads the usage from a snapshot, which is cheap enough for a status page.  Returns IDEM_OK; IDEM_E_INVALID
+ * if store is of another kind or encrypts (see idem_store_unwrap()); or an error as idem_lmdb_open() does, if
+ * the store cannot be read now.
+ */
 IDEM_API int idem_lmdb_usage(struct idem_store *store, struct idem_lmdb_usage *ret_usage) IDEM_MUST_CHECK;
 
 /*
- * Reads everything and checks every invariant (each key leads to its cell, each cell to its key
- * and its response, each checksum).  IDEM_OK; IDEM_E_CORRUPT, or as idem_lmdb_open() if the store cannot be
- * read at the moment; then one sentence on what is wrong is in buf (cap bytes, NUL included).  Others go on
- * meanwhile.
+ * Reads the whole store, and checks that each key leads to its cell, that each cell leads to its key and its
+ * response, and every checksum.  Other users of the store are not blocked.
  *
- * told: hears now and then how many of all keys were looked at, on the calling thread; may be NULL.  It may
- * take long: no transaction is open meanwhile.
+ * Returns IDEM_OK; IDEM_E_CORRUPT; or an error as idem_lmdb_usage() does.  After an error, buf holds one
+ * sentence with the cause, cut to cap bytes including the NUL.
+ *
+ * told, which may be NULL, is called now and then on the calling thread with the number of keys checked so
+ * far.  It may take long, because no transaction is open while it runs.
  */
 IDEM_API int idem_lmdb_verify(struct idem_store *store,
                               void (*told)(void *told_data, uint64_t done, uint64_t total), void *told_data,

@@ -1,19 +1,27 @@
 /*
- * idem/open.h - a store by its URI, for programs that let their users choose one.
+ * idem/open.h - opens a store by its URI, for programs that let their users choose the store.
  *
- *   lmdb:DIRECTORY[?size=SIZE&sync=full|completion|process]     idem/lmdb.h
- *   redis://..., rediss://..., unix:..., redis+sentinel://..., redis+cluster://...     idem/redis.h
- *   postgres://..., postgresql://...     idem/postgres.h
+ *   lmdb:DIRECTORY[?size=SIZE&sync=full|completion|process]             see idem/lmdb.h
+ *   redis://, rediss://, redis+sentinel://, redis+cluster://, unix:     see idem/redis.h for all schemes
+ *   postgres://, postgresql://                                          see idem/postgres.h
  *
- * Each may have timeout=TIME among its options, as in nginx' configuration: "300ms", "2s"; it stands for
- * timeout_ms. SIZE is a number of bytes, with k, m or g behind it for 2^10, 2^20 or 2^30 of them.  A memory
- * store has no URI here: it needs a region, which somebody must own (idem/memory.h), or idem_open()
- * (idem/call.h), which makes one.
+ * nginx and the idem command read the same URIs.  "memory:" is refused here, because a memory store needs a
+ * region: use idem_open() (idem/call.h), which creates one, or idem/memory.h.
  *
- * Each may also have key_file=FILE: its records are encrypted with the keys in that file (idem/encryption.h).
- * The file is read once, when the store is opened.
+ * SIZE is from 1m to 16t, written as for idem_size_parse().  Without it, or with 0, an LMDB store keeps its
+ * size, and a new one gets IDEM_LMDB_DEFAULT_BYTES.
  *
- * A relative path in a URI starts at the working directory of the call, also after a later chdir().
+ * Every URI may also have these options:
+ *
+ *   timeout=TIME    overrides timeout_ms.  TIME is from 1ms to 60s, written as in nginx: "300ms", "2s",
+ *                   "1s500ms" or "1m".  A number without a unit means seconds.
+ *   key_file=FILE   encrypts the records with the keys in FILE (idem/encryption.h).  The file is read once,
+ *                   when the store is opened.
+ *
+ * If size, sync or timeout is repeated, the last value applies.  These options, FILE and DIRECTORY are not
+ * percent-decoded.  A relative path starts at the working directory of the call, even after a later chdir().
+ *
+ * Any thread may call these functions.  An open store belongs to the thread of its loop.
  */
 #ifndef IDEM_OPEN_H
 #define IDEM_OPEN_H
@@ -25,37 +33,41 @@
 extern "C" {
 #endif
 
-/* All zero but uri and loop is a good start. */
+/* Set uri and loop.  The other members may be zero. */
 struct idem_store_options {
-	const char *uri;        /* read during the call only */
-	struct idem_loop *loop; /* required, but not by idem_store_check() */
+	const char *uri;        /* read only during the call */
+	struct idem_loop *loop; /* required, except by idem_store_check() */
 
-	/* How long an operation on a server may take.  0: the store's own default.  LMDB has none. */
+	/* The limit for an operation on a server.  0 selects the store's default.  LMDB ignores it. */
 	uint64_t timeout_ms;
 
-	/* As in the header of each store.  May be NULL. */
+	/* Receives the store's reports, as its own header describes.  May be NULL. */
 	void (*report)(void *report_data, const char *sentence);
 	void *report_data;
 };
 
 /*
- * Opens the store that the URI names.  IDEM_OK; IDEM_E_INVALID (no loop, no such kind of store, an option
- * that it does not have); else as idem_keyring_read() and the store's own function.  why (cap bytes, NUL
- * included) gets one sentence that names what is wrong and the cure, or "".
+ * Opens the store that the URI names.  The caller closes it with idem_store_close().
+ *
+ * Returns IDEM_OK; IDEM_E_INVALID if uri or loop is NULL, or if the scheme or an option is wrong;
+ * IDEM_E_NOMEM; or an error of idem_keyring_read(), idem_store_encrypt() or the store's own open function.
+ * why receives one sentence with the cause and the fix, or "".  It is cut to cap bytes, including the NUL.
  */
 IDEM_API int idem_store_open(const struct idem_store_options *options, struct idem_store **ret_store,
                              char *why, size_t cap) IDEM_MUST_CHECK;
 
 /*
- * Would idem_store_open() take the URI and the timeout?  A loop is not needed.  Reads the key file, but
- * opens, makes and connects to no store.  Errors as there.
+ * Checks the URI and the timeout, and reads the key, password and TLS files that the URI names.  It creates
+ * nothing and connects to nothing, and does not look at an LMDB directory: see idem_lmdb_check().  It needs
+ * no loop, and otherwise returns as idem_store_open() does.
  */
 IDEM_API int idem_store_check(const struct idem_store_options *options, char *why,
                               size_t cap) IDEM_MUST_CHECK;
 
 /*
- * "512", "64k", "16m", "1g", "2t": so many bytes.  len: of text.  False: it is none, or more than a size_t
- * holds.  Any thread.
+ * Parses the len bytes of text as a size in bytes, such as "512", "64k", "16m", "1g" or "2t".  The units are
+ * powers of 1024, in either letter case.  Returns false if the text is not a size, or if a size_t cannot hold
+ * it.
  */
 IDEM_API bool idem_size_parse(const char *text, size_t len, size_t *ret_size) IDEM_MUST_CHECK;
 

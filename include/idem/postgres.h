@@ -1,21 +1,23 @@
 /*
- * idem/postgres.h - the PostgreSQL store: cells in a table of PostgreSQL (15 or newer), for any number of
- * machines.
+ * idem/postgres.h - the PostgreSQL store, which keeps cells in a table of PostgreSQL (15 or newer) for any
+ * number of machines.
  *
- * Caveats first.
+ * Limits:
  *
- *  - It promises what the server promises.  With fsync off, or with a standby that is promoted though it
- * lacked what was committed, a retry may be executed again.  The first is reported when a connection is made;
- *    neither can be prevented from here.  Lost data and another server are reported (idem/condition.h).
- *  - Leases and retention run on the clock of the server, which a failover changes.
- *  - Whoever may read the table reads the kept responses.
- *  - Behind a pooler that hands its connections out for a transaction (PgBouncer) nobody can LISTEN:
- *    whoever waits is woken a quarter of a second later.
+ *  - It is only as durable as the server.  A retry may be executed again if fsync is off, or if a promoted
+ *    standby lacks committed data.  The store cannot prevent either.  It reports the first when it connects,
+ *    and also reports lost data and a change of server (idem/condition.h).
+ *  - Leases and retention use the server's clock, which changes in a failover.
+ *  - Without encryption (idem/encryption.h), any role that may read the table can read the responses.
+ *  - LISTEN does not work behind a transaction pooler such as PgBouncer.  A waiting duplicate is then woken a
+ *    quarter of a second later.
  *
- * Create the schema once, with "idem init" or postgres.sql.  The store needs the right to call its
- * functions and no other.  Every step is one call of a function, with unnamed parameters, and its own
- * transaction: nothing is kept in a session, no transaction is open while a request is executed.  What many
- * requests ask for at the same time is one call and one commit.
+ * Create the schema once, with "idem init" or postgres.sql.  The store needs only the right to call the
+ * schema's functions.  Every step is one function call with unnamed parameters, in its own transaction.  The
+ * session holds no state, and no transaction is open while a request is executed.  Simultaneous steps of many
+ * requests share one call and one commit.
+ *
+ * Threads.  A store belongs to the thread of its loop.
  */
 #ifndef IDEM_POSTGRES_H
 #define IDEM_POSTGRES_H
@@ -27,98 +29,110 @@
 extern "C" {
 #endif
 
-/* For timeout_ms. */
+/* The default of timeout_ms. */
 #define IDEM_POSTGRES_DEFAULT_TIMEOUT_MS 1000
 
-/* A payload longer than this is refused (IDEM_E_FULL). */
+/* A longer payload is refused with IDEM_E_FULL. */
 #define IDEM_POSTGRES_PAYLOAD_MAX ((size_t)255 << 20)
 
-/* All zero but uri and loop is a good start. */
+/* Set uri and loop.  The other members may be zero. */
 struct idem_postgres_options {
 	/*
-	 * Where, as libpq has it, and with everything that libpq knows: several hosts, TLS, a service,
-	 * .pgpass, the environment.
+	 * A libpq URI.  All of libpq's features apply: several hosts, TLS, services, .pgpass and the
+	 * environment.
 	 *
 	 *   postgres://[USER[:PASSWORD]@][HOST[:PORT][,HOST[:PORT]...]][/DATABASE][?OPTION=VALUE&...]
 	 *   postgresql://...
 	 *
-	 * These options are the store's own:
+	 * The store adds these options, and each may appear once:
 	 *
-	 *   connections=N   1 to 16, for each open store; 2 if nothing is said; all but the first are made
-	 *                   when a call has waited 5 ms for one; when somebody watches, one more is made, to
-	 *                   LISTEN; all but one are closed after 10 idle seconds
+	 *   connections=N   1 to 16 for each open store; the default is 2.  All but the first are opened
+	 *                   when a call has waited 5 ms, and are closed after 10 idle seconds.  While a
+	 *                   key is watched, one more is opened for LISTEN.
 	 *   password_file=PATH
-	 *                   an absolute path of a file with the password, which is read for each connection
-	 *   schema=NAME     the schema's name; "idem" if nothing is said
+	 *                   an absolute path, which is percent-decoded; the password is read from this
+	 *                   file for each connection
+	 *   schema=NAME     the schema's name; the default is "idem"
 	 *
-	 * All hosts are asked at the same time; of those that can be written to, the one that was promoted
-	 * last is used.  Where the URI says nothing else, target_session_attrs is read-write, connect_timeout
-	 * 2, and tcp_user_timeout the store's timeout.  Connections follow a host's name when its address
-	 * changes, and a proxy when a brief connection, made each minute, reaches another server.  After a
-	 * refused password, the pause between attempts doubles from 1 to 30 seconds.
+	 * The store contacts all hosts in parallel, and uses the writable one that was promoted last.  Unless
+	 * the URI sets them, target_session_attrs is read-write, connect_timeout is 2, and tcp_user_timeout
+	 * is the store's timeout.  Connections follow a host name when its address changes.  They also follow
+	 * a proxy that begins to lead to another server, which a brief connection checks each minute.  After
+	 * a refused password, the pause between attempts doubles from 1 to 30 seconds.
 	 *
-	 * Read during the call only.
+	 * The options timeout and key_file are refused here: for those, open the store with idem/open.h.
+	 * The URI is read only during the call.
 	 */
 	const char *uri;
 
-	struct idem_loop *loop; /* required, but not by idem_postgres_check() */
+	struct idem_loop *loop; /* required, except by idem_postgres_check() */
 
 	/*
-	 * How long a call may take.  What was sent by then is in doubt, and the server is asked to drop it.
-	 * A claim that the server comes to later than this is not carried out.
-	 * 0: IDEM_POSTGRES_DEFAULT_TIMEOUT_MS.
+	 * The limit for a call.  After it, a call that was sent is in doubt, and the server is asked to
+	 * cancel it.  The server discards a claim that it reaches later than this.  0 selects
+	 * IDEM_POSTGRES_DEFAULT_TIMEOUT_MS.
 	 */
 	uint64_t timeout_ms;
 
 	/*
-	 * Told of trouble that began or ended, as one sentence that names the server and the cure, never a
-	 * password.  At most once a minute for one kind of trouble.  On the loop's thread.  May be NULL.
+	 * Receives one sentence, with the server and the fix, when a problem begins or ends.  It never
+	 * contains a password.  It is called on the loop's thread, at most once a minute for each kind of
+	 * problem.  May be NULL.
 	 */
 	void (*report)(void *report_data, const char *sentence);
 	void *report_data;
 
 	/*
-	 * Told of each connection that is there (change 1) or no more (-1), for whoever counts them; again:
-	 * one that had broken was made anew.  On the loop's thread.  May be NULL.
+	 * Is called on the loop's thread when a connection opens (change is 1) or closes (-1).  again is true
+	 * if the connection replaces a broken one.  May be NULL.
 	 */
 	void (*connected)(void *report_data, int change, bool again);
 };
 
 /*
- * Opens a store.  The server need not be there: connections are made, and made again, in the background, and
- * until there is one cas() ends with IDEM_E_UNAVAILABLE (or waits, while the first attempt is under way).
- * IDEM_OK; IDEM_E_INVALID (no loop, or a URI that says nothing sensible); IDEM_E_NOMEM.  why (cap bytes, NUL
- * included) gets one sentence that names what is wrong in the URI and what would be right, or "".
+ * Opens a store.  The server need not be reachable: the store connects and reconnects in the background.
+ * Without a connection, cas() ends with IDEM_E_UNAVAILABLE, but it waits for the first attempt to connect.
  *
- * cas() always ends later, but for errors.  Connections are made on a thread of their own: nothing here
- * blocks.  IDEM_E_FULL: the server's disk is full, or the payload is longer than IDEM_POSTGRES_PAYLOAD_MAX.
+ * Returns IDEM_OK; IDEM_E_INVALID if there is no loop or the URI is invalid; or IDEM_E_NOMEM.  The shared
+ * library loads a plugin for PostgreSQL.  It returns IDEM_E_UNAVAILABLE if that is not installed, and
+ * IDEM_E_VERSION if it belongs to another version of Idem.  why receives one sentence with the cause and the
+ * fix, or "".  It is cut to cap bytes, including the NUL.
  *
- * After fork() a child opens the store anew; what its parent opened is not for it.  fork() waits up to half
- * a second for an attempt to connect, because a child that inherits a lock of libpq's libraries hangs when
- * it connects.  A slower attempt is not waited for, so fork before you open where you can.
+ * cas() always finishes later, unless it fails at once.  Nothing blocks: other threads make the connections.
+ * IDEM_E_FULL means that the server's disk is full, or that the payload is longer than
+ * IDEM_POSTGRES_PAYLOAD_MAX.
+ *
+ * After fork(), the child must open the store again.  It must not use its parent's handle.  fork() waits up
+ * to half a second for an attempt to connect, because a child that inherits a lock of libpq's libraries hangs
+ * when it connects.  It does not wait for a slower attempt, so fork before you open the store if you can.
  */
 IDEM_API int idem_postgres_open(const struct idem_postgres_options *options, struct idem_store **ret_store,
                                 char *why, size_t cap) IDEM_MUST_CHECK;
 
-/* Is the URI one that idem_postgres_open() takes, and can its password_file be read?  Connects to
- * nothing.  Errors as there. */
+/*
+ * Checks the URI without connecting.  It needs no loop, and otherwise returns as idem_postgres_open() does.
+ * Unlike that, it also fails if the password_file cannot be read.
+ */
 IDEM_API int idem_postgres_check(const struct idem_postgres_options *options, char *why,
                                  size_t cap) IDEM_MUST_CHECK;
 
-/* How large a store is.  How much room is left on the server's disk, PostgreSQL does not say. */
+/* How large a store is.  PostgreSQL does not report the free space on its disk. */
 struct idem_postgres_usage {
-	uint64_t bytes_used; /* by the table, its indexes included */
+	uint64_t bytes_used; /* the table and its indexes */
 };
 
-/* What the server said some seconds ago; asks nobody.  IDEM_OK; IDEM_E_UNAVAILABLE (it is not there, or has
- * not said so yet); store must be a PostgreSQL store: IDEM_E_INVALID. */
+/*
+ * Gives what the server reported some seconds ago, and sends nothing.  Returns IDEM_OK; IDEM_E_UNAVAILABLE if
+ * the server is not connected or has not reported yet; or IDEM_E_INVALID if store is of another kind or
+ * encrypts (see idem_store_unwrap()).
+ */
 IDEM_API int idem_postgres_usage(struct idem_store *store,
                                  struct idem_postgres_usage *ret_usage) IDEM_MUST_CHECK;
 
 /*
- * The version of the schema, 2 or 3, at the store's last answer: right after a claim, it is the version that
- * the claim was made on.  0 before the first answer, and for another kind of store or an encrypting one.
- * Sends nothing to the server.  Call it on the store's thread.
+ * Returns the schema's version, 2 or 3, as of the store's last answer.  Right after a claim, it is the
+ * version that the claim was made on.  Returns 0 before the first answer, and if store is of another kind or
+ * encrypts.  It sends nothing to the server.  Call it on the store's thread.
  */
 IDEM_API unsigned idem_postgres_schema_version(struct idem_store *store) IDEM_MUST_CHECK;
 
