@@ -1,4 +1,4 @@
-/* The kinds of store.  A host asks a kind for its traits, and never which kind it is. */
+/* Describes the kinds of store.  A host decides by a kind's traits, and not by its name. */
 #ifndef IDEM_STORES_KINDS_H
 #define IDEM_STORES_KINDS_H
 
@@ -26,17 +26,17 @@ struct store_kind {
 	const char *name; /* as in the status JSON, and in idem_store_ops */
 
 	/* Its URI. */
-	const char *const *schemes;       /* up to a NULL */
-	size_t usual_schemes;             /* messages name so many of them */
+	const char *const *schemes;       /* ends with NULL */
+	size_t usual_schemes;             /* the number of schemes that messages list */
 	const struct uri_option *options; /* besides the common ones */
 	const char *uri_usage;            /* the forms of the URI, for messages */
 	const char *option_cure;          /* a local store's message for a wrong option */
 	bool has_default_server;          /* the address may be empty */
 
-	/* The option "size", if it has one. */
+	/* The limits and the default of the option "size", if the kind has it. */
 	size_t min_size, max_size, default_size;
 	const char *min_size_text, *max_size_text;
-	bool remembers_size; /* a size of 0 keeps the one that it has */
+	bool remembers_size; /* size=0 keeps the size of an existing store */
 
 	/* Where the keys are.  Exactly one is true. */
 	bool in_region;    /* in shared memory that the host provides */
@@ -47,7 +47,7 @@ struct store_kind {
 	bool scans_key_by_key;  /* a page of a scan costs an operation for each key */
 	bool has_transactions;  /* a backend can record a response in its own transaction */
 	const char *limit_name; /* the setting that limits its size; NULL: a client sees no limit */
-	size_t reserve_pages;   /* it keeps at most so many pages of its disk for running requests */
+	size_t reserve_pages;   /* the most pages of its disk that it keeps for running requests */
 
 	/*
 	 * These return a library status, and may explain a failure in why.  Only open() and usage() are
@@ -56,8 +56,7 @@ struct store_kind {
 
 	/* Checks what the parser left to the store.  It creates nothing, and connects to nothing. */
 	int (*check)(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap);
-	/* Creates the files that are missing, checks them, and leaves nothing open.  Required in a directory.
-	 */
+	/* Creates missing files, checks them, and leaves nothing open.  Required if in_directory. */
 	int (*create)(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap);
 	int (*open)(const struct store_uri *uri, const struct store_host *host, struct idem_store **ret_store,
 	            char *why, size_t cap);
@@ -70,7 +69,7 @@ struct store_kind {
 	size_t (*footprint)(size_t payload_bytes);
 };
 
-/* All kinds, up to one with a NULL name. */
+/* All kinds.  The list ends with a NULL name. */
 extern const struct store_kind idem_kinds[];
 
 /* Returns the kind that has the URI's scheme, or NULL. */

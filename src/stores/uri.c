@@ -45,7 +45,7 @@ as_bytes(const char *text)
 	return (struct idem_bytes){text, strlen(text)};
 }
 
-/* Fills in the fault, with the wrong text as it may be printed.  Returns the status for it. */
+/* Fills in the fault, with the wrong text cleared of secrets.  Returns the matching status. */
 static int
 refuse(const struct store_kind *kind, enum uri_fault_type type, const char *text, size_t len,
        struct uri_fault *ret_fault)
@@ -57,7 +57,10 @@ refuse(const struct store_kind *kind, enum uri_fault_type type, const char *text
 	return IDEM_E_INVALID;
 }
 
-/* Refuses a text with a nested option.  This comes first: the value around it may be taken out, or quoted. */
+/*
+ * Refuses a text that has an option inside another's value.  This must run first, because later steps remove
+ * that value or quote it in a message.
+ */
 static int
 check_nesting(const struct store_kind *kind, const char *text, struct uri_fault *ret_fault)
 {
@@ -141,7 +144,7 @@ occurs_in(const struct store_kind *kind, const struct uri_option *option, const 
 	return false;
 }
 
-/* Leaves an option to the server's store, which may refuse it. */
+/* Appends an option to the server's URI.  That store's parser checks it later. */
 static enum uri_fault_type
 pass_on(struct store_uri *uri, const char *text, size_t len)
 {
@@ -267,7 +270,7 @@ void
 idem_uri_free(struct store_uri *uri)
 {
 	free_secret(uri->address);
-	free_secret(uri->key_file); /* somebody may have given the key itself */
+	free_secret(uri->key_file); /* it may be the key itself, given by mistake */
 	*uri = (struct store_uri){0};
 }
 

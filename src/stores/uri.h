@@ -17,7 +17,8 @@ struct store_kind;
 struct store_uri {
 	const struct store_kind *kind;
 
-	/* A directory, "" for a region, or a server's URI without the common options, but with its password.
+	/*
+	 * The directory, "" for a region, or a server's URI with its password but without the common options.
 	 */
 	char *address;
 
@@ -45,16 +46,18 @@ enum uri_fault_type {
 	URI_FAULT_KEY_FILE,
 };
 
-/* Why a URI was refused.  A host words it in its own style, or with idem_uri_explain(). */
+/* Why a URI was refused.  A host writes its own message from this, or calls idem_uri_explain(). */
 struct uri_fault {
 	enum uri_fault_type type;
 	const struct store_kind *kind;   /* NULL: the scheme is unknown */
 	const struct uri_option *option; /* NULL: no known option is at fault */
-	char text[ADDRESS_MAX];          /* the wrong part without secrets, or the cure for a nested option */
+	char text[ADDRESS_MAX];          /* the wrong part without secrets, or the fix for a nested option */
 };
 
-/* Parses a URI, which the caller then frees.  Returns IDEM_OK, or IDEM_E_INVALID or IDEM_E_NOMEM with a
- * fault. */
+/*
+ * Parses a URI.  Returns IDEM_OK, and the caller then frees *ret_uri; or IDEM_E_INVALID or IDEM_E_NOMEM, and
+ * fills in *ret_fault.
+ */
 int idem_uri_parse(const char *text, struct store_uri *ret_uri, struct uri_fault *ret_fault) IDEM_MUST_CHECK;
 
 /*

@@ -7,7 +7,9 @@
 /* A store keeps a sixteenth of its size for the responses of running requests, but no more than this. */
 #define LMDB_RESERVE_PAGES_MAX 16384
 
-/* Returns the store's limit in bytes, lowered to what its disk allows.  size is the one it was opened with.
+/*
+ * Returns the store's limit in bytes, lowered to what its disk allows.  size is the option that the store was
+ * opened with.
  */
 uint64_t idem_lmdb_estimate_limit(const char *path, size_t size, const struct idem_lmdb_usage *usage);
 

@@ -1,5 +1,7 @@
-/* The schemes and options of a PostgreSQL URI.  They are in a header because libidem.so needs them without
- * its plugin. */
+/*
+ * Lists the schemes and options of a PostgreSQL URI, in a header because libidem.so needs them without its
+ * plugin.
+ */
 #ifndef IDEM_STORES_POSTGRES_SYNTAX_H
 #define IDEM_STORES_POSTGRES_SYNTAX_H
 

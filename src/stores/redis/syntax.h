@@ -1,11 +1,12 @@
-/* The schemes and options of a Redis URI.  They are in a header because libidem.so needs them without its
- * plugin. */
+/*
+ * Lists the schemes and options of a Redis URI, in a header because libidem.so needs them without its plugin.
+ */
 #ifndef IDEM_STORES_REDIS_SYNTAX_H
 #define IDEM_STORES_REDIS_SYNTAX_H
 
 #include "../options.h"
 
-/* Messages name only the first ones. */
+/* The number of schemes that messages list. */
 #define REDIS_USUAL_SCHEMES 5
 
 static const char *const redis_schemes[] = {
