@@ -127,32 +127,28 @@ serve_choose_nginx(struct serve *serve)
 	return serve->nginx != NULL || set_text(&serve->nginx, "%s", find_nginx());
 }
 
-/* at: where the path begins.  What is none, or nothing, is left to nginx. */
+/* Puts the working directory before a relative path.  An empty one is left to nginx. */
 static bool
-make_absolute(char **text, size_t at)
+make_absolute(char **path)
 {
 	char here[PATH_MAX];
 
-	if (*text == NULL || strchr("/?", (*text)[at]) != NULL)
+	if (*path == NULL || strchr("/?", **path) != NULL)
 		return true;
 	if (getcwd(here, sizeof here) == NULL) {
-		say("%s: %s", *text + at, strerror(errno));
+		say("%s: %s", *path, strerror(errno));
 		return false;
 	}
-	return set_text(text, "%.*s%s/%s", (int)at, *text, here, *text + at);
+	return set_text(path, "%s/%s", here, *path);
 }
 
 /* nginx looks for files beside its configuration, which is not where we are, and is removed at the end. */
 bool
 serve_make_absolute(struct serve *serve)
 {
-	static const char lmdb[] = "lmdb:";
-
-	return make_absolute(&serve->tls_cert, 0) && make_absolute(&serve->tls_key, 0) &&
-	       make_absolute(&serve->upstream_ca, 0) && make_absolute(&serve->module, 0) &&
-	       make_absolute(&serve->jwks_dir, 0) &&
+	return make_absolute(&serve->tls_cert) && make_absolute(&serve->tls_key) &&
+	       make_absolute(&serve->upstream_ca) && make_absolute(&serve->module) &&
+	       make_absolute(&serve->jwks_dir) &&
 	       (serve->token == NULL || jwks_is_url(serve->token + strspn(serve->token, " \"'")) ||
-	        make_absolute(&serve->token, 0)) &&
-	       (strncmp(serve->store, lmdb, sizeof lmdb - 1) != 0 ||
-	        make_absolute(&serve->store, sizeof lmdb - 1));
+	        make_absolute(&serve->token));
 }
