@@ -8,7 +8,6 @@
 /* NOLINTBEGIN(bugprone-suspicious-include) */
 #include "../../nginx/request/nested.c"
 #include "../../nginx/response/watch.c"
-#include "../../nginx/scope/trust.c"
 #include "../../nginx/scope/value.c"
 /* NOLINTEND(bugprone-suspicious-include) */
 
@@ -151,15 +150,15 @@ read_scope(const uint8_t *data, size_t size)
 {
 	ngx_http_request_t *r = request_with("Authorization", data, size);
 	ngx_table_elt_t *h = r->headers_in.authorization = r->headers_in.headers.part.elts;
-	ngx_http_idempotency_key_t expression = {.text = ngx_string("$a")};
-	ngx_str_t issuer = ngx_string("id"), any = ngx_string("");
+	const struct idem_bytes scope = {data, size}, issuer = {"id", 2}, any = {0};
+	const uint8_t *url = memmem(data, size, "://", 3);
 
 	require(ngx_http_idempotency_covers_bearer(r, &h->value));
 	require(!ngx_http_idempotency_scope_signed(&h->value) || memchr(data, '=', size) != NULL);
-	require(ngx_http_idempotency_has_issuer(&h->value, &expression, &issuer) ==
+	require((idem_http_distrust_scope(scope, issuer) == IDEM_TRUST_SUSPECT) ==
 	        (memmem(data, size, "id#", 3) != NULL));
-	require(!ngx_http_idempotency_has_issuer(&h->value, &expression, &any) ||
-	        memchr(data, '#', size) != NULL);
+	require((idem_http_distrust_scope(scope, any) == IDEM_TRUST_SUSPECT) ==
+	        (url != NULL && memchr(url, '#', size - (size_t)(url - data)) != NULL));
 }
 
 int

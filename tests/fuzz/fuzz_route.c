@@ -9,7 +9,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const struct idem_field field = ngx_http_idempotency_field(IDEM_OUTCOME_FIELD, data, size);
 	struct idem_response response = {.status = 200,
-	                                 .host_flags = NGX_HTTP_IDEMPOTENCY_ROUTED,
+	                                 .host_flags = IDEM_RECORD_ROUTED,
 	                                 .body_kept = true,
 	                                 .fields = &field,
 	                                 .field_count = 1};
