@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* memfd_create() */
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +23,8 @@ become_nginx(const char *nginx, const char *path, int report, int errors)
 {
 	char number[16];
 
-	(void)snprintf(number, sizeof number, "%d", report);
+	/* The report has a standard descriptor's number if that was closed. */
+	(void)snprintf(number, sizeof number, "%d", fcntl(report, F_DUPFD, STDERR_FILENO + 1));
 	if (dup2(errors, STDOUT_FILENO) != -1 && dup2(errors, STDERR_FILENO) != -1 &&
 	    setenv(DOCTOR_FD_VARIABLE, number, 1) == 0)
 		(void)execlp(nginx, nginx, "-t", "-q", "-c", path, (char *)NULL);
@@ -50,7 +52,7 @@ run_nginx(const char *nginx, const char *path, int report, FILE *errors)
 static const char *
 cure_of(const char *error)
 {
-	if (geteuid() != 0 && strstr(error, "(13: Permission denied)") != NULL)
+	if (geteuid() != 0 && strstr(error, "Permission denied") != NULL)
 		return "run this as root, or pass a store's URI";
 	return "correct this, or nginx will not start";
 }
@@ -157,21 +159,24 @@ look(struct findings *findings, const char *nginx, const char *path, uint64_t ti
 	}
 }
 
-/* nginx takes a relative path for one below its own prefix. */
+/*
+ * nginx would look for a relative path below its own prefix.  Links are not resolved, because includes start
+ * at the directory that the path names.
+ */
 static void
 look_at_path(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms, int report,
              FILE *errors)
 {
-	char *whole = realpath(path, NULL);
+	char here[PATH_MAX] = "", whole[2 * PATH_MAX];
 
-	if (whole != NULL) {
-		look(findings, nginx, whole, timeout_ms, report, errors);
-	} else {
+	if (access(path, F_OK) == -1 || (path[0] != '/' && getcwd(here, sizeof here) == NULL)) {
 		findings->unusable++;
 		found_problem(findings, "pass a store's URI, or the path of an nginx.conf", "%s: %s",
 		              PUBLIC_ADDRESS(path), strerror(errno));
+		return;
 	}
-	free(whole);
+	(void)snprintf(whole, sizeof whole, "%s%s%s", here, path[0] != '/' ? "/" : "", path);
+	look(findings, nginx, whole, timeout_ms, report, errors);
 }
 
 void

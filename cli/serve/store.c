@@ -40,7 +40,7 @@ copy_directory(const struct serve *serve, char ret[PATH_MAX])
 
 /* Inserts the working directory before a relative path that begins at this offset of the store's URI. */
 static bool
-insert_directory(struct serve *serve, size_t at)
+insert_directory(struct serve *serve, size_t at, char separator)
 {
 	char here[PATH_MAX];
 
@@ -49,6 +49,12 @@ insert_directory(struct serve *serve, size_t at)
 	if (getcwd(here, sizeof here) == NULL) {
 		say("cannot find the working directory, where a path in the store's URI begins: %s",
 		    strerror(errno));
+		return false;
+	}
+	if (strchr(here, separator) != NULL) {
+		say("the working directory has a \"%c\", which ends a path in the store's URI: start "
+		    "elsewhere, and give an absolute path without one",
+		    separator);
 		return false;
 	}
 	return set_text(&serve->store, "%.*s%s/%s", (int)at, serve->store, here, serve->store + at);
@@ -66,8 +72,8 @@ make_paths_absolute(struct serve *serve)
 	/* A value that names no file may be the key.  It stays relative, so nginx does not quote it. */
 	has_key_file = uri.key_file != NULL && access(uri.key_file, F_OK) == 0;
 	/* The later path goes first, so that the other offset stays valid. */
-	done = (!has_key_file || insert_directory(serve, uri.key_file_at)) &&
-	       (!uri.kind->in_directory || insert_directory(serve, uri.address_at));
+	done = (!has_key_file || insert_directory(serve, uri.key_file_at, '&')) &&
+	       (!uri.kind->in_directory || insert_directory(serve, uri.address_at, '?'));
 	idem_uri_free(&uri);
 	return done;
 }

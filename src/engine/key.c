@@ -280,7 +280,7 @@ idem_key_from_parts(const struct idem_key_rules *rules, const struct idem_bytes 
                     bool last_is_field, struct idem_key *ret_key, char *why, size_t cap)
 {
 	struct idem_bytes values[IDEM_KEY_PARTS_MAX];
-	struct idem_key last, *id = count == 1 ? ret_key : &last;
+	struct idem_key id = {0};
 	enum idem_key_fault fault;
 
 	if (count == 0 || count > IDEM_KEY_PARTS_MAX)
@@ -290,15 +290,18 @@ idem_key_from_parts(const struct idem_key_rules *rules, const struct idem_bytes 
 			return refuse_parts("A part of the key is empty.", why, cap);
 		values[i] = parts[i];
 	}
-	fault = last_is_field ? idem_key_parse(rules, parts[count - 1], id)
-	                      : idem_key_from_text(rules, parts[count - 1], id);
+	fault = last_is_field ? idem_key_parse(rules, parts[count - 1], &id)
+	                      : idem_key_from_text(rules, parts[count - 1], &id);
 	if (fault == IDEM_KEY_OK) {
-		values[count - 1] = (struct idem_bytes){id->text, id->len};
+		values[count - 1] = (struct idem_bytes){id.text, id.len};
 	} else if (count == 1 || fault == IDEM_KEY_EMPTY || has_own_rules(rules, last_is_field)) {
 		(void)idem_key_fault_text(fault, rules, why, cap);
 		return IDEM_E_INVALID;
 	}
-	return count == 1 ? IDEM_OK : idem_key_join(values, count, ret_key);
+	if (count > 1)
+		return idem_key_join(values, count, ret_key);
+	*ret_key = id;
+	return IDEM_OK;
 }
 
 /* Stored ids depend on this format.  The scope's half of an id stays, so a caller's keys stay together. */

@@ -173,6 +173,17 @@ set_option(struct store_uri *uri, const struct uri_option *option, const char *t
 	return type;
 }
 
+/* Tells whether the text has as many hexadecimal digits in a row as half an encryption key. */
+static bool
+has_key(const char *text, size_t len)
+{
+	size_t run = 0;
+
+	for (size_t i = 0; i < len && run < 32; i++)
+		run = text[i] != '\0' && strchr("0123456789abcdefABCDEF", text[i]) != NULL ? run + 1 : 0;
+	return run == 32;
+}
+
 static int
 take_option(struct store_uri *uri, const char *text, size_t len, struct uri_fault *ret_fault)
 {
@@ -190,6 +201,8 @@ take_option(struct store_uri *uri, const char *text, size_t len, struct uri_faul
 		return IDEM_OK;
 	if (option != NULL && option->type == URI_OPTION_KEY_FILE) /* its value may be the key itself */
 		rc = refuse(uri->kind, type, "key_file=...", SIZE_MAX, ret_fault);
+	else if (has_key(text, len))
+		rc = refuse(uri->kind, type, "...", SIZE_MAX, ret_fault);
 	else
 		rc = refuse(uri->kind, type, text, len, ret_fault);
 	ret_fault->option = option;

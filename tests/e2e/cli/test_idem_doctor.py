@@ -171,6 +171,22 @@ def test_relative_paths_begin_at_the_prefix(guarded, tmp_path):
     assert has(found["ok"], WORKS) and has(found["ok"], "the running nginx has no warnings")
 
 
+@pytest.mark.memory_only("the store does not matter")
+def test_includes_begin_beside_a_link_to_the_configuration(nginx, tmp_path):
+    gateway = nginx("", http="include stores.conf;", run=False)
+    gateway.write()
+    (tmp_path / "stores.conf").write_text("idempotency_store keys memory:;")
+    (tmp_path / "link.conf").symlink_to(gateway.path("nginx.conf"))
+    assert "without errors" in idem("doctor", "--nginx", NGINX, str(tmp_path / "link.conf")).stdout
+
+
+@pytest.mark.memory_only("no store is used")
+@pytest.mark.parametrize("uri", ["lmdb:keys?key=HEX", "lmdb:keys?keyfile=HEX", "memory: HEX"])
+def test_a_key_in_a_misspelled_option_is_not_printed(nginx, uri):
+    found = doctor_of(nginx("", http=f"idempotency_store keys {uri.replace('HEX', '0f' * 32)};", run=False), code=3)
+    assert has(found["problem"], "invalid value") and "0f0f" not in str(found)
+
+
 @pytest.mark.postgres_only
 def test_the_number_of_workers_is_the_one_that_nginx_reads(nginx):
     found = doctor_of(nginx("", workers="\n7", run=False))
