@@ -177,7 +177,7 @@ def test_includes_begin_beside_a_link_to_the_configuration(nginx, tmp_path):
     gateway.write()
     (tmp_path / "stores.conf").write_text("idempotency_store keys memory:;")
     (tmp_path / "link.conf").symlink_to(gateway.path("nginx.conf"))
-    assert "without errors" in idem("doctor", "--nginx", NGINX, str(tmp_path / "link.conf")).stdout
+    assert "without errors" in idem("doctor", "--nginx", NGINX, str(tmp_path / "link.conf"))
 
 
 @pytest.mark.memory_only("no store is used")
