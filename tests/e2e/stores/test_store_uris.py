@@ -68,3 +68,11 @@ def test_a_uri_gets_the_same_verdict_from_every_host(nginx, tmp_path, uri):
 
     assert {host for host, (code, _) in results.items() if code == 0} == URIS[uri], results
     assert all(code == 0 or (code > 0 and said.strip()) for code, said in results.values()), results
+
+
+@pytest.mark.parametrize("directory, store", [("a&b", "memory:?key_file=keys"), ("a?b", "lmdb:keys")])
+def test_the_gateway_refuses_a_working_directory_that_would_end_a_path(tmp_path, directory, store):
+    (tmp_path / directory).mkdir()
+    (tmp_path / directory / "keys").touch()
+    said = idem("serve", "--upstream", "http://127.0.0.1:1", "--store", store, "--print-config", cwd=tmp_path / directory, code=None)
+    assert not said and f'the working directory has a "{directory[1]}"' in idem.said
