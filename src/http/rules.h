@@ -79,7 +79,8 @@ extern const char idem_http_key_sent_twice[], idem_http_key_joined[];
 
 /*
  * Reads the key from a header field that came in so many lines; value is that of one of them.  Returns CLAIM
- * with the key, PASS, or ANSWER, whose detail may be in buf.
+ * with the key, PASS, or ANSWER, whose detail may be in buf.  The module reads keys from expressions instead,
+ * and looks "K,K" up before it refuses it, because its versions before 0.3 executed such keys.
  */
 enum idem_http_step idem_http_read_key(const struct idem_http_rules *rules, size_t lines,
                                        struct idem_bytes value, char buf[IDEM_HTTP_DETAIL_MAX],
