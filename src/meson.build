@@ -12,6 +12,12 @@ http_sources = files(
   'http/replay.c',
 )
 
+# What the command and the module's pages share.  Private, like the above.
+admin_sources = files(
+  'admin/causes.c',
+  'admin/listing.c',
+)
+
 # Without those that speak to servers.
 core_sources = lmdb_sources + files(
   'calls/call.c',
@@ -20,12 +26,14 @@ core_sources = lmdb_sources + files(
   'engine/canonical.c',
   'engine/claim.c',
   'engine/decimal.c',
+  'engine/doubt.c',
   'engine/fingerprint.c',
   'engine/forks.c',
   'engine/guard.c',
   'engine/guard_former.c',
   'engine/guard_former_id.c',
   'engine/guard_meter.c',
+  'engine/guard_note.c',
   'engine/guard_op.c',
   'engine/guard_resolve.c',
   'engine/guard_settle.c',
@@ -47,6 +55,7 @@ core_sources = lmdb_sources + files(
   'engine/step.c',
   'engine/utf8.c',
   'loops/poll.c',
+  'stores/doubts.c',
   'stores/encryption/cipher.c',
   'stores/encryption/keyring.c',
   'stores/encryption/store.c',
@@ -85,7 +94,7 @@ shared_sources = files(
 )
 
 # For who compiles all of it otherwise.
-idem_sources = core_sources + http_sources + shared_sources + server_sources + redis_sources + postgres_sources
+idem_sources = core_sources + http_sources + admin_sources + shared_sources + server_sources + redis_sources + postgres_sources
 
 core_deps = [openssl, jansson, lmdb, threads, cc.find_library('m', required: false)]
 redis_deps = [openssl, ssl, hiredis, threads]
@@ -96,6 +105,7 @@ parts = {}
 foreach name, what : {
     'core': [core_sources, core_deps],
     'http': [http_sources, []],
+    'admin': [admin_sources, core_deps],
     'shared': [shared_sources, [threads]],
     'server': [server_sources, [threads]],
     'redis': [redis_sources, redis_deps],
@@ -110,7 +120,7 @@ endforeach
 
 # The static library has everything in it: for nginx's module, "idem", the tests, and whoever wants one file.
 libidem_static = static_library('idem',
-  link_whole: [parts['core'], parts['http'], parts['shared'], parts['server'], parts['redis'], parts['postgres']],
+  link_whole: [parts['core'], parts['http'], parts['admin'], parts['shared'], parts['server'], parts['redis'], parts['postgres']],
   install: true)
 
 # The shared one loads Redis and PostgreSQL when such a store is opened: see plugin.c.

@@ -11,7 +11,7 @@ keep_label(struct idem_guard *guard, struct idem_bytes label)
 {
 	if (label.len == 0)
 		return IDEM_OK;
-	guard->label = malloc(IDEM_LABEL_PAYLOAD_MAX);
+	guard->label = malloc(IDEM_DOUBT_PAYLOAD_MAX);
 	if (guard->label == NULL)
 		return IDEM_E_NOMEM;
 	guard->op.label = (struct idem_bytes){guard->label, idem_label_encode(label, guard->label)};

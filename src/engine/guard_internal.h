@@ -4,6 +4,8 @@
 
 #include <idem/guard.h>
 
+#include "doubt.h"
+
 /* Longer than this between two tries of something that failed is never needed. */
 #define IDEM_GUARD_MAX_DELAY_MS 1000
 
@@ -135,6 +137,11 @@ void idem_guard_trust_mark(const struct idem_guard *guard, struct idem_tag *tag)
 
 /* Hides a cell of the other kind from the result of guard->io. */
 void idem_guard_trust_filter(struct idem_guard *guard);
+
+/* guard_note.c: the label and the note */
+
+/* Puts a cause into the payload of the next write.  No operation may be pending. */
+void idem_guard_note_doubt(struct idem_guard *guard, const struct idem_doubt *why);
 
 /* guard_meter.c: telling the host's meter, if there is one */
 

@@ -143,9 +143,18 @@ start_behind(struct idem_guard *guard)
 		tried_behind(guard);
 }
 
+/* The release of a later attempt restores a doubt. */
+static void
+note_release(struct idem_guard *guard, uint32_t attempt)
+{
+	if (attempt > 1)
+		idem_guard_note_doubt(guard, &(struct idem_doubt){.cause = IDEM_CAUSE_EARLIER_ATTEMPT});
+}
+
 void
 idem_guard_release_behind(struct idem_guard *guard, const struct idem_tag *owner, uint32_t attempt)
 {
+	note_release(guard, attempt);
 	guard->op.verb = IDEM_RELEASE;
 	guard->op.owner = *owner;
 	guard->op.attempt = attempt;
@@ -160,6 +169,7 @@ idem_guard_give_up_behind(struct idem_guard *guard)
 		over(guard);
 		return;
 	}
+	idem_guard_note_doubt(guard, &(struct idem_doubt){.cause = IDEM_CAUSE_GATEWAY_STOPPED});
 	guard->op.verb = IDEM_GIVE_UP;
 	guard->op.owner = guard->owner;
 	guard->op.attempt = guard->attempt;
@@ -209,6 +219,8 @@ settle(struct idem_guard *guard, enum idem_verb verb)
 	if (!can_settle(guard))
 		return IDEM_E_INVALID;
 	idem_guard_op_cancel(guard); /* a renewal, or the record before */
+	if (verb == IDEM_RELEASE)
+		note_release(guard, guard->attempt);
 	guard->op.verb = verb;
 	guard->op.owner = guard->owner;
 	guard->op.attempt = guard->attempt;
@@ -259,9 +271,19 @@ idem_guard_release(struct idem_guard *guard)
 }
 
 int
+idem_guard_give_up_noting(struct idem_guard *guard, const struct idem_doubt *note)
+{
+	if (!can_settle(guard))
+		return IDEM_E_INVALID;
+	idem_guard_op_cancel(guard);
+	idem_guard_note_doubt(guard, note);
+	return settle(guard, IDEM_GIVE_UP);
+}
+
+int
 idem_guard_give_up(struct idem_guard *guard)
 {
-	return settle(guard, IDEM_GIVE_UP);
+	return idem_guard_give_up_noting(guard, &(struct idem_doubt){.cause = IDEM_CAUSE_GAVE_UP});
 }
 
 int

@@ -14,7 +14,7 @@
  *
  * A field is the length of its name (1), of its value (3), name, value.
  *
- * Status 0: there is a label, and no response.
+ * Status 0: there is no response.  A note may follow the label (doubt.c).
  */
 #include <string.h>
 
@@ -23,6 +23,7 @@
 
 #include "../http/flags.h"
 #include "ascii.h"
+#include "record.h"
 
 #define VERSION 1
 #define BODY_KEPT 0x01
@@ -141,16 +142,22 @@ idem_response_encode_head(const struct idem_response *response, void *buf)
 _Static_assert(IDEM_LABEL_PAYLOAD_MAX <= IDEM_SCAN_PAYLOAD, "a scan shows the longest label");
 
 size_t
-idem_label_encode(struct idem_bytes label, void *buf)
+idem_record_put_label_only(struct idem_bytes label, void *buf)
 {
 	uint8_t *start = buf;
 
-	if (label.len == 0 || label.len > IDEM_LABEL_MAX)
-		return 0;
 	memset(start, 0, FIXED_LEN);
 	start[0] = VERSION;
+	if (label.len == 0)
+		return FIXED_LEN;
 	start[1] = LABELLED;
 	return (size_t)(put_label(start + FIXED_LEN, label) - start);
+}
+
+size_t
+idem_label_encode(struct idem_bytes label, void *buf)
+{
+	return label.len == 0 || label.len > IDEM_LABEL_MAX ? 0 : idem_record_put_label_only(label, buf);
 }
 
 /* ---- decoding ---- */
@@ -220,6 +227,15 @@ take_head(struct idem_bytes record, struct idem_bytes *ret_label, struct idem_by
 	    !take_bytes(ret_rest, get(len.data, 1), ret_label))
 		return IDEM_E_CORRUPT;
 	return IDEM_OK;
+}
+
+bool
+idem_record_skip_label_only(struct idem_bytes payload, struct idem_bytes *ret_rest)
+{
+	struct idem_bytes label;
+
+	return take_head(payload, &label, ret_rest) == IDEM_OK &&
+	       get((const uint8_t *)payload.data + 4, 2) == 0;
 }
 
 int

@@ -1,0 +1,91 @@
+/* What each cause of doubt means to an operator. */
+#include "causes.h"
+
+#include <string.h>
+
+#include "../engine/doubt.h"
+
+#define STILL_RUNNING "The request may still be running. Wait until the backend has finished or stopped it."
+#define STILL_QUEUED                                                                                         \
+	"The request may still be running or queued behind a proxy. Wait until the backend has finished or " \
+	"stopped it."
+#define SAY_OUTCOME "Let the backend send Idempotency-Outcome if it knows whether it has executed a request."
+
+static const struct {
+	const char *cause; /* with "-" at the end, the start of several */
+	struct idem_cause_advice advice;
+} causes[] = {
+	{IDEM_CAUSE_TIMEOUT,
+         {"The backend did not answer in time.", STILL_RUNNING,
+          "Set or raise idempotency_late, so that Idem records a late response."}},
+	{IDEM_CAUSE_RESET,
+         {"The backend closed the connection without a response.", STILL_QUEUED,
+          "Restart the backend without closing its socket. If it closes idle connections, use a new one "
+          "for each request (--upstream-idle 0)."}},
+	{IDEM_CAUSE_TRUNCATED,
+         {"The response broke off.", STILL_RUNNING,
+          "Let the backend finish its requests before it stops. If clients leave long streams, raise "
+          "\"linger\" of idempotency_stream."}},
+	{IDEM_CAUSE_BAD_RESPONSE,
+         {"The gateway could not read the response.", STILL_RUNNING,
+          "See the error log. For large headers, raise proxy_buffer_size."}},
+	{"status-502",
+         {"A proxy behind Idem answered 502.", STILL_QUEUED,
+          "Let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent nothing."}},
+	{"status-503",
+         {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
+          "Let a proxy send \"Idempotency-Outcome: not-executed\" when it has sent nothing. If the server "
+          "answers 503 before any handler runs, as uvicorn does, say so with idempotency_outcome."}},
+	{"status-504",
+         {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
+          "Make that proxy wait longer than Idem's timeout and idempotency_late together."}},
+	{"status-",
+         {"The response's status does not say whether the request was executed.", STILL_QUEUED, SAY_OUTCOME}},
+	{"grpc-", {"The gRPC status does not say whether the call was executed.", STILL_QUEUED, SAY_OUTCOME}},
+	{IDEM_CAUSE_NO_RESULT,
+         {"A JSON-RPC stream ended without the call's result.", STILL_RUNNING,
+          "Let the server keep the stream open until it has sent the result."}},
+	{IDEM_CAUSE_BACKEND_SAID,
+         {"The backend sent \"Idempotency-Outcome: unknown\".", STILL_RUNNING,
+          "See the backend's log. If it is another gateway, resolve the key there too."}},
+	{IDEM_CAUSE_CONFIGURED,
+         {"idempotency_outcome gave \"unknown\" for the response.", STILL_RUNNING, SAY_OUTCOME}},
+	{IDEM_CAUSE_EARLIER_ATTEMPT,
+         {"The last attempt did not settle the key, and an earlier one may have been executed.",
+          "The earlier attempt may still be running. Wait until the backend has finished or stopped it.",
+          "See the first \"is in doubt\" line of this key in the error log."}},
+	{IDEM_CAUSE_GAVE_UP,
+         {"The program that had the key could not tell the outcome.", STILL_RUNNING,
+          "See that program's log."}},
+	{IDEM_CAUSE_GATEWAY_STOPPED,
+         {"The gateway ended the request before the backend had answered.", STILL_RUNNING,
+          "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
+          "--drain."}},
+	{IDEM_CAUSE_GATEWAY_DIED,
+         {"The lease expired: the gateway was killed, froze or could not reach the store.",
+          "The request may still be running, and a frozen gateway may still send it. Make sure that the "
+          "gateway is gone, and wait until the backend has finished.",
+          "Stop gateways gracefully, and give them enough memory. If the store was down for longer than a "
+          "lease, raise idempotency_lease."}},
+	{IDEM_CAUSE_ENCRYPTED,
+         {"The cause is encrypted.", STILL_QUEUED, "Add the gateways' key_file to the store's URI."}},
+	{IDEM_CAUSE_UNRECORDED,
+         {"A version before 0.4 left this doubt, and recorded no cause.", STILL_QUEUED,
+          "See the \"is in doubt\" line of this key in the error log."}},
+};
+
+const struct idem_cause_advice *
+idem_cause_explain(const char *cause)
+{
+	static const struct idem_cause_advice unknown = {
+		"This version of Idem does not know this cause.", STILL_QUEUED,
+		"See the log of the gateway or program that left the doubt."};
+
+	for (size_t i = 0; i < sizeof causes / sizeof *causes; i++) {
+		size_t len = strlen(causes[i].cause);
+
+		if (strncmp(cause, causes[i].cause, causes[i].cause[len - 1] == '-' ? len : len + 1) == 0)
+			return &causes[i].advice;
+	}
+	return &unknown;
+}

@@ -1,0 +1,15 @@
+/* What each cause of doubt means to an operator. */
+#ifndef IDEM_ADMIN_CAUSES_H
+#define IDEM_ADMIN_CAUSES_H
+
+/* Static plain text, in whole sentences. */
+struct idem_cause_advice {
+	const char *meaning; /* what happened */
+	const char *risk;    /* why the request may still take effect; show it before a key is released */
+	const char *cure;    /* how to get fewer such doubts */
+};
+
+/* Returns the advice for any cause (engine/doubt.h), also for one that this version does not know. */
+const struct idem_cause_advice *idem_cause_explain(const char *cause);
+
+#endif

@@ -1,0 +1,150 @@
+/* A scan whose keys in doubt come with their notes. */
+#include "listing.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "../engine/container.h"
+#include "../engine/doubt.h"
+
+struct idem_listing_read {
+	struct idem_io io;
+	struct idem_listing *listing;
+	bool pending;
+};
+
+static bool
+make_room(struct idem_listing *listing)
+{
+	size_t capacity = 2 * listing->capacity + 16;
+	struct idem_listing_read *reads;
+
+	if (listing->count < listing->capacity)
+		return true;
+	reads = realloc(listing->reads, capacity * sizeof *reads);
+	if (reads == NULL)
+		return false;
+	listing->reads = reads;
+	listing->capacity = capacity;
+	return true;
+}
+
+static void
+take_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *cell)
+{
+	struct idem_listing *listing = CONTAINER_OF(scan, struct idem_listing, scan);
+	struct idem_listing_read *read;
+	struct idem_doubt doubt;
+
+	if (!idem_cell_is_in_doubt(cell) || idem_doubt_read(cell, 0, &doubt)) {
+		listing->found(listing, id, cell);
+		return;
+	}
+	if (!make_room(listing)) {
+		listing->failure = IDEM_E_NOMEM;
+		return;
+	}
+	read = &listing->reads[listing->count++];
+	*read = (struct idem_listing_read){
+		.io = {.id = *id, .write.fingerprint = cell->fingerprint, .want_payload = true},
+		.listing = listing,
+	};
+	memset(&read->io.expect, 0xff, sizeof read->io.expect); /* no cell has this tag */
+}
+
+static void
+end_page(struct idem_listing *listing)
+{
+	free(listing->reads);
+	listing->reads = NULL;
+	listing->count = listing->capacity = listing->pending = 0;
+	if (listing->failure == IDEM_OK)
+		return;
+	listing->scan.status = listing->failure;
+	listing->scan.end = false;
+	memcpy(listing->scan.cursor, listing->cursor_before, IDEM_CURSOR_LEN);
+}
+
+static void
+take_read(struct idem_listing_read *read)
+{
+	struct idem_listing *listing = read->listing;
+
+	if (read->io.status != IDEM_OK)
+		listing->failure = read->io.status;
+	else if (read->io.seen.state != IDEM_ABSENT)
+		listing->found(listing, &read->io.id, &read->io.seen);
+	listing->store->ops->release(listing->store, &read->io);
+}
+
+static void
+finish_read(struct idem_io *io)
+{
+	struct idem_listing_read *read = CONTAINER_OF(io, struct idem_listing_read, io);
+	struct idem_listing *listing = read->listing;
+
+	read->pending = false;
+	take_read(read);
+	if (--listing->pending > 0)
+		return;
+	end_page(listing);
+	listing->done(listing);
+}
+
+static int
+start_reads(struct idem_listing *listing)
+{
+	listing->scanning = false;
+	if (listing->scan.status != IDEM_OK)
+		listing->failure = listing->scan.status;
+	for (size_t i = 0; i < listing->count && listing->failure == IDEM_OK; i++) {
+		struct idem_listing_read *read = &listing->reads[i];
+
+		read->io.done = finish_read;
+		read->pending = listing->store->ops->cas(listing->store, &read->io) == IDEM_PENDING;
+		if (read->pending)
+			listing->pending++;
+		else
+			take_read(read);
+	}
+	if (listing->pending > 0)
+		return IDEM_PENDING;
+	end_page(listing);
+	return IDEM_OK;
+}
+
+static void
+finish_scan(struct idem_scan *scan)
+{
+	struct idem_listing *listing = CONTAINER_OF(scan, struct idem_listing, scan);
+
+	if (start_reads(listing) == IDEM_OK)
+		listing->done(listing);
+}
+
+int
+idem_listing_next(struct idem_listing *listing, struct idem_store *store)
+{
+	listing->store = store;
+	listing->failure = IDEM_OK;
+	listing->scan.found = take_cell;
+	listing->scan.done = finish_scan;
+	listing->scanning = true;
+	memcpy(listing->cursor_before, listing->scan.cursor, IDEM_CURSOR_LEN);
+	return store->ops->scan(store, &listing->scan) == IDEM_PENDING ? IDEM_PENDING : start_reads(listing);
+}
+
+void
+idem_listing_cancel(struct idem_listing *listing)
+{
+	struct idem_store *store = listing->store;
+
+	if (listing->scanning)
+		store->ops->scan_cancel(store, &listing->scan);
+	for (size_t i = 0; i < listing->count; i++)
+		if (listing->reads[i].pending)
+			store->ops->cancel(store, &listing->reads[i].io);
+	listing->scanning = false;
+	listing->failure = IDEM_E_UNAVAILABLE;
+	end_page(listing);
+}

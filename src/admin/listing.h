@@ -1,0 +1,37 @@
+/*
+ * A scan whose keys in doubt come with their notes.
+ *
+ * A scan cuts long payloads and decrypts none.  A listing reads those cells again, so that idem_doubt_read()
+ * finds their cause.  It follows the rules of struct idem_scan.
+ */
+#ifndef IDEM_ADMIN_LISTING_H
+#define IDEM_ADMIN_LISTING_H
+
+#include <idem/store.h>
+
+/* The caller zeroes it, sets the callbacks, and must not move it while a page is pending. */
+struct idem_listing {
+	/* Its cursor, status, end and unreadable() are the caller's.  The other callbacks are private. */
+	struct idem_scan scan;
+	void (*found)(struct idem_listing *listing, const struct idem_id *id, const struct idem_cell *cell);
+	void (*done)(struct idem_listing *listing);
+
+	/* Private. */
+	struct idem_store *store;
+	struct idem_listing_read *reads;
+	size_t count, capacity, pending;
+	bool scanning;
+	int failure;
+	uint8_t cursor_before[IDEM_CURSOR_LEN];
+};
+
+/*
+ * Reads the next page.  Returns IDEM_OK if scan.status has the result, or IDEM_PENDING if done() will be
+ * called.  A page that fails may have shown some of its cells.
+ */
+int idem_listing_next(struct idem_listing *listing, struct idem_store *store) IDEM_MUST_CHECK;
+
+/* Cancels a pending page, and leaves the cursor as it was before it. */
+void idem_listing_cancel(struct idem_listing *listing);
+
+#endif

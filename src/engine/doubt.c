@@ -1,0 +1,126 @@
+/*
+ * The note of a lock or a doubt.  It follows the head and the label of a record with the status 0
+ * (response.c).
+ *
+ *   offset  bytes
+ *   0       1  version (1)
+ *   1       6  sent_ms
+ *   7       6  since_ms
+ *   13         cause, gateway and backend, each after its length (1)
+ *
+ * Later versions may append to it.
+ */
+#include "doubt.h"
+
+#include <string.h>
+
+#include "record.h"
+
+#define NOTE_VERSION 1
+#define TIME_LEN 6
+#define NOTE_FIXED_LEN (1 + 2 * TIME_LEN)
+
+bool
+idem_cell_is_in_doubt(const struct idem_cell *cell)
+{
+	return cell->state == IDEM_DOUBT || (cell->state == IDEM_LOCKED && cell->age_ms >= cell->lease_ms);
+}
+
+static uint8_t *
+put_time(uint8_t *p, uint64_t ms)
+{
+	for (unsigned i = 0; i < TIME_LEN; i++)
+		*p++ = (uint8_t)(ms >> (8 * i));
+	return p;
+}
+
+static uint8_t *
+put_text(uint8_t *p, const char *text, size_t size)
+{
+	size_t len = strnlen(text, size - 1);
+
+	*p++ = (uint8_t)len;
+	memcpy(p, text, len);
+	return p + len;
+}
+
+size_t
+idem_doubt_encode(struct idem_bytes label, const struct idem_doubt *note, void *buf)
+{
+	uint8_t *start = buf, *p = start + idem_record_put_label_only(label, buf);
+
+	*p++ = NOTE_VERSION;
+	p = put_time(put_time(p, note->sent_ms), note->since_ms);
+	p = put_text(p, note->cause, sizeof note->cause);
+	p = put_text(p, note->gateway, sizeof note->gateway);
+	return (size_t)(put_text(p, note->backend, sizeof note->backend) - start);
+}
+
+static uint64_t
+get_time(const uint8_t *p)
+{
+	uint64_t ms = 0;
+
+	for (unsigned i = 0; i < TIME_LEN; i++)
+		ms |= (uint64_t)p[i] << (8 * i);
+	return ms;
+}
+
+/* Replaces unprintable bytes, because anybody who can write to the store can put them there. */
+static bool
+take_text(struct idem_bytes *rest, char *ret_text, size_t size)
+{
+	const uint8_t *p = rest->data;
+
+	if (rest->len == 0 || p[0] >= size || p[0] >= rest->len)
+		return false;
+	for (size_t i = 0; i < p[0]; i++)
+		ret_text[i] = (char)(p[1 + i] < ' ' || p[1 + i] > '~' ? '?' : p[1 + i]);
+	ret_text[p[0]] = '\0';
+	*rest = (struct idem_bytes){p + 1 + p[0], rest->len - 1 - p[0]};
+	return true;
+}
+
+static bool
+decode_note(struct idem_bytes bytes, struct idem_doubt *ret_note)
+{
+	const uint8_t *p = bytes.data;
+	struct idem_doubt note = {0};
+
+	if (bytes.len < NOTE_FIXED_LEN || p[0] != NOTE_VERSION)
+		return false;
+	note.sent_ms = get_time(p + 1);
+	note.since_ms = get_time(p + 1 + TIME_LEN);
+	bytes = (struct idem_bytes){p + NOTE_FIXED_LEN, bytes.len - NOTE_FIXED_LEN};
+	if (!take_text(&bytes, note.cause, sizeof note.cause) ||
+	    !take_text(&bytes, note.gateway, sizeof note.gateway) ||
+	    !take_text(&bytes, note.backend, sizeof note.backend) ||
+	    note.cause[strspn(note.cause, "abcdefghijklmnopqrstuvwxyz0123456789-")] != '\0')
+		return false;
+	*ret_note = note;
+	return true;
+}
+
+bool
+idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt *ret_doubt)
+{
+	struct idem_doubt doubt = {0};
+	struct idem_bytes rest = {NULL, 0};
+	/* The envelope of an encrypted payload is the only one in doubt that has a status. */
+	bool plain = cell->payload.len == 0 || idem_record_skip_label_only(cell->payload, &rest);
+	bool noted = plain && decode_note(rest, &doubt);
+	uint64_t ago_ms = cell->age_ms;
+
+	if (cell->state == IDEM_LOCKED)
+		ago_ms = cell->age_ms > cell->lease_ms ? cell->age_ms - cell->lease_ms : 0;
+	if (cell->state == IDEM_LOCKED || (noted && doubt.cause[0] == '\0'))
+		memcpy(doubt.cause, IDEM_CAUSE_GATEWAY_DIED, sizeof IDEM_CAUSE_GATEWAY_DIED);
+	else if (!plain)
+		memcpy(doubt.cause, IDEM_CAUSE_ENCRYPTED, sizeof IDEM_CAUSE_ENCRYPTED);
+	else if (!noted)
+		memcpy(doubt.cause, IDEM_CAUSE_UNRECORDED, sizeof IDEM_CAUSE_UNRECORDED);
+	if (doubt.since_ms == 0 && now_ms > ago_ms)
+		doubt.since_ms = now_ms - ago_ms;
+	*ret_doubt = doubt;
+	return noted || (plain && cell->payload.len != IDEM_SCAN_PAYLOAD);
+}

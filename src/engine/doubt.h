@@ -1,0 +1,66 @@
+/*
+ * Why a key is in doubt: the note that follows the label in the payload of a lock or a doubt.
+ *
+ * A lock's note names only its gateway.  The gateway that gives up adds the rest.  Versions before 0.4 ignore
+ * the note.  Not part of the library's interface.
+ */
+#ifndef IDEM_ENGINE_DOUBT_H
+#define IDEM_ENGINE_DOUBT_H
+
+#include <idem/guard.h>
+
+/* The fixed causes.  A response that decides nothing has "status-503" or "grpc-14" instead. */
+#define IDEM_CAUSE_TIMEOUT "timeout"
+#define IDEM_CAUSE_RESET "reset"
+#define IDEM_CAUSE_TRUNCATED "truncated"
+#define IDEM_CAUSE_BAD_RESPONSE "bad-response"
+#define IDEM_CAUSE_NO_RESULT "no-result"
+#define IDEM_CAUSE_BACKEND_SAID "backend-said"
+#define IDEM_CAUSE_CONFIGURED "configured"
+#define IDEM_CAUSE_EARLIER_ATTEMPT "earlier-attempt"
+#define IDEM_CAUSE_GAVE_UP "gave-up"
+#define IDEM_CAUSE_GATEWAY_STOPPED "gateway-stopped"
+#define IDEM_CAUSE_GATEWAY_DIED "gateway-died"
+/* These two are never stored. */
+#define IDEM_CAUSE_UNRECORDED "unrecorded" /* by a version before 0.4 */
+#define IDEM_CAUSE_ENCRYPTED "encrypted"
+
+/* The sizes of the texts, with their NUL. */
+#define IDEM_CAUSE_SIZE 24
+#define IDEM_GATEWAY_SIZE 80
+#define IDEM_BACKEND_SIZE 120
+
+/* The texts are printable ASCII, and a cause has only a-z, 0-9 and "-".  Unknown parts are "" or 0. */
+struct idem_doubt {
+	char cause[IDEM_CAUSE_SIZE];
+	char gateway[IDEM_GATEWAY_SIZE]; /* "HOST/PID" */
+	char backend[IDEM_BACKEND_SIZE]; /* the address that got the request */
+	uint64_t sent_ms;                /* when the execution began, in Unix time */
+	uint64_t since_ms;               /* when the doubt began */
+};
+
+/* The longest payload of a lock or a doubt. */
+#define IDEM_DOUBT_PAYLOAD_MAX                                                                               \
+	(IDEM_LABEL_PAYLOAD_MAX + 13 + IDEM_CAUSE_SIZE + IDEM_GATEWAY_SIZE + IDEM_BACKEND_SIZE)
+
+/* Tells whether the cell is a doubt, or a lock whose lease has expired. */
+bool idem_cell_is_in_doubt(const struct idem_cell *cell) IDEM_MUST_CHECK;
+
+/*
+ * Reads the note of a cell in doubt.  The result always has a cause.  If the note has no since_ms, that is
+ * computed from the cell's age and now_ms, the Unix time.
+ *
+ * Returns false if the payload may hide a note, because it is encrypted or a scan has cut it.
+ */
+bool idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt *ret_doubt);
+
+/* Writes a label and a note to buf, which holds IDEM_DOUBT_PAYLOAD_MAX bytes.  Returns the length. */
+size_t idem_doubt_encode(struct idem_bytes label, const struct idem_doubt *note, void *buf);
+
+/* Names the gateway in all that the guard writes without a response.  Call it before begin(). */
+int idem_guard_set_gateway(struct idem_guard *guard, const char *name) IDEM_MUST_CHECK;
+
+/* Does what idem_guard_give_up() does, and records why.  The gateway in the note is ignored. */
+int idem_guard_give_up_noting(struct idem_guard *guard, const struct idem_doubt *note) IDEM_MUST_CHECK;
+
+#endif

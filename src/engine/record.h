@@ -1,0 +1,13 @@
+/* The start of a payload that has no response: a record's head with the status 0, and perhaps a label. */
+#ifndef IDEM_ENGINE_RECORD_H
+#define IDEM_ENGINE_RECORD_H
+
+#include <idem/types.h>
+
+/* Writes it to buf, which holds IDEM_LABEL_PAYLOAD_MAX bytes.  Returns the length. */
+size_t idem_record_put_label_only(struct idem_bytes label, void *buf);
+
+/* Finds what follows it.  Returns false if the payload starts otherwise. */
+bool idem_record_skip_label_only(struct idem_bytes payload, struct idem_bytes *ret_rest) IDEM_MUST_CHECK;
+
+#endif
