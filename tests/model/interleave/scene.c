@@ -34,6 +34,8 @@ void __real_free(void *p), __wrap_free(void *p);
 void *
 __wrap_malloc(size_t size)
 {
+	if (current != NULL && size == sizeof current->note)
+		return current->note;
 	return current != NULL && size == sizeof current->guard ? &current->guard : __real_malloc(size);
 }
 
@@ -42,7 +44,7 @@ __wrap_free(void *p)
 {
 	if (current != NULL && p == &current->guard)
 		current->has_guard = false;
-	else if (current == NULL || p != &current->response)
+	else if (current == NULL || (p != &current->response && p != current->note))
 		__real_free(p);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -78,6 +78,7 @@ struct request {
 	bool has_cancelled, has_guard;
 	struct call cancelled; /* the last call that its guard gave up; it may still land */
 	struct idem_guard guard;
+	uint8_t note[IDEM_DOUBT_PAYLOAD_MAX]; /* what the guard allocates for the cause of a doubt */
 };
 
 /* A cell, and what the rules have to remember of its key. */
