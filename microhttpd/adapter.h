@@ -7,6 +7,7 @@
 
 #include <idem/microhttpd.h>
 
+#include "../src/engine/doubt.h"
 #include "../src/http/rules.h"
 
 struct idem_mhd {

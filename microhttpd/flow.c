@@ -166,6 +166,20 @@ judge(struct request *request)
 }
 
 static int
+abandon(struct request *request)
+{
+	char cause[IDEM_CAUSE_SIZE];
+	int rc;
+
+	idem_http_name_cause(&request->mhd->rules, &request->evidence, IDEM_CAUSE_GAVE_UP, cause);
+	rc = idem_call_set_cause(request->call, cause);
+	if (rc != IDEM_OK)
+		return rc;
+	return request->must_not_wait ? idem_abandon_async(request->call, resume, request)
+	                              : idem_abandon(request->call);
+}
+
+static int
 write_outcome(struct request *request)
 {
 	if (idem_http_is_kept(request->judgement))
@@ -173,8 +187,7 @@ write_outcome(struct request *request)
 	if (request->judgement == IDEM_JUDGED_NOT_EXECUTED)
 		return request->must_not_wait ? idem_release_async(request->call, resume, request)
 		                              : idem_release(request->call);
-	return request->must_not_wait ? idem_abandon_async(request->call, resume, request)
-	                              : idem_abandon(request->call);
+	return abandon(request);
 }
 
 static enum MHD_Result

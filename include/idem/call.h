@@ -222,6 +222,15 @@ IDEM_API int idem_release(struct idem_call *call) IDEM_MUST_CHECK;
 IDEM_API int idem_abandon(struct idem_call *call) IDEM_MUST_CHECK;
 
 /*
+ * Sets the cause that idem_abandon() records for operators, such as "timeout".  The default is "gave-up". The
+ * text is copied, and has at most 23 of the characters a-z, 0-9 and "-".  Use few different ones, because
+ * keys in doubt are grouped by it.  Do not call this while a settlement is pending.
+ *
+ * IDEM_OK; IDEM_E_INVALID: it is no such text; IDEM_E_FORKED.
+ */
+IDEM_API int idem_call_set_cause(struct idem_call *call, const char *cause) IDEM_MUST_CHECK;
+
+/*
  * After IDEM_EXECUTE, gets the claim, for a service whose data are in the store's PostgreSQL database.  With
  * the claim, it records its response in the transaction of its work (idem/postgres_transaction.h).  After the
  * COMMIT, whatever its result, settle the call with idem_abandon(): IDEM_REPLAY means that it was committed.

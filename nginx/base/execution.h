@@ -13,6 +13,7 @@
 
 
 typedef struct ngx_http_idempotency_ctx_s  ngx_http_idempotency_ctx_t;
+typedef struct ngx_http_idempotency_frames_s  ngx_http_idempotency_frames_t;
 
 
 /* How the response gets to the client. */
@@ -73,6 +74,8 @@ typedef struct {
     ngx_http_upstream_t             *upstream; /* the last to get the request */
     ngx_uint_t                       noted;    /* of r->upstream_states */
     ngx_int_t                        failure;  /* its status, if it failed */
+    ngx_http_idempotency_frames_t   *frames;   /* if it speaks HTTP/2 */
+    ngx_uint_t                       refused_try;  /* its number, from 1 */
     unsigned                         schema;   /* of the store, if has_claim */
     struct idem_evidence             evidence;
     enum idem_judgement              outcome;
@@ -126,6 +129,7 @@ typedef struct {
 
     /* of the tries */
     unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
+    unsigned    timed_out:1;     /* the last one */
     unsigned    paused:1;        /* r->aio is ours */
     unsigned    redirected:1;    /* the last hop has not reached a handler */
     unsigned    scripted:1;      /* it has passed an "if" */
@@ -141,6 +145,7 @@ typedef struct {
     unsigned    said_unproven:1; /* by an inner Idem */
     unsigned    reset:1;         /* the backend reset its connection */
     unsigned    malformed:1;
+    unsigned    no_result:1;     /* it lacks the result of a JSON-RPC call */
     unsigned    lost:1;          /* the key was taken over */
 } ngx_http_idempotency_exec_t;
 

@@ -258,6 +258,7 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
         return rc;
     }
 
+    idem_guard_set_gateway(ctx->guard, ngx_http_idempotency_name_gateway());
     idem_guard_set_former(ctx->guard, &former);
     idem_guard_set_trust(ctx->guard, ctx->trust, ctx->former_trust);
 

@@ -446,6 +446,15 @@ ngx_http_idempotency_ask_keep(ngx_http_request_t *r,
 
     record = ngx_http_idempotency_record(ctx->ask, &len);
 
+    if (record && ngx_http_idempotency_lacks_result(ctx, record, len)) {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: the backend was asked about a call, and "
+                      "its answer has no JSON-RPC result");
+
+        ngx_free(record);
+        record = NULL;
+    }
+
     if (record == NULL) {
         return ngx_http_idempotency_refuse(r, ctx,
                                            NGX_HTTP_IDEMPOTENCY_IN_DOUBT,

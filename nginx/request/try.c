@@ -373,7 +373,9 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
 
     u->conf = ex->original.conf;
 
-    if (ex->original.create_request(r) != NGX_OK) {
+    if (ex->original.create_request(r) != NGX_OK
+        || ngx_http_idempotency_watch_frames(u, ex) != NGX_OK)
+    {
         return NGX_ERROR;
     }
 

@@ -40,6 +40,7 @@ void
 ngx_http_idempotency_note_tries(ngx_http_idempotency_exec_t *ex, ngx_uint_t n)
 {
     ngx_uint_t                  status;
+    ngx_connection_t           *c;
     ngx_http_upstream_t        *u;
     ngx_http_upstream_state_t  *state;
 
@@ -55,7 +56,13 @@ ngx_http_idempotency_note_tries(ngx_http_idempotency_exec_t *ex, ngx_uint_t n)
 
         ngx_http_idempotency_next_try(ex);
 
-        ex->evidence.sent = (state->bytes_sent > 0);
+        ex->evidence.sent = (state->bytes_sent > 0
+                             && ex->noted != ex->refused_try);
+
+        /* a timeout in a buffered body has the status of a reset */
+
+        c = u->peer.connection;
+        ex->timed_out = (c && (c->read->timedout || c->write->timedout));
 
         if (state->header_time == (ngx_msec_t) -1) {
             continue;

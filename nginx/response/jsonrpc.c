@@ -22,9 +22,12 @@ struct ngx_http_idempotency_rewrite_s {
 };
 
 
+static ngx_uint_t ngx_http_idempotency_promises_result(
+    struct idem_response *response);
+static ngx_uint_t ngx_http_idempotency_is_event_record(
+    struct idem_response *response);
 static int ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_response *response, ngx_uint_t stream,
-    ngx_http_idempotency_rewrite_t **rewrite);
+    struct idem_response *response, ngx_http_idempotency_rewrite_t **rewrite);
 static void ngx_http_idempotency_cleanup_rewrite(void *data);
 static struct idem_bytes ngx_http_idempotency_recorded_field(
     struct idem_response *response, const char *name);
@@ -47,8 +50,6 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     int                              status;
     char                             id[IDEM_ID_TEXT_LEN];
     size_t                           len;
-    ngx_uint_t                       stream;
-    struct idem_bytes                type;
     ngx_http_idempotency_rewrite_t  *rewrite;
 
     if (ctx->conf->jsonrpc == NULL || !response->body_kept) {
@@ -59,11 +60,7 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
         return ngx_http_idempotency_drop_fields(r, response, 0);
     }
 
-    type = ngx_http_idempotency_recorded_field(response, "content-type");
-    stream = idem_ascii_is_type(type, "text/event-stream");
-
-    status = ngx_http_idempotency_start_rewrite(ctx, response, stream,
-                                                &rewrite);
+    status = ngx_http_idempotency_start_rewrite(ctx, response, &rewrite);
 
     if (status == IDEM_E_NOMEM) {
         return NGX_ERROR;
@@ -85,9 +82,7 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     }
 
     if (!idem_jsonrpc_replay_answers(rewrite->replay)) {
-        return (response->status / 100 == 2
-                && (stream || response->body.len == 0
-                    || response->status == NGX_HTTP_ACCEPTED))
+        return ngx_http_idempotency_promises_result(response)
                ? NGX_DECLINED
                : ngx_http_idempotency_drop_fields(r, response, 0);
     }
@@ -109,6 +104,55 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     ctx->rewrite = rewrite;
 
     return ngx_http_idempotency_drop_fields(r, response, 1);
+}
+
+
+/* Tells whether adapt_record() would decline this new record. */
+
+ngx_uint_t
+ngx_http_idempotency_lacks_result(ngx_http_idempotency_ctx_t *ctx,
+    u_char *record, size_t len)
+{
+    ngx_uint_t                       lacks;
+    struct idem_response             response;
+    ngx_http_idempotency_rewrite_t  *rewrite;
+
+    if (ctx->conf->jsonrpc == NULL || ctx->call_id.len == 0
+        || idem_response_decode((struct idem_bytes) { record, len }, &response)
+           != IDEM_OK
+        || !response.body_kept
+        || !ngx_http_idempotency_promises_result(&response)
+        || ngx_http_idempotency_start_rewrite(ctx, &response, &rewrite)
+           != IDEM_OK)
+    {
+        return 0;
+    }
+
+    lacks = !idem_jsonrpc_replay_answers(rewrite->replay);
+
+    ngx_http_idempotency_cleanup_rewrite(rewrite);
+
+    return lacks;
+}
+
+
+/* After such a response a client waits until it has a result or an error. */
+
+static ngx_uint_t
+ngx_http_idempotency_promises_result(struct idem_response *response)
+{
+    return response->status / 100 == 2
+           && (response->body.len == 0 || response->status == NGX_HTTP_ACCEPTED
+               || ngx_http_idempotency_is_event_record(response));
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_is_event_record(struct idem_response *response)
+{
+    return idem_ascii_is_type(
+                 ngx_http_idempotency_recorded_field(response, "content-type"),
+                 "text/event-stream");
 }
 
 
@@ -148,8 +192,7 @@ ngx_http_idempotency_next_piece(ngx_http_idempotency_ctx_t *ctx, ngx_buf_t *b)
 
 static int
 ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_response *response, ngx_uint_t stream,
-    ngx_http_idempotency_rewrite_t **rewrite)
+    struct idem_response *response, ngx_http_idempotency_rewrite_t **rewrite)
 {
     struct idem_bytes            coding;
     ngx_pool_cleanup_t          *cln;
@@ -172,7 +215,7 @@ ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
     record.body = response->body;
     record.is_packed = (record.body.len && coding.len
                         && !idem_ascii_is(coding, "identity"));
-    record.is_stream = stream;
+    record.is_stream = ngx_http_idempotency_is_event_record(response);
 
     call.kind = IDEM_JSONRPC_CALL;
     call.id = ngx_http_idempotency_bytes(&ctx->call_id);
@@ -190,6 +233,7 @@ ngx_http_idempotency_cleanup_rewrite(void *data)
     ngx_http_idempotency_rewrite_t  *rewrite = data;
 
     idem_jsonrpc_replay_free(rewrite->replay);
+    rewrite->replay = NULL;
 }
 
 

@@ -10,6 +10,7 @@
 
 #include "../scope/scope.h"
 #include "../stores/stores.h"
+#include "../../src/engine/doubt.h"
 #include "answer.h"
 
 
@@ -39,6 +40,13 @@ void ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask);
 void ngx_http_idempotency_capture_init(void);
 void ngx_http_idempotency_settled(struct idem_guard *guard, void *host);
 
+/* cause.c */
+
+const char *ngx_http_idempotency_name_gateway(void);
+void ngx_http_idempotency_describe_doubt(ngx_http_idempotency_exec_t *ex,
+    struct idem_doubt *note);
+void ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex);
+
 /* evidence.c */
 
 void ngx_http_idempotency_note_tries(ngx_http_idempotency_exec_t *ex,
@@ -66,6 +74,8 @@ void ngx_http_idempotency_watch_input(ngx_http_upstream_t *u,
 
 ngx_int_t ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
+ngx_uint_t ngx_http_idempotency_lacks_result(ngx_http_idempotency_ctx_t *ctx,
+    u_char *record, size_t len);
 size_t ngx_http_idempotency_rewrite_left(ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_next_piece(ngx_http_idempotency_ctx_t *ctx,
     ngx_buf_t *b);
@@ -104,6 +114,11 @@ ngx_int_t ngx_http_idempotency_record_header(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
 ngx_uint_t ngx_http_idempotency_matches_record(ngx_http_idempotency_exec_t *ex,
     struct idem_response *record);
+
+/* refusal.c */
+
+ngx_int_t ngx_http_idempotency_watch_frames(ngx_http_upstream_t *u,
+    ngx_http_idempotency_exec_t *ex);
 
 /* relay.c */
 

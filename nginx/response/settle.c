@@ -10,9 +10,10 @@
 
 static ngx_int_t ngx_http_idempotency_write_outcome(
     ngx_http_idempotency_exec_t *ex);
+static u_char *ngx_http_idempotency_make_record(ngx_http_idempotency_exec_t *ex,
+    size_t *len);
 static void ngx_http_idempotency_check_outer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-static void ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex);
 
 
 /* Settles what is not settled yet.  No client waits for that. */
@@ -77,12 +78,13 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
     int                          rc;
     size_t                       len;
     u_char                      *record;
+    struct idem_doubt            note;
     ngx_http_idempotency_ctx_t  *ctx;
 
     ctx = ex->ctx;
 
     record = idem_http_is_kept(ex->outcome)
-             ? ngx_http_idempotency_record(ex, &len) : NULL;
+             ? ngx_http_idempotency_make_record(ex, &len) : NULL;
 
     if (record) {
         ctx->result = (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT)
@@ -107,7 +109,9 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
             ngx_http_idempotency_log_doubt(ex);
         }
 
-        rc = idem_guard_give_up(ctx->guard);
+        ngx_http_idempotency_describe_doubt(ex, &note);
+
+        rc = idem_guard_give_up_noting(ctx->guard, &note);
     }
 
     if (rc != IDEM_PENDING) {
@@ -117,6 +121,38 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
     ex->request->connection->log->action = "waiting for idempotency store";
 
     return NGX_AGAIN;
+}
+
+
+/* NULL: the key is in doubt after all. */
+
+static u_char *
+ngx_http_idempotency_make_record(ngx_http_idempotency_exec_t *ex, size_t *len)
+{
+    u_char  *record;
+
+    record = ngx_http_idempotency_record(ex, len);
+
+    if (record == NULL
+        || !ngx_http_idempotency_lacks_result(ex->ctx, record, *len))
+    {
+        return record;
+    }
+
+    ngx_free(record);
+
+    if (ex->evidence.said == IDEM_JUDGED_NONE
+        && ex->evidence.configured == IDEM_JUDGED_NONE)
+    {
+        ex->no_result = 1;
+        return NULL;
+    }
+
+    /* the call is known to be executed, and only its result is missing */
+
+    ex->body = NGX_HTTP_IDEMPOTENCY_MAYBE_CUT;
+
+    return ngx_http_idempotency_record(ex, len);
 }
 
 
@@ -233,33 +269,4 @@ ngx_http_idempotency_check_outer(ngx_http_request_t *r,
         ngx_http_idempotency_warn(r, ctx->exec->conf->watch,
                                   NGX_HTTP_IDEMPOTENCY_NO_RECORD);
     }
-}
-
-
-static void
-ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
-{
-    char                  *why, id[IDEM_ID_TEXT_LEN];
-    struct idem_evidence   alone;
-
-    alone = ex->evidence;
-    alone.earlier_doubt = 0;
-
-    if (idem_judge(&ex->conf->rules.outcomes, &alone)
-        == IDEM_JUDGED_NOT_EXECUTED)
-    {
-        why = "was not executed, but an earlier try may have been";
-
-    } else if (alone.answered && alone.whole) {
-        why = "got an answer that does not say whether it was executed";
-
-    } else {
-        why = "was sent and brought no whole answer";
-    }
-
-    idem_id_text(&ex->ctx->id, id);
-
-    ngx_log_error(NGX_LOG_ERR, ex->request->connection->log, 0,
-                  "idempotency: key %s is in doubt: attempt %uD %s",
-                  id, ex->ctx->attempt, why);
 }

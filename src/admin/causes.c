@@ -58,7 +58,7 @@ static const struct {
          {"The program that had the key could not tell the outcome.", STILL_RUNNING,
           "See that program's log."}},
 	{IDEM_CAUSE_GATEWAY_STOPPED,
-         {"The gateway ended the request before the backend had answered.", STILL_RUNNING,
+         {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
           "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
           "--drain."}},
 	{IDEM_CAUSE_GATEWAY_DIED,

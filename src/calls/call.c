@@ -18,7 +18,8 @@ struct idem_call {
 	struct idem_former_fingerprints former;
 	enum idem_trust trust;
 	enum settling settling;
-	void *record; /* of a response; the guard takes it over */
+	char cause[IDEM_CAUSE_SIZE]; /* for ABANDON, or empty */
+	void *record;                /* of a response; the guard takes it over */
 	size_t record_len;
 	atomic_bool lost; /* the handle's thread may find out at any time */
 
@@ -134,10 +135,21 @@ begin(struct job *job)
 		end(call, rc, IDEM_UNDECIDED);
 		return;
 	}
+	idem_guard_set_gateway(call->guard, call->idem->name);
 	idem_guard_set_former(call->guard, &call->former);
 	idem_guard_set_trust(call->guard, call->trust, call->trust);
 	if (idem_guard_begin(call->guard) == IDEM_OK)
 		decided(call->guard, call);
+}
+
+static int
+give_up(const struct idem_call *call)
+{
+	struct idem_doubt note = {.cause = IDEM_CAUSE_GAVE_UP};
+
+	if (call->cause[0] != '\0')
+		memcpy(note.cause, call->cause, sizeof note.cause);
+	return idem_guard_give_up_noting(call->guard, &note);
 }
 
 static void
@@ -159,7 +171,7 @@ settle(struct job *job)
 		rc = idem_guard_release(call->guard);
 		break;
 	default:
-		rc = idem_guard_give_up(call->guard);
+		rc = give_up(call);
 		break;
 	}
 	if (rc == IDEM_OK)
@@ -515,6 +527,17 @@ int
 idem_release(struct idem_call *call)
 {
 	return settle_by(call, RELEASE, NULL, NULL);
+}
+
+int
+idem_call_set_cause(struct idem_call *call, const char *cause)
+{
+	if (!idem_handle_is_ours(call->idem))
+		return IDEM_E_FORKED;
+	if (!idem_cause_is_valid(cause))
+		return IDEM_E_INVALID;
+	memcpy(call->cause, cause, strlen(cause) + 1);
+	return IDEM_OK;
 }
 
 int

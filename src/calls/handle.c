@@ -267,6 +267,7 @@ new_handle(const struct idem_options *options)
 		return NULL;
 	}
 	idem->process = getpid();
+	idem_doubt_name_gateway(idem->name);
 	idem->last = &idem->first;
 	idem->wake.fd = -1;
 	idem->env.store_timeout_ms = or_default(options->store_timeout_ms, IDEM_DEFAULT_STORE_TIMEOUT_MS);

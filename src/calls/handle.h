@@ -9,6 +9,8 @@
 #include <idem/call.h>
 #include <idem/guard.h>
 
+#include "../engine/doubt.h"
+
 /*
  * Work for the handle's thread.  The poster owns the job.  If it does not wait, run() may free the job.
  */
@@ -23,7 +25,8 @@ struct idem {
 	struct idem_guard_env env;
 	struct idem_policy policy;
 	pid_t process;
-	void *region; /* of a memory store, or NULL */
+	char name[IDEM_GATEWAY_SIZE]; /* of the process, in its locks and doubts */
+	void *region;                 /* of a memory store, or NULL */
 	size_t region_len;
 
 	/* The thread's own. */

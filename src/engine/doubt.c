@@ -26,6 +26,14 @@ idem_cell_is_in_doubt(const struct idem_cell *cell)
 	return cell->state == IDEM_DOUBT || (cell->state == IDEM_LOCKED && cell->age_ms >= cell->lease_ms);
 }
 
+bool
+idem_cause_is_valid(const char *text)
+{
+	size_t len = strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789-");
+
+	return len < IDEM_CAUSE_SIZE && text[len] == '\0';
+}
+
 static uint8_t *
 put_time(uint8_t *p, uint64_t ms)
 {
@@ -94,8 +102,7 @@ decode_note(struct idem_bytes bytes, struct idem_doubt *ret_note)
 	bytes = (struct idem_bytes){p + NOTE_FIXED_LEN, bytes.len - NOTE_FIXED_LEN};
 	if (!take_text(&bytes, note.cause, sizeof note.cause) ||
 	    !take_text(&bytes, note.gateway, sizeof note.gateway) ||
-	    !take_text(&bytes, note.backend, sizeof note.backend) ||
-	    note.cause[strspn(note.cause, "abcdefghijklmnopqrstuvwxyz0123456789-")] != '\0')
+	    !take_text(&bytes, note.backend, sizeof note.backend) || !idem_cause_is_valid(note.cause))
 		return false;
 	*ret_note = note;
 	return true;

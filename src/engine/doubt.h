@@ -35,7 +35,7 @@ struct idem_doubt {
 	char cause[IDEM_CAUSE_SIZE];
 	char gateway[IDEM_GATEWAY_SIZE]; /* "HOST/PID" */
 	char backend[IDEM_BACKEND_SIZE]; /* the address that got the request */
-	uint64_t sent_ms;                /* when the execution began, in Unix time */
+	uint64_t sent_ms;                /* when the request arrived, in Unix time */
 	uint64_t since_ms;               /* when the doubt began */
 };
 
@@ -54,11 +54,20 @@ bool idem_cell_is_in_doubt(const struct idem_cell *cell) IDEM_MUST_CHECK;
  */
 bool idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt *ret_doubt);
 
+/* Tells whether the text may be stored as a cause.  An empty one may. */
+bool idem_cause_is_valid(const char *text) IDEM_MUST_CHECK;
+
 /* Writes a label and a note to buf, which holds IDEM_DOUBT_PAYLOAD_MAX bytes.  Returns the length. */
 size_t idem_doubt_encode(struct idem_bytes label, const struct idem_doubt *note, void *buf);
 
-/* Names the gateway in all that the guard writes without a response.  Call it before begin(). */
-int idem_guard_set_gateway(struct idem_guard *guard, const char *name) IDEM_MUST_CHECK;
+/* Returns the name of this process as a gateway. */
+void idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE]);
+
+/*
+ * Names the gateway in all that the guard writes without a response.  Call it before begin().  Without memory
+ * for the name, the guard works without it.
+ */
+void idem_guard_set_gateway(struct idem_guard *guard, const char *name);
 
 /* Does what idem_guard_give_up() does, and records why.  The gateway in the note is ignored. */
 int idem_guard_give_up_noting(struct idem_guard *guard, const struct idem_doubt *note) IDEM_MUST_CHECK;

@@ -1,33 +1,43 @@
 /* The payload that a guard writes while its key has no response: the label and the note. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "guard_internal.h"
 
-/* No store operation may be pending, because it would point to the payload. */
-static int
+void
+idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE])
+{
+	char host[65] = "";
+
+	if (gethostname(host, sizeof host - 1) != 0)
+		host[0] = '\0';
+	(void)snprintf(ret_name, IDEM_GATEWAY_SIZE, "%s/%d", host, (int)getpid());
+}
+
+/* No store operation may be pending: it would point to the payload.  Without memory there is no note. */
+static void
 write_note(struct idem_guard *guard, const struct idem_doubt *note)
 {
-	struct idem_bytes label = {NULL, 0};
+	struct idem_bytes label;
 	uint8_t payload[IDEM_DOUBT_PAYLOAD_MAX];
 	size_t len;
 
-	if (guard->label == NULL && (guard->label = malloc(IDEM_DOUBT_PAYLOAD_MAX)) == NULL)
-		return IDEM_E_NOMEM;
-	if (idem_label_decode(guard->op.label, &label) != IDEM_OK)
-		return IDEM_E_CORRUPT;
+	if (idem_label_decode(guard->op.label, &label) != IDEM_OK ||
+	    (guard->label == NULL && (guard->label = malloc(IDEM_DOUBT_PAYLOAD_MAX)) == NULL))
+		return;
 	len = idem_doubt_encode(label, note, payload);
 	guard->op.label = (struct idem_bytes){memcpy(guard->label, payload, len), len};
-	return IDEM_OK;
 }
 
-int
+void
 idem_guard_set_gateway(struct idem_guard *guard, const char *name)
 {
 	struct idem_doubt note = {0};
 
 	memcpy(note.gateway, name, strnlen(name, sizeof note.gateway - 1));
-	return write_note(guard, &note);
+	write_note(guard, &note);
 }
 
 void
@@ -38,5 +48,5 @@ idem_guard_note_doubt(struct idem_guard *guard, const struct idem_doubt *why)
 
 	(void)idem_doubt_read(&lock, 0, &before);
 	memcpy(note.gateway, before.gateway, sizeof note.gateway);
-	(void)write_note(guard, &note); /* without memory, the doubt is still recorded, but not its cause */
+	write_note(guard, &note);
 }

@@ -1,4 +1,7 @@
 /* Reads from a response what became of its execution, and decides what is recorded of it. */
+#include <stdio.h>
+
+#include "../engine/doubt.h"
 #include "fields.h"
 
 /* Reads a decimal number below INT32_MAX. */
@@ -43,6 +46,40 @@ void
 idem_http_note_claim(unsigned schema, struct idem_evidence *evidence)
 {
 	evidence->claim_sent = schema != 2;
+}
+
+/* Follows the order of idem_judge().  NULL: the status is the cause. */
+static const char *
+find_fixed_cause(const struct idem_http_rules *rules, const struct idem_evidence *evidence,
+                 const char *failure)
+{
+	struct idem_evidence alone = *evidence;
+
+	alone.earlier_doubt = false;
+	/* Without an earlier attempt, the host must have failed to record the response. */
+	if (idem_judge(&rules->outcomes, &alone) != IDEM_JUDGED_UNKNOWN)
+		return idem_judge(&rules->outcomes, evidence) == IDEM_JUDGED_UNKNOWN
+		               ? IDEM_CAUSE_EARLIER_ATTEMPT
+		               : IDEM_CAUSE_GAVE_UP;
+	if (evidence->said != IDEM_JUDGED_NONE)
+		return IDEM_CAUSE_BACKEND_SAID;
+	if (evidence->configured != IDEM_JUDGED_NONE)
+		return IDEM_CAUSE_CONFIGURED;
+	return evidence->answered && evidence->whole ? NULL : failure;
+}
+
+void
+idem_http_name_cause(const struct idem_http_rules *rules, const struct idem_evidence *evidence,
+                     const char *failure, char *ret_cause)
+{
+	const char *fixed = find_fixed_cause(rules, evidence, failure);
+
+	if (fixed != NULL)
+		(void)snprintf(ret_cause, IDEM_CAUSE_SIZE, "%s", fixed);
+	else if (evidence->grpc)
+		(void)snprintf(ret_cause, IDEM_CAUSE_SIZE, "grpc-%u", evidence->grpc_status);
+	else
+		(void)snprintf(ret_cause, IDEM_CAUSE_SIZE, "status-%u", evidence->status);
 }
 
 /* Of the redirects only 303 counts as a success: the others may lead to a login, with nothing done. */

@@ -162,6 +162,13 @@ bool idem_http_note_field(const struct idem_http_rules *rules, struct idem_field
 /* Notes that the backend was given the claim.  schema is idem_postgres_schema_version(). */
 void idem_http_note_claim(unsigned schema, struct idem_evidence *evidence);
 
+/*
+ * Names the cause of a doubt in ret_cause, which holds IDEM_CAUSE_SIZE bytes (engine/doubt.h).  failure is
+ * the cause for the case that there is no whole response.
+ */
+void idem_http_name_cause(const struct idem_http_rules *rules, const struct idem_evidence *evidence,
+                          const char *failure, char *ret_cause);
+
 /* Tells whether a backend with the claim should have recorded this response itself.  schema 0: no claim. */
 bool idem_http_expects_record(unsigned schema, const struct idem_evidence *evidence,
                               enum idem_judgement outcome);

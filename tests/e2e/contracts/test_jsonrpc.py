@@ -161,6 +161,42 @@ def test_a_stream_that_ended_without_a_result_does_not_leave_the_retry_waiting(r
     assert tally.count() == 1
 
 
+RESULT = b'data: {"jsonrpc":"2.0","id":1,"result":7}\n\n'
+WITHOUT_RESULT = pytest.mark.parametrize("script, body", [
+    (EVENTS, b"id: 1\ndata: \n\n"), (f"{EVENTS}&h=Content-Encoding:gzip", gzip.compress(b": ping\n\n", mtime=0)), ("status=202", b""), ("status=200", b"")],
+    ids=["stream", "packed stream", "accepted", "empty"])
+
+
+@WITHOUT_RESULT
+def test_a_call_without_a_result_is_stored_as_doubt_and_may_be_retried(rpc, tally, script, body):
+    gateway = rpc("idempotency_in_doubt retry; idempotency_fingerprint $uri;")
+    tally.bodies.update(a=body, b=RESULT)
+    first = request(gateway, f"/mcp?is=a&{script}", body=message(1))
+    assert first.status in (200, 202) and first.body == body
+    assert " in_doubt " in gateway.results(1)[0] and "(cause no-result, " in gateway.log()
+    answers = [request(gateway, f"/mcp?is=b&{EVENTS}", body=message(1)) for _ in range(2)]
+    assert [(answer.body, answer.replayed) for answer in answers] == [(RESULT, False), (RESULT, True)]
+
+
+def test_the_backend_is_asked_about_a_call_until_it_gives_a_result(guarded, tally):
+    gateway = guarded("idempotency_contract jsonrpc; idempotency_key $http_idempotency_key; idempotency_in_doubt ask=/ask; proxy_http_version 1.1;",
+                      f"location = /ask {{ internal; proxy_http_version 1.1; proxy_pass http://127.0.0.1:{tally.port}/ask?is=answer&{EVENTS}; }}")
+    tally.bodies.update(a=b": ping\n\n", answer=b": ping\n\n")
+    request(gateway, f"/mcp?is=a&{EVENTS}", "k", body=message(1))
+    assert error(request(gateway, f"/mcp?is=a&{EVENTS}", "k", body=message(2))) == (2, "outcome-unknown")
+    tally.bodies["answer"] = RESULT
+    assert request(gateway, f"/mcp?is=a&{EVENTS}", "k", body=message(3)).body == RESULT.replace(b'"id":1', b'"id":3')
+    assert (tally.count("/mcp"), tally.count("/ask")) == (1, 2)
+
+
+def test_a_call_without_a_result_is_not_repeated_if_the_backend_says_executed(rpc, tally):
+    gateway, target = rpc("idempotency_in_doubt retry;"), f"/mcp?is=a&{EVENTS}&h=Idempotency-Outcome:executed"
+    tally.bodies["a"] = b": ping\n\n"
+    assert request(gateway, target, body=message(1)).body == b": ping\n\n"
+    assert error(request(gateway, target, body=message(2))) == (2, "response-not-kept")
+    assert tally.count() == 1
+
+
 def test_a_call_after_a_notification_or_a_null_id_is_answered_under_its_own(rpc, tally):
     gateway = rpc()
     tally.bodies.update(none=b"", null=b'{"id":null,"result":1}')

@@ -1,0 +1,157 @@
+
+/*
+ * Why an execution leaves its key in doubt: for the store and for the log.
+ */
+
+
+#include "response.h"
+
+
+static const char *ngx_http_idempotency_name_failure(
+    ngx_http_idempotency_exec_t *ex, ngx_http_upstream_state_t *state);
+static ngx_http_upstream_state_t *ngx_http_idempotency_find_sent_try(
+    ngx_http_idempotency_exec_t *ex);
+
+
+/* The name of this worker, in its locks and doubts. */
+
+const char *
+ngx_http_idempotency_name_gateway(void)
+{
+    static char  name[IDEM_GATEWAY_SIZE];
+
+    if (name[0] == '\0') {
+        idem_doubt_name_gateway(name);
+    }
+
+    return name;
+}
+
+
+void
+ngx_http_idempotency_describe_doubt(ngx_http_idempotency_exec_t *ex,
+    struct idem_doubt *note)
+{
+    ngx_time_t                 *tp;
+    ngx_http_request_t         *r;
+    ngx_http_upstream_state_t  *state;
+
+    r = ex->request;
+    tp = ngx_timeofday();
+
+    ngx_memzero(note, sizeof(struct idem_doubt));
+
+    note->since_ms = (uint64_t) tp->sec * 1000 + tp->msec;
+    note->sent_ms = (uint64_t) r->start_sec * 1000 + r->start_msec;
+
+    state = ngx_http_idempotency_find_sent_try(ex);
+
+    if (state) {
+        (void) ngx_snprintf((u_char *) note->backend, IDEM_BACKEND_SIZE - 1,
+                            "%V", state->peer);
+    }
+
+    if (ex->no_result) {
+        ngx_memcpy(note->cause, IDEM_CAUSE_NO_RESULT,
+                   sizeof(IDEM_CAUSE_NO_RESULT));
+        return;
+    }
+
+    idem_http_name_cause(&ex->conf->rules, &ex->evidence,
+                         ngx_http_idempotency_name_failure(ex, state),
+                         note->cause);
+}
+
+
+/* Says why there is no whole response.  The result is unused if there is. */
+
+static const char *
+ngx_http_idempotency_name_failure(ngx_http_idempotency_exec_t *ex,
+    ngx_http_upstream_state_t *state)
+{
+    ngx_connection_t  *c;
+
+    c = ex->request->connection;
+
+    if (ex->timed_out) {
+        return IDEM_CAUSE_TIMEOUT;
+    }
+
+    if (ngx_terminate || (ngx_exiting && c->close)) {
+        return IDEM_CAUSE_GATEWAY_STOPPED;
+    }
+
+    if (ex->evidence.answered) {
+        return IDEM_CAUSE_TRUNCATED;
+    }
+
+    if (state == NULL || ex->failure < NGX_HTTP_INTERNAL_SERVER_ERROR) {
+        return IDEM_CAUSE_GATEWAY_STOPPED;
+    }
+
+    /* an HTTP/2 server sends frames that are no part of a response */
+
+    return (ex->failure != NGX_HTTP_BAD_GATEWAY
+            || (state->bytes_received && ex->frames == NULL))
+           ? IDEM_CAUSE_BAD_RESPONSE : IDEM_CAUSE_RESET;
+}
+
+
+/* The last try that has sent something.  A try for a page does not count. */
+
+static ngx_http_upstream_state_t *
+ngx_http_idempotency_find_sent_try(ngx_http_idempotency_exec_t *ex)
+{
+    ngx_uint_t                  n, live;
+    ngx_http_upstream_state_t  *state;
+
+    if (ex->upstream == NULL || ex->request->upstream_states == NULL) {
+        return NULL;
+    }
+
+    state = ex->request->upstream_states->elts;
+
+    /* nginx counts the bytes of a try only when it ends */
+
+    live = ex->evidence.sent;
+
+    for (n = ex->noted; n--; live = 0) {
+        if (state[n].peer && (live || state[n].bytes_sent)) {
+            return &state[n];
+        }
+    }
+
+    return NULL;
+}
+
+
+void
+ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
+{
+    char                  *why, id[IDEM_ID_TEXT_LEN];
+    struct idem_doubt      note;
+    struct idem_evidence   alone;
+
+    alone = ex->evidence;
+    alone.earlier_doubt = 0;
+
+    if (idem_judge(&ex->conf->rules.outcomes, &alone)
+        == IDEM_JUDGED_NOT_EXECUTED)
+    {
+        why = "was not executed, but an earlier try may have been";
+
+    } else if (ex->evidence.answered && ex->evidence.whole) {
+        why = "got an answer that does not say whether it was executed";
+
+    } else {
+        why = "was sent and brought no whole answer";
+    }
+
+    idem_id_text(&ex->ctx->id, id);
+    ngx_http_idempotency_describe_doubt(ex, &note);
+
+    ngx_log_error(NGX_LOG_ERR, ex->request->connection->log, 0,
+                  "idempotency: key %s is in doubt: attempt %uD %s "
+                  "(cause %s, backend %s)", id, ex->ctx->attempt, why,
+                  note.cause, note.backend[0] ? note.backend : "-");
+}
