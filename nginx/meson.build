@@ -110,13 +110,6 @@ module_sources = files(
   'setup/statuses.c',
   'setup/values.c',
   'setup/variables.c',
-  'status/handler.c',
-  'status/json.c',
-  'status/keys.c',
-  'status/metrics.c',
-  'status/page.c',
-  'status/progress.c',
-  'status/round.c',
   'stores/capacity.c',
   'stores/directive.c',
   'stores/doctor.c',
@@ -141,7 +134,8 @@ module_sources = files(
   'ngx_modules.c',
 )
 
-module_sources += module_engine_sources
+subdir('status')
+module_sources += status_sources + module_engine_sources
 
 module_sources += custom_target('status page',
   input: 'status/page.html',

@@ -1,0 +1,9 @@
+status_sources = files(
+  'handler.c',
+  'json.c',
+  'keys.c',
+  'metrics.c',
+  'page.c',
+  'progress.c',
+  'round.c',
+)
