@@ -223,6 +223,7 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_msec_t                       retry_after;
     ngx_uint_t                       conflict_status;
+    ngx_uint_t                       doubt_is_5xx;
     ngx_array_t                     *retryable;   /* uint16_t; NULL: not set */
     ngx_array_t                     *unknown;
     ngx_array_t                     *correctable;

@@ -303,8 +303,7 @@ ngx_http_idempotency_refuse_resend(ngx_http_request_t *r,
     if (ex->state == NGX_HTTP_IDEMPOTENCY_DELIVERING && !r->filter_finalize
         && idem_http_doubt_is_final(&ex->conf->rules, &ending))
     {
-        return ngx_http_idempotency_replace_by_problem(ex,
-                                              IDEM_PROBLEM_OUTCOME_UNKNOWN);
+        return ngx_http_idempotency_replace_by_doubt(ex);
     }
 
     return ex->failure ? ex->failure : NGX_HTTP_BAD_GATEWAY;

@@ -21,6 +21,8 @@ static ngx_int_t ngx_http_idempotency_challenge(ngx_http_request_t *r,
     ngx_http_idempotency_result_e result);
 static void ngx_http_idempotency_docs_url(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *url);
+static ngx_http_idempotency_answer_t ngx_http_idempotency_configured_answer(
+    ngx_http_idempotency_loc_conf_t *conf, enum idem_problem_code code);
 
 
 /* Fills r->headers_out; the body is in *out. */
@@ -36,6 +38,11 @@ ngx_http_idempotency_problem(ngx_http_request_t *r,
 
     plan = idem_http_plan_answer(&ctx->conf->rules, problem->code,
                                  ctx->exec || ctx->ask || ctx->outer);
+
+    /* the next retry asks the backend again */
+
+    plan.invites_retry |= (ctx->ask && ctx->exec == NULL
+                           && problem->code == IDEM_PROBLEM_OUTCOME_UNKNOWN);
 
     if (ngx_http_idempotency_tell_outcome(r, ctx, plan.outcome) != NGX_OK
         || ngx_http_idempotency_keep_problem(r, ctx, problem) != NGX_OK)
@@ -72,14 +79,20 @@ ngx_http_idempotency_keep_problem(ngx_http_request_t *r,
 
     *kept = *problem;
 
-    kept->status = ngx_http_idempotency_problem_status(ctx->conf, kept->code);
+    if (kept->status == 0
+        || ngx_http_idempotency_configured_answer(ctx->conf, kept->code).status)
+    {
+        kept->status = ngx_http_idempotency_problem_status(ctx->conf,
+                                                           kept->code);
+    }
 
     /* without an id, only the status tells a client that its call has failed */
 
     if (ctx->conf->jsonrpc && ctx->call_id.len == 0
         && kept->status < NGX_HTTP_BAD_REQUEST)
     {
-        kept->status = idem_problem_status(kept->code);
+        kept->status = problem->status ? problem->status
+                                       : idem_problem_status(kept->code);
     }
 
     if (len) {
@@ -277,8 +290,8 @@ ngx_http_idempotency_docs_url(ngx_http_request_t *r,
 
 /* The line for the code, completed by the line for "default". */
 
-ngx_http_idempotency_answer_t
-ngx_http_idempotency_find_answer(ngx_http_idempotency_loc_conf_t *conf,
+static ngx_http_idempotency_answer_t
+ngx_http_idempotency_configured_answer(ngx_http_idempotency_loc_conf_t *conf,
     enum idem_problem_code code)
 {
     ngx_http_idempotency_answer_t   answer = { 0 };
@@ -299,6 +312,20 @@ ngx_http_idempotency_find_answer(ngx_http_idempotency_loc_conf_t *conf,
             answer.text = fallback->text;
         }
     }
+
+    return answer;
+}
+
+
+/* The same, always with a status. */
+
+ngx_http_idempotency_answer_t
+ngx_http_idempotency_find_answer(ngx_http_idempotency_loc_conf_t *conf,
+    enum idem_problem_code code)
+{
+    ngx_http_idempotency_answer_t  answer;
+
+    answer = ngx_http_idempotency_configured_answer(conf, code);
 
     if (answer.status == 0) {
         answer.status = idem_http_plan_answer(&conf->rules, code, 0).status;

@@ -164,8 +164,8 @@ void ngx_http_idempotency_wake_writer(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_deliver(ngx_http_idempotency_exec_t *ex);
 struct idem_http_ending ngx_http_idempotency_describe_ending(
     ngx_http_idempotency_exec_t *ex);
-ngx_int_t ngx_http_idempotency_replace_by_problem(
-    ngx_http_idempotency_exec_t *ex, enum idem_problem_code code);
+ngx_int_t ngx_http_idempotency_replace_by_doubt(
+    ngx_http_idempotency_exec_t *ex);
 
 /* settle.c */
 

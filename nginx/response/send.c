@@ -21,6 +21,8 @@ static ngx_int_t ngx_http_idempotency_replace_by_record(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
 static ngx_int_t ngx_http_idempotency_save_hidden(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex, ngx_array_t *fields);
+static ngx_int_t ngx_http_idempotency_replace_by_problem(
+    ngx_http_idempotency_exec_t *ex, struct idem_problem problem);
 static void ngx_http_idempotency_drop_response(ngx_http_idempotency_exec_t *ex);
 
 
@@ -132,7 +134,7 @@ ngx_http_idempotency_choose_response(ngx_http_request_t *r,
         return ngx_http_idempotency_replace_by_record(r, ex);
 
     case IDEM_HTTP_ANSWER:
-        return ngx_http_idempotency_replace_by_problem(ex, problem.code);
+        return ngx_http_idempotency_replace_by_problem(ex, problem);
 
     default:
 
@@ -168,6 +170,7 @@ ngx_http_idempotency_describe_ending(ngx_http_idempotency_exec_t *ex)
         .evidence = &ex->evidence,
         .outcome = ex->outcome,
         .taken_over = ex->lost,
+        .timed_out = ex->timed_out,
         .cut = (ex->end == NGX_HTTP_IDEMPOTENCY_CUT),
         .superseded = ex->superseded,
         .has_error_page = ex->error_page,
@@ -333,8 +336,7 @@ ngx_http_idempotency_replace_by_record(ngx_http_request_t *r,
         || ngx_http_idempotency_adapt_record(r, ex->ctx, &record) != NGX_OK
         || !record.body_kept)
     {
-        return ngx_http_idempotency_replace_by_problem(ex,
-                                              IDEM_PROBLEM_OUTCOME_UNKNOWN);
+        return ngx_http_idempotency_replace_by_doubt(ex);
     }
 
     if (ngx_array_init(&hidden, r->pool, 2, sizeof(struct idem_field)) != NGX_OK
@@ -405,11 +407,22 @@ ngx_http_idempotency_save_hidden(ngx_http_request_t *r,
 
 
 ngx_int_t
-ngx_http_idempotency_replace_by_problem(ngx_http_idempotency_exec_t *ex,
-    enum idem_problem_code code)
+ngx_http_idempotency_replace_by_doubt(ngx_http_idempotency_exec_t *ex)
 {
-    ngx_chain_t          *out;
-    struct idem_problem   problem = { .code = code };
+    struct idem_http_ending  ending;
+
+    ending = ngx_http_idempotency_describe_ending(ex);
+
+    return ngx_http_idempotency_replace_by_problem(ex,
+                           idem_http_describe_doubt(&ex->conf->rules, &ending));
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_replace_by_problem(ngx_http_idempotency_exec_t *ex,
+    struct idem_problem problem)
+{
+    ngx_chain_t  *out;
 
     ngx_http_idempotency_drop_response(ex);
 

@@ -211,6 +211,8 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_msec_value(conf->retry_after, prev->retry_after, 1000);
     ngx_conf_merge_uint_value(conf->conflict_status, prev->conflict_status,
                               409);
+    ngx_conf_merge_uint_value(conf->doubt_is_5xx, prev->doubt_is_5xx, 0);
+
     if (conf->in_doubt == NGX_CONF_UNSET_UINT) {
         conf->ask = prev->ask;
         conf->ask_uri = prev->ask_uri;
@@ -278,6 +280,7 @@ ngx_http_idempotency_make_rules(ngx_conf_t *cf,
     rules->in_doubt = conf->in_doubt;
     rules->pass_store_errors = conf->store_error_pass;
     rules->conflict_status = conf->conflict_status;
+    rules->doubt_is_5xx = conf->doubt_is_5xx;
     rules->retry_after_ms = conf->retry_after;
     rules->trace_field = ngx_http_idempotency_bytes(&conf->trace_header);
     rules->hidden_count = conf->hide_headers ? conf->hide_headers->nelts : 0;

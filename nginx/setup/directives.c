@@ -28,6 +28,13 @@ static ngx_http_idempotency_choice_t  ngx_http_idempotency_conflicts[] = {
 };
 
 
+static ngx_http_idempotency_choice_t  ngx_http_idempotency_doubt_statuses[] = {
+    { "409", 0 },
+    { "5xx", 1 },
+    { NULL, 0 }
+};
+
+
 static ngx_http_idempotency_choice_t  ngx_http_idempotency_store_errors[] = {
     { "fail", 0 },
     { "pass", 1 },
@@ -238,6 +245,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       offsetof(ngx_http_idempotency_loc_conf_t, conflict_status),
       &ngx_http_idempotency_conflicts },
+
+    { ngx_string("idempotency_doubt_status"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, doubt_is_5xx),
+      &ngx_http_idempotency_doubt_statuses },
 
     { ngx_string("idempotency_retryable"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,

@@ -73,18 +73,36 @@ idem_http_doubt_is_final(const struct idem_http_rules *rules, const struct idem_
 	       rules->in_doubt == IDEM_HTTP_DOUBT_REJECT;
 }
 
+struct idem_problem
+idem_http_describe_doubt(const struct idem_http_rules *rules, const struct idem_http_ending *ending)
+{
+	struct idem_problem problem = {.code = IDEM_PROBLEM_OUTCOME_UNKNOWN};
+
+	if (rules->doubt_is_5xx)
+		problem.status = ending->timed_out || ending->evidence->status == 408 ? 504 : 502;
+	return problem;
+}
+
+/* A plain 502 or 504 would invite a retry that is only refused.  A 4xx reads as "nothing was done". */
+static bool
+hides_doubt(const struct idem_http_rules *rules, const struct idem_http_ending *ending)
+{
+	const struct idem_evidence *evidence = ending->evidence;
+
+	return evidence->answered && evidence->whole ? rules->doubt_is_5xx && evidence->status / 100 == 4
+	                                             : !ending->has_error_page;
+}
+
 enum idem_http_step
 idem_http_choose_response(const struct idem_http_rules *rules, const struct idem_http_ending *ending,
                           struct idem_problem *ret_problem)
 {
-	const struct idem_evidence *evidence = ending->evidence;
-
-	if (evidence->recorded)
+	if (ending->evidence->recorded)
 		return IDEM_HTTP_SEND_RECORD;
-	/* A 502 or 504 would invite a retry that is only refused. */
-	if (idem_http_doubt_is_final(rules, ending) && !(evidence->answered && evidence->whole) &&
-	    !ending->has_error_page)
-		return idem_http_refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL, ret_problem);
+	if (idem_http_doubt_is_final(rules, ending) && hides_doubt(rules, ending)) {
+		*ret_problem = idem_http_describe_doubt(rules, ending);
+		return IDEM_HTTP_ANSWER;
+	}
 	if (ending->cut && !ending->superseded)
 		return IDEM_HTTP_FAIL;
 	/* Retries get the response of the execution that has the key now. */

@@ -39,6 +39,7 @@ struct idem_http_rules {
 	enum idem_http_doubt in_doubt;
 	bool pass_store_errors;
 	unsigned conflict_status;
+	bool doubt_is_5xx; /* for the client of the execution that leaves the doubt */
 	uint64_t retry_after_ms;
 	const struct idem_bytes *hidden; /* the names of the fields that only the first client gets */
 	size_t hidden_count;
@@ -139,11 +140,17 @@ struct idem_http_ending {
 	const struct idem_evidence *evidence; /* its recorded is set for IDEM_HTTP_RECORDED_BY_BACKEND */
 	enum idem_judgement outcome;
 	bool taken_over;
+	bool timed_out;
 	bool cut;            /* the response that the host holds is incomplete */
 	bool superseded;     /* the host has cut it, because the store had a record already */
 	bool has_error_page; /* the host is configured to report a missing response in its own way */
 	bool has_outer;      /* a guard around this one holds the client's key */
 };
+
+/* Describes outcome-unknown for the execution's own client.  A status of 0 stands for the code's usual one.
+ */
+struct idem_problem idem_http_describe_doubt(const struct idem_http_rules *rules,
+                                             const struct idem_http_ending *ending);
 
 /* Decides what the execution's own client gets.  Returns SEND_RESPONSE, SEND_RECORD, ANSWER or FAIL. */
 enum idem_http_step idem_http_choose_response(const struct idem_http_rules *rules,
