@@ -74,6 +74,7 @@ module_sources = files(
   'response/headers.c',
   'response/input.c',
   'response/jsonrpc.c',
+  'response/late.c',
   'response/outcome.c',
   'response/page.c',
   'response/problem.c',

@@ -105,6 +105,15 @@ ngx_http_idempotency_client_event(ngx_event_t *ev)
 
     ngx_http_idempotency_check_client(ex);
 
+    if (ev->write && ex->flush_answer && r == r->main
+        && ex->client == NGX_HTTP_IDEMPOTENCY_CONNECTED)
+    {
+        ev->delayed &= !ev->timedout;
+        ev->timedout = 0;
+
+        ex->flush_answer(r);
+    }
+
     if (ev->write) {
         /* others use this event, too: the timer of "limit_req", say */
         ex->write_handler(ev);
@@ -167,6 +176,14 @@ ngx_http_idempotency_check_client(ngx_http_idempotency_exec_t *ex)
 
     if (streams && ex->linger_end == 0) {
         ex->linger_end = (ngx_current_msec + ex->conf->linger) | 1;
+
+        /* this client was sent away, and promised the response */
+
+        if (ex->early_status
+            && (ngx_msec_int_t) (ex->late_end - ex->linger_end) > 0)
+        {
+            ex->linger_end = ex->late_end;
+        }
     }
 
     if (ex->timer == NULL) {

@@ -219,6 +219,7 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_msec_t                       ttl;
     ngx_msec_t                       lease;
+    ngx_msec_t                       late;
     ngx_msec_t                       wait;
 
     ngx_msec_t                       retry_after;

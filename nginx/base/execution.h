@@ -96,6 +96,9 @@ typedef struct {
         ngx_int_t                  (*input)(void *data, ssize_t bytes);
         ngx_event_pipe_input_filter_pt  pipe_input;
         void                        *input_data;
+        ngx_output_chain_filter_pt   output;
+        void                        *output_data;
+        ngx_event_handler_pt         backend_event;
     } original;
 
     /* the response, as it was before other filters: response/receive.c */
@@ -127,6 +130,12 @@ typedef struct {
     ngx_event_t                     *timer;
     ngx_msec_t                       linger_end;     /* 0: it does not linger */
 
+    /* after the backend's timeout: response/late.c */
+
+    ngx_msec_t                       late_end;       /* 0: it is not late */
+    ngx_uint_t                       early_status;   /* that the client got */
+    ngx_http_event_handler_pt        flush_answer;   /* until that is written */
+
     /* of the tries */
     unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
     unsigned    timed_out:1;     /* the last one */
@@ -141,6 +150,7 @@ typedef struct {
     unsigned    peeked:1;        /* the store was asked before streaming it */
     unsigned    superseded:1;    /* and had a record already */
     unsigned    sending:1;       /* the filters below are running */
+    unsigned    answering:1;     /* they are, for the answer at the timeout */
     unsigned    flush:1;         /* is due */
     unsigned    said_unproven:1; /* by an inner Idem */
     unsigned    reset:1;         /* the backend reset its connection */

@@ -385,6 +385,8 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
         u->output.filter_ctx = &u->writer;
     }
 
+    ngx_http_idempotency_watch_timeouts(u, ex);
+
     /* once it is sent, ngx_http_upstream_next() spares only these methods */
 
     if (!(r->method & (NGX_HTTP_POST|NGX_HTTP_PATCH))

@@ -66,6 +66,7 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
 
     if (ex) {
         ngx_http_idempotency_unpause(ex);
+        ngx_http_idempotency_end_answer(ex);
 
         if (ex->state == NGX_HTTP_IDEMPOTENCY_TRYING && !r->filter_finalize) {
             return ngx_http_idempotency_capture_header(r, ex);
@@ -199,6 +200,8 @@ ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
 static ngx_int_t
 ngx_http_idempotency_open_stream(ngx_http_idempotency_exec_t *ex)
 {
+    ngx_http_idempotency_end_answer(ex);
+
     if (ex->has_claim && !ex->peeked) {
 
         /* if the backend has recorded a response, the client must get that */
@@ -289,7 +292,8 @@ ngx_http_idempotency_body_filter(ngx_http_request_t *r, ngx_chain_t *in)
 
     ex = ctx->exec;
 
-    if (ex == NULL || ex->state == NGX_HTTP_IDEMPOTENCY_TRYING) {
+    if (ex == NULL || ex->state == NGX_HTTP_IDEMPOTENCY_TRYING || ex->answering)
+    {
         return ngx_http_idempotency_next_body_filter(r, in);
     }
 

@@ -80,6 +80,12 @@ size_t ngx_http_idempotency_rewrite_left(ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_next_piece(ngx_http_idempotency_ctx_t *ctx,
     ngx_buf_t *b);
 
+/* late.c */
+
+void ngx_http_idempotency_watch_timeouts(ngx_http_upstream_t *u,
+    ngx_http_idempotency_exec_t *ex);
+void ngx_http_idempotency_end_answer(ngx_http_idempotency_exec_t *ex);
+
 /* outcome.c */
 
 void ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex);

@@ -80,6 +80,11 @@ ngx_http_idempotency_deliver(ngx_http_idempotency_exec_t *ex)
 
     ex->request->buffered &= ~NGX_HTTP_IDEMPOTENCY_BUFFERED;
 
+    if (ex->early_status) {
+        ex->delivery = NGX_HTTP_IDEMPOTENCY_FORWARD;
+        return NGX_ERROR;
+    }
+
     rc = (ex->delivery == NGX_HTTP_IDEMPOTENCY_STREAM)
          ? ngx_http_idempotency_end_stream(ex)
          : ngx_http_idempotency_choose_response(ex->request, ex);

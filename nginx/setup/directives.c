@@ -55,6 +55,11 @@ static ngx_http_idempotency_time_range_t  ngx_http_idempotency_lease_range = {
 };
 
 
+static ngx_http_idempotency_time_range_t  ngx_http_idempotency_late_range = {
+    0, 24 * 3600 * 1000, "a time from 0 to 1d"
+};
+
+
 static ngx_http_idempotency_time_range_t  ngx_http_idempotency_wait_range = {
     0, 3600 * 1000, "a time from 0 to 1h"
 };
@@ -224,6 +229,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       offsetof(ngx_http_idempotency_loc_conf_t, lease),
       &ngx_http_idempotency_lease_range },
+
+    { ngx_string("idempotency_late"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_time,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, late),
+      &ngx_http_idempotency_late_range },
 
     { ngx_string("idempotency_wait"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,

@@ -7,6 +7,7 @@ import pytest
 
 from harness.client import request
 from harness.gateway import version
+from harness.outcomes import problem
 from harness.ports import free_port
 from harness.stores import store_line
 from harness.tally import Tally
@@ -186,3 +187,17 @@ def test_return_answers_before_the_guard(nginx, key):
     """The rewrite phase comes first: such a location is not guarded, as the documentation says."""
     gateway = nginx("location / { idempotency keys; return 201 $request_id; }")
     assert request(gateway, "/a", key).body != request(gateway, "/a", key).body
+
+
+def test_with_doubt_status_5xx_only_retries_get_a_4xx(guarded, tally):
+    gateway = guarded(f"""idempotency_doubt_status 5xx;
+        location /slow {{ proxy_read_timeout 100ms; proxy_pass http://127.0.0.1:{tally.port}; }}
+        location /own {{ idempotency_answer outcome-unknown status=500; proxy_pass http://127.0.0.1:{tally.port}; }}""")
+    for number, (target, status) in enumerate([
+            ("/a?drop=1", 502), ("/a?len=100&cut=5", 502), ("/a?status=400&h=Idempotency-Outcome:unknown", 502),
+            ("/slow?gate=never", 504), ("/slow?sse=1&h=Content-Type:text/plain", 504), ("/a?status=408", 504)]):
+        first, retry = (request(gateway, target, f"k{number}") for _ in range(2))
+        assert (first.status, json.loads(first.body)["status"], retry.status) == (status, status, 409), target
+        assert problem(first) == problem(retry) == "outcome-unknown" and first.get("Retry-After") is None
+    assert request(gateway, "/a?status=503", "backend's").body.startswith(b"execution")
+    assert request(gateway, "/own?drop=1", "configured").status == 500

@@ -88,7 +88,7 @@ def gateway(nginx, backend):
         idempotency keys;
         location /       { grpc_pass grpc://kept; }
         location /resent { grpc_pass grpc://two; grpc_next_upstream error invalid_header non_idempotent; }""",
-                 http=f"idempotency_store keys memory; upstream kept {{ {server} keepalive 2; }} upstream two {{ {server} {server} }}",
+                 http=f"idempotency_store keys memory:; upstream kept {{ {server} keepalive 2; }} upstream two {{ {server} {server} }}",
                  workers=1)
 
 

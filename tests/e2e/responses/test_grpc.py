@@ -113,3 +113,11 @@ def test_own_refusals_are_grpc_statuses_with_a_message(connect, api):
 def test_a_retry_policy_repeats_only_what_was_not_executed(connect, api, key, status, wanted, calls):
     assert end(connect(retries=True)(status + " once", key)) == wanted
     assert len(api.deadlines) == calls
+
+
+@pytest.mark.parametrize("script", ["OK slow", "OK header slow"])
+def test_a_late_reply_is_kept_for_the_retry(connect, api, key, script):
+    call = connect("idempotency_late 1m; grpc_read_timeout 200ms;")
+    assert end(call(script, key)) == ("UNAVAILABLE", "in-progress")
+    api.gate.set()
+    assert call(script, key).result() == script.encode() and len(api.deadlines) == 1

@@ -111,3 +111,11 @@ def test_an_execution_that_the_shutdown_timeout_ends_is_unknown_at_once(listenin
     wait_until(lambda: b"outcome-unknown" in request(gateway, "/a?gate=g", key).body, 5)
     first.vanish()
     assert tally.count("/a") == 1
+
+
+def test_the_answer_at_a_timeout_ends_its_stream_and_the_late_response_is_kept(listening, tally, key):
+    _, port = listening("idempotency_late 1m; proxy_read_timeout 100ms;")
+    first = Http3(port, "/a?gate=g", key, b"{}", "--max-time", "20")
+    assert first.read().status == 504 and first.process.returncode == 0
+    tally.open("g")
+    assert Http3(port, "/a?gate=g", key).read().replayed and tally.count() == 1
