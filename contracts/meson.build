@@ -4,6 +4,7 @@ contracts_dep = declare_dependency(
     input: [
       'acp.conf',
       'cloudevents.conf',
+      'defaults/0.4.conf',
       'draft.conf',
       'github-webhooks.conf',
       'jsonrpc.conf',
@@ -13,6 +14,6 @@ contracts_dep = declare_dependency(
       'stripe.conf',
     ],
     output: 'idem_contract_texts.h',
-    command: [find_program('embed.sh'), '@INPUT@'],
+    command: [find_program('embed.sh')],
     capture: true)],
   include_directories: include_directories('.'))

@@ -100,6 +100,7 @@ module_sources = files(
   'setup/check.c',
   'setup/conf.c',
   'setup/contract.c',
+  'setup/defaults.c',
   'setup/directives.c',
   'setup/expressions.c',
   'setup/foreign.c',

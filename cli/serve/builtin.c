@@ -149,7 +149,7 @@ add_general(struct plan *plan)
 
 	/* What worker_shutdown_timeout cuts off is in doubt, so by default nginx waits.  So is a request that
 	 * goes out just as the API closes an idle connection, so the gateway closes first. */
-	return add_workers(plan) &&
+	return add_workers(plan) && add_option(plan, "http idempotency_defaults", serve->defaults, NULL) &&
 	       add_option(plan, "main worker_shutdown_timeout", serve->shutdown_timeout, NULL) &&
 	       add_all(plan, texts, COUNT(texts)) && add_connections(plan) &&
 	       add_option(plan, "upstream keepalive_timeout", serve->upstream_idle, "1s") &&

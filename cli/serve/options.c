@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "contracts.h"
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/serve.h"
@@ -51,6 +52,15 @@ is_log_format(const char *name, const char *text)
 	if (strcmp(text, "text") == 0 || strcmp(text, "json") == 0)
 		return true;
 	say("--%s: \"%s\" is neither text nor json", name, text);
+	return false;
+}
+
+static bool
+is_level(const char *name, const char *text)
+{
+	if (strcmp(text, "off") == 0 || idem_defaults_find(text) != NULL)
+		return true;
+	say("--%s: \"%s\" is neither off nor one of these levels: %s", name, text, idem_level_names);
 	return false;
 }
 
@@ -253,6 +263,9 @@ const struct setting serve_settings[] = {
          "Read the value of --store, which may hold a password, from FILE"},
 	{"guard", 0, "PREFIX", LIST(guards), is_path, BASICS,
          "Guard paths under PREFIX, and forward the others unguarded (default: /). Can be repeated"},
+	{"defaults", 0, "LEVEL", ONE(defaults), is_level, BASICS,
+         "Use the defaults that a release recommends, such as " IDEM_NEWEST_LEVEL
+         ". \"idem defaults\" prints them (default: off)"},
 	{"contract", 0, "[PATH ]NAME", LIST(contracts), serve_is_contract, BASICS,
          "Behave as the clients of this contract expect, on all guarded paths or under PATH. \"idem "
          "contract\" lists the names. Can be repeated"},
@@ -360,8 +373,9 @@ set_option(struct serve *serve, const struct setting *setting, const char *text)
 	                             : set_text(serve_member(serve, setting), "%s", text);
 }
 
-/* Abbreviations that were unambiguous before there were --store-file and --set-file. */
-static const char *const abbreviations[][2] = {{"sto", "store"}, {"stor", "store"}, {"se", "set"}};
+/* Abbreviations that were unambiguous in earlier versions. */
+static const char *const abbreviations[][2] = {
+	{"sto", "store"}, {"stor", "store"}, {"se", "set"}, {"d", "drain-delay"}};
 
 enum { ABBREVIATIONS = sizeof abbreviations / sizeof *abbreviations };
 

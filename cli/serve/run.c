@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "contracts.h"
 #include "io/exit_code.h"
 #include "io/message.h"
 #include "io/text.h"
@@ -404,6 +405,10 @@ run_nginx(struct service *service)
 	say("listening on %s, forwarding to %s, keys in %s; press Ctrl-C to stop",
 	    service->serve->listens.all[0], service->serve->upstreams.all[0],
 	    PUBLIC_ADDRESS(service->serve->store));
+	if (service->serve->defaults == NULL &&
+	    serve_find_set(service->serve, "idempotency_defaults") == NULL)
+		say("--defaults " IDEM_NEWEST_LEVEL
+		    " is recommended, and leaves fewer keys in doubt; \"idem defaults\" shows what it sets");
 	if (service->serve->default_scope) {
 		say("requests without Authorization are refused; pass --scope '$http_x_api_key required' "
 		    "to identify callers by another header, or --scope '$http_authorization' to let "

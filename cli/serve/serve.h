@@ -42,6 +42,7 @@ struct serve {
 	char *token;        /* "FILE [PARAMETER=VALUE...]" */
 	char *jwks_dir, *jwks_ca, *jwks_refresh;
 	struct words jwks_urls; /* see serve_replace_jwks_urls() */
+	char *defaults;         /* a level, or "off" */
 	char *observe;          /* "on", "off" */
 	char *tls_cert, *tls_key, *upstream_ca, *upstream_host, *upstream_name;
 	char *upstream_idle, *upstream_timeout, *drain_delay,

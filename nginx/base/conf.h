@@ -245,6 +245,10 @@ struct ngx_http_idempotency_loc_conf_s {
 
     struct idem_http_rules           rules;    /* made from the above */
 
+    ngx_http_idempotency_loc_conf_t *defaults; /* NULL: the built-in ones */
+    ngx_http_idempotency_loc_conf_t *given;    /* while merging: which words
+                                                  are no defaults */
+
     const struct contract           *contract; /* NULL: none */
     ngx_http_idempotency_loc_conf_t *plain;    /* this level without it */
     ngx_http_complex_value_t        *key_space;  /* NULL: no namespace */

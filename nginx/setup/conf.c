@@ -189,6 +189,15 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf)
 {
+    ngx_http_idempotency_loc_conf_t  outer;
+
+    outer = *prev;
+    prev = &outer;
+
+    if (ngx_http_idempotency_merge_defaults(cf, prev, conf) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
     if (conf->enable == NGX_CONF_UNSET) {
         conf->enable = (prev->enable == NGX_CONF_UNSET) ? 0 : prev->enable;
         conf->store_name = prev->store_name;

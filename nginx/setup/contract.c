@@ -13,8 +13,6 @@
 
 static ngx_int_t ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
-static ngx_int_t ngx_http_idempotency_apply_contract(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_int_t ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
     struct contract_directive *directive,
     ngx_http_idempotency_loc_conf_t *conf);
@@ -66,7 +64,8 @@ ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
 
     if (prev->contract && prev->plain == NULL
         && (ngx_http_idempotency_keep_plain(cf, prev) != NGX_OK
-            || ngx_http_idempotency_apply_contract(cf, prev) != NGX_OK))
+            || ngx_http_idempotency_apply_file(cf, prev->contract, prev)
+               != NGX_OK))
     {
         return NGX_ERROR;
     }
@@ -80,7 +79,8 @@ ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
         && (ngx_http_idempotency_keep_plain(cf, conf) != NGX_OK
             || inherit(cf, outer, conf->plain) != NGX_OK
             || (named
-                && ngx_http_idempotency_apply_contract(cf, conf) != NGX_OK)))
+                && ngx_http_idempotency_apply_file(cf, conf->contract, conf)
+                   != NGX_OK)))
     {
         return NGX_ERROR;
     }
@@ -106,8 +106,10 @@ ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
 }
 
 
-static ngx_int_t
-ngx_http_idempotency_apply_contract(ngx_conf_t *cf,
+/* Sets what the file has and conf has not. */
+
+ngx_int_t
+ngx_http_idempotency_apply_file(ngx_conf_t *cf, const struct contract *file,
     ngx_http_idempotency_loc_conf_t *conf)
 {
     ngx_int_t                   rc;
@@ -115,7 +117,7 @@ ngx_http_idempotency_apply_contract(ngx_conf_t *cf,
     struct contract_directive   directive;
 
     rc = NGX_OK;
-    text = conf->contract->text;
+    text = file->text;
 
     while (rc == NGX_OK && idem_contract_next(&text, &directive)) {
         rc = ngx_http_idempotency_apply_directive(cf, &directive, conf);
@@ -123,8 +125,7 @@ ngx_http_idempotency_apply_contract(ngx_conf_t *cf,
 
     if (rc != NGX_OK || *text != '\0') {
         ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
-                      "contract \"%s\" cannot be applied",
-                      conf->contract->name);
+                      "contract \"%s\" cannot be applied", file->name);
         return NGX_ERROR;
     }
 

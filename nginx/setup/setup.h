@@ -79,6 +79,16 @@ ngx_int_t ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
     ngx_http_idempotency_inherit_pt inherit);
 ngx_int_t ngx_http_idempotency_check_contract(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
+ngx_int_t ngx_http_idempotency_apply_file(ngx_conf_t *cf,
+    const struct contract *file, ngx_http_idempotency_loc_conf_t *conf);
+
+/* defaults.c */
+
+char *ngx_http_idempotency_set_defaults(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+ngx_int_t ngx_http_idempotency_merge_defaults(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *outer,
+    ngx_http_idempotency_loc_conf_t *conf);
 
 /* expressions.c */
 

@@ -74,7 +74,7 @@ if not get_option('nginx').disabled()
     'request/jsonrpc.c',
     'response/grpc.c', 'response/route.c', 'response/template.c', 'response/trace.c', 'response/whole.c',
     'scope/trust.c',
-    'setup/answers.c', 'setup/conf.c', 'setup/contract.c', 'setup/directives.c', 'setup/expressions.c',
+    'setup/answers.c', 'setup/conf.c', 'setup/contract.c', 'setup/defaults.c', 'setup/directives.c', 'setup/expressions.c',
     'setup/namespace.c', 'setup/scope.c', 'setup/statuses.c', 'setup/values.c',
     'stores/directive.c', 'stores/log.c', 'stores/uri.c',
     'token/cache.c', 'token/conf.c', 'token/source.c',

@@ -1,0 +1,64 @@
+"""idempotency_defaults lies below every directive, wherever each stands."""
+import pathlib
+import re
+import subprocess
+
+import pytest
+
+from harness.client import request
+from harness.gateway import ROOT
+from harness.idem import IDEM
+from harness.outcomes import problem
+from harness.stores import store_line
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.memory_only("the store is not the subject")
+
+ON, OFF, OWN = "idempotency_defaults 0.4;", "idempotency_defaults off;", "idempotency_doubt_status 409;"
+CONTRACT, NO_CONTRACT = "idempotency_contract acp; idempotency_in_doubt reject;", "idempotency_contract off;"
+
+
+@pytest.mark.parametrize("http, server", [("", ""), (ON, ""), ("", ON), (ON, OFF), (OWN, ON), (ON, OWN), (ON + CONTRACT, ""), (CONTRACT, ON), (OWN + CONTRACT, "")])
+def test_the_innermost_level_counts_and_any_directive_wins(nginx, tally, http, server):
+    locations = ["", ON, OFF, OWN, OWN + ON, CONTRACT, NO_CONTRACT, ON + NO_CONTRACT]
+    gateway = nginx(f"idempotency keys; {server}" + "".join(
+        f"location /{number} {{ {own} proxy_pass http://127.0.0.1:{tally.port}; }}" for number, own in enumerate(locations)), http=store_line() + http)
+    for number, own in enumerate(locations):
+        written = http + server + own
+        expected = 502 if written.rfind(ON) > written.rfind(OFF) and OWN not in written else 409
+        assert request(gateway, f"/{number}?drop=1", f"k{number}").status == expected, own
+
+
+def test_a_contract_wins(guarded, key):
+    assert request(guarded(ON, "idempotency_contract stripe;"), "/a?drop=1", key).status == 500
+
+
+def test_what_is_printed_can_stand_in_its_place(guarded, key):
+    printed = subprocess.check_output([IDEM, "defaults", "0.4"], text=True)
+    assert printed == subprocess.check_output([IDEM, "defaults"], text=True)
+    for directives in (printed, ON):
+        gateway = guarded(directives + "proxy_read_timeout 50ms;")
+        assert problem(request(gateway, "/a?gate=never", key)) == "in-progress" and "600000 ms more" in gateway.log()
+
+
+def test_a_level_has_only_directives_that_it_can_set():
+    table = pathlib.Path(ROOT, "nginx/setup/directives.c").read_text("utf-8")
+    used = {name for path in pathlib.Path(ROOT).glob("contracts/defaults/*.conf") for name in re.findall(r"^\w+", path.read_text("utf-8"), re.M)}
+    assert used and used <= set(re.findall(r'ngx_string\("(\w+)"\),[^}]*offsetof', table))
+
+
+def test_an_unknown_level_is_refused_with_the_known_ones(nginx):
+    code, said = nginx("idempotency_defaults 0.9;", run=False).test()
+    assert code != 0 and "levels: 0.4" in said
+    for words in (["defaults", "0.9"], ["serve", "-u", "http://127.0.0.1:1", "--defaults", "0.9", "--print-config"]):
+        done = subprocess.run([IDEM, *words], capture_output=True, text=True, check=False)
+        assert done.returncode == 2 and re.search("levels(:| are) 0.4", done.stderr)
+
+
+@pytest.mark.parametrize("words, status, mentions", [
+    ((), 409, 1), (("--defaults", "0.4"), 502, 0), (("--defaults", "off"), 409, 0), (("--defaults", "0.4", "--set", "doubt_status=409"), 409, 0)])
+def test_idem_serve_mentions_the_level_until_one_is_chosen(serve, key, words, status, mentions):
+    served = serve(*words, scope=None).ready()
+    assert request(served, "/a?drop=1", key, headers=[("Authorization", "alice")]).status == status
+    wait_until(lambda: "callers are identified" in served.said())
+    assert served.said().count("--defaults 0.4") == mentions
