@@ -137,12 +137,15 @@ static void
 configure(char *text)
 {
 	static ngx_conf_file_t file;
+	static ngx_http_module_t hooks = {.create_loc_conf = ngx_http_idempotency_create_loc_conf};
 	static ngx_cycle_t cycle = {.prefix = ngx_string("/nonexistent/")};
 	void *main_conf = NULL, *loc_conf = NULL;
 	ngx_http_conf_ctx_t ctx = {.main_conf = &main_conf, .loc_conf = &loc_conf};
 	ngx_conf_t cf = {.ctx = &ctx, .conf_file = &file, .cycle = &cycle};
 	ngx_http_idempotency_main_conf_t *all = main_conf = ngx_http_idempotency_create_main_conf(&cf);
 
+	ngx_http_idempotency_module.ctx = &hooks;
+	ngx_http_idempotency_module.commands = ngx_http_idempotency_commands;
 	loc_conf = ngx_http_idempotency_create_loc_conf(&cf);
 	while (text != NULL)
 		if (!apply(&cf, strsep(&text, "\n")))

@@ -146,7 +146,7 @@ def test_the_backend_is_offered_no_coding_that_a_replay_cannot_unpack(rpc, tally
 def test_a_record_that_cannot_get_the_new_id_is_not_replayed(rpc, tally):
     gateway = rpc()
     tally.bodies.update(br=b"\x1b\x01", large=gzip.compress(b'{"id":1,"result":{}}'.ljust(16 * MB + 1)),
-                        steps=b'data:{"method":"notifications/progress","params":{"progressToken":1}}\n\n' * 200)
+                        steps=b'data:{"method":"notifications/progress","params":{"progressToken":1}}\n\n' * 200 + RESULT)
     for key, query in enumerate(["is=br&h=Content-Encoding:br", "is=large&h=Content-Encoding:gzip", f"is=steps&{EVENTS}"]):
         request(gateway, f"/mcp?{query}", body=message(1, key))
         assert error(request(gateway, f"/mcp?{query}", body=message(2, key, token="1" * 100000))) == (2, "response-not-kept")

@@ -4,11 +4,13 @@ import socket
 import struct
 import threading
 import time
+import uuid
 
 import pytest
 
 from harness.client import request
 from harness.outcomes import problem
+from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
 
@@ -120,7 +122,8 @@ def test_only_a_refusal_releases_the_key(gateway, backend, reused, slowly):
     backend.slowly = slowly
     for number, (name, (released, answer)) in enumerate(ANSWERS.items()):
         if reused:
-            assert request(gateway, "/", f"before-{number}").status == 200
+            # nginx does not keep a new connection whose SETTINGS came together with the response.
+            wait_until(lambda: request(gateway, "/", str(uuid.uuid4())).status == 200 and backend.streams[-1] > 1)
         else:
             backend.script.append(ANSWERS["cancelled"][1])
             request(gateway, "/", f"before-{number}")

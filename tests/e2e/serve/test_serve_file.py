@@ -134,6 +134,7 @@ OPTIONS = {
     "guard": ("/one", "/two", 'location "/one" {', 'location "/two" {'),
     "scope": ("$http_one", "$http_two required", 'idempotency_scope "$http_one";', 'idempotency_scope "$http_two" required;'),
     "set": ("ttl=1h", "idempotency_ttl=2h", "idempotency_ttl 1h;", "idempotency_ttl 2h;"),
+    "defaults": ("0.4", "off", "idempotency_defaults 0.4;", "idempotency_defaults off;"),
     "contract": ("acp", "/a draft", "idempotency_contract acp;", "idempotency_contract draft;"),
     "status": ("127.0.0.1:81", "127.0.0.1:82", 'listen "127.0.0.1:81";', 'listen "127.0.0.1:82";'),
     "policy": ("/one", "/two", 'location = "/one" {', 'location = "/two" {'),
