@@ -132,6 +132,19 @@ add_all(struct plan *plan, const char *const *texts, size_t count)
 	return true;
 }
 
+/* A request that goes out just as the API closes an idle connection is in doubt, so the gateway closes first.
+ */
+static bool
+add_idle_time(struct plan *plan)
+{
+	const char *given = plan->serve->upstream_idle;
+
+	/* With "keepalive_timeout 0", nginx would still reuse a connection until its timers run. */
+	if (given != NULL && strpbrk(given, "123456789") == NULL)
+		return add_option(plan, "upstream keepalive_requests", "1", NULL);
+	return add_option(plan, "upstream keepalive_timeout", given, "1s");
+}
+
 static bool
 add_general(struct plan *plan)
 {
@@ -147,12 +160,10 @@ add_general(struct plan *plan)
 	};
 	const struct serve *serve = plan->serve;
 
-	/* What worker_shutdown_timeout cuts off is in doubt, so by default nginx waits.  So is a request that
-	 * goes out just as the API closes an idle connection, so the gateway closes first. */
+	/* What worker_shutdown_timeout cuts off is in doubt, so by default nginx waits. */
 	return add_workers(plan) && add_option(plan, "http idempotency_defaults", serve->defaults, NULL) &&
 	       add_option(plan, "main worker_shutdown_timeout", serve->shutdown_timeout, NULL) &&
-	       add_all(plan, texts, COUNT(texts)) && add_connections(plan) &&
-	       add_option(plan, "upstream keepalive_timeout", serve->upstream_idle, "1s") &&
+	       add_all(plan, texts, COUNT(texts)) && add_connections(plan) && add_idle_time(plan) &&
 	       (serve->tls_cert == NULL ||
 	        words_add(&plan->defaults, "http ssl_protocols=TLSv1.2 TLSv1.3")) &&
 	       add_environment(plan);

@@ -310,9 +310,9 @@ const struct setting serve_settings[] = {
 	{"upstream-name", 0, "NAME", ONE(upstream_name), is_host, BACKEND,
          "Expect NAME in an https:// upstream's certificate (default: the host in its URL or, for an "
          "address, --upstream-host)"},
-	{"upstream-idle", 0, "TIME", ONE(upstream_idle), is_time, BACKEND,
-         "Close idle connections to the API after TIME; choose less than the API's own idle timeout "
-         "(default: 1s)"},
+	{"upstream-idle", 0, "TIME", ONE(upstream_idle), is_delay, BACKEND,
+         "Close idle connections to the API after TIME; choose less than the API's own idle timeout, "
+         "or 0 for a new connection for each request (default: 1s)"},
 	{"upstream-timeout", 0, "TIME", ONE(upstream_timeout), is_time, BACKEND,
          "Give up on a request or a WebSocket when the API has been silent for TIME (default: 60s)"},
 	{"drain-delay", 0, "TIME", ONE(drain_delay), is_delay, PROCESS,

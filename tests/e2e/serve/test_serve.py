@@ -533,7 +533,7 @@ def test_a_module_that_is_not_there_can_be_named(tmp_path):
     (("-u", "http://a", "--scope", "a\nb"), "--scope: the value contains a control character"),
     (("-u", "http://a", "--config", "/nowhere/idem.conf"), "/nowhere/idem.conf: No such file"),
     (("-u", "http://a", "--shutdown-timeout", "soon"), '--shutdown-timeout: "soon" is not a time, such as 30s or 5m'),
-    (("-u", "http://a", "--upstream-idle", "0"), '--upstream-idle: "0" is not a time, such as 30s or 5m'),
+    (("-u", "http://a", "--upstream-idle", "-1"), '--upstream-idle: "-1" is not a time, such as 30s or 5m'),
     (("http://127.0.0.1:9000",), "if that is the API, pass --upstream http://127.0.0.1:9000"),
     (("127.0.0.1:9000",), "if that is the API, pass --upstream http://127.0.0.1:9000"),
 ])

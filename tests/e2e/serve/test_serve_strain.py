@@ -23,9 +23,9 @@ def many_files():
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-@pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
-def test_the_backend_gets_as_many_connections_as_requests_run_at_a_time(serve, tally, host):
-    with serve("--upstream-idle", "5m", "--store", "memory:", upstream=f"http://{host}:{tally.port}") as served, contextlib.ExitStack() as stack:
+@pytest.mark.parametrize("host, idle, connections", [("127.0.0.1", "5m", 128), ("localhost", "5m", 128), ("localhost", "0", 5 * 128)])
+def test_the_backend_gets_as_many_connections_as_requests_run_at_a_time_or_one_for_each(serve, tally, host, idle, connections):
+    with serve("--upstream-idle", idle, "--store", "memory:", upstream=f"http://{host}:{tally.port}") as served, contextlib.ExitStack() as stack:
         clients = [stack.enter_context(Http1(served.port)) for _ in range(128)]
         for wave in range(5):
             for number, client in enumerate(clients):
@@ -33,8 +33,8 @@ def test_the_backend_gets_as_many_connections_as_requests_run_at_a_time(serve, t
             wait_until(lambda: tally.count() == 128 * (wave + 1))
             tally.open(str(wave))
             assert {client.read().status for client in clients} == {200}
-    wait_until(lambda: tally.ended >= 128)
-    assert tally.ended == 128
+    wait_until(lambda: tally.ended >= connections)
+    assert tally.ended == connections
 
 
 def ask_all(served, clients):
