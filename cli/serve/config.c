@@ -68,11 +68,13 @@ put_log(FILE *out, const struct plan *plan, const char *dir)
 	if (strcmp(plan->serve->log_format, "json") == 0)
 		put_json_format(out, dir != NULL && S_ISFIFO(output) && !is_set_in_http(plan, "access_log"));
 	else
-		(void)fputs("    log_format requests '$time_iso8601 $remote_addr \"$request\" $status "
-		            "$body_bytes_sent '\n"
-		            "        '${request_time}s $idempotency_result id=$idempotency_id "
-		            "\"$idempotency_label\"';\n",
-		            out);
+		(void)fprintf(out,
+		              "    log_format requests '$time_iso8601 $remote_addr \"$request\" $status "
+		              "$body_bytes_sent '\n"
+		              "        '${request_time}s $idempotency_result%s';\n",
+		              strcmp(plan->serve->log_format, "short") == 0
+		                      ? ""
+		                      : " id=$idempotency_id \"$idempotency_label\"");
 	if (is_set_in_http(plan, "access_log"))
 		return;
 	/* nginx opens what it writes to, and a socket, as systemd's journal is one, cannot be opened. */

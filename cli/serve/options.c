@@ -49,9 +49,9 @@ has_true_blanks(const char *text)
 static bool
 is_log_format(const char *name, const char *text)
 {
-	if (strcmp(text, "text") == 0 || strcmp(text, "json") == 0)
+	if (strcmp(text, "text") == 0 || strcmp(text, "json") == 0 || strcmp(text, "short") == 0)
 		return true;
-	say("--%s: \"%s\" is neither text nor json", name, text);
+	say("--%s: \"%s\" is neither text nor json nor short", name, text);
 	return false;
 }
 
@@ -320,8 +320,9 @@ const struct setting serve_settings[] = {
          "0)"},
 	{"shutdown-timeout", 0, "TIME", ONE(shutdown_timeout), is_time, PROCESS,
          "Abort requests that still run TIME after a reload or a stop signal (default: never)"},
-	{"log-format", 0, "text|json", ONE(log_format), is_log_format, PROCESS,
-         "Log requests to standard output in this format (default: text)"},
+	{"log-format", 0, "FORMAT", ONE(log_format), is_log_format, PROCESS,
+         "Log requests to standard output as text, json, or short, which is text without the id and the "
+         "label (default: text)"},
 	{"workers", 0, "NUMBER", ONE(workers), is_workers, PROCESS,
          "Run NUMBER workers (default: one per processor that the affinity and the cgroup allow)"},
 	{"user", 0, "NAME", ONE(user), NULL, PROCESS,

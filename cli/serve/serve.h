@@ -51,7 +51,7 @@ struct serve {
 	enum http2_form http2_form;
 	char *workers, *user;
 	char *nginx, *module;
-	char *log_format; /* "text", "json" */
+	char *log_format; /* "text", "json", "short" */
 };
 
 void serve_free(struct serve *serve);

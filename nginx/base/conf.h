@@ -221,6 +221,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_msec_t                       lease;
     ngx_msec_t                       late;
     ngx_msec_t                       wait;
+    ngx_uint_t                       waiters;  /* for one key in one worker */
 
     ngx_msec_t                       retry_after;
     ngx_uint_t                       conflict_status;

@@ -8,9 +8,6 @@
 #include "request.h"
 
 
-#define NGX_HTTP_IDEMPOTENCY_WAITERS_PER_KEY  16
-
-
 /* By the last byte of the id, which is a digest. */
 static ngx_queue_t  ngx_http_idempotency_waiters[256];
 
@@ -56,7 +53,7 @@ ngx_http_idempotency_waiter_add(ngx_http_idempotency_ctx_t *ctx)
 
         if (other->conf->store == ctx->conf->store
             && ngx_memcmp(other->id.b, ctx->id.b, IDEM_ID_LEN) == 0
-            && ++n == NGX_HTTP_IDEMPOTENCY_WAITERS_PER_KEY)
+            && ++n == ctx->conf->waiters)
         {
             return NGX_BUSY;
         }

@@ -218,6 +218,7 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_msec_value(conf->lease, prev->lease, 60000);
     ngx_conf_merge_msec_value(conf->late, prev->late, 0);
     ngx_conf_merge_msec_value(conf->wait, prev->wait, 20000);
+    ngx_conf_merge_uint_value(conf->waiters, prev->waiters, 16);
     ngx_conf_merge_msec_value(conf->retry_after, prev->retry_after, 1000);
     ngx_conf_merge_uint_value(conf->conflict_status, prev->conflict_status,
                               409);

@@ -70,6 +70,11 @@ static ngx_http_idempotency_time_range_t  ngx_http_idempotency_retry_range = {
 };
 
 
+static ngx_conf_num_bounds_t  ngx_http_idempotency_waiters_bounds = {
+    ngx_conf_check_num_bounds, 1, 10000
+};
+
+
 #define NGX_HTTP_IDEMPOTENCY_ANYWHERE                                         \
     NGX_HTTP_MAIN_CONF|NGX_HTTP_SRV_CONF|NGX_HTTP_LOC_CONF
 
@@ -250,6 +255,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       offsetof(ngx_http_idempotency_loc_conf_t, wait),
       &ngx_http_idempotency_wait_range },
+
+    { ngx_string("idempotency_waiters"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_conf_set_num_slot,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, waiters),
+      &ngx_http_idempotency_waiters_bounds },
 
     { ngx_string("idempotency_retry_after"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,

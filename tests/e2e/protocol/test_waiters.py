@@ -36,9 +36,9 @@ def test_a_duplicate_waits_for_a_slow_backend_by_default(guarded, tally, key):
     assert request(gateway, "/a?sleep=2", key).replayed
 
 
-@pytest.mark.parametrize("keys,duplicates,waiting", [(1, 40, 16), (5, 10, 32)])
-def test_sixteen_wait_for_a_key_and_a_quarter_of_the_connections_in_all(guarded, tally, send, keys, duplicates, waiting):
-    gateway = guarded(workers=1, connections=128)
+@pytest.mark.parametrize("keys,duplicates,waiting,extra", [(1, 40, 16, ""), (5, 10, 32, ""), (1, 40, 25, "idempotency_waiters 25;")])
+def test_sixteen_wait_for_a_key_and_a_quarter_of_the_connections_in_all(guarded, tally, send, keys, duplicates, waiting, extra):
+    gateway = guarded(extra, workers=1, connections=128)
     names = [f"k{number}" for number in range(keys)]
     send(gateway, names)
     wait_until(lambda: tally.count() == keys)

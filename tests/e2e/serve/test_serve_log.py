@@ -126,3 +126,9 @@ def test_a_line_for_a_pipe_is_short_enough_to_be_written_in_one_piece(serve, tmp
         lines = pipe.readlines()
     assert len(lines) == 2 and all(len(line) <= 4096 for line in lines)
     assert sorted(parsed(line)["uri"][-4:] for line in lines) == ['"...', "€..."]
+
+
+def test_a_short_line_ends_with_the_result(serve, key):
+    served = serve("--log-format", "short").ready()
+    request(served, "/a", key)
+    assert served.logged(1)[0].split()[-1] == "executed"
