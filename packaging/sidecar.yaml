@@ -17,8 +17,8 @@ spec:
     metadata:
       labels: {app: api}
     spec:
-      # For both containers: the drain delay, the slowest request, and the application's own shutdown.
-      terminationGracePeriodSeconds: 120
+      # For both containers: the drain delay, the slowest request (up to 10 minutes late), and the application's own shutdown.
+      terminationGracePeriodSeconds: 720
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -42,6 +42,7 @@ spec:
         - name: idem
           image: registry.example.com/idem:0.4.0
           env:
+            - {name: IDEM_SERVE_DEFAULTS, value: "0.4"}
             - {name: IDEM_SERVE_UPSTREAM, value: "http://127.0.0.1:9000"}
             # All pods must share this store: Redis or PostgreSQL.
             - {name: IDEM_SERVE_STORE_FILE, value: /run/secrets/idem/uri}

@@ -8,6 +8,7 @@ x-gateway: &gateway
     context: ../..
     dockerfile: packaging/Containerfile
   environment:
+    IDEM_SERVE_DEFAULTS: "0.4"
     IDEM_SERVE_UPSTREAM: ${UPSTREAM:?set it to the URL of your API}
     IDEM_SERVE_STORE: redis://redis:6379
     IDEM_SERVE_STATUS: 0.0.0.0:8081
@@ -15,8 +16,8 @@ x-gateway: &gateway
     IDEM_SERVE_DRAIN_DELAY: 5s
     # The gateways publish no port, so requests come from the balancer.
     IDEM_SERVE_TRUSTED_PROXY: 10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
-  # Longer than the drain delay plus the slowest request. A request that is cut off leaves its key in doubt.
-  stop_grace_period: 90s
+  # Longer than the drain delay plus the slowest request, which may be 10 minutes late. One that is cut off leaves its key in doubt.
+  stop_grace_period: 690s
   healthcheck:
     test: [CMD, idem, health]
     interval: 2s

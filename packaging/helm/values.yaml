@@ -34,6 +34,9 @@ upstreamTimeoutSeconds: 60
 
 # Any other option of "idem serve", without its dashes. A list gives it several times.
 options:
+  # Recommended, but not set here, so that "helm upgrade" changes no behaviour. With it, each of several replicas gets
+  # 10 minutes more to stop, for late responses.
+  # defaults: "0.4"
   # Without this or a CPU limit, there is a worker for each processor of the node.
   workers: 2
   # trusted-proxy: [10.0.0.0/8]

@@ -24,7 +24,8 @@ spec:
       {{- /* A new URI replaces the pods. */}}
       annotations: {{ include "idem.strings" (merge (dict "checksum/store" (sha256sum $uri)) (.Values.podAnnotations | default dict)) }}
     spec:
-      terminationGracePeriodSeconds: {{ add .Values.drainSeconds .Values.upstreamTimeoutSeconds 30 }}
+      {{- $late := and (gt (int .Values.replicas) 1) (ne (get (.Values.options | default dict) "defaults" | default "off" | toString) "off") }}
+      terminationGracePeriodSeconds: {{ add .Values.drainSeconds .Values.upstreamTimeoutSeconds 30 (ternary 600 0 $late) }}
       {{- with .Values.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
