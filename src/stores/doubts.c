@@ -3,16 +3,63 @@
 
 #include <string.h>
 
+#include <idem/encryption.h>
+
+#include "kinds.h"
+#include "server/store.h"
+
+/* A server's store may be in a plugin, so this file uses only its data.  Returns NULL for other stores. */
+static struct server_store *
+find_server_store(struct idem_store *store)
+{
+	struct idem_store *inner = idem_store_unwrap(store);
+
+	for (const struct store_kind *kind = idem_kinds; kind->name != NULL; kind++)
+		if (kind->on_server && strcmp(kind->name, inner->ops->name) == 0)
+			return (struct server_store *)inner;
+	return NULL;
+}
+
 void
 idem_scan_select_doubts(struct idem_store *store, struct idem_scan *scan)
 {
 	(void)store;
 	memset(scan->cursor, 0, sizeof scan->cursor);
+	scan->cursor[SCAN_MODE_AT] = SCAN_DOUBTS;
 }
 
 const char *
 idem_doubt_index_advice(struct idem_store *store)
 {
-	(void)store;
-	return NULL;
+	const struct server_store *core = find_server_store(store);
+
+	if (core == NULL || core->index.state == INDEX_COMPLETE)
+		return NULL;
+	if (core->index.state == INDEX_DENIED)
+		return core->protocol->index_cure;
+	if (core->index.state == INDEX_INCOMPLETE)
+		return "the index of doubts may lack keys until a gateway has searched the store: if this "
+		       "lasts "
+		       "for minutes, read the gateways' error logs";
+	return "the index of doubts is not built yet: a running gateway usually does that within a minute";
+}
+
+bool
+idem_doubt_index_is_denied(struct idem_store *store)
+{
+	const struct server_store *core = find_server_store(store);
+
+	return core != NULL && core->index.state == INDEX_DENIED;
+}
+
+void
+idem_doubt_index_set_role(struct idem_store *store, enum index_role role)
+{
+	struct server_store *core = find_server_store(store);
+
+	if (core == NULL || core->index.role == role)
+		return;
+	core->index.role = role;
+	if (role == INDEX_MAINTAINER)
+		idem_server_store_arm(core, &core->index.timer, 0);
 }

@@ -12,9 +12,32 @@
 void idem_scan_select_doubts(struct idem_store *store, struct idem_scan *scan);
 
 /*
- * Returns one sentence that says why the index of doubts cannot be used and how to fix that, or NULL.  The
- * store owns it until its next call.
+ * Returns one sentence that says why the index of doubts cannot be used, or may lack keys, and how to fix
+ * that.  Returns NULL if the index was complete when it was last read.  The sentence is static.
  */
 const char *idem_doubt_index_advice(struct idem_store *store);
+
+/* Tells whether the index lacks rights or SQL, which only an operator can add. */
+bool idem_doubt_index_is_denied(struct idem_store *store);
+
+/* What an open store does for the index.  Each role includes those before it. */
+enum index_role {
+	INDEX_READER,
+	INDEX_WRITER,     /* adds its doubts, and has a heartbeat once it has claimed a key */
+	INDEX_GATEWAY,    /* builds and repairs the index once it is busy */
+	INDEX_MAINTAINER, /* does that from now on, and slowly checks all keys */
+};
+
+/* Sets the role.  A store of this machine has no index, and ignores it. */
+void idem_doubt_index_set_role(struct idem_store *store, enum index_role role);
+
+/* For stores: the last byte of a cursor says what its scan reads. */
+#define SCAN_MODE_AT (IDEM_CURSOR_LEN - 1)
+
+enum {
+	SCAN_ALL,
+	SCAN_DOUBTS,
+	SCAN_SEARCH, /* on a server: shows nothing, and adds all unfinished cells to the index */
+};
 
 #endif

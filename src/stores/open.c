@@ -3,6 +3,7 @@
 
 #include <idem/open.h>
 
+#include "doubts.h"
 #include "report.h"
 
 int
@@ -39,6 +40,8 @@ idem_uri_open(const struct store_uri *uri, const struct store_host *host, const 
 	struct idem_store *store;
 	int rc = uri->kind->open(uri, host, &store, why, cap);
 
+	if (rc == IDEM_OK)
+		idem_doubt_index_set_role(store, INDEX_WRITER);
 	if (rc == IDEM_OK && keyring != NULL)
 		rc = idem_store_encrypt(&store, &encryption);
 	if (rc == IDEM_OK)

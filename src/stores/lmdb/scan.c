@@ -7,11 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../doubts.h"
 #include "layout.h"
 
 #define PAGE_CELLS 256
+/* A scan of doubts skips responses without checking their sums, so its pages cover more cells. */
+#define DOUBT_PAGE_CELLS 4096
 
-_Static_assert(IDEM_CURSOR_LEN > sizeof(struct place), "a cursor is a place, and whether there is one");
+_Static_assert(SCAN_MODE_AT > sizeof(struct place), "a cursor is a place, and whether there is one");
 
 struct copy {
 	struct idem_id id;
@@ -70,10 +73,23 @@ idem_lmdb_behind(MDB_cursor *at, const struct place *last, MDB_val *ret_key, MDB
 	return rc;
 }
 
+static bool
+is_response(const MDB_val *value)
+{
+	struct kept kept;
+
+	if (value->mv_size != sizeof kept)
+		return false;
+	memcpy(&kept.state, (const char *)value->mv_data + offsetof(struct kept, state), sizeof kept.state);
+	return kept.state == IDEM_STORED;
+}
+
 static int
 copy_page(const struct lmdb_env *env, MDB_txn *txn, MDB_cursor *at, struct page *page)
 {
 	struct idem_scan *scan = page->scan;
+	bool only_doubts = scan->cursor[SCAN_MODE_AT] == SCAN_DOUBTS;
+	int cells = only_doubts ? DOUBT_PAGE_CELLS : PAGE_CELLS;
 	uint64_t now_ms = idem_lmdb_now(env);
 	struct place place;
 	MDB_val key, value;
@@ -81,11 +97,12 @@ copy_page(const struct lmdb_env *env, MDB_txn *txn, MDB_cursor *at, struct page 
 
 	memcpy(place.b, scan->cursor, sizeof place.b); /* there may be nothing behind it */
 	rc = idem_lmdb_behind(at, scan->cursor[sizeof place] != 0 ? &place : NULL, &key, &value);
-	for (int i = 0; rc == 0 && i < PAGE_CELLS; i++) {
+	for (int i = 0; rc == 0 && i < cells && page->count < PAGE_CELLS; i++) {
 		if (key.mv_size != sizeof place.b)
 			return MDB_CORRUPTED;
 		memcpy(place.b, key.mv_data, sizeof place.b);
-		rc = copy_cell(env, txn, page, &key, &value, now_ms);
+		if (!only_doubts || !is_response(&value))
+			rc = copy_cell(env, txn, page, &key, &value, now_ms);
 		if (rc == 0)
 			rc = mdb_cursor_get(at, &key, &value, MDB_NEXT);
 	}

@@ -1,14 +1,20 @@
 /*
- * All cells, bucket by bucket: a page ends with a bucket, and holds the shard's lock for no longer than that.
+ * All cells, bucket by bucket.  A shard's lock is held for a few buckets at a time.
  *
  * A page is copied and then shown: found() may take long, and others need the lock.
  */
 #include <stdlib.h>
 #include <string.h>
 
+#include "../doubts.h"
 #include "layout.h"
 
 #define PAGE_BUCKETS 256
+/* A scan of doubts copies no responses.  Its page ends after so many buckets or cells, or GROWTH copies. */
+#define DOUBT_PAGE_BUCKETS 65536
+#define DOUBT_PAGE_CELLS 4096
+/* So many buckets are read under one lock. */
+#define RUN_BUCKETS 32
 #define GROWTH 256
 
 struct copy {
@@ -20,6 +26,8 @@ struct copy {
 struct page {
 	struct copy *copies;
 	size_t count, cap;
+	size_t visited; /* cells */
+	bool only_doubts;
 };
 
 static bool
@@ -53,7 +61,24 @@ copy_cell(const struct memory_store *store, const struct first_half *first, uint
 }
 
 static int
-copy_bucket(struct memory_store *store, struct page *page, struct shard *shard, uint32_t number)
+copy_bucket(const struct memory_store *store, struct page *page, const struct bucket *bucket, uint64_t now_ms)
+{
+	for (uint32_t at = bucket->first; at != 0; page->visited++) {
+		const struct first_half *first = &block_at(store, at)->first;
+
+		if (!(page->only_doubts && first->state == IDEM_STORED) &&
+		    !idem_memory_is_over(first, now_ms)) {
+			if (!make_room(page))
+				return IDEM_E_NOMEM;
+			copy_cell(store, first, now_ms, &page->copies[page->count++]);
+		}
+		at = first->next;
+	}
+	return IDEM_OK;
+}
+
+static int
+copy_run(struct memory_store *store, struct page *page, struct shard *shard, uint32_t from, uint32_t to)
 {
 	int rc = idem_memory_enter(store, shard);
 	uint64_t now_ms;
@@ -61,32 +86,38 @@ copy_bucket(struct memory_store *store, struct page *page, struct shard *shard, 
 	if (rc != IDEM_OK)
 		return rc;
 	now_ms = idem_memory_read_clock(store);
-	for (uint32_t at = bucket_of(store, shard, number)->first; at != 0 && rc == IDEM_OK;) {
-		const struct first_half *first = &block_at(store, at)->first;
-
-		if (!idem_memory_is_over(first, now_ms)) {
-			rc = make_room(page) ? IDEM_OK : IDEM_E_NOMEM;
-			if (rc == IDEM_OK)
-				copy_cell(store, first, now_ms, &page->copies[page->count++]);
-		}
-		at = first->next;
-	}
+	for (uint32_t i = from; i < to; i++)
+		if (bucket_of(store, shard, i)->first != 0)
+			__builtin_prefetch(block_at(store, bucket_of(store, shard, i)->first));
+	for (uint32_t i = from; i < to && rc == IDEM_OK; i++)
+		rc = copy_bucket(store, page, bucket_of(store, shard, i), now_ms);
 	idem_memory_unlock(&shard->lock);
 	return rc;
+}
+
+static bool
+is_full(const struct page *page, uint64_t buckets)
+{
+	if (!page->only_doubts)
+		return buckets >= PAGE_BUCKETS;
+	return buckets >= DOUBT_PAGE_BUCKETS || page->visited >= DOUBT_PAGE_CELLS || page->count >= GROWTH;
 }
 
 static int
 copy_page(struct memory_store *store, struct idem_scan *scan, struct page *page)
 {
-	uint64_t at, per_shard = store->region->buckets_per_shard, end = per_shard * SHARD_COUNT;
+	uint64_t start, at, per_shard = store->region->buckets_per_shard, end = per_shard * SHARD_COUNT;
 
-	memcpy(&at, scan->cursor, sizeof at);
-	for (int i = 0; i < PAGE_BUCKETS && at < end; i++, at++) {
-		int rc = copy_bucket(store, page, &store->region->shards[at / per_shard],
-		                     (uint32_t)(at % per_shard));
+	memcpy(&start, scan->cursor, sizeof start);
+	for (at = start; at < end && !is_full(page, at - start);) {
+		uint64_t from = at % per_shard,
+			 to = from + RUN_BUCKETS < per_shard ? from + RUN_BUCKETS : per_shard;
+		int rc = copy_run(store, page, &store->region->shards[at / per_shard], (uint32_t)from,
+		                  (uint32_t)to);
 
 		if (rc != IDEM_OK)
 			return rc;
+		at += to - from;
 	}
 	memcpy(scan->cursor, &at, sizeof at);
 	scan->end = at >= end;
@@ -96,7 +127,7 @@ copy_page(struct memory_store *store, struct idem_scan *scan, struct page *page)
 int
 idem_memory_scan(struct idem_store *base, struct idem_scan *scan)
 {
-	struct page page = {0};
+	struct page page = {.only_doubts = scan->cursor[SCAN_MODE_AT] == SCAN_DOUBTS};
 
 	scan->end = false;
 	scan->status = copy_page((struct memory_store *)base, scan, &page);

@@ -10,10 +10,11 @@
  *   connect.c        connects to the newest primary, on threads
  *   statement.c      sends a statement over a link, and tells how it ended
  *   link.c           makes a connection, and checks its server
- *   survey.c         checks for lost data, missing rights and the fast path
+ *   survey.c         checks for lost data, missing rights and the optional functions
  *   hints.c          wakes watches, by LISTEN or by polling
  *   batch.c          sends many compare-and-swaps as one statement
- *   scan.c           lists all cells, page by page
+ *   scan.c           lists all cells or the doubts, page by page
+ *   index.c          updates the index of doubts
  *   sweep.c          deletes expired cells
  *   primary_check.c  looks for a newer primary among the hosts that were down
  *   recheck.c        checks that a new connection reaches the same server
@@ -147,7 +148,7 @@ struct survey {
 	struct witness witnesses[WITNESSES];
 	int64_t started_us, table_file; /* when the server was started, and the file of the cells */
 	uint64_t next_ms;
-	bool has_fast_path;
+	bool has_fast_path, has_index;
 };
 
 /* Sends a survey.  The link must be free, or greeting: it then comes up after the answer. */
@@ -428,6 +429,13 @@ void idem_postgres_hints_note_lock(struct hints *hints, const struct idem_id *id
 /* Sends the page at the front of the queue.  The link must be free. */
 void idem_postgres_page_send(struct batch *batch);
 
+/* ---- index ---- */
+
+/* Implements the protocol's sync_index(). */
+void idem_postgres_index_sync(struct server_store *core);
+/* Sends the message that waits for a connection, if the batch's link is free. */
+void idem_postgres_index_sync_if_due(struct batch *batch);
+
 /* ---- pool ---- */
 
 void idem_postgres_pool_open(struct postgres_store *store);
@@ -443,6 +451,7 @@ struct postgres_store {
 	struct batch batches[CONNECTIONS_MAX];
 	struct idem_timer overflow, idle; /* the timers to use another connection, and to close one */
 	uint64_t no_extra_until_ms;       /* the end of the pause after an extra connection has failed */
+	bool index_due;                   /* a message for the index of doubts waits for a connection */
 	struct sweep sweep;
 	struct primary_check primary_check;
 	struct recheck recheck;

@@ -4,6 +4,7 @@ postgres_sources = files(
   'columns.c',
   'connect.c',
   'hints.c',
+  'index.c',
   'link.c',
   'login.c',
   'pool.c',

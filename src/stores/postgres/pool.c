@@ -206,6 +206,7 @@ give_work(struct link *link)
 		idem_postgres_survey_send(link);
 	if (idem_postgres_link_is_free(link))
 		idem_postgres_sweep_if_due(&store->sweep, batch);
+	idem_postgres_index_sync_if_due(batch);
 	send_waiting(store);
 }
 

@@ -94,7 +94,7 @@ BEGIN
 	ON CONFLICT DO NOTHING;
 	DELETE FROM doubt_heartbeats WHERE process = sender AND NOT beats;
 	INSERT INTO doubt_heartbeats
-	SELECT sender, at + life WHERE beats UNION ALL SELECT 'missed', at WHERE missed
+	SELECT sender, at + life WHERE beats UNION ALL SELECT 'missed', at - interval '1 millisecond' WHERE missed
 	ON CONFLICT (process) DO UPDATE SET ends = excluded.ends;
 
 	IF step = 'offer' THEN

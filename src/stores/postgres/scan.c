@@ -1,11 +1,13 @@
-/* All cells, in the order of their ids: a page is a statement of its own, which waits for a connection. */
+/* Lists all cells, or those in the index of doubts, in the order of their ids.  Each page is one statement.
+ */
 #include <string.h>
 
 #include "internal.h"
 
 #define PAGE_CELLS 256
+#define SEARCH_BLOCKS "256"
 
-_Static_assert(IDEM_CURSOR_LEN > IDEM_ID_LEN, "a cursor is an id, and whether there is one");
+_Static_assert(SCAN_MODE_AT > IDEM_ID_LEN, "a cursor is an id, and whether there is one");
 
 static bool
 read_id(const PGresult *result, int row, struct idem_id *ret_id)
@@ -34,7 +36,7 @@ take_rows(struct idem_scan *scan, const PGresult *result)
 	struct idem_id id = {{0}};
 	int rows = PQntuples(result);
 
-	if (PQnfields(result) != CELL_FIELDS)
+	if (PQnfields(result) < CELL_FIELDS)
 		return IDEM_E_CORRUPT;
 	for (int row = 0; row < rows; row++) {
 		if (!read_id(result, row, &id))
@@ -49,6 +51,52 @@ take_rows(struct idem_scan *scan, const PGresult *result)
 	return IDEM_OK;
 }
 
+/* Each row ends with the state of the index.  An empty page has one row without a cell. */
+static int
+take_doubts(struct call *page, const PGresult *result)
+{
+	int32_t state;
+	int rc;
+
+	if (PQntuples(result) == 0 || PQnfields(result) != CELL_FIELDS + 1 ||
+	    !idem_postgres_get_int4(result, 0, CELL_FIELDS, &state))
+		return IDEM_E_CORRUPT;
+	rc = idem_index_note_state(page->core, state);
+	if (rc != IDEM_OK)
+		return rc;
+	page->scan->end = PQgetisnull(result, 0, FIELD_SCOPE) != 0;
+	return page->scan->end ? IDEM_OK : take_rows(page->scan, result);
+}
+
+/* The cursor of a search is the number of the next block, as the server sends it. */
+static int
+take_search(struct call *page, const PGresult *result)
+{
+	struct idem_id id;
+
+	if (PQntuples(result) != 1 || PQnfields(result) != 2)
+		return IDEM_E_CORRUPT;
+	for (int at = 0; at + IDEM_ID_LEN <= PQgetlength(result, 0, 1); at += IDEM_ID_LEN) {
+		memcpy(id.b, PQgetvalue(result, 0, 1) + at, sizeof id.b);
+		idem_index_add(page->core, &id);
+	}
+	page->scan->end = !idem_postgres_get_bytes(result, 0, 0, page->scan->cursor, sizeof(int64_t));
+	return IDEM_OK;
+}
+
+static int
+take_page(struct call *page, const PGresult *result)
+{
+	switch (page->scan->cursor[SCAN_MODE_AT]) {
+	case SCAN_DOUBTS:
+		return take_doubts(page, result);
+	case SCAN_SEARCH:
+		return take_search(page, result);
+	default:
+		return take_rows(page->scan, result);
+	}
+}
+
 static void
 listed(struct link *link, enum ending ending, const PGresult *result)
 {
@@ -61,7 +109,7 @@ listed(struct link *link, enum ending ending, const PGresult *result)
 		return;
 	}
 	if (ending == ENDED_DONE) {
-		rc = take_rows(page->scan, result);
+		rc = take_page(page, result);
 	} else {
 		idem_postgres_explain(link->shared, result, why, sizeof why);
 		idem_report(&link->shared->core.reporter, TROUBLE_STATEMENT, "%s: %s", link->base.server,
@@ -70,22 +118,42 @@ listed(struct link *link, enum ending ending, const PGresult *result)
 	idem_server_store_finish(page, rc);
 }
 
-void
-idem_postgres_page_send(struct batch *batch)
+static int
+send_list(struct link *link, const uint8_t *cursor)
 {
-	struct call *page = idem_server_store_dequeue(&batch->store->shared.core);
-	const uint8_t *cursor = page->scan->cursor;
+	static const char all[] = "SELECT * FROM \"%s\".list($1,$2,$3)";
+	static const char doubts[] = "SELECT l.*, s FROM \"%1$s\".doubt_index_state() s "
+				     "LEFT JOIN \"%1$s\".list_doubts($1,$2,$3) l ON true ORDER BY 1, 2";
 	size_t len = cursor[IDEM_ID_LEN] != 0 ? IDEM_ID_LEN / 2 : 0; /* nothing is below an empty scope */
 	unsigned char count[4];
 	const struct parameter parameters[] = {{OID_BYTEA, cursor, len},
 	                                       {OID_BYTEA, cursor + IDEM_ID_LEN / 2, len},
 	                                       {OID_INT4, count, sizeof count}};
-	int rc;
 
 	idem_postgres_put_int4(count, PAGE_CELLS);
-	rc = idem_postgres_send(&batch->link, listed, "SELECT * FROM \"%s\".list($1,$2,$3)", 3, parameters);
-	if (rc == IDEM_OK)
-		batch->page = page;
+	return idem_postgres_send(link, listed, cursor[SCAN_MODE_AT] == SCAN_DOUBTS ? doubts : all, 3,
+	                          parameters);
+}
+
+void
+idem_postgres_page_send(struct batch *batch)
+{
+	struct call *page = idem_server_store_dequeue(&batch->store->shared.core);
+	const uint8_t *cursor = page->scan->cursor;
+	int rc;
+
+	if (cursor[SCAN_MODE_AT] != SCAN_ALL && !batch->store->shared.survey.has_index)
+		rc = idem_index_note_state(page->core, INDEX_DENIED);
+	else if (cursor[SCAN_MODE_AT] == SCAN_SEARCH)
+		rc = idem_postgres_send(&batch->link, listed,
+		                        "SELECT * FROM \"%s\".search_doubts($1," SEARCH_BLOCKS ")", 1,
+		                        &(struct parameter){OID_INT8, cursor, sizeof(int64_t)});
 	else
+		rc = send_list(&batch->link, cursor);
+	if (rc == IDEM_OK) {
+		batch->page = page;
+	} else {
+		idem_server_store_schedule_turn(page->core); /* the link may still be free */
 		idem_server_store_finish(page, rc);
+	}
 }

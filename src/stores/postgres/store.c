@@ -76,12 +76,15 @@ static const struct protocol protocol = {
 	.watchers_size = sizeof(struct lock_watchers),
 	.payload_max = IDEM_POSTGRES_PAYLOAD_MAX,
 	.has_deadlines = true,
+	.index_cure = "the index of doubts cannot be used, so keys in doubt are found slowly: run \"idem "
+		      "init STORE --doubt-index --role ROLE\" as the schema's owner",
 	.open = open_store,
 	.close = close_store,
 	.start = idem_postgres_start,
 	.start_page = idem_postgres_start,
 	.take_turn = idem_postgres_take_turn,
 	.recheck = idem_postgres_recheck,
+	.sync_index = idem_postgres_index_sync,
 	.watched = idem_postgres_hints_add_watch,
 	.unwatched = idem_postgres_hints_forget_watchers,
 };

@@ -1,6 +1,6 @@
 /*
  * Asks the server what can change under a running store: whether it has lost data, whether responses can be
- * recorded, and whether the schema has the fast path.  Each new connection asks before its first call, and
+ * recorded, and which optional functions the schema has.  Each new connection asks before its first call, and
  * then one of them asks every few seconds.
  */
 #include <stdio.h>
@@ -13,7 +13,15 @@
 #define SURVEY_MS 4000
 #define HALF_ID (IDEM_ID_LEN / 2)
 
-enum { HAS_FAST_PATH, CAN_RECORD, FIRST_WITNESS, STARTED = FIRST_WITNESS + WITNESSES, TABLE_FILE, FIELDS };
+enum {
+	HAS_FAST_PATH,
+	CAN_RECORD,
+	FIRST_WITNESS,
+	STARTED = FIRST_WITNESS + WITNESSES,
+	TABLE_FILE,
+	HAS_INDEX,
+	FIELDS
+};
 
 static const char statement[] =
 	"SELECT pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".swap_fast'), 'EXECUTE') "
@@ -23,7 +31,8 @@ static const char statement[] =
 	"AND NOT pg_catalog.has_any_column_privilege(proowner, '\"%1$s\".cells', 'UPDATE')), "
 	"(SELECT tag FROM \"%1$s\".list($1, $2, 1)), "
 	"(SELECT tag FROM \"%1$s\".list($3, $4, 1)), "
-	"pg_catalog.pg_postmaster_start_time(), pg_catalog.pg_relation_filenode('\"%1$s\".cells')::bigint";
+	"pg_catalog.pg_postmaster_start_time(), pg_catalog.pg_relation_filenode('\"%1$s\".cells')::bigint, "
+	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".sync_doubts'), 'EXECUTE')";
 
 /* ---- lost data ---- */
 
@@ -113,6 +122,7 @@ apply_answer(struct link *link, const PGresult *result)
 		return false;
 	}
 	link->shared->survey.has_fast_path = idem_postgres_is_true(result, 0, HAS_FAST_PATH);
+	link->shared->survey.has_index = idem_postgres_is_true(result, 0, HAS_INDEX);
 	(void)idem_postgres_get_int8(result, 0, STARTED, &started_us);
 	check_data(link, result, started_us);
 	/* A pooler has put another server behind the connection, which must pass the checks of a new one. */

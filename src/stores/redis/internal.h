@@ -32,7 +32,14 @@
 #define REDIS_RIGHTS                                                                                         \
 	"+eval +evalsha +exists +getrange +set +del +pttl +pexpire +setrange +time +publish "                \
 	"+subscribe +unsubscribe +ping +wait +info +select +asking +scan "                                   \
-	"+cluster|slots +cluster|nodes +cluster|info"
+	"+cluster|slots +cluster|nodes +cluster|info +zadd +zrem +zscore +zrangebyscore +zremrangebyscore"
+
+/* The index of doubts: its key after the prefix, its rights, and the same for redis.acl_check_cmd(). */
+#define INDEX_KEY "doubts"
+#define REDIS_INDEX_RIGHTS "+zadd +zrem +zscore +zrangebyscore +zremrangebyscore +pexpire +scan"
+#define REDIS_INDEX_COMMANDS                                                                                 \
+	"{'zadd', key, '0', ''}, {'zrem', key, ''}, {'zscore', key, ''}, {'zrangebyscore', key, '0', '0'}, " \
+	"{'zremrangebyscore', key, '0', '0'}, {'pexpire', key, '0'}"
 
 /* ---- trouble ---- */
 

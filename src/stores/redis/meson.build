@@ -12,6 +12,7 @@ redis_sources = files(
   'net/login.c',
   'net/stream.c',
   'net/wire.c',
+  'ops/index.c',
   'ops/mark.c',
   'ops/replicas.c',
   'ops/reply.c',

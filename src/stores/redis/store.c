@@ -161,6 +161,8 @@ static const struct protocol protocol = {
 	.watchers_size = sizeof(struct subscription),
 	.payload_max = IDEM_REDIS_PAYLOAD_MAX,
 	.has_deadlines = false, /* replies come in order, so a link times its oldest command */
+	.index_cure = "the index of doubts cannot be used, so keys in doubt are found slowly: grant the "
+		      "user " REDIS_INDEX_RIGHTS,
 	.open = open_store,
 	.close = close_store,
 	.start = idem_redis_swap_start,
@@ -168,6 +170,7 @@ static const struct protocol protocol = {
 	.page_cancelled = idem_redis_page_cancel,
 	.take_turn = idem_redis_swap_send_queued,
 	.recheck = start_recheck,
+	.sync_index = idem_redis_index_sync,
 	.watched = add_watch,
 	.unwatched = remove_watchers,
 };

@@ -114,6 +114,7 @@ idem_server_store_answer(struct call *call, int status)
 	struct idem_scan *scan = call->scan;
 
 	if (io != NULL) {
+		idem_index_note_swap(call->core, io, status);
 		io->status = status;
 		if (status == IDEM_OK) {
 			io->store_data = call->payload;
@@ -226,6 +227,7 @@ idem_server_store_cas(struct idem_store *store, struct idem_io *io)
 
 	if (rc == IDEM_PENDING)
 		return IDEM_PENDING;
+	idem_index_note_swap((struct server_store *)store, io, rc);
 	io->status = rc;
 	return IDEM_OK;
 }
@@ -247,6 +249,8 @@ cancel_call(struct server_store *core, struct call *call)
 {
 	bool was_waiting = call->waiting, is_page = call->scan != NULL;
 
+	if (call->io != NULL)
+		idem_index_note_swap(core, call->io, was_waiting ? IDEM_E_UNAVAILABLE : IDEM_E_INDOUBT);
 	forget_caller(call);
 	if (was_waiting)
 		free(call);

@@ -3,6 +3,7 @@ server_sources = files(
   'condition.c',
   'connection.c',
   'follow.c',
+  'index.c',
   'password.c',
   'recheck.c',
   'resolve.c',

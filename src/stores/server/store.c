@@ -24,6 +24,7 @@ idem_server_store_open(const struct protocol *protocol, const struct server_stor
 	core->reporter = (struct reporter){
 		.loop = options->loop, .report = options->report, .report_data = options->report_data};
 	idem_server_store_calls_init(core);
+	idem_index_init(core);
 	rc = protocol->open(core, why, cap);
 	core->options.uri = NULL;
 	if (rc != IDEM_OK) {
@@ -42,6 +43,7 @@ idem_server_store_close(struct idem_store *store)
 
 	/* The calls are cancelled first, so that closing their connections answers no caller. */
 	idem_server_store_calls_close(core);
+	idem_index_close(core);
 	core->protocol->close(core);
 	idem_server_store_disarm(core, &core->recheck.timer);
 	idem_server_store_free_watchers(core);

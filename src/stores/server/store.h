@@ -5,9 +5,10 @@
  *   password.c    reads a password from a file
  *   resolve.c     resolves a host's name without blocking
  *   watch.c       finds the watches that wait for a cell
- *   call.c        takes a compare-and-swap, or a page of a scan, from its start to its one answer
  *   condition.c   tells the hosting program of lost keys
  *   recheck.c     checks each minute that a new connection reaches the same server
+ *   index.c       keeps the index of doubts up to date
+ *   call.c        takes a compare-and-swap, or a page of a scan, from its start to its one answer
  *   connection.c  keeps the state of a connection, and tries again when it fails
  *   follow.c      moves a connection when its host's name resolves to another address
  *   store.c       opens and closes the store
@@ -28,6 +29,7 @@
 
 #include "../../engine/container.h"
 #include "../report.h"
+#include "index.h"
 #include "resolve.h"
 
 /* A store opens at most this many connections for calls to one server. */
@@ -55,6 +57,7 @@ enum {
 	TROUBLE_DATA_LOST,
 	TROUBLE_SERVER_CHANGED,
 	TROUBLE_RECHECK,
+	TROUBLE_INDEX,
 	TROUBLE_OWN
 };
 
@@ -89,6 +92,7 @@ struct server_store {
 		unsigned failures;  /* in a row */
 		bool found_another; /* the latest check has reported another server */
 	} recheck;
+	struct doubt_index index;
 	struct reporter reporter;
 	void (*observe)(void *data, enum idem_condition condition, uint64_t value); /* may be NULL */
 	void *observe_data;
@@ -102,6 +106,7 @@ struct protocol {
 	size_t payload_max;
 	/* If true, calls are ended after timeout_ms.  If false, the connections' timers must end them. */
 	bool has_deadlines;
+	const char *index_cure; /* the advice for INDEX_DENIED */
 
 	/* Parses the URI and opens connections.  Returns the same as idem_server_store_open(). */
 	int (*open)(struct server_store *core, char *why, size_t cap);
@@ -122,6 +127,11 @@ struct protocol {
 	 * idem_server_store_finish_recheck().
 	 */
 	void (*recheck)(struct server_store *core);
+	/*
+	 * Sends what idem_index_compose() returns, now or when a connection is free.  While index.closing is
+	 * set, the loop will not run again.
+	 */
+	void (*sync_index)(struct server_store *core);
 	/* Is called after a watch was added.  is_first is true if it is the first watch of its cell. */
 	void (*watched)(struct server_store *core, struct watchers *watchers, bool is_first);
 	/* Is called after the last watch of a cell was removed.  watchers is freed afterwards. */

@@ -114,7 +114,7 @@ class Redis:
     def cells(self, prefix):
         """The cells whose keys begin so: name, bytes, and milliseconds to live, or -1 without end."""
         with client.Redis(unix_socket_path=self.socket, socket_timeout=30) as server:
-            names = list(server.scan_iter(prefix + "*", 1000))
+            names = list(server.scan_iter(prefix + "*", 1000, _type="string"))
             asked = server.pipeline(transaction=False)
             for name in names:
                 asked.get(name).pttl(name)

@@ -6,7 +6,8 @@
  *   share.c     lets simultaneous duplicates share one swap
  *   reply.c     turns the reply into the caller's answer
  *   swap.c      sends a swap
- *   scan.c      lists all cells
+ *   index.c     reads and writes the index of doubts
+ *   scan.c      lists all cells, or those in the index
  */
 #ifndef IDEM_STORES_REDIS_OPS_H
 #define IDEM_STORES_REDIS_OPS_H
@@ -81,6 +82,23 @@ void idem_redis_mark(struct link *link, struct idem_bytes name, const struct ide
 /* Removes the mark from a cell that was read, and tells whether it was there. */
 bool idem_redis_take_mark(struct idem_cell *cell);
 
+/* ---- index ---- */
+
+/* Implements sync_index() of the protocol. */
+void idem_redis_index_sync(struct server_store *core);
+/*
+ * Reads up to INDEX_BATCH ids that follow after, which is NULL at first.  Unless this returns false, then()
+ * gets NULL or the reply: the state, the number of changes, and the ids.
+ */
+bool idem_redis_index_read(struct redis_store *store, const struct idem_id *after,
+                           void (*then)(void *data, const redisReply *reply), void *data);
+/* Reads the state and the number at the start of a reply.  Returns false if it has none. */
+bool idem_redis_index_parse(const redisReply *reply, enum index_state *ret_state, uint64_t *ret_number);
+/* Removes ids, unless the index has changed since they were read.  After a failure, the next reader does it.
+ */
+void idem_redis_index_remove(struct redis_store *store, uint64_t changes, const struct idem_id *ids,
+                             size_t count);
+
 /* ---- scan ---- */
 
 /* The read of one cell for a page. */
@@ -88,6 +106,7 @@ struct lookup {
 	struct idem_io io;
 	struct page *page;
 	bool pending;
+	bool is_stale;             /* the index need not list it */
 	struct command range, ttl; /* GETRANGE, PTTL */
 	char cell[HEAD_LEN + IDEM_SCAN_PAYLOAD];
 	size_t len;
@@ -107,6 +126,8 @@ struct page {
 		uint64_t cursor;
 		uint16_t slot;
 	} at;
+	uint8_t mode;     /* SCAN_ALL or its like */
+	uint64_t changes; /* of the index, when it was read */
 	bool end;
 	int status;
 };

@@ -6,6 +6,9 @@
  *
  * Each page begins with a lookup of an unused id.  That waits for a connection, and in a cluster for the slot
  * map.  Masters are scanned in the order of their first slots.
+ *
+ * A scan of doubts takes its ids from the index instead, and its cursor is the last of them.  A search reads
+ * only each cell's state.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,7 +19,7 @@
 
 #define PAGE_CELLS "256"
 
-_Static_assert(sizeof(struct position) <= IDEM_CURSOR_LEN, "a place is a cursor");
+_Static_assert(sizeof(struct position) <= SCAN_MODE_AT, "a place is a cursor");
 
 /* ---- ending a page ---- */
 
@@ -30,13 +33,32 @@ free_if_done(struct page *page)
 }
 
 static void
+finish_index_page(struct page *page, uint8_t *cursor)
+{
+	struct idem_id stale[INDEX_BATCH];
+	size_t count = 0;
+
+	for (size_t i = 0; i < page->count; i++)
+		if (page->lookups[i].is_stale)
+			stale[count++] = page->lookups[i].io.id;
+	if (count > 0)
+		idem_redis_index_remove(page->store, page->changes, stale, count);
+	if (page->count > 0) {
+		memcpy(cursor, page->lookups[page->count - 1].io.id.b, IDEM_ID_LEN);
+		cursor[IDEM_ID_LEN] = 1;
+	}
+}
+
+static void
 finish(struct page *page, int status)
 {
 	struct idem_scan *scan = page->base.scan;
 
 	if (status == IDEM_OK) {
-		memset(scan->cursor, 0, sizeof scan->cursor);
-		memcpy(scan->cursor, &page->at, sizeof page->at);
+		if (page->mode == SCAN_DOUBTS)
+			finish_index_page(page, scan->cursor);
+		else
+			memcpy(scan->cursor, &page->at, sizeof page->at);
 		scan->end = page->end;
 	}
 	page->owed++; /* the page outlives done() */
@@ -83,6 +105,8 @@ finish_script_lookup(struct idem_io *io)
 	struct page *page = lookup->page;
 
 	lookup->pending = false;
+	lookup->is_stale =
+		io->status == IDEM_OK && (io->seen.state == IDEM_ABSENT || io->seen.state == IDEM_STORED);
 	if (io->status == IDEM_OK && io->seen.state != IDEM_ABSENT)
 		page->base.scan->found(page->base.scan, &io->id, &io->seen);
 	else if (io->status == IDEM_E_CORRUPT || io->status == IDEM_E_VERSION)
@@ -180,16 +204,51 @@ look_up(struct page *page, struct lookup *lookup)
 		look_up_by_script(page, lookup);
 }
 
+/* ---- lookups of a search ---- */
+
+/* A cell that has moved to another node is added too.  The readers of the index follow it. */
 static void
-look_up_all(struct page *page)
+handle_state_reply(struct command *command, const redisReply *reply)
 {
-	page->left = page->count + 1; /* one more, so that no lookup ends the page during the loop */
-	for (size_t i = 0; i < page->count; i++)
-		look_up(page, &page->lookups[i]);
+	struct lookup *lookup = CONTAINER_OF(command, struct lookup, range);
+	struct page *page = lookup->page;
+
+	page->owed--;
+	if (page->base.scan == NULL) {
+		free_if_done(page);
+		return;
+	}
+	if (reply == NULL)
+		page->status = IDEM_E_UNAVAILABLE;
+	else if (reply->type != REDIS_REPLY_STRING || reply->str[0] == 'l' || reply->str[0] == 'd')
+		idem_index_add(page->base.core, &lookup->io.id);
 	count_down(page);
 }
 
+/* Reads the first letter of "locked", "stored" or "doubt". */
+static void
+look_up_state(struct page *page, struct lookup *lookup)
+{
+	char name[NAME_MAX_LEN + 1];
+	size_t len = idem_redis_cell_name(page->store->shared.uri.prefix, &lookup->io.id, name);
+
+	if (!send_command(page, &lookup->range, handle_state_reply, 4,
+	                  (const struct idem_bytes[]){{"GETRANGE", 8}, {name, len}, {"40", 2}, {"40", 2}})) {
+		page->status = IDEM_E_UNAVAILABLE;
+		count_down(page);
+	}
+}
+
 /* ---- names ---- */
+
+static void
+look_up_all(struct page *page, void (*look_up_one)(struct page *page, struct lookup *lookup))
+{
+	page->left = page->count + 1; /* one more, so that no lookup ends the page during the loop */
+	for (size_t i = 0; i < page->count; i++)
+		look_up_one(page, &page->lookups[i]);
+	count_down(page);
+}
 
 /* Adds a lookup for the name, unless it is a foreign key with the same prefix. */
 static void
@@ -254,7 +313,7 @@ handle_scan_reply(struct command *command, const redisReply *reply)
 	}
 	if (page->at.cursor == 0)
 		go_to_next_node(page);
-	look_up_all(page);
+	look_up_all(page, page->mode == SCAN_SEARCH ? look_up_state : look_up);
 }
 
 /* ---- SCAN ---- */
@@ -309,6 +368,71 @@ send_scan(struct page *page)
 	               : IDEM_E_NOMEM;
 }
 
+/* ---- the index ---- */
+
+static int
+take_ids(struct page *page, const redisReply *ids)
+{
+	if (ids->type != REDIS_REPLY_ARRAY || ids->elements > INDEX_BATCH)
+		return IDEM_E_CORRUPT;
+	page->lookups = calloc(ids->elements + 1, sizeof *page->lookups);
+	if (page->lookups == NULL)
+		return IDEM_E_NOMEM;
+	for (; page->count < ids->elements; page->count++) {
+		const redisReply *id = ids->element[page->count];
+
+		if (id->type != REDIS_REPLY_STRING || id->len != (size_t)2 * IDEM_ID_LEN ||
+		    !idem_hex_read(id->str, IDEM_ID_LEN, page->lookups[page->count].io.id.b))
+			return IDEM_E_CORRUPT;
+		page->lookups[page->count].page = page;
+	}
+	page->end = page->count < INDEX_BATCH;
+	return IDEM_OK;
+}
+
+static void
+handle_index_reply(void *data, const redisReply *reply)
+{
+	struct page *page = data;
+	enum index_state state;
+	int rc = IDEM_E_UNAVAILABLE;
+
+	page->owed--;
+	if (page->base.scan == NULL) {
+		free_if_done(page);
+		return;
+	}
+	if (reply != NULL && idem_redis_index_parse(reply, &state, &page->changes)) {
+		rc = idem_index_note_state(page->base.core, state);
+		if (rc == IDEM_OK)
+			rc = reply->elements == 3 ? take_ids(page, reply->element[2]) : IDEM_E_CORRUPT;
+	} else if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+		idem_report(&page->base.core->reporter, TROUBLE_INDEX, "cannot read the index of doubts: %s",
+		            reply->str);
+		rc = idem_index_note_state(page->base.core, INDEX_ABSENT);
+	}
+	if (rc == IDEM_OK)
+		look_up_all(page, look_up_by_script);
+	else
+		finish(page, rc);
+}
+
+static int
+read_index(struct page *page)
+{
+	const uint8_t *cursor = page->base.scan->cursor;
+	struct idem_id after;
+
+	memcpy(after.b, cursor, sizeof after.b);
+	if (!idem_redis_index_read(page->store, cursor[IDEM_ID_LEN] != 0 ? &after : NULL, handle_index_reply,
+	                           page))
+		return IDEM_E_UNAVAILABLE;
+	page->owed++;
+	return IDEM_OK;
+}
+
+/* ---- for the server store ---- */
+
 static void
 finish_first_lookup(struct idem_io *io)
 {
@@ -319,12 +443,10 @@ finish_first_lookup(struct idem_io *io)
 	lookup->pending = false;
 	idem_server_store_release(&page->base.core->base, io);
 	if (rc == IDEM_OK)
-		rc = send_scan(page);
+		rc = page->mode == SCAN_DOUBTS ? read_index(page) : send_scan(page);
 	if (rc != IDEM_OK)
 		finish(page, rc);
 }
-
-/* ---- for the server store ---- */
 
 int
 idem_redis_page_start(struct call *call)
@@ -333,6 +455,7 @@ idem_redis_page_start(struct call *call)
 
 	page->store = (struct redis_store *)call->core;
 	memcpy(&page->at, call->scan->cursor, sizeof page->at);
+	page->mode = call->scan->cursor[SCAN_MODE_AT];
 	page->first.page = page;
 	return start_script_lookup(page->store, &page->first, finish_first_lookup);
 }

@@ -1,0 +1,74 @@
+/* Sends the messages of the index of doubts (../server/index.h) to sync_doubts() of postgres-doubts.sql. */
+#include <endian.h>
+#include <string.h>
+
+#include "internal.h"
+
+/* A conflict with another gateway's message ends by itself. */
+static bool
+is_conflict(const PGresult *result)
+{
+	const char *sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+
+	return strncmp(sqlstate, "40", 2) == 0 || strcmp(sqlstate, "55P03") == 0;
+}
+
+static void
+finish_sync(struct link *link, enum ending ending, const PGresult *result)
+{
+	char why[WHY_MAX];
+	int32_t state;
+	int64_t search;
+
+	if (ending == ENDED_DONE && PQntuples(result) == 1 && idem_postgres_get_int4(result, 0, 0, &state) &&
+	    state >= INDEX_ABSENT && state <= INDEX_COMPLETE &&
+	    idem_postgres_get_int8(result, 0, 1, &search)) {
+		idem_index_finish_sync(link->base.core, (enum index_state)state, (uint64_t)search);
+	} else if (ending == ENDED_REFUSED && !is_conflict(result)) {
+		idem_postgres_explain(link->shared, result, why, sizeof why);
+		idem_index_fail_sync(link->base.core, why);
+	} else {
+		idem_index_fail_sync(link->base.core, NULL);
+	}
+}
+
+static void
+send_message(struct link *link)
+{
+	const struct index_message message = idem_index_compose(link->base.core);
+	const uint64_t search = htobe64(message.search);
+	const uint8_t beats = message.beats, missed = message.missed;
+	const struct parameter parameters[] = {
+		{OID_TEXT, message.sender, strlen(message.sender)},
+		{OID_BOOL, &beats, 1},
+		{OID_BOOL, &missed, 1},
+		{OID_TEXT, message.step, strlen(message.step)},
+		{OID_INT8, &search, sizeof search},
+		{OID_BYTEA, message.ids, message.count * sizeof *message.ids},
+	};
+
+	if (!link->shared->survey.has_index)
+		idem_index_finish_sync(link->base.core, INDEX_DENIED, 0);
+	else if (idem_postgres_send(link, finish_sync, "SELECT * FROM \"%s\".sync_doubts($1,$2,$3,$4,$5,$6)",
+	                            6, parameters) != IDEM_OK)
+		idem_index_fail_sync(link->base.core, NULL);
+}
+
+void
+idem_postgres_index_sync_if_due(struct batch *batch)
+{
+	if (!batch->store->index_due || !idem_postgres_link_is_free(&batch->link))
+		return;
+	batch->store->index_due = false;
+	send_message(&batch->link);
+}
+
+void
+idem_postgres_index_sync(struct server_store *core)
+{
+	struct postgres_store *store = (struct postgres_store *)core;
+
+	store->index_due = true;
+	for (size_t i = 0; i < store->shared.uri.connections; i++)
+		idem_postgres_index_sync_if_due(&store->batches[i]);
+}

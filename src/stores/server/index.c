@@ -1,0 +1,280 @@
+/* Keeps the index of doubts up to date: see index.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "../rules.h"
+#include "store.h"
+
+#define BEAT_MS 4000
+#define AGAIN_MS 1000
+#define PATROL_MS 10000 /* from the next heartbeat on */
+#define QUEUE_MAX 65536
+/* A new store is searched after so many claims, while that is still cheap. */
+#define BUSY_CLAIMS 100
+/* The patrol reads so many pages within a minute.  A larger store needs repeated searches. */
+#define SMALL_PAGES 4
+/* A search ends when one page has failed so often. */
+#define FAILURES_MAX 5
+
+static void
+sync_soon(struct server_store *core)
+{
+	if (core->index.urgent)
+		return;
+	core->index.urgent = true;
+	idem_server_store_arm(core, &core->index.timer, 0);
+}
+
+/* ---- the queue of ids ---- */
+
+static bool
+make_room(struct doubt_index *index)
+{
+	size_t capacity = index->capacity > 0 ? 2 * index->capacity : INDEX_BATCH;
+	struct idem_id *ids;
+
+	if (index->count < index->capacity)
+		return true;
+	ids = capacity <= QUEUE_MAX ? realloc(index->ids, capacity * sizeof *ids) : NULL;
+	if (ids == NULL)
+		return false;
+	index->ids = ids;
+	index->capacity = capacity;
+	return true;
+}
+
+void
+idem_index_add(struct server_store *core, const struct idem_id *id)
+{
+	struct doubt_index *index = &core->index;
+
+	if (index->state == INDEX_DENIED || !make_room(index)) {
+		index->missed = true;
+		return;
+	}
+	index->ids[index->count++] = *id;
+	sync_soon(core);
+}
+
+/* The index probably has this doubt.  So it waits for the next heartbeat, and retries cause no writes. */
+static void
+add_met_doubt(struct server_store *core, const struct idem_id *id)
+{
+	struct doubt_index *index = &core->index;
+
+	if (index->count >= INDEX_BATCH || !make_room(index))
+		return;
+	for (size_t i = 0; i < index->count; i++)
+		if (memcmp(&index->ids[i], id, sizeof *id) == 0)
+			return;
+	index->ids[index->count++] = *id;
+	if (!index->timer.armed)
+		idem_server_store_arm(core, &index->timer, BEAT_MS);
+}
+
+void
+idem_index_note_swap(struct server_store *core, const struct idem_io *io, int status)
+{
+	struct doubt_index *index = &core->index;
+
+	if (index->role == INDEX_READER)
+		return;
+	if (status != IDEM_OK) {
+		/* The lock may stay behind although this process lives.  A read has no tag. */
+		if (!idem_tag_is_zero(&io->write.tag) &&
+		    (status == IDEM_E_INDOUBT || !idem_rule_is_claim(io)))
+			idem_index_add(core, &io->id);
+	} else if (io->write.state != IDEM_LOCKED) {
+		if (io->write.state == IDEM_DOUBT && io->applied)
+			idem_index_add(core, &io->id);
+	} else if (io->applied) {
+		if (++index->claims == 1 || index->claims == BUSY_CLAIMS)
+			sync_soon(core);
+	} else if (io->seen.state == IDEM_DOUBT) {
+		add_met_doubt(core, &io->id);
+	}
+}
+
+/* ---- the search and the patrol ---- */
+
+static void
+rewind_scan(struct doubt_index *index)
+{
+	memset(index->scan.cursor, 0, sizeof index->scan.cursor);
+	index->scan.cursor[SCAN_MODE_AT] = SCAN_SEARCH;
+}
+
+static void
+finish_page(struct idem_scan *scan)
+{
+	struct server_store *core = CONTAINER_OF(scan, struct server_store, index.scan);
+	struct doubt_index *index = &core->index;
+
+	index->scanning = false;
+	if (scan->end)
+		rewind_scan(index);
+	if (index->search == 0)
+		return;
+	index->pages++;
+	index->failures = scan->status == IDEM_OK ? 0 : index->failures + 1;
+	if (scan->end) {
+		index->last_step = index->pages > SMALL_PAGES ? "repeat" : "finish";
+		sync_soon(core);
+	} else if (index->failures == FAILURES_MAX) {
+		idem_report(&core->reporter, TROUBLE_INDEX, "cannot search for keys in doubt: %s",
+		            idem_strerror(scan->status));
+		index->last_step = "fail";
+		index->missed = true;
+		sync_soon(core);
+	} else {
+		/* Requests get the connection between two pages. */
+		idem_server_store_arm(core, &index->next_page,
+		                      index->failures > 0 || index->count > QUEUE_MAX / 4 ? AGAIN_MS : 1);
+	}
+}
+
+static void
+start_page(struct idem_timer *timer)
+{
+	struct server_store *core = CONTAINER_OF(timer, struct server_store, index.next_page);
+
+	core->index.scanning = true;
+	if (core->base.ops->scan(&core->base, &core->index.scan) != IDEM_PENDING)
+		finish_page(&core->index.scan);
+}
+
+/* Drops the current search or patrol, and begins the given search unless that is 0. */
+static void
+change_search(struct server_store *core, uint64_t search)
+{
+	struct doubt_index *index = &core->index;
+
+	if (index->scanning)
+		core->base.ops->scan_cancel(&core->base, &index->scan);
+	idem_server_store_disarm(core, &index->next_page);
+	rewind_scan(index);
+	index->scanning = false;
+	index->search = search;
+	index->last_step = NULL;
+	index->pages = index->failures = 0;
+	if (search != 0)
+		idem_server_store_arm(core, &index->next_page, 0);
+}
+
+/* ---- messages ---- */
+
+static const char *
+choose_step(const struct doubt_index *index)
+{
+	bool maintains = index->role == INDEX_MAINTAINER ||
+	                 (index->role == INDEX_GATEWAY && index->claims >= BUSY_CLAIMS);
+
+	if (index->closing || !maintains)
+		return "none";
+	if (index->search == 0)
+		return "offer";
+	return index->last_step != NULL && index->count <= INDEX_BATCH ? index->last_step : "continue";
+}
+
+struct index_message
+idem_index_compose(struct server_store *core)
+{
+	struct doubt_index *index = &core->index;
+	struct index_message message = {
+		.beats = index->claims > 0 && !index->closing,
+		.missed = index->missed || index->sent_missed,
+		.step = choose_step(index),
+		.search = index->search,
+		.ids = index->ids,
+		.count = index->count < INDEX_BATCH ? index->count : INDEX_BATCH,
+	};
+
+	(void)snprintf(message.sender, sizeof message.sender, "%016" PRIx64, index->name);
+	index->sent = message.count;
+	index->sent_missed = message.missed;
+	index->missed = false;
+	index->urgent = index->count > message.count;
+	return message;
+}
+
+static void
+start_sync(struct idem_timer *timer)
+{
+	struct server_store *core = CONTAINER_OF(timer, struct server_store, index.timer);
+
+	if (core->index.syncing)
+		return;
+	core->index.syncing = true;
+	core->protocol->sync_index(core);
+}
+
+void
+idem_index_finish_sync(struct server_store *core, enum index_state state, uint64_t search)
+{
+	struct doubt_index *index = &core->index;
+
+	if (index->closing)
+		return;
+	index->syncing = false;
+	index->state = state;
+	index->sent_missed = state == INDEX_DENIED && (index->sent_missed || index->sent > 0);
+	index->count -= index->sent;
+	if (index->count > 0)
+		memmove(index->ids, index->ids + index->sent, index->count * sizeof *index->ids);
+	if (search != index->search)
+		change_search(core, search);
+	if (index->role == INDEX_MAINTAINER && state == INDEX_COMPLETE && search == 0 && !index->scanning &&
+	    !index->next_page.armed)
+		idem_server_store_arm(core, &index->next_page, PATROL_MS);
+	idem_server_store_arm(core, &index->timer, index->urgent ? 0 : BEAT_MS);
+}
+
+void
+idem_index_fail_sync(struct server_store *core, const char *why)
+{
+	if (core->index.closing)
+		return;
+	if (why != NULL)
+		idem_report(&core->reporter, TROUBLE_INDEX, "cannot update the index of doubts: %s", why);
+	core->index.syncing = false;
+	core->index.urgent = true; /* so that new ids do not shorten the pause */
+	idem_server_store_arm(core, &core->index.timer, AGAIN_MS);
+}
+
+int
+idem_index_note_state(struct server_store *core, int64_t state)
+{
+	if (state < INDEX_ABSENT || state > INDEX_DENIED)
+		return IDEM_E_CORRUPT;
+	core->index.state = (enum index_state)state;
+	return state == INDEX_COMPLETE || state == INDEX_INCOMPLETE ? IDEM_OK : IDEM_E_INVALID;
+}
+
+/* ---- opening and closing ---- */
+
+void
+idem_index_init(struct server_store *core)
+{
+	core->index.name = idem_server_store_get_random();
+	core->index.timer.fire = start_sync;
+	core->index.next_page.fire = start_page;
+	core->index.scan.done = finish_page;
+	rewind_scan(&core->index);
+}
+
+void
+idem_index_close(struct server_store *core)
+{
+	struct doubt_index *index = &core->index;
+	bool has_heartbeat = index->claims > 0 && (index->state != INDEX_ABSENT || index->syncing);
+
+	index->closing = true;
+	index->missed |= index->count > INDEX_BATCH;
+	if (index->state != INDEX_DENIED && (has_heartbeat || index->count > 0))
+		core->protocol->sync_index(core);
+	idem_server_store_disarm(core, &index->timer);
+	idem_server_store_disarm(core, &index->next_page);
+	free(index->ids);
+}

@@ -1,0 +1,91 @@
+/*
+ * The index of doubts: a set of ids on the server, which lets every gateway find the keys in doubt.
+ *
+ * It is only a hint.  Readers check each id against its cell, and an id leaves when its cell is finished or
+ * gone.  No request waits for it, and one that ends well does not touch it.  Ids get there in three ways:
+ *
+ *  - A process adds the doubts that it writes or meets, and the cells of writes that have failed.
+ *  - A process that has claimed a key renews a heartbeat, which lasts 15 seconds.  If one ends, or the index
+ *    is new, one gateway searches all cells at full speed, and adds those that are locked or in doubt.
+ *  - Versions before 0.4 do neither.  So each gateway also patrols: it searches one page every 12 seconds.  A
+ *    large store's first search is repeated at growing intervals, because an upgrade may be under way.
+ *
+ * The index expires when no gateway has maintained it for 10 minutes.  Other processes never create it.
+ */
+#ifndef IDEM_STORES_SERVER_INDEX_H
+#define IDEM_STORES_SERVER_INDEX_H
+
+#include <idem/loop.h>
+
+#include "../doubts.h"
+
+/* The most ids in one message. */
+#define INDEX_BATCH 256
+
+/* Servers answer with the first four numbers. */
+enum index_state {
+	INDEX_ABSENT,
+	INDEX_UNBUILT,
+	INDEX_INCOMPLETE,
+	INDEX_COMPLETE,
+	INDEX_DENIED, /* the user lacks rights, or the schema lacks the functions */
+};
+
+/* The server carries out a message in one piece, and answers with the state and the search that it grants. */
+struct index_message {
+	char sender[17];
+	bool beats;  /* renews the sender's heartbeat; false removes it */
+	bool missed; /* ids were lost, so a search is needed */
+	/*
+	 * "none"
+	 * "offer"     creates the index, and grants a search if one is needed and none is running
+	 * "continue"  grants the search for 15 seconds more
+	 * "finish"    removes the heartbeats that had ended when the search began
+	 * "repeat"    does that too, and plans another search
+	 * "fail"      lets the index be used as it is, and grants no search for a minute
+	 */
+	const char *step;
+	uint64_t search; /* the server's time when it granted the sender's search, or 0 */
+	const struct idem_id *ids;
+	size_t count;
+};
+
+struct doubt_index {
+	enum index_role role;
+	enum index_state state; /* as the server last said */
+	uint64_t name, claims;
+	struct idem_timer timer; /* for the next message */
+	struct idem_id *ids;     /* that the server has not confirmed */
+	size_t count, capacity, sent;
+	bool missed, sent_missed, syncing, urgent, closing;
+
+	/* The search, or else the patrol. */
+	struct idem_scan scan;
+	struct idem_timer next_page;
+	bool scanning;
+	uint64_t search;
+	const char *last_step; /* of a search that has ended, or NULL */
+	unsigned pages, failures;
+};
+
+struct server_store;
+
+/* Returns the message to send now.  Its ids are valid until the next call on the store. */
+struct index_message idem_index_compose(struct server_store *core);
+/* One of these two ends the protocol's sync_index().  why may be NULL if the failure is reported elsewhere.
+ */
+void idem_index_finish_sync(struct server_store *core, enum index_state state, uint64_t search);
+void idem_index_fail_sync(struct server_store *core, const char *why);
+/* Notes the state that came with a page of doubts.  Returns the page's status. */
+int idem_index_note_state(struct server_store *core, int64_t state) IDEM_MUST_CHECK;
+/* Queues an id for the index. */
+void idem_index_add(struct server_store *core, const struct idem_id *id);
+
+/* Only this folder uses the rest. */
+void idem_index_init(struct server_store *core);
+/* Notes how a compare-and-swap has ended.  A cancelled one counts as failed. */
+void idem_index_note_swap(struct server_store *core, const struct idem_io *io, int status);
+/* Sends a last message without waiting.  If that is lost, the heartbeat ends, which costs one search. */
+void idem_index_close(struct server_store *core);
+
+#endif
