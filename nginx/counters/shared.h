@@ -8,21 +8,33 @@
 
 
 #include "../base/base.h"
+#include "../../src/engine/doubt.h"
 
 
 /* What a look at a store's cells has found. */
 
 #define NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN  50
 
+/* The last one is "other", and counts all further causes. */
+#define NGX_HTTP_IDEMPOTENCY_CAUSES      32
+
 typedef struct {
-    struct idem_id   id;
-    uint32_t         attempt;
-    uint64_t         age;         /* since it was written or renewed */
-    uint64_t         lease_left;  /* 0: in doubt */
-    ngx_msec_t       seen;
-    size_t           label_len;
-    u_char           label[IDEM_LABEL_MAX];
+    struct idem_id      id;
+    uint32_t            attempt;
+    uint64_t            age;         /* since it was written or renewed */
+    uint64_t            lease_left;  /* 0: in doubt */
+    int64_t             expiry;
+    ngx_msec_t          seen;
+    size_t              label_len;
+    u_char              label[IDEM_LABEL_MAX];
+    struct idem_doubt   note;        /* if it is in doubt */
 } ngx_http_idempotency_seen_key_t;
+
+
+typedef struct {
+    u_char                           name[IDEM_CAUSE_SIZE];
+    uint64_t                         count;
+} ngx_http_idempotency_cause_t;
 
 
 typedef struct {
@@ -31,6 +43,8 @@ typedef struct {
     uint64_t                         done;
     int64_t                          oldest_running;   /* it was written then */
     int64_t                          oldest_in_doubt;
+    int64_t                          first_expiry;     /* of a key in doubt */
+    ngx_http_idempotency_cause_t     causes[NGX_HTTP_IDEMPOTENCY_CAUSES];
     ngx_msec_t                       began;
     ngx_uint_t                       whole;     /* it came to its end */
     ngx_uint_t                       doubts;    /* how many it has looked up */
@@ -49,6 +63,18 @@ typedef struct {
     ngx_http_idempotency_round_t     current;
     ngx_http_idempotency_round_t     last;      /* or a part of the first */
 } ngx_http_idempotency_progress_t;
+
+
+/* A count of the keys in doubt: status/census.c. */
+
+typedef struct {
+    uint32_t                         address;   /* a hash of the store's */
+    ngx_msec_t                       next;      /* the next count begins then */
+    ngx_msec_t                       overdue;   /* and should end before */
+    ngx_uint_t                       denied;    /* the store has no index */
+    u_char                           advice[256];  /* empty: it is exact */
+    ngx_http_idempotency_round_t     round;
+} ngx_http_idempotency_census_t;
 
 
 /* A store's growth during some time: stores/capacity.c. */
@@ -92,7 +118,11 @@ struct ngx_http_idempotency_shared_s {
                                                 /* Unix time of the latest */
     ngx_http_idempotency_growth_t    growth;
 
-    /* a ring of the keys in doubt that requests have left or met */
+    /* workers read census[censuses % 2], while the other one is written */
+    ngx_atomic_t                     censuses;
+    ngx_http_idempotency_census_t    census[2];
+
+    /* for a server without an index: a ring of the doubts that requests met */
     ngx_atomic_t                     doubts;    /* how many there have been */
     struct idem_id                   doubted[NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN];
 

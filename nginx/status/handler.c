@@ -32,6 +32,8 @@ typedef struct {
 
 
 static ngx_int_t ngx_http_idempotency_status_handler(ngx_http_request_t *r);
+static ngx_int_t ngx_http_idempotency_status_answer(ngx_http_request_t *r,
+    ngx_http_idempotency_form_e form);
 static ngx_http_idempotency_form_e ngx_http_idempotency_status_form(
     ngx_http_request_t *r);
 static ngx_uint_t ngx_http_idempotency_status_ends(ngx_str_t *uri,
@@ -129,16 +131,29 @@ ngx_http_idempotency_check_status(ngx_conf_t *cf)
 static ngx_int_t
 ngx_http_idempotency_status_handler(ngx_http_request_t *r)
 {
+    return ngx_http_idempotency_status_answer(r,
+                                          ngx_http_idempotency_status_form(r));
+}
+
+
+ngx_int_t
+ngx_http_idempotency_status_json(ngx_http_request_t *r)
+{
+    return ngx_http_idempotency_status_answer(r, NGX_HTTP_IDEMPOTENCY_JSON);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_status_answer(ngx_http_request_t *r,
+    ngx_http_idempotency_form_e form)
+{
     ngx_int_t                          rc;
-    ngx_http_idempotency_form_e        form;
     ngx_http_idempotency_main_conf_t  *mcf;
 
     rc = ngx_http_idempotency_only_get(r);
     if (rc != NGX_OK) {
         return rc;
     }
-
-    form = ngx_http_idempotency_status_form(r);
 
     if (form == NGX_HTTP_IDEMPOTENCY_HTML) {
 

@@ -6,6 +6,7 @@
 
 
 #include "status.h"
+#include "../../src/admin/causes.h"
 #include "../../src/stores/encryption/keyring.h"
 
 
@@ -27,10 +28,14 @@ static void ngx_http_idempotency_json_encryption(
     ngx_http_idempotency_text_t *text, struct idem_keyring *keyring);
 static void ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
+static void ngx_http_idempotency_json_doubts(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_doubts_t *doubts);
+static void ngx_http_idempotency_json_text(ngx_http_idempotency_text_t *text,
+    char *member, const char *value);
 static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store);
+    ngx_http_idempotency_store_t *store, ngx_http_idempotency_round_t *doubts);
 static void ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_seen_key_t *key);
+    ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring);
 static void ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
 static void ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text,
@@ -99,7 +104,8 @@ static void
 ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store)
 {
-    ngx_http_idempotency_row_t  *row;
+    ngx_http_idempotency_row_t     *row;
+    ngx_http_idempotency_doubts_t   doubts;
 
     row = store->row;
 
@@ -122,7 +128,10 @@ ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_json_connections(text, store);
     ngx_http_idempotency_json_encryption(text, store->keyring);
     ngx_http_idempotency_json_ops(text, row);
-    ngx_http_idempotency_json_keys(text, store);
+
+    ngx_http_idempotency_view_doubts(store, &doubts);
+    ngx_http_idempotency_json_doubts(text, &doubts);
+    ngx_http_idempotency_json_keys(text, store, doubts.round);
 
     ngx_http_idempotency_print(text, "}");
 }
@@ -296,12 +305,74 @@ ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
 
 
 static void
-ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_store_t *store)
+ngx_http_idempotency_json_doubts(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_doubts_t *doubts)
 {
-    int64_t                        now;
-    ngx_uint_t                     i;
-    ngx_http_idempotency_round_t  *round;
+    ngx_uint_t                       i, n;
+    ngx_http_idempotency_cause_t    *cause;
+    ngx_http_idempotency_round_t    *round;
+    const struct idem_cause_advice  *advice;
+
+    round = doubts->round;
+
+    ngx_http_idempotency_print(text,
+               ",\"doubts\":{\"count\":%uL,\"exact\":%s,\"age\":%M",
+               round->in_doubt, doubts->exact ? "true" : "false",
+               round->began ? ngx_current_msec - round->began : 0);
+    ngx_http_idempotency_print(text,
+               round->in_doubt ? ",\"expires_in\":%L" : ",\"expires_in\":null",
+               ngx_http_idempotency_doubts_expire_in(round));
+    ngx_http_idempotency_json_text(text, "advice", doubts->advice);
+    ngx_http_idempotency_print(text, ",\"causes\":[");
+
+    for (i = 0, n = 0; i < NGX_HTTP_IDEMPOTENCY_CAUSES; i++) {
+        cause = &round->causes[i];
+
+        if (cause->count == 0) {
+            continue;
+        }
+
+        advice = idem_cause_explain((char *) cause->name);
+
+        ngx_http_idempotency_print(text, "%s{\"cause\":\"%s\",\"count\":%uL",
+                                   n++ ? "," : "", cause->name, cause->count);
+        ngx_http_idempotency_json_text(text, "meaning", advice->meaning);
+        ngx_http_idempotency_json_text(text, "risk", advice->risk);
+        ngx_http_idempotency_json_text(text, "cure", advice->cure);
+        ngx_http_idempotency_print(text, "}");
+    }
+
+    ngx_http_idempotency_print(text, "]}");
+}
+
+
+/* A comma, and a member that is a string or null. */
+
+static void
+ngx_http_idempotency_json_text(ngx_http_idempotency_text_t *text, char *member,
+    const char *value)
+{
+    ngx_str_t  s;
+
+    ngx_http_idempotency_print(text, ",\"%s\":%s", member, value ? "" : "null");
+
+    if (value) {
+        s.data = (u_char *) value;
+        s.len = ngx_strlen(value);
+
+        ngx_http_idempotency_print_json(text, &s);
+    }
+}
+
+
+static void
+ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_store_t *store, ngx_http_idempotency_round_t *doubts)
+{
+    int64_t                           now;
+    ngx_uint_t                        n;
+    ngx_http_idempotency_round_t     *round;
+    ngx_http_idempotency_seen_key_t  *key;
 
     round = ngx_http_idempotency_view(store);
 
@@ -317,13 +388,25 @@ ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
                "\"oldest_running\":%L,\"oldest_in_doubt\":%L,\"list\":[",
                round->whole ? "true" : "false",
                round->began ? ngx_current_msec - round->began : 0,
-               round->running, round->in_doubt, round->done,
+               round->running, doubts->in_doubt, round->done,
                round->running ? now - round->oldest_running : 0,
-               round->in_doubt ? now - round->oldest_in_doubt : 0);
+               doubts->in_doubt ? now - doubts->oldest_in_doubt : 0);
 
-    for (i = 0; i < round->shown; i++) {
-        ngx_http_idempotency_print(text, i ? "," : "");
-        ngx_http_idempotency_json_key(text, &round->keys[i]);
+    for (n = 0; n < doubts->shown; n++) {
+        ngx_http_idempotency_print(text, n ? "," : "");
+        ngx_http_idempotency_json_key(text, &doubts->keys[n], store->keyring);
+    }
+
+    /* a census has no running keys */
+
+    for (key = round->keys; key < round->keys + round->shown; key++) {
+
+        if (n < NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN && key->lease_left
+            && ngx_http_idempotency_round_find(doubts, &key->id) == NULL)
+        {
+            ngx_http_idempotency_print(text, n++ ? "," : "");
+            ngx_http_idempotency_json_key(text, key, store->keyring);
+        }
     }
 
     ngx_http_idempotency_print(text, "]}");
@@ -332,7 +415,7 @@ ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
 
 static void
 ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_seen_key_t *key)
+    ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring)
 {
     u_char      scope[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
     u_char      name[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
@@ -357,7 +440,20 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     label.data = key->label;
     label.len = key->label_len;
 
+    /* it may have been decrypted together with the note */
+
+    if (label.len && keyring && keyring->encrypt_labels) {
+        ngx_str_set(&label, "encrypted");
+    }
+
     ngx_http_idempotency_print_json(text, &label);
+
+    if (key->lease_left == 0) {
+        ngx_http_idempotency_json_text(text, "cause", key->note.cause);
+        ngx_http_idempotency_json_text(text, "backend", key->note.backend);
+        ngx_http_idempotency_json_text(text, "gateway", key->note.gateway);
+    }
+
     ngx_http_idempotency_print(text, "}");
 }
 

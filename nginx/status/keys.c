@@ -36,7 +36,7 @@
 
 
 struct ngx_http_idempotency_keys_s {
-    struct idem_scan                 scan;
+    struct idem_listing              listing;
     struct idem_io                   probe;
     ngx_http_idempotency_store_t    *store;
 
@@ -66,11 +66,11 @@ static void ngx_http_idempotency_look_wait(ngx_http_idempotency_keys_t *keys);
 static void ngx_http_idempotency_look_slice(
     ngx_http_idempotency_keys_t *keys);
 static void ngx_http_idempotency_look_timer(ngx_event_t *ev);
-static void ngx_http_idempotency_look_done(struct idem_scan *scan);
+static void ngx_http_idempotency_look_done(struct idem_listing *listing);
 static void ngx_http_idempotency_look_page(ngx_http_idempotency_keys_t *keys,
     int status);
 static void ngx_http_idempotency_look_next(ngx_http_idempotency_keys_t *keys);
-static void ngx_http_idempotency_look_found(struct idem_scan *scan,
+static void ngx_http_idempotency_look_found(struct idem_listing *listing,
     const struct idem_id *id, const struct idem_cell *cell);
 static ngx_uint_t ngx_http_idempotency_is_looking(
     ngx_http_idempotency_main_conf_t *mcf);
@@ -161,7 +161,8 @@ ngx_http_idempotency_look_at(ngx_http_idempotency_store_t *store,
     keys->probes = server ? NGX_HTTP_IDEMPOTENCY_LOOK_PROBES : 0;
 
     if (keys->lease) {
-        ngx_memcpy(keys->scan.cursor, keys->progress.cursor, IDEM_CURSOR_LEN);
+        ngx_memcpy(keys->listing.scan.cursor, keys->progress.cursor,
+                   IDEM_CURSOR_LEN);
 
         if (ngx_http_idempotency_progress_resume(store, &keys->progress)) {
             keys->asked = ngx_current_msec;
@@ -211,8 +212,8 @@ ngx_http_idempotency_create_keys(ngx_http_idempotency_store_t *store)
     }
 
     keys->store = store;
-    keys->scan.found = ngx_http_idempotency_look_found;
-    keys->scan.done = ngx_http_idempotency_look_done;
+    keys->listing.found = ngx_http_idempotency_look_found;
+    keys->listing.done = ngx_http_idempotency_look_done;
 
     keys->event.handler = ngx_http_idempotency_look_timer;
     keys->event.data = keys;
@@ -344,14 +345,14 @@ ngx_http_idempotency_look_slice(ngx_http_idempotency_keys_t *keys)
     until = meter->now_us(meter) + NGX_HTTP_IDEMPOTENCY_LOOK_SLICE;
 
     do {
-        if (store->ops->scan(store, &keys->scan) == IDEM_PENDING) {
+        if (idem_listing_next(&keys->listing, store) == IDEM_PENDING) {
             keys->slices = ngx_min(keys->slices,
                                    NGX_HTTP_IDEMPOTENCY_LOOK_PAGES);
             ngx_http_idempotency_look_wait(keys);
             return;
         }
 
-        ngx_http_idempotency_look_page(keys, keys->scan.status);
+        ngx_http_idempotency_look_page(keys, keys->listing.scan.status);
 
     } while (keys->slices && meter->now_us(meter) < until);
 
@@ -383,7 +384,7 @@ ngx_http_idempotency_look_timer(ngx_event_t *ev)
         store->ops->cancel(store, &keys->probe);
 
     } else {
-        store->ops->scan_cancel(store, &keys->scan);
+        idem_listing_cancel(&keys->listing);
     }
 
     ngx_http_idempotency_look_page(keys, IDEM_E_INDOUBT);
@@ -392,16 +393,16 @@ ngx_http_idempotency_look_timer(ngx_event_t *ev)
 
 
 static void
-ngx_http_idempotency_look_done(struct idem_scan *scan)
+ngx_http_idempotency_look_done(struct idem_listing *listing)
 {
     ngx_http_idempotency_keys_t  *keys;
 
-    keys = (ngx_http_idempotency_keys_t *) scan;
+    keys = (ngx_http_idempotency_keys_t *) listing;
 
     keys->pending = 0;
     ngx_del_timer(&keys->event);
 
-    ngx_http_idempotency_look_page(keys, scan->status);
+    ngx_http_idempotency_look_page(keys, listing->scan.status);
     ngx_http_idempotency_look_next(keys);
 }
 
@@ -422,7 +423,7 @@ ngx_http_idempotency_look_page(ngx_http_idempotency_keys_t *keys, int status)
     ngx_http_idempotency_progress_spend(keys->store, &keys->progress,
                                         NGX_HTTP_IDEMPOTENCY_PAGE_COST);
 
-    if (!keys->scan.end) {
+    if (!keys->listing.scan.end) {
         return;
     }
 
@@ -432,7 +433,7 @@ ngx_http_idempotency_look_page(ngx_http_idempotency_keys_t *keys, int status)
     keys->slices = 0;
 
     ngx_memzero(&keys->progress.current, sizeof(ngx_http_idempotency_round_t));
-    ngx_memzero(keys->scan.cursor, IDEM_CURSOR_LEN);
+    ngx_memzero(keys->listing.scan.cursor, IDEM_CURSOR_LEN);
 }
 
 
@@ -469,7 +470,8 @@ ngx_http_idempotency_look_next(ngx_http_idempotency_keys_t *keys)
     }
 
     if (keys->lease) {
-        ngx_memcpy(keys->progress.cursor, keys->scan.cursor, IDEM_CURSOR_LEN);
+        ngx_memcpy(keys->progress.cursor, keys->listing.scan.cursor,
+                   IDEM_CURSOR_LEN);
 
         ngx_http_idempotency_progress_save(keys->store, &keys->progress,
                                            keys->lease);
@@ -483,12 +485,12 @@ ngx_http_idempotency_look_next(ngx_http_idempotency_keys_t *keys)
 
 
 static void
-ngx_http_idempotency_look_found(struct idem_scan *scan,
+ngx_http_idempotency_look_found(struct idem_listing *listing,
     const struct idem_id *id, const struct idem_cell *cell)
 {
     ngx_http_idempotency_keys_t  *keys;
 
-    keys = (ngx_http_idempotency_keys_t *) scan;
+    keys = (ngx_http_idempotency_keys_t *) listing;
 
     ngx_http_idempotency_progress_spend(keys->store, &keys->progress,
                                         NGX_HTTP_IDEMPOTENCY_KEY_COST);

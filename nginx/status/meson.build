@@ -1,4 +1,6 @@
 status_sources = files(
+  'census.c',
+  'doubts.c',
   'handler.c',
   'json.c',
   'keys.c',

@@ -61,6 +61,9 @@ static void ngx_http_idempotency_refusing(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_losses(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_keys(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_oldest(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_causes(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_exact(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_expiry(ngx_http_idempotency_samples_t *out);
 
 
 /* Those of ngx_http_idempotency_bounds, in seconds. */
@@ -161,6 +164,18 @@ static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
     { "idempotency_oldest_key_seconds", "gauge", "seconds",
       "Longest time since a key was written or renewed, by state.",
       .print = ngx_http_idempotency_oldest },
+
+    { "idempotency_doubts", "gauge", NULL,
+      "Keys in doubt, by cause.",
+      .print = ngx_http_idempotency_causes },
+
+    { "idempotency_doubts_exact", "gauge", NULL,
+      "1 if all keys in doubt are counted, 0 if some may be missing.",
+      .print = ngx_http_idempotency_exact },
+
+    { "idempotency_doubt_expiry_seconds", "gauge", "seconds",
+      "Time until the first key in doubt expires; absent if there is none.",
+      .print = ngx_http_idempotency_expiry },
 
     { "idempotency_token_keys_trouble", "gauge", NULL,
       "1 while tokens keep naming a signing key that the file lacks, or the "
@@ -446,14 +461,17 @@ ngx_http_idempotency_losses(ngx_http_idempotency_samples_t *out)
 static void
 ngx_http_idempotency_keys(ngx_http_idempotency_samples_t *out)
 {
-    ngx_http_idempotency_round_t  *round;
+    ngx_http_idempotency_round_t   *round;
+    ngx_http_idempotency_doubts_t   doubts;
+
+    ngx_http_idempotency_view_doubts(out->store, &doubts);
+
+    if (doubts.round->whole || doubts.round->in_doubt) {
+        ngx_http_idempotency_sample(out, ",state=\"in_doubt\"} %uL",
+                                    doubts.round->in_doubt);
+    }
 
     round = ngx_http_idempotency_view(out->store);
-
-    if (round && (round->whole || round->in_doubt)) {
-        ngx_http_idempotency_sample(out, ",state=\"in_doubt\"} %uL",
-                                    round->in_doubt);
-    }
 
     if (round && round->whole) {
         ngx_http_idempotency_sample(out, ",state=\"running\"} %uL",
@@ -466,22 +484,68 @@ ngx_http_idempotency_keys(ngx_http_idempotency_samples_t *out)
 static void
 ngx_http_idempotency_oldest(ngx_http_idempotency_samples_t *out)
 {
-    int64_t                        age, now;
-    ngx_http_idempotency_round_t  *round;
+    int64_t                         age, now;
+    ngx_http_idempotency_round_t   *round;
+    ngx_http_idempotency_doubts_t   doubts;
 
-    round = ngx_http_idempotency_view(out->store);
-
-    if (round == NULL || !round->whole) {
-        return;
-    }
+    ngx_http_idempotency_view_doubts(out->store, &doubts);
 
     now = ngx_current_msec;
+    round = ngx_http_idempotency_view(out->store);
 
-    age = round->running ? now - round->oldest_running : 0;
-    ngx_http_idempotency_sample(out, ",state=\"running\"} %L.%03L", age / 1000,
-                                age % 1000);
+    if (round && round->whole) {
+        age = round->running ? now - round->oldest_running : 0;
+        ngx_http_idempotency_sample(out, ",state=\"running\"} %L.%03L",
+                                    age / 1000, age % 1000);
+    }
 
-    age = round->in_doubt ? now - round->oldest_in_doubt : 0;
-    ngx_http_idempotency_sample(out, ",state=\"in_doubt\"} %L.%03L", age / 1000,
-                                age % 1000);
+    if (doubts.round->whole) {
+        age = doubts.round->in_doubt ? now - doubts.round->oldest_in_doubt : 0;
+        ngx_http_idempotency_sample(out, ",state=\"in_doubt\"} %L.%03L",
+                                    age / 1000, age % 1000);
+    }
+}
+
+
+static void
+ngx_http_idempotency_causes(ngx_http_idempotency_samples_t *out)
+{
+    ngx_uint_t                      i;
+    ngx_http_idempotency_cause_t   *cause;
+    ngx_http_idempotency_doubts_t   doubts;
+
+    ngx_http_idempotency_view_doubts(out->store, &doubts);
+
+    cause = doubts.round->causes;
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_CAUSES; i++) {
+        if (cause[i].count) {
+            ngx_http_idempotency_sample(out, ",cause=\"%s\"} %uL",
+                                        cause[i].name, cause[i].count);
+        }
+    }
+}
+
+
+static void
+ngx_http_idempotency_exact(ngx_http_idempotency_samples_t *out)
+{
+    ngx_http_idempotency_doubts_t  doubts;
+
+    ngx_http_idempotency_view_doubts(out->store, &doubts);
+    ngx_http_idempotency_sample(out, "} %ui", doubts.exact);
+}
+
+
+static void
+ngx_http_idempotency_expiry(ngx_http_idempotency_samples_t *out)
+{
+    ngx_http_idempotency_doubts_t  doubts;
+
+    ngx_http_idempotency_view_doubts(out->store, &doubts);
+
+    if (doubts.round->in_doubt) {
+        ngx_http_idempotency_sample(out, "} %L",
+                    ngx_http_idempotency_doubts_expire_in(doubts.round) / 1000);
+    }
 }

@@ -33,6 +33,19 @@ ngx_http_idempotency_since(ngx_msec_t then)
 }
 
 
+/* A reload can give a store's name to another store.  Never returns 0. */
+
+uint32_t
+ngx_http_idempotency_hash_address(ngx_http_idempotency_store_t *store)
+{
+    ngx_str_t  *text;
+
+    text = store->uri.len ? &store->uri : &store->path;
+
+    return ngx_crc32_long(text->data, text->len) | 1;
+}
+
+
 /* Copies it.  Returns a lease if this worker may change it, or 0. */
 
 ngx_msec_t
@@ -98,14 +111,11 @@ ngx_http_idempotency_progress_load(ngx_http_idempotency_store_t *store,
     ngx_http_idempotency_progress_t *p)
 {
     uint32_t                        address;
-    ngx_str_t                      *text;
     ngx_atomic_uint_t               version;
     ngx_http_idempotency_shared_t  *shared;
 
     shared = store->row->shared;
-
-    text = store->uri.len ? &store->uri : &store->path;
-    address = ngx_crc32_long(text->data, text->len) | 1;
+    address = ngx_http_idempotency_hash_address(store);
 
     version = shared->version;
     ngx_memory_barrier();

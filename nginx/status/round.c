@@ -14,8 +14,8 @@
 #define NGX_HTTP_IDEMPOTENCY_RECHECK  10000
 
 
-static ngx_http_idempotency_seen_key_t *ngx_http_idempotency_round_find(
-    ngx_http_idempotency_round_t *round, const struct idem_id *id);
+static uint64_t *ngx_http_idempotency_round_cause(
+    ngx_http_idempotency_round_t *round, char *name);
 static ngx_http_idempotency_seen_key_t *ngx_http_idempotency_round_place(
     ngx_http_idempotency_round_t *round, uint64_t age);
 static void ngx_http_idempotency_round_remove(
@@ -26,9 +26,10 @@ void
 ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
     const struct idem_id *id, const struct idem_cell *cell)
 {
-    int64_t                          *oldest, written;
+    int64_t                          *oldest, written, expiry;
     uint64_t                          lease_left, *count;
     struct idem_bytes                 label;
+    struct idem_doubt                 note;
     ngx_http_idempotency_seen_key_t  *key;
 
     if (cell->state == IDEM_STORED) {
@@ -47,6 +48,11 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
     lease_left = (cell->state == IDEM_LOCKED && cell->lease_ms > cell->age_ms)
                  ? cell->lease_ms - cell->age_ms : 0;
 
+    written = (int64_t) ngx_current_msec - (int64_t) cell->age_ms;
+    expiry = written + (int64_t) ngx_min(cell->retain_ms, INT64_MAX / 2);
+
+    (void) idem_doubt_read(cell, 0, &note);
+
     if (lease_left) {
         count = &round->running;
         oldest = &round->oldest_running;
@@ -54,9 +60,13 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
     } else {
         count = &round->in_doubt;
         oldest = &round->oldest_in_doubt;
-    }
 
-    written = (int64_t) ngx_current_msec - (int64_t) cell->age_ms;
+        (*ngx_http_idempotency_round_cause(round, note.cause))++;
+
+        if (*count == 0 || expiry < round->first_expiry) {
+            round->first_expiry = expiry;
+        }
+    }
 
     if (*count == 0 || written < *oldest) {
         *oldest = written;
@@ -73,6 +83,8 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
     key->attempt = cell->attempt;
     key->age = cell->age_ms;
     key->lease_left = lease_left;
+    key->expiry = expiry;
+    key->note = note;
     key->seen = ngx_current_msec;
     key->label_len = 0;
 
@@ -83,7 +95,31 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
 }
 
 
-static ngx_http_idempotency_seen_key_t *
+/* Returns the count of a cause, which is added if it is new. */
+
+static uint64_t *
+ngx_http_idempotency_round_cause(ngx_http_idempotency_round_t *round,
+    char *name)
+{
+    ngx_http_idempotency_cause_t  *cause, *other;
+
+    other = &round->causes[NGX_HTTP_IDEMPOTENCY_CAUSES - 1];
+    cause = (ngx_strcmp(name, "other") == 0) ? other : round->causes;
+
+    while (cause < other && cause->name[0]
+           && ngx_strcmp(cause->name, name) != 0)
+    {
+        cause++;
+    }
+
+    ngx_cpystrn(cause->name, (u_char *) (cause == other ? "other" : name),
+                IDEM_CAUSE_SIZE);
+
+    return &cause->count;
+}
+
+
+ngx_http_idempotency_seen_key_t *
 ngx_http_idempotency_round_find(ngx_http_idempotency_round_t *round,
     const struct idem_id *id)
 {
@@ -215,6 +251,7 @@ ngx_http_idempotency_round_remove(ngx_http_idempotency_round_t *round,
 
     } else {
         round->in_doubt--;
+        (*ngx_http_idempotency_round_cause(round, key->note.cause))--;
         oldest = &round->oldest_in_doubt;
     }
 
@@ -224,6 +261,12 @@ ngx_http_idempotency_round_remove(ngx_http_idempotency_round_t *round,
 
     for (key = round->keys; key < round->keys + round->shown; key++) {
         written = (int64_t) key->seen - (int64_t) key->age;
+
+        if (!running && key->lease_left == 0
+            && (!found || key->expiry < round->first_expiry))
+        {
+            round->first_expiry = key->expiry;
+        }
 
         if ((key->lease_left != 0) == running && (!found || written < *oldest))
         {

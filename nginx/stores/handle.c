@@ -146,6 +146,7 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     }
 
     if (status == IDEM_OK) {
+        idem_doubt_index_set_role(store->env.store, INDEX_GATEWAY);
         ngx_http_idempotency_capacity_watch(store);
 
     } else {

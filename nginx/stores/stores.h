@@ -8,6 +8,7 @@
 
 
 #include "../counters/counters.h"
+#include "../../src/stores/doubts.h"
 #include "../../src/stores/open.h"
 
 

@@ -1,0 +1,318 @@
+
+/*
+ * The census: the first worker counts each store's keys in doubt every few
+ * seconds, and logs those of dead gateways.  It reads a server's index of
+ * doubts, or a local store's cells, one page in each turn of the event loop.
+ */
+
+
+#include "status.h"
+
+
+/*
+ * Milliseconds between two counts: at least PAUSE, and PAGE for each page.  A
+ * million local keys are 250 pages.  AGAIN applies while an index is built.
+ */
+#define NGX_HTTP_IDEMPOTENCY_CENSUS_PAUSE  5000
+#define NGX_HTTP_IDEMPOTENCY_CENSUS_PAGE   30
+#define NGX_HTTP_IDEMPOTENCY_CENSUS_AGAIN  1000
+
+/* Seconds after which the log repeats that the index cannot be used. */
+#define NGX_HTTP_IDEMPOTENCY_CENSUS_REMIND  3600
+
+/* A dead gateway's key is found within this time after its lease. */
+#define NGX_HTTP_IDEMPOTENCY_CENSUS_DELAY  60000
+
+
+typedef struct {
+    struct idem_listing             listing;
+    ngx_http_idempotency_store_t   *store;
+    ngx_event_t                     event;
+    ngx_http_idempotency_round_t    round;
+    ngx_uint_t                      pages;     /* 0: between two counts */
+    const char                     *advice;    /* of any page */
+    time_t                          reminded;
+
+    /* the ids of dead gateways' keys: of this count; sorted, of the last one */
+    ngx_array_t                     dead;
+    ngx_array_t                     logged;
+    ngx_msec_t                      inherited; /* the previous worker's count
+                                                  began then; or 0 */
+} ngx_http_idempotency_counter_t;
+
+
+static void ngx_http_idempotency_census_handler(ngx_event_t *ev);
+static void ngx_http_idempotency_census_found(struct idem_listing *listing,
+    const struct idem_id *id, const struct idem_cell *cell);
+static void ngx_http_idempotency_census_log(ngx_http_idempotency_counter_t *c,
+    const struct idem_id *id, const struct idem_cell *cell);
+static int ngx_libc_cdecl ngx_http_idempotency_cmp_ids(const void *one,
+    const void *two);
+static void ngx_http_idempotency_census_page(struct idem_listing *listing);
+static void ngx_http_idempotency_census_end(ngx_http_idempotency_counter_t *c,
+    int status);
+static void ngx_http_idempotency_census_publish(
+    ngx_http_idempotency_counter_t *c, ngx_uint_t denied, ngx_msec_t pause);
+
+
+ngx_int_t
+ngx_http_idempotency_start_census(ngx_cycle_t *cycle,
+    ngx_http_idempotency_main_conf_t *mcf)
+{
+    ngx_uint_t                        i;
+    ngx_msec_int_t                    pause;
+    ngx_http_idempotency_store_t    **store;
+    ngx_http_idempotency_census_t    *last;
+    ngx_http_idempotency_counter_t   *c;
+
+    if (ngx_process == NGX_PROCESS_HELPER || ngx_worker != 0) {
+        return NGX_OK;
+    }
+
+    store = mcf->stores.elts;
+
+    for (i = 0; i < mcf->stores.nelts; i++) {
+        c = ngx_pcalloc(cycle->pool, sizeof(ngx_http_idempotency_counter_t));
+
+        if (c == NULL
+            || ngx_array_init(&c->dead, cycle->pool, 4, IDEM_ID_LEN) != NGX_OK
+            || ngx_array_init(&c->logged, cycle->pool, 4, IDEM_ID_LEN)
+               != NGX_OK)
+        {
+            return NGX_ERROR;
+        }
+
+        c->store = store[i];
+        c->listing.found = ngx_http_idempotency_census_found;
+        c->listing.done = ngx_http_idempotency_census_page;
+
+        c->event.handler = ngx_http_idempotency_census_handler;
+        c->event.data = c;
+        c->event.log = cycle->log;
+        c->event.cancelable = 1;
+
+        /* frequent reloads must not postpone it for ever */
+
+        last = ngx_http_idempotency_last_census(store[i]);
+
+        pause = last ? (ngx_msec_int_t) (last->next - ngx_current_msec)
+                     : NGX_HTTP_IDEMPOTENCY_CENSUS_PAUSE;
+
+        c->inherited = (last && last->advice[0] == '\0') ? last->round.began
+                                                         : 0;
+
+        ngx_add_timer(&c->event, (ngx_msec_t) ngx_max(pause, 1));
+    }
+
+    return NGX_OK;
+}
+
+
+/* NULL: there is none, or only one of another store with this name. */
+
+ngx_http_idempotency_census_t *
+ngx_http_idempotency_last_census(ngx_http_idempotency_store_t *store)
+{
+    ngx_http_idempotency_census_t  *census;
+
+    census = &store->row->shared->census[store->row->shared->censuses % 2];
+
+    return census->address == ngx_http_idempotency_hash_address(store) ? census
+                                                                       : NULL;
+}
+
+
+static void
+ngx_http_idempotency_census_handler(ngx_event_t *ev)
+{
+    ngx_http_idempotency_counter_t  *c = ev->data;
+
+    if (ngx_exiting) {
+        return;
+    }
+
+    if (c->pages++ == 0) {
+        ngx_memzero(&c->round, sizeof(ngx_http_idempotency_round_t));
+
+        c->round.began = ngx_current_msec;
+        c->advice = NULL;
+
+        if (ngx_http_idempotency_store_open(c->store, ev->log) != IDEM_OK) {
+            ngx_http_idempotency_census_end(c, IDEM_E_UNAVAILABLE);
+            return;
+        }
+
+        idem_doubt_index_set_role(c->store->env.store, INDEX_MAINTAINER);
+        idem_scan_select_doubts(c->store->env.store, &c->listing.scan);
+    }
+
+    if (idem_listing_next(&c->listing, c->store->env.store) != IDEM_PENDING) {
+        ngx_http_idempotency_census_page(&c->listing);
+    }
+}
+
+
+static void
+ngx_http_idempotency_census_found(struct idem_listing *listing,
+    const struct idem_id *id, const struct idem_cell *cell)
+{
+    ngx_http_idempotency_counter_t  *c;
+
+    c = (ngx_http_idempotency_counter_t *) listing;
+
+    if (idem_cell_is_in_doubt(cell)) {
+        ngx_http_idempotency_round_add(&c->round, id, cell);
+        ngx_http_idempotency_census_log(c, id, cell);
+    }
+}
+
+
+/* A gateway that lives logs its own doubts. */
+
+static void
+ngx_http_idempotency_census_log(ngx_http_idempotency_counter_t *c,
+    const struct idem_id *id, const struct idem_cell *cell)
+{
+    char                text[IDEM_ID_TEXT_LEN];
+    uint64_t            age;
+    struct idem_id     *dead;
+    struct idem_doubt   note;
+
+    (void) idem_doubt_read(cell, 0, &note);
+
+    if (ngx_strcmp(note.cause, IDEM_CAUSE_GATEWAY_DIED) != 0) {
+        return;
+    }
+
+    /* without memory, the next count logs it again */
+
+    dead = ngx_array_push(&c->dead);
+
+    if (dead) {
+        *dead = *id;
+    }
+
+    age = cell->age_ms - (cell->state == IDEM_LOCKED ? cell->lease_ms : 0);
+
+    if (bsearch(id, c->logged.elts, c->logged.nelts, IDEM_ID_LEN,
+                ngx_http_idempotency_cmp_ids)
+        || (c->inherited && age > ngx_current_msec - c->inherited
+                                  + NGX_HTTP_IDEMPOTENCY_CENSUS_DELAY))
+    {
+        return;
+    }
+
+    idem_id_text(id, text);
+
+    ngx_log_error(NGX_LOG_ERR, c->event.log, 0,
+                  "idempotency store \"%V\": the lease of key %s has expired, "
+                  "so it is in doubt (cause %s, gateway %s)", &c->store->name,
+                  text, note.cause, note.gateway[0] ? note.gateway : "-");
+}
+
+
+static int ngx_libc_cdecl
+ngx_http_idempotency_cmp_ids(const void *one, const void *two)
+{
+    return ngx_memcmp(one, two, IDEM_ID_LEN);
+}
+
+
+static void
+ngx_http_idempotency_census_page(struct idem_listing *listing)
+{
+    const char                      *advice;
+    ngx_http_idempotency_counter_t  *c;
+
+    c = (ngx_http_idempotency_counter_t *) listing;
+
+    if (ngx_exiting) {
+        return;
+    }
+
+    advice = idem_doubt_index_advice(c->store->env.store);
+
+    if (advice) {
+        c->advice = advice;
+    }
+
+    if (listing->scan.status == IDEM_OK && !listing->scan.end) {
+        ngx_add_timer(&c->event, 1);
+        return;
+    }
+
+    ngx_http_idempotency_census_end(c, listing->scan.status);
+}
+
+
+static void
+ngx_http_idempotency_census_end(ngx_http_idempotency_counter_t *c, int status)
+{
+    ngx_msec_t   pause;
+    ngx_uint_t   denied;
+    ngx_array_t  spare;
+
+    pause = ngx_max(c->pages * NGX_HTTP_IDEMPOTENCY_CENSUS_PAGE,
+                    NGX_HTTP_IDEMPOTENCY_CENSUS_PAUSE);
+
+    denied = status == IDEM_E_INVALID
+             && idem_doubt_index_is_denied(c->store->env.store);
+
+    if (status == IDEM_OK) {
+        ngx_qsort(c->dead.elts, c->dead.nelts, IDEM_ID_LEN,
+                  ngx_http_idempotency_cmp_ids);
+
+        spare = c->logged;
+        c->logged = c->dead;
+        c->dead = spare;
+
+        c->inherited = 0;
+        c->round.whole = 1;
+
+    } else if (status != IDEM_E_INVALID || c->advice == NULL) {
+        c->advice = "the keys in doubt cannot be read from the store: the "
+                    "error log gives the cause";
+
+    } else if (!denied) {
+        pause = NGX_HTTP_IDEMPOTENCY_CENSUS_AGAIN;
+
+    } else if (ngx_time() - c->reminded >= NGX_HTTP_IDEMPOTENCY_CENSUS_REMIND) {
+        c->reminded = ngx_time();
+        ngx_http_idempotency_store_report(c->store, c->advice);
+    }
+
+    ngx_http_idempotency_census_publish(c, denied, pause);
+
+    c->pages = 0;
+    c->dead.nelts = 0;
+
+    ngx_add_timer(&c->event, pause);
+}
+
+
+/* A failed count keeps the last result, so that no alert ends in an outage. */
+
+static void
+ngx_http_idempotency_census_publish(ngx_http_idempotency_counter_t *c,
+    ngx_uint_t denied, ngx_msec_t pause)
+{
+    ngx_http_idempotency_census_t  *last, *census;
+    ngx_http_idempotency_shared_t  *shared;
+
+    shared = c->store->row->shared;
+
+    last = ngx_http_idempotency_last_census(c->store);
+    census = &shared->census[(shared->censuses + 1) % 2];
+
+    census->address = ngx_http_idempotency_hash_address(c->store);
+    census->round = (last && !c->round.whole && !denied) ? last->round
+                                                         : c->round;
+    census->next = ngx_current_msec + pause;
+    census->overdue = census->next + 2 * pause;
+    census->denied = denied;
+
+    ngx_cpystrn(census->advice, (u_char *) (c->advice ? c->advice : ""),
+                sizeof(census->advice));
+
+    (void) ngx_atomic_fetch_add(&shared->censuses, 1);
+}

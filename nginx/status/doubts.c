@@ -1,0 +1,76 @@
+
+/*
+ * Chooses the count of keys in doubt that is shown.  That is the census, unless
+ * the scan of all keys knows better: it is more recent in a small store, and
+ * the only count on a server without an index.
+ */
+
+
+#include "status.h"
+
+
+/* Milliseconds for which a whole round of the scan counts as exact. */
+#define NGX_HTTP_IDEMPOTENCY_ROUND_FRESH  15000
+
+
+void
+ngx_http_idempotency_view_doubts(ngx_http_idempotency_store_t *store,
+    ngx_http_idempotency_doubts_t *doubts)
+{
+    ngx_http_idempotency_round_t   *scan;
+    ngx_http_idempotency_census_t  *census;
+
+    static ngx_http_idempotency_census_t  none = {
+        .advice = "the keys in doubt are not counted yet: wait a few seconds"
+    };
+
+    census = ngx_http_idempotency_last_census(store);
+
+    if (census == NULL) {
+        census = &none;
+    }
+
+    /* so that no time in the census is ahead of ours */
+
+    ngx_time_update();
+
+    doubts->round = &census->round;
+    doubts->advice = census->advice[0] ? (char *) census->advice : NULL;
+
+    if (doubts->advice == NULL
+        && (ngx_msec_int_t) (ngx_current_msec - census->overdue) > 0)
+    {
+        doubts->advice = "the count of keys in doubt is out of date: check "
+                         "whether a worker is overloaded or stopped";
+    }
+
+    doubts->exact = (doubts->advice == NULL);
+
+    scan = ngx_http_idempotency_view(store);
+
+    if (scan == NULL) {
+        return;
+    }
+
+    if (scan->whole
+        && ngx_current_msec - scan->began < NGX_HTTP_IDEMPOTENCY_ROUND_FRESH
+        && (!census->round.whole
+            || (ngx_msec_int_t) (scan->began - census->round.began) >= 0))
+    {
+        doubts->round = scan;
+        doubts->exact = 1;
+        doubts->advice = census->denied ? doubts->advice : NULL;
+
+    } else if (!census->round.whole) {
+        doubts->round = scan;
+    }
+}
+
+
+/* Milliseconds until the first of a round's keys in doubt expires. */
+
+int64_t
+ngx_http_idempotency_doubts_expire_in(ngx_http_idempotency_round_t *round)
+{
+    return ngx_max(round->first_expiry - (int64_t) ngx_current_msec, 0);
+}
