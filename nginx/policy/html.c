@@ -271,6 +271,15 @@ ngx_http_idempotency_policy_table(ngx_http_idempotency_text_t *text,
                                    idem_problem_title(i),
                                    idem_problem_detail(i));
 
+        if (i == IDEM_PROBLEM_IN_PROGRESS && conf->late) {
+            ngx_http_idempotency_print(text, "A slow first request gets this "
+                                       "error too, and may have status 504.\n");
+
+        } else if (i == IDEM_PROBLEM_OUTCOME_UNKNOWN && conf->doubt_is_5xx) {
+            ngx_http_idempotency_print(text, "For the first request, the status "
+                                       "may be 502 or 504.\n");
+        }
+
         if (answer.text == NULL) {
             documents++;
             continue;

@@ -25,11 +25,15 @@ ngx_http_idempotency_add_key_file(ngx_conf_t *cf, ngx_str_t *path)
 
 /* NOLINTEND(misc-unused-parameters) */
 
-/* As nginx checks the number of arguments.  Those that need a location have nothing to parse. */
+/*
+ * As nginx checks the number of arguments.  Those that need a location have nothing to parse, and nginx
+ * parses flags and numbers.
+ */
 static bool
 fits(const ngx_command_t *cmd, ngx_uint_t arguments)
 {
-	if ((cmd->type & NGX_HTTP_MAIN_CONF) == 0 || (cmd->type & NGX_CONF_FLAG) != 0)
+	if ((cmd->type & NGX_HTTP_MAIN_CONF) == 0 || (cmd->type & NGX_CONF_FLAG) != 0 ||
+	    cmd->set == ngx_conf_set_num_slot)
 		return false;
 	if ((cmd->type & (NGX_CONF_1MORE | NGX_CONF_2MORE)) != 0)
 		return arguments >= ((cmd->type & NGX_CONF_1MORE) != 0 ? 1 : 2);

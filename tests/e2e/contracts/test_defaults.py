@@ -62,3 +62,9 @@ def test_idem_serve_mentions_the_level_until_one_is_chosen(serve, key, words, st
     assert request(served, "/a?drop=1", key, headers=[("Authorization", "alice")]).status == status
     wait_until(lambda: "callers are identified" in served.said())
     assert served.said().count("--defaults 0.4") == mentions
+
+
+def test_the_policy_tells_clients_of_the_new_statuses(guarded):
+    for level, told in ((ON, True), (OFF, False)):
+        page = request(guarded(level, "location = /policy { idempotency_policy /; }"), "/policy", method="GET", headers=[("Accept", "text/html")]).body
+        assert (b"may have status 504" in page, b"may be 502 or 504" in page) == (told, told)
