@@ -15,7 +15,13 @@ http_sources = files(
 # What the command and the module's pages share.  Private, like the above.
 admin_sources = files(
   'admin/causes.c',
+  'admin/describe.c',
+  'admin/draft.c',
+  'admin/filter.c',
   'admin/listing.c',
+  'admin/name.c',
+  'admin/resolve.c',
+  'admin/values.c',
 )
 
 # Without those that speak to servers.

@@ -140,7 +140,7 @@ hide_values(const struct argp_state *state)
 static void
 take_time(const char *option, const char *text, uint64_t *ms, const struct argp_state *state)
 {
-	if (!read_time(text, ms))
+	if (!idem_read_time(text, ms))
 		argp_error(state, "%s: \"%s\" is not a time such as 500ms or 5s", option, text);
 }
 

@@ -59,7 +59,7 @@ changes_begin(struct changes *changes)
 static bool
 is_as_it_was(const struct change_entry *entry, const struct idem_cell *cell)
 {
-	return entry != NULL && entry->state != NULL && strcmp(entry->state, show_state(cell)) == 0 &&
+	return entry != NULL && entry->state != NULL && strcmp(entry->state, idem_cell_state(cell)) == 0 &&
 	       idem_tag_same_owner(&entry->tag, &cell->tag);
 }
 
@@ -73,7 +73,7 @@ changes_note(struct changes *changes, const struct idem_id *id, const struct ide
 	place = place_of(&changes->now, id);
 	*ret_news = !is_as_it_was(place->state != NULL ? place : place_of(&changes->last, id), cell);
 	changes->now.count += place->state == NULL;
-	*place = (struct change_entry){*id, cell->tag, show_state(cell)};
+	*place = (struct change_entry){*id, cell->tag, idem_cell_state(cell)};
 	return true;
 }
 

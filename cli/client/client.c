@@ -243,24 +243,12 @@ client_run(struct client *client, struct idem_io *io)
 	return io->status;
 }
 
-/* A comparison that fails: no cell has this tag. */
-void
-client_prepare_look(const struct idem_id *id, const struct idem_fingerprint *fingerprint, struct idem_io *io)
-{
-	io->id = *id;
-	io->want_payload = fingerprint != NULL;
-	memset(io->expect.b, 0xff, sizeof io->expect.b);
-	io->write.state = IDEM_ABSENT;
-	if (fingerprint != NULL)
-		io->write.fingerprint = *fingerprint;
-}
-
 static int
 look(struct client *client, const struct idem_id *id, const struct idem_fingerprint *fingerprint,
      struct idem_io *io)
 {
 	*io = (struct idem_io){0};
-	client_prepare_look(id, fingerprint, io);
+	idem_prepare_read(id, fingerprint, io);
 	return client_run(client, io);
 }
 
@@ -285,16 +273,14 @@ client_forget(struct client *client, struct idem_io *io)
 
 int
 client_swap(struct client *client, const struct idem_id *id, const struct idem_cell *seen,
-            struct idem_cell *write, bool *ret_applied)
+            const struct idem_cell *write, bool *ret_applied)
 {
-	struct idem_io io = {.id = *id, .expect = seen->tag};
-	int rc = idem_random(NULL, write->tag.b, sizeof write->tag.b);
+	struct idem_io io = {0};
+	int rc = idem_prepare_write(id, seen, write, &io);
 
 	*ret_applied = false;
 	if (rc != IDEM_OK)
 		return rc;
-	memcpy(write->tag.b, seen->tag.b, IDEM_TAG_TRUST_LEN);
-	io.write = *write;
 	rc = client_run(client, &io);
 	*ret_applied = rc == IDEM_OK && io.applied;
 	client_forget(client, &io);

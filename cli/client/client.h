@@ -4,6 +4,7 @@
 
 #include <idem/idem.h>
 
+#include "admin/resolve.h"
 #include "io/exit_code.h"
 #include "stores/open.h"
 
@@ -47,14 +48,11 @@ int client_run(struct client *client, struct idem_io *io);
  * there is none (state IDEM_ABSENT), or what went wrong.
  */
 int client_look(struct client *client, const struct idem_id *id, bool want_payload, struct idem_io *io);
-/* Writes such a look into *io, which is zeroed; fingerprint: that of the cell, for its record, or NULL. */
-void client_prepare_look(const struct idem_id *id, const struct idem_fingerprint *fingerprint,
-                         struct idem_io *io);
 void client_forget(struct client *client, struct idem_io *io);
 
-/* Writes the cell, if it is as it was seen.  *ret_applied: it was.  write->tag is made here. */
+/* Writes the cell, if it is as it was seen.  *ret_applied: it was.  write->tag is ignored. */
 int client_swap(struct client *client, const struct idem_id *id, const struct idem_cell *seen,
-                struct idem_cell *write, bool *ret_applied);
+                const struct idem_cell *write, bool *ret_applied);
 
 /* Each cell; until found() says false.  what: "counted", for who waits for the end of it; NULL: it shows by
  * itself how far it is. */

@@ -155,7 +155,7 @@ static void
 ask(struct idem_io *io, const struct item *item, bool want_payload)
 {
 	*io = (struct idem_io){0};
-	client_prepare_look(&item->id, want_payload ? &item->cell.fingerprint : NULL, io);
+	idem_prepare_read(&item->id, want_payload ? &item->cell.fingerprint : NULL, io);
 }
 
 static void
@@ -168,7 +168,7 @@ prepare_write(struct item *item)
 		expect = item->to.seen.tag;
 	item->to = (struct idem_io){.id = item->id, .expect = expect, .write = *seen};
 	item->to.write.retain_ms = seen->retain_ms - seen->age_ms;
-	item->to.write.lease_ms = show_lease_left_ms(seen);
+	item->to.write.lease_ms = idem_cell_lease_left_ms(seen);
 	item->to.write.age_ms = 0;
 }
 
@@ -339,7 +339,7 @@ collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 
 	if (!filter_takes(transfer->options->filter, id, cell))
 		return true;
-	if (show_lease_left_ms(cell) > 0 && !transfer->options->running) {
+	if (idem_cell_lease_left_ms(cell) > 0 && !transfer->options->running) {
 		transfer->counts->running++;
 		transfer->counts->looked_at++;
 		return true;

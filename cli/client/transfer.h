@@ -23,10 +23,10 @@ struct transfer_counts {
 };
 
 struct transfer_options {
-	const struct filter *filter; /* only those that it takes */
-	bool dry_run;                /* looks, and writes nothing */
-	bool running;                /* those too whose requests are being executed */
-	bool replace;                /* where the two differ, the first is right */
+	const struct idem_filter *filter; /* only those that it takes */
+	bool dry_run;                     /* looks, and writes nothing */
+	bool running;                     /* those too whose requests are being executed */
+	bool replace;                     /* where the two differ, the first is right */
 };
 
 /*

@@ -12,13 +12,13 @@ forget(struct context *context, const struct idem_cell *cell)
 {
 	struct idem_cell nothing = {.state = IDEM_ABSENT};
 
-	if (show_lease_left_ms(cell) > 0 && !options.running) {
+	if (idem_cell_lease_left_ms(cell) > 0 && !options.running) {
 		say("the key is running, so a retry would be executed in parallel; pass --even-running to "
 		    "forget it anyway");
 		return EXIT_NO;
 	}
 	if (!agreed(options.yes, "Forget this key, which is %s? Its next request will be executed.",
-	            show_state(cell)))
+	            idem_cell_state(cell)))
 		return EXIT_NO;
 	return command_replace_cell(context, cell, &nothing, "forgotten");
 }

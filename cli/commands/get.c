@@ -20,9 +20,9 @@ print(const struct idem_id *id, const struct idem_cell *cell, const struct idem_
 			show_record(response, !options.no_body);
 		return true;
 	}
-	whole = show_cell_json(id, cell);
+	whole = idem_cell_json(id, cell);
 	if (whole != NULL && response != NULL &&
-	    json_object_set_new(whole, "response", show_record_json(response, !options.no_body)) != 0) {
+	    json_object_set_new(whole, "response", idem_response_json(response, !options.no_body)) != 0) {
 		json_decref(whole);
 		whole = NULL;
 	}
@@ -81,7 +81,7 @@ found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct search *search = data;
 
-	if (has_word(show_label(cell), search->word) &&
+	if (has_word(idem_cell_label(cell), search->word) &&
 	    (search->count == 0 || memcmp(id, &search->id, sizeof *id) != 0)) {
 		search->id = *id;
 		search->count++;
@@ -120,7 +120,7 @@ run(struct context *context)
 	int code = EXIT_DONE;
 
 	if (!arguments->is_id && arguments->scope == NULL && arguments->scope_file == NULL)
-		code = look_among_labels(&context->client, arguments->key, &context->id);
+		code = look_among_labels(&context->client, arguments->key.text, &context->id);
 	return code == EXIT_DONE ? command_with_cell(context, true, show) : code;
 }
 

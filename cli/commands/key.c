@@ -26,7 +26,7 @@ run(struct context *context)
 {
 	struct idem_key key;
 
-	if (context->arguments.part_count == 0)
+	if (context->arguments.key.part_count == 0)
 		return print_new();
 	if (!named_key(&context->arguments, &key))
 		return EXIT_USAGE;

@@ -21,7 +21,7 @@ static struct {
 } options;
 
 struct list {
-	const struct filter *filter;
+	const struct idem_filter *filter;
 	struct changes changes; /* with --follow */
 	uint64_t count;
 	bool failed;
@@ -40,15 +40,15 @@ take_limit(const char *text, struct argp_state *state)
 static bool
 print_line(const struct idem_id *id, const struct idem_cell *cell)
 {
-	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN], date[TIME_TEXT_LEN];
+	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN], date[IDEM_DATE_SIZE];
 
 	idem_id_text(id, text);
 	show_time(cell->age_ms, age);
-	show_time(show_ttl_left_ms(cell), left);
-	show_date(-(int64_t)cell->age_ms, date);
-	(void)printf("%s  %-8s  %7" PRIu32 "  %12s  %12s  %-20s  ", text, show_state(cell), cell->attempt,
-	             age, left, date);
-	show_line(show_label(cell));
+	show_time(idem_cell_ttl_left_ms(cell), left);
+	idem_date_text(idem_unix_ms() - cell->age_ms, date);
+	(void)printf("%s  %-8s  %7" PRIu32 "  %12s  %12s  %-20s  ", text, idem_cell_state(cell),
+	             cell->attempt, age, left, date);
+	show_line(idem_cell_label(cell));
 	return putchar('\n') != EOF;
 }
 
@@ -75,7 +75,7 @@ found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	if (list->count++ == 0 && !options.json)
 		(void)printf("%-64s  %-8s  %7s  %12s  %12s  %-20s  %s\n", "ID", "STATE", "ATTEMPT", "CHANGED",
 		             "EXPIRES IN", "CHANGED AT", "LABEL");
-	list->failed = !(options.json ? show_json(show_cell_json(id, cell)) : print_line(id, cell));
+	list->failed = !(options.json ? show_json(idem_cell_json(id, cell)) : print_line(id, cell));
 	return !list->failed && list->count != options.limit;
 }
 

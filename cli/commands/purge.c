@@ -21,7 +21,7 @@ struct found {
 };
 
 struct purge {
-	const struct filter *filter;
+	const struct idem_filter *filter;
 	struct batch_list found; /* of struct found */
 	struct progress progress;
 	uint64_t removed, looked_at;
@@ -43,7 +43,7 @@ collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	struct purge *purge = data;
 	const struct found found = {*id, cell->tag};
 
-	if (show_lease_left_ms(cell) > 0 || !filter_takes(purge->filter, id, cell))
+	if (idem_cell_lease_left_ms(cell) > 0 || !filter_takes(purge->filter, id, cell))
 		return true;
 	return batch_add(&purge->found, &found, sizeof found);
 }

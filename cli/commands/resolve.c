@@ -17,7 +17,7 @@ static struct {
 static void
 take_ttl(const char *text, struct argp_state *state)
 {
-	if (!read_time(text, &options.ttl_ms) || options.ttl_ms == 0)
+	if (!idem_read_time(text, &options.ttl_ms) || options.ttl_ms == 0)
 		argp_error(state, "--ttl: \"%s\" is not a time, such as 90s, 15m, 24h or 7d", text);
 }
 
@@ -49,16 +49,6 @@ preview(const char *name, struct idem_bytes record)
 	say("%s: status %u, %zu bytes: %.*s", name, response.status, response.body.len, (int)len, line);
 }
 
-static bool
-is_final(enum idem_judgement judgement)
-{
-	if (judgement == IDEM_JUDGED_EXECUTED || judgement == IDEM_JUDGED_REFUSED)
-		return true;
-	say("this response is not a final outcome, and a gateway would not record it: give the execution's "
-	    "response, or pass --force");
-	return false;
-}
-
 static int
 resolve_done(struct context *context, const struct idem_cell *cell)
 {
@@ -66,14 +56,14 @@ resolve_done(struct context *context, const struct idem_cell *cell)
 	struct idem_bytes text;
 	size_t len;
 	char *bytes = read_file(options.done, IDEM_PAYLOAD_MAX, "the response is too large", &text.len);
-	enum idem_judgement judgement;
+	bool final;
 	void *record;
 	int code = EXIT_NO;
 
 	if (bytes == NULL)
 		return EXIT_USAGE;
 	text.data = bytes;
-	record = http_message_record(options.done, text, show_label(cell), &len, &judgement);
+	record = http_message_record(options.done, text, idem_cell_label(cell), &len, &final);
 	free(bytes);
 	if (record == NULL)
 		return EXIT_USAGE;
@@ -81,45 +71,41 @@ resolve_done(struct context *context, const struct idem_cell *cell)
 	write.retain_ms = options.ttl_ms;
 	write.payload = (struct idem_bytes){record, len};
 	preview(options.done, write.payload);
-	if (!options.force && !is_final(judgement))
+	if (!options.force && !final) {
+		say("this response is not a final outcome, and a gateway would not record it: give the "
+		    "execution's response, or pass --force");
 		code = EXIT_USAGE;
-	else if (agreed(options.yes,
-	                "Mark the request as executed, and replay the response in %s to "
-	                "retries?",
-	                options.done))
+	} else if (agreed(options.yes,
+	                  "Mark the request as executed, and replay the response in %s to "
+	                  "retries?",
+	                  options.done))
 		code = command_replace_cell(context, cell, &write, "resolved");
 	free(record);
 	return code;
-}
-
-/*
- * Without a key file the response would be stored in plain text.  A file that lacks the claim's encryption
- * key may be the wrong one, or that key may have been removed since.
- */
-static bool
-may_record(const struct client *client, const struct idem_cell *cell)
-{
-	if (!client_tell_encrypted(client, cell))
-		return true;
-	if (client->keyring != NULL)
-		say("gateways can replay the response only if they have the first key of this key_file");
-	return client->keyring != NULL;
 }
 
 static int
 resolve(struct context *context, const struct idem_cell *cell)
 {
 	struct idem_cell nothing = {.state = IDEM_ABSENT};
+	enum idem_obstacle obstacle = idem_find_obstacle(
+		cell, options.replace, options.done != NULL && context->client.keyring == NULL);
 
-	if (cell->state == IDEM_STORED && options.replace) {
-		preview("recorded so far", cell->payload);
-	} else if (strcmp(show_state(cell), "in_doubt") != 0) {
-		say("the key is not in doubt: it is %s%s", show_state(cell),
+	if (obstacle == IDEM_OBSTACLE_RUNNING || obstacle == IDEM_OBSTACLE_DONE) {
+		say("the key is not in doubt: it is %s%s", idem_cell_state(cell),
 		    cell->state == IDEM_STORED ? "; --replace corrects a wrong resolution" : "");
 		return EXIT_NO;
 	}
+	if (cell->state == IDEM_STORED)
+		preview("recorded so far", cell->payload);
+	if (options.done != NULL && client_tell_encrypted(&context->client, cell)) {
+		if (obstacle == IDEM_OBSTACLE_ENCRYPTED)
+			return EXIT_STORE;
+		/* The key file may be the wrong one, or the claim's key may have been removed from it. */
+		say("gateways can replay the response only if they have the first key of this key_file");
+	}
 	if (options.done != NULL)
-		return may_record(&context->client, cell) ? resolve_done(context, cell) : EXIT_STORE;
+		return resolve_done(context, cell);
 	if (cell->state == IDEM_STORED)
 		say("if that response came from the backend, the request will be executed a second time");
 	return agreed(options.yes, "Mark the request as not executed, and execute the next retry?")

@@ -27,7 +27,7 @@ count(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	(void)id;
 	if (cell->state == IDEM_STORED) {
 		stats->done++;
-	} else if (show_lease_left_ms(cell) > 0) {
+	} else if (idem_cell_lease_left_ms(cell) > 0) {
 		stats->running++;
 		raise(&stats->oldest_running_ms, cell->age_ms);
 	} else {

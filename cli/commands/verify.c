@@ -51,7 +51,7 @@ prepare(void *data, size_t number, struct idem_io *io)
 	const struct check *check = data;
 	const struct found *found = (const struct found *)check->found.items + number;
 
-	client_prepare_look(&found->id, &found->fingerprint, io);
+	idem_prepare_read(&found->id, &found->fingerprint, io);
 }
 
 /* One that has gone meanwhile, or is another one by now, is whole: it was written since. */
@@ -105,7 +105,7 @@ check_all(struct check *check)
 static int
 verify(struct check *check)
 {
-	static const struct filter all;
+	static const struct idem_filter all;
 	char why[REASON_MAX] = "";
 	uint64_t total;
 	int rc;

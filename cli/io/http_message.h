@@ -7,9 +7,9 @@
 /*
  * Its record, as the gateway would have kept it under that label; from malloc(3).  Lines may end in LF alone.
  * Of several heads the last one counts; the body is all that follows it.  NULL, said why: it is no such
- * thing, or it is cut short.  *ret_judgement: what a gateway with the default lists makes of it.
+ * thing, or it is cut short.  *ret_final: see idem_draft_is_final().
  */
 void *http_message_record(const char *name, struct idem_bytes text, struct idem_bytes label, size_t *ret_len,
-                          enum idem_judgement *ret_judgement);
+                          bool *ret_final);
 
 #endif

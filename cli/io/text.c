@@ -10,47 +10,6 @@
 
 #include "io/message.h"
 
-bool
-read_time(const char *text, uint64_t *ret_ms)
-{
-	static const struct {
-		const char *unit;
-		uint64_t ms;
-	} units[] = {{"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000}};
-	char *end;
-	unsigned long long value;
-
-	errno = 0;
-	value = strtoull(text, &end, 10);
-	if (errno != 0 || text[0] < '0' || text[0] > '9' || value > UINT32_MAX)
-		return false;
-	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
-		if (strcmp(end, units[i].unit) == 0) {
-			*ret_ms = value * units[i].ms;
-			return true;
-		}
-	return false;
-}
-
-bool
-read_hex(const char *text, uint8_t *bytes, size_t max, size_t *ret_len)
-{
-	static const char digits[] = "0123456789abcdef";
-	size_t len = strlen(text);
-
-	if (len % 2 != 0 || len / 2 > max)
-		return false;
-	for (size_t i = 0; i < len; i++) {
-		const char *digit = strchr(digits, text[i]);
-
-		if (digit == NULL)
-			return false;
-		bytes[i / 2] = (uint8_t)(bytes[i / 2] << 4 | (digit - digits));
-	}
-	*ret_len = len / 2;
-	return true;
-}
-
 char *
 read_file(const char *name, size_t max, const char *too_long, size_t *ret_len)
 {

@@ -2,14 +2,8 @@
 #ifndef IDEM_CLI_TEXT_H
 #define IDEM_CLI_TEXT_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "admin/values.h"
 
-/* "90", "90s", "15m", "24h", "7d".  False: it is no time. */
-bool read_time(const char *text, uint64_t *ret_ms);
-/* Hexadecimal digits, an even number of them and at most 2 * max.  False: it is something else. */
-bool read_hex(const char *text, uint8_t *bytes, size_t max, size_t *ret_len);
 /* A whole file, or standard input for "-"; from malloc(3).  NULL, said why: too_long, if it fills max bytes,
  * rounded up to a power of two from 64 KiB on. */
 char *read_file(const char *name, size_t max, const char *too_long, size_t *ret_len);

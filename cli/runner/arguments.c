@@ -31,7 +31,7 @@ take_timeout(const char *text, struct argp_state *state)
 {
 	struct arguments *arguments = state->input;
 
-	if (!read_time(text, &arguments->timeout_ms) || arguments->timeout_ms == 0)
+	if (!idem_read_time(text, &arguments->timeout_ms) || arguments->timeout_ms == 0)
 		argp_error(state, "--timeout: \"%s\" is not a time, such as 500ms or 5s", text);
 }
 
@@ -188,63 +188,15 @@ id_in_scope(const struct arguments *arguments, struct idem_key *key, struct idem
 	return made;
 }
 
-static bool
-is_accepted(enum idem_key_fault fault, const struct idem_key_rules *rules)
-{
-	char why[160];
-
-	if (fault == IDEM_KEY_OK)
-		return true;
-	(void)idem_key_fault_text(fault, rules, why, sizeof why);
-	say("%s", why);
-	return false;
-}
-
-/* Labels and logs show a key without its quotes, also if it has spaces, or the tabs between its parts. */
-static enum idem_key_fault
-parse_as_shown(const struct idem_key_rules *rules, const char *text, struct idem_key *ret_key)
-{
-	enum idem_key_fault fault = idem_key_parse(rules, (struct idem_bytes){text, strlen(text)}, ret_key);
-	char quoted[2 * IDEM_KEY_MAX + 2] = "\"";
-	size_t len = 1;
-
-	if (fault == IDEM_KEY_OK || strpbrk(text, " \t") == NULL)
-		return fault;
-	if (strlen(text) > IDEM_KEY_MAX)
-		return IDEM_KEY_TOO_LONG;
-	if (strchr(text, '\t') != NULL) {
-		ret_key->len = strlen(text);
-		memcpy(ret_key->text, text, ret_key->len);
-		return IDEM_KEY_OK;
-	}
-	for (; *text != '\0'; text++) {
-		if (*text == '"' || *text == '\\')
-			quoted[len++] = '\\';
-		quoted[len++] = *text;
-	}
-	quoted[len++] = '"';
-	return idem_key_parse(rules, (struct idem_bytes){quoted, len}, ret_key);
-}
-
 bool
 named_key(const struct arguments *arguments, struct idem_key *ret_key)
 {
-	struct idem_key_rules rules = IDEM_KEY_RULES_DEFAULT;
-	struct idem_bytes parts[PARTS_MAX];
-	size_t count = arguments->part_count;
-	struct idem_key last;
+	char why[REASON_MAX];
 
-	if (arguments->nocase)
-		rules.format = IDEM_KEY_UUID_NOCASE;
-	if (count == 0)
-		return is_accepted(parse_as_shown(&rules, arguments->key, ret_key), &rules);
-	memcpy(parts, arguments->parts, sizeof parts);
-	if (arguments->nocase) {
-		if (!is_accepted(idem_key_from_text(&rules, parts[count - 1], &last), &rules))
-			return false;
-		parts[count - 1] = (struct idem_bytes){last.text, last.len};
-	}
-	return idem_key_join(parts, count, ret_key) == IDEM_OK || out_of_memory();
+	if (idem_key_from_name(&arguments->key, ret_key, why, sizeof why) == IDEM_OK)
+		return true;
+	say("%s", why);
+	return false;
 }
 
 bool
@@ -255,10 +207,10 @@ key_id(const struct arguments *arguments, struct idem_id *ret_id)
 
 	if (!arguments->is_id)
 		return named_key(arguments, &key) && id_in_scope(arguments, &key, ret_id);
-	if (read_hex(arguments->key, ret_id->b, sizeof ret_id->b, &len) && len == sizeof ret_id->b)
+	if (idem_read_hex(arguments->key.text, ret_id->b, sizeof ret_id->b, &len) && len == sizeof ret_id->b)
 		return true;
 	say("\"%s\" is not an id: an id has 64 hexadecimal digits, as in the error log and \"idem list\"",
-	    arguments->key);
+	    arguments->key.text);
 	return false;
 }
 
@@ -280,12 +232,12 @@ say_no_such_key(const struct arguments *arguments)
 
 	if (arguments->is_id)
 		say("no such key: it was never used, or has expired");
-	else if (read_hex(arguments->key, id.b, sizeof id.b, &len) && len == sizeof id.b)
+	else if (idem_read_hex(arguments->key.text, id.b, sizeof id.b, &len) && len == sizeof id.b)
 		say("no such key: if this is an id from \"idem list\", pass --id");
 	else
 		say("no such key: it was never used, has expired, or has another scope: pass --scope, or "
 		    "search with \"idem list --label KEY\" and pass --id");
-	if (!arguments->nocase && is_uuid_with_capitals(arguments->key))
+	if (!arguments->key.nocase && is_uuid_with_capitals(arguments->key.text))
 		say("if the gateway has \"idempotency_key_format uuid nocase\", pass --nocase");
 }
 
@@ -294,10 +246,10 @@ take_part(struct arguments *arguments, const char *text, struct argp_state *stat
 {
 	if (text[0] == '\0')
 		argp_error(state, "--part: a part cannot be empty");
-	else if (arguments->part_count == PARTS_MAX)
-		argp_error(state, "--part: a key has at most %d parts", PARTS_MAX);
+	else if (arguments->key.part_count == IDEM_KEY_PARTS_MAX)
+		argp_error(state, "--part: a key has at most %d parts", IDEM_KEY_PARTS_MAX);
 	else
-		arguments->parts[arguments->part_count++] = (struct idem_bytes){text, strlen(text)};
+		arguments->key.parts[arguments->key.part_count++] = (struct idem_bytes){text, strlen(text)};
 }
 
 static error_t
@@ -310,16 +262,16 @@ parse_parts(int key, char *argument, struct argp_state *state)
 		take_part(arguments, argument, state);
 		return 0;
 	case OPTION_NOCASE:
-		arguments->nocase = true;
+		arguments->key.nocase = true;
 		return 0;
 	case ARGP_KEY_END:
-		if (arguments->part_count == 1)
+		if (arguments->key.part_count == 1)
 			argp_error(state,
 			           "--part: give every part of the key; pass a key of one part as KEY");
-		if (arguments->part_count > 0 && (arguments->key != NULL || arguments->is_id))
+		if (arguments->key.part_count > 0 && (arguments->key.text != NULL || arguments->is_id))
 			argp_error(state, "--part replaces KEY: give only one of them");
-		if (arguments->part_count > 0)
-			arguments->key = arguments->parts[arguments->part_count - 1].data;
+		if (arguments->key.part_count > 0)
+			arguments->key.text = arguments->key.parts[arguments->key.part_count - 1].data;
 		return 0;
 	default:
 		return ARGP_ERR_UNKNOWN;
@@ -361,13 +313,13 @@ parse_key(int key, char *argument, struct argp_state *state)
 		arguments->is_id = true;
 		return 0;
 	case ARGP_KEY_ARG:
-		if (arguments->key != NULL)
+		if (arguments->key.text != NULL)
 			argp_error(state, "too many arguments: give one KEY, pass the store as --store URI, "
 			                  "and put a scope with spaces in quotes");
-		arguments->key = argument;
+		arguments->key.text = argument;
 		return 0;
 	case ARGP_KEY_END:
-		if (arguments->key == NULL)
+		if (arguments->key.text == NULL)
 			argp_error(state, "no KEY given");
 		return 0;
 	default:
@@ -397,20 +349,21 @@ const struct argp key_argp = {.options = key_options, .parser = parse_key, .chil
 
 /* ---- which keys ---- */
 
-static void
-take_prefix(struct filter *filter, const char *text, struct argp_state *state)
+static error_t
+take_filter(const struct argp_option *option, int key, const char *text, struct argp_state *state)
 {
-	if (!read_hex(text, filter->prefix, sizeof filter->prefix, &filter->prefix_len) ||
-	    filter->prefix_len == 0)
-		argp_error(state, "--prefix: \"%s\" is not an even number of hexadecimal digits", text);
-}
+	struct arguments *arguments = state->input;
+	const char *fault;
 
-static void
-take_state(struct filter *filter, const char *text, struct argp_state *state)
-{
-	if (strcmp(text, "running") != 0 && strcmp(text, "done") != 0 && strcmp(text, "in_doubt") != 0)
-		argp_error(state, "--state: \"%s\" is not running, done or in_doubt", text);
-	filter->state = text;
+	while (option->doc != NULL && (option->name == NULL || option->key != key))
+		option++;
+	if (option->name == NULL)
+		return ARGP_ERR_UNKNOWN;
+	fault = idem_filter_set(&arguments->filter, option->name, text);
+	if (fault != NULL)
+		argp_error(state, "--%s: \"%s\" %s", option->name, text, fault);
+	arguments->filter_given = true;
+	return 0;
 }
 
 /* The first half of an id depends on the scope alone. */
@@ -434,25 +387,10 @@ static error_t
 parse_filter(int key, char *argument, struct argp_state *state)
 {
 	struct arguments *arguments = state->input;
-	struct filter *filter = &arguments->filter;
 
 	switch (key) {
-	case OPTION_STATE:
-		take_state(filter, argument, state);
-		break;
-	case OPTION_OLDER:
-		if (!read_time(argument, &filter->older_ms))
-			argp_error(state, "--older: \"%s\" is not a time, such as 90s, 15m, 24h or 7d",
-			           argument);
-		break;
-	case OPTION_PREFIX:
-		take_prefix(filter, argument, state);
-		break;
 	case 'c':
 		arguments->scope = argument;
-		break;
-	case OPTION_LABEL:
-		filter->label = argument;
 		break;
 	case OPTION_SCOPE_FILE:
 		arguments->scope_file = argument;
@@ -461,7 +399,7 @@ parse_filter(int key, char *argument, struct argp_state *state)
 		take_scope(arguments, state);
 		return 0;
 	default:
-		return ARGP_ERR_UNKNOWN;
+		return take_filter(filter_argp.options, key, argument, state);
 	}
 	arguments->filter_given = true;
 	return 0;

@@ -4,24 +4,22 @@
 
 #include <argp.h>
 
+#include "admin/name.h"
 #include "client/filter.h"
 #include "stores/uri.h"
 
 #define DEFAULT_TIMEOUT_MS 5000
-#define PARTS_MAX 8 /* as in nginx's idempotency_key */
 
 struct arguments {
 	const char *uri;        /* as it was given */
 	struct store_uri store; /* zeroed if the URI was refused */
 	struct uri_fault fault; /* then says why */
 	uint64_t timeout_ms;
-	const char *key; /* KEY, or the last --part */
-	struct idem_bytes parts[PARTS_MAX];
-	size_t part_count;
+	struct idem_key_name key;       /* its text is KEY, or the last --part */
 	const char *scope, *scope_file; /* NULL: not given */
 	const char *key_space;          /* likewise */
-	struct filter filter;
-	bool uri_given, filter_given, is_id, nocase;
+	struct idem_filter filter;
+	bool uri_given, filter_given, is_id;
 };
 
 /* Groups of options, whose input is a zeroed struct arguments. */

@@ -99,7 +99,7 @@ command_run(const struct command *command, int argc, char **argv)
 	struct arguments *arguments = &context.arguments;
 	int code = EXIT_USAGE;
 
-	if (command_parse(&context) && (arguments->key == NULL || key_id(arguments, &context.id)))
+	if (command_parse(&context) && (arguments->key.text == NULL || key_id(arguments, &context.id)))
 		code = command->opens_store ? run_with_store(&context) : command->run(&context);
 	idem_uri_free(&arguments->store);
 	return code;
@@ -123,7 +123,7 @@ command_with_cell(struct context *context, bool want_payload,
 }
 
 int
-command_replace_cell(struct context *context, const struct idem_cell *seen, struct idem_cell *write,
+command_replace_cell(struct context *context, const struct idem_cell *seen, const struct idem_cell *write,
                      const char *done)
 {
 	bool applied;

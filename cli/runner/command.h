@@ -55,7 +55,7 @@ bool command_parse(struct context *context);
 int command_with_cell(struct context *context, bool want_payload,
                       int (*use)(struct context *context, const struct idem_cell *cell));
 /* Writes KEY's cell unless it has changed, and prints done: "forgotten".  Returns the exit code. */
-int command_replace_cell(struct context *context, const struct idem_cell *seen, struct idem_cell *write,
+int command_replace_cell(struct context *context, const struct idem_cell *seen, const struct idem_cell *write,
                          const char *done);
 
 #endif

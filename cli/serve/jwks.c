@@ -121,7 +121,8 @@ refresh_ms(const struct serve *serve)
 {
 	uint64_t ms;
 
-	return serve->jwks_refresh != NULL && read_time(serve->jwks_refresh, &ms) ? ms : DEFAULT_REFRESH_MS;
+	return serve->jwks_refresh != NULL && idem_read_time(serve->jwks_refresh, &ms) ? ms
+	                                                                               : DEFAULT_REFRESH_MS;
 }
 
 static bool

@@ -78,7 +78,7 @@ is_time(const char *name, const char *text)
 {
 	uint64_t ms;
 
-	if (read_time(text, &ms) && ms > 0)
+	if (idem_read_time(text, &ms) && ms > 0)
 		return true;
 	say("--%s: \"%s\" is not a time, such as 30s or 5m", name, text);
 	return false;
@@ -89,7 +89,7 @@ is_delay(const char *name, const char *text)
 {
 	uint64_t ms;
 
-	return read_time(text, &ms) || is_time(name, text);
+	return idem_read_time(text, &ms) || is_time(name, text);
 }
 
 static bool

@@ -261,7 +261,8 @@ drain(struct service *service)
 {
 	uint64_t delay_ms = 0;
 
-	if (service->state.draining || !read_time(service->serve->drain_delay, &delay_ms) || delay_ms == 0) {
+	if (service->state.draining || !idem_read_time(service->serve->drain_delay, &delay_ms) ||
+	    delay_ms == 0) {
 		end(service);
 		return;
 	}

@@ -10,11 +10,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static const char breaks[] = "\r\n"; /* with its NUL */
 	struct idem_response response;
-	enum idem_judgement judgement;
+	bool final;
 	struct idem_field field;
 	size_t len;
 	void *record = http_message_record("input", (struct idem_bytes){data, size},
-	                                   (struct idem_bytes){"label", 5}, &len, &judgement);
+	                                   (struct idem_bytes){"label", 5}, &len, &final);
 
 	if (record == NULL)
 		return 0;

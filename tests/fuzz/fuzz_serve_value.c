@@ -102,9 +102,9 @@ require_numbers(const char *text)
 	size_t len;
 
 	require(size_of(&(struct directive){.value = text}) == 0 || strpbrk(text, "123456789") != NULL);
-	if (read_time(text, &ms))
+	if (idem_read_time(text, &ms))
 		require(ms >= strtoull(text, NULL, 10) && ms <= UINT32_MAX * 86400000ULL);
-	if (read_hex(text, bytes, sizeof bytes, &len)) {
+	if (idem_read_hex(text, bytes, sizeof bytes, &len)) {
 		idem_hex_write(bytes, len, again);
 		require(strcmp(again, text) == 0);
 	}

@@ -1,0 +1,153 @@
+/* Describes a key and its response to operators. */
+#include "describe.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/evp.h>
+
+uint64_t
+idem_cell_lease_left_ms(const struct idem_cell *cell)
+{
+	return cell->state == IDEM_LOCKED && cell->lease_ms > cell->age_ms ? cell->lease_ms - cell->age_ms
+	                                                                   : 0;
+}
+
+const char *
+idem_cell_state(const struct idem_cell *cell)
+{
+	if (cell->state == IDEM_STORED)
+		return "done";
+	return idem_cell_lease_left_ms(cell) > 0 ? "running" : "in_doubt";
+}
+
+uint64_t
+idem_cell_ttl_left_ms(const struct idem_cell *cell)
+{
+	return cell->retain_ms > cell->age_ms ? cell->retain_ms - cell->age_ms : 0;
+}
+
+struct idem_bytes
+idem_cell_label(const struct idem_cell *cell)
+{
+	struct idem_bytes label = {NULL, 0};
+
+	if (idem_label_decode(cell->payload, &label) != IDEM_OK)
+		label.len = 0;
+	return label;
+}
+
+bool
+idem_cell_hides_label(const struct idem_cell *cell)
+{
+	struct idem_bytes label = idem_cell_label(cell);
+
+	return label.len == strlen(IDEM_LABEL_ENCRYPTED) &&
+	       memcmp(label.data, IDEM_LABEL_ENCRYPTED, label.len) == 0;
+}
+
+/* A record has it behind the status: "201 Created". */
+struct idem_bytes
+idem_response_phrase(const struct idem_response *response)
+{
+	struct idem_bytes reason = response->reason;
+
+	return reason.len >= 4 ? (struct idem_bytes){(const char *)reason.data + 4, reason.len - 4}
+	                       : (struct idem_bytes){"", 0};
+}
+
+/* Latin-1, if it is no UTF-8: a field may have any bytes. */
+static json_t *
+json_text(struct idem_bytes bytes)
+{
+	json_t *text = json_stringn(bytes.data, bytes.len);
+	const unsigned char *p = bytes.data;
+	unsigned char *wide = text == NULL ? malloc(2 * bytes.len + 1) : NULL;
+	size_t len = 0;
+
+	if (wide == NULL)
+		return text;
+	for (size_t i = 0; i < bytes.len; i++) {
+		if (p[i] >= 0x80)
+			wide[len++] = (unsigned char)(0xc0 | p[i] >> 6);
+		wide[len++] = p[i] < 0x80 ? p[i] : (unsigned char)(0x80 | (p[i] & 0x3f));
+	}
+	text = json_stringn((const char *)wide, len);
+	free(wide);
+	return text;
+}
+
+json_t *
+idem_cell_json(const struct idem_id *id, const struct idem_cell *cell)
+{
+	char text[IDEM_ID_TEXT_LEN];
+	json_t *whole;
+
+	idem_id_text(id, text);
+	whole = json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:b}", "id", text, "state", idem_cell_state(cell),
+	                  "attempt", (json_int_t)cell->attempt, "age_ms", (json_int_t)cell->age_ms,
+	                  "expires_in_ms", (json_int_t)idem_cell_ttl_left_ms(cell), "lease_left_ms",
+	                  (json_int_t)idem_cell_lease_left_ms(cell), "correctable",
+	                  idem_cell_is_correctable(cell));
+	if (whole != NULL && idem_cell_label(cell).len > 0 &&
+	    json_object_set_new(whole, "label", json_text(idem_cell_label(cell))) != 0) {
+		json_decref(whole);
+		return NULL;
+	}
+	return whole;
+}
+
+static json_t *
+json_base64(struct idem_bytes bytes)
+{
+	char *text = malloc(bytes.len / 3 * 4 + 5);
+	json_t *value = NULL;
+
+	if (text != NULL) {
+		(void)EVP_EncodeBlock((unsigned char *)text, bytes.data, (int)bytes.len);
+		value = json_string(text);
+	}
+	free(text);
+	return value;
+}
+
+static json_t *
+fields_json(struct idem_bytes run)
+{
+	json_t *fields = json_array();
+	struct idem_field field;
+
+	while (idem_response_next(&run, &field))
+		if (json_array_append_new(fields, json_pack("[o, o]", json_text(field.name),
+		                                            json_text(field.value))) != 0) {
+			json_decref(fields);
+			return NULL;
+		}
+	return fields;
+}
+
+/* A body that is no UTF-8 is "body_base64". */
+static int
+set_body(json_t *record, struct idem_bytes body)
+{
+	json_t *text = json_stringn(body.data, body.len);
+
+	if (text != NULL)
+		return json_object_set_new(record, "body", text);
+	return json_object_set_new(record, "body_base64", json_base64(body));
+}
+
+json_t *
+idem_response_json(const struct idem_response *response, bool body)
+{
+	json_t *record = json_pack("{s:i, s:o, s:o, s:b, s:I}", "status", (int)response->status, "reason",
+	                           json_text(idem_response_phrase(response)), "headers",
+	                           fields_json(response->field_run), "body_kept", response->body_kept,
+	                           "body_length", (json_int_t)response->body.len);
+
+	if (record != NULL && body && response->body_kept && set_body(record, response->body) != 0) {
+		json_decref(record);
+		return NULL;
+	}
+	return record;
+}

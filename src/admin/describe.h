@@ -1,0 +1,30 @@
+/* Describes a key and its response to operators. */
+#ifndef IDEM_ADMIN_DESCRIBE_H
+#define IDEM_ADMIN_DESCRIBE_H
+
+#include <jansson.h>
+
+#include <idem/idem.h>
+
+#include "values.h"
+
+/* Returns "running", "done" or "in_doubt". */
+const char *idem_cell_state(const struct idem_cell *cell);
+
+/* Returns 0 unless the key is running. */
+uint64_t idem_cell_lease_left_ms(const struct idem_cell *cell);
+uint64_t idem_cell_ttl_left_ms(const struct idem_cell *cell);
+
+/* The label is empty if the payload has none, was not read or is damaged. */
+struct idem_bytes idem_cell_label(const struct idem_cell *cell);
+/* Tells whether the label is only the word that stands for an encrypted one. */
+bool idem_cell_hides_label(const struct idem_cell *cell);
+
+/* Returns the "Created" of "201 Created". */
+struct idem_bytes idem_response_phrase(const struct idem_response *response);
+
+/* These return a new object, or NULL if memory is short. */
+json_t *idem_cell_json(const struct idem_id *id, const struct idem_cell *cell);
+json_t *idem_response_json(const struct idem_response *response, bool body);
+
+#endif

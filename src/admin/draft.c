@@ -1,0 +1,118 @@
+/* Checks a response that an operator gives, and makes its record. */
+#include "draft.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "../engine/ascii.h"
+
+static bool
+is_token(const char *text, size_t len)
+{
+	static const char others[] = "!#$%&'*+-.^_`|~";
+
+	for (size_t i = 0; i < len; i++) {
+		char c = text[i];
+
+		if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+		      (c != '\0' && strchr(others, c) != NULL)))
+			return false;
+	}
+	return len > 0;
+}
+
+static struct idem_bytes
+trimmed(const char *text, size_t len)
+{
+	while (len > 0 && (*text == ' ' || *text == '\t')) {
+		text++;
+		len--;
+	}
+	while (len > 0 && (text[len - 1] == ' ' || text[len - 1] == '\t'))
+		len--;
+	return (struct idem_bytes){text, len};
+}
+
+static uint64_t
+read_length(struct idem_bytes value)
+{
+	const char *digits = value.data;
+	uint64_t length = 0;
+
+	for (size_t i = 0; i < value.len && digits[i] >= '0' && digits[i] <= '9'; i++)
+		if (length < UINT64_MAX / 16) /* more than any file has */
+			length = 10 * length + (uint64_t)(digits[i] - '0');
+	return length;
+}
+
+const char *
+idem_draft_add(struct idem_draft *draft, struct idem_field field)
+{
+	if (!is_token(field.name.data, field.name.len))
+		return "invalid header; its name must be a word such as \"Content-Type\"";
+	field.value = trimmed(field.value.data, field.value.len);
+	if (memchr(field.value.data, '\0', field.value.len) != NULL ||
+	    memchr(field.value.data, '\r', field.value.len) != NULL)
+		return "a header contains a NUL or a CR";
+	if (memchr(field.value.data, '\n', field.value.len) != NULL)
+		return "a header contains a line feed";
+	if (idem_ascii_is(field.name, "content-length")) {
+		draft->has_length = true;
+		draft->length = read_length(field.value);
+	}
+	draft->is_coded |= idem_ascii_is(field.name, "content-encoding");
+	if (idem_ascii_is(field.name, "idempotency-outcome")) {
+		draft->said = idem_judgement_join(draft->said, idem_judgement_parse(field.value));
+		return NULL;
+	}
+	if (idem_response_field_left_out(field.name))
+		return NULL;
+	if (draft->response.field_count == IDEM_DRAFT_FIELDS_MAX)
+		return "too many headers";
+	draft->fields[draft->response.field_count++] = field;
+	return NULL;
+}
+
+/* curl may have decoded the body, and left the length as it was. */
+bool
+idem_draft_is_truncated(const struct idem_draft *draft)
+{
+	return !draft->is_coded && draft->response.body.len < draft->length;
+}
+
+bool
+idem_draft_is_final(const struct idem_draft *draft)
+{
+	const struct idem_evidence evidence = {.sent = true,
+	                                       .answered = true,
+	                                       .whole = true,
+	                                       .status = draft->response.status,
+	                                       .said = draft->said};
+	enum idem_judgement judgement = idem_judge(&idem_judge_rules_default, &evidence);
+
+	return judgement == IDEM_JUDGED_EXECUTED || judgement == IDEM_JUDGED_REFUSED;
+}
+
+int
+idem_draft_encode(const struct idem_draft *draft, struct idem_bytes label, void **ret_record, size_t *ret_len)
+{
+	struct idem_response response = draft->response;
+	size_t head_len;
+	char *record;
+
+	response.fields = draft->fields;
+	response.label = label;
+	response.body_kept = true;
+	head_len = idem_response_head_len(&response);
+	if (head_len == 0)
+		return IDEM_E_INVALID;
+	record = malloc(head_len + response.body.len);
+	if (record == NULL)
+		return IDEM_E_NOMEM;
+	idem_response_encode_head(&response, record);
+	if (response.body.len > 0)
+		memcpy(record + head_len, response.body.data, response.body.len);
+	*ret_record = record;
+	*ret_len = head_len + response.body.len;
+	return IDEM_OK;
+}

@@ -1,0 +1,31 @@
+/* Checks a response that an operator gives, and makes its record. */
+#ifndef IDEM_ADMIN_DRAFT_H
+#define IDEM_ADMIN_DRAFT_H
+
+#include <idem/idem.h>
+
+#define IDEM_DRAFT_FIELDS_MAX 256
+
+/* Zero it, and set the response's status, reason and body.  It copies no bytes. */
+struct idem_draft {
+	struct idem_response response;
+	struct idem_field fields[IDEM_DRAFT_FIELDS_MAX];
+	enum idem_judgement said;
+	uint64_t length; /* its Content-Length, or 0 */
+	bool has_length, is_coded;
+};
+
+/* Adds a header, unless gateways do not record it.  Returns NULL, or what is wrong. */
+const char *idem_draft_add(struct idem_draft *draft, struct idem_field field) IDEM_MUST_CHECK;
+
+/* Tells whether the body is shorter than its Content-Length. */
+bool idem_draft_is_truncated(const struct idem_draft *draft);
+
+/* Tells whether a gateway with the default lists of statuses would record the response. */
+bool idem_draft_is_final(const struct idem_draft *draft);
+
+/* The caller frees the record.  Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID if a part is too long. */
+int idem_draft_encode(const struct idem_draft *draft, struct idem_bytes label, void **ret_record,
+                      size_t *ret_len) IDEM_MUST_CHECK;
+
+#endif

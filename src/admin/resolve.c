@@ -1,0 +1,42 @@
+/* The steps by which an operator reads a key and resolves it.  The caller runs them. */
+#include "resolve.h"
+
+#include <string.h>
+
+#include "describe.h"
+
+/* A comparison that fails: no cell has this tag. */
+void
+idem_prepare_read(const struct idem_id *id, const struct idem_fingerprint *fingerprint, struct idem_io *io)
+{
+	io->id = *id;
+	io->want_payload = fingerprint != NULL;
+	memset(io->expect.b, 0xff, sizeof io->expect.b);
+	io->write.state = IDEM_ABSENT;
+	if (fingerprint != NULL)
+		io->write.fingerprint = *fingerprint;
+}
+
+enum idem_obstacle
+idem_find_obstacle(const struct idem_cell *seen, bool replace, bool records_plain)
+{
+	if (idem_cell_lease_left_ms(seen) > 0)
+		return IDEM_OBSTACLE_RUNNING;
+	if (seen->state == IDEM_STORED && !replace)
+		return IDEM_OBSTACLE_DONE;
+	if (records_plain && idem_payload_key_name(seen->payload) != NULL)
+		return IDEM_OBSTACLE_ENCRYPTED;
+	return IDEM_OBSTACLE_NONE;
+}
+
+int
+idem_prepare_write(const struct idem_id *id, const struct idem_cell *seen, const struct idem_cell *write,
+                   struct idem_io *io)
+{
+	io->id = *id;
+	io->expect = seen->tag;
+	io->write = *write;
+	/* The start of a tag says whether the caller was verified. */
+	io->write.tag = seen->tag;
+	return idem_random(NULL, io->write.tag.b + IDEM_TAG_TRUST_LEN, IDEM_TAG_LEN - IDEM_TAG_TRUST_LEN);
+}

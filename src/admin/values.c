@@ -1,0 +1,69 @@
+/* Times, dates and ids as operators write and read them. */
+#include "values.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+bool
+idem_read_time(const char *text, uint64_t *ret_ms)
+{
+	static const struct {
+		const char *unit;
+		uint64_t ms;
+	} units[] = {{"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000}};
+	char *end;
+	unsigned long long value;
+
+	errno = 0;
+	value = strtoull(text, &end, 10);
+	if (errno != 0 || text[0] < '0' || text[0] > '9' || value > UINT32_MAX)
+		return false;
+	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
+		if (strcmp(end, units[i].unit) == 0) {
+			*ret_ms = value * units[i].ms;
+			return true;
+		}
+	return false;
+}
+
+bool
+idem_read_hex(const char *text, uint8_t *bytes, size_t max, size_t *ret_len)
+{
+	static const char digits[] = "0123456789abcdef";
+	size_t len = strlen(text);
+
+	if (len % 2 != 0 || len / 2 > max)
+		return false;
+	for (size_t i = 0; i < len; i++) {
+		const char *digit = strchr(digits, text[i]);
+
+		if (digit == NULL)
+			return false;
+		bytes[i / 2] = (uint8_t)(bytes[i / 2] << 4 | (digit - digits));
+	}
+	*ret_len = len / 2;
+	return true;
+}
+
+uint64_t
+idem_unix_ms(void)
+{
+	struct timespec now = {0};
+
+	(void)clock_gettime(CLOCK_REALTIME, &now); /* this clock always exists */
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+void
+idem_date_text(uint64_t unix_ms, char text[IDEM_DATE_SIZE])
+{
+	time_t then = (time_t)(unix_ms / 1000);
+	struct tm parts;
+
+	if (gmtime_r(&then, &parts) == NULL ||
+	    strftime(text, IDEM_DATE_SIZE, "%Y-%m-%dT%H:%M:%SZ", &parts) == 0)
+		(void)snprintf(text, IDEM_DATE_SIZE, "?");
+}
