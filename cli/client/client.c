@@ -292,13 +292,13 @@ client_swap(struct client *client, const struct idem_id *id, const struct idem_c
 static struct client_walk *
 walk_of(struct idem_scan *scan)
 {
-	return (struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, scan));
+	return (struct client_walk *)(void *)((char *)scan - offsetof(struct client_walk, listing.scan));
 }
 
 static void
-found_one(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *cell)
+found_one(struct idem_listing *listing, const struct idem_id *id, const struct idem_cell *cell)
 {
-	struct client_walk *walk = walk_of(scan);
+	struct client_walk *walk = walk_of(&listing->scan);
 
 	walk->count++;
 	if (!walk->enough)
@@ -321,25 +321,25 @@ found_unreadable(struct idem_scan *scan, const struct idem_id *id, int status)
 }
 
 static void
-walked(struct idem_scan *scan)
+walked(struct idem_listing *listing)
 {
-	walk_of(scan)->done = true;
+	walk_of(&listing->scan)->done = true;
 }
 
 int
 client_walk_on(struct client *client, struct client_walk *walk)
 {
 	walk->client = client;
-	walk->scan.found = found_one;
-	walk->scan.unreadable = found_unreadable;
-	walk->scan.done = walked;
+	walk->listing.found = found_one;
+	walk->listing.scan.unreadable = found_unreadable;
+	walk->listing.done = walked;
 	walk->done = false;
-	if (client->store->ops->scan(client->store, &walk->scan) == IDEM_PENDING &&
+	if (idem_listing_next(&walk->listing, client->store) == IDEM_PENDING &&
 	    idem_poll_loop_run(client->loop, &walk->done, PATIENCE_MS) != IDEM_OK) {
-		client->store->ops->scan_cancel(client->store, &walk->scan);
+		idem_listing_cancel(&walk->listing);
 		return IDEM_E_UNAVAILABLE;
 	}
-	return walk->scan.status;
+	return walk->listing.scan.status;
 }
 
 bool
@@ -354,7 +354,7 @@ client_tell_unreadable(const struct client *client)
 bool
 client_walk_is_over(const struct client_walk *walk)
 {
-	return walk->scan.end || walk->enough;
+	return walk->listing.scan.end || walk->enough;
 }
 
 int

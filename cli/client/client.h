@@ -4,6 +4,7 @@
 
 #include <idem/idem.h>
 
+#include "admin/listing.h"
 #include "admin/resolve.h"
 #include "io/exit_code.h"
 #include "stores/open.h"
@@ -64,7 +65,7 @@ int client_scan(struct client *client, const char *what,
 struct client_walk {
 	bool (*found)(void *data, const struct idem_id *id, const struct idem_cell *cell);
 	void *data;
-	struct idem_scan scan;
+	struct idem_listing listing;
 	struct client *client;
 	uint64_t count; /* of cells, so far */
 	bool enough, done;

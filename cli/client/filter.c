@@ -13,7 +13,11 @@ filter_takes(const struct idem_filter *filter, const struct idem_id *id, const s
 	if (match == IDEM_MATCH_YES || match == IDEM_MATCH_NO || told)
 		return match == IDEM_MATCH_YES;
 	told = true;
-	say("--label: keys with encrypted labels are skipped; select them by --scope, --state or --older");
+	if (match == IDEM_MATCH_NOTE_ENCRYPTED)
+		say("keys with encrypted causes are skipped: add the gateways' key_file to the store's URI");
+	else
+		say("--label: keys with encrypted labels are skipped; select them by --scope, --state or "
+		    "--older");
 	return false;
 }
 

@@ -17,6 +17,8 @@ forget(struct context *context, const struct idem_cell *cell)
 		    "forget it anyway");
 		return EXIT_NO;
 	}
+	if (!options.yes)
+		show_risk(cell);
 	if (!agreed(options.yes, "Forget this key, which is %s? Its next request will be executed.",
 	            idem_cell_state(cell)))
 		return EXIT_NO;

@@ -1,6 +1,5 @@
 /* idem list: keys, one after another. */
 #include <errno.h>
-#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +16,7 @@
 
 static struct {
 	uint64_t limit;
-	bool json, follow;
+	bool json, follow, wide;
 } options;
 
 struct list {
@@ -38,21 +37,6 @@ take_limit(const char *text, struct argp_state *state)
 }
 
 static bool
-print_line(const struct idem_id *id, const struct idem_cell *cell)
-{
-	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN], date[IDEM_DATE_SIZE];
-
-	idem_id_text(id, text);
-	show_time(cell->age_ms, age);
-	show_time(idem_cell_ttl_left_ms(cell), left);
-	idem_date_text(idem_unix_ms() - cell->age_ms, date);
-	(void)printf("%s  %-8s  %7" PRIu32 "  %12s  %12s  %-20s  ", text, idem_cell_state(cell),
-	             cell->attempt, age, left, date);
-	show_line(idem_cell_label(cell));
-	return putchar('\n') != EOF;
-}
-
-static bool
 is_news(struct list *list, const struct idem_id *id, const struct idem_cell *cell)
 {
 	bool news = false;
@@ -67,15 +51,15 @@ static bool
 found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct list *list = data;
+	bool wide = options.wide || list->filter->by_note;
 
 	if (options.follow && !is_news(list, id, cell))
 		return !list->failed;
 	if (!filter_takes(list->filter, id, cell))
 		return true;
 	if (list->count++ == 0 && !options.json)
-		(void)printf("%-64s  %-8s  %7s  %12s  %12s  %-20s  %s\n", "ID", "STATE", "ATTEMPT", "CHANGED",
-		             "EXPIRES IN", "CHANGED AT", "LABEL");
-	list->failed = !(options.json ? show_json(idem_cell_json(id, cell)) : print_line(id, cell));
+		show_heading(wide);
+	list->failed = !(options.json ? show_json(idem_cell_json(id, cell)) : show_row(id, cell, wide));
 	return !list->failed && list->count != options.limit;
 }
 
@@ -166,10 +150,13 @@ const struct command command_list = {
 		"meanwhile, and it can show a key twice. --follow reads the whole store every second, so it "
 		"can miss shorter states. Exits with 3 if the store cannot be used.\n\n"
 		"Example:\n"
-		"  idem list lmdb:/var/lib/idem --state in_doubt",
+		"  idem list lmdb:/var/lib/idem --state in_doubt --wide",
 	.options = {{"follow", 'f', NULL, "Then print new and changed keys until interrupted",
                      .flag = &options.follow},
                     {"limit", 'n', "NUMBER", "List at most NUMBER keys", .take = take_limit},
+                    {"wide", 'w', NULL,
+                     "Add the cause, backend, gateway and times of each doubt, as the filters for doubts do",
+                     .flag = &options.wide},
                     {"json", 0, NULL, "Print one line of JSON per key", .flag = &options.json}},
 	.groups = {&store_place_argp, &filter_argp},
 	.opens_store = true,

@@ -1,12 +1,9 @@
 /* idem purge: many keys, as if they had never been. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "client/batch.h"
+#include "client/selection.h"
 #include "io/message.h"
-#include "io/progress.h"
 #include "io/show.h"
 #include "runner/command.h"
 
@@ -14,18 +11,10 @@ static struct {
 	bool yes;
 } options;
 
-/* As it was when it was counted. */
-struct found {
-	struct idem_id id;
-	struct idem_tag tag;
-};
-
 struct purge {
 	const struct idem_filter *filter;
-	struct batch_list found; /* of struct found */
-	struct progress progress;
-	uint64_t removed, looked_at;
-	int status;
+	struct batch_list found;
+	size_t doubts;
 };
 
 static void
@@ -41,51 +30,18 @@ static bool
 collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct purge *purge = data;
-	const struct found found = {*id, cell->tag};
 
 	if (idem_cell_lease_left_ms(cell) > 0 || !filter_takes(purge->filter, id, cell))
 		return true;
-	return batch_add(&purge->found, &found, sizeof found);
-}
-
-static void
-prepare(void *data, size_t number, struct idem_io *io)
-{
-	const struct purge *purge = data;
-	const struct found *found = (const struct found *)purge->found.items + number;
-
-	io->id = found->id;
-	io->expect = found->tag;
-	io->write.state = IDEM_ABSENT;
-}
-
-static bool
-ended(void *data, size_t number, const struct idem_io *io)
-{
-	struct purge *purge = data;
-
-	(void)number;
-	if (io->status != IDEM_OK && purge->status == IDEM_OK)
-		purge->status = io->status;
-	purge->removed += io->status == IDEM_OK && io->applied;
-	progress_show(&purge->progress, ++purge->looked_at);
-	return purge->status == IDEM_OK;
-}
-
-static void
-remove_all(struct client *client, struct purge *purge)
-{
-	const struct batch batch = {client, prepare, ended, purge};
-
-	progress_begin(&purge->progress, "forgotten", purge->found.count);
-	batch_run(&batch, purge->found.count);
-	progress_end(&purge->progress);
+	purge->doubts += idem_cell_is_in_doubt(cell);
+	return selection_add(&purge->found, id, cell);
 }
 
 static int
 purge_all(struct client *client, struct purge *purge)
 {
 	int rc = client_scan(client, "checked", collect, purge);
+	size_t count;
 
 	if (rc != IDEM_OK)
 		client_complain(client, rc);
@@ -93,14 +49,13 @@ purge_all(struct client *client, struct purge *purge)
 		return EXIT_STORE;
 	if (!options.yes && isatty(STDIN_FILENO) == 0)
 		say("%zu keys would be forgotten", purge->found.count);
+	if (!options.yes && purge->doubts > 0)
+		say("%zu keys are in doubt, and their requests may still be running. " RISK_OF_RELEASE,
+		    purge->doubts);
 	if (!agreed(options.yes, "Forget %zu keys? Their next requests will be executed.",
 	            purge->found.count))
 		return EXIT_NO;
-	remove_all(client, purge);
-	if (purge->status != IDEM_OK)
-		client_complain(client, purge->status);
-	(void)printf("%" PRIu64 " keys forgotten\n", purge->removed);
-	return purge->status == IDEM_OK ? EXIT_DONE : EXIT_STORE;
+	return selection_delete(&purge->found, client, "forgotten", &count);
 }
 
 static int

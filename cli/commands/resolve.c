@@ -1,7 +1,9 @@
 /* idem resolve: somebody has found out what became of a request in doubt. */
+#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "admin/causes.h"
+#include "client/selection.h"
 #include "io/http_message.h"
 #include "io/message.h"
 #include "io/show.h"
@@ -10,7 +12,7 @@
 
 static struct {
 	const char *done;
-	bool retry, yes, force, replace;
+	bool retry, yes, force, replace, dry_run, quiet;
 	uint64_t ttl_ms;
 } options = {.ttl_ms = 86400000};
 
@@ -24,9 +26,28 @@ take_ttl(const char *text, struct argp_state *state)
 static void
 check(const struct arguments *arguments, struct argp_state *state)
 {
-	(void)arguments;
 	if ((options.done != NULL) == options.retry)
 		argp_error(state, "pass --done FILE if the request was executed, or --retry if it was not");
+	if (!arguments->filter_given)
+		return;
+	if (arguments->key.text != NULL)
+		argp_error(state, "give either KEY or filters, not both");
+	if (!options.retry || options.replace || arguments->is_id || arguments->key.nocase ||
+	    arguments->key_space != NULL)
+		argp_error(state,
+		           "--done, --replace, --id, --nocase and --namespace need a KEY, not filters");
+	if (arguments->filter.label != NULL && arguments->filter.label[0] == '\0')
+		argp_error(state, "an empty --label matches all keys: give a text, or omit the option");
+}
+
+/* ---- one key ---- */
+
+static int
+rehearse(const struct context *context, const struct idem_cell *cell)
+{
+	show_cell(&context->id, cell);
+	(void)puts("\nThis key would be resolved.");
+	return EXIT_DONE;
 }
 
 /* Its status and the first line of its body. */
@@ -38,6 +59,8 @@ preview(const char *name, struct idem_bytes record)
 	char line[100];
 	size_t len = 0;
 
+	if (options.quiet)
+		return;
 	if (idem_response_decode(record, &response) != IDEM_OK) {
 		say("%s: cannot read the response", name);
 		return;
@@ -75,11 +98,13 @@ resolve_done(struct context *context, const struct idem_cell *cell)
 		say("this response is not a final outcome, and a gateway would not record it: give the "
 		    "execution's response, or pass --force");
 		code = EXIT_USAGE;
+	} else if (options.dry_run) {
+		code = rehearse(context, cell);
 	} else if (agreed(options.yes,
-	                  "Mark the request as executed, and replay the response in %s to "
-	                  "retries?",
-	                  options.done))
+	                  "Mark the request as executed, and replay the response in %s to retries?",
+	                  options.done)) {
 		code = command_replace_cell(context, cell, &write, "resolved");
+	}
 	free(record);
 	return code;
 }
@@ -108,28 +133,114 @@ resolve(struct context *context, const struct idem_cell *cell)
 		return resolve_done(context, cell);
 	if (cell->state == IDEM_STORED)
 		say("if that response came from the backend, the request will be executed a second time");
+	if (options.dry_run)
+		return rehearse(context, cell);
+	if (!options.yes)
+		show_risk(cell);
 	return agreed(options.yes, "Mark the request as not executed, and execute the next retry?")
 	               ? command_replace_cell(context, cell, &nothing, "resolved")
 	               : EXIT_NO;
 }
 
+/* ---- the keys that filters select ---- */
+
+struct group {
+	const struct idem_filter *filter;
+	struct batch_list keys;
+};
+
+static bool
+collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
+{
+	struct group *group = data;
+
+	if (!idem_cell_is_in_doubt(cell) || !filter_takes(group->filter, id, cell))
+		return true;
+	if (!options.quiet) {
+		if (group->keys.count == 0)
+			show_heading(true);
+		(void)show_row(id, cell, true); /* release_group() checks stdout */
+	}
+	return selection_add(&group->keys, id, cell);
+}
+
+/* The warning goes where the question goes, because stdout may be a file. */
+static void
+show_risks(const struct batch_list *keys)
+{
+	FILE *out = options.yes || options.dry_run ? stdout : stderr;
+	const struct selected *all = keys->items;
+
+	for (size_t i = 0, count; i < keys->count; i += count) {
+		const struct idem_cause_advice *advice = idem_cause_explain(all[i].cause);
+
+		count = selection_count_cause(keys, i);
+		(void)fprintf(out, "\n%zu with cause %s: %s\n%s\n", count, all[i].cause, advice->meaning,
+		              advice->risk);
+	}
+	(void)fputs("\n" RISK_OF_RELEASE "\n", out);
+}
+
+static int
+release_group(struct client *client, struct group *group)
+{
+	struct batch_list *keys = &group->keys;
+	int rc = client_scan(client, NULL, collect, group), code;
+	size_t released;
+
+	if (rc != IDEM_OK)
+		return client_complain(client, rc);
+	if (keys->failed || fflush(stdout) != 0 || ferror(stdout)) {
+		say("the keys could not be listed, so none was released");
+		return EXIT_STORE;
+	}
+	selection_sort(keys);
+	if (keys->count > 0 && !(options.quiet && options.yes))
+		show_risks(keys);
+	if (options.dry_run) {
+		(void)printf("%zu keys would be released\n", keys->count);
+		return EXIT_DONE;
+	}
+	if (keys->count > 0 &&
+	    !agreed(options.yes, "Mark these %zu requests as not executed, and execute their next retries?",
+	            keys->count))
+		return EXIT_NO;
+	code = selection_delete(keys, client, "released", &released);
+	if (code != EXIT_DONE) {
+		say("more keys may have been released: list them again");
+		return code;
+	}
+	if (released < keys->count)
+		say("%zu keys changed meanwhile, and were not released: check them again",
+		    keys->count - released);
+	return client_tell_unreadable(client) || released < keys->count ? EXIT_NO : EXIT_DONE;
+}
+
 static int
 run(struct context *context)
 {
-	return command_with_cell(context, true, resolve);
+	struct group group = {.filter = &context->arguments.filter};
+	int code = context->arguments.filter_given ? release_group(&context->client, &group)
+	                                           : command_with_cell(context, true, resolve);
+
+	free(group.keys.items);
+	return code;
 }
 
 const struct command command_resolve = {
 	.name = "resolve",
 	.summary = "resolve a key in doubt as executed or not executed",
-	.usage = "KEY",
+	.usage = "KEY\n--retry FILTER...",
 	.help = "Resolves a key in doubt, after you have checked in the backend whether its request was "
-		"executed.\v"
-		"Exits with 1 if the key is not in doubt or you do not confirm, and 3 if the store cannot "
+		"executed. First make sure that the request is no longer running or queued. With filters "
+                "instead of KEY, it shows the matching keys in doubt and releases them.\v"
+		"Exits with 1 if the key is not in doubt, a key changes meanwhile or you do not confirm, and "
+                "3 if the store cannot "
 		"be used.\n\n"
 		"Examples:\n"
 		"  idem resolve -s lmdb:/var/lib/idem --done response.txt --id ID\n"
-		"  idem resolve -s lmdb:/var/lib/idem --retry --id ID",
+		"  idem resolve -s lmdb:/var/lib/idem --retry --id ID\n"
+		"  idem resolve -s lmdb:/var/lib/idem --retry --cause reset --dry-run",
 	.options = {{"done", 0, "FILE",
                      "The request was executed: replay the response in FILE, in the format of curl -i "
                      "(\"-\" for standard input)",
@@ -145,8 +256,13 @@ const struct command command_resolve = {
                      .flag = &options.force},
                     {"replace", 0, NULL, "Also accept a key that is done, and discard its recorded response",
                      .flag = &options.replace},
+                    {"d", 0, "FILE", .text = &options.done},
+                    {"dry-run", 0, NULL, "Show what would be resolved, and change nothing",
+                     .flag = &options.dry_run},
+                    {"quiet", 'q', NULL, "Do not show the response or the selected keys",
+                     .flag = &options.quiet},
                     {"yes", 'y', NULL, "Skip the confirmation", .flag = &options.yes}},
-	.groups = {&store_argp, &key_argp},
+	.groups = {&store_argp, &key_argp, &doubt_filter_argp},
 	.opens_store = true,
 	.check = check,
 	.run = run,

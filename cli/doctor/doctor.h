@@ -33,6 +33,10 @@ bool doctor_open(struct findings *findings, struct client *client, const struct 
 /* Checks a key file alone; NULL: there is none. */
 void doctor_keyring(struct findings *findings, const struct idem_keyring *keyring);
 
+/* Reports a store's keys in doubt, or those of one cause.  Without complete, there may be more. */
+void doctor_doubts(struct findings *findings, struct client *client);
+void found_doubts(struct findings *findings, const char *cause, size_t count, bool complete);
+
 /* Reports a URI that the parser has refused. */
 void doctor_refused_uri(struct findings *findings, const struct uri_fault *fault);
 

@@ -97,6 +97,7 @@ doctor_open(struct findings *findings, struct client *client, const struct store
 	if (trial_run(client, why) == IDEM_OK) {
 		found_ok(findings, "a test key was claimed, recorded, replayed and deleted");
 		check_encryption(findings, client);
+		doctor_doubts(findings, client);
 		return true;
 	}
 	findings->unusable++;

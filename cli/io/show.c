@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/causes.h"
 #include "io/message.h"
 
 /* Of a body, for people. */
@@ -39,6 +40,77 @@ show_line(struct idem_bytes bytes)
 		(void)putchar(p[i] < 0x20 || p[i] >= 0x7f ? '?' : p[i]);
 }
 
+#define DOUBT_COLUMNS "%-15s  %-21s  %-24s  %-20s  %-20s  "
+
+void
+show_heading(bool wide)
+{
+	(void)printf("%-64s  %-8s  %7s  %12s  %12s  %-20s  ", "ID", "STATE", "ATTEMPT", "CHANGED",
+	             "EXPIRES IN", "CHANGED AT");
+	if (wide)
+		(void)printf(DOUBT_COLUMNS, "CAUSE", "BACKEND", "GATEWAY", "SENT AT", "IN DOUBT SINCE");
+	(void)puts("LABEL");
+}
+
+static const char *
+or_dash(const char *text)
+{
+	return text[0] != '\0' ? text : "-";
+}
+
+static void
+show_doubt_columns(const struct idem_cell *cell)
+{
+	struct idem_doubt doubt = idem_cell_doubt(cell);
+	char sent[IDEM_DATE_SIZE], since[IDEM_DATE_SIZE];
+
+	idem_date_text(doubt.sent_ms, sent);
+	idem_date_text(doubt.since_ms, since);
+	(void)printf(DOUBT_COLUMNS, or_dash(doubt.cause), or_dash(doubt.backend), or_dash(doubt.gateway),
+	             or_dash(sent), or_dash(since));
+}
+
+bool
+show_row(const struct idem_id *id, const struct idem_cell *cell, bool wide)
+{
+	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN], date[IDEM_DATE_SIZE];
+
+	idem_id_text(id, text);
+	show_time(cell->age_ms, age);
+	show_time(idem_cell_ttl_left_ms(cell), left);
+	idem_date_text(idem_unix_ms() - cell->age_ms, date);
+	(void)printf("%s  %-8s  %7" PRIu32 "  %12s  %12s  %-20s  ", text, idem_cell_state(cell),
+	             cell->attempt, age, left, date);
+	if (wide)
+		show_doubt_columns(cell);
+	show_line(idem_cell_label(cell));
+	return putchar('\n') != EOF;
+}
+
+static void
+show_doubt(const struct idem_cell *cell)
+{
+	struct idem_doubt doubt = idem_cell_doubt(cell);
+	const struct idem_cause_advice *advice = idem_cause_explain(doubt.cause);
+	char sent[IDEM_DATE_SIZE], since[IDEM_DATE_SIZE];
+
+	idem_date_text(doubt.sent_ms, sent);
+	idem_date_text(doubt.since_ms, since);
+	(void)printf("cause    %s\nbackend  %s\ngateway  %s\nsent     %s\nsince    %s\n\n%s\n%s\n",
+	             doubt.cause, or_dash(doubt.backend), or_dash(doubt.gateway), or_dash(sent),
+	             or_dash(since), advice->meaning, advice->risk);
+	(void)puts("\nThe request may have been executed. Check the backend, then run \"idem resolve\".");
+}
+
+void
+show_risk(const struct idem_cell *cell)
+{
+	struct idem_doubt doubt = idem_cell_doubt(cell);
+
+	if (idem_cell_is_in_doubt(cell))
+		say("cause %s: %s " RISK_OF_RELEASE, doubt.cause, idem_cause_explain(doubt.cause)->risk);
+}
+
 void
 show_cell(const struct idem_id *id, const struct idem_cell *cell)
 {
@@ -65,9 +137,8 @@ show_cell(const struct idem_id *id, const struct idem_cell *cell)
 		show_time(idem_cell_lease_left_ms(cell), left);
 		(void)printf("lease    %s left\n", left);
 	}
-	if (strcmp(idem_cell_state(cell), "in_doubt") == 0)
-		(void)puts("\nThe request may have been executed. Check the backend, then run \"idem "
-		           "resolve\".");
+	if (idem_cell_is_in_doubt(cell))
+		show_doubt(cell);
 }
 
 /* UTF-8, and no control characters, of which U+0080 to U+009F are some too. */

@@ -11,6 +11,14 @@ void show_time(uint64_t ms, char text[TIME_TEXT_LEN]);
 /* On a line for people: what could be an order to a terminal is "?". */
 void show_line(struct idem_bytes bytes);
 
+/* Print a table of keys.  Scripts read its columns, so those of a doubt are only in the wide one. */
+void show_heading(bool wide);
+bool show_row(const struct idem_id *id, const struct idem_cell *cell, bool wide);
+
+/* Warns on stderr before a key in doubt is released. */
+#define RISK_OF_RELEASE "If a request finishes after its key is released, a retry executes it a second time."
+void show_risk(const struct idem_cell *cell);
+
 /* For people, on stdout.  Body: its first bytes, as text or hexadecimal. */
 void show_cell(const struct idem_id *id, const struct idem_cell *cell);
 void show_record(const struct idem_response *response, bool body);

@@ -21,7 +21,11 @@ enum {
 	OPTION_STATE,
 	OPTION_OLDER,
 	OPTION_PREFIX,
-	OPTION_LABEL
+	OPTION_LABEL,
+	OPTION_CAUSE,
+	OPTION_BACKEND,
+	OPTION_SINCE,
+	OPTION_UNTIL
 };
 
 /* ---- which store ---- */
@@ -319,7 +323,7 @@ parse_key(int key, char *argument, struct argp_state *state)
 		arguments->key.text = argument;
 		return 0;
 	case ARGP_KEY_END:
-		if (arguments->key.text == NULL)
+		if (arguments->key.text == NULL && !arguments->filter_given)
 			argp_error(state, "no KEY given");
 		return 0;
 	default:
@@ -384,6 +388,38 @@ take_scope(struct arguments *arguments, struct argp_state *state)
 }
 
 static error_t
+parse_doubt_filter(int key, char *argument, struct argp_state *state)
+{
+	struct arguments *arguments = state->input;
+
+	if (key == ARGP_KEY_END && arguments->filter_given)
+		take_scope(arguments, state);
+	if ((key == OPTION_CAUSE && arguments->filter.cause != NULL) ||
+	    (key == OPTION_BACKEND && arguments->filter.backend != NULL))
+		argp_error(state, "give only one --cause and one --backend");
+	return take_filter(doubt_filter_argp.options, key, argument, state);
+}
+
+static const struct argp_option doubt_filter_options[] = {
+	{NULL, 0, NULL, 0, "Filters:", 3},
+	{"older", OPTION_OLDER, "TIME", 0,
+         "Select keys that have not changed for TIME, such as 90s, 15m, 24h or 7d", 3},
+	{"label", OPTION_LABEL, "TEXT", 0, "Select keys whose label contains TEXT", 3},
+	{"cause", OPTION_CAUSE, "CAUSE", 0, "Select doubts with this cause, such as timeout or status-503",
+         3},
+	{"backend", OPTION_BACKEND, "ADDRESS", 0,
+         "Select doubts whose request went to this IP address, with or without its port", 3},
+	{"since", OPTION_SINCE, "WHEN", 0,
+         "Select doubts that began at WHEN or later: a date such as 2026-03-01T14:05:09Z, or a time ago such "
+         "as 15m",
+         3},
+	{"until", OPTION_UNTIL, "WHEN", 0, "Select doubts that began at WHEN or earlier", 3},
+	{0},
+};
+
+const struct argp doubt_filter_argp = {.options = doubt_filter_options, .parser = parse_doubt_filter};
+
+static error_t
 parse_filter(int key, char *argument, struct argp_state *state)
 {
 	struct arguments *arguments = state->input;
@@ -395,8 +431,8 @@ parse_filter(int key, char *argument, struct argp_state *state)
 	case OPTION_SCOPE_FILE:
 		arguments->scope_file = argument;
 		break;
-	case ARGP_KEY_END:
-		take_scope(arguments, state);
+	case ARGP_KEY_INIT:
+		state->child_inputs[0] = arguments;
 		return 0;
 	default:
 		return take_filter(filter_argp.options, key, argument, state);
@@ -406,18 +442,17 @@ parse_filter(int key, char *argument, struct argp_state *state)
 }
 
 static const struct argp_option filter_options[] = {
-	{NULL, 0, NULL, 0, "Filters:", 2},
-	{"state", OPTION_STATE, "STATE", 0, "Select keys in this state: running, done or in_doubt", 2},
-	{"older", OPTION_OLDER, "TIME", 0,
-         "Select keys that have not changed for TIME, such as 90s, 15m, 24h or 7d", 2},
+	{"state", OPTION_STATE, "STATE", 0, "Select keys in this state: running, done or in_doubt", 3},
 	{"scope", 'c', "TEXT", 0, "Select keys with this scope, which by default is an Authorization header",
-         2},
+         3},
 	{"scope-file", OPTION_SCOPE_FILE, "FILE", 0, "Read the scope from FILE (\"-\" for standard input)",
-         2},
+         3},
 	{"prefix", OPTION_PREFIX, "HEX", 0,
-         "Select keys whose id starts with HEX; the first 32 digits identify the scope", 2},
-	{"label", OPTION_LABEL, "TEXT", 0, "Select keys whose label contains TEXT", 2},
+         "Select keys whose id starts with HEX; the first 32 digits identify the scope", 3},
 	{0},
 };
 
-const struct argp filter_argp = {.options = filter_options, .parser = parse_filter};
+static const struct argp_child filter_children[] = {{.argp = &doubt_filter_argp}, {0}};
+
+const struct argp filter_argp = {
+	.options = filter_options, .parser = parse_filter, .children = filter_children};

@@ -23,11 +23,12 @@ struct arguments {
 };
 
 /* Groups of options, whose input is a zeroed struct arguments. */
-extern const struct argp store_argp;       /* --store, --timeout */
-extern const struct argp store_place_argp; /* the same, and the argument STORE */
-extern const struct argp key_argp;         /* the argument KEY, --scope, --id, and parts_argp */
-extern const struct argp parts_argp;       /* --part, --nocase */
-extern const struct argp filter_argp;      /* --state, --older, --scope, --prefix, --label */
+extern const struct argp store_argp;        /* --store, --timeout */
+extern const struct argp store_place_argp;  /* the same, and the argument STORE */
+extern const struct argp key_argp;          /* the argument KEY, --scope, --id, and parts_argp */
+extern const struct argp parts_argp;        /* --part, --nocase */
+extern const struct argp filter_argp;       /* --state, --scope, --prefix, and doubt_filter_argp */
+extern const struct argp doubt_filter_argp; /* --older, --label, --cause, --backend, --since, --until */
 
 /* Tells whether the store's URI was accepted, and says on stderr why not. */
 bool has_valid_store(const struct arguments *arguments);

@@ -129,6 +129,8 @@ command_replace_cell(struct context *context, const struct idem_cell *seen, cons
 	bool applied;
 	int rc = client_swap(&context->client, &context->id, seen, write, &applied);
 
+	if (rc == IDEM_E_INDOUBT)
+		say("the store did not confirm the write, so the key may have been %s: check it again", done);
 	if (rc != IDEM_OK)
 		return client_complain(&context->client, rc);
 	if (!applied) {

@@ -4,8 +4,8 @@
 
 #include "runner/arguments.h"
 
-#define OPTIONS_MAX 8
-#define GROUPS_MAX 2
+#define OPTIONS_MAX 10
+#define GROUPS_MAX 3
 
 /* One run of a command. */
 struct context {

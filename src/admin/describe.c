@@ -46,6 +46,16 @@ idem_cell_hides_label(const struct idem_cell *cell)
 	       memcmp(label.data, IDEM_LABEL_ENCRYPTED, label.len) == 0;
 }
 
+struct idem_doubt
+idem_cell_doubt(const struct idem_cell *cell)
+{
+	struct idem_doubt doubt = {0};
+
+	if (idem_cell_is_in_doubt(cell))
+		(void)idem_doubt_read(cell, idem_unix_ms(), &doubt); /* the cause says if it is encrypted */
+	return doubt;
+}
+
 /* A record has it behind the status: "201 Created". */
 struct idem_bytes
 idem_response_phrase(const struct idem_response *response)
@@ -77,9 +87,29 @@ json_text(struct idem_bytes bytes)
 	return text;
 }
 
+static bool
+set_known(json_t *key, const char *name, const char *text)
+{
+	return text[0] == '\0' || json_object_set_new(key, name, json_string(text)) == 0;
+}
+
+static bool
+set_doubt(json_t *key, const struct idem_cell *cell)
+{
+	struct idem_doubt doubt = idem_cell_doubt(cell);
+	char sent[IDEM_DATE_SIZE], since[IDEM_DATE_SIZE];
+
+	idem_date_text(doubt.sent_ms, sent);
+	idem_date_text(doubt.since_ms, since);
+	return set_known(key, "cause", doubt.cause) && set_known(key, "backend", doubt.backend) &&
+	       set_known(key, "gateway", doubt.gateway) && set_known(key, "sent_at", sent) &&
+	       set_known(key, "in_doubt_since", since);
+}
+
 json_t *
 idem_cell_json(const struct idem_id *id, const struct idem_cell *cell)
 {
+	struct idem_bytes label = idem_cell_label(cell);
 	char text[IDEM_ID_TEXT_LEN];
 	json_t *whole;
 
@@ -89,8 +119,8 @@ idem_cell_json(const struct idem_id *id, const struct idem_cell *cell)
 	                  "expires_in_ms", (json_int_t)idem_cell_ttl_left_ms(cell), "lease_left_ms",
 	                  (json_int_t)idem_cell_lease_left_ms(cell), "correctable",
 	                  idem_cell_is_correctable(cell));
-	if (whole != NULL && idem_cell_label(cell).len > 0 &&
-	    json_object_set_new(whole, "label", json_text(idem_cell_label(cell))) != 0) {
+	if ((label.len > 0 && json_object_set_new(whole, "label", json_text(label)) != 0) ||
+	    !set_doubt(whole, cell)) {
 		json_decref(whole);
 		return NULL;
 	}

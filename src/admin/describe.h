@@ -6,6 +6,7 @@
 
 #include <idem/idem.h>
 
+#include "../engine/doubt.h"
 #include "values.h"
 
 /* Returns "running", "done" or "in_doubt". */
@@ -19,6 +20,9 @@ uint64_t idem_cell_ttl_left_ms(const struct idem_cell *cell);
 struct idem_bytes idem_cell_label(const struct idem_cell *cell);
 /* Tells whether the label is only the word that stands for an encrypted one. */
 bool idem_cell_hides_label(const struct idem_cell *cell);
+
+/* Returns the note of a key in doubt, or zeros for any other key. */
+struct idem_doubt idem_cell_doubt(const struct idem_cell *cell);
 
 /* Returns the "Created" of "201 Created". */
 struct idem_bytes idem_response_phrase(const struct idem_response *response);

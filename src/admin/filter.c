@@ -6,6 +6,33 @@
 
 #include "describe.h"
 
+static const char *
+set_by_note(struct idem_filter *filter, const char *name, const char *text)
+{
+	uint64_t ms;
+
+	if (strcmp(name, "cause") == 0) {
+		if (text[0] == '\0' || !idem_cause_is_valid(text))
+			return "is not a cause, such as timeout or status-503";
+		filter->cause = text;
+	} else if (strcmp(name, "backend") == 0) {
+		if (text[0] == '\0' || strstr(text, "://") != NULL)
+			return "is not an address, such as 10.0.0.7 or 10.0.0.7:8080";
+		filter->backend = text;
+	} else if (strcmp(name, "since") != 0 && strcmp(name, "until") != 0) {
+		return "is unknown";
+	} else if (!idem_read_moment(text, &ms)) {
+		return "is not a date with its zone, such as 2026-03-01T14:05:09Z, or a time ago, such as "
+		       "15m";
+	} else if (strcmp(name, "since") == 0) {
+		filter->since_ms = ms;
+	} else {
+		filter->before_ms = (ms / 1000 + 1) * 1000; /* dates are shown in whole seconds */
+	}
+	filter->by_note = true;
+	return NULL;
+}
+
 const char *
 idem_filter_set(struct idem_filter *filter, const char *name, const char *text)
 {
@@ -24,9 +51,33 @@ idem_filter_set(struct idem_filter *filter, const char *name, const char *text)
 	} else if (strcmp(name, "label") == 0) {
 		filter->label = text;
 	} else {
-		return "is unknown";
+		return set_by_note(filter, name, text);
 	}
 	return NULL;
+}
+
+/* The port may be left out. */
+static bool
+is_backend(const char *wanted, const char *address)
+{
+	size_t len = strlen(wanted);
+
+	return strncmp(wanted, address, len) == 0 &&
+	       (address[len] == '\0' || address + len == strrchr(address, ':'));
+}
+
+static enum idem_match
+match_note(const struct idem_filter *filter, const struct idem_cell *cell)
+{
+	struct idem_doubt doubt = idem_cell_doubt(cell);
+
+	if (!idem_cell_is_in_doubt(cell) || doubt.since_ms < filter->since_ms ||
+	    (filter->before_ms > 0 && doubt.since_ms >= filter->before_ms))
+		return IDEM_MATCH_NO;
+	if ((filter->cause == NULL || strcmp(filter->cause, doubt.cause) == 0) &&
+	    (filter->backend == NULL || is_backend(filter->backend, doubt.backend)))
+		return IDEM_MATCH_YES;
+	return strcmp(doubt.cause, IDEM_CAUSE_ENCRYPTED) == 0 ? IDEM_MATCH_NOTE_ENCRYPTED : IDEM_MATCH_NO;
 }
 
 static enum idem_match
@@ -46,8 +97,11 @@ match_label(const char *text, const struct idem_cell *cell)
 enum idem_match
 idem_filter_match(const struct idem_filter *filter, const struct idem_id *id, const struct idem_cell *cell)
 {
+	enum idem_match match;
+
 	if (memcmp(id->b, filter->prefix, filter->prefix_len) != 0 || cell->age_ms < filter->older_ms ||
 	    (filter->state != NULL && strcmp(filter->state, idem_cell_state(cell)) != 0))
 		return IDEM_MATCH_NO;
-	return match_label(filter->label, cell);
+	match = filter->by_note ? match_note(filter, cell) : IDEM_MATCH_YES;
+	return match == IDEM_MATCH_YES ? match_label(filter->label, cell) : match;
 }

@@ -10,12 +10,19 @@ struct idem_filter {
 	uint64_t older_ms;
 	uint8_t prefix[IDEM_ID_LEN];
 	size_t prefix_len;
+
+	/* Each of these selects only keys in doubt, and sets by_note. */
+	const char *cause, *backend;
+	uint64_t since_ms, before_ms; /* when the doubt began, in Unix time */
+	bool by_note;
 };
 
 enum idem_match {
 	IDEM_MATCH_NO,
 	IDEM_MATCH_YES,
-	IDEM_MATCH_LABEL_ENCRYPTED, /* unknown, so the key is not selected */
+	/* Encryption hides the answer, so the key is not selected. */
+	IDEM_MATCH_LABEL_ENCRYPTED,
+	IDEM_MATCH_NOTE_ENCRYPTED,
 };
 
 /*
@@ -24,6 +31,7 @@ enum idem_match {
  */
 const char *idem_filter_set(struct idem_filter *filter, const char *name, const char *text) IDEM_MUST_CHECK;
 
+/* The cell must come from a listing (listing.h). */
 enum idem_match idem_filter_match(const struct idem_filter *filter, const struct idem_id *id,
                                   const struct idem_cell *cell);
 

@@ -5,12 +5,12 @@
 #include <string.h>
 
 #include "../engine/container.h"
-#include "../engine/doubt.h"
+#include "describe.h"
 
 struct idem_listing_read {
 	struct idem_io io;
 	struct idem_listing *listing;
-	bool pending;
+	bool pending, hides_label;
 };
 
 static bool
@@ -48,6 +48,7 @@ take_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem_ce
 	*read = (struct idem_listing_read){
 		.io = {.id = *id, .write.fingerprint = cell->fingerprint, .want_payload = true},
 		.listing = listing,
+		.hides_label = !listing->show_labels && idem_cell_hides_label(cell),
 	};
 	memset(&read->io.expect, 0xff, sizeof read->io.expect); /* no cell has this tag */
 }
@@ -66,6 +67,21 @@ end_page(struct idem_listing *listing)
 }
 
 static void
+show_read(const struct idem_listing_read *read)
+{
+	static const struct idem_bytes word = {IDEM_LABEL_ENCRYPTED, sizeof IDEM_LABEL_ENCRYPTED - 1};
+	uint8_t payload[IDEM_DOUBT_PAYLOAD_MAX];
+	struct idem_cell cell = read->io.seen;
+
+	if (read->hides_label) {
+		struct idem_doubt doubt = idem_cell_doubt(&cell);
+
+		cell.payload = (struct idem_bytes){payload, idem_doubt_encode(word, &doubt, payload)};
+	}
+	read->listing->found(read->listing, &read->io.id, &cell);
+}
+
+static void
 take_read(struct idem_listing_read *read)
 {
 	struct idem_listing *listing = read->listing;
@@ -73,7 +89,7 @@ take_read(struct idem_listing_read *read)
 	if (read->io.status != IDEM_OK)
 		listing->failure = read->io.status;
 	else if (read->io.seen.state != IDEM_ABSENT)
-		listing->found(listing, &read->io.id, &read->io.seen);
+		show_read(read);
 	listing->store->ops->release(listing->store, &read->io);
 }
 

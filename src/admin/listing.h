@@ -15,6 +15,7 @@ struct idem_listing {
 	struct idem_scan scan;
 	void (*found)(struct idem_listing *listing, const struct idem_id *id, const struct idem_cell *cell);
 	void (*done)(struct idem_listing *listing);
+	bool show_labels; /* of keys in doubt, even with "encrypt-labels" */
 
 	/* Private. */
 	struct idem_store *store;

@@ -1,0 +1,68 @@
+/* idem doctor: the keys in doubt, by cause.  They are warnings, because they are no fault of the store. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/causes.h"
+#include "client/selection.h"
+#include "doctor/doctor.h"
+#include "stores/doubts.h"
+
+#define SEARCH_MS 3000
+#define LIST_THEM "\"idem list --state in_doubt --wide\" reads all keys"
+
+void
+found_doubts(struct findings *findings, const char *cause, size_t count, bool complete)
+{
+	const struct idem_cause_advice *advice = idem_cause_explain(cause);
+
+	found_warning(findings, advice->cure, "%s%zu %s in doubt with cause %s: %s",
+	              complete ? "" : "at least ", count, count == 1 ? "key is" : "keys are", cause,
+	              advice->meaning);
+}
+
+static bool
+collect(void *keys, const struct idem_id *id, const struct idem_cell *cell)
+{
+	return !idem_cell_is_in_doubt(cell) || selection_add(keys, id, cell);
+}
+
+static int
+search(struct client *client, struct client_walk *walk)
+{
+	uint64_t start_ms = idem_unix_ms();
+	int rc;
+
+	do
+		rc = client_walk_on(client, walk);
+	while (rc == IDEM_OK && !client_walk_is_over(walk) && idem_unix_ms() - start_ms < SEARCH_MS);
+	return rc;
+}
+
+void
+doctor_doubts(struct findings *findings, struct client *client)
+{
+	struct batch_list keys = {0};
+	struct client_walk walk = {.found = collect, .data = &keys};
+	struct idem_scan *scan = &walk.listing.scan;
+	const struct selected *all;
+	int rc;
+
+	idem_scan_select_doubts(client->store, scan);
+	rc = search(client, &walk);
+	if (rc == IDEM_E_INVALID) {
+		memset(scan->cursor, 0, sizeof scan->cursor);
+		rc = search(client, &walk);
+	}
+	if (keys.failed)
+		rc = IDEM_E_NOMEM;
+	selection_sort(&keys);
+	all = keys.items;
+	for (size_t i = 0, count; i < keys.count; i += count) {
+		count = selection_count_cause(&keys, i);
+		found_doubts(findings, all[i].cause, count, rc == IDEM_OK && scan->end);
+	}
+	if (rc != IDEM_OK || !scan->end)
+		found_warning(findings, LIST_THEM, "the search for keys in doubt is incomplete: %s",
+		              rc == IDEM_OK ? "it takes too long" : idem_strerror(rc));
+	free(keys.items);
+}
