@@ -1,6 +1,6 @@
 schema = []
 foreach name, file : {'schema_text': 'schema.sql', 'schema_2_text': 'postgres-2.sql', 'schema_3_text': 'postgres-3.sql',
-    'schema_fast_text': 'postgres-fast.sql'}
+    'schema_fast_text': 'postgres-fast.sql', 'schema_doubts_text': 'postgres-doubts.sql'}
   schema += custom_target(name,
     input: ['init/embed.py', '../src/stores/postgres' / file],
     output: name + '.c',

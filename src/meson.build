@@ -158,5 +158,5 @@ import('pkgconfig').generate(libidem,
 
 # For whoever makes the schema of the PostgreSQL store.
 install_data('stores/postgres/schema.sql', 'stores/postgres/postgres-2.sql', 'stores/postgres/postgres-3.sql',
-  'stores/postgres/postgres-fast.sql', install_dir: get_option('datadir') / 'idem',
-  rename: ['postgres.sql', 'postgres-2.sql', 'postgres-3.sql', 'postgres-fast.sql'])
+  'stores/postgres/postgres-fast.sql', 'stores/postgres/postgres-doubts.sql', install_dir: get_option('datadir') / 'idem',
+  rename: ['postgres.sql', 'postgres-2.sql', 'postgres-3.sql', 'postgres-fast.sql', 'postgres-doubts.sql'])
