@@ -13,7 +13,7 @@ directive_names = custom_target(
   output: 'directive_names.h',
   capture: true,
   command: ['sed', '-nE',
-    '-e', '/"idempotency_(store|policy|status)"/d',
+    '-e', '/"idempotency_(admin|store|policy|status)"/d',
     '-e', '/^ *[{] ngx_string[(]"idempotency_/ { s//"/; s/[)].*/,/p }',
     '@INPUT@'])
 

@@ -21,6 +21,10 @@ nginx_dep = declare_dependency(
   compile_args: nginx_args + cc.get_supported_arguments(['-Wno-unused-parameter', '-Wshadow']))
 
 module_sources = files(
+  'admin/directive.c',
+  'admin/handler.c',
+  'admin/message.c',
+  'admin/token.c',
   'base/accept.c',
   'base/argument.c',
   'base/client.c',
@@ -183,3 +187,5 @@ configure_file(
   output: 'mod-http-idempotency.conf',
   configuration: {'module': get_option('prefix') / get_option('nginx_modules_dir') / 'ngx_http_idempotency_module.so'},
   install_dir: get_option('datadir') / 'nginx/modules-available')
+
+install_data('../packaging/admin-openapi.json', install_dir: get_option('datadir') / 'idem')

@@ -14,13 +14,17 @@ http_sources = files(
 
 # What the command and the module's pages share.  Private, like the above.
 admin_sources = files(
+  'admin/answer.c',
   'admin/causes.c',
   'admin/describe.c',
   'admin/draft.c',
   'admin/filter.c',
   'admin/listing.c',
   'admin/name.c',
+  'admin/request.c',
   'admin/resolve.c',
+  'admin/search.c',
+  'admin/task.c',
   'admin/values.c',
 )
 

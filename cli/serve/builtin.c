@@ -152,6 +152,8 @@ add_general(struct plan *plan)
 		"main worker_rlimit_core=0", /* a core dump would hold tokens, responses and keys */
 		"main error_log=stderr notice",
 		"status access_log=off",
+		"admin access_log=off",
+		"admin client_body_buffer_size=2m", /* keeps scopes and responses off the disk */
 		"http server_tokens=off",
 		"http client_max_body_size=64m",
 		"http large_client_header_buffers=4 32k",

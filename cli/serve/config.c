@@ -1,10 +1,12 @@
 /* The nginx configuration of a ready gateway: complete, and a start for one of one's own. */
 #include <grp.h>
 #include <pwd.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "io/text.h"
 #include "serve/plan.h"
 
 static void
@@ -185,6 +187,25 @@ put_status(FILE *out, const struct plan *plan)
 	            out);
 }
 
+static bool
+put_admin(FILE *out, const struct plan *plan)
+{
+	char *parameter = NULL;
+
+	if (plan->serve->admin == NULL)
+		return true;
+	if (!set_text(&parameter, "token_file=%s", plan->serve->admin_token_file))
+		return false;
+	(void)fputs("\n    server {\n", out);
+	put_directive(out, 2, "listen", plan->serve->admin);
+	put_level(out, plan, LEVEL_ADMIN);
+	(void)fputs("\n        location / {\n", out);
+	put_directive(out, 3, "idempotency_admin keys", parameter);
+	(void)fputs("        }\n    }\n", out);
+	free(parameter);
+	return true;
+}
+
 /* For "idem health".  The rules of http{} are for the API's clients. */
 static void
 put_health(FILE *out, const char *dir)
@@ -276,7 +297,7 @@ put_all(FILE *out, const struct plan *plan, const char *dir)
 	put_upstream_tls(out, plan);
 	plan_put_maps(out, plan);
 	put_upstream(out, plan, dir);
-	if (!put_server(out, plan))
+	if (!put_server(out, plan) || !put_admin(out, plan))
 		return false;
 	put_status(out, plan);
 	put_health(out, dir);

@@ -123,6 +123,9 @@ note_unused_places(struct serve *serve)
 		    !words_add(&serve->notes, "--set status %s has no effect without --status",
 		               directive.name))
 			return false;
+		if (directive.level == LEVEL_ADMIN && serve->admin == NULL &&
+		    !words_add(&serve->notes, "--set admin %s has no effect without --admin", directive.name))
+			return false;
 		if (strcmp(directive.name, "access_log") == 0) {
 			own_log |= directive.level == LEVEL_HTTP || directive.level == LEVEL_SERVER;
 			has_format |= strstr(directive.value, " requests") != NULL;
@@ -131,6 +134,32 @@ note_unused_places(struct serve *serve)
 	return serve->log_format == NULL || !own_log || has_format ||
 	       words_add(&serve->notes, "--log-format has no effect on your own access_log: name the format "
 	                                "\"requests\" after its file");
+}
+
+static const char *
+port_of(const char *address)
+{
+	return strchr(address, ':') != NULL ? strrchr(address, ':') + 1 : address;
+}
+
+/* On a shared port, nginx could give one server's requests to the other. */
+static bool
+check_admin(const struct serve *serve)
+{
+	bool shared;
+
+	if ((serve->admin == NULL) != (serve->admin_token_file == NULL)) {
+		say("the admin API needs both --admin and --admin-token-file; \"idem key\" makes a token");
+		return false;
+	}
+	if (serve->admin == NULL)
+		return true;
+	shared = serve->status != NULL && strcmp(port_of(serve->admin), port_of(serve->status)) == 0;
+	for (size_t i = 0; i < serve->listens.count; i++)
+		shared |= strcmp(port_of(serve->admin), port_of(serve->listens.all[i])) == 0;
+	if (shared)
+		say("--admin needs another port than --listen and --status");
+	return !shared;
 }
 
 bool
@@ -150,6 +179,7 @@ serve_complete(struct serve *serve)
 	}
 	return serve_read_upstreams(serve, &upstream) && add_contracts(serve) &&
 	       note_without_effect(serve, &upstream) && note_unused_places(serve) && set_defaults(serve) &&
-	       serve_make_absolute(serve) && are_clean(serve) && serve_replace_jwks_urls(serve) &&
-	       serve_choose_user(serve) && serve_choose_http2(serve) && serve_note_routes(serve);
+	       check_admin(serve) && serve_make_absolute(serve) && are_clean(serve) &&
+	       serve_replace_jwks_urls(serve) && serve_choose_user(serve) && serve_choose_http2(serve) &&
+	       serve_note_routes(serve);
 }

@@ -57,8 +57,8 @@ is_one_directive(const char *value)
 static const char *
 take_place(const char *text, struct directive *directive)
 {
-	static const char *const levels[LEVEL_ROUTE] = {"main",     "events", "http",
-	                                                "upstream", "server", "status"};
+	static const char *const levels[LEVEL_ROUTE] = {"main",   "events", "http", "upstream",
+	                                                "server", "status", "admin"};
 	size_t len = strcspn(text, " ");
 	const char *rest = text + len + strspn(text + len, " ");
 
@@ -113,7 +113,7 @@ serve_is_directive(const char *text)
 		/* The value may be a backend's API key. */
 		say("--set: \"%.*s%s\" is not of the form NAME=VALUE, or it is more than one directive; "
 		    "before it you may put a path, \"contract PATH\", or one of main, events, http, "
-		    "upstream, server and status",
+		    "upstream, server, admin and status",
 		    (int)shown, text, text[shown] != '\0' ? "..." : "");
 	else if (directive.level != LEVEL_ROUTE &&
 	         (directive.own || strcmp(directive.name, "idempotency") == 0))

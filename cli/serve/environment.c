@@ -33,7 +33,7 @@ variable_of(const char *prefix, const struct setting *setting, const char *suffi
 static bool
 is_file_option(const struct setting *setting)
 {
-	return strstr(setting->name, "-file") != NULL;
+	return strcmp(setting->name, "store-file") == 0 || strcmp(setting->name, "set-file") == 0;
 }
 
 static bool

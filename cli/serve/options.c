@@ -285,7 +285,8 @@ const struct setting serve_settings[] = {
          "Add a directive, such as ttl=7d for idempotency_ttl, or proxy_read_timeout=5m. It applies to the "
          "guarded paths, or to PLACE: all that begin with a path, as in '/hooks required=off'; exactly those "
          "of "
-         "a --contract, as in 'contract /hooks ttl=1d'; or one of main, events, http, upstream, server and "
+         "a --contract, as in 'contract /hooks ttl=1d'; or one of main, events, http, upstream, server, "
+         "admin and "
          "status"},
 	{"set-file", 0, "FILE", MANY(set_files), NULL, BASICS,
          "Read values of --set, which may hold secrets, from FILE, one per line"},
@@ -294,6 +295,10 @@ const struct setting serve_settings[] = {
          "client's address. Can be repeated"},
 	{"status", 0, "ADDRESS:PORT", ONE(status), is_status, PROCESS,
          "Serve the status page, the metrics, /healthz and /readyz at this address, without authentication"},
+	{"admin", 0, "ADDRESS:PORT", ONE(admin), is_status, PROCESS,
+         "Serve the API and the page that resolve keys in doubt at this address"},
+	{"admin-token-file", 0, "FILE", ONE(admin_token_file), NULL, PROCESS,
+         "Read the bearer token that --admin requires from FILE"},
 	{"policy", 0, "PATH", ONE(policy), is_path, BASICS,
          "Publish at PATH which requests are guarded and how long keys are kept"},
 	{"observe", 0, "on|off", ONE(observe), is_switch, BASICS,

@@ -152,8 +152,9 @@ must_repeat(const struct block *block, const struct directive *directive)
 void
 plan_put(FILE *out, const struct plan *plan, const struct block *block)
 {
-	static const int depths[] = {[LEVEL_EVENTS] = 1, [LEVEL_HTTP] = 1,   [LEVEL_UPSTREAM] = 2,
-	                             [LEVEL_SERVER] = 2, [LEVEL_STATUS] = 2, [LEVEL_ROUTE] = 3};
+	static const int depths[] = {
+		[LEVEL_EVENTS] = 1, [LEVEL_HTTP] = 1,  [LEVEL_UPSTREAM] = 2, [LEVEL_SERVER] = 2,
+		[LEVEL_STATUS] = 2, [LEVEL_ADMIN] = 2, [LEVEL_ROUTE] = 3};
 	int indent = 4 * depths[block->level];
 
 	for (const struct directive *each = block->first; each != NULL; each = each->next)

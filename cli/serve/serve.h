@@ -36,6 +36,7 @@ struct serve {
 	struct words set_files; /* empty after serve_read_value_files(), as is store_file */
 	struct words notes;     /* settings that have no effect; serve_say_notes() logs them */
 	char *store, *store_file, *status, *policy;
+	char *admin, *admin_token_file;
 	bool below_home;    /* where the store is, because nobody said where */
 	char *scope;        /* see serve_read_scope(); NULL: it is among the sets, or the default */
 	bool default_scope; /* nobody said whose keys they are */
@@ -152,7 +153,16 @@ bool serve_read_file(const char *name, struct serve *serve);
 /* directive.c */
 
 /* The blocks of the configuration.  A route is a location of the API's server. */
-enum level { LEVEL_MAIN, LEVEL_EVENTS, LEVEL_HTTP, LEVEL_UPSTREAM, LEVEL_SERVER, LEVEL_STATUS, LEVEL_ROUTE };
+enum level {
+	LEVEL_MAIN,
+	LEVEL_EVENTS,
+	LEVEL_HTTP,
+	LEVEL_UPSTREAM,
+	LEVEL_SERVER,
+	LEVEL_STATUS,
+	LEVEL_ADMIN,
+	LEVEL_ROUTE
+};
 
 /* "[PLACE ]NAME[=VALUE]"; path and value point into that text. */
 struct directive {

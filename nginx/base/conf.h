@@ -32,6 +32,7 @@ typedef struct ngx_http_idempotency_verifier_s  ngx_http_idempotency_verifier_t;
 typedef struct ngx_http_idempotency_table_s  ngx_http_idempotency_table_t;
 typedef struct ngx_http_idempotency_watch_s  ngx_http_idempotency_watch_t;
 typedef struct ngx_http_idempotency_shared_s  ngx_http_idempotency_shared_t;
+typedef struct ngx_http_idempotency_admin_s  ngx_http_idempotency_admin_t;
 typedef struct ngx_http_idempotency_keys_s  ngx_http_idempotency_keys_t;
 typedef struct ngx_http_idempotency_answer_s  ngx_http_idempotency_answer_t;
 typedef struct ngx_http_idempotency_header_s  ngx_http_idempotency_header_t;
@@ -187,6 +188,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       observe;
     ngx_http_idempotency_row_t      *row;      /* where it is counted */
     ngx_uint_t                       status;   /* "idempotency_status" */
+    ngx_http_idempotency_admin_t    *admin;    /* it sets status, too */
     ngx_http_idempotency_policy_t   *policy;   /* "idempotency_policy" */
 
     ngx_http_idempotency_key_t      *key;

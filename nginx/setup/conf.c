@@ -118,6 +118,7 @@ ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
      *     conf->observe = 0;
      *     conf->row = NULL;
      *     conf->status = 0;
+     *     conf->admin = NULL;
      *     conf->policy = NULL;
      *     conf->scope_required = 0;
      *     conf->trace_header = { 0, NULL };
@@ -324,6 +325,10 @@ ngx_http_idempotency_guard(ngx_conf_t *cf,
 {
     ngx_http_core_srv_conf_t  *cscf;
 
+    if (conf->admin) {
+        return ngx_http_idempotency_merge_admin(cf, conf->admin);
+    }
+
     if (conf->status) {
 
         /* what shows the counters is not counted */
@@ -454,6 +459,13 @@ ngx_http_idempotency_note_own(ngx_conf_t *cf,
 
     conf->parent = prev;
     prev->has_if |= (clcf->noname && !clcf->lmt_excpt);
+
+    /* "if" and "limit_except" keep the location's handler */
+
+    if (clcf->noname && prev->admin) {
+        conf->admin = prev->admin;
+        conf->status = 1;
+    }
 
     return NGX_OK;
 }

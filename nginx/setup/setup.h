@@ -7,9 +7,9 @@
 #define _NGX_HTTP_IDEMPOTENCY_SETUP_H_INCLUDED_
 
 
+#include "../admin/admin.h"
 #include "../flow/flow.h"
 #include "../policy/policy.h"
-#include "../status/status.h"
 
 
 typedef struct {

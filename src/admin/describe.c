@@ -5,6 +5,10 @@
 #include <string.h>
 
 #include <openssl/evp.h>
+#include <openssl/sha.h>
+
+#include "../engine/hex.h"
+#include "causes.h"
 
 uint64_t
 idem_cell_lease_left_ms(const struct idem_cell *cell)
@@ -125,6 +129,37 @@ idem_cell_json(const struct idem_id *id, const struct idem_cell *cell)
 		return NULL;
 	}
 	return whole;
+}
+
+/* The tag itself is not shown, because its owner's part lets a backend record a response. */
+bool
+idem_cell_version(const struct idem_cell *cell, char text[IDEM_CELL_VERSION_SIZE])
+{
+	uint8_t digest[SHA256_DIGEST_LENGTH];
+
+	if (SHA256(cell->tag.b, sizeof cell->tag.b, digest) == NULL)
+		return false;
+	idem_hex_write(digest, IDEM_CELL_VERSION_SIZE / 2, text);
+	text[IDEM_CELL_VERSION_SIZE - 1] = '\0';
+	return true;
+}
+
+json_t *
+idem_cell_api_json(const struct idem_id *id, const struct idem_cell *cell)
+{
+	json_t *key = idem_cell_json(id, cell);
+	const char *cause = json_string_value(json_object_get(key, "cause"));
+	struct idem_cause_advice advice =
+		cause != NULL ? *idem_cause_explain(cause) : (struct idem_cause_advice){"", "", ""};
+	char version[IDEM_CELL_VERSION_SIZE];
+
+	if (idem_cell_version(cell, version) &&
+	    json_object_set_new(key, "etag", json_sprintf("\"%s\"", version)) == 0 &&
+	    set_known(key, "meaning", advice.meaning) && set_known(key, "risk", advice.risk) &&
+	    set_known(key, "cure", advice.cure))
+		return key;
+	json_decref(key);
+	return NULL;
 }
 
 static json_t *

@@ -27,8 +27,14 @@ struct idem_doubt idem_cell_doubt(const struct idem_cell *cell);
 /* Returns the "Created" of "201 Created". */
 struct idem_bytes idem_response_phrase(const struct idem_response *response);
 
+/* Writes the ETag without its quotes.  Returns false if memory is short. */
+#define IDEM_CELL_VERSION_SIZE 33
+bool idem_cell_version(const struct idem_cell *cell, char text[IDEM_CELL_VERSION_SIZE]) IDEM_MUST_CHECK;
+
 /* These return a new object, or NULL if memory is short. */
 json_t *idem_cell_json(const struct idem_id *id, const struct idem_cell *cell);
 json_t *idem_response_json(const struct idem_response *response, bool body);
+/* Adds the ETag, and the advice for a doubt, to idem_cell_json(). */
+json_t *idem_cell_api_json(const struct idem_id *id, const struct idem_cell *cell);
 
 #endif

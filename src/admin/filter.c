@@ -33,6 +33,20 @@ set_by_note(struct idem_filter *filter, const char *name, const char *text)
 	return NULL;
 }
 
+/* The first half of an id depends on the scope alone. */
+static const char *
+set_scope(struct idem_filter *filter, const char *text)
+{
+	static const struct idem_key any = {.len = 1, .text = "-"};
+	struct idem_id id;
+
+	if (idem_id_make((struct idem_bytes){text, strlen(text)}, &any, &id) != IDEM_OK)
+		return "cannot be hashed";
+	filter->prefix_len = IDEM_ID_LEN / 2;
+	memcpy(filter->prefix, id.b, filter->prefix_len);
+	return NULL;
+}
+
 const char *
 idem_filter_set(struct idem_filter *filter, const char *name, const char *text)
 {
@@ -48,6 +62,8 @@ idem_filter_set(struct idem_filter *filter, const char *name, const char *text)
 		if (text[0] == '\0' ||
 		    !idem_read_hex(text, filter->prefix, sizeof filter->prefix, &filter->prefix_len))
 			return "is not an even number of hexadecimal digits";
+	} else if (strcmp(name, "scope") == 0) {
+		return set_scope(filter, text);
 	} else if (strcmp(name, "label") == 0) {
 		filter->label = text;
 	} else {

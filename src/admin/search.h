@@ -1,0 +1,42 @@
+/* Collects the keys for one answer of the admin API from the pages of a listing. */
+#ifndef IDEM_ADMIN_SEARCH_H
+#define IDEM_ADMIN_SEARCH_H
+
+#include "listing.h"
+#include "request.h"
+
+#define IDEM_ADMIN_SECRET_LEN 32
+
+/* Clients get this as "next".  It has no padding. */
+struct idem_search_cursor {
+	uint8_t page[IDEM_CURSOR_LEN];
+	uint64_t sent_hash; /* of the ids of that page that were sent already */
+	uint32_t sent_count;
+	uint32_t in_index;
+	uint8_t signature[8];
+};
+
+/* The caller zeroes it, sets listing.done, and reads the pages.  The other members are private. */
+struct idem_search {
+	struct idem_listing listing;
+	const struct idem_admin_request *request;
+	const uint8_t *secret;
+	struct idem_search_cursor cursor;
+	json_t *keys, *page;
+	const char *warning;
+	bool wants_index, failed, ended;
+};
+
+/* The secret signs cursors.  Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID for a wrong cursor. */
+int idem_search_begin(struct idem_search *search, const struct idem_admin_request *request,
+                      struct idem_store *store, const uint8_t secret[IDEM_ADMIN_SECRET_LEN]) IDEM_MUST_CHECK;
+
+/* Takes a finished page.  Returns IDEM_PENDING if the answer has room for another, IDEM_OK or an error. */
+int idem_search_take_page(struct idem_search *search) IDEM_MUST_CHECK;
+
+/* Returns the answer's body after any page, or NULL if memory is short. */
+json_t *idem_search_json(struct idem_search *search, const char *store_name);
+
+void idem_search_deinit(struct idem_search *search);
+
+#endif

@@ -1,0 +1,42 @@
+/* Carries out a request to the admin API, on the host's event loop. */
+#ifndef IDEM_ADMIN_TASK_H
+#define IDEM_ADMIN_TASK_H
+
+#include "describe.h"
+#include "search.h"
+
+/* The host zeroes it, sets the first members, and must not move it. */
+struct idem_admin_task {
+	struct idem_admin_request request;
+	struct idem_loop *loop;
+	struct idem_store *store;
+	const char *store_name;
+	uint64_t timeout_ms; /* of one call to the store */
+	bool has_keyring;
+	const uint8_t *secret; /* see idem_search_begin() */
+
+	/* Reports a write that has or may have taken effect, also from inside deinit(). */
+	void (*audit)(struct idem_admin_task *task, bool confirmed);
+	/* Is called once, from a timer, when the answer is ready.  It may call deinit(). */
+	void (*done)(struct idem_admin_task *task);
+
+	struct idem_admin_answer answer;
+	/* For audit(): the key before the write. */
+	const char *former_state;
+	struct idem_doubt former_doubt;
+
+	/* Private. */
+	enum { IDEM_TASK_IDLE, IDEM_TASK_LISTING, IDEM_TASK_READING, IDEM_TASK_WRITING } pending;
+	struct idem_timer timer;
+	struct idem_search search;
+	struct idem_io io;
+	void *record;
+	uint64_t started_ms;
+};
+
+void idem_admin_task_start(struct idem_admin_task *task);
+
+/* Cancels what is pending, and frees the request and the answer.  The task need not have been started. */
+void idem_admin_task_deinit(struct idem_admin_task *task);
+
+#endif

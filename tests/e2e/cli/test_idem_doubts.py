@@ -1,0 +1,102 @@
+"""The command shows, selects and releases keys in doubt."""
+import os
+import re
+import subprocess
+
+import pytest
+
+from harness.client import Http1, request
+from harness.idem import IDEM, Store, at_a_terminal, idem
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.durable_only
+RISK = "may still be running"
+
+
+@pytest.fixture
+def gateway(guarded):
+    """Its labels are so long that a scan cuts the notes off."""
+    started = guarded(f"idempotency_label '$http_idempotency_key {'x' * 240}';")
+    for key, script in [("reset-1", "drop=1"), ("reset-2", "drop=1"), ("proxy", "status=504"), ("done", "")]:
+        request(started, f"/a?{script}", key)
+    return started
+
+
+def names(store, *words):
+    return {key["label"].split()[0] for key in store.list(*words)}
+
+
+def test_the_table_has_the_note_only_if_asked(gateway, tally):
+    store = Store(gateway)
+    doubt, = store.list("--cause", "status-504", "--backend", "127.0.0.1", "--since", "1h")
+    note = [doubt[name] for name in ("cause", "backend", "gateway", "sent_at", "in_doubt_since")]
+    assert note[:2] == ["status-504", f"127.0.0.1:{tally.port}"]
+    assert store("list", "--label", "proxy", "--wide").split()[-7:-2] == store("list", "--cause", "status-504").split()[-7:-2] == note
+    assert store("list", "--label", "proxy").splitlines()[1][135:] == doubt["label"]
+    shown = store("get", "proxy")
+    assert all(text in shown for text in [*note, RISK])
+
+
+@pytest.mark.each_store
+def test_filters_release_only_their_keys_in_doubt(gateway, tally):
+    store = Store(gateway)
+    shown = store("resolve", "--retry", "--cause", "reset", "--dry-run", "--yes")
+    assert store.get("reset-1")["id"] in shown and RISK in shown and shown.endswith("\n2 keys would be released\n")
+    store("resolve", "--retry", "--cause", "reset", code=1, stdin=subprocess.DEVNULL)
+    assert RISK in idem.said and "pass --yes" in idem.said
+    for other in (("--backend", "127.0.0.2"), ("--until", "1h"), ("--scope", "bob"), ("--older", "1h"), ("--label", "done")):
+        assert store("resolve", "--retry", "--yes", "--cause", "reset", *other) == "0 keys released\n"
+    assert store("resolve", "--retry", "--yes", "--cause", "reset").endswith("\n2 keys released\n")
+    with Http1(gateway.port) as client:
+        client.send("/b?gate=g", "reset-1")
+        wait_until(lambda: tally.count("/b"))
+        assert store("resolve", "--retry", "--yes", "--quiet", "--older", "0") == "1 keys released\n"
+        assert names(store) == {"done", "reset-1"}
+        tally.open("g")
+
+
+def test_only_the_versions_that_were_shown_are_released(gateway):
+    store = Store(gateway)
+    ours, its = os.openpty()
+    with subprocess.Popen([IDEM, "resolve", "-s", store.uri, "--retry", "--cause", "reset"], stdin=its, stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE) as process, open(ours, "wb", 0) as keyboard:
+        os.close(its)
+        asked = b""
+        while b"[y/N]" not in asked and (more := process.stderr.read1()):
+            asked += more
+        store("resolve", "--retry", "--yes", "reset-1")
+        for key in ("reset-1", "reset-3"):
+            request(gateway, "/a?drop=1", key)
+        keyboard.write(b"y\n")
+        out, said = process.communicate(timeout=60)
+    assert RISK in asked.decode() and process.returncode == 1 and out.endswith(b"1 keys released\n") and b"1 keys changed" in said
+    assert names(store, "--cause", "reset") == {"reset-1", "reset-3"}
+
+
+def test_each_way_to_release_warns_before_its_question(gateway):
+    for words in (("resolve", "--retry", "proxy"), ("forget", "proxy"), ("purge", "--state", "in_doubt")):
+        status, seen = at_a_terminal(*words, "-s", Store(gateway).uri, typed="n\n")
+        assert status == 1 and re.search(rf"{RISK}.*a second time.*\[y/N\]", seen, re.S)
+
+
+def test_one_key_is_resolved_quietly_or_in_a_dry_run(gateway):
+    store, response = Store(gateway), b"HTTP/1.1 201 Created\n\nok"
+    for words in (("--retry",), ("--done", "-")):
+        assert "would be resolved" in store("resolve", *words, "--dry-run", "--yes", "proxy", input=response)
+    assert store("resolve", "--d", "-", "--yes", "--quiet", "proxy", input=response) == "resolved\n" and idem.said == ""
+
+
+def test_an_unclear_selection_is_refused(gateway):
+    for words in ((), ("--scope", "a"), ("--cause", ""), ("--backend", ""), ("--label", ""), ("--since", "14:05"), ("--cause", "reset", "proxy"),
+                  ("--cause", "reset", "--cause", "timeout"), ("--older", "0", "--replace"), ("--older", "0", "--namespace", "/a")):
+        Store(gateway)("resolve", "--retry", "--yes", *words, code=2)
+
+
+@pytest.mark.each_store
+def test_the_doctor_names_each_cause_with_its_cure_and_keeps_its_exit_code(gateway):
+    store = Store(gateway)
+    said, status = store("doctor", code=None), idem.code
+    assert re.search("^warning +2 keys are in doubt with cause reset: .* — .*--upstream-idle 0", said, re.M)
+    assert re.search("^warning +1 key is in doubt with cause status-504: .* — Make that proxy wait", said, re.M)
+    store("resolve", "--retry", "--yes", "--older", "0")
+    assert "with cause" not in store("doctor", code=status)
