@@ -196,6 +196,10 @@ ngx_http_idempotency_init_process(ngx_cycle_t *cycle)
         ngx_http_idempotency_keep_heap(cycle);
     }
 
+    if (ngx_http_idempotency_start_census(cycle, mcf) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
     return ngx_http_idempotency_stores_init_process(cycle, mcf);
 }
 
