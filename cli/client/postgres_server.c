@@ -109,7 +109,7 @@ enum schema_is
 postgres_server_look(struct postgres_server *server, int *ret_version)
 {
 	enum schema_is is = SCHEMA_MISSING;
-	char statement[448];
+	char statement[576];
 	PGresult *result;
 
 	/* The catalogue may be read by everybody. */
@@ -117,7 +117,8 @@ postgres_server_look(struct postgres_server *server, int *ret_version)
 		statement, sizeof statement,
 		"SELECT EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
 		"AND p.proname = 'schema_version' AND p.pronargs = 0), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'swap_fast') "
+		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'swap_fast'), "
+		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'sync_doubts') "
 		"FROM pg_namespace n WHERE n.nspname = '%s'",
 		server->schema);
 	result = postgres_server_ask(server, statement);
@@ -125,7 +126,8 @@ postgres_server_look(struct postgres_server *server, int *ret_version)
 		return SCHEMA_UNKNOWN;
 	if (PQntuples(result) > 0) {
 		is = PQgetvalue(result, 0, 0)[0] == 't' ? SCHEMA_THERE : SCHEMA_FOREIGN;
-		server->has_fast_path = PQgetvalue(result, 0, 1)[0] == 't';
+		server->extras = (PQgetvalue(result, 0, 1)[0] == 't' ? EXTRA_FAST_PATH : 0) |
+		                 (PQgetvalue(result, 0, 2)[0] == 't' ? EXTRA_DOUBT_INDEX : 0);
 	}
 	PQclear(result);
 	return is == SCHEMA_THERE ? ask_version(server, ret_version) : is;

@@ -11,11 +11,14 @@
 /* The schema that this program makes, and the oldest that it can use. */
 extern const int postgres_schema_version, postgres_oldest_schema_version;
 
+/* The optional parts of a schema, as bits. */
+enum { EXTRA_FAST_PATH = 1, EXTRA_DOUBT_INDEX = 2, EXTRAS_ALL = 3 };
+
 struct postgres_server {
 	PGconn *connection;
 	bool rival;                 /* another host of the URI is an older primary */
 	bool has_identity;          /* it has told its system identifier and timeline */
-	bool has_fast_path;         /* set by postgres_server_look() */
+	unsigned extras;            /* set by postgres_server_look() */
 	unsigned connections;       /* as the URI says */
 	char schema[64];            /* as the URI says */
 	char why[POSTGRES_WHY_MAX]; /* the last that went wrong, as one line */

@@ -61,7 +61,7 @@ check_schema(struct findings *findings, struct postgres_server *server)
 			"idem init STORE --role ROLE creates it; if the name is taken, add ?schema=NAME",
 			"the schema \"%s\" is %s", server->schema,
 			is == SCHEMA_MISSING ? "missing" : "not Idem's");
-	if (usable && !server->has_fast_path)
+	if (usable && !(server->extras & EXTRA_FAST_PATH))
 		found_ok(findings,
 		         "the schema lacks the optional fast path: idem init STORE --fast-path halves the "
 		         "server's work under load");
@@ -116,6 +116,20 @@ check_user(struct findings *findings, struct postgres_server *server)
 		              "the role of this URI is a superuser");
 	else
 		found_ok(findings, "the role of this URI is not a superuser");
+}
+
+static void
+check_doubt_index(struct findings *findings, struct postgres_server *server)
+{
+	char statement[192], usable[8];
+
+	(void)snprintf(statement, sizeof statement,
+	               "SELECT has_function_privilege(to_regproc('\"%s\".sync_doubts'), 'EXECUTE')",
+	               server->schema);
+	if (ask(findings, server, statement, usable, sizeof usable) && usable[0] != 't')
+		found_warning(findings, "run idem init STORE --doubt-index --role ROLE as the schema's owner",
+		              "%s the index of doubts, so keys in doubt are found slowly",
+		              usable[0] == 'f' ? "the role may not use" : "the schema lacks");
 }
 
 /* Gateways may not read the table; somebody who may is told how much there is. */
@@ -278,6 +292,7 @@ check_server(struct findings *findings, struct postgres_server *server)
 			"or an old primary");
 	check_standbys(findings, server);
 	check_user(findings, server);
+	check_doubt_index(findings, server);
 	check_sweep(findings, server);
 	check_clock(findings, server);
 }

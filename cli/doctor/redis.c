@@ -290,8 +290,9 @@ check_rights(struct findings *findings, const struct redis_uri *uri, struct redi
 		              "the user's permissions cannot be checked: %s",
 		              reply == NULL ? server->why : "the server does not show them to scripts");
 	else if (reply->len > 0)
-		found_warning(findings, "idem init --print shows what to grant", "the user lacks%s",
-		              reply->str);
+		found_warning(
+			findings, "idem init --print shows what to grant", "the user lacks%s%s", reply->str,
+			strstr(reply->str, "+z") != NULL ? ", so the index of doubts cannot be used" : "");
 	freeReplyObject(reply);
 }
 

@@ -13,7 +13,7 @@ struct init_options {
 	uint64_t timeout_ms;
 	const char *role, *service; /* NULL: not given */
 	int schema_version;         /* 0: not given */
-	bool upgrade, fast_path, print;
+	bool upgrade, fast_path, doubt_index, print;
 };
 
 /* Each prints what it did, or why it failed, and returns an exit code. */

@@ -34,6 +34,14 @@ target_version(const struct init_options *options)
 	return options->schema_version != 0 ? options->schema_version : postgres_schema_version;
 }
 
+static unsigned
+wanted_extras(const struct init_options *options)
+{
+	if (options->upgrade)
+		return EXTRAS_ALL;
+	return (options->fast_path ? EXTRA_FAST_PATH : 0) | (options->doubt_index ? EXTRA_DOUBT_INDEX : 0);
+}
+
 static int
 print_schema(const struct init_options *options)
 {
@@ -48,7 +56,7 @@ print_schema(const struct init_options *options)
 		&(struct schema_words){.schema = server.schema,
 	                               .gateway = options->role,
 	                               .service = options->service,
-	                               .fast_path_only = options->fast_path && !options->upgrade,
+	                               .extras_only = options->upgrade ? 0 : wanted_extras(options),
 	                               .from_version = options->upgrade ? target_version(options) - 1 : 0,
 	                               .to_version = target_version(options)});
 	if (sql == NULL) {
@@ -115,7 +123,7 @@ run_schema(struct postgres_server *server, const struct init_options *options, s
 	words.schema = server->schema;
 	words.gateway = options->role;
 	words.service = options->service;
-	words.has_fast_path = server->has_fast_path;
+	words.has_extras = server->extras;
 	sql = schema_sql(&words);
 	if (sql == NULL) {
 		say("out of memory");
@@ -145,15 +153,19 @@ make_schema(struct postgres_server *server, const struct init_options *options)
 }
 
 static int
-add_fast_path(struct postgres_server *server, const struct init_options *options)
+add_if_wanted(struct postgres_server *server, const struct init_options *options, unsigned extra,
+              const char *name)
 {
-	int code = run_schema(server, options, (struct schema_words){.fast_path_only = true});
+	int code;
 
+	if (!(wanted_extras(options) & extra) || server->extras & extra)
+		return EXIT_DONE;
+	code = run_schema(server, options, (struct schema_words){.extras_only = extra});
 	if (code != EXIT_DONE)
 		return code;
-	(void)printf("added the fast path to the schema \"%s\"; running gateways use it within seconds\n",
+	(void)printf("added %s to the schema \"%s\"; running gateways use it within seconds\n", name,
 	             server->schema);
-	server->has_fast_path = true;
+	server->extras |= extra;
 	return EXIT_DONE;
 }
 
@@ -173,7 +185,8 @@ upgrade_schema(struct postgres_server *server, const struct init_options *option
 		             target);
 	if (version == 2) /* version 1 has no finish() */
 		print_changes("");
-	server->has_fast_path |= code == EXIT_DONE;
+	if (code == EXIT_DONE)
+		server->extras = EXTRAS_ALL;
 	return code;
 }
 
@@ -213,8 +226,9 @@ keep_schema(struct postgres_server *server, const struct init_options *options, 
 	}
 	if (!version_fits(server, options, version))
 		return EXIT_NO;
-	if ((options->fast_path || options->upgrade) && !server->has_fast_path)
-		code = add_fast_path(server, options);
+	code = add_if_wanted(server, options, EXTRA_FAST_PATH, "the fast path");
+	if (code == EXIT_DONE)
+		code = add_if_wanted(server, options, EXTRA_DOUBT_INDEX, "the index of doubts");
 	if (code == EXIT_DONE && (options->role != NULL || options->service != NULL))
 		code = run_schema(server, options,
 		                  (struct schema_words){.rights_only = true, .to_version = version});

@@ -11,8 +11,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/postgres_server.h"
+
 /* Made of the files. */
-extern const char schema_text[], schema_2_text[], schema_3_text[], schema_fast_text[];
+extern const char schema_text[], schema_2_text[], schema_3_text[], schema_fast_text[], schema_doubts_text[];
 
 /* Each leads from the version that is its index to the next. */
 static const char *const steps[] = {schema_text, schema_2_text, schema_3_text};
@@ -85,26 +87,31 @@ take_if(struct reader *reader, const char *name, size_t len)
 static void read_all(struct reader *reader, const char *text);
 
 static void
-read_fast_path(struct reader *reader)
+read_extras(struct reader *reader, unsigned extras)
 {
-	if (!reader->words->rights_only || reader->words->has_fast_path)
+	if (reader->words->rights_only)
+		extras &= reader->words->has_extras;
+	if (extras & EXTRA_FAST_PATH)
 		read_all(reader, schema_fast_text);
+	if (extras & EXTRA_DOUBT_INDEX)
+		read_all(reader, schema_doubts_text);
 }
 
-/* The newest step ends with the fast path.  An older version gets it in place of the next step. */
+/* The newest step ends with the optional parts.  An older version gets them in place of the next step. */
 static void
 read_step(struct reader *reader, long version)
 {
 	if (version <= reader->words->to_version)
 		read_all(reader, steps[version - 1]);
 	else if (version == reader->words->to_version + 1)
-		read_fast_path(reader);
+		read_extras(reader, EXTRAS_ALL);
 }
 
 static void
 take_command(struct reader *reader, const char *line, size_t len)
 {
-	static const char begin[] = "\\if :{?", other[] = "\\ir postgres-", fast[] = "\\ir postgres-fast";
+	static const char begin[] = "\\if :{?", other[] = "\\ir postgres-", fast[] = "\\ir postgres-fast",
+			  doubts[] = "\\ir postgres-doubts";
 
 	if (strncmp(line, begin, strlen(begin)) == 0)
 		take_if(reader, line + strlen(begin), len - strlen(begin));
@@ -113,7 +120,9 @@ take_command(struct reader *reader, const char *line, size_t len)
 	else if (strncmp(line, "\\endif", 6) == 0)
 		reader->inside = reader->of_rights = false;
 	else if (strncmp(line, fast, strlen(fast)) == 0)
-		read_fast_path(reader);
+		read_extras(reader, EXTRA_FAST_PATH);
+	else if (strncmp(line, doubts, strlen(doubts)) == 0)
+		read_extras(reader, EXTRA_DOUBT_INDEX);
 	else if (strncmp(line, other, strlen(other)) == 0)
 		read_step(reader, strtol(line + strlen(other), NULL, 10));
 }
@@ -148,8 +157,8 @@ read_part(struct reader *reader)
 	if (words->rights_only) {
 		put_line(reader, search_path, strlen(search_path));
 		read_all(reader, schema_text);
-	} else if (words->fast_path_only) {
-		read_all(reader, schema_fast_text);
+	} else if (words->extras_only != 0) {
+		read_extras(reader, words->extras_only);
 	} else {
 		for (size_t i = (size_t)words->from_version; i < sizeof steps / sizeof *steps; i++)
 			read_step(reader, (long)i + 1);
@@ -167,7 +176,7 @@ schema_sql(const struct schema_words *words)
 
 	if (reader.out == NULL)
 		return NULL;
-	if (words->rights_only || words->fast_path_only || words->from_version > 0)
+	if (words->rights_only || words->extras_only != 0 || words->from_version > 0)
 		read_part(&reader);
 	else
 		read_all(&reader, schema_text);

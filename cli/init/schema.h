@@ -6,12 +6,12 @@
 
 struct schema_words {
 	const char *schema;
-	const char *gateway; /* a role, or NULL */
-	const char *service; /* the same */
-	bool rights_only;    /* what gives the roles their rights, and nothing else */
-	bool has_fast_path;  /* for rights_only */
-	bool fast_path_only; /* what adds the fast path, and nothing else */
-	int from_version;    /* only what leads on from this version; 0: a new schema */
+	const char *gateway;  /* a role, or NULL */
+	const char *service;  /* the same */
+	bool rights_only;     /* what gives the roles their rights, and nothing else */
+	unsigned has_extras;  /* for rights_only: EXTRA_FAST_PATH and its like */
+	unsigned extras_only; /* what adds these, and nothing else */
+	int from_version;     /* only what leads on from this version; 0: a new schema */
 	int to_version;
 	int lock_timeout_ms; /* for a part of the schema; 0: as the session has it */
 };

@@ -5,7 +5,8 @@
 --   -v service=ROLE   may finish its claims; roles that could do so before keep that right
 --   -v schema=NAME    instead of "idem"
 --
--- It rewrites no row, and gateways may go on working meanwhile.  It ends by running postgres-fast.sql.
+-- It rewrites no row, and gateways may go on working meanwhile.  It ends by running postgres-fast.sql and
+-- postgres-doubts.sql.
 --
 -- postgres-2.sql lists the errors of finish().  Its warnings:
 --
@@ -523,3 +524,4 @@ GRANT EXECUTE ON FUNCTION confirm(text), finish(text, bytea), finish(text, integ
 \endif
 
 \ir postgres-fast.sql
+\ir postgres-doubts.sql
