@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints a file as a C array, and Idem's version, for the compiler to take in.
+# Prints the page as a C array, with resolve.js in its place, and Idem's version, for the compiler to take in.
 #
 # Usage: embed.sh FILE
 set -eu
@@ -9,5 +9,5 @@ echo
 echo "const char  ngx_http_idempotency_version[] = \"${version:?is not in meson.build}\";"
 echo
 echo 'static u_char  ngx_http_idempotency_page[] = {'
-od -An -v -tx1 "$1" | sed 's/[0-9a-f][0-9a-f]/0x&,/g'
+sed "/^.. resolve.js$/r $(dirname "$1")/resolve.js" "$1" | od -An -v -tx1 | sed 's/[0-9a-f][0-9a-f]/0x&,/g'
 echo '};'

@@ -144,6 +144,12 @@ class Browser:
         for kind in ("mousePressed", "mouseReleased"):
             self.ask("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=count)
 
+    def fill(self, selector, text):
+        """Types over what a field has."""
+        self.click(selector)
+        self.value("document.activeElement.select()")
+        self.ask("Input.insertText", text=text)
+
     def screenshot(self, path):
         image = self.ask("Page.captureScreenshot", format="png", captureBeyondViewport=True)["data"]
         with open(path, "wb") as out:

@@ -1,0 +1,254 @@
+// ---- resolving keys: the part of page.html that only "idempotency_admin" shows; embed.sh inserts it ----
+
+const LOADED_MAX = 10000;  // keys in doubt that the page holds
+const ROWS = 10;           // that a group shows at first
+const WRITERS = 4;         // writes at a time
+const API_PATIENCE = 30e3; // ms
+
+// The token stays in memory, because other pages of this origin could read the browser's storage.
+const admin = {token: null, store: null, keys: [], found: null, warning: "", counts: null, loading: null, expanded: new Set()};
+
+const countKeys = count => `${number(count)} ${count === 1 ? "key" : "keys"}`;
+
+// An error has the API's code, if the API has answered.
+async function callApi(method, path, body, headers = {}) {
+  const response = await fetch(path, {
+    method, body: body && JSON.stringify(body), cache: "no-store", signal: AbortSignal.timeout(API_PATIENCE),
+    headers: {Authorization: "Bearer " + admin.token, "Content-Type": "application/json", ...headers},
+  });
+  if (response.ok) return response.status === 204 ? null : response.json();
+  const problem = await response.json().catch(() => ({}));
+  throw Object.assign(new Error(problem.detail ?? `HTTP ${response.status}.`), {code: problem.code});
+}
+
+function report(id, text, kind) {
+  Object.assign(at(id), {textContent: text, className: "note " + kind, hidden: !text});
+}
+
+function button(text, action, className) {
+  return Object.assign(element("button", text, className), {type: "button", onclick: action});
+}
+
+function onSubmit(id, action) {
+  at(id).addEventListener("submit", event => {
+    event.preventDefault();
+    action(at(id).elements);
+  });
+}
+
+// ---- signing in ----
+
+function askForToken() {
+  say(admin.token === null ? "Sign in to see and resolve keys." : "The token was refused.", admin.token !== null, true);
+  admin.counts = null;
+  at("decision").close();
+  at("all").hidden = true;
+  at("login").hidden = false;
+  at("login").elements.token.focus();
+}
+
+onSubmit("login", fields => {
+  admin.token = fields.token.value.trim();
+  fields.token.value = "";
+  at("login").hidden = true;
+  tell();
+});
+
+// ---- the list ----
+
+// A later call ends an earlier one.
+async function loadDoubts() {
+  const keys = admin.loading = new Map();
+  let page = {}, warning = "";
+  showGroups();
+  try {
+    do {
+      page = await callApi("GET", "keys?state=in_doubt" + (page.next ? "&cursor=" + encodeURIComponent(page.next) : ""));
+      if (admin.loading !== keys) return;
+      admin.store = page.store;
+      warning = page.warning ?? warning;
+      for (const key of page.keys) keys.set(key.id, key);
+    } while (page.next && keys.size < LOADED_MAX);
+    if (page.next) warning = `Only the first ${countKeys(keys.size)} are listed. "idem resolve" handles any number.`;
+    admin.keys = [...keys.values()].sort((a, b) => a.in_doubt_since.localeCompare(b.in_doubt_since) || a.id.localeCompare(b.id));
+  } catch (error) {
+    if (admin.loading !== keys) return;
+    warning = "Cannot list the keys, so this list is out of date: " + error.message;
+    admin.counts = null;
+  }
+  Object.assign(admin, {warning, loading: null});
+  showGroups();
+}
+
+// Lists the keys again when their counts change.  Without exact counts, that would read the whole store each time.
+function followDoubts(status) {
+  const counts = status.stores.map(({doubts}) => doubts.exact && doubts.causes.map(each => each.cause + each.count).sort()).join();
+  at("all").hidden = at("resolve").hidden = false;
+  if (counts === admin.counts || admin.loading || at("decision").open) return;
+  admin.counts = counts;
+  loadDoubts();
+}
+
+// navigator.clipboard needs TLS.
+function idWithCopy(id) {
+  const made = element("span", undefined, "actions"), text = element("code", id);
+  made.append(text, button("Copy", event => {
+    getSelection().selectAllChildren(text);
+    event.target.textContent = document.execCommand("copy") ? "Copied" : "Press Ctrl-C";
+  }, "copy"));
+  return made;
+}
+
+function actions(key) {
+  if (key.state !== "in_doubt") return words(key.state) + (key.response ? `, status ${key.response.status}` : "");
+  const made = element("span", undefined, "actions");
+  made.append(button("Record…", () => decide([key], true), "record"), button("Release…", () => decide([key], false), "release"));
+  return made;
+}
+
+function tableToResolve(keys) {
+  const made = element("div", undefined, "table");
+  made.append(makeTable([
+    {name: "label", className: "text name", of: key => key.label ?? "–"},
+    {name: "id", className: "text name", of: key => idWithCopy(key.id)},
+    {name: "backend, gateway", className: "text name lines", of: key => `${key.backend ?? "–"}\n${key.gateway ?? "–"}`},
+    {name: "in doubt since (UTC)", className: "name", of: key => (key.in_doubt_since ? date(key.in_doubt_since) : "–")},
+    {name: "expires in", className: "name", of: key => duration(key.expires_in_ms)},
+    {name: "outcome", className: "name", of: actions},
+  ], keys));
+  return made;
+}
+
+function group(cause, keys) {
+  const made = element("article", undefined, "group"), head = element("div", undefined, "head"), title = element("h3", cause + " ");
+  const shown = admin.expanded.has(cause) ? keys : keys.slice(0, ROWS);
+  made.dataset.cause = cause;
+  title.append(element("small", countKeys(keys.length)));
+  head.append(title);
+  made.append(head);
+  if (keys.length > 1) head.append(button(`Release these ${number(keys.length)}…`, () => decide(keys, false), "release-all"));
+  if (keys[0].cure) made.append(element("p", `${keys[0].meaning} To prevent it: ${keys[0].cure}`, "none"));
+  made.append(tableToResolve(shown));
+  if (shown.length < keys.length) made.append(button(`Show all ${number(keys.length)}`, () => { admin.expanded.add(cause); showGroups(); }, "more"));
+  return made;
+}
+
+function showGroups() {
+  const text = at("search").elements.key.value.trim(), groups = new Map();
+  const matches = key => key.id.startsWith(text) || [key.label, key.backend, key.gateway].some(each => each?.includes(text));
+  for (const key of admin.found ? [admin.found] : admin.keys.filter(matches)) {
+    const cause = key.cause ?? "not in doubt";
+    if (!groups.has(cause)) groups.set(cause, []);
+    groups.get(cause).push(key);
+  }
+  const none = admin.loading ? "Loading…" : text ? 'No key in doubt has this text in its label. To look up any key, give its scope and press "Find".' : "None found.";
+  at("groups").replaceChildren(...[...groups].sort((a, b) => b[1].length - a[1].length).map(each => group(...each)));
+  if (groups.size === 0) at("groups").append(element("p", none, "none"));
+  at("resolve-store").textContent = admin.store === null ? "" : "of store " + admin.store;
+  report("list-warning", admin.warning, "doubt");
+}
+
+// ---- searching ----
+
+at("search").addEventListener("input", () => {
+  admin.found = null;
+  report("result", "");
+  showGroups();
+});
+
+at("refresh").addEventListener("click", () => {
+  admin.found = null;
+  loadDoubts();
+});
+
+// 64 hexadecimal digits are an id, or else a key that looks like one.
+async function lookUp(key, scope, namespace) {
+  const unlessMissing = error => (error.code === "no-such-key" ? null : Promise.reject(error));
+  return (/^[0-9a-f]{64}$/.test(key) && await callApi("GET", `keys/${key}?body=false`).catch(unlessMissing))
+    || callApi("POST", "keys/lookup", {key, scope, ...(namespace && {namespace})}).catch(unlessMissing);
+}
+
+onSubmit("search", async ({key, scope, namespace}) => {
+  try {
+    admin.found = await lookUp(key.value.trim(), scope.value, namespace.value);
+    showGroups();
+    report("result", admin.found || (!scope.value && at("groups").querySelector(".group")) ? ""
+      : "The store has no such key in this scope. It may have expired, or belong to another scope or namespace.", "doubt");
+  } catch (error) {
+    report("result", "Cannot look the key up: " + error.message, "bad");
+  }
+});
+
+// ---- deciding ----
+
+// The keys as they were when the dialog opened.  Their tags keep a write from changing any later state.
+let decision = null;
+
+function decide(keys, executed) {
+  const fields = at("decide").elements, who = fields.who.value;
+  decision = {keys, executed};
+  at("decide").reset();
+  fields.who.value = who;
+  at("decision-title").textContent = executed ? "Record a response" : `Release ${countKeys(keys.length)}`;
+  at("decision-keys").replaceChildren(...keys.map(key => element("li", `${key.label ?? key.id} (${key.cause}, ${date(key.in_doubt_since)} UTC)`)));
+  at("risk").textContent = keys[0].risk + " If it takes effect after the release, it is executed twice.";
+  fields.record.hidden = fields.record.disabled = !executed;
+  fields.release.hidden = fields.release.disabled = executed;
+  fields.confirm.textContent = executed ? "Record" : "Release";
+  report("decision-error", "");
+  at("decision").showModal();
+}
+
+function readResponse(fields) {
+  const headers = fields.headers.value.split("\n").filter(line => line.trim()).map(line => {
+    const colon = line.indexOf(":");
+    if (colon < 1) throw new Error(`"${line}" is not a header. Write "Name: value".`);
+    return [line.slice(0, colon).trim(), line.slice(colon + 1).trim()];
+  });
+  const status = Number(fields.status.value), body = fields.body.value;
+  try {
+    if (status !== 204 && headers.some(([name, value]) => /^content-type$/i.test(name) && /[/+]json(;|$)/i.test(value))) JSON.parse(body);
+  } catch (error) {
+    throw new Error("The Content-Type says JSON, but the body is not: " + error.message);
+  }
+  return {status, headers, body};
+}
+
+// Returns the number of keys that were written, and the errors.  It stops at an error that is not about one key.
+async function writeAll(keys, response, headers) {
+  const waiting = [...keys], errors = [];
+  let written = 0;
+  await Promise.all(Array.from({length: WRITERS}, async () => {
+    for (let key; (key = waiting.pop());) {
+      try {
+        await callApi(response ? "PUT" : "DELETE", "keys/" + key.id, response, {...headers, "If-Match": key.etag});
+        report("decision-error", `${number(++written)} of ${number(keys.length)}…`, "good");
+      } catch (error) {
+        errors.push(error.code ? error.message : `The write was not confirmed, and may have taken effect (${error.message}).`);
+        if (!["changed", "no-such-key", "running", "done"].includes(error.code)) waiting.length = 0;
+      }
+    }
+  }));
+  return {written, errors: [...new Set(errors)].join(" ")};
+}
+
+onSubmit("decide", async fields => {
+  const {keys, executed} = decision;
+  fields.confirm.disabled = fields.cancel.disabled = true;
+  try {
+    const {written, errors} = await writeAll(keys, executed ? readResponse(fields) : undefined, {
+      "Idempotency-Who": encodeURIComponent(fields.who.value), "Idempotency-Why": encodeURIComponent(fields.why.value),
+    });
+    admin.found = null;
+    loadDoubts();
+    if (written === 0) throw new Error(errors);
+    at("decision").close();
+    report("result", executed ? "Recorded. Retries get this response." : `Released ${number(written)} of ${countKeys(keys.length)}. ${errors}`, errors ? "bad" : "good");
+    at("result").scrollIntoView({block: "nearest"});
+  } catch (error) {
+    report(at("decision").open ? "decision-error" : "result", error.message, "bad");
+  }
+  fields.confirm.disabled = fields.cancel.disabled = false;
+});
+
+at("decide").elements.cancel.addEventListener("click", () => at("decision").close());
