@@ -91,7 +91,8 @@ function followDoubts(status) {
 
 // navigator.clipboard needs TLS.
 function idWithCopy(id) {
-  const made = element("span", undefined, "actions"), text = element("code", id);
+  const made = element("span", undefined, "actions"), text = element("code");
+  text.append(element("bdi", id));
   made.append(text, button("Copy", event => {
     getSelection().selectAllChildren(text);
     event.target.textContent = document.execCommand("copy") ? "Copied" : "Press Ctrl-C";
@@ -135,7 +136,7 @@ function group(cause, keys) {
 
 function showGroups() {
   const text = at("search").elements.key.value.trim(), groups = new Map();
-  const matches = key => key.id.startsWith(text) || [key.label, key.backend, key.gateway].some(each => each?.includes(text));
+  const matches = key => (text.length >= 8 && key.id.includes(text)) || [key.label, key.backend, key.gateway].some(each => each?.includes(text));
   for (const key of admin.found ? [admin.found] : admin.keys.filter(matches)) {
     const cause = key.cause ?? "not in doubt";
     if (!groups.has(cause)) groups.set(cause, []);

@@ -150,7 +150,7 @@ class Browser:
         self.value("document.activeElement.select()")
         self.ask("Input.insertText", text=text)
 
-    def screenshot(self, path):
-        image = self.ask("Page.captureScreenshot", format="png", captureBeyondViewport=True)["data"]
+    def screenshot(self, path, whole=True):
+        image = self.ask("Page.captureScreenshot", format="png", captureBeyondViewport=whole)["data"]
         with open(path, "wb") as out:
             out.write(base64.b64decode(image))

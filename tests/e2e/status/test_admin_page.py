@@ -54,13 +54,13 @@ def confirm(browser, place="result"):
 def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway, browser, tmp_path):
     sign_in(browser, "wrong")
     assert "order-7" not in browser.value("document.body.textContent")
-    browser.screenshot(tmp_path / "login.png")
+    browser.screenshot(tmp_path / "login.png", whole=False)
     sign_in(browser)
     assert browser.text(f"{BUSY} h3") == "status-503 12 keys" and "not-executed" in browser.text(f"{BUSY} p")
     assert MARKUP in browser.text(RESET) and browser.value("document.querySelectorAll('img').length") == 0
     for width, scheme in ((360, "dark"), (1280, "light")):
         browser.look(width, scheme=scheme)
-        browser.screenshot(tmp_path / f"groups-{width}.png")
+        browser.screenshot(tmp_path / f"groups-{width}.png", whole=False)
         assert browser.value("document.documentElement.scrollWidth") == width
     browser.click(f"{BUSY} .more")
     assert browser.text(BUSY).count("busy-") == 12
@@ -68,7 +68,7 @@ def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway,
 
     browser.open(f"http://127.0.0.1:{gateway.port}/idem/")
     browser.wait("at('causes').innerText.includes('not-executed')")
-    browser.screenshot(tmp_path / "public.png")
+    browser.screenshot(tmp_path / "public.png", whole=False)
     assert not re.search("Release|[0-9a-f]{64}", browser.text("body"))
 
 
@@ -85,7 +85,7 @@ def test_a_key_is_found_copied_and_given_its_response(gateway, browser, tally, t
     browser.click(".record")
     browser.fill("[name=body]", '{"id":"ch_1"')
     assert "the body is not" in confirm(browser, "decision-error")
-    browser.screenshot(tmp_path / "record.png")
+    browser.screenshot(tmp_path / "record.png", whole=False)
     browser.fill("[name=body]", '{"id":"ch_ü"}')
     assert confirm(browser).startswith("Recorded.")
     retry = pay(gateway, "order-7")
@@ -113,7 +113,7 @@ def test_a_release_needs_a_confirmation_and_spares_keys_that_have_changed(gatewa
 
     browser.fill("#search [name=key]", "")
     browser.click(f"{BUSY} .release-all")
-    browser.screenshot(tmp_path / "release.png")
+    browser.screenshot(tmp_path / "release.png", whole=False)
     # Meanwhile, somebody else releases one of them, and its retry ends in a new doubt.
     bearer = ("Authorization", f"Bearer {TOKEN}")
     other, = json.loads(request(gateway, "/admin/keys?label=busy-5", method="GET", body=None, headers=[bearer]).body)["keys"]
