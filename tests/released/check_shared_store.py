@@ -1,11 +1,14 @@
 """A released gateway and today's share a store, as during an upgrade or a rollback. Each retry goes to the other one."""
 import contextlib
+import json
 import secrets
+import subprocess
 
 import pytest
 
-from gateways import RELEASE, create_schema, gateway
+from gateways import ORIGINAL, RELEASE, create_schema, gateway
 from harness.client import Http1, request
+from harness.idem import idem
 from harness.load import code
 from harness.postgres import postgres
 from harness.redis import redis
@@ -117,6 +120,44 @@ def test_a_running_key_is_in_progress_and_then_replayed(pair, tally, key):
 def test_a_key_in_doubt_is_not_executed_again(pair, tally, key):
     request(pair[0], f"/{key}?drop=1", key)
     assert code(retry(pair[1], f"/{key}?drop=1", key)) == "outcome-unknown" and tally.count(f"/{key}") == 1
+
+
+@pytest.mark.parametrize("name", ["lmdb", "redis", "old_schema"])
+@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("label", ["", "x" * 255], ids=["no_label", "longest_label"])
+def test_a_release_reads_and_resolves_keys_with_a_note(tally, tmp_path_factory, key, name, form, label):
+    directory = tmp_path_factory.mktemp(name)
+    store, copy = STORES[name](directory), f"lmdb:{directory}/copy?size=32m"
+    if form == "encrypted":
+        (directory / "secret").write_text(secrets.token_hex(32))
+        store, copy = (f"{uri}&key_file={directory}/secret" for uri in (store, copy))
+    settings = (directory, store, tally, "idempotency_wait 0;" + (f"idempotency_label {label};" if label else ""))
+    held, lost = f"/{key}?gate={key}", f"/{key}?drop=1"
+
+    def old_idem(*words, **more):
+        return subprocess.check_output([ORIGINAL / "idem", *words], text=True, **more)
+
+    assert RELEASE in old_idem("--version")
+    with gateway("new", *settings) as new, gateway("old", *settings) as old, Http1(new.port) as client:
+        request(new, lost, "in_doubt")
+        client.send(held, "running")
+        wait_until(lambda: tally.count(f"/{key}") == 2)
+        assert (code(request(old, held, "running")), code(retry(old, lost, "in_doubt"))) == ("in-progress", "outcome-unknown")
+        for printed in (old_idem("list", "-s", store, "--json").splitlines(),
+                        [old_idem("get", "-s", store, "--json", each) for each in ("running", "in_doubt")]):
+            assert {each["state"]: each.get("label", "") for each in map(json.loads, printed)} == {"running": label, "in_doubt": label}
+        old_idem("verify", "-s", store)
+        tally.open(key)
+        client.read()
+
+        idem("init", copy)
+        old_idem("copy", store, copy)
+        assert json.loads(idem("get", "-s", copy, "--json", "in_doubt"))["cause"] == "reset"
+        old_idem("resolve", "-s", store, "--yes", "--done", "-", "in_doubt", input="HTTP/1.1 201 Created\n\npaid")
+        assert [request(each, lost, "in_doubt").body for each in (old, new)] == [b"paid"] * 2 and tally.count(f"/{key}") == 2
+
+        request(old, lost, "older")
+        wait_until(lambda: json.loads(idem("get", "-s", store, "--json", "older")).get("cause") == "unrecorded")
 
 
 @pytest.mark.parametrize("name", STORES)

@@ -51,12 +51,13 @@ def path_of(version, file):
     return (ROOT if file in OWN else checkout(version)) / "tests" / file
 
 
-def use_unpacked_servers(tree):
-    """The releases' tests expect installed servers, and the user that PostgreSQL's package creates."""
+def adapt_harness(tree):
+    """The releases' tests expect installed servers, the user that PostgreSQL's package creates, and no index among Redis's keys."""
     for path in tree.glob("tests/e2e/**/*.py"):
         before = path.read_text("utf-8")
         after = re.sub(r'(?<=[" ])/usr/(lib/postgresql|sbin/pgbouncer|lib/nginx/modules[\w/.]*)', lambda found: packaged(found[0]),
                        before.replace('getpwnam("postgres")', 'getpwnam("nobody")'))
+        after = after.replace('scan_iter(prefix + "*", 1000)', 'scan_iter(prefix + "*", 1000, _type="string")')
         if after != before:
             path.write_text(after, "utf-8")
 
@@ -112,7 +113,7 @@ def run(selected, cases, directory):
             free.put(ports)
 
     for version in {version for version, _ in selected}:
-        use_unpacked_servers(checkout(version))
+        adapt_harness(checkout(version))
     with ThreadPoolExecutor(LANES) as pool:
         list(pool.map(in_lane, *zip(*enumerate(jobs(selected)))))
     return results

@@ -62,10 +62,11 @@ def build(commit, tree):
     examples.write_text(LINK_DYNAMICALLY + examples.read_text())
     run(MESON, "setup", "--buildtype=plain", "-Dtests=enabled", f"-Dnginx_source={packaged('/usr/share/nginx/src')}", "build", cwd=tree)
     executables = run("ninja", "-C", tree / "build", "-t", "targets", "rule", "c_LINKER").decode().split()
-    run("ninja", "-C", tree / "build", MODULE,
+    run("ninja", "-C", tree / "build", MODULE, "cli/idem",
         *(name for name in executables if name.startswith(PROGRAMS) and "." not in name or name.startswith(PRELOADED)))
     shutil.copytree(tree / SCHEMA, tree / "original" / SCHEMA)
     (tree / "build" / MODULE).rename(tree / "original/module.so")
+    (tree / "build/cli/idem").rename(tree / "original/idem")
 
 
 def link(place, target):
@@ -79,9 +80,9 @@ def link(place, target):
 
 @functools.cache
 def checkout(version):
-    """Returns the release's tree, with today's product and schema in it. Its own module and schema are in original/."""
+    """Returns the release's tree, with today's product and schema in it. Its own module, command and schema are in original/."""
     tree = BUILD / "released" / RELEASES[version]
-    if not (tree / "original/module.so").exists():
+    if not (tree / "original/idem").exists():
         build(RELEASES[version], tree)
     for name in PRODUCT:
         link(tree / "build" / name, BUILD / name)
