@@ -2,6 +2,8 @@
 #ifndef IDEM_CLI_DOCTOR_H
 #define IDEM_CLI_DOCTOR_H
 
+#include <jansson.h>
+
 #include "client/client.h"
 
 struct findings {
@@ -33,9 +35,9 @@ bool doctor_open(struct findings *findings, struct client *client, const struct 
 /* Checks a key file alone; NULL: there is none. */
 void doctor_keyring(struct findings *findings, const struct idem_keyring *keyring);
 
-/* Reports a store's keys in doubt, or those of one cause.  Without complete, there may be more. */
+/* Report the keys in doubt of a store, or of all stores in a status page's JSON. */
 void doctor_doubts(struct findings *findings, struct client *client);
-void found_doubts(struct findings *findings, const char *cause, size_t count, bool complete);
+void doctor_doubts_of_status(struct findings *findings, const json_t *status);
 
 /* Reports a URI that the parser has refused. */
 void doctor_refused_uri(struct findings *findings, const struct uri_fault *fault);

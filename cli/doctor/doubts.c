@@ -10,7 +10,7 @@
 #define SEARCH_MS 3000
 #define LIST_THEM "\"idem list --state in_doubt --wide\" reads all keys"
 
-void
+static void
 found_doubts(struct findings *findings, const char *cause, size_t count, bool complete)
 {
 	const struct idem_cause_advice *advice = idem_cause_explain(cause);
@@ -65,4 +65,30 @@ doctor_doubts(struct findings *findings, struct client *client)
 		found_warning(findings, LIST_THEM, "the search for keys in doubt is incomplete: %s",
 		              rc == IDEM_OK ? "it takes too long" : idem_strerror(rc));
 	free(keys.items);
+}
+
+/* A gateway before 0.4 has none of these members. */
+void
+doctor_doubts_of_status(struct findings *findings, const json_t *status)
+{
+	const json_t *stores = json_object_get(status, "stores");
+
+	for (size_t i = 0; i < json_array_size(stores); i++) {
+		json_t *causes, *advice;
+		const char *cause;
+		json_int_t count;
+		int exact;
+
+		if (json_unpack(json_array_get(stores, i), "{s:s, s:{s:b, s:o, s:o}}", "name",
+		                &findings->name, "doubts", "exact", &exact, "advice", &advice, "causes",
+		                &causes) != 0)
+			continue;
+		for (size_t j = 0; j < json_array_size(causes); j++)
+			if (json_unpack(json_array_get(causes, j), "{s:s, s:I}", "cause", &cause, "count",
+			                &count) == 0)
+				found_doubts(findings, cause, (size_t)count, exact);
+		if (!exact)
+			found_warning(findings, json_string_value(advice), "keys in doubt may be missing");
+	}
+	findings->name = NULL;
 }

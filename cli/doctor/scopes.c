@@ -173,6 +173,7 @@ doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeo
 	}
 	for (size_t i = 0; i < json_array_size(warnings); i++)
 		take_warning(findings, json_array_get(warnings, i));
+	doctor_doubts_of_status(findings, status);
 	doctor_tokens_of_status(findings, status);
 	json_decref(status);
 }

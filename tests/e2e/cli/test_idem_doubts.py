@@ -16,7 +16,7 @@ RISK = "may still be running"
 @pytest.fixture
 def gateway(guarded):
     """Its labels are so long that a scan cuts the notes off."""
-    started = guarded(f"idempotency_label '$http_idempotency_key {'x' * 240}';")
+    started = guarded(f"idempotency_label '$http_idempotency_key {'x' * 240}';", "location /idem/ { idempotency_status; }")
     for key, script in [("reset-1", "drop=1"), ("reset-2", "drop=1"), ("proxy", "status=504"), ("done", "")]:
         request(started, f"/a?{script}", key)
     return started
@@ -98,5 +98,6 @@ def test_the_doctor_names_each_cause_with_its_cure_and_keeps_its_exit_code(gatew
     said, status = store("doctor", code=None), idem.code
     assert re.search("^warning +2 keys are in doubt with cause reset: .* — .*--upstream-idle 0", said, re.M)
     assert re.search("^warning +1 key is in doubt with cause status-504: .* — Make that proxy wait", said, re.M)
+    wait_until(lambda: "keys: 2 keys are in doubt with cause reset" in idem("doctor", f"http://127.0.0.1:{gateway.port}/idem/"))
     store("resolve", "--retry", "--yes", "--older", "0")
     assert "with cause" not in store("doctor", code=status)
