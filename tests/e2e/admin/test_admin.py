@@ -148,7 +148,7 @@ def test_a_key_is_found_by_its_scope_namespace_and_parts(start, key):
 @ANY_STORE
 def test_a_recorded_response_stays_with_the_verified_caller(start, tally, key):
     gateway, admin = start(f"""idempotency_scope $http_x_user verified;
-        location /open {{ idempotency_scope $http_x_name unverified; proxy_pass http://127.0.0.1:{tally.port}; }} idempotency_fingerprint same;""")
+        location /open {{ idempotency_scope $http_x_name; proxy_pass http://127.0.0.1:{tally.port}; }} idempotency_fingerprint same;""")
     request(gateway, LOST, key, headers=[("X-User", "alice")])
     assert admin.record(admin.find(key, scope="alice"), CHARGE).status == 200
     assert code(request(gateway, "/open", key, headers=[("X-Name", "alice")])) == "outcome-unknown"
@@ -265,7 +265,8 @@ def test_a_write_whose_answer_is_lost_is_logged_and_blocks_no_worker(wired, star
         wire.go_on.set()
         assert write.result().result == "unconfirmed" and "may have been given a response" in gateway.log()
     wire.left = None
-    wait_until(lambda: admin.find(key).get("state") == "done")
+    wait_until(lambda: admin.record(doubt, CHARGE).result in (200, "changed"))
+    assert admin.find(key)["response"]["body"] == CHARGE["body"]
 
 
 @pytest.mark.server_only

@@ -1,5 +1,6 @@
-"""The steps of the runbook in docs/operate.md, tried."""
+"""The steps of the runbook in docs/operate.md and docs/admin.md, tried."""
 import os
+import pathlib
 import re
 import signal
 import subprocess
@@ -208,3 +209,11 @@ def test_the_runbook_names_the_signals_that_were_tried():
     words = re.findall(r"\bkill -(\w+) +\"\$\(cat (\S+)\)\"", section("Roll back an upgrade"))
     assert words == [("USR2", "/run/nginx.pid"), ("WINCH", "/run/nginx.pid.oldbin"), ("QUIT", "/run/nginx.pid.oldbin"),
                      ("HUP", "/run/nginx.pid.oldbin"), ("QUIT", "/run/nginx.pid")]
+
+
+@pytest.mark.memory_only("no store is used")
+def test_the_runbook_has_every_cause_and_cures_name_real_options():
+    header, advice, page = (pathlib.Path(ROOT, name).read_text("utf-8") for name in ("src/engine/doubt.h", "src/admin/causes.c", "docs/admin.md"))
+    causes = re.findall(r'#define (IDEM_CAUSE_\w+) "(.*?)"', header)
+    assert causes and [word for name, word in causes if f"`{word}`" not in page or name not in advice] == []
+    assert set(re.findall(r"--[a-z-]+", advice)) <= set(re.findall(r"--[a-z-]+", idem("serve", "--help")))
