@@ -12,7 +12,7 @@ SHELL := scripts/env
 .SHELLFLAGS := sh -c
 # The targets share one build directory.
 .NOTPARALLEL:
-.PHONY: all build demo check test test-extra sweep chaos lint bench bundle deb release reference install uninstall clean help
+.PHONY: all build demo check test test-extra sweep chaos doubt lint bench bundle deb release reference install uninstall clean help
 
 all: build
 
@@ -24,6 +24,7 @@ help:
 	@echo 'make test-extra run the tests that need root or more tools: a browser, Go, PHP, Prometheus, Doxygen'
 	@echo 'make sweep      run all other tests: sanitizers, packages, newer servers; PARTS=... selects some'
 	@echo 'make chaos      inject faults and check the guarantees; options: DURATION=300 (seconds), SEED=N, STORE=lmdb|redis|postgres'
+	@echo 'make doubt      count the keys that restarts, overload and timeouts leave in doubt; ROWS=... selects some events'
 	@echo 'make lint       run the formatters, the compilers and static analysis'
 	@echo 'make bench      measure throughput, latency and memory'
 	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
@@ -47,7 +48,7 @@ demo:
 
 check test: MORE :=
 test-extra: MORE := extra
-sweep: MORE := extra deb sweep
+sweep: MORE := extra deb doubt sweep
 # With -Dtests=enabled Meson looks for the tests' libraries again, and fails without them.
 check test test-extra sweep:
 	@test -z '$(MORE)' || test -n '$(PARTS)' || test "$$(id -u)" = 0 || { echo 'These tests need root: run "sudo make $@".' >&2; exit 1; }
@@ -59,6 +60,11 @@ chaos:
 	@$(NEED) build test
 	@$(COMPILE) nginx/ngx_http_idempotency_module.so
 	@tests/chaos/run.py $(BUILD) $(DURATION:%=--duration=%) $(SEED:%=--seed=%) $(STORE:%=--store=%) $(PLANT:%=--plant=%)
+
+doubt:
+	@$(NEED) build test doubt
+	@$(COMPILE) cli/idem nginx/ngx_http_idempotency_module.so
+	@tests/doubt/run.py $(BUILD) $(ROWS)
 
 lint:
 	@$(NEED) build test lint

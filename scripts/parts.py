@@ -156,6 +156,8 @@ def sweep(build: str) -> Iterator[Part]:
     yield Part("mutants", "command", ["scripts/mutants", build])
     yield Part("chaos", "command", ["tests/chaos/run.py", build, "--duration=300"])
     yield Part("chaos-planted", "pytest", ["tests/chaos", *THE_REST])
+    yield Part("doubt", "command", ["tests/doubt/run.py", build], alone=True)
+    yield Part("doubt-recipes", "pytest", ["tests/doubt"])
     yield Part("fuzz", "command", ["scripts/fuzz", build])
     yield from sanitizers(build)
     yield from versions(build)

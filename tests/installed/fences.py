@@ -8,7 +8,7 @@ The words after a fence say what an example is, and so how it is tested:
     nginx ... warned                      each line is taken, with a warning that has the text in its comment
     console                               "$ " commands are run; what they print is compared, "…" is anything
     sql NAME                              run by the test of its page, test_docs_transaction.py
-    LANGUAGE recipe NAME                  run with real servers by tests/e2e/callers/test_caller_recipes.py or in tests/helpers
+    LANGUAGE recipe NAME                  run with real servers by tests/e2e/callers/test_caller_recipes.py, in tests/helpers or in tests/doubt
     python scenario                       a test file, run by pytest with the fixtures of tests/e2e
     sh by-hand                            not run, because it changes the machine; its syntax is checked
     log                                   a line that the sources can write

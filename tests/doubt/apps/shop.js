@@ -1,0 +1,19 @@
+// A backend with a ledger. scene.py describes its behaviour, and appends the code that starts and stops it.
+const fs = require('node:fs');
+const {text} = require('node:stream/consumers');
+const {setTimeout: sleep} = require('node:timers/promises');
+
+const server = require('node:http').createServer(async (request, response) => {
+  const key = await text(request).catch(() => null);
+  if (key === null) return;
+  const query = new URL(request.url, 'http://shop').searchParams;
+  const note = (step) => fs.appendFileSync('ledger', `${step} ${key} ${process.pid}\n`);
+  note('start');
+  while (query.has('hold') && !fs.existsSync('go')) await sleep(10);
+  await sleep(Number(query.get('ms') ?? 40));
+  note('commit');
+  await sleep(20);
+  response.statusCode = Number(query.get('status') ?? 201);
+  if (query.has('delegate')) response.setHeader('X-Accel-Redirect', query.get('delegate'));
+  response.end(key);
+});

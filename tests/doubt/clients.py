@@ -1,0 +1,60 @@
+"""Clients that arrive at random and retry with a growing pause."""
+import collections
+import concurrent.futures
+import itertools
+import random
+import threading
+import time
+
+from harness.outcomes import problem
+from scene import PATIENCE, charge
+
+RATE = 30  # new keys per second
+
+
+class Clients:
+    """They arrive during a `with` block, and for a second before and after it."""
+
+    def __init__(self, scene, rate=RATE):
+        self.scene, self.rate, self.numbers, self.orders = scene, rate, itertools.count(), []
+        self.threads, self.closed, self.aborted = concurrent.futures.ThreadPoolExecutor(300), threading.Event(), threading.Event()
+
+    def __enter__(self):
+        self.arrivals = self.threads.submit(self._arrive)
+        time.sleep(1)
+        return self
+
+    def __exit__(self, failure, *_):
+        if failure:
+            self.aborted.set()
+        self.aborted.wait(1)
+        self.closed.set()
+        self.arrivals.result()
+        self.threads.shutdown(wait=not failure)
+
+    def _arrive(self):
+        while self.rate and not self.closed.wait(random.expovariate(self.rate)):
+            self.order()
+
+    def order(self, query=""):
+        key = f"order-{next(self.numbers)}"
+        self.orders.append((key, query, self.threads.submit(self._insist, key, query)))
+
+    def _insist(self, key, query):
+        """Returns whether the key is in doubt."""
+        deadline, pause, response = time.monotonic() + PATIENCE, 0, None
+        while not self.aborted.wait(pause * random.uniform(0.5, 1.5)) and time.monotonic() < deadline:
+            response = charge(self.scene.gateway, key, query)
+            if response and (problem(response) == "outcome-unknown" or (response.status, response.body) == (201, key.encode())):
+                return response.status != 201
+            pause = min(2 * pause + 0.1, 2)
+        raise TimeoutError(f"{key} got no final answer; the last was {response and (response.status, response.body)}")
+
+    def audit(self):
+        """Retries every key once more, which executes any that was wrongly released, and compares the answers with the ledger."""
+        served = {key for key, _, in_doubt in self.orders if not in_doubt.result()}
+        doubts = {key for key, query, _ in self.orders if self._insist(key, query)}
+        runs = collections.Counter(key for key, _ in self.scene.starts() if key != "probe")
+        assert served <= set(runs), f"the ledger lacks keys that got 201: {served - set(runs)}"
+        return collections.Counter(keys=len(self.orders), doubts=len(doubts), unreached=len(doubts - set(runs)),
+                                   twice=sum(count > 1 for count in runs.values()))

@@ -1,0 +1,109 @@
+"""What happens to servers in ordinary operation. Each event plays in a new scene, and returns its clients."""
+import signal
+import time
+
+from clients import Clients
+from harness.wait import wait_until
+from scene import PATIENCE
+
+PAUSE = 1.5  # between two restarts, and the time that a stopped backend stays away
+# Shorter than the defaults, in the events that must wait for them.
+TIMEOUT, LEASE = "--upstream-timeout=3s", "--set=lease=5s"
+SLOW = "ms=4000"
+
+
+def repeat(scene, times, action, *options, pause=PAUSE):
+    scene.serve(*options)
+    with Clients(scene) as clients:
+        for _ in range(times):
+            action(clients)
+            time.sleep(pause)
+    return clients
+
+
+def restarts(scene, times, name, proxy=None, abrupt=False):
+    # Behind a proxy no socket is kept, because the proxy's recipe would have nothing to do.
+    backend = scene.backend(name, keep_socket=not proxy)
+    if proxy:
+        scene.proxy(proxy)
+
+    def restart(_):
+        (backend.kill if abrupt else backend.stop)()
+        time.sleep(PAUSE)
+        backend.start()
+
+    return repeat(scene, times, restart)
+
+
+def bursts(scene, times):
+    scene.backend("uvicorn", "" if scene.texts["uvicorn"] else "--limit-concurrency 20")
+    return repeat(scene, times, lambda clients: [clients.order() for _ in range(30)])
+
+
+def reloads(scene, times):
+    backend = scene.backend("gunicorn", keep_socket=False)
+    return repeat(scene, times, lambda _: backend.process.send_signal(signal.SIGHUP), pause=2 * PAUSE)
+
+
+def max_requests(scene, times):
+    scene.backend("gunicorn", "--max-requests 100", keep_socket=False)
+    return repeat(scene, 1, lambda _: wait_until(lambda: len({pid for _, pid in scene.starts()}) > times, PATIENCE, "new workers"), pause=0)
+
+
+def late_responses(scene, times, name, proxy=False):
+    scene.backend(name)
+    if proxy:
+        scene.proxy("nginx", "" if scene.texts["nginx"] else "proxy_read_timeout 2s;")
+    return repeat(scene, times, lambda clients: clients.order(SLOW), TIMEOUT, pause=0.2)
+
+
+def gateway_restarts(scene, times, abrupt=False):
+    def replace(_):
+        old = scene.gateway
+        if abrupt:
+            scene.kill_gateway(old)
+        scene.serve(*options)
+        old.end()
+
+    options = [LEASE] * abrupt
+    scene.backend("node")
+    return repeat(scene, times, replace, *options)
+
+
+def idle_timeouts(scene, times):
+    """Requests arrive at about the time when gunicorn closes an idle connection."""
+    scene.backend("gunicorn")
+    scene.serve()
+    with Clients(scene, rate=0) as clients:
+        for number in range(times):
+            clients.order()
+            time.sleep(2.04 + number / 100)
+    return clients
+
+
+def store_outage(scene, seconds):
+    def freeze(_):
+        scene.redis.freeze()
+        time.sleep(seconds)
+        scene.redis.thaw()
+
+    scene.backend("node")
+    return repeat(scene, 1, freeze)
+
+
+# The rows of the table: a name, a description, and the events with their arguments.
+# Go stands behind the proxies, because it stops equally fast in all setups.
+ROWS = {
+    "proxies": ("6 graceful restarts behind nginx or HAProxy", [(restarts, 3, "go", proxy) for proxy in ("nginx", "haproxy")]),
+    "term": ("8 restarts of gunicorn by `TERM`", [(restarts, 8, "gunicorn")]),
+    "bursts": ("4 bursts above uvicorn's limit", [(bursts, 4)]),
+    "reloads": ("4 reloads and 3 `--max-requests` restarts of gunicorn", [(reloads, 4), (max_requests, 3)]),
+    "restarts": ("12 graceful restarts of Node, Go and uvicorn", [(restarts, 4, name) for name in ("node", "go", "uvicorn")]),
+    "late": ("19 responses after Idem's timeout", [(late_responses, 10, "go"), (late_responses, 9, "node")]),
+    "balancer": ("4 responses after a proxy's timeout", [(late_responses, 4, "node", True)]),
+    "kills": ("20 kills of a backend or gateway", [*((restarts, 4, name, None, True) for name in ("gunicorn", "node")),
+                                                   *((restarts, 2, "go", proxy, True) for proxy in ("nginx", "haproxy")),
+                                                   (gateway_restarts, 8, True)]),
+    "others": ("idle timeouts, 3 rolling restarts of the gateway, 2 s without Redis", [(idle_timeouts, 5), (gateway_restarts, 3), (store_outage, 2)]),
+}
+GRACEFUL = ("proxies", "term", "bursts", "reloads", "restarts")

@@ -1,0 +1,163 @@
+"""Real servers behind "idem serve", with or without the recipes of docs/backends.md.
+
+A request's body is its key. Each backend notes "start KEY PID" in the ledger, works for 40 ms (or ?ms=N), notes "commit KEY PID", and
+answers 201 with the key 20 ms later. For test_recipes.py, ?hold=1 waits for the file "go", and ?status=N changes the status.
+"""
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+
+from harness.client import Http1
+from harness.gateway import NGINX, ROOT, temp_paths
+from harness.ports import free_port, listener
+from harness.redis import Redis
+from harness.served import Served
+from harness.wait import wait_until
+
+APPS = pathlib.Path(__file__).with_name("apps")
+PATIENCE = 90
+GRACE = 10  # A supervisor kills a server so many seconds after TERM.
+# A server gets TERM if the thread that started it dies. Its own session makes it a group of processes.
+TIED = ("setsid", "setpriv", "--pdeathsig", "TERM")
+
+RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)\n```", pathlib.Path(ROOT, "docs/backends.md").read_text("utf-8"), re.M | re.S))
+# What stands in their places otherwise.
+PLAIN = {"gateway": "idem serve --upstream http://127.0.0.1:9000", "nginx": "", "haproxy": "", "uvicorn": "",
+         "gunicorn": "gunicorn --bind 127.0.0.1:9000 --threads 8 shop:application",
+         "node": "server.listen(9000, '127.0.0.1'); process.once('SIGTERM', () => server.close());"}
+
+NGINX_CONF = """
+daemon off; master_process off; pid nginx.pid; error_log stderr;
+events {{}}
+http {{
+    {temp} access_log off;
+    {recipe}
+    upstream shop {{ server 127.0.0.1:{backend} max_fails=0; {upstream} }}
+    server {{
+        listen 127.0.0.1:{port};
+        location / {{ proxy_pass http://shop; }}
+        {more}
+    }}
+}}
+"""
+HAPROXY_CONF = """
+global
+    nbthread 1
+    maxconn 400
+defaults
+    mode http
+    timeout connect 5s
+    timeout client 60s
+    timeout server 60s
+frontend idem
+    bind 127.0.0.1:{port}
+    default_backend shop
+backend shop
+    {recipe}
+    {more}
+    server one 127.0.0.1:{backend} {check}
+"""
+
+
+def charge(server, key, query="", **more):
+    """Returns the response, or None if the connection failed."""
+    with contextlib.suppress(ConnectionError), Http1(server.port, PATIENCE) as client:
+        client.send(f"/charges?{query}", key, key.encode(), headers=[("Authorization", "ann")], **more)
+        return client.read()
+    return None
+
+
+def kill(process):
+    if process.poll() is None:
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+class Server:
+    """Supervises a command as systemd does, with a kept socket if it is given one."""
+
+    def __init__(self, scene, command, port, kept=None):
+        self.scene, self.command, self.port, self.kept = scene, command, port, kept
+        self.start()
+
+    def start(self):
+        socket = "exec 3<&0 < /dev/null; export LISTEN_FDS=1 LISTEN_PID=$$;" if self.kept else ""
+        self.process = subprocess.Popen([*TIED, "sh", "-c", f"{socket} exec {self.command} >> log 2>&1"], cwd=self.scene.dir,
+                                        stdin=self.kept or subprocess.DEVNULL)
+        self.scene.callback(kill, self.process)
+        wait_until(self._answers, PATIENCE, f"an answer of {self.command}")
+
+    def _answers(self):
+        assert self.process.poll() is None, f"{self.command} has ended:\n{self.scene.log()}"
+        return (response := charge(self, "probe")) and response.status == 201
+
+    def stop(self):
+        self.process.terminate()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.wait(GRACE)
+        self.kill()
+
+    def kill(self):
+        kill(self.process)
+
+
+class Scene(contextlib.ExitStack):
+    """Starts servers, each in front of the one before, and ends them at its exit."""
+
+    def __init__(self, texts, keep_sockets=False):
+        super().__init__()
+        self.texts, self.keep_sockets = texts, keep_sockets
+        self.dir = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="idem-doubt-")))
+        (self.dir / "ledger").touch()
+        self.front = self.gateway = self.redis = None
+
+    def backend(self, name, options="", keep_socket=True):
+        kept = self.enter_context(listener()) if keep_socket and self.keep_sockets else None
+        port = kept.getsockname()[1] if kept else free_port()
+        text = self.texts.get(name, "").replace("9000", str(port))
+        if name == "go":
+            subprocess.run(["go", "build", "-o", "shop", APPS / "shop.go"], cwd=self.dir, check=True)
+        else:
+            file = "shop.js" if name == "node" else "shop.py"
+            (self.dir / file).write_text((APPS / file).read_text() + ("" if name == "gunicorn" else text))
+        command = {"gunicorn": text, "node": "node shop.js", "go": f"./shop 127.0.0.1:{port}",
+                   "uvicorn": f"{sys.executable} -m uvicorn shop:app --lifespan off --no-access-log " + ("--fd 3" if kept else f"--port {port}")}
+        self.front = Server(self, f"{command[name]} {options}", port, kept)
+        return self.front
+
+    def proxy(self, name, more="", upstream="", check="check inter 200ms"):
+        port = free_port()
+        frame, command = {"nginx": (NGINX_CONF, f"{NGINX} -e stderr -p {self.dir} -c"), "haproxy": (HAPROXY_CONF, "haproxy -db -f")}[name]
+        (self.dir / "proxy.conf").write_text(frame.format(recipe=self.texts[name], port=port, backend=self.front.port, more=more,
+                                                          upstream=upstream, check=check, temp=temp_paths(self.dir)))
+        self.front = Server(self, command + " proxy.conf", port)
+
+    def serve(self, *options):
+        """Starts a gateway, to which the clients then turn."""
+        if not self.redis:
+            self.redis = Redis(run=["setsid"])
+            self.callback(self.redis.stop)
+        words = self.texts["gateway"].replace("9000", str(self.front.port)).split()[2:]
+        gateway = Served(tempfile.mkdtemp(dir=self.dir), *words, "--store", f"redis://127.0.0.1:{self.redis.port}", *options, scope=None, run=TIED)
+        self.callback(self.kill_gateway, gateway)
+        wait_until(lambda: gateway.masters() or gateway.process.poll() is not None, PATIENCE, "a gateway")
+        assert gateway.process.poll() is None, gateway.said()
+        self.gateway = gateway
+
+    @staticmethod
+    def kill_gateway(gateway):
+        for master in gateway.masters() if gateway.process.poll() is None else []:
+            os.killpg(os.getpgid(master), signal.SIGKILL)
+        kill(gateway.process)
+
+    def starts(self):
+        """The key and the process of each execution."""
+        return re.findall(r"^start (\S+) (\d+)\n", (self.dir / "ledger").read_text(), re.M)
+
+    def log(self):
+        return (self.dir / "log").read_text()

@@ -1,0 +1,55 @@
+"""Plays the events in each setup, and judges the counts."""
+import collections
+import concurrent.futures
+
+from events import GRACEFUL, ROWS
+from scene import PLAIN, RECIPES, Scene
+
+SETUPS = {"released defaults": PLAIN, "`--defaults 0.4`": {**PLAIN, "gateway": PLAIN["gateway"] + " --defaults 0.4"}, "0.4 and recipes": RECIPES}
+
+
+def play(texts, event, *arguments):
+    with Scene(texts, keep_sockets=texts is RECIPES) as scene:
+        return event(scene, *arguments).audit()
+
+
+def total(rows):
+    """A row has a Counter for each setup."""
+    return [sum(column, collections.Counter()) for column in zip(*rows)]
+
+
+def show(*cells):
+    print("|", " | ".join(cells), "|", flush=True)
+
+
+def show_doubts(title, row):
+    show(title, *(f"{counts['doubts']} ({counts['unreached']})" if counts["doubts"] else "0" for counts in row))
+
+
+def measure(names):
+    """Prints each row when it is ready. The setups run side by side, so a busy machine affects them alike."""
+    rows = {}
+    print("Keys in doubt, and in brackets those that never reached a handler:\n")
+    show("event", *SETUPS)
+    print("|---" * (1 + len(SETUPS)) + "|")
+    with concurrent.futures.ThreadPoolExecutor(len(SETUPS)) as threads:
+        for name in names:
+            title, events = ROWS[name]
+            rows[name] = total(list(threads.map(lambda texts: play(texts, *event), SETUPS.values())) for event in events)
+            show_doubts(title, rows[name])
+    show_doubts("**all events**", total(rows.values()))
+    for title, count in (("keys sent", "keys"), ("keys executed twice", "twice")):
+        show(title, *(f"{counts[count]:,}" for counts in total(rows.values())))
+    return rows
+
+
+def targets(rows):
+    """Yields whether each target was met, and its figures. Events that cause no doubt with the released defaults prove nothing."""
+    twice = [name for name, row in rows.items() if any(counts["twice"] for counts in row)]
+    yield not twice, "No key is executed twice" + (f": it happened in {', '.join(twice)}." if twice else ".")
+    if "late" in rows:
+        before, *after = (counts["doubts"] for counts in rows["late"])
+        yield before > 0 and not any(after), f"No late response is lost under 0.4: {sum(after)}, against {before}."
+    if graceful := [rows[name] for name in GRACEFUL if name in rows]:
+        before, _, after = (counts["doubts"] for counts in total(graceful))
+        yield before > 0 and after * 100 <= before, f"With the recipes, graceful restarts and overload leave at most 1% of the doubts: {after} of {before}."

@@ -1,0 +1,23 @@
+"""The verdict of `make doubt` fails for each missed target."""
+from collections import Counter
+
+import pytest
+
+from events import restarts
+from scene import PLAIN
+from table import play, targets
+
+
+@pytest.mark.parametrize("name, doubts, met", [
+    ("term", (400, 400, 4), True), ("term", (399, 400, 4), False), ("term", (0, 0, 0), False),
+    ("late", (19, 0, 0), True), ("late", (19, 1, 0), False), ("late", (19, 0, 1), False), ("late", (0, 0, 0), False)])
+def test_the_limits_of_the_targets(name, doubts, met):
+    assert [met for met, _ in targets({name: [Counter(doubts=count) for count in doubts]})] == [True, met]
+
+
+@pytest.mark.sweep
+def test_a_recipe_that_executes_twice_is_noticed():
+    unsafe = "map $upstream_bytes_sent $unsent { 0 not-executed; } add_header Idempotency-Outcome $unsent always;"
+    counts = play({**PLAIN, "nginx": unsafe}, restarts, 0, "node", "nginx")
+    assert counts["twice"] == counts["keys"] > 0
+    assert [met for met, _ in targets({"kills": [counts]})] == [False]
