@@ -7,8 +7,11 @@ A history has one JSON object per line. All times come from one monotonic clock.
 
     request    what a client sent and got. "ending" says how the transfer ended, "execution" whose response it was, and "code" which
                of Idem's own answers. "worker" and "result" come from the access log, and are null if the worker died first.
+               "late": its location has a short timeout, and listens for late responses.
     execution  what the backend got. It has an effect unless its status is 400 (refused) or 429 (not executed). "sent": the backend wrote
                its whole response. "cut": when a fault broke its connection, or false.
+    write      what an operator sent to the admin API, for a key named "case-...". Its "kind" is "truthful", or a mistake: "stale" (an old ETag),
+               "blind" (no ETag), "needless" (the key is done) or "premature" (its lease is valid until "lease_end").
     fault      lasts until the store is repaired and all gateways serve again. It has no "gateway" if it hit the store or the machine.
     trouble    a crash, a gateway that did not recover, or a failure of the test itself.
     run        the store, the seed and the kinds of faults that were to happen.
@@ -20,10 +23,13 @@ import sys
 
 LEASE = 3
 TIMEOUT = 1  # of the store
+READ_TIMEOUT = 0.3  # of the backend, for "late" requests
 RECOVERY = 1  # of a gateway, after the store's return
 STALL = 0.7  # a longer delay of the machine is written down as a fault
 NEVER = float("inf")
 FEWEST_REQUESTS = 300
+# The statuses of a write. None means that the connection failed.
+ACCEPTED, UNCONFIRMED, REFUSED, FAILED = (200, 204), (504, None), (404, 409, 412, 428), (503, 507)
 # For each promise, the situation that puts it to the test. A run without one has not proved that promise.
 PROMISES = {
     "1": ("At most one request is executed", "executed keys that were retried"),
@@ -36,6 +42,11 @@ PROMISES = {
     "6": ("A stale execution never wins", "live executions taken over"),
     "7": ("Doubt is reported", "keys left in doubt"),
     "8": ("A correctable error does not use up a key", "corrected requests"),
+    "late": ("A late response is recorded", "responses replayed after a 504"),
+    "PUT": ("An operator's response is replayed", "responses recorded by operators"),
+    "DELETE": ("An operator's release frees the key", "keys released by operators"),
+    "stale": ("A write needs the current ETag", "stale or blind writes refused"),
+    "premature": ("A write spares running and finished keys", "premature or needless writes refused"),
     "liveness": ("Every key gets an answer after the faults", "keys asked again"),
 }
 
@@ -43,6 +54,15 @@ PROMISES = {
 def is_final(request):
     """Whether a client would stop retrying."""
     return request["ending"] == "complete" and request["code"] not in ("in-progress", "store-unavailable") and request["status"] != 429
+
+
+def sent_away(request):
+    """Whether it got the 504 after which its execution goes on."""
+    return request["late"] and (request["status"], request["code"]) == (504, "in-progress")
+
+
+def left_early(request):
+    return request["ending"] == "hung up" or sent_away(request)
 
 
 def has_effect(execution):
@@ -71,13 +91,13 @@ class Verdict:
         self.requests = {event["id"]: event for event in of["request"]}
         self.executions = {event["id"]: event for event in of["execution"]}
         self.cases, self.violations = collections.Counter(), collections.defaultdict(list)
-        keys = collections.defaultdict(lambda: ([], []))
-        for event in of["request"] + of["execution"]:
-            keys[event["caller"], event["key"]][event["type"] == "execution"].append(event)
+        keys = collections.defaultdict(lambda: collections.defaultdict(list))
+        for event in of["request"] + of["execution"] + of["write"]:
+            keys[event["caller"], event["key"]][event["type"]].append(event)
         self.keys = len(keys)
-        for requests, executions in keys.values():
-            Key(self, requests, executions).judge()
-        callers = collections.Counter(key for (_, key), (_, executions) in keys.items() if executions)
+        for (_, key), its in keys.items():
+            (Case if key.startswith("case") else Key)(self, its["request"], its["execution"], its["write"]).judge()
+        callers = collections.Counter(key for (_, key), its in keys.items() if its["execution"])
         self.cases["4"] = sum(count > 1 for count in callers.values())
         self._workers_recover()
         self._refusals_have_causes()
@@ -124,8 +144,8 @@ class Verdict:
 class Key:
     """All that happened to one key of one caller."""
 
-    def __init__(self, verdict, requests, executions):
-        self.verdict, self.broken, self.cases = verdict, verdict.broken, verdict.cases
+    def __init__(self, verdict, requests, executions, writes):
+        self.verdict, self.broken, self.cases, self.writes = verdict, verdict.broken, verdict.cases, writes
         self.executions = [execution for execution in executions if execution["request"] in verdict.requests]  # all, unless the run broke off
         self.all_requests = sorted(requests, key=lambda request: request["start"])
         self.requests = [request for request in self.all_requests if not request["revoked"] and request["ending"] != "no connection"]
@@ -136,7 +156,7 @@ class Key:
 
     def judge(self):
         for check in (self.executed_once, self.same_response, self.one_request, self.one_caller, self.recorded, self.stale_never_wins,
-                      self.doubt_is_reported, self.refusal_is_correctable, self.waits_have_causes, self.answered_in_the_end):
+                      self.doubt_is_reported, self.refusal_is_correctable, self.waits_have_causes, self.timeouts_have_causes, self.answered_in_the_end):
             check()
 
     # What the checks ask
@@ -151,7 +171,7 @@ class Key:
     def answered(self, after=-NEVER):
         """The requests that got a whole answer from a store that worked."""
         return [request for request in self.requests
-                if request["start"] > after and request["ending"] == "complete" and request["code"] != "store-unavailable"]
+                if request["start"] > after and request["ending"] == "complete" and request["code"] != "store-unavailable" and not sent_away(request)]
 
     def may_have_claimed(self, request):
         """A claim can reach the store although its request never reaches the backend."""
@@ -175,7 +195,7 @@ class Key:
 
     def finished(self, request):
         """By when its gateway had the store's answer, or had stopped waiting for it."""
-        if request["ending"] != "hung up" and request["result"]:
+        if not left_early(request) and request["result"]:
             return request["end"]
         end = max(request["end"], self.work(request)["end"]) + TIMEOUT + STALL
         for fault in sorted(self.verdict.faults, key=lambda fault: fault["start"]):
@@ -265,7 +285,8 @@ class Key:
                 self.broken("1", later, f"repeats execution {earlier['id']}")
         for execution in self.executions:
             origin = self.origin(execution)
-            if origin["replayed"] or origin["code"] in ("store-unavailable", "key-reused") or origin["code"] == "in-progress" and not self.retries:
+            if (origin["replayed"] or origin["code"] in ("store-unavailable", "key-reused")
+                    or origin["code"] == "in-progress" and not (self.retries or sent_away(origin))):
                 self.broken("1", origin, f"was executed, but got {answer(origin)}")
         for request in self.answered():
             if request["status"] == 429 and request["replayed"]:
@@ -327,10 +348,11 @@ class Key:
             gone = origin["ending"] == "hung up" and origin["end"] < execution["end"]
             if audits[-1]["execution"] == execution["id"]:
                 self.cases["5"] += gone
-                self.cases["late"] += origin["result"] == "store_error"
+                self.cases["late"] += sent_away(origin)
+                self.cases["delayed"] += origin["result"] == "store_error"
             elif not (self.had_no_room(audits[-1]) or self.left_in_doubt(origin, audits[-1]["start"], audits[-1]["end"])
                       and (origin["ending"] != "complete" or origin["code"] or execution["cut"] or self.store_failed(execution))):
-                self.broken("5" if gone else "2", execution, f"is lost: the last retry got {answer(audits[-1])}")
+                self.broken("late" if sent_away(origin) else "5" if gone else "2", execution, f"is lost: the last retry got {answer(audits[-1])}")
 
     def stale_never_wins(self):
         for stale in self.executions:
@@ -379,6 +401,11 @@ class Key:
                     self.withheld(request) if request["id"] in self.execution_of else any(self.may_hold(other, request["start"]) for other in rivals)):
                 self.broken("liveness", request, "got in-progress, although no other request can have held the key")
 
+    def timeouts_have_causes(self):
+        for request in filter(sent_away, self.requests):
+            if request["id"] not in self.execution_of or request["end"] < request["start"] + READ_TIMEOUT / 2:
+                self.broken("late", request, "got 504, although no backend had kept it waiting")
+
     def answered_in_the_end(self):
         for request in self.all_requests:
             if request["ending"] in ("complete", "hung up"):
@@ -398,6 +425,59 @@ class Key:
                 self.broken("liveness", audits[-1], f"still got {answer(audits[-1])} after the faults had ended")
         elif not self.verdict.troubles and self.requests:
             self.broken("liveness", self.requests[-1], "was not asked again after the faults")
+
+
+class Case(Key):
+    """A key under `reject` that an operator looks after. It must end with exactly one effect, and one response for good."""
+
+    def judge(self):
+        self.mistakes_are_refused()
+        if not any(map(self.outlasted_lease, self.writes)):
+            for check in (self.executed_exactly_once, self.responses_last, self.releases_last, self.timeouts_have_causes, self.answered_in_the_end):
+                check()
+
+    @staticmethod
+    def outlasted_lease(write):
+        """A fault can delay a premature write until it is valid. What follows is then the operator's doing."""
+        return write["kind"] == "premature" and write["status"] in ACCEPTED + UNCONFIRMED and write["end"] >= write["lease_end"]
+
+    def truthful(self, method, statuses=ACCEPTED):
+        return [write for write in self.writes if (write["kind"], write["method"]) == ("truthful", method) and write["status"] in statuses]
+
+    def mistakes_are_refused(self):
+        for write in self.writes:
+            promise = {"truthful": write["method"], "blind": "stale", "needless": "premature"}.get(write["kind"], write["kind"])
+            expected = write["status"] in (ACCEPTED if write["kind"] == "truthful" else REFUSED)
+            self.cases[promise] += expected
+            if not (expected or write["status"] in REFUSED + FAILED + UNCONFIRMED or self.outlasted_lease(write)):
+                self.broken(promise, write, f"was {write['kind']}, and got {write['status']}")
+
+    def executed_exactly_once(self):
+        for later in self.effects[1:]:
+            self.broken("1", later, f"repeats execution {self.effects[0]['id']}")
+        for request in self.answered():
+            if request["audit"] and is_final(request) and not (self.source(request) in self.effects or self.had_no_room(request)):
+                self.broken("liveness", request, f"got {answer(request)}, although an operator looked after the key")
+
+    def responses_last(self):
+        known = {event["digest"] for event in self.executions + self.truthful("PUT", ACCEPTED + UNCONFIRMED)}
+        for request in self.answered():
+            if not request["code"] and request["digest"] not in known:
+                self.broken("PUT", request, "got a response that neither the backend nor an accepted write gave")
+        given = [request for request in self.answered() if (source := self.source(request)) and has_effect(source)
+                 and (request["replayed"] or self.acknowledged(source))]
+        for promise, records in (("PUT", self.truthful("PUT")), ("2", given[:1])):
+            for record in records:
+                for request in self.answered(after=record["end"]):
+                    if request["digest"] != record["digest"] and not (promise == "2" and self.had_no_room(request)):
+                        self.broken(promise, request, f"got {answer(request)}, with other bytes than {record['type']} {record['id']}")
+
+    def releases_last(self):
+        for write in self.truthful("DELETE"):
+            for request in self.answered(after=write["end"]):
+                if request["code"] in ("outcome-unknown", "in-progress") and request["id"] not in self.execution_of and not any(
+                        self.may_hold(other, write["start"]) for other in self.rivals(request)):
+                    self.broken("DELETE", request, f"got {answer(request)}, although write {write['id']} had released the key")
 
 
 def load(path):
@@ -425,7 +505,7 @@ def report(path):
         print(f"  {promise if promise.isdigit() else '':2}{words:43}{outcome:17}{verdict.cases[promise]:7,} {case}")
         for text in found[:5]:
             print("      " + text)
-    print(f"  {verdict.cases['late']} responses were recorded after a store failure, within their leases.")
+    print(f"  {verdict.cases['delayed']} responses were recorded after a store failure, within their leases.")
     print(f"  {verdict.cases['unsent']} of the keys in doubt never reached the backend.")
     for text in verdict.troubles[:5]:
         print("  FAILURE: " + text)

@@ -17,6 +17,7 @@ import traceback
 import checker
 from faults import kinds, schedule
 from harness.gateway import BUILD, Gateway
+from operators import TOKEN, Operator
 from servers import GATEWAYS, STORES, eventually, mount
 from workload import PATIENCE, Backend, Clients, save
 
@@ -36,8 +37,15 @@ SERVER = """
     location = /access {{ if ($http_x_revoked) {{ return 403; }} return 204; }}
     location = /reject {{ idempotency keys; proxy_pass http://127.0.0.1:{port}; }}
     location = /retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
+    location /late/ {{
+        idempotency_defaults 0.4;
+        proxy_read_timeout {read_timeout:.0f}ms;
+        location = /late/reject {{ idempotency keys; proxy_pass http://127.0.0.1:{port}; }}
+        location = /late/retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
+    }}
+    location /admin/ {{ idempotency_admin keys token_file={{dir}}/token; access_log off; }}
 """
-MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;"}
+MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;", "impatient": "idempotency_late 200ms;"}
 # The master of nginx can be writing to a worker just when that is killed.
 EXPECTED_ALERTS = [r"sendmsg\(\) failed \((32|9):"]
 
@@ -84,7 +92,10 @@ class World:
         self.store = STORES[self.name](plant != "async")
         for number in range(GATEWAYS):
             directory = tempfile.mkdtemp()
-            server = SERVER.format(lease=checker.LEASE, mistake=MISTAKES.get(plant, ""), number=number, port=self.backend.port)
+            server = SERVER.format(lease=checker.LEASE, mistake=MISTAKES.get(plant, ""), number=number, port=self.backend.port,
+                                   read_timeout=1000 * checker.READ_TIMEOUT)
+            with open(f"{directory}/token", "w", encoding="ascii") as token:
+                token.write(TOKEN)
             http = HTTP.format(uri=self.store.uris[number], timeout=checker.TIMEOUT)
             self.gateways.append(Gateway(directory, server.replace("{dir}", directory), http))
             self.gateways[-1].allowed_alerts += EXPECTED_ALERTS
@@ -110,6 +121,9 @@ class World:
     def inject(self, pair):
         """Returns the kinds that had an effect."""
         keys = [self.clients.provoke(fault.gateway or 0) for fault in pair]
+        for fault in pair:
+            for script in (f"{checker.LEASE + 2}-", "2-busy", "0-lost", "1-busy.lost,lost"):
+                Operator(self.clients, self.backend, fault.gateway or 0, script)
         time.sleep(0.3)
         with concurrent.futures.ThreadPoolExecutor() as threads:
             effects = [threads.submit(fault.inject, self, key) for fault, key in zip(pair, keys)]

@@ -21,8 +21,8 @@ class History:
         return self.events[-1]
 
     def request(self, **more):
-        return self.add(**{"type": "request", "policy": "reject", "revoked": False, "audit": False, "ending": "complete", "status": 409, "code": None,
-                           "execution": None, "replayed": False, "stream": False, "digest": None, "result": "executed", **more})
+        return self.add(**{"type": "request", "policy": "reject", "late": False, "revoked": False, "audit": False, "ending": "complete", "status": 409,
+                           "code": None, "execution": None, "replayed": False, "stream": False, "digest": None, "result": "executed", **more})
 
     def execute(self, status=201, attempt=1, **more):
         """Returns the request and its execution."""
@@ -37,6 +37,21 @@ class History:
     def replay(self, execution, **more):
         return self.request(**{"execution": execution["id"], "replayed": True,
                                **{name: execution[name] for name in ("status", "digest", "caller", "key", "body")}, **more})
+
+    def time_out(self, **more):
+        """A client that gets 504, four seconds before its execution ends."""
+        request, execution = self.execute(**{"late": True, "code": "in-progress", **more})
+        request["status"], execution["end"] = 504, request["end"] + 4
+        return request, execution
+
+    def lose(self, status=201):
+        """Returns an execution that leaves the operator's key in doubt."""
+        _, execution = self.execute(status, key="case", code="outcome-unknown", result="in_doubt")
+        execution.update(sent=False, cut=execution["end"])
+        return execution
+
+    def write(self, method, status, kind="truthful", **more):
+        return self.add(type="write", key="case", method=method, status=status, kind=kind, digest="written", **more)
 
     def fault(self, kind, during, gateway=None, workers=()):
         return self.add(type="fault", kind=kind, gateway=gateway, workers=workers, effect=True, start=during["start"], end=during["end"] + 1)
@@ -335,6 +350,93 @@ def test_a_denied_request_that_is_executed(history, planted):
     if planted:
         request.update(status=403, execution=None)
     history.execute(audit=True)
+
+
+# Late responses
+
+@breaks("late", "7")
+def test_a_late_response_that_is_lost(history, planted):
+    _, execution = history.time_out(result=None)
+    history.fault("kill-worker", {"start": 15, "end": execution["end"]}, 0, [8 if planted else 7])
+    history.request(code="outcome-unknown", audit=True)
+
+
+@breaks("1")
+def test_a_retry_that_runs_beside_a_late_execution(history, planted):
+    _, execution = history.time_out(policy="retry")
+    history.request(policy="retry", code="in-progress", start=13, end=14)
+    repeat(history, 15) if planted else history.replay(execution, policy="retry", audit=True)
+
+
+@breaks("1", "4")
+def test_a_504_where_nothing_listens_for_late_responses(history, planted):
+    history.replay(history.time_out(late=not planted)[1], audit=True)
+
+
+@breaks("late")
+def test_a_504_before_the_timeout(history, planted):
+    history.replay(history.time_out(end=10.01 if planted else 11)[1], audit=True)
+
+
+@breaks("late")
+def test_a_504_for_a_duplicate(history, planted):
+    _, execution = history.time_out()
+    history.request(late=True, status=504 if planted else 409, code="in-progress", start=13, end=14)
+    history.replay(execution, audit=True)
+
+
+# Operators
+
+@pytest.mark.parametrize("kind, promise", [("stale", "stale"), ("blind", "stale"), ("premature", "premature"), ("needless", "premature")])
+@pytest.mark.parametrize("status", [204, 409, 500, 503])
+def test_a_mistaken_write_must_be_refused(kind, promise, status):
+    history = History()
+    history.write("DELETE", status, kind, lease_end=13)
+    assert history.broken() == ({promise} if status in (204, 500) else set())
+    assert history.verdict().cases[promise] == (status == 409)
+
+
+@breaks("1")
+def test_only_a_premature_write_that_may_have_been_valid_excuses_a_repeat(history, planted):
+    history.lose()
+    history.write("DELETE", 409 if planted else 204, "premature", lease_end=0)
+    history.execute(key="case", audit=True)
+
+
+@breaks("PUT")
+def test_a_written_response_that_the_execution_overwrites(history, planted):
+    execution = history.lose()
+    history.write("PUT", 200 if planted else 504)
+    history.replay(execution, audit=True)
+
+
+@breaks("PUT")
+def test_a_failed_write_that_takes_effect(history, planted):
+    execution = history.lose()
+    history.write("PUT", 503 if planted else 504)
+    history.replay(execution, digest="written", audit=True)
+
+
+@breaks("2")
+def test_a_write_that_replaces_a_record(history, planted):
+    execution = history.execute(key="case")[1] if planted else history.lose()
+    history.write("PUT", 200)
+    history.replay(execution, digest="written", audit=True)
+
+
+@breaks("DELETE")
+def test_a_release_that_is_lost(history, planted):
+    history.lose(429)
+    history.write("DELETE", 204 if planted else 504)
+    history.request(key="case", code="outcome-unknown")
+    history.execute(key="case", audit=True)
+
+
+@breaks("liveness")
+def test_a_doubt_that_no_write_can_end(history, planted):
+    history.lose(429)
+    history.write("DELETE", 412 if planted else 204)
+    history.request(key="case", code="outcome-unknown", audit=True) if planted else history.execute(key="case", audit=True)
 
 
 # No excuse is wider than its promise.

@@ -24,12 +24,13 @@ def start(build, *words):
 @pytest.mark.parametrize("plant, store, promise, words", [
     ("pass", "lmdb", "1", "repeats execution"),
     ("scope", "lmdb", "4", "got the response to"),
+    ("impatient", "lmdb", "late", "is lost"),
     ("async", "redis", "2", "had got the response of execution"),
     ("async", "postgres", "2", "had got the response of execution")])
 def test_a_planted_mistake_fails_the_run_and_its_history_is_kept(tmp_path, plant, store, promise, words):
     with start(tmp_path, f"--plant={plant}", f"--store={store}", "--duration=1") as run:
         said = run.stdout.read()
-    assert run.returncode == 1 and re.search(rf"^  {promise} .* BROKEN", said, re.M), said
+    assert run.returncode == 1 and re.search(rf"{checker.PROMISES[promise][0]} +BROKEN", said), said
     [history] = tmp_path.glob("chaos/*/history.jsonl")
     assert any(words in text for text in checker.Verdict(checker.load(history)).violations[promise]), said
 

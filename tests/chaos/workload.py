@@ -1,4 +1,5 @@
 """The clients and the backend, which write down all that they see. checker.py describes the events."""
+import collections
 import contextlib
 import hashlib
 import itertools
@@ -27,10 +28,13 @@ def digest(status, reason, headers, body):
 
 
 class Backend(Tally):
-    """Executes all that it gets, and gives each execution a response that no other has."""
+    """Executes all that it gets, and gives each execution a response that no other has.
+
+    ?mishaps=busy.lost,lost scripts a key's first executions: "busy" answers 429, and "lost" closes the connection instead of answering.
+    """
 
     def __init__(self, history):
-        self.history, self.running, self.seen_keys = history, {}, set()
+        self.history, self.running, self.ledger = history, {}, collections.defaultdict(list)
         super().__init__()
 
     def _answer(self, connection, request, number):
@@ -41,16 +45,17 @@ class Backend(Tally):
                  "key": header("Idempotency-Key"), "body": request.body.decode(), "attempt": int(header("Idempotency-Attempt") or 0),
                  "gateway": int(header("X-Gateway")), "worker": int(header("X-Worker")), "start": time.monotonic(), "sent": False, "cut": False}
         with self.lock:
-            busy = request.arg("busy") and (event["caller"], event["key"]) not in self.seen_keys
-            self.seen_keys.add((event["caller"], event["key"]))
+            earlier = self.ledger[event["caller"], event["key"]]
+            mishap = dict(enumerate((request.arg("mishaps") or "").split(","))).get(len(earlier), "")
+            status = event["status"] = 429 if "busy" in mishap else 400 if event["body"] == "invalid" else int(request.arg("status"))
+            earlier.append(event)
             self.running[connection] = event
-        status = 429 if busy else 400 if event["body"] == "invalid" else int(request.arg("status"))
         stream = request.arg("stream") and status == 201
         body = random.Random(number).randbytes(int(request.arg("size")))
         pieces = [b"data: %s\n\n" % body[n::4].hex().encode() for n in range(4)] if stream else [body]
         headers = [("Content-Type", "text/event-stream" if stream else "application/octet-stream"), ("X-Execution", str(number)),
                    ("Set-Cookie", f"caller={event['caller']}"), ("Set-Cookie", f"execution={number}")]
-        event.update(status=status, digest=digest(status, f"Number {number}", headers, b"".join(pieces)))
+        event.update(digest=digest(status, f"Number {number}", headers, b"".join(pieces)))
         framing = ("Transfer-Encoding", "chunked") if stream else ("Content-Length", str(len(body)))
         head = "\r\n".join([f"HTTP/1.1 {status} Number {number}", *map(": ".join, [*headers, framing]), "Connection: close", "\r\n"]).encode()
         *early, last = [head, *map(chunk, pieces), chunk(b"")] if stream else [head + body]
@@ -60,8 +65,11 @@ class Backend(Tally):
                 time.sleep(float(request.arg("seconds")) / len(early))
             time.sleep(0 if early else float(request.arg("seconds")))
             event["end"] = time.monotonic()  # nobody can have the whole response before this
-            connection.sendall(last)
-            event["sent"] = True
+            if "lost" in mishap:
+                event["cut"] = event["cut"] or event["end"]
+            else:
+                connection.sendall(last)
+                event["sent"] = True
         finally:
             with self.lock:
                 del self.running[connection]
@@ -100,35 +108,37 @@ class Clients:
 
     def start(self):
         for number in range(CLIENTS):
-            self._spawn(self._client, random.Random(f"{self.seed} client {number}"))
+            self.spawn(self._client, random.Random(f"{self.seed} client {number}"))
 
     def stop(self):
         self.over.set()
         for thread in self.threads:
             thread.join()
 
-    def _spawn(self, function, *arguments):
+    def spawn(self, function, *arguments):
         self.threads.append(threading.Thread(target=function, args=arguments, daemon=True))
         self.threads[-1].start()
 
     def script(self, key):
-        """The policy for doubt and the backend's behaviour follow from the key, so all who use a key send the same URI."""
+        """The policy for doubt, the timeout and the backend's behaviour follow from the key, so all who use a key send the same URI."""
         dice = random.Random(f"{self.seed} {key}")
         policy, seconds, busy = dice.choice(["reject"] * 3 + ["retry"]), dice.choice([0] * 24 + [0.05, 0.1, 0.2, 0.4] * 3 + [1, 4]), dice.random() < 0.1
-        if key.startswith(("slow", "probe")):
+        if not key.startswith("key"):
             policy, seconds, busy = *key.split("-")[1:3], key.startswith("slowbusy")
-        return policy, (f"seconds={seconds}&size={dice.choice([20, 200, 200, 3000, 3000, 20000])}&status={dice.choice([201] * 9 + [500])}"
-                        + "&stream=1" * (dice.random() < 0.3) + "&busy=1" * busy)
+        late = key.startswith("late") or key.startswith(("key", "case")) and dice.random() < 0.5
+        mishaps, stream = (key.split("-")[3], False) if key.startswith("case") else ("busy" * busy, dice.random() < 0.3)
+        return policy, late, (f"seconds={seconds}&size={dice.choice([20, 200, 200, 3000, 3000, 20000])}&status={dice.choice([201] * 9 + [500])}"
+                              + f"&mishaps={mishaps}" + "&stream=1" * stream)
 
     def send(self, caller, key, body, gateway, hang_up=None, revoked=False, audit=False):
         """One request. hang_up: after so many seconds."""
-        policy, query = self.script(key)
+        policy, late, query = self.script(key)
         event = {"type": "request", "id": next(self.ids), "caller": caller, "key": key, "body": body, "policy": policy, "gateway": gateway,
-                 "revoked": revoked, "audit": audit, "start": time.monotonic(), "ending": "no connection",
+                 "late": late, "revoked": revoked, "audit": audit, "start": time.monotonic(), "ending": "no connection",
                  "status": None, "code": None, "execution": None, "replayed": False, "stream": False, "digest": None}
         with contextlib.suppress(OSError), Connection(self.gateways[gateway].port, PATIENCE) as connection:
             event["ending"] = "broken"
-            connection.send(f"/{policy}?{query}", key, body.encode(),
+            connection.send("/late" * late + f"/{policy}?{query}", key, body.encode(),
                             headers=[("Authorization", caller), ("X-Request", event["id"]), *[("X-Revoked", "1")] * revoked])
             if hang_up is None:
                 self._read(connection, event)
@@ -179,10 +189,11 @@ class Clients:
                 pass
 
         # The backend ends "slowbusy" with 429, so a stale execution tries to release its successor's key.
-        for kind in ("slow-reject-2", f"slow-reject-{LEASE + 2}", "slow-retry-2", f"slowbusy-retry-{LEASE + 2}", f"slow-retry-{LEASE + 2}"):
+        for kind in ("late-reject-2", f"late-reject-{LEASE + 2}", f"late-retry-{LEASE + 2}",
+                     "slow-reject-2", f"slow-reject-{LEASE + 2}", "slow-retry-2", f"slowbusy-retry-{LEASE + 2}", f"slow-retry-{LEASE + 2}"):
             key = f"{kind}-{next(self.ids)}"
-            self._spawn(self.send, "ann", key, "usual", gateway)
-            self._spawn(duplicate, key)
+            self.spawn(self.send, "ann", key, "usual", gateway)
+            self.spawn(duplicate, key)
         return key
 
     def probe(self, gateway):
@@ -209,7 +220,7 @@ class Clients:
                     time.sleep(0.07)
 
         for _ in range(CLIENTS):
-            self._spawn(work)
+            self.spawn(work)
         self.stop()
 
 
