@@ -232,6 +232,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_array_t                     *unknown;
     ngx_array_t                     *correctable;
     ngx_http_complex_value_t        *outcome;     /* NULL: none */
+    ngx_uint_t                       trusts_refusals;  /* REFUSED_STREAM */
     ngx_uint_t                       in_doubt;
     ngx_str_t                        ask;      /* the URI of "ask=" */
     ngx_str_t                        ask_uri;  /* its parts */

@@ -76,6 +76,8 @@ typedef struct {
     ngx_int_t                        failure;  /* its status, if it failed */
     ngx_http_idempotency_frames_t   *frames;   /* if it speaks HTTP/2 */
     ngx_uint_t                       refused_try;  /* its number, from 1 */
+    ngx_uint_t                       last_try;     /* that of the evidence */
+    ngx_uint_t                       suspect_try;  /* earlier; may have run */
     unsigned                         schema;   /* of the store, if has_claim */
     struct idem_evidence             evidence;
     enum idem_judgement              outcome;
@@ -139,6 +141,7 @@ typedef struct {
     /* of the tries */
     unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
     unsigned    timed_out:1;     /* the last one */
+    unsigned    refusal_counts:1;  /* refused_try was not executed */
     unsigned    paused:1;        /* r->aio is ours */
     unsigned    redirected:1;    /* the last hop has not reached a handler */
     unsigned    scripted:1;      /* it has passed an "if" */

@@ -9,8 +9,6 @@
 
 static const char *ngx_http_idempotency_name_failure(
     ngx_http_idempotency_exec_t *ex, ngx_http_upstream_state_t *state);
-static ngx_http_upstream_state_t *ngx_http_idempotency_find_sent_try(
-    ngx_http_idempotency_exec_t *ex);
 
 
 /* The name of this worker, in its locks and doubts. */
@@ -32,6 +30,7 @@ void
 ngx_http_idempotency_describe_doubt(ngx_http_idempotency_exec_t *ex,
     struct idem_doubt *note)
 {
+    ngx_uint_t                  n;
     ngx_time_t                 *tp;
     ngx_http_request_t         *r;
     ngx_http_upstream_state_t  *state;
@@ -44,9 +43,12 @@ ngx_http_idempotency_describe_doubt(ngx_http_idempotency_exec_t *ex,
     note->since_ms = (uint64_t) tp->sec * 1000 + tp->msec;
     note->sent_ms = (uint64_t) r->start_sec * 1000 + r->start_msec;
 
-    state = ngx_http_idempotency_find_sent_try(ex);
+    n = ngx_http_idempotency_find_suspect(ex);
+    state = NULL;
 
-    if (state) {
+    if (n) {
+        state = (ngx_http_upstream_state_t *) r->upstream_states->elts + n - 1;
+
         (void) ngx_snprintf((u_char *) note->backend, IDEM_BACKEND_SIZE - 1,
                             "%V", state->peer);
     }
@@ -89,39 +91,15 @@ ngx_http_idempotency_name_failure(ngx_http_idempotency_exec_t *ex,
         return IDEM_CAUSE_GATEWAY_STOPPED;
     }
 
+    if (ex->last_try == ex->refused_try) {
+        return IDEM_CAUSE_REFUSED_STREAM;
+    }
+
     /* an HTTP/2 server sends frames that are no part of a response */
 
     return (ex->failure != NGX_HTTP_BAD_GATEWAY
             || (state->bytes_received && ex->frames == NULL))
            ? IDEM_CAUSE_BAD_RESPONSE : IDEM_CAUSE_RESET;
-}
-
-
-/* The last try that has sent something.  A try for a page does not count. */
-
-static ngx_http_upstream_state_t *
-ngx_http_idempotency_find_sent_try(ngx_http_idempotency_exec_t *ex)
-{
-    ngx_uint_t                  n, live;
-    ngx_http_upstream_state_t  *state;
-
-    if (ex->upstream == NULL || ex->request->upstream_states == NULL) {
-        return NULL;
-    }
-
-    state = ex->request->upstream_states->elts;
-
-    /* nginx counts the bytes of a try only when it ends */
-
-    live = ex->evidence.sent;
-
-    for (n = ex->noted; n--; live = 0) {
-        if (state[n].peer && (live || state[n].bytes_sent)) {
-            return &state[n];
-        }
-    }
-
-    return NULL;
 }
 
 

@@ -56,8 +56,10 @@ ngx_http_idempotency_note_tries(ngx_http_idempotency_exec_t *ex, ngx_uint_t n)
 
         ngx_http_idempotency_next_try(ex);
 
-        ex->evidence.sent = (state->bytes_sent > 0
-                             && ex->noted != ex->refused_try);
+        ex->last_try = ex->noted;
+        ex->evidence.sent = state->bytes_sent > 0
+                            && !(ex->noted == ex->refused_try
+                                 && ex->refusal_counts);
 
         /* a timeout in a buffered body has the status of a reset */
 
@@ -97,12 +99,33 @@ ngx_http_idempotency_note_live_try(ngx_http_idempotency_exec_t *ex)
 }
 
 
+/* The number of the latest try that may have been executed, or 0. */
+
+ngx_uint_t
+ngx_http_idempotency_find_suspect(ngx_http_idempotency_exec_t *ex)
+{
+    enum idem_judgement   outcome;
+    struct idem_evidence  alone;
+
+    alone = ex->evidence;
+    alone.earlier_doubt = 0;
+
+    outcome = idem_judge(&ex->conf->rules.outcomes, &alone);
+
+    return (outcome == IDEM_JUDGED_EXECUTED || outcome == IDEM_JUDGED_UNKNOWN)
+           ? ex->last_try : ex->suspect_try;
+}
+
+
 /* The evidence describes the last try.  Earlier ones leave only a doubt. */
 
 static void
 ngx_http_idempotency_next_try(ngx_http_idempotency_exec_t *ex)
 {
     enum idem_judgement  last;
+
+    ex->suspect_try = ngx_http_idempotency_find_suspect(ex);
+    ex->last_try = 0;
 
     last = idem_judge(&ex->conf->rules.outcomes, &ex->evidence);
 

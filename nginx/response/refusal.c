@@ -3,6 +3,9 @@
  * Notices that an HTTP/2 backend has refused a request.  After REFUSED_STREAM,
  * or a GOAWAY below the request's stream, nothing has been processed (RFC 9113,
  * section 8.7).  nginx only logs these frames, so they are read here too.
+ *
+ * HAProxy also sends REFUSED_STREAM if its server dies with the request in hand.
+ * So that frame counts only with "idempotency_refused_stream not-executed".
  */
 
 
@@ -132,6 +135,8 @@ ngx_http_idempotency_read_frames(ngx_http_request_t *r)
         {
             if (ngx_http_idempotency_is_refusal(frames)) {
                 ex->refused_try = frames->try;
+                ex->refusal_counts = ex->conf->trusts_refusals
+                            || frames->start[3] == NGX_HTTP_IDEMPOTENCY_GOAWAY;
             }
 
             frames->received = 0;

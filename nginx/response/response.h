@@ -49,6 +49,7 @@ void ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex);
 
 /* evidence.c */
 
+ngx_uint_t ngx_http_idempotency_find_suspect(ngx_http_idempotency_exec_t *ex);
 void ngx_http_idempotency_note_tries(ngx_http_idempotency_exec_t *ex,
     ngx_uint_t n);
 void ngx_http_idempotency_note_live_try(ngx_http_idempotency_exec_t *ex);

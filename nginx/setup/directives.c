@@ -35,6 +35,13 @@ static ngx_http_idempotency_choice_t  ngx_http_idempotency_doubt_statuses[] = {
 };
 
 
+static ngx_http_idempotency_choice_t  ngx_http_idempotency_refusals[] = {
+    { "unknown", 0 },
+    { "not-executed", 1 },
+    { NULL, 0 }
+};
+
+
 static ngx_http_idempotency_choice_t  ngx_http_idempotency_store_errors[] = {
     { "fail", 0 },
     { "pass", 1 },
@@ -311,6 +318,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       offsetof(ngx_http_idempotency_loc_conf_t, outcome),
       NULL },
+
+    { ngx_string("idempotency_refused_stream"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, trusts_refusals),
+      &ngx_http_idempotency_refusals },
 
     { ngx_string("idempotency_in_doubt"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,

@@ -22,6 +22,11 @@ static const struct {
          {"The backend closed the connection without a response.", STILL_QUEUED,
           "Restart the backend without closing its socket. If it closes idle connections, use a new one "
           "for each request (--upstream-idle 0)."}},
+	{IDEM_CAUSE_REFUSED_STREAM,
+         {"The backend sent HTTP/2's REFUSED_STREAM, which HAProxy also sends after an execution.",
+          STILL_QUEUED,
+          "If no proxy stands between Idem and the server, set \"idempotency_refused_stream "
+          "not-executed\"."}},
 	{IDEM_CAUSE_TRUNCATED,
          {"The response broke off.", STILL_RUNNING,
           "Let the backend finish its requests before it stops. If clients leave long streams, raise "
@@ -43,8 +48,9 @@ static const struct {
          {"The response's status does not say whether the request was executed.", STILL_QUEUED, SAY_OUTCOME}},
 	{"grpc-", {"The gRPC status does not say whether the call was executed.", STILL_QUEUED, SAY_OUTCOME}},
 	{IDEM_CAUSE_NO_RESULT,
-         {"A JSON-RPC stream ended without the call's result.", STILL_RUNNING,
-          "Let the server keep the stream open until it has sent the result."}},
+         {"The response to a JSON-RPC call ended without its result.", STILL_RUNNING,
+          "Let the server keep the stream open until it has sent the result. If it answers 202 and sends the "
+          "result elsewhere, make that \"executed\" with idempotency_outcome."}},
 	{IDEM_CAUSE_BACKEND_SAID,
          {"The backend sent \"Idempotency-Outcome: unknown\".", STILL_RUNNING,
           "See the backend's log. If it is another gateway, resolve the key there too."}},
@@ -53,7 +59,8 @@ static const struct {
 	{IDEM_CAUSE_EARLIER_ATTEMPT,
          {"The last attempt did not settle the key, and an earlier one may have been executed.",
           "The earlier attempt may still be running. Wait until the backend has finished or stopped it.",
-          "See the first \"is in doubt\" line of this key in the error log."}},
+          "See the error log: the first \"is in doubt\" line of this key, and the upstream errors before "
+          "it."}},
 	{IDEM_CAUSE_GAVE_UP,
          {"The program that had the key could not tell the outcome.", STILL_RUNNING,
           "See that program's log."}},

@@ -12,6 +12,7 @@
 /* The fixed causes.  A response that decides nothing has "status-503" or "grpc-14" instead. */
 #define IDEM_CAUSE_TIMEOUT "timeout"
 #define IDEM_CAUSE_RESET "reset"
+#define IDEM_CAUSE_REFUSED_STREAM "refused-stream"
 #define IDEM_CAUSE_TRUNCATED "truncated"
 #define IDEM_CAUSE_BAD_RESPONSE "bad-response"
 #define IDEM_CAUSE_NO_RESULT "no-result"

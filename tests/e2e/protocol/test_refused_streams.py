@@ -2,6 +2,7 @@
 import contextlib
 import socket
 import struct
+import subprocess
 import threading
 import time
 import uuid
@@ -10,6 +11,7 @@ import pytest
 
 from harness.client import request
 from harness.outcomes import problem
+from harness.ports import free_port
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
@@ -87,7 +89,7 @@ def backend():
 def gateway(nginx, backend):
     server = f"server 127.0.0.1:{backend.port} max_fails=0;"
     return nginx("""
-        idempotency keys;
+        idempotency keys; idempotency_refused_stream not-executed;
         location /       { grpc_pass grpc://kept; }
         location /resent { grpc_pass grpc://two; grpc_next_upstream error invalid_header non_idempotent; }""",
                  http=f"idempotency_store keys memory:; upstream kept {{ {server} keepalive 2; }} upstream two {{ {server} {server} }}",
@@ -137,3 +139,26 @@ def test_a_refusal_says_nothing_of_another_try(gateway, backend):
     for tries, released in [(("refused", "refused"), True), (("refused", "cancelled"), False), (("cancelled", "refused"), False)]:
         backend.script = [ANSWERS[name][1] for name in tries]
         assert is_released(gateway, "-".join(tries), "/resent") == released, tries
+
+
+def test_without_the_directive_only_a_goaway_releases_the_key(nginx, backend):
+    gateway = nginx(f"location / {{ idempotency keys; grpc_pass grpc://127.0.0.1:{backend.port}; }}")
+    for name, released in (("refused", False), ("goaway below", True)):
+        backend.script = [ANSWERS[name][1]]
+        assert is_released(gateway, name[:6]) == released
+    assert gateway.log().count("(cause refused-stream, ") == 1
+
+
+@pytest.mark.sweep
+def test_haproxy_refuses_a_stream_that_was_executed_so_no_default_believes_it(nginx, tally, tmp_path, key):
+    port = free_port()
+    (tmp_path / "haproxy.cfg").write_text(f"listen api\n mode http\n bind 127.0.0.1:{port} proto h2\n server one 127.0.0.1:{tally.port}\n")
+    gateway = nginx("location / { idempotency keys; idempotency_defaults 0.4; grpc_pass grpc://api; }", workers=1,
+                    http=f"idempotency_store keys memory:; upstream api {{ server 127.0.0.1:{port}; keepalive 2; }}")
+    with subprocess.Popen(["haproxy", "-db", "-f", tmp_path / "haproxy.cfg"]) as haproxy:
+        try:
+            wait_until(lambda: request(gateway, "/warm?keep=1", str(uuid.uuid4())).status == 200 and tally.count() >= 10)
+            assert [problem(request(gateway, "/a?drop=1", key)) for _ in range(2)] == 2 * ["outcome-unknown"]
+        finally:
+            haproxy.kill()
+    assert tally.count("/a") == 1 and "(cause refused-stream, " in gateway.log()
