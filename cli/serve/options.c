@@ -319,7 +319,8 @@ const struct setting serve_settings[] = {
          "Close idle connections to the API after TIME; choose less than the API's own idle timeout, "
          "or 0 for a new connection for each request (default: 1s)"},
 	{"upstream-timeout", 0, "TIME", ONE(upstream_timeout), is_time, BACKEND,
-         "Give up on a request or a WebSocket when the API has been silent for TIME (default: 60s)"},
+         "Time out a request or a WebSocket when the API has been silent for TIME (default: 60s). With "
+         "--defaults, a late response is still recorded"},
 	{"drain-delay", 0, "TIME", ONE(drain_delay), is_delay, PROCESS,
          "Keep serving for TIME after SIGTERM, while /readyz tells the balancer to stop sending (default: "
          "0)"},

@@ -218,8 +218,17 @@ ngx_http_idempotency_client_timer(ngx_event_t *ev)
     ngx_connection_t     *c;
     ngx_http_upstream_t  *u;
 
+    static time_t  logged;
+
     c = ex->request->connection;
     u = ex->request->upstream;
+
+    if (ngx_exiting && ex->late_end && ngx_http_idempotency_log_due(&logged)) {
+        ngx_log_error(NGX_LOG_WARN, c->log, 0,
+                      "idempotency: a stopping worker waits for a late "
+                      "response, until \"idempotency_late\" or "
+                      "\"worker_shutdown_timeout\" is over");
+    }
 
     left = NGX_HTTP_IDEMPOTENCY_SHUTDOWN_POLL;
 

@@ -218,6 +218,13 @@ ngx_http_idempotency_fail_peer(ngx_http_upstream_t *u)
 
     u->peer.free(&u->peer, u->peer.data, NGX_PEER_FAILED);
     u->peer.sockaddr = NULL;
+
+    /* the server may be removed from its zone before it answers */
+
+    u->peer.notify = NULL;
+#if (NGX_HTTP_UPSTREAM_SID)
+    u->peer.sid = NULL;
+#endif
 }
 
 

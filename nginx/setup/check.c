@@ -122,6 +122,12 @@ ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
     }
 
     kcf = ucf->upstream->srv_conf[keepalive->ctx_index];
+    cmd = ngx_http_idempotency_command(keepalive, "keepalive_requests");
+
+    if (*(ngx_uint_t *) (kcf + cmd->offset) <= 1) {
+        return;
+    }
+
     cmd = ngx_http_idempotency_command(keepalive, "keepalive_timeout");
 
     if (*(ngx_msec_t *) (kcf + cmd->offset) == 60000) {

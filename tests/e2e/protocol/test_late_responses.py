@@ -1,6 +1,7 @@
 """With idempotency_late, a response that comes after the backend's timeout is recorded."""
 import json
 import os
+import re
 import signal
 import socket
 import ssl
@@ -60,8 +61,10 @@ def test_a_late_response_is_judged_and_recorded_like_any_other(guarded, tally, t
 @pytest.mark.parametrize("version, buffering", [(1, "on"), (1, "off"), (2, "on"), (2, "off")])
 def test_a_body_that_stalls_is_awaited(guarded, tally, key, version, buffering):
     gateway, target = guarded(f"{LATE} proxy_buffering {buffering};"), "/a?sse=1&status=201&h=Content-Type:text/plain&h=Set-Cookie:a=1"
-    first = request(gateway, target, key, version)
-    assert is_sent_away(first) and first.get("Set-Cookie") is None
+    while not re.search("late response while (reading upstream|sending to client)", gateway.log()):  # else the header was late too
+        key += "x"
+        first = request(gateway, target, key, version)
+        assert is_sent_away(first) and first.get("Set-Cookie") is None
     tally.open("sse")
     retry = request(gateway, target, key)
     assert (retry.status, retry.body, retry.get("Set-Cookie")) == (201, b"data: first\n\ndata: last\n\n", "a=1")
@@ -99,6 +102,9 @@ def test_a_backend_with_tls_is_awaited_on_a_kept_connection_too(nginx, certifica
         backend.open(key)
         assert request(gateway, f"/a?keep=1&gate={key}", key).replayed
         assert request(gateway, "/free?keep=1").status == 200
+    gateway.stop()
+    wait_until(lambda: backend.ended >= 3)
+    assert (backend.count(), backend.ended) == (4, 3)
     backend.close()
 
 
@@ -152,12 +158,14 @@ def test_late_executions_take_an_eighth_of_the_connections(guarded, tally):
 
 def test_a_server_that_hangs_gets_no_new_requests_and_its_try_counts_as_sent(nginx, tally, key):
     with socket.create_server(("127.0.0.1", 0)) as hanging:
+        port = hanging.getsockname()[1]
         gateway = nginx(f"""location / {{ idempotency keys; {LATE} proxy_next_upstream error non_idempotent; proxy_pass http://api; }}
                             location /free {{ proxy_pass http://api; }}""", workers=1, http=store_line() + f"""
-            upstream api {{ server 127.0.0.1:{hanging.getsockname()[1]} fail_timeout=1m; server 127.0.0.1:{tally.port} max_fails=0; }}""")
+            upstream api {{ server 127.0.0.1:{port} fail_timeout=1m; server 127.0.0.1:{tally.port} max_fails=0; }}""")
         assert is_sent_away(request(gateway, "/a?status=429", key))
         assert [request(gateway, "/free").status for _ in range(4)] == 4 * [200]
     assert problem(request(gateway, "/a?status=429", key)) == "outcome-unknown" and tally.count("/a") == 1
+    assert f"(cause earlier-attempt, backend 127.0.0.1:{port})" in gateway.log()
 
 
 def test_an_idem_in_front_is_kept_waiting(guarded, nginx, tally, key):
@@ -181,7 +189,7 @@ def test_a_reload_and_a_graceful_stop_wait_for_it(guarded, tally, key, version):
     assert is_sent_away(request(gateway, "/b?gate=last", "last", version))
     master, gateway.running = gateway.pid(), False
     os.kill(master, signal.SIGQUIT)
-    wait_until(lambda: gateway.log().count("gracefully shutting down") == 2)
+    wait_until(lambda: re.search("a stopping worker waits.*POST /b", gateway.log()))
     tally.open("last")
     wait_until(lambda: not alive(master))
     gateway.check_log()

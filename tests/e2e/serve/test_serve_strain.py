@@ -34,7 +34,7 @@ def test_the_backend_gets_as_many_connections_as_requests_run_at_a_time_or_one_f
             tally.open(str(wave))
             assert {client.read().status for client in clients} == {200}
     wait_until(lambda: tally.ended >= connections)
-    assert tally.ended == connections
+    assert tally.ended == connections and "keeps idle connections" not in served.said()
 
 
 def ask_all(served, clients):
