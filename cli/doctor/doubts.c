@@ -79,7 +79,7 @@ doctor_doubts_of_status(struct findings *findings, const json_t *status)
 		json_int_t count;
 		int exact;
 
-		if (json_unpack(json_array_get(stores, i), "{s:s, s:{s:b, s:o, s:o}}", "name",
+		if (json_unpack(json_array_get(stores, i), "{s:s, s:{s:b, s:o, s:o}}", "store",
 		                &findings->name, "doubts", "exact", &exact, "advice", &advice, "causes",
 		                &causes) != 0)
 			continue;

@@ -48,7 +48,7 @@ test('tries', executable('test_tries', ['test_tries.c', '../../nginx/base/tries.
 test('progress', executable('test_progress',
   ['test_progress.c', '../../cli/io/progress.c', '../../cli/io/message.c', '../../cli/io/show.c'],
   dependencies: [idem_dep, cmocka],
-  include_directories: include_directories('../support', '../../cli'),
+  include_directories: include_directories('../support', '../../cli', '../../src'),
   link_args: ['-Wl,--wrap=clock_gettime']),
   suite: 'unit')
 
