@@ -12,7 +12,7 @@ from harness.idem import Store
 from harness.raw import RawBackend
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.durable
+pytestmark = pytest.mark.durable_only
 
 SCRIPTS = [
     ("gate=never", "timeout"),
