@@ -44,19 +44,23 @@ def all_but(paths: Sequence[str]) -> list[str]:
 
 
 CORE = files("keys scope_and_fingerprint replay_identity outcomes judgement corrections races waiters internal_redirects routing second_backend client_gone config")
+# Without these, the memory store's part is no longer than the others.
+OPERATORS = ["tests/e2e/cli", "tests/e2e/status"]
 # These mostly wait, so they get a lane of their own.
 OUTAGES = files("outages redis_sentinel redis_cluster")
 # To fill the late store takes too long, and memory is measured elsewhere.
-LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits backends scope_former"),
+LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits backends scope_former late_responses"),
         "-k", "not full_store and not finds_no_room and not gigabyte and not bounded_memory"]
 # What takes a client's input apart.
 PARSERS = files("keys scope_and_fingerprint tokens token_shapes bodies")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
 SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters backends routing streams ask"),
              *files("token_rotation key_sources jsonrpc answers contracts webhooks scope_former scope_unverified scope_tenants scope_early key_warnings second_backend client_gone valid_json"),
+             *files("late_responses refused_streams defaults"),
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
-OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing second_backend streams scope_early")
+OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing second_backend streams scope_early"
+                 " late_responses refused_streams")
 # What the module for "idem serve" does inside nginx.
 SERVE = files("serve_routes serve_traffic serve_names serve_lifecycle serve_log")
 # Tests on a minimal Debian and of deployments need root, and have parts of their own.
@@ -120,12 +124,13 @@ def check(build: str) -> Iterator[Part]:
 
 
 def test(build: str) -> Iterator[Part]:
-    yield Part("memory", "pytest", [*all_but(CORE), *ONCE])
+    yield Part("memory", "pytest", [*all_but([*CORE, *OPERATORS]), *ONCE])
     yield Part("lmdb", "pytest", ["tests/e2e", *ONCE], store="lmdb")
     yield Part("postgres", "pytest", ["tests/e2e", *ONCE], store="postgres")
     yield Part("late", "pytest", [*LATE, *ONCE], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
     yield Part("redis", "pytest", [*all_but(OUTAGES), *ONCE], store="redis")
     yield Part("outages", "pytest", [*OUTAGES, *ONCE], store="redis")
+    yield Part("operators", "pytest", [*OPERATORS, *ONCE])
     yield Part("stores", "meson", [build, *(f"--no-suite={name}" for name in ("conformance", "unit", "fuzz", "model", "root", "sweep"))])
     yield from check(build)
     yield Part("installed", "pytest", [*INSTALLED, *ONCE])

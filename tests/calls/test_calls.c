@@ -139,6 +139,9 @@ TEST(what_nobody_knows_of_is_in_doubt)
 
 		service_open(&service, uri, NULL);
 		call = service_begin(service.idem, &abandoned, IDEM_EXECUTE);
+		assert_int_equal(idem_call_set_cause(call, "Bank timeout"), IDEM_E_INVALID);
+		assert_int_equal(idem_call_set_cause(call, "one-character-too-long-1"), IDEM_E_INVALID);
+		assert_ok(idem_call_set_cause(call, "bank-timeout"));
 		assert_ok(idem_abandon(call));
 		idem_call_free(call);
 		service_expect(service.idem, &abandoned, IDEM_IN_DOUBT);

@@ -8,7 +8,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.embedded import Service
-from harness.idem import uri
+from harness.idem import Store, uri
 from harness.outcomes import problem
 from harness.stores import STORE
 from harness.tokens import ISSUER, Signer, bearer, publish
@@ -212,3 +212,12 @@ def test_the_adapter_leaves_out_what_is_not_meant_for_its_clients(hosts, key):
     assert request(both.module, target, key).status == 200
     answer = request(both.adapter, target, key)
     assert (answer.replayed, answer.get("X-Secret"), answer.get("X-Accel-Charset")) == (True, None, None)
+
+
+@SHARED
+def test_both_hosts_record_the_same_causes(hosts):
+    both = hosts("")
+    for host, (script, cause) in itertools.product((both.module, both.adapter), [("status=503", "status-503"), (says("unknown"), "backend-said")]):
+        key = str(uuid.uuid4())
+        request(host, "/a?" + script, key)
+        assert Store(both.module).get(key)["cause"] == cause

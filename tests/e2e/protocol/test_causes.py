@@ -36,7 +36,7 @@ def seconds_ago(date):
 @pytest.mark.parametrize("buffering", ["on", "off"])
 def test_each_way_into_doubt_has_its_cause_in_the_store_and_in_the_log(nginx, tally, buffering):
     gateway = nginx(f"""location / {{
-        idempotency keys; idempotency_stream off; set $word ""; if ($arg_status = 418) {{ set $word unknown; }} idempotency_outcome $word;
+        idempotency keys; set $word ""; if ($arg_status = 418) {{ set $word unknown; }} idempotency_outcome $word;
         proxy_buffering {buffering}; proxy_http_version 1.1; proxy_pass http://127.0.0.1:{tally.port};
         location /slow {{ proxy_read_timeout 200ms; proxy_pass http://127.0.0.1:{tally.port}; }} }}""", workers=1)
     for number, (script, cause) in enumerate(SCRIPTS):
@@ -49,7 +49,7 @@ def test_each_way_into_doubt_has_its_cause_in_the_store_and_in_the_log(nginx, ta
 
 
 def test_the_backend_is_the_one_that_got_the_request(nginx, tally, key):
-    garbage = RawBackend(b"HTTP/1.1 201 Created\r\nContent-Length: x\r\n\r\n")
+    garbage = RawBackend(b"HTTP/1.1 201 Created\r\nX-Nul: \0\r\n\r\n")
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         gateway = nginx(f"""
