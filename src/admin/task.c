@@ -191,9 +191,9 @@ take_write(struct idem_admin_task *task, const struct idem_io *io)
 }
 
 static void
-take_step(struct idem_io *io)
+take_step(struct idem_admin_task *task)
 {
-	struct idem_admin_task *task = CONTAINER_OF(io, struct idem_admin_task, io);
+	struct idem_io *io = &task->io;
 	struct idem_io next = {0};
 
 	if (task->pending == IDEM_TASK_WRITING)
@@ -207,14 +207,20 @@ take_step(struct idem_io *io)
 }
 
 static void
+finish_io(struct idem_io *io)
+{
+	take_step(CONTAINER_OF(io, struct idem_admin_task, io));
+}
+
+static void
 start_step(struct idem_admin_task *task)
 {
 	task->pending = task->former_state != NULL ? IDEM_TASK_WRITING : IDEM_TASK_READING;
-	task->io.done = take_step;
+	task->io.done = finish_io;
 	if (task->store->ops->cas(task->store, &task->io) == IDEM_PENDING)
 		set_timer(task, task->timeout_ms);
 	else
-		take_step(&task->io);
+		take_step(task);
 }
 
 /* ---- the task ---- */
