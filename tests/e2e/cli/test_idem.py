@@ -53,7 +53,7 @@ def test_help_may_be_asked_for_as_one_does_elsewhere(command):
 
 
 def options_of(command):
-    return set(re.findall(r"(--[a-z0-9-]+)", idem(command, "--help").split("Mandatory")[0])) - {"--usage"}
+    return set(re.findall(r"(--[a-z0-9-]+)", idem(command, "--help").partition("\n\n")[2].split("Mandatory")[0])) - {"--usage"}
 
 
 def completed(*words):
