@@ -45,7 +45,7 @@ def all_but(paths: Sequence[str]) -> list[str]:
 
 CORE = files("keys scope_and_fingerprint replay_identity outcomes judgement corrections races waiters internal_redirects routing second_backend client_gone config")
 # Without these, the memory store's part is no longer than the others.
-OPERATORS = ["tests/e2e/cli", "tests/e2e/status"]
+OPERATORS = ["tests/e2e/admin", "tests/e2e/cli", "tests/e2e/status"]
 # These mostly wait, so they get a lane of their own.
 OUTAGES = files("outages redis_sentinel redis_cluster")
 # To fill the late store takes too long, and memory is measured elsewhere.
@@ -56,7 +56,7 @@ PARSERS = files("keys scope_and_fingerprint tokens token_shapes bodies")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
 SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters backends routing streams ask"),
              *files("token_rotation key_sources jsonrpc answers contracts webhooks scope_former scope_unverified scope_tenants scope_early key_warnings second_backend client_gone valid_json"),
-             *files("late_responses refused_streams defaults"),
+             *files("late_responses refused_streams defaults"), "tests/e2e/admin",
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
 OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing second_backend streams scope_early"

@@ -36,11 +36,13 @@ static const struct {
           "See the error log. For large headers, raise proxy_buffer_size."}},
 	{"status-502",
          {"A proxy behind Idem answered 502.", STILL_QUEUED,
-          "Let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent nothing."}},
+          "Let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent nothing. backends.md "
+          "in the manual has safe recipes."}},
 	{"status-503",
          {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
-          "Let a proxy send \"Idempotency-Outcome: not-executed\" when it has sent nothing. If the server "
-          "answers 503 before any handler runs, as uvicorn does, say so with idempotency_outcome."}},
+          "Let a proxy send \"Idempotency-Outcome: not-executed\" when it has sent nothing. So should a "
+          "server "
+          "that sheds load. backends.md in the manual has safe recipes."}},
 	{"status-504",
          {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
           "Make that proxy wait longer than Idem's timeout and idempotency_late together."}},
