@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import glob
 import os
+import pathlib
 import shutil
 import signal
 import socket
@@ -16,8 +17,9 @@ import traceback
 
 import checker
 from faults import kinds, schedule
+from harness.admin import admin_location
 from harness.gateway import BUILD, Gateway
-from operators import TOKEN, Operator
+from operators import Operator
 from servers import GATEWAYS, STORES, eventually, mount
 from workload import PATIENCE, Backend, Clients, save
 
@@ -43,7 +45,6 @@ SERVER = """
         location = /late/reject {{ idempotency keys; proxy_pass http://127.0.0.1:{port}; }}
         location = /late/retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
     }}
-    location /admin/ {{ idempotency_admin keys token_file={{dir}}/token; access_log off; }}
 """
 MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;", "impatient": "idempotency_late 200ms;"}
 # The master of nginx can be writing to a worker just when that is killed.
@@ -93,9 +94,7 @@ class World:
         for number in range(GATEWAYS):
             directory = tempfile.mkdtemp()
             server = SERVER.format(lease=checker.LEASE, mistake=MISTAKES.get(plant, ""), number=number, port=self.backend.port,
-                                   read_timeout=1000 * checker.READ_TIMEOUT)
-            with open(f"{directory}/token", "w", encoding="ascii") as token:
-                token.write(TOKEN)
+                                   read_timeout=1000 * checker.READ_TIMEOUT) + admin_location(pathlib.Path(directory), "access_log off;")
             http = HTTP.format(uri=self.store.uris[number], timeout=checker.TIMEOUT)
             self.gateways.append(Gateway(directory, server.replace("{dir}", directory), http))
             self.gateways[-1].allowed_alerts += EXPECTED_ALERTS

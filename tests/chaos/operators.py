@@ -1,16 +1,13 @@
 """Operators, who end doubts through the admin API while clients retry. They also try writes that must be refused."""
 import base64
 import contextlib
-import json
 import random
 import threading
 import time
 
 from checker import ACCEPTED, STALL, has_effect
-from harness.client import Http1
+from harness.admin import Admin
 from workload import PATIENCE, digest
-
-TOKEN = "the-token-of-the-chaos-test"
 
 
 class Operator:
@@ -43,10 +40,8 @@ class Operator:
         self.served.set()
 
     def _call(self, method, target, document, headers=()):
-        with contextlib.suppress(OSError), Http1(self.clients.gateways[self._any_gateway()].port, PATIENCE) as connection:
-            connection.send("/admin/keys/" + target, None, document and json.dumps(document).encode(), method,
-                            [("Authorization", "Bearer " + TOKEN), ("Content-Type", "application/json"), *headers])
-            return connection.read()
+        with contextlib.suppress(OSError):
+            return Admin(self.clients.gateways[self._any_gateway()])(method, "keys/" + target, document, headers)
         return None
 
     def _watch(self):
@@ -56,7 +51,7 @@ class Operator:
             response = self._call("POST", "lookup", {"scope": "ann", "key": self.key})
             if not response or response.status != 200:
                 continue
-            seen = json.loads(response.body)
+            seen = response.json
             if self.stale_etags:
                 self._err("stale", seen["id"] + "?replace=true", self.dice.choice(self.stale_etags))
             if seen["state"] == "done":
@@ -91,7 +86,7 @@ class Operator:
         body, headers = self.dice.randbytes(200), [("Content-Type", "application/octet-stream"), ("X-Execution", str(execution))]
         event = {"type": "write", "id": next(self.clients.ids), "caller": "ann", "key": self.key, "kind": kind, "method": method,
                  "digest": digest(201, "Created", headers, body), "start": time.monotonic(), **more}
-        document = {"status": 201, "headers": headers, "body_base64": base64.b64encode(body).decode()}
+        document = {"status": 201, "headers": list(map(list, headers)), "body_base64": base64.b64encode(body).decode()}
         response = self._call(method, target, document if method == "PUT" else None, [("If-Match", etag)] if etag else [])
         event.update(status=response and response.status, end=time.monotonic())
         self.clients.history.append(event)
