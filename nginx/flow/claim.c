@@ -258,7 +258,17 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
         return rc;
     }
 
-    idem_guard_set_gateway(ctx->guard, ngx_http_idempotency_name_gateway());
+    /*
+     * In LMDB a payload is a second record, which costs a tenth more.  Its
+     * gateways share one machine, so the name alone is not worth that.
+     */
+
+    if (ctx->label.len || conf->store->keyring
+        || !conf->store->kind->in_directory)
+    {
+        idem_guard_set_gateway(ctx->guard, ngx_http_idempotency_name_gateway());
+    }
+
     idem_guard_set_former(ctx->guard, &former);
     idem_guard_set_trust(ctx->guard, ctx->trust, ctx->former_trust);
 

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "guard_internal.h"
+#include "record.h"
 
 void
 idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE])
@@ -31,13 +32,36 @@ write_note(struct idem_guard *guard, const struct idem_doubt *note)
 	guard->op.label = (struct idem_bytes){memcpy(guard->label, payload, len), len};
 }
 
+/*
+ * Each request passes here, so a thread encodes its name only once.  Its guards without a label share those
+ * bytes, which therefore never change.
+ */
 void
 idem_guard_set_gateway(struct idem_guard *guard, const char *name)
 {
-	struct idem_doubt note = {0};
+	static _Thread_local struct {
+		struct idem_doubt note;
+		uint8_t payload[IDEM_DOUBT_PAYLOAD_MAX];
+		size_t head_len, len;
+	} own;
 
-	memcpy(note.gateway, name, strnlen(name, sizeof note.gateway - 1));
-	write_note(guard, &note);
+	if (own.len == 0) {
+		(void)snprintf(own.note.gateway, sizeof own.note.gateway, "%s", name);
+		own.head_len = idem_record_put_label_only((struct idem_bytes){NULL, 0}, own.payload);
+		own.len = idem_doubt_encode((struct idem_bytes){NULL, 0}, &own.note, own.payload);
+	}
+	if (strcmp(name, own.note.gateway) != 0) {
+		struct idem_doubt note = {0};
+
+		(void)snprintf(note.gateway, sizeof note.gateway, "%s", name);
+		write_note(guard, &note);
+	} else if (guard->label == NULL) {
+		guard->op.label = (struct idem_bytes){own.payload, own.len};
+	} else {
+		memcpy((uint8_t *)guard->label + guard->op.label.len, own.payload + own.head_len,
+		       own.len - own.head_len);
+		guard->op.label.len += own.len - own.head_len;
+	}
 }
 
 void
@@ -48,5 +72,7 @@ idem_guard_note_doubt(struct idem_guard *guard, const struct idem_doubt *why)
 
 	(void)idem_doubt_read(&lock, 0, &before);
 	memcpy(note.gateway, before.gateway, sizeof note.gateway);
+	if (note.gateway[0] == '\0')
+		idem_doubt_name_gateway(note.gateway);
 	write_note(guard, &note);
 }

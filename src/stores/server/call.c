@@ -188,12 +188,14 @@ static int
 start_call(struct server_store *core, const struct call *asked, void **ret_call)
 {
 	const struct protocol *protocol = core->protocol;
-	struct call *call = calloc(1, asked->scan != NULL ? protocol->page_size : protocol->call_size);
+	size_t size = asked->scan != NULL ? protocol->page_size : protocol->call_size;
+	struct call *call = malloc(size); /* glibc's calloc() skips the per-thread cache */
 	int rc;
 
 	if (call == NULL)
 		return IDEM_E_NOMEM;
 	*call = *asked;
+	memset(call + 1, 0, size - sizeof *call);
 	call->core = core;
 	call->until_ms = idem_server_store_read_clock_ms(core) + core->options.timeout_ms;
 	TAILQ_INSERT_TAIL(&core->calls, call, by_age);

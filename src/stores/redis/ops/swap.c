@@ -30,12 +30,13 @@ is_new_key(const struct idem_io *io)
 
 struct words {
 	char serial[DECIMAL_MAX + 1], retain[DECIMAL_MAX + 1], until[DECIMAL_MAX + 1];
-	char head[HEAD_LEN + 1], fingerprint[2 * IDEM_FINGERPRINT_LEN + 1];
+	char fingerprint[2 * IDEM_FINGERPRINT_LEN + 1];
 	char expect[sizeof CELL_MAGIC + TAG_TEXT_LEN];
 	char owner[2 * IDEM_TAG_OWNER_LEN + 1];
-	char *cell; /* the head with a payload, or NULL */
+	char *cell; /* a cell that does not fit into head, or NULL */
 	struct idem_bytes all[13];
-	size_t count; /* of all[] that are used */
+	size_t count;    /* of all[] that are used */
+	char head[1024]; /* with room for a short payload; last, because it is not zeroed */
 };
 
 /* Writes the new cell, which is the script's ARGV[2]. */
@@ -49,6 +50,11 @@ write_cell(const struct idem_cell *cell, struct words *words, struct idem_bytes 
 	ret->len = HEAD_LEN;
 	if (cell->payload.len == 0)
 		return IDEM_OK;
+	if (cell->payload.len <= sizeof words->head - HEAD_LEN) {
+		memcpy(words->head + HEAD_LEN, cell->payload.data, cell->payload.len);
+		ret->len += cell->payload.len;
+		return IDEM_OK;
+	}
 	words->cell = malloc(HEAD_LEN + cell->payload.len);
 	if (words->cell == NULL)
 		return IDEM_E_NOMEM;
@@ -115,7 +121,8 @@ write_words(const struct swap *swap, const struct link *link, struct words *word
 	size_t choice = choose_script(swap, node);
 	const struct script *script = &swap->store->shared.scripts[choice];
 
-	*words = (struct words){.count = 8};
+	memset(words, 0, offsetof(struct words, head));
+	words->count = 8;
 	idem_redis_decimal(swap->serial, words->serial);
 	idem_redis_decimal(idem_redis_retain_ms(io->write.retain_ms), words->retain);
 	if (link->clock_known && idem_rule_is_claim(io))
