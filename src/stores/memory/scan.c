@@ -80,6 +80,7 @@ copy_bucket(const struct memory_store *store, struct page *page, const struct bu
 static int
 copy_run(struct memory_store *store, struct page *page, struct shard *shard, uint32_t from, uint32_t to)
 {
+	const struct bucket *buckets = bucket_of(store, shard, 0);
 	int rc = idem_memory_enter(store, shard);
 	uint64_t now_ms;
 
@@ -87,10 +88,11 @@ copy_run(struct memory_store *store, struct page *page, struct shard *shard, uin
 		return rc;
 	now_ms = idem_memory_read_clock(store);
 	for (uint32_t i = from; i < to; i++)
-		if (bucket_of(store, shard, i)->first != 0)
-			__builtin_prefetch(block_at(store, bucket_of(store, shard, i)->first));
+		if (buckets[i].first != 0)
+			__builtin_prefetch(block_at(store, buckets[i].first));
 	for (uint32_t i = from; i < to && rc == IDEM_OK; i++)
-		rc = copy_bucket(store, page, bucket_of(store, shard, i), now_ms);
+		if (buckets[i].first != 0)
+			rc = copy_bucket(store, page, &buckets[i], now_ms);
 	idem_memory_unlock(&shard->lock);
 	return rc;
 }

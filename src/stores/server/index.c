@@ -13,8 +13,6 @@
 #define QUEUE_MAX 65536
 /* A new store is searched after so many claims, while that is still cheap. */
 #define BUSY_CLAIMS 100
-/* The patrol reads so many pages within a minute.  A larger store needs repeated searches. */
-#define SMALL_PAGES 4
 /* A search ends when one page has failed so often. */
 #define FAILURES_MAX 5
 
@@ -120,7 +118,8 @@ finish_page(struct idem_scan *scan)
 	index->pages++;
 	index->failures = scan->status == IDEM_OK ? 0 : index->failures + 1;
 	if (scan->end) {
-		index->last_step = index->pages > SMALL_PAGES ? "repeat" : "finish";
+		/* The patrol gets through a store of one page within a minute. */
+		index->last_step = index->pages > 1 ? "repeat" : "finish";
 		sync_soon(core);
 	} else if (index->failures == FAILURES_MAX) {
 		idem_report(&core->reporter, TROUBLE_INDEX, "cannot search for keys in doubt: %s",

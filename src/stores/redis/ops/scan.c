@@ -18,6 +18,8 @@
 #include "ops.h"
 
 #define PAGE_CELLS "256"
+/* Round trips limit the speed of a search.  So many cells keep the server busy for about a millisecond. */
+#define SEARCH_CELLS "1024"
 
 _Static_assert(sizeof(struct position) <= SCAN_MODE_AT, "a place is a cursor");
 
@@ -362,6 +364,8 @@ send_scan(struct page *page)
 		return IDEM_E_UNAVAILABLE;
 	words[1].len = (size_t)snprintf(cursor, sizeof cursor, "%" PRIu64, page->at.cursor);
 	words[3].len = write_pattern(page->store->shared.uri.prefix, pattern);
+	if (page->mode == SCAN_SEARCH && page->base.core->index.search != 0)
+		words[5] = idem_redis_make_word(SEARCH_CELLS);
 	page->sent_on = link;
 	return send_command(page, &page->command, handle_scan_reply, sizeof words / sizeof *words, words)
 	               ? IDEM_OK
