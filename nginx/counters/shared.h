@@ -121,6 +121,7 @@ struct ngx_http_idempotency_shared_s {
     /* workers read census[censuses % 2], while the other one is written */
     ngx_atomic_t                     censuses;
     ngx_http_idempotency_census_t    census[2];
+    ngx_atomic_t                     open_pages;  /* begun and not ended */
 
     /* for a server without an index: a ring of the doubts that requests met */
     ngx_atomic_t                     doubts;    /* how many there have been */

@@ -20,6 +20,12 @@
 /* Seconds after which the log repeats that the index cannot be used. */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_REMIND  3600
 
+/*
+ * A damaged LMDB file can crash its reader, and the worker's requests with it.
+ * If two workers have died in a page, the next one waits so long.
+ */
+#define NGX_HTTP_IDEMPOTENCY_CENSUS_CRASHED  3600000
+
 /* A dead gateway's key is found within this time after its lease. */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_DELAY  60000
 
@@ -98,6 +104,15 @@ ngx_http_idempotency_start_census(ngx_cycle_t *cycle,
         pause = last ? (ngx_msec_int_t) (last->next - ngx_current_msec)
                      : NGX_HTTP_IDEMPOTENCY_CENSUS_PAUSE;
 
+        if ((ngx_atomic_int_t) store[i]->row->shared->open_pages >= 2) {
+            pause = NGX_HTTP_IDEMPOTENCY_CENSUS_CRASHED;
+
+            ngx_log_error(NGX_LOG_CRIT, cycle->log, 0,
+                          "idempotency store \"%V\": keys in doubt are not "
+                          "counted for an hour, because workers died while "
+                          "reading them: run \"idem verify\"", &store[i]->name);
+        }
+
         c->inherited = (last && last->advice[0] == '\0') ? last->round.began
                                                          : 0;
 
@@ -127,6 +142,8 @@ ngx_http_idempotency_census_handler(ngx_event_t *ev)
 {
     ngx_http_idempotency_counter_t  *c = ev->data;
 
+    int  rc;
+
     if (ngx_exiting) {
         return;
     }
@@ -146,7 +163,13 @@ ngx_http_idempotency_census_handler(ngx_event_t *ev)
         idem_scan_select_doubts(c->store->env.store, &c->listing.scan);
     }
 
-    if (idem_listing_next(&c->listing, c->store->env.store) != IDEM_PENDING) {
+    (void) ngx_atomic_fetch_add(&c->store->row->shared->open_pages, 1);
+
+    rc = idem_listing_next(&c->listing, c->store->env.store);
+
+    (void) ngx_atomic_fetch_add(&c->store->row->shared->open_pages, -1);
+
+    if (rc != IDEM_PENDING) {
         ngx_http_idempotency_census_page(&c->listing);
     }
 }
@@ -267,6 +290,7 @@ ngx_http_idempotency_census_end(ngx_http_idempotency_counter_t *c, int status)
         c->dead = spare;
 
         c->inherited = 0;
+        c->store->row->shared->open_pages = 0;
         c->round.whole = 1;
 
     } else if (status != IDEM_E_INVALID || c->advice == NULL) {

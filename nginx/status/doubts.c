@@ -21,7 +21,8 @@ ngx_http_idempotency_view_doubts(ngx_http_idempotency_store_t *store,
     ngx_http_idempotency_census_t  *census;
 
     static ngx_http_idempotency_census_t  none = {
-        .advice = "the keys in doubt are not counted yet: wait a few seconds"
+        .advice = "the keys in doubt are not counted yet: if this lasts for "
+                  "minutes, read the error log"
     };
 
     census = ngx_http_idempotency_last_census(store);
