@@ -166,3 +166,50 @@ tests:
               summary: The file /k of a is unusable, so its old signing keys stay in force.
               description: >-
                 nginx will miss new and withdrawn keys, and fail to start. Its error log says why.
+
+  - interval: 1m
+    input_series:
+      - series: 'idempotency_keys{store="keys",state="in_doubt",instance="a"}'
+        values: 0x4 3x54 stale 3x30 0x10
+      - series: 'idempotency_keys{store="keys",state="in_doubt",instance="b"}'
+        values: 0x4 3x54 stale 3x30 0x10
+      - series: 'idempotency_doubt_expiry_seconds{store="keys",instance="a"}'
+        values: 18000-60x91 stale
+      - series: 'idempotency_doubts_exact{store="keys",instance="a"}'
+        values: 0x2 1x10 0x30
+    alert_rule_test:
+      - alertname: IdempotencyKeysInDoubt
+        eval_time: 4m
+      - alertname: IdempotencyKeysInDoubt
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {severity: warning, store: keys}
+            exp_annotations:
+              summary: The store keys has 3 keys in doubt.
+              description: >-
+                Their requests may or may not have taken effect. The status page gives the causes. Check each key in the backend,
+                then run "idem resolve".
+      - alertname: IdempotencyKeysInDoubt
+        eval_time: 95m
+      - alertname: IdempotencyDoubtExpiring
+        eval_time: 59m
+      - alertname: IdempotencyDoubtExpiring
+        eval_time: 62m
+        exp_alerts:
+          - exp_labels: {severity: critical, store: keys}
+            exp_annotations:
+              summary: A key in doubt of the store keys expires within four hours.
+              description: >-
+                Afterwards a retry is executed again, and the store has no trace of the key. Resolve it now.
+      - alertname: IdempotencyDoubtExpiring
+        eval_time: 95m
+      - alertname: IdempotencyDoubtsUncounted
+        eval_time: 2m
+      - alertname: IdempotencyDoubtsUncounted
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, store: keys, instance: a}
+            exp_annotations:
+              summary: The gateway a may miss keys in doubt of the store keys.
+              description: >-
+                The status page gives the cause and the fix. Until then, use "idem list --state in_doubt".

@@ -98,6 +98,36 @@ groups:
             The backend gave no complete response, or a client retried such a key. Find the keys with "idem list --state
             in_doubt".
 
+      # Replicas share one alert. The two minutes bridge a restart.
+      - alert: IdempotencyKeysInDoubt
+        expr: max without (instance, pod, state) (max_over_time(idempotency_keys{state="in_doubt"}[2m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The store {{ $labels.store }} has {{ $value }} keys in doubt.
+          description: >-
+            Their requests may or may not have taken effect. The status page gives the causes. Check each key in the backend,
+            then run "idem resolve".
+
+      - alert: IdempotencyDoubtExpiring
+        expr: min without (instance, pod) (min_over_time(idempotency_doubt_expiry_seconds[2m])) < 4 * 3600
+        labels:
+          severity: critical
+        annotations:
+          summary: A key in doubt of the store {{ $labels.store }} expires within four hours.
+          description: >-
+            Afterwards a retry is executed again, and the store has no trace of the key. Resolve it now.
+
+      - alert: IdempotencyDoubtsUncounted
+        expr: idempotency_doubts_exact == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The gateway {{ $labels.instance }} may miss keys in doubt of the store {{ $labels.store }}.
+          description: >-
+            The status page gives the cause and the fix. Until then, use "idem list --state in_doubt".
+
       - alert: IdempotencyLeaseLost
         expr: increase(idempotency_leases_lost_total[15m]) > 0
         labels:

@@ -412,7 +412,7 @@ def test_both_texts_for_prometheus_say_the_same(shown, tally, key):
     gateway = shown()
     replayed(gateway, tally, key)
     wait_for_counts(gateway, {"executed": 1, "replayed": 1})
-    moving = ("idempotency_oldest_key_seconds", "idempotency_keys", "idempotency_store_bytes")
+    moving = ("idempotency_doubts_exact", "idempotency_oldest_key_seconds", "idempotency_keys", "idempotency_store_bytes")
     texts = [{of: value for of, value in samples(gateway, accept).items() if of[0] not in moving}
              for accept in (None, OPEN)]
     assert texts[0] == texts[1] and len(texts[0]) > 90
@@ -446,8 +446,9 @@ def told_to_prometheus(expressions, series):
 def test_each_panel_and_alert_finds_what_it_asks_for(shown, tmp_path):
     """The dashboard and the alerts of packaging/, over the metrics that a gateway really has."""
     token = f"idempotency_token {publish(tmp_path / 'jwks.json', Signer().jwk)};"
-    gateway = shown(http=store_line() + NOBODY.replace("keys", "server") + token, workers=1)
-    wait_until(lambda: "idempotency_keys" in {name for name, _ in samples(gateway)}, what="the keys to be counted")
+    gateway = shown("idempotency_token off;", http=store_line() + NOBODY.replace("keys", "server") + token, workers=1)
+    request(gateway, "/a?rst=1", "lost")
+    wait_until(lambda: "idempotency_doubts" in {name for name, _ in samples(gateway)}, what="the keys to be counted")
     series = [{"series": name + "{" + ",".join(f"{label}={json.dumps(value)}" for label, value in
                                                (*labels, ("instance", "gateway"))) + "}", "values": "1+1x10"}
               for name, labels in samples(gateway)]
@@ -677,6 +678,20 @@ def test_running_and_doubtful_keys_are_shown_by_a_part_of_their_ids(shown, own_s
         assert metric(gateway, "idempotency_oldest_key_seconds", store="keys", state="in_doubt") > 0
         tally.open("g")
         assert client.read().status == 200
+
+
+def test_doubts_are_shown_with_their_causes(shown, own_store, tally, key):
+    gateway = shown("idempotency_ttl 1h;", workers=1, **own_store)
+    for n, target in enumerate(["/a?rst=1", "/a?rst=1", "/a?status=503"]):
+        request(gateway, target, f"{key}-{n}")
+    told = wait_until(lambda: (told := store(gateway))["doubts"]["count"] == 3 and told["doubts"]["exact"] and told)
+    assert {each["cause"]: each["count"] for each in told["doubts"]["causes"]} == {"reset": 2, "status-503": 1}
+    assert all(each["meaning"] and each["risk"] and each["cure"] for each in told["doubts"]["causes"])
+    assert told["doubts"]["advice"] is None and 3000000 < told["doubts"]["expires_in"] <= 3600000
+    assert {(each["cause"], each["backend"], each["gateway"]) for each in told["keys"]["list"]} == {
+        (cause, f"127.0.0.1:{tally.port}", f"{socket.gethostname()}/{gateway.workers()[0]}") for cause in ("reset", "status-503")}
+    assert metric(gateway, "idempotency_doubts", store="keys", cause="reset") == 2
+    assert 3000 < metric(gateway, "idempotency_doubt_expiry_seconds", store="keys") <= 3600
 
 
 def test_of_many_keys_all_are_counted_and_the_oldest_are_shown(shown, own_store, key):
