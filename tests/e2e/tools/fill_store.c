@@ -1,7 +1,10 @@
 /* Fills a store with keys whose requests are done: fill_store URI COUNT makes key-0, key-1 and so on, of no
- * scope. */
+ * scope.  A memory store is named by its file, /proc/PID/fd/N. */
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
 
 #include <idem/idem.h>
 #include <idem/open.h>
@@ -81,6 +84,20 @@ run(struct fill *fill, struct idem_loop *loop)
 	return fill->finished || idem_poll_loop_run(loop, &fill->finished, -1) == IDEM_OK ? 0 : 1;
 }
 
+static int
+open_region(const char *path, struct idem_store **ret_store)
+{
+	struct idem_memory_options options = {0};
+	struct stat stat;
+	int fd = open(path, O_RDWR);
+
+	if (fd < 0 || fstat(fd, &stat) != 0)
+		return IDEM_E_SYSTEM;
+	options.len = (size_t)stat.st_size;
+	options.region = mmap(NULL, options.len, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	return options.region == MAP_FAILED ? IDEM_E_SYSTEM : idem_memory_open(&options, ret_store);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -96,7 +113,9 @@ main(int argc, char **argv)
 	idem_response_encode_head(&response, record);
 	options.uri = argv[1];
 	fill.count = strtoul(argv[2], NULL, 10);
-	if (idem_store_open(&options, &fill.store, why, sizeof why) != IDEM_OK) {
+	rc = argv[1][0] == '/' ? open_region(argv[1], &fill.store)
+	                       : idem_store_open(&options, &fill.store, why, sizeof why);
+	if (rc != IDEM_OK) {
 		(void)fprintf(stderr, "%s\n", why);
 		return 2;
 	}

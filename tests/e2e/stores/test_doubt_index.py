@@ -1,0 +1,296 @@
+"""Every gateway shows every key in doubt, also in a store that is too large to scan."""
+import concurrent.futures
+import contextlib
+import re
+import secrets
+import subprocess
+import time
+
+import pytest
+
+from harness.client import Http1, request
+from harness.gateway import settle
+from harness.idem import idem
+from harness.managed import Sharding
+from harness.postgres import Pooler, Postgres
+from harness.redis import Cluster, Redis, Watched
+from harness.status import LOCATION, metric, store
+from harness.stores import STORE
+from harness.tools import store_path, tool
+from harness.wait import wait_until
+
+RELEASED_ACL = """~idem:* &idem:* -@all +eval +evalsha +exists +getrange +set +del +pttl +pexpire +setrange +time +publish +subscribe
+    +unsubscribe +ping +wait +info +select +asking +scan +cluster|slots +cluster|nodes +cluster|info""".split()
+# The status page's own scan of all keys does not get through so many in time.
+LARGE = {"redis": 5000, "postgres": 100000}.get(STORE, 500000)
+SETUPS = {"redis": ["cluster", "sentinel", "sharding"], "postgres": ["schema-2", "pooler"]}.get(STORE, [])
+LEASE = 3
+
+
+class Site:
+    """A store and its gateways."""
+
+    def __init__(self, stack, guarded, directory, setup):
+        self.stack, self.guarded, self.options = stack, guarded, ""
+        if setup == "encrypted":
+            (directory / "key").touch(0o600)
+            (directory / "key").write_text(secrets.token_hex(32) + "\nencrypt-labels\n")
+            self.options = f"key_file={directory}/key"
+        if STORE == "redis":
+            self.uri = self.start_redis(setup)
+        elif STORE == "postgres":
+            self.uri = self.start_postgres(setup)
+        else:
+            self.uri = "memory:?size=512m" if STORE == "memory" else f"lmdb:{directory}/keys?size=2g"
+
+    def own(self, server):
+        self.stack.callback(server.stop)
+        return server
+
+    def start_redis(self, setup):
+        if setup in ("cluster", "sentinel"):
+            self.server = self.own(Cluster() if setup == "cluster" else Watched())
+            return self.server.line().split()[2]
+        self.server = self.own(Redis())
+        if setup in ("sharding", "no-scan"):
+            self.server = self.own(Sharding(self.server, self.own(Redis()), scans=setup == "sharding"))
+        if setup == "released":
+            self.server.cli("ACL", "SETUSER", "gateway", "on", ">secret", *RELEASED_ACL)
+        return f"redis://{'gateway:secret@' * (setup == 'released')}127.0.0.1:{self.server.port}"
+
+    def start_postgres(self, setup):
+        self.server = self.own(Postgres())
+        self.server.need("idem", version=2 if setup in ("schema-2", "released") else 3)
+        if setup == "schema-2":
+            idem("init", "--doubt-index", self.server.uri("idem", "owner"))
+        return f"postgres://gateway@127.0.0.1:{(self.own(Pooler(self.server)) if setup == 'pooler' else self.server).port}/postgres"
+
+    def gateway(self, workers=1):
+        return self.guarded(f"idempotency_lease {LEASE}s; idempotency_label $uri;", LOCATION, workers=workers,
+                            http=f"idempotency_store keys {self.uri} timeout=10s {self.options};")
+
+    def start(self, gateways, keys=LARGE):
+        """A memory store has only one gateway."""
+        started = [self.gateway()] if STORE == "memory" else []
+        subprocess.run([tool("fill_store"), store_path(started[0]) if started else self.uri, str(keys)], check=True)
+        return started or [self.gateway() for _ in range(gateways)]
+
+    def indexed(self):
+        return int(self.server.cli("ZCOUNT", "idem:doubts", "-inf", "(0") if STORE == "redis"
+                   else self.server.sql("SELECT count(*) FROM idem.doubt_keys"))
+
+    def heartbeats(self):
+        return int(self.server.cli("ZCOUNT", "idem:doubts", "0", f"({2 ** 50}") if STORE == "redis"
+                   else self.server.sql("SELECT count(*) FROM idem.doubt_heartbeats"))
+
+    def drop_ids(self):
+        """The index is as if a version before 0.4 had left the doubts."""
+        if STORE == "redis":
+            self.server.cli("ZREMRANGEBYSCORE", "idem:doubts", "-inf", "(0")
+        else:
+            self.server.sql("DELETE FROM idem.doubt_keys")
+
+
+@pytest.fixture
+def site_with(guarded, tmp_path):
+    with contextlib.ExitStack() as stack:
+        yield lambda setup="plain": Site(stack, guarded, tmp_path, setup)
+
+
+def wait_for_doubts(gateways, causes, exact=True):
+    """Returns the seconds until all gateways show these counts."""
+    began = time.monotonic()
+    for gateway in gateways:
+        while True:
+            doubts = store(gateway)["doubts"]
+            if ({each["cause"]: each["count"] for each in doubts["causes"]}, doubts["exact"]) == (causes, exact):
+                break
+            assert time.monotonic() < began + 120, (doubts, gateway.log()[-2000:])
+            settle(0.5)  # each scrape continues the scan of all keys, which must not be what finds them
+        assert doubts["count"] == sum(causes.values())
+    return time.monotonic() - began
+
+
+def leave_doubts(gateway, count, name="lost"):
+    with concurrent.futures.ThreadPoolExecutor(4) as clients:
+        list(clients.map(lambda n: request(gateway, "/lost?rst=1", f"{name}-{n}"), range(count)))
+
+
+def kill_while_running(gateway, tally, count):
+    """Returns the pid of the worker. Its successor runs afterwards."""
+    (worker,) = gateway.workers()
+    with contextlib.ExitStack() as clients:
+        for n in range(count):
+            clients.enter_context(Http1(gateway.port)).send("/killed?gate=never", f"killed-{n}")
+        wait_until(lambda: tally.count("/killed") == count)
+        if STORE == "memory":
+            gateway.kill_worker(worker)
+        else:
+            gateway.kill()
+            gateway.start()
+    return worker
+
+
+def logged_deaths(gateway, worker):
+    return re.findall(rf"the lease of key (\w{{64}}) has expired, so it is in doubt \(cause gateway-died, gateway \S+/{worker}\)", gateway.log())
+
+
+@pytest.mark.redis_only
+def test_a_gateway_shows_the_doubts_of_another(site_with):
+    first, second = site_with().start(2)
+    leave_doubts(first, 300)  # more than one page
+    wait_for_doubts([first, second], {"reset": 300})
+    assert not store(second)["keys"]["whole"] and len(store(second)["keys"]["list"]) == 50
+    assert metric(second, "idempotency_keys", store="keys", state="in_doubt") == 300
+
+
+@pytest.mark.postgres_only
+def test_a_gateway_fills_a_new_index(site_with):
+    site = site_with()
+    gateway = site.gateway()
+    leave_doubts(gateway, 110)
+    wait_until(lambda: site.indexed() == 110)
+    assert "index of doubts" not in gateway.log()
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("setup,keys", [("plain", 10 ** 6), *((setup, LARGE) for setup in ["encrypted", *SETUPS])])
+def test_every_replica_shows_every_doubt(site_with, tally, setup, keys):
+    """pytest -s prints the times."""
+    site = site_with(setup)
+    gateways = site.start(3, keys)
+    built = wait_for_doubts(gateways, {})
+    for n in range(3):
+        leave_doubts(gateways[n % len(gateways)], 100, f"lost{n}")
+    shown = wait_for_doubts(gateways, {"reset": 300})
+    worker = kill_while_running(gateways[0], tally, 20)
+    died = wait_for_doubts(gateways, {"reset": 300, "gateway-died": 20})
+    wait_until(lambda: all(len(logged_deaths(gateway, worker)) >= 20 for gateway in gateways), 60)
+    assert {each["label"] for each in store(gateways[-1])["keys"]["list"]} == {"encrypted" if setup == "encrypted" else "/lost"}
+    if STORE != "memory":
+        idem("resolve", "--retry", "--yes", "--store", site.uri, "lost0-0")
+        wait_for_doubts(gateways, {"reset": 299, "gateway-died": 20})
+    assert all(len(logged_deaths(gateway, worker)) == 20 and "index of doubts" not in gateway.log() for gateway in gateways)
+    print(f"\n{STORE}, {setup}, {keys} keys: first count {built:.1f} s, new doubts {shown:.1f} s, after a kill {died:.1f} s")
+
+
+@pytest.mark.sweep
+@pytest.mark.server_only
+def test_the_only_gateway_logs_its_keys_after_a_restart_without_any_request(site_with, tally):
+    site = site_with()
+    gateway = site.gateway()
+    request(gateway, "/a", "first")
+    wait_until(site.heartbeats)
+    site.start(0, 100000)  # after the first search, so that only the heartbeat causes another
+    worker = kill_while_running(gateway, tally, 20)
+    wait_until(lambda: len(logged_deaths(gateway, worker)) == 20, 90)
+    wait_until(lambda: site.heartbeats() == 0)
+
+
+@pytest.mark.sweep
+@pytest.mark.server_only
+def test_a_gateway_that_stops_in_order_leaves_no_heartbeat(site_with):
+    site = site_with()
+    gateway = site.gateway()
+    request(gateway, "/a", "first")
+    wait_until(site.heartbeats)
+    wait_for_doubts([gateway], {})
+    gateway.stop(quick=False)
+    wait_until(lambda: site.heartbeats() == 0)
+
+
+@pytest.mark.sweep
+@pytest.mark.server_only
+def test_a_lost_index_is_built_again_and_drops_finished_keys(site_with):
+    site = site_with()
+    first, second = site.start(2)
+    leave_doubts(first, 60)
+    wait_for_doubts([second], {"reset": 60})
+    if STORE == "redis":
+        site.server.cli("DEL", "idem:doubts")
+    else:
+        site.server.kill()
+        wait_for_doubts([second], {"reset": 60}, exact=False)
+        site.server.start()
+    wait_until(lambda: site.indexed() == 60, 60)
+    wait_for_doubts([second], {"reset": 60})
+    idem("purge", "--state", "in_doubt", "--yes", "--store", site.uri, code=None)
+    wait_for_doubts([first, second], {})
+    wait_until(lambda: site.indexed() == 0, 120)
+
+
+@pytest.mark.sweep
+@pytest.mark.server_only
+@pytest.mark.parametrize("keys", [0, 100000], ids=["by the patrol", "by another search"])
+def test_doubts_that_nobody_has_added_are_found(site_with, keys):
+    site = site_with()
+    (gateway,) = site.start(1, keys)
+    wait_for_doubts([gateway], {})
+    leave_doubts(gateway, 60)
+    wait_until(lambda: site.indexed() == 60)
+    site.drop_ids()
+    wait_until(lambda: site.indexed() == 60, 90)
+
+
+@pytest.mark.sweep
+@pytest.mark.server_only
+def test_without_the_index_the_log_the_status_and_doctor_say_what_to_add(site_with):
+    site = site_with("released")
+    first, second = site.start(2)
+    leave_doubts(first, 3)
+    cure = "+zadd +zrem +zscore +zrangebyscore +zremrangebyscore" if STORE == "redis" else "idem init STORE --doubt-index"
+    wait_until(lambda: cure in first.log())
+    wait_for_doubts([first], {"reset": 3}, exact=False)
+    assert cure in store(first)["doubts"]["advice"] and cure in idem("doctor", site.uri, code=None)
+    assert metric(first, "idempotency_doubts_exact", store="keys") == 0
+    if STORE == "redis":
+        assert "\nz" not in site.server.cli("ACL", "LOG")
+        site.server.cli("ACL", "SETUSER", "gateway", *cure.split())
+    else:
+        assert "added the index of doubts" in idem("init", "--doubt-index", site.server.uri("idem", "owner"))
+    wait_for_doubts([first, second], {"reset": 3})
+    assert store(first)["doubts"]["advice"] is None and cure not in idem("doctor", site.uri, code=None)
+    assert first.log().count(cure) == 1
+
+
+@pytest.mark.sweep
+@pytest.mark.redis_only
+def test_without_scan_new_doubts_are_counted_but_not_called_exact(site_with):
+    first, second = site_with("no-scan").start(2, 0)
+    wait_until(lambda: "cannot search for keys in doubt" in first.log() + second.log(), 60)
+    leave_doubts(first, 3)
+    wait_for_doubts([second], {"reset": 3}, exact=False)
+
+
+@pytest.mark.sweep
+@pytest.mark.redis_only
+def test_the_index_follows_its_slot_to_another_master(site_with):
+    site = site_with("cluster")
+    first, second = site.start(2)
+    wait_for_doubts([second], {})
+    source = site.server.holder("idem:doubts")
+    target = next(master for master in site.server.masters() if master is not source)
+    slot = source.cli("CLUSTER", "KEYSLOT", "idem:doubts")
+    target.cli("CLUSTER", "SETSLOT", slot, "IMPORTING", source.cli("CLUSTER", "MYID"))
+    source.cli("CLUSTER", "SETSLOT", slot, "MIGRATING", target.cli("CLUSTER", "MYID"))
+    assert source.cli("MIGRATE", target.host, str(target.port), "idem:doubts", "0", "10000") == "OK"
+    leave_doubts(first, 60)
+    wait_for_doubts([second], {"reset": 60})
+
+
+@pytest.mark.sweep
+@pytest.mark.disk_only
+def test_a_file_that_crashes_its_reader_does_not_kill_one_worker_after_another(site_with, tmp_path):
+    site = site_with()
+    (gateway,) = site.start(1, 20000)
+    gateway.allowed_alerts.append("exited on signal")
+    wait_for_doubts([gateway], {})
+    with open(tmp_path / "keys/data.mdb", "r+b") as file:
+        data = file.read()
+        # LMDB asserts that the sibling of a leaf is a leaf. This clears the flags of the pages in the middle of the file.
+        for page in range(len(data) // 4096 // 3, len(data) // 4096 // 2):
+            if data[4096 * page + 10] == 2:
+                file.seek(4096 * page + 10)
+                file.write(b"\0")
+    wait_until(lambda: "keys in doubt are not counted for an hour" in gateway.log(), 60)
+    assert gateway.log().count("exited on signal") == 2
