@@ -141,6 +141,10 @@ finish_scan(struct idem_scan *scan)
 int
 idem_listing_next(struct idem_listing *listing, struct idem_store *store)
 {
+	if (store->ops->scan == NULL) {
+		listing->scan.status = IDEM_E_INVALID;
+		return IDEM_OK;
+	}
 	listing->store = store;
 	listing->failure = IDEM_OK;
 	listing->scan.found = take_cell;
