@@ -100,7 +100,7 @@ def quoted(text):
 
 
 def test_the_table_has_every_command():
-    assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "fetch-jwks", "contract", "check"}
+    assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "fetch-jwks", "contract", "defaults", "check"}
 
 
 @pytest.mark.parametrize("spelling", WORKING + UNENCODED + OTHERS)
