@@ -4,9 +4,10 @@ const LOADED_MAX = 10000;  // keys in doubt that the page holds
 const ROWS = 10;           // that a group shows at first
 const WRITERS = 4;         // writes at a time
 const API_PATIENCE = 30e3; // ms
+const CHECK_EVERY = 5000;  // ms between two checks for new keys, at least
 
 // The token stays in memory, because other pages of this origin could read the browser's storage.
-const admin = {token: null, store: null, keys: [], found: null, warning: "", counts: null, loading: null, expanded: new Set()};
+const admin = {token: null, store: null, keys: [], found: null, warning: "", checkAt: null, loading: false, expanded: new Set()};
 
 const countKeys = count => `${number(count)} ${count === 1 ? "key" : "keys"}`;
 
@@ -40,7 +41,6 @@ function onSubmit(id, action) {
 
 function askForToken() {
   say(admin.token === null ? "Sign in to see and resolve keys." : "The token was refused.", admin.token !== null, true);
-  admin.counts = null;
   at("decision").close();
   at("all").hidden = true;
   at("login").hidden = false;
@@ -56,37 +56,54 @@ onSubmit("login", fields => {
 
 // ---- the list ----
 
-// A later call ends an earlier one.
-async function loadDoubts() {
-  const keys = admin.loading = new Map();
+// The list is a snapshot that only the operator renews.  A key that came while they checked the backend must not join a release.
+
+async function listDoubts() {
+  const keys = new Map();
   let page = {}, warning = "";
+  do {
+    page = await callApi("GET", "keys?state=in_doubt" + (page.next ? "&cursor=" + encodeURIComponent(page.next) : ""));
+    warning = page.warning ?? warning;
+    for (const key of page.keys) keys.set(key.id, key);
+  } while (page.next && keys.size < LOADED_MAX);
+  if (page.next) warning = `Only the first ${countKeys(keys.size)} are listed. "idem resolve" handles any number.`;
+  const newestFirst = (a, b) => b.in_doubt_since.localeCompare(a.in_doubt_since) || a.id.localeCompare(b.id);
+  return {store: page.store, warning, keys: [...keys.values()].sort(newestFirst)};
+}
+
+async function refresh() {
+  admin.loading = at("refresh").disabled = true;
   showGroups();
   try {
-    do {
-      page = await callApi("GET", "keys?state=in_doubt" + (page.next ? "&cursor=" + encodeURIComponent(page.next) : ""));
-      if (admin.loading !== keys) return;
-      admin.store = page.store;
-      warning = page.warning ?? warning;
-      for (const key of page.keys) keys.set(key.id, key);
-    } while (page.next && keys.size < LOADED_MAX);
-    if (page.next) warning = `Only the first ${countKeys(keys.size)} are listed. "idem resolve" handles any number.`;
-    admin.keys = [...keys.values()].sort((a, b) => a.in_doubt_since.localeCompare(b.in_doubt_since) || a.id.localeCompare(b.id));
+    Object.assign(admin, await listDoubts(), {found: null});
+    at("resolve-store").textContent = `of store ${admin.store}, as of ${date(Date.now())} UTC`;
+    report("news", "");
   } catch (error) {
-    if (admin.loading !== keys) return;
-    warning = "Cannot list the keys, so this list is out of date: " + error.message;
-    admin.counts = null;
+    admin.warning = 'Cannot list the keys. Press "Refresh" to try again: ' + error.message;
   }
-  Object.assign(admin, {warning, loading: null});
+  admin.loading = at("refresh").disabled = false;
+  admin.checkAt = Date.now() + CHECK_EVERY;
   showGroups();
 }
 
-// Lists the keys again when their counts change.  Without exact counts, that would read the whole store each time.
+async function checkForNews() {
+  const shown = admin.keys, tags = new Set(shown.map(key => key.etag)), began = Date.now();
+  admin.checkAt = Infinity;
+  try {
+    const {keys} = await listDoubts(), added = keys.filter(key => !tags.has(key.etag)).length, gone = shown.length + added - keys.length;
+    if (admin.keys === shown) report("news", added + gone ? `Since this list was read: ${number(added)} new, ${number(gone)} gone. Press "Refresh" to see that.` : "", "doubt");
+  } catch (error) {
+    report("news", "Cannot check for new keys: " + error.message, "doubt");
+  }
+  admin.checkAt = Date.now() + Math.max(CHECK_EVERY, 20 * (Date.now() - began));
+}
+
+// Without exact counts, each check could read the whole store.
 function followDoubts(status) {
-  const counts = status.stores.map(({doubts}) => doubts.exact && doubts.causes.map(each => each.cause + each.count).sort()).join();
   at("all").hidden = at("resolve").hidden = false;
-  if (counts === admin.counts || admin.loading || at("decision").open) return;
-  admin.counts = counts;
-  loadDoubts();
+  if (admin.loading || at("decision").open) return;
+  if (admin.checkAt === null) refresh();
+  else if (Date.now() >= admin.checkAt && status.stores.find(store => store.store === admin.store)?.doubts.exact) checkForNews();
 }
 
 // navigator.clipboard needs TLS.
@@ -136,16 +153,17 @@ function group(cause, keys) {
 
 function showGroups() {
   const text = at("search").elements.key.value.trim(), groups = new Map();
-  const matches = key => (text.length >= 8 && key.id.includes(text)) || [key.label, key.backend, key.gateway].some(each => each?.includes(text));
-  for (const key of admin.found ? [admin.found] : admin.keys.filter(matches)) {
+  // Whole words only: "order-1" must not select "order-10" for a release.
+  const matches = key => !text || (text.length >= 8 && key.id.endsWith(text)) || ` ${key.label ?? ""} `.includes(` ${text} `)
+    || [key.backend, key.gateway].some(name => name === text || name?.replace(/[:/]\d+$/, "") === text);
+  for (const key of admin.found ?? admin.keys.filter(matches)) {
     const cause = key.cause ?? "not in doubt";
     if (!groups.has(cause)) groups.set(cause, []);
     groups.get(cause).push(key);
   }
-  const none = admin.loading ? "Loading…" : text ? 'No key in doubt has this text in its label. To look up any key, give its scope and press "Find".' : "None found.";
+  const none = admin.loading ? "Loading…" : text && !admin.found ? 'No key in doubt has this word in its label. To look up any key, give its scope and press "Find".' : "None found.";
   at("groups").replaceChildren(...[...groups].sort((a, b) => b[1].length - a[1].length).map(each => group(...each)));
   if (groups.size === 0) at("groups").append(element("p", none, "none"));
-  at("resolve-store").textContent = admin.store === null ? "" : "of store " + admin.store;
   report("list-warning", admin.warning, "doubt");
 }
 
@@ -157,23 +175,21 @@ at("search").addEventListener("input", () => {
   showGroups();
 });
 
-at("refresh").addEventListener("click", () => {
-  admin.found = null;
-  loadDoubts();
-});
+at("refresh").addEventListener("click", refresh);
 
 // 64 hexadecimal digits are an id, or else a key that looks like one.
-async function lookUp(key, scope, namespace) {
+async function lookUp(key, scope, namespace, unverified) {
   const unlessMissing = error => (error.code === "no-such-key" ? null : Promise.reject(error));
   return (/^[0-9a-f]{64}$/.test(key) && await callApi("GET", `keys/${key}?body=false`).catch(unlessMissing))
-    || callApi("POST", "keys/lookup", {key, scope, ...(namespace && {namespace})}).catch(unlessMissing);
+    || callApi("POST", "keys/lookup?body=false", {key, scope, ...(namespace && {namespace}), ...(unverified && {unverified})}).catch(unlessMissing);
 }
 
-onSubmit("search", async ({key, scope, namespace}) => {
+onSubmit("search", async ({key, scope, namespace, unverified}) => {
   try {
-    admin.found = await lookUp(key.value.trim(), scope.value, namespace.value);
+    const found = await lookUp(key.value.trim(), scope.value, namespace.value, unverified.checked);
+    admin.found = found ? [found] : scope.value ? [] : null;
     showGroups();
-    report("result", admin.found || (!scope.value && at("groups").querySelector(".group")) ? ""
+    report("result", at("groups").querySelector(".group") ? ""
       : "The store has no such key in this scope. It may have expired, or belong to another scope or namespace.", "doubt");
   } catch (error) {
     report("result", "Cannot look the key up: " + error.message, "bad");
@@ -215,33 +231,35 @@ function readResponse(fields) {
   return {status, headers, body};
 }
 
-// Returns the number of keys that were written, and the errors.  It stops at an error that is not about one key.
+// Returns the number of keys that were written, and the errors.  It stops when the dialog closes, and at an error that is
+// not about one key.
 async function writeAll(keys, response, headers) {
-  const waiting = [...keys], errors = [];
-  let written = 0;
+  const waiting = [...keys], errors = [], written = new Set();
   await Promise.all(Array.from({length: WRITERS}, async () => {
-    for (let key; (key = waiting.pop());) {
+    for (let key; at("decision").open && decision.keys === keys && (key = waiting.pop());) {
       try {
         await callApi(response ? "PUT" : "DELETE", "keys/" + key.id, response, {...headers, "If-Match": key.etag});
-        report("decision-error", `${number(++written)} of ${number(keys.length)}…`, "good");
+        report("decision-error", `${number(written.add(key.id).size)} of ${number(keys.length)}…`, "good");
       } catch (error) {
-        errors.push(error.code ? error.message : `The write was not confirmed, and may have taken effect (${error.message}).`);
+        errors.push(error.code === "not-final" ? "A gateway would not record this response. Give the one that the execution had."
+          : error.code ? error.message : `The write was not confirmed, and may have taken effect (${error.message}).`);
         if (!["changed", "no-such-key", "running", "done"].includes(error.code)) waiting.length = 0;
       }
     }
   }));
-  return {written, errors: [...new Set(errors)].join(" ")};
+  admin.keys = admin.keys.filter(key => !written.has(key.id));
+  admin.found &&= admin.found.filter(key => !written.has(key.id));
+  showGroups();
+  return {written: written.size, errors: [...new Set(errors)].join(" ")};
 }
 
 onSubmit("decide", async fields => {
   const {keys, executed} = decision;
-  fields.confirm.disabled = fields.cancel.disabled = true;
+  fields.confirm.disabled = true;
   try {
     const {written, errors} = await writeAll(keys, executed ? readResponse(fields) : undefined, {
       "Idempotency-Who": encodeURIComponent(fields.who.value), "Idempotency-Why": encodeURIComponent(fields.why.value),
     });
-    admin.found = null;
-    loadDoubts();
     if (written === 0) throw new Error(errors);
     at("decision").close();
     report("result", executed ? "Recorded. Retries get this response." : `Released ${number(written)} of ${countKeys(keys.length)}. ${errors}`, errors ? "bad" : "good");
@@ -249,7 +267,7 @@ onSubmit("decide", async fields => {
   } catch (error) {
     report(at("decision").open ? "decision-error" : "result", error.message, "bad");
   }
-  fields.confirm.disabled = fields.cancel.disabled = false;
+  fields.confirm.disabled = false;
 });
 
 at("decide").elements.cancel.addEventListener("click", () => at("decision").close());

@@ -74,6 +74,9 @@ def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway,
 
 def test_a_key_is_found_copied_and_given_its_response(gateway, browser, tally, tmp_path):
     sign_in(browser)
+    for text, count in (("busy-1", 1), ("127.0.0.1", 12), ("127.0.0", 0)):
+        browser.fill("#search [name=key]", text)
+        assert browser.text("#groups").count("POST /charges") == count
     browser.fill("#search [name=key]", "order-7")
     assert browser.text("#groups").count("POST /charges") == 1
     browser.click(".copy")
@@ -112,14 +115,28 @@ def test_a_release_needs_a_confirmation_and_spares_keys_that_have_changed(gatewa
     assert pay(gateway, "order-7").status == 201
 
     browser.fill("#search [name=key]", "")
-    browser.click(f"{BUSY} .release-all")
-    browser.screenshot(tmp_path / "release.png", whole=False)
-    # Meanwhile, somebody else releases one of them, and its retry ends in a new doubt.
+    # While the operator checks the backend, somebody else releases a key, whose retry ends in a new doubt. Another one comes too.
     bearer = ("Authorization", f"Bearer {TOKEN}")
     other, = json.loads(request(gateway, "/admin/keys?label=busy-5", method="GET", body=None, headers=[bearer]).body)["keys"]
     assert request(gateway, f"/admin/keys/{other['id']}", method="DELETE", body=None, headers=[bearer, ("If-Match", other["etag"])]).status == 204
     for key in ("busy-5", "busy-12"):
         pay(gateway, key, "status=503")
+    browser.wait("at('news').innerText.includes('2 new, 1 gone')", 60)
+    browser.click(f"{BUSY} .release-all")
+    browser.screenshot(tmp_path / "release.png", whole=False)
     browser.click("[name=checked]")
     assert confirm(browser).startswith("Released 11 of 12 keys. ")
     assert [key for key in (MARKUP, *(f"busy-{number}" for number in range(13))) if problem(pay(gateway, key))] == [MARKUP, "busy-5", "busy-12"]
+
+
+def test_a_doubt_of_an_older_gateway_is_listed_and_cancel_stops_a_release(gateway, browser):
+    sign_in(browser)
+    # Such a doubt may have none of these.
+    browser.value("admin.keys = admin.keys.map(({label, backend, gateway, ...key}) => key); showGroups()")
+    browser.click(f"{BUSY} .release-all")
+    browser.click("[name=checked]")
+    browser.fill("[name=who]", "support")
+    browser.fill("[name=why]", "a mistake")
+    browser.value("for (const name of ['confirm', 'cancel']) at('decide').elements[name].click()")
+    browser.wait("at('result').innerText === 'Released 4 of 12 keys.'")
+    assert sum(bool(problem(pay(gateway, f"busy-{number}"))) for number in range(12)) == 8
