@@ -165,13 +165,14 @@ parse_lookup(struct idem_admin_request *request, struct idem_admin_answer *refus
 	const char *scope = "", *space = "";
 	struct idem_key_name name = {0};
 	struct idem_key key;
-	json_t *parts = NULL;
+	json_t *parts = NULL, *whole_scope;
 	json_error_t error;
-	int nocase = 0, rc;
+	int nocase = 0, unverified = 0, rc;
 	char why[160];
 
-	if (json_unpack_ex(request->json, &error, JSON_STRICT, "{s?s, s?s, s?o, s?s, s?b}", "scope", &scope,
-	                   "key", &name.text, "parts", &parts, "namespace", &space, "nocase", &nocase) != 0)
+	if (json_unpack_ex(request->json, &error, JSON_STRICT, "{s?s, s?s, s?o, s?s, s?b, s?b}", "scope",
+	                   &scope, "key", &name.text, "parts", &parts, "namespace", &space, "nocase", &nocase,
+	                   "unverified", &unverified) != 0)
 		return IDEM_ADMIN_INVALID(
 			refusal, "%s. Send a body like {\"scope\": \"...\", \"key\": \"...\"}.", error.text);
 	if ((name.text == NULL) == (parts == NULL) || (parts != NULL && !take_parts(&name, parts)))
@@ -184,8 +185,11 @@ parse_lookup(struct idem_admin_request *request, struct idem_admin_answer *refus
 		return IDEM_ADMIN_INVALID(refusal, "%s", why);
 	if (rc == IDEM_OK)
 		rc = idem_key_add_namespace(&key, bytes_of(space), NULL);
+	whole_scope = json_pack("s+", unverified ? "unverified\n" : "", scope);
 	if (rc == IDEM_OK)
-		rc = idem_id_make(bytes_of(scope), &key, &request->id);
+		rc = whole_scope != NULL ? idem_id_make(string_of(whole_scope), &key, &request->id)
+		                         : IDEM_E_NOMEM;
+	json_decref(whole_scope);
 	return rc == IDEM_OK || idem_admin_fail(refusal, rc);
 }
 

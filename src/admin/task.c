@@ -153,7 +153,9 @@ take_read(struct idem_admin_task *task, const struct idem_io *io, struct idem_io
 		idem_admin_fail(&task->answer, io->status);
 	else if (seen->state == IDEM_ABSENT)
 		idem_admin_refuse(&task->answer, 404, "no-such-key",
-		                  "The key was never used in this scope, has expired, or was released.");
+		                  "No such key was found, but its request may have been executed. The key "
+		                  "may have expired or been released. A lookup needs the exact scope and "
+		                  "namespace, and \"unverified\" for an unverified or fallback scope.");
 	else if (!io->want_payload ||
 	         memcmp(&seen->fingerprint, &io->write.fingerprint, IDEM_FINGERPRINT_LEN) != 0)
 		idem_prepare_read(&io->id, &seen->fingerprint, next);

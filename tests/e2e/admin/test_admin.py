@@ -146,6 +146,14 @@ def test_a_key_is_found_by_its_scope_namespace_and_parts(start, key):
 
 
 @ANY_STORE
+def test_a_key_is_found_in_an_unverified_scope(start, key):
+    gateway, admin = start("idempotency_scope $http_x_name unverified;")
+    request(gateway, "/a", key, headers=[("X-Name", "alice")])
+    assert admin.find(key, scope="alice", unverified=True)["state"] == "done"
+    assert "may have been executed" in admin.find(key, scope="alice", unverified=False)["detail"]
+
+
+@ANY_STORE
 def test_a_recorded_response_stays_with_the_verified_caller(start, tally, key):
     gateway, admin = start(f"""idempotency_scope $http_x_user verified;
         location /open {{ idempotency_scope $http_x_name; proxy_pass http://127.0.0.1:{tally.port}; }} idempotency_fingerprint same;""")
