@@ -56,32 +56,13 @@ struct search {
 	unsigned count;
 };
 
-static bool
-is_border(char c)
-{
-	return c == ' ' || c == '"';
-}
-
-static bool
-has_word(struct idem_bytes label, const char *word)
-{
-	const char *text = label.data;
-	size_t len = strlen(word);
-
-	for (size_t i = 0; i + len <= label.len; i++)
-		if ((i == 0 || is_border(text[i - 1])) && memcmp(text + i, word, len) == 0 &&
-		    (i + len == label.len || is_border(text[i + len])))
-			return true;
-	return false;
-}
-
 /* A scan may bring one key twice. */
 static bool
 found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct search *search = data;
 
-	if (has_word(idem_cell_label(cell), search->word) &&
+	if (idem_label_has_word(idem_cell_label(cell), search->word) &&
 	    (search->count == 0 || memcmp(id, &search->id, sizeof *id) != 0)) {
 		search->id = *id;
 		search->count++;

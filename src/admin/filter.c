@@ -96,6 +96,25 @@ match_note(const struct idem_filter *filter, const struct idem_cell *cell)
 	return strcmp(doubt.cause, IDEM_CAUSE_ENCRYPTED) == 0 ? IDEM_MATCH_NOTE_ENCRYPTED : IDEM_MATCH_NO;
 }
 
+static bool
+is_border(char c)
+{
+	return c == ' ' || c == '"';
+}
+
+bool
+idem_label_has_word(struct idem_bytes label, const char *word)
+{
+	const char *text = label.data;
+	size_t len = strlen(word);
+
+	for (size_t i = 0; i + len <= label.len; i++)
+		if ((i == 0 || is_border(text[i - 1])) && memcmp(text + i, word, len) == 0 &&
+		    (i + len == label.len || is_border(text[i + len])))
+			return true;
+	return false;
+}
+
 static enum idem_match
 match_label(const char *text, const struct idem_cell *cell)
 {

@@ -31,6 +31,9 @@ enum idem_match {
  */
 const char *idem_filter_set(struct idem_filter *filter, const char *name, const char *text) IDEM_MUST_CHECK;
 
+/* Tells whether the label has the word between spaces, quotes or its ends. */
+bool idem_label_has_word(struct idem_bytes label, const char *word);
+
 /* The cell must come from a listing (listing.h). */
 enum idem_match idem_filter_match(const struct idem_filter *filter, const struct idem_id *id,
                                   const struct idem_cell *cell);

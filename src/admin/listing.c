@@ -6,6 +6,7 @@
 
 #include "../engine/container.h"
 #include "describe.h"
+#include "resolve.h"
 
 struct idem_listing_read {
 	struct idem_io io;
@@ -46,11 +47,10 @@ take_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem_ce
 	}
 	read = &listing->reads[listing->count++];
 	*read = (struct idem_listing_read){
-		.io = {.id = *id, .write.fingerprint = cell->fingerprint, .want_payload = true},
 		.listing = listing,
 		.hides_label = !listing->show_labels && idem_cell_hides_label(cell),
 	};
-	memset(&read->io.expect, 0xff, sizeof read->io.expect); /* no cell has this tag */
+	idem_prepare_read(id, &cell->fingerprint, &read->io);
 }
 
 static void
