@@ -27,9 +27,8 @@ collect(void *keys, const struct idem_id *id, const struct idem_cell *cell)
 }
 
 static int
-search(struct client *client, struct client_walk *walk)
+search(struct client *client, struct client_walk *walk, uint64_t start_ms)
 {
-	uint64_t start_ms = idem_unix_ms();
 	int rc;
 
 	do
@@ -45,13 +44,17 @@ doctor_doubts(struct findings *findings, struct client *client)
 	struct client_walk walk = {.found = collect, .data = &keys};
 	struct idem_scan *scan = &walk.listing.scan;
 	const struct selected *all;
+	uint64_t start_ms = idem_unix_ms();
+	const char *advice;
 	int rc;
 
 	idem_scan_select_doubts(client->store, scan);
-	rc = search(client, &walk);
-	if (rc == IDEM_E_INVALID) {
+	rc = search(client, &walk, start_ms);
+	/* A server's index lacks the keys of a dead gateway until another one has searched for them. */
+	if (rc == IDEM_E_INVALID || (rc == IDEM_OK && scan->end && client->uri->kind->on_server)) {
+		scan->end = false;
 		memset(scan->cursor, 0, sizeof scan->cursor);
-		rc = search(client, &walk);
+		rc = search(client, &walk, start_ms);
 	}
 	if (keys.failed)
 		rc = IDEM_E_NOMEM;
@@ -61,9 +64,11 @@ doctor_doubts(struct findings *findings, struct client *client)
 		count = selection_count_cause(&keys, i);
 		found_doubts(findings, all[i].cause, count, rc == IDEM_OK && scan->end);
 	}
+	advice = idem_doubt_index_advice(client->store);
 	if (rc != IDEM_OK || !scan->end)
-		found_warning(findings, LIST_THEM, "the search for keys in doubt is incomplete: %s",
-		              rc == IDEM_OK ? "it takes too long" : idem_strerror(rc));
+		found_warning(findings, LIST_THEM, "the search for keys in doubt is incomplete: %s%s%s",
+		              rc == IDEM_OK ? "it takes too long" : idem_strerror(rc),
+		              advice != NULL ? ", and " : "", advice != NULL ? advice : "");
 	free(keys.items);
 }
 

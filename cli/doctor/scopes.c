@@ -147,13 +147,16 @@ get_status(const char *url, uint64_t timeout_ms)
 static const char *
 why_no_status(void)
 {
-	unsigned long error = ERR_peek_error();
+	const char *detail = "";
+	unsigned long error = ERR_peek_error_data(&detail, NULL);
 	const char *reason =
 		ERR_SYSTEM_ERROR(error) ? strerror(ERR_GET_REASON(error)) : ERR_reason_error_string(error);
 
 	/* OpenSSL repeats a refused connection until the deadline, and then reports only a timeout. */
 	if (ERR_GET_LIB(error) == ERR_LIB_BIO && ERR_GET_REASON(error) == BIO_R_CONNECT_TIMEOUT)
 		return "the connection was refused or timed out";
+	if (strncmp(detail, "code=401", 8) == 0)
+		return "it asks for a credential, as the admin API does, and the doctor sends none";
 	return error != 0 && reason != NULL ? reason : "the response is not Idem's status in JSON";
 }
 
