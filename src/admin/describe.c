@@ -210,7 +210,9 @@ idem_response_json(const struct idem_response *response, bool body)
 	                           fields_json(response->field_run), "body_kept", response->body_kept,
 	                           "body_length", (json_int_t)response->body.len);
 
-	if (record != NULL && body && response->body_kept && set_body(record, response->body) != 0) {
+	if ((body && response->body_kept && set_body(record, response->body) != 0) ||
+	    (response->trailer_run.len > 0 &&
+	     json_object_set_new(record, "trailers", fields_json(response->trailer_run)) != 0)) {
 		json_decref(record);
 		return NULL;
 	}

@@ -62,7 +62,8 @@ idem_draft_add(struct idem_draft *draft, struct idem_field field)
 	}
 	draft->is_coded |= idem_ascii_is(field.name, "content-encoding");
 	if (idem_ascii_is(field.name, "idempotency-outcome")) {
-		draft->said = idem_judgement_join(draft->said, idem_judgement_parse(field.value));
+		draft->evidence.said =
+			idem_judgement_join(draft->evidence.said, idem_judgement_parse(field.value));
 		return NULL;
 	}
 	if (idem_response_field_left_out(field.name))
@@ -83,13 +84,12 @@ idem_draft_is_truncated(const struct idem_draft *draft)
 bool
 idem_draft_is_final(const struct idem_draft *draft)
 {
-	const struct idem_evidence evidence = {.sent = true,
-	                                       .answered = true,
-	                                       .whole = true,
-	                                       .status = draft->response.status,
-	                                       .said = draft->said};
-	enum idem_judgement judgement = idem_judge(&idem_judge_rules_default, &evidence);
+	struct idem_evidence evidence = draft->evidence;
+	enum idem_judgement judgement;
 
+	evidence.sent = evidence.answered = evidence.whole = true;
+	evidence.status = draft->response.status;
+	judgement = idem_judge(&idem_judge_rules_default, &evidence);
 	return judgement == IDEM_JUDGED_EXECUTED || judgement == IDEM_JUDGED_REFUSED;
 }
 

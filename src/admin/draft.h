@@ -10,8 +10,8 @@
 struct idem_draft {
 	struct idem_response response;
 	struct idem_field fields[IDEM_DRAFT_FIELDS_MAX];
-	enum idem_judgement said;
-	uint64_t length; /* its Content-Length, or 0 */
+	struct idem_evidence evidence; /* what its fields say */
+	uint64_t length;               /* its Content-Length, or 0 */
 	bool has_length, is_coded;
 };
 

@@ -30,7 +30,9 @@ set_by_note(struct idem_filter *filter, const char *name, const char *text)
 		filter->before_ms = (ms / 1000 + 1) * 1000; /* dates are shown in whole seconds */
 	}
 	filter->by_note = true;
-	return NULL;
+	return filter->before_ms > 0 && filter->since_ms >= filter->before_ms
+	               ? "puts \"since\" later than \"until\": swap them"
+	               : NULL;
 }
 
 /* The first half of an id depends on the scope alone. */

@@ -8,6 +8,7 @@
 
 #include "../engine/ascii.h"
 #include "../engine/hex.h"
+#include "../http/rules.h"
 #include "name.h"
 #include "values.h"
 
@@ -139,6 +140,16 @@ load_json(struct idem_admin_request *request, struct idem_bytes body, size_t fla
 	                                                   error.line, error.column);
 }
 
+static bool
+refuse_members(struct idem_admin_answer *refusal, const json_error_t *error, const char *example)
+{
+	const char *names = strchr(error->text, ':');
+
+	if (json_error_code(error) == json_error_end_of_input_expected && names != NULL)
+		return IDEM_ADMIN_INVALID(refusal, "Unknown members%s. Send a body like %s.", names, example);
+	return IDEM_ADMIN_INVALID(refusal, "%s. Send a body like %s.", error->text, example);
+}
+
 static struct idem_bytes
 string_of(const json_t *string)
 {
@@ -173,8 +184,7 @@ parse_lookup(struct idem_admin_request *request, struct idem_admin_answer *refus
 	if (json_unpack_ex(request->json, &error, JSON_STRICT, "{s?s, s?s, s?o, s?s, s?b, s?b}", "scope",
 	                   &scope, "key", &name.text, "parts", &parts, "namespace", &space, "nocase", &nocase,
 	                   "unverified", &unverified) != 0)
-		return IDEM_ADMIN_INVALID(
-			refusal, "%s. Send a body like {\"scope\": \"...\", \"key\": \"...\"}.", error.text);
+		return refuse_members(refusal, &error, "{\"scope\": \"...\", \"key\": \"...\"}");
 	if ((name.text == NULL) == (parts == NULL) || (parts != NULL && !take_parts(&name, parts)))
 		return IDEM_ADMIN_INVALID(
 			refusal, "Give either \"key\", or \"parts\" with 2 to %d strings that are not empty.",
@@ -235,8 +245,9 @@ take_base64(struct idem_admin_request *request, const char *text, size_t len,
 }
 
 static bool
-check_response(const struct idem_admin_request *request, struct idem_admin_answer *refusal)
+check_response(struct idem_admin_request *request, struct idem_admin_answer *refusal)
 {
+	static const struct idem_http_rules rules = {.reads_grpc_status = true};
 	const struct idem_response *response = &request->draft.response;
 
 	if (idem_draft_is_truncated(&request->draft))
@@ -244,6 +255,9 @@ check_response(const struct idem_admin_request *request, struct idem_admin_answe
 	if ((response->status == 204 || response->status == 304) && response->body.len > 0)
 		return IDEM_ADMIN_INVALID(refusal, "A response with status %u cannot have a body.",
 		                          response->status);
+	/* Only Idempotency-Outcome can be invalid, and the draft has taken it out. */
+	for (size_t i = 0; i < response->field_count + response->trailer_count; i++)
+		(void)idem_http_note_field(&rules, request->draft.fields[i], &request->draft.evidence);
 	return request->force || idem_draft_is_final(&request->draft) ||
 	       idem_admin_refuse(refusal, 422, "not-final",
 	                         "This response is not a final outcome, and a gateway would not record it. "
@@ -263,10 +277,8 @@ parse_response(struct idem_admin_request *request, struct idem_admin_answer *ref
 	if (json_unpack_ex(request->json, &error, JSON_STRICT, "{s:I, s?o, s?o, s?s%, s?s%}", "status",
 	                   &status, "headers", &headers, "trailers", &trailers, "body", &body, &body_len,
 	                   "body_base64", &base64, &base64_len) != 0)
-		return IDEM_ADMIN_INVALID(
-			refusal,
-			"%s. Send a body like {\"status\": 201, \"headers\": [], \"body\": \"...\"}.",
-			error.text);
+		return refuse_members(refusal, &error,
+		                      "{\"status\": 201, \"headers\": [], \"body\": \"...\"}");
 	if (status < 200 || status > 599)
 		return IDEM_ADMIN_INVALID(refusal, "\"status\" is not a number from 200 to 599.");
 	if (body != NULL && base64 != NULL)
@@ -309,6 +321,10 @@ parse_write(struct idem_admin_request *request, const struct idem_admin_message 
 		return idem_admin_refuse(
 			refusal, 428, "if-match-required",
 			"Read the key, and send its ETag in If-Match. \"*\" is not accepted.");
+	if (request->verb == IDEM_ADMIN_RELEASE && message->body.len > 0)
+		return IDEM_ADMIN_INVALID(
+			refusal,
+			"DELETE takes no body. Use the headers Idempotency-Who and Idempotency-Why.");
 	request->if_match = message->if_match;
 	request->who = message->who;
 	request->why = message->why;

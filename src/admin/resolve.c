@@ -18,13 +18,13 @@ idem_prepare_read(const struct idem_id *id, const struct idem_fingerprint *finge
 }
 
 enum idem_obstacle
-idem_find_obstacle(const struct idem_cell *seen, bool replace, bool records_plain)
+idem_find_obstacle(const struct idem_cell *seen, bool replace, bool must_decrypt)
 {
 	if (idem_cell_lease_left_ms(seen) > 0)
 		return IDEM_OBSTACLE_RUNNING;
 	if (seen->state == IDEM_STORED && !replace)
 		return IDEM_OBSTACLE_DONE;
-	if (records_plain && idem_payload_key_name(seen->payload) != NULL)
+	if (must_decrypt && idem_payload_key_name(seen->payload) != NULL)
 		return IDEM_OBSTACLE_ENCRYPTED;
 	return IDEM_OBSTACLE_NONE;
 }

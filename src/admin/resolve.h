@@ -8,7 +8,7 @@ enum idem_obstacle {
 	IDEM_OBSTACLE_NONE,
 	IDEM_OBSTACLE_RUNNING, /* its lease is valid */
 	IDEM_OBSTACLE_DONE,
-	IDEM_OBSTACLE_ENCRYPTED, /* the response would be stored in plain text */
+	IDEM_OBSTACLE_ENCRYPTED, /* the response would be stored in plain text, or with a wrong key */
 };
 
 /* Fills a zeroed io that only reads.  With the cell's fingerprint instead of NULL, it reads the payload too.
@@ -18,9 +18,9 @@ void idem_prepare_read(const struct idem_id *id, const struct idem_fingerprint *
 
 /*
  * Tells why a cell, read with its payload, must not be resolved.  replace allows one that is done.
- * records_plain means that a response is to be recorded without a key file.
+ * must_decrypt refuses one whose payload stayed encrypted.
  */
-enum idem_obstacle idem_find_obstacle(const struct idem_cell *seen, bool replace, bool records_plain);
+enum idem_obstacle idem_find_obstacle(const struct idem_cell *seen, bool replace, bool must_decrypt);
 
 /*
  * Fills a zeroed io that replaces exactly the version that was seen.  A renewal makes another version, so the

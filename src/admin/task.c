@@ -92,8 +92,9 @@ static bool
 may_write(struct idem_admin_task *task, const struct idem_cell *seen)
 {
 	const struct idem_admin_request *request = &task->request;
-	enum idem_obstacle obstacle = idem_find_obstacle(
-		seen, request->replace, request->verb == IDEM_ADMIN_RECORD && !task->has_keyring);
+	enum idem_obstacle obstacle = idem_find_obstacle(seen, request->replace,
+	                                                 request->verb == IDEM_ADMIN_RECORD &&
+	                                                         !(task->has_keyring && request->force));
 	char version[IDEM_CELL_VERSION_SIZE];
 
 	if (obstacle == IDEM_OBSTACLE_RUNNING)
@@ -111,8 +112,12 @@ may_write(struct idem_admin_task *task, const struct idem_cell *seen)
 			"The key has a response. To correct a wrong resolution, add replace=true.");
 	return obstacle == IDEM_OBSTACLE_NONE ||
 	       idem_admin_refuse(&task->answer, 409, "encrypted",
-	                         "The key is encrypted, and this gateway would record in plain text. Add "
-	                         "key_file to its store.");
+	                         task->has_keyring
+	                                 ? "This gateway cannot decrypt the key, so others may be unable to "
+	                                   "replay its record. Correct its key_file, or add force=true if "
+	                                   "all gateways have that file's first key."
+	                                 : "The key is encrypted, and this gateway would record in plain "
+	                                   "text. Add key_file to its store.");
 }
 
 /* A record is kept for the ttl of the key's location.  A lock has that, plus its lease. */
