@@ -4,15 +4,22 @@
 #include "io/message.h"
 #include "io/progress.h"
 
+static bool skipped;
+
+bool
+filter_has_skipped(void)
+{
+	return skipped;
+}
+
 bool
 filter_takes(const struct idem_filter *filter, const struct idem_id *id, const struct idem_cell *cell)
 {
-	static bool told;
 	enum idem_match match = idem_filter_match(filter, id, cell);
 
-	if (match == IDEM_MATCH_YES || match == IDEM_MATCH_NO || told)
+	if (match == IDEM_MATCH_YES || match == IDEM_MATCH_NO || skipped)
 		return match == IDEM_MATCH_YES;
-	told = true;
+	skipped = true;
 	if (match == IDEM_MATCH_NOTE_ENCRYPTED)
 		say("keys with encrypted causes are skipped: add the gateways' key_file to the store's URI");
 	else

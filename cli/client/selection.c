@@ -84,13 +84,10 @@ selection_delete(const struct batch_list *keys, struct client *client, const cha
 {
 	struct deletion deletion = {.keys = keys->items};
 	const struct batch batch = {client, prepare, ended, &deletion};
-	int code;
 
 	progress_begin(&deletion.progress, done, keys->count);
 	batch_run(&batch, keys->count);
 	progress_end(&deletion.progress);
-	code = deletion.status == IDEM_OK ? EXIT_DONE : client_complain(client, deletion.status);
-	(void)printf("%zu keys %s\n", deletion.deleted, done);
 	*ret_count = deletion.deleted;
-	return code;
+	return deletion.status == IDEM_OK ? EXIT_DONE : client_complain(client, deletion.status);
 }

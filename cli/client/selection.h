@@ -20,8 +20,7 @@ void selection_sort(struct batch_list *keys);
 /* Counts the sorted keys, from this one on, that have its cause. */
 size_t selection_count_cause(const struct batch_list *keys, size_t first);
 
-/* Deletes the keys that are unchanged, and prints "3 keys DONE".  Returns an exit code, and always sets
- * *ret_count. */
+/* Deletes the unchanged keys.  done names the progress bar.  Returns an exit code, and always the count. */
 int selection_delete(const struct batch_list *keys, struct client *client, const char *done,
                      size_t *ret_count);
 

@@ -28,7 +28,8 @@ forget(struct context *context, const struct idem_cell *cell)
 static int
 run(struct context *context)
 {
-	return command_with_cell(context, false, forget);
+	/* The question names the cause, which is in the payload. */
+	return command_with_cell(context, !options.yes, forget);
 }
 
 const struct command command_forget = {

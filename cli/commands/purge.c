@@ -42,6 +42,7 @@ purge_all(struct client *client, struct purge *purge)
 {
 	int rc = client_scan(client, "checked", collect, purge);
 	size_t count;
+	int code;
 
 	if (rc != IDEM_OK)
 		client_complain(client, rc);
@@ -55,7 +56,9 @@ purge_all(struct client *client, struct purge *purge)
 	if (!agreed(options.yes, "Forget %zu keys? Their next requests will be executed.",
 	            purge->found.count))
 		return EXIT_NO;
-	return selection_delete(&purge->found, client, "forgotten", &count);
+	code = selection_delete(&purge->found, client, "forgotten", &count);
+	(void)printf("%zu keys forgotten\n", count);
+	return code;
 }
 
 static int

@@ -1,6 +1,7 @@
 /* idem resolve: somebody has found out what became of a request in doubt. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "admin/causes.h"
 #include "client/selection.h"
@@ -36,6 +37,10 @@ check(const struct arguments *arguments, struct argp_state *state)
 	    arguments->key_space != NULL)
 		argp_error(state,
 		           "--done, --replace, --id, --nocase and --namespace need a KEY, not filters");
+	if (arguments->repeated != NULL)
+		argp_error(state, "give only one --%s", arguments->repeated);
+	if (arguments->filter.state != NULL && strcmp(arguments->filter.state, "in_doubt") != 0)
+		argp_error(state, "--state must be in_doubt: filters release no other keys");
 	if (arguments->filter.label != NULL && arguments->filter.label[0] == '\0')
 		argp_error(state, "an empty --label matches all keys: give a text, or omit the option");
 }
@@ -147,15 +152,41 @@ resolve(struct context *context, const struct idem_cell *cell)
 struct group {
 	const struct idem_filter *filter;
 	struct batch_list keys;
+	char others[300]; /* some causes and backends of the doubts that are not selected */
 };
+
+static const char *
+plural(size_t count)
+{
+	return count == 1 ? "" : "s";
+}
+
+static void
+note_other(struct group *group, const struct idem_cell *cell)
+{
+	struct idem_doubt doubt = idem_cell_doubt(cell);
+	char text[sizeof group->others];
+	size_t used = strlen(group->others);
+	size_t len = (size_t)snprintf(text, sizeof text, ", %s (%s)", doubt.cause,
+	                              doubt.backend[0] != '\0' ? doubt.backend : "no backend");
+
+	if (len < sizeof text - used && strstr(group->others, text) == NULL)
+		memcpy(group->others + used, text, len + 1);
+}
 
 static bool
 collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct group *group = data;
+	const char *word = group->filter->label;
 
-	if (!idem_cell_is_in_doubt(cell) || !filter_takes(group->filter, id, cell))
+	if (!idem_cell_is_in_doubt(cell))
 		return true;
+	if (!filter_takes(group->filter, id, cell) ||
+	    (word != NULL && !idem_label_has_word(idem_cell_label(cell), word))) {
+		note_other(group, cell);
+		return true;
+	}
 	if (!options.quiet) {
 		if (group->keys.count == 0)
 			show_heading(true);
@@ -187,6 +218,7 @@ release_group(struct client *client, struct group *group)
 	struct batch_list *keys = &group->keys;
 	int rc = client_scan(client, NULL, collect, group), code;
 	size_t released;
+	bool skipped;
 
 	if (rc != IDEM_OK)
 		return client_complain(client, rc);
@@ -194,26 +226,30 @@ release_group(struct client *client, struct group *group)
 		say("the keys could not be listed, so none was released");
 		return EXIT_STORE;
 	}
+	skipped = client_tell_unreadable(client) || filter_has_skipped();
+	if (keys->count == 0 && group->others[0] != '\0')
+		say("no key matches, but there are other doubts, such as%s", group->others + 1);
 	selection_sort(keys);
 	if (keys->count > 0 && !(options.quiet && options.yes))
 		show_risks(keys);
 	if (options.dry_run) {
-		(void)printf("%zu keys would be released\n", keys->count);
-		return EXIT_DONE;
+		(void)printf("%zu key%s would be released\n", keys->count, plural(keys->count));
+		return skipped ? EXIT_NO : EXIT_DONE;
 	}
 	if (keys->count > 0 &&
-	    !agreed(options.yes, "Mark these %zu requests as not executed, and execute their next retries?",
-	            keys->count))
+	    !agreed(options.yes, "Mark %zu request%s as not executed, and execute the next retry of each?",
+	            keys->count, plural(keys->count)))
 		return EXIT_NO;
 	code = selection_delete(keys, client, "released", &released);
+	(void)printf("%zu key%s released\n", released, plural(released));
 	if (code != EXIT_DONE) {
 		say("more keys may have been released: list them again");
 		return code;
 	}
 	if (released < keys->count)
-		say("%zu keys changed meanwhile, and were not released: check them again",
-		    keys->count - released);
-	return client_tell_unreadable(client) || released < keys->count ? EXIT_NO : EXIT_DONE;
+		say("%zu key%s changed meanwhile, and could not be released: check again",
+		    keys->count - released, plural(keys->count - released));
+	return skipped || released < keys->count ? EXIT_NO : EXIT_DONE;
 }
 
 static int
@@ -233,10 +269,9 @@ const struct command command_resolve = {
 	.usage = "KEY\n--retry FILTER...",
 	.help = "Resolves a key in doubt, after you have checked in the backend whether its request was "
 		"executed. First make sure that the request is no longer running or queued. With filters "
-                "instead of KEY, it shows the matching keys in doubt and releases them.\v"
-		"Exits with 1 if the key is not in doubt, a key changes meanwhile or you do not confirm, and "
-                "3 if the store cannot "
-		"be used.\n\n"
+		"instead of KEY, it shows the matching keys in doubt and releases them.\v"
+		"Exits with 1 if the key is not in doubt, a key changes meanwhile or is skipped, or you do "
+		"not confirm, and 3 if the store cannot be used.\n\n"
 		"Examples:\n"
 		"  idem resolve -s lmdb:/var/lib/idem --done response.txt --id ID\n"
 		"  idem resolve -s lmdb:/var/lib/idem --retry --id ID\n"
@@ -262,7 +297,7 @@ const struct command command_resolve = {
                     {"quiet", 'q', NULL, "Do not show the response or the selected keys",
                      .flag = &options.quiet},
                     {"yes", 'y', NULL, "Skip the confirmation", .flag = &options.yes}},
-	.groups = {&store_argp, &key_argp, &doubt_filter_argp},
+	.groups = {&store_argp, &key_argp, &resolve_filter_argp},
 	.opens_store = true,
 	.check = check,
 	.run = run,

@@ -18,6 +18,7 @@ enum {
 	OPTION_ID,
 	OPTION_PART,
 	OPTION_NOCASE,
+	OPTION_ST,
 	OPTION_STATE,
 	OPTION_OLDER,
 	OPTION_PREFIX,
@@ -295,11 +296,23 @@ static const struct argp_option parts_options[] = {
 
 const struct argp parts_argp = {.options = parts_options, .parser = parse_parts};
 
+static void
+note_filter(struct arguments *arguments, int key, const char *name)
+{
+	unsigned bit = 1U << (key - OPTION_TIMEOUT);
+
+	if (arguments->filters_seen & bit)
+		arguments->repeated = name;
+	arguments->filters_seen |= bit;
+}
+
 static error_t
 parse_key(int key, char *argument, struct argp_state *state)
 {
 	struct arguments *arguments = state->input;
 
+	if (key == 'c' || key == OPTION_SCOPE_FILE)
+		note_filter(arguments, OPTION_SCOPE_FILE, "scope");
 	switch (key) {
 	case ARGP_KEY_INIT:
 		state->child_inputs[0] = arguments;
@@ -363,6 +376,7 @@ take_filter(const struct argp_option *option, int key, const char *text, struct 
 		option++;
 	if (option->name == NULL)
 		return ARGP_ERR_UNKNOWN;
+	note_filter(arguments, key, option->name);
 	fault = idem_filter_set(&arguments->filter, option->name, text);
 	if (fault != NULL)
 		argp_error(state, "--%s: \"%s\" %s", option->name, text, fault);
@@ -387,6 +401,8 @@ take_scope(struct arguments *arguments, struct argp_state *state)
 	memcpy(arguments->filter.prefix, id.b, IDEM_ID_LEN / 2);
 }
 
+static const struct argp doubt_filter_argp;
+
 static error_t
 parse_doubt_filter(int key, char *argument, struct argp_state *state)
 {
@@ -404,7 +420,8 @@ static const struct argp_option doubt_filter_options[] = {
 	{NULL, 0, NULL, 0, "Filters:", 3},
 	{"older", OPTION_OLDER, "TIME", 0,
          "Select keys that have not changed for TIME, such as 90s, 15m, 24h or 7d", 3},
-	{"label", OPTION_LABEL, "TEXT", 0, "Select keys whose label contains TEXT", 3},
+	{"label", OPTION_LABEL, "TEXT", 0,
+         "Select keys whose label contains TEXT; for resolve, as whole words", 3},
 	{"cause", OPTION_CAUSE, "CAUSE", 0, "Select doubts with this cause, such as timeout or status-503",
          3},
 	{"backend", OPTION_BACKEND, "ADDRESS", 0,
@@ -417,7 +434,7 @@ static const struct argp_option doubt_filter_options[] = {
 	{0},
 };
 
-const struct argp doubt_filter_argp = {.options = doubt_filter_options, .parser = parse_doubt_filter};
+static const struct argp doubt_filter_argp = {.options = doubt_filter_options, .parser = parse_doubt_filter};
 
 static error_t
 parse_filter(int key, char *argument, struct argp_state *state)
@@ -456,3 +473,18 @@ static const struct argp_child filter_children[] = {{.argp = &doubt_filter_argp}
 
 const struct argp filter_argp = {
 	.options = filter_options, .parser = parse_filter, .children = filter_children};
+
+static error_t
+parse_resolve_filter(int key, char *argument, struct argp_state *state)
+{
+	return key == OPTION_ST ? parse_store('s', argument, state) : parse_filter(key, argument, state);
+}
+
+static const struct argp_option resolve_filter_options[] = {
+	{"state", OPTION_STATE, "STATE", 0, "Select keys in this state, which must be in_doubt", 3},
+	{"st", OPTION_ST, "URI", OPTION_HIDDEN, NULL, 3}, /* stays short for --store */
+	{0},
+};
+
+const struct argp resolve_filter_argp = {
+	.options = resolve_filter_options, .parser = parse_resolve_filter, .children = filter_children};

@@ -19,16 +19,18 @@ struct arguments {
 	const char *scope, *scope_file; /* NULL: not given */
 	const char *key_space;          /* likewise */
 	struct idem_filter filter;
+	unsigned filters_seen; /* a bit for each option */
+	const char *repeated;  /* the name of a filter that was given twice, or NULL */
 	bool uri_given, filter_given, is_id;
 };
 
 /* Groups of options, whose input is a zeroed struct arguments. */
-extern const struct argp store_argp;        /* --store, --timeout */
-extern const struct argp store_place_argp;  /* the same, and the argument STORE */
-extern const struct argp key_argp;          /* the argument KEY, --scope, --id, and parts_argp */
-extern const struct argp parts_argp;        /* --part, --nocase */
-extern const struct argp filter_argp;       /* --state, --scope, --prefix, and doubt_filter_argp */
-extern const struct argp doubt_filter_argp; /* --older, --label, --cause, --backend, --since, --until */
+extern const struct argp store_argp;          /* --store, --timeout */
+extern const struct argp store_place_argp;    /* the same, and the argument STORE */
+extern const struct argp key_argp;            /* the argument KEY, --scope, --id, and parts_argp */
+extern const struct argp parts_argp;          /* --part, --nocase */
+extern const struct argp filter_argp;         /* all filters */
+extern const struct argp resolve_filter_argp; /* all but --scope and --prefix */
 
 /* Tells whether the store's URI was accepted, and says on stderr why not. */
 bool has_valid_store(const struct arguments *arguments);

@@ -126,7 +126,7 @@ def test_filters_select_keys(start, tally):
             admin.list(**{parameter["name"]: json.dumps(parameter["example"]).strip('"')})
     cursor = admin("GET", "keys?limit=1").json["next"]
     for query in ("casue=reset", "cause=", "label", "cause=a&cause=b", "cause=a,b", "state=lost", "limit=0", "limit=1001", "index=no", "\xff=1",
-                  "since=1700000000", "since=2026-02-30T00:00:00Z", "since=2026-03-01T00:00:00", "scope=a&prefix=00",
+                  "since=1700000000", "since=2026-02-30T00:00:00Z", "since=2026-03-01T00:00:00", "scope=a&prefix=00", "since=1m&until=1h",
                   f"cursor={cursor[:-2]}", f"cursor={'ff' * 8}{cursor[16:]}"):
         assert admin("GET", f"keys?{query}").result == "invalid", query
 
@@ -168,16 +168,18 @@ def test_a_wrong_response_is_refused_with_its_fault(start, key):
     _, admin = start()
     doubt = lose(admin, key)
     for wrong, said in [({"status": 199}, "200 to 599"), ({"status": 2**32 + 201}, "200 to 599"), ({"status": "201"}, "integer"),
-                        ({"bdy": ""}, "bdy"), ({"body": {}}, "string"), ({"body": "", "body_base64": ""}, "either"),
+                        ({"bdy": ""}, "Unknown members: bdy."), ({"body": {}}, "string"), ({"body": "", "body_base64": ""}, "either"),
                         ({"headers": {"A": "b"}}, "pairs"), ({"headers": [["A", 1]]}, "pairs"), ({"headers": [["A b", ""]]}, "name"),
                         ({"headers": [["A", "b\nC: d"]]}, "line feed"), ({"trailers": [["A", "\0"]]}, "NUL"), ({"headers": [["A" * 256, ""]]}, "255"),
                         ({"headers": [["A", ""]] * 257}, "too many"), ({"headers": [["Content-Length", "1"]]}, "shorter"),
                         ({"status": 204, "body": "a"}, "cannot have a body"), ({"status": 502}, "force=true"),
+                        *(({"status": 200, part: [["grpc-status", "14"]]}, "force=true") for part in ("headers", "trailers")),
                         *(({"body_base64": text}, "base64") for text in ("YWJj-w==", "YQ", "YQ==YQ==", "ü"))]:
         assert said in admin.record(doubt, {"status": 201, **wrong}).json["detail"], wrong
     for text in (None, b"[]", b'{"status": 201, "status": 500}', b'{"status": 201} x', b"[" * 5000):
         assert admin.record(doubt, text).result == "invalid"
     assert admin.release(doubt, headers={"Idempotency-Why": "a" * 513}).result == "invalid"
+    assert "Idempotency-Who" in admin("DELETE", f"keys/{doubt['id']}", {"who": "me"}, {"If-Match": doubt["etag"]}).json["detail"]
     assert admin.record(doubt, {"status": 502}, "?force=true").status == 200
 
 
@@ -191,6 +193,7 @@ def test_large_and_binary_bodies_and_trailers(start):
         assert admin.record(doubt, response, **how).status == 200
         replay = request(gateway, LOST, f"key-{n}", version=2)
         assert (replay.body, replay.trailers) == (body, [("grpc-status", "0")])
+    assert admin.find("key-0")["response"]["trailers"] == response["trailers"]
     assert base64.b64decode(admin.find("key-0")["response"]["body_base64"]) == body
     assert admin.record(doubt, b"", length=(2 << 20) + 1).status == 413
     request(gateway, "/a?len=2200000", "large")
@@ -206,8 +209,14 @@ def test_an_encrypted_store_shows_causes_and_gets_no_plain_response(start, tmp_p
     doubt = lose(admin, "order-1")
     wait_until(lambda: admin.list(cause="reset", label="order-1"))
     assert Store(other)("list", "--cause", "reset", code=None) == "" and "encrypted causes are skipped" in idem.said
+    assert Store(other)("resolve", "--retry", "--cause", "reset", "--yes", code=1) == "0 keys released\n"
+    assert "order-1" in idem("get", "order-1", "-s", f"{Store(other).uri}&key_file={tmp_path}/secret")
     listed = json.loads(idem("list", "--json", f"{Store(other).uri}&key_file={tmp_path}/secret"))
     assert (listed["cause"], listed["label"]) == ("reset", "encrypted")
+    (tmp_path / "wrong").write_text(secrets.token_hex(32))
+    _, wrong = start(http=f"{line[:-1]} key_file={tmp_path}/wrong;")
+    assert wrong.record(doubt, CHARGE).result == keyless.record(doubt, CHARGE, "?force=true").result == "encrypted"
+    assert wrong.record(lose(admin, "order-2"), CHARGE, "?force=true").status == 200
     assert keyless.record(doubt, CHARGE).result == keyless.find("order-1")["cause"] == "encrypted"
     assert admin.record(doubt, CHARGE).json["label"] == "order-1" and request(gateway, LOST, "order-1").status == 201
     assert "response" not in keyless.find("order-1") and "key_file" in keyless.find("order-1")["warning"]
@@ -358,6 +367,7 @@ def test_idem_serve_has_the_api_on_its_own_listener(serve, tally, tmp_path, key)
     assert request(served, LOST, key).status == 201
     wait_until(lambda: "was given a response" in served.said())
     assert request(served, "/keys", method="GET").status == 200 and tally.count("/keys") == 1
+    assert "as the admin API does" in idem("doctor", f"http://127.0.0.1:{port}/", code=3)
     for words, said in [(address, "needs both"), (token, "needs both"), (("--admin", "81", *token), "127.0.0.1:81"),
                         ((*address, *token, "--listen", str(port)), "another port")]:
         idem("serve", "--print-config", "-u", f"http://127.0.0.1:{tally.port}", *words, code=2)

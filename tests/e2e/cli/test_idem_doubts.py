@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from harness.admin import Admin, admin_location
 from harness.client import Http1, request
 from harness.idem import IDEM, Store, at_a_terminal, idem
 from harness.wait import wait_until
@@ -45,14 +46,22 @@ def test_filters_release_only_their_keys_in_doubt(gateway, tally):
     store("resolve", "--retry", "--cause", "reset", code=1, stdin=subprocess.DEVNULL)
     assert RISK in idem.said and "pass --yes" in idem.said
     for other in (("--backend", "127.0.0.2"), ("--until", "1h"), ("--scope", "bob"), ("--older", "1h"), ("--label", "done")):
-        assert store("resolve", "--retry", "--yes", "--cause", "reset", *other) == "0 keys released\n"
+        assert store("resolve", "--retry", "--yes", "--cause", "reset", *other, code=None) == "0 keys released\n" and idem.code == 0
+        assert idem.said.count(f"reset (127.0.0.1:{tally.port})") == idem.said.count("status-504") == 1
     assert store("resolve", "--retry", "--yes", "--cause", "reset").endswith("\n2 keys released\n")
     with Http1(gateway.port) as client:
         client.send("/b?gate=g", "reset-1")
         wait_until(lambda: tally.count("/b"))
-        assert store("resolve", "--retry", "--yes", "--quiet", "--older", "0") == "1 keys released\n"
+        assert store("resolve", "--retry", "--yes", "--quiet", "--older", "0") == "1 key released\n"
         assert names(store) == {"done", "reset-1"}
         tally.open("g")
+
+
+def test_a_release_by_label_matches_whole_words(gateway):
+    store = Store(gateway)
+    request(gateway, "/a?drop=1", "reset-10")
+    assert idem("resolve", "--st", store.uri, "--retry", "-qy", "--state", "in_doubt", "--label", "reset-1") == "1 key released\n"
+    assert names(store, "--label", "reset-1") == {"reset-10"}
 
 
 def test_only_the_versions_that_were_shown_are_released(gateway):
@@ -69,7 +78,7 @@ def test_only_the_versions_that_were_shown_are_released(gateway):
             request(gateway, "/a?drop=1", key)
         keyboard.write(b"y\n")
         out, said = process.communicate(timeout=60)
-    assert RISK in asked.decode() and process.returncode == 1 and out.endswith(b"1 keys released\n") and b"1 keys changed" in said
+    assert RISK in asked.decode() and process.returncode == 1 and out.endswith(b"1 key released\n") and b"1 key changed" in said
     assert names(store, "--cause", "reset") == {"reset-1", "reset-3"}
 
 
@@ -77,6 +86,7 @@ def test_each_way_to_release_warns_before_its_question(gateway):
     for words in (("resolve", "--retry", "proxy"), ("forget", "proxy"), ("purge", "--state", "in_doubt")):
         status, seen = at_a_terminal(*words, "-s", Store(gateway).uri, typed="n\n")
         assert status == 1 and re.search(rf"{RISK}.*a second time.*\[y/N\]", seen, re.S)
+        assert words[0] == "purge" or "cause status-504" in seen
 
 
 def test_one_key_is_resolved_quietly_or_in_a_dry_run(gateway):
@@ -88,7 +98,9 @@ def test_one_key_is_resolved_quietly_or_in_a_dry_run(gateway):
 
 def test_an_unclear_selection_is_refused(gateway):
     for words in ((), ("--scope", "a"), ("--cause", ""), ("--backend", ""), ("--label", ""), ("--since", "14:05"), ("--cause", "reset", "proxy"),
-                  ("--cause", "reset", "--cause", "timeout"), ("--older", "0", "--replace"), ("--older", "0", "--namespace", "/a")):
+                  ("--cause", "reset", "--cause", "timeout"), ("--older", "0", "--replace"), ("--older", "0", "--namespace", "/a"),
+                  ("--until", "1h", "--until", "0s"), ("--label", "a", "--label", "proxy"), ("--older", "0", "--scope", "a", "--scope", ""),
+                  ("--state", "done"), ("--since", "1m", "--until", "1h")):
         Store(gateway)("resolve", "--retry", "--yes", *words, code=2)
 
 
@@ -101,3 +113,20 @@ def test_the_doctor_names_each_cause_with_its_cure_and_keeps_its_exit_code(gatew
     wait_until(lambda: "keys: 2 keys are in doubt with cause reset" in idem("doctor", f"http://127.0.0.1:{gateway.port}/idem/"))
     store("resolve", "--retry", "--yes", "--older", "0")
     assert "with cause" not in store("doctor", code=status)
+
+
+@pytest.mark.sweep
+def test_the_doctor_finds_the_doubt_of_the_only_gateway_after_its_death(guarded, tally, key, tmp_path):
+    gateway = guarded("idempotency_lease 600ms;", admin_location(tmp_path))
+    store, admin = Store(gateway), Admin(gateway)
+    for lost in "ab":
+        request(gateway, "/a?drop=1", lost)
+    admin("GET", "status")
+    wait_until(lambda: "warning" not in admin("GET", "keys?state=in_doubt&limit=1").json, 60)  # the index is built
+    with Http1(gateway.port) as client:
+        client.send("/b?gate=g", key)
+        wait_until(lambda: tally.count("/b"))
+        gateway.kill()
+    tally.open("g")
+    wait_until(lambda: store.list("--cause", "gateway-died"))
+    assert re.findall(r"^warning +(\d+) .* with cause (\S+):", store("doctor", code=None), re.M) == [("1", "gateway-died"), ("2", "reset")]
