@@ -56,7 +56,10 @@ ngx_http_idem_serve_set_state(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
     file = cln->data;
     file->fd = conf->directory;
     file->name = value[1].data;
-    file->log = cf->pool->log;
+
+    /* cf->log belongs to the previous cycle, which is freed before this one */
+
+    file->log = &cf->cycle->new_log;
 
     cln->handler = ngx_pool_cleanup_file;
 

@@ -221,3 +221,14 @@ def test_the_version_of_nginx_is_known_with_a_read_only_tmp(tmp_path):
 def test_a_temporary_directory_that_cannot_be_used_is_named():
     idem("serve", "-u", "http://127.0.0.1:9", "--module", MODULE, "--store", "memory:", env={"TMPDIR": "/nowhere"}, code=1)
     assert "cannot create a directory in /nowhere: No such file or directory; set TMPDIR" in idem.said
+
+
+def test_a_gateway_survives_many_reloads(serve, key):
+    """With this variable, glibc overwrites freed memory, so that its use crashes."""
+    served = serve(env={"MALLOC_PERTURB_": "170"}).ready()
+    for _ in range(4):
+        old = set(children(served.master))
+        served.process.send_signal(signal.SIGHUP)
+        wait_until(lambda: old.isdisjoint(children(served.master)) or served.process.poll() is not None)
+        assert request(served, "/a", key).status == 200
+    assert served.end() == 0 and "[alert]" not in served.said()
