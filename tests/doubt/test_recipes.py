@@ -105,12 +105,13 @@ def test_a_proxy_does_not_release_after_its_timeout_or_a_delegation(scene, proxy
 def test_haproxy_does_not_release_if_earlier_rules_skip_the_recipe(scene):
     scene.texts["haproxy"] = "http-request allow if { query -m sub hold }\n http-response deny deny_status 503 if { status 500 }\n" + scene.texts["haproxy"]
     backend = behind(scene, "haproxy retrying")
-    assert charge(scene.gateway, "denied", "status=500").status == 503
-    assert_stays_in_doubt(scene, "denied", "status=500")
     first = hold(scene, "k")
     backend.kill()
     assert first.result().status == 503
     assert_stays_in_doubt(scene, "k", "hold=1")
+    backend.start()
+    assert charge(scene.gateway, "denied", "status=500").status == 503
+    assert_stays_in_doubt(scene, "denied", "status=500")
 
 
 def test_uvicorn_releases_only_what_exceeds_its_limit(scene):
