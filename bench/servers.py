@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 SCHEMA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "src", "stores", "postgres", "schema.sql")
@@ -68,9 +68,9 @@ class Server:
 class Redis(Server):
     """Keeps nothing on the disk; on a socket in that directory."""
 
-    def __init__(self, directory: str) -> None:
+    def __init__(self, directory: str, wrapper: Sequence[str] = ()) -> None:
         path = os.path.join(directory, "redis.socket")
-        self.process = subprocess.Popen(["redis-server", "--port", "0", "--dir", directory, "--unixsocket", path,
+        self.process = subprocess.Popen([*wrapper, "redis-server", "--port", "0", "--dir", directory, "--unixsocket", path,
                                          "--unixsocketperm", "777", "--save", ""], stdout=subprocess.DEVNULL)
         wait_for("redis-server", lambda: answers(path))
         self.socket = path
@@ -79,7 +79,7 @@ class Redis(Server):
 class Postgres(Server):
     """With PostgreSQL's own defaults: each commit waits for the disk. On a socket in that directory."""
 
-    def __init__(self, directory: str) -> None:
+    def __init__(self, directory: str, wrapper: Sequence[str] = ()) -> None:
         data = os.path.join(directory, "postgres")
         os.mkdir(data)
         user: dict[str, Any] = {}
@@ -91,7 +91,7 @@ class Postgres(Server):
         subprocess.run([PROGRAMS + "initdb", "-D", data + "/data", "-A", "trust", "-U", "owner", "--encoding", "UTF8",
                         "--locale", "C"], check=True, stdout=subprocess.DEVNULL, cwd="/", **user)
         self.process = subprocess.Popen(
-            [PROGRAMS + "postgres", "-D", data + "/data", "-c", "listen_addresses=", "-c",
+            [*wrapper, PROGRAMS + "postgres", "-D", data + "/data", "-c", "listen_addresses=", "-c",
              "unix_socket_directories=" + data], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd="/", **user)
         psql = ["psql", "-X", "-q", "-v", "ON_ERROR_STOP=1", "-h", data, "-U", "owner"]
         wait_for("PostgreSQL", lambda: subprocess.run([*psql, "-c", "SELECT 1", "postgres"], capture_output=True,
@@ -105,10 +105,10 @@ class Postgres(Server):
         subprocess.run([*self.psql, "-c", "DROP FUNCTION idem.swap_fast", "postgres"], check=True)
 
 
-SERVERS: dict[str, Callable[[str], Server]] = {"unix": Redis, "postgres": Postgres}
+SERVERS: dict[str, Callable[[str, Sequence[str]], Server]] = {"unix": Redis, "postgres": Postgres}
 
 
-def server_of(store: str, directory: str) -> Server | None:
-    """The server that a store's URI needs; None: it needs none."""
+def server_of(store: str, directory: str, wrapper: Sequence[str] = ()) -> Server | None:
+    """The server that a store's URI needs; None: it needs none. wrapper: a command that runs it."""
     kind = SERVERS.get(store.split(":")[0])
-    return kind(directory) if kind is not None else None
+    return kind(directory, wrapper) if kind is not None else None
