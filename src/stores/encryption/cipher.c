@@ -128,12 +128,17 @@ static bool
 associate(struct idem_cipher *cipher, const struct idem_id *id, const struct idem_cell *cell,
           const struct idem_response *envelope)
 {
-	const uint8_t numbers[] = {(uint8_t)cell->state, (uint8_t)envelope->status,
-	                           (uint8_t)(envelope->status >> 8)};
+	/* One call of OpenSSL costs more than this copy. */
+	const struct {
+		struct idem_id id;
+		struct idem_fingerprint fingerprint;
+		uint8_t numbers[3];
+	} fixed = {*id,
+	           cell->fingerprint,
+	           {(uint8_t)cell->state, (uint8_t)envelope->status, (uint8_t)(envelope->status >> 8)}};
 
-	return update(cipher, (struct idem_bytes){id->b, IDEM_ID_LEN}, NULL) &&
-	       update(cipher, (struct idem_bytes){cell->fingerprint.b, IDEM_FINGERPRINT_LEN}, NULL) &&
-	       update(cipher, (struct idem_bytes){numbers, sizeof numbers}, NULL) &&
+	_Static_assert(sizeof fixed == IDEM_ID_LEN + IDEM_FINGERPRINT_LEN + 3, "it has no padding");
+	return update(cipher, (struct idem_bytes){&fixed, sizeof fixed}, NULL) &&
 	       update(cipher, envelope->label, NULL);
 }
 

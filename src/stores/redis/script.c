@@ -14,10 +14,10 @@
  *        8   the owner of the new cell, if replicas are waited for; "": they are not
  *        9   only with evicting=refuse: did the last survey find capacity?  "1", "0", "": unknown
  *
- * Arguments, tables and commands are what a script costs the server.  So the usual calls end after ARGV[4] or
- * ARGV[5]; ARGV[6] then defaults to the new cell's fingerprint, ARGV[7] to "1" and ARGV[8] to "".  Success is
- * answered without a table, a short cell is read by one command, and constant numbers are written as strings,
- * which saves their conversion.
+ * Arguments, globals, tables and commands are what a script costs the server.  So the usual calls end after
+ * ARGV[4] or ARGV[5]; ARGV[6] then defaults to the new cell's fingerprint, ARGV[7] to "1" and ARGV[8] to "".
+ * Success is answered without a table, a short cell is read by one command, and constant numbers are written
+ * as strings, which saves their conversion.
  *
  * An empty string is there though nothing can be read of it: hence NX, and EXISTS.
  *
@@ -36,6 +36,7 @@
 #include "internal.h"
 
 #define STEP                                                                                                 \
+	"local KEYS, ARGV = KEYS, ARGV\n"                                                                    \
 	"local cell, until_ms, expect = ARGV[2], ARGV[4], ARGV[5] or ''\n"                                   \
 	"if until_ms ~= '' then\n"                                                                           \
 	"  local time = redis.call('TIME')\n"                                                                \
@@ -51,7 +52,9 @@
 	"      redis.call('SET', KEYS[1], cell, 'PX', ARGV[3])\n"                                            \
 	"    end\n"                                                                                          \
 	"    local told = ARGV[7] == '' and 0 or redis.pcall('PUBLISH', KEYS[1], '')\n"                      \
-	"    if type(told) == 'table' and told.err then return {ARGV[1], 1, told.err} end\n"                 \
+	"    if told ~= 0 and type(told) == 'table' and told.err then\n"                                     \
+	"      return {ARGV[1], 1, told.err}\n"                                                              \
+	"    end\n"                                                                                          \
 	"    return ARGV[1]\n"                                                                               \
 	"  end\n"                                                                                            \
 	"elseif cell ~= '' then\n"                                                                           \
