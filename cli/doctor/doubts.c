@@ -46,12 +46,14 @@ doctor_doubts(struct findings *findings, struct client *client)
 	const struct selected *all;
 	uint64_t start_ms = idem_unix_ms();
 	const char *advice;
+	bool indexed;
 	int rc;
 
 	idem_scan_select_doubts(client->store, scan);
 	rc = search(client, &walk, start_ms);
+	indexed = rc == IDEM_OK && scan->end;
 	/* A server's index lacks the keys of a dead gateway until another one has searched for them. */
-	if (rc == IDEM_E_INVALID || (rc == IDEM_OK && scan->end && client->uri->kind->on_server)) {
+	if (rc == IDEM_E_INVALID || (indexed && client->uri->kind->on_server)) {
 		scan->end = false;
 		memset(scan->cursor, 0, sizeof scan->cursor);
 		rc = search(client, &walk, start_ms);
@@ -65,7 +67,7 @@ doctor_doubts(struct findings *findings, struct client *client)
 		found_doubts(findings, all[i].cause, count, rc == IDEM_OK && scan->end);
 	}
 	advice = idem_doubt_index_advice(client->store);
-	if (rc != IDEM_OK || !scan->end)
+	if (rc != IDEM_OK || (!scan->end && (!indexed || advice != NULL)))
 		found_warning(findings, LIST_THEM, "the search for keys in doubt is incomplete: %s%s%s",
 		              rc == IDEM_OK ? "it takes too long" : idem_strerror(rc),
 		              advice != NULL ? ", and " : "", advice != NULL ? advice : "");

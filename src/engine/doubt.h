@@ -65,8 +65,8 @@ size_t idem_doubt_encode(struct idem_bytes label, const struct idem_doubt *note,
 void idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE]);
 
 /*
- * Names the gateway in all that the guard writes without a response.  Call it before begin().  Without memory
- * for the name, the guard works without it.
+ * Names the gateway in all that the guard writes without a response.  Call it once, before begin().
+ * Otherwise, or without memory for the name, a lock names no gateway.
  */
 void idem_guard_set_gateway(struct idem_guard *guard, const char *name);
 

@@ -72,7 +72,7 @@ def test_a_later_attempt_that_is_not_executed_points_to_the_earlier_one(guarded,
 
 @pytest.mark.parametrize("number, cause", [(signal.SIGKILL, "gateway-died"), (signal.SIGQUIT, "gateway-stopped")])
 def test_a_worker_that_ends_is_named(guarded, tally, key, number, cause):
-    gateway = guarded("idempotency_lease 1s;", workers=1, shutdown="100ms")
+    gateway = guarded("idempotency_lease 1s; idempotency_label $uri;", workers=1, shutdown="100ms")
     worker = gateway.workers()[0]
     with Http1(gateway.port) as client:
         client.send("/a?gate=never", key)
