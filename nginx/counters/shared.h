@@ -50,6 +50,7 @@ typedef struct {
     ngx_uint_t                       doubts;    /* how many it has looked up */
     ngx_uint_t                       shown;
     ngx_http_idempotency_seen_key_t  keys[NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN];
+    ngx_uint_t                       unreadable; /* it left out a key */
 } ngx_http_idempotency_round_t;
 
 

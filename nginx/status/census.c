@@ -17,6 +17,9 @@
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_PAGE   30
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_AGAIN  1000
 
+/* A server's page costs more, so it counts as a second, up to this many. */
+#define NGX_HTTP_IDEMPOTENCY_CENSUS_SERVER  12
+
 /* Seconds after which the log repeats that the index cannot be used. */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_REMIND  3600
 
@@ -50,6 +53,8 @@ typedef struct {
 static void ngx_http_idempotency_census_handler(ngx_event_t *ev);
 static void ngx_http_idempotency_census_found(struct idem_listing *listing,
     const struct idem_id *id, const struct idem_cell *cell);
+static void ngx_http_idempotency_census_unreadable(struct idem_scan *scan,
+    const struct idem_id *id, int status);
 static void ngx_http_idempotency_census_log(ngx_http_idempotency_counter_t *c,
     const struct idem_id *id, const struct idem_cell *cell);
 static int ngx_libc_cdecl ngx_http_idempotency_cmp_ids(const void *one,
@@ -90,6 +95,7 @@ ngx_http_idempotency_start_census(ngx_cycle_t *cycle,
 
         c->store = store[i];
         c->listing.found = ngx_http_idempotency_census_found;
+        c->listing.scan.unreadable = ngx_http_idempotency_census_unreadable;
         c->listing.done = ngx_http_idempotency_census_page;
 
         c->event.handler = ngx_http_idempotency_census_handler;
@@ -190,6 +196,20 @@ ngx_http_idempotency_census_found(struct idem_listing *listing,
 }
 
 
+static void
+ngx_http_idempotency_census_unreadable(struct idem_scan *scan,
+    const struct idem_id *id, int status)
+{
+    ngx_http_idempotency_counter_t  *c;
+
+    c = (ngx_http_idempotency_counter_t *) scan;
+
+    c->round.unreadable = 1;
+    c->advice = "a key that may be in doubt cannot be read: run "
+                "\"idem verify\"";
+}
+
+
 /* A gateway that lives logs its own doubts. */
 
 static void
@@ -277,6 +297,11 @@ ngx_http_idempotency_census_end(ngx_http_idempotency_counter_t *c, int status)
 
     pause = ngx_max(c->pages * NGX_HTTP_IDEMPOTENCY_CENSUS_PAGE,
                     NGX_HTTP_IDEMPOTENCY_CENSUS_PAUSE);
+
+    if (c->store->kind->on_server) {
+        pause = ngx_max(pause, 1000 * ngx_min(c->pages,
+                                          NGX_HTTP_IDEMPOTENCY_CENSUS_SERVER));
+    }
 
     denied = status == IDEM_E_INVALID
              && idem_doubt_index_is_denied(c->store->env.store);

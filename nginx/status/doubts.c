@@ -53,7 +53,7 @@ ngx_http_idempotency_view_doubts(ngx_http_idempotency_store_t *store,
         return;
     }
 
-    if (scan->whole
+    if (scan->whole && !census->round.unreadable
         && ngx_current_msec - scan->began < NGX_HTTP_IDEMPOTENCY_ROUND_FRESH
         && (!census->round.whole
             || (ngx_msec_int_t) (scan->began - census->round.began) >= 0))

@@ -33,14 +33,14 @@ idem_doubt_index_advice(struct idem_store *store)
 {
 	const struct server_store *core = find_server_store(store);
 
-	if (core == NULL || core->index.state == INDEX_COMPLETE)
+	if (core == NULL ||
+	    (core->index.state == INDEX_COMPLETE && !core->index.missed && !core->index.sent_missed))
 		return NULL;
 	if (core->index.state == INDEX_DENIED)
 		return core->protocol->index_cure;
-	if (core->index.state == INDEX_INCOMPLETE)
+	if (core->index.state == INDEX_INCOMPLETE || core->index.state == INDEX_COMPLETE)
 		return "the index of doubts may lack keys until a gateway has searched the store: if this "
-		       "lasts "
-		       "for minutes, read the gateways' error logs";
+		       "lasts for minutes, read the gateways' error logs";
 	return "the index of doubts is not built yet: a running gateway usually does that within a minute";
 }
 

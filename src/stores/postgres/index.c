@@ -1,8 +1,13 @@
 /* Sends the messages of the index of doubts (../server/index.h) to sync_doubts() of postgres-doubts.sql. */
 #include <endian.h>
+#include <poll.h>
 #include <string.h>
 
 #include "internal.h"
+
+/* Closing a store waits at most 500 ms for the server. */
+#define CLOSE_WAITS 50
+#define CLOSE_WAIT_MS 10
 
 /* A conflict with another gateway's message ends by itself. */
 static bool
@@ -63,11 +68,52 @@ idem_postgres_index_sync_if_due(struct batch *batch)
 	send_message(&batch->link);
 }
 
+/* Blocks until the link's statement has ended, and drops its results.  Returns true if the link is idle. */
+static bool
+drain(struct link *link, int *waits)
+{
+	struct pollfd readable = {.fd = link->base.watch.fd, .events = POLLIN};
+
+	if (link->base.state != CONNECTION_UP)
+		return false;
+	while (PQtransactionStatus(link->conn) == PQTRANS_ACTIVE) {
+		if (PQisBusy(link->conn) == 0)
+			PQclear(PQgetResult(link->conn));
+		else if ((*waits)-- <= 0 || PQflush(link->conn) < 0 ||
+		         poll(&readable, 1, CLOSE_WAIT_MS) < 0 || PQconsumeInput(link->conn) == 0)
+			return false;
+	}
+	return PQtransactionStatus(link->conn) == PQTRANS_IDLE;
+}
+
+/* No earlier message may overtake this one, and a pooler drops it if its client has left. */
+static void
+send_last_message(struct postgres_store *store)
+{
+	struct link *link = NULL;
+	statement_ended *drained;
+	int waits = CLOSE_WAITS;
+
+	for (size_t i = 0; i < store->shared.uri.connections; i++)
+		if (drain(&store->batches[i].link, &waits))
+			link = &store->batches[i].link;
+	if (link == NULL)
+		return;
+	drained = link->current;
+	send_message(link);
+	(void)drain(link, &waits);
+	link->current = drained; /* closing the link ends it */
+}
+
 void
 idem_postgres_index_sync(struct server_store *core)
 {
 	struct postgres_store *store = (struct postgres_store *)core;
 
+	if (core->index.closing) {
+		send_last_message(store);
+		return;
+	}
 	store->index_due = true;
 	for (size_t i = 0; i < store->shared.uri.connections; i++)
 		idem_postgres_index_sync_if_due(&store->batches[i]);

@@ -104,6 +104,8 @@ BEGIN
 	ELSIF head.search = own_search AND step = 'continue' THEN
 		UPDATE doubt_index SET search_ends = at + life;
 		granted_search := own_search;
+	ELSIF head.search = own_search AND step = 'release' THEN
+		UPDATE doubt_index SET search = NULL, search_ends = NULL;
 	ELSIF head.search = own_search AND step = 'fail' THEN
 		UPDATE doubt_index SET built = coalesce(built, at), search = NULL, search_ends = at + 4 * life;
 	ELSIF head.search = own_search AND step IN ('finish', 'repeat') THEN

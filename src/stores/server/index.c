@@ -170,6 +170,8 @@ choose_step(const struct doubt_index *index)
 	bool maintains = index->role == INDEX_MAINTAINER ||
 	                 (index->role == INDEX_GATEWAY && index->claims >= BUSY_CLAIMS);
 
+	if (index->closing && index->search != 0)
+		return "release";
 	if (index->closing || !maintains)
 		return "none";
 	if (index->search == 0)
@@ -271,7 +273,7 @@ idem_index_close(struct server_store *core)
 
 	index->closing = true;
 	index->missed |= index->count > INDEX_BATCH;
-	if (index->state != INDEX_DENIED && (has_heartbeat || index->count > 0))
+	if (index->state != INDEX_DENIED && (has_heartbeat || index->count > 0 || index->search != 0))
 		core->protocol->sync_index(core);
 	idem_server_store_disarm(core, &index->timer);
 	idem_server_store_disarm(core, &index->next_page);

@@ -42,6 +42,7 @@ struct index_message {
 	 * "continue"  grants the search for 15 seconds more
 	 * "finish"    removes the heartbeats that had ended when the search began
 	 * "repeat"    does that too, and plans another search
+	 * "release"   gives up the search, so that another can begin at once
 	 * "fail"      lets the index be used as it is, and grants no search for a minute
 	 */
 	const char *step;
@@ -85,7 +86,7 @@ void idem_index_add(struct server_store *core, const struct idem_id *id);
 void idem_index_init(struct server_store *core);
 /* Notes how a compare-and-swap has ended.  A cancelled one counts as failed. */
 void idem_index_note_swap(struct server_store *core, const struct idem_io *io, int status);
-/* Sends a last message without waiting.  If that is lost, the heartbeat ends, which costs one search. */
+/* Sends a last message.  If that is lost, the heartbeat ends, which costs one search. */
 void idem_index_close(struct server_store *core);
 
 #endif

@@ -189,14 +189,97 @@ def test_the_only_gateway_logs_its_keys_after_a_restart_without_any_request(site
 
 @pytest.mark.sweep
 @pytest.mark.server_only
-def test_a_gateway_that_stops_in_order_leaves_no_heartbeat(site_with):
-    site = site_with()
+def test_a_gateway_or_command_that_stops_in_order_leaves_no_heartbeat(site_with):
+    site = site_with("pooler" if STORE == "postgres" else "plain")
     gateway = site.gateway()
     request(gateway, "/a", "first")
     wait_until(site.heartbeats)
     wait_for_doubts([gateway], {})
     gateway.stop(quick=False)
     wait_until(lambda: site.heartbeats() == 0)
+    for _ in range(5):
+        idem("doctor", site.uri, code=None)
+    wait_until(lambda: site.heartbeats() == 0)
+
+
+@pytest.mark.sweep
+@pytest.mark.server_only
+def test_a_gateway_that_stops_during_its_search_lets_another_begin(site_with):
+    def is_granted():
+        if STORE == "redis":
+            return float(site.server.cli("ZSCORE", "idem:doubts", "search-ends") or 0) > 2 ** 50
+        return site.server.sql("SELECT count(search_ends) FROM idem.doubt_index") == "1"
+
+    site = site_with()
+    # A search whose pages fail lasts four seconds.
+    if STORE == "redis":
+        site.server.cli("ACL", "SETUSER", "default", "-scan")
+    else:
+        site.server.sql("ALTER FUNCTION idem.search_doubts SET search_path = pg_temp")
+    gateway = site.gateway()
+    wait_until(is_granted, 60)
+    gateway.stop(quick=False)
+    wait_until(lambda: not is_granted())
+
+
+@pytest.mark.sweep
+@pytest.mark.postgres_only
+def test_a_gateway_that_could_not_add_its_doubts_does_not_call_its_count_exact(site_with):
+    site = site_with()
+    site.server.sql("INSERT INTO idem.doubt_index (expires, built) VALUES ('infinity', now())")
+    site.server.sql("ALTER TABLE idem.doubt_heartbeats ADD CHECK (process <> 'missed')")  # so it cannot ask for a search
+    functions = "EXECUTE ON FUNCTION idem.doubt_index_state, idem.sync_doubts, idem.search_doubts, idem.list_doubts"
+    site.server.sql(f"REVOKE {functions} FROM gateway")
+    (gateway,) = site.start(1)
+    wait_until(lambda: "cannot be used" in gateway.log(), 60)
+    leave_doubts(gateway, 3)
+    site.server.sql(f"GRANT {functions} TO gateway")
+    wait_until(lambda: "cannot update the index" in gateway.log(), 90)
+    wait_until(lambda: settle(1) or "cannot be used" not in str(store(gateway)["doubts"]["advice"]))
+    assert "may lack keys" in str(store(gateway)["doubts"]["advice"])
+
+
+@pytest.mark.sweep
+@pytest.mark.redis_only
+def test_a_doubt_that_cannot_be_read_makes_the_count_inexact(site_with):
+    site = site_with()
+    (gateway,) = site.start(1, 0)
+    leave_doubts(gateway, 3)
+    wait_until(lambda: site.indexed() == 3, 60)
+    site.server.cli("SETRANGE", max(site.server.cli("KEYS", "idem:*").split(), key=len), "5", "2")  # a newer format
+    wait_until(lambda: "idem verify" in str(store(gateway)["doubts"]["advice"]), 30)
+    wait_for_doubts([gateway], {"reset": 2}, exact=False)
+
+
+@pytest.mark.sweep
+@pytest.mark.redis_only
+def test_counting_runs_no_script_for_each_doubt(site_with):
+    def calls(command):
+        return sum(map(int, re.findall(rf"cmdstat_{command}:calls=(\d+)", site.server.cli("INFO", "commandstats"))))
+
+    site = site_with()
+    (gateway,) = site.start(1, 0)
+    leave_doubts(gateway, 200)
+    wait_until(lambda: site.indexed() == 200, 60)
+    site.server.cli("CONFIG", "RESETSTAT")
+    wait_until(lambda: calls("pttl") >= 200, 60)
+    assert calls("eval(?:sha)?") < 100
+
+
+@pytest.mark.sweep
+@pytest.mark.redis_only
+def test_a_failover_of_the_index_causes_a_search(site_with):
+    site = site_with("cluster")
+    (gateway,) = site.start(1, 20000)
+    leave_doubts(gateway, 60)
+    wait_for_doubts([gateway], {"reset": 60})
+    master = site.server.holder("idem:doubts")
+    master.cli("ZADD", "idem:doubts", str(2 ** 51), "next-search")  # none is planned
+    master.cli("ZREMRANGEBYSCORE", "idem:doubts", "-inf", "(0")  # as if the replica had missed them
+    replica = next(each for each in site.server.servers if f"master_port:{master.port}" in each.cli("INFO", "replication"))
+    replica.cli("CLUSTER", "FAILOVER")
+    wait_until(lambda: replica in site.server.masters())
+    wait_until(lambda: replica.cli("ZCOUNT", "idem:doubts", "-inf", "(0") == "60", 40)
 
 
 @pytest.mark.sweep
@@ -249,7 +332,8 @@ def test_without_the_index_the_log_the_status_and_doctor_say_what_to_add(site_wi
     else:
         assert "added the index of doubts" in idem("init", "--doubt-index", site.server.uri("idem", "owner"))
     wait_for_doubts([first, second], {"reset": 3})
-    assert store(first)["doubts"]["advice"] is None and cure not in idem("doctor", site.uri, code=None)
+    report = idem("doctor", site.uri, code=None)
+    assert store(first)["doubts"]["advice"] is None and cure not in report and "3 keys are in doubt with cause reset" in report
     assert first.log().count(cure) == 1
 
 

@@ -49,6 +49,8 @@ static const char sync_script[] =
 	"elseif step ~= 'none' and get('search') == tonumber(search) then\n"
 	"  if step == 'continue' then\n"
 	"    granted = tonumber(search)\n"
+	"  elseif step == 'release' then\n"
+	"    set('search-ends', 0)\n"
 	"  else\n"
 	"    if get('built') == 0 then set('built', now) end\n"
 	"    if step ~= 'fail' then redis.call('ZREMRANGEBYSCORE', key, 0, '(' .. search) end\n"
@@ -101,6 +103,15 @@ send_call(struct index_call *call, struct node *ask)
 	       idem_redis_send(call->sent_on, &call->command, call->count, call->words) == IDEM_OK;
 }
 
+/* After a failover, the index may lack the ids of cells that have survived. */
+static void
+note_master(struct redis_store *store, const struct address *master)
+{
+	if (store->index_master.host[0] != '\0' && !idem_redis_address_same(&store->index_master, master))
+		store->shared.core.index.missed = true;
+	store->index_master = *master;
+}
+
 static void
 handle_reply(struct command *command, const redisReply *reply)
 {
@@ -114,6 +125,8 @@ handle_reply(struct command *command, const redisReply *reply)
 			return;
 		reply = NULL;
 	}
+	if (reply != NULL && reply->type == REDIS_REPLY_ARRAY)
+		note_master(call->store, &call->sent_on->address);
 	if (call->then != NULL)
 		call->then(call->data, reply);
 	free(call);

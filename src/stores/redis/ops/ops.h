@@ -19,7 +19,8 @@ struct redis_store {
 	struct topology topology;
 	struct survey survey;
 	struct recheck recheck;
-	uint64_t serial; /* of the latest swap */
+	struct address index_master; /* that last had the index of doubts */
+	uint64_t serial;             /* of the latest swap */
 };
 
 /* ---- swap, share, reply, replicas ---- */

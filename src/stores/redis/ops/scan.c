@@ -171,6 +171,7 @@ handle_ttl_reply(struct command *command, const redisReply *reply)
 	if (page->base.scan == NULL) {
 		free_if_done(page);
 	} else if (read_plain_lookup(lookup, reply, &cell)) {
+		lookup->is_stale = cell.state == IDEM_STORED;
 		page->base.scan->found(page->base.scan, &lookup->io.id, &cell);
 		count_down(page);
 	} else {
@@ -394,6 +395,17 @@ take_ids(struct page *page, const redisReply *ids)
 	return IDEM_OK;
 }
 
+/* In a cluster the cells are on several nodes, and only the script is routed. */
+static void
+look_up_indexed(struct page *page)
+{
+	bool may_wait;
+
+	if (page->store->shared.uri.plan != PLAN_CLUSTER)
+		page->sent_on = idem_redis_node_pick_link(find_node(page), &may_wait);
+	look_up_all(page, page->sent_on != NULL ? look_up : look_up_by_script);
+}
+
 static void
 handle_index_reply(void *data, const redisReply *reply)
 {
@@ -416,7 +428,7 @@ handle_index_reply(void *data, const redisReply *reply)
 		rc = idem_index_note_state(page->base.core, INDEX_ABSENT);
 	}
 	if (rc == IDEM_OK)
-		look_up_all(page, look_up_by_script);
+		look_up_indexed(page);
 	else
 		finish(page, rc);
 }
