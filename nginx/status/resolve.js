@@ -154,7 +154,7 @@ function group(cause, keys) {
 function showGroups() {
   const text = at("search").elements.key.value.trim(), groups = new Map();
   // Whole words only: "order-1" must not select "order-10" for a release.
-  const matches = key => !text || (text.length >= 8 && key.id.endsWith(text)) || ` ${key.label ?? ""} `.includes(` ${text} `)
+  const matches = key => !text || (text.length >= 8 && key.id.endsWith(text)) || ` ${key.label ?? ""} `.replaceAll('"', " ").includes(` ${text} `)
     || [key.backend, key.gateway].some(name => name === text || name?.replace(/[:/]\d+$/, "") === text);
   for (const key of admin.found ?? admin.keys.filter(matches)) {
     const cause = key.cause ?? "not in doubt";
@@ -201,9 +201,12 @@ onSubmit("search", async ({key, scope, namespace, unverified}) => {
 // The keys as they were when the dialog opened.  Their tags keep a write from changing any later state.
 let decision = null;
 
+// Each decision has its own array, so one that was cancelled stays so when the dialog opens again.
+const isOpenFor = keys => at("decision").open && decision.keys === keys;
+
 function decide(keys, executed) {
   const fields = at("decide").elements, who = fields.who.value;
-  decision = {keys, executed};
+  decision = {keys: [...keys], executed};
   at("decide").reset();
   fields.who.value = who;
   at("decision-title").textContent = executed ? "Record a response" : `Release ${countKeys(keys.length)}`;
@@ -236,10 +239,11 @@ function readResponse(fields) {
 async function writeAll(keys, response, headers) {
   const waiting = [...keys], errors = [], written = new Set();
   await Promise.all(Array.from({length: WRITERS}, async () => {
-    for (let key; at("decision").open && decision.keys === keys && (key = waiting.pop());) {
+    for (let key; isOpenFor(keys) && (key = waiting.pop());) {
       try {
         await callApi(response ? "PUT" : "DELETE", "keys/" + key.id, response, {...headers, "If-Match": key.etag});
-        report("decision-error", `${number(written.add(key.id).size)} of ${number(keys.length)}…`, "good");
+        written.add(key.id);
+        if (isOpenFor(keys)) report("decision-error", `${number(written.size)} of ${number(keys.length)}…`, "good");
       } catch (error) {
         errors.push(error.code === "not-final" ? "A gateway would not record this response. Give the one that the execution had."
           : error.code ? error.message : `The write was not confirmed, and may have taken effect (${error.message}).`);
@@ -261,11 +265,11 @@ onSubmit("decide", async fields => {
       "Idempotency-Who": encodeURIComponent(fields.who.value), "Idempotency-Why": encodeURIComponent(fields.why.value),
     });
     if (written === 0) throw new Error(errors);
-    at("decision").close();
+    if (isOpenFor(keys)) at("decision").close();
     report("result", executed ? "Recorded. Retries get this response." : `Released ${number(written)} of ${countKeys(keys.length)}. ${errors}`, errors ? "bad" : "good");
     at("result").scrollIntoView({block: "nearest"});
   } catch (error) {
-    report(at("decision").open ? "decision-error" : "result", error.message, "bad");
+    report(isOpenFor(keys) ? "decision-error" : "result", error.message, "bad");
   }
   fields.confirm.disabled = false;
 });

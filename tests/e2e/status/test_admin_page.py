@@ -137,6 +137,6 @@ def test_a_doubt_of_an_older_gateway_is_listed_and_cancel_stops_a_release(gatewa
     browser.click("[name=checked]")
     browser.fill("[name=who]", "support")
     browser.fill("[name=why]", "a mistake")
-    browser.value("for (const name of ['confirm', 'cancel']) at('decide').elements[name].click()")
+    browser.value("for (const name of ['confirm', 'cancel']) at('decide').elements[name].click(); document.querySelector('.release-all').click()")
     browser.wait("at('result').innerText === 'Released 4 of 12 keys.'")
     assert sum(bool(problem(pay(gateway, f"busy-{number}"))) for number in range(12)) == 8
