@@ -83,7 +83,18 @@ idem_http_describe_doubt(const struct idem_http_rules *rules, const struct idem_
 	return problem;
 }
 
-/* A plain 502 or 504 would invite a retry that is only refused.  A 4xx reads as "nothing was done". */
+/* Tells whether a 4xx, which reads as "nothing was done", must be replaced because it has left a doubt. */
+static bool
+is_misleading(const struct idem_http_rules *rules, const struct idem_http_ending *ending)
+{
+	struct idem_evidence alone = *ending->evidence;
+
+	alone.earlier_doubt = false;
+	return rules->doubt_is_5xx && alone.status / 100 == 4 && !ending->has_outer &&
+	       idem_judge(&rules->outcomes, &alone) == IDEM_JUDGED_UNKNOWN;
+}
+
+/* A plain 502 or 504 would invite a retry that is only refused. */
 static bool
 hides_doubt(const struct idem_http_rules *rules, const struct idem_http_ending *ending)
 {
@@ -103,7 +114,7 @@ idem_http_choose_response(const struct idem_http_rules *rules, const struct idem
 		*ret_problem = idem_http_describe_doubt(rules, ending);
 		return IDEM_HTTP_ANSWER;
 	}
-	if (ending->cut && !ending->superseded)
+	if ((ending->cut || is_misleading(rules, ending)) && !ending->superseded)
 		return IDEM_HTTP_FAIL;
 	/* Retries get the response of the execution that has the key now. */
 	if (ending->superseded || (ending->taken_over && idem_http_is_kept(ending->outcome)))

@@ -201,3 +201,9 @@ def test_with_doubt_status_5xx_only_retries_get_a_4xx(guarded, tally):
         assert problem(first) == problem(retry) == "outcome-unknown" and first.get("Retry-After") is None
     assert request(gateway, "/a?status=503", "backend's").body.startswith(b"execution")
     assert request(gateway, "/own?drop=1", "configured").status == 500
+
+
+@BOTH
+def test_with_doubt_status_5xx_a_doubt_that_is_retried_is_no_4xx_either(guarded, key, version):
+    gateway = guarded("idempotency_doubt_status 5xx; idempotency_in_doubt retry; idempotency_fingerprint $uri;")
+    assert [request(gateway, f"/a?status={status}", key, version).status for status in (408, 401, 201)] == [502, 401, 201]
