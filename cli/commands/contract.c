@@ -63,7 +63,7 @@ const struct command command_defaults = {
 	.summary = "print a release's recommended defaults as nginx directives",
 	.usage = "[LEVEL]",
 	.help = "Prints the directives that \"idempotency_defaults LEVEL;\" and \"idem serve --defaults "
-                "LEVEL\" "
+		"LEVEL\" "
 		"select (default: " IDEM_NEWEST_LEVEL "). Contracts and your own directives override them."
 		"\vExample:\n  idem defaults " IDEM_NEWEST_LEVEL,
 	.take_argument = take_level,
