@@ -22,6 +22,7 @@ import signal
 import sys
 
 LEASE = 3
+TICK = 0.001  # stores count whole milliseconds, so a lease can end that much earlier
 TIMEOUT = 1  # of the store
 READ_TIMEOUT = 0.3  # of the backend, for "late" requests
 RECOVERY = 1  # of a gateway, after the store's return
@@ -215,7 +216,7 @@ class Key:
 
     def expiry(self, request, since=0):
         """The earliest time at which faults can have let its lease expire, and kept it from being renewed before `since`."""
-        work, lease_end = self.work(request), request["start"] + LEASE
+        work, lease_end = self.work(request), request["start"] + LEASE - TICK
         causes = [fault for fault in self.faults_of(request)
                   if self.verdict.blocks_store(fault, work) or kills(fault, work) and request["result"] is None]
         if not causes:
