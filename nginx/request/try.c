@@ -331,7 +331,6 @@ static void
 ngx_http_idempotency_log_second_backend(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
 {
-    struct idem_evidence       last;
     ngx_http_core_loc_conf_t  *clcf;
 
     static time_t  logged;
@@ -340,10 +339,8 @@ ngx_http_idempotency_log_second_backend(ngx_http_request_t *r,
         return;
     }
 
-    last = ex->evidence;
-    last.earlier_doubt = 0;
-
-    if (idem_judge(&ex->conf->rules.outcomes, &last) != IDEM_JUDGED_EXECUTED
+    if (idem_http_judge_last_try(&ex->conf->rules, &ex->evidence)
+        != IDEM_JUDGED_EXECUTED
         || !ngx_http_idempotency_log_due(&logged))
     {
         return;

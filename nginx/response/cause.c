@@ -106,14 +106,10 @@ ngx_http_idempotency_name_failure(ngx_http_idempotency_exec_t *ex,
 void
 ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
 {
-    char                  *why, id[IDEM_ID_TEXT_LEN];
-    struct idem_doubt      note;
-    struct idem_evidence   alone;
+    char               *why, id[IDEM_ID_TEXT_LEN];
+    struct idem_doubt   note;
 
-    alone = ex->evidence;
-    alone.earlier_doubt = 0;
-
-    if (idem_judge(&ex->conf->rules.outcomes, &alone)
+    if (idem_http_judge_last_try(&ex->conf->rules, &ex->evidence)
         == IDEM_JUDGED_NOT_EXECUTED)
     {
         why = "was not executed, but an earlier try may have been";

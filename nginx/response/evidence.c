@@ -104,13 +104,9 @@ ngx_http_idempotency_note_live_try(ngx_http_idempotency_exec_t *ex)
 ngx_uint_t
 ngx_http_idempotency_find_suspect(ngx_http_idempotency_exec_t *ex)
 {
-    enum idem_judgement   outcome;
-    struct idem_evidence  alone;
+    enum idem_judgement  outcome;
 
-    alone = ex->evidence;
-    alone.earlier_doubt = 0;
-
-    outcome = idem_judge(&ex->conf->rules.outcomes, &alone);
+    outcome = idem_http_judge_last_try(&ex->conf->rules, &ex->evidence);
 
     return (outcome == IDEM_JUDGED_EXECUTED || outcome == IDEM_JUDGED_UNKNOWN)
            ? ex->last_try : ex->suspect_try;

@@ -87,11 +87,8 @@ idem_http_describe_doubt(const struct idem_http_rules *rules, const struct idem_
 static bool
 is_misleading(const struct idem_http_rules *rules, const struct idem_http_ending *ending)
 {
-	struct idem_evidence alone = *ending->evidence;
-
-	alone.earlier_doubt = false;
-	return rules->doubt_is_5xx && alone.status / 100 == 4 && !ending->has_outer &&
-	       idem_judge(&rules->outcomes, &alone) == IDEM_JUDGED_UNKNOWN;
+	return rules->doubt_is_5xx && ending->evidence->status / 100 == 4 && !ending->has_outer &&
+	       idem_http_judge_last_try(rules, ending->evidence) == IDEM_JUDGED_UNKNOWN;
 }
 
 /* A plain 502 or 504 would invite a retry that is only refused. */

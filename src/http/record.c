@@ -53,11 +53,8 @@ static const char *
 find_fixed_cause(const struct idem_http_rules *rules, const struct idem_evidence *evidence,
                  const char *failure)
 {
-	struct idem_evidence alone = *evidence;
-
-	alone.earlier_doubt = false;
 	/* Without an earlier attempt, the host must have failed to record the response. */
-	if (idem_judge(&rules->outcomes, &alone) != IDEM_JUDGED_UNKNOWN)
+	if (idem_http_judge_last_try(rules, evidence) != IDEM_JUDGED_UNKNOWN)
 		return idem_judge(&rules->outcomes, evidence) == IDEM_JUDGED_UNKNOWN
 		               ? IDEM_CAUSE_EARLIER_ATTEMPT
 		               : IDEM_CAUSE_GAVE_UP;

@@ -71,6 +71,16 @@ idem_http_is_kept(enum idem_judgement outcome)
 	return outcome == IDEM_JUDGED_EXECUTED || outcome == IDEM_JUDGED_REFUSED;
 }
 
+/* Judges the last try by itself, whatever earlier ones may have done. */
+static inline enum idem_judgement
+idem_http_judge_last_try(const struct idem_http_rules *rules, const struct idem_evidence *evidence)
+{
+	struct idem_evidence alone = *evidence;
+
+	alone.earlier_doubt = false;
+	return idem_judge(&rules->outcomes, &alone);
+}
+
 /* ---- identify.c ---- */
 
 #define IDEM_HTTP_DETAIL_MAX 160
