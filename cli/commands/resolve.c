@@ -209,6 +209,13 @@ show_risks(const struct batch_list *keys)
 		(void)fprintf(out, "\n%zu with cause %s: %s\n%s\n", count, all[i].cause, advice->meaning,
 		              advice->risk);
 	}
+	/* The first half of an id is its scope. */
+	for (size_t i = 1; i < keys->count; i++)
+		if (memcmp(all[i].id.b, all[0].id.b, IDEM_ID_LEN / 2) != 0) {
+			(void)fputs("\nThese keys belong to several callers. --scope-file selects one.\n",
+			            out);
+			break;
+		}
 	(void)fputs("\n" RISK_OF_RELEASE "\n", out);
 }
 

@@ -130,3 +130,10 @@ def test_the_doctor_finds_the_doubt_of_the_only_gateway_after_its_death(guarded,
     tally.open("g")
     wait_until(lambda: store.list("--cause", "gateway-died"))
     assert re.findall(r"^warning +(\d+) .* with cause (\S+):", store("doctor", code=None), re.M) == [("1", "gateway-died"), ("2", "reset")]
+
+
+def test_a_release_says_if_its_keys_belong_to_several_callers(gateway):
+    request(gateway, "/a?drop=1", "reset-1", headers=[("Authorization", "bob")])
+    words = ("resolve", "--retry", "--dry-run", "--label", "reset-1")
+    assert "several callers" in Store(gateway)(*words)
+    assert "several callers" not in Store(gateway)(*words, "--scope", "bob")
