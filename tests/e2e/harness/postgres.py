@@ -164,7 +164,7 @@ class Postgres:
         """All that is in each cell, as bytes, and the check of it."""
         rows = self.sql(f"""SELECT encode(scope || key || tag || fingerprint || payload, 'hex'),
                 expires = written + retain_ms * interval '1 millisecond' AND created <= written AND attempt > 0
-                    AND (state <> 'stored' OR payload <> '')
+                    AND (state = 'stored') = (encode(substring(payload FROM 5 FOR 2), 'hex') NOT IN ('', '0000'))  -- its status
             FROM {schema}.cells WHERE expires > now()""")
         return [(bytes.fromhex(row.split("|")[0]), row.endswith("|t")) for row in rows.splitlines()]
 
