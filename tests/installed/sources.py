@@ -75,7 +75,8 @@ def problems():
     return re.findall(r'\{\s*(\d{3}), "([a-z-]+)",', engine_source("problem.c"))
 
 
-def key_faults():
-    """The sentence for each fault of a key, up to its first number."""
-    found = re.findall(rf"snprintf\(buf, cap,\s*({LITERALS})", engine_source("key.c"))
-    return [joined(literals).split("%")[0] for literals in found if "is valid" not in literals]
+def texts():
+    """Every string of the module, the library and the command."""
+    paths = [path for folder in ("nginx", "src", "cli") for path in (ROOT / folder).rglob("*.[ch]")]
+    token = re.compile(rf"/\*.*?\*/|'(?:[^'\\]|\\.)'|({LITERALS})", re.S)
+    return [joined(found) for path in paths for found in token.findall(path.read_text("utf-8").replace("\\\n", "")) if found]

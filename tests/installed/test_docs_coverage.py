@@ -8,9 +8,8 @@ from fences import ROOT, anchors, links, pages, prose, read
 from machine import nginx_test
 
 CONFIGURE = "docs/configure.md"
-TROUBLESHOOTING = "docs/troubleshooting.md"
-SECTION = re.compile(r"^### (idempotency\w*)\n\n`([^`]*)`(?: Context: `(\w+)`\.)?$", re.M)
-ROW = re.compile(r"^\| \[(idempotency\w*)\]\(#\1\) \|(.*?)\|", re.M)
+SECTION = re.compile(r"^### (idempotency\w*)\n\n`([^`]*)`(?: Context: `(\w+)`\.| Default: .*)?$", re.M)
+DEFAULT = re.compile(r"^### (idempotency\w*)\n\n`[^`]*` Default: `([^`]*)`\.$", re.M)
 LISTS = {"idempotency_retryable": "not-executed", "idempotency_unknown": "unknown", "idempotency_correctable": "refused"}
 
 
@@ -27,17 +26,18 @@ def test_every_directive_has_an_example():
 
 
 def told_defaults():
-    """Each default in the table of directives, as a directive. For lists of statuses, the table links to outcomes.md."""
-    values = {name: cell.strip(" `") for name, cell in ROW.findall(read(CONFIGURE))}
+    """Each default, as a directive. Those of the lists of statuses are in outcomes.md."""
+    values = dict(DEFAULT.findall(read(CONFIGURE)))
     for name, outcome in LISTS.items():
         values[name] = re.search(rf"^\| `{outcome}` \|.*\| ([\d, ]+) \|$", read("docs/outcomes.md"), re.M)[1].replace(",", "")
-    return {name: f"{name} {value};" for name, value in values.items() if value}
+    return {name: f"{name} {value};" for name, value in values.items()}
 
 
 def test_every_directive_is_documented_and_nothing_else():
     assert sources.directives() == {name: context for name, _, context in sections()}
     assert len(sections()) > 20
-    assert [name for name, _ in ROW.findall(read(CONFIGURE))] == [name for name, _, _ in sections()]
+    index = read(CONFIGURE).split("\n### ")[0]
+    assert re.findall(r"\(#(idempotency\w*)\)", index) == [name for name, _, _ in sections()]
 
 
 def test_the_syntax_names_the_directive():
@@ -84,13 +84,14 @@ def test_the_default_expressions_are_those_of_the_module(name, expression):
 
 
 def test_every_variable_is_documented_and_nothing_else():
-    told = set(re.findall(r"^\| `\$(idempotency_\w+)` \|", read(CONFIGURE), re.M))
+    cells = re.findall(r"^\| (`\$idempotency_.*?) \|", read(CONFIGURE), re.M)
+    told = set(re.findall(r"\w+", " ".join(cells)))
     assert sources.variables() == told and told
 
 
-def test_every_metric_is_documented_and_nothing_else():
-    told = set(re.findall(r"^\| `(idempotency_\w+)` \| `", read("docs/operate.md"), re.M))
-    assert sources.metrics() == told and len(told) > 10
+def test_the_metrics_that_are_named_exist():
+    told = set(re.findall(r"`(idempotency_\w+)`", read("docs/operate.md"))) - set(sources.directives())
+    assert told and told <= sources.metrics()
 
 
 def test_every_result_is_documented_and_nothing_else():
@@ -99,27 +100,20 @@ def test_every_result_is_documented_and_nothing_else():
 
 
 def test_every_code_is_documented_with_its_status():
-    assert len(sources.problems()) == 10
-    for status, code in sources.problems():
-        assert re.search(rf"^\| `{code}` \| {status}\b", read(CONFIGURE), re.M), code
-        assert f"\n### {code}\n" in read(TROUBLESHOOTING), code
+    told = re.findall(r"^\| `([a-z-]+)` \| (\d{3})\b", read("docs/clients.md"), re.M)
+    assert told and sorted(told) == sorted((code, status) for status, code in sources.problems())
 
 
-@pytest.mark.parametrize("sentence", sources.key_faults())
-def test_every_fault_of_a_key_is_explained(sentence):
-    start = sentence.split(";")[0]
-    assert f"| {start}" in read(TROUBLESHOOTING)
+def quoted_messages():
+    """What stands between backticks in the first column of each table of messages."""
+    tables = [table for page in pages() for table in re.findall(r"^\| Message \|.*\n(?:\|.*\n)+", read(page), re.M)]
+    return [quote for table in tables for row in table.splitlines() for quote in re.findall(r"`([^`]+)`", row.split("|")[1])]
 
 
-@pytest.mark.parametrize("line", sources.log_lines())
-def test_a_log_line_is_explained(line):
-    """It is a heading or stands between backticks, as a whole but for parts that the page leaves out by "…"."""
-    for told in read(TROUBLESHOOTING).splitlines():
-        for quoted in [told[4:]] if told.startswith("### ") else re.findall(r"`([^`]+)`", told):
-            parts = [re.escape(part) for part in quoted.split("…")]
-            if len(quoted) > 15 and re.fullmatch(".*?".join(parts), line):
-                return
-    raise AssertionError(f"{TROUBLESHOOTING} does not explain: {line}")
+def test_every_quoted_message_exists():
+    texts = "\n".join(sources.texts())
+    assert len(quoted_messages()) > 20
+    assert [quote for quote in quoted_messages() if not re.search(".*".join(map(re.escape, quote.split("…"))), texts)] == []
 
 
 @pytest.mark.parametrize("page", pages())

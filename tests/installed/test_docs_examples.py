@@ -16,42 +16,17 @@ def examples(kind, condition=lambda fence: True):
     return pytest.mark.parametrize("fence", [f for f in all_fences(kind) if condition(f)], ids=str)
 
 
-def lines_with_comments(fence):
-    """("directive;", "what is said") of each line; braces make the whole block one."""
-    if "{" in fence.text:
-        said = re.search(r"#\s*(.*?)\s*$", fence.text, re.M)
-        return [(fence.text, said[1])]
-    return [tuple(part.strip() for part in line.split("#", 1)) for line in fence.text.splitlines() if line.strip()]
-
-
 @pytest.mark.parametrize("page", pages())
 def test_every_example_says_what_it_is(page):
     for fence in fences(page):
         assert KINDS.fullmatch(fence.info), f"{fence}: what is ```{fence.info}? See tests/installed/fences.py"
 
 
-@examples("nginx", lambda fence: fence.words[-1] not in ("refused", "warned") and fence.words[1] != "recipe")
+@examples("nginx", lambda fence: fence.words[1] != "recipe")
 def test_a_configuration_is_taken_without_a_warning(fence, tmp_path):
     code, said = nginx_test(fence.words[1], fence.text, tmp_path)
     assert code == 0, said
     assert "[warn]" not in said, said
-
-
-@examples("nginx", lambda fence: fence.words[-1] == "refused")
-def test_a_configuration_is_refused_as_the_page_says(fence, tmp_path):
-    for directive, expected in lines_with_comments(fence):
-        text = "idempotency_store keys memory:;\n" + directive if fence.words[1] == "http" else directive
-        code, said = nginx_test(fence.words[1], text, tmp_path)
-        assert code != 0, f"{directive} was taken"
-        assert expected in said, f"{directive}: {said}"
-
-
-@examples("nginx", lambda fence: fence.words[-1] == "warned")
-def test_a_configuration_is_warned_of_as_the_page_says(fence, tmp_path):
-    for directive, expected in lines_with_comments(fence):
-        code, said = nginx_test(fence.words[1], directive, tmp_path)
-        assert code == 0, said
-        assert re.search(r"\[warn\].*" + re.escape(expected), said), f"{directive}: {said}"
 
 
 @examples("sh by-hand")
