@@ -10,10 +10,12 @@
 #include "base.h"
 
 
-#define NGX_HTTP_IDEMPOTENCY_SHUTDOWN_POLL  500
+#define NGX_HTTP_IDEMPOTENCY_SHUTDOWN_POLL    500
+#define NGX_HTTP_IDEMPOTENCY_OBSERVED_LINGER  1000
 
 
 static void ngx_http_idempotency_client_event(ngx_event_t *ev);
+static ngx_msec_t ngx_http_idempotency_linger(ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_client_timer(ngx_event_t *ev);
 static ngx_int_t ngx_http_idempotency_early_hints_filter(ngx_http_request_t *r);
 
@@ -175,11 +177,12 @@ ngx_http_idempotency_check_client(ngx_http_idempotency_exec_t *ex)
     }
 
     if (streams && ex->linger_end == 0) {
-        ex->linger_end = (ngx_current_msec + ex->conf->linger) | 1;
+        ex->linger_end = (ngx_current_msec + ngx_http_idempotency_linger(ex))
+                         | 1;
 
         /* this client was sent away, and promised the response */
 
-        if (ex->early_status
+        if (ex->early_status && !ex->conf->observe
             && (ngx_msec_int_t) (ex->late_end - ex->linger_end) > 0)
         {
             ex->linger_end = ex->late_end;
@@ -200,6 +203,29 @@ ngx_http_idempotency_check_client(ngx_http_idempotency_exec_t *ex)
     }
 
     ngx_add_timer(ex->timer, 1);
+}
+
+
+/*
+ * How long a streamed response may go on without its client.  While Idem only
+ * observes, the backend of a stream must still hear of the disconnect.  Any
+ * body without a length may be a stream, so it gets only a moment to end.
+ */
+
+static ngx_msec_t
+ngx_http_idempotency_linger(ngx_http_idempotency_exec_t *ex)
+{
+    if (!ex->conf->observe) {
+        return ex->conf->linger;
+    }
+
+    if (ex->events) {
+        return 0;
+    }
+
+    return (ex->length == -1)
+           ? NGX_HTTP_IDEMPOTENCY_OBSERVED_LINGER
+           : ngx_max(ex->conf->linger, NGX_HTTP_IDEMPOTENCY_OBSERVED_LINGER);
 }
 
 
@@ -237,7 +263,10 @@ ngx_http_idempotency_client_timer(ngx_event_t *ev)
                        (ngx_msec_int_t) (ex->linger_end - ngx_current_msec));
     }
 
-    if (left <= 0) {
+    if (left <= 0 && ex->conf->observe) {
+        ex->cut_by_observing = (ex->conf->linger || !ex->events);
+
+    } else if (left <= 0) {
         ngx_log_error(NGX_LOG_WARN, c->log, 0,
                       "idempotency: a stream is cut off, because its client "
                       "has left and \"linger\" of \"idempotency_stream\" is "

@@ -95,6 +95,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_uint_t                       hops_taken;
 
     struct idem_problem             *problem;  /* Idem's own answer, or NULL */
+    const char                      *withheld; /* its code, if only observed */
 
     uint32_t                         attempt;
     ngx_msec_t                       wait_time;

@@ -159,7 +159,8 @@ typedef struct {
     unsigned    reset:1;         /* the backend reset its connection */
     unsigned    malformed:1;
     unsigned    no_result:1;     /* it lacks the result of a JSON-RPC call */
-    unsigned    lost:1;          /* the key was taken over */
+    unsigned    lost:1;          /* the key was taken over; not if observed */
+    unsigned    cut_by_observing:1;  /* a guard would have let it go on */
 } ngx_http_idempotency_exec_t;
 
 

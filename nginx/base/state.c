@@ -36,7 +36,8 @@ static ngx_http_idempotency_transition_t  ngx_http_idempotency_states[] = {
                     |ngx_http_idempotency_from(ASKING) },
     { "passing",    ngx_http_idempotency_from(ROUTING)
                     |ngx_http_idempotency_from(READING)
-                    |ngx_http_idempotency_from(CLAIMING) }
+                    |ngx_http_idempotency_from(CLAIMING)
+                    |ngx_http_idempotency_from(PASSING) }
 };
 
 

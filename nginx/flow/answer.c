@@ -52,6 +52,15 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
     ngx_http_idempotency_log_answer(r, ctx, problem);
 
     if (ctx->conf->observe) {
+
+        /* a guard would ask the backend, and nobody knows what that says */
+
+        if (result != NGX_HTTP_IDEMPOTENCY_IN_DOUBT
+            || ctx->conf->in_doubt != IDEM_HTTP_DOUBT_ASK)
+        {
+            ctx->withheld = idem_problem_name(problem->code);
+        }
+
         return ngx_http_idempotency_pass(ctx, result);
     }
 

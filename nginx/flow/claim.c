@@ -298,7 +298,7 @@ ngx_http_idempotency_lost(struct idem_guard *guard, void *host)
     u_char  id[IDEM_ID_TEXT_LEN];
 
     if (ctx->exec) {
-        ctx->exec->lost = 1;
+        ctx->exec->lost = !ctx->conf->observe;
     }
 
     idem_id_text(&ctx->id, (char *) id);

@@ -299,6 +299,11 @@ ngx_http_idempotency_cleanup_request(void *data)
 static void
 ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx)
 {
+    if (ctx->waiting && ctx->conf->observe) {
+        /* it has overtaken the first request, whose response it would await */
+        ctx->result = NGX_HTTP_IDEMPOTENCY_REPLAYED;
+    }
+
     ngx_http_idempotency_turn_leave(ctx);
     ngx_http_idempotency_peek_cancel(ctx);
     ngx_http_idempotency_waiter_remove(ctx);

@@ -30,6 +30,14 @@ void
 ngx_http_idempotency_follow_verdict(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
+    if (ctx->state == NGX_HTTP_IDEMPOTENCY_PASSING) {
+
+        /* an observed duplicate has gone ahead, and only its result changes */
+
+        (void) ngx_http_idempotency_decide(r, ctx);
+        return;
+    }
+
     ngx_http_idempotency_resume(r, ctx, ngx_http_idempotency_decide(r, ctx));
 }
 
@@ -65,7 +73,7 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
     struct idem_http_claim  claim = {
         .status = idem_guard_status(ctx->guard),
         .verdict = idem_guard_verdict(ctx->guard),
-        .may_wait = !ctx->waiting && ctx->conf->wait && !ctx->conf->observe,
+        .may_wait = !ctx->waiting && ctx->conf->wait,
         .may_ask = ngx_http_idempotency_may_ask(ctx),
         .offered_body = ctx->ask && idem_http_is_kept(ctx->ask->outcome)
                         && ctx->ask->body == NGX_HTTP_IDEMPOTENCY_KEPT
@@ -160,6 +168,13 @@ ngx_http_idempotency_follow(ngx_http_request_t *r,
             return ngx_http_idempotency_follow(r, ctx, claim);
         }
 
+        if (ctx->conf->observe) {
+            return (idem_guard_await(ctx->guard, ctx->conf->wait)
+                    == IDEM_PENDING)
+                   ? ngx_http_idempotency_pass(ctx, result)
+                   : ngx_http_idempotency_decide(r, ctx);
+        }
+
         return ngx_http_idempotency_claim_again(r, ctx,
                                idem_guard_await(ctx->guard, ctx->conf->wait));
 
@@ -188,6 +203,20 @@ static ngx_int_t
 ngx_http_idempotency_execute(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
+    if (ctx->state == NGX_HTTP_IDEMPOTENCY_PASSING) {
+
+        /* it is too late to record an observed duplicate's response */
+
+        if (idem_guard_release(ctx->guard) != IDEM_E_INVALID) {
+            ctx->result = NGX_HTTP_IDEMPOTENCY_EXECUTED;
+        }
+
+        idem_guard_free(ctx->guard);
+        ctx->guard = NULL;
+
+        return NGX_DECLINED;
+    }
+
     ctx->exec = ngx_http_idempotency_create_exec(r, ctx);
     if (ctx->exec == NULL) {
         return NGX_ERROR;

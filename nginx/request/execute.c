@@ -63,8 +63,13 @@ ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
+    if (ngx_http_idempotency_drop_deadline(r) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    ngx_http_idempotency_ignore_client(ex);
+
     if (ex->conf->observe) {
-        ex->delivery = NGX_HTTP_IDEMPOTENCY_FORWARD;
         return NGX_OK;
     }
 
@@ -75,8 +80,7 @@ ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
         != NGX_OK
         || ngx_http_idempotency_set_field(r, &ngx_http_idempotency_attempt,
                                           &value)
-           != NGX_OK
-        || ngx_http_idempotency_drop_deadline(r) != NGX_OK)
+           != NGX_OK)
     {
         return NGX_ERROR;
     }
@@ -86,7 +90,6 @@ ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
     r->disable_not_modified = 1;
 
     ngx_http_idempotency_disable_slices(r);
-    ngx_http_idempotency_ignore_client(ex);
 
     return NGX_OK;
 }

@@ -159,19 +159,17 @@ ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
     u->reinit_request = ngx_http_idempotency_reinit_request;
     u->finalize_request = ngx_http_idempotency_finalize_request;
 
-    if (ex->conf->observe) {
-        ngx_http_upstream_init(r);
-        return;
-    }
-
     /* nginx reads these before it calls create_request() */
 
     conf = *u->conf;
-#if (NGX_HTTP_CACHE)
-    conf.cache = 0;
-#endif
-    conf.store = 0;
     conf.ignore_client_abort = 1;
+
+    if (!ex->conf->observe) {
+#if (NGX_HTTP_CACHE)
+        conf.cache = 0;
+#endif
+        conf.store = 0;
+    }
 
     ex->original.conf = u->conf;
     ex->original.create_request = u->create_request;
@@ -386,7 +384,7 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
 
     /* once it is sent, ngx_http_upstream_next() spares only these methods */
 
-    if (!(r->method & (NGX_HTTP_POST|NGX_HTTP_PATCH))
+    if (!(r->method & (NGX_HTTP_POST|NGX_HTTP_PATCH)) && !ex->conf->observe
         && !ngx_http_idempotency_wants_resends(ex->conf, u->conf))
     {
         r->method |= NGX_HTTP_LOCK;

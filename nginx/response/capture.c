@@ -138,7 +138,7 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
 
     /* a replay is never a part: "Accept-Ranges" would promise it */
 
-    if (r->headers_in.range == NULL || ex->events) {
+    if ((r->headers_in.range == NULL || ex->events) && !ex->conf->observe) {
         r->allow_ranges = 0;
     }
 
@@ -369,6 +369,16 @@ ngx_http_idempotency_commit(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
 {
     ngx_event_t  *wev;
+
+    /* without Idem, the client would get all that came before the break */
+
+    if (ex->conf->observe && ex->end == NGX_HTTP_IDEMPOTENCY_CUT
+        && ex->state == NGX_HTTP_IDEMPOTENCY_RECEIVING
+        && ex->delivery == NGX_HTTP_IDEMPOTENCY_STREAM
+        && ngx_http_idempotency_stream_body(ex) == NGX_ERROR)
+    {
+        return NGX_ERROR;
+    }
 
     if (ex->state == NGX_HTTP_IDEMPOTENCY_RECEIVING) {
         ngx_http_idempotency_judge(ex);

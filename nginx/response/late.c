@@ -23,6 +23,8 @@
 
 static ngx_int_t ngx_http_idempotency_late_output(void *data, ngx_chain_t *in);
 static void ngx_http_idempotency_backend_event(ngx_event_t *ev);
+static ngx_uint_t ngx_http_idempotency_keeps_timeout(
+    ngx_http_idempotency_exec_t *ex);
 static ngx_int_t ngx_http_idempotency_begin_late(
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_cleanup_late(void *data);
@@ -101,6 +103,7 @@ ngx_http_idempotency_backend_event(ngx_event_t *ev)
 
     if (ev->timedout && !ev->delayed && backend->sent && !ex->lost
         && ex->state < NGX_HTTP_IDEMPOTENCY_JUDGED
+        && !ngx_http_idempotency_keeps_timeout(ex)
         && (!first || ngx_http_idempotency_begin_late(ex) == NGX_OK))
     {
         left = (ngx_msec_int_t) (ex->late_end - ngx_current_msec);
@@ -132,6 +135,32 @@ ngx_http_idempotency_backend_event(ngx_event_t *ev)
         ngx_http_idempotency_answer_early(ex);
         ngx_http_run_posted_requests(c);
     }
+}
+
+
+/*
+ * An observed request must time out as it would without Idem.  Its execution
+ * can go on only if that means a plain 504.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_keeps_timeout(ngx_http_idempotency_exec_t *ex)
+{
+    ngx_http_request_t  *r;
+
+    r = ex->request;
+
+    if (!ex->conf->observe || ex->late_end) {
+        return 0;
+    }
+
+    ex->cut_by_observing |= ex->state != NGX_HTTP_IDEMPOTENCY_TRYING
+                            || ex->error_page || ex->ctx->relayed
+                            || !(r->method & (NGX_HTTP_POST|NGX_HTTP_PATCH))
+                            || (r->upstream->conf->next_upstream
+                                & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT);
+
+    return ex->cut_by_observing;
 }
 
 
@@ -278,6 +307,7 @@ ngx_http_idempotency_send_in_progress(ngx_http_request_t *r,
     ngx_int_t     rc;
     ngx_chain_t  *out;
 
+    static u_char      page[] = "<h1>504 Gateway Time-out</h1>" CRLF;
     static const char  detail[] = "The request is taking longer than usual, "
         "and is still running. Retry with the same key to get its response.";
 
@@ -304,9 +334,24 @@ ngx_http_idempotency_send_in_progress(ngx_http_request_t *r,
         != NGX_OK
         || ngx_list_init(&r->headers_out.trailers, r->pool, 1,
                          sizeof(ngx_table_elt_t))
-           != NGX_OK
-        || ngx_http_idempotency_problem(r, ctx, &problem, &out) != NGX_OK)
+           != NGX_OK)
     {
+        return NGX_ERROR;
+    }
+
+    if (ctx->conf->observe) {
+        ctx->withheld = idem_problem_name(problem.code);
+
+        ngx_http_idempotency_set_content(r, problem.status, "text/html",
+                                         sizeof(page) - 1);
+
+        out = ngx_http_idempotency_chain(r, page, sizeof(page) - 1);
+
+    } else if (ngx_http_idempotency_problem(r, ctx, &problem, &out) != NGX_OK) {
+        out = NULL;
+    }
+
+    if (out == NULL) {
         return NGX_ERROR;
     }
 

@@ -31,7 +31,7 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
     struct idem_evidence         *e;
     ngx_http_idempotency_exec_t   now;
 
-    if (!ex->ctx->relayed) {
+    if (!ex->ctx->relayed || ex->conf->observe) {
         return NGX_OK;
     }
 

@@ -8,6 +8,7 @@
 #include "response.h"
 
 
+static void ngx_http_idempotency_note_withheld(ngx_http_idempotency_exec_t *ex);
 static ngx_int_t ngx_http_idempotency_end_stream(
     ngx_http_idempotency_exec_t *ex);
 static ngx_int_t ngx_http_idempotency_choose_response(ngx_http_request_t *r,
@@ -85,12 +86,36 @@ ngx_http_idempotency_deliver(ngx_http_idempotency_exec_t *ex)
         return NGX_ERROR;
     }
 
+    if (ex->conf->observe) {
+        ngx_http_idempotency_note_withheld(ex);
+    }
+
     rc = (ex->delivery == NGX_HTTP_IDEMPOTENCY_STREAM)
          ? ngx_http_idempotency_end_stream(ex)
          : ngx_http_idempotency_choose_response(ex->request, ex);
 
     return (rc == NGX_AGAIN && !ex->upstreamed)
            ? ngx_http_idempotency_write_later(ex->request) : rc;
+}
+
+
+/* Notes the answer that a guard would have put in the response's place. */
+
+static void
+ngx_http_idempotency_note_withheld(ngx_http_idempotency_exec_t *ex)
+{
+    struct idem_problem      problem;
+    struct idem_http_ending  ending;
+
+    ending = ngx_http_idempotency_describe_ending(ex);
+
+    if (!ex->events && ex->body != NGX_HTTP_IDEMPOTENCY_TOO_LARGE
+        && !ex->cut_by_observing
+        && idem_http_choose_response(&ex->conf->rules, &ending, &problem)
+           == IDEM_HTTP_ANSWER)
+    {
+        ex->ctx->withheld = idem_problem_name(problem.code);
+    }
 }
 
 
@@ -127,6 +152,11 @@ ngx_http_idempotency_choose_response(ngx_http_request_t *r,
     struct idem_http_ending  ending;
 
     ex->delivery = NGX_HTTP_IDEMPOTENCY_FORWARD;
+
+    if (ex->conf->observe) {
+        return (ex->end == NGX_HTTP_IDEMPOTENCY_CUT && ex->length != 0)
+               ? NGX_ERROR : ngx_http_idempotency_send_held(r, ex);
+    }
 
     ending = ngx_http_idempotency_describe_ending(ex);
 

@@ -99,6 +99,16 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
         ctx->result = NGX_HTTP_IDEMPOTENCY_RELEASED;
         rc = idem_guard_release(ctx->guard);
 
+    } else if (ex->cut_by_observing) {
+
+        /*
+         * A guard would have waited for the response.  Observing promises
+         * nothing to a retry, and a doubt would refuse it after switching on.
+         */
+
+        ctx->result = NGX_HTTP_IDEMPOTENCY_EXECUTED;
+        rc = idem_guard_release(ctx->guard);
+
     } else {
         ex->outcome = IDEM_JUDGED_UNKNOWN;
         ctx->result = NGX_HTTP_IDEMPOTENCY_IN_DOUBT;
@@ -204,7 +214,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
 
     ctx->store_time = (ngx_msec_t) idem_guard_store_ms(ctx->guard);
 
-    ex->lost = (settled == IDEM_HTTP_TAKEN_OVER);
+    ex->lost = (settled == IDEM_HTTP_TAKEN_OVER && !ex->conf->observe);
 
     if (status != IDEM_OK || facts.verdict != IDEM_RECORDED) {
         idem_id_text(&ctx->id, id);
@@ -238,7 +248,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
                       "key %s: %s; it is tried again while the lease lasts",
                       &store->name, id, idem_strerror(status));
 
-    } else if (ex->lost) {
+    } else if (settled == IDEM_HTTP_TAKEN_OVER) {
         ngx_log_error(NGX_LOG_ERR, log, 0,
                       "idempotency: attempt %uD of key %s ended after its key "
                       "was taken over; its response is not kept",

@@ -46,7 +46,8 @@ ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
                  && (ex->conf->stream
                      || ngx_http_idempotency_key_is(type, "text/event-stream"));
 
-    return ex->events || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT;
+    return ex->events || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT
+           || (ex->conf->observe && (ex->upstreamed || ex->tries.handled));
 }
 
 
