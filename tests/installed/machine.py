@@ -53,7 +53,7 @@ def local(text, directory):
         token = pathlib.Path(directory) / "admin.token"
         token.write_text("A" * 32 + "\n", encoding="ascii")
         text = text.replace("/etc/idem/admin.token", str(token))
-    return text.replace("/var/lib/idem", f"{directory}/idem")
+    return text.replace("/var/lib/idem", f"{directory}/idem").replace("/tmp/idem-start", f"{directory}/idem")
 
 
 def free_port():
@@ -101,11 +101,15 @@ class Gateway:
         self.api = subprocess.Popen([BUILD / "examples" / "demo" / "payments", "0"], stdout=subprocess.PIPE, text=True)
         api_port = int(self.api.stdout.readline().split()[1])
         self.port = free_port()
-        path = self.dir / "nginx.conf"
-        path.write_text(framed(fence.words[1], fence.text, self.dir, {8080: self.port, 9000: api_port}),
-                        encoding="utf-8")
-        self.nginx = subprocess.Popen([NGINX, "-p", str(self.dir), "-c", str(path), "-g", "daemon off;"],
-                                      stderr=subprocess.PIPE, text=True)
+        if fence.words[0] == "sh":
+            words = local(fence.text, self.dir).replace(":9000", f":{api_port}").partition(">")[0].split()
+            command = [BUILD / "cli/idem", *words[1:], "--listen", f"127.0.0.1:{self.port}", "--nginx", NGINX, "--module", MODULE,
+                       *(["--user", "root"] if os.getuid() == 0 else [])]
+        else:
+            path = self.dir / "nginx.conf"
+            path.write_text(framed(fence.words[1], fence.text, self.dir, {8080: self.port, 9000: api_port}), encoding="utf-8")
+            command = [NGINX, "-p", self.dir, "-c", path, "-g", "daemon off;"]
+        self.nginx = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         self.wait()
 
     def wait(self):

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from fences import KINDS, ROOT, all_fences, fences, pages
+from fences import KINDS, ROOT, all_fences, fences, pages, read
 from machine import BUILD, Gateway, local, nginx_test
 from sources import log_lines
 
@@ -61,30 +61,35 @@ def test_commands_print_what_the_page_says(page, tmp_path):
                        LD_LIBRARY_PATH=f"{BUILD / 'src'}:{BUILD / 'microhttpd'}",
                        PATH=f"{BUILD / 'cli'}:{os.environ['PATH']}")
     (tmp_path / "examples").symlink_to(ROOT / "examples")
+    (tmp_path / "build").mkdir()
     gateway = None
+    if "localhost:8080" in read(page):
+        (start,) = [fence for fence in fences(page) if fence.words[-1] == "gateway"] or all_fences("sh gateway")
+        gateway = Gateway(start, tmp_path)
+
+    def placed(text):
+        return local(text.replace("localhost:8080", f"127.0.0.1:{gateway.port}"), tmp_path) if gateway else text
+
+    definitions = ""  # Each command has a new shell, so variables and functions are defined again.
     try:
         for fence in fences(page):
-            if fence.words[-1] == "gateway":
-                assert gateway is None, f"{fence}: a page has one gateway"
-                gateway = Gateway(fence, tmp_path)
-            elif fence.info == "console":
-                assert gateway or "localhost:8080" not in fence.text, f"{fence}: the page has no gateway"
-                run_console(fence, gateway, tmp_path, environment)
+            if fence.info.startswith("python file "):
+                (tmp_path / fence.words[2]).write_text(placed(fence.text), "utf-8")
+            for command, expected in commands_of(fence) if fence.info == "console" else []:
+                printed, matches = run_command(definitions + placed(command), as_pattern(expected), tmp_path, environment)
+                assert matches, f"{fence}: {command} printed\n{printed}"
+                if re.match(r"(export )?\w+(=|\(\))", command):
+                    definitions += placed(command) + "\n"
     finally:
         if gateway is not None:
             gateway.stop()
 
 
-def run_console(fence, gateway, directory, environment):
-    commands = re.split(r"^\$ ", fence.text, flags=re.M)
-    assert commands[0] == "", f"{fence} does not begin with a command"
-    for part in commands[1:]:
-        command, _, expected = part.partition("\n")
-        if gateway is not None:
-            command = command.replace("localhost:8080", f"127.0.0.1:{gateway.port}")
-            command = local(command, directory)
-        printed, matches = run_command(command, as_pattern(expected), directory, environment)
-        assert matches, f"{fence}: {command} printed\n{printed}"
+def commands_of(fence):
+    """Each command, and what it should print."""
+    before, *parts = re.split(r"^\$ ", fence.text, flags=re.M)
+    assert before == "", f"{fence} does not begin with a command"
+    return [part.split("\n", 1) for part in parts]
 
 
 def run_command(command, pattern, directory, environment):
