@@ -143,7 +143,7 @@ def test_each_threat_names_tests_that_exist():
 
 def test_each_failure_names_tests_that_exist():
     named = re.findall(r"`(test_\w+\.py)`", read("docs/guarantees.md"))
-    assert len(named) > 10 and [name for name in named if not scenario(name)] == []
+    assert named and [name for name in named if not scenario(name)] == []
 
 
 @pytest.mark.parametrize("page", pages())

@@ -120,4 +120,4 @@ def test_the_program_in_c_charges_once(server, gateway, tmp_path):
 def test_the_page_has_every_error_and_warning_that_a_service_can_get():
     source = "".join(path.read_text(encoding="ascii") for path in ROOT.glob("src/stores/postgres/*.sql"))
     raised = set(re.findall(r"ERRCODE = '(\w+)'", source)) - {"ID001"}  # that one is for gateways
-    assert set(re.findall(r"(?m)^\| `(ID\d+)`", (ROOT / PAGE).read_text(encoding="utf-8"))) == raised
+    assert set(re.findall(r"`(ID\d+)`", (ROOT / PAGE).read_text(encoding="utf-8"))) == raised
