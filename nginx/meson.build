@@ -73,6 +73,7 @@ module_sources = files(
   'response/asked.c',
   'response/capture.c',
   'response/cause.c',
+  'response/content.c',
   'response/evidence.c',
   'response/grpc.c',
   'response/headers.c',

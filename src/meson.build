@@ -89,6 +89,7 @@ core_sources = lmdb_sources + files(
 
 # For nginx's module alone, so that the library needs no zlib.
 module_engine_sources = files(
+  'engine/content.c',
   'engine/form.c',
   'engine/gzip.c',
   'engine/jsonrpc.c',

@@ -13,6 +13,7 @@
 
 #include <idem/idem.h>
 
+#include "../../src/engine/content.h"
 #include "../../src/http/rules.h"
 #include "../../src/stores/kinds.h"
 
@@ -232,6 +233,8 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_array_t                     *unknown;
     ngx_array_t                     *correctable;
     ngx_http_complex_value_t        *outcome;     /* NULL: none */
+    ngx_array_t                      outcome_rules;
+                                               /* struct idem_content_rule */
     ngx_uint_t                       trusts_refusals;  /* REFUSED_STREAM */
     ngx_uint_t                       in_doubt;
     ngx_str_t                        ask;      /* the URI of "ask=" */

@@ -114,6 +114,11 @@ typedef struct {
     ngx_http_idempotency_body_e      body;
     ngx_http_idempotency_end_e       end;
 
+    /* what its body says: response/content.c */
+
+    struct idem_content             *content;  /* NULL: it is not read */
+    ngx_event_t                     *withheld; /* a timer, while events wait */
+
     /* its way to the client: response/send.c, response/stream.c */
 
     ngx_http_idempotency_delivery_e  delivery;
@@ -157,6 +162,7 @@ typedef struct {
     unsigned    flush:1;         /* is due */
     unsigned    said_unproven:1; /* by an inner Idem */
     unsigned    reset:1;         /* the backend reset its connection */
+    unsigned    content_noted:1;
     unsigned    malformed:1;
     unsigned    no_result:1;     /* it lacks the result of a JSON-RPC call */
     unsigned    lost:1;          /* the key was taken over; not if observed */

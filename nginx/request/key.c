@@ -82,7 +82,9 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
         return rc;
     }
 
-    if (ctx->call_id.len && !ctx->conf->observe) {
+    if ((ctx->call_id.len || ctx->conf->outcome_rules.nelts)
+        && !ctx->conf->observe)
+    {
         ngx_http_idempotency_limit_codings(r);
     }
 

@@ -95,6 +95,7 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
 
     if (ask->end == NGX_HTTP_IDEMPOTENCY_COMPLETE) {
         ngx_http_idempotency_note_answer(ask, u, ask->response.status);
+        ngx_http_idempotency_note_content(ask);
 
         if (ngx_http_idempotency_ask_location_doubts(ask)) {
             ask->evidence.configured = IDEM_JUDGED_UNKNOWN;
@@ -167,6 +168,12 @@ ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
     outcome = (conf->outcome != server->outcome)
               ? ngx_http_idempotency_configured(ask, conf->outcome)
               : IDEM_JUDGED_NONE;
+
+    if (outcome == IDEM_JUDGED_NONE
+        && conf->outcome_rules.elts != server->outcome_rules.elts)
+    {
+        outcome = ngx_http_idempotency_content_means(ask, conf);
+    }
 
     if (outcome == IDEM_JUDGED_NONE && conf->unknown != server->unknown) {
         outcome = ngx_http_idempotency_status_means(conf, ask->evidence.status);

@@ -383,6 +383,15 @@ ngx_http_idempotency_commit(ngx_http_request_t *r,
     if (ex->state == NGX_HTTP_IDEMPOTENCY_RECEIVING) {
         ngx_http_idempotency_judge(ex);
 
+        /* a stream that breaks off still shows its last event */
+
+        if (ex->end == NGX_HTTP_IDEMPOTENCY_CUT
+            && ex->delivery == NGX_HTTP_IDEMPOTENCY_STREAM
+            && ngx_http_idempotency_withholds(ex))
+        {
+            (void) ngx_http_idempotency_stream_body(ex);
+        }
+
         if (ex->upstreamed && r->upstream->cleanup == NULL) {
             ngx_http_idempotency_turn_join(ex->ctx,
                                            NGX_HTTP_IDEMPOTENCY_TURN_COMMIT,

@@ -33,6 +33,10 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
 
     e->whole = (ex->end != NGX_HTTP_IDEMPOTENCY_CUT);
 
+    if (e->whole) {
+        ngx_http_idempotency_note_content(ex);
+    }
+
     ex->outcome = idem_judge(&ex->conf->rules.outcomes, e);
 
     if (!idem_http_is_kept(ex->outcome)) {

@@ -59,6 +59,10 @@ ngx_http_idempotency_receive_header(ngx_http_idempotency_exec_t *ex)
         r->main_filter_need_in_memory = 1;
     }
 
+    if (ngx_http_idempotency_open_content(ex) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
     return ngx_http_idempotency_record_header(r, ex);
 }
 
@@ -147,6 +151,10 @@ ngx_http_idempotency_take(ngx_http_idempotency_exec_t *ex, ngx_buf_t *b)
     {
         ex->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;
         ex->tail = NULL;
+    }
+
+    if (ex->content) {
+        ngx_http_idempotency_read_content(ex, b);
     }
 
     if (ex->delivery >= NGX_HTTP_IDEMPOTENCY_FORWARD) {

@@ -47,6 +47,18 @@ void ngx_http_idempotency_describe_doubt(ngx_http_idempotency_exec_t *ex,
     struct idem_doubt *note);
 void ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex);
 
+/* content.c */
+
+#define ngx_http_idempotency_withholds(ex)                                    \
+    ((ex)->withheld && (ex)->withheld->timer_set)
+
+ngx_int_t ngx_http_idempotency_open_content(ngx_http_idempotency_exec_t *ex);
+void ngx_http_idempotency_read_content(ngx_http_idempotency_exec_t *ex,
+    ngx_buf_t *b);
+void ngx_http_idempotency_note_content(ngx_http_idempotency_exec_t *ex);
+enum idem_judgement ngx_http_idempotency_content_means(
+    ngx_http_idempotency_exec_t *ex, ngx_http_idempotency_loc_conf_t *conf);
+
 /* evidence.c */
 
 ngx_uint_t ngx_http_idempotency_find_suspect(ngx_http_idempotency_exec_t *ex);

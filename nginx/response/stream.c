@@ -193,6 +193,12 @@ ngx_http_idempotency_stream_next(ngx_http_idempotency_exec_t *ex)
 
     last = (ex->state == NGX_HTTP_IDEMPOTENCY_DELIVERING);
 
+    if (ex->end == NGX_HTTP_IDEMPOTENCY_OPEN
+        && ngx_http_idempotency_withholds(ex))
+    {
+        return NULL;
+    }
+
     /* the last byte of an announced length is the end, and must wait */
 
     limit = (last || ex->length == -1) ? NGX_MAX_OFF_T_VALUE : ex->length - 1;

@@ -263,7 +263,11 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
 
     ngx_http_idempotency_merge_expressions(cf, prev, conf);
 
-    if (ngx_http_idempotency_make_rules(cf, conf) != NGX_OK) {
+    if (ngx_http_idempotency_make_rules(cf, conf) != NGX_OK
+        || ngx_http_idempotency_add_outcome_rules(cf, conf,
+                            prev->outcome_rules.elts, prev->outcome_rules.nelts)
+           != NGX_OK)
+    {
         return NGX_ERROR;
     }
 

@@ -160,6 +160,9 @@ char *ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
+ngx_int_t ngx_http_idempotency_add_outcome_rules(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, struct idem_content_rule *rules,
+    ngx_uint_t n);
 char *ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);

@@ -9,6 +9,10 @@
 
 
 static ngx_int_t ngx_http_idempotency_parse_status(ngx_str_t *value);
+static char *ngx_http_idempotency_set_outcome_rule(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
+static char *ngx_http_idempotency_set_condition(ngx_conf_t *cf,
+    ngx_str_t *value, struct idem_body_test *condition);
 static ngx_int_t ngx_http_idempotency_rule(ngx_conf_t *cf,
     struct idem_statuses *rule, ngx_array_t *set, ngx_array_t *correctable);
 static ngx_int_t ngx_http_idempotency_disjoint(ngx_conf_t *cf,
@@ -91,6 +95,10 @@ ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     ngx_str_t          *value;
     struct idem_bytes   word;
 
+    if (cf->args->nelts > 2) {
+        return ngx_http_idempotency_set_outcome_rule(cf, conf);
+    }
+
     value = cf->args->elts;
 
     word = ngx_http_idempotency_bytes(&value[1]);
@@ -104,6 +112,123 @@ ngx_http_idempotency_set_outcome(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     }
 
     return ngx_http_idempotency_set_expression(cf, cmd, conf);
+}
+
+
+static char *
+ngx_http_idempotency_set_outcome_rule(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_str_t                 *value, text;
+    ngx_uint_t                 i;
+    struct idem_body_test     *each;
+    struct idem_content_rule  *rule;
+
+    rule = ngx_pcalloc(cf->pool, sizeof(struct idem_content_rule));
+    each = ngx_pcalloc(cf->pool, cf->args->nelts * sizeof(*each));
+
+    if (rule == NULL || each == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    value = cf->args->elts;
+
+    rule->conditions = each;
+    rule->outcome = idem_judgement_parse(ngx_http_idempotency_bytes(&value[1]));
+
+    for (i = 2; i < cf->args->nelts; i++) {
+
+        if (ngx_strcmp(value[i].data, "alone") == 0) {
+            rule->alone = 1;
+
+        } else if (rule->status == 0
+                   && ngx_http_idempotency_after(&value[i], "status=", &text)
+                   && ngx_http_idempotency_parse_status(&text) != NGX_ERROR)
+        {
+            rule->status = ngx_http_idempotency_parse_status(&text);
+
+        } else if (ngx_http_idempotency_set_condition(cf, &value[i],
+                                                 &each[rule->condition_count++])
+                   != NGX_CONF_OK)
+        {
+            return NGX_CONF_ERROR;
+        }
+    }
+
+    if (rule->outcome == IDEM_JUDGED_NONE || rule->condition_count == 0) {
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "a rule must begin with \"executed\", \"refused\", "
+                   "\"not-executed\" or \"unknown\", and have \"body=\" or "
+                   "\"absent=\"");
+    }
+
+    return (ngx_http_idempotency_add_outcome_rules(cf, conf, rule, 1) == NGX_OK)
+           ? NGX_CONF_OK : NGX_CONF_ERROR;
+}
+
+
+static char *
+ngx_http_idempotency_set_condition(ngx_conf_t *cf, ngx_str_t *value,
+    struct idem_body_test *condition)
+{
+    u_char     *p;
+    ngx_str_t   text;
+
+    condition->absent = ngx_http_idempotency_after(value, "absent=", &text);
+
+    if (condition->absent ? ngx_strchr(text.data, '=') != NULL
+                          : !ngx_http_idempotency_after(value, "body=", &text))
+    {
+        return ngx_http_idempotency_invalid(cf, value,
+                   "it must be \"body=POINTER\", \"body=POINTER=TEXT\", "
+                   "\"absent=POINTER\", \"alone\", or one status such as "
+                   "\"status=200\" or \"status=2xx\"");
+    }
+
+    p = ngx_strlchr(text.data, text.data + text.len, '=');
+
+    if (p) {
+        condition->value.data = p + 1;
+        condition->value.len = text.data + text.len - (p + 1);
+        text.len = p - text.data;
+    }
+
+    condition->member = ngx_http_idempotency_pointer(cf, &text);
+
+    return condition->member ? NGX_CONF_OK : NGX_CONF_ERROR;
+}
+
+
+/* Levels share their lists, so a longer one is a copy. */
+
+ngx_int_t
+ngx_http_idempotency_add_outcome_rules(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, struct idem_content_rule *rules,
+    ngx_uint_t n)
+{
+    ngx_array_t               *list;
+    struct idem_content_rule  *all;
+
+    list = &conf->outcome_rules;
+
+    if (list->nelts == 0) {
+        list->elts = rules;
+
+    } else if (n) {
+        all = ngx_palloc(cf->pool, (list->nelts + n) * sizeof(*all));
+        if (all == NULL) {
+            return NGX_ERROR;
+        }
+
+        ngx_memcpy(all, list->elts, list->nelts * sizeof(*all));
+        ngx_memcpy(all + list->nelts, rules, n * sizeof(*all));
+
+        list->elts = all;
+    }
+
+    list->nelts += n;
+
+    return NGX_OK;
 }
 
 

@@ -1,0 +1,196 @@
+
+/*
+ * What the body of a response says about its execution.
+ */
+
+
+#include "response.h"
+
+
+/* How long an event waits for the end of its stream, in milliseconds. */
+#define NGX_HTTP_IDEMPOTENCY_WITHHOLD  1000
+
+
+static void ngx_http_idempotency_free_content(void *data);
+static void ngx_http_idempotency_withheld_too_long(ngx_event_t *ev);
+static void ngx_http_idempotency_log_unread(ngx_http_idempotency_exec_t *ex,
+    int status);
+
+
+/* Begins to read the body, if it is the backend's own and may tell anything. */
+
+ngx_int_t
+ngx_http_idempotency_open_content(ngx_http_idempotency_exec_t *ex)
+{
+    int                  status;
+    struct idem_bytes    type, coding = { NULL, 0 };
+    ngx_pool_cleanup_t  *cln;
+    ngx_http_request_t  *r;
+
+    r = ex->request;
+    type = ngx_http_idempotency_bytes(&r->headers_out.content_type);
+
+    /* the location of "ask=" may have rules of its own */
+
+    if ((ex->conf->outcome_rules.nelts == 0 && ex != ex->ctx->ask)
+        || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT || ex->tries.page
+        || (!ex->upstreamed && (ex->upstream || r->err_status)))
+    {
+        return NGX_OK;
+    }
+
+    if (ex->coding) {
+        coding = ngx_http_idempotency_bytes(&ex->coding->value);
+    }
+
+    cln = ngx_pool_cleanup_add(r->pool, 0);
+    ex->withheld = ngx_pcalloc(r->pool, sizeof(ngx_event_t));
+
+    if (cln == NULL || ex->withheld == NULL) {
+        return NGX_ERROR;
+    }
+
+    cln->handler = ngx_http_idempotency_free_content;
+    cln->data = ex;
+
+    ex->withheld->handler = ngx_http_idempotency_withheld_too_long;
+    ex->withheld->data = ex->ctx;
+    ex->withheld->log = r->connection->log;
+
+    status = idem_content_new(type, coding, ex->conf->max_response,
+                              &ex->content);
+
+    ngx_http_idempotency_log_unread(ex, status);
+
+    return NGX_OK;
+}
+
+
+static void
+ngx_http_idempotency_free_content(void *data)
+{
+    ngx_http_idempotency_exec_t  *ex = data;
+
+    idem_content_free(ex->content);
+    ex->content = NULL;
+
+    if (ngx_http_idempotency_withholds(ex)) {
+        ngx_del_timer(ex->withheld);
+    }
+}
+
+
+/*
+ * A client may repeat its call as soon as an event tells it to.  So such an
+ * event waits until the stream has ended and the key is settled.
+ */
+
+void
+ngx_http_idempotency_read_content(ngx_http_idempotency_exec_t *ex, ngx_buf_t *b)
+{
+    enum idem_judgement  outcome;
+
+    if (ex->body != NGX_HTTP_IDEMPOTENCY_KEPT) {
+        ngx_http_idempotency_free_content(ex);
+        return;
+    }
+
+    idem_content_add(ex->content,
+                     (struct idem_bytes) { b->pos, b->last - b->pos });
+
+    outcome = ngx_http_idempotency_content_means(ex, ex->conf);
+
+    if (outcome == IDEM_JUDGED_NONE || outcome == IDEM_JUDGED_EXECUTED) {
+
+        if (ex->withheld->timer_set) {
+            ngx_del_timer(ex->withheld);
+        }
+
+    } else if (ex->events && !ex->withheld->timer_set) {
+        ngx_add_timer(ex->withheld, NGX_HTTP_IDEMPOTENCY_WITHHOLD);
+    }
+}
+
+
+static void
+ngx_http_idempotency_withheld_too_long(ngx_event_t *ev)
+{
+    ngx_http_idempotency_ctx_t  *ctx = ev->data;
+
+    ngx_connection_t  *c;
+
+    if (ctx->exec->end != NGX_HTTP_IDEMPOTENCY_OPEN
+        || ctx->exec->delivery != NGX_HTTP_IDEMPOTENCY_STREAM)
+    {
+        return;
+    }
+
+    c = ctx->request->connection;
+
+    if (ngx_http_idempotency_stream_body(ctx->exec) == NGX_ERROR) {
+        c->error = 1;
+    }
+
+    /* the request's own handler goes on from there */
+
+    ngx_post_event(c->write, &ngx_posted_events);
+}
+
+
+/* Adds what a whole body says to the evidence. */
+
+void
+ngx_http_idempotency_note_content(ngx_http_idempotency_exec_t *ex)
+{
+    int  status;
+
+    if (ex->content == NULL || ex->content_noted) {
+        return;
+    }
+
+    ex->content_noted = 1;
+
+    status = idem_content_end(ex->content, ngx_http_idempotency_proven(ex));
+
+    ngx_http_idempotency_log_unread(ex, status);
+
+    if (ex->evidence.configured == IDEM_JUDGED_NONE) {
+        ex->evidence.configured = ngx_http_idempotency_content_means(ex,
+                                                                     ex->conf);
+    }
+}
+
+
+enum idem_judgement
+ngx_http_idempotency_content_means(ngx_http_idempotency_exec_t *ex,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    return ex->content ? idem_content_judge(ex->content, ex->response.status,
+                                            conf->outcome_rules.elts,
+                                            conf->outcome_rules.nelts)
+                       : IDEM_JUDGED_NONE;
+}
+
+
+static void
+ngx_http_idempotency_log_unread(ngx_http_idempotency_exec_t *ex, int status)
+{
+    static time_t  logged;
+
+    if (status == IDEM_OK || ex->conf->outcome_rules.nelts == 0
+        || !ngx_http_idempotency_log_due(&logged))
+    {
+        return;
+    }
+
+    ngx_log_error(NGX_LOG_ERR, ex->request->connection->log, 0,
+                  "idempotency: a response is judged without its body, "
+                  "because %s",
+                  (status == IDEM_E_FULL)
+                  ? "it is too large when unpacked; raise "
+                    "\"idempotency_max_response\""
+                  : (status == IDEM_E_INVALID)
+                    ? "it cannot be unpacked; let the backend send gzip, or no "
+                      "Content-Encoding"
+                    : "the worker is out of memory");
+}

@@ -1,0 +1,241 @@
+/* Judges a response by its body.  Of an event stream only two events are kept: the last, and the next. */
+#include "content.h"
+
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ZLIB_CONST
+#include <zlib.h>
+
+#include "ascii.h"
+#include "pointer.h"
+
+struct idem_content {
+	int status;
+	size_t max, received, unpacked;
+	bool is_stream, is_packed;
+	z_stream zlib;
+	int zlib_status;
+
+	char *text; /* the body, or the next event's data and its unfinished line; it ends in NUL */
+	size_t len, cap;
+	size_t line; /* where that line begins */
+	bool after_cr;
+
+	struct idem_json last; /* it has no values unless it is JSON */
+	size_t documents;
+};
+
+int
+idem_content_new(struct idem_bytes type, struct idem_bytes coding, size_t max,
+                 struct idem_content **ret_content)
+{
+	bool is_packed = idem_ascii_is(coding, "gzip") || idem_ascii_is(coding, "x-gzip") ||
+	                 idem_ascii_is(coding, "deflate");
+	struct idem_content *content;
+
+	if (!is_packed && coding.len > 0 && !idem_ascii_is(coding, "identity"))
+		return IDEM_E_INVALID;
+	content = calloc(1, sizeof *content);
+	/* 32 accepts the headers of both codings. */
+	if (content == NULL || (is_packed && inflateInit2(&content->zlib, MAX_WBITS + 32) != Z_OK)) {
+		free(content);
+		return IDEM_E_NOMEM;
+	}
+	content->max = max < INT_MAX / 2 ? max : INT_MAX / 2;
+	content->is_stream = idem_ascii_is_type(type, "text/event-stream");
+	content->is_packed = is_packed;
+	*ret_content = content;
+	return IDEM_OK;
+}
+
+static void
+forget_last(struct idem_content *content)
+{
+	free(content->last.text);
+	free(content->last.values);
+	content->last = (struct idem_json){0};
+}
+
+void
+idem_content_free(struct idem_content *content)
+{
+	if (content == NULL)
+		return;
+	if (content->is_packed)
+		(void)inflateEnd(&content->zlib);
+	forget_last(content);
+	free(content->text);
+	free(content);
+}
+
+static void
+append(struct idem_content *content, const char *data, size_t len)
+{
+	if (len >= content->cap - content->len) {
+		size_t cap = 2 * content->len + len + 256;
+		char *text = realloc(content->text, cap);
+
+		if (text == NULL) {
+			content->status = IDEM_E_NOMEM;
+			return;
+		}
+		content->text = text;
+		content->cap = cap;
+	}
+	memcpy(content->text + content->len, data, len);
+	content->len += len;
+	content->text[content->len] = '\0';
+}
+
+/* Makes the text the last document.  Streams of models end in "[DONE]", even after an error. */
+static void
+end_document(struct idem_content *content)
+{
+	size_t len = content->len, blank = len > 0 ? strspn(content->text, " \n") : 0;
+
+	content->len = content->line = 0;
+	if (blank == len || strcmp(content->text + blank, "[DONE]\n") == 0)
+		return;
+	forget_last(content);
+	if (idem_json_read(content->text, len, &content->last) == IDEM_E_NOMEM)
+		content->status = IDEM_E_NOMEM;
+	content->last.text = content->text;
+	content->text = NULL;
+	content->cap = 0;
+	content->documents++;
+}
+
+/* The HTML Standard, section 9.2.6.  A stream may begin with a byte order mark. */
+static void
+end_line(struct idem_content *content)
+{
+	char *line;
+	size_t mark;
+
+	if (content->len == content->line) {
+		end_document(content);
+		return;
+	}
+	line = content->text + content->line;
+	mark = strncmp(line, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	if (strncmp(line + mark, "data:", 5) == 0) {
+		memset(line, ' ', mark + 5);
+		append(content, "\n", 1);
+		content->line = content->len;
+	} else {
+		content->len = content->line;
+		*line = '\0';
+	}
+}
+
+static void
+add_unpacked(struct idem_content *content, const char *p, size_t len)
+{
+	content->unpacked += len;
+	if (content->unpacked > content->max)
+		content->status = IDEM_E_FULL;
+	for (const char *end = p + len; p < end && content->status == IDEM_OK;) {
+		const char *stop = content->is_stream ? p : end;
+
+		while (stop < end && *stop != '\r' && *stop != '\n')
+			stop++;
+		if (stop > p)
+			append(content, p, (size_t)(stop - p));
+		else if (*p == '\r' || !content->after_cr)
+			end_line(content);
+		content->after_cr = *p == '\r';
+		p = stop > p ? stop : p + 1;
+	}
+}
+
+static void
+unpack(struct idem_content *content, struct idem_bytes piece)
+{
+	z_stream *zlib = &content->zlib;
+	char text[4096];
+	int rc = content->zlib_status;
+
+	zlib->next_in = piece.data;
+	zlib->avail_in = (uInt)piece.len;
+	while (content->status == IDEM_OK && (zlib->avail_in > 0 || (zlib->avail_out == 0 && rc == Z_OK))) {
+		zlib->next_out = (Bytef *)text;
+		zlib->avail_out = sizeof text;
+		/* RFC 1952, section 2.2: a file is a series of members. */
+		rc = rc == Z_STREAM_END ? inflateReset(zlib) : inflate(zlib, Z_SYNC_FLUSH);
+		zlib->next_out = NULL;
+		add_unpacked(content, text, sizeof text - zlib->avail_out);
+		if (rc != Z_OK && rc != Z_STREAM_END && rc != Z_BUF_ERROR)
+			content->status = rc == Z_MEM_ERROR ? IDEM_E_NOMEM : IDEM_E_INVALID;
+	}
+	content->zlib_status = rc;
+}
+
+void
+idem_content_add(struct idem_content *content, struct idem_bytes piece)
+{
+	if (piece.len > content->max - content->received)
+		content->status = IDEM_E_FULL;
+	if (content->status != IDEM_OK || piece.len == 0)
+		return;
+	content->received += piece.len;
+	if (content->is_packed)
+		unpack(content, piece);
+	else
+		add_unpacked(content, piece.data, piece.len);
+}
+
+int
+idem_content_end(struct idem_content *content, bool is_proven)
+{
+	if (content->status == IDEM_OK && content->is_packed && content->received > 0 &&
+	    content->zlib_status != Z_STREAM_END)
+		content->status = IDEM_E_INVALID;
+	if (content->status != IDEM_OK)
+		return content->status;
+	if (content->is_stream)
+		end_line(content);
+	end_document(content);
+	if (content->is_stream && !is_proven)
+		forget_last(content);
+	return content->status;
+}
+
+static bool
+holds(const struct idem_body_test *condition, const struct idem_json *json)
+{
+	const struct idem_json_value *value = idem_pointer_get(condition->member, json);
+
+	if (value == NULL || condition->absent)
+		return value == NULL && condition->absent;
+	if (condition->value.data == NULL)
+		return value->type != IDEM_JSON_NULL;
+	return idem_json_is_scalar(value) && value->len == condition->value.len &&
+	       memcmp(json->text + value->at, condition->value.data, value->len) == 0;
+}
+
+static bool
+matches(const struct idem_content_rule *rule, const struct idem_content *content, unsigned status)
+{
+	for (size_t i = 0; i < rule->condition_count; i++)
+		if (!holds(&rule->conditions[i], &content->last))
+			return false;
+	return (!rule->alone || content->documents == 1) &&
+	       (rule->status == 0 || rule->status == status ||
+	        rule->status == IDEM_STATUS_CLASS + status / 100);
+}
+
+enum idem_judgement
+idem_content_judge(const struct idem_content *content, unsigned status, const struct idem_content_rule *rules,
+                   size_t count)
+{
+	/* Only an object or an array shows by itself that it is complete. */
+	if (content->status != IDEM_OK || content->last.values == NULL ||
+	    idem_json_is_scalar(content->last.values))
+		return IDEM_JUDGED_NONE;
+	for (size_t i = 0; i < count; i++)
+		if (matches(&rules[i], content, status))
+			return rules[i].outcome;
+	return IDEM_JUDGED_NONE;
+}

@@ -1,0 +1,52 @@
+/* Reads a response's body while it arrives, and judges the response by what the body says. */
+#ifndef IDEM_CONTENT_H
+#define IDEM_CONTENT_H
+
+#include <idem/fingerprint.h>
+#include <idem/judge.h>
+
+struct idem_body_test {
+	const struct idem_pointer *member;
+	bool absent;
+	struct idem_bytes value; /* without data: any value but null */
+};
+
+/* A rule gives its outcome if all of its other members hold. */
+struct idem_content_rule {
+	enum idem_judgement outcome;
+	unsigned status; /* as in struct idem_statuses, or 0 for any */
+	bool alone;      /* a stream has no other event */
+	const struct idem_body_test *conditions;
+	size_t condition_count;
+};
+
+struct idem_content;
+
+/*
+ * type and coding are the values of Content-Type and Content-Encoding.  max bounds the body, both as it comes
+ * and unpacked.  Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID for a coding other than gzip and deflate.
+ */
+int idem_content_new(struct idem_bytes type, struct idem_bytes coding, size_t max,
+                     struct idem_content **ret_content) IDEM_MUST_CHECK;
+
+/* After a failure the body says nothing, and idem_content_end() returns the reason. */
+void idem_content_add(struct idem_content *content, struct idem_bytes piece);
+
+/*
+ * Call it once, after the last piece of a whole response.  is_proven is false if only a closed connection
+ * ended it: an event may then be missing.  Returns IDEM_OK, also if the body is no JSON; IDEM_E_FULL;
+ * IDEM_E_INVALID if it cannot be unpacked; or IDEM_E_NOMEM.
+ */
+int idem_content_end(struct idem_content *content, bool is_proven) IDEM_MUST_CHECK;
+
+/*
+ * Returns the outcome of the first rule that matches the JSON body or the last event, or IDEM_JUDGED_NONE.
+ * Before the end, it tells what the events so far would mean.
+ */
+enum idem_judgement idem_content_judge(const struct idem_content *content, unsigned status,
+                                       const struct idem_content_rule *rules, size_t count);
+
+/* Accepts NULL. */
+void idem_content_free(struct idem_content *content);
+
+#endif
