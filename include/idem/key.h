@@ -4,7 +4,9 @@
  * Source: draft-ietf-httpapi-idempotency-key-header, section 2.1, where the field
  * is a String of RFC 9651 ("8e03978e-..."), and the practice of most clients, who
  * send the bare characters.  Both spellings of the same characters are the same
- * key.  Only the quoted spelling can hold spaces.
+ * key.  Only the quoted spelling can hold spaces, unless the syntax is IDEM_KEY_TEXT.  That
+ * syntax counts characters, and reads bytes that are not UTF-8 as Latin-1.  Its keys are UTF-8,
+ * and end in a digest if they would exceed IDEM_KEY_MAX bytes.
  *
  * Any thread may call these functions.  They keep no pointer to their arguments.
  */
@@ -28,6 +30,7 @@ extern "C" {
 enum idem_key_syntax {
 	IDEM_KEY_LENIENT = 0, /* an RFC 9651 String or bare visible ASCII */
 	IDEM_KEY_STRICT,      /* an RFC 9651 String alone */
+	IDEM_KEY_TEXT,        /* as lenient, and any other text without control characters as it is */
 };
 
 /* Which characters a key may have. */

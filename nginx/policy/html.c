@@ -93,7 +93,7 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
                                           ", ");
     }
 
-    ngx_http_idempotency_print(text, "%s%s%ui to %ui visible ASCII characters"
+    ngx_http_idempotency_print(text, "%s%s%ui to %ui %scharacters"
                                "%s. Use a new random key for each operation. "
                                "To retry, send the same request with the same "
                                "key.</p>\n",
@@ -101,6 +101,8 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
                                conf->key_format != IDEM_KEY_ANY
                                ? "a UUID, " : "",
                                conf->key_min, conf->key_max,
+                               conf->key_syntax == IDEM_KEY_TEXT
+                               ? "" : "visible ASCII ",
                                conf->key_syntax == IDEM_KEY_STRICT
                                ? ", as an RFC 9651 String, within quotes"
                                : "");

@@ -127,7 +127,9 @@ ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
                                "\"max_length\":%ui",
                                conf->required ? "true" : "false",
                                conf->key_syntax == IDEM_KEY_STRICT
-                               ? "strict" : "lenient",
+                               ? "strict"
+                               : conf->key_syntax == IDEM_KEY_TEXT
+                               ? "text" : "lenient",
                                conf->key_format != IDEM_KEY_ANY
                                ? "uuid" : "any",
                                conf->key_min, conf->key_max);

@@ -40,6 +40,7 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     part = ctx->conf->key->nparts ? ctx->conf->key->parts : &alone;
 
     found->detail = NULL;
+    ctx->key.len = 0;
     ctx->repeated = 0;
     ctx->body_searched = 0;
     ctx->body_parsed = 0;
@@ -88,8 +89,11 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
         ngx_http_idempotency_limit_codings(r);
     }
 
-    ctx->key.data = (u_char *) key->text;
-    ctx->key.len = key->len;
+    if (ctx->key.len == 0) {
+        ctx->key.data = (u_char *) key->text;
+        ctx->key.len = key->len;
+    }
+
     ctx->key.data = ngx_pstrdup(r->pool, &ctx->key);
 
     return ctx->key.data ? NGX_OK : NGX_ERROR;
@@ -240,6 +244,14 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
         return (idem_key_join(both, 2, key) == IDEM_OK) ? NGX_OK : NGX_ERROR;
     }
 
+    /* the backend knows a key by the client's bytes, if it is asked */
+
+    for (i = 0; !fault && !ctx->has_id && i < value->len; i++) {
+        if (value->data[i] > 0x7f) {
+            ctx->key = *value;
+        }
+    }
+
     return fault ? ngx_http_idempotency_key_invalid(ctx->conf, found, fault)
                  : NGX_OK;
 }
@@ -277,7 +289,7 @@ static ngx_uint_t
 ngx_http_idempotency_refuses_no_id(ngx_http_idempotency_loc_conf_t *conf)
 {
     return conf->key_space_body && !conf->required
-           && conf->key_syntax == IDEM_KEY_LENIENT
+           && conf->key_syntax != IDEM_KEY_STRICT
            && conf->key_format == IDEM_KEY_ANY
            && conf->key_min == 1 && conf->key_max == IDEM_KEY_MAX;
 }
@@ -287,12 +299,20 @@ static enum idem_key_fault
 ngx_http_idempotency_parse_part(ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_part_t *part, ngx_str_t *value, struct idem_key *key)
 {
-    struct idem_bytes  bytes;
+    struct idem_bytes      bytes;
+    struct idem_key_rules  rules;
 
     bytes = ngx_http_idempotency_bytes(value);
+    rules = conf->rules.key;
 
-    return part->expression ? idem_key_parse(&conf->rules.key, bytes, key)
-                            : idem_key_from_text(&conf->rules.key, bytes, key);
+    /* an event's id may be any text already, and keeps its record */
+
+    if (ngx_http_idempotency_refuses_no_id(conf)) {
+        rules.syntax = IDEM_KEY_LENIENT;
+    }
+
+    return part->expression ? idem_key_parse(&rules, bytes, key)
+                            : idem_key_from_text(&rules, bytes, key);
 }
 
 

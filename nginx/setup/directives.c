@@ -10,6 +10,7 @@
 static ngx_http_idempotency_choice_t  ngx_http_idempotency_syntaxes[] = {
     { "lenient", IDEM_KEY_LENIENT },
     { "strict", IDEM_KEY_STRICT },
+    { "text", IDEM_KEY_TEXT },
     { NULL, 0 }
 };
 

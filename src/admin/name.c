@@ -46,6 +46,10 @@ idem_key_from_name(const struct idem_key_name *name, struct idem_key *ret_key, c
 		rules.format = IDEM_KEY_UUID_NOCASE;
 	if (count == 0) {
 		fault = parse_as_shown(&rules, name->text, ret_key);
+		rules.syntax = IDEM_KEY_TEXT;
+		if (fault != IDEM_KEY_OK)
+			fault = idem_key_parse(&rules, (struct idem_bytes){name->text, strlen(name->text)},
+			                       ret_key);
 	} else if (name->nocase) {
 		fault = idem_key_from_text(&rules, parts[count - 1], &last);
 		parts[count - 1] = (struct idem_bytes){last.text, last.len};

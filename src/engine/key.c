@@ -7,6 +7,7 @@
 #include "ascii.h"
 #include "hex.h"
 #include "sha256.h"
+#include "utf8.h"
 
 /* RFC 5234's VCHAR. */
 static bool
@@ -57,6 +58,43 @@ accept_text(const struct idem_key_rules *rules, const char *text, size_t len, st
 	return IDEM_KEY_OK;
 }
 
+/* Node and Python send a field in Latin-1, others in UTF-8.  No field could carry a space at either end. */
+static enum idem_key_fault
+accept_any_text(const struct idem_key_rules *rules, struct idem_bytes text, struct idem_key *ret_key)
+{
+	const unsigned char *p = text.data;
+	bool is_utf8 = idem_is_utf8(text);
+	unsigned char utf8[4 * IDEM_KEY_MAX];
+	size_t len = 0, characters = 0;
+
+	for (size_t i = 0; i < text.len; i++) {
+		if (p[i] < ' ' || p[i] == 0x7f || (p[i] == ' ' && (i == 0 || i + 1 == text.len)))
+			return IDEM_KEY_BAD_BYTE;
+		characters += !is_utf8 || (p[i] & 0xc0) != 0x80;
+		if (characters > rules->max_len || characters > IDEM_KEY_MAX)
+			return IDEM_KEY_TOO_LONG;
+		if (is_utf8 || p[i] < 0x80) {
+			utf8[len++] = p[i];
+		} else {
+			utf8[len++] = 0xc0 | p[i] >> 6;
+			utf8[len++] = p[i] & 0xbf;
+		}
+	}
+	if (characters < rules->min_len)
+		return IDEM_KEY_TOO_SHORT;
+	if (rules->format != IDEM_KEY_ANY)
+		return IDEM_KEY_NOT_UUID;
+	if (len > IDEM_KEY_MAX) {
+		/* Stored ids depend on this format. */
+		const struct idem_bytes parts[] = {{"text", 4}, {utf8, len}};
+
+		return idem_key_join(parts, 2, ret_key) == IDEM_OK ? IDEM_KEY_OK : IDEM_KEY_TOO_LONG;
+	}
+	ret_key->len = len;
+	memcpy(ret_key->text, utf8, len);
+	return IDEM_KEY_OK;
+}
+
 enum idem_key_fault
 idem_key_from_text(const struct idem_key_rules *rules, struct idem_bytes text, struct idem_key *ret_key)
 {
@@ -64,7 +102,8 @@ idem_key_from_text(const struct idem_key_rules *rules, struct idem_bytes text, s
 
 	for (size_t i = 0; i < text.len; i++)
 		if (!is_visible(p[i]))
-			return IDEM_KEY_BAD_BYTE;
+			return rules->syntax == IDEM_KEY_TEXT ? accept_any_text(rules, text, ret_key)
+			                                      : IDEM_KEY_BAD_BYTE;
 	return accept_text(rules, text.data, text.len, ret_key);
 }
 
@@ -123,8 +162,13 @@ idem_key_parse(const struct idem_key_rules *rules, struct idem_bytes field, stru
 		len--;
 	if (len == 0)
 		return IDEM_KEY_EMPTY;
-	if (p[0] == '"')
-		return parse_string(rules, p, len, ret_key);
+	if (p[0] == '"') {
+		enum idem_key_fault fault = parse_string(rules, p, len, ret_key);
+		bool is_string = fault < IDEM_KEY_BAD_BYTE || fault > IDEM_KEY_TRAILING;
+
+		if (is_string || rules->syntax != IDEM_KEY_TEXT)
+			return fault;
+	}
 	if (rules->syntax == IDEM_KEY_STRICT)
 		return IDEM_KEY_NOT_STRING;
 	return idem_key_from_text(rules, (struct idem_bytes){p, len}, ret_key);
@@ -162,7 +206,10 @@ idem_key_fault_text(enum idem_key_fault fault, const struct idem_key_rules *rule
 		n = snprintf(buf, cap, "The key is empty.");
 		break;
 	case IDEM_KEY_BAD_BYTE:
-		n = snprintf(buf, cap, "The key has a character that is not visible ASCII (0x21 to 0x7E).");
+		n = snprintf(buf, cap, "%s",
+		             rules->syntax == IDEM_KEY_TEXT
+		                     ? "The key has a control character, or begins or ends with a space."
+		                     : "The key has a character that is not visible ASCII (0x21 to 0x7E).");
 		break;
 	case IDEM_KEY_NOT_STRING:
 		n = snprintf(buf, cap, "The key is not a quoted String of RFC 9651, such as \"8e03978e\".");
@@ -279,6 +326,7 @@ int
 idem_key_from_parts(const struct idem_key_rules *rules, const struct idem_bytes *parts, size_t count,
                     bool last_is_field, struct idem_key *ret_key, char *why, size_t cap)
 {
+	static const struct idem_key_rules lenient = IDEM_KEY_RULES_DEFAULT;
 	struct idem_bytes values[IDEM_KEY_PARTS_MAX];
 	struct idem_key id = {0};
 	enum idem_key_fault fault;
@@ -290,6 +338,9 @@ idem_key_from_parts(const struct idem_key_rules *rules, const struct idem_bytes 
 			return refuse_parts("A part of the key is empty.", why, cap);
 		values[i] = parts[i];
 	}
+	/* Such a part may have any bytes already, and keeps its id under each syntax. */
+	if (count > 1 && !has_own_rules(rules, last_is_field))
+		rules = &lenient;
 	fault = last_is_field ? idem_key_parse(rules, parts[count - 1], &id)
 	                      : idem_key_from_text(rules, parts[count - 1], &id);
 	if (fault == IDEM_KEY_OK) {
