@@ -175,6 +175,13 @@ typedef struct {
 } ngx_http_idempotency_main_conf_t;
 
 
+typedef struct {
+    ngx_str_t                        name;
+    ngx_str_t                        prefix;    /* of the URI; may be empty */
+    ngx_uint_t                       optional;  /* it never needs a key */
+} ngx_http_idempotency_method_t;
+
+
 typedef struct ngx_http_idempotency_loc_conf_s  ngx_http_idempotency_loc_conf_t;
 
 struct ngx_http_idempotency_loc_conf_s {
@@ -200,7 +207,8 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       key_max;
 
     ngx_flag_t                       required;
-    ngx_array_t                     *methods;  /* ngx_str_t */
+    ngx_array_t                     *methods;
+                                          /* ngx_http_idempotency_method_t */
     ngx_array_t                     *jsonrpc;  /* struct idem_bytes, or NULL */
 
     ngx_http_idempotency_key_t      *scope;

@@ -66,8 +66,8 @@ static void
 ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_str_t   *method;
-    ngx_uint_t   i, several;
+    ngx_uint_t                      i, several;
+    ngx_http_idempotency_method_t  *method;
 
     several = 0;
 
@@ -76,8 +76,13 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
     method = conf->methods->elts;
 
     for (i = 0; i < conf->methods->nelts; i++) {
-        ngx_http_idempotency_print(text, "%s<code>%V</code>", i ? ", " : "",
-                                   &method[i]);
+        ngx_http_idempotency_print(text, "%s<code>%V%s", i ? ", " : "",
+                                   &method[i].name,
+                                   method[i].prefix.len ? " " : "");
+        ngx_http_idempotency_print_html(text, &method[i].prefix);
+        ngx_http_idempotency_print(text, "</code>%s",
+                                   method[i].optional && conf->required
+                                   ? " (key optional)" : "");
     }
 
     ngx_http_idempotency_print(text, " requests %s a key",

@@ -21,8 +21,8 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_policy_t *policy,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *docs_url)
 {
-    ngx_str_t   *method;
-    ngx_uint_t   i;
+    ngx_uint_t                      i, n;
+    ngx_http_idempotency_method_t  *method;
 
     ngx_http_idempotency_print(text, "{\"prefix\":");
     ngx_http_idempotency_print_json(text, &policy->prefix);
@@ -39,7 +39,20 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
     method = conf->methods->elts;
 
     for (i = 0; i < conf->methods->nelts; i++) {
-        ngx_http_idempotency_print(text, "%s\"%V\"", i ? "," : "", &method[i]);
+        ngx_http_idempotency_print(text, "%s\"%V\"", i ? "," : "",
+                                   &method[i].name);
+    }
+
+    for (i = 0, n = 0; i < conf->methods->nelts; i++) {
+
+        if (method[i].optional || method[i].prefix.len) {
+            ngx_http_idempotency_print(text,
+                       "%s{\"method\":\"%V\",\"key_optional\":%s,\"prefix\":",
+                       n++ ? "," : "],\"method_limits\":[", &method[i].name,
+                       method[i].optional ? "true" : "false");
+            ngx_http_idempotency_print_json(text, &method[i].prefix);
+            ngx_http_idempotency_print(text, "}");
+        }
     }
 
     ngx_http_idempotency_print(text, "],\"key\":{");

@@ -7,6 +7,8 @@
 #include "request.h"
 
 
+static ngx_uint_t ngx_http_idempotency_needs_key(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_int_t ngx_http_idempotency_try_parts(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
     struct idem_key *key, ngx_http_idempotency_finding_t *found);
@@ -133,7 +135,7 @@ ngx_http_idempotency_keyless(ngx_http_request_t *r,
     ngx_uint_t                    i, j;
     ngx_http_idempotency_key_t   *key;
 
-    if (conf->required) {
+    if (ngx_http_idempotency_needs_key(r, conf)) {
         return 0;
     }
 
@@ -165,6 +167,22 @@ ngx_http_idempotency_keyless(ngx_http_request_t *r,
     }
 
     return 1;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_needs_key(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_http_idempotency_ctx_t     *ctx;
+    ngx_http_idempotency_method_t  *method;
+
+    ctx = ngx_http_idempotency_get_ctx(r);
+
+    method = ngx_http_idempotency_find_method(conf, &ctx->method,
+                                              &r->unparsed_uri);
+
+    return conf->required && !(method && method->optional);
 }
 
 
@@ -327,7 +345,7 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
 {
     ngx_http_idempotency_result_e  result;
 
-    ctx->keyless |= !ctx->conf->required;
+    ctx->keyless |= !ngx_http_idempotency_needs_key(r, ctx->conf);
     ctx->lacks_key = 1;
 
     if (ctx->keyless && found->detail) {

@@ -84,7 +84,7 @@ ngx_http_idempotency_check_enforced(ngx_http_request_t *r,
 
     method = ngx_http_idempotency_proxy_method(r);
 
-    if (ngx_http_idempotency_is_among(&method, conf->methods)
+    if (ngx_http_idempotency_find_method(conf, &method, &r->unparsed_uri)
         && ngx_http_idempotency_log_due(&logged))
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
@@ -167,6 +167,32 @@ ngx_http_idempotency_proxy_method(ngx_http_request_t *r)
 }
 
 
+/* The entry of "idempotency_methods", or NULL.  A uri of NULL is any. */
+
+ngx_http_idempotency_method_t *
+ngx_http_idempotency_find_method(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_str_t *name, ngx_str_t *uri)
+{
+    ngx_uint_t                      i;
+    ngx_http_idempotency_method_t  *m;
+
+    m = conf->methods->elts;
+
+    for (i = 0; i < conf->methods->nelts; i++, m++) {
+
+        if (ngx_http_idempotency_same_name(name, &m->name)
+            && (uri == NULL || m->prefix.len == 0
+                || (uri->len >= m->prefix.len
+                    && !ngx_memcmp(uri->data, m->prefix.data, m->prefix.len))))
+        {
+            return m;
+        }
+    }
+
+    return NULL;
+}
+
+
 /* Also notes the request for expand().  A redirect's GET stays guarded. */
 
 ngx_uint_t
@@ -189,7 +215,8 @@ ngx_http_idempotency_guards_method(ngx_http_request_t *r,
         }
     }
 
-    if (!ngx_http_idempotency_is_among(&method, ctx->conf->methods)) {
+    if (!ngx_http_idempotency_find_method(ctx->conf, &method, &r->unparsed_uri))
+    {
         return 0;
     }
 

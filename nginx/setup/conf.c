@@ -24,9 +24,9 @@ static ngx_int_t ngx_http_idempotency_note_own(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 
 
-static ngx_str_t  ngx_http_idempotency_post_patch[] = {
-    ngx_string("POST"),
-    ngx_string("PATCH")
+static ngx_http_idempotency_method_t  ngx_http_idempotency_post_patch[] = {
+    { .name = ngx_string("POST") },
+    { .name = ngx_string("PATCH") }
 };
 
 static ngx_array_t  ngx_http_idempotency_methods =

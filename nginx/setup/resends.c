@@ -246,7 +246,7 @@ ngx_http_idempotency_page_resends(ngx_conf_t *cf,
     }
 
     first.sends_get = ngx_http_idempotency_passes_get(cf,
-                           ngx_http_idempotency_is_among(&get, conf->methods));
+                    ngx_http_idempotency_find_method(conf, &get, NULL) != NULL);
 
     end.rules = &conf->rules.outcomes;
     end.evidence = &answer;

@@ -192,42 +192,50 @@ ngx_http_idempotency_set_methods(ngx_conf_t *cf, ngx_command_t *cmd,
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    u_char      *p;
-    ngx_str_t   *value, *method;
-    ngx_uint_t   i, valid;
+    ngx_str_t                      *value, name, rest;
+    ngx_uint_t                      i, optional;
+    ngx_http_idempotency_method_t  *method;
 
     if (lcf->methods != NGX_CONF_UNSET_PTR) {
         return "is duplicate";
     }
 
-    lcf->methods = ngx_array_create(cf->pool, 4, sizeof(ngx_str_t));
+    lcf->methods = ngx_array_create(cf->pool, 4, sizeof(*method));
     if (lcf->methods == NULL) {
         return NGX_CONF_ERROR;
     }
 
     value = cf->args->elts;
+    optional = 0;
 
     for (i = 1; i < cf->args->nelts; i++) {
 
-        valid = value[i].len > 0;
+        if (ngx_strcmp(value[i].data, "optional") == 0
+            && i + 1 < cf->args->nelts)
+        {
+            optional = 1;
+            continue;
+        }
 
         /* no other method gets past nginx: "*" would guard nothing */
 
-        for (p = value[i].data; valid && *p; p++) {
-            valid = (*p >= 'A' && *p <= 'Z') || *p == '_' || *p == '-';
-        }
+        name.data = value[i].data;
+        name.len = strspn((char *) name.data, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_-");
+
+        rest.data = name.data + name.len;
+        rest.len = value[i].len - name.len;
 
         /* safe ones need no key, and a HEAD or a tunnel has no body to keep */
 
-        if (!valid
-            || ngx_strcmp(value[i].data, "HEAD") == 0
-            || ngx_strcmp(value[i].data, "OPTIONS") == 0
-            || ngx_strcmp(value[i].data, "TRACE") == 0
-            || ngx_strcmp(value[i].data, "CONNECT") == 0)
+        if (name.len == 0 || (rest.len && ngx_strncmp(rest.data, "=/", 2) != 0)
+            || ngx_http_idempotency_key_is(name, "HEAD")
+            || ngx_http_idempotency_key_is(name, "OPTIONS")
+            || ngx_http_idempotency_key_is(name, "TRACE")
+            || ngx_http_idempotency_key_is(name, "CONNECT"))
         {
             return ngx_http_idempotency_invalid(cf, &value[i],
                        "it must be a method in upper case, and not HEAD, "
-                       "OPTIONS, TRACE or CONNECT");
+                       "OPTIONS, TRACE or CONNECT; \"=/prefix\" may follow");
         }
 
         method = ngx_array_push(lcf->methods);
@@ -235,7 +243,9 @@ ngx_http_idempotency_set_methods(ngx_conf_t *cf, ngx_command_t *cmd,
             return NGX_CONF_ERROR;
         }
 
-        *method = value[i];
+        *method = (ngx_http_idempotency_method_t) { name, rest, optional };
+
+        (void) ngx_http_idempotency_after(&rest, "=", &method->prefix);
     }
 
     return NGX_CONF_OK;
