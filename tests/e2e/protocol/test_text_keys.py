@@ -1,0 +1,64 @@
+"""Keys of any text, and methods whose key is optional."""
+import json
+
+import pytest
+
+from harness.client import request
+from harness.idem import idem, uri
+from harness.outcomes import problem
+
+TEXT = "idempotency_key_syntax text;"
+ODD = ["order 42", "müller-1", '"open', '"a"b', "注" * 255, "注" * 254 + "文"]
+
+
+def utf8(text):
+    """The client writes a field as Latin-1."""
+    return text.encode().decode("latin-1")
+
+
+def test_any_text_of_the_allowed_length_is_a_key(guarded, key):
+    gateway = guarded(f"{TEXT} idempotency_namespace {key};")
+    for text in ODD:
+        assert [request(gateway, "/", utf8(text)).replayed for _ in range(2)] == [False, True], text
+    assert request(gateway, "/", "müller-1").replayed and request(gateway, "/", '"order 42"').replayed
+    for text in utf8("注" * 256), "ü" * 256, "a\tb", '""', "twice, twice":
+        assert problem(request(gateway, "/", text)) == "key-invalid", text
+
+
+@pytest.mark.parametrize("setting,texts", [
+    ("", ["plain", '"a b"', r'"a\"b"', 'c"d']),
+    ("idempotency_key $host $http_idempotency_key;", ["müller"]),
+    ("idempotency_required off; idempotency_namespace events body;", ["müller", "a b"]),
+])
+def test_a_key_that_was_accepted_before_keeps_its_id(guarded, setting, texts):
+    gateways = [guarded(f"{syntax} {setting} add_header Id $idempotency_id always;") for syntax in ("", TEXT)]
+    for text in texts:
+        before, after = [request(gateway, "/", text).get("Id") for gateway in gateways]
+        assert before and before == after
+
+
+@pytest.mark.durable_only
+def test_the_command_finds_such_keys(guarded):
+    gateway = guarded(TEXT + "add_header Id $idempotency_id;")
+    for text in ODD:
+        assert request(gateway, "/", utf8(text)).get("Id") in idem("get", uri(gateway), text)
+
+
+def test_the_backend_is_asked_about_the_text_that_it_got(guarded, tally, key):
+    gateway = guarded(TEXT + "idempotency_key body=/id; idempotency_in_doubt ask=/ask;",
+                      f"location /ask {{ internal; proxy_pass http://127.0.0.1:{tally.port}; }}")
+    text = "注" * 200 + key
+    for _ in range(2):
+        request(gateway, "/?drop=1", body=json.dumps({"id": text}).encode())
+    assert tally.requests[1].header("Idempotency-Key") == [utf8(text)]
+    for text in " a", "a\r\nb":
+        assert problem(request(gateway, "/", body=json.dumps({"id": text}).encode())) == "key-invalid"
+
+
+def test_a_method_can_be_optional_and_limited_to_a_prefix(guarded, key):
+    gateway = guarded("idempotency_methods POST optional PUT DELETE=/v2/;", "location /policy { idempotency_policy /; }")
+    assert [problem(request(gateway, "/v2/a", method=method)) for method in ("POST", "PUT", "DELETE")] == ["key-missing", None, None]
+    for method, path, is_guarded in [("PUT", "/a", True), ("DELETE", "/v2/a", True), ("DELETE", "/v1/a", False)]:
+        assert [request(gateway, path, key + path, method=method).replayed for _ in range(2)] == [False, is_guarded]
+    policy = json.loads(request(gateway, "/policy", method="GET", body=None, headers=[("Accept", "application/json")]).body)
+    assert policy["method_limits"][1] == {"method": "DELETE", "key_optional": True, "prefix": "/v2/"}
