@@ -56,6 +56,7 @@ module_sources = files(
   'policy/html.c',
   'policy/json.c',
   'policy/location.c',
+  'request/age.c',
   'request/ask.c',
   'request/body.c',
   'request/execute.c',

@@ -5,6 +5,7 @@ subdir('stores/postgres')
 
 # Private, so the shared library leaves them out, and the adapter has a copy.
 http_sources = files(
+  'http/age.c',
   'http/answer.c',
   'http/identify.c',
   'http/next.c',

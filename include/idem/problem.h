@@ -29,9 +29,10 @@ enum idem_problem_code {
 	IDEM_PROBLEM_STORE_UNAVAILABLE, /* 503 store-unavailable */
 	IDEM_PROBLEM_TOKEN_INVALID,     /* 401 token-invalid; the host adds WWW-Authenticate */
 	IDEM_PROBLEM_TOKEN_KEY_UNKNOWN, /* 503 token-key-unknown */
+	IDEM_PROBLEM_KEY_EXPIRED,       /* 412 key-expired */
 };
 
-#define IDEM_PROBLEM_COUNT 10     /* the number of codes */
+#define IDEM_PROBLEM_COUNT 11     /* the number of codes */
 #define IDEM_PROBLEM_URL_MAX 4096 /* the maximum length of docs_url, in bytes */
 
 /* The Content-Type of the document. */

@@ -182,6 +182,13 @@ typedef struct {
 } ngx_http_idempotency_method_t;
 
 
+typedef struct {
+    ngx_http_complex_value_t        *date;      /* NULL: the key has the time */
+    ngx_msec_t                       skew;      /* may be unset */
+    ngx_uint_t                       required;
+} ngx_http_idempotency_first_sent_t;
+
+
 typedef struct ngx_http_idempotency_loc_conf_s  ngx_http_idempotency_loc_conf_t;
 
 struct ngx_http_idempotency_loc_conf_s {
@@ -229,6 +236,7 @@ struct ngx_http_idempotency_loc_conf_s {
     struct idem_body_rules           body;
 
     ngx_msec_t                       ttl;
+    ngx_http_idempotency_first_sent_t  *first_sent;  /* or NULL */
     ngx_msec_t                       lease;
     ngx_msec_t                       late;
     ngx_msec_t                       wait;

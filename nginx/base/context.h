@@ -97,6 +97,10 @@ struct ngx_http_idempotency_ctx_s {
     struct idem_problem             *problem;  /* Idem's own answer, or NULL */
     const char                      *withheld; /* its code, if only observed */
 
+    uint64_t                         first_sent;  /* in ms, if it is dated */
+    enum idem_http_age               age;
+    time_t                           expires;     /* its record; 0: none */
+
     uint32_t                         attempt;
     ngx_msec_t                       wait_time;
     ngx_msec_t                       store_time;
@@ -116,6 +120,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    body_parsed:1;   /* as JSON or a form that lacks the key */
     unsigned    unpacked:1;      /* body and text are those within gzip */
     unsigned    repeated:1;      /* a field of the key reads "K,K" */
+    unsigned    dated:1;
     unsigned    has_id:1;
     unsigned    counted:1;       /* as running */
     unsigned    waiting:1;       /* for another execution */

@@ -276,6 +276,10 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
         idem_guard_set_former_id(ctx->guard, ctx->former_id);
     }
 
+    if (ctx->dated && ctx->outer == NULL) {
+        ngx_http_idempotency_check_age(ctx);
+    }
+
     ctx->counted = 1;
     ngx_http_idempotency_add(conf->row, NGX_HTTP_IDEMPOTENCY_CELL_RUNNING, 1);
 

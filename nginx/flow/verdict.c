@@ -125,6 +125,10 @@ ngx_http_idempotency_follow(ngx_http_request_t *r,
         result = NGX_HTTP_IDEMPOTENCY_STORE_ERROR;
         claim->key_used = ctx->guard && idem_guard_key_used(ctx->guard);
 
+    } else if (claim->verdict == IDEM_LOST) {
+        result = NGX_HTTP_IDEMPOTENCY_INVALID;
+        claim->age = ctx->age;
+
     } else if (claim->verdict == IDEM_MISMATCH) {
         result = NGX_HTTP_IDEMPOTENCY_MISMATCH;
         claim->met_other_trust = idem_guard_met_other_trust(ctx->guard);

@@ -73,6 +73,9 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
     case IDEM_PROBLEM_KEY_MISSING:
         return conf->required;
 
+    case IDEM_PROBLEM_KEY_EXPIRED:
+        return conf->first_sent != NULL;
+
     case IDEM_PROBLEM_SCOPE_MISSING:
         return conf->scope_required;
 

@@ -180,9 +180,11 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
                                "get its response for ");
     ngx_http_idempotency_policy_time(text, conf->ttl);
     ngx_http_idempotency_print(text, ", with <code>Idempotent-Replayed: true"
-                               "</code>. After that, the key counts as new. If "
+                               "</code>. After that, the key counts as new%s. If "
                                "the first request is still running, a retry "
-                               "waits for up to ");
+                               "waits for up to ",
+                               conf->first_sent
+                               ? ", unless the request shows its age" : "");
     ngx_http_idempotency_policy_time(text, conf->wait);
     ngx_http_idempotency_print(text, ". Response bodies above %uz bytes are "
                                "not kept.</p>\n<ul>\n<li>Statuses after which "

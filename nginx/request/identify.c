@@ -29,6 +29,11 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
     conf = ctx->conf;
 
     rc = ngx_http_idempotency_find_key(r, ctx, &key, found);
+
+    if (rc == NGX_OK && conf->first_sent) {
+        rc = ngx_http_idempotency_read_first_sent(ctx, found);
+    }
+
     if (rc == NGX_OK) {
         rc = ngx_http_idempotency_namespace(ctx, &key);
     }

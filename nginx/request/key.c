@@ -174,10 +174,20 @@ static ngx_uint_t
 ngx_http_idempotency_needs_key(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf)
 {
+    ngx_str_t                       date;
     ngx_http_idempotency_ctx_t     *ctx;
     ngx_http_idempotency_method_t  *method;
 
     ctx = ngx_http_idempotency_get_ctx(r);
+
+    /* a client that sends the date believes that it is guarded */
+
+    if (conf->first_sent && conf->first_sent->required && conf->first_sent->date
+        && (ngx_http_complex_value(r, conf->first_sent->date, &date) != NGX_OK
+            || date.len))
+    {
+        return 1;
+    }
 
     method = ngx_http_idempotency_find_method(conf, &ctx->method,
                                               &r->unparsed_uri);

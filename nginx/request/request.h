@@ -15,6 +15,12 @@
     ((r)->uri.len && (r)->uri.data[(r)->uri.len - 1] == '/')
 
 
+/* age.c */
+
+ngx_int_t ngx_http_idempotency_read_first_sent(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_finding_t *found);
+void ngx_http_idempotency_check_age(ngx_http_idempotency_ctx_t *ctx);
+
 /* ask.c */
 
 ngx_uint_t ngx_http_idempotency_may_ask(ngx_http_idempotency_ctx_t *ctx);

@@ -104,6 +104,7 @@ ngx_http_idempotency_grpc_status(enum idem_problem_code code)
         return "14";  /* UNAVAILABLE: what retry policies repeat */
 
     case IDEM_PROBLEM_OUTCOME_UNKNOWN:
+    case IDEM_PROBLEM_KEY_EXPIRED:
         return "9";   /* FAILED_PRECONDITION */
 
     case IDEM_PROBLEM_RESPONSE_NOT_KEPT:

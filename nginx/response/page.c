@@ -76,6 +76,7 @@ ngx_http_idempotency_advice(enum idem_problem_code code)
                "first request before you fill in a new form.";
 
     case IDEM_PROBLEM_OUTCOME_UNKNOWN:
+    case IDEM_PROBLEM_KEY_EXPIRED:
         return "<h1>Your request may have gone through</h1>\n"
                "<p>We have no confirmation. Check your account or contact "
                "support before you fill in a new form.";

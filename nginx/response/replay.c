@@ -44,17 +44,35 @@ ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
 }
 
 
+/* For $idempotency_expires.  It rounds down, so it promises no more. */
+
+void
+ngx_http_idempotency_note_expiry(ngx_http_idempotency_ctx_t *ctx,
+    int64_t left_ms)
+{
+    ngx_time_t  *now;
+
+    now = ngx_timeofday();
+
+    ctx->expires = now->sec + (left_ms + (int64_t) now->msec) / 1000;
+}
+
+
 /* The record that the guard has found; what is wrong with it is logged. */
 
 int
 ngx_http_idempotency_read_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
-    int   status;
-    char  id[IDEM_ID_TEXT_LEN];
+    int                      status;
+    char                     id[IDEM_ID_TEXT_LEN];
+    const struct idem_cell  *cell;
 
-    status = idem_response_decode(idem_guard_found(ctx->guard)->payload,
-                                  response);
+    cell = idem_guard_found(ctx->guard);
+
+    ngx_http_idempotency_note_expiry(ctx, cell->retain_ms - cell->age_ms);
+
+    status = idem_response_decode(cell->payload, response);
 
     if (status != IDEM_OK) {
         idem_id_text(&ctx->id, id);

@@ -151,6 +151,8 @@ void ngx_http_idempotency_discard_own(ngx_list_t *fields,
 
 void ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_note_expiry(ngx_http_idempotency_ctx_t *ctx,
+    int64_t left_ms);
 int ngx_http_idempotency_read_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 ngx_chain_t *ngx_http_idempotency_restore(ngx_http_request_t *r,

@@ -87,6 +87,8 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
              ? ngx_http_idempotency_make_record(ex, &len) : NULL;
 
     if (record) {
+        ngx_http_idempotency_note_expiry(ctx, ex->conf->ttl);
+
         ctx->result = (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT)
                       ? NGX_HTTP_IDEMPOTENCY_EXECUTED
                       : NGX_HTTP_IDEMPOTENCY_NOT_KEPT;

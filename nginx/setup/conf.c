@@ -216,6 +216,7 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
 
     ngx_conf_merge_value(conf->required, prev->required, 1);
     ngx_conf_merge_msec_value(conf->ttl, prev->ttl, 24 * 3600 * 1000);
+    ngx_conf_merge_ptr_value(conf->first_sent, prev->first_sent, NULL);
     ngx_conf_merge_msec_value(conf->lease, prev->lease, 60000);
     ngx_conf_merge_msec_value(conf->late, prev->late, 0);
     ngx_conf_merge_msec_value(conf->wait, prev->wait, 20000);
@@ -364,6 +365,16 @@ ngx_http_idempotency_guard(ngx_conf_t *cf,
     if (ngx_http_idempotency_add_watch(cf, conf) != NGX_OK
         || ngx_http_idempotency_check_contract(cf, conf) != NGX_OK)
     {
+        return NGX_CONF_ERROR;
+    }
+
+    if (conf->first_sent && conf->first_sent->skew != NGX_CONF_UNSET_MSEC
+        && conf->first_sent->skew > conf->ttl / 4)
+    {
+        ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
+                      "\"skew=\" of \"idempotency_first_sent\" must be at most "
+                      "a quarter of \"idempotency_ttl\", for the guard in "
+                      "%s:%ui", conf->file, conf->line);
         return NGX_CONF_ERROR;
     }
 

@@ -243,6 +243,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       offsetof(ngx_http_idempotency_loc_conf_t, ttl),
       &ngx_http_idempotency_ttl_range },
 
+    { ngx_string("idempotency_first_sent"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE123,
+      ngx_http_idempotency_set_first_sent,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, first_sent),
+      NULL },
+
     { ngx_string("idempotency_lease"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
       ngx_http_idempotency_set_time,

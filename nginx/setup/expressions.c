@@ -318,6 +318,69 @@ ngx_http_idempotency_set_key_length(ngx_conf_t *cf, ngx_command_t *cmd,
 
 
 char *
+ngx_http_idempotency_set_first_sent(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t                          *value, text;
+    ngx_uint_t                          i;
+    ngx_http_idempotency_first_sent_t  *rule;
+
+    if (lcf->first_sent != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+
+    if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "off") == 0) {
+        lcf->first_sent = NULL;
+        return NGX_CONF_OK;
+    }
+
+    rule = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_first_sent_t));
+    if (rule == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    lcf->first_sent = rule;
+    rule->skew = NGX_CONF_UNSET_MSEC;
+
+    for (i = 2; i < cf->args->nelts; i++) {
+
+        if (ngx_strcmp(value[i].data, "required") == 0) {
+            rule->required = 1;
+
+        } else if (ngx_http_idempotency_after(&value[i], "skew=", &text)
+                   && ngx_parse_time(&text, 0) != NGX_ERROR)
+        {
+            rule->skew = ngx_parse_time(&text, 0);
+
+        } else {
+            return ngx_http_idempotency_invalid(cf, &value[i],
+                       "it must be \"required\" or \"skew=TIME\"");
+        }
+    }
+
+    if (ngx_strcmp(value[1].data, "uuid7") == 0) {
+        return NGX_CONF_OK;
+    }
+
+    if (ngx_http_script_variables_count(&value[1]) == 0) {
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be an expression with a variable, \"uuid7\", or "
+                   "\"off\" alone");
+    }
+
+    (void) ngx_http_idempotency_check_names(cf, cmd, &value[1]);
+
+    rule->date = ngx_http_idempotency_compile(cf, &value[1]);
+
+    return rule->date ? NGX_CONF_OK : NGX_CONF_ERROR;
+}
+
+
+char *
 ngx_http_idempotency_set_jsonrpc(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;

@@ -25,6 +25,8 @@ static ngx_int_t ngx_http_idempotency_get_claim(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_get_id(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *value);
+static ngx_int_t ngx_http_idempotency_get_expires(
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_get_wait(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_get_store(ngx_http_idempotency_ctx_t *ctx,
@@ -62,6 +64,9 @@ static ngx_http_idempotency_variable_t  ngx_http_idempotency_vars[] = {
 
     { ngx_string("idempotency_client_key"),
       ngx_http_idempotency_client_key, 1 },
+
+    { ngx_string("idempotency_expires"),
+      ngx_http_idempotency_get_expires, 1 },
 
     { ngx_string("idempotency_jsonrpc_id"),
       ngx_http_idempotency_call_id, 1 },
@@ -212,6 +217,32 @@ ngx_http_idempotency_get_id(ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
     return ngx_http_idempotency_format(ctx->request->pool, value,
                                        2 * IDEM_ID_LEN, "%*xs",
                                        sizeof(ctx->id.b), ctx->id.b);
+}
+
+
+/* Behind another guard, the client's record is that guard's. */
+
+static ngx_int_t
+ngx_http_idempotency_get_expires(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *value)
+{
+    if (ctx->expires == 0 || ctx->outer || (ctx->exec && ctx->exec->lost)
+        || (ctx->result != NGX_HTTP_IDEMPOTENCY_EXECUTED
+            && ctx->result != NGX_HTTP_IDEMPOTENCY_REPLAYED
+            && ctx->result != NGX_HTTP_IDEMPOTENCY_NOT_KEPT))
+    {
+        return NGX_DECLINED;
+    }
+
+    value->data = ngx_pnalloc(ctx->request->pool,
+                              sizeof("Mon, 28 Sep 1970 06:00:00 GMT"));
+    if (value->data == NULL) {
+        return NGX_ERROR;
+    }
+
+    value->len = ngx_http_time(value->data, ctx->expires) - value->data;
+
+    return NGX_OK;
 }
 
 

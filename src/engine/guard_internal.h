@@ -50,6 +50,7 @@ struct idem_guard {
 	struct idem_former_id former_id;
 	enum idem_trust trust;
 	bool met_other_trust;
+	bool requires_known;
 
 	enum idem_guard_phase phase;
 	bool detached; /* the host has called free() */

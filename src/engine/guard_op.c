@@ -4,6 +4,7 @@
 #include "container.h"
 #include "forks.h"
 #include "guard_internal.h"
+#include "guard_known.h"
 
 #define FIRST_DELAY_MS 50
 
@@ -110,6 +111,23 @@ is_worth_another_try(struct idem_guard *guard)
 	        guard->op.verb != IDEM_RESOLVE_RETRY && guard->op.verb != IDEM_RENEW);
 }
 
+void
+idem_guard_require_known(struct idem_guard *guard)
+{
+	guard->requires_known = guard->key_used = true;
+}
+
+/* If the key must be known, a swap that would create its cell replaces nothing by nothing instead. */
+static void
+adapt_swap(struct idem_guard *guard)
+{
+	struct idem_io *io = &guard->io;
+
+	if (guard->requires_known && guard->phase == IDEM_GUARD_CLAIMING && idem_tag_is_zero(&io->expect))
+		io->write = (struct idem_cell){.state = IDEM_ABSENT, .fingerprint = io->write.fingerprint};
+	idem_guard_former_id_begin(guard);
+}
+
 /* True: guard->io is the next one to perform. */
 static bool
 step(struct idem_guard *guard)
@@ -123,11 +141,16 @@ step(struct idem_guard *guard)
 			guard->key_used = true;
 		if (idem_guard_former_id_step(guard))
 			return true;
+		if (guard->requires_known && io->applied && io->write.state == IDEM_ABSENT) {
+			guard->op.status = IDEM_OK;
+			guard->op.verdict = IDEM_LOST;
+			return false;
+		}
 		another = guard->former.count > 0 && idem_guard_match_former(guard);
 	}
 	if (!another && !idem_step(&guard->op, io, io))
 		return false;
-	idem_guard_former_id_begin(guard);
+	adapt_swap(guard);
 	return true;
 }
 
@@ -228,7 +251,7 @@ idem_guard_op_repeat(struct idem_guard *guard, void (*op_ended)(struct idem_guar
 		idem_guard_trust_mark(guard, &op->fresh);
 	if (!idem_step(op, NULL, &guard->io))
 		return end(guard, op->status);
-	idem_guard_former_id_begin(guard);
+	adapt_swap(guard);
 	return perform(guard);
 }
 

@@ -23,6 +23,10 @@ static const struct {
 	[IDEM_PROBLEM_KEY_REUSED] = {422, "key-reused", "Idempotency-Key is already used",
                                      "This key was used before for a different request. Use a new key for a "
                                      "new operation."},
+	[IDEM_PROBLEM_KEY_EXPIRED] =
+		{412, "key-expired", "Idempotency-Key is too old",
+                 "This request was first sent so long ago that its execution may be forgotten. Check whether "
+                 "it took effect before you send it with a new key."},
 	[IDEM_PROBLEM_IN_PROGRESS] = {409, "in-progress", "A request is outstanding for this Idempotency-Key",
                                       "The first request with this key is still being processed. Retry later "
                                       "with the same key."},

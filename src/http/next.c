@@ -45,6 +45,12 @@ idem_http_follow_claim(const struct idem_http_rules *rules, const struct idem_ht
 	case IDEM_IN_DOUBT:
 		return claim->may_ask ? IDEM_HTTP_ASK
 		                      : idem_http_refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL, ret_problem);
+	case IDEM_LOST:
+		if (claim->age == IDEM_HTTP_AGE_FUTURE)
+			return idem_http_refuse(IDEM_PROBLEM_KEY_INVALID,
+			                        "The request is dated in the future. Correct your clock.",
+			                        ret_problem);
+		return idem_http_refuse(IDEM_PROBLEM_KEY_EXPIRED, NULL, ret_problem);
 	default:
 		return IDEM_HTTP_FAIL;
 	}

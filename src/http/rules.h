@@ -5,6 +5,7 @@
  * decide, it collects the facts and asks here:
  *
  *   identify.c  which key a request has, and how far its scope is trusted
+ *   age.c       whether a request is too old for its key to be new
  *   next.c      what follows a claim, and what follows a settlement
  *   record.c    what a response tells about its execution, and what is recorded of it
  *   replay.c    whether a record is replayed, and with which fields
@@ -106,6 +107,22 @@ enum idem_trust idem_http_distrust_scope(struct idem_bytes scope, struct idem_by
 /* Returns the length of a label, cut to IDEM_LABEL_MAX at the end of a UTF-8 character. */
 size_t idem_http_cut_label(struct idem_bytes label);
 
+/* ---- age.c ---- */
+
+/* Unless a request is recent, its host calls idem_guard_require_known() of engine/guard_known.h. */
+enum idem_http_age {
+	IDEM_HTTP_AGE_RECENT,
+	IDEM_HTTP_AGE_EXPIRED,
+	IDEM_HTTP_AGE_FUTURE,
+};
+
+/* Reads the Unix time of a key that ends in a UUID of version 7.  False: it is another key. */
+bool idem_http_read_uuid7(struct idem_bytes key, uint64_t *ret_ms);
+
+/* skew_ms is how far the client's clock may be ahead. */
+enum idem_http_age idem_http_judge_age(uint64_t first_sent_ms, uint64_t now_ms, uint64_t ttl_ms,
+                                       uint64_t skew_ms);
+
 /* ---- next.c ---- */
 
 /* What came of a claim, of a wait, or of resolving a doubt. */
@@ -118,6 +135,7 @@ struct idem_http_claim {
 	bool may_wait;             /* the host can still hold this request */
 	bool may_ask;              /* the host can still ask about this request */
 	bool json_too_long;        /* the request's body counts as bytes, and not as JSON as configured */
+	enum idem_http_age age;
 };
 
 /* Returns EXECUTE, SEND_RECORD, WAIT, ASK, PASS, DROP_BODY or ANSWER; or FAIL if there is no verdict. */

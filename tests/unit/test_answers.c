@@ -67,6 +67,7 @@ TEST(every_problem_has_type_title_status_detail_and_code)
 		{IDEM_PROBLEM_KEY_INVALID, 400, "key-invalid"},
 		{IDEM_PROBLEM_SCOPE_MISSING, 400, "scope-missing"},
 		{IDEM_PROBLEM_KEY_REUSED, 422, "key-reused"},
+		{IDEM_PROBLEM_KEY_EXPIRED, 412, "key-expired"},
 		{IDEM_PROBLEM_IN_PROGRESS, 409, "in-progress"},
 		{IDEM_PROBLEM_OUTCOME_UNKNOWN, 409, "outcome-unknown"},
 		{IDEM_PROBLEM_RESPONSE_NOT_KEPT, 409, "response-not-kept"},

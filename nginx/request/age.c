@@ -1,0 +1,74 @@
+
+/*
+ * "idempotency_first_sent": when a request says that it was first sent.
+ */
+
+
+#include "request.h"
+#include "../../src/engine/guard_known.h"
+
+
+#define NGX_HTTP_IDEMPOTENCY_SKEW  (5 * 60 * 1000)
+
+
+/* NGX_OK; NGX_DECLINED, and *found says why; or NGX_ERROR. */
+
+ngx_int_t
+ngx_http_idempotency_read_first_sent(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_finding_t *found)
+{
+    time_t                              time;
+    ngx_str_t                           date = ngx_null_string;
+    ngx_http_idempotency_first_sent_t  *rule;
+
+    rule = ctx->conf->first_sent;
+
+    if (rule->date == NULL) {
+        ctx->dated = idem_http_read_uuid7(ngx_http_idempotency_bytes(&ctx->key),
+                                          &ctx->first_sent);
+
+    } else if (ngx_http_idempotency_expand(ctx, rule->date, &date) != NGX_OK) {
+        return NGX_ERROR;
+
+    } else if (date.len) {
+        time = ngx_parse_http_time(date.data, date.len);
+
+        ctx->dated = (time >= 0);
+        ctx->first_sent = (uint64_t) time * 1000;
+    }
+
+    if (ctx->dated || (!rule->required && date.len == 0)) {
+        return NGX_OK;
+    }
+
+    return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+               IDEM_PROBLEM_KEY_INVALID,
+               rule->date ? "The request must say when it was first sent, as "
+                            "an HTTP date such as Sun, 06 Nov 1994 08:49:37 GMT."
+                          : "The key is not a UUID of version 7.");
+}
+
+
+/* Runs just before the claim, because the body may have taken long. */
+
+void
+ngx_http_idempotency_check_age(ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_msec_t   skew;
+    ngx_time_t  *now;
+
+    now = ngx_timeofday();
+    skew = ctx->conf->first_sent->skew;
+
+    if (skew == NGX_CONF_UNSET_MSEC) {
+        skew = ngx_min(NGX_HTTP_IDEMPOTENCY_SKEW, ctx->conf->ttl / 4);
+    }
+
+    ctx->age = idem_http_judge_age(ctx->first_sent,
+                                   (uint64_t) now->sec * 1000 + now->msec,
+                                   ctx->conf->ttl, skew);
+
+    if (ctx->age != IDEM_HTTP_AGE_RECENT) {
+        idem_guard_require_known(ctx->guard);
+    }
+}
