@@ -28,6 +28,8 @@ static ngx_uint_t ngx_http_idempotency_is_event_record(
     struct idem_response *response);
 static int ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
     struct idem_response *response, ngx_http_idempotency_rewrite_t **rewrite);
+static enum idem_mcp_revision ngx_http_idempotency_mcp_revision(
+    ngx_http_request_t *r);
 static void ngx_http_idempotency_cleanup_rewrite(void *data);
 static struct idem_bytes ngx_http_idempotency_recorded_field(
     struct idem_response *response, const char *name);
@@ -74,6 +76,8 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
                       "id of its retry: %s", id,
                       (status == IDEM_E_FULL)
                       ? "it would exceed 16 MB, or about 350,000 messages"
+                      : (status == IDEM_E_VERSION)
+                      ? "its result needs a client of MCP 2026-07-28 or later"
                       : "it cannot be unpacked");
 
         response->body_kept = 0;
@@ -220,10 +224,32 @@ ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
     call.kind = IDEM_JSONRPC_CALL;
     call.id = ngx_http_idempotency_bytes(&ctx->call_id);
     call.progress_token = ngx_http_idempotency_bytes(&ctx->progress_token);
+    call.revision = ngx_http_idempotency_mcp_revision(ctx->request);
 
     return idem_jsonrpc_replay_new(&call, &record,
                                    NGX_HTTP_IDEMPOTENCY_GROWTH_MAX,
                                    &(*rewrite)->replay);
+}
+
+
+static enum idem_mcp_revision
+ngx_http_idempotency_mcp_revision(ngx_http_request_t *r)
+{
+    ngx_table_elt_t  *h;
+
+    static ngx_str_t  typed = ngx_string("2026-07-28");
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_key_is(h->key, "MCP-Protocol-Version")
+            && h->value.len == typed.len)
+        {
+            return (ngx_memcmp(h->value.data, typed.data, typed.len) < 0)
+                   ? IDEM_MCP_UNTYPED : IDEM_MCP_TYPED;
+        }
+    }
+
+    return IDEM_MCP_UNSTATED;
 }
 
 

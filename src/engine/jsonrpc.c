@@ -130,6 +130,7 @@ idem_jsonrpc_read(struct idem_bytes body, const struct idem_bytes *methods, size
 		ret_call->kind = top->type == IDEM_JSON_ARRAY ? IDEM_JSONRPC_BATCH : IDEM_JSONRPC_CALL;
 		if (!calls_any(&document, methods, method_count))
 			ret_call->kind = IDEM_JSONRPC_OTHER;
+		ret_call->revision = IDEM_MCP_UNSTATED;
 		ret_call->id = id_of(&document, top);
 		ret_call->progress_token = spelling(&document, member(&document, meta, "progressToken"));
 		free(document.json.values);
@@ -142,10 +143,11 @@ idem_jsonrpc_read(struct idem_bytes body, const struct idem_bytes *methods, size
 
 #define EDITS_ALLOWED_BYTES ((size_t)1024 * 1024) /* however small the record is */
 
-enum insertion { INSERT_NOTHING, INSERT_ID, INSERT_TOKEN, INSERTIONS };
+enum insertion { INSERT_NOTHING, INSERT_ID, INSERT_TOKEN, INSERT_TYPE, INSERT_LONE_TYPE, INSERTIONS };
 
 struct idem_jsonrpc_replay {
 	struct idem_bytes insertions[INSERTIONS];
+	enum idem_mcp_revision revision;
 	bool answers;
 	size_t left;
 
@@ -229,30 +231,76 @@ replace(struct editor *editor, struct idem_bytes old, enum insertion insertion)
 	editor->done = (const char *)old.data + old.len;
 }
 
+/* Earlier revisions have only complete results, and their structured content is an object. */
+static bool
+needs_typed_revision(const struct document *document, struct idem_json_value *result)
+{
+	const struct idem_json_value *type = member(document, result, "resultType");
+	const struct idem_json_value *content = member(document, result, "structuredContent");
+
+	return type != NULL &&
+	       (!is_string(document, type, "complete") ||
+	        (content != NULL && content->type != IDEM_JSON_OBJECT && content->type != IDEM_JSON_NULL));
+}
+
+/* The result may have been recorded for a client of another revision of MCP. */
+static void
+edit_result(struct editor *editor, const struct document *document, struct idem_json_value *result)
+{
+	struct idem_bytes name;
+	size_t at;
+
+	if (editor->status != IDEM_OK || result->type != IDEM_JSON_OBJECT)
+		return;
+	if (editor->out->revision == IDEM_MCP_UNTYPED && needs_typed_revision(document, result))
+		editor->status = IDEM_E_VERSION;
+	if (editor->out->revision != IDEM_MCP_TYPED || member(document, result, "resultType") != NULL)
+		return;
+	/* The brace is searched in the copy, where a stream's comments are blank. */
+	name = spelling(document, result - 1);
+	at = (size_t)((const char *)name.data - document->original) + name.len;
+	at += strcspn(document->json.text + at, "{") + 1;
+	replace(editor, (struct idem_bytes){document->original + at, 0},
+	        result->len > 0 ? INSERT_TYPE : INSERT_LONE_TYPE);
+}
+
+static void
+edit_response(struct editor *editor, const struct document *document, struct idem_json_value *message)
+{
+	struct idem_json_value *result = member(document, message, "result");
+	const struct idem_json_value *id = member(document, message, "id");
+	/* In an error, null says that the server could not read the id. */
+	struct idem_bytes old = result != NULL ? id_of(document, message) : spelling(document, id);
+
+	editor->out->answers |= old.len > 0 || member(document, message, "error") != NULL;
+	if (old.len == 0)
+		return;
+	if (result != NULL && result < id)
+		edit_result(editor, document, result);
+	replace(editor, old, INSERT_ID);
+	if (result != NULL && result > id)
+		edit_result(editor, document, result);
+}
+
 /* False: the retry should not see the message. */
 static bool
 edit_message(struct editor *editor, const struct document *document, struct idem_json_value *message)
 {
 	const struct idem_json_value *method = member(document, message, "method");
-	struct idem_bytes old = spelling(document, member(document, message, "id"));
-	enum insertion new = INSERT_ID;
+	struct idem_bytes token;
 
 	if (method == NULL) {
-		/* In an error, null says that the server could not read the id. */
-		if (member(document, message, "result") != NULL)
-			old = id_of(document, message);
-		editor->out->answers |= old.len > 0 || member(document, message, "error") != NULL;
-	} else if (old.len > 0) {
+		edit_response(editor, document, message);
+	} else if (spelling(document, member(document, message, "id")).len > 0) {
 		return false;
 	} else if (is_string(document, method, "notifications/progress")) {
-		old = spelling(document,
-		               member(document, member(document, message, "params"), "progressToken"));
-		new = INSERT_TOKEN;
+		if (editor->out->insertions[INSERT_TOKEN].len == 0)
+			return false;
+		token = spelling(document,
+		                 member(document, member(document, message, "params"), "progressToken"));
+		if (token.len > 0)
+			replace(editor, token, INSERT_TOKEN);
 	}
-	if (editor->out->insertions[new].len == 0)
-		return false;
-	if (old.len > 0)
-		replace(editor, old, new);
 	return true;
 }
 
@@ -377,6 +425,7 @@ int
 idem_jsonrpc_replay_new(const struct idem_jsonrpc_call *call, const struct idem_jsonrpc_record *record,
                         size_t max, struct idem_jsonrpc_replay **ret_replay)
 {
+	static const char type[] = "\"resultType\":\"complete\",";
 	struct idem_jsonrpc_replay *replay = calloc(1, sizeof *replay);
 	int rc;
 
@@ -384,6 +433,9 @@ idem_jsonrpc_replay_new(const struct idem_jsonrpc_call *call, const struct idem_
 		return IDEM_E_NOMEM;
 	replay->insertions[INSERT_ID] = call->id;
 	replay->insertions[INSERT_TOKEN] = call->progress_token;
+	replay->insertions[INSERT_TYPE] = (struct idem_bytes){type, strlen(type)};
+	replay->insertions[INSERT_LONE_TYPE] = (struct idem_bytes){type, strlen(type) - strlen(",")};
+	replay->revision = call->revision;
 	replay->plain = record->body.data;
 	rc = record->is_packed ? find_packed_edits(replay, record, max)
 	                       : find_edits(replay, record, record->body, max);

@@ -10,11 +10,19 @@ enum idem_jsonrpc_kind {
 	IDEM_JSONRPC_BATCH, /* it is a batch that calls one or more */
 };
 
+/* Since MCP's revision 2026-07-28, each result must have a resultType. */
+enum idem_mcp_revision {
+	IDEM_MCP_UNSTATED,
+	IDEM_MCP_UNTYPED,
+	IDEM_MCP_TYPED,
+};
+
 /* Each text is a string or a number as the request spells it, or empty.  The id may be null. */
 struct idem_jsonrpc_call {
 	enum idem_jsonrpc_kind kind;
 	struct idem_bytes id;
 	struct idem_bytes progress_token; /* MCP's params._meta.progressToken */
+	enum idem_mcp_revision revision;  /* from a header, so idem_jsonrpc_read() leaves it unstated */
 };
 
 /* IDEM_OK: *ret_call points into body.  IDEM_E_INVALID: it is no JSON.  IDEM_E_NOMEM. */
@@ -36,9 +44,11 @@ struct idem_jsonrpc_replay;
 /*
  * Gives the responses in record the id of call, and its progress notifications the token.  Leaves out the
  * events that no retry may see: the server's own requests, which have been answered, and progress if call has
- * no token.  All other bytes stay.  call has an id.  The texts of call and record must outlive *ret_replay.
+ * no token.  Adds a resultType if the revision of call needs one.  All other bytes stay.  call has an id.
+ * The texts of call and record must outlive *ret_replay.
  * IDEM_OK; IDEM_E_FULL: the body unpacks to more than max bytes, the edits add more than max bytes, or there
- * are too many of them; IDEM_E_INVALID: it cannot be unpacked; IDEM_E_NOMEM.
+ * are too many of them; IDEM_E_INVALID: it cannot be unpacked; IDEM_E_VERSION: the revision of call has no
+ * such result; IDEM_E_NOMEM.
  */
 int idem_jsonrpc_replay_new(const struct idem_jsonrpc_call *call, const struct idem_jsonrpc_record *record,
                             size_t max, struct idem_jsonrpc_replay **ret_replay) IDEM_MUST_CHECK;
