@@ -302,7 +302,8 @@ const struct setting serve_settings[] = {
 	{"policy", 0, "PATH", ONE(policy), is_path, BASICS,
          "Publish at PATH which requests are guarded and how long keys are kept"},
 	{"observe", 0, "on|off", ONE(observe), is_switch, BASICS,
-         "Forward every request, and only log and count what Idem would have answered (default: off)"},
+         "Forward every request, and only log and count what Idem would have answered. \"idem report\" reads "
+         "that from the JSON log (default: off)"},
 	{"tls-cert", 0, "FILE", ONE(tls_cert), NULL, TLS, "Listen with TLS, using this certificate chain"},
 	{"tls-key", 0, "FILE", ONE(tls_key), NULL, TLS, "Use this private key for the certificate"},
 	{"http2", 0, "on|off", ONE(http2), is_switch, TLS,
@@ -329,6 +330,9 @@ const struct setting serve_settings[] = {
 	{"log-format", 0, "FORMAT", ONE(log_format), is_log_format, PROCESS,
          "Log requests to standard output as text, json, or short, which is text without the id and the "
          "label (default: text)"},
+	{"log-secret-file", 0, "FILE", ONE(log_secret_file), NULL, PROCESS,
+         "Make the pseudonyms of the JSON log with the secret in FILE, so that \"idem report\" can compare "
+         "them between gateways (default: a new secret at each start)"},
 	{"workers", 0, "NUMBER", ONE(workers), is_workers, PROCESS,
          "Run NUMBER workers (default: one per processor that the affinity and the cgroup allow)"},
 	{"user", 0, "NAME", ONE(user), NULL, PROCESS,
@@ -382,7 +386,8 @@ set_option(struct serve *serve, const struct setting *setting, const char *text)
 
 /* Abbreviations that were unambiguous in earlier versions. */
 static const char *const abbreviations[][2] = {
-	{"sto", "store"}, {"stor", "store"}, {"se", "set"}, {"d", "drain-delay"}};
+	{"sto", "store"},     {"stor", "store"},     {"se", "set"},          {"d", "drain-delay"},
+	{"lo", "log-format"}, {"log", "log-format"}, {"log-", "log-format"}, {"w", "workers"}};
 
 enum { ABBREVIATIONS = sizeof abbreviations / sizeof *abbreviations };
 
@@ -400,12 +405,24 @@ take_option(struct serve *serve, const struct setting *setting, const char *text
 	       set_option(serve, setting, text);
 }
 
+/* A switch alone means "on".  argp finds an optional value only after "=", but "--observe off" is valid too.
+ */
+static const char *
+take_switch_value(struct argp_state *state)
+{
+	return state->next < state->argc && state->argv[state->next][0] != '-' ? state->argv[state->next++]
+	                                                                       : "on";
+}
+
 static error_t
 parse(int key, char *argument, struct argp_state *state)
 {
 	for (size_t i = 0; i < SETTINGS; i++)
 		if (options[i].key == key)
-			return take_option(state->input, &serve_settings[i], argument) ? 0 : EINVAL;
+			return take_option(state->input, &serve_settings[i],
+			                   argument != NULL ? argument : take_switch_value(state))
+			               ? 0
+			               : EINVAL;
 	return ARGP_ERR_UNKNOWN;
 }
 
@@ -417,8 +434,10 @@ serve_argp(void)
 	for (int i = 0; i < SETTINGS; i++) {
 		const struct setting *one = &serve_settings[i];
 		int key = one->letter != 0 ? one->letter : 1024 + i;
+		int flags = one->is_sound == is_switch ? OPTION_ARG_OPTIONAL : 0;
 
-		options[i] = (struct argp_option){one->name, key, one->value, 0, one->help, one->paragraph};
+		options[i] =
+			(struct argp_option){one->name, key, one->value, flags, one->help, one->paragraph};
 	}
 	for (int i = 0; i < ABBREVIATIONS; i++) {
 		options[SETTINGS + i] = options[find_setting(abbreviations[i][1]) - serve_settings];

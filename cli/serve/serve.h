@@ -53,6 +53,7 @@ struct serve {
 	char *workers, *user;
 	char *nginx, *module;
 	char *log_format; /* "text", "json", "short" */
+	char *log_secret_file;
 };
 
 void serve_free(struct serve *serve);

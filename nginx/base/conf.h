@@ -158,6 +158,7 @@ typedef struct {
     ngx_array_t                     *intercepting;  /* see setup/resends.c */
 
     ngx_module_t                    *auth_request;  /* or NULL */
+    u_char                          *log_secret;    /* IDEM_SHA256_LEN bytes */
 
     /* warnings about scopes */
     ngx_atomic_t                    *tenants;  /* see response/tenants.c */

@@ -10,6 +10,7 @@
 #include "conf.h"
 #include "state.h"
 #include "tries.h"
+#include "../../src/engine/doubt.h"
 
 
 typedef struct ngx_http_idempotency_ctx_s  ngx_http_idempotency_ctx_t;
@@ -81,6 +82,7 @@ typedef struct {
     unsigned                         schema;   /* of the store, if has_claim */
     struct idem_evidence             evidence;
     enum idem_judgement              outcome;
+    char                             cause[IDEM_CAUSE_SIZE];  /* of a doubt */
     ngx_array_t                     *route;    /* ngx_str_t, each a hop */
 
     /* what the module has replaced in the request and its upstream */

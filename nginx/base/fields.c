@@ -121,3 +121,51 @@ ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
     return ngx_http_idempotency_push(r, &r->headers_out.headers, field)
            ? NGX_OK : NGX_ERROR;
 }
+
+
+/* 0: it is no usual field for credentials.  A cookie has the lowest rank. */
+
+ngx_uint_t
+ngx_http_idempotency_credential_rank(ngx_table_elt_t *h)
+{
+    ngx_uint_t  i;
+
+    static ngx_str_t  names[] = {
+        ngx_string("cookie"), ngx_string("private-token"),
+        ngx_string("x-access-token"), ngx_string("x-auth-token"),
+        ngx_string("x-api-token"), ngx_string("apikey"), ngx_string("api-key"),
+        ngx_string("x-api-key"), ngx_string("authorization")
+    };
+
+    for (i = sizeof(names) / sizeof(names[0]); i > 0; i--) {
+        if (ngx_http_idempotency_same_name(&h->key, &names[i - 1])) {
+            break;
+        }
+    }
+
+    return h->value.len ? i : 0;
+}
+
+
+/* The field of the highest rank, or NULL. */
+
+ngx_table_elt_t *
+ngx_http_idempotency_find_credential(ngx_http_request_t *r)
+{
+    ngx_uint_t        rank, highest;
+    ngx_table_elt_t  *h, *found;
+
+    highest = 0;
+    found = NULL;
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        rank = ngx_http_idempotency_credential_rank(h);
+
+        if (rank > highest) {
+            highest = rank;
+            found = h;
+        }
+    }
+
+    return found;
+}

@@ -211,6 +211,8 @@ void ngx_http_idempotency_trace(ngx_http_request_t *r, ngx_str_t *id);
 
 /* watch.c */
 
+ngx_uint_t ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *scope);
 void ngx_http_idempotency_watch(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 

@@ -122,6 +122,7 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
         }
 
         ngx_http_idempotency_describe_doubt(ex, &note);
+        ngx_memcpy(ex->cause, note.cause, IDEM_CAUSE_SIZE);
 
         rc = idem_guard_give_up_noting(ctx->guard, &note);
     }

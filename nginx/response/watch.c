@@ -22,8 +22,6 @@
 
 static ngx_uint_t ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-static ngx_uint_t ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
-    ngx_http_idempotency_key_t *scope);
 static ngx_uint_t ngx_http_idempotency_scope_signed(ngx_str_t *scope);
 static ngx_uint_t ngx_http_idempotency_scope_expires(ngx_str_t *scope,
     ngx_msec_t ttl);
@@ -136,7 +134,7 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
  * scope without such variables is shared on purpose.
  */
 
-static ngx_uint_t
+ngx_uint_t
 ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *scope)
 {

@@ -88,6 +88,7 @@ ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf)
         || ngx_http_idempotency_add_variables(cf, 1) != NGX_OK
         || ngx_http_idempotency_add_answer_variables(cf) != NGX_OK
         || ngx_http_idempotency_add_path_variable(cf) != NGX_OK
+        || ngx_http_idempotency_add_log_variables(cf) != NGX_OK
         || ngx_http_idempotency_add_caller(cf) != NGX_OK)
     {
         return NGX_CONF_ERROR;

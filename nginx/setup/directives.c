@@ -383,6 +383,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idempotency_log_secret"),
+      NGX_HTTP_MAIN_CONF|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_log_secret,
+      NGX_HTTP_MAIN_CONF_OFFSET,
+      0,
+      NULL },
+
     { ngx_string("idempotency_answer"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_2MORE,
       ngx_http_idempotency_set_answer,

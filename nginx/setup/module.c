@@ -106,6 +106,12 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
         return NGX_ERROR;
     }
 
+    if (ngx_http_idempotency_find_variable(cf, "idempotency_log_digest")
+        != NGX_ERROR)
+    {
+        ngx_http_idempotency_log_body_init();
+    }
+
     ngx_http_idempotency_body_filter_init();
     ngx_http_idempotency_capture_init();
     ngx_http_idempotency_client_init();

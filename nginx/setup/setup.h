@@ -9,6 +9,7 @@
 
 #include "../admin/admin.h"
 #include "../flow/flow.h"
+#include "../log/log.h"
 #include "../policy/policy.h"
 
 

@@ -85,6 +85,7 @@ def test_there_is_a_way_to_say_each_directive(tmp_path, name):
         "idempotency_store": (("--store", f"lmdb:{tmp_path}/other"), f'idempotency_store keys "lmdb:{tmp_path}/other";'),
         "idempotency_status": (("--status", "127.0.0.1:81"), "idempotency_status;"),
         "idempotency_admin": (("--admin", "127.0.0.1:81", "--admin-token-file", "/token"), 'idempotency_admin keys "token_file=/token";'),
+        "idempotency_log_secret": (("--log-secret-file", "/secret"), 'idempotency_log_secret "/secret";'),
         "idempotency_policy": (("--policy", "/told", "--guard", "/a"), 'idempotency_policy "/a";'),
     }.get(name, (("--set", f"{bare}=one two"), f"{name} one two;"))
     text = idem("serve", "-u", "http://a", "--store", f"lmdb:{tmp_path}/keys", *words, "--print-config")

@@ -140,6 +140,7 @@ OPTIONS = {
     "admin": ("127.0.0.1:81", "127.0.0.1:82", 'listen "127.0.0.1:81";', 'listen "127.0.0.1:82";', "--admin-token-file", "/t"),
     "admin-token-file": ("/one", "/two", 'idempotency_admin keys "token_file=/one";', 'idempotency_admin keys "token_file=/two";',
                          "--admin", "127.0.0.1:81"),
+    "log-secret-file": ("/one", "/two", 'idempotency_log_secret "/one";', 'idempotency_log_secret "/two";'),
     "policy": ("/one", "/two", 'location = "/one" {', 'location = "/two" {'),
     "observe": ("on", "off", "idempotency keys observe;", "idempotency keys;"),
     "tls-cert": ("/one", "/two", 'ssl_certificate "/one";', 'ssl_certificate "/two";', "--tls-key", "/k"),
@@ -180,7 +181,7 @@ def test_the_command_line_comes_before_the_environment_the_file_and_the_default(
     assert as_other in lines and as_one not in lines
     variable = "IDEM_SERVE_" + name.upper().replace("-", "_")
     (tmp_path / "value").write_text(other + "\n")
-    file = other if name in ("admin-token-file", "token", "tls-cert", "tls-key", "upstream-ca", "module") else str(tmp_path / "value")
+    file = other if name in ("admin-token-file", "log-secret-file", "token", "tls-cert", "tls-key", "upstream-ca", "module") else str(tmp_path / "value")
     for lines in (told(f"{name} {one}", *more, env={variable: other}),
                   told(f"{name} {one}", *more, env={variable + "_FILE": file}),
                   told("", f"--{name}", other, *more, env={variable: one})):

@@ -3,12 +3,14 @@ import contextlib
 import fcntl
 import json
 import os
+import signal
 import socket
 import ssl
 
 import pytest
 
 from harness.client import Http1, request
+from harness.gateway import children
 from harness.ports import free_port
 from harness.served import Served
 from harness.tally import Tally
@@ -17,7 +19,8 @@ from harness.wait import wait_until
 pytestmark = pytest.mark.disk_only
 
 TYPES = {"time": str, "client": str, "method": str, "uri": str, "status": int, "bytes": int, "seconds": float,
-         "idempotency": str, "attempt": str, "traceparent": str, "id": str, "label": str}
+         "idempotency": str, "attempt": str, "traceparent": str, "id": str, "label": str,
+         **dict.fromkeys(["route", "agent", "mode", "code", "cause", "caller", "auth", "credential", "key", "digest", "secret_id"], str)}
 
 # A lone lead byte and follower, an overlong form, a surrogate, a code above U+10FFFF, and a character that is cut short.
 BAD = b"\xff\x80\xc0\xaf\xed\xa0\x80\xf4\x90\x80\x80\xe2\x82"
@@ -120,7 +123,7 @@ def test_a_line_for_a_pipe_is_short_enough_to_be_written_in_one_piece(serve, tmp
     with open(os.open(tmp_path / "out", os.O_RDONLY | os.O_NONBLOCK), "rb") as pipe:
         served = serve("--log-format", "json", "--set", "label=$http_traceparent").ready()
         fcntl.fcntl(pipe, fcntl.F_SETFL, 0)
-        request(served, "/a?" + "€".encode().decode("latin-1") * 3000, "k", headers=[("Traceparent", "\x01" * 2000)])
+        request(served, "/a?" + "€".encode().decode("latin-1") * 3000, "k", headers=[("Traceparent", "\x01" * 2000), ("User-Agent", '"' * 2000), ("Authorization", "a")])
         request(served, "/a?" + '"' * 9000, method="M" * 5000, headers=[("Traceparent", "\xff" * 2000)])
         assert served.end() == 0
         lines = pipe.readlines()
@@ -132,3 +135,69 @@ def test_a_short_line_ends_with_the_result(serve, key):
     served = serve("--log-format", "short").ready()
     request(served, "/a", key)
     assert served.logged(1)[0].split()[-1] == "executed"
+
+
+ALICE, BOB = [("Authorization", "Basic YWxpY2U6MTIzNA==")], [("Authorization", "Bearer eyJ.bob.x")]
+
+
+def logged(served, *arguments, **more):
+    before = len(entries(served))
+    request(served, *arguments, **more)
+    return wait_until(lambda: entries(served)[before:])[0]
+
+
+@pytest.mark.parametrize("mode, words", [("observe", ["--observe"]), ("guard", [])])
+def test_the_log_says_why_a_request_is_refused(serve, mode, words):
+    served = serve("--log-format", "json", "--guard", "/api", *words, scope=None).ready()
+    for target, key, headers, members in [
+            ("/api/a", None, ALICE + [("User-Agent", "shop/1")], {"code": "key-missing", "agent": "shop/1", "key": "", "auth": "authorization"}),
+            ("/api/a", "k", [("Cookie", "sid=1")], {"code": "scope-missing", "caller": "", "auth": "cookie"}),
+            ("/api/a", "k", [("Cookie", "sid=1"), ("X-API-Key", "1")], {"code": "scope-missing", "auth": "x-api-key"}),
+            ("/api/a", "a b", BOB, {"code": "key-invalid", "auth": "jwt"}),
+            ("/api/a", "k", BOB, {"code": "", "idempotency": "executed"}),
+            ("/api/b", "k", BOB, {"code": "key-reused"}),
+            ("/api/c?rst=1", "lost", BOB, {"code": "outcome-unknown", "cause": "reset"}),
+            ("/api/c?rst=1", "lost", BOB, {"code": "outcome-unknown", "cause": ""}),
+            ("/API/a", "k", BOB, {"code": "", "mode": "", "route": "/"})]:
+        entry = logged(served, target, key, headers=headers)
+        assert {"mode": mode, "route": "/api", **members}.items() <= entry.items()
+        assert key is None or entry["key"].endswith(f":{len(key)}")
+
+
+@pytest.mark.parametrize("path", ["/api", "/unguarded"])
+def test_only_the_same_request_of_the_same_caller_has_the_same_digest(serve, path):
+    served = serve("--log-format", "json", "--guard", "/api", "--observe", "--set", "/unguarded proxy_request_buffering=off", scope=None).ready()
+    usual = {"target": path, "headers": ALICE, "body": bytes(100000)}
+    same = [logged(served, **usual, key=key) for key in (None, "1", "2")]
+    assert len({(entry["digest"], entry["caller"]) for entry in same}) == 1
+    others = [logged(served, **{**usual, **change})["digest"] for change in [
+        {}, {"headers": BOB}, {"headers": []}, {"headers": [("Cookie", "a=1")]}, {"headers": [("Cookie", "a=2")]}, {"target": path + "?a"},
+        {"method": "PATCH"}, {"body": bytes(99999) + b"1"}, {"body": b""}]]
+    assert all(others) and len(set(others)) == len(others)
+
+
+def test_a_body_that_was_not_read_has_no_digest(gateway):
+    assert logged(gateway, "/a", body=b"{}")["digest"] == ""
+
+
+def test_pseudonyms_depend_on_a_secret_that_outlasts_a_reload(tally, tmp_path_factory, tmp_path):
+    def pseudonyms(served):
+        entry = logged(served, "/a", "k", headers=ALICE)
+        return {entry[name] for name in ("caller", "credential", "key", "digest", "secret_id")}
+
+    def start(*words):
+        return Served(tmp_path_factory.mktemp("log"), "--log-format", "json", *words, upstream=f"http://127.0.0.1:{tally.port}")
+
+    (tmp_path / "unix").write_bytes(b"s" * 32)
+    (tmp_path / "windows").write_bytes(b"\xef\xbb\xbf" + b"s" * 32 + b" \r\n")
+    (tmp_path / "short").write_bytes(b"hunter2")
+    with start("--log-secret-file", f"{tmp_path}/unix") as one, start("--log-secret-file", f"{tmp_path}/windows") as other:
+        assert pseudonyms(one) == pseudonyms(other)
+    with start() as one, start() as other:
+        before, workers = pseudonyms(one), set(children(one.master))
+        assert len(before) == 5 and not before & pseudonyms(other)
+        one.process.send_signal(signal.SIGHUP)
+        wait_until(lambda: not workers & set(children(one.master)))
+        assert pseudonyms(one) == before
+    refused = start("--log-secret-file", f"{tmp_path}/short")
+    assert refused.process.wait(30) != 0 and "idem key" in refused.said() and "hunter2" not in refused.said()

@@ -1,0 +1,382 @@
+
+/*
+ * The variables $idempotency_log_*.  They also describe unguarded requests.
+ */
+
+
+#include "log.h"
+
+
+/* ctx is NULL for an unguarded path or method.  *value starts empty. */
+
+typedef ngx_int_t ngx_http_idempotency_logged_t(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value);
+
+
+typedef struct {
+    ngx_str_t                       name;
+    ngx_http_idempotency_logged_t  *get;
+} ngx_http_idempotency_log_variable_t;
+
+
+static ngx_int_t ngx_http_idempotency_log_variable(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data);
+static ngx_int_t ngx_http_idempotency_logged_scope(
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *scope);
+static void ngx_http_idempotency_set_text(ngx_str_t *value, const char *text);
+
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_mode;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_code;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_cause;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_route;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_caller;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_auth;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_credential;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_key;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_digest;
+static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_secret_id;
+
+
+#define ngx_http_idempotency_log_var(name)                                    \
+    { ngx_string("idempotency_log_" #name), ngx_http_idempotency_logged_##name }
+
+static ngx_http_idempotency_log_variable_t  ngx_http_idempotency_log_vars[] = {
+    ngx_http_idempotency_log_var(mode),
+    ngx_http_idempotency_log_var(code),
+    ngx_http_idempotency_log_var(cause),
+    ngx_http_idempotency_log_var(route),
+    ngx_http_idempotency_log_var(caller),
+    ngx_http_idempotency_log_var(auth),
+    ngx_http_idempotency_log_var(credential),
+    ngx_http_idempotency_log_var(key),
+    ngx_http_idempotency_log_var(digest),
+    ngx_http_idempotency_log_var(secret_id),
+    { ngx_null_string, NULL }
+};
+
+
+/* A configuration's own variable of such a name is left alone. */
+
+ngx_int_t
+ngx_http_idempotency_add_log_variables(ngx_conf_t *cf)
+{
+    ngx_http_variable_t                  *var;
+    ngx_http_idempotency_log_variable_t  *v;
+
+    for (v = ngx_http_idempotency_log_vars; v->name.len; v++) {
+
+        if (ngx_http_idempotency_is_defined(cf, &v->name)) {
+            continue;
+        }
+
+        var = ngx_http_add_variable(cf, &v->name, NGX_HTTP_VAR_NOCACHEABLE);
+        if (var == NULL) {
+            return NGX_ERROR;
+        }
+
+        var->get_handler = ngx_http_idempotency_log_variable;
+        var->data = (uintptr_t) v;
+    }
+
+    return ngx_http_idempotency_init_log_secret(cf);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_log_variable(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data)
+{
+    ngx_str_t                    value;
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    ctx = ngx_http_idempotency_get_ctx(r);
+
+    if (ctx && ctx->state == NGX_HTTP_IDEMPOTENCY_ROUTING) {
+        ctx = NULL;
+    }
+
+    ngx_str_set(&value, "");
+
+    if (((ngx_http_idempotency_log_variable_t *) data)->get(r->main, ctx,
+                                                            &value)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    v->valid = 1;
+    v->no_cacheable = 0;
+    v->not_found = (value.len == 0);
+    v->data = value.data;
+    v->len = value.len;
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_logged_mode(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    if (ctx) {
+        ngx_http_idempotency_set_text(value,
+                                      ctx->conf->observe ? "observe" : "guard");
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_logged_code(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    if (ctx && ctx->problem) {
+        ngx_http_idempotency_set_text(value,
+                                      idem_problem_name(ctx->problem->code));
+
+    } else if (ctx && ctx->withheld) {
+        ngx_http_idempotency_set_text(value, ctx->withheld);
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_logged_cause(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    if (ctx && ctx->exec && ctx->result == NGX_HTTP_IDEMPOTENCY_IN_DOUBT) {
+        ngx_http_idempotency_set_text(value, ctx->exec->cause);
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_logged_route(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_http_core_loc_conf_t  *clcf;
+
+    clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
+
+    /* an error page is not the route */
+
+    *value = ctx ? ctx->conf->watch->location : clcf->name;
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_logged_caller(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_str_t  scope;
+
+    if (ngx_http_idempotency_logged_scope(ctx, &scope) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    return scope.len ? ngx_http_idempotency_pseudonym(r, 's', &scope, 1, value)
+                     : NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_logged_auth(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_str_t         start;
+    ngx_table_elt_t  *h;
+
+    h = ngx_http_idempotency_find_credential(r);
+    if (h == NULL) {
+        return NGX_OK;
+    }
+
+    value->data = h->lowcase_key;
+    value->len = h->key.len;
+
+    start = h->value;
+    start.len = ngx_min(start.len, sizeof("Bearer eyJ") - 1);
+
+    if (ngx_http_idempotency_key_is(start, "Bearer eyJ")) {
+        ngx_str_set(value, "jwt");
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_logged_credential(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_table_elt_t  *h;
+
+    h = ngx_http_idempotency_find_credential(r);
+
+    return h ? ngx_http_idempotency_pseudonym(r, 'c', &h->value, 1, value)
+             : NGX_OK;
+}
+
+
+/* Also of a key that is invalid, or that no guard has looked for. */
+
+static ngx_int_t
+ngx_http_idempotency_logged_key(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_str_t         key, name, pseudonym;
+    ngx_table_elt_t  *h;
+
+    ngx_str_null(&key);
+    ngx_str_set(&name, "idempotency_key");
+
+    if (ctx && ctx->conf->key->early) {
+        name = *(ngx_str_t *) ctx->conf->key->headers.elts;
+    }
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        if (ngx_http_idempotency_is_field(h, &name)) {
+            key = h->value;
+        }
+    }
+
+    if (ctx && ctx->key.len) {
+        key = ctx->key;
+
+    } else if (key.data == NULL || (ctx && ctx->lacks_key)) {
+        return NGX_OK;
+    }
+
+    if (ngx_http_idempotency_pseudonym(r, 'k', &key, 1, &pseudonym) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    return ngx_http_idempotency_format(r->pool, value,
+                                       pseudonym.len + 1 + NGX_SIZE_T_LEN,
+                                       "%V:%uz", &pseudonym, key.len);
+}
+
+
+/*
+ * A reader of the log could test a guess of a body by sending it.  So the digest
+ * includes what a stranger cannot send: a scope that is verified or comes from
+ * a header, else the credential, else the address.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_logged_digest(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_table_elt_t          *h;
+    struct idem_fingerprint   body;
+
+    enum { SCOPE, SENDER, AGENT, REQUEST };
+
+    ngx_str_t  parts[] = {
+        [REQUEST] = r->request_line, r->headers_in.server,
+        { sizeof(body.b), body.b }
+    };
+
+    /* after an error page, only the request line has the client's method */
+
+    if (r->unparsed_uri.len == 0 || r->request_line.len < sizeof("GET /")
+        || (r->method & (NGX_HTTP_HEAD|NGX_HTTP_OPTIONS))
+        || ngx_strncmp(r->request_line.data, "GET ", 4) == 0
+        || ngx_http_idempotency_log_body(r, &body) != NGX_OK)
+    {
+        return NGX_OK;
+    }
+
+    /* a retry may use another version of HTTP */
+
+    parts[REQUEST].len -= ngx_min(r->http_protocol.len, r->request_line.len);
+
+    if (ngx_http_idempotency_logged_scope(ctx, &parts[SCOPE]) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    if (parts[SCOPE].len == 0
+        || !(ctx->conf->scope->early || ctx->conf->scope->verified
+             || ctx->conf->scope_origin >= NGX_HTTP_IDEMPOTENCY_FROM_AUTH))
+    {
+        h = ngx_http_idempotency_find_credential(r);
+
+        parts[SENDER] = h ? h->value : r->connection->addr_text;
+
+        if (h == NULL && r->headers_in.user_agent) {
+            parts[AGENT] = r->headers_in.user_agent->value;
+        }
+    }
+
+    return ngx_http_idempotency_pseudonym(r, 'd', parts,
+                                          sizeof(parts) / sizeof(parts[0]),
+                                          value);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_logged_secret_id(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    if (ngx_http_idempotency_pseudonym(r, 'i', NULL, 0, value) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    value->len /= 2;
+
+    return NGX_OK;
+}
+
+
+/* The flow has no scope for a request without a key, so this evaluates it. */
+
+static ngx_int_t
+ngx_http_idempotency_logged_scope(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *scope)
+{
+    ngx_int_t  rc;
+
+    if (ctx == NULL) {
+        ngx_str_null(scope);
+        return NGX_OK;
+    }
+
+    if (ctx->has_id) {
+        *scope = ctx->scope;
+        return NGX_OK;
+    }
+
+    rc = ngx_http_idempotency_falls_back(ctx, ctx->conf, scope);
+
+    if (rc == NGX_DECLINED) {
+        rc = ngx_http_idempotency_evaluate(ctx, ctx->conf->scope, scope);
+
+        if (ngx_http_idempotency_scope_empty(ctx->request, ctx->conf->scope)) {
+            scope->len = 0;
+        }
+
+        if (scope->len == 0 || !ctx->conf->scope->unverified) {
+            return rc;
+        }
+    }
+
+    return (rc == NGX_OK)
+           ? ngx_http_idempotency_set_apart(ctx,
+                                        NGX_HTTP_IDEMPOTENCY_UNVERIFIED, scope)
+           : rc;
+}
+
+
+static void
+ngx_http_idempotency_set_text(ngx_str_t *value, const char *text)
+{
+    value->data = (u_char *) text;
+    value->len = ngx_strlen(text);
+}
