@@ -17,7 +17,7 @@ async function charge(req) {
     fs.appendFileSync(ledger, req.get("Idempotency-Key") + "\n");
     await sleep(Number(req.get("X-Work-Ms")));
   }
-  return req.body.binary ? Buffer.concat([Buffer.from(id), BYTES]) : { id, ...req.body, status: "succeeded" };
+  return req.body?.binary ? Buffer.concat([Buffer.from(id), BYTES]) : { id, ...req.body, status: "succeeded" };
 }
 
 const send = (res, body) => (Buffer.isBuffer(body) ? res.status(201).send(body) : res.status(201).json(body));

@@ -1,11 +1,13 @@
 /* Sends requests with libcurl. */
 #include "check/http.h"
 
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/ioctl.h>
 
 #include "check/clock.h"
 #include "check/mask.h"
@@ -14,6 +16,9 @@
 #define BODY_MAX_MB 4
 /* A server that serves one connection at a time would never let the other racers catch up. */
 #define HOLD_MS 1000
+/* The server's time to accept the racers' connections, and then to read what they have sent. */
+#define ACCEPT_MS 20
+#define READ_MS 50
 
 struct transfer {
 	struct batch *batch;
@@ -21,6 +26,8 @@ struct transfer {
 	struct reply *reply;
 	CURL *curl;
 	struct curl_slist *headers;
+	int attempts[2]; /* the latest sockets for IPv4 and IPv6, which libcurl tries side by side */
+	int socket;      /* the one that connected, or -1 */
 	size_t uploaded, len;
 	char *body;
 	uint64_t sent_ms, answered_ms; /* 0: not yet */
@@ -31,7 +38,10 @@ struct transfer {
 struct batch {
 	struct transfer transfers[RACERS];
 	size_t count;
-	uint64_t hold_until_ms; /* 0: last bytes are not held back */
+	/* A server looks up the key after the headers or after the body, so racers meet at both points. */
+	enum { HOLD_NOTHING, HOLD_HEADERS, HOLD_LAST_BYTE } hold;
+	uint64_t hold_until_ms;
+	bool all_wait, hangs_up_at_once;
 	bool succeeded;
 };
 
@@ -54,6 +64,14 @@ is_sent(const struct transfer *transfer)
 	       (size_t)uploaded == transfer->request->body.len;
 }
 
+/* The kernel keeps a corked socket's last packet until it is uncorked or closed, for about 200 ms at most. */
+static bool
+cork(const struct transfer *transfer, bool on)
+{
+	return transfer->socket < 0 || transfer->done ||
+	       setsockopt(transfer->socket, IPPROTO_TCP, TCP_CORK, &(int){on}, sizeof(int)) == 0;
+}
+
 /* ---- libcurl's callbacks ---- */
 
 static size_t
@@ -62,7 +80,8 @@ give_body(char *buffer, size_t size, size_t count, void *data)
 	struct transfer *transfer = data;
 	size_t len = transfer->request->body.len - transfer->uploaded;
 
-	if (transfer->batch->hold_until_ms != 0 && len > 0 && --len == 0) {
+	if (len > 0 && (transfer->batch->hold == HOLD_HEADERS ||
+	                (transfer->batch->hold == HOLD_LAST_BYTE && --len == 0))) {
 		transfer->held = true;
 		return CURL_READFUNC_PAUSE;
 	}
@@ -121,14 +140,31 @@ take_body(char *data, size_t size, size_t count, void *context)
 	return len;
 }
 
-/* The kernel then keeps the end of the request until the socket is closed. */
-static int
-cork(void *context, curl_socket_t socket, curlsocktype purpose)
+static curl_socket_t
+open_socket(void *context, curlsocktype purpose, struct curl_sockaddr *address)
 {
-	(void)context;
+	struct transfer *transfer = context;
+	int fd = socket(address->family, address->socktype, address->protocol);
+
 	(void)purpose;
-	return setsockopt(socket, IPPROTO_TCP, TCP_CORK, &(int){1}, sizeof(int)) == 0 ? CURL_SOCKOPT_OK
-	                                                                              : CURL_SOCKOPT_ERROR;
+	transfer->attempts[address->family == AF_INET6] = fd;
+	return fd;
+}
+
+/* Runs after the handshakes, before libcurl writes the headers. */
+static int
+connected(void *context, char *remote_ip, char *local_ip, int remote_port, int local_port)
+{
+	struct transfer *transfer = context;
+	const struct batch *batch = transfer->batch;
+
+	(void)local_ip;
+	(void)remote_port;
+	(void)local_port;
+	transfer->socket = transfer->attempts[strchr(remote_ip, ':') != NULL];
+	return (batch->hold != HOLD_HEADERS && !batch->hangs_up_at_once) || cork(transfer, true)
+	               ? CURL_PREREQFUNC_OK
+	               : CURL_PREREQFUNC_ABORT;
 }
 
 /* ---- one transfer ---- */
@@ -160,7 +196,7 @@ list_headers(struct transfer *transfer)
 }
 
 static bool
-configure(struct transfer *transfer, const struct transport *transport, bool corked)
+configure(struct transfer *transfer, const struct transport *transport)
 {
 	const struct request *request = transfer->request;
 	CURL *curl = transfer->curl;
@@ -182,7 +218,8 @@ configure(struct transfer *transfer, const struct transport *transport, bool cor
 	       SET(SSLCERT, transport->certificate) && SET(SSLKEY, transport->private_key) &&
 	       SET(SSL_VERIFYPEER, transport->insecure ? 0L : 1L) &&
 	       SET(SSL_VERIFYHOST, transport->insecure ? 0L : 2L) &&
-	       (!transport->loopback || SET(PROXY, "")) && (!corked || SET(SOCKOPTFUNCTION, cork));
+	       (!transport->loopback || SET(PROXY, "")) && SET(OPENSOCKETFUNCTION, open_socket) &&
+	       SET(OPENSOCKETDATA, transfer) && SET(PREREQFUNCTION, connected) && SET(PREREQDATA, transfer);
 #undef SET
 }
 
@@ -260,24 +297,6 @@ finish(struct transfer *transfer, CURLcode code)
 
 /* ---- a batch ---- */
 
-/* Lets the last bytes go once every racer waits, or has waited long enough.  False: libcurl has failed. */
-static bool
-release_racers(struct batch *batch)
-{
-	bool all_wait = true;
-
-	for (size_t i = 0; i < batch->count; i++)
-		all_wait &= batch->transfers[i].held || batch->transfers[i].done;
-	if (batch->hold_until_ms == 0 || (!all_wait && clock_ms() < batch->hold_until_ms))
-		return true;
-	batch->hold_until_ms = 0;
-	for (size_t i = 0; i < batch->count; i++)
-		if (batch->transfers[i].held && !batch->transfers[i].done &&
-		    curl_easy_pause(batch->transfers[i].curl, CURLPAUSE_CONT) != CURLE_OK)
-			return false;
-	return true;
-}
-
 static void
 note_progress(struct batch *batch, CURLM *multi)
 {
@@ -294,6 +313,63 @@ note_progress(struct batch *batch, CURLM *multi)
 				finish(&batch->transfers[i], message->data.result);
 }
 
+static bool
+is_waiting(const struct transfer *transfer)
+{
+	int unsent;
+
+	if (transfer->done || transfer->batch->hold == HOLD_HEADERS)
+		return transfer->done || has_begun(transfer);
+	/* A large body may still be in the kernel's queue. */
+	return transfer->held && (ioctl(transfer->socket, SIOCOUTQNSD, &unsent) != 0 || unsent == 0);
+}
+
+/* Whether all racers wait and the server has had its time, or some have waited long enough. */
+static bool
+hold_is_over(struct batch *batch)
+{
+	size_t waiting = 0;
+
+	for (size_t i = 0; i < batch->count; i++)
+		waiting += is_waiting(&batch->transfers[i]);
+	if (waiting == 0) {
+		batch->hold_until_ms = clock_ms() + HOLD_MS;
+	} else if (waiting == batch->count && !batch->all_wait) {
+		batch->all_wait = true;
+		batch->hold_until_ms = clock_ms() + (batch->hold == HOLD_HEADERS ? ACCEPT_MS : READ_MS);
+	}
+	return clock_ms() >= batch->hold_until_ms;
+}
+
+/* libcurl writes into corked sockets, so that only one system call separates two racers.  False: it failed.
+ */
+static bool
+release_racers(struct batch *batch, CURLM *multi)
+{
+	struct transfer *transfers = batch->transfers;
+	int running;
+
+	batch->hold = batch->hold == HOLD_HEADERS && transfers->request->body.len > 0 ? HOLD_LAST_BYTE
+	                                                                              : HOLD_NOTHING;
+	batch->hold_until_ms = clock_ms() + HOLD_MS;
+	batch->all_wait = false;
+	for (size_t i = 0; i < batch->count; i++) {
+		bool paused = transfers[i].held && !transfers[i].done;
+
+		transfers[i].held = false;
+		if (!cork(&transfers[i], true) ||
+		    (paused && curl_easy_pause(transfers[i].curl, CURLPAUSE_CONT) != CURLE_OK))
+			return false;
+	}
+	if (curl_multi_perform(multi, &running) != CURLM_OK)
+		return false;
+	note_progress(batch, multi);
+	for (size_t i = 0; i < batch->count; i++)
+		if (!cork(&transfers[i], false))
+			return false;
+	return true;
+}
+
 static void
 run(struct batch *batch, CURLM *multi, uint64_t hang_up_ms)
 {
@@ -301,10 +377,11 @@ run(struct batch *batch, CURLM *multi, uint64_t hang_up_ms)
 	int running;
 
 	while (clock_interrupted() == 0 && curl_multi_perform(multi, &running) == CURLM_OK) {
-		uint64_t wait_ms = 100;
+		uint64_t wait_ms = batch->hold != HOLD_NOTHING ? 5 : 100;
 
 		note_progress(batch, multi);
-		if (running == 0 || !release_racers(batch))
+		if (running == 0 ||
+		    (batch->hold != HOLD_NOTHING && hold_is_over(batch) && !release_racers(batch, multi)))
 			return;
 		if (hang_up_ms != NO_HANG_UP && first->sent_ms != 0 && first->answered_ms == 0) {
 			uint64_t waited_ms = clock_ms() - first->sent_ms;
@@ -323,7 +400,10 @@ void
 http_send(const struct transport *transport, const struct request *requests, size_t count,
           uint64_t hang_up_ms, struct reply *replies)
 {
-	struct batch batch = {.count = count, .hold_until_ms = count > 1 ? clock_ms() + HOLD_MS : 0};
+	struct batch batch = {.count = count,
+	                      .hold = count > 1 ? HOLD_HEADERS : HOLD_NOTHING,
+	                      .hold_until_ms = clock_ms() + HOLD_MS,
+	                      .hangs_up_at_once = hang_up_ms == 0};
 	CURLM *multi = curl_multi_init();
 	bool ready = multi != NULL;
 
@@ -331,9 +411,13 @@ http_send(const struct transport *transport, const struct request *requests, siz
 		struct transfer *transfer = &batch.transfers[i];
 
 		replies[i] = (struct reply){.error = "libcurl failed"};
-		*transfer = (struct transfer){.batch = &batch, .request = &requests[i], .reply = &replies[i]};
+		*transfer = (struct transfer){.batch = &batch,
+		                              .request = &requests[i],
+		                              .reply = &replies[i],
+		                              .attempts = {-1, -1},
+		                              .socket = -1};
 		transfer->curl = ready ? libcurl_open(transport->ca_file) : NULL;
-		ready = transfer->curl != NULL && configure(transfer, transport, hang_up_ms == 0) &&
+		ready = transfer->curl != NULL && configure(transfer, transport) &&
 		        curl_multi_add_handle(multi, transfer->curl) == CURLM_OK;
 	}
 	if (ready)

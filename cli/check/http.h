@@ -30,8 +30,9 @@ struct reply {
 };
 
 /*
- * Sends up to RACERS requests, whose last bytes leave together.  Closes the connection of a single request
- * hang_up_ms after sending it; with 0, its last bytes and the close reach the server together.
+ * Sends up to RACERS requests, whose headers leave together, and later their last bytes.  Closes the
+ * connection of a single request hang_up_ms after sending it; with 0, its last bytes and the close reach the
+ * server together.
  */
 void http_send(const struct transport *transport, const struct request *requests, size_t count,
                uint64_t hang_up_ms, struct reply *replies);
