@@ -5,8 +5,7 @@
 
 #include "check/mask.h"
 
-/* JSON-RPC, GraphQL and others report errors with a 200. */
-static bool
+bool
 reports_error(const struct reply *reply)
 {
 	const struct fields *fields = &reply->fields;
@@ -35,8 +34,8 @@ is_accepted(const struct baseline *baseline, const struct reply *reply)
 	const struct reply *first = baseline->first;
 
 	/* A form's success is often a redirect. */
-	if (reply->status / 100 != 2 &&
-	    !((reply->status == 302 || reply->status == 303) && reply->status == first->status))
+	if (reply->status / 100 != 2 && !((reply->status == 302 || reply->status == 303) &&
+	                                  reply->status == first->status && reply->detour == DETOUR_NONE))
 		return false;
 	return !reports_error(reply) || (!fields_have(&reply->fields, "/jsonrpc") && reports_error(first));
 }

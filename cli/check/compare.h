@@ -23,6 +23,8 @@ struct likeness {
 	bool differs;      /* also in a value that is the same for every key, such as the owner */
 };
 
+/* JSON-RPC, GraphQL and others report errors with a 200. */
+bool reports_error(const struct reply *reply);
 /* Whether it succeeded as the first request did. */
 bool is_accepted(const struct baseline *baseline, const struct reply *reply);
 /* Whether the API turned it down for good: no rate limit, no server error. */

@@ -16,6 +16,9 @@ struct transport {
 	uint64_t timeout_ms;
 };
 
+/* Where a redirect leads, if not to a result. */
+enum detour { DETOUR_NONE, DETOUR_LOGIN, DETOUR_OTHER };
+
 struct reply {
 	unsigned status;   /* 0: no complete response has arrived */
 	const char *error; /* why not, fit to print */
@@ -24,6 +27,7 @@ struct reply {
 	bool raced;        /* it was under way before any request of its batch succeeded */
 	bool marked;       /* as a replay, by a header */
 	const char *location;
+	enum detour detour; /* set by the trial */
 	uint64_t retry_after_ms;
 	uint64_t work_ms;     /* from the end of the request to the response, less the network's round trip */
 	struct fields fields; /* of the body, or of the last JSON event in it; fields.text is that text */

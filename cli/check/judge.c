@@ -20,6 +20,10 @@ reply_text(const struct trial *trial, const struct reply *reply)
 {
 	if (reply->status == 0)
 		return pool_printf("no response (%s)", reply->error);
+	if (reply->detour != DETOUR_NONE)
+		return pool_printf("%u to %s", reply->status,
+		                   reply->detour == DETOUR_LOGIN ? "a login page"
+		                                                 : "a page that is no result");
 	return pool_printf("%u%s", reply->status,
 	                   reply->status == 429 ? " (rate limit)"
 	                   : reply->status / 100 == 2 && !is_accepted(&trial->baseline, reply)
@@ -31,7 +35,7 @@ reply_text(const struct trial *trial, const struct reply *reply)
 static bool
 is_denied(const struct reply *reply)
 {
-	return reply->status == 401 || reply->status == 403;
+	return reply->status == 401 || reply->status == 403 || reply->detour == DETOUR_LOGIN;
 }
 
 static struct facts
@@ -125,11 +129,14 @@ judge_new_key(const struct trial *trial)
 	struct facts facts = facts_of(trial, &trial->second);
 
 	if (!facts.accepted)
-		return FINDING(UNTOLD,
-		               "the request got %s with a second key; check one that can succeed many times",
-		               facts.got);
+		return FINDING(
+			UNTOLD,
+			"the request got %s with a second key; check one that can succeed many times%s",
+			facts.got, facts.denied ? "" : ", with {{unique}} in each name that must be new");
 	if (was_executed(&facts))
-		return FINDING(PASSED, "a second key got %s and was executed: %s", facts.got, proof(&facts));
+		return FINDING(PASSED, "a second key%s got %s and was executed: %s",
+		               trial->plan->options->has_unique ? ", with a new {{unique}}," : "", facts.got,
+		               proof(&facts));
 	if (facts.reply->marked)
 		return FINDING(FAILED, "a second key got %s, marked as a replay", facts.got);
 	return FINDING(UNTOLD, "a second key got %s, but %s", facts.got,

@@ -13,8 +13,10 @@ check_sources = files(
   'pasted.c',
   'plan.c',
   'pool.c',
+  'redirect.c',
   'report.c',
   'request.c',
   'rules.c',
   'trial.c',
+  'unique.c',
 )

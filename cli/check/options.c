@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "check/pasted.h"
+#include "check/unique.h"
 #include "io/secrets.h"
 #include "io/text.h"
 
@@ -35,7 +36,10 @@ static const struct argp_option options_table[] = {
          "keys "
          "replace a key that you paste",
          1},
-	{"data", 'd', "DATA|@FILE", 0, "The body", 1},
+	{"data", 'd', "DATA|@FILE", 0,
+         "The body. In any body, a header or the URL, " UNIQUE
+         " becomes ten digits that are new for each operation, and the same in its retries",
+         1},
 	{"data-raw", OPTION_DATA_RAW, "DATA", 0, "The body, even if it begins with @", 1},
 	{"data-binary", OPTION_DATA_BINARY, "DATA|@FILE", 0, "The body, with a file's line breaks", 1},
 	{"data-urlencode", OPTION_DATA_URLENCODE, "NAME=TEXT", 0, "A field of a form", 1},
@@ -306,6 +310,7 @@ parse(int key, char *argument, struct argp_state *state)
 	case OPTION_IGNORED:
 		break;
 	case ARGP_KEY_END:
+		options->has_unique = unique_prepare(&options->request, &options->other_body);
 		pasted_finish(options, state);
 		break;
 	default:

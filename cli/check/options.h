@@ -16,6 +16,7 @@ struct check_options {
 	const char *count_command;
 	uint64_t settle_ms;
 	bool yes, json;
+	bool has_unique; /* see unique.h */
 
 	/* While the options are read. */
 	bool has_data, has_json_data;

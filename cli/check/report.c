@@ -8,6 +8,7 @@
 
 #include "check/judge.h"
 #include "check/mask.h"
+#include "check/unique.h"
 #include "io/exit_code.h"
 #include "io/message.h"
 #include "io/show.h"
@@ -33,7 +34,7 @@ url_text(const char *url)
 {
 	const char *host = strstr(url, "://") + 3, *path = host + strcspn(host, "/");
 
-	return pool_printf("%.*s%s", (int)(path - url), url, masked(path));
+	return pool_printf("%.*s%s", (int)(path - url), url, masked(unique_shown(path)));
 }
 
 void
@@ -49,6 +50,8 @@ report_plan(const struct plan *plan)
 	if (plan->omitted[RULE_OTHER_BODY] == NULL)
 		(void)fprintf(stderr, "; up to %u with %s", rules[RULE_OTHER_BODY].requests, plan->change);
 	(void)fputc('\n', stderr);
+	if (plan->options->has_unique)
+		(void)fputs("  with a new number for " UNIQUE " in each operation\n", stderr);
 }
 
 static void
@@ -79,6 +82,22 @@ needs_own_fix(const struct results *results, enum rule rule)
 	       (rule != RULE_HANG_UP || findings[RULE_RACE].verdict != FAILED);
 }
 
+/* Scripts read the line of counts, so this has a line of its own. */
+static void
+print_not_tried(const struct plan *plan)
+{
+	const char *names = "";
+	unsigned count = 0;
+
+	for (size_t rule = 0; rule < RULE_COUNT; rule++)
+		if (plan->omitted[rule] != NULL)
+			names = pool_printf("%s%s%s", names, count++ > 0 ? ", " : "", rules[rule].name);
+	if (count > 0)
+		(void)printf("%u not tried: %s.\n", count, names);
+	if (plan->omitted[RULE_OTHER_CALLER] != NULL && !plan->options->terms.events)
+		(void)puts("Only --other-caller shows whether one caller can get another's response.");
+}
+
 static void
 print_text(const struct trial *trial, const struct results *results)
 {
@@ -99,6 +118,7 @@ print_text(const struct trial *trial, const struct results *results)
 			(void)printf("%-14s  %-14s  %s\n", "not tried", rules[rule].name, omitted[rule]);
 	(void)printf("\n%u passed, %u failed, %u inconclusive, after %u requests.\n", results->counts[PASSED],
 	             results->counts[FAILED], results->counts[UNTOLD], trial->sent);
+	print_not_tried(trial->plan);
 	if (trial->effects.trouble != NULL)
 		(void)printf("Note: %s.\n", trial->effects.trouble);
 	for (enum rule rule = 0; rule < RULE_COUNT; rule++)
@@ -197,7 +217,18 @@ report_first_failure(const struct trial *trial)
 				: "the API cannot be reached: %s",
 			reply->error);
 	remember_body(&trial->plan->options->request);
-	if (reply->status / 100 == 3)
+	if (reply->detour == DETOUR_LOGIN)
+		advice = trial->plan->options->count_command != NULL ||
+		                         (reply->status != 302 && reply->status != 303)
+		                 ? "Give valid credentials with -b, -H or -u"
+		                 : "Give valid credentials with -b, -H or -u; if a success leads there, "
+		                   "prove it with --count";
+	else if (is_accepted(&trial->baseline, reply))
+		advice = pool_printf("That may be a refusal, so check the credentials and the body. Also, %s",
+		                     trial->effects.trouble);
+	else if (reply->status == 409 && !trial->plan->options->has_unique)
+		advice = pool_printf("%s, and put " UNIQUE " in each name that must be new", advice);
+	else if (reply->status / 100 == 3)
 		advice = "Redirects are not followed: give the final URL";
 	else if (reply->status == 401 || reply->status == 403)
 		advice = trial->fixed_key ? "Check the signature, which may have expired"

@@ -6,6 +6,8 @@
 #include <unistd.h>
 
 #include "check/clock.h"
+#include "check/redirect.h"
+#include "check/unique.h"
 
 #define REPEATS_MAX 3
 #define PAUSE_MIN_MS 250
@@ -28,6 +30,15 @@ with_key(const struct trial *trial, const struct request *variant, const char *k
 	return request;
 }
 
+/* Each request without a key is an operation of its own. */
+static const char *
+operation_of(const struct trial *trial, const struct step *step)
+{
+	if (step->operation != NULL)
+		return step->operation;
+	return step->key != NULL ? step->key : plan_new_key(trial->plan);
+}
+
 /* Every request passes here, so that the announced limit holds whatever the API answers. */
 static void
 send_copies(struct trial *trial, struct step *step, const struct request *variant, size_t count,
@@ -35,13 +46,16 @@ send_copies(struct trial *trial, struct step *step, const struct request *varian
 {
 	struct reply *replies = &step->replies[step->count];
 	struct request requests[RACERS];
-	const char *call_ids[RACERS];
+	struct request filled = *variant;
+	const char *call_ids[RACERS], *operation = operation_of(trial, step);
 
+	if (trial->plan->options->has_unique)
+		unique_fill(&filled, operation);
 	step->count += count;
 	step->executions = NOT_COUNTED;
 	for (size_t i = 0; i < count; i++) {
 		call_ids[i] = pool_printf("%zu", 1001 + trial->sent + i);
-		requests[i] = with_key(trial, variant, step->key, call_ids[i]);
+		requests[i] = with_key(trial, &filled, step->key, call_ids[i]);
 		replies[i] = (struct reply){.error = "it was not sent"};
 	}
 	if (trial->sent + count > trial->plan->limit || clock_interrupted() != 0)
@@ -55,6 +69,9 @@ send_copies(struct trial *trial, struct step *step, const struct request *varian
 	for (size_t i = 0; i < count; i++) {
 		const char *id = fields_value(&replies[i].fields, "/id");
 
+		if (trial->plan->options->has_unique)
+			unique_remove(&replies[i], operation);
+		replies[i].detour = redirect_detour(&trial->baseline, variant->url, &replies[i]);
 		trial->sent += replies[i].sent;
 		step->stale_id |= trial->plan->is_json_rpc && id != NULL && strcmp(id, call_ids[i]) != 0;
 	}
@@ -103,6 +120,9 @@ static void
 count_step(struct trial *trial, struct step *step, int expected)
 {
 	step->executions = effects_step(&trial->effects, expected, (int)step->count);
+	/* A redirect after an effect is a success, wherever it leads. */
+	if (step->count == 1 && step->executions > 0)
+		step->replies[0].detour = DETOUR_NONE;
 }
 
 int
@@ -125,6 +145,7 @@ try_first(struct trial *trial)
 {
 	const struct plan *plan = trial->plan;
 	struct step *first = &trial->first;
+	const struct reply *reply = first->replies;
 
 	first->key = plan_new_key(plan);
 	if (is_refused(&trial->baseline, send_one(trial, first, &plan->options->request, false)) &&
@@ -133,12 +154,16 @@ try_first(struct trial *trial)
 		*first = (struct step){.key = plan->pasted_key};
 		(void)send_one(trial, first, &plan->options->request, false);
 	}
-	if (accepted_count(trial, first) == 0)
+	if (accepted_count(trial, first) == 0 && reply->status != 302 && reply->status != 303)
 		return false;
 	trial->baseline.first_key = first->key;
-	trial->effects.late = first->replies[0].status == 202;
+	trial->effects.late = reply->status == 202;
 	count_step(trial, first, 1);
-	return true;
+	/* After a plain success without an effect, the count is more likely to be wrong than the request. */
+	if (plan->options->count_command != NULL && first->executions == NOT_COUNTED &&
+	    (reply->status / 100 == 3 || reports_error(reply)))
+		return false;
+	return is_accepted(&trial->baseline, reply);
 }
 
 static void
@@ -167,6 +192,9 @@ try_caller(struct trial *trial, struct variant *steps, const struct request *var
 	accepted = is_accepted(baseline, reply);
 	like = compare(baseline, baseline->first, reply);
 	count_step(trial, &steps->reused, accepted && !reply->marked && like.kind != LIKE_SAME);
+	/* A result may follow from the name alone.  The second name with a new key shows whether it does. */
+	if (like.kind == LIKE_SAME && steps == &trial->other_caller)
+		steps->fresh.operation = trial->second.key;
 	if (accepted ? steps->reused.executions <= 0 && like.kind != LIKE_DIFFERENT
 	             : steps != &trial->anonymous && is_refused(baseline, reply))
 		try_new_key(trial, &steps->fresh, variant);

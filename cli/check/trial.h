@@ -9,7 +9,8 @@
 /* One key, sent once or several times. */
 struct step {
 	const char *key;
-	size_t count; /* of the replies; 0: the step was not taken */
+	const char *operation; /* another key whose {{unique}} it has, or NULL */
+	size_t count;          /* of the replies; 0: the step was not taken */
 	struct reply replies[RACERS];
 	int executions; /* or NOT_COUNTED */
 	bool stale_id;  /* a JSON-RPC response had the id of another call */

@@ -53,6 +53,14 @@ def test_the_report_has_a_line_for_each_rule_and_the_fix(shop):
     assert "\x1b" not in said
 
 
+def test_the_summary_names_what_was_not_tried(shop):
+    api = shop(fault="no scope", work=0)
+    said = run(api.url, *ALICE, *CHARGE, "--yes", code=4)
+    assert " requests.\n2 not tried: other-caller, renewed.\nOnly --other-caller shows whether one caller can get another's" in said
+    said = run(api.url, *ALICE, *CHARGE, *CALLERS, "--yes", code=1)
+    assert "not tried" not in said and "Only --other-caller" not in said
+
+
 def test_nothing_is_sent_or_run_without_a_confirmation(api):
     words = (api.url, *ALICE, *CHARGE, "--count", "touch counted; echo 0", "--settle", "0")
     assert "--yes" in run(*words, code=1, stdin=subprocess.DEVNULL)
