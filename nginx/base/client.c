@@ -4,6 +4,9 @@
  * client has gone: while an upstream works, while a file is read, when a
  * subrequest ends.  An execution must finish, for the retry.  So the client's
  * events come here, and nginx hears of its departure only after the settlement.
+ *
+ * "proxy_ignore_client_abort" would need configuration, does not cover gRPC,
+ * and is not enough for HTTP/2.
  */
 
 

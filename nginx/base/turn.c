@@ -6,6 +6,10 @@
  * A system call leaves much of what a processor needs cold: the addresses of
  * pages above all, where the kernel keeps its own apart.  Here the second of
  * several in a row finds warm what the first one has used.
+ *
+ * That halves the cost of memory store calls after the first.  HTTP/2 bodies
+ * are read at once, because nginx would otherwise copy them, and treat them as
+ * empty after a client error.
  */
 
 

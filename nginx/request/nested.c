@@ -10,6 +10,9 @@
  * A token counts only while that very execution runs, by what the store says.
  * Nobody can guess one; and before a client could see any of a response, it is
  * worth nothing.
+ *
+ * A shared secret would need distribution, and an address or a plain flag could
+ * be forged.
  */
 
 

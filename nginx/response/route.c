@@ -6,6 +6,12 @@
  * record lists the redirects, and each replay takes them, too.
  *
  * A hop is recorded in base64, in a field that version 0.2 does not replay.
+ *
+ * The claim cannot move to the second backend's location: a retry might find
+ * the first backend working again, and execute there.  The hops are
+ * Idempotency-Outcome fields, marked by the host flag 0x10.  Versions before
+ * 0.3 do not follow them, and 0.1.0 and the adapter before 0.4 replay these
+ * fields.
  */
 
 

@@ -3,6 +3,9 @@
  * The census: the first worker counts each store's keys in doubt every few
  * seconds, and logs those of dead gateways.  It reads a server's index of
  * doubts, or a local store's cells, one page in each turn of the event loop.
+ *
+ * Local stores have no index.  One worker reads the states of 4,096 cells in
+ * each turn of its event loop, so their formats stay the same.
  */
 
 

@@ -13,6 +13,8 @@
  *
  * Abstract names belong to a network namespace.  Processes that share a store and no such namespace do
  * not hear of each other's changes, and may take a bit from each other; then they ask now and then.
+ *
+ * The bits are not in the cell, where every claim would have to write them again.
  */
 #ifndef IDEM_STORES_WAKE_H
 #define IDEM_STORES_WAKE_H

@@ -1,4 +1,10 @@
-/* The encodings that tokens and keys share: base64url, and members of JSON objects. */
+/*
+ * The encodings that tokens and keys share: base64url, and members of JSON objects.
+ *
+ * OpenSSL verifies tokens, without a JOSE library.  Debian 12's cjose, libjwt and jose lack EdDSA.  Rhonabwy
+ * has it, but would load GnuTLS and libcurl into nginx.  All four parse with jansson, which rejects a whole
+ * token for one odd claim.
+ */
 #ifndef IDEM_JOSE_H
 #define IDEM_JOSE_H
 

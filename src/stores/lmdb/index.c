@@ -13,6 +13,8 @@
  * It grows by one bucket at a time (linear hashing): the new one takes over the half of an older one.  Only
  * who has the turn to write changes anything.  Readers may look at a slot that changes, and then miss what is
  * there: they ask the writer.
+ *
+ * Doubling ten million entries at once would block the writer for 100 ms.
  */
 #define _GNU_SOURCE /* sync_file_range(2) */
 #include <endian.h>

@@ -1,6 +1,9 @@
 /*
  * The writer: one thread for each environment, which takes what is queued, writes it in one transaction, and
  * sends the answers back.  While it waits for the disk, the next batch gathers.
+ *
+ * The writer checks the index for write errors before each commit.  If a page cannot be written, the kernel
+ * silently restores its old contents, so the index must be rebuilt.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -4,6 +4,8 @@
  * A bucket knows when its first cell is over; eight of them share a cache line.  A shard knows it of all its
  * cells, so that no line of memory is fetched while there is nothing to find.
  * A look at a bucket also forgets what its filter says of cells that are gone.
+ *
+ * An expiry list would be another structure to repair after a crash.
  */
 #include "layout.h"
 

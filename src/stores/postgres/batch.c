@@ -3,6 +3,16 @@
  * and one commit, so batches grow with the load.
  *
  * If the schema has the fast path, the common steps form batches of their own for swap_fast().
+ *
+ * A step skips a locked row, and the gateway repeats it later, so that other keys do not wait.  Inserts have
+ * a fixed order and cannot deadlock.
+ *
+ * Reading a record also waits for the synchronous standby.  A cancelled commit can become visible before it
+ * is replicated.  The read therefore makes its own commit, which waits for all earlier ones.
+ *
+ * NOTIFY is sent only if a duplicate waits, because it serializes commits.
+ *
+ * libpq's pipeline mode would commit each step separately.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -28,6 +28,13 @@
  * The answer to a plain success is the serial.  Any other is a list: the serial, a number (internal.h), and
  * either the cell that is there and its time to live, or why nobody could be told of the change.  The cell
  * is cut off after its first line unless the caller may see the payload.
+ *
+ * A cell is one string, and a step is one atomic Lua script.  A hash would need more memory and more
+ * commands.  Commands are pipelined.  Several keys in one script would save about a third of Redis's time,
+ * but a sharding proxy routes a script by its first key, and would write the other cells where no retry
+ * looks.
+ *
+ * Running requests may exceed maxmemory (allow-oom), because a claim promises room for its record.
  */
 #include <string.h>
 

@@ -11,6 +11,11 @@
  *    large store's first search is repeated at growing intervals, because an upgrade may be under way.
  *
  * The index expires when no gateway has maintained it for 10 minutes.  Other processes never create it.
+ *
+ * Claims are not indexed.  That would add two writes to each first request, and end PostgreSQL's HOT updates.
+ * Each process has a heartbeat instead, and a rare death costs one search.
+ *
+ * Closing a PostgreSQL store waits up to half a second to remove its heartbeat.
  */
 #ifndef IDEM_STORES_SERVER_INDEX_H
 #define IDEM_STORES_SERVER_INDEX_H

@@ -5,6 +5,8 @@
  * In the oldest version that we support, that layer resolves names in the caller's thread, has no timeout,
  * and aborts (assert(3)) on an unexpected reply.  When memory is short, it also loses a command's callback,
  * so the reply goes to another command.
+ *
+ * hiredis's formatting of commands would take a quarter of the gateway's time per request.
  */
 #include <stdio.h>
 #include <stdlib.h>
