@@ -72,6 +72,7 @@ module_sources = files(
   'request/nested.c',
   'request/part.c',
   'request/passage.c',
+  'request/question.c',
   'request/try.c',
   'request/waiters.c',
   'response/asked.c',

@@ -47,6 +47,14 @@ typedef struct {
 } ngx_http_idempotency_policy_t;
 
 
+/* Where a subrequest goes. */
+typedef struct {
+    ngx_str_t                        uri;
+    ngx_str_t                        path;     /* its parts */
+    ngx_str_t                        args;
+} ngx_http_idempotency_target_t;
+
+
 /* What is counted together. */
 typedef struct {
     ngx_str_t                        store;
@@ -254,9 +262,7 @@ struct ngx_http_idempotency_loc_conf_s {
                                                /* struct idem_content_rule */
     ngx_uint_t                       trusts_refusals;  /* REFUSED_STREAM */
     ngx_uint_t                       in_doubt;
-    ngx_str_t                        ask;      /* the URI of "ask=" */
-    ngx_str_t                        ask_uri;  /* its parts */
-    ngx_str_t                        ask_args;
+    ngx_http_idempotency_target_t    ask;      /* of "ask=" */
     ngx_uint_t                       store_error_pass;
 
     size_t                           max_response;

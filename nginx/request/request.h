@@ -21,12 +21,21 @@ ngx_int_t ngx_http_idempotency_read_first_sent(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_finding_t *found);
 void ngx_http_idempotency_check_age(ngx_http_idempotency_ctx_t *ctx);
 
+/* A kind of question to the backend.  It must outlive its subrequests. */
+
+typedef struct {
+    ngx_uint_t                 (*omits)(ngx_http_idempotency_ctx_t *ctx,
+                                     ngx_table_elt_t *h);
+    void                       (*judge)(ngx_http_idempotency_exec_t *ask);
+    ngx_http_post_subrequest_t   done;
+} ngx_http_idempotency_question_t;
+
+
 /* ask.c */
 
 ngx_uint_t ngx_http_idempotency_may_ask(ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_ask(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-void ngx_http_idempotency_ask_restore(ngx_http_idempotency_exec_t *ask);
 
 /* body.c */
 
@@ -122,6 +131,15 @@ ngx_int_t ngx_http_idempotency_add_passage(ngx_conf_t *cf);
 ngx_int_t ngx_http_idempotency_before_access(ngx_http_request_t *r);
 ngx_uint_t ngx_http_idempotency_admitted(ngx_http_request_t *r,
     ngx_uint_t after_content);
+
+/* question.c */
+
+ngx_int_t ngx_http_idempotency_send_question(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_question_t *question,
+    ngx_http_idempotency_target_t *target);
+ngx_int_t ngx_http_idempotency_ask_field(ngx_http_request_t *sr, char *name,
+    ngx_str_t *value);
+void ngx_http_idempotency_ask_restore(ngx_http_idempotency_exec_t *ask);
 
 /* try.c */
 

@@ -230,8 +230,6 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
 
     if (conf->in_doubt == NGX_CONF_UNSET_UINT) {
         conf->ask = prev->ask;
-        conf->ask_uri = prev->ask_uri;
-        conf->ask_args = prev->ask_args;
     }
 
     ngx_conf_merge_uint_value(conf->in_doubt, prev->in_doubt,

@@ -174,6 +174,8 @@ void ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
 
 /* values.c */
 
+char *ngx_http_idempotency_read_target(ngx_conf_t *cf, ngx_str_t *value,
+    size_t prefix, ngx_http_idempotency_target_t *target);
 char *ngx_http_idempotency_set_choice(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_time(ngx_conf_t *cf, ngx_command_t *cmd,

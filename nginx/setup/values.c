@@ -6,8 +6,6 @@
 #include "setup.h"
 
 
-static char *ngx_http_idempotency_set_ask(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *value);
 static ngx_uint_t ngx_http_idempotency_is_taken(ngx_str_t *name);
 
 
@@ -277,7 +275,8 @@ ngx_http_idempotency_set_in_doubt(ngx_conf_t *cf, ngx_command_t *cmd,
     }
 
     if (ngx_strncmp(value[1].data, "ask=", 4) == 0) {
-        return ngx_http_idempotency_set_ask(cf, lcf, &value[1]);
+        lcf->in_doubt = IDEM_HTTP_DOUBT_ASK;
+        return ngx_http_idempotency_read_target(cf, &value[1], 4, &lcf->ask);
     }
 
     return ngx_http_idempotency_invalid(cf, &value[1],
@@ -287,15 +286,15 @@ ngx_http_idempotency_set_in_doubt(ngx_conf_t *cf, ngx_command_t *cmd,
 
 /* The location may have variables in what it passes on; its name has none. */
 
-static char *
-ngx_http_idempotency_set_ask(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *value)
+char *
+ngx_http_idempotency_read_target(ngx_conf_t *cf, ngx_str_t *value,
+    size_t prefix, ngx_http_idempotency_target_t *target)
 {
     u_char     *p;
     ngx_str_t   uri;
 
-    uri.data = value->data + 4;
-    uri.len = value->len - 4;
+    uri.data = value->data + prefix;
+    uri.len = value->len - prefix;
 
     if (uri.len == 0 || uri.data[0] != '/') {
         return ngx_http_idempotency_invalid(cf, value,
@@ -312,17 +311,16 @@ ngx_http_idempotency_set_ask(ngx_conf_t *cf,
         }
     }
 
-    conf->in_doubt = IDEM_HTTP_DOUBT_ASK;
-    conf->ask = uri;
-    conf->ask_uri = uri;
-    ngx_str_null(&conf->ask_args);
+    target->uri = uri;
+    target->path = uri;
+    ngx_str_null(&target->args);
 
     p = ngx_strlchr(uri.data, uri.data + uri.len, '?');
 
     if (p) {
-        conf->ask_uri.len = p - uri.data;
-        conf->ask_args.data = p + 1;
-        conf->ask_args.len = uri.data + uri.len - (p + 1);
+        target->path.len = p - uri.data;
+        target->args.data = p + 1;
+        target->args.len = uri.data + uri.len - (p + 1);
     }
 
     return NGX_CONF_OK;

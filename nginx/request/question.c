@@ -1,0 +1,286 @@
+
+/*
+ * A question to the backend: a GET with the fields of the request, without a
+ * body.  Its response goes to response/asked.c.  The main request is parked
+ * meanwhile, and nothing is held in the store.
+ */
+
+
+#include "request.h"
+
+
+static ngx_int_t ngx_http_idempotency_ask_prepare(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr);
+static ngx_int_t ngx_http_idempotency_copy_fields(
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_question_t *question);
+static ngx_int_t ngx_http_idempotency_ask_variables(ngx_http_request_t *r,
+    ngx_http_request_t *sr);
+static ngx_int_t ngx_http_idempotency_ask_done(ngx_http_request_t *r,
+    void *data, ngx_int_t rc);
+
+
+/* Of a request with a body, or of an exchange that is not this one. */
+
+static ngx_str_t  ngx_http_idempotency_ask_omitted[] = {
+    ngx_string("Content-Length"),
+    ngx_string("Content-Type"),
+    ngx_string("Content-Encoding"),
+    ngx_string("Transfer-Encoding"),
+    ngx_string("Trailer"),
+    ngx_string("Expect"),
+    ngx_string("Upgrade"),
+    ngx_string("Range"),
+    ngx_string("If-Range"),
+    ngx_string("If-Match"),
+    ngx_string("If-None-Match"),
+    ngx_string("If-Modified-Since"),
+    ngx_string("If-Unmodified-Since"),
+    ngx_string("Idempotency-Attempt"),
+    ngx_string("Idempotency-Execution"),
+    ngx_string("Idempotency-Ask")
+};
+
+
+/*
+ * NGX_OK: nginx calls the request's write handler when ctx->ask is JUDGED.
+ * NGX_ERROR must end the request: a half-prepared subrequest must not be sent.
+ */
+
+ngx_int_t
+ngx_http_idempotency_send_question(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_question_t *question,
+    ngx_http_idempotency_target_t *target)
+{
+    ngx_http_request_t  *r, *sr;
+
+    r = ctx->request;
+
+    question->done.handler = ngx_http_idempotency_ask_done;
+    question->done.data = question;
+
+    if (ngx_http_subrequest(r, &target->path, &target->args, &sr,
+                            &question->done, NGX_HTTP_SUBREQUEST_WAITED)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    /* it has been posted, and does not run before we return */
+
+    ctx->ask = ngx_http_idempotency_create_exec(sr, ctx);
+    if (ctx->ask == NULL) {
+        return NGX_ERROR;
+    }
+
+    ctx->ask->delivery = NGX_HTTP_IDEMPOTENCY_DISCARD;
+
+    ngx_http_idempotency_disable_slices(r);
+
+    /*
+     * $request_uri stands in many a proxy_pass, and is where FastCGI programs
+     * look; nginx would have the client's here, and a GET of that is another
+     * question.
+     */
+
+    sr->unparsed_uri = target->uri;
+
+    return (ngx_http_idempotency_ask_prepare(r, ctx, sr) == NGX_OK)
+           ? ngx_http_idempotency_copy_fields(ctx, question) : NGX_ERROR;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_ask_prepare(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr)
+{
+    /* an empty body, so that nobody reads it or sends that of the request */
+
+    sr->request_body = ngx_pcalloc(r->pool, sizeof(ngx_http_request_body_t));
+    if (sr->request_body == NULL) {
+        return NGX_ERROR;
+    }
+
+    sr->headers_in.content_length_n = -1;
+    sr->headers_in.chunked = 0;
+    sr->headers_in.content_length = NULL;
+    sr->headers_in.content_type = NULL;
+    sr->headers_in.transfer_encoding = NULL;
+    sr->headers_in.expect = NULL;
+    sr->headers_in.upgrade = NULL;
+    sr->headers_in.range = NULL;
+    sr->headers_in.if_range = NULL;
+    sr->headers_in.if_match = NULL;
+    sr->headers_in.if_none_match = NULL;
+    sr->headers_in.if_modified_since = NULL;
+    sr->headers_in.if_unmodified_since = NULL;
+
+    sr->main_filter_need_in_memory = 1;
+
+    /* $request_method, which FastCGI and its like pass on, is the main one's */
+
+    ctx->ask->original.method = r->method;
+    ctx->ask->original.method_name = r->method_name;
+
+    r->method = sr->method;
+    r->method_name = sr->method_name;
+
+    return ngx_http_idempotency_ask_variables(r, sr);
+}
+
+
+void
+ngx_http_idempotency_ask_restore(ngx_http_idempotency_exec_t *ask)
+{
+    if (ask && ask->original.method) {
+        ask->request->main->method = ask->original.method;
+        ask->request->main->method_name = ask->original.method_name;
+        ask->original.method = 0;
+    }
+}
+
+
+/* The list of the request stays as it is. */
+
+static ngx_int_t
+ngx_http_idempotency_copy_fields(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_question_t *question)
+{
+    ngx_list_t       *list;
+    ngx_table_elt_t  *h, *copy;
+
+    static ngx_array_t  omitted =
+                   ngx_http_idempotency_array(ngx_http_idempotency_ask_omitted);
+
+    list = &ctx->ask->request->headers_in.headers;
+
+    if (ngx_list_init(list, ctx->request->pool, 20, sizeof(ngx_table_elt_t))
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    ngx_http_idempotency_each_field(h, &ctx->request->headers_in.headers) {
+
+        if (ngx_http_idempotency_is_among(&h->key, &omitted)
+            || question->omits(ctx, h))
+        {
+            continue;
+        }
+
+        copy = ngx_list_push(list);
+        if (copy == NULL) {
+            return NGX_ERROR;
+        }
+
+        *copy = *h;
+    }
+
+    return NGX_OK;
+}
+
+
+ngx_int_t
+ngx_http_idempotency_ask_field(ngx_http_request_t *sr, char *name,
+    ngx_str_t *value)
+{
+    ngx_table_elt_t  *h;
+
+    h = ngx_http_idempotency_push(sr, &sr->headers_in.headers,
+                     ngx_http_idempotency_field(name, value->data, value->len));
+    if (h == NULL) {
+        return NGX_ERROR;
+    }
+
+    h->hash = ngx_hash_key(h->lowcase_key, h->key.len);
+
+    return NGX_OK;
+}
+
+
+/*
+ * Subrequests share the values of variables with their request.  This one has
+ * others for its URI, the length of its body and the like, and must not leave
+ * them to the execution that may follow.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_ask_variables(ngx_http_request_t *r,
+    ngx_http_request_t *sr)
+{
+    size_t                      size;
+    ngx_uint_t                  i, j;
+    ngx_http_variable_t        *v;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    static ngx_str_t  other[] = {
+        ngx_string("content_"),
+        ngx_string("request_body"),
+        ngx_string("request_length"),
+        ngx_string("request_uri"),
+        ngx_string("http_content_"),
+        ngx_string("http_transfer_encoding"),
+        ngx_string("http_trailer"),
+        ngx_string("http_expect"),
+        ngx_string("http_upgrade"),
+        ngx_string("http_range"),
+        ngx_string("http_if_"),
+        ngx_string("http_idempotency_"),
+        ngx_null_string
+    };
+
+    cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
+
+    size = cmcf->variables.nelts * sizeof(ngx_http_variable_value_t);
+
+    sr->variables = ngx_palloc(r->pool, size);
+    if (sr->variables == NULL) {
+        return NGX_ERROR;
+    }
+
+    ngx_memcpy(sr->variables, r->variables, size);
+
+    v = cmcf->variables.elts;
+
+    for (i = 0; i < cmcf->variables.nelts; i++) {
+
+        for (j = 0; other[j].len; j++) {
+
+            if (v[i].name.len >= other[j].len
+                && ngx_strncmp(v[i].name.data, other[j].data, other[j].len)
+                   == 0)
+            {
+                sr->variables[i].valid = 0;
+                sr->variables[i].not_found = 0;
+                break;
+            }
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+/* An error is an answer too: nobody but us sees it. */
+
+static ngx_int_t
+ngx_http_idempotency_ask_done(ngx_http_request_t *r, void *data, ngx_int_t rc)
+{
+    ngx_http_idempotency_question_t  *question = data;
+
+    ngx_http_idempotency_exec_t  *ask;
+
+    ask = ngx_http_idempotency_get_exec(r);
+
+    if (rc == NGX_ERROR || rc == NGX_HTTP_CLIENT_CLOSED_REQUEST) {
+        return rc;
+    }
+
+    /* with buffered output, nginx finalizes the subrequest once more */
+
+    if (ask->state < NGX_HTTP_IDEMPOTENCY_JUDGED && !r->buffered) {
+        ngx_http_idempotency_ask_restore(ask);
+        question->judge(ask);
+    }
+
+    return NGX_OK;
+}
