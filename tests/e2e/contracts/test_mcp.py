@@ -1,16 +1,15 @@
 """The contract jsonrpc between the unmodified client and server of @modelcontextprotocol/sdk."""
 import json
 import os
-import shutil
 import socket
 import subprocess
 import types
 
 import pytest
 
-from harness.apps import APPS
 from harness.client import request
 from harness.ports import free_port
+from harness.sdks import installed
 from harness.wait import wait_until
 
 pytestmark = [pytest.mark.sweep, pytest.mark.memory_only("the store is not the subject")]
@@ -18,8 +17,7 @@ pytestmark = [pytest.mark.sweep, pytest.mark.memory_only("the store is not the s
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
-    directory, port = shutil.copytree(APPS / "clients", tmp_path_factory.mktemp("mcp") / "clients"), free_port()
-    subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=directory, check=True)
+    directory, port = installed(tmp_path_factory.getbasetemp()), free_port()
     with subprocess.Popen(["node", "mcp_server.mjs"], cwd=directory, env=dict(os.environ, PORT=str(port))) as process:
         def listens():
             assert process.poll() is None

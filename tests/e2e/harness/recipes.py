@@ -1,4 +1,4 @@
-"""Gateways that are configured by a recipe of docs/callers.md or a file of examples/callers."""
+"""Gateways that are configured by a recipe of docs/callers.md or a file of examples/."""
 import pathlib
 import re
 
@@ -7,7 +7,12 @@ from .gateway import ROOT
 from .status import LOCATION
 from .stores import store_line
 
-EXAMPLES = {path.name: path.read_text("utf-8") for path in pathlib.Path(ROOT, "examples/callers").iterdir()}
+EXAMPLES = {path.name: path.read_text("utf-8") for folder in ("callers", "contracts") for path in pathlib.Path(ROOT, "examples", folder).iterdir()}
+
+
+def example_after(page, words):
+    """The first directives for a location that follow these words."""
+    return re.search(re.escape(words) + r".*?```nginx location\n(.*?)```", pathlib.Path(ROOT, page).read_text("utf-8"), re.S)[1]
 
 
 def start_recipe(nginx, name, backend, changes=None, server="", **parts):
