@@ -298,3 +298,50 @@ def test_idem_serve_takes_the_contract_and_a_key_of_several_parts(serve, tally):
     for number, amount, replayed in ((1, 5, False), (2, 5, True), (1, 6, False)):
         response = request(served, "/mcp?is=a", body=message(number, amount=amount), headers=[("Authorization", "a")])
         assert (response.replayed, json.loads(response.body)["id"]) == (replayed, number)
+
+
+OLD, NEW = ([("MCP-Protocol-Version", date)] for date in ("2025-11-25", "2026-07-28"))
+
+
+def test_a_replay_gets_the_result_type_that_its_revision_requires(rpc, tally):
+    gateway, added = rpc(), b'"resultType":"complete"'
+    for key, (kind, answer, insertion) in enumerate([
+            (JSON, b'{"id":%d,"result":{@"content":[{"resultType":1}]}}', added + b","),
+            (JSON + "&gz=1", b'{"\\u0072esult" : {@ },"id":%d}', added),
+            (EVENTS, b'data: {"result":\n: {\ndata: {@"content":[]},"id":%d}\n\n', added + b","),
+            (JSON, b'{"id":%d,"result":{"structuredContent":{},"resultType":"complete"}}', b""),
+            (JSON, b'{"id":%d,"result":[{}]}', b""), (JSON, b'{"id":%d,"error":{}}', b"")]):
+        tally.bodies["a"] = answer.replace(b"@", b"") % 1
+        request(gateway, f"/?is=a&{kind}", body=message(1, key), headers=OLD)
+        for revision, text in ((NEW, insertion), (OLD, b""), ([], b"")):
+            assert request(gateway, f"/?is=a&{kind}", body=message(22, key), headers=revision).body == answer.replace(b"@", text) % 22
+
+
+def test_a_result_that_an_earlier_revision_cannot_read_is_refused_there(rpc, tally):
+    gateway = rpc()
+    for key, result in enumerate([{"resultType": "task", "taskId": "t"}, {"resultType": "complete", "structuredContent": [1]}]):
+        tally.bodies["a"] = json.dumps({"id": 1, "result": result}).encode()
+        first, old, new = (request(gateway, f"/?is=a&{JSON}", body=message(1, key), headers=each) for each in (NEW, OLD, NEW))
+        assert error(old) == (1, "response-not-kept") and new.body == first.body
+    assert tally.count() == 2 and "needs a client of MCP 2026-07-28" in gateway.read("error.log")
+
+
+@pytest.mark.parametrize("kind, form", [(JSON, "%s"), (EVENTS, "data: %s\n\n")], ids=["json", "events"])
+def test_only_an_answer_that_asks_for_another_round_releases_the_key(rpc, tally, kind, form):
+    gateway, done = rpc(), {"result": {"resultType": "complete"}}
+
+    def call(key, answer, amount=5, **more):
+        tally.bodies["a"] = (form % json.dumps({"id": 1} | answer)).encode()
+        body = json.loads(message(1, key, amount=amount))
+        body["params"].update(more)
+        return request(gateway, f"/?is=a&{kind}", body=json.dumps(body).encode())
+
+    asking = [{"result": {"resultType": "input_required"}}, {"error": {"code": -32042, "data": {"elicitations": []}}},
+              {"error": {"code": -32021, "data": {"requiredCapabilities": {}}}}, {"error": {"code": -32602, "data": {"reason": "invalid_request_state"}}}]
+    final = [{"result": {"isError": True}}, {"result": {"resultType": "task", "status": "input_required"}},
+             *({"error": {"code": code}} for code in (-32042, -32021, -32602))]
+    for key, answer in enumerate(asking + final):
+        call(key, answer)
+        second = call(key, done, inputResponses={"sure": {}}, requestState="s")
+        assert second.replayed == (answer in final) and call(key, {}).body == second.body
+        assert error(call(key, done, amount=6)) == (1, "key-reused")

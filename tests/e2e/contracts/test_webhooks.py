@@ -2,19 +2,18 @@
 import gzip
 import itertools
 import json
-import pathlib
 import re
 
 import pytest
 
 from harness import status
 from harness.client import Http1, request
-from harness.gateway import ROOT
+from harness.recipes import example_after
 from harness.stores import line_to, own_server, store_line
 from harness.tokens import Signer, publish
 from harness.wait import wait_until
 
-RECIPE = re.search(r"### Other senders.*?```nginx location\n(.*?)```", pathlib.Path(ROOT, "docs/contracts.md").read_text(), re.S)[1]
+RECIPE = example_after("docs/contracts.md", "### Other senders")
 
 
 def standard(event, kind, now):
@@ -248,3 +247,12 @@ def test_without_the_store_only_a_sender_that_retries_is_refused(receiver, sende
     hook = receiver(sender, http=line_to(server))
     server.stop()
     assert hook.deliver("1").status == answer
+
+
+def test_an_event_is_delivered_again_until_daprs_subscriber_stops_asking_for_it(guarded, tally):
+    gateway = guarded("idempotency_contract cloudevents;")
+    for last in (b"SUCCESS", b"DROP"):
+        event = b'{"source":"shop","id":"%s"}' % last
+        for tally.bodies["a"] in (b'{"status":"RETRY"}', b'{"Status": "RETRY"}\n', b'{"status":"%s"}' % last):
+            assert request(gateway, "/?is=a", body=event).body == tally.bodies["a"]
+        assert request(gateway, "/?is=a", body=event).replayed
