@@ -2,12 +2,15 @@
 contracts_dep = declare_dependency(
   sources: ['contracts.c', custom_target(
     input: [
+      'a2a.conf',
       'acp.conf',
       'cloudevents.conf',
       'defaults/0.4.conf',
       'draft.conf',
       'github-webhooks.conf',
       'jsonrpc.conf',
+      'openai.conf',
+      'repeatable-requests.conf',
       'shopify-webhooks.conf',
       'standard-webhooks.conf',
       'stripe-webhooks.conf',
