@@ -2,28 +2,21 @@
 import base64
 import contextlib
 import json
-import shutil
 import subprocess
 
 import pytest
 
 from harness import status
-from harness.apps import APPS
+from harness.sdks import commands, installed
 from harness.wire import Wire
 
 pytestmark = pytest.mark.sweep
 SECRET, WRONG_SECRET = (base64.b64encode(byte * 32).decode() for byte in (b"a", b"b"))
 
 
-@pytest.fixture(scope="module")
-def programs(tmp_path_factory):
-    directory = shutil.copytree(APPS / "clients", tmp_path_factory.mktemp("clients"), dirs_exist_ok=True)
-    subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=directory, check=True)
-    return directory
-
-
 @pytest.fixture
-def node(programs):
+def node(tmp_path_factory):
+    programs = installed(tmp_path_factory.getbasetemp())
     with contextlib.ExitStack() as stack:
 
         def start(name, *words):
@@ -81,6 +74,19 @@ def test_stripe_does_not_repeat_a_final_500(payments, node, tally, key, script, 
     for _ in range(2):
         assert results(node("stripe-charge.js", gateway.port, 2, key, 100)) == [{"error": "StripeAPIError", "status": 500, **more}]
     assert (tally.count(), len(gateway.results(2))) == (1, 2)
+
+
+@pytest.mark.parametrize("text", ["order 42", "müller-1"])
+def test_stripe_may_send_any_text_as_its_key(payments, node, text):
+    port = payments().port
+    for replayed in (False, True):
+        assert results(node("stripe-charge.js", port, 0, text, 100)) == [{"id": "ch_1", "replayed": replayed}]
+
+
+def test_stripes_delete_is_replayed_only_in_v2(payments, tmp_path_factory, key):
+    port = payments().port
+    with commands(tmp_path_factory, "apis.mjs") as sdk:
+        assert [sdk("remove", port=port, key=key, version=version) for version in (2, 2, 1, 1)] == [False, True, False, False]
 
 
 class Hook:

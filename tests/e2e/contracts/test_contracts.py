@@ -1,4 +1,5 @@
 """idempotency_contract: how it is inherited, and what the contracts for APIs promise. Webhooks are in test_webhooks.py."""
+import email.utils
 import html
 import json
 import pathlib
@@ -14,6 +15,7 @@ from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
 NAMES = sorted(path.stem for path in pathlib.Path(ROOT, "contracts").glob("*.conf"))
+ROUNDS = " ignore=/params/inputResponses ignore=/params/requestState"
 
 
 def policy(gateway, path="/policy"):
@@ -35,12 +37,13 @@ def test_the_command_lists_and_prints_every_contract():
     assert [line.split()[0] for line in idem("contract").splitlines()] == NAMES
     assert idem("contract", "acp") == pathlib.Path(ROOT, "contracts/acp.conf").read_text()
     idem("contract", "paypal", code=2)
-    assert "the contracts are acp, cloudevents" in idem.said
+    assert "the contracts are a2a, acp, cloudevents" in idem.said
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
     tally.bodies["same"] = b"{}"
+    now = email.utils.formatdate(usegmt=True)
 
     def story(directives):
         gateway = guarded(directives + "set $args $http_x_script; add_header X-Id $idempotency_id always;",
@@ -48,10 +51,12 @@ def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
         told = [policy(gateway)]
         for key, script, amount in (("", "", 1), ("a", "", 1), ("a", "", 1), ("a", "", 2), ("b", "status=500", 1), ("b", "", 1),
                                     ("c", "rst=1", 1), ("c", "", 1), ("d", "status=400", 1), ("d", "", 2), ("e" * 300, "", 1)):
-            names = ("Idempotency-Key", "Webhook-Id", "X-GitHub-Delivery", "X-Shopify-Event-Id", "Ce-Id", "Ce-Source")
-            body = {"id": key or None, "data": amount, "jsonrpc": "2.0", "method": "tools/call"}
+            names = ("Idempotency-Key", "Webhook-Id", "X-GitHub-Delivery", "X-Shopify-Event-Id", "Ce-Id", "Ce-Source", "Repeatability-Request-ID")
+            key = key and f"00000000-0000-4000-8000-00000000000{key}"
+            body = {"id": key or None, "data": amount, "jsonrpc": "2.0", "method": "SendMessage" if name == "a2a" else "tools/call",
+                    "params": {"message": {"messageId": key}}}
             answer = request(gateway, "/", body=json.dumps(body).encode(),
-                             headers=[("X-Script", script + "&is=same"), *((each, f'"{key}"') for each in names if key)])
+                             headers=[("X-Script", script + "&is=same"), ("Repeatability-First-Sent", now), *((each, f'"{key}"') for each in names if key)])
             told.append((answer.status, answer.body, sorted(field for field in answer.headers if field[0] != "Date")))
         assert any(("Idempotent-Replayed", "true") in fields for _, _, fields in told[1:])
         return told
@@ -87,12 +92,12 @@ def test_an_inner_contract_replaces_the_outer_one_and_keeps_other_directives(ngi
     gateway = nginx(locations, http=store_line() + outer) if level == "http" else nginx(outer + locations)
 
     def facts(name):
-        told, invalid = policy(gateway, f"/policy/{name}"), request(gateway, f"/{name}/", '"open')
+        told, invalid = policy(gateway, f"/policy/{name}"), request(gateway, f"/{name}/", "k" * 256)
         assert (told["expires_after_seconds"], invalid.status) == (9 * 86400, 400 if name == "draft" else 418)
         return told["methods"], told["key"]["required"], invalid.get("Content-Type"), invalid.get("Idempotency-Key")
 
-    assert facts("same") == (["POST", "PUT"], False, "application/json", '"open')
-    assert facts("own") == (["POST", "PUT"], True, "application/json", '"open')
+    assert facts("same") == (["POST", "PUT"], False, "application/json", "k" * 256)
+    assert facts("own") == (["POST", "PUT"], True, "application/json", "k" * 256)
     assert facts("off") == facts("nested") == (["POST", "PUT"], True, "application/problem+json", None)
     assert facts("draft") == (["POST", "PATCH"], True, "application/problem+json", None)
 
@@ -150,6 +155,26 @@ def test_acp(guarded, tally, key):
     assert request(gateway, "/b", key).status == 200 and tally.count() == 2
     running = during_the_first(gateway, tally, "running")
     assert told(running) == (409, "idempotency_in_flight") and running.get("Retry-After") == "1"
+
+
+@pytest.mark.parametrize("name", ["stripe", "acp"])
+def test_a_key_is_any_text_and_a_lenient_one_keeps_its_id(guarded, tally, name):
+    shown = f"idempotency_contract {name}; add_header X-Id $idempotency_id;"
+    gateway, lenient = guarded(shown), guarded(shown + "idempotency_key_syntax lenient;")
+    for text in ("order 42", "müller-1", "注文".encode().decode("latin-1"), "ü" * 255, '"open'):
+        first, retry = (request(gateway, "/", text) for _ in range(2))
+        assert (first.status, first.replayed, retry.replayed, retry.get("Idempotency-Key")) == (200, False, True, text)
+    assert request(gateway, "/", "ü" * 256).status == 400
+    for text in ("a%20b", '"a b"', "a" * 255):
+        assert request(gateway, "/", text).all("X-Id") == request(lenient, "/", text).all("X-Id") != []
+
+
+@pytest.mark.parametrize("name, method, path", [("stripe", "DELETE", "/v2/core/event_destinations/1"), ("acp", "PUT", "/carts/1")])
+def test_a_second_method_is_guarded_and_still_needs_no_key(guarded, key, name, method, path):
+    gateway = guarded(f"idempotency_contract {name};")
+    answers = [request(gateway, path, each, method=method) for each in (key, key, None, None)]
+    answers += [request(gateway, "/v1/customers/1", key, method="DELETE") for _ in range(2)]
+    assert [(each.status, each.replayed) for each in answers] == [(200, False), (200, True), *[(200, False)] * 4]
 
 
 @pytest.mark.durable_only
@@ -211,8 +236,8 @@ def test_the_policy_names_the_guarded_calls(guarded):
 
 @pytest.mark.memory_only("the store is not the subject")
 @pytest.mark.parametrize("name, rules, lost", [
-    ("jsonrpc", "json ignore=/params/arguments/reason", "ignore=/id ignore=/params/_meta"),
-    ("jsonrpc", "json ignore=/id ignore=/params/_meta/trace", "ignore=/params/_meta"), ("jsonrpc", "json only=/params", "ignore=/id ignore=/params/_meta"),
+    ("jsonrpc", "json ignore=/params/arguments/reason", "ignore=/id ignore=/params/_meta" + ROUNDS),
+    ("jsonrpc", "json ignore=/id ignore=/params/_meta/trace", "ignore=/params/_meta" + ROUNDS), ("jsonrpc", "json only=/params", "ignore=/id ignore=/params/_meta" + ROUNDS),
     ("stripe-webhooks", "raw", "ignore=/pending_webhooks"), ("cloudevents", "json ignore=/time", "ignore=/traceparent ignore=/tracestate"),
     ("jsonrpc", "json ignore=/id ignore=/params", None), ("jsonrpc", "json only=/params/arguments", None), ("jsonrpc", "off", None),
     ("standard-webhooks", "raw", None)])
