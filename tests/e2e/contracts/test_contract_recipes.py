@@ -1,0 +1,84 @@
+"""The files of examples/contracts, as they stand there. test_a2a.py runs the one for A2A."""
+import json
+
+import pytest
+
+from harness import status
+from harness.client import Http1, request
+from harness.recipes import start_recipe
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.memory_only("the store is not the subject")
+
+
+@pytest.fixture
+def recipe(nginx, tally):
+    def start(name, changes=None):
+        gateway = start_recipe(nginx, name, tally, changes)
+        assert "[warn]" not in gateway.read("stderr")
+        return gateway
+
+    return start
+
+
+def errors(code):
+    return {"errors": [{"extensions": {"code": code}}]}
+
+
+def graphql(gateway, tally, answer, key=None, **body):
+    tally.bodies["a"] = json.dumps(answer).encode()
+    return json.loads(request(gateway, "/graphql?is=a", key, body=json.dumps(body).encode()).body)
+
+
+def test_graphql_frees_a_key_only_if_no_resolver_ran(recipe, tally):
+    gateway, paid = recipe("graphql.conf"), {"data": {"pay": 1}}
+    for code, place in (("GRAPHQL_VALIDATION_FAILED", {"extensions": {"idempotencyKey": "a"}}),
+                        ("BAD_USER_INPUT", {"variables": {"input": {"idempotencyKey": "b"}}})):
+        graphql(gateway, tally, errors(code), query="wrong", **place)
+        assert [graphql(gateway, tally, answer, query="right", **place) for answer in (paid, {})] == [paid, paid]
+    for key, failed in (("c", errors("BAD_USER_INPUT") | {"data": None}), ("d", errors("INTERNAL_SERVER_ERROR"))):
+        assert [graphql(gateway, tally, answer, key) for answer in (failed, paid)] == [failed, failed]
+        assert graphql(gateway, tally, paid, key, query="other")["code"] == "key-reused"
+    assert graphql(gateway, tally, paid, query="{ pay }") == paid
+
+
+def test_a_persisted_query_is_executed_once(recipe, tally, key):
+    gateway, paid = recipe("graphql.conf", {"body json;": "body json ignore=/query;"}), {"data": {"pay": 1}}
+    by_hash = {"extensions": {"persistedQuery": {"sha256Hash": "ab"}}}
+    graphql(gateway, tally, errors("PERSISTED_QUERY_NOT_FOUND"), key, **by_hash)
+    assert graphql(gateway, tally, paid, key, query="mutation { pay }", **by_hash) == graphql(gateway, tally, {}, key, **by_hash) == paid
+
+
+def test_a_form_is_submitted_once_after_and_during_its_validation(recipe, tally, key):
+    gateway = recipe("precognition.conf", {"proxy_pass ": "set $args $http_x_script; proxy_pass "})
+
+    def validation(script=""):
+        return [("Precognition", "true"), ("X-Script", "nobody=204&h=Precognition:true" + script)]
+
+    assert [request(gateway, "/orders", each, headers=validation()).status for each in (key, None)] == [204, 204]
+    assert all(" released " in line for line in gateway.results(2))
+    with Http1(gateway.port) as slow:
+        slow.send("/orders", key, body=b'{"half":"typed"}', headers=validation("&gate=g"))
+        wait_until(lambda: tally.count() == 3)
+        first, retry = (request(gateway, "/orders", key) for _ in range(2))
+        tally.open("g")
+        assert (slow.read().status, first.status, retry.replayed, tally.count()) == (204, 200, True, 4)
+
+
+def test_mollies_deliveries_all_run_and_take_turns(recipe, tally):
+    gateway = recipe("mollie.conf", {"proxy_pass ": "idempotency_wait 1m; proxy_pass "})
+    with Http1(gateway.port) as paid, Http1(gateway.port) as refunded:
+        for sender in (paid, refunded):
+            sender.send("/webhooks/mollie?gate=g", body=b"id=tr_1", headers=[("Content-Type", "application/x-www-form-urlencoded")])
+            wait_until(tally.count)
+        status.wait_for_waiters(gateway, 1)
+        assert tally.count() == 1
+        tally.open("g")
+        assert (paid.read().status, refunded.read().status, tally.count()) == (200, 200, 2)
+
+
+def test_githubs_body_is_handled_once_under_two_delivery_ids(recipe):
+    gateway = recipe("github.conf")
+    deliveries = [("create", b'{"ref":"a"}'), ("create", b'{"ref":"a"}'), ("create", b'{"ref":"b"}'), ("delete", b'{"ref":"a"}')]
+    assert [request(gateway, "/webhooks/github", body=body, headers=[("X-GitHub-Event", event), ("X-GitHub-Delivery", n), ("X-GitHub-Hook-ID", n)]).replayed
+            for n, (event, body) in enumerate(deliveries)] == [False, True, False, False]
