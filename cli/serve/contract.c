@@ -46,7 +46,9 @@ serve_contract_sets(const struct directive *contract, const struct directive *di
 {
 	struct contract_directive line;
 
-	return find_line(contract_of(contract), directive->name, directive, &line);
+	/* A contract's rules for outcomes replace neither the user's rules nor an expression. */
+	return strcmp(directive->name, "idempotency_outcome") != 0 &&
+	       find_line(contract_of(contract), directive->name, directive, &line);
 }
 
 bool
