@@ -41,7 +41,7 @@ def test_a_key_that_was_accepted_before_keeps_its_id(guarded, setting, texts):
 def test_the_command_finds_such_keys(guarded):
     gateway = guarded(TEXT + "add_header Id $idempotency_id;")
     for text in ODD:
-        assert request(gateway, "/", utf8(text)).get("Id") in idem("get", uri(gateway), text)
+        assert request(gateway, "/", utf8(text)).get("Id") in idem("get", "--store", uri(gateway), text)
 
 
 def test_the_backend_is_asked_about_the_text_that_it_got(guarded, tally, key):
