@@ -94,6 +94,7 @@ module_engine_sources = files(
   'engine/form.c',
   'engine/gzip.c',
   'engine/jsonrpc.c',
+  'engine/rpc.c',
 )
 
 # Linked into the library and into each plugin.  Each copy of offload.c counts and waits for its own threads.

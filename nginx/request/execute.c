@@ -159,9 +159,12 @@ ngx_http_idempotency_drop_deadline(ngx_http_request_t *r)
     ngx_list_t        old;
     ngx_table_elt_t  *h, *copy;
 
-    static ngx_str_t  name = ngx_string("grpc_timeout");
+    static ngx_str_t  of_grpc = ngx_string("grpc_timeout");
+    static ngx_str_t  of_connect = ngx_string("connect_timeout_ms");
 
-    if (ngx_http_idempotency_count_fields(r, &name) == 0) {
+    if (ngx_http_idempotency_count_fields(r, &of_grpc) == 0
+        && ngx_http_idempotency_count_fields(r, &of_connect) == 0)
+    {
         return NGX_OK;
     }
 
@@ -176,7 +179,9 @@ ngx_http_idempotency_drop_deadline(ngx_http_request_t *r)
 
     ngx_http_idempotency_each_field(h, &old) {
 
-        if (ngx_http_idempotency_is_field(h, &name)) {
+        if (ngx_http_idempotency_is_field(h, &of_grpc)
+            || ngx_http_idempotency_is_field(h, &of_connect))
+        {
             continue;
         }
 

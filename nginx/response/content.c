@@ -32,7 +32,8 @@ ngx_http_idempotency_open_content(ngx_http_idempotency_exec_t *ex)
 
     /* the location of "ask=" may have rules of its own */
 
-    if ((ex->conf->outcome_rules.nelts == 0 && ex != ex->ctx->ask)
+    if ((ex->conf->outcome_rules.nelts == 0 && ex != ex->ctx->ask
+         && !idem_rpc_has_end_frame(idem_rpc_of_type(type)))
         || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT || ex->tries.page
         || (!ex->upstreamed && (ex->upstream || r->err_status)))
     {
@@ -150,7 +151,8 @@ ngx_http_idempotency_note_content(ngx_http_idempotency_exec_t *ex)
 
     ex->content_noted = 1;
 
-    status = idem_content_end(ex->content, ngx_http_idempotency_proven(ex));
+    status = idem_content_end(ex->content, ngx_http_idempotency_proven(ex),
+                              &ex->evidence);
 
     ngx_http_idempotency_log_unread(ex, status);
 
@@ -177,7 +179,8 @@ ngx_http_idempotency_log_unread(ngx_http_idempotency_exec_t *ex, int status)
 {
     static time_t  logged;
 
-    if (status == IDEM_OK || ex->conf->outcome_rules.nelts == 0
+    if (status == IDEM_OK
+        || (ex == ex->ctx->ask && ex->conf->outcome_rules.nelts == 0)
         || !ngx_http_idempotency_log_due(&logged))
     {
         return;
@@ -190,7 +193,7 @@ ngx_http_idempotency_log_unread(ngx_http_idempotency_exec_t *ex, int status)
                   ? "it is too large when unpacked; raise "
                     "\"idempotency_max_response\""
                   : (status == IDEM_E_INVALID)
-                    ? "it cannot be unpacked; let the backend send gzip, or no "
-                      "Content-Encoding"
+                    ? "it cannot be unpacked; let the backend compress with "
+                      "gzip, or not at all"
                     : "the worker is out of memory");
 }

@@ -191,6 +191,15 @@ ngx_http_idempotency_note_answer(ngx_http_idempotency_exec_t *ex,
         ngx_http_idempotency_note_fields(r, ex, &r->headers_out.headers);
     }
 
+    /* the lists of statuses cover Connect's other errors */
+
+    if (status == NGX_HTTP_CLIENT_CLOSED_REQUEST
+        && ngx_http_idempotency_rpc(r) == IDEM_RPC_CONNECT_UNARY)
+    {
+        ex->evidence.grpc = 1;
+        ex->evidence.grpc_status = 1;  /* CANCELLED */
+    }
+
     if (ex->conf->outcome) {
         ex->evidence.configured = ngx_http_idempotency_configured(ex,
                                                             ex->conf->outcome);

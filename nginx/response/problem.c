@@ -50,7 +50,7 @@ ngx_http_idempotency_problem(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    if (!ngx_http_idempotency_is_grpc(r)) {
+    if (ngx_http_idempotency_rpc(r) != IDEM_RPC_GRPC) {
         return ngx_http_idempotency_document(r, ctx, &plan, out);
     }
 
@@ -119,10 +119,12 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
     char                           *type;
     ngx_int_t                       rc;
     ngx_str_t                       docs_url, body;
+    enum idem_rpc                   rpc;
     struct idem_problem             full;
     ngx_http_idempotency_answer_t   answer;
 
     full = *ctx->problem;
+    rpc = ngx_http_idempotency_rpc(r);
     answer = ngx_http_idempotency_find_answer(ctx->conf, full.code);
 
     ngx_http_idempotency_docs_url(r, ctx->conf, &docs_url);
@@ -132,6 +134,12 @@ ngx_http_idempotency_document(ngx_http_request_t *r,
     if (answer.text) {
         type = (char *) answer.type.data;
         rc = ngx_http_idempotency_fill(r, answer.text, &body);
+
+    } else if (rpc != IDEM_RPC_NONE) {
+        full.status = idem_rpc_has_end_frame(rpc) ? NGX_HTTP_OK : full.status;
+
+        type = ngx_http_idempotency_rpc_problem(r, rpc, &full, &body);
+        rc = type ? NGX_OK : NGX_ERROR;
 
     } else if (ngx_http_idempotency_add_field(r, "Content-Language", "en")
                != NGX_OK)

@@ -11,6 +11,7 @@
 #include "../scope/scope.h"
 #include "../stores/stores.h"
 #include "../../src/engine/doubt.h"
+#include "../../src/engine/rpc.h"
 #include "answer.h"
 
 
@@ -74,7 +75,9 @@ enum idem_judgement ngx_http_idempotency_configured(
 
 /* grpc.c */
 
-ngx_uint_t ngx_http_idempotency_is_grpc(ngx_http_request_t *r);
+enum idem_rpc ngx_http_idempotency_rpc(ngx_http_request_t *r);
+char *ngx_http_idempotency_rpc_problem(ngx_http_request_t *r, enum idem_rpc rpc,
+    const struct idem_problem *problem, ngx_str_t *body);
 ngx_int_t ngx_http_idempotency_grpc_problem(ngx_http_request_t *r,
     const struct idem_problem *problem);
 

@@ -10,11 +10,13 @@
 
 #include "ascii.h"
 #include "pointer.h"
+#include "rpc.h"
 
 struct idem_content {
 	int status;
 	size_t max, received, unpacked;
 	bool is_stream, is_packed;
+	enum idem_rpc rpc;
 	z_stream zlib;
 	int zlib_status;
 
@@ -46,6 +48,7 @@ idem_content_new(struct idem_bytes type, struct idem_bytes coding, size_t max,
 	content->max = max < INT_MAX / 2 ? max : INT_MAX / 2;
 	content->is_stream = idem_ascii_is_type(type, "text/event-stream");
 	content->is_packed = is_packed;
+	content->rpc = idem_rpc_of_type(type);
 	*ret_content = content;
 	return IDEM_OK;
 }
@@ -187,13 +190,15 @@ idem_content_add(struct idem_content *content, struct idem_bytes piece)
 }
 
 int
-idem_content_end(struct idem_content *content, bool is_proven)
+idem_content_end(struct idem_content *content, bool is_proven, struct idem_evidence *evidence)
 {
 	if (content->status == IDEM_OK && content->is_packed && content->received > 0 &&
 	    content->zlib_status != Z_STREAM_END)
 		content->status = IDEM_E_INVALID;
 	if (content->status != IDEM_OK)
 		return content->status;
+	if (idem_rpc_has_end_frame(content->rpc))
+		return idem_rpc_note_end(content->rpc, content->text, content->len, evidence);
 	if (content->is_stream)
 		end_line(content);
 	end_document(content);

@@ -34,10 +34,12 @@ void idem_content_add(struct idem_content *content, struct idem_bytes piece);
 
 /*
  * Call it once, after the last piece of a whole response.  is_proven is false if only a closed connection
- * ended it: an event may then be missing.  Returns IDEM_OK, also if the body is no JSON; IDEM_E_FULL;
+ * ended it: an event may then be missing.  The end frame of gRPC-Web or Connect is added to the evidence.
+ * Returns IDEM_OK, also if the body is no JSON; IDEM_E_FULL;
  * IDEM_E_INVALID if it cannot be unpacked; or IDEM_E_NOMEM.
  */
-int idem_content_end(struct idem_content *content, bool is_proven) IDEM_MUST_CHECK;
+int idem_content_end(struct idem_content *content, bool is_proven,
+                     struct idem_evidence *evidence) IDEM_MUST_CHECK;
 
 /*
  * Returns the outcome of the first rule that matches the JSON body or the last event, or IDEM_JUDGED_NONE.

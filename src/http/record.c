@@ -28,7 +28,9 @@ idem_http_note_field(const struct idem_http_rules *rules, struct idem_field fiel
 {
 	if (field.value.len == 0)
 		return true;
-	if (IS_NAMED(field.name, IDEM_OUTCOME_FIELD)) {
+	/* Connect sends the trailers of a unary call as header fields with a prefix. */
+	if (IS_NAMED(field.name, IDEM_OUTCOME_FIELD) ||
+	    (rules->reads_grpc_status && IS_NAMED(field.name, "Trailer-" IDEM_OUTCOME_FIELD))) {
 		enum idem_judgement word = idem_judgement_parse(field.value);
 
 		evidence->said = idem_judgement_join(evidence->said, word);

@@ -124,7 +124,7 @@ read_codings_and_type(const uint8_t *data, size_t size)
 	ngx_table_elt_t *h = r->headers_in.content_type = r->headers_in.headers.part.elts;
 	bool has_gzip = ngx_strlcasestrn(h->value.data, h->value.data + size, (u_char *)"gzip", 3) != NULL;
 
-	require(!ngx_http_idempotency_is_grpc(r) || size >= strlen("application/grpc"));
+	require(ngx_http_idempotency_rpc(r) != IDEM_RPC_GRPC || size >= strlen("application/grpc"));
 	ngx_http_idempotency_limit_codings(r);
 	require(ngx_http_idempotency_key_is(h->value, "identity") ||
 	        (has_gzip && ngx_http_idempotency_key_is(h->value, "gzip")));
