@@ -107,7 +107,7 @@ ngx_http_idempotency_read_content(ngx_http_idempotency_exec_t *ex, ngx_buf_t *b)
             ngx_del_timer(ex->withheld);
         }
 
-    } else if (ex->events && !ex->withheld->timer_set) {
+    } else if (ex->events && !ex->conf->observe && !ex->withheld->timer_set) {
         ngx_add_timer(ex->withheld, NGX_HTTP_IDEMPOTENCY_WITHHOLD);
     }
 }
