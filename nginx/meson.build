@@ -93,6 +93,7 @@ module_sources = files(
   'response/refusal.c',
   'response/relay.c',
   'response/replay.c',
+  'response/resume.c',
   'response/route.c',
   'response/send.c',
   'response/settle.c',

@@ -268,6 +268,7 @@ struct ngx_http_idempotency_loc_conf_s {
     size_t                           max_response;
     ngx_flag_t                       stream;
     ngx_msec_t                       linger;
+    ngx_flag_t                       resume;
     ngx_flag_t                       clean_close;
     ngx_array_t                     *hide_headers;      /* ngx_str_t */
     ngx_str_t                        trace_header;      /* empty: none */

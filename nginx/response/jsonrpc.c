@@ -24,17 +24,11 @@ struct ngx_http_idempotency_rewrite_s {
 
 static ngx_uint_t ngx_http_idempotency_promises_result(
     struct idem_response *response);
-static ngx_uint_t ngx_http_idempotency_is_event_record(
-    struct idem_response *response);
 static int ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
     struct idem_response *response, ngx_http_idempotency_rewrite_t **rewrite);
 static enum idem_mcp_revision ngx_http_idempotency_mcp_revision(
     ngx_http_request_t *r);
 static void ngx_http_idempotency_cleanup_rewrite(void *data);
-static struct idem_bytes ngx_http_idempotency_recorded_field(
-    struct idem_response *response, const char *name);
-static ngx_int_t ngx_http_idempotency_drop_fields(ngx_http_request_t *r,
-    struct idem_response *response, ngx_uint_t rewritten);
 
 
 /*
@@ -151,7 +145,7 @@ ngx_http_idempotency_promises_result(struct idem_response *response)
 }
 
 
-static ngx_uint_t
+ngx_uint_t
 ngx_http_idempotency_is_event_record(struct idem_response *response)
 {
     return idem_ascii_is_type(
@@ -265,7 +259,7 @@ ngx_http_idempotency_cleanup_rewrite(void *data)
 
 /* name is in lower case. */
 
-static struct idem_bytes
+struct idem_bytes
 ngx_http_idempotency_recorded_field(struct idem_response *response,
     const char *name)
 {
@@ -287,7 +281,7 @@ ngx_http_idempotency_recorded_field(struct idem_response *response,
  * have ended.  The other fields describe the bytes that were recorded.
  */
 
-static ngx_int_t
+ngx_int_t
 ngx_http_idempotency_drop_fields(ngx_http_request_t *r,
     struct idem_response *response, ngx_uint_t rewritten)
 {

@@ -92,6 +92,12 @@ ngx_int_t ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 ngx_uint_t ngx_http_idempotency_lacks_result(ngx_http_idempotency_ctx_t *ctx,
     u_char *record, size_t len);
+ngx_uint_t ngx_http_idempotency_is_event_record(
+    struct idem_response *response);
+struct idem_bytes ngx_http_idempotency_recorded_field(
+    struct idem_response *response, const char *name);
+ngx_int_t ngx_http_idempotency_drop_fields(ngx_http_request_t *r,
+    struct idem_response *response, ngx_uint_t rewritten);
 size_t ngx_http_idempotency_rewrite_left(ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_next_piece(ngx_http_idempotency_ctx_t *ctx,
     ngx_buf_t *b);
@@ -162,6 +168,11 @@ ngx_chain_t *ngx_http_idempotency_restore(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 ngx_int_t ngx_http_idempotency_send_replay(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_chain_t *out);
+
+/* resume.c */
+
+ngx_int_t ngx_http_idempotency_skip_events(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 
 /* route.c */
 

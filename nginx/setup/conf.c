@@ -240,6 +240,7 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
                               1024 * 1024);
     ngx_conf_merge_value(conf->stream, prev->stream, 0);
     ngx_conf_merge_msec_value(conf->linger, prev->linger, 5 * 60 * 1000);
+    ngx_conf_merge_value(conf->resume, prev->resume, 0);
     ngx_conf_merge_value(conf->clean_close, prev->clean_close, 0);
     ngx_conf_merge_ptr_value(conf->label, prev->label, NULL);
     ngx_conf_merge_str_value(conf->trace_header, prev->trace_header, "");

@@ -362,6 +362,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idempotency_resume"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_conf_set_flag_slot,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, resume),
+      NULL },
+
     { ngx_string("idempotency_clean_close"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_FLAG,
       ngx_conf_set_flag_slot,

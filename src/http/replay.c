@@ -1,4 +1,6 @@
 /* Decides whether a record is replayed, and with which fields. */
+#include <string.h>
+
 #include "fields.h"
 
 /* Answers for a record without a body: with its status, and its Location if it has one. */
@@ -69,4 +71,30 @@ idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_bytes *
 		if (is_replayed(rules, ret_field->name))
 			return true;
 	return false;
+}
+
+/* The HTML Standard, section 9.2.6.  Of several ids in one event, the last counts. */
+size_t
+idem_http_skip_events(struct idem_bytes stream, struct idem_bytes id)
+{
+	const char *text = stream.data;
+	bool found = false;
+
+	for (size_t at = stream.len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; at < stream.len;) {
+		const char *line = text + at;
+		size_t len = 0;
+
+		while (at + len < stream.len && line[len] != '\r' && line[len] != '\n')
+			len++;
+		at += len + (stream.len - at - len >= 2 && memcmp(line + len, "\r\n", 2) == 0 ? 2 : 1);
+		if (len == 0 && found)
+			return at;
+		if (len >= 3 && memcmp(line, "id:", 3) == 0) {
+			size_t name = len > 3 && line[3] == ' ' ? 4 : 3;
+
+			found = id.len > 0 && len - name == id.len &&
+			        memcmp(line + name, id.data, id.len) == 0;
+		}
+	}
+	return 0;
 }

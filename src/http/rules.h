@@ -241,6 +241,9 @@ struct idem_bytes idem_http_begin_replay(const struct idem_response *record, str
 bool idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_bytes *run,
                              struct idem_field *ret_field);
 
+/* Returns how many bytes of an event stream end with the first event that has this id, or 0 if none has. */
+size_t idem_http_skip_events(struct idem_bytes stream, struct idem_bytes id);
+
 /* ---- answer.c ---- */
 
 /* One of Idem's own answers, apart from its body. */

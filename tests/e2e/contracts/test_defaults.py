@@ -1,4 +1,5 @@
 """idempotency_defaults lies below every directive, wherever each stands."""
+import gzip
 import pathlib
 import re
 import subprocess
@@ -68,3 +69,20 @@ def test_the_policy_tells_clients_of_the_new_statuses(guarded):
     for level, told in ((ON, True), (OFF, False)):
         page = request(guarded(level, "location = /policy { idempotency_policy /; }"), "/policy", method="GET", headers=[("Accept", "text/html")]).body
         assert (b"may have status 504" in page, b"may be 502 or 504" in page) == (told, told)
+
+
+@pytest.mark.parametrize("coding, pack", [("identity", bytes), ("gzip", gzip.compress)])
+def test_a_replay_resumes_after_the_last_event_of_its_client(guarded, tally, key, coding, pack):
+    events = [b"id: 10\ndata: id: 1\n\n", b"data: b\r\nid:1\r\n\r\n", b"id: 1\ndata: c\n\n", b"id: 3\ndata: d\n\n"]
+    whole = tally.bodies["it"] = pack(b"".join(events))
+    target = f"/?is=it&h=Content-Type:text/event-stream&h=Content-Encoding:{coding}"
+    gateway, plain = guarded(ON), guarded()
+
+    def after(last, *more, at=gateway):
+        answer = request(at, target, key, headers=[("Last-Event-ID", last), *more])
+        return answer.body, answer.get("Content-Encoding")
+
+    assert after("") == after("") == after("7") == after("1", ("Idempotency-Attempt", "1")) == (whole, coding)
+    assert [after(last) for last in ("10", "1", "3")] == [(b"".join(events[n:]), None) for n in (1, 2, 4)]
+    assert tally.count("/") == 1
+    assert after("", at=plain) == after("1", at=plain) == (whole, coding)
