@@ -223,6 +223,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       key_max;
 
     ngx_flag_t                       required;
+    ngx_uint_t                       empty_is_absent;
     ngx_array_t                     *methods;
                                           /* ngx_http_idempotency_method_t */
     ngx_array_t                     *jsonrpc;  /* struct idem_bytes, or NULL */

@@ -142,6 +142,12 @@ ngx_http_idempotency_read_member(ngx_http_request_t *r,
     switch (idem_body_member(ctx->body, pointer, &text)) {
 
     case IDEM_MEMBER_FOUND:
+
+        if (text.len == 0 && ctx->conf->empty_is_absent) {
+            ctx->body_parsed = 1;
+            return NGX_DONE;
+        }
+
         value->data = (u_char *) text.data;
         value->len = text.len;
         return NGX_OK;

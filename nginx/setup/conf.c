@@ -216,6 +216,7 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_uint_value(conf->key_max, prev->key_max, IDEM_KEY_MAX);
 
     ngx_conf_merge_value(conf->required, prev->required, 1);
+    ngx_conf_merge_uint_value(conf->empty_is_absent, prev->empty_is_absent, 0);
     ngx_conf_merge_msec_value(conf->ttl, prev->ttl, 24 * 3600 * 1000);
     ngx_conf_merge_ptr_value(conf->first_sent, prev->first_sent, NULL);
     ngx_conf_merge_msec_value(conf->lease, prev->lease, 60000);

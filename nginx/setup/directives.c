@@ -43,6 +43,13 @@ static ngx_http_idempotency_choice_t  ngx_http_idempotency_refusals[] = {
 };
 
 
+static ngx_http_idempotency_choice_t  ngx_http_idempotency_empty_keys[] = {
+    { "invalid", 0 },
+    { "absent", 1 },
+    { NULL, 0 }
+};
+
+
 static ngx_http_idempotency_choice_t  ngx_http_idempotency_store_errors[] = {
     { "fail", 0 },
     { "pass", 1 },
@@ -158,6 +165,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       offsetof(ngx_http_idempotency_loc_conf_t, required),
       NULL },
+
+    { ngx_string("idempotency_empty_key"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, empty_is_absent),
+      &ngx_http_idempotency_empty_keys },
 
     { ngx_string("idempotency_methods"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,

@@ -86,3 +86,11 @@ def test_a_replay_resumes_after_the_last_event_of_its_client(guarded, tally, key
     assert [after(last) for last in ("10", "1", "3")] == [(b"".join(events[n:]), None) for n in (1, 2, 4)]
     assert tally.count("/") == 1
     assert after("", at=plain) == after("1", at=plain) == (whole, coding)
+
+
+@pytest.mark.parametrize("level, required, code", [(ON, "off", None), (ON, "on", "key-missing"), ("", "off", "key-invalid")])
+def test_an_empty_key_in_a_body_counts_as_absent(guarded, tally, level, required, code):
+    gateway = guarded(f"{level} idempotency_required {required}; idempotency_key body=/key or $http_idempotency_key;")
+    assert [problem(request(gateway, "/", body=b'{"key":""}')) for _ in range(2)] == [code] * 2
+    assert tally.count("/") == (0 if code else 2) and "unguarded" not in gateway.log()
+    assert problem(request(gateway, "/", '""')) == "key-invalid"
