@@ -236,6 +236,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       former_origin;
     ngx_http_idempotency_loc_conf_t *scope_owner;  /* the location, or NULL */
     ngx_http_idempotency_verifier_t *verifier; /* NULL: no tokens */
+    ngx_uint_t                       only_access_tokens;
     ngx_flag_t                       token_off;    /* "off" is written here */
     ngx_flag_t                       lacks_token;  /* the scope needs one */
     ngx_http_idempotency_watch_t    *watch;

@@ -227,6 +227,8 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_uint_value(conf->conflict_status, prev->conflict_status,
                               409);
     ngx_conf_merge_uint_value(conf->doubt_is_5xx, prev->doubt_is_5xx, 0);
+    ngx_conf_merge_uint_value(conf->only_access_tokens,
+                              prev->only_access_tokens, 0);
     ngx_conf_merge_uint_value(conf->trusts_refusals, prev->trusts_refusals, 0);
 
     if (conf->in_doubt == NGX_CONF_UNSET_UINT) {

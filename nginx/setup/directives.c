@@ -50,6 +50,13 @@ static ngx_http_idempotency_choice_t  ngx_http_idempotency_empty_keys[] = {
 };
 
 
+static ngx_http_idempotency_choice_t  ngx_http_idempotency_token_types[] = {
+    { "any", 0 },
+    { "access", 1 },
+    { NULL, 0 }
+};
+
+
 static ngx_http_idempotency_choice_t  ngx_http_idempotency_store_errors[] = {
     { "fail", 0 },
     { "pass", 1 },
@@ -221,6 +228,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
       NULL },
+
+    { ngx_string("idempotency_token_type"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, only_access_tokens),
+      &ngx_http_idempotency_token_types },
 
     { ngx_string("idempotency_namespace"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE12,

@@ -11,6 +11,8 @@
 
 static ngx_http_idempotency_bearer_t *ngx_http_idempotency_bearer(
     ngx_http_request_t *r, ngx_http_idempotency_verifier_t *verifier);
+static ngx_http_idempotency_loc_conf_t *ngx_http_idempotency_token_conf(
+    ngx_http_request_t *r);
 static void ngx_http_idempotency_bearer_mark(void *data);
 static u_char *ngx_http_idempotency_bearer_value(
     ngx_http_idempotency_bearer_t *bearer, ngx_uint_t n);
@@ -46,8 +48,11 @@ ngx_http_idempotency_check_token(ngx_http_request_t *r,
     found->detail = bearer->detail;
 
     if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
-        found->detail = ngx_http_idempotency_bearer_lacks(r, bearer,
-                                                          conf->scope);
+        found->detail =
+                  (conf->only_access_tokens && bearer->verified.other_purpose)
+                  ? "The token's typ says that it is not an access token."
+                  : ngx_http_idempotency_bearer_lacks(r, bearer, conf->scope);
+
         if (found->detail == NULL) {
             return NGX_OK;
         }
@@ -151,10 +156,17 @@ ngx_http_idempotency_token_variable(ngx_http_request_t *r,
 }
 
 
-/* The location that guards decides, also after an internal redirect. */
-
 ngx_http_idempotency_verifier_t *
 ngx_http_idempotency_current_verifier(ngx_http_request_t *r)
+{
+    return ngx_http_idempotency_token_conf(r)->verifier;
+}
+
+
+/* The location that guards decides, also after an internal redirect. */
+
+static ngx_http_idempotency_loc_conf_t *
+ngx_http_idempotency_token_conf(ngx_http_request_t *r)
 {
     ngx_http_idempotency_ctx_t       *ctx;
     ngx_http_idempotency_loc_conf_t  *conf;
@@ -162,7 +174,7 @@ ngx_http_idempotency_current_verifier(ngx_http_request_t *r)
     ctx = ngx_http_idempotency_get_ctx(r);
     conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
-    return (ctx && ctx->conf->verifier) ? ctx->conf->verifier : conf->verifier;
+    return (ctx && ctx->conf->verifier) ? ctx->conf : conf;
 }
 
 
@@ -185,7 +197,10 @@ ngx_http_idempotency_token_value(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
+    if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK
+        && !(bearer->verified.other_purpose
+             && ngx_http_idempotency_token_conf(r)->only_access_tokens))
+    {
         value->data = ngx_http_idempotency_bearer_value(bearer, n);
         value->len = (*value->data == NGX_HTTP_IDEMPOTENCY_UNUSABLE)
                      ? 0 : ngx_strlen(value->data);

@@ -40,6 +40,7 @@ typedef struct {
 /* What a verified token says. */
 typedef struct {
     time_t                           expires;
+    ngx_uint_t                       other_purpose;  /* by its "typ" */
 
     /*
      * Texts that each end with a null byte: one for each of mcf->token_vars,

@@ -195,6 +195,7 @@ ngx_http_idempotency_judge_token(ngx_http_request_t *r,
     }
 
     bearer->verified.expires = ngx_min(jwt->expires, NGX_MAX_TIME_T_VALUE);
+    bearer->verified.other_purpose = idem_jwt_has_other_purpose(jwt);
 
     if (ngx_http_idempotency_token_values(r, jwt, &bearer->verified.values)
         != NGX_OK)

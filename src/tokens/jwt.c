@@ -7,6 +7,8 @@
 
 #include <openssl/err.h>
 
+#include "../engine/ascii.h"
+
 /* Seconds by which the issuer's clock may be ahead. */
 #define CLOCK_SKEW 60
 
@@ -206,6 +208,37 @@ idem_jwt_check(const struct idem_jwt *jwt, const struct idem_jwt_rules *rules, i
 	if (rules->audience_count > 0 && !names_an_audience(jwt, rules))
 		return IDEM_JWT_AUDIENCE;
 	return IDEM_JWT_OK;
+}
+
+/* Issuers invent types for access tokens, so unknown ones pass.  RFC 7515, section 4.1.9, allows the prefix.
+ */
+bool
+idem_jwt_has_other_purpose(const struct idem_jwt *jwt)
+{
+	static const char *const others[] = {"logout+jwt",
+	                                     "secevent+jwt",
+	                                     "dpop+jwt",
+	                                     "id+jwt",
+	                                     "id_token+jwt",
+	                                     "rt+jwt",
+	                                     "refresh+jwt",
+	                                     "oauth-authz-req+jwt",
+	                                     "oauth-id-jag+jwt",
+	                                     "client-authentication+jwt",
+	                                     "token-introspection+jwt",
+	                                     "entity-statement+jwt",
+	                                     "statuslist+jwt",
+	                                     "kb+jwt"};
+	struct idem_jose_object header = {.json = &jwt->header, .value = jwt->header.values};
+	struct idem_bytes type = idem_jose_text(&jwt->header, idem_jose_member(&header, "typ"));
+	struct idem_bytes prefix = {type.data, strlen("application/")};
+
+	if (type.len > prefix.len && idem_ascii_is(prefix, "application/"))
+		type = (struct idem_bytes){(const char *)type.data + prefix.len, type.len - prefix.len};
+	for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+		if (idem_ascii_is(type, others[i]))
+			return true;
+	return header.ambiguous;
 }
 
 /* A key is tried unless both it and the token have a "kid", and they differ. */

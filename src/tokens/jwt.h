@@ -69,6 +69,9 @@ enum idem_jwt_result idem_jwt_check(const struct idem_jwt *jwt, const struct ide
 enum idem_jwt_result idem_jwt_verify(const struct idem_jwt *jwt,
                                      const struct idem_keyset *set) IDEM_MUST_CHECK;
 
+/* Tells whether its header's "typ" names a kind of token that grants no access. */
+bool idem_jwt_has_other_purpose(const struct idem_jwt *jwt);
+
 /* When the JWT at the start of text says that it expires, or IDEM_JWT_NEVER.  Nothing is verified. */
 int64_t idem_jwt_expires(struct idem_bytes text);
 

@@ -11,6 +11,7 @@ from harness.gateway import ROOT
 from harness.idem import IDEM
 from harness.outcomes import problem
 from harness.stores import store_line
+from harness.tokens import Signer, pay, publish, refusal
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
@@ -94,3 +95,19 @@ def test_an_empty_key_in_a_body_counts_as_absent(guarded, tally, level, required
     assert [problem(request(gateway, "/", body=b'{"key":""}')) for _ in range(2)] == [code] * 2
     assert tally.count("/") == (0 if code else 2) and "unguarded" not in gateway.log()
     assert problem(request(gateway, "/", '""')) == "key-invalid"
+
+
+def test_a_token_for_another_purpose_is_refused(guarded, tally, tmp_path, key):
+    signer = Signer()
+    gateway = guarded(ON, f"""
+        idempotency_token {publish(tmp_path / "jwks.json", signer.jwk)};
+        add_header Caller $idempotency_caller always;
+        location /any {{ idempotency keys; proxy_pass http://127.0.0.1:{tally.port}; }}""", workers=1)
+    for kind in None, "JWT", "at+jwt", "application/own-at+jwt":
+        assert problem(pay(gateway, key, signer.token({"typ": kind}))) is None
+    for kind in "logout+jwt", "application/SecEvent+JWT":
+        token = signer.token({"typ": kind})
+        accepted = pay(gateway, kind, token, "/any")  # and now cached
+        assert problem(accepted) is None and accepted.get("Caller")
+        assert "not an access token" in refusal(pay(gateway, key, token))
+        assert pay(gateway, None, token, method="GET").get("Caller") is None
