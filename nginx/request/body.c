@@ -5,6 +5,7 @@
 
 
 #include "request.h"
+#include "../../src/engine/body.h"
 #include "../../src/engine/gzip.h"
 
 
@@ -129,7 +130,10 @@ ngx_http_idempotency_body_finish(ngx_http_request_t *r,
 }
 
 
-/* Also finds the fingerprints that version 0.1 would have made. */
+/*
+ * Also finds the fingerprints that version 0.1 would have made, and those from
+ * before a switch to "json" or to "unpack".
+ */
 
 ngx_int_t
 ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
@@ -140,7 +144,9 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
     struct idem_bytes  bytes;
 
     if (ngx_http_idempotency_expand(ctx, ctx->conf->fingerprint, &name)
-        != NGX_OK)
+        != NGX_OK
+        || (ctx->conf->unpacks
+            && ngx_http_idempotency_body_unpack(r, ctx) != NGX_OK))
     {
         return NGX_ERROR;
     }
@@ -149,6 +155,25 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
 
     if (idem_fingerprint_make(bytes, ctx->body, fingerprint) != IDEM_OK
         || idem_fingerprint_former(bytes, ctx->body, former) != IDEM_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    if (ctx->conf->unpacks && ctx->unpacked) {
+        former->count = 0;  /* version 0.1 unpacked nothing */
+
+        if (idem_fingerprint_add_former(bytes, IDEM_BODY_FORM_NOT_JSON,
+                                        ctx->body_sha256, former)
+            != IDEM_OK)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    if (ctx->conf->body.mode == IDEM_BODY_JSON
+        && idem_fingerprint_add_former(bytes, IDEM_BODY_FORM_RAW,
+                                       ctx->body_sha256, former)
+           != IDEM_OK)
     {
         return NGX_ERROR;
     }
@@ -231,8 +256,8 @@ ngx_http_idempotency_body_text(ngx_http_request_t *r,
 /*
  * Puts the unpacked body in the place of a compressed one, for the key and the
  * fingerprint; or says in ctx->packed why not.  The backend gets it as it came.
- * Only a body that goes into the key may be unpacked: the fingerprints of
- * others must stay those of their bytes, which earlier versions have recorded.
+ * Without "unpack", only a body that goes into the key may be unpacked: earlier
+ * versions have recorded the fingerprints of the others' bytes.
  */
 
 ngx_int_t

@@ -442,6 +442,11 @@ ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
     ngx_conf_merge_ptr_value(conf->scope, prev->scope, mcf->scope);
     ngx_conf_merge_ptr_value(conf->fingerprint, prev->fingerprint,
                              mcf->fingerprint);
+
+    if (conf->body_rules == NGX_CONF_UNSET_PTR) {
+        conf->unpacks = prev->unpacks;
+    }
+
     ngx_conf_merge_ptr_value(conf->body_rules, prev->body_rules, NULL);
 
     if (conf->body_rules) {

@@ -485,6 +485,13 @@ ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf, ngx_command_t *cmd,
 
     for (i = 2; i < cf->args->nelts; i++) {
 
+        if (rules->mode == IDEM_BODY_JSON
+            && ngx_strcmp(value[i].data, "unpack") == 0)
+        {
+            lcf->unpacks = 1;
+            continue;
+        }
+
         if (ngx_http_idempotency_add_pointer(cf, rules, list, &value[i])
             != NGX_CONF_OK)
         {
@@ -514,7 +521,8 @@ ngx_http_idempotency_add_pointer(ngx_conf_t *cf, struct idem_body_rules *rules,
     {
         return ngx_http_idempotency_invalid(cf, value,
                    "only \"json\" takes more values, and they must all be "
-                   "\"ignore=POINTER\" or all \"only=POINTER\"");
+                   "\"ignore=POINTER\" or all \"only=POINTER\", apart from "
+                   "\"unpack\"");
     }
 
     pointer = ngx_http_idempotency_pointer(cf, &text);

@@ -21,4 +21,11 @@ enum idem_body_form idem_body_plain_form(const struct idem_body *body);
 /* How many members alone were to count, if it has none of them; else 0. */
 size_t idem_body_absent_members(const struct idem_body *body);
 
+/*
+ * Adds the fingerprint that a body with this SHA-256 has in a form that counts its bytes, if former has room.
+ * Returns as idem_fingerprint_former().
+ */
+int idem_fingerprint_add_former(struct idem_bytes request, enum idem_body_form form, const uint8_t *sha256,
+                                struct idem_former_fingerprints *former) IDEM_MUST_CHECK;
+
 #endif

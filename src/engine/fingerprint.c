@@ -67,3 +67,12 @@ idem_fingerprint_former(struct idem_bytes request, const struct idem_body *body,
 		*ret_former = former;
 	return rc;
 }
+
+int
+idem_fingerprint_add_former(struct idem_bytes request, enum idem_body_form form, const uint8_t *sha256,
+                            struct idem_former_fingerprints *former)
+{
+	if (former->count == sizeof former->each / sizeof former->each[0])
+		return IDEM_OK;
+	return hash(request, form, sha256, &former->each[former->count++]);
+}
