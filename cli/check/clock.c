@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <time.h>
 
+#include "check/pool.h"
+
 static volatile sig_atomic_t caught;
 
 static void
@@ -40,6 +42,17 @@ clock_ms(void)
 
 	(void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail for this clock */
 	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+const char *
+clock_http_date(void)
+{
+	time_t now = time(NULL);
+	struct tm parts = {0};
+	char date[32];
+
+	(void)gmtime_r(&now, &parts); /* cannot fail for the present */
+	return pool_copy(date, strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S GMT", &parts));
 }
 
 void

@@ -10,6 +10,7 @@ void clock_catch_signals(void);
 int clock_interrupted(void);
 
 uint64_t clock_ms(void);
+const char *clock_http_date(void);
 void clock_sleep(uint64_t ms);
 
 #endif

@@ -33,6 +33,8 @@ is_accepted(const struct baseline *baseline, const struct reply *reply)
 {
 	const struct reply *first = baseline->first;
 
+	if (reply->undone)
+		return false;
 	/* A form's success is often a redirect. */
 	if (reply->status / 100 != 2 && !((reply->status == 302 || reply->status == 303) &&
 	                                  reply->status == first->status && reply->detour == DETOUR_NONE))

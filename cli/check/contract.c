@@ -23,9 +23,15 @@ read_directive(const char *const *words, struct terms *terms, struct answer *fal
 	const char *name = words[0] + strlen("idempotency_");
 
 	if (strcmp(name, "methods") == 0) {
-		terms->methods = words[1];
-		for (size_t i = 2; words[i] != NULL; i++)
-			terms->methods = pool_printf("%s %s", terms->methods, words[i]);
+		terms->methods = words + 1;
+	} else if (strcmp(name, "first_sent") == 0 && words[1][0] == '$') {
+		(void)place_read(words[1], &terms->first_sent);
+	} else if (strcmp(name, "outcome") == 0 && words[2] != NULL &&
+	           name_has_word(words[1], "not refused unknown")) {
+		struct outcome_rule *rule = pool_alloc(sizeof *rule);
+
+		*rule = (struct outcome_rule){terms->undone, words + 2};
+		terms->undone = rule;
 	} else if (strcmp(name, "key") == 0) {
 		for (size_t i = 1; words[i] != NULL && terms->place_count < PLACES_MAX; i++)
 			if (strcmp(words[i], "or") == 0)
@@ -63,7 +69,7 @@ terms_read(const char *name, struct terms *ret_terms)
 		return false;
 	*ret_terms = (struct terms){.name = contract->name};
 	for (const char *text = contract->text; idem_contract_next(&text, &directive);) {
-		const char *words[CONTRACT_WORDS_MAX + 1] = {0};
+		const char **words = pool_alloc((CONTRACT_WORDS_MAX + 1) * sizeof *words);
 
 		for (size_t i = 0; i < directive.count; i++)
 			words[i] = pool_copy(directive.words[i].data, directive.words[i].len);
@@ -85,6 +91,61 @@ const char *
 terms_names(void)
 {
 	return idem_contract_names;
+}
+
+const char *
+terms_apply(struct terms *terms, const struct request *request)
+{
+	const char *path = strchr(strstr(request->url, "://") + 3, '/'), *covered = "";
+
+	if (terms->methods == NULL)
+		return NULL;
+	for (const char *const *word = terms->methods; *word != NULL; word++) {
+		const char *method = pool_copy(*word, strcspn(*word, "=")),
+			   *prefix = *word + strcspn(*word, "/");
+
+		if (strcmp(method, "optional") == 0)
+			terms->requirement =
+				terms->requirement == KEY_REQUIRED ? KEY_MAY_BE_REQUIRED : terms->requirement;
+		else if (strcmp(method, request->method) == 0 && strncmp(path, prefix, strlen(prefix)) == 0)
+			return NULL;
+		else
+			covered = pool_printf("%s%s %s%s%s", covered, *covered != '\0' ? "," : "", method,
+			                      *prefix != '\0' ? " under " : "", prefix);
+	}
+	return pool_printf("the contract %s does not cover %s, only%s", terms->name, request->method,
+	                   covered);
+}
+
+/* For the body of a 2xx.  "alone" only chooses among the kinds of failure. */
+static bool
+holds(const char *condition, const struct fields *fields)
+{
+	const char *rest = condition + strcspn(condition, "/"), *wanted = strchr(rest, '=');
+	const char *pointer = pool_copy(rest, strcspn(rest, "=")), *value = fields_value(fields, pointer);
+
+	if (strncmp(condition, "absent=", 7) == 0)
+		return !fields_have(fields, pointer);
+	if (strncmp(condition, "body=", 5) != 0)
+		return strncmp(condition, "status=", 7) != 0 || condition[7] == '2';
+	if (wanted != NULL)
+		return value != NULL && strcmp(value, wanted + 1) == 0;
+	return fields_have(fields, pointer) && (value == NULL || strcmp(value, "null") != 0);
+}
+
+bool
+terms_say_undone(const struct terms *terms, const struct reply *reply)
+{
+	for (const struct outcome_rule *rule = terms->undone; rule != NULL && reply->status / 100 == 2;
+	     rule = rule->next) {
+		const char *const *condition = rule->conditions;
+
+		while (*condition != NULL && holds(*condition, &reply->fields))
+			condition++;
+		if (*condition == NULL)
+			return true;
+	}
+	return false;
 }
 
 /* Clients look for the top-level members, and tell errors apart by their code, or else by their type. */

@@ -11,12 +11,17 @@
 /* All zero: no contract, so every dialect is right. */
 struct terms {
 	const char *name;
-	const char *methods;             /* with spaces between them; NULL: any */
+	const char *const *methods;      /* the words of idempotency_methods; NULL: any */
 	struct place places[PLACES_MAX]; /* of the key */
 	bool follows_or[PLACES_MAX];     /* the place begins a further alternative */
 	size_t place_count;
 	enum { KEY_MAY_BE_REQUIRED, KEY_REQUIRED, KEY_OPTIONAL } requirement;
 	bool quoted_key;
+	struct place first_sent; /* of the date that goes with each key */
+	const struct outcome_rule {
+		const struct outcome_rule *next;
+		const char *const *conditions;
+	} * undone;    /* responses that are no success, whatever their status */
 	bool events;   /* deliveries of a sender, which accepts any refusal */
 	bool json_rpc; /* the request must be a JSON-RPC call */
 	struct answer {
@@ -29,6 +34,10 @@ struct terms {
 bool terms_read(const char *name, struct terms *ret_terms);
 /* "acp, cloudevents, ..." */
 const char *terms_names(void);
+
+/* Adapts the terms to the request's method.  Returns NULL, or why they do not cover it. */
+const char *terms_apply(struct terms *terms, const struct request *request);
+bool terms_say_undone(const struct terms *terms, const struct reply *reply);
 
 /* How a refusal differs from the contract's: "stripe wants 400".  NULL: it does not. */
 const char *terms_breach(const struct terms *terms, enum idem_problem_code code, const struct reply *refusal);

@@ -27,7 +27,8 @@ struct reply {
 	bool raced;        /* it was under way before any request of its batch succeeded */
 	bool marked;       /* as a replay, by a header */
 	const char *location;
-	enum detour detour; /* set by the trial */
+	enum detour detour; /* set by the trial, as is the next */
+	bool undone;        /* by the contract, its body says that it is no success */
 	uint64_t retry_after_ms;
 	uint64_t work_ms;     /* from the end of the request to the response, less the network's round trip */
 	struct fields fields; /* of the body, or of the last JSON event in it; fields.text is that text */

@@ -24,7 +24,8 @@ static bool
 is_key_name(const char *name)
 {
 	return (strcasestr(name, "idempoten") != NULL && !name_has_word(name, "ttl expiry attempt")) ||
-	       strcasecmp(name, "PayPal-Request-Id") == 0;
+	       strcasecmp(name, "PayPal-Request-Id") == 0 ||
+	       strcasecmp(name, "Repeatability-Request-ID") == 0;
 }
 
 static struct place
@@ -98,7 +99,9 @@ choose_place(const struct check_options *options)
 		return terms->places[terms->place_count - 1];
 	if (terms->events)
 		return delivery_place(terms, &options->request);
-	return terms->place_count == 1 ? terms->places[0] : pasted_place(&options->request);
+	return terms->place_count == 1 || terms->places[0].kind != PLACE_HEADER
+	               ? terms->places[0]
+	               : pasted_place(&options->request);
 }
 
 static const char *
@@ -280,9 +283,6 @@ plan_requests(const struct check_options *options, struct plan *plan)
 	const char *error;
 
 	*plan = (struct plan){.options = options, .is_json_rpc = request_is_json_rpc(&options->request)};
-	if (terms->methods != NULL && !name_has_word(options->request.method, terms->methods))
-		return pool_printf("the contract %s does not cover %s, only %s", terms->name,
-		                   options->request.method, terms->methods);
 	if (terms->json_rpc && !plan->is_json_rpc)
 		return pool_printf(
 			"the contract %s needs a body with one call, which has \"jsonrpc\" and \"id\"",

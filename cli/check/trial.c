@@ -25,6 +25,8 @@ with_key(const struct trial *trial, const struct request *variant, const char *k
 
 	request_set(&request, plan->key_place,
 	            key != NULL && plan->key_is_quoted ? pool_printf("\"%s\"", key) : key);
+	if (plan->options->terms.first_sent.name != NULL && !trial->fixed_key)
+		request_set(&request, plan->options->terms.first_sent, key != NULL ? trial->date : NULL);
 	if (plan->is_json_rpc)
 		request_set(&request, (struct place){PLACE_JSON, "/id"}, call_id);
 	return request;
@@ -71,6 +73,7 @@ send_copies(struct trial *trial, struct step *step, const struct request *varian
 
 		if (trial->plan->options->has_unique)
 			unique_remove(&replies[i], operation);
+		replies[i].undone = terms_say_undone(&trial->plan->options->terms, &replies[i]);
 		replies[i].detour = redirect_detour(&trial->baseline, variant->url, &replies[i]);
 		trial->sent += replies[i].sent;
 		step->stale_id |= trial->plan->is_json_rpc && id != NULL && strcmp(id, call_ids[i]) != 0;
@@ -316,6 +319,7 @@ trial_send(struct trial *trial, const struct plan *plan)
 	const struct request *request = &plan->options->request;
 
 	trial->plan = plan;
+	trial->date = clock_http_date();
 	trial->spare = SPARE_REQUESTS;
 	trial->baseline = (struct baseline){.first = trial->first.replies, .second = trial->second.replies};
 	if (!try_first(trial))

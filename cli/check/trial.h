@@ -26,7 +26,8 @@ struct trial {
 	struct effects effects;
 	struct baseline baseline;
 	unsigned sent, spare;
-	bool fixed_key; /* a new key was refused, and the pasted, signed one accepted */
+	const char *date; /* of its start */
+	bool fixed_key;   /* a new key was refused, and the pasted, signed one accepted */
 
 	struct step first, second, retry, renewed, missing, malformed, race;
 	struct variant anonymous, other_caller, other_body;

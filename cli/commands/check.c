@@ -15,9 +15,11 @@ static struct trial trial;
 static void
 prepare(const struct arguments *arguments, struct argp_state *state)
 {
-	const char *error = plan_requests(&options, &plan);
+	const char *error = terms_apply(&options.terms, &options.request);
 
 	(void)arguments;
+	if (error == NULL)
+		error = plan_requests(&options, &plan);
 	if (error != NULL)
 		argp_error(state, "%s", error);
 }
@@ -68,7 +70,7 @@ const struct command command_check = {
 		"    -H 'Content-Type: application/json' -d '{\"amount\":100}' \\\n"
 		"    --count 'psql -Atc \"select count(*) from charges\"'\n\n"
 		"Exits with 0 if every rule that was tried passed, 1 if one failed or you did not agree, 2 "
-                "for wrong "
+		"for wrong "
 		"arguments, 3 if "
 		"the request does not succeed at all, and 4 if no rule failed but one is inconclusive.",
 	.own_group = check_argp,

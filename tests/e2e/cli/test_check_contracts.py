@@ -14,11 +14,14 @@ assert shop
 
 EVENT = ("--json", '{"id":"evt_1","source":"/shop","type":"paid","data":{"amount":1}}')
 REQUESTS = {
+    "a2a": (*ALICE, "--json", '{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":{"messageId":"m","parts":[{"text":"pay"}]}}}'),
     "acp": (*ALICE, *CHARGE),
     "cloudevents": EVENT,
     "draft": (*ALICE, *CHARGE),
     "github-webhooks": (*EVENT, "-H", "X-GitHub-Delivery: 1"),
     "jsonrpc": (*ALICE, "--json", '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"pay","arguments":{"amount":1}}}'),
+    "openai": (*ALICE, "--json", '{"model":"m","messages":[{"role":"user","content":"hello"}]}'),
+    "repeatable-requests": (*ALICE, *CHARGE, "-H", "Repeatability-First-Sent: Tue, 26 Mar 2019 16:06:51 GMT"),
     "shopify-webhooks": EVENT,
     "standard-webhooks": (*EVENT, "-H", "webhook-id: msg_1"),
     "stripe": (*ALICE, "-d", "amount=100"),
@@ -56,14 +59,14 @@ def test_a_careless_configuration_of_idem_fails(behind_idem, directives, words, 
 
 
 @pytest.mark.parametrize("name", [
-    pytest.param(path.stem, marks=pytest.mark.sweep if path.stem.endswith("-webhooks") else ())
+    pytest.param(path.stem, marks=pytest.mark.sweep if path.stem.endswith(("-webhooks", "a2a", "openai")) else ())
     for path in sorted(pathlib.Path(ROOT, "contracts").glob("*.conf"))])
 def test_idem_passes_with_each_contract(behind_idem, name):
     def json_rpc(number, request):
         return {"jsonrpc": "2.0", "id": json.loads(request.body)["id"], "result": {"content": [{"text": f"charge {number}"}]}}
 
     report = behind_idem(f"idempotency_contract {name}; idempotency_wait 0;", "--contract", name, *REQUESTS[name],
-                         **({"result": json_rpc, "status": 200} if name == "jsonrpc" else {}))
+                         **({"result": json_rpc, "status": 200} if name in ("a2a", "jsonrpc") else {}))
     assert report.json["verdict"] == "passed" and report.json["contract"] == name, report
     assert ("other-body" in report.not_tried) == (EVENT[1] in REQUESTS[name])
 
@@ -110,6 +113,28 @@ def test_the_draft_has_quoted_keys_and_leaves_it_to_the_api_to_require_them(shop
     api = shop(missing=missing, work=0)
     assert check(api, "--contract", "draft", *ALICE, *CHARGE).json["verdict"] == "passed"
     assert api.key_of(api.requests[0]).startswith('"')
+
+
+@pytest.mark.parametrize("name,method", [("acp", "PUT"), ("stripe", "DELETE")])
+def test_a_method_with_optional_keys_needs_none(shop, name, method):
+    api = shop(work=0, missing=None)
+    api.url = api.url.replace("/charges", "/v2/charges")
+    assert "missing-key" in check(api, "--contract", name, "-X", method, *ALICE, counted=False).passed
+
+
+@pytest.mark.parametrize("name,words,said", [
+    ("stripe", ("-X", "DELETE"), "does not cover DELETE, only POST, DELETE under /v2/"),
+    ("a2a", REQUESTS["jsonrpc"], "the key is /params/message/messageId in the body, and the request has none")])
+def test_a_request_outside_the_contract_is_not_sent(shop, name, words, said):
+    api = shop()
+    assert said in run(api.url, "--contract", name, *words, "--yes", code=2) and not api.requests
+
+
+@pytest.mark.parametrize("name,body", [("jsonrpc", {"result": {"resultType": "input_required"}}), ("cloudevents", {"status": "RETRY"}),
+                                       ("openai", {"error": {"type": "server_error"}})])
+def test_a_200_that_the_contract_does_not_record_is_no_success(shop, name, body):
+    api = shop(intercept=lambda _: (200, body))
+    assert "was not completed" in run(api.url, "--contract", name, *REQUESTS[name], "--yes", code=3)
 
 
 def sign(key, body):
