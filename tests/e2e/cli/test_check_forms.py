@@ -64,6 +64,7 @@ def test_callers_who_are_sent_to_the_login_prove_nothing(form, login, counted):
     assert not report.failed and {"other-caller", "renewed"} <= report.untold
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("fault,rule", [("no guard", "retry"), ("no scope", "other-caller"), ("replay before authentication", "no-credentials")])
 def test_redirects_hide_no_fault(form, fault, rule):
     assert rule in check(form(fault=fault), counted=False).failed
@@ -99,6 +100,7 @@ def registry(shop):
     return start
 
 
+@pytest.mark.sweep
 def test_an_endpoint_that_needs_new_names_passes_with_the_placeholder(registry):
     assert "{{unique}}" in check(registry(), *ALICE, "-d", "name=taken", counted=False).evidence["new-key"]
     report = check(registry(missing=None, key_max=1000), *ALICE, *CALLERS, "-d", "name=r{{unique}}&amount=1", settle="300ms")
@@ -130,6 +132,7 @@ def test_the_placeholder_is_announced_and_cannot_change_the_host(shop):
         assert "the URL is not valid" in run(f"http://{host}/", code=2, input=b"")
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("per_caller", [False, True])
 @pytest.mark.parametrize("make_id", [lambda name: "r" + name, lambda name: hashlib.sha256(name.encode()).hexdigest()], ids=["echo", "hash"])
 def test_an_id_that_follows_from_the_name_is_no_leak(registry, per_caller, make_id):
@@ -137,6 +140,7 @@ def test_an_id_that_follows_from_the_name_is_no_leak(registry, per_caller, make_
     assert not check(api, *ALICE, *CALLERS, "-d", "name=r{{unique}}", counted=False).failed
 
 
+@pytest.mark.sweep
 @pytest.mark.parametrize("fault,rule", [("no scope", "other-caller"), ("no fingerprint", "other-body")])
 def test_the_placeholder_hides_no_fault(registry, fault, rule):
     assert check(registry(fault=fault), *ALICE, *CALLERS, "-d", "name=r{{unique}}", counted=False).failed == {rule}
