@@ -205,6 +205,19 @@ is_token(const char *name, const char *text)
 	return false;
 }
 
+static bool
+is_whoami(const char *name, const char *text)
+{
+	if (!has_true_blanks(text))
+		return false;
+	if (text[0] == '/' && strpbrk(text, " \t") != NULL)
+		return true;
+	say("--%s takes a path of the API and where its answer has the user's id, as one argument: '/api/me "
+	    "/user/id' or '/api/me header=X-User'",
+	    name);
+	return false;
+}
+
 /* In quotes any character may be meant. */
 static bool
 is_set(const char *name, const char *text)
@@ -275,6 +288,9 @@ const struct setting serve_settings[] = {
 	{"token", 0, "URL|FILE", ONE(token), is_token, CALLERS,
          "Verify JWTs with this JWK set, also as 'URL issuer=TEXT audience=TEXT'. The caller is then the "
          "token's issuer and subject, unless you pass --scope"},
+	{"whoami", 0, "'PATH POINTER'", ONE(whoami), is_whoami, CALLERS,
+         "For sessions and opaque tokens: ask the API's route for the current user who the caller is, as in "
+         "'/api/me /user/id' for a JSON member, or '/api/me header=X-User'"},
 	{"jwks-refresh", 0, "TIME", ONE(jwks_refresh), is_time, CALLERS,
          "Download the JWK set of --token again after TIME (default: 1m)"},
 	{"jwks-dir", 0, "DIRECTORY", ONE(jwks_dir), NULL, CALLERS,

@@ -76,6 +76,13 @@ void plan_put_buffers(FILE *out, const struct plan *plan, const struct block *bl
 
 /* routes.c */
 
+/* How a route identifies its callers: the arguments of three directives, each NULL if it does not apply. */
+struct callers {
+	const char *scope, *token, *whoami;
+	bool by_default; /* by a required Authorization, because nothing else was chosen */
+};
+
+struct callers plan_get_callers(const struct plan *plan, const struct block *route);
 /* Whether an exact route has other directives than the prefix location of its path. */
 bool plan_differs_from_prefix(const struct plan *plan, const struct block *exact);
 /* The locations of the API's server.  False, said why. */

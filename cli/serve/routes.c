@@ -22,6 +22,20 @@ put_scope(FILE *out, const char *text)
 	(void)fprintf(out, "%s%s;\n", scope.required ? " required" : "", scope.trust);
 }
 
+/* Ends a directive with the words of this text. */
+static void
+put_words(FILE *out, const char *text)
+{
+	for (text += strspn(text, " \t"); *text != '\0'; text += strspn(text, " \t")) {
+		size_t len = strcspn(text, " \t");
+
+		(void)fputc(' ', out);
+		put_quoted(out, text, len);
+		text += len;
+	}
+	(void)fputs(";\n", out);
+}
+
 /* The path may have blanks in it: it ends before the first word of the form NAME=VALUE. */
 static void
 put_token(FILE *out, const char *text)
@@ -36,14 +50,37 @@ put_token(FILE *out, const char *text)
 	}
 	(void)fputs("            idempotency_token ", out);
 	put_quoted(out, text, (size_t)(rest - text));
-	for (rest += strspn(rest, " "); *rest != '\0'; rest += strspn(rest, " ")) {
-		size_t len = strcspn(rest, " ");
+	put_words(out, rest);
+}
 
-		(void)fputc(' ', out);
-		put_quoted(out, rest, len);
-		rest += len;
-	}
-	(void)fputs(";\n", out);
+static const char *
+unless_off(const struct directive *directive, const char *option)
+{
+	if (directive == NULL)
+		return option;
+	return strcmp(directive->value, "off") != 0 ? directive->value : NULL;
+}
+
+struct callers
+plan_get_callers(const struct plan *plan, const struct block *route)
+{
+	const struct directive *scope = plan_find(route, "idempotency_scope");
+	const struct directive *former = plan_find(route, "idempotency_former_scope");
+	const struct directive *token = plan_find(route, "idempotency_token");
+	bool webhooks = serve_is_for_webhooks(route->contract), asks;
+	struct callers callers = {.scope = scope != NULL ? scope->value : plan->serve->scope,
+	                          .token = unless_off(token, plan->serve->token)};
+
+	/* --whoami leaves out webhooks, and paths that identify their callers in another way. */
+	asks = (callers.scope != NULL && strstr(callers.scope, "idempotency_user") != NULL) ||
+	       (former != NULL && strstr(former->value, "idempotency_user") != NULL) ||
+	       (!webhooks && (scope == NULL || scope->path_len == 0) &&
+	        (unless_off(token, NULL) == NULL || token->path_len == 0));
+	callers.whoami =
+		unless_off(plan_find(route, "idempotency_whoami"), asks ? plan->serve->whoami : NULL);
+	callers.by_default =
+		callers.scope == NULL && callers.token == NULL && callers.whoami == NULL && !webhooks;
+	return callers;
 }
 
 static void
@@ -53,7 +90,7 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 	const struct directive *guard = plan_find(route, "idempotency");
 	const struct directive *token = plan_find(route, "idempotency_token");
 	const struct directive *scope = plan_find(route, "idempotency_scope");
-	bool has_token = token != NULL ? strcmp(token->value, "off") != 0 : serve->token != NULL;
+	struct callers callers = plan_get_callers(plan, route);
 
 	if (guard == NULL)
 		(void)fprintf(out, "            idempotency keys%s;\n",
@@ -63,8 +100,12 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 		put_token(out, serve->token);
 	if (serve->scope != NULL && (scope == NULL || scope->path_len == 0))
 		put_scope(out, serve->scope);
-	else if (scope == NULL && !has_token && !serve_is_for_webhooks(route->contract))
+	else if (callers.by_default)
 		put_scope(out, DEFAULT_SCOPE);
+	if (callers.whoami != NULL && callers.whoami == serve->whoami) {
+		(void)fputs("            idempotency_whoami", out);
+		put_words(out, serve->whoami);
+	}
 }
 
 static bool

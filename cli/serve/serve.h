@@ -41,6 +41,7 @@ struct serve {
 	char *scope;        /* see serve_read_scope(); NULL: it is among the sets, or the default */
 	bool default_scope; /* nobody said whose keys they are */
 	char *token;        /* "FILE [PARAMETER=VALUE...]" */
+	char *whoami;       /* the arguments of idempotency_whoami */
 	char *jwks_dir, *jwks_ca, *jwks_refresh;
 	struct words jwks_urls; /* see serve_replace_jwks_urls() */
 	char *defaults;         /* a level, or "off" */

@@ -19,20 +19,21 @@ extern "C" {
 
 /* The problems, each with its default status and its name. */
 enum idem_problem_code {
-	IDEM_PROBLEM_KEY_MISSING,       /* 400 key-missing */
-	IDEM_PROBLEM_KEY_INVALID,       /* 400 key-invalid */
-	IDEM_PROBLEM_SCOPE_MISSING,     /* 400 scope-missing */
-	IDEM_PROBLEM_KEY_REUSED,        /* 422 key-reused */
-	IDEM_PROBLEM_IN_PROGRESS,       /* 409 in-progress; the host may choose 429 */
-	IDEM_PROBLEM_OUTCOME_UNKNOWN,   /* 409 outcome-unknown */
-	IDEM_PROBLEM_RESPONSE_NOT_KEPT, /* 409 response-not-kept */
-	IDEM_PROBLEM_STORE_UNAVAILABLE, /* 503 store-unavailable */
-	IDEM_PROBLEM_TOKEN_INVALID,     /* 401 token-invalid; the host adds WWW-Authenticate */
-	IDEM_PROBLEM_TOKEN_KEY_UNKNOWN, /* 503 token-key-unknown */
-	IDEM_PROBLEM_KEY_EXPIRED,       /* 412 key-expired */
+	IDEM_PROBLEM_KEY_MISSING,        /* 400 key-missing */
+	IDEM_PROBLEM_KEY_INVALID,        /* 400 key-invalid */
+	IDEM_PROBLEM_SCOPE_MISSING,      /* 400 scope-missing */
+	IDEM_PROBLEM_KEY_REUSED,         /* 422 key-reused */
+	IDEM_PROBLEM_IN_PROGRESS,        /* 409 in-progress; the host may choose 429 */
+	IDEM_PROBLEM_OUTCOME_UNKNOWN,    /* 409 outcome-unknown */
+	IDEM_PROBLEM_RESPONSE_NOT_KEPT,  /* 409 response-not-kept */
+	IDEM_PROBLEM_STORE_UNAVAILABLE,  /* 503 store-unavailable */
+	IDEM_PROBLEM_TOKEN_INVALID,      /* 401 token-invalid; the host adds WWW-Authenticate */
+	IDEM_PROBLEM_TOKEN_KEY_UNKNOWN,  /* 503 token-key-unknown */
+	IDEM_PROBLEM_KEY_EXPIRED,        /* 412 key-expired */
+	IDEM_PROBLEM_CALLER_UNAVAILABLE, /* 503 caller-unavailable */
 };
 
-#define IDEM_PROBLEM_COUNT 11     /* the number of codes */
+#define IDEM_PROBLEM_COUNT 12     /* the number of codes */
 #define IDEM_PROBLEM_URL_MAX 4096 /* the maximum length of docs_url, in bytes */
 
 /* The Content-Type of the document. */

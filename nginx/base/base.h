@@ -200,7 +200,6 @@ ngx_table_elt_t *ngx_http_idempotency_push(ngx_http_request_t *r,
     ngx_list_t *list, struct idem_field field);
 ngx_int_t ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
     const char *value);
-ngx_uint_t ngx_http_idempotency_credential_rank(ngx_table_elt_t *h);
 ngx_table_elt_t *ngx_http_idempotency_find_credential(ngx_http_request_t *r);
 
 /* lookup.c */

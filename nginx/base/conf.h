@@ -55,6 +55,21 @@ typedef struct {
 } ngx_http_idempotency_target_t;
 
 
+/* One "idempotency_whoami". */
+typedef struct {
+    ngx_http_idempotency_target_t    target;
+    ngx_str_t                        name;     /* of the member or the header */
+    struct idem_pointer             *pointer;  /* NULL: it is a header */
+    ngx_msec_t                       cache_time;
+
+    /* a worker's own */
+    ngx_uint_t                       works;    /* it has named somebody */
+    ngx_uint_t                       guest_logged;
+    time_t                           failure_logged;
+    time_t                           nobody_logged;
+} ngx_http_idempotency_whoami_t;
+
+
 /* What is counted together. */
 typedef struct {
     ngx_str_t                        store;
@@ -180,6 +195,8 @@ typedef struct {
     ngx_http_idempotency_key_t      *key;
     ngx_http_idempotency_key_t      *scope;
     ngx_http_idempotency_key_t      *caller;   /* the scope, with a token */
+    ngx_http_idempotency_key_t      *user;     /* and with whoami, or NULL */
+    ngx_int_t                        user_index;  /* of $idempotency_user */
     ngx_http_complex_value_t        *fingerprint;
 } ngx_http_idempotency_main_conf_t;
 
@@ -239,6 +256,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       only_access_tokens;
     ngx_flag_t                       token_off;    /* "off" is written here */
     ngx_flag_t                       lacks_token;  /* the scope needs one */
+    ngx_http_idempotency_whoami_t   *whoami;   /* or NULL */
     ngx_http_idempotency_watch_t    *watch;
 
     ngx_http_complex_value_t        *fingerprint;

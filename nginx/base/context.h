@@ -58,7 +58,9 @@ struct ngx_http_idempotency_ctx_s {
     ngx_http_idempotency_result_e    result;
 
     ngx_http_idempotency_exec_t     *exec;     /* once the claim is won */
-    ngx_http_idempotency_exec_t     *ask;      /* the subrequest of "ask=" */
+    ngx_http_idempotency_exec_t     *ask;      /* see request/question.c */
+    ngx_http_request_t              *whoami;   /* its subrequest, once sent */
+    ngx_str_t                        user;     /* whom that has named */
 
     ngx_queue_t                      queue;    /* of this turn, if due is set */
     ngx_http_idempotency_handler_pt  due;
@@ -112,6 +114,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    lacks_key:1;     /* and it would have been guarded with one */
     unsigned    met_token:1;     /* a location on its way verifies tokens */
     unsigned    fallback:1;      /* the fallback scope names its caller */
+    unsigned    whoami_failed:1;
     unsigned    relayed:1;       /* its client is an Idem */
     unsigned    body_failed:1;   /* hashing failed */
     unsigned    body_seen:1;     /* by the filter, whole */

@@ -125,7 +125,7 @@ ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
 
 /* 0: it is no usual field for credentials.  A cookie has the lowest rank. */
 
-ngx_uint_t
+static ngx_uint_t
 ngx_http_idempotency_credential_rank(ngx_table_elt_t *h)
 {
     ngx_uint_t  i;

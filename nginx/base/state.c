@@ -21,13 +21,15 @@ static void ngx_http_idempotency_transition(ngx_http_request_t *r,
 
 static ngx_http_idempotency_transition_t  ngx_http_idempotency_states[] = {
     { "routing",    ngx_http_idempotency_from(PASSING) },
-    { "reading",    ngx_http_idempotency_from(ROUTING) },
+    { "reading",    ngx_http_idempotency_from(ROUTING)
+                    |ngx_http_idempotency_from(ASKING) },
     { "claiming",   ngx_http_idempotency_from(READING)
                     |ngx_http_idempotency_from(CLAIMING)
                     |ngx_http_idempotency_from(ASKING) },
     { "retracing",  ngx_http_idempotency_from(CLAIMING)
                     |ngx_http_idempotency_from(RETRACING) },
-    { "asking",     ngx_http_idempotency_from(CLAIMING)
+    { "asking",     ngx_http_idempotency_from(READING)
+                    |ngx_http_idempotency_from(CLAIMING)
                     |ngx_http_idempotency_from(RETRACING) },
     { "executing",  ngx_http_idempotency_from(CLAIMING) },
     { "answered",   ngx_http_idempotency_from(READING)

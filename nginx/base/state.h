@@ -9,10 +9,10 @@
 
 /*
  *     ROUTING -> READING -> CLAIMING -> EXECUTING
- *                            ^  |
- *                            |  +-> RETRACING
- *                            |  v       |
- *                           ASKING <----+
+ *                   ^        ^  |
+ *                   |        |  +-> RETRACING
+ *                   |        |  v       |
+ *                   +-----> ASKING <----+
  *
  * A request that is not executed under a claim ends in ANSWERED or PASSING.
  * One without a key returns to ROUTING in a location that reads another key.
@@ -22,7 +22,7 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_READING,      /* the request body */
     NGX_HTTP_IDEMPOTENCY_CLAIMING,     /* the store decides */
     NGX_HTTP_IDEMPOTENCY_RETRACING,    /* a replay passes other locations */
-    NGX_HTTP_IDEMPOTENCY_ASKING,       /* the backend is asked about the key */
+    NGX_HTTP_IDEMPOTENCY_ASKING,       /* the backend, about caller or key */
     NGX_HTTP_IDEMPOTENCY_EXECUTING,    /* ctx->exec has the rest */
     NGX_HTTP_IDEMPOTENCY_ANSWERED,     /* by a replay or an own answer */
     NGX_HTTP_IDEMPOTENCY_PASSING       /* unguarded */

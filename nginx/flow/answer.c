@@ -6,6 +6,8 @@
 #include "flow.h"
 
 
+static ngx_int_t ngx_http_idempotency_relay_challenge(ngx_http_request_t *r,
+    ngx_http_upstream_t *u, struct idem_problem *problem);
 static void ngx_http_idempotency_log_answer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const struct idem_problem *problem);
 
@@ -32,7 +34,46 @@ ngx_http_idempotency_refuse(ngx_http_request_t *r,
 
     (void) idem_http_refuse(code, detail, &problem);
 
+    if (code == IDEM_PROBLEM_SCOPE_MISSING && ctx->whoami
+        && !ctx->conf->observe
+        && ngx_http_idempotency_relay_challenge(r, ctx->whoami->upstream,
+                                                &problem)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     return ngx_http_idempotency_answer(r, ctx, result, &problem);
+}
+
+
+/* Clients log in again after a 401, so they get that of whoami's upstream. */
+
+static ngx_int_t
+ngx_http_idempotency_relay_challenge(ngx_http_request_t *r,
+    ngx_http_upstream_t *u, struct idem_problem *problem)
+{
+    ngx_table_elt_t  *h;
+
+    if (u->headers_in.status_n != NGX_HTTP_UNAUTHORIZED) {
+        return NGX_OK;
+    }
+
+    problem->status = NGX_HTTP_UNAUTHORIZED;
+
+    ngx_http_idempotency_each_field(h, &u->headers_in.headers) {
+
+        if (ngx_http_idempotency_key_is(h->key, "WWW-Authenticate")
+            && ngx_http_idempotency_push(r, &r->headers_out.headers,
+                   ngx_http_idempotency_field("WWW-Authenticate",
+                                              h->value.data, h->value.len))
+               == NULL)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    return NGX_OK;
 }
 
 

@@ -57,7 +57,7 @@ ngx_http_idempotency_read_request(ngx_http_request_t *r,
         rc = ngx_http_idempotency_identify(r, ctx, &found);
     }
 
-    if (rc == NGX_OK) {
+    if (rc == NGX_OK || rc == NGX_BUSY) {
         rc = ngx_http_idempotency_body_start(r, ctx);
     }
 
@@ -74,6 +74,8 @@ ngx_http_idempotency_read_request(ngx_http_request_t *r,
 }
 
 
+/* Runs when the body is read, and again when whoami has answered. */
+
 static void
 ngx_http_idempotency_body_handler(ngx_http_request_t *r)
 {
@@ -83,10 +85,38 @@ ngx_http_idempotency_body_handler(ngx_http_request_t *r)
 
     ctx = ngx_http_get_module_ctx(r, ngx_http_idempotency_module);
 
-    rc = ngx_http_idempotency_body_finish(r, ctx);
+    if (ctx->state != NGX_HTTP_IDEMPOTENCY_ASKING) {
+        rc = ngx_http_idempotency_body_finish(r, ctx);
+
+    } else if (ctx->ask->state == NGX_HTTP_IDEMPOTENCY_JUDGED) {
+        ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_READING);
+
+        r->read_event_handler = ngx_http_block_reading;
+        r->write_event_handler = ngx_http_request_empty_handler;
+
+        ctx->ask = NULL;
+        rc = NGX_OK;
+
+    } else {
+        ngx_http_idempotency_parked(r);
+        return;
+    }
 
     if (rc == NGX_OK && !ctx->has_id) {
         rc = ngx_http_idempotency_identify(r, ctx, &found);
+    }
+
+    if (rc == NGX_BUSY) {
+        ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ASKING);
+
+        r->read_event_handler = ngx_http_test_reading;
+        r->write_event_handler = ngx_http_idempotency_body_handler;
+
+        if (ngx_http_idempotency_ask_whoami(ctx) != NGX_OK) {
+            ngx_http_finalize_request(r, NGX_ERROR);
+        }
+
+        return;
     }
 
     if (rc != NGX_OK) {

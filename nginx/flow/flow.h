@@ -52,6 +52,7 @@ ngx_int_t ngx_http_idempotency_store_failed(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_found_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_park(ngx_http_request_t *r);
+void ngx_http_idempotency_parked(ngx_http_request_t *r);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_FLOW_H_INCLUDED_ */

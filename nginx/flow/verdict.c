@@ -23,7 +23,6 @@ static ngx_int_t ngx_http_idempotency_ask_keep(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_claim_again(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, int rc);
-static void ngx_http_idempotency_parked(ngx_http_request_t *r);
 
 
 void
@@ -541,7 +540,7 @@ ngx_http_idempotency_park(ngx_http_request_t *r)
 }
 
 
-static void
+void
 ngx_http_idempotency_parked(ngx_http_request_t *r)
 {
     ngx_log_debug0(NGX_LOG_DEBUG_HTTP, r->connection->log, 0,

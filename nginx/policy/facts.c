@@ -77,7 +77,10 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
         return conf->first_sent != NULL;
 
     case IDEM_PROBLEM_SCOPE_MISSING:
-        return conf->scope_required;
+        return conf->scope_required || conf->whoami;
+
+    case IDEM_PROBLEM_CALLER_UNAVAILABLE:
+        return conf->whoami != NULL;
 
     case IDEM_PROBLEM_OUTCOME_UNKNOWN:
         return conf->in_doubt != IDEM_HTTP_DOUBT_RETRY;

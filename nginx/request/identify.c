@@ -16,7 +16,10 @@ static ngx_int_t ngx_http_idempotency_make_id(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t scope, struct idem_key *key, struct idem_id *id);
 
 
-/* NGX_OK: ctx->id is set; NGX_DECLINED, and *found says why; or NGX_ERROR. */
+/*
+ * NGX_OK: ctx->id is set.  NGX_BUSY: call again when whoami has answered.
+ * NGX_DECLINED, and *found says why; or NGX_ERROR.
+ */
 
 ngx_int_t
 ngx_http_idempotency_identify(ngx_http_request_t *r,
@@ -45,7 +48,11 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         return (rc == NGX_AGAIN) ? NGX_OK : rc;
     }
 
-    rc = ngx_http_idempotency_find_scope(ctx, found);
+    rc = ngx_http_idempotency_find_user(ctx, found);
+    if (rc == NGX_OK) {
+        rc = ngx_http_idempotency_find_scope(ctx, found);
+    }
+
     if (rc != NGX_OK) {
         return rc;
     }

@@ -51,6 +51,11 @@ ngx_http_idempotency_choose_conf(ngx_http_request_t *r,
             mixed->former_origin = conf->former_origin;
         }
 
+        if (conf->whoami) {
+            mixed->whoami = conf->whoami;
+            mixed->rules.hides_cookies = 1;
+        }
+
         mixed->verifier = conf->verifier ? conf->verifier : mixed->verifier;
         mixed->lacks_token = (conf->lacks_token && mixed->verifier == NULL);
 

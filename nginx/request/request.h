@@ -155,5 +155,11 @@ ngx_int_t ngx_http_idempotency_check_subrequest(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_waiter_add(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_waiter_remove(ngx_http_idempotency_ctx_t *ctx);
 
+/* whoami.c */
+
+ngx_int_t ngx_http_idempotency_find_user(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_finding_t *found);
+ngx_int_t ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx);
+
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_REQUEST_H_INCLUDED_ */

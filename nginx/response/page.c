@@ -87,6 +87,7 @@ ngx_http_idempotency_advice(enum idem_problem_code code)
 
     case IDEM_PROBLEM_STORE_UNAVAILABLE:
     case IDEM_PROBLEM_TOKEN_KEY_UNKNOWN:
+    case IDEM_PROBLEM_CALLER_UNAVAILABLE:
         return "<h1>We cannot take your request right now</h1>\n"
                "<p>Wait a moment, then reload this page.";
 

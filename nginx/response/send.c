@@ -421,7 +421,9 @@ ngx_http_idempotency_save_hidden(ngx_http_request_t *r,
     ngx_http_idempotency_each_field(h, &r->headers_out.headers) {
 
         if (h->hash == 0
-            || !ngx_http_idempotency_is_among(&h->key, ex->conf->hide_headers)
+            || !(ngx_http_idempotency_is_among(&h->key, ex->conf->hide_headers)
+                 || (ex->conf->rules.hides_cookies
+                     && ngx_http_idempotency_key_is(h->key, "Set-Cookie")))
             || idem_response_field_left_out(
                                       ngx_http_idempotency_bytes(&h->key)))
         {

@@ -134,3 +134,19 @@ ngx_http_idempotency_login_mark(void *data)
 
     login->nvars = 0;
 }
+
+
+/* The expression has $idempotency_user, and whoami has named nobody. */
+
+ngx_uint_t
+ngx_http_idempotency_lacks_user(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_key_t *expression)
+{
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    mcf = ngx_http_get_module_main_conf(ctx->request,
+                                        ngx_http_idempotency_module);
+
+    return ctx->user.len == 0
+           && ngx_http_idempotency_uses(expression, mcf->user_index);
+}

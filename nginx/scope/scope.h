@@ -55,6 +55,8 @@ ngx_int_t ngx_http_idempotency_note_login(ngx_http_request_t *r,
 ngx_uint_t ngx_http_idempotency_has_login(ngx_http_request_t *r);
 ngx_uint_t ngx_http_idempotency_is_from_login(ngx_http_request_t *r,
     ngx_http_variable_t *v);
+ngx_uint_t ngx_http_idempotency_lacks_user(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_key_t *expression);
 
 /* stale.c */
 

@@ -34,6 +34,14 @@ ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
         return NGX_ERROR;
     }
 
+    if (ngx_http_idempotency_lacks_user(ctx, expression)) {
+        ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
+                      "idempotency: a scope has $idempotency_user, so the "
+                      "location that claims the key needs "
+                      "\"idempotency_whoami\"");
+        return NGX_ERROR;
+    }
+
     if (expression->unverified) {
         *trust = IDEM_TRUST_ANY;
 
@@ -93,6 +101,10 @@ ngx_http_idempotency_actual_origin(ngx_http_request_t *r,
 
         if (value->not_found || value->len == 0) {
             continue;
+        }
+
+        if ((ngx_int_t) *index == mcf->user_index) {
+            return NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
         }
 
         for (i = 0; i < mcf->token_vars.nelts; i++) {

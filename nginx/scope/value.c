@@ -163,7 +163,9 @@ ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
 {
     ngx_uint_t  token;
 
-    if (conf->former_scope == NULL) {
+    if (conf->former_scope == NULL
+        || ngx_http_idempotency_lacks_user(ctx, conf->former_scope))
+    {
         return NGX_DECLINED;
     }
 

@@ -89,6 +89,7 @@ ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf)
         || ngx_http_idempotency_add_answer_variables(cf) != NGX_OK
         || ngx_http_idempotency_add_path_variable(cf) != NGX_OK
         || ngx_http_idempotency_add_log_variables(cf) != NGX_OK
+        || ngx_http_idempotency_add_user(cf) != NGX_OK
         || ngx_http_idempotency_add_caller(cf) != NGX_OK)
     {
         return NGX_CONF_ERROR;
@@ -250,6 +251,7 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_str_value(conf->docs_url, prev->docs_url, "");
 
     ngx_conf_merge_ptr_value(conf->hide_headers, prev->hide_headers, NULL);
+    ngx_conf_merge_ptr_value(conf->whoami, prev->whoami, NULL);
     ngx_conf_merge_ptr_value(conf->jsonrpc, prev->jsonrpc, NULL);
     ngx_conf_merge_ptr_value(conf->methods, prev->methods,
                              &ngx_http_idempotency_methods);
@@ -304,6 +306,7 @@ ngx_http_idempotency_make_rules(ngx_conf_t *cf,
     rules->doubt_is_5xx = conf->doubt_is_5xx;
     rules->retry_after_ms = conf->retry_after;
     rules->trace_field = ngx_http_idempotency_bytes(&conf->trace_header);
+    rules->hides_cookies = (conf->whoami != NULL);
     rules->hidden_count = conf->hide_headers ? conf->hide_headers->nelts : 0;
 
     if (rules->hidden_count == 0) {

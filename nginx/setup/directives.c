@@ -236,6 +236,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       offsetof(ngx_http_idempotency_loc_conf_t, only_access_tokens),
       &ngx_http_idempotency_token_types },
 
+    { ngx_string("idempotency_whoami"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE123,
+      ngx_http_idempotency_set_whoami,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, whoami),
+      NULL },
+
     { ngx_string("idempotency_namespace"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE12,
       ngx_http_idempotency_set_namespace,

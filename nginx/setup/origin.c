@@ -219,6 +219,7 @@ ngx_http_idempotency_origin(ngx_conf_t *cf,
         }
 
         if (ngx_http_idempotency_is_from_auth(conf, *index)
+            || (ngx_int_t) *index == mcf->user_index
             || (conf->password
                 && ngx_http_idempotency_key_is(*name, "remote_user")))
         {
@@ -376,14 +377,14 @@ ngx_http_idempotency_has_unchecked_user(ngx_conf_t *cf,
 static ngx_uint_t
 ngx_http_idempotency_checks(ngx_http_idempotency_loc_conf_t *conf)
 {
-    return conf->verifier || conf->auth_vars || conf->password;
+    return conf->verifier || conf->whoami || conf->auth_vars || conf->password;
 }
 
 
 static ngx_uint_t
 ngx_http_idempotency_verifies(ngx_http_idempotency_loc_conf_t *conf)
 {
-    return conf->verifier || conf->scope->verified
+    return conf->verifier || conf->whoami || conf->scope->verified
            || conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_ROUTE
            || conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH;
 }

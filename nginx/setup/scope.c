@@ -228,7 +228,7 @@ ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
         return NGX_CONF_ERROR;
     }
 
-    return NGX_CONF_OK;
+    return ngx_http_idempotency_check_whoami(cf, conf);
 }
 
 

@@ -203,5 +203,13 @@ char *ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,
 ngx_int_t ngx_http_idempotency_add_variables(ngx_conf_t *cf,
     ngx_uint_t yielding);
 
+/* whoami.c */
+
+char *ngx_http_idempotency_set_whoami(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+ngx_int_t ngx_http_idempotency_add_user(ngx_conf_t *cf);
+char *ngx_http_idempotency_check_whoami(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
+
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_SETUP_H_INCLUDED_ */

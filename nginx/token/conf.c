@@ -415,11 +415,13 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     /* "if" and "limit_except" are part of their location */
     conf->token_off |= clcf->noname && prev->token_off;
 
-    if (conf->scope == mcf->scope || conf->scope == mcf->caller) {
-
+    if (conf->scope == mcf->scope || conf->scope == mcf->caller
+        || conf->scope == mcf->user)
+    {
         /* no "idempotency_scope" applies here */
 
-        conf->scope = conf->verifier ? mcf->caller : mcf->scope;
+        conf->scope = conf->verifier ? mcf->caller
+                      : (conf->whoami && mcf->user) ? mcf->user : mcf->scope;
     }
 
     if (conf->verifier && conf->enable && clcf->name.len && !clcf->noname) {

@@ -48,6 +48,10 @@ static const struct {
 		{503, "token-key-unknown", "The bearer token cannot be verified at the moment",
                  "This service does not have the signing key that the token names. Retry later with the "
                  "same Idempotency-Key."},
+	[IDEM_PROBLEM_CALLER_UNAVAILABLE] = {503, "caller-unavailable",
+                                             "The caller cannot be identified at the moment",
+                                             "The request was not executed, because this service cannot "
+                                             "check who sent it. Retry later with the same key."},
 };
 
 const char *

@@ -26,7 +26,8 @@ idem_http_plan_answer(const struct idem_http_rules *rules, enum idem_problem_cod
 			code == IDEM_PROBLEM_IN_PROGRESS ? rules->conflict_status : idem_problem_status(code),
 		.outcome = idem_judgement_of_problem(code),
 		.invites_retry = code == IDEM_PROBLEM_IN_PROGRESS || code == IDEM_PROBLEM_STORE_UNAVAILABLE ||
-	                         code == IDEM_PROBLEM_TOKEN_KEY_UNKNOWN,
+	                         code == IDEM_PROBLEM_TOKEN_KEY_UNKNOWN ||
+	                         code == IDEM_PROBLEM_CALLER_UNAVAILABLE,
 	};
 
 	/* An outer Idem must not release its key. */

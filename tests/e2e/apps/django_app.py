@@ -5,9 +5,10 @@ from wsgiref.simple_server import make_server
 
 from django.conf import settings
 from django.contrib import auth
+from django.contrib.auth.decorators import login_required
 from django.core.management import call_command
 from django.core.wsgi import get_wsgi_application
-from django.http import HttpResponse
+from django.http import HttpResponse, JsonResponse
 from django.urls import path
 
 settings.configure(
@@ -28,9 +29,14 @@ def charge(request):
     return HttpResponse(str(uuid.uuid4()), status=201)
 
 
+@login_required
+def me(request):
+    return JsonResponse({"user": {"id": request.user.pk}})
+
+
 # RECIPE whoami_django.py
 
-urlpatterns = [path("login", login), path("charges", charge), path("whoami", globals()["whoami"])]
+urlpatterns = [path("login", login), path("charges", charge), path("api/me", me), path("whoami", globals()["whoami"])]
 application = get_wsgi_application()
 call_command("migrate", verbosity=0)
 make_server("127.0.0.1", int(os.environ["PORT"]), application).serve_forever()

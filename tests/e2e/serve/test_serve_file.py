@@ -141,6 +141,7 @@ OPTIONS = {
     "admin-token-file": ("/one", "/two", 'idempotency_admin keys "token_file=/one";', 'idempotency_admin keys "token_file=/two";',
                          "--admin", "127.0.0.1:81"),
     "log-secret-file": ("/one", "/two", 'idempotency_log_secret "/one";', 'idempotency_log_secret "/two";'),
+    "whoami": ("/me /id", "/me header=X-User", 'idempotency_whoami "/me" "/id";', 'idempotency_whoami "/me" "header=X-User";'),
     "policy": ("/one", "/two", 'location = "/one" {', 'location = "/two" {'),
     "observe": ("on", "off", "idempotency keys observe;", "idempotency keys;"),
     "tls-cert": ("/one", "/two", 'ssl_certificate "/one";', 'ssl_certificate "/two";', "--tls-key", "/k"),

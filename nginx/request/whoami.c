@@ -1,0 +1,451 @@
+
+/*
+ * "idempotency_whoami": the backend's route for the current user names the
+ * caller.
+ */
+
+
+#include "request.h"
+
+
+#define NGX_HTTP_IDEMPOTENCY_USER_MAX      255
+#define NGX_HTTP_IDEMPOTENCY_CACHED_USERS  4096
+
+
+typedef struct {
+    struct idem_fingerprint  credentials;
+    ngx_msec_t               since;
+    size_t                   len;
+    u_char                   user[NGX_HTTP_IDEMPOTENCY_USER_MAX];
+} ngx_http_idempotency_cached_user_t;
+
+
+static ngx_uint_t ngx_http_idempotency_whoami_omits(
+    ngx_http_idempotency_ctx_t *ctx, ngx_table_elt_t *h);
+static void ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask);
+static char *ngx_http_idempotency_whoami_failure(
+    ngx_http_idempotency_exec_t *ask, ngx_uint_t status);
+static ngx_int_t ngx_http_idempotency_user_in_header(
+    ngx_http_idempotency_exec_t *ask, ngx_str_t *user);
+static ngx_int_t ngx_http_idempotency_user_in_body(
+    ngx_http_idempotency_exec_t *ask, ngx_str_t *user);
+static void ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *user);
+static ngx_http_idempotency_cached_user_t *ngx_http_idempotency_cache_slot(
+    ngx_http_idempotency_ctx_t *ctx, struct idem_fingerprint *credentials);
+
+
+/* With the last five, a client could choose another method or route. */
+
+static ngx_str_t  ngx_http_idempotency_whoami_omitted[] = {
+    ngx_string("accept"),
+    ngx_string("accept_encoding"),
+    ngx_string("cache_control"),
+    ngx_string("content_digest"),
+    ngx_string("content_md5"),
+    ngx_string("idempotency_key"),
+    ngx_string("x_requested_with"),
+    ngx_string("x_http_method"),
+    ngx_string("x_http_method_override"),
+    ngx_string("x_method_override"),
+    ngx_string("x_original_url"),
+    ngx_string("x_rewrite_url"),
+    ngx_null_string
+};
+
+
+/*
+ * NGX_OK: the scope can be evaluated.  NGX_BUSY: the backend must be asked
+ * first.  NGX_DECLINED, and *found says why; or NGX_ERROR.
+ */
+
+ngx_int_t
+ngx_http_idempotency_find_user(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_finding_t *found)
+{
+    struct idem_fingerprint              credentials;
+    ngx_http_idempotency_cached_user_t  *slot;
+
+    if (ctx->conf->whoami == NULL || ctx->user.len) {
+        return NGX_OK;
+    }
+
+    if (ctx->whoami_failed) {
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
+                                        IDEM_PROBLEM_CALLER_UNAVAILABLE, NULL);
+    }
+
+    if (ctx->whoami) {
+        return ngx_http_idempotency_lacks_user(ctx, ctx->conf->scope)
+               ? ngx_http_idempotency_decline(found,
+                                              NGX_HTTP_IDEMPOTENCY_MISSING,
+                                              IDEM_PROBLEM_SCOPE_MISSING, NULL)
+               : NGX_OK;
+    }
+
+    slot = ngx_http_idempotency_cache_slot(ctx, &credentials);
+
+    if (slot == NULL
+        || ngx_memcmp(&slot->credentials, &credentials, sizeof(credentials))
+        || ngx_current_msec - slot->since >= ctx->conf->whoami->cache_time)
+    {
+        return NGX_BUSY;
+    }
+
+    return ngx_http_idempotency_format(ctx->request->pool, &ctx->user,
+                                       slot->len, "%*s", slot->len, slot->user);
+}
+
+
+/* Returns as ngx_http_idempotency_send_question(). */
+
+ngx_int_t
+ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_keyval_t                     *field;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    static ngx_http_idempotency_question_t  question = {
+        .omits = ngx_http_idempotency_whoami_omits,
+        .judge = ngx_http_idempotency_whoami_judge
+    };
+
+    /* without the last, frameworks note it as the page to go back to */
+
+    static ngx_keyval_t  fields[] = {
+        { ngx_string("Accept"), ngx_string("application/json, */*;q=0.1") },
+        { ngx_string("Accept-Encoding"), ngx_string("identity") },
+        { ngx_string("Cache-Control"), ngx_string("no-cache") },
+        { ngx_string("X-Requested-With"), ngx_string("XMLHttpRequest") },
+        { ngx_null_string, ngx_null_string }
+    };
+
+    conf = ngx_palloc(ctx->request->pool, sizeof(*conf));
+
+    if (conf == NULL
+        || ngx_http_idempotency_send_question(ctx, &question,
+                                              &ctx->conf->whoami->target)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    /* this answer is no record, so the limit for records does not apply */
+
+    *conf = *ctx->conf;
+    conf->max_response = NGX_HTTP_IDEMPOTENCY_JSON_MAX;
+
+    ctx->ask->conf = conf;
+    ctx->whoami = ctx->ask->request;
+
+    for (field = fields; field->key.len; field++) {
+        if (ngx_http_idempotency_ask_field(ctx->whoami,
+                                       (char *) field->key.data, &field->value)
+            != NGX_OK)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_whoami_omits(ngx_http_idempotency_ctx_t *ctx,
+    ngx_table_elt_t *h)
+{
+    ngx_str_t  *name;
+
+    for (name = ngx_http_idempotency_whoami_omitted; name->len; name++) {
+        if (ngx_http_idempotency_is_field(h, name)) {
+            return 1;
+        }
+    }
+
+    /* a backend might repeat the client's own claim to a name */
+
+    return ngx_http_idempotency_same_name(&h->key, &ctx->conf->whoami->name);
+}
+
+
+/* Sets ctx->user, or ctx->whoami_failed, or neither: nobody is logged in. */
+
+static void
+ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
+{
+    char                           *failure;
+    ngx_int_t                       rc;
+    ngx_str_t                       user;
+    ngx_uint_t                      status;
+    ngx_http_request_t             *r;
+    ngx_http_idempotency_whoami_t  *whoami;
+
+    r = ask->request;
+    whoami = ask->conf->whoami;
+
+    ngx_http_idempotency_advance(ask, NGX_HTTP_IDEMPOTENCY_JUDGED);
+
+    status = r->upstream ? r->upstream->headers_in.status_n : 0;
+    failure = ngx_http_idempotency_whoami_failure(ask, status);
+    rc = NGX_DECLINED;
+
+    if (failure == NULL && status / 100 == 2) {
+        rc = whoami->pointer ? ngx_http_idempotency_user_in_body(ask, &user)
+                             : ngx_http_idempotency_user_in_header(ask, &user);
+    }
+
+    if (failure || rc == NGX_ERROR) {
+        ask->ctx->whoami_failed = 1;
+
+        if (ngx_http_idempotency_log_due(&whoami->failure_logged)) {
+            ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                          "idempotency: whoami \"%V\" cannot name callers "
+                          "(status %ui): %s", &whoami->target.path, status,
+                          failure ? failure : "out of memory");
+        }
+
+        return;
+    }
+
+    /* a NUL or a line break could imitate the prefixes of scope.h */
+
+    if (rc == NGX_OK && user.len && user.len <= NGX_HTTP_IDEMPOTENCY_USER_MAX
+        && !memchr(user.data, '\0', user.len)
+        && !memchr(user.data, '\n', user.len))
+    {
+        ngx_http_idempotency_accept_user(ask->ctx, &user);
+        return;
+    }
+
+    /* once the route has named somebody, this is how it says "nobody" */
+
+    if (!whoami->works && status != NGX_HTTP_UNAUTHORIZED
+        && ngx_http_idempotency_log_due(&whoami->nobody_logged))
+    {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: whoami \"%V\" names nobody (status %ui); "
+                      "for a caller who is logged in, it must answer 2xx with "
+                      "a string or an integer of up to 255 bytes in the %s "
+                      "\"%V\"", &whoami->target.path, status,
+                      whoami->pointer ? "JSON member" : "header",
+                      &whoami->name);
+    }
+}
+
+
+/* Says why the answer tells nothing of the caller, or returns NULL. */
+
+static char *
+ngx_http_idempotency_whoami_failure(ngx_http_idempotency_exec_t *ask,
+    ngx_uint_t status)
+{
+    ngx_http_request_t  *r;
+
+    r = ask->request;
+
+    if (r->upstream == NULL) {
+        return "its location must pass the request to a backend";
+    }
+
+#if (NGX_HTTP_CACHE)
+    if (r->cached) {
+        return "nginx's cache may hold another caller's answer, so switch it "
+               "off in that location";
+    }
+#endif
+
+    if (r->error_page) {
+        return "an \"error_page\" replaces its answer, so do not intercept "
+               "errors in that location";
+    }
+
+    if (status < NGX_HTTP_OK || status >= NGX_HTTP_INTERNAL_SERVER_ERROR
+        || status == NGX_HTTP_REQUEST_TIME_OUT
+        || status == NGX_HTTP_TOO_MANY_REQUESTS)
+    {
+        return "its backend fails or is overloaded";
+    }
+
+    if (status / 100 == 2
+        && (ask->end != NGX_HTTP_IDEMPOTENCY_COMPLETE
+            || !ngx_http_idempotency_whole(ask)
+            || ask->body != NGX_HTTP_IDEMPOTENCY_KEPT))
+    {
+        return "its answer is incomplete or above 1 MB";
+    }
+
+    return NULL;
+}
+
+
+/* The upstream's list also has what "proxy_hide_header" hides. */
+
+static ngx_int_t
+ngx_http_idempotency_user_in_header(ngx_http_idempotency_exec_t *ask,
+    ngx_str_t *user)
+{
+    ngx_uint_t            n;
+    ngx_table_elt_t      *h;
+    ngx_http_upstream_t  *u;
+
+    u = ask->request->upstream;
+    n = 0;
+
+    ngx_http_idempotency_each_field(h, &u->headers_in.headers) {
+
+        if (ngx_http_idempotency_same_name(&h->key, &ask->conf->whoami->name)) {
+            *user = h->value;
+            n++;
+        }
+    }
+
+    return (n == 1) ? NGX_OK : NGX_DECLINED;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_user_in_body(ngx_http_idempotency_exec_t *ask,
+    ngx_str_t *user)
+{
+    int                 status;
+    ngx_int_t           rc;
+    ngx_chain_t        *cl;
+    struct idem_body   *body;
+    struct idem_bytes   text;
+
+    static const struct idem_body_rules  rules = {
+        .keep_json = 1, .json_max = NGX_HTTP_IDEMPOTENCY_JSON_MAX
+    };
+
+    body = NULL;
+    status = idem_body_new(&rules, &body);
+
+    for (cl = ask->copy; cl && status == IDEM_OK; cl = cl->next) {
+        status = idem_body_add(body, cl->buf->start,
+                               cl->buf->last - cl->buf->start);
+    }
+
+    if (status != IDEM_OK || idem_body_finish(body) != IDEM_OK) {
+        rc = NGX_ERROR;
+
+    } else if (idem_body_member(body, ask->conf->whoami->pointer, &text)
+               == IDEM_MEMBER_FOUND
+               && text.len)
+    {
+        rc = ngx_http_idempotency_format(ask->request->pool, user, text.len,
+                                         "%*s", text.len, text.data);
+
+    } else {
+        rc = NGX_DECLINED;
+    }
+
+    idem_body_free(body);
+
+    return rc;
+}
+
+
+static void
+ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *user)
+{
+    struct idem_fingerprint              credentials;
+    ngx_http_idempotency_whoami_t       *whoami;
+    ngx_http_idempotency_cached_user_t  *slot;
+
+    whoami = ctx->conf->whoami;
+
+    ctx->user = *user;
+    whoami->works = 1;
+
+    if (!whoami->guest_logged
+        && ngx_http_idempotency_find_credential(ctx->request) == NULL)
+    {
+        whoami->guest_logged = 1;
+
+        ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
+                      "idempotency: whoami \"%V\" names a caller who has no "
+                      "cookie, Authorization or API key; if all guests have "
+                      "one \"%V\", they can get each other's responses, so use "
+                      "one that guests lack",
+                      &whoami->target.path, &whoami->name);
+    }
+
+    slot = ngx_http_idempotency_cache_slot(ctx, &credentials);
+
+    if (slot) {
+        slot->credentials = credentials;
+        slot->since = ngx_current_msec;
+        slot->len = user->len;
+        ngx_memcpy(slot->user, user->data, user->len);
+    }
+}
+
+
+/*
+ * Sets *credentials to their digest, and returns their place in this worker's
+ * cache, where others may be.  NULL: they are not cached.
+ */
+
+static ngx_http_idempotency_cached_user_t *
+ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_fingerprint *credentials)
+{
+    ngx_int_t            rc;
+    ngx_str_t            text;
+    ngx_table_elt_t     *h;
+    ngx_http_request_t  *r;
+
+    static ngx_http_idempotency_cached_user_t
+        cache[NGX_HTTP_IDEMPOTENCY_CACHED_USERS];
+
+    static ngx_str_t    varying[] = {
+        ngx_string("Content-Length"), ngx_string("Content-Type"),
+        ngx_string("Referer"), ngx_string("traceparent"),
+        ngx_string("tracestate"), ngx_string("X-Amzn-Trace-Id"),
+        ngx_string("X-Request-Id")
+    };
+    static ngx_array_t  ignored = ngx_http_idempotency_array(varying);
+
+    r = ctx->request;
+
+    if (ctx->conf->whoami->cache_time == 0 || r->headers_in.server.len == 0
+        || ngx_http_idempotency_find_credential(r) == NULL)
+    {
+        return NULL;
+    }
+
+    ngx_memzero(credentials, sizeof(struct idem_fingerprint));
+
+    /*
+     * Any field may tell the backend who calls, so all count but those that
+     * differ for each request.  Each digest covers the one before.
+     */
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_whoami_omits(ctx, h)
+            || ngx_http_idempotency_is_among(&h->key, &ignored))
+        {
+            continue;
+        }
+
+        rc = ngx_http_idempotency_format(r->pool, &text,
+                 128 + r->headers_in.server.len + h->key.len + h->value.len,
+                 "%*s%p%p%V %V:%V", sizeof(credentials->b), credentials->b,
+                 ctx->conf->whoami, r->srv_conf, &r->headers_in.server,
+                 &h->key, &h->value);
+
+        if (rc != NGX_OK
+            || idem_fingerprint_make(ngx_http_idempotency_bytes(&text), NULL,
+                                     credentials)
+               != IDEM_OK)
+        {
+            return NULL;
+        }
+    }
+
+    return &cache[(credentials->b[0] << 8 | credentials->b[1])
+                  % NGX_HTTP_IDEMPOTENCY_CACHED_USERS];
+}
