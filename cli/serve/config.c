@@ -27,7 +27,7 @@ is_set_in_http(const struct plan *plan, const char *name)
 
 /*
  * nginx's escape=json passes bytes that are not UTF-8, and $status can be 000.  A pipe mixes the lines of two
- * workers if they exceed PIPE_BUF, 4096 bytes, so there the texts are cut.  The other members take under 680.
+ * workers if they exceed PIPE_BUF, 4096 bytes, so there the texts are cut.  The other members take under 730.
  */
 static void
 put_json_format(FILE *out, bool for_pipe)
@@ -62,7 +62,7 @@ put_json_format(FILE *out, bool for_pipe)
 	            out);
 	for (size_t i = 0; i < sizeof plain / sizeof *plain; i++)
 		(void)fprintf(out, ",'\n        '\"%s\":\"$idempotency_log_%s\"", plain[i], plain[i]);
-	(void)fputs("}';\n", out);
+	(void)fputs(",\"request_id\":\"$request_id\"}';\n", out);
 }
 
 /* dir is NULL for a printed configuration, whose standard output will be another one. */

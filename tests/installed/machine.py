@@ -49,10 +49,10 @@ def local(text, directory):
         keys = pathlib.Path(directory) / "jwks.json"
         keys.write_text('{"keys": [{"kty": "oct", "k": "%s"}]}' % ("A" * 43), encoding="ascii")
         text = text.replace("/etc/idem/jwks.json", str(keys))
-    if "/etc/idem/admin.token" in text:
-        token = pathlib.Path(directory) / "admin.token"
+    for name in re.findall(r"/etc/idem/(admin\.token|log\.secret)", text):
+        token = pathlib.Path(directory) / name
         token.write_text("A" * 32 + "\n", encoding="ascii")
-        text = text.replace("/etc/idem/admin.token", str(token))
+        text = text.replace(f"/etc/idem/{name}", str(token))
     return text.replace("/var/lib/idem", f"{directory}/idem").replace("/tmp/idem-start", f"{directory}/idem")
 
 

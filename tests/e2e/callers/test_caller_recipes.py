@@ -27,6 +27,8 @@ def recipe(nginx):
 def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, application, key, name):
     app = application(name)
     gateway = recipe("sessions.conf", app, server=f"""location /by-cookie {{ idempotency keys; idempotency_scope $http_cookie;
+        proxy_set_header Host $host; proxy_pass http://127.0.0.1:{app.port}/charges; }}
+        location /asking {{ idempotency keys; idempotency_whoami /whoami header=X-Account; idempotency_namespace asking;
         proxy_set_header Host $host; proxy_pass http://127.0.0.1:{app.port}/charges; }}""")
 
     def login(user):
@@ -44,6 +46,9 @@ def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, applicat
     other = request(gateway, "/charges", key, headers=login("bob"))
     assert other.status == 201 and other.body != first.body
     assert request(gateway, "/charges", key, headers=[("X-Account", "alice")]).status == 401
+
+    first, again = two_tries("/asking")
+    assert again.replayed and again.body == first.body and not again.all("Set-Cookie")
 
     first, again = two_tries("/by-cookie")  # what the recipe prevents
     assert again.status == 201 and again.body != first.body

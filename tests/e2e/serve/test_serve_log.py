@@ -3,6 +3,7 @@ import contextlib
 import fcntl
 import json
 import os
+import re
 import signal
 import socket
 import ssl
@@ -10,7 +11,7 @@ import ssl
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import children
+from harness.gateway import ROOT, children
 from harness.ports import free_port
 from harness.served import Served
 from harness.tally import Tally
@@ -20,7 +21,7 @@ pytestmark = pytest.mark.disk_only
 
 TYPES = {"time": str, "client": str, "method": str, "uri": str, "status": int, "bytes": int, "seconds": float,
          "idempotency": str, "attempt": str, "traceparent": str, "id": str, "label": str,
-         **dict.fromkeys(["route", "agent", "mode", "code", "cause", "caller", "auth", "credential", "key", "digest", "secret_id"], str)}
+         **dict.fromkeys(["route", "agent", "mode", "code", "cause", "caller", "auth", "credential", "key", "digest", "secret_id", "request_id"], str)}
 
 # A lone lead byte and follower, an overlong form, a surrogate, a code above U+10FFFF, and a character that is cut short.
 BAD = b"\xff\x80\xc0\xaf\xed\xa0\x80\xf4\x90\x80\x80\xe2\x82"
@@ -201,3 +202,8 @@ def test_pseudonyms_depend_on_a_secret_that_outlasts_a_reload(tally, tmp_path_fa
         assert pseudonyms(one) == before
     refused = start("--log-secret-file", f"{tmp_path}/short")
     assert refused.process.wait(30) != 0 and "idem key" in refused.said() and "hunter2" not in refused.said()
+
+
+def test_the_format_for_nginx_in_the_manual_has_the_same_members():
+    with open(os.path.join(ROOT, "docs/operate.md"), encoding="utf-8") as page:
+        assert re.findall(r'"(\w+)":"?\$', page.read()) == list(TYPES)
