@@ -104,6 +104,7 @@ executable('idem', [
     'serve/sources.c',
     'serve/state.c',
     'serve/store.c',
+    'serve/summary.c',
     'serve/upstream.c',
     'serve/words.c',
   ],

@@ -4,6 +4,7 @@
 
 #include "contracts.h"
 #include "io/message.h"
+#include "io/text.h"
 #include "serve/serve.h"
 
 static bool
@@ -49,6 +50,20 @@ serve_contract_sets(const struct directive *contract, const struct directive *di
 	/* A contract's rules for outcomes replace neither the user's rules nor an expression. */
 	return strcmp(directive->name, "idempotency_outcome") != 0 &&
 	       find_line(contract_of(contract), directive->name, directive, &line);
+}
+
+bool
+serve_get_contract_value(const struct directive *contract, const char *name, char **value)
+{
+	struct contract_directive line;
+	bool good = true;
+
+	if (!find_line(contract_of(contract), name, NULL, &line))
+		return true;
+	for (size_t i = 1; good && i < line.count; i++)
+		good = set_text(value, "%s%s%.*s", i > 1 ? *value : "", i > 1 ? " " : "",
+		                (int)line.words[i].len, (const char *)line.words[i].data);
+	return good;
 }
 
 bool

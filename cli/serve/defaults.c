@@ -30,17 +30,6 @@ add_contracts(struct serve *serve)
 	return good;
 }
 
-static bool
-has_default_scope(const struct serve *serve)
-{
-	const char *token = serve_find_set(serve, "idempotency_token");
-	struct directive contract = serve_find_directive(serve, "idempotency_contract");
-
-	return !serve_is_for_webhooks(&contract) && serve->scope == NULL &&
-	       serve_find_set(serve, "idempotency_scope") == NULL &&
-	       (token != NULL ? strcmp(token, "off") == 0 : serve->token == NULL);
-}
-
 /* The key first, for a long label is cut. */
 static bool
 set_default_label(struct serve *serve)
@@ -62,7 +51,6 @@ default_ca(void)
 static bool
 set_defaults(struct serve *serve)
 {
-	serve->default_scope = has_default_scope(serve);
 	return (serve->listens.count > 0 || words_add(&serve->listens, "8080")) &&
 	       (serve->guards.count > 0 || words_add(&serve->guards, "/")) && serve_choose_store(serve) &&
 	       serve_choose_module(serve) && set_default_label(serve) &&

@@ -239,6 +239,7 @@ reload(struct service *service)
 		return;
 	}
 	hand_on(service, SIGHUP);
+	serve_say_summary(&next);
 	serve_free_jwks(service->jwks);
 	service->jwks = jwks;
 	serve_free(service->serve);
@@ -410,14 +411,7 @@ run_nginx(struct service *service)
 	    serve_find_set(service->serve, "idempotency_defaults") == NULL)
 		say("--defaults " IDEM_NEWEST_LEVEL
 		    " is recommended, and leaves fewer keys in doubt; \"idem defaults\" shows what it sets");
-	if (service->serve->default_scope) {
-		say("requests without Authorization are refused; pass --scope '$http_x_api_key required' "
-		    "to identify callers by another header, or --scope '$http_authorization' to let "
-		    "anonymous callers share keys");
-		say("callers are identified by the Authorization header, so a retry with a renewed token "
-		    "is executed again: if clients renew their tokens, give the issuer's keys with --token "
-		    "URL");
-	}
+	serve_say_summary(service->serve);
 	return attend(service);
 }
 

@@ -37,11 +37,10 @@ struct serve {
 	struct words notes;     /* settings that have no effect; serve_say_notes() logs them */
 	char *store, *store_file, *status, *policy;
 	char *admin, *admin_token_file;
-	bool below_home;    /* where the store is, because nobody said where */
-	char *scope;        /* see serve_read_scope(); NULL: it is among the sets, or the default */
-	bool default_scope; /* nobody said whose keys they are */
-	char *token;        /* "FILE [PARAMETER=VALUE...]" */
-	char *whoami;       /* the arguments of idempotency_whoami */
+	bool below_home; /* where the store is, because nobody said where */
+	char *scope;     /* see serve_read_scope(); NULL: it is among the sets, or the default */
+	char *token;     /* "FILE [PARAMETER=VALUE...]" */
+	char *whoami;    /* the arguments of idempotency_whoami */
 	char *jwks_dir, *jwks_ca, *jwks_refresh;
 	struct words jwks_urls; /* see serve_replace_jwks_urls() */
 	char *defaults;         /* a level, or "off" */
@@ -230,6 +229,8 @@ bool serve_is_contract(const char *option, const char *text);
 const char *serve_find_contract_name(const char *text);
 /* For these two, contract may be any directive, or NULL. */
 bool serve_contract_sets(const struct directive *contract, const struct directive *directive);
+/* Replaces *value by the arguments of this directive, if the contract has it.  False: out of memory. */
+bool serve_get_contract_value(const struct directive *contract, const char *name, char **value);
 /* Such a contract counts the body as a part of the key, so it needs no caller to keep requests apart. */
 bool serve_is_for_webhooks(const struct directive *contract);
 
@@ -238,6 +239,11 @@ bool serve_is_for_webhooks(const struct directive *contract);
 /* Notes settings that do not fit the contracts or guards of their paths, each with its cure.  False, said
  * why. */
 bool serve_note_routes(struct serve *serve);
+
+/* summary.c */
+
+/* Logs what is guarded or observed, and who is refused. */
+void serve_say_summary(const struct serve *serve);
 
 /* nginx.c */
 

@@ -76,12 +76,21 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
                    "variable that names each caller (docs/callers.md)"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
+    [NGX_HTTP_IDEMPOTENCY_COOKIE_IGNORED] = {
+        "cookie-ignored",
+        ngx_string("requests with cookies share the empty scope, so a stranger "
+                   "with the same key gets a logged-in user's response"),
+        ngx_string("replace the scope with \"idempotency_whoami\" (idem serve: "
+                   "--whoami), or add \"required\" to refuse such requests "
+                   "(docs/callers.md)"), 0 },
+
     [NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED] = {
         "cookie-renewed",
         ngx_string("it is a cookie that the backend renews, so a retry with "
                    "the new cookie is executed again"),
         ngx_string("use \"idempotency_scope $account required;\" with the "
-                   "account from \"auth_request\" (docs/callers.md)"
+                   "account from \"auth_request\", or idempotency_whoami "
+                   "instead (idem serve: --whoami; docs/callers.md)"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_SIGNED] = {

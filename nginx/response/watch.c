@@ -90,6 +90,8 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
     ngx_uint_t                     n;
     ngx_http_idempotency_watch_t  *watch;
 
+    static ngx_str_t  cookie = ngx_string("cookie");
+
     watch = ctx->conf->watch;
     n = watch->executions++;
 
@@ -108,6 +110,13 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
         {
             ngx_http_idempotency_warn(r, watch,
                                       NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY);
+        }
+
+        if (!ctx->conf->key_space_body
+            && ngx_http_idempotency_count_fields(r, &cookie))
+        {
+            ngx_http_idempotency_warn(r, watch,
+                                      NGX_HTTP_IDEMPOTENCY_COOKIE_IGNORED);
         }
 
         return 0;

@@ -1,0 +1,158 @@
+/* The start-up message: what is guarded, who will be refused, and whether the gateway only observes. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/message.h"
+#include "io/text.h"
+#include "serve/plan.h"
+
+enum { ROUTES_SHOWN = 6 };
+
+struct summary {
+	const struct plan *plan;
+	struct words said; /* of callers, each only once */
+	size_t routes;
+	bool observes, guards;
+};
+
+/* Stores in *value what a --set or the contract gives the directive, or else the default. */
+static bool
+get_value(const struct block *route, const char *name, const char *usual, char **value)
+{
+	const struct directive *set = plan_find(route, name);
+
+	if (set != NULL && !plan_contract_overrides(route, set))
+		return set_text(value, "%s", set->value);
+	return set_text(value, "%s", usual) && serve_get_contract_value(route->contract, name, value);
+}
+
+static bool
+is_observed(const struct plan *plan, const struct block *route)
+{
+	const struct directive *own = plan_find(route, "idempotency");
+
+	return own != NULL ? strstr(own->value, "observe") != NULL : strcmp(plan->serve->observe, "on") == 0;
+}
+
+static bool
+describe_route(const struct plan *plan, const struct block *route, char **text)
+{
+	static const char usual_key[] = "$http_idempotency_key";
+	char *methods = NULL, *required = NULL, *key = NULL;
+	bool observed = is_observed(plan, route), good;
+
+	if (!route->guarded)
+		return set_text(text, "not guarded");
+	good = get_value(route, "idempotency_methods", "POST and PATCH", &methods) &&
+	       get_value(route, "idempotency_required", "on", &required) &&
+	       get_value(route, "idempotency_key", usual_key, &key) &&
+	       set_text(text, "%s %s; a request without %s %s", observed ? "only observing" : "guarding",
+	                methods, strcmp(key, usual_key) == 0 ? "Idempotency-Key" : "its key",
+	                strstr(required, "off") != NULL ? "passes unguarded"
+	                : observed                      ? "would get 400 under the guard"
+	                                                : "gets 400, unless you pass --set required=off");
+	free(methods);
+	free(required);
+	free(key);
+	return good;
+}
+
+/* Leaves out a route that is like the one around it. */
+static bool
+say_route(struct summary *summary, const struct block *route)
+{
+	char *path = NULL, *text = NULL, *around = NULL;
+	bool good = set_text(&path, "%.*s", (int)strlen(route->path) - 1, route->path);
+
+	if (good) {
+		struct block outer = plan_get_route(summary->plan, path, false);
+
+		outer.guarded &= path[0] != '\0';
+		good = describe_route(summary->plan, route, &text) &&
+		       describe_route(summary->plan, &outer, &around);
+	}
+	if (good && strcmp(text, around) != 0 && summary->routes++ < ROUTES_SHOWN)
+		say("%s*: %s", route->path, text);
+	free(path);
+	free(text);
+	free(around);
+	return good;
+}
+
+static const char *
+describe_callers(struct callers callers, bool observed)
+{
+	if (callers.by_default)
+		return observed ? "callers are identified by Authorization, which the guard would require"
+		                : "requests without Authorization are refused if they have a key";
+	if (callers.whoami != NULL)
+		return observed ? "callers are identified by whoami"
+		                : "requests with a key are refused if whoami names no caller";
+	if (callers.token != NULL)
+		return observed ? "callers are identified by their JWT"
+		                : "guarded requests with an invalid JWT, or without credentials, get 401";
+	if (callers.scope == NULL || strstr(callers.scope, "$http_") == NULL)
+		return NULL;
+	if (serve_split_scope(callers.scope).required)
+		return observed ? NULL : "requests with a key are refused if their scope is empty";
+	return "the scope is not \"required\", so all who lack its header share their keys: a stranger can "
+	       "get the response of a user who is logged in by cookie; for sessions, pass --whoami";
+}
+
+static bool
+say_callers(struct summary *summary, const struct block *route)
+{
+	struct callers callers = plan_get_callers(summary->plan, route);
+	bool observed = is_observed(summary->plan, route);
+	const char *text = describe_callers(callers, observed);
+
+	summary->observes |= observed;
+	summary->guards |= !observed;
+	if (text == NULL || words_have(&summary->said, text))
+		return true;
+	say("%s", text);
+	if (callers.by_default) {
+		say("a retry with a renewed token counts as a new request: pass --token URL for JWTs, "
+		    "--whoami for sessions and other tokens, or --scope '$http_x_api_key required'");
+		say("keep \"required\" in a scope, or a stranger can get the response of a user who is "
+		    "logged in by cookie");
+	}
+	return words_add(&summary->said, "%s", text);
+}
+
+static void
+say_next_step(const struct summary *summary)
+{
+	const struct serve *serve = summary->plan->serve;
+
+	say("%s reaches the API, duplicates too; %s",
+	    summary->guards ? "each observed request" : "the guard is off: every request",
+	    strcmp(serve->log_format, "json") == 0
+	            ? "give the log to \"idem report\""
+	            : "pass --log-format json, and give the log to \"idem report\"");
+}
+
+void
+serve_say_summary(const struct serve *serve)
+{
+	struct plan plan;
+	struct summary summary = {.plan = &plan};
+	bool good = plan_make(&plan, serve);
+
+	for (size_t i = 0; good && i < plan.paths.count; i++) {
+		struct block route = plan_get_route(&plan, plan.paths.all[i], false);
+
+		good = say_route(&summary, &route);
+	}
+	if (summary.routes > ROUTES_SHOWN)
+		say("--print-config shows the other routes (%zu)", summary.routes - ROUTES_SHOWN);
+	for (size_t i = 0; good && i < plan.paths.count; i++) {
+		struct block route = plan_get_route(&plan, plan.paths.all[i], false);
+
+		good = !route.guarded || say_callers(&summary, &route);
+	}
+	if (summary.observes)
+		say_next_step(&summary);
+	words_free(&summary.said);
+	plan_free(&plan);
+}

@@ -1,0 +1,35 @@
+"""The start-up message says what the gateway will do."""
+import pytest
+
+from harness.client import request
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.disk_only
+
+
+def test_each_route_does_what_its_line_says(serve):
+    served = serve("--guard", "/api", "--guard", "/new", "--contract", "/api/v1/ stripe", "--set", "/api/search idempotency=off",
+                   "--set", "/api/long ttl=7d", "--set", "/new idempotency=keys observe", "--set", "/new methods=POST").ready()
+    assert [request(served, path).status for path in ("/api", "/api/v1/a", "/api/search", "/new", "/other")] == [400, 200, 200, 200, 200]
+    served.end()
+    lines = dict(line.split(": ", 2)[1:] for line in served.said().splitlines() if "*: " in line)
+    assert lines.pop("/api/v1/*").endswith("without Idempotency-Key passes unguarded") and lines == {
+        "/api*": "guarding POST and PATCH; a request without Idempotency-Key gets 400, unless you pass --set required=off",
+        "/api/search*": "not guarded",
+        "/new*": "only observing POST; a request without Idempotency-Key would get 400 under the guard"}
+
+
+@pytest.mark.parametrize("words", [(), ("--whoami", "/me /id"), ("--scope", "$http_x_key required")])
+def test_an_observing_gateway_does_not_claim_to_refuse(serve, words):
+    served = serve("--observe", *words, scope=None).ready()
+    served.end()
+    assert "the guard is off" in served.said() and "idem report" in served.said() and "refused" not in served.said()
+
+
+def test_cookies_in_the_empty_scope_are_warned_of(serve):
+    served = serve(scope="$http_authorization").ready()
+    request(served, "/a", "guest")
+    request(served, "/a", "named", headers=[("Cookie", "sid=1"), ("Authorization", "a")])
+    assert "share the empty scope" not in served.said()
+    request(served, "/a", "user", headers=[("Cookie", "sid=1")])
+    wait_until(lambda: "share the empty scope" in served.said() and "logged in by cookie" in served.said())
