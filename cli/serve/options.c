@@ -289,7 +289,7 @@ const struct setting serve_settings[] = {
          "Verify JWTs with this JWK set, also as 'URL issuer=TEXT audience=TEXT'. The caller is then the "
          "token's issuer and subject, unless you pass --scope"},
 	{"whoami", 0, "'PATH POINTER'", ONE(whoami), is_whoami, CALLERS,
-         "For sessions and opaque tokens: ask the API's route for the current user who the caller is, as in "
+         "For sessions and opaque tokens: ask the API's route for the current user who the caller is: "
          "'/api/me /user/id' for a JSON member, or '/api/me header=X-User'"},
 	{"jwks-refresh", 0, "TIME", ONE(jwks_refresh), is_time, CALLERS,
          "Download the JWK set of --token again after TIME (default: 1m)"},

@@ -70,19 +70,13 @@ static ngx_http_idempotency_warning_t  ngx_http_idempotency_warnings[] = {
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY] = {
         "often-empty",
-        ngx_string("it is often empty, so callers with equal keys get each "
-                   "other's responses"),
+        ngx_string("it is often empty, or requests with cookies share the "
+                   "empty scope, so callers with equal keys get each other's "
+                   "responses"),
         ngx_string("use \"idempotency_scope $account required;\" with a "
-                   "variable that names each caller (docs/callers.md)"
+                   "variable that names each caller, or for sessions "
+                   "idempotency_whoami (idem serve: --whoami; docs/callers.md)"
                    NGX_HTTP_IDEMPOTENCY_KEEP_FORMER), 0 },
-
-    [NGX_HTTP_IDEMPOTENCY_COOKIE_IGNORED] = {
-        "cookie-ignored",
-        ngx_string("requests with cookies share the empty scope, so a stranger "
-                   "with the same key gets a logged-in user's response"),
-        ngx_string("replace the scope with \"idempotency_whoami\" (idem serve: "
-                   "--whoami), or add \"required\" to refuse such requests "
-                   "(docs/callers.md)"), 0 },
 
     [NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED] = {
         "cookie-renewed",

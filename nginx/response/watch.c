@@ -106,17 +106,11 @@ ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
         /* where the body is part of the key, only its sender can repeat it */
 
         if (!ctx->conf->key_space_body
-            && ++watch->empty == NGX_HTTP_IDEMPOTENCY_OFTEN)
+            && (++watch->empty == NGX_HTTP_IDEMPOTENCY_OFTEN
+                || ngx_http_idempotency_count_fields(r, &cookie)))
         {
             ngx_http_idempotency_warn(r, watch,
                                       NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY);
-        }
-
-        if (!ctx->conf->key_space_body
-            && ngx_http_idempotency_count_fields(r, &cookie))
-        {
-            ngx_http_idempotency_warn(r, watch,
-                                      NGX_HTTP_IDEMPOTENCY_COOKIE_IGNORED);
         }
 
         return 0;

@@ -211,13 +211,12 @@ def test_a_place_that_cannot_have_a_directive_is_omitted(serve, text):
 # Callers
 
 
-def test_the_notes_on_the_default_scope_name_options_that_work(serve, tokens, key):
+def test_the_notes_on_the_default_scope_name_options_that_work(serve, tokens):
     with serve(scope=None) as served:
         said = wait_until(lambda: "--token URL" in served.said() and served.said())
-    with serve(*advice(said, "pass (--scope .*) to identify callers by another header"), scope=None) as served:
+    with serve(*advice(said, "tokens, or (--scope .*)"), scope=None) as served:
         keeps_callers_apart(served, "/a", alice=[("X-Api-Key", "alice")], bob=[("X-Api-Key", "bob")])
-    with serve(*advice(said, "or (--scope .*) to let anonymous callers share keys"), scope=None) as served:
-        assert [request(served, "/a", key, headers=who).replayed for who in (ALICE, BOB, [], [], ALICE)] == [False, False, False, True, True]
+    assert said.count("--scope") == 1
 
 
 def test_tokens_can_be_renewed_and_their_issuer_can_be_down(serve, tally, key, tmp_path):
@@ -225,7 +224,7 @@ def test_tokens_can_be_renewed_and_their_issuer_can_be_down(serve, tally, key, t
     url = f"http://127.0.0.1:{tally.port}/jwks?is=jwks"
     with serve(scope=None) as served:
         said = wait_until(lambda: "--token URL" in served.said() and served.said())
-    words = [word.replace("URL", url) for word in advice(said, "keys with (--token URL)")]
+    words = [word.replace("URL", url) for word in advice(said, "pass (--token URL)")]
     tally.bodies["jwks"] = b"down"
     words += [*advice(complaint(serve(*words, scope=None)), r"with (--\S+), a gateway can restart"), f"{tmp_path}/kept"]
     for tally.bodies["jwks"], replayed in ((json.dumps({"keys": [signer.jwk]}).encode(), False), (b"down", True)):

@@ -164,7 +164,7 @@ OPTIONS = {
 
 
 def test_each_option_is_known_here():
-    helped = re.findall(r"^ +(?:-\w, )?--([\w-]+)=", idem("serve", "--help"), re.M)
+    helped = re.findall(r"^ +(?:-\w, )?--([\w-]+)\[?=", idem("serve", "--help"), re.M)
     assert set(helped) == {*OPTIONS, "nginx", "config", "drain-delay", "store-file", "set-file", "jwks-refresh", "jwks-dir", "jwks-ca"}
 
 
