@@ -10,16 +10,16 @@
 /* Each is a file in commands/. */
 extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
 	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve,
-	command_health, command_fetch_jwks, command_contract, command_defaults, command_check;
+	command_health, command_fetch_jwks, command_contract, command_defaults, command_check, command_report;
 
 /* Each list ends with NULL. */
 static const struct {
 	const char *title;
-	const struct command *commands[8];
+	const struct command *commands[9];
 } groups[] = {
 	{"Gateways and APIs",
-         {&command_check, &command_serve, &command_health, &command_contract, &command_defaults,
-          &command_fetch_jwks, &command_key}},
+         {&command_check, &command_serve, &command_report, &command_health, &command_contract,
+          &command_defaults, &command_fetch_jwks, &command_key}},
 	{"Keys",
          {&command_get, &command_list, &command_stats, &command_resolve, &command_forget, &command_purge}},
 	{"Stores", {&command_init, &command_doctor, &command_verify, &command_copy}},

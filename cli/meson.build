@@ -18,10 +18,12 @@ directive_names = custom_target(
     '@INPUT@'])
 
 subdir('check')
+subdir('report')
 
 executable('idem', [
     check_sources,
     directive_names,
+    report_sources,
     schema,
     'client/batch.c',
     'client/changes.c',
@@ -46,6 +48,7 @@ executable('idem', [
     'commands/key.c',
     'commands/list.c',
     'commands/purge.c',
+    'commands/report.c',
     'commands/resolve.c',
     'commands/serve.c',
     'commands/stats.c',
@@ -108,7 +111,7 @@ executable('idem', [
     'serve/upstream.c',
     'serve/words.c',
   ],
-  dependencies: [idem_dep, contracts_dep, tokens_dep, dependency('libcurl', version: '>= 7.85')],
+  dependencies: [idem_dep, contracts_dep, tokens_dep, dependency('libcurl', version: '>= 7.85'), dependency('zlib')],
   include_directories: include_directories('../src'),
   c_args: strict_args + [
     '-DIDEM_VERSION="@0@"'.format(meson.project_version()),

@@ -2,6 +2,7 @@
 #include "runner/command.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "io/message.h"
 
@@ -99,6 +100,9 @@ command_run(const struct command *command, int argc, char **argv)
 	struct arguments *arguments = &context.arguments;
 	int code = EXIT_USAGE;
 
+	for (int i = argc - 1; i > 0; i--)
+		if (strcmp(argv[i], "--") == 0)
+			context.quoted = argc - 1 - i;
 	if (command_parse(&context) && (arguments->key.text == NULL || key_id(arguments, &context.id)))
 		code = command->opens_store ? run_with_store(&context) : command->run(&context);
 	idem_uri_free(&arguments->store);

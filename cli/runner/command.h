@@ -15,6 +15,7 @@ struct context {
 	const struct command *command;
 	int argc;
 	char **argv;
+	int quoted; /* how many arguments follow "--" */
 };
 
 /* It has one of flag, text and take. */

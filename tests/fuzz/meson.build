@@ -48,6 +48,8 @@ fuzzers = {
   'key': [],
   'keyset': [],
   'lmdb_file': [],
+  'log_line': files('../../cli/check/pool.c', '../../cli/report/entry.c', '../../cli/report/path.c',
+    '../../cli/report/table.c'),
   'machine': [],
   'multipart': [],
   'postgres': [],

@@ -26,7 +26,7 @@ from harness.wait import wait_until
 CLI = os.path.join(ROOT, "cli")
 WITH_A_STORE = pytest.mark.durable_only
 WITHOUT_A_STORE = pytest.mark.memory_only("the command line alone")
-COMMANDS = ("check", "contract", "copy", "defaults", "doctor", "fetch-jwks", "forget", "get", "health", "init", "key", "list", "purge", "resolve", "serve", "stats", "verify")
+COMMANDS = ("check", "contract", "copy", "defaults", "doctor", "fetch-jwks", "forget", "get", "health", "init", "key", "list", "purge", "report", "resolve", "serve", "stats", "verify")
 
 
 # What it is
@@ -53,7 +53,7 @@ def test_help_may_be_asked_for_as_one_does_elsewhere(command):
 
 
 def options_of(command):
-    return set(re.findall(r"(--[a-z0-9-]+)", idem(command, "--help").partition("\n\n")[2].split("Mandatory")[0])) - {"--usage"}
+    return set(re.findall(r"(--[a-z0-9-]+)", idem(command, "--help").partition("\n\n")[2].split("Mandatory")[0].split("\nExample")[0])) - {"--usage"}
 
 
 def completed(*words):
@@ -173,8 +173,9 @@ def test_wrong_arguments_are_told_with_what_would_be_right(words, said):
     assert said in idem.said
 
 
-@pytest.mark.parametrize("command", COMMANDS)
-@pytest.mark.parametrize("words", [("--nonsense",), ("--timeout",), ("one", "two", "three", "four")])
+@pytest.mark.parametrize("command,words", [
+    (command, words) for command in COMMANDS for words in [("--nonsense",), ("--timeout",), ("one", "two", "three", "four")]
+    if (command, words[0]) != ("report", "one")])  # it takes any number of files
 @WITHOUT_A_STORE
 def test_each_command_refuses_what_it_does_not_know(command, words):
     idem(command, *words, code=2, env={"IDEM_STORE_URI": "lmdb:/nowhere"})

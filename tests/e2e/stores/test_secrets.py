@@ -100,7 +100,7 @@ def quoted(text):
 
 
 def test_the_table_has_every_command():
-    assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "fetch-jwks", "contract", "defaults", "check"}
+    assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "fetch-jwks", "contract", "defaults", "check", "report"}
 
 
 @pytest.mark.parametrize("spelling", WORKING + UNENCODED + OTHERS)
@@ -132,7 +132,7 @@ def test_an_address_in_the_wrong_place_is_not_printed(address, serve):
     run("init", "lmdb:keys?size=8m")
     run("copy", "lmdb:keys", address, "--timeout", "300ms")
     starts = [[name, "-s", "lmdb:keys", *words] for name, words in COMMANDS.items()]
-    for start in (*starts, ["key"], ["health"], ["copy", "lmdb:keys", "lmdb:other"], [*serve, "--store", "memory:", "--check"]):
+    for start in (*starts, ["key"], ["health"], ["report"], ["copy", "lmdb:keys", "lmdb:other"], [*serve, "--store", "memory:", "--check"]):
         options = re.findall(r"^ {2,6}(?:-\w, )?(--[\w-]+=)", idem(start[0], "--help"), re.M)
         for glued in ("", "--", "--stroe=", "--store", "--s=", "-store=", *options):
             run(*start, glued + address)

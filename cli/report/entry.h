@@ -1,0 +1,27 @@
+/* One line of the JSON access log. */
+#ifndef IDEM_CLI_REPORT_ENTRY_H
+#define IDEM_CLI_REPORT_ENTRY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+
+/* The texts point into the line, and are "" if absent.  Clients choose many of them. */
+struct entry {
+	const char *time, *client, *method, *uri, *status, *idempotency, *attempt, *id, *mode, *code, *route,
+		*agent, *caller, *auth, *credential, *key, *digest, *cause, *secret_id, *request_id;
+	uint32_t second; /* Unix time */
+	uint64_t hash;   /* of the line without its prefix */
+	bool old;        /* written before 0.4: mode, code and key are inferred */
+};
+
+/* Changes the line, and the byte after it.  Returns false if it does not describe a request. */
+bool entry_read(char *line, size_t len, struct entry *entry);
+
+static inline bool
+is(const char *text, const char *other)
+{
+	return strcmp(text, other) == 0;
+}
+
+#endif

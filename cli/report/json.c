@@ -1,0 +1,103 @@
+/* The report as JSON. */
+#include "engine/utf8.h"
+#include "io/show.h"
+#include "report/report.h"
+
+static void
+set(json_t *object, const char *name, json_t *value)
+{
+	if ((name != NULL ? json_object_set_new(object, name, value)
+	                  : json_array_append_new(object, value)) != 0)
+		exit_without_memory();
+}
+
+/* The user's file names and options may be in any encoding. */
+static json_t *
+text_json(const char *text)
+{
+	char *copy = pool_printf("%s", text);
+
+	idem_utf8_repair((uint8_t *)copy, strlen(copy));
+	return json_string(copy);
+}
+
+static json_t *
+list_json(const struct words *words)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < words->count; i++)
+		set(list, NULL, text_json(words->all[i]));
+	return list;
+}
+
+static json_t *
+counts_json(const uint64_t *counts)
+{
+	static const char *const names[FACTS] = {"requests",       "with_key",       "keyed",
+	                                         "keyless",        "keys_reused",    "credential_changed",
+	                                         "refused",        "prevented",      "in_doubt",
+	                                         "new_key",        "recognised",     "late",
+	                                         "caller_changed", "keys_unguarded", "observed",
+	                                         "guarded"};
+	const unsigned of_duplicates =
+		FACT(KEYED) | FACT(KEYLESS) | FACT(PREVENTED) | FACT(NEW_KEY) | FACT(RECOGNISED) | FACT(LATE);
+	json_t *object = json_object(), *duplicates = json_object();
+
+	for (int fact = 0; fact < FACTS; fact++)
+		set(of_duplicates & FACT(fact) ? duplicates : object, names[fact],
+		    json_integer((json_int_t)counts[fact]));
+	set(object, "duplicates", duplicates);
+	return object;
+}
+
+static json_t *
+table_json(const struct table *table, bool all_counts, const char *first, const char *second,
+           const char *third)
+{
+	const char *names[] = {first, second, third, NULL};
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < table->count; i++) {
+		const struct row *row = table->rows[i];
+		json_t *object = all_counts
+		                         ? counts_json(row->counts)
+		                         : json_pack("{sI}", "requests", (json_int_t)row->counts[REQUESTS]);
+
+		for (int j = 0; names[j] != NULL; j++)
+			set(object, names[j], json_string(row->names[j]));
+		set(list, NULL, object);
+	}
+	return list;
+}
+
+bool
+report_print_json(const struct report *report)
+{
+	json_t *all = counts_json(report->counts);
+
+	set(all, "from", json_string(date_of(report->first)));
+	set(all, "to", json_string(date_of(report->last)));
+	set(all, "window_seconds", json_integer(report->window_s));
+	set(all, "approximate", json_boolean(report->forgot_keys || report->forgot_requests));
+	set(all, "lines",
+	    json_pack("{sIsIsIsI}", "total", (json_int_t)report->lines, "skipped",
+	              (json_int_t)report->skipped, "repeated", (json_int_t)report->repeated, "reads",
+	              (json_int_t)report->reads));
+	set(all, "routes", table_json(&report->routes, true, "route", NULL, NULL));
+	set(all, "clients", table_json(&report->clients, true, "client", "auth", NULL));
+	set(all, "callers", table_json(&report->callers, true, "address", "caller", "client"));
+	set(all, "refusals", table_json(&report->refusals, false, "code", "route", "client"));
+	set(all, "unguarded_keys", table_json(&report->outside, false, "route", "client", NULL));
+	set(all, "doubts", table_json(&report->doubts, false, "cause", "route", "client"));
+	set(all, "warnings", list_json(&report->warnings));
+	set(all, "recommendation",
+	    report->command == NULL
+	            ? json_null()
+	            : json_pack("{sosososIsIso}", "command",
+	                        text_json(report->command + strspn(report->command, " ")), "set",
+	                        list_json(&report->sets), "directives", list_json(&report->directives),
+	                        "guards", (json_int_t)report->keys_guarded, "prevents",
+	                        (json_int_t)report->preventable, "unguarded", list_json(&report->unguarded)));
+	return show_json(all);
+}

@@ -1,0 +1,124 @@
+/* Turns a logged URI into a route. */
+#include <ctype.h>
+
+#include "engine/hex.h"
+#include "report/report.h"
+
+/* Further names in one folder are probably those of users or files, and are folded to "*". */
+#define NAMES_MAX 200
+
+/* Decodes the path, merges its slashes and resolves its dots, as nginx does.  The result is static. */
+static const char *
+resolve(const char *uri)
+{
+	static char path[65536] = "/";
+	char *end = path + 1;
+
+	for (int c = (uint8_t)*uri++; c != '\0'; uri++) {
+		int high = *uri == '%' ? idem_hex_digit((char)tolower((uint8_t)uri[1])) : -1;
+		int low = high >= 0 ? idem_hex_digit((char)tolower((uint8_t)uri[2])) : -1;
+
+		c = *uri == '?' || *uri == '#' || end == path + sizeof path - 1 ? '\0'
+		    : low >= 0                                                  ? high << 4 | low
+		                                                                : (uint8_t)*uri;
+		uri += low >= 0 ? 2 : 0;
+		if ((c == '/' || c == '\0') && end[-1] == '.') {
+			if (end[-2] == '/')
+				end--;
+			else if (end[-2] == '.' && end[-3] == '/')
+				for (end -= end - path > 3 ? 3 : 2; end[-1] != '/';)
+					end--;
+		}
+		if (c != '/' || end[-1] != '/')
+			*end++ = (char)c;
+	}
+	return path;
+}
+
+/* What stays unencoded means nothing to a shell, to --set or to nginx.  A path that is cut ends in "%". */
+static size_t
+encode(const char *text, char out[PATH_SIZE])
+{
+	size_t len = 0;
+
+	for (; *text != '\0' && len < PATH_SIZE - 5; text++)
+		if (isalnum((uint8_t)*text) || strchr("/-_.~:@+,", *text) != NULL) {
+			out[len++] = *text;
+		} else {
+			out[len] = '%';
+			idem_hex_write((const uint8_t *)text, 1, out + len + 1);
+			len += 3;
+		}
+	memcpy(out + len, *text != '\0' ? "%" : "\0", 2);
+	return len;
+}
+
+/* Numbers, UUIDs, "cus_9s6XKzkNRi" and mail addresses are ids; "v2", "oauth2" and "v1beta1" are not. */
+static bool
+is_id(const char *name, size_t len)
+{
+	size_t digits = 0, capitals = 0;
+
+	if (memchr(name, '%', len) != NULL)
+		return false;
+	for (size_t i = 0; i < len; i++) {
+		digits += isdigit((uint8_t)name[i]) != 0;
+		capitals += isupper((uint8_t)name[i]) != 0;
+	}
+	return len > 0 && (digits == len || digits >= 3 || memchr(name + 1, '@', len - 1) != NULL ||
+	                   (len >= 12 && digits + capitals > len / 3) ||
+	                   (digits > 0 && digits < len && ispunct((uint8_t)name[len - digits - 1]) &&
+	                    name[len - digits - 1] != '.'));
+}
+
+/* Returns the length of the path before its first folded name.  A folder's row counts the names in it. */
+static size_t
+fold(struct report *report, struct path *path, bool may_add)
+{
+	struct row *folder = table_get(&report->folders, "", "", "");
+	size_t literal_len = PATH_SIZE, len;
+	char *out = path->folded;
+
+	for (const char *name = path->normal; *name++ == '/'; name += len) {
+		bool id,
+			room = folder->counts[REQUESTS] < NAMES_MAX && report->folders.count < TABLE_ROWS / 2;
+		struct row *known;
+
+		len = strcspn(name, "/");
+		id = is_id(name, len);
+		*out++ = '/';
+		*stpncpy(out, id ? "{id}" : name, id ? 4 : len) = '\0';
+		known = table_find(&report->folders, path->folded);
+		if (known == NULL && !(may_add && room)) {
+			report->folded_names |= may_add;
+			memcpy(out, "*", 2);
+			id = true;
+		}
+		if (id && literal_len == PATH_SIZE)
+			literal_len = (size_t)(name - path->normal);
+		folder->counts[REQUESTS] += known == NULL && may_add;
+		folder = known != NULL ? known : table_get(&report->folders, path->folded, "", "");
+		out += strlen(out);
+	}
+	return literal_len;
+}
+
+void
+report_read_path(struct report *report, const struct entry *entry, struct path *path)
+{
+	char location[PATH_SIZE];
+	size_t location_len = encode(entry->route, location), plain_len, len;
+
+	(void)encode(resolve(entry->uri), path->normal);
+	if (location_len == 0 || strncmp(path->normal, location, location_len) != 0) {
+		report->rerouted += location_len > 0 && !is(entry->mode, "");
+		location_len = 1;
+	}
+	/* A scanner's guesses must not use up the names. */
+	len = fold(report, path,
+	           !is(entry->status, "404") || !is(entry->key, "") || is(entry->code, "token-invalid"));
+	len = len > location_len ? len : location_len;
+	plain_len = strcspn(path->normal, "%");
+	path->prefix_len = len < plain_len ? len : plain_len;
+	path->location_len = location_len < plain_len ? location_len : plain_len;
+}

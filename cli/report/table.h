@@ -1,0 +1,56 @@
+/* Counts by name, in bounded memory. */
+#ifndef IDEM_CLI_REPORT_TABLE_H
+#define IDEM_CLI_REPORT_TABLE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* What can be true of a request.  A set of facts has the bit FACT() of each. */
+enum fact {
+	REQUESTS,
+	WITH_KEY,
+	KEYED,     /* a duplicate with the key of its first request */
+	KEYLESS,   /* a probable duplicate, without that key */
+	REUSED,    /* its key belongs to another request */
+	RENEWED,   /* a retry with another credential */
+	REFUSED,   /* or a guard would have refused it */
+	PREVENTED, /* a duplicate that a guard kept from the backend */
+	DOUBTS,
+	NEW_KEY,    /* KEYLESS, but it has a key */
+	RECOGNISED, /* KEYED, and the gateway knew it */
+	LATE,       /* RECOGNISED, long after a success */
+	NEW_CALLER, /* RENEWED, and the gateway took it for another caller */
+	OUTSIDE,    /* WITH_KEY, on an unguarded path or method */
+	OBSERVED,
+	GUARDED,
+	FACTS
+};
+
+#define FACT(fact) (1U << (fact))
+#define TABLE_ROWS 8192
+
+struct row {
+	const char *names[3]; /* printable ASCII */
+	uint64_t hash, counts[FACTS];
+	void *data;
+};
+
+struct table {
+	struct row *rows[TABLE_ROWS + 1], *slots[4 * TABLE_ROWS];
+	size_t count;
+};
+
+uint64_t hash_text(uint64_t seed, const char *text);
+/* Finds or adds a row.  In a full table, all new names share the row "(other)". */
+struct row *table_get(struct table *table, const char *first, const char *second, const char *third);
+struct row *table_find(struct table *table, const char *name);
+/* Puts the rows with the most findings first. */
+void table_sort(struct table *table);
+void count_facts(uint64_t counts[FACTS], unsigned facts);
+/* Returns "1,234", or with a noun "1 request" and "1,234 requests". */
+const char *count_of(uint64_t count, const char *noun);
+/* Returns "2026-03-01T14:05:09Z". */
+const char *date_of(uint64_t second);
+
+#endif

@@ -1,0 +1,102 @@
+/* Counts a request by route, client and time. */
+#include "report/report.h"
+
+/* What the line says by itself.  Only a request that Idem let execute has an attempt. */
+static unsigned
+read_facts(const struct entry *entry)
+{
+	const char *result = entry->idempotency;
+	bool executed = !is(entry->attempt, "") || !is(entry->cause, ""), guarded = is(entry->mode, "guard");
+	unsigned facts = FACT(REQUESTS) | (guarded               ? FACT(GUARDED)
+	                                   : is(entry->mode, "") ? 0
+	                                                         : FACT(OBSERVED));
+
+	if (!is(entry->key, "") || !is(entry->id, ""))
+		facts |= FACT(WITH_KEY) | (is(entry->mode, "") ? FACT(OUTSIDE) : 0);
+	if (is(result, "replayed") ||
+	    (!executed && (is(result, "in_progress") || is(result, "in_doubt") || is(result, "not_kept"))))
+		facts |= FACT(KEYED) | FACT(RECOGNISED) | (guarded ? FACT(PREVENTED) : 0);
+	if (!executed && !is(entry->code, ""))
+		facts |= FACT(REFUSED) | (is(entry->code, "key-reused") ? FACT(REUSED) : 0);
+	return facts | (is(entry->cause, "") ? 0 : FACT(DOUBTS));
+}
+
+static void
+lengthen_periods(struct report *report)
+{
+	uint32_t old = report->period_s, factor = old == 1 || old == 60                   ? 5
+	                                          : old == 5 || old == 300 || old == 3600 ? 3
+	                                                                                  : 2;
+	uint64_t longer[PERIODS][FACTS] = {0};
+
+	for (uint64_t i = report->first / old; i <= report->last / old; i++)
+		for (int fact = 0; fact < FACTS; fact++)
+			longer[i / factor % PERIODS][fact] += report->periods[i % PERIODS][fact];
+	memcpy(report->periods, longer, sizeof longer);
+	report->period_s *= factor;
+}
+
+static void
+include_second(struct report *report, uint32_t second)
+{
+	uint32_t first = report->first != 0 && report->first < second ? report->first : second;
+	uint32_t last = report->last > second ? report->last : second;
+
+	while (last / report->period_s - first / report->period_s >= PERIODS)
+		lengthen_periods(report);
+	report->first = first;
+	report->last = last;
+}
+
+static const char *
+name_agent(const char *agent)
+{
+	if (strncmp(agent, "Mozilla/5.0 (", 13) == 0 && strstr(agent, "Gecko") != NULL)
+		return "(browsers)";
+	return is(agent, "") ? "(no user agent)" : agent;
+}
+
+void
+report_count(struct report *report, const struct entry *entry, uint32_t file)
+{
+	struct row *route, *client;
+	struct path path;
+	unsigned facts;
+	char name[24 + sizeof path.folded];
+
+	include_second(report, entry->second);
+	if (is(entry->mode, "") &&
+	    (is(entry->method, "GET") || is(entry->method, "HEAD") || is(entry->method, "OPTIONS"))) {
+		report->reads++;
+		return;
+	}
+	if (report_has_line(report, entry, file)) {
+		report->repeated++;
+		return;
+	}
+	facts = report_compare(report, entry, read_facts(entry));
+	report_read_path(report, entry, &path);
+	(void)stpcpy(stpcpy(stpncpy(name, entry->method, 20), " "), path.folded);
+	route = table_get(&report->routes, name, "", "");
+	client = table_get(&report->clients, name_agent(entry->agent), entry->auth, "");
+	count_facts(report->counts, facts);
+	count_facts(report->periods[entry->second / report->period_s % PERIODS], facts);
+	count_facts(route->counts, facts);
+	count_facts(client->counts, facts);
+	if (facts & (FACT(KEYED) | FACT(KEYLESS) | FACT(REUSED) | FACT(RENEWED) | FACT(REFUSED)))
+		count_facts(
+			table_get(&report->callers, entry->client, entry->caller, client->names[0])->counts,
+			facts);
+	if (facts & FACT(REFUSED))
+		table_get(&report->refusals, entry->code, route->names[0], client->names[0])
+			->counts[REQUESTS]++;
+	if (facts & FACT(OUTSIDE))
+		table_get(&report->outside, route->names[0], client->names[0], "")->counts[REQUESTS]++;
+	if (facts & FACT(DOUBTS))
+		table_get(&report->doubts, entry->cause, route->names[0], client->names[0])
+			->counts[REQUESTS]++;
+	if (!is(entry->secret_id, ""))
+		(void)table_get(&report->secrets, entry->secret_id, "", "");
+	report->old += entry->old;
+	report_note_need(report, entry, &path, client, facts);
+}

@@ -1,0 +1,160 @@
+"""What idem report makes of logs in every wrapping, order and size."""
+import datetime
+import gzip
+import json
+import os
+import pathlib
+import subprocess
+import uuid
+
+import pytest
+
+from harness.idem import IDEM, at_a_terminal, idem
+
+pytestmark = pytest.mark.memory_only("the report reads no store")
+
+
+def line(second=0, zone=0, **members):
+    time = datetime.datetime.fromtimestamp(1772373900 + second, datetime.timezone(datetime.timedelta(hours=zone)))
+    return json.dumps({
+        "time": time.isoformat(), "client": "192.0.2.1", "method": "POST", "uri": "/pay", "status": 201, "bytes": 120, "seconds": 0.012,
+        "idempotency": "missing", "attempt": "", "traceparent": "", "id": "", "label": "", "mode": "observe", "code": "key-missing", "route": "/",
+        "agent": "app", "caller": "ann", "auth": "authorization", "credential": "ann", "key": "", "digest": "d", "cause": "", "secret_id": "s",
+        "request_id": uuid.uuid4().hex, **members}, separators=(",", ":"), ensure_ascii=False) + "\n"
+
+
+def keyed(second=0, result="executed", **members):
+    return line(second, **{"idempotency": result, "attempt": "1" * (result == "executed"), "code": "", "key": "k:36", "id": "i", "digest": "e", **members})
+
+
+def report(log, *words):
+    return json.loads(idem("report", "--json", *words, input=log if isinstance(log, bytes) else "".join(log).encode()))
+
+
+def duplicates(found):
+    return found["duplicates"]["keyed"], found["duplicates"]["keyless"]
+
+
+LOG = [line(), line(1), keyed(2), "idem: a message\n", keyed(3, "replayed"), line(4, method="GET", mode="", code="")]
+BYTES = "".join(LOG).encode()
+
+
+@pytest.mark.parametrize("wrap", [
+    "gateway-1  | {}".format, "\033[36mgateway-1  | \033[0m2026-03-01T14:05:00.123456789Z {}".format,
+    "[pod/idem-5d8f7-x2x/idem] 2026-03-01T14:05:00.123456789Z {}".format, "2026-03-01T14:05:00.1Z stdout F {}".format,
+    "Mar 01 14:05:00 host idem[71]: {}".format, lambda text: text.replace("\n", "\033[0m\r\n"), lambda text: text.replace(":201,", ':"201",'),
+    lambda text: json.dumps({"_PID": "71", "MESSAGE": text.strip(), "X": [1, {"uri": 2}]}) + "\n",
+    lambda text: json.dumps({"log": text, "stream": "stdout", "time": "2027-01-01T00:00:00.1Z"}) + "\n"])
+def test_a_collector_changes_nothing(wrap):
+    found = report(map(wrap, LOG))
+    assert found == report(LOG) and duplicates(found) == (1, 1)
+    assert found["lines"] == {"total": 6, "skipped": 1, "repeated": 0, "reads": 1}
+
+
+def test_compression_and_encoding_change_nothing():
+    start = gzip.compress(BYTES[:700])
+    for data in (gzip.compress(BYTES), start + gzip.compress(BYTES[700:]), start + BYTES[700:], BYTES[:-1], bytes(300000) + BYTES,
+                 BYTES.decode().encode("utf-16"), BYTES.decode().encode("utf-8-sig")):
+        assert report(data) == report(LOG)
+
+
+def test_damage_is_counted_or_named():
+    forged = f'2026/03/01 14:05:00 [error] 7#7: request: "POST /{line()}'
+    found = report([" " * 600000 + line(), line()[:99] + "\n", forged, line(time="5m"), "{}\n", *LOG])
+    assert (found["lines"]["skipped"], found["requests"]) == (6, 4)
+    found = report(gzip.compress("".join(map(line, range(2000))).encode())[:-9000])
+    assert 1000 < found["requests"] < 2000 and "truncated" in found["warnings"][0]
+
+
+def test_logs_may_overlap_and_come_in_any_order(tmp_path):
+    one, other = [line(second) for second in (0, 500, 1000)], [line(second, zone=2) for second in (60, 561, 941)]
+    for name, lines in (("a", one), ("b", other), ("c", one[1:])):
+        (tmp_path / name).write_text("".join(lines))
+    for found in (report([], *(tmp_path / name for name in "abca")), report(one + other + one), report(other + one)):
+        assert (found["requests"], duplicates(found), found["approximate"]) == (6, (0, 2), False)
+    assert duplicates(report(one + other, "--window", "61s")) == (0, 3)
+    assert "--log-secret-file" in report([*one, line(5, secret_id="t")])["warnings"][0]
+
+
+@pytest.mark.parametrize("log, expected", [
+    ([line(status=422), line()], (0, 0)), ([line(status=499), line()], (0, 1)),
+    ([keyed(0, "in_progress"), keyed(1)], (1, 0)), ([keyed(), keyed(100)], (1, 0)), ([keyed(0, "released", status=503), keyed()], (0, 0)),
+    ([keyed(), keyed(0, "replayed", key="l:36", secret_id="t")], (1, 0)),
+    ([keyed(key="k:1"), keyed(key="k:1", caller="bob", credential="bob", digest="f", id="j")], (0, 0))],
+    ids=["rejected", "client left", "overtaken", "two stores", "released", "two secrets", "two counters"])
+def test_what_counts_as_a_duplicate(log, expected):
+    assert duplicates(report(log)) == expected
+
+
+def test_risks_are_named_and_outages_relax_nothing():
+    assert "meant as new operations" in report([keyed(), keyed(3600, "replayed")])["warnings"][0]
+    found = report([keyed(), keyed(1, "store_error", code="store-unavailable"), line(code="token-invalid", status=401)])
+    assert found["recommendation"]["set"] == [] and "still refuses" in found["warnings"][0]
+    assert report(LOG[-1:])["recommendation"] is None
+
+
+def test_a_client_that_fails_everywhere_gets_one_rule():
+    log = [line(uri=f"/{letter}/do", key=f"{letter}:36", code="scope-missing") for letter in "abcdefghijklmnopqrstuvwxyz"]
+    found = report([*log, keyed(key="other:36")])
+    assert found["recommendation"]["set"] == ["/ idempotency=keys observe", "/pay idempotency=keys"]
+    assert "for the sake of 26 requests" in found["warnings"][0]
+
+
+def test_ids_are_folded_and_names_are_not():
+    ids = ["7", str(uuid.UUID(int=7)), "cus_NffrFeUfNV2Hib", "ann@example.com", "order-7", "01ARZ3NDEKTSV4RRFFQ69G5FAV"]
+    assert [row["route"] for row in report(line(uri=f"/v1.0/oauth2/{each}/payment_intents?a=1") for each in ids)["routes"]] == \
+        ["POST /v1.0/oauth2/{id}/payment_intents"]
+
+
+def test_a_log_of_0_3_gives_what_it_can():
+    found = report(text.split(',"mode"')[0] + "}\n" for text in [line(), line(), keyed(), keyed(1, "replayed")])
+    assert (duplicates(found), found["refused"]) == ((1, 0), 2) and "0.3" in found["warnings"][0]
+
+
+def test_mistakes_are_refused_with_their_cure(tmp_path):
+    for data in (b"", b'2026-03-01T14:05:00+00:00 192.0.2.1 "POST / HTTP/1.1" 200 3 0.001s executed\n'):
+        assert idem("report", input=data, code=1) == "" and "--log-format json" in idem.said
+    for path in (tmp_path, tmp_path / "absent"):
+        assert idem("report", "-", path, input=BYTES, code=1) == "" and str(path) in idem.said
+    for words in (["--window", "0"], ["--json", "--html"], ["--", "log"], ["--", "idem", "serve", "--store", "redis://:hunter2@host"]):
+        assert "hunter2" not in idem("report", *words, input=BYTES, code=2) + idem.said
+    assert at_a_terminal("report")[0] == 2
+
+
+ODD = "<img src=x>&amp;\033[2J\n\u202e\udcff'"
+ODD_LOG = (line(**dict.fromkeys(["agent", "auth", "method", "code"], ODD), uri="/" + ODD) + keyed(cause=ODD)).encode(errors="surrogateescape")
+
+
+def test_logged_text_stays_text():
+    for words in ([], ["--nginx"], ["--json"], ["--html"]):
+        shown = idem("report", *words, input=ODD_LOG)
+        assert shown.isascii() and shown.replace("\n", "").isprintable()
+    assert "<img" not in shown
+
+
+def test_the_page_plots_every_request_and_needs_nothing_else(browser, tmp_path):
+    page = tmp_path / "report.html"
+    page.write_text(idem("report", "--html", input=ODD_LOG + "".join(map(line, range(90000, 0, -900))).encode()))
+    browser.open(page.as_uri())
+    assert "<img src=x>&amp;" in browser.text("body") and "--observe off" in browser.text("pre")
+    assert browser.value("document.querySelectorAll('[src], [href], script').length") == 0
+    assert browser.value("[...document.querySelectorAll('figure:first-child rect')].reduce((sum, bar) => sum + +bar.textContent.split(' ')[1], 0)") == 102
+
+
+@pytest.mark.sweep
+def test_ten_million_distinct_requests_fit_in_200_mb():
+    """With -s, it prints the processor time and the memory."""
+    names = ["".join(chr(97 + int(digit)) for digit in f"{number:04}") for number in range(10000)]
+    block = "".join(keyed(time="TIME", uri=f"/{name}/@@@@/pay", agent=f"shop/{name}.@@@@ (Linux)", key=f"01234567{name}@@@@:36", id="0" * 56 + name + "@@@@",
+                          label=f"{uuid.uuid4()} POST /pay", **dict.fromkeys(["caller", "credential", "digest"], f"01234567{name}@@@@"))
+                    for name in names[:1000]).encode()
+    with subprocess.Popen([IDEM, "report", "--json"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        for second, name in enumerate(names):
+            process.stdin.write(block.replace(b"@@@@", name.encode()).replace(b"TIME", json.loads(line(second))["time"].encode()))
+        process.stdin.write((line(10000) + line(10001)).encode())
+        process.stdin.close()
+        found = json.load(process.stdout)
+        usage = os.wait4(process.pid, 0)[2]
+    print(f"{usage.ru_utime + usage.ru_stime:.1f} s, {usage.ru_maxrss / 1024:.0f} MB")
+    assert (found["requests"], duplicates(found), found["approximate"]) == (10_000_002, (0, 1), True)
+    assert usage.ru_maxrss * 1024 < 200e6 or b"__asan_init" in pathlib.Path(IDEM).read_bytes()
