@@ -102,6 +102,20 @@ require_parts_to_stay_apart(const char *text, size_t len, size_t at)
 	require(keys[0].len != keys[1].len || memcmp(keys[0].text, keys[1].text, keys[0].len) != 0);
 }
 
+/* It keeps each key of the other syntaxes, and lets no line break into a header. */
+static void
+check_text_syntax(struct idem_key_rules rules, struct idem_bytes field)
+{
+	struct idem_key before = {0}, key = {0};
+	enum idem_key_fault was = idem_key_parse(&rules, field, &before), fault;
+
+	rules.syntax = IDEM_KEY_TEXT;
+	fault = idem_key_parse(&rules, field, &key);
+	if (was == IDEM_KEY_OK)
+		require_same(fault, &before, &key);
+	require(key.len <= IDEM_KEY_MAX && memchr(key.text, '\n', key.len) == NULL);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -116,6 +130,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	memset(&key, 0x55, sizeof key);
 	untouched = key;
 	field = exact_copy(data + 3, size - 3);
+	check_text_syntax(rules, (struct idem_bytes){field, size - 3});
 	fault = idem_key_parse(&rules, (struct idem_bytes){field, size - 3}, &key);
 	if (fault == IDEM_KEY_OK) {
 		require_key(&rules, &key);

@@ -119,6 +119,14 @@ def test_the_answer_to_a_question_is_judged_by_its_body(guarded, tally):
         assert (retry.replayed, tally.count(f"/{key}")) == expected
 
 
+@pytest.mark.parametrize("words, cure", [
+    ("$arg_word body=/a", "must begin with"), ("unknown alone", 'have "body="'), ("unknown body=a", "JSON Pointer"),
+    ("unknown absent=/a=1", '"absent=POINTER"'), ("unknown body=/a status=200 status=201", "one status")])
+def test_a_wrong_rule_is_refused(guarded, words, cure):
+    code, said = guarded(f"idempotency_outcome {words};", run=False).test()
+    assert code == 1 and cure in said
+
+
 @pytest.fixture
 def stream(nginx, key):
     """A gateway, and both ends of a stream whose first event has arrived."""
