@@ -76,7 +76,7 @@ idem_content_free(struct idem_content *content)
 static void
 append(struct idem_content *content, const char *data, size_t len)
 {
-	if (len >= content->cap - content->len) {
+	if (content->text == NULL || len >= content->cap - content->len) {
 		size_t cap = 2 * content->len + len + 256;
 		char *text = realloc(content->text, cap);
 
@@ -96,8 +96,11 @@ append(struct idem_content *content, const char *data, size_t len)
 static void
 end_document(struct idem_content *content)
 {
-	size_t len = content->len, blank = len > 0 ? strspn(content->text, " \n") : 0;
+	size_t len = content->len, blank;
 
+	if (content->text == NULL)
+		return;
+	blank = strspn(content->text, " \n");
 	content->len = content->line = 0;
 	if (blank == len || strcmp(content->text + blank, "[DONE]\n") == 0)
 		return;
@@ -117,7 +120,7 @@ end_line(struct idem_content *content)
 	char *line;
 	size_t mark;
 
-	if (content->len == content->line) {
+	if (content->text == NULL || content->len == content->line) {
 		end_document(content);
 		return;
 	}
