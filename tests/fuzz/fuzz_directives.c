@@ -104,8 +104,8 @@ require_location(const ngx_http_idempotency_loc_conf_t *conf)
 	require(conf->key_min == NGX_CONF_UNSET_UINT ||
 	        (conf->key_min >= 1 && conf->key_min <= conf->key_max && conf->key_max <= IDEM_KEY_MAX));
 	require(rules == NGX_CONF_UNSET_PTR || rules->only_count == 0 || rules->ignore_count == 0);
-	require(conf->ask.len == conf->ask_uri.len + (conf->ask_args.data != NULL) + conf->ask_args.len);
-	require_without(conf->ask, " \r#$");
+	require(conf->ask.uri.len == conf->ask.path.len + (conf->ask.args.data != NULL) + conf->ask.args.len);
+	require_without(conf->ask.uri, " \r#$");
 	require_without(conf->docs_url, " \r<>");
 	require_without(conf->trace_header, ": \r");
 	require_key(conf->key);
