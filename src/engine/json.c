@@ -124,6 +124,10 @@ read_string(struct reader *reader)
 {
 	char *begin = ++reader->p, *out = begin;
 
+	/* Until the first escape, nothing needs to be moved. */
+	while ((uint8_t)*out >= ' ' && *out != '"' && *out != '\\')
+		out++;
+	reader->p = out;
 	while (!take(reader, '"')) {
 		if ((uint8_t)*reader->p < ' ')
 			return false;
