@@ -170,3 +170,13 @@ ngx_conf_full_name(ngx_cycle_t *cycle, ngx_str_t *name, ngx_uint_t conf_prefix)
 }
 
 /* NOLINTEND(misc-unused-parameters) */
+
+char *
+ngx_conf_set_flag_slot(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+	const ngx_str_t *words = cf->args->elts;
+	ngx_flag_t on = ngx_strcmp(words[1].data, "on") == 0;
+
+	memcpy((char *)conf + cmd->offset, &on, sizeof on);
+	return NGX_CONF_OK;
+}
