@@ -36,6 +36,7 @@ fuzzers = {
   'admin': [],
   'check': [],
   'claim': [],
+  'content': [],
   'contract': [],
   'doctor': [],
   'doctor_redis': [],
