@@ -161,13 +161,22 @@ serve_first_argument(const struct directive *directive, size_t *ret_len)
 }
 
 bool
+serve_is_outcome_rule(const struct directive *directive)
+{
+	const char *end = serve_end_of_word(directive->value + strspn(directive->value, " \t"));
+
+	return strcmp(directive->name, "idempotency_outcome") == 0 && end != NULL && strchr(end, '=') != NULL;
+}
+
+bool
 serve_set_the_same(const struct directive *one, const struct directive *other)
 {
 	size_t len, other_len;
 	const char *word = serve_first_argument(one, &len),
 		   *other_word = serve_first_argument(other, &other_len);
 
-	return strcmp(one->name, other->name) == 0 &&
+	return strcmp(one->name, other->name) == 0 && !serve_is_outcome_rule(one) &&
+	       !serve_is_outcome_rule(other) &&
 	       (!serve_is_repeatable(one) || (len == other_len && strncasecmp(word, other_word, len) == 0));
 }
 

@@ -192,6 +192,8 @@ const char *serve_end_of_word(const char *word);
 bool serve_is_directive(const char *text);
 /* Whether the directive can be given several times in a block, once for each first argument. */
 bool serve_is_repeatable(const struct directive *directive);
+/* Tells a rule of idempotency_outcome from its expression.  Rules add up, and replace nothing. */
+bool serve_is_outcome_rule(const struct directive *directive);
 /* Without its quotes. */
 const char *serve_first_argument(const struct directive *directive, size_t *ret_len);
 /* Whether both set the same thing, wherever they stand. */

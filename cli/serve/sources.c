@@ -142,8 +142,9 @@ join_sets(struct serve *serve, const struct words *said, const char *source)
 	for (size_t i = 0; good && i < serve->sets.count; i++) {
 		struct directive directive = serve_parse_directive(serve->sets.all[i]);
 
-		good = name_setting(&directive, &setting) &&
-		       lookup_set(&settings, setting, strlen(setting), serve->sets.all[i]);
+		good = serve_is_outcome_rule(&directive) ||
+		       (name_setting(&directive, &setting) &&
+		        lookup_set(&settings, setting, strlen(setting), serve->sets.all[i]));
 	}
 	for (size_t i = 0; good && i < said->count; i++) {
 		struct directive directive = serve_parse_directive(said->all[i]);
@@ -151,6 +152,7 @@ join_sets(struct serve *serve, const struct words *said, const char *source)
 		if (!name_setting(&directive, &setting))
 			good = false;
 		else if (!directive.own || serve_is_repeatable(&directive) ||
+		         serve_is_outcome_rule(&directive) ||
 		         (lookup_get(&settings, setting, strlen(setting)) == NULL &&
 		          !is_set_by_option(serve, &directive)))
 			good = words_add(&serve->sets, "%s", said->all[i]);

@@ -555,3 +555,12 @@ def test_quotes_and_backslashes_stay_what_they_are(tmp_path):
         text = idem("serve", "-u", "http://a", "--scope", rf'$http_x"\y{more}', "--store", f"lmdb:{tmp_path}/keys",
                     "--print-config")
         assert rf'idempotency_scope "$http_x\"\\y"{word};' in text
+
+
+def test_rules_for_outcomes_add_up_across_routes_and_sources(serve, tally, tmp_path):
+    tally.bodies.update(file=b'{"file": 1}', route=b'{"route": 1}', line=b'{"line": 1}')
+    (tmp_path / "idem.conf").write_text("set outcome=not-executed body=/file\nset outcome=$upstream_http_x_outcome\n")
+    served = serve("--config", f"{tmp_path}/idem.conf", "--set", "outcome=not-executed body=/line", "--set", "/a outcome=not-executed body=/route").ready()
+    for script in ("is=file", "is=route", "is=line", "h=X-Outcome:not-executed") * 2:
+        request(served, f"/a?{script}", script)
+    assert tally.count("/a") == 8
