@@ -45,12 +45,25 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 		return set_text(text, "not guarded");
 	good = get_value(route, "idempotency_methods", "POST and PATCH", &methods) &&
 	       get_value(route, "idempotency_required", "on", &required) &&
-	       get_value(route, "idempotency_key", usual_key, &key) &&
-	       set_text(text, "%s %s; a request without %s %s", observed ? "only observing" : "guarding",
-	                methods, strcmp(key, usual_key) == 0 ? "Idempotency-Key" : "its key",
-	                strstr(required, "off") != NULL ? "passes unguarded"
-	                : observed                      ? "would get 400 under the guard"
-	                                                : "gets 400, unless you pass --set required=off");
+	       get_value(route, "idempotency_key", usual_key, &key);
+	if (good) {
+		bool needs_key = strstr(required, "off") == NULL;
+		char *optional = strstr(methods, " optional ");
+
+		if (optional != NULL)
+			*optional = '\0';
+		good = set_text(text, "%s %s; a request without %s %s",
+		                observed ? "only observing" : "guarding", methods,
+		                strcmp(key, usual_key) == 0 ? "Idempotency-Key" : "its key",
+		                !needs_key ? "passes unguarded"
+		                : observed ? "would get key-missing (400) under the guard"
+		                           : "gets key-missing (400)") &&
+		       (optional == NULL ||
+		        set_text(text, "%s; with a key, also %s", *text, optional + strlen(" optional "))) &&
+		       (!needs_key || observed || route->contract != NULL ||
+		        plan_find(route, "idempotency_required") != NULL ||
+		        set_text(text, "%s; --set required=off lets it pass", *text));
+	}
 	free(methods);
 	free(required);
 	free(key);
@@ -111,6 +124,9 @@ say_callers(struct summary *summary, const struct block *route)
 	if (text == NULL || words_have(&summary->said, text))
 		return true;
 	say("%s", text);
+	if (callers.whoami != NULL && callers.scope == NULL)
+		say("if each host has its own users, pass --scope '$host $idempotency_user', or equal ids "
+		    "share their keys");
 	if (callers.by_default) {
 		say("a retry with a renewed token counts as a new request: pass --token URL for JWTs, "
 		    "--whoami for sessions and other tokens, or --scope '$http_x_api_key required'");
@@ -125,8 +141,8 @@ say_next_step(const struct summary *summary)
 {
 	const struct serve *serve = summary->plan->serve;
 
-	say("%s reaches the API, duplicates too; %s",
-	    summary->guards ? "each observed request" : "the guard is off: every request",
+	say("%s reach the API; %s",
+	    summary->guards ? "on observed routes, duplicates" : "the guard is off, so duplicates",
 	    strcmp(serve->log_format, "json") == 0
 	            ? "give the log to \"idem report\""
 	            : "pass --log-format json, and give the log to \"idem report\"");

@@ -13,10 +13,10 @@ def test_each_route_does_what_its_line_says(serve):
     assert [request(served, path).status for path in ("/api", "/api/v1/a", "/api/search", "/new", "/other")] == [400, 200, 200, 200, 200]
     served.end()
     lines = dict(line.split(": ", 2)[1:] for line in served.said().splitlines() if "*: " in line)
-    assert lines.pop("/api/v1/*").endswith("without Idempotency-Key passes unguarded") and lines == {
-        "/api*": "guarding POST and PATCH; a request without Idempotency-Key gets 400, unless you pass --set required=off",
+    assert lines.pop("/api/v1/*").endswith("without Idempotency-Key passes unguarded; with a key, also DELETE=/v2/") and lines == {
+        "/api*": "guarding POST and PATCH; a request without Idempotency-Key gets key-missing (400); --set required=off lets it pass",
         "/api/search*": "not guarded",
-        "/new*": "only observing POST; a request without Idempotency-Key would get 400 under the guard"}
+        "/new*": "only observing POST; a request without Idempotency-Key would get key-missing (400) under the guard"}
 
 
 @pytest.mark.parametrize("words", [(), ("--whoami", "/me /id"), ("--scope", "$http_x_key required")])
