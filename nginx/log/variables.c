@@ -266,8 +266,8 @@ ngx_http_idempotency_logged_key(ngx_http_request_t *r,
 
 /*
  * A reader of the log could test a guess of a body by sending it.  So the digest
- * includes what a stranger cannot send: a scope that is verified or comes from
- * a header, else the credential, else the address.
+ * includes what a stranger cannot send: a verified scope, else the credential,
+ * else the address.
  */
 
 static ngx_int_t
@@ -303,7 +303,7 @@ ngx_http_idempotency_logged_digest(ngx_http_request_t *r,
     }
 
     if (parts[SCOPE].len == 0
-        || !(ctx->conf->scope->early || ctx->conf->scope->verified
+        || !(ctx->conf->scope->verified
              || ctx->conf->scope_origin >= NGX_HTTP_IDEMPOTENCY_FROM_AUTH))
     {
         h = ngx_http_idempotency_find_credential(r);

@@ -177,6 +177,11 @@ def test_only_the_same_request_of_the_same_caller_has_the_same_digest(serve, pat
     assert all(others) and len(set(others)) == len(others)
 
 
+def test_a_stranger_in_the_same_scope_cannot_test_a_guess_of_a_body(serve):
+    served = serve("--log-format", "json", scope="$http_x_tenant required").ready()
+    assert len({logged(served, "/a", "k", headers=[("X-Tenant", "1"), *who])["digest"] for who in (ALICE, BOB)}) == 2
+
+
 def test_a_body_that_was_not_read_has_no_digest(gateway):
     assert logged(gateway, "/a", body=b"{}")["digest"] == ""
 
