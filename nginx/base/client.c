@@ -85,11 +85,13 @@ ngx_http_idempotency_client_event(ngx_event_t *ev)
 {
     ngx_connection_t             *c;
     ngx_http_request_t           *r;
+    ngx_http_idempotency_ctx_t   *ctx;
     ngx_http_idempotency_exec_t  *ex;
 
     c = ev->data;
     r = c->data;  /* a subrequest, if one is at work */
-    ex = ngx_http_idempotency_get_exec(r->main);
+    ctx = ngx_http_idempotency_get_ctx(r);
+    ex = ctx->exec ? ctx->exec : ctx->observed;
 
     if (c->close && (c->error || !ngx_http_idempotency_is_quic_stream(c))) {
 

@@ -58,6 +58,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_http_idempotency_result_e    result;
 
     ngx_http_idempotency_exec_t     *exec;     /* once the claim is won */
+    ngx_http_idempotency_exec_t     *observed; /* the same, from before that */
     ngx_http_idempotency_exec_t     *ask;      /* see request/question.c */
     ngx_http_request_t              *whoami;   /* its subrequest, once sent */
     ngx_str_t                        user;     /* whom that has named */

@@ -16,6 +16,14 @@ ngx_int_t
 ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_result_e result)
 {
+    /* a client that has left already stays ignored until the response */
+
+    if (ctx->observed && !ctx->request->connection->read->pending_eof
+        && ctx->observed->client == NGX_HTTP_IDEMPOTENCY_CONNECTED)
+    {
+        ngx_http_idempotency_heed_client(ctx->observed);
+    }
+
     ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_PASSING);
     ngx_http_idempotency_body_free(ctx);
 

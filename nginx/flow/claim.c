@@ -106,6 +106,20 @@ ngx_http_idempotency_body_handler(ngx_http_request_t *r)
         rc = ngx_http_idempotency_identify(r, ctx, &found);
     }
 
+    if ((rc == NGX_OK || rc == NGX_BUSY) && ctx->conf->observe
+        && ctx->observed == NULL)
+    {
+        /* without Idem it would be sent now, so it must outlive its client */
+
+        ctx->observed = ngx_http_idempotency_create_exec(r, ctx);
+        if (ctx->observed == NULL) {
+            ngx_http_finalize_request(r, NGX_ERROR);
+            return;
+        }
+
+        ngx_http_idempotency_ignore_client(ctx->observed);
+    }
+
     if (rc == NGX_BUSY) {
         ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ASKING);
 

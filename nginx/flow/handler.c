@@ -159,6 +159,10 @@ ngx_http_idempotency_before_content(ngx_http_request_t *r)
         return NGX_DECLINED;
     }
 
+    if (r == ctx->whoami) {
+        return ngx_http_idempotency_check_whoami_method(r);
+    }
+
     if (r != r->main) {
         return ngx_http_idempotency_check_subrequest(r, ctx->exec);
     }
@@ -299,6 +303,10 @@ ngx_http_idempotency_cleanup_request(void *data)
 static void
 ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx)
 {
+    if (ctx->observed && ctx->exec == NULL) {
+        ngx_http_idempotency_heed_client(ctx->observed);
+    }
+
     if (ctx->waiting && ctx->conf->observe) {
         /* it has overtaken the first request, whose response it would await */
         ctx->result = NGX_HTTP_IDEMPOTENCY_REPLAYED;

@@ -220,7 +220,8 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
         return NGX_DECLINED;
     }
 
-    ctx->exec = ngx_http_idempotency_create_exec(r, ctx);
+    ctx->exec = ctx->observed ? ctx->observed
+                              : ngx_http_idempotency_create_exec(r, ctx);
     if (ctx->exec == NULL) {
         return NGX_ERROR;
     }

@@ -160,6 +160,7 @@ void ngx_http_idempotency_waiter_remove(ngx_http_idempotency_ctx_t *ctx);
 ngx_int_t ngx_http_idempotency_find_user(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_finding_t *found);
 ngx_int_t ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx);
+ngx_int_t ngx_http_idempotency_check_whoami_method(ngx_http_request_t *sr);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_REQUEST_H_INCLUDED_ */

@@ -20,6 +20,7 @@ typedef struct {
 } ngx_http_idempotency_cached_user_t;
 
 
+static void ngx_http_idempotency_forget_variables(ngx_http_request_t *sr);
 static ngx_uint_t ngx_http_idempotency_whoami_omits(
     ngx_http_idempotency_ctx_t *ctx, ngx_table_elt_t *h);
 static void ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask);
@@ -138,6 +139,8 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
     ctx->ask->conf = conf;
     ctx->whoami = ctx->ask->request;
 
+    ngx_http_idempotency_forget_variables(ctx->whoami);
+
     for (field = fields; field->key.len; field++) {
         if (ngx_http_idempotency_ask_field(ctx->whoami,
                                        (char *) field->key.data, &field->value)
@@ -148,6 +151,40 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
     }
 
     return NGX_OK;
+}
+
+
+/* A "map" or "set" of the client's URI would lead the question there. */
+
+static void
+ngx_http_idempotency_forget_variables(ngx_http_request_t *sr)
+{
+    ngx_uint_t                  i;
+    ngx_http_variable_t        *v;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    cmcf = ngx_http_get_module_main_conf(sr, ngx_http_core_module);
+    v = cmcf->variables.elts;
+
+    for (i = 0; i < cmcf->variables.nelts; i++) {
+        if (!ngx_http_idempotency_is_from_login(sr->main, &v[i])) {
+            ngx_memzero(&sr->variables[i], sizeof(ngx_http_variable_value_t));
+        }
+    }
+}
+
+
+/* For the subrequest, before its content: "proxy_method" may make it a POST. */
+
+ngx_int_t
+ngx_http_idempotency_check_whoami_method(ngx_http_request_t *sr)
+{
+    ngx_str_t  method;
+
+    method = ngx_http_idempotency_proxy_method(sr);
+
+    return ngx_http_idempotency_key_is(method, "GET") ? NGX_DECLINED
+                                                      : NGX_HTTP_BAD_GATEWAY;
 }
 
 
@@ -177,7 +214,7 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
     char                           *failure;
     ngx_int_t                       rc;
     ngx_str_t                       user;
-    ngx_uint_t                      status;
+    ngx_uint_t                      status, usual;
     ngx_http_request_t             *r;
     ngx_http_idempotency_whoami_t  *whoami;
 
@@ -218,9 +255,12 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
         return;
     }
 
-    /* once the route has named somebody, this is how it says "nobody" */
+    /* once the route has named somebody, these are its ways to say "nobody" */
 
-    if (!whoami->works && status != NGX_HTTP_UNAUTHORIZED
+    usual = (status / 100 == 3 || status == NGX_HTTP_FORBIDDEN
+             || status == NGX_HTTP_NO_CONTENT || rc == NGX_DONE);
+
+    if (!(usual && whoami->works) && status != NGX_HTTP_UNAUTHORIZED
         && ngx_http_idempotency_log_due(&whoami->nobody_logged))
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
@@ -245,7 +285,7 @@ ngx_http_idempotency_whoami_failure(ngx_http_idempotency_exec_t *ask,
     r = ask->request;
 
     if (r->upstream == NULL) {
-        return "its location must pass the request to a backend";
+        return "its location must pass the request to a backend, as a GET";
     }
 
 #if (NGX_HTTP_CACHE)
@@ -304,6 +344,8 @@ ngx_http_idempotency_user_in_header(ngx_http_idempotency_exec_t *ask,
 }
 
 
+/* NGX_DONE: it is JSON without the member.  NGX_DECLINED: it is unusable. */
+
 static ngx_int_t
 ngx_http_idempotency_user_in_body(ngx_http_idempotency_exec_t *ask,
     ngx_str_t *user)
@@ -311,6 +353,7 @@ ngx_http_idempotency_user_in_body(ngx_http_idempotency_exec_t *ask,
     int                 status;
     ngx_int_t           rc;
     ngx_chain_t        *cl;
+    enum idem_member    member;
     struct idem_body   *body;
     struct idem_bytes   text;
 
@@ -327,17 +370,18 @@ ngx_http_idempotency_user_in_body(ngx_http_idempotency_exec_t *ask,
     }
 
     if (status != IDEM_OK || idem_body_finish(body) != IDEM_OK) {
-        rc = NGX_ERROR;
+        idem_body_free(body);
+        return NGX_ERROR;
+    }
 
-    } else if (idem_body_member(body, ask->conf->whoami->pointer, &text)
-               == IDEM_MEMBER_FOUND
-               && text.len)
-    {
+    member = idem_body_member(body, ask->conf->whoami->pointer, &text);
+
+    if (member == IDEM_MEMBER_FOUND && text.len) {
         rc = ngx_http_idempotency_format(ask->request->pool, user, text.len,
                                          "%*s", text.len, text.data);
 
     } else {
-        rc = NGX_DECLINED;
+        rc = (member == IDEM_MEMBER_ABSENT) ? NGX_DONE : NGX_DECLINED;
     }
 
     idem_body_free(body);
@@ -354,19 +398,28 @@ ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_whoami_t       *whoami;
     ngx_http_idempotency_cached_user_t  *slot;
 
+    static ngx_str_t    names[] = {
+        ngx_string("0"), ngx_string("-1"), ngx_string("anonymous"),
+        ngx_string("AnonymousUser"), ngx_string("guest"), ngx_string("None"),
+        ngx_string("null"), ngx_string("undefined")
+    };
+    static ngx_array_t  guests = ngx_http_idempotency_array(names);
+
     whoami = ctx->conf->whoami;
 
     ctx->user = *user;
     whoami->works = 1;
 
     if (!whoami->guest_logged
-        && ngx_http_idempotency_find_credential(ctx->request) == NULL)
+        && (ngx_http_idempotency_find_credential(ctx->request) == NULL
+            || ngx_http_idempotency_is_among(user, &guests)))
     {
         whoami->guest_logged = 1;
 
         ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
-                      "idempotency: whoami \"%V\" names a caller who has no "
-                      "cookie, Authorization or API key; if all guests have "
+                      "idempotency: whoami \"%V\" names a caller who may be a "
+                      "guest, by that name or for lack of a cookie, "
+                      "Authorization and API key; if all guests have "
                       "one \"%V\", they can get each other's responses, so use "
                       "one that guests lack",
                       &whoami->target.path, &whoami->name);
@@ -392,10 +445,11 @@ static ngx_http_idempotency_cached_user_t *
 ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
     struct idem_fingerprint *credentials)
 {
-    ngx_int_t            rc;
-    ngx_str_t            text;
-    ngx_table_elt_t     *h;
-    ngx_http_request_t  *r;
+    ngx_int_t                   rc;
+    ngx_str_t                   text;
+    ngx_table_elt_t            *h;
+    ngx_http_request_t         *r;
+    ngx_http_variable_value_t  *certificate;
 
     static ngx_http_idempotency_cached_user_t
         cache[NGX_HTTP_IDEMPOTENCY_CACHED_USERS];
@@ -416,6 +470,17 @@ ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
         return NULL;
     }
 
+    /* the location may tell the backend of the certificate or the address */
+
+    ngx_str_set(&text, "ssl_client_fingerprint");
+
+    certificate = ngx_http_get_variable(r, &text,
+                                        ngx_hash_key(text.data, text.len));
+
+    if (certificate == NULL || (!certificate->not_found && certificate->len)) {
+        return NULL;
+    }
+
     ngx_memzero(credentials, sizeof(struct idem_fingerprint));
 
     /*
@@ -432,10 +497,10 @@ ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
         }
 
         rc = ngx_http_idempotency_format(r->pool, &text,
-                 128 + r->headers_in.server.len + h->key.len + h->value.len,
-                 "%*s%p%p%V %V:%V", sizeof(credentials->b), credentials->b,
+                 256 + r->headers_in.server.len + h->key.len + h->value.len,
+                 "%*s%p%p%V %V %V:%V", sizeof(credentials->b), credentials->b,
                  ctx->conf->whoami, r->srv_conf, &r->headers_in.server,
-                 &h->key, &h->value);
+                 &r->connection->addr_text, &h->key, &h->value);
 
         if (rc != NGX_OK
             || idem_fingerprint_make(ngx_http_idempotency_bytes(&text), NULL,

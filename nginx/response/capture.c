@@ -52,6 +52,10 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
         return ngx_http_idempotency_next_header_filter(r);
     }
 
+    if (ctx->observed && ctx->exec == NULL) {
+        ngx_http_idempotency_heed_client(ctx->observed);
+    }
+
     if (ctx->state == NGX_HTTP_IDEMPOTENCY_ANSWERED) {
 
         if (ctx->replay) {

@@ -60,7 +60,8 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
                            "a cookie in \"idempotency_scope\" directive: when "
                            "the backend renews it, a retry is executed again; "
-                           "take the account from \"auth_request\", and keep "
+                           "take the account from \"auth_request\" or "
+                           "idempotency_whoami, and keep "
                            "this as \"idempotency_former_scope\" for one ttl "
                            "(docs/callers.md)");
     }

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from harness.apps import cookies
-from harness.client import Http1, request
+from harness.client import Http1, Http2, request
 from harness.gateway import BUILD, ROOT
 from harness.outcomes import problem
 from harness.ports import free_port
@@ -115,6 +115,34 @@ def test_an_answer_from_the_cache_of_nginx_is_not_believed(nginx, tally, tmp_pat
                         proxy_cache pages; proxy_cache_valid 1h; proxy_pass http://127.0.0.1:{tally.port}; }}""",
                     http=f"idempotency_store keys memory:; proxy_cache_path {tmp_path}/cache keys_zone=pages:1m;")
     assert [pay(gateway, user).status for user in ("alice", "bob")] == [200, 503] and "another caller's answer" in gateway.log()
+
+
+def test_the_question_is_a_get_of_its_own_uri(nginx, tally):
+    gateway = nginx(f"""idempotency keys;
+        location /v1/ {{ idempotency_whoami /v1/me header=X-User; set $copy $rest; proxy_pass http://127.0.0.1:{tally.port}$copy; }}
+        location /v2/ {{ idempotency_whoami /v2/me header=X-User; proxy_method POST; proxy_pass http://127.0.0.1:{tally.port}; }}""",
+                    http="idempotency_store keys memory:; map $request_uri $rest { ~^/v1(.*) $1; }")
+    assert [pay(gateway, ALICE, target=f"/v{number}/pay?h=X-User:bob").status for number in (1, 2)] == [400, 503]
+    assert tally.count() == tally.count("/me") == 1
+
+
+def test_a_route_that_breaks_later_or_names_guests_is_logged(site):
+    gateway = site(whoami="/me header=X-User")
+    assert [pay(gateway, script).status for script in ("h=X-User:7", "status=302")] == [200, 400] and 'whoami "/me"' not in gateway.log()
+    assert [pay(gateway, script).status for script in ("h=X-User:0", "status=404")] == [200, 400]
+    assert "may be a guest" in gateway.log() and "names nobody (status 404)" in gateway.log()
+
+
+@pytest.mark.parametrize("version", [Http1, Http2])
+@pytest.mark.parametrize("script, result", [(ALICE, "executed"), ("status=401", "missing")])
+def test_an_observed_request_is_forwarded_though_its_client_left_during_the_question(site, tally, version, script, result):
+    gateway = site(server="location /watch { idempotency keys observe; idempotency_whoami /me /user/id; proxy_pass http://BACKEND; }")
+    with version(gateway.port if version is Http1 else gateway.port2) as client:
+        client.send("/watch", "k", headers=[("cookie", f"{script}&gate=slow")])
+        wait_until(lambda: tally.count("/me"))
+    gateway.wait_until_idle()
+    tally.open("slow")
+    assert gateway.results(1)[0].split()[3] == result and tally.count("/watch") == 1
 
 
 @pytest.mark.parametrize("words, message", [
