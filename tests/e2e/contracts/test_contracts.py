@@ -266,3 +266,10 @@ def test_the_rules_of_a_routes_contract_leave_the_gateways_own_outcome_in_force(
     for script, replayed in (("is=busy&h=X-Outcome:not-executed", False), ("is=retry", False), ("", True)):
         answers = [request(gateway, f"/hooks?{script}", body=b'{"source":"s","id":"1"}') for _ in range(2)]
         assert [(each.status, each.replayed) for each in answers] == [(200, False), (200, replayed)]
+
+
+@pytest.mark.parametrize("name, word, retry", [("stripe", b"api_error", "true"), ("acp", b"service_unavailable", None), ("openai", b"caller-unavailable", None)])
+def test_clients_may_retry_while_the_caller_cannot_be_found_out(guarded, key, name, word, retry):
+    gateway = guarded(f"idempotency_contract {name}; idempotency_whoami /me /id;", "location = /me { return 500; }")
+    answer = request(gateway, "/", key, headers=[("Authorization", "alice")])
+    assert (answer.status, answer.get("Stripe-Should-Retry"), answer.get("X-Should-Retry")) == (503, retry, None) and word in answer.body
