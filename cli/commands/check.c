@@ -69,9 +69,8 @@ const struct command command_check = {
 		"  idem check https://api.example.com/charges -H @credentials.txt \\\n"
 		"    -H 'Content-Type: application/json' -d '{\"amount\":100}' \\\n"
 		"    --count 'psql -Atc \"select count(*) from charges\"'\n\n"
-		"Exits with 0 if every rule that was tried passed, 1 if one failed or you did not agree, 2 "
-		"for wrong "
-		"arguments, 3 if "
+		"Exits with 0 if every rule that was tried passed, 1 if one failed or you did not agree, "
+		"2 for wrong arguments, 3 if "
 		"the request does not succeed at all, and 4 if no rule failed but one is inconclusive.",
 	.own_group = check_argp,
 	.own_input = &options,

@@ -63,9 +63,16 @@ list_gaps(struct report *report)
 	mention(list, counts[DOUBTS], "execution",
 	        "left a key in doubt. A guard refuses its retries until you resolve it: see \"idem list "
 	        "--state in_doubt\".");
-	mention(list, report->unavoidable, "request",
-	        "met an outage (503), or had an invalid token and got 401 anyway. A guard still refuses "
-	        "these.");
+	mention(list, report->held_back, "duplicate",
+	        "had no response to replay. A guard still refuses these, so that they are not executed "
+	        "twice. "
+	        "Raise wait= for in-progress, and max_response= for response-not-kept. For outcome-unknown, "
+	        "set in_doubt=ask=URI, or in_doubt=retry on paths where a second execution does no harm.");
+	mention(list, report->turned_away, "request",
+	        "got 401, 403, 404 or 405 anyway. A guard still refuses these, but with its own status: "
+	        "check "
+	        "that no client needs the API's answer in order to log in.");
+	mention(list, report->outages, "request", "met an outage. A guard still refuses these, with 503.");
 	if (counts[GUARDED] > 0 && report->sets.count > 0)
 		ADD(list, "A guard was already on. Leave out the rules for refusals that you want.");
 	if (report->keys_guarded == 0)
@@ -85,7 +92,7 @@ append(char **command, const char *before, const char *text)
 
 /* Keeps a --set of the user's, but without "observe", unless a rule replaces it. */
 static void
-append_set(const struct report *report, char **command, const char *text)
+append_set(struct report *report, char **command, const char *text)
 {
 	struct directive own = serve_parse_directive(text);
 
@@ -93,8 +100,12 @@ append_set(const struct report *report, char **command, const char *text)
 		struct directive rule = serve_parse_directive(report->sets.all[i]);
 
 		if (is(own.name, rule.name) && own.path_len == rule.path_len &&
-		    strncmp(own.path, rule.path, own.path_len) == 0)
+		    strncmp(own.path, rule.path, own.path_len) == 0) {
+			if (!is(own.value, rule.value))
+				ADD(&report->warnings, "Your --set '%s' is replaced by '%s'.", text,
+				    report->sets.all[i]);
 			return;
+		}
 	}
 	if (is(own.name, "idempotency") && is(own.value, "keys observe"))
 		text = pool_copy(text, strlen(text) - strlen(" observe"));
@@ -102,7 +113,7 @@ append_set(const struct report *report, char **command, const char *text)
 }
 
 static char *
-write_command(const struct report *report, const struct words *observed)
+write_command(struct report *report, const struct words *observed)
 {
 	char *command = NULL;
 
@@ -128,6 +139,8 @@ write_command(const struct report *report, const struct words *observed)
 void
 report_advise(struct report *report, const struct words *observed, bool for_nginx)
 {
+	uint64_t refused;
+
 	warn_of_limits(report);
 	if (report->counts[OBSERVED] + report->counts[GUARDED] == 0) {
 		report->instruction = "No request was observed or guarded, so there is nothing to recommend. "
@@ -137,11 +150,13 @@ report_advise(struct report *report, const struct words *observed, bool for_ngin
 	report_make_rules(report);
 	list_gaps(report);
 	report->command = write_command(report, observed);
+	refused = report->outages + report->held_back + report->turned_away;
 	report->instruction = pool_printf(
 		"This refuses %s of the logged requests. It guards %s of the %s with a key, and prevents %s "
 		"of %s. %s",
-		report->unavoidable > 0 ? "no other" : "none", count_of(report->keys_guarded, NULL),
-		count_of(report->counts[WITH_KEY], NULL), count_of(report->preventable, NULL),
+		refused > 0 ? pool_printf("%s (see the warnings)", count_of(refused, NULL)) : "none",
+		count_of(report->keys_guarded, NULL), count_of(report->counts[WITH_KEY], NULL),
+		count_of(report->preventable, NULL),
 		count_of(report->counts[KEYED] + report->counts[KEYLESS], "duplicate"),
 		for_nginx ? "Set these directives, with your store's name for \"keys\". Start each new "
 			    "location as a copy of the one that serves its path now:"

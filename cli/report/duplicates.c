@@ -103,7 +103,11 @@ compare_key(struct report *report, const struct entry *entry, unsigned facts)
 
 	if (gap <= KEY_LIFE_S && (same_caller || before->target == now.target)) {
 		if (before->credential != now.credential && before->target == now.target)
-			facts |= FACT(RENEWED) | (same_caller ? 0 : FACT(NEW_CALLER));
+			facts |= FACT(RENEWED) |
+			         (same_caller || !before->ran || is(entry->code, "token-invalid") ||
+			                          (facts & FACT(RECOGNISED))
+			                  ? 0
+			                  : FACT(NEW_CALLER));
 		if (facts & FACT(RECOGNISED))
 			facts |= before->reused && same_caller                 ? FACT(REUSED)
 			         : before->succeeded && gap > report->window_s ? FACT(LATE)

@@ -115,8 +115,7 @@ report_read_path(struct report *report, const struct entry *entry, struct path *
 		location_len = 1;
 	}
 	/* A scanner's guesses must not use up the names. */
-	len = fold(report, path,
-	           !is(entry->status, "404") || !is(entry->key, "") || is(entry->code, "token-invalid"));
+	len = fold(report, path, !is(entry->status, "404") || !is(entry->key, ""));
 	len = len > location_len ? len : location_len;
 	plain_len = strcspn(path->normal, "%");
 	path->prefix_len = len < plain_len ? len : plain_len;

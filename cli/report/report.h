@@ -14,7 +14,7 @@
 
 struct report {
 	uint32_t window_s;
-	uint64_t lines, skipped, repeated, reads, old, rerouted, unavoidable, counts[FACTS];
+	uint64_t lines, skipped, repeated, reads, old, rerouted, counts[FACTS];
 	struct table routes, clients, callers, refusals, outside, doubts, secrets;
 	struct table folders, places; /* of path.c and rules.c */
 	bool forgot_keys, forgot_requests, folded_names;
@@ -26,6 +26,7 @@ struct report {
 	/* The recommendation.  command is NULL if there is none. */
 	struct words warnings, unguarded, sets, directives;
 	uint64_t keys_guarded, preventable;
+	uint64_t outages, held_back, turned_away; /* the refusals that remain */
 	const char *command, *instruction;
 };
 

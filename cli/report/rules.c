@@ -1,9 +1,9 @@
 /*
- * Finds the rules under which a guard refuses none of the logged requests.
+ * Finds the rules under which a guard refuses no logged operation that the API accepted.
  *
- * A rule makes keys optional, executes retries of keys in doubt, or goes on observing a path.  None changes
- * the scope or the namespace: the log does not show whether callers would then share their keys, what a
- * contract has set, or which refusal would come next.
+ * A rule makes keys optional, or goes on observing a path.  None changes the scope or the namespace: the log
+ * does not show whether callers would then share their keys, what a contract has set, or which refusal would
+ * come next.
  */
 #include <ctype.h>
 #include <stdlib.h>
@@ -17,8 +17,9 @@
 struct place {
 	size_t len, location_len, blocked_paths;
 	bool has_longer_paths;
-	uint64_t lacking, doubted, blocking; /* the requests that need each kind of rule */
-	bool blocked_next[128];              /* the bytes that follow the prefix in blocking requests */
+	uint64_t lacking, blocking;      /* the requests that need each kind of rule */
+	uint64_t held_back, turned_away; /* refusals that get no rule */
+	bool blocked_next[128];          /* the bytes that follow the prefix in blocking requests */
 	struct {
 		const struct row *client;
 		size_t reason;
@@ -27,7 +28,7 @@ struct place {
 	/* Decided in the end.  observer and guard are the places whose rule applies, if any. */
 	struct row *parent;
 	struct place *observer, *guard;
-	bool optional, retry, listed;
+	bool optional, listed;
 	uint64_t keys_lost;
 };
 
@@ -38,8 +39,6 @@ static const struct {
 	{"key-reused", "reuses keys", "It needs a new key for each operation."},
 	{"key-invalid", "sends invalid keys", "Correct them, or relax the key's format."},
 	{"token-invalid", "has no valid token", "Check --token, or set a fallback_scope for API keys."},
-	{"response-not-kept", "retries responses that are not kept", "Raise max_response."},
-	{"in-progress", "retries running requests", "Raise wait."},
 	{NULL, "would be refused", "The table of refusals has the code."},
 };
 
@@ -61,13 +60,19 @@ get_place(struct report *report, const struct path *path, size_t len)
 	return row;
 }
 
-/* An outage passes, and a 401 is what the API itself has answered. */
 static bool
-is_unavoidable(const struct entry *entry)
+met_outage(const struct entry *entry)
 {
 	return is(entry->code, "store-unavailable") || is(entry->code, "caller-unavailable") ||
-	       is(entry->code, "token-key-unknown") ||
-	       (is(entry->code, "token-invalid") && is(entry->status, "401"));
+	       is(entry->code, "token-key-unknown");
+}
+
+/* An expired session or a scanner must not switch the guard off for everybody. */
+static bool
+was_turned_away(const struct entry *entry)
+{
+	return is(entry->status, "401") || is(entry->status, "403") || is(entry->status, "404") ||
+	       is(entry->status, "405");
 }
 
 void
@@ -86,12 +91,14 @@ report_note_need(struct report *report, const struct entry *entry, const struct 
 	location->listed = true;
 	if (is(code, ""))
 		return;
-	if (is_unavoidable(entry)) {
-		report->unavoidable++;
+	if (met_outage(entry)) {
+		report->outages++;
 	} else if (is(code, "key-missing")) {
 		location->lacking++;
-	} else if (is(code, "outcome-unknown")) {
-		place->doubted++;
+	} else if ((facts & FACT(RECOGNISED)) && !(facts & FACT(REUSED))) {
+		place->held_back++; /* to let it pass would execute it twice */
+	} else if (was_turned_away(entry)) {
+		place->turned_away++;
 	} else {
 		place->blocked_next[(uint8_t)path->normal[place->len]] = true;
 		if (place->blocking++ > 0)
@@ -123,7 +130,7 @@ decide(struct report *report, const struct row *row, const struct place *above)
 	struct place *place = row->data;
 	const char *path = row->names[0];
 	size_t before = report->sets.count;
-	/* An earlier rule would guard this path, which was unguarded. */
+	/* This path was never observed, but the rule for a shorter prefix would guard it. */
 	bool untried =
 		above->guard != NULL && above->guard->len > place->location_len && row->counts[REQUESTS] == 0;
 
@@ -138,12 +145,9 @@ decide(struct report *report, const struct row *row, const struct place *above)
 		place->observer = above->observer;
 	}
 	place->optional = above->optional || place->lacking > 0;
-	place->retry = above->retry || (place->doubted > 0 && place->observer == NULL);
 	/* Each location gets its own rule, because its contract would override an inherited one. */
 	if (place->lacking > 0)
 		ADD(&report->sets, "%s required=off", path);
-	if (place->doubted > 0 && place->observer == NULL)
-		ADD(&report->sets, "%s in_doubt=retry", path);
 	/* --guard /orders/ guards /orders only while that has no rule. */
 	if (place->observer == NULL)
 		place->guard = above->observer != NULL || (report->sets.count > before && place->listed &&
@@ -157,18 +161,17 @@ decide(struct report *report, const struct row *row, const struct place *above)
 		place->observer->keys_lost += row->counts[WITH_KEY];
 	} else {
 		report->keys_guarded += row->counts[WITH_KEY];
-		report->preventable += row->counts[RECOGNISED] > place->doubted
-		                               ? row->counts[RECOGNISED] - place->doubted
-		                               : 0;
+		report->preventable += row->counts[RECOGNISED];
+		report->held_back += place->held_back;
+		report->turned_away += place->turned_away;
 	}
 }
 
 static void
 add_location(struct report *report, const char *match, const struct place *place)
 {
-	ADD(&report->directives, "location %s { idempotency keys%s;%s%s }", match,
-	    place->observer != NULL ? " observe" : "", place->optional ? " idempotency_required off;" : "",
-	    place->retry ? " idempotency_in_doubt retry;" : "");
+	ADD(&report->directives, "location %s { idempotency keys%s;%s }", match,
+	    place->observer != NULL ? " observe" : "", place->optional ? " idempotency_required off;" : "");
 }
 
 static const char *
@@ -202,11 +205,10 @@ explain(struct report *report, const char *path, const struct place *place)
 		    "THE GUARD STAYS OFF for %s* (%s with a key) for the sake of %s. If you can refuse "
 		    "those, leave out its \"observe\" rule.",
 		    path, count_of(place->keys_lost, "request"), count_of(place->blocking, "request"));
-	if (place->doubted > 0 && place->observer == NULL)
-		ADD(&report->warnings,
-		    "On %s*, a retry of a key in doubt IS EXECUTED AGAIN, as without Idem (%s). Leave out "
-		    "its \"in_doubt\" rule if clients can handle a 409, or if you use ask=.",
-		    path, count_of(place->doubted, "request"));
+	if (place->lacking > 0)
+		ADD(&report->unguarded,
+		    "Keys become optional on %s*, even if a contract requires them, because %s had none.",
+		    path, count_of(place->lacking, "request"));
 }
 
 static int

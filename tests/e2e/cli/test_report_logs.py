@@ -93,6 +93,21 @@ def test_risks_are_named_and_outages_relax_nothing():
     assert report(LOG[-1:])["recommendation"] is None
 
 
+@pytest.mark.parametrize("stray", [
+    keyed(1, "in_doubt", code="outcome-unknown"), keyed(1, "in_progress", code="in-progress"), keyed(1, "not_kept", code="response-not-kept"),
+    line(key="l:36", code="scope-missing", status=401), line(uri="/", code="token-invalid", status=404)],
+    ids=["in doubt", "running", "not kept", "logged out", "scanner"])
+def test_a_duplicate_or_a_rejected_request_does_not_weaken_the_guard(stray):
+    shown = idem("report", input=(keyed() + stray).encode())
+    assert shown.endswith("\n  --observe off\n") and "This refuses 1 (see the warnings)" in shown
+
+
+def test_an_expired_token_is_no_reason_to_change_the_scope():
+    expired = line(key="k:36", caller="", credential="old", code="token-invalid", status=401)
+    for log in ([expired, keyed(1)], [keyed(credential="first"), expired, keyed(1, "replayed")]):
+        assert report(log)["recommendation"]["unguarded"] == []
+
+
 def test_a_client_that_fails_everywhere_gets_one_rule():
     log = [line(uri=f"/{letter}/do", key=f"{letter}:36", code="scope-missing") for letter in "abcdefghijklmnopqrstuvwxyz"]
     found = report([*log, keyed(key="other:36")])

@@ -71,7 +71,7 @@ def through_shell(text):
 @pytest.fixture
 def roll_out(serve, tally, tmp_path):
     """Returns the observed log, its report and that of the guarded log. Both gateways have one store."""
-    def run(clients, *options, whole=False):
+    def run(clients, *options, whole=False, refused=()):
         def start(name, *words):
             (tmp_path / name).mkdir()
             with serve(*words, "--log-format", "json", "--store", f"lmdb:{tmp_path}/keys", scope=None, directory=tmp_path / name) as gateway:
@@ -86,7 +86,7 @@ def roll_out(serve, tally, tmp_path):
         else:
             words = [*options, *through_shell(last_paragraph(log))]
         _, traffic, guarded = start("guarded", *words)
-        assert traffic.refusals() == []
+        assert [json.loads(body)["code"] for body in traffic.refusals()] == list(refused)
         assert traffic.prevented() == observed["recommendation"]["prevents"] == guarded["duplicates"]["prevented"]
         return log, observed, guarded
     return run
@@ -123,18 +123,21 @@ def test_rules_hold_for_odd_paths_contracts_and_doubts(roll_out):
             for each in (None, key, key):
                 traffic.post("good", path, each)
         traffic.post("outside", "/about", new_key(), auth=("Cookie", "a=1"))
+        key = new_key()
         for _ in range(2):
-            traffic.post("unlucky", "/a/bank?status=504", "in-doubt-since-observing")
+            traffic.post("unlucky", "/a/bank?status=504", key)
         key = new_key()
         for path in ("/a/coffee", "/a/tea", "/a/coffee"):
             traffic.post("constant", path, key)
         return traffic
 
-    _, report, _ = roll_out(clients, "--guard", "/a/", "--guard", "/shop", "--contract", "/shop acp", "--set", "required=on")
-    assert report["recommendation"]["prevents"] == 4
+    _, report, _ = roll_out(clients, "--guard", "/a/", "--guard", "/shop", "--contract", "/shop acp", "--set", "required=on",
+                            refused=["outcome-unknown"])
+    assert report["recommendation"]["prevents"] == 5
     assert [row["cause"] for row in report["doubts"]] == ["status-504"]
-    assert "--scope '$http_x_api_key required'" in report["recommendation"]["unguarded"][0]
-    assert "EXECUTED AGAIN" in " ".join(report["warnings"])
+    assert "--scope '$http_x_api_key required'" in " ".join(report["recommendation"]["unguarded"])
+    assert "Keys become optional on /shop/*" in " ".join(report["recommendation"]["unguarded"])
+    assert "1 duplicate had no response to replay" in " ".join(report["warnings"])
 
 
 def test_the_whole_command_replaces_earlier_rules_and_a_stray_request_spares_known_routes(roll_out):
@@ -145,6 +148,7 @@ def test_the_whole_command_replaces_earlier_rules_and_a_stray_request_spares_kno
         traffic.time_out_and_retry("good", "/pay/mended")
         return traffic
 
-    _, report, _ = roll_out(clients, "--set=/pay required=on", "--set", "/pay/mended idempotency=keys observe", "--set", "label='$uri x'", whole=True)
+    log, report, _ = roll_out(clients, "--set=/pay required=on", "--set", "/pay/mended idempotency=keys observe", "--set", "label='$uri x'", whole=True)
     assert report["recommendation"]["prevents"] == 2
     assert report["warnings"][0].startswith("THE GUARD STAYS OFF for /*")
+    assert "Your --set '/pay required=on' is replaced" in idem("report", log, "--", "idem", "serve", "--set=/pay required=on")
