@@ -60,6 +60,25 @@ recall(struct set **sets, uint64_t hash, bool add, int64_t since, bool *forgot)
 	return memset(&set->traces[way], 0, sizeof *set->traces);
 }
 
+static inline __attribute__((always_inline)) void
+prefetch(const struct set *sets, uint64_t hash)
+{
+	for (size_t at = 0; sets != NULL && at <= offsetof(struct set, traces); at += 64)
+		__builtin_prefetch((const char *)&sets[hash % SETS] + at);
+}
+
+/* Each look-up misses the processor's caches.  Started together, they wait for memory only once. */
+void
+report_prefetch(const struct report *report, const struct entry *entry)
+{
+	uint64_t digest = hash_text(0, entry->digest) + entry->second / report->window_s;
+
+	prefetch(lines, entry->hash);
+	prefetch(keys, hash_text(0, entry->key));
+	prefetch(digests, digest - 1);
+	prefetch(digests, digest);
+}
+
 /* Without a request_id, equal lines of one file are different requests. */
 bool
 report_has_line(struct report *report, const struct entry *entry, uint32_t file)

@@ -13,11 +13,11 @@
 static const struct {
 	const char *name;
 	size_t len, offset;
-} members[] = {{MEMBER(time)},   {MEMBER(client)},      {MEMBER(method)},     {MEMBER(uri)},
-               {MEMBER(status)}, {MEMBER(idempotency)}, {MEMBER(attempt)},    {MEMBER(id)},
-               {MEMBER(mode)},   {MEMBER(code)},        {MEMBER(route)},      {MEMBER(agent)},
-               {MEMBER(caller)}, {MEMBER(auth)},        {MEMBER(credential)}, {MEMBER(key)},
-               {MEMBER(digest)}, {MEMBER(cause)},       {MEMBER(secret_id)},  {MEMBER(request_id)}};
+} members[] = {{MEMBER(time)},   {MEMBER(client)},      {MEMBER(method)},    {MEMBER(uri)},
+               {MEMBER(status)}, {MEMBER(idempotency)}, {MEMBER(attempt)},   {MEMBER(id)},
+               {MEMBER(route)},  {MEMBER(agent)},       {MEMBER(mode)},      {MEMBER(code)},
+               {MEMBER(cause)},  {MEMBER(caller)},      {MEMBER(auth)},      {MEMBER(credential)},
+               {MEMBER(key)},    {MEMBER(digest)},      {MEMBER(secret_id)}, {MEMBER(request_id)}};
 
 enum { MEMBERS = sizeof members / sizeof *members };
 
@@ -50,8 +50,7 @@ take_members(const struct idem_json *json, struct entry *entry)
 
 		if (!idem_json_is_scalar(at + 1) || at[1].type == IDEM_JSON_NULL)
 			continue;
-		for (; tried < MEMBERS && !(members[next].len == at->len &&
-		                            members[next].name[0] == name[0] && is(members[next].name, name));
+		for (; tried < MEMBERS && !(members[next].len == at->len && is(members[next].name, name));
 		     tried++)
 			next = next + 1 < MEMBERS ? next + 1 : 0;
 		if (tried < MEMBERS)
@@ -77,13 +76,14 @@ read_object(char *line, size_t len, struct entry *entry)
 	while (strchr(" \t\r\n\033[0m", end[-1]) != NULL) /* with the end of a colour */
 		end--;
 	*end = '\0';
-	entry->hash = hash_text(0, begin);
 	rc = idem_json_read(begin, (size_t)(end - begin), &json);
 	if (rc == IDEM_E_NOMEM)
 		exit_without_memory();
 	if (rc != IDEM_OK)
 		return NULL;
 	inner = take_members(&json, entry);
+	entry->hash = is(entry->request_id, "") ? hash_bytes(0, begin, (size_t)(end - begin))
+	                                        : hash_text(hash_text(0, entry->time), entry->request_id);
 	free(json.values);
 	return inner;
 }

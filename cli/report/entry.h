@@ -11,7 +11,7 @@ struct entry {
 	const char *time, *client, *method, *uri, *status, *idempotency, *attempt, *id, *mode, *code, *route,
 		*agent, *caller, *auth, *credential, *key, *digest, *cause, *secret_id, *request_id;
 	uint32_t second; /* Unix time */
-	uint64_t hash;   /* of the line without its prefix */
+	uint64_t hash;   /* equal for copies of one line */
 	bool old;        /* written before 0.4: mode, code and key are inferred */
 };
 
@@ -21,7 +21,7 @@ bool entry_read(char *line, size_t len, struct entry *entry);
 static inline bool
 is(const char *text, const char *other)
 {
-	return strcmp(text, other) == 0;
+	return text[0] == other[0] && strcmp(text, other) == 0;
 }
 
 #endif

@@ -45,6 +45,7 @@ bool report_read(struct report *report, const struct words *files);
 /* tally.c */
 void report_count(struct report *report, const struct entry *entry, uint32_t file);
 /* duplicates.c: whether this line was read before, and the facts that earlier requests add to it. */
+void report_prefetch(const struct report *report, const struct entry *entry);
 bool report_has_line(struct report *report, const struct entry *entry, uint32_t file);
 unsigned report_compare(struct report *report, const struct entry *entry, unsigned facts);
 /* path.c */

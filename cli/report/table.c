@@ -18,9 +18,8 @@ mix(uint64_t value)
 }
 
 uint64_t
-hash_text(uint64_t seed, const char *text)
+hash_bytes(uint64_t seed, const char *text, size_t len)
 {
-	size_t len = strlen(text);
 	uint64_t hash = mix(mix(seed) + len + 1), word;
 
 	for (; len >= sizeof word; len -= sizeof word, text += sizeof word) {
@@ -30,6 +29,12 @@ hash_text(uint64_t seed, const char *text)
 	for (word = 0; len > 0; len--)
 		word = word << 8 | (uint8_t)*text++;
 	return mix(mix(hash ^ word));
+}
+
+uint64_t
+hash_text(uint64_t seed, const char *text)
+{
+	return hash_bytes(seed, text, strlen(text));
 }
 
 /* All logged text passes through here before it is shown. */
@@ -44,20 +49,28 @@ copy_printable(const char *text)
 	return copy;
 }
 
-static struct row **
-find_slot(struct table *table, uint64_t hash)
+static uint8_t
+tag_of(uint64_t hash)
 {
-	size_t size = sizeof table->slots / sizeof(struct row *), i = hash % size;
+	return (uint8_t)(hash >> 56 | 1);
+}
 
-	while (table->slots[i] != NULL && table->slots[i]->hash != hash)
+static size_t
+find_slot(const struct table *table, uint64_t hash)
+{
+	size_t size = sizeof table->tags, i = hash % size;
+
+	while (table->tags[i] != 0 && (table->tags[i] != tag_of(hash) || table->slots[i]->hash != hash))
 		i = (i + 1) % size;
-	return &table->slots[i];
+	return i;
 }
 
 struct row *
 table_find(struct table *table, const char *name)
 {
-	return *find_slot(table, hash_text(0, name));
+	size_t slot = find_slot(table, hash_text(0, name));
+
+	return table->tags[slot] != 0 ? table->slots[slot] : NULL;
 }
 
 struct row *
@@ -65,20 +78,21 @@ table_get(struct table *table, const char *first, const char *second, const char
 {
 	uint64_t hash = hash_text(
 		*second != '\0' || *third != '\0' ? hash_text(hash_text(0, third), second) : 0, first);
-	struct row **slot = find_slot(table, hash);
+	size_t slot = find_slot(table, hash);
 
-	if (*slot == NULL && table->count >= TABLE_ROWS) {
+	if (table->tags[slot] == 0 && table->count >= TABLE_ROWS) {
 		first = "(other)";
 		second = third = "";
 		hash = 0;
 		slot = find_slot(table, hash);
 	}
-	if (*slot == NULL) {
-		*slot = table->rows[table->count++] = pool_alloc(sizeof **slot);
-		**slot = (struct row){{copy_printable(first), copy_printable(second), copy_printable(third)},
-		                      .hash = hash};
+	if (table->tags[slot] == 0) {
+		table->tags[slot] = tag_of(hash);
+		table->slots[slot] = table->rows[table->count++] = pool_alloc(sizeof(struct row));
+		*table->slots[slot] = (struct row){
+			{copy_printable(first), copy_printable(second), copy_printable(third)}, .hash = hash};
 	}
-	return *slot;
+	return table->slots[slot];
 }
 
 static int

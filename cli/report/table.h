@@ -38,9 +38,11 @@ struct row {
 
 struct table {
 	struct row *rows[TABLE_ROWS + 1], *slots[4 * TABLE_ROWS];
+	uint8_t tags[4 * TABLE_ROWS]; /* a byte of each slot's hash, or 0: searches stay in the cache */
 	size_t count;
 };
 
+uint64_t hash_bytes(uint64_t seed, const char *text, size_t len);
 uint64_t hash_text(uint64_t seed, const char *text);
 /* Finds or adds a row.  In a full table, all new names share the row "(other)". */
 struct row *table_get(struct table *table, const char *first, const char *second, const char *third);

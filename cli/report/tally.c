@@ -70,15 +70,17 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 		report->reads++;
 		return;
 	}
+	report_prefetch(report, entry);
+	client = table_get(&report->clients, name_agent(entry->agent), entry->auth, "");
+	facts = read_facts(entry);
 	if (report_has_line(report, entry, file)) {
 		report->repeated++;
 		return;
 	}
-	facts = report_compare(report, entry, read_facts(entry));
+	facts = report_compare(report, entry, facts);
 	report_read_path(report, entry, &path);
 	(void)stpcpy(stpcpy(stpncpy(name, entry->method, 20), " "), path.folded);
 	route = table_get(&report->routes, name, "", "");
-	client = table_get(&report->clients, name_agent(entry->agent), entry->auth, "");
 	count_facts(report->counts, facts);
 	count_facts(report->periods[entry->second / report->period_s % PERIODS], facts);
 	count_facts(route->counts, facts);
