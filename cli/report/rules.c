@@ -82,7 +82,7 @@ report_note_need(struct report *report, const struct entry *entry, const struct 
 	struct row *row = get_place(report, path, path->prefix_len);
 	struct place *place = row->data, *location = get_place(report, path, path->location_len)->data;
 	/* With a reused key, an equal request may be a new operation, which a replay would lose. */
-	const char *code = facts & FACT(REFUSED) ? entry->code : facts & FACT(REUSED) ? "key-reused" : "";
+	const char *code = (facts & FACT(REFUSED)) ? entry->code : (facts & FACT(REUSED)) ? "key-reused" : "";
 
 	location->has_longer_paths |= location->len == 1 || path->normal[location->len] != '\0';
 	if (is(entry->mode, ""))
