@@ -56,8 +56,7 @@ idem_rpc_status_name(unsigned status)
 	return names[status];
 }
 
-/* Each piece that a server has flushed may end in padding.  Returns the new length, or 0 if it is no base64.
- */
+/* Each flushed piece may end in padding.  Returns the new length, or 0 if it is no base64. */
 static size_t
 decode_base64(char *text, size_t len)
 {
@@ -174,6 +173,9 @@ idem_rpc_note_end(enum idem_rpc rpc, char *body, size_t len, struct idem_evidenc
 		rc = note_connect_end(text, len, evidence);
 	else
 		note_trailers(text, evidence);
+	/* After a message, RESOURCE_EXHAUSTED and UNAUTHENTICATED break off work that has begun. */
+	if (frame != body && (evidence->grpc_status == 8 || evidence->grpc_status == 16))
+		evidence->grpc_status = 2; /* UNKNOWN, an ordinary error */
 	free(unpacked);
 	return rc;
 }

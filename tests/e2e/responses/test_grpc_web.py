@@ -28,6 +28,8 @@ def test_the_last_frame_decides(guarded, tally):
     for kind, tally.bodies["it"], expected in [
         (WEB, frame(0, b"paid") + trailers(0), "executed"),
         (WEB, trailers(8), "not-executed"),
+        (WEB, frame(0, b"paid") + trailers(8), "executed"),
+        (WEB, frame(0, b"wait") + trailers(8, b"idempotency-outcome: not-executed\r\n"), "not-executed"),
         (WEB, frame(0, b"") + trailers(14), "unknown"),
         (WEB, trailers(8, b"Idempotency-Outcome: executed\r\n"), "executed"),
         (WEB, frame(0x81, gzip.compress(b"grpc-status: 16")), "not-executed"),
@@ -37,10 +39,11 @@ def test_the_last_frame_decides(guarded, tally):
         (WEB, trailers(2**32 + 8), "executed"),
         (WEB, frame(0, bytes(2000)) + trailers(8), "executed without body"),
         (WEB, b"", "executed"),
-        (TEXT, b"".join(map(base64.b64encode, [frame(0, b""), frame(0, b"ab"), trailers(8)])), "not-executed"),
+        (TEXT, b"".join(map(base64.b64encode, [frame(0, b""), frame(0, b"ab"), trailers(14)])), "unknown"),
         (TEXT, trailers(8), "executed"),
         (CONNECT, frame(0, b"{}") + frame(2, b"{}"), "executed"),
         (CONNECT, end("resource_exhausted"), "not-executed"),
+        (CONNECT, frame(0, b"{}") + end("unauthenticated"), "executed"),
         (CONNECT, end("unavailable"), "unknown"),
         (CONNECT, end("internal", metadata={"Idempotency-Outcome": ["refused"]}), "refused"),
     ]:
