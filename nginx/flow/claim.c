@@ -287,6 +287,15 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
         return IDEM_E_NOMEM;
     }
 
+    /* only now, because the fingerprint may include Accept-Encoding */
+
+    if (!conf->observe
+        && (conf->outcome_rules.nelts
+            || idem_rpc_has_end_frame(ngx_http_idempotency_rpc(r))))
+    {
+        ngx_http_idempotency_limit_codings(r);
+    }
+
     request.id = ctx->id;
     request.policy.lease_ms = conf->lease;
     request.policy.ttl_ms = ctx->outer ? NGX_HTTP_IDEMPOTENCY_NESTED_TTL

@@ -85,9 +85,7 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
         return rc;
     }
 
-    if ((ctx->call_id.len || ctx->conf->outcome_rules.nelts)
-        && !ctx->conf->observe)
-    {
+    if (ctx->call_id.len && !ctx->conf->observe) {
         ngx_http_idempotency_limit_codings(r);
     }
 
@@ -189,8 +187,7 @@ ngx_http_idempotency_needs_key(ngx_http_request_t *r,
         return 1;
     }
 
-    method = ngx_http_idempotency_find_method(conf, &ctx->method,
-                                              &r->unparsed_uri);
+    method = ngx_http_idempotency_find_method(conf, &ctx->method, r);
 
     return conf->required && !(method && method->optional);
 }
@@ -353,10 +350,14 @@ static ngx_int_t
 ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found)
 {
-    ngx_http_idempotency_result_e  result;
-
     ctx->keyless |= !ngx_http_idempotency_needs_key(r, ctx->conf);
     ctx->lacks_key = 1;
+
+    if (!ctx->keyless && !ctx->conf->required) {
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
+                   IDEM_PROBLEM_KEY_INVALID,
+                   "A request that says when it was first sent needs a key.");
+    }
 
     if (ctx->keyless && found->detail) {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
@@ -366,11 +367,10 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
                       ? "a body above 1 MB" : "it", found->detail);
     }
 
-    result = ctx->keyless ? NGX_HTTP_IDEMPOTENCY_BYPASS
-                          : NGX_HTTP_IDEMPOTENCY_MISSING;
-
-    return ngx_http_idempotency_decline(found, result, IDEM_PROBLEM_KEY_MISSING,
-                                        found->detail);
+    return ngx_http_idempotency_decline(found,
+                                    ctx->keyless ? NGX_HTTP_IDEMPOTENCY_BYPASS
+                                                 : NGX_HTTP_IDEMPOTENCY_MISSING,
+                                    IDEM_PROBLEM_KEY_MISSING, found->detail);
 }
 
 

@@ -89,7 +89,7 @@ ngx_http_idempotency_check_enforced(ngx_http_request_t *r,
 
     method = ngx_http_idempotency_proxy_method(r);
 
-    if (ngx_http_idempotency_find_method(conf, &method, &r->unparsed_uri)
+    if (ngx_http_idempotency_find_method(conf, &method, r)
         && ngx_http_idempotency_log_due(&logged))
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
@@ -172,29 +172,47 @@ ngx_http_idempotency_proxy_method(ngx_http_request_t *r)
 }
 
 
-/* The entry of "idempotency_methods", or NULL.  A uri of NULL is any. */
+/* The client's path is read as for "location", but before any rewrite. */
+
+static ngx_uint_t
+ngx_http_idempotency_has_prefix(ngx_http_request_t *r, ngx_str_t *prefix)
+{
+    ngx_http_request_t  copy = *r;
+
+    copy.uri_start = r->unparsed_uri.data;
+    copy.uri_end = copy.uri_start + r->unparsed_uri.len;
+    copy.uri.data = ngx_pnalloc(r->pool, r->unparsed_uri.len + 2);
+
+    return copy.uri.data == NULL
+           || ngx_http_parse_complex_uri(&copy, 1) != NGX_OK
+           || (copy.uri.len >= prefix->len
+               && ngx_memcmp(copy.uri.data, prefix->data, prefix->len) == 0);
+}
+
+
+/* The entry with the longest prefix, or NULL.  Without r, any prefix fits. */
 
 ngx_http_idempotency_method_t *
 ngx_http_idempotency_find_method(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_str_t *name, ngx_str_t *uri)
+    ngx_str_t *name, ngx_http_request_t *r)
 {
     ngx_uint_t                      i;
-    ngx_http_idempotency_method_t  *m;
+    ngx_http_idempotency_method_t  *m, *best = NULL;
 
     m = conf->methods->elts;
 
     for (i = 0; i < conf->methods->nelts; i++, m++) {
 
         if (ngx_http_idempotency_same_name(name, &m->name)
-            && (uri == NULL || m->prefix.len == 0
-                || (uri->len >= m->prefix.len
-                    && !ngx_memcmp(uri->data, m->prefix.data, m->prefix.len))))
+            && (best == NULL || m->prefix.len > best->prefix.len)
+            && (r == NULL || m->prefix.len == 0
+                || ngx_http_idempotency_has_prefix(r, &m->prefix)))
         {
-            return m;
+            best = m;
         }
     }
 
-    return NULL;
+    return best;
 }
 
 
@@ -220,8 +238,7 @@ ngx_http_idempotency_guards_method(ngx_http_request_t *r,
         }
     }
 
-    if (!ngx_http_idempotency_find_method(ctx->conf, &method, &r->unparsed_uri))
-    {
+    if (!ngx_http_idempotency_find_method(ctx->conf, &method, r)) {
         return 0;
     }
 

@@ -102,7 +102,8 @@ ngx_uint_t ngx_http_idempotency_has_error_page(ngx_http_request_t *r,
     ngx_int_t status);
 ngx_str_t ngx_http_idempotency_proxy_method(ngx_http_request_t *r);
 ngx_http_idempotency_method_t *ngx_http_idempotency_find_method(
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *name, ngx_str_t *uri);
+    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *name,
+    ngx_http_request_t *r);
 ngx_uint_t ngx_http_idempotency_guards_method(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_disable_slices(ngx_http_request_t *r);

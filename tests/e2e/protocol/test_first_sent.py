@@ -55,9 +55,10 @@ def test_the_skew_counts_against_the_request(guarded):
 def test_a_required_date_and_its_key_come_together(guarded, key):
     gateway = guarded("idempotency_required off; idempotency_first_sent $http_first_sent skew=1h required;")
     assert problem(request(gateway, "/", key)) == "key-invalid"
-    assert problem(request(gateway, "/", headers=dated(0))) == "key-missing"
+    assert problem(request(gateway, "/", headers=dated(0))) == "key-invalid"
     assert problem(request(gateway, "/")) is None
     assert problem(request(gateway, "/", key, headers=dated(-50))) is None
+    assert problem(request(guarded("idempotency_first_sent $http_first_sent required;"), "/", headers=dated(0))) == "key-missing"
 
 
 def test_an_old_key_is_known_in_doubt_and_under_its_former_name(guarded, tally, key):

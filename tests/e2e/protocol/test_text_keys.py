@@ -58,7 +58,14 @@ def test_the_backend_is_asked_about_the_text_that_it_got(guarded, tally, key):
 def test_a_method_can_be_optional_and_limited_to_a_prefix(guarded, key):
     gateway = guarded("idempotency_methods POST optional PUT DELETE=/v2/;", "location /policy { idempotency_policy /; }")
     assert [problem(request(gateway, "/v2/a", method=method)) for method in ("POST", "PUT", "DELETE")] == ["key-missing", None, None]
-    for method, path, is_guarded in [("PUT", "/a", True), ("DELETE", "/v2/a", True), ("DELETE", "/v1/a", False)]:
+    for method, path, is_guarded in [("PUT", "/a", True), ("DELETE", "/v2/a", True), ("DELETE", "/v1/a", False),
+                                     ("DELETE", "//v2/a?b", True), ("DELETE", "/v%32/a", True), ("DELETE", "/v2/../v1/a", False)]:
         assert [request(gateway, path, key + path, method=method).replayed for _ in range(2)] == [False, is_guarded]
     policy = json.loads(request(gateway, "/policy", method="GET", body=None, headers=[("Accept", "application/json")]).body)
     assert policy["method_limits"][1] == {"method": "DELETE", "key_optional": True, "prefix": "/v2/"}
+
+
+def test_the_longest_prefix_of_the_clients_path_decides(guarded):
+    gateway = guarded("idempotency_methods POST POST=/search/save optional POST=/search; rewrite ^ /index.php break;")
+    for version in 1, 2:
+        assert [problem(request(gateway, path, None, version)) for path in ("/pay", "//search", "/search/save")] == ["key-missing", None, "key-missing"]
