@@ -165,6 +165,8 @@ typedef struct {
     unsigned    said_unproven:1; /* by an inner Idem */
     unsigned    reset:1;         /* the backend reset its connection */
     unsigned    content_noted:1;
+    unsigned    content_read:1;  /* the rules have seen all of the body */
+    unsigned    content_due:1;   /* "unknown" stands in for their outcome */
     unsigned    malformed:1;
     unsigned    no_result:1;     /* it lacks the result of a JSON-RPC call */
     unsigned    lost:1;          /* the key was taken over; not if observed */

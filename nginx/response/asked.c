@@ -163,6 +163,13 @@ ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
     server = ngx_http_get_module_loc_conf(cscf->ctx,
                                           ngx_http_idempotency_module);
 
+    if (ask->evidence.status == NGX_HTTP_NOT_FOUND && !ask->content_read
+        && (ngx_http_idempotency_may_keep(conf, NGX_HTTP_NOT_FOUND)
+            || ngx_http_idempotency_may_keep(ask->conf, NGX_HTTP_NOT_FOUND)))
+    {
+        return 1;
+    }
+
     /* the guarded location may have overridden what this one inherits */
 
     outcome = (conf->outcome != server->outcome)

@@ -143,22 +143,35 @@ ngx_http_idempotency_withheld_too_long(ngx_event_t *ev)
 void
 ngx_http_idempotency_note_content(ngx_http_idempotency_exec_t *ex)
 {
-    int  status;
+    int                  status;
+    enum idem_judgement  outcome;
 
     if (ex->content == NULL || ex->content_noted) {
         return;
     }
 
     ex->content_noted = 1;
+    ex->content_read = ngx_http_idempotency_proven(ex);
 
-    status = idem_content_end(ex->content, ngx_http_idempotency_proven(ex),
-                              &ex->evidence);
+    status = idem_content_end(ex->content, ex->content_read, &ex->evidence);
 
     ngx_http_idempotency_log_unread(ex, status);
 
-    if (ex->evidence.configured == IDEM_JUDGED_NONE) {
-        ex->evidence.configured = ngx_http_idempotency_content_means(ex,
-                                                                     ex->conf);
+    ex->content_read &= (status == IDEM_OK);
+    outcome = ngx_http_idempotency_content_means(ex, ex->conf);
+
+    /* like a 429, it may only say that the question was not executed */
+
+    if (ex == ex->ctx->ask && outcome == IDEM_JUDGED_NOT_EXECUTED
+        && ex->request->upstream->headers_in.status_n != NGX_HTTP_NOT_FOUND)
+    {
+        outcome = IDEM_JUDGED_UNKNOWN;
+    }
+
+    if (ex->evidence.configured == IDEM_JUDGED_NONE
+        || (ex->content_due && ex->content_read))
+    {
+        ex->evidence.configured = outcome;
     }
 }
 

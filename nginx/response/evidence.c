@@ -174,9 +174,8 @@ void
 ngx_http_idempotency_note_answer(ngx_http_idempotency_exec_t *ex,
     ngx_http_upstream_t *u, ngx_uint_t status)
 {
-    ngx_http_request_t  *r;
-
-    r = ex->request;
+    ngx_http_request_t   *r = ex->request;
+    enum idem_judgement   outcome;
 
     ex->evidence.sent = 1;
     ex->evidence.answered = 1;
@@ -203,6 +202,20 @@ ngx_http_idempotency_note_answer(ngx_http_idempotency_exec_t *ex,
     if (ex->conf->outcome) {
         ex->evidence.configured = ngx_http_idempotency_configured(ex,
                                                             ex->conf->outcome);
+    }
+
+    /* the status releases no key before a body that may keep it is read */
+
+    outcome = (u && ex->evidence.configured == IDEM_JUDGED_NONE
+               && ngx_http_idempotency_may_keep(ex->conf, status))
+              ? idem_judge(&ex->conf->rules.outcomes, &ex->evidence)
+              : IDEM_JUDGED_NONE;
+
+    ex->content_due = (outcome == IDEM_JUDGED_NOT_EXECUTED
+                       || outcome == IDEM_JUDGED_REFUSED);
+
+    if (ex->content_due) {
+        ex->evidence.configured = IDEM_JUDGED_UNKNOWN;
     }
 }
 

@@ -50,6 +50,10 @@ void ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex);
 
 /* content.c */
 
+#define ngx_http_idempotency_may_keep(conf, status)                           \
+    idem_content_may_keep(status, (conf)->outcome_rules.elts,                 \
+                          (conf)->outcome_rules.nelts)
+
 #define ngx_http_idempotency_withholds(ex)                                    \
     ((ex)->withheld && (ex)->withheld->timer_set)
 

@@ -98,7 +98,7 @@ end_document(struct idem_content *content)
 {
 	size_t len = content->len, blank;
 
-	if (content->text == NULL)
+	if (content->text == NULL || len == 0)
 		return;
 	blank = strspn(content->text, " \n");
 	content->len = content->line = 0;
@@ -224,14 +224,20 @@ holds(const struct idem_body_test *condition, const struct idem_json *json)
 }
 
 static bool
-matches(const struct idem_content_rule *rule, const struct idem_content *content, unsigned status)
+covers(const struct idem_content_rule *rule, unsigned status)
 {
-	for (size_t i = 0; i < rule->condition_count; i++)
-		if (!holds(&rule->conditions[i], &content->last))
-			return false;
-	return (!rule->alone || content->documents == 1) &&
-	       (rule->status == 0 || rule->status == status ||
-	        rule->status == IDEM_STATUS_CLASS + status / 100);
+	return rule->status == 0 || rule->status == status ||
+	       rule->status == IDEM_STATUS_CLASS + status / 100;
+}
+
+bool
+idem_content_may_keep(unsigned status, const struct idem_content_rule *rules, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (covers(&rules[i], status) &&
+		    (rules[i].outcome == IDEM_JUDGED_EXECUTED || rules[i].outcome == IDEM_JUDGED_UNKNOWN))
+			return true;
+	return false;
 }
 
 enum idem_judgement
@@ -242,8 +248,13 @@ idem_content_judge(const struct idem_content *content, unsigned status, const st
 	if (content->status != IDEM_OK || content->last.values == NULL ||
 	    idem_json_is_scalar(content->last.values))
 		return IDEM_JUDGED_NONE;
-	for (size_t i = 0; i < count; i++)
-		if (matches(&rules[i], content, status))
+	for (size_t i = 0; i < count; i++) {
+		bool matches = covers(&rules[i], status) && (!rules[i].alone || content->documents == 1);
+
+		for (size_t j = 0; matches && j < rules[i].condition_count; j++)
+			matches = holds(&rules[i].conditions[j], &content->last);
+		if (matches)
 			return rules[i].outcome;
+	}
 	return IDEM_JUDGED_NONE;
 }

@@ -35,8 +35,7 @@ void idem_content_add(struct idem_content *content, struct idem_bytes piece);
 /*
  * Call it once, after the last piece of a whole response.  is_proven is false if only a closed connection
  * ended it: an event may then be missing.  The end frame of gRPC-Web or Connect is added to the evidence.
- * Returns IDEM_OK, also if the body is no JSON; IDEM_E_FULL;
- * IDEM_E_INVALID if it cannot be unpacked; or IDEM_E_NOMEM.
+ * Returns IDEM_OK, also if the body is no JSON; IDEM_E_FULL; IDEM_E_NOMEM; IDEM_E_INVALID if unpacking fails.
  */
 int idem_content_end(struct idem_content *content, bool is_proven,
                      struct idem_evidence *evidence) IDEM_MUST_CHECK;
@@ -47,6 +46,9 @@ int idem_content_end(struct idem_content *content, bool is_proven,
  */
 enum idem_judgement idem_content_judge(const struct idem_content *content, unsigned status,
                                        const struct idem_content_rule *rules, size_t count);
+
+/* Tells whether some body could make a response of this status "executed" or "unknown". */
+bool idem_content_may_keep(unsigned status, const struct idem_content_rule *rules, size_t count);
 
 /* Accepts NULL. */
 void idem_content_free(struct idem_content *content);

@@ -210,8 +210,7 @@ idem_jwt_check(const struct idem_jwt *jwt, const struct idem_jwt_rules *rules, i
 	return IDEM_JWT_OK;
 }
 
-/* Issuers invent types for access tokens, so unknown ones pass.  RFC 7515, section 4.1.9, allows the prefix.
- */
+/* Issuers invent types for access tokens, so unknown ones pass.  RFC 7515, 4.1.9, allows the prefix. */
 bool
 idem_jwt_has_other_purpose(const struct idem_jwt *jwt)
 {

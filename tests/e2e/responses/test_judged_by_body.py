@@ -51,6 +51,8 @@ def test_the_first_matching_rule_decides(guarded, tally):
         (gzip.compress(RETRY[:5]) + gzip.compress(RETRY[5:]), GZIP, "not-executed"),
         (zlib.compress(RETRY), "h=Content-Encoding:deflate", "not-executed"),
         (events(b"{}", RETRY), EVENTS, "not-executed"),
+        (events(RETRY, b""), EVENTS, "not-executed"),
+        (events(b"") + b"\n" + events(BUSY), EVENTS, "not-executed"),
         (events(RETRY, b"{}"), EVENTS, "executed"),
         (events(RETRY, b"done"), EVENTS, "executed"),
         (events(RETRY) + b"data: {", EVENTS, "executed"),
@@ -81,9 +83,31 @@ def test_a_body_that_cannot_be_read_releases_no_key(guarded, tally):
     assert "judged without its body, because it cannot be unpacked" in gateway.log()
 
 
-def test_the_backend_is_offered_only_a_coding_that_can_be_read(guarded, tally, key):
-    request(guarded(RULES), "/", key, headers=[("Accept-Encoding", "br, gzip, zstd")])
+def test_a_status_releases_no_key_that_the_unread_body_might_keep(guarded, tally):
+    gateway = guarded("""idempotency_outcome executed status=4xx body=/charged; idempotency_max_response 8k;
+                         proxy_intercept_errors on; error_page 403 /text;""", "location /text { return 200 sorry; }")
+    charged = b'{"charged":true}'
+    for body, script, expected in [
+        (charged, "status=429", "executed"),
+        (b"{}", "status=429", "not-executed"),
+        (b"", "status=429", "not-executed"),
+        (b"<html>", "status=400", "refused"),
+        (charged, "status=429&h=Content-Encoding:br", "unknown"),
+        (charged + b" " * 10000, "status=400", "unknown"),
+        (charged[:-1], "status=429&eof=1", "unknown"),
+        (charged, "status=403", "unknown"),
+        (charged, "status=403&h=Idempotency-Outcome:not-executed", "not-executed"),
+        (charged, "status=511&h=Content-Encoding:br", "not-executed"),
+    ]:
+        assert judged(gateway, tally, body, script) == expected, (body[:40], script)
+
+
+@pytest.mark.parametrize("rules, kind", [(RULES, "application/json"), ("", "application/grpc-web")], ids=["rules", "grpc-web"])
+def test_the_backend_is_offered_only_a_coding_that_can_be_read(guarded, tally, key, rules, kind):
+    gateway = guarded(rules + "idempotency_fingerprint $http_accept_encoding;")
+    _, other = [request(gateway, "/", key, headers=[("Accept-Encoding", each), ("Content-Type", kind)]) for each in ("br, gzip, zstd", "gzip")]
     assert tally.requests[0].header("Accept-Encoding") == ["gzip"]
+    assert b"key-reused" in other.body, "the fingerprint has what the client sent"
 
 
 def test_rules_add_up_from_the_inside_and_an_expression_wins(guarded, tally):
@@ -111,12 +135,20 @@ def test_a_late_response_is_judged_by_its_body(guarded, tally, key):
 
 
 def test_the_answer_to_a_question_is_judged_by_its_body(guarded, tally):
+    """Like a 429, "busy" may mean that the question was not executed."""
     gateway = guarded(RULES + "idempotency_in_doubt ask=/ask;", f"""
-        location /ask {{ internal; idempotency_outcome unknown body=/pending; proxy_pass http://127.0.0.1:{tally.port}/ask?is=it; }}""")
-    for tally.bodies["it"], expected in [(b"{}", (True, 1)), (RETRY, (False, 2)), (b'{"pending":1}', (False, 1))]:
+        location /ask {{ internal; idempotency_outcome unknown body=/pending; proxy_pass http://127.0.0.1:{tally.port}/ask?is=it&$http_script; }}""")
+    for tally.bodies["it"], script, expected in [
+        (b"{}", "status=200", (True, 1)),
+        (BUSY, "status=200", (False, 1)),
+        (BUSY, "h=Idempotency-Outcome:not-executed", (False, 2)),
+        (BUSY, "status=404", (False, 2)),
+        (b'{"pending":1}', "status=200", (False, 1)),
+        (b'{"pending":1}', "status=404&h=Content-Encoding:br", (False, 1)),
+    ]:
         key = str(uuid.uuid4())
-        _, retry = [request(gateway, f"/{key}?drop=1", key) for _ in range(2)]
-        assert (retry.replayed, tally.count(f"/{key}")) == expected
+        _, retry = [request(gateway, f"/{key}?drop=1", key, headers=[("Script", script)]) for _ in range(2)]
+        assert (retry.replayed, tally.count(f"/{key}")) == expected, script
 
 
 @pytest.mark.parametrize("words, cure", [
