@@ -62,7 +62,7 @@ def test_an_unknown_level_is_refused_with_the_known_ones(nginx):
 def test_idem_serve_mentions_the_level_until_one_is_chosen(serve, key, words, status, mentions):
     served = serve(*words, scope=None).ready()
     assert request(served, "/a?drop=1", key, headers=[("Authorization", "alice")]).status == status
-    wait_until(lambda: "callers are identified" in served.said())
+    wait_until(lambda: ": guarding " in served.said())
     assert served.said().count("--defaults 0.4") == mentions
 
 
