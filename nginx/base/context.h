@@ -90,6 +90,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        key;      /* without quotes */
     ngx_str_t                        call_id;  /* of JSON-RPC, as spelled */
     ngx_str_t                        progress_token;
+    struct idem_fingerprint          call;     /* without its id, for the log */
     ngx_http_idempotency_rewrite_t  *rewrite;  /* see response/jsonrpc.c */
     ngx_http_idempotency_exec_t     *replay;   /* only streams its pieces */
 
@@ -116,6 +117,8 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    met_token:1;     /* a location on its way verifies tokens */
     unsigned    fallback:1;      /* the fallback scope names its caller */
     unsigned    whoami_failed:1;
+    unsigned    has_call:1;
+    unsigned    other_message:1; /* of JSON-RPC, such as a ping */
     unsigned    relayed:1;       /* its client is an Idem */
     unsigned    body_failed:1;   /* hashing failed */
     unsigned    body_seen:1;     /* by the filter, whole */

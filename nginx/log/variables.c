@@ -289,9 +289,14 @@ ngx_http_idempotency_logged_digest(ngx_http_request_t *r,
     if (r->unparsed_uri.len == 0 || r->request_line.len < sizeof("GET /")
         || (r->method & (NGX_HTTP_HEAD|NGX_HTTP_OPTIONS))
         || ngx_strncmp(r->request_line.data, "GET ", 4) == 0
+        || (ctx && ctx->other_message)
         || ngx_http_idempotency_log_body(r, &body) != NGX_OK)
     {
         return NGX_OK;
+    }
+
+    if (ctx && ctx->has_call) {
+        body = ctx->call;
     }
 
     /* a retry may use another version of HTTP */

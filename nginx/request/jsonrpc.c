@@ -52,6 +52,12 @@ ngx_http_idempotency_read_call(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
+    ctx->other_message = (call.kind == IDEM_JSONRPC_OTHER);
+    ctx->has_call = (ctx->conf->body.mode == IDEM_BODY_JSON
+                     && idem_fingerprint_make((struct idem_bytes) { "", 0 },
+                                              ctx->body, &ctx->call)
+                        == IDEM_OK);
+
     switch (call.kind) {
 
     case IDEM_JSONRPC_OTHER:

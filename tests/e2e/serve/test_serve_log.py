@@ -182,6 +182,13 @@ def test_a_stranger_in_the_same_scope_cannot_test_a_guess_of_a_body(serve):
     assert len({logged(served, "/a", "k", headers=[("X-Tenant", "1"), *who])["digest"] for who in (ALICE, BOB)}) == 2
 
 
+def test_a_call_has_one_digest_under_any_id_and_a_ping_has_none(serve):
+    served = serve("--log-format", "json", "--contract", "jsonrpc", "--observe").ready()
+    first, again, other, ping = (logged(served, "/", body=json.dumps({"id": number, "method": method, "params": {"name": name}}).encode())["digest"]
+                                 for number, (method, name) in enumerate([("tools/call", "a"), ("tools/call", "a"), ("tools/call", "b"), ("ping", "")]))
+    assert first == again != other and ping == ""
+
+
 def test_a_body_that_was_not_read_has_no_digest(gateway):
     assert logged(gateway, "/a", body=b"{}")["digest"] == ""
 
