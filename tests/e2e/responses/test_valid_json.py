@@ -58,7 +58,9 @@ def test_own_answers_are_valid(nginx, tally, tmp_path):
                   "detail":$idempotency_answer_detail,"location":$idempotency_answer_location,"claim":[$claim,"$claim"]}';"""
     token = f"idempotency_token {publish(tmp_path / 'jwks.json', SIGNER.jwk)}; idempotency_token_claim $claim /claim optional;"
     places = {"problem": token, "template": token + template, "jsonrpc": "idempotency_contract jsonrpc;",
-              "stripe": "idempotency_contract stripe;", "acp": "idempotency_contract acp;"}
+              "stripe": "idempotency_contract stripe;", "acp": "idempotency_contract acp;", "openai": "idempotency_contract openai; idempotency_required on;",
+              **{name: f"idempotency_contract {name}; idempotency_key $http_idempotency_key; idempotency_jsonrpc tools/call; idempotency_first_sent off;"
+                 for name in ("a2a", "repeatable-requests")}}
     assert set(places) >= {name for name in CONTRACTS if "'{" in pathlib.Path(ROOT, f"contracts/{name}.conf").read_text("utf-8")}
     gateway = nginx("".join(f"""location /{name} {{ idempotency keys; {lines} idempotency_max_response 1k;
                                 proxy_pass http://127.0.0.1:{tally.port}; }}""" for name, lines in places.items()))
