@@ -264,7 +264,7 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
         && ngx_http_idempotency_log_due(&whoami->nobody_logged))
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: whoami \"%V\" names nobody (status %ui); "
+                      "idempotency: whoami \"%V\" names nobody (status %ui): "
                       "for a caller who is logged in, it must answer 2xx with "
                       "a string or an integer of up to 255 bytes in the %s "
                       "\"%V\"", &whoami->target.path, status,
