@@ -95,12 +95,11 @@ fail_op(struct op *op, int status)
 	op->status = status;
 }
 
-/* Whatever waits for an fsync will never have a good one.  Returns what became of the commit itself. */
+/* Returns the status of its operations.  Held answers of earlier commits now wait for a strict commit. */
 static int
 commit_failed(struct lmdb_env *env, int rc, enum fate fate)
 {
 	report_rc(env, rc);
-	idem_lmdb_fail_held(env);
 	if (fate != FATE_UNKNOWN)
 		return idem_lmdb_status(true_cause(env, rc));
 	idem_lmdb_env_fail(env, IDEM_E_UNAVAILABLE);
@@ -170,10 +169,22 @@ end(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms, int 
 
 /* ---- one operation ---- */
 
+/*
+ * Must a cell in this state be durable before an answer tells of it?  Versions before 0.4 wait for records
+ * and doubts only.  They can refuse a duplicate because of our claim that a power cut then loses.  That claim
+ * was never acknowledged, so nothing was executed, as if it had been released.
+ */
+static bool
+must_be_durable(const struct lmdb_env *env, uint32_t state)
+{
+	return env->sync == IDEM_LMDB_SYNC_FULL ||
+	       (env->sync == IDEM_LMDB_SYNC_COMPLETION && (state == IDEM_STORED || state == IDEM_DOUBT));
+}
+
 bool
 idem_lmdb_is_undurable(const struct lmdb_env *env, const struct found *found)
 {
-	return env->sync != IDEM_LMDB_SYNC_PROCESS && found->live && found->kept.state != IDEM_LOCKED &&
+	return found->live && must_be_durable(env, found->kept.state) &&
 	       found->kept.commit > atomic_load(&env->run->durable);
 }
 
@@ -212,7 +223,7 @@ write_cell(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *op,
 	if (rc != 0)
 		return rc;
 	op->applied = true;
-	if (op->write.state == IDEM_STORED || op->write.state == IDEM_DOUBT)
+	if (must_be_durable(env, op->write.state))
 		op->commit = meta->commit;
 	return 0;
 }
@@ -252,9 +263,15 @@ run_ops(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op **ops, 
 
 	*ret_applied = false;
 	for (size_t i = 0; rc == 0 && i < count; i++) {
-		reset(ops[i]);
-		rc = run_op(env, txn, meta, ops[i], now_ms);
-		*ret_applied |= ops[i]->applied;
+		struct op *op = ops[i];
+
+		reset(op);
+		rc = run_op(env, txn, meta, op, now_ms);
+		*ret_applied |= op->applied;
+		/* Any commit so far may have removed a cell that is absent. */
+		if (op->status == IDEM_OK && !op->applied && op->seen.state == IDEM_ABSENT &&
+		    must_be_durable(env, IDEM_ABSENT))
+			op->commit = *ret_applied ? meta->commit : meta->commit - 1;
 	}
 	return rc;
 }

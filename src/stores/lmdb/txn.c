@@ -43,15 +43,18 @@ remap(struct lmdb_env *env)
 }
 
 /*
- * With completion, meta pages are not synced: LMDB's MDB_NOMETASYNC.  But after a failed fsync nobody knows
- * which pages are on disk, and a commit that syncs its meta page too stands on its own: its own pages, and
- * those of all before, which were synced when they were written.  Decided in our turn: whoever failed before
- * us has said so by now.
+ * A commit syncs its data pages, but not its meta page (MDB_NOMETASYNC), so it holds the turn for one flush.
+ * The next flush makes it durable, and answers wait for that.  While commit N writes, the disk has the meta
+ * page of N - 2 or a later one.  LMDB overwrites no page of these: mdb_page_alloc() reuses only pages that
+ * N - 2 or an earlier commit has freed.
+ *
+ * A failed fsync may have dropped a meta page for good.  So the next commit is strict: it syncs its own meta
+ * page, which replaces all earlier ones.  This is decided in our turn, when earlier failures are known.
  */
 static int
 choose_strictness(struct lmdb_env *env)
 {
-	bool strict = env->sync != IDEM_LMDB_SYNC_COMPLETION || atomic_load(&env->run->suspect) != 0;
+	bool strict = env->sync == IDEM_LMDB_SYNC_PROCESS || atomic_load(&env->run->suspect) != 0;
 
 	if (strict == env->strict)
 		return 0;

@@ -122,6 +122,19 @@ answer_held(struct lmdb_env *env)
 	(void)pthread_mutex_unlock(&env->lock);
 }
 
+/* Answers all held operations, without waiting for another commit.  The gate is held for reading. */
+static void
+flush_held(struct lmdb_env *env)
+{
+	if (env->held.first == NULL)
+		return;
+	if (atomic_load(&env->status) == IDEM_OK)
+		idem_lmdb_sync(env);
+	else
+		idem_lmdb_fail_held(env);
+	answer_held(env);
+}
+
 /* ---- the loop ---- */
 
 static struct timespec
@@ -139,6 +152,13 @@ after_ms(uint64_t ms)
 	return time;
 }
 
+/* The lock is held. */
+static bool
+is_idle(const struct lmdb_env *env)
+{
+	return env->queue.first == NULL && env->held.first == NULL;
+}
+
 /* Waits for work.  False: the end, and nothing is left. */
 static bool
 wait_for_work(struct lmdb_env *env)
@@ -147,10 +167,10 @@ wait_for_work(struct lmdb_env *env)
 	bool more;
 
 	(void)pthread_mutex_lock(&env->lock);
-	while (env->queue.first == NULL && !env->stopping)
+	while (is_idle(env) && !env->stopping)
 		if (pthread_cond_timedwait(&env->wanted, &env->lock, &until) == ETIMEDOUT)
 			break;
-	more = env->queue.first != NULL || !env->stopping;
+	more = !is_idle(env) || !env->stopping;
 	(void)pthread_mutex_unlock(&env->lock);
 	return more;
 }
@@ -260,13 +280,9 @@ work(struct lmdb_env *env, struct op **ops)
 	for (size_t i = 0; i < count; i++)
 		idem_lmdb_list_add(&env->held, ops[i]);
 	answer_held(env);
-	/* The next commit would sync what the held answers tell of, but none is to come, or who knows when.
-	 */
-	if (env->held.first != NULL && atomic_load(&env->status) == IDEM_OK &&
-	    (queue_is_empty(env) || env->last_commit == before)) {
-		idem_lmdb_sync(env);
-		answer_held(env);
-	}
+	/* The next commit makes this one durable, if one is coming. */
+	if (queue_is_empty(env) || env->last_commit == before)
+		flush_held(env);
 }
 
 static void *

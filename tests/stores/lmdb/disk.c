@@ -228,7 +228,7 @@ disk_cut(const char *path, uint64_t seed)
 static bool
 strikes(int fd, enum disk_fault fault, off_t end)
 {
-	bool meta = (fcntl(fd, F_GETFL) & O_DSYNC) != 0;
+	bool meta = end <= 2 * sysconf(_SC_PAGESIZE);
 
 	if (disk.fault != fault)
 		return false;
@@ -267,13 +267,13 @@ write_watched(int fd, const void *bytes, size_t len, off_t at)
 	n = real_pwrite(fd, bytes, len, at);
 	if (n <= 0)
 		return n;
+	if (strikes(fd, DISK_WRITE_FAILS, at + n))
+		return fail(EIO);
 	/* LMDB's meta pages: a write through O_DSYNC is on the disk when it returns, and it alone. */
 	if ((fcntl(fd, F_GETFL) & O_DSYNC) == 0) {
 		remember(bytes, (size_t)n, at);
 		return n;
 	}
-	if (strikes(fd, DISK_WRITE_FAILS, 0))
-		return fail(EIO);
 	apply(bytes, (size_t)n, at);
 	return n;
 }

@@ -32,7 +32,7 @@ bool disk_cut(const char *path, uint64_t seed);
 enum disk_fault {
 	DISK_FINE,
 	DISK_SYNC_FAILS,  /* EIO; what it should have written is lost, though it can be read until then */
-	DISK_WRITE_FAILS, /* EIO for a meta page, which LMDB writes and syncs in one step */
+	DISK_WRITE_FAILS, /* EIO for a meta page */
 	DISK_MAP_FAILS,   /* ENOMEM for mmap(2) */
 	DISK_LOSES_PAGES, /* EIO for sync_file_range(2) and msync(2): a page of some mapped file could not be
 	                     written */

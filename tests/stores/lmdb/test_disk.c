@@ -90,9 +90,6 @@ TEST(a_failed_fsync_acknowledges_nothing_and_the_next_one_heals)
 	struct bench bench;
 
 	for (size_t i = 0; i < 4; i++) {
-		/* with completion, meta pages are not written through O_DSYNC */
-		if (syncs[i / 2] == IDEM_LMDB_SYNC_COMPLETION && faults[i % 2] == DISK_WRITE_FAILS)
-			continue;
 		set_up(&bench, syncs[i / 2], (size_t)8 << 20);
 		break_and_mend(&bench, faults[i % 2]);
 		assert_non_null(strstr(bench.world.report, "data.mdb"));

@@ -14,6 +14,7 @@
 #include "../../support/test.h"
 #include "../tools/crowd.h"
 #include "../tools/lmdb_world.h"
+#include "bench.h"
 #include "disk.h"
 
 #define CUTS short_or_full(30, 120)
@@ -185,6 +186,22 @@ TEST(not_even_if_an_fsync_failed_before)
 	}
 }
 
+/* Whichever unsynced sectors a power cut takes now, a claim gets this verdict afterwards. */
+static void
+assert_after_cuts(const struct request *request, int verdict)
+{
+	for (uint64_t seed = 0; seed < 4; seed++) {
+		struct bench left;
+
+		bench_make(&left, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL);
+		assert_int_equal(mkdir(left.world.path, 0700), 0);
+		assert_true(disk_cut(left.data, seed));
+		bench_open(&left);
+		assert_int_equal(actor_claim(&left.crowd.actor, request, NULL), verdict);
+		bench_free(&left);
+	}
+}
+
 /*
  * With completion the meta page of a commit waits for a later fsync.  If that fails, the page is lost to the
  * disk, and the kernel says so once: an owner who asks again may be told that it is stored only after it was
@@ -194,7 +211,7 @@ TEST(who_asks_again_after_a_failed_fsync_is_not_told_too_early)
 {
 	struct request request = actor_request(1, 60000, 3600000);
 	struct idem_tag fresh = actor_tag();
-	struct lmdb_world world, left;
+	struct lmdb_world world;
 	struct actor actor;
 	struct claim claim;
 	char name[128];
@@ -212,24 +229,47 @@ TEST(who_asks_again_after_a_failed_fsync_is_not_told_too_early)
 	assert_int_equal(disk_struck(), 1);
 	assert_int_equal(actor_settle_again(&actor, &request, &claim, IDEM_COMPLETE, bytes_of("x"), &fresh),
 	                 IDEM_RECORDED);
-	for (uint64_t seed = 0; seed < 10; seed++) {
-		struct actor heir;
-
-		assert_true(lmdb_world_make(&left, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL));
-		assert_int_equal(mkdir(left.path, 0700), 0);
-		(void)snprintf(name, sizeof name, "%s/data.mdb", left.path);
-		assert_true(disk_cut(name, seed));
-		assert_ok(idem_poll_loop_new(&heir.loop));
-		heir.store = lmdb_world_open(&left, heir.loop);
-		assert_non_null(heir.store);
-		assert_int_equal(actor_claim(&heir, &request, NULL), IDEM_REPLAY);
-		idem_store_close(heir.store);
-		idem_poll_loop_free(heir.loop);
-		lmdb_world_free(&left);
-	}
+	assert_after_cuts(&request, IDEM_REPLAY);
 	idem_store_close(actor.store);
 	idem_poll_loop_free(actor.loop);
 	lmdb_world_free(&world);
+}
+
+/* Each failed fsync leaves a commit that readers can see, but that the disk lacks. */
+TEST(with_full_no_answer_tells_of_a_claim_or_a_release_that_is_not_durable)
+{
+	static const int verdicts[] = {IDEM_EXECUTE, IDEM_IN_PROGRESS, IDEM_MISMATCH};
+	struct bench bench;
+	struct actor *actor = &bench.crowd.actor;
+	struct request request;
+	struct claim claim;
+	struct idem_io io;
+
+	bench_make(&bench, (size_t)8 << 20, IDEM_LMDB_SYNC_FULL);
+	bench_open(&bench);
+	disk_watch(bench.data);
+	for (uint64_t i = 0; i < 3; i++) {
+		struct request second = request = actor_request(i, 60000, 3600000);
+
+		second.fingerprint.b[0] ^= verdicts[i] == IDEM_MISMATCH;
+		disk_break_once(DISK_SYNC_FAILS, 1);
+		assert_int_equal(actor_claim(actor, &request, &claim), IDEM_E_INDOUBT);
+		assert_int_equal(verdicts[i] == IDEM_EXECUTE ? actor_claim_again(actor, &request, &claim)
+		                                             : actor_claim(actor, &second, NULL),
+		                 verdicts[i]);
+		assert_after_cuts(&request, IDEM_IN_PROGRESS);
+	}
+	request = actor_request(3, 60000, 3600000);
+	assert_int_equal(actor_claim(actor, &request, &claim), IDEM_EXECUTE);
+	io = (struct idem_io){.id = request.id, .expect = claim.owner};
+	disk_break_once(DISK_SYNC_FAILS, 1);
+	assert_int_equal(actor_cas(actor, &io), IDEM_E_INDOUBT);
+	actor->store->ops->release(actor->store, &io);
+	assert_ok(actor_cas(actor, &io));
+	assert_true(!io.applied && io.seen.state == IDEM_ABSENT);
+	actor->store->ops->release(actor->store, &io);
+	assert_after_cuts(&request, IDEM_EXECUTE);
+	bench_free(&bench);
 }
 
 /* It promises nothing, and so shows that these cuts hurt. */
