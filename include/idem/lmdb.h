@@ -20,6 +20,10 @@
  * Threads.  Each handle belongs to the thread of its loop.  LMDB lets a process open a directory only once,
  * so all handles of a process on one directory share one environment and one writer thread.  That thread
  * commits many queued operations in one transaction.
+ *
+ * Processes with the same user, IPC namespace, size and sync mode also share their transactions, through up
+ * to 17 MB of System V shared memory.  Payloads above 64 kB and IDEM_LMDB_SYNC_PROCESS are excepted.  If a
+ * process dies while it writes for others, their operations end with IDEM_E_INDOUBT, which a guard repeats.
  */
 #ifndef IDEM_LMDB_H
 #define IDEM_LMDB_H

@@ -96,7 +96,7 @@ class World:
             server = SERVER.format(lease=checker.LEASE, mistake=MISTAKES.get(plant, ""), number=number, port=self.backend.port,
                                    read_timeout=1000 * checker.READ_TIMEOUT) + admin_location(pathlib.Path(directory), "access_log off;")
             http = HTTP.format(uri=self.store.uris[number], timeout=checker.TIMEOUT)
-            self.gateways.append(Gateway(directory, server.replace("{dir}", directory), http))
+            self.gateways.append(Gateway(directory, server.replace("{dir}", directory), http, workers=8 if self.name == "lmdb" else 2))
             self.gateways[-1].allowed_alerts += EXPECTED_ALERTS
             self.gateways[-1].start()
         self.recover()

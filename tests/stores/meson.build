@@ -128,6 +128,8 @@ store_tests = {
     'refused': {},
     'replaced': {},
     'scan': {},
+    'team': {'sources': ['lmdb/disk.c'], 'link_args': interposed + [
+      '-Wl,--wrap=idem_lmdb_team_join,--wrap=idem_lmdb_team_lead,--wrap=idem_lmdb_team_take,--wrap=idem_lmdb_team_answer']},
     'threads': racing,
   },
   'redis': {

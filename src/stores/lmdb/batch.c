@@ -415,8 +415,8 @@ make_room(struct lmdb_env *env)
 	}
 }
 
-static void
-report_ops(struct lmdb_env *env, struct op **ops, size_t count)
+void
+idem_lmdb_report_ops(struct lmdb_env *env, struct op **ops, size_t count)
 {
 	bool full = false, applied = false;
 
@@ -463,7 +463,7 @@ run(struct lmdb_env *env, struct op **ops, size_t count)
 	int rc = attempt_twice(env, ops, count, &lost);
 
 	if (rc == 0) {
-		report_ops(env, ops, count);
+		idem_lmdb_report_ops(env, ops, count);
 	} else if (lost != IDEM_OK) {
 		fail_all(ops, count, lost);
 	} else if (is_fatal(rc)) {

@@ -9,7 +9,7 @@
 
 #include <idem/guard.h>
 
-#include "layout.h"
+#include "team.h"
 
 #define READERS_MAX 1022
 
@@ -132,6 +132,15 @@ idem_lmdb_env_health_of_all(struct lmdb_env *env)
 	if (rc == IDEM_OK && (fstat(env->run_fd, &st) == -1 || st.st_nlink == 0 || is_elsewhere(env)))
 		rc = IDEM_E_UNAVAILABLE;
 	return rc;
+}
+
+bool
+idem_lmdb_env_is_outgrown(const struct lmdb_env *env)
+{
+	MDB_envinfo info;
+
+	return mdb_env_info(env->mdb, &info) != 0 || info.me_last_pgno >= info.me_mapsize / env->page_bytes ||
+	       idem_lmdb_index_is_short(env);
 }
 
 /* ---- the tables ---- */
@@ -469,6 +478,7 @@ drop(struct lmdb_env *env)
 	env->mdb = NULL;
 	idem_lmdb_index_unmap(env);
 	idem_lmdb_run_close(env);
+	idem_lmdb_team_leave(env);
 }
 
 static void
@@ -480,6 +490,22 @@ remember_directory(struct lmdb_env *env)
 		return; /* it was there a moment ago; then the path alone says what it is */
 	env->device = st.st_dev;
 	env->inode = st.st_ino;
+}
+
+/* With sync=process there are no flushes to share.  A report of a new or lost store is never replaced. */
+static void
+join_team(struct lmdb_env *env)
+{
+	int rc = env->sync == IDEM_LMDB_SYNC_PROCESS ? 0 : idem_lmdb_team_join(env);
+	char why[WHY_MAX];
+
+	if (rc == 0 || atomic_load(&env->report_count) > 0)
+		return;
+	(void)idem_say(why, sizeof why, 0,
+	               "%s: processes cannot share commits, so several are slower than one: allow %zu MB of "
+	               "System V shared memory (%s)",
+	               env->path, (sizeof(struct team) >> 20) + 1, strerror(rc));
+	idem_lmdb_report(env, TROUBLE_NONE, why);
 }
 
 int
@@ -494,6 +520,7 @@ idem_lmdb_env_open(struct lmdb_env *env, bool create, char *why, size_t cap)
 		atomic_store(&env->status, rc);
 		return rc;
 	}
+	join_team(env);
 	idem_lmdb_run_opened(env);
 	remember_directory(env);
 	env->generation++;

@@ -18,6 +18,7 @@
  * Threads.  Each environment has one writer thread, which alone begins write transactions.  Handles read in
  * their own threads.  Everybody who uses the MDB_env holds the gate for reading, whoever closes or maps it
  * anew holds it for writing.  Queues and lists of answers are under env->lock, which is held for moments.
+ * The writers of several processes share their commits: see team.h.
  */
 #ifndef IDEM_LMDB_LAYOUT_H
 #define IDEM_LMDB_LAYOUT_H
@@ -136,6 +137,7 @@ _Static_assert(sizeof(struct group) == 256, "a group has four lines of a cache")
 /* ---- in memory ---- */
 
 #define BATCH_OPS 512
+#define TEAM_SLOTS 256
 
 /* What became of a transaction. */
 enum fate {
@@ -157,8 +159,10 @@ struct lmdb_store;
 /* One write on its way: from cas() to the writer, and from there back. */
 struct op {
 	struct op *next;
-	struct idem_io *io; /* the handle's thread's; NULL: nobody wants the answer */
-	struct lmdb_store *store;
+	struct idem_io *io;       /* set to NULL under env->lock when nobody wants the answer */
+	struct lmdb_store *store; /* NULL: the leader took it from a slot */
+	size_t slot;              /* where it was posted */
+	bool returned;            /* by the leader, so this process must write it */
 
 	struct idem_id id;
 	struct idem_tag expect;
@@ -231,10 +235,19 @@ struct lmdb_env {
 	uint64_t readers_checked_ms;
 	bool due; /* cells that are over were left */
 	int ring_fd;
+	bool leading;
+	uint64_t own_work_ms; /* when a batch last had operations from our queue */
+	uint32_t rings_heard;
+
+	/* They change only while nothing is posted. */
+	struct team *team; /* or NULL */
+	uint32_t member;   /* our number in it */
 
 	pthread_mutex_t lock;
 	pthread_cond_t wanted;
 	struct op_list queue;
+	struct op *posted[TEAM_SLOTS]; /* ours, by slot */
+	_Atomic unsigned posted_count; /* only the writer raises it, and so may read it without the lock */
 	bool stopping;
 	struct lmdb_store *stores;
 
@@ -285,6 +298,11 @@ int idem_lmdb_run_open(struct lmdb_env *env, bool *ret_alone, char *why, size_t 
 void idem_lmdb_run_opened(struct lmdb_env *env);
 /* Marks the id of the calling thread as in use.  False: a thread of another PID namespace has that id. */
 bool idem_lmdb_run_claim_thread(const struct lmdb_env *env);
+/* Takes a shared lock on a byte, until the file is closed.  Returns 0 or an errno. */
+int idem_lmdb_run_lock(const struct lmdb_env *env, off_t byte) IDEM_MUST_CHECK;
+/* Finds another process's lock in a range.  Returns 0, ENOENT if there is none, or another errno. */
+int idem_lmdb_run_find_lock(const struct lmdb_env *env, off_t from, off_t len,
+                            off_t *ret_byte) IDEM_MUST_CHECK;
 /* Before closing: true if nobody else is there; and nobody else comes until idem_lmdb_run_close(). */
 bool idem_lmdb_run_last(struct lmdb_env *env);
 /* Ends the locks; what is mapped stays until it is opened again, or unmapped. */
@@ -326,6 +344,8 @@ int idem_lmdb_env_remap(struct lmdb_env *env, size_t size) IDEM_MUST_CHECK;
 int idem_lmdb_env_health(struct lmdb_env *env) IDEM_MUST_CHECK;
 /* As that, and are the other files still where others look for them? */
 int idem_lmdb_env_health_of_all(struct lmdb_env *env) IDEM_MUST_CHECK;
+/* It is healthy, and the gate is held for reading.  Has another process written beyond our maps? */
+bool idem_lmdb_env_is_outgrown(const struct lmdb_env *env);
 /* Nobody uses it until it was opened again. */
 void idem_lmdb_env_fail(struct lmdb_env *env, int status);
 
@@ -453,6 +473,8 @@ void idem_lmdb_txn_abort(struct lmdb_env *env, MDB_txn *txn);
 void idem_lmdb_batch_begin(struct lmdb_env *env);
 /* Runs the ops, each to its answer. */
 void idem_lmdb_batch(struct lmdb_env *env, struct op **ops, size_t count);
+/* Reports the trouble, or its end, that these answers show. */
+void idem_lmdb_report_ops(struct lmdb_env *env, struct op **ops, size_t count);
 /* Removes some cells that are over, and keeps the clock on disk. */
 void idem_lmdb_tick(struct lmdb_env *env);
 

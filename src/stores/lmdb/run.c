@@ -3,7 +3,8 @@
  *
  * Two of its bytes are locked, by locks of open files (fcntl(2)), which end with their process: the first
  * while somebody opens or closes, the second, shared, by all who have the directory open.  Whoever comes
- * alone makes the contents anew.  Each writer thread also locks a byte that stands for its id.
+ * alone makes the contents anew.  Each writer thread also locks a byte that stands for its id, and teams lock
+ * bytes far behind these (member.c).
  */
 #define _GNU_SOURCE /* F_OFD_SETLK */
 #include <errno.h>
@@ -234,6 +235,23 @@ bool
 idem_lmdb_run_claim_thread(const struct lmdb_env *env)
 {
 	return lock_byte(env->run_fd, THREADS + gettid(), F_WRLCK, F_OFD_SETLK) != EAGAIN;
+}
+
+int
+idem_lmdb_run_lock(const struct lmdb_env *env, off_t byte)
+{
+	return lock_byte(env->run_fd, byte, F_RDLCK, F_OFD_SETLK);
+}
+
+int
+idem_lmdb_run_find_lock(const struct lmdb_env *env, off_t from, off_t len, off_t *ret_byte)
+{
+	struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = from, .l_len = len};
+
+	if (fcntl(env->run_fd, F_OFD_GETLK, &lock) == -1)
+		return errno;
+	*ret_byte = lock.l_start;
+	return lock.l_type == F_UNLCK ? ENOENT : 0;
 }
 
 bool

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "../../engine/container.h"
-#include "layout.h"
+#include "team.h"
 
 static const struct idem_store_ops lmdb_ops;
 
@@ -72,6 +72,8 @@ enqueue(struct lmdb_store *store, struct idem_io *io)
 	store->pending++;
 	if (was_empty)
 		(void)pthread_cond_signal(&env->wanted);
+	if (was_empty && env->posted_count > 0)
+		idem_lmdb_team_wake(env);
 	(void)pthread_mutex_unlock(&env->lock);
 	return IDEM_OK;
 }
@@ -116,10 +118,10 @@ lmdb_cancel(struct idem_store *base, struct idem_io *io)
 	bool was_queued;
 
 	io->store_data = NULL;
-	op->io = NULL;
 	/* Remove it from the queue, which would otherwise grow with each retry while the disk hangs. */
 	(void)pthread_mutex_lock(&store->env->lock);
-	was_queued = idem_lmdb_list_remove(&store->env->queue, op);
+	op->io = NULL;
+	was_queued = idem_lmdb_team_withdraw(store->env, op) || idem_lmdb_list_remove(&store->env->queue, op);
 	store->pending -= was_queued;
 	(void)pthread_mutex_unlock(&store->env->lock);
 	if (was_queued)

@@ -14,7 +14,7 @@
 
 #include "../rules.h"
 #include "../thread.h"
-#include "layout.h"
+#include "team.h"
 
 #define BATCH_BYTES ((size_t)4 << 20)
 
@@ -22,6 +22,8 @@
 /* Between two steps of a sweep; others, in other processes too, have a turn. */
 #define SWEEP_PAUSE_MS 1
 #define REPAIR_EVERY_MS 500
+/* A leader resigns after this time without work of its own, so that an idle process is safe to suspend. */
+#define LEAD_IDLE_MS 100
 
 /* ---- lists ---- */
 
@@ -109,8 +111,14 @@ answer_held(struct lmdb_env *env)
 
 	idem_lmdb_list_init(&later);
 	idem_lmdb_list_init(&now);
-	while ((op = idem_lmdb_list_take(&env->held)) != NULL)
-		idem_lmdb_list_add(op->commit <= durable ? &now : &later, op);
+	while ((op = idem_lmdb_list_take(&env->held)) != NULL) {
+		if (op->commit > durable)
+			idem_lmdb_list_add(&later, op);
+		else if (op->store == NULL)
+			idem_lmdb_team_answer(env, op);
+		else
+			idem_lmdb_list_add(&now, op);
+	}
 	while ((op = idem_lmdb_list_take(&later)) != NULL)
 		idem_lmdb_list_add(&env->held, op);
 	for (op = now.first; op != NULL; op = op->next)
@@ -120,6 +128,26 @@ answer_held(struct lmdb_env *env)
 	while ((op = idem_lmdb_list_take(&now)) != NULL)
 		deliver(op);
 	(void)pthread_mutex_unlock(&env->lock);
+}
+
+static void
+answer_or_hold(struct lmdb_env *env, struct op **ops, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		idem_lmdb_list_add(&env->held, ops[i]);
+	answer_held(env);
+}
+
+/* Passes on the leader's answers. */
+static void
+collect(struct lmdb_env *env, struct op **ops)
+{
+	size_t count = idem_lmdb_team_collect(env, ops);
+
+	if (count == 0)
+		return;
+	idem_lmdb_report_ops(env, ops, count);
+	answer_or_hold(env, ops, count);
 }
 
 /* Answers all held operations, without waiting for another commit.  The gate is held for reading. */
@@ -156,7 +184,7 @@ after_ms(uint64_t ms)
 static bool
 is_idle(const struct lmdb_env *env)
 {
-	return env->queue.first == NULL && env->held.first == NULL;
+	return env->queue.first == NULL && env->held.first == NULL && env->posted_count == 0;
 }
 
 /* Waits for work.  False: the end, and nothing is left. */
@@ -178,9 +206,11 @@ wait_for_work(struct lmdb_env *env)
 static size_t
 take_batch(struct lmdb_env *env, struct op **ops)
 {
-	size_t bytes = 0, count = 0;
+	size_t bytes = 0, count = env->leading ? idem_lmdb_team_take(env, ops) : 0;
 
 	(void)pthread_mutex_lock(&env->lock);
+	if (env->queue.first != NULL)
+		env->own_work_ms = idem_lmdb_uptime_ms();
 	while (env->queue.first != NULL && count < BATCH_OPS && bytes < BATCH_BYTES) {
 		bytes += env->queue.first->write.payload.len;
 		ops[count++] = idem_lmdb_list_take(&env->queue);
@@ -190,14 +220,14 @@ take_batch(struct lmdb_env *env, struct op **ops)
 }
 
 static bool
-queue_is_empty(struct lmdb_env *env)
+nothing_is_queued(struct lmdb_env *env)
 {
 	bool empty;
 
 	(void)pthread_mutex_lock(&env->lock);
 	empty = env->queue.first == NULL;
 	(void)pthread_mutex_unlock(&env->lock);
-	return empty;
+	return empty && !(env->leading && idem_lmdb_team_has_work(env));
 }
 
 /* Closes what is broken and opens it again; it is not made anew. */
@@ -212,6 +242,7 @@ repair(struct lmdb_env *env)
 		return;
 	env->repair_tried_ms = now_ms;
 	idem_lmdb_fail_held(env);
+	answer_held(env);
 	(void)pthread_rwlock_wrlock(&env->gate);
 	idem_lmdb_env_close(env);
 	rc = idem_lmdb_env_open(env, false, why, sizeof why);
@@ -250,7 +281,7 @@ write_batch(struct lmdb_env *env, struct op **ops)
 	size_t count;
 
 	look_for_dead_readers(env);
-	if (queue_is_empty(env)) {
+	if (nothing_is_queued(env)) {
 		idem_lmdb_tick(env);
 		return 0;
 	}
@@ -277,12 +308,64 @@ work(struct lmdb_env *env, struct op **ops)
 		count = take_batch(env, ops);
 		fail_batch(ops, count, status);
 	}
-	for (size_t i = 0; i < count; i++)
-		idem_lmdb_list_add(&env->held, ops[i]);
-	answer_held(env);
+	answer_or_hold(env, ops, count);
+	collect(env, ops); /* what we posted before we led */
 	/* The next commit makes this one durable, if one is coming. */
-	if (queue_is_empty(env) || env->last_commit == before)
+	if (nothing_is_queued(env) || env->last_commit == before)
 		flush_held(env);
+}
+
+/* A process that must reopen or remap its files does that alone, because it waits for its readers then. */
+static bool
+is_fit_for_team(struct lmdb_env *env)
+{
+	return idem_lmdb_env_health_of_all(env) == IDEM_OK && !idem_lmdb_env_is_outgrown(env);
+}
+
+/* Writes for the whole team while there is work.  False: another process leads. */
+static bool
+lead(struct lmdb_env *env, struct op **ops)
+{
+	if (!idem_lmdb_team_lead(env))
+		return false;
+	env->leading = true;
+	if (env->posted_count > 0)
+		env->own_work_ms = idem_lmdb_uptime_ms();
+	do {
+		work(env, ops);
+		/* Another thread may be waiting to enlarge the map. */
+		(void)pthread_rwlock_unlock(&env->gate);
+		(void)pthread_rwlock_rdlock(&env->gate);
+	} while (!nothing_is_queued(env) && idem_lmdb_uptime_ms() - env->own_work_ms < LEAD_IDLE_MS &&
+	         is_fit_for_team(env));
+	flush_held(env);
+	env->leading = false;
+	idem_lmdb_team_resign(env);
+	return true;
+}
+
+/* With the gate held for reading.  Nothing is held before or after it. */
+static void
+work_in_team(struct lmdb_env *env, struct op **ops)
+{
+	if (is_fit_for_team(env)) {
+		bool all_posted;
+
+		if (lead(env, ops))
+			return;
+		env->due = false; /* the leader sweeps */
+		all_posted = idem_lmdb_team_post(env);
+		if (lead(env, ops) || all_posted)
+			return;
+	} else {
+		idem_lmdb_team_recall(env);
+		if (idem_lmdb_team_lead(env)) /* only to answer for a dead leader */
+			idem_lmdb_team_resign(env);
+	}
+	if (env->posted_count == 0) {
+		work(env, ops);
+		flush_held(env);
+	}
 }
 
 static void *
@@ -303,11 +386,18 @@ write_all(void *data)
 	}
 	(void)prctl(PR_SET_NAME, "idem-lmdb"); /* as top(1) shows it */
 	while (wait_for_work(env)) {
-		if (atomic_load(&env->status) != IDEM_OK)
+		if (atomic_load(&env->status) != IDEM_OK && env->posted_count == 0)
 			repair(env);
 		(void)pthread_rwlock_rdlock(&env->gate);
-		work(env, ops);
+		if (env->team != NULL)
+			work_in_team(env, ops);
+		else
+			work(env, ops);
 		(void)pthread_rwlock_unlock(&env->gate);
+		if (env->posted_count > 0) {
+			idem_lmdb_team_wait(env);
+			collect(env, ops);
+		}
 	}
 	return NULL;
 }

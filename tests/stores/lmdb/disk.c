@@ -214,8 +214,8 @@ disk_cut(const char *path, uint64_t seed)
 	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	bool fine = fd >= 0 && real_pwrite(fd, disk.image, disk.len, 0) == (ssize_t)disk.len;
 
-	seed = (seed + 1) * 0x9e3779b97f4a7c15;
-	for (const struct piece *piece = disk.first; fine && piece != NULL; piece = piece->next)
+	seed *= 0x9e3779b97f4a7c15;
+	for (const struct piece *piece = disk.first; fine && seed != 0 && piece != NULL; piece = piece->next)
 		if (!piece->lost)
 			fine = write_piece(fd, piece, &seed);
 	if (fd >= 0)

@@ -24,8 +24,8 @@ void disk_on_step(void (*step)(uint64_t number, void *data), void *data);
 
 /*
  * What a power cut at this moment would leave: all that is synced, and of all that is not each sector (512
- * bytes) with a probability of one half; seed decides.  From a step, or while nobody writes.  False: the file
- * could not be written.
+ * bytes) with a probability of one half; seed decides, and 0 leaves none.  From a step, or while nobody
+ * writes.  False: the file could not be written.
  */
 bool disk_cut(const char *path, uint64_t seed);
 

@@ -40,6 +40,7 @@ kill_users(enum idem_lmdb_sync sync)
 	/* Large, because what is written while kills_run() reads all of it takes new pages, however little is
 	 * kept. */
 	assert_true(lmdb_world_make(&world, (size_t)1 << 30, sync));
+	kills.shares_commits = sync != IDEM_LMDB_SYNC_PROCESS;
 	kills_run(&kills);
 	lmdb_world_free(&world);
 }

@@ -118,8 +118,10 @@ execute(struct stage *stage, struct actor *actor, const struct request *request,
 
 /* Whoever is not killed says why it ended. */
 static bool
-is_a_verdict(int verdict)
+may_go_on(const struct stage *stage, int verdict)
 {
+	if (verdict == IDEM_E_INDOUBT && stage->kills->shares_commits)
+		return true;
 	if (verdict < 0)
 		(void)fprintf(stderr, "a user of the store ended: %s\n", idem_strerror(verdict));
 	return verdict > 0;
@@ -141,12 +143,12 @@ work_on_key(struct stage *stage, struct actor *actor, unsigned *seed)
 	else if (verdict == IDEM_REPLAY)
 		check_answer(stage, key, claim.found.payload);
 	claim_free(&claim);
-	return is_a_verdict(verdict);
+	return may_go_on(stage, verdict);
 }
 
 /* Keys that come and go, so that blocks never rest. */
 static bool
-churn(struct actor *actor, unsigned *seed)
+churn(const struct stage *stage, struct actor *actor, unsigned *seed)
 {
 	uint64_t number = 1000000 + (uint64_t)rand_r(seed) % CHURN;
 	struct request request = actor_request(number, LEASE_MS, 1);
@@ -157,11 +159,11 @@ churn(struct actor *actor, unsigned *seed)
 
 	claim_free(&claim);
 	if (verdict != IDEM_EXECUTE)
-		return is_a_verdict(verdict);
+		return may_go_on(stage, verdict);
 	bytes = payload_make(number, len);
 	verdict = actor_complete(actor, &request, &claim, (struct idem_bytes){bytes, len});
 	free(bytes);
-	return is_a_verdict(verdict);
+	return may_go_on(stage, verdict);
 }
 
 static pid_t
@@ -175,7 +177,7 @@ start(struct stage *stage, unsigned seed)
 		if (idem_poll_loop_new(&actor.loop) == IDEM_OK)
 			actor.store = stage->kills->open(stage->kills->data, actor.loop);
 		while (actor.store != NULL && getppid() != 1 && work_on_key(stage, &actor, &seed) &&
-		       churn(&actor, &seed))
+		       churn(stage, &actor, &seed))
 			;
 		_exit(1); /* it is meant to be killed */
 	}

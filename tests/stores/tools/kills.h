@@ -13,6 +13,7 @@ struct kills {
 	int (*verify)(struct idem_store *store, char *buf, size_t cap);
 	void *data;
 	unsigned instants_us; /* a process lives for less than this */
+	bool shares_commits;  /* so a kill can leave the operations of others in doubt */
 };
 
 void kills_run(const struct kills *kills);

@@ -1,0 +1,132 @@
+/*
+ * Finds or creates the memory of a team.
+ *
+ * It is a System V segment that is marked as removed at once, which Linux still lets others attach.  Unlike a
+ * file it needs no disk, puts no responses there, and ends with its last user, so it is never stale.
+ *
+ * Members announce the segment's id by a lock on a byte of idem.run, in a range that the team's name selects.
+ * A second lock shows that a member lives.  Process ids could not, because namespaces repeat them.
+ */
+#include <errno.h>
+#include <string.h>
+#include <sys/shm.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "../../engine/sha256.h"
+#include "../shared_lock.h"
+#include "team.h"
+
+/* A team's range has so many bytes for the segment's id, and then as many for its members. */
+#define IDS ((off_t)1 << 32)
+
+/* Members can reach each other's memory, and would treat an operation alike. */
+static bool
+make_name(const struct lmdb_env *env, uint8_t name[IDEM_SHA256_LEN])
+{
+	struct stat ipc;
+	uint64_t common[] = {TEAM_VERSION, sizeof(struct team),
+	                     env->sync,    env->size,
+	                     geteuid(),    stat("/proc/self/ns/ipc", &ipc) == 0 ? ipc.st_ino : 0};
+	struct idem_sha256 sha;
+
+	return idem_sha256_init(&sha) == IDEM_OK && idem_sha256_add(&sha, common, sizeof common) == IDEM_OK &&
+	       idem_sha256_add(&sha, env->run->board.uuid, sizeof env->run->board.uuid) == IDEM_OK &&
+	       idem_sha256_end(&sha, name) == IDEM_OK;
+}
+
+/* Beyond the bytes that run.c locks. */
+static off_t
+range_of(const uint8_t *name)
+{
+	return (1 + (name[0] << 16 | name[1] << 8 | name[2])) * (2 * IDS);
+}
+
+static struct team *
+attach(int id)
+{
+	void *memory = shmat(id, NULL, 0);
+
+	return (intptr_t)memory == -1 ? NULL : memory;
+}
+
+/* The last member may just have died, and then the id can be anybody's. */
+static struct team *
+find(const struct lmdb_env *env, const uint8_t *name, int *ret_id)
+{
+	struct shmid_ds segment;
+	struct team *team;
+	off_t byte;
+
+	if (idem_lmdb_run_find_lock(env, range_of(name), INT_MAX, &byte) != 0)
+		return NULL;
+	*ret_id = (int)(byte - range_of(name));
+	team = attach(*ret_id);
+	if (team == NULL)
+		return NULL;
+	if (shmctl(*ret_id, IPC_STAT, &segment) == 0 && segment.shm_perm.cuid == geteuid() &&
+	    segment.shm_segsz == sizeof *team && memcmp(team->name, name, sizeof team->name) == 0)
+		return team;
+	(void)shmdt(team);
+	return NULL;
+}
+
+/* Sets errno if it returns NULL. */
+static struct team *
+create(const uint8_t *name, int *ret_id)
+{
+	struct team *team;
+
+	*ret_id = shmget(IPC_PRIVATE, sizeof *team, 0600);
+	if (*ret_id == -1)
+		return NULL;
+	team = attach(*ret_id);
+	if (shmctl(*ret_id, IPC_RMID, NULL) == 0 && team != NULL &&
+	    idem_shared_lock_init(&team->lead) == IDEM_OK) {
+		memcpy(team->name, name, sizeof team->name);
+		return team;
+	}
+	if (team != NULL)
+		(void)shmdt(team);
+	return NULL;
+}
+
+int
+idem_lmdb_team_join(struct lmdb_env *env)
+{
+	uint8_t name[IDEM_SHA256_LEN];
+	int id, rc;
+
+	if (!make_name(env, name))
+		return ENOMEM;
+	env->team = find(env, name, &id);
+	if (env->team == NULL)
+		env->team = create(name, &id);
+	if (env->team == NULL)
+		return errno;
+	do
+		env->member = atomic_fetch_add(&env->team->members, 1);
+	while (env->member == 0);
+	rc = idem_lmdb_run_lock(env, range_of(name) + IDS + env->member);
+	if (rc == 0)
+		rc = idem_lmdb_run_lock(env, range_of(name) + id);
+	if (rc != 0)
+		idem_lmdb_team_leave(env);
+	return rc;
+}
+
+void
+idem_lmdb_team_leave(struct lmdb_env *env)
+{
+	if (env->team != NULL)
+		(void)shmdt(env->team);
+	env->team = NULL;
+}
+
+bool
+idem_lmdb_team_has_left(const struct lmdb_env *env, uint64_t member)
+{
+	off_t byte = range_of(env->team->name) + IDS + (off_t)member;
+
+	return idem_lmdb_run_find_lock(env, byte, 1, &byte) == ENOENT;
+}

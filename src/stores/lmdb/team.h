@@ -1,0 +1,95 @@
+/*
+ * A team: processes whose operations share commits.
+ *
+ * A writer thread that has work tries to become the leader.  If there is one already, it posts its operations
+ * in slots of shared memory.  The leader commits them with its own, and answers when they are durable:
+ *
+ *   free -> FILLING -> POSTED -> TAKEN -> ANSWERED or RETURNED -> free
+ *
+ * The leader makes the steps to and from TAKEN, and the slot's owner all others.  Each is one atomic write.
+ *
+ *  - The team protects no data.  The leader takes the turn like any writer (txn.c), so other teams and older
+ *    versions can write beside it.  So does a member whose operation fits no slot.
+ *  - An operation that the leader cannot do is returned, unwritten.  Its owner then tries it, and so meets
+ *    and reports only its own errors.
+ *  - If the leader dies, the next one answers IDEM_E_INDOUBT to all that was taken.  Guards repeat such
+ *    operations under their tags.  A suspended leader blocks its team, as a suspended writer blocks
+ * everybody.
+ *  - Nobody waits for other members.  What a dead one has posted is written within a second, as if it had
+ *    died just after a commit.
+ *  - A cancelled operation is never written after a later one of its process, such as its release.  It is
+ *    withdrawn unless it is taken, and dropped if it is returned.  A member writes by itself only while no
+ *    other leader has an operation of its.
+ */
+#ifndef IDEM_LMDB_TEAM_H
+#define IDEM_LMDB_TEAM_H
+
+#include "layout.h"
+
+/* Raise it with any change to struct team or its rules.  Each version forms its own team. */
+#define TEAM_VERSION 1
+#define TEAM_BELLS 256
+#define SLOT_BYTES 65536
+
+_Static_assert(TEAM_SLOTS < BATCH_OPS, "a batch has room for the leader's own operations");
+
+enum slot_state { SLOT_FILLING, SLOT_POSTED, SLOT_TAKEN, SLOT_ANSWERED, SLOT_RETURNED, SLOT_STATES };
+
+struct slot {
+	struct idem_id id;
+	struct idem_tag expect;
+	bool want_payload, applied;
+	int status;
+	struct idem_cell cell; /* what to write, and later what was seen; payload.data is NULL */
+	uint8_t payload[SLOT_BYTES];
+};
+
+struct team {
+	uint8_t name[32];                   /* a hash of all that the members have in common */
+	pthread_mutex_t lead;               /* robust, and never waited for */
+	_Atomic uint32_t members;           /* how many have ever joined */
+	_Atomic uint32_t bells[TEAM_BELLS]; /* futexes; members that share one wake needlessly */
+	_Atomic uint64_t marks[TEAM_SLOTS]; /* owner * SLOT_STATES + state, or 0 if the slot is free */
+	struct slot slots[TEAM_SLOTS];
+};
+
+/* member.c */
+
+/* The opening lock is held.  Returns 0, or an errno, and then the process works without a team. */
+int idem_lmdb_team_join(struct lmdb_env *env) IDEM_MUST_CHECK;
+/* After idem_lmdb_run_close().  Nothing is posted. */
+void idem_lmdb_team_leave(struct lmdb_env *env);
+/* For any member but this process. */
+bool idem_lmdb_team_has_left(const struct lmdb_env *env, uint64_t member);
+
+/* team.c: any thread, while env->lock is held */
+
+/* Ends idem_lmdb_team_wait().  Something must be posted. */
+void idem_lmdb_team_wake(struct lmdb_env *env);
+/* False: it is not posted, or the leader has taken it. */
+bool idem_lmdb_team_withdraw(struct lmdb_env *env, const struct op *op);
+
+/* team.c: the writer's thread */
+
+/* Posts the queued operations.  False: it stopped at one that cannot be posted now. */
+bool idem_lmdb_team_post(struct lmdb_env *env);
+/* Returns our operations that no leader has taken. */
+void idem_lmdb_team_recall(struct lmdb_env *env);
+/* Sleeps until there is news, or it is time to check whether the leader lives. */
+void idem_lmdb_team_wait(struct lmdb_env *env);
+/* Moves our answered operations to ops and counts them.  Queues the returned ones again. */
+size_t idem_lmdb_team_collect(struct lmdb_env *env, struct op **ops);
+/* False: another process leads. */
+bool idem_lmdb_team_lead(struct lmdb_env *env);
+
+/* team.c: the leader */
+
+bool idem_lmdb_team_has_work(const struct lmdb_env *env);
+/* Takes all posted operations, and counts them.  They have no store. */
+size_t idem_lmdb_team_take(struct lmdb_env *env, struct op **ops);
+/* Answers a taken operation, and frees it. */
+void idem_lmdb_team_answer(struct lmdb_env *env, struct op *op);
+/* All that was taken has been answered. */
+void idem_lmdb_team_resign(struct lmdb_env *env);
+
+#endif
