@@ -240,7 +240,7 @@ run_op(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *op, uin
 	if (rc == 0)
 		rc = show(env, txn, op, &found, now_ms);
 	if (rc == MDB_CORRUPTED || rc == ENOMEM) {
-		op->status = idem_lmdb_status(rc);
+		fail_op(op, idem_lmdb_status(rc));
 		return 0;
 	}
 	return rc;

@@ -62,6 +62,22 @@ choose_strictness(struct lmdb_env *env)
 	return mdb_env_set_flags(env->mdb, MDB_NOMETASYNC, !strict);
 }
 
+/*
+ * After a failed fsync the kernel may restore a meta page's old contents.  LMDB would then build on the
+ * commit before the last durable one.  It chooses the right page once all processes have reopened the files.
+ */
+static int
+check_meta_page(const struct lmdb_env *env, MDB_txn *txn)
+{
+	MDB_envinfo info;
+
+	/* The id of txn comes from lock.mdb, and is normally one above that of the newest page. */
+	if (mdb_env_info(env->mdb, &info) == 0 && info.me_last_txnid + 2 != mdb_txn_id(txn))
+		return 0;
+	atomic_store(&env->run->index_session, 0); /* makes them all reopen */
+	return MDB_PANIC;
+}
+
 static int
 begin(struct lmdb_env *env, MDB_txn **ret_txn)
 {
@@ -73,7 +89,9 @@ begin(struct lmdb_env *env, MDB_txn **ret_txn)
 	}
 	if (rc != 0)
 		return rc;
-	rc = choose_strictness(env);
+	rc = check_meta_page(env, *ret_txn);
+	if (rc == 0)
+		rc = choose_strictness(env);
 	if (rc != 0)
 		mdb_txn_abort(*ret_txn);
 	return rc;

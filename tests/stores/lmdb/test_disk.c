@@ -1,5 +1,6 @@
 /* Disks that fail or are full: nothing is lost, nothing is said to be stored that is not, and it ends by
  * itself. */
+#define _GNU_SOURCE /* memmem() */
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -122,6 +123,40 @@ TEST(an_index_that_could_not_be_written_is_made_anew)
 	assert_int_equal(disk_struck(), 1);
 	for (uint64_t key = 0; key < 200; key++)
 		assert_int_equal(crowd_ask(&bench.crowd.actor, key), NOTE_COMPLETED);
+	tear_down(&bench);
+}
+
+TEST(pages_that_change_after_a_failed_fsync_hang_nobody_and_lose_no_earlier_claim)
+{
+	struct request first = actor_request(0, 60000, 3600000), second = actor_request(1, 60000, 3600000);
+	struct idem_io io = {.id = second.id, .write = {.state = IDEM_STORED, .retain_ms = 3600000}};
+	enum note found = NOTE_UNKNOWN;
+	struct copy synced, now;
+	struct bench bench;
+	int fd;
+
+	io.write.tag = actor_tag();
+	io.write.fingerprint = second.fingerprint;
+	io.write.payload = bytes_of("a response");
+	set_up(&bench, IDEM_LMDB_SYNC_FULL, (size_t)8 << 20);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &first, NULL), IDEM_EXECUTE);
+	synced = read_file(bench.data);
+	disk_break_once(DISK_SYNC_FAILS, 1);
+	assert_int_equal(actor_cas(&bench.crowd.actor, &io), IDEM_E_INDOUBT);
+	/* A damaged response gives its error without waiting for the disk. */
+	now = read_file(bench.data);
+	fd = open(bench.data, O_WRONLY);
+	assert_true(pwrite(fd, "x", 1, (uint8_t *)memmem(now.bytes, now.len, "response", 8) - now.bytes) > 0);
+	disk_break(DISK_SYNC_FAILS);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &second, NULL), IDEM_E_CORRUPT);
+	disk_break(DISK_FINE);
+	/* The kernel restores the meta page that it could not write. */
+	assert_true(write(fd, synced.bytes, 2 * (size_t)sysconf(_SC_PAGESIZE)) > 0 && close(fd) == 0);
+	for (int i = 0; i < 100 && found == NOTE_UNKNOWN; i++, usleep(50000))
+		found = crowd_ask(&bench.crowd.actor, 0);
+	assert_int_equal(found, NOTE_CLAIMED);
+	free(synced.bytes);
+	free(now.bytes);
 	tear_down(&bench);
 }
 
