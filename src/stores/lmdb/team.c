@@ -75,14 +75,15 @@ idem_lmdb_team_wait(struct lmdb_env *env)
 
 /* ---- a member ---- */
 
-/* None of the slots is ours. */
+/* Posted and taken slots are left to the leader. */
 static void
 free_slots_of_the_dead(struct lmdb_env *env)
 {
 	for (size_t i = 0; i < TEAM_SLOTS; i++) {
 		uint64_t mark = atomic_load(&env->team->marks[i]);
 
-		if (state_of(mark) != SLOT_TAKEN && idem_lmdb_team_has_left(env, owner_of(mark)))
+		if (state_of(mark) != SLOT_POSTED && state_of(mark) != SLOT_TAKEN &&
+		    owner_of(mark) != env->member && idem_lmdb_team_has_left(env, owner_of(mark)))
 			(void)change(env->team, i, mark, 0);
 	}
 }
@@ -115,7 +116,7 @@ idem_lmdb_team_post(struct lmdb_env *env)
 		atomic_store(&env->team->marks[i], mark_of(env->member, SLOT_POSTED));
 	}
 	all = env->queue.first == NULL;
-	no_slot = can_post(env->queue.first) && env->posted_count == 0;
+	no_slot = can_post(env->queue.first);
 	(void)pthread_mutex_unlock(&env->lock);
 	if (no_slot)
 		free_slots_of_the_dead(env);

@@ -13,8 +13,7 @@
  *  - An operation that the leader cannot do is returned, unwritten.  Its owner then tries it, and so meets
  *    and reports only its own errors.
  *  - If the leader dies, the next one answers IDEM_E_INDOUBT to all that was taken.  Guards repeat such
- *    operations under their tags.  A suspended leader blocks its team, as a suspended writer blocks
- * everybody.
+ *    operations under their tags.  A suspended leader blocks its team.
  *  - Nobody waits for other members.  What a dead one has posted is written within a second, as if it had
  *    died just after a commit.
  *  - A cancelled operation is never written after a later one of its process, such as its release.  It is

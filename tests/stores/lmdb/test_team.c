@@ -270,7 +270,11 @@ TEST_F(a_member_that_is_suspended_or_dies_with_all_slots_blocks_nobody)
 	assert_int_equal(slots_in(SLOT_ANSWERED), TEAM_SLOTS);
 	assert_int_equal(kill(member, SIGKILL), 0);
 	assert_int_equal(wait_for(member), SIGKILL);
-	assert_int_equal(crowd_ask(actor, 1002), NOTE_NOTHING);
+	our_env()->team->marks[0] = 0; /* one free slot must not hide the loss of the others */
+	post(&calls[0], 1002, 0);
+	post(&calls[1], 1003, 0);
+	may_lead = true;
+	assert_true(status_of(&calls[0]) == IDEM_OK && status_of(&calls[1]) == IDEM_OK);
 	assert_int_equal(slots_in(SLOT_ANSWERED), 0);
 }
 
