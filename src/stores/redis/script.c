@@ -13,11 +13,19 @@
  *        7   "1": those who watch the cell want to hear that it was replaced
  *        8   the owner of the new cell, if replicas are waited for; "": they are not
  *        9   only with evicting=refuse: did the last survey find capacity?  "1", "0", "": unknown
+ *       10   present if a duplicate waits for the cell in the caller's process
  *
  * Arguments, globals, tables and commands are what a script costs the server.  So the usual calls end after
  * ARGV[4] or ARGV[5]; ARGV[6] then defaults to the new cell's fingerprint, ARGV[7] to "1" and ARGV[8] to "".
  * Success is answered without a table, a short cell is read by one command, and constant numbers are written
  * as strings, which saves their conversion.
+ *
+ * A cluster sends each PUBLISH to every node, so only the end of a marked claim is published.  The mark is an
+ * odd lease.  Marking adds 1 ms to the lease, the retention and the time to live, so every version reads an
+ * ordinary claim with the same age and ttl.  A lease that is odd by itself only costs a needless message.
+ * The step that shows a waiter the claim also marks it, so the claim cannot end in between.  A waiter marks
+ * a claim that it wins, too, for those that share its call (ops/share.c).  Renewals keep the mark.  If a full
+ * or read-only server refuses the mark, the waiter still gets its answer, and polls.
  *
  * An empty string is there though nothing can be read of it: hence NX, and EXISTS.
  *
@@ -50,22 +58,40 @@
 	"  local now = time[1] * 1000 + time[2] / 1000\n"                                                    \
 	"  if now > until_ms + 0 then return {ARGV[1], 2, now} end\n"                                        \
 	"end\n"                                                                                              \
-	"local made\n"                                                                                       \
+	"local function is_unmarked(claim)\n"                                                                \
+	"  return string.sub(claim, 41, 46) == 'locked' and string.byte(claim, 152) % 2 == 0\n"              \
+	"end\n"                                                                                              \
+	"local function mark(claim, ttl)\n"                                                                  \
+	"  local retain = (tonumber(string.sub(claim, 161, 175)) or 1e15) + 1\n"                             \
+	"  local rest = string.sub(claim, 153)\n"                                                            \
+	"  if retain < 1e15 then\n"                                                                          \
+	"    rest, ttl = string.format(' retain=%015.0f', retain) .. string.sub(claim, 176), ttl + 1\n"      \
+	"  end\n"                                                                                            \
+	"  return string.sub(claim, 1, 151) .. string.char(string.byte(claim, 152) + 1) .. rest,\n"          \
+	"    string.format('%.0f', ttl)\n"                                                                   \
+	"end\n"                                                                                              \
+	"local keep_ms, waits, made = ARGV[3], ARGV[10]\n"                                                   \
+	"if waits and is_unmarked(cell) then cell, keep_ms = mark(cell, keep_ms) end\n"                      \
 	"if expect ~= '' then\n"                                                                             \
-	"  if redis.call('GETRANGE', KEYS[1], '0', '38') == expect then\n"                                   \
+	"  local head = redis.call('GETRANGE', KEYS[1], '0', '151')\n"                                       \
+	"  if string.sub(head, 1, 39) == expect then\n"                                                      \
+	"    local waited = (string.byte(head, 152) or 0) % 2 == 1 and string.sub(head, 41, 46) == "         \
+	"'locked'\n"                                                                                         \
+	"    if waited and ARGV[7] == '' and is_unmarked(cell) then cell, keep_ms = mark(cell, keep_ms) "    \
+	"end\n"                                                                                              \
 	"    if cell == '' then\n"                                                                           \
 	"      redis.call('DEL', KEYS[1])\n"                                                                 \
 	"    else\n"                                                                                         \
-	"      redis.call('SET', KEYS[1], cell, 'PX', ARGV[3])\n"                                            \
+	"      redis.call('SET', KEYS[1], cell, 'PX', keep_ms)\n"                                            \
 	"    end\n"                                                                                          \
-	"    local told = ARGV[7] == '' and 0 or redis.pcall('PUBLISH', KEYS[1], '')\n"                      \
-	"    if told ~= 0 and type(told) == 'table' and told.err then\n"                                     \
+	"    local told = waited and ARGV[7] ~= '' and redis.pcall('PUBLISH', KEYS[1], '')\n"                \
+	"    if told and type(told) == 'table' and told.err then\n"                                          \
 	"      return {ARGV[1], 1, told.err}\n"                                                              \
 	"    end\n"                                                                                          \
 	"    return ARGV[1]\n"                                                                               \
 	"  end\n"                                                                                            \
 	"elseif cell ~= '' then\n"                                                                           \
-	"  made = redis.pcall('SET', KEYS[1], cell, 'PX', ARGV[3], 'NX')\n"                                  \
+	"  made = redis.pcall('SET', KEYS[1], cell, 'PX', keep_ms, 'NX')\n"                                  \
 	"  if made and made.ok then return ARGV[1] end\n"                                                    \
 	"end\n"                                                                                              \
 	"local serial, fingerprint, owner = ARGV[1], ARGV[6] or string.sub(cell, 48, 111), ARGV[8] or ''\n"  \
@@ -90,6 +116,10 @@
 	"  if must_last and (ttl <= 0 or type(redis.pcall('PEXPIRE', KEYS[1], ttl)) ~= 'number') then\n"     \
 	"    redis.call('SET', KEYS[1], redis.call('GETRANGE', KEYS[1], '0', '-1'), 'KEEPTTL')\n"            \
 	"  end\n"                                                                                            \
+	"end\n"                                                                                              \
+	"if waits and ttl > 0 and is_unmarked(there) then\n"                                                 \
+	"  local claim, left_ms = mark(redis.call('GETRANGE', KEYS[1], '0', '-1'), ttl)\n"                   \
+	"  redis.pcall('SET', KEYS[1], claim, 'PX', left_ms)\n"                                              \
 	"end\n"                                                                                              \
 	"if string.sub(there, 48, 111) ~= fingerprint then\n"                                                \
 	"  there = string.sub(there, 1, fingerprint == '*' and 446 or 176)\n"                                \

@@ -39,10 +39,12 @@ def times(server, command):
 def test_keys_are_on_all_masters_and_are_found_from_any_of_them(guarded, tally, key, cluster):
     one = guarded(http=cluster.line(), workers=1)
     other = guarded(http=cluster.line(seeds=6), workers=1)
+    published = [times(server, "publish") for server in cluster.servers]
     firsts = [request(one, f"/a?len={n}", f"{key}-{n}") for n in range(60)]
     for n, first in enumerate(firsts):
         assert first.status == 200 and request(other, f"/a?len={n}", f"{key}-{n}").same_as(first)
     assert tally.count("/a") == 60
+    assert [times(server, "publish") for server in cluster.servers] == published, "nobody waited"
     assert all(master.cells("idem:") for master in cluster.masters())
 
 

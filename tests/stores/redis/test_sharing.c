@@ -81,6 +81,40 @@ TEST(simultaneous_replays_cost_the_server_one_script)
 	stage_free(&stage);
 }
 
+static void
+ignore_hint(struct idem_watch *watch)
+{
+	(void)watch;
+}
+
+TEST(a_waiter_marks_the_claim_that_a_simultaneous_duplicate_wins)
+{
+	struct stage stage;
+
+	begin(&stage);
+	for (int winner_waits = 0; winner_waits < 2; winner_waits++) {
+		struct idem_watch watch = {.changed = ignore_hint};
+		struct claim seen;
+
+		request = scene_key(&stage.scene);
+		watch.id = request.id;
+		if (!winner_waits)
+			start(&stage, &ios[0], &request);
+		assert_ok(scene_store(&stage)->ops->watch(scene_store(&stage), &watch));
+		if (winner_waits)
+			start(&stage, &ios[0], &request);
+		start(&stage, &ios[1], &request);
+		assert_sees(&stage, &ios[1], IDEM_LOCKED, bytes_of("POST /a"));
+		assert_ok(await(&stage, &ios[0]));
+		scene_store(&stage)->ops->release(scene_store(&stage), &ios[0]);
+		assert_int_equal(actor_claim(&stage.owner, &request, &seen), IDEM_IN_PROGRESS);
+		assert_int_equal(seen.found.lease_ms, LEASE_MS + 1);
+		claim_free(&seen);
+		scene_store(&stage)->ops->unwatch(scene_store(&stage), &watch);
+	}
+	stage_free(&stage);
+}
+
 /* A second round trip would exceed the timeout of a slow server. */
 TEST(one_call_gives_a_new_key_to_the_first_claim_and_shows_the_others_its_lock)
 {

@@ -136,6 +136,89 @@ TEST(who_may_listen_at_last_hears_of_all_that_is_watched)
 	scene_free(&stage.scene);
 }
 
+static bool
+has_published(struct stage *stage)
+{
+	return strstr(redis_server_say(&stage->scene.world.redis, "INFO commandstats"), "cmdstat_publish:") !=
+	       NULL;
+}
+
+TEST(nothing_is_published_unless_a_duplicate_waits)
+{
+	static const enum idem_verb verbs[] = {IDEM_RELEASE, IDEM_GIVE_UP, IDEM_COMPLETE};
+	struct stage stage;
+
+	stage_make(&stage);
+	for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
+		struct request request = scene_key(&stage.scene);
+		struct claim claim = owned(&stage, &request);
+
+		assert_int_equal(actor_claim(&stage.scene.actor, &request, NULL), IDEM_IN_PROGRESS);
+		assert_int_equal(actor_renew(&stage.owner, &request, &claim), IDEM_RECORDED);
+		assert_int_equal(actor_settle(&stage.owner, &request, &claim, verbs[i], bytes_of("x")),
+		                 IDEM_RECORDED);
+	}
+	assert_false(has_published(&stage));
+	stage_free(&stage);
+}
+
+TEST(a_waiters_mark_survives_renewals_and_shortens_nothing)
+{
+	static const struct idem_policy policies[] = {{.lease_ms = 60000, .ttl_ms = 99939999},
+	                                              {.lease_ms = 59999, .ttl_ms = 1000},
+	                                              {.lease_ms = 60008, .ttl_ms = 999999999939990}};
+	struct stage stage;
+
+	stage_make(&stage);
+	for (size_t i = 0; i < sizeof policies / sizeof *policies; i++) {
+		struct request request = scene_key(&stage.scene);
+		struct claim claim, duplicate;
+		struct listener listener;
+
+		request.policy = policies[i];
+		claim = owned(&stage, &request);
+		(void)redis_server_say(&stage.scene.world.redis, "CONFIG RESETSTAT");
+		listen_to(&stage, &listener, &request);
+		assert_int_equal(actor_claim(&stage.scene.actor, &request, NULL), IDEM_IN_PROGRESS);
+		for (int renewals = 0; renewals < 3; renewals++) {
+			assert_int_equal(actor_claim(&stage.owner, &request, &duplicate), IDEM_IN_PROGRESS);
+			assert_int_equal(duplicate.found.lease_ms, policies[i].lease_ms | 1);
+			assert_int_equal(duplicate.found.retain_ms - duplicate.found.lease_ms,
+			                 policies[i].ttl_ms);
+			claim_free(&duplicate);
+			assert_int_equal(actor_renew(&stage.owner, &request, &claim), IDEM_RECORDED);
+		}
+		assert_false(has_published(&stage));
+		end_by_owner(&stage, &request, &claim);
+		assert_true(has_published(&stage));
+		await_hint(&stage, &listener);
+		scene_store(&stage)->ops->unwatch(scene_store(&stage), &listener.watch);
+	}
+	stage_free(&stage);
+}
+
+TEST(a_waiter_is_answered_by_a_server_that_refuses_its_mark)
+{
+	static const char *const faults[] = {"CONFIG SET maxmemory 1", "CONFIG SET min-replicas-to-write 1",
+	                                     "REPLICAOF 127.0.0.1 0"};
+
+	for (size_t i = 0; i < sizeof faults / sizeof *faults; i++) {
+		struct stage stage;
+		struct request request;
+		struct listener listener;
+
+		stage_make(&stage);
+		warm_up(&stage);
+		request = scene_key(&stage.scene);
+		(void)owned(&stage, &request);
+		listen_to(&stage, &listener, &request);
+		assert_non_null(strstr(redis_server_say(&stage.scene.world.redis, "%s", faults[i]), "OK"));
+		assert_int_equal(actor_claim(&stage.scene.actor, &request, NULL), IDEM_IN_PROGRESS);
+		scene_store(&stage)->ops->unwatch(scene_store(&stage), &listener.watch);
+		stage_free(&stage);
+	}
+}
+
 TEST(what_redis_cannot_keep_is_refused_before_it_is_sent)
 {
 	static const char nothing[1];

@@ -45,6 +45,7 @@ struct swap {
 	struct node *ask; /* the target of an ASK, for the next try only */
 	enum swap_end end;
 	bool was_subscribed; /* to the cell's channel, when it was sent */
+	bool waits;          /* the cell was watched when it was sent */
 	bool attached;       /* to a WAIT, or to the link's unwaited swaps */
 	bool follows;        /* it was not sent, and gets its leader's reply */
 	bool by_text;        /* the server does not know the script */

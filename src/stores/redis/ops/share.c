@@ -57,7 +57,7 @@ idem_redis_share_follow(struct swap *swap, struct link *link)
 	struct swap *leader = *find_leader_entry(swap, link);
 
 	swap->follows = leader != NULL && leader->base.io != NULL && may_share(swap) &&
-	                differs_only_in_tag(leader->base.io, swap->base.io);
+	                leader->waits == swap->waits && differs_only_in_tag(leader->base.io, swap->base.io);
 	if (!swap->follows)
 		return false;
 	swap->leaders_tag = leader->base.io->write.tag;

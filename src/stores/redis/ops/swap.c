@@ -34,7 +34,7 @@ struct words {
 	char expect[sizeof CELL_MAGIC + TAG_TEXT_LEN];
 	char owner[2 * IDEM_TAG_OWNER_LEN + 1];
 	char *cell; /* a cell that does not fit into head, or NULL */
-	struct idem_bytes all[13];
+	struct idem_bytes all[14];
 	size_t count;    /* of all[] that are used */
 	char head[1024]; /* with room for a short payload; last, because it is not zeroed */
 };
@@ -90,7 +90,7 @@ uses_defaults(const struct swap *swap)
 	const struct idem_io *io = swap->base.io;
 
 	return io->want_payload && io->write.state != IDEM_ABSENT && !swap->base.for_scan &&
-	       !awaits_replicas(swap) &&
+	       !awaits_replicas(swap) && !swap->waits &&
 	       (idem_tag_is_zero(&io->expect) || idem_rule_is_news(&io->write, &io->expect));
 }
 
@@ -109,7 +109,8 @@ write_options(const struct swap *swap, const struct node *node, struct words *wo
 	words->all[10] = idem_redis_make_word(idem_rule_is_news(&io->write, &io->expect) ? "1" : "");
 	words->all[11] = idem_redis_make_word(words->owner);
 	words->all[12] = idem_redis_make_word(describe_capacity(&node->health->capacity));
-	words->count = 13;
+	words->all[13] = idem_redis_make_word("1");
+	words->count = swap->waits ? 14 : 13;
 }
 
 /* Writes the command.  The caller frees words->cell. */
@@ -184,6 +185,7 @@ dispatch(struct swap *swap)
 	if (link != NULL) {
 		swap->was_subscribed =
 			idem_redis_hints_is_subscribed(&swap->store->topology.hints, &swap->base.io->id);
+		swap->waits = idem_server_store_find_watchers(swap->base.core, &swap->base.io->id) != NULL;
 		swap->serial = ++swap->store->serial;
 		swap->sent_on = link;
 		swap->end = SWAP_UNSENT;
