@@ -109,7 +109,7 @@ enum schema_is
 postgres_server_look(struct postgres_server *server, int *ret_version)
 {
 	enum schema_is is = SCHEMA_MISSING;
-	char statement[576];
+	char statement[1024];
 	PGresult *result;
 
 	/* The catalogue may be read by everybody. */
@@ -118,7 +118,11 @@ postgres_server_look(struct postgres_server *server, int *ret_version)
 		"SELECT EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
 		"AND p.proname = 'schema_version' AND p.pronargs = 0), "
 		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'swap_fast'), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'sync_doubts') "
+		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'sync_doubts'), "
+		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'swap_one'), "
+		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
+		"AND p.proname IN ('swap_fast', 'swap_one') AND NOT has_function_privilege(p.oid, "
+		"'EXECUTE')) "
 		"FROM pg_namespace n WHERE n.nspname = '%s'",
 		server->schema);
 	result = postgres_server_ask(server, statement);
@@ -126,9 +130,26 @@ postgres_server_look(struct postgres_server *server, int *ret_version)
 		return SCHEMA_UNKNOWN;
 	if (PQntuples(result) > 0) {
 		is = PQgetvalue(result, 0, 0)[0] == 't' ? SCHEMA_THERE : SCHEMA_FOREIGN;
-		server->extras = (PQgetvalue(result, 0, 1)[0] == 't' ? EXTRA_FAST_PATH : 0) |
-		                 (PQgetvalue(result, 0, 2)[0] == 't' ? EXTRA_DOUBT_INDEX : 0);
+		server->extras = (PQgetvalue(result, 0, 1)[0] == 't' ? EXTRA_SWAP_FAST : 0) |
+		                 (PQgetvalue(result, 0, 2)[0] == 't' ? EXTRA_DOUBT_INDEX : 0) |
+		                 (PQgetvalue(result, 0, 3)[0] == 't' ? EXTRA_SWAP_ONE : 0);
+		server->is_fast_path_denied = PQgetvalue(result, 0, 4)[0] == 't';
 	}
 	PQclear(result);
 	return is == SCHEMA_THERE ? ask_version(server, ret_version) : is;
+}
+
+const char *
+postgres_server_advise_fast_path(const struct postgres_server *server)
+{
+	if (!(server->extras & EXTRA_SWAP_FAST))
+		return "the schema lacks the optional fast path: idem init STORE --fast-path halves the "
+		       "server's work under load";
+	if (!(server->extras & EXTRA_SWAP_ONE))
+		return "the schema has an older fast path: idem init STORE --fast-path halves the server's "
+		       "work at low load";
+	if (server->is_fast_path_denied)
+		return "this role may not use the whole fast path: idem init STORE --role ROLE grants it, "
+		       "with the schema's owner in STORE";
+	return NULL;
 }

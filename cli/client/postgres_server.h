@@ -11,14 +11,21 @@
 /* The schema that this program makes, and the oldest that it can use. */
 extern const int postgres_schema_version, postgres_oldest_schema_version;
 
-/* The optional parts of a schema, as bits. */
-enum { EXTRA_FAST_PATH = 1, EXTRA_DOUBT_INDEX = 2, EXTRAS_ALL = 3 };
+/* The optional parts of a schema, as bits.  The fast path of Idem 0.3 has only swap_fast(). */
+enum {
+	EXTRA_SWAP_FAST = 1,
+	EXTRA_SWAP_ONE = 2,
+	EXTRA_DOUBT_INDEX = 4,
+	EXTRA_FAST_PATH = EXTRA_SWAP_FAST | EXTRA_SWAP_ONE,
+	EXTRAS_ALL = EXTRA_FAST_PATH | EXTRA_DOUBT_INDEX,
+};
 
 struct postgres_server {
 	PGconn *connection;
 	bool rival;                 /* another host of the URI is an older primary */
 	bool has_identity;          /* it has told its system identifier and timeline */
 	unsigned extras;            /* set by postgres_server_look() */
+	bool is_fast_path_denied;   /* to this role, wholly or in part; set with extras */
 	unsigned connections;       /* as the URI says */
 	char schema[64];            /* as the URI says */
 	char why[POSTGRES_WHY_MAX]; /* the last that went wrong, as one line */
@@ -44,5 +51,7 @@ enum schema_is {
 };
 
 enum schema_is postgres_server_look(struct postgres_server *server, int *ret_version);
+/* After postgres_server_look(): says how to get the whole fast path, or returns NULL if the role has it. */
+const char *postgres_server_advise_fast_path(const struct postgres_server *server);
 
 #endif

@@ -42,6 +42,7 @@ check_schema(struct findings *findings, struct postgres_server *server)
 	enum schema_is is = postgres_server_look(server, &version);
 	bool usable = is == SCHEMA_THERE && version >= postgres_oldest_schema_version &&
 	              version <= postgres_schema_version;
+	const char *advice = usable ? postgres_server_advise_fast_path(server) : NULL;
 
 	if (usable)
 		found_ok(findings, "the schema \"%s\" has version %d", server->schema, version);
@@ -61,10 +62,8 @@ check_schema(struct findings *findings, struct postgres_server *server)
 			"idem init STORE --role ROLE creates it; if the name is taken, add ?schema=NAME",
 			"the schema \"%s\" is %s", server->schema,
 			is == SCHEMA_MISSING ? "missing" : "not Idem's");
-	if (usable && !(server->extras & EXTRA_FAST_PATH))
-		found_ok(findings,
-		         "the schema lacks the optional fast path: idem init STORE --fast-path halves the "
-		         "server's work under load");
+	if (advice != NULL)
+		found_ok(findings, "%s", advice);
 	return usable;
 }
 

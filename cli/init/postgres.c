@@ -158,7 +158,7 @@ add_if_wanted(struct postgres_server *server, const struct init_options *options
 {
 	int code;
 
-	if (!(wanted_extras(options) & extra) || server->extras & extra)
+	if (!(wanted_extras(options) & extra) || (server->extras & extra) == extra)
 		return EXIT_DONE;
 	code = run_schema(server, options, (struct schema_words){.extras_only = extra});
 	if (code != EXIT_DONE)
@@ -217,6 +217,7 @@ static int
 keep_schema(struct postgres_server *server, const struct init_options *options, int version)
 {
 	int code = EXIT_DONE;
+	const char *advice;
 
 	if (options->upgrade && version >= 1 && version < target_version(options)) {
 		code = upgrade_schema(server, options, version);
@@ -232,9 +233,13 @@ keep_schema(struct postgres_server *server, const struct init_options *options, 
 	if (code == EXIT_DONE && (options->role != NULL || options->service != NULL))
 		code = run_schema(server, options,
 		                  (struct schema_words){.rights_only = true, .to_version = version});
-	if (code == EXIT_DONE)
-		(void)printf("the schema \"%s\" exists, version %d\n", server->schema, version);
-	return code;
+	if (code != EXIT_DONE)
+		return code;
+	(void)printf("the schema \"%s\" exists, version %d\n", server->schema, version);
+	advice = postgres_server_advise_fast_path(server);
+	if (advice != NULL && server->extras & EXTRA_SWAP_FAST) /* having none may be a choice */
+		(void)puts(advice);
+	return EXIT_DONE;
 }
 
 static int

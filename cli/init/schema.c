@@ -91,7 +91,7 @@ read_extras(struct reader *reader, unsigned extras)
 {
 	if (reader->words->rights_only)
 		extras &= reader->words->has_extras;
-	if (extras & EXTRA_FAST_PATH)
+	if (extras & EXTRA_SWAP_FAST)
 		read_all(reader, schema_fast_text);
 	if (extras & EXTRA_DOUBT_INDEX)
 		read_all(reader, schema_doubts_text);

@@ -2,7 +2,8 @@
  * Sends the waiting compare-and-swaps as one statement when a connection is free.  They share one round trip
  * and one commit, so batches grow with the load.
  *
- * If the schema has the fast path, the common steps form batches of their own for swap_fast().
+ * If the schema has the fast path, the common steps form batches of their own for swap_fast().  Such a
+ * batch goes to swap_one() if it has only one step.
  *
  * A step skips a locked row, and the gateway repeats it later, so that other keys do not wait.  Inserts have
  * a fixed order and cannot deadlock.
@@ -134,6 +135,7 @@ gather_calls(struct batch *batch)
 		if (alone)
 			break;
 	}
+	batch->scalar = batch->fast && batch->count == 1 && batch->store->shared.survey.has_swap_one;
 }
 
 static bool
@@ -163,26 +165,32 @@ has_all_columns(const struct batch *batch)
  */
 #define SELECT_FROM_SCHEMA "SELECT *, pg_catalog.to_regclass('\"%1$s\".leases') IS NOT NULL FROM \"%1$s\""
 
-enum { FIELD_IS_VERSION_3 = CELL_FIELDS, SWAP_FIELDS };
+static const char *
+choose_statement(const struct batch *batch)
+{
+	if (batch->scalar)
+		return "SELECT \"%s\".swap_one($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13,$14)";
+	if (batch->fast)
+		return SELECT_FROM_SCHEMA ".swap_fast($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13," PATIENCE ")";
+	return SELECT_FROM_SCHEMA ".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
+}
 
 static int
 send_statement(struct batch *batch)
 {
-	static const char text[] =
-		SELECT_FROM_SCHEMA ".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
-	static const char fast_text[] =
-		SELECT_FROM_SCHEMA ".swap_fast($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13," PATIENCE ")";
 	struct parameter parameters[COLUMNS + 1];
 	unsigned char patience[4];
 
 	if (!has_all_columns(batch))
 		return IDEM_E_NOMEM;
 	for (size_t i = 0; i < COLUMNS; i++)
-		parameters[i] =
-			(struct parameter){types[i].array, batch->columns[i].data, batch->columns[i].len};
+		parameters[i] = batch->scalar
+		                        ? idem_postgres_column_get_only(&batch->columns[i], types[i].element)
+		                        : (struct parameter){types[i].array, batch->columns[i].data,
+		                                             batch->columns[i].len};
 	idem_postgres_put_int4(patience, (uint32_t)batch->store->shared.core.options.timeout_ms);
 	parameters[COLUMNS] = (struct parameter){OID_INT4, patience, sizeof patience};
-	return idem_postgres_send(&batch->link, handle_swaps, batch->fast ? fast_text : text, COLUMNS + 1,
+	return idem_postgres_send(&batch->link, handle_swaps, choose_statement(batch), COLUMNS + 1,
 	                          parameters);
 }
 
@@ -357,7 +365,7 @@ settle_call(struct batch *batch, struct call *call, const PGresult *result, int 
 }
 
 /*
- * Finds each call's row, since they come in any order.  A call that swap_fast() has declined gets -1.
+ * Finds each call's row, since they come in any order.  A call that the fast path has declined gets -1.
  * Returns false if the rows do not match the calls, and no part of the answer may then be trusted.
  */
 static bool
@@ -398,6 +406,20 @@ settle_batch(struct batch *batch, const PGresult *result)
 	batch->count = 0;
 	for (size_t i = 0; i < count; i++)
 		settle_call(batch, batch->calls[i], result, rows[i]);
+}
+
+static void
+settle_scalar(struct batch *batch, const PGresult *result)
+{
+	PGresult *rows = idem_postgres_expand_composite(result);
+
+	if (rows == NULL) {
+		finish_all(batch, IDEM_E_INDOUBT);
+		idem_postgres_fail(&batch->link, "out of memory, or swap_one() returned an invalid result");
+		return;
+	}
+	settle_batch(batch, rows);
+	PQclear(rows);
 }
 
 /*
@@ -455,13 +477,17 @@ handle_error(struct batch *batch, const PGresult *result)
 	}
 	trouble = classify_error(result);
 	if (batch->fast && (trouble == TROUBLE_SCHEMA || trouble == TROUBLE_RIGHTS)) {
-		shared->survey.has_fast_path = false; /* if more than that is gone, swap() will report it */
+		/* If more than this function is gone, swap() will report it. */
+		if (batch->scalar)
+			shared->survey.has_swap_one = false;
+		else
+			shared->survey.has_fast_path = false;
 		requeue_all(batch, false, IDEM_E_UNAVAILABLE);
 		return;
 	}
 	idem_postgres_explain(shared, result, why, sizeof why);
 	idem_report(&shared->core.reporter, trouble, "%s: %s", batch->link.base.server, why);
-	/* One call, or swap_fast(), may be the cause, so each call is repeated alone with swap(). */
+	/* One call, or the fast path, may be the cause, so each call is repeated alone with swap(). */
 	if (trouble == TROUBLE_STATEMENT && (batch->count > 1 || batch->fast))
 		requeue_all(batch, true, IDEM_E_UNAVAILABLE);
 	else
@@ -477,7 +503,10 @@ handle_swaps(struct link *link, enum ending ending, const PGresult *result)
 
 	switch (ending) {
 	case ENDED_DONE:
-		settle_batch(batch, result);
+		if (batch->scalar)
+			settle_scalar(batch, result);
+		else
+			settle_batch(batch, result);
 		break;
 	case ENDED_REFUSED:
 		handle_error(batch, result);

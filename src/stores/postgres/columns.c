@@ -122,6 +122,15 @@ idem_postgres_column_put_bool(struct column *column, bool value)
 		*at = value;
 }
 
+struct parameter
+idem_postgres_column_get_only(const struct column *column, Oid element)
+{
+	const char *at = (const char *)column->data + HEAD_LEN;
+
+	return (struct parameter){element, get(at, 4) == NULL_LEN ? NULL : at + 4,
+	                          column->len - HEAD_LEN - 4};
+}
+
 void
 idem_postgres_column_end(struct column *column, bool keep_memory)
 {

@@ -6,6 +6,7 @@
  *   uri.c            parses the URI
  *   columns.c        writes array parameters, and reads the fields of results
  *   cell.c           reads a cell from a row
+ *   composite.c      expands the answer of swap_one() into a row
  *   login.c          logs in at one host, and identifies its server
  *   connect.c        connects to the newest primary, on threads
  *   statement.c      sends a statement over a link, and tells how it ended
@@ -148,7 +149,7 @@ struct survey {
 	struct witness witnesses[WITNESSES];
 	int64_t started_us, table_file; /* when the server was started, and the file of the cells */
 	uint64_t next_ms;
-	bool has_fast_path, has_index;
+	bool has_fast_path, has_swap_one, has_index;
 };
 
 /* Sends a survey.  The link must be free, or greeting: it then comes up after the answer. */
@@ -274,6 +275,8 @@ void idem_postgres_column_put(struct column *column, const void *data, size_t le
 void idem_postgres_column_put_null(struct column *column);
 void idem_postgres_column_put_int8(struct column *column, int64_t value);
 void idem_postgres_column_put_bool(struct column *column, bool value);
+/* Returns the element of an array that has exactly one.  It points into the array. */
+struct parameter idem_postgres_column_get_only(const struct column *column, Oid element);
 void idem_postgres_column_end(struct column *column, bool keep_memory);
 void idem_postgres_put_int4(unsigned char *at, uint32_t value);
 /* These read a field of a result.  They return false if it is NULL, or has another length. */
@@ -307,6 +310,17 @@ extern const char *const idem_postgres_states[];
 /* Reads a cell from a row, without its payload.  Returns IDEM_OK or IDEM_E_CORRUPT. */
 int idem_postgres_get_cell(const PGresult *result, int row, struct idem_cell *ret) IDEM_MUST_CHECK;
 
+/* ---- composite ---- */
+
+/* The answer to a batch has one more field. */
+enum { FIELD_IS_VERSION_3 = CELL_FIELDS, SWAP_FIELDS };
+
+/*
+ * Turns a result with one composite value into a new one with SWAP_FIELDS fields, which has no row if the
+ * value is NULL.  The caller clears it.  Returns NULL if the value is invalid, or memory is short.
+ */
+PGresult *idem_postgres_expand_composite(const PGresult *result);
+
 /* ---- batch ---- */
 
 #define BATCH_MAX 256
@@ -334,7 +348,7 @@ enum {
 struct swap {
 	struct call base;
 	bool alone;    /* it needs a batch of its own, because its last batch failed */
-	bool declined; /* swap_fast() has declined it */
+	bool declined; /* the fast path has declined it */
 	bool unhinted; /* its row stays locked, so it does not ask for a hint, which would need that lock */
 };
 
@@ -345,7 +359,8 @@ struct batch {
 	struct call *page; /* the page of a scan, while its statement runs */
 	struct call *calls[BATCH_MAX];
 	size_t count;
-	bool fast;        /* they were sent to swap_fast() */
+	bool fast;        /* they were sent to the fast path */
+	bool scalar;      /* the only call was sent to swap_one() */
 	uint64_t used_ms; /* when it was opened, or last took calls */
 	struct column columns[COLUMNS];
 };

@@ -2,6 +2,7 @@ postgres_sources = files(
   'batch.c',
   'cell.c',
   'columns.c',
+  'composite.c',
   'connect.c',
   'hints.c',
   'index.c',

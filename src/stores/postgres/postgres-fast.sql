@@ -1,4 +1,4 @@
--- The fast path: an optional function that halves the server's work for first requests under load.
+-- The fast path: optional functions that halve the server's work for first requests.
 --
 -- It fits versions 2 and 3 of the schema and changes nothing that exists, not even the version.  A new schema has it.
 -- Running gateways begin to use it within seconds, and older ones ignore it.  By hand, as one transaction:
@@ -7,7 +7,7 @@
 --
 --   -v schema=NAME    instead of "idem"
 --
--- "DROP FUNCTION idem.swap_fast" removes it, also under running gateways.
+-- "DROP FUNCTION idem.swap_fast" turns it off, also under running gateways.
 
 \if :{?schema}
 \else
@@ -158,8 +158,113 @@ BEGIN
 END
 $$;
 
--- Whoever may call swap() may call it.
-REVOKE ALL ON FUNCTION swap_fast FROM PUBLIC;
+-- The fields of "swapped", and the schema's version.
+DO $$
+BEGIN
+	IF to_regtype('swapped_one') IS NULL THEN
+		CREATE TYPE swapped_one AS (
+			number integer, outcome integer, at timestamptz, tag bytea, state text, attempt bigint, lease_ms bigint,
+			retain_ms bigint, written timestamptz, fingerprint bytea, payload bytea, is_version_3 boolean);
+	END IF;
+END
+$$;
+
+-- Does what swap_fast() does for a single step, without arrays and set-based plans.  Below saturation, most batches
+-- have one step.  If it returns NULL, the step had no effect.
+--
+-- It also makes the commit wait for the standby, and lets the warning of a cancelled wait through.  The callers of
+-- swap() and swap_fast() do that in their statement, which the server has to parse each time.
+CREATE OR REPLACE FUNCTION swap_one(
+	the_scope bytea, the_key bytea, expect bytea, new_tag bytea, new_state text, new_attempt bigint,
+	new_lease_ms bigint, new_retain_ms bigint, new_fingerprint bytea, new_payload bytea, want boolean,
+	not_after timestamptz, patience_ms integer
+) RETURNS swapped_one
+	LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+	SET search_path = :"schema", pg_temp
+	SET enable_seqscan = off
+	AS $$
+DECLARE
+	at timestamptz := clock_timestamp();
+	ends CONSTANT timestamptz := at + new_retain_ms * interval '1 millisecond';
+	place tid;
+	answer swapped_one;
+	ignored text; -- an assignment is much cheaper than PERFORM
+BEGIN
+	IF current_setting('transaction_isolation') <> 'read committed' THEN
+		RETURN NULL;
+	END IF;
+	ignored := set_config('client_min_messages', 'warning', true);
+	IF current_setting('synchronous_commit') = 'remote_apply' THEN
+		ignored := set_config('synchronous_commit', 'remote_apply', true);
+	ELSE
+		ignored := set_config('synchronous_commit', 'on', true);
+	END IF;
+
+	IF expect IS NULL THEN
+		ignored := set_config('lock_timeout', patience_ms::text, true);
+		-- ON CONFLICT alone would wait for a service that has updated the row, so it looks first.
+		PERFORM FROM cells WHERE scope = the_scope AND key = the_key;
+		IF NOT FOUND AND new_state <> 'absent' AND (at > not_after) IS NOT TRUE THEN
+			INSERT INTO cells (scope, key, state, tag, fingerprint, attempt, created, written, lease_ms, retain_ms,
+				expires, look_at, payload)
+			VALUES (the_scope, the_key, new_state, new_tag, new_fingerprint, new_attempt, at, at, new_lease_ms,
+				new_retain_ms, ends, ends, new_payload)
+			ON CONFLICT (scope, key) DO NOTHING;
+			IF FOUND THEN
+				at := clock_timestamp();
+				IF at > not_after THEN
+					RAISE EXCEPTION 'too late' USING ERRCODE = 'ID001';
+				END IF;
+				RETURN (1, 1, at, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, schema_version() > 2)::swapped_one;
+			END IF;
+		END IF;
+	ELSIF new_state = 'stored' THEN
+		SELECT ctid INTO place FROM cells
+		WHERE scope = the_scope AND key = the_key AND tag = expect AND state = 'locked' AND NOT waited AND expires > at
+		FOR UPDATE SKIP LOCKED;
+		IF FOUND THEN
+			-- Writing a lease needs the row's lock, so this must be a later statement.
+			IF schema_version() > 2 THEN
+				PERFORM FROM leases WHERE scope = the_scope AND key = the_key;
+				IF FOUND THEN
+					RETURN NULL;
+				END IF;
+			END IF;
+			UPDATE cells SET
+				state = 'stored', tag = new_tag, fingerprint = new_fingerprint, attempt = new_attempt, written = at,
+				lease_ms = new_lease_ms, retain_ms = new_retain_ms, expires = ends, payload = new_payload
+			WHERE ctid = place;
+			IF FOUND THEN
+				RETURN (1, 1, at, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, schema_version() > 2)::swapped_one;
+			END IF;
+			RETURN NULL;
+		END IF;
+	END IF;
+
+	SELECT 1, 0, clock_timestamp(), tag, state, attempt, lease_ms, retain_ms, written, fingerprint,
+		CASE WHEN want AND fingerprint = new_fingerprint THEN payload END, schema_version() > 2
+	INTO answer FROM cells
+	WHERE scope = the_scope AND key = the_key AND state = 'stored' AND expires > clock_timestamp()
+		AND tag IS DISTINCT FROM expect;
+	IF NOT FOUND THEN
+		RETURN NULL;
+	END IF;
+	-- A service has finished this claim.  If its snapshot hid a waiter, swap() must wake it.
+	IF schema_version() > 2 AND expect IS NOT NULL THEN
+		IF EXISTS (SELECT FROM leases WHERE scope = the_scope AND key = the_key) THEN
+			RETURN NULL;
+		END IF;
+	END IF;
+	-- As in swap(): a response counts only when the synchronous standby has it.
+	IF current_setting('synchronous_standby_names') <> '' THEN
+		PERFORM pg_logical_emit_message(true, 'idem', '');
+	END IF;
+	RETURN answer;
+END
+$$;
+
+-- Whoever may call swap() may call them.
+REVOKE ALL ON FUNCTION swap_fast, swap_one FROM PUBLIC;
 DO $$
 DECLARE
 	grantee text;
@@ -168,10 +273,20 @@ BEGIN
 		SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
 		FROM pg_proc p, aclexplode(p.proacl) a WHERE p.oid = 'swap'::regproc
 	LOOP
-		EXECUTE 'GRANT EXECUTE ON FUNCTION swap_fast TO ' || grantee;
+		EXECUTE 'GRANT EXECUTE ON FUNCTION swap_fast, swap_one TO ' || grantee;
 	END LOOP;
 END
 $$;
 \if :{?gateway}
 GRANT EXECUTE ON FUNCTION swap_fast TO :"gateway";
+-- "idem init --role" runs only this part, also on the fast path of Idem 0.3, which lacks swap_one().
+DO $$
+BEGIN
+	IF to_regproc('swap_one') IS NOT NULL THEN
+		EXECUTE 'GRANT EXECUTE ON FUNCTION swap_one TO ' || (
+			SELECT string_agg(CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END, ', ')
+			FROM pg_proc p, aclexplode(p.proacl) a WHERE p.oid = 'swap_fast'::regproc);
+	END IF;
+END
+$$;
 \endif

@@ -20,6 +20,7 @@ enum {
 	STARTED = FIRST_WITNESS + WITNESSES,
 	TABLE_FILE,
 	HAS_INDEX,
+	HAS_SWAP_ONE,
 	FIELDS
 };
 
@@ -32,7 +33,8 @@ static const char statement[] =
 	"(SELECT tag FROM \"%1$s\".list($1, $2, 1)), "
 	"(SELECT tag FROM \"%1$s\".list($3, $4, 1)), "
 	"pg_catalog.pg_postmaster_start_time(), pg_catalog.pg_relation_filenode('\"%1$s\".cells')::bigint, "
-	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".sync_doubts'), 'EXECUTE')";
+	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".sync_doubts'), 'EXECUTE'), "
+	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".swap_one'), 'EXECUTE')";
 
 /* ---- lost data ---- */
 
@@ -122,6 +124,7 @@ apply_answer(struct link *link, const PGresult *result)
 		return false;
 	}
 	link->shared->survey.has_fast_path = idem_postgres_is_true(result, 0, HAS_FAST_PATH);
+	link->shared->survey.has_swap_one = idem_postgres_is_true(result, 0, HAS_SWAP_ONE);
 	link->shared->survey.has_index = idem_postgres_is_true(result, 0, HAS_INDEX);
 	(void)idem_postgres_get_int8(result, 0, STARTED, &started_us);
 	check_data(link, result, started_us);

@@ -1,5 +1,8 @@
 """The optional fast path of PostgreSQL's schema: it does what swap() does, and comes and goes under running gateways."""
 import itertools
+import os
+import random
+import re
 
 import pytest
 
@@ -90,6 +93,56 @@ def test_the_fast_path_does_what_swap_does_or_nothing(server, version):
     assert set(done.splitlines()) == {"none|1", "claimed|1", "stored|0", "finished|0"}
 
 
+def compare_step_by_step(server, version):
+    """Gives each step to a.swap_fast() and b.swap_one(), and a declined one to swap(). Returns the outcomes of swap_one()."""
+    def arguments(form, but="wait"):
+        return ", ".join(form % name for name in ARRAYS if name != but) + ", 1000"
+
+    columns = """scope, key, state, tag, fingerprint, attempt, lease_ms, retain_ms, expires - written, look_at = expires,
+        created = written, waited, payload"""
+    steps = "".join(f"""
+        INSERT INTO {schema}.answers SELECT s.number, f.* FROM {schema}.{function} f WHERE f.number IS NOT NULL;
+        IF NOT FOUND THEN PERFORM {schema}.swap({arguments('ARRAY[s.%s]', but=None)}); END IF;
+        INSERT INTO {schema}.history SELECT s.number, ({columns})::text FROM {schema}.cells WHERE key = s.key;"""
+                    for schema, function in [("a", f"swap_fast({arguments('ARRAY[s.%s]')})"), ("b", f"swap_one({arguments('s.%s')})")])
+    server.sql("".join(f"CREATE TABLE {s}.answers (step bigint, LIKE {s}.swapped_one); CREATE TABLE {s}.history (step bigint, cell text);"
+                       for s in "ab") + f"DO $$ DECLARE s steps; BEGIN FOR s IN TABLE steps ORDER BY number LOOP {steps} END LOOP; END $$")
+    for query in [f"SELECT step, number, at >= written, at IS NULL, {ANSWER} FROM %s.answers", "TABLE %s.history",
+                  "SELECT key, claim_tag, tag, waited FROM %s.leases"][:version]:
+        batch, scalar = query % "a", query % "b"
+        assert server.sql(f"({batch} EXCEPT ALL {scalar}) UNION ALL ({scalar} EXCEPT ALL {batch}) ORDER BY 1 LIMIT 4") == ""
+    return set(server.sql("SELECT DISTINCT outcome, expect IS NULL FROM b.answers a JOIN steps s ON s.number = a.step").split())
+
+
+def random_steps(seed):
+    """SQL that adds histories of new keys to "steps"."""
+    pick, tags = random.Random(seed).choice, [CLAIMED, CLAIMED, RENEWED, FOREIGN]
+    rows = (f"""({10000 + n}, 'random', decode(md5('key {pick(range(80))}'), 'hex'), {pick(['NULL'] * 3 + tags)},
+        '{pick(['locked'] * 3 + ['stored'] * 2 + ['doubt', 'absent'])}', {pick([True, False])}, sha256('{pick('aaab')}'), false,
+        {pick([NEW, NEW, NEW, FOREIGN])}, {pick(tags)}, {pick([1, 1, 1, 2 ** 32 - 1])}, {pick([0, 5, 5, 5])},
+        {pick([0, 10 ** 15 - 1] + [10 ** 7] * 6)}, '{pick(['', 'x', 'x', 'x'])}', {pick([True, False, False])},
+        now() + {pick(['NULL::int', 1, 1, 1, -1])} * interval '1 hour')""" for n in range(1000))
+    return f"INSERT INTO steps VALUES {', '.join(rows)};"
+
+
+@pytest.mark.parametrize("version", [pytest.param(2, marks=pytest.mark.sweep), 3])
+def test_swap_one_does_what_swap_fast_does(server, version):
+    for schema in "ab":
+        server.need(schema, version=version)
+        idem("init", "--fast-path", server.uri(schema, "owner"))
+    server.sql(every_step(version) + random_steps(os.environ.get("IDEM_TEST_SEED", "1")))
+    assert compare_step_by_step(server, version) == {"0|t", "0|f", "1|t", "1|f"}
+
+
+def test_swap_one_makes_its_commit_durable_and_declines_an_old_snapshot(server):
+    server.need("idem")
+    claim = f"SELECT count(outcome) FROM idem.swap_one({NEW}, {NEW}, NULL, {CLAIMED}, 'locked', 1, 5, 6, sha256(''), '', true, NULL, 1000)"
+    assert server.sql(f"BEGIN ISOLATION LEVEL REPEATABLE READ; {claim}") == "0"
+    for given, used in [("off", "on"), ("remote_write", "on"), ("remote_apply", "remote_apply")]:
+        assert server.sql(f"""SET synchronous_commit = {given}; SET client_min_messages = error; BEGIN; {claim};
+            SHOW synchronous_commit; SHOW client_min_messages; SHOW lock_timeout""").split() == ["1", used, "warning", "1s"]
+
+
 def test_of_several_steps_for_one_key_one_is_written(server):
     server.need("idem")
     server.sql(f"""CREATE TABLE steps AS SELECT number, {NEW} AS scope, {NEW} AS key, NULL::bytea AS expect, {CLAIMED} AS tag,
@@ -102,19 +155,19 @@ def test_of_several_steps_for_one_key_one_is_written(server):
     assert server.sql(written) == "1"
 
 
-def fast_calls(server):
-    return int(server.sql("SELECT coalesce(sum(calls), 0) FROM pg_stat_user_functions WHERE funcname = 'swap_fast'"))
+def fast_calls(server, names="swap_fast|swap_one"):
+    return int(server.sql(f"SELECT coalesce(sum(calls), 0) FROM pg_stat_user_functions WHERE funcname ~ '{names}'"))
 
 
 def all_else(server):
     return server.sql("""SELECT oid, xmin, pg_get_functiondef(oid), proacl FROM pg_proc
-        WHERE pronamespace = 'idem'::regnamespace AND proname <> 'swap_fast' ORDER BY oid""")
+        WHERE pronamespace = 'idem'::regnamespace AND proname NOT IN ('swap_fast', 'swap_one') ORDER BY oid""")
 
 
 @VERSIONS
 def test_the_fast_path_comes_and_goes_under_load(guarded, tally, server, version):
     server.need("idem", version=version)
-    server.sql("DROP FUNCTION IF EXISTS idem.swap_fast")
+    server.sql("DROP FUNCTION IF EXISTS idem.swap_fast, idem.swap_one")
     before, owner = all_else(server), server.uri("idem", "owner")
     assert "lacks the optional fast path: idem init STORE --fast-path" in idem("doctor", server.uri("idem"), code=None)
     gateways = [guarded(http=f"idempotency_store keys {server.uri('idem')} timeout=10s;") for _ in range(2)]
@@ -126,17 +179,17 @@ def test_the_fast_path_comes_and_goes_under_load(guarded, tally, server, version
     wait_until(lambda: fast_calls(server) > 100, 30)
     idem("init", "--upgrade", owner)
     load.go_on()
-    server.sql("DROP FUNCTION idem.swap_fast")
+    server.sql("DROP FUNCTION idem.swap_fast, idem.swap_one")
     load.go_on()
     load.end(tally)
-    assert load.refused == 0 and not any("swap_fast" in gateway.log() for gateway in gateways)
+    assert load.refused == 0 and not any(re.search("swap_(fast|one)", gateway.log()) for gateway in gateways)
 
 
 @pytest.mark.parametrize("by", ["upgrade", "printed", "psql"])
 def test_the_fast_path_gets_the_owner_and_the_rights_of_swap(server, by):
     server.sql("CREATE ROLE maker; CREATE ROLE later; GRANT CREATE ON DATABASE postgres TO maker")
     server.psql("-v", "gateway=gateway", "-v", "service=service", "-c", "SET ROLE maker", "-f", SCHEMA)
-    server.sql("DROP FUNCTION idem.swap_fast")
+    server.sql("DROP FUNCTION idem.swap_fast, idem.swap_one")
     owner = server.uri("idem", "owner")
     if by == "upgrade":
         idem("init", "--upgrade", owner)
@@ -145,8 +198,9 @@ def test_the_fast_path_gets_the_owner_and_the_rights_of_swap(server, by):
     else:
         server.psql("-1", "-f", SCHEMA.replace("schema.sql", "postgres-fast.sql"))
     idem("init", "--role", "later", owner)
-    fast, swap = (server.sql(f"SELECT proowner::regrole, proacl FROM pg_proc WHERE proname = '{name}'") for name in ("swap_fast", "swap"))
-    assert fast == swap == "maker|{maker=X/maker,gateway=X/maker,later=X/maker}"
+    fast, one, swap = (server.sql(f"SELECT proowner::regrole, proacl FROM pg_proc WHERE proname = '{name}'")
+                       for name in ("swap_fast", "swap_one", "swap"))
+    assert fast == one == swap == "maker|{maker=X/maker,gateway=X/maker,later=X/maker}"
 
 
 def test_a_role_that_an_older_idem_has_granted_does_without_it(guarded, server, key):
@@ -157,10 +211,35 @@ def test_a_role_that_an_older_idem_has_granted_does_without_it(guarded, server, 
     assert "permission denied" not in gateway.log()
 
 
-def test_a_step_that_fails_in_the_fast_path_is_repeated_without_it(guarded, server, key):
+@pytest.mark.parametrize("loss, cure", [("DROP FUNCTION idem.swap_one", ["--fast-path"]),
+                                        ("REVOKE ALL ON FUNCTION idem.swap_one FROM gateway", ["--role", "gateway"])], ids=["0.3", "denied"])
+def test_gateways_work_without_swap_one_and_the_commands_say_how_to_get_it(guarded, server, loss, cure):
+    def works(gateway, key):
+        assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed
+        assert "swap_one" not in gateway.log()
+
+    server.need("idem")
+    uri, owner = server.uri("idem"), server.uri("idem", "owner")
+    gateway = guarded(http=f"idempotency_store keys {uri} timeout=10s;", workers=1)
+    works(gateway, "with")
+    server.sql(loss)
+    works(gateway, "without")
+    gateway.stop()  # A session reports its calls when it ends.
+    wait_until(lambda: fast_calls(server, "swap_fast") == 3)  # of six steps
+    for command in ("init", "doctor"):
+        assert f"idem init STORE {cure[0]}" in idem(command, uri, code=None)
+    idem("init", owner, "--role", "gateway")
+    idem("init", owner, *cure)
+    assert "fast path" not in idem("init", uri) + idem("doctor", uri, code=None)
+
+
+@pytest.mark.parametrize("function", ["swap_fast", "swap_one"])
+def test_a_step_that_fails_in_the_fast_path_is_repeated_without_it(guarded, server, key, function):
     """A call that races with DROP FUNCTION can fail with this error."""
     server.need("idem")
-    definition = server.sql("SELECT pg_get_functiondef('idem.swap_fast'::regproc)")
+    if function == "swap_fast":
+        server.sql("DROP FUNCTION idem.swap_one")
+    definition = server.sql(f"SELECT pg_get_functiondef('idem.{function}'::regproc)")
     server.sql(definition.replace("BEGIN", "BEGIN RAISE internal_error USING MESSAGE = 'cache lookup failed';", 1))
     gateway = guarded(http=f"idempotency_store keys {server.uri('idem')} timeout=10s;")
     assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed

@@ -150,7 +150,8 @@ finish_and_cancel(const struct server_scene *scene, const char *claim)
 }
 
 /* The service itself is told nothing, and its transaction can be seen by all when it is cancelled. */
-TEST(a_response_that_a_service_recorded_is_not_told_before_a_standby_has_it)
+static void
+assert_record_waits_for_standby(bool has_swap_one)
 {
 	struct idem_claim given = {.ttl_ms = TTL_MS};
 	char text[IDEM_CLAIM_TEXT_LEN + 1];
@@ -161,6 +162,9 @@ TEST(a_response_that_a_service_recorded_is_not_told_before_a_standby_has_it)
 	begin(&scene);
 	request = scene_key(&scene);
 	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
+	if (!has_swap_one)
+		assert_string_equal(postgres_server_say(&scene.world.postgres, "DROP FUNCTION idem.swap_one"),
+		                    "");
 	lose_standby(&scene);
 	given.id = request.id;
 	memcpy(given.owner, claim.owner.b, IDEM_TAG_OWNER_LEN);
@@ -177,6 +181,16 @@ TEST(a_response_that_a_service_recorded_is_not_told_before_a_standby_has_it)
 	claim_free(&found);
 	assert_int_equal(actor_complete(&scene.actor, &request, &claim, bytes_of("ours")), IDEM_REPLAY);
 	end(&scene);
+}
+
+TEST(a_response_that_a_service_recorded_is_not_told_before_a_standby_has_it)
+{
+	assert_record_waits_for_standby(true);
+}
+
+TEST(the_fast_path_for_batches_waits_for_the_standby_too)
+{
+	assert_record_waits_for_standby(false);
 }
 
 static void
