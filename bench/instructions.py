@@ -24,8 +24,9 @@ ROUNDS, REQUESTS = 40, 25  # Redis collects garbage after 50 scripts
 BODY = '{"amount":10}'
 # callgrind writes its counts when nginx, Redis or PostgreSQL enters one of these functions.
 TRIGGERS = ["ngx_event_accept", "echoCommand", "ProcessConfigFile"]
-# Redis does periodic work ten times a second.
-ONLY_COMMANDS = ["--toggle-collect=readQueryFromClient"]
+# These leave out Redis's periodic work, ten times a second, and PostgreSQL's trigger, which reads its configuration.
+ONLY_REQUESTS = {"redis": ["--toggle-collect=readQueryFromClient"],
+                 "postgres": ["--toggle-collect=ProcessConfigFile", "--collect-atstart=yes"]}
 
 
 def run_round(port: int) -> None:
@@ -64,7 +65,7 @@ def measure(module: str, store: str) -> list[int]:
                   "store": uri if kind == "memory" else f"{uri} timeout=60s", "user": "user root;" if os.getuid() == 0 else "",
                   "temp": " ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))}
         pathlib.Path(directory, "records.keys").write_text("0123456789abcdef" * 4, "ascii")
-        if server := server_of(uri, directory, counting + ONLY_COMMANDS * (kind == "redis")):
+        if server := server_of(uri, directory, counting + ONLY_REQUESTS.get(kind, [])):
             running.callback(server.stop)
         for name, text in (("backend", BACKEND), ("gateway", re.sub(".*encrypted.*", "", GATEWAY))):  # with only one store
             wrapper = counting if name == "gateway" else []
@@ -80,7 +81,7 @@ def measure(module: str, store: str) -> list[int]:
         pids = [nginx.pid, *([find_serving_pid(server)] if server else [])]
         for _ in range(ROUNDS):
             if isinstance(server, Redis):
-                subprocess.run(["redis-cli", "-s", server.socket, "ECHO", ""], check=True, stdout=subprocess.DEVNULL)
+                server.ask("ECHO", "")
             elif server:
                 os.kill(pids[1], signal.SIGHUP)
             run_round(ports["gateway"])

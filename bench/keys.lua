@@ -1,7 +1,7 @@
 -- A POST with a key: a new one each time if STORED is 0, or else one of that many.
 -- Threads take every STEP-th key, each from another start, so that they do not meet.
 -- The same work for every kind that is measured, so that wrk costs the same.
---   wrk -s keys.lua URL -- BODY PREFIX STORED START STEP
+--   wrk -s keys.lua URL -- BODY PREFIX STORED START STEP [AUTHORIZATION]
 local threads = 0
 
 function setup(thread)
@@ -10,7 +10,7 @@ function setup(thread)
 end
 
 function init(arguments)
-   body, prefix = arguments[1], arguments[2]
+   body, prefix, caller = arguments[1], arguments[2], arguments[6]
    stored, number, step = tonumber(arguments[3]), tonumber(arguments[4]) + id, tonumber(arguments[5])
 end
 
@@ -18,7 +18,7 @@ function request()
    number = number + step
    local key = prefix .. "-" .. (stored > 0 and number % stored or number)
 
-   return wrk.format("POST", nil, {["Idempotency-Key"] = key, ["Content-Type"] = "application/json"}, body)
+   return wrk.format("POST", nil, {["Idempotency-Key"] = key, ["Content-Type"] = "application/json", Authorization = caller}, body)
 end
 
 function done(summary, latency)

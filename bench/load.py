@@ -64,17 +64,17 @@ def run_wrk(url: str, arguments: Sequence[object], connections: int, threads: in
     return Round(requests, 1e6 * requests / duration_us, p50_us, p99_us)
 
 
-def measure(urls: Sequence[str], keys: int, connections: int, seconds: int = 1) -> Round:
+def measure(urls: Sequence[str], keys: int, connections: int, seconds: int = 1, caller: str = "") -> Round:
     """Loads all URLs at once, each with its share of the connections. Rates add up; latencies are the worst."""
     threads = min(2, len(os.sched_getaffinity(0))) if len(urls) == 1 and connections > 16 else 1
     prefix = "stored" if keys else f"new{next(RUNS)}"
     with concurrent.futures.ThreadPoolExecutor(len(urls)) as pool:
-        each = list(pool.map(lambda n: run_wrk(urls[n], [prefix, keys, n, threads * len(urls)], connections // len(urls), threads,
-                                               seconds), range(len(urls))))
+        each = list(pool.map(lambda n: run_wrk(urls[n], [prefix, keys, n, threads * len(urls), *([caller] if caller else [])],
+                                               connections // len(urls), threads, seconds), range(len(urls))))
     if min(one.requests for one in each) <= STALLED:
         if seconds >= 8:
             sys.exit(f"{urls[0]} hardly answered in {seconds} s")
-        return measure(urls, keys, connections, 2 * seconds)
+        return measure(urls, keys, connections, 2 * seconds, caller)
     return Round(sum(one.requests for one in each), sum(one.rate for one in each), max(one.p50_us for one in each),
                  max(one.p99_us for one in each))
 
@@ -89,9 +89,9 @@ def store_keys(url: str, keys: int) -> None:
             sys.exit(f"{url} answered first requests with {statuses}")
 
 
-def check_recorded(urls: Sequence[str], responses: int) -> None:
+def check_recorded(urls: Sequence[str], responses: int, path: str = "/idempotency/metrics") -> None:
     """Idem sends a response that it could not record, too. Only its metrics show that it skipped that work."""
-    metrics = "".join(Client(port_of(url)).send("GET /idempotency/metrics", {}).read()[1].decode() for url in urls)
+    metrics = "".join(Client(port_of(url)).send(f"GET {path}", {}).read()[1].decode() for url in urls)
     settled = re.findall(r'^idempotency_store_operations_total{.*operation="settle",outcome="(\w+)"} (\d+)', metrics, re.MULTILINE)
     recorded = sum(int(count) for outcome, count in settled if outcome == "ok")
     failed = sum(int(count) for outcome, count in settled if outcome != "ok")

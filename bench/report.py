@@ -11,13 +11,16 @@ import time
 from collections.abc import Callable
 
 import behaviour
+import cluster
 import cost
+import latency
 import setups
 import stores
+import workers
 from load import HERE, table
 from servers import NGINX, PROGRAMS, module_of
 
-PARTS = ("behaviour", "cost", "stores", "parts")
+PARTS = ("behaviour", "cost", "latency", "stores", "workers", "cluster", "parts")
 
 
 def output(*command: str) -> str:
@@ -45,11 +48,10 @@ def parts_table(build: str, quick: bool) -> str:
             output(sys.executable, f"{HERE}/streams.py", build, *(["--rounds", "1", "--streams", "100"] if quick else []))])
 
 
-def stores_tables(build: str, quick: bool) -> dict[str, str]:
+def throughput_table(build: str, quick: bool) -> str:
     peer = f"{build}/bench/peer"
     subprocess.run(["go", "build", "-buildvcs=false", "-o", peer, "."], cwd=f"{HERE}/peer", check=True)
-    latency, throughput = stores.tables(module_of(build), peer, 1 if quick else 7, 1 if quick else 3)
-    return {"Latency": latency, "Throughput": throughput}
+    return stores.throughput_table(module_of(build), peer, 1 if quick else 7, 1 if quick else 3)
 
 
 def main() -> None:
@@ -62,7 +64,10 @@ def main() -> None:
     measure: dict[str, Callable[[], dict[str, str]]] = {
         "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
         "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), quick)},
-        "stores": lambda: stores_tables(build, quick),
+        "latency": lambda: {"Latency": latency.latency_table(module, 1 if quick else 15)},
+        "stores": lambda: {"Throughput": throughput_table(build, quick)},
+        "workers": lambda: {"Workers": workers.workers_table(build, 1 if quick else 7)},
+        "cluster": lambda: {"Redis Cluster": cluster.cluster_table(module, 1 if quick else 7)},
         "parts": lambda: {"Records, fingerprints and streams": parts_table(build, quick)},
     }
     started, path = time.monotonic(), pathlib.Path(build, "bench.md")

@@ -48,10 +48,14 @@ def wait_for(what: str, is_there: Callable[[], bool]) -> None:
     sys.exit(f"{what} did not start")
 
 
+def children(pid: int) -> list[int]:
+    return [*map(int, pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split())]
+
+
 def cpu_seconds(process: subprocess.Popen[bytes]) -> float:
     """With its threads and its children, including those that have ended."""
     pid, ticks = process.pid, 0
-    for each in [pid, *pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split()]:
+    for each in [pid, *children(pid)]:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             ticks += sum(map(int, pathlib.Path(f"/proc/{each}/stat").read_text("ascii").rpartition(")")[2].split()[11:15]))
     return ticks / os.sysconf("SC_CLK_TCK")
@@ -68,12 +72,15 @@ class Server:
 class Redis(Server):
     """Keeps nothing on the disk; on a socket in that directory."""
 
-    def __init__(self, directory: str, wrapper: Sequence[str] = ()) -> None:
+    def __init__(self, directory: str, wrapper: Sequence[str] = (), options: Sequence[str] = ()) -> None:
         path = os.path.join(directory, "redis.socket")
         self.process = subprocess.Popen([*wrapper, "redis-server", "--port", "0", "--dir", directory, "--unixsocket", path,
-                                         "--unixsocketperm", "777", "--save", ""], stdout=subprocess.DEVNULL)
+                                         "--unixsocketperm", "777", "--save", "", *options], stdout=subprocess.DEVNULL)
         wait_for("redis-server", lambda: answers(path))
         self.socket = path
+
+    def ask(self, *words: object) -> str:
+        return subprocess.check_output(["redis-cli", "-e", "-s", self.socket, *map(str, words)], text=True)
 
 
 class Postgres(Server):

@@ -1,11 +1,10 @@
-"""Throughput and latency of each store, before a backend that does no work."""
+"""Throughput of each store, before a backend that does no work."""
 import collections
 import os
 import pathlib
 import secrets
 import shutil
 import signal
-import statistics
 import subprocess
 import tempfile
 import time
@@ -84,7 +83,8 @@ http {{
 class Servers:
     def __init__(self, module: str, store: str, gateways: int = 1, peer: str | None = None, encrypted: bool = False,
                  size: str = SIZE) -> None:
-        store = STORES[store][0]
+        """store: a name in STORES, or the URI of a running server."""
+        store = STORES[store][0] if store in STORES else store
         self.dir = tempfile.mkdtemp(prefix="idem-bench.")
         names = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         values = {
@@ -101,6 +101,7 @@ class Servers:
         self.urls: list[str] = []
         self.first_requests = 0
         self.start("backend", BACKEND, values)
+        self.backend_url = f"http://127.0.0.1:{values['backend']}"
         for n in range(gateways):
             port = free_port()
             self.names.insert(0, f"gateway{n}")
@@ -158,10 +159,9 @@ class Servers:
 class Results:
     """Alternating rounds of several kinds of request. A target is a gateway's servers and the kind to send there."""
 
-    def __init__(self, targets: dict[str, tuple[Servers, str]], connections: int, rounds: int, seconds: int = 1,
-                 warm: bool = False) -> None:
+    def __init__(self, targets: dict[str, tuple[Servers, str]], connections: int, rounds: int, seconds: int = 1) -> None:
         self.rounds: dict[str, list[Round]] = collections.defaultdict(list)
-        for servers, kind in targets.values() if not warm else ():
+        for servers, kind in targets.values():
             servers.warm_up(kind, connections)
         for name in alternating(list(targets), rounds):
             servers, kind = targets[name]
@@ -179,21 +179,13 @@ class Results:
     def row(self, title: str, first: str, one: str = "", many: str = "") -> list[str]:
         return [title, *self.cells(first, "plain"), *self.cells(one, "return"), *self.cells(many, "return"), self.cpu(first)]
 
-    def added_ms(self, name: str) -> str:
-        """What it adds to the p50 and the p99 of plain requests."""
-        pairs = list(zip(self.rounds[name], self.rounds["plain"]))
-        p50 = statistics.median(a.p50_us - b.p50_us for a, b in pairs) / 1000
-        p99 = statistics.median(a.p99_us - b.p99_us for a, b in pairs) / 1000
-        return f"{p50:.2f} / {p99:.2f}"
-
 
 def of(servers: Servers, *kinds: str) -> dict[str, tuple[Servers, str]]:
     return {kind: (servers, kind) for kind in kinds}
 
 
-def tables(module: str, peer: str, rounds: int, few_rounds: int) -> tuple[str, str]:
-    """Of latency, and of throughput."""
-    latencies, rates = [], []
+def throughput_table(module: str, peer: str, rounds: int, few_rounds: int) -> str:
+    rates = []
     for store in ("memory", "lmdb", "lmdb-completion", "redis", "postgres"):
         _, connections, title = STORES[store]
         in_memory = store == "memory"
@@ -205,15 +197,9 @@ def tables(module: str, peer: str, rounds: int, few_rounds: int) -> tuple[str, s
             rates.append(full.row(title, *GUARDED))
             if in_memory:
                 rates += [full.row("Memory, encrypted", *ENCRYPTED), full.row("Go middleware with a map (`bench/peer`)", "peer")]
-            if not same_reads:
-                one, many = (Results(of(servers, "first", "plain", "replay-many"), count, few_rounds, warm=True) for count in (1, 16))
-                latencies.append([title, one.added_ms("first"), many.added_ms("first"), one.added_ms("replay-many"),
-                                  many.added_ms("replay-many"), one.cpu("first")])
         for gateways in (2, 4) if servers.server else ():
             with Servers(module, store, gateways) as several:
                 full = Results(of(several, "plain", "first"), connections, few_rounds)
             rates.append(full.row(f"{title}, {gateways} gateways", "first"))
-    return (table(["added ms, p50 / p99", "first request, 1 connection", "16 connections", "replay, 1 connection",
-                   "16 connections", "server's CPU per first request, 1 connection"], latencies),
-            table(["store", "first requests", "per second", "replays of one key", "per second", "of many keys", "per second",
-                   "server's CPU per first request"], rates))
+    return table(["store", "first requests", "per second", "replays of one key", "per second", "of many keys", "per second",
+                  "server's CPU per first request"], rates)

@@ -1,0 +1,67 @@
+"""First requests through "idem serve" with its defaults (LMDB, the access log, the label), by the number of workers.
+
+nginx gives a burst of new connections to one or two workers, whereas a balancer's connections reach all of them over time. So a
+gateway with a given number of workers gets its load on a second listener with reuseport, and the table says how many were busy.
+"""
+import contextlib
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+
+from load import NEW, Round, alternating, check_recorded, measure, rate, ratio, table
+from servers import answers, children, free_port, module_of, wait_for
+from stores import Servers
+
+CONNECTIONS, SECONDS = 16, 2
+
+
+class Gateway:
+    def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None) -> None:
+        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench."))
+        usual, spread, status = (f"127.0.0.1:{free_port()}" for _ in range(3))
+        self.title = f"`--workers {workers}`" if workers else "defaults"
+        self.url, self.status_url = f"http://{spread if workers else usual}/charges", f"http://{status}"
+        self.rounds: list[Round] = []
+        self.busy: list[int] = []
+        log = pathlib.Path(directory, "log")
+        self.process = stack.enter_context(subprocess.Popen(
+            [f"{build}/cli/idem", "serve", "--module", module_of(build), "--upstream", upstream, "--listen", usual, "--status", status,
+             "--store", f"lmdb:{directory}/keys", *(["--user", "root"] if os.geteuid() == 0 else []),
+             *(["--workers", str(workers), "--set", f"server listen={spread} reuseport"] if workers else [])],
+            stdout=stack.enter_context(log.open("ab")), stderr=subprocess.STDOUT))
+        stack.callback(self.process.terminate)
+        wait_for("idem serve", lambda: self.process.poll() is not None or answers(usual))
+        if self.process.poll() is not None:
+            sys.exit(f"idem serve did not start:\n{log.read_text()}")
+        self.load(1)
+
+    def load(self, seconds: int) -> Round:
+        return measure([self.url], NEW, CONNECTIONS, seconds, caller="Bearer bench")
+
+    def read_workers_cpu(self) -> list[int]:
+        """Only of each worker's event loop, without the store's threads."""
+        return [int(pathlib.Path(f"/proc/{worker}/schedstat").read_text("ascii").split()[0])
+                for master in children(self.process.pid) for worker in children(master)]
+
+    def add_round(self) -> None:
+        before = self.read_workers_cpu()
+        self.rounds.append(self.load(SECONDS))
+        used = [now - then for now, then in zip(self.read_workers_cpu(), before)]
+        self.busy.append(sum(each > sum(used) / CONNECTIONS / 2 for each in used))  # half of one connection's share
+
+
+def workers_table(build: str, rounds: int) -> str:
+    with contextlib.ExitStack() as stack:
+        upstream = stack.enter_context(Servers(module_of(build), "memory", gateways=0)).backend_url
+        defaults, one, *more = gateways = [Gateway(stack, build, upstream, workers) for workers in (None, 1, 8, 16)]
+        for gateway in alternating(gateways, rounds):
+            gateway.add_round()
+        for gateway in gateways:
+            check_recorded([gateway.status_url], sum(each.requests for each in gateway.rounds), "/metrics")
+    return table(["`idem serve`", "busy workers", "first requests", "per second", "p99"],
+                 [[gateway.title, str(statistics.median_low(gateway.busy)), "1" if gateway is one else ratio(gateway.rounds, one.rounds),
+                   rate(gateway.rounds), f"{statistics.median(each.p99_us for each in gateway.rounds) / 1000:.1f} ms"]
+                  for gateway in (one, *more, defaults)])
