@@ -55,7 +55,7 @@ def time_turn(clients: list[socket.socket], kind: str) -> list[float]:
 
 
 def measure(servers: Servers, connections: int, seconds: int) -> tuple[str, str]:
-    """Returns what a first request adds to a plain one, and all that a replay takes, since that has no backend to add to."""
+    """Only a first request's median is given as a difference from plain requests: a replay has no backend, and tails do not subtract."""
     times: dict[str, list[float]] = collections.defaultdict(list)
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(socket.create_connection(("127.0.0.1", port_of(servers.urls[0])))) for _ in range(connections)]
@@ -65,7 +65,7 @@ def measure(servers: Servers, connections: int, seconds: int) -> tuple[str, str]
                 times[kind] += time_turn(clients, kind)
     servers.first_requests += len(times["first"])
     first, plain, replay = (statistics.quantiles(times[kind], n=100, method="inclusive") for kind in ("first", "plain", "replay-many"))
-    return f"{first[49] - plain[49]:.3f} / {first[98] - plain[98]:.3f}", f"{replay[49]:.3f} / {replay[98]:.3f}"
+    return f"{first[49] - plain[49]:.3f} / {first[98]:.2f}", f"{replay[49]:.3f} / {replay[98]:.2f}"
 
 
 def latency_table(module: str, seconds: int) -> str:
@@ -78,5 +78,5 @@ def latency_table(module: str, seconds: int) -> str:
             alone = [servers.measure("first", 1, min(seconds, 3))] if servers.server else []
             check_recorded(servers.urls, servers.first_requests + MANY)
         rows.append([STORES[store][2], *firsts, *replays, per_request(alone, lambda each: each.store_cpu)])
-    return table(["ms, p50 / p99", "added to a first request, 1 connection", "16 connections", "whole replay, 1 connection",
+    return table(["ms", "first request, added p50 / whole p99", "16 connections", "replay, whole p50 / p99",
                   "16 connections", "server's CPU per first request, 1 connection"], rows)

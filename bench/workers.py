@@ -22,7 +22,7 @@ class Gateway:
     def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None) -> None:
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench."))
         usual, spread, status = (f"127.0.0.1:{free_port()}" for _ in range(3))
-        self.title = f"`--workers {workers}`" if workers else "defaults"
+        self.title = f"`--workers {workers}`" if workers else "defaults, not spread"
         self.url, self.status_url = f"http://{spread if workers else usual}/charges", f"http://{status}"
         self.rounds: list[Round] = []
         self.busy: list[int] = []
