@@ -147,7 +147,7 @@ postgres_server_advise_fast_path(const struct postgres_server *server)
 		       "server's work under load";
 	if (!(server->extras & EXTRA_SWAP_ONE))
 		return "the schema has an older fast path: idem init STORE --fast-path halves the server's "
-		       "work at low load";
+		       "work at low load, with the schema's owner in STORE";
 	if (server->is_fast_path_denied)
 		return "this role may not use the whole fast path: idem init STORE --role ROLE grants it, "
 		       "with the schema's owner in STORE";

@@ -42,6 +42,14 @@ wanted_extras(const struct init_options *options)
 	return (options->fast_path ? EXTRA_FAST_PATH : 0) | (options->doubt_index ? EXTRA_DOUBT_INDEX : 0);
 }
 
+/* Scripts ask for the extras at each start with the gateway's role, which passed on a schema of 0.3. */
+static bool
+may_do_without(const struct postgres_server *server, const struct init_options *options)
+{
+	return strcmp(server->sqlstate, NO_PRIVILEGE) == 0 && (server->extras & EXTRA_SWAP_FAST) &&
+	       !options->doubt_index;
+}
+
 static int
 print_schema(const struct init_options *options)
 {
@@ -135,7 +143,8 @@ run_schema(struct postgres_server *server, const struct init_options *options, s
 		return EXIT_DONE;
 	if (words.from_version > 0 && words.to_version == 3 && strcmp(server->sqlstate, NO_PRIVILEGE) != 0)
 		name_blockers(server);
-	say("%s: nothing was changed%s", server->why, advice_for(server->sqlstate));
+	if (words.extras_only == 0 || !may_do_without(server, options))
+		say("%s: nothing was changed%s", server->why, advice_for(server->sqlstate));
 	return EXIT_STORE;
 }
 
@@ -162,7 +171,7 @@ add_if_wanted(struct postgres_server *server, const struct init_options *options
 		return EXIT_DONE;
 	code = run_schema(server, options, (struct schema_words){.extras_only = extra});
 	if (code != EXIT_DONE)
-		return code;
+		return may_do_without(server, options) ? EXIT_DONE : code;
 	(void)printf("added %s to the schema \"%s\"; running gateways use it within seconds\n", name,
 	             server->schema);
 	server->extras |= extra;

@@ -67,7 +67,7 @@ foreach name : ['postgres', 'redis']
   test(name, programs['server'], args: name, suite: ['conformance', name], timeout: 300, priority: 10)
 endforeach
 test('pooled postgres', programs['pooled_postgres'], suite: ['stores', 'postgres'], timeout: 300, priority: 10)
-foreach variant : ['schema-2', 'no-fast-path']
+foreach variant : ['schema-2', 'no-fast-path', 'no-swap-one']
   test('pooled postgres ' + variant, programs['pooled_postgres'], args: variant,
     suite: ['stores', 'postgres'] + (variant == 'schema-2' ? ['sweep'] : []), timeout: 300, priority: 10)
 endforeach

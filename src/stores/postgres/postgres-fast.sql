@@ -7,7 +7,7 @@
 --
 --   -v schema=NAME    instead of "idem"
 --
--- "DROP FUNCTION idem.swap_fast" turns it off, also under running gateways.
+-- "DROP FUNCTION idem.swap_fast, idem.swap_one" turns it off, also under running gateways.
 
 \if :{?schema}
 \else
@@ -245,7 +245,8 @@ BEGIN
 		CASE WHEN want AND fingerprint = new_fingerprint THEN payload END, schema_version() > 2
 	INTO answer FROM cells
 	WHERE scope = the_scope AND key = the_key AND state = 'stored' AND expires > clock_timestamp()
-		AND tag IS DISTINCT FROM expect;
+		AND tag IS DISTINCT FROM expect
+		AND octet_length(payload) <= 131072;  -- swap() copies a larger one less often
 	IF NOT FOUND THEN
 		RETURN NULL;
 	END IF;

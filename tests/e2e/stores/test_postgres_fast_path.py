@@ -132,6 +132,7 @@ def test_swap_one_does_what_swap_fast_does(server, version):
         idem("init", "--fast-path", server.uri(schema, "owner"))
     server.sql(every_step(version) + random_steps(os.environ.get("IDEM_TEST_SEED", "1")))
     assert compare_step_by_step(server, version) == {"0|t", "0|f", "1|t", "1|f"}
+    assert server.sql("SELECT DISTINCT is_version_3 FROM b.answers") == "ft"[version == 3]
 
 
 def test_swap_one_makes_its_commit_durable_and_declines_an_old_snapshot(server):
@@ -228,6 +229,8 @@ def test_gateways_work_without_swap_one_and_the_commands_say_how_to_get_it(guard
     wait_until(lambda: fast_calls(server, "swap_fast") == 3)  # of six steps
     for command in ("init", "doctor"):
         assert f"idem init STORE {cure[0]}" in idem(command, uri, code=None)
+    for option in ("--fast-path", "--upgrade"):
+        assert f"idem init STORE {cure[0]}" in idem("init", uri, option)
     idem("init", owner, "--role", "gateway")
     idem("init", owner, *cure)
     assert "fast path" not in idem("init", uri) + idem("doctor", uri, code=None)

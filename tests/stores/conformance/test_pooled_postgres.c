@@ -64,6 +64,8 @@ choose_schema(const struct postgres_server *server, const char *variant)
 {
 	if (strcmp(variant, "schema-2") == 0)
 		return postgres_server_make_schema_2(server);
+	if (strcmp(variant, "no-swap-one") == 0)
+		return strcmp(postgres_server_say(server, "DROP FUNCTION idem.swap_one"), "") == 0;
 	return strcmp(variant, "no-fast-path") == 0 &&
 	       strcmp(postgres_server_say(server, "DROP FUNCTION idem.swap_fast"), "") == 0;
 }
