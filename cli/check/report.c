@@ -225,7 +225,7 @@ report_first_failure(const struct trial *trial)
 		                   "prove it with --count";
 	else if (reply->undone)
 		advice = "By the contract, its body says that it was not completed: check a request that "
-		         "succeeds at once";
+			 "succeeds at once";
 	else if (is_accepted(&trial->baseline, reply))
 		advice = pool_printf("That may be a refusal, so check the credentials and the body. Also, %s",
 		                     trial->effects.trouble);

@@ -77,8 +77,8 @@ const struct command command_report = {
 	.usage = "[FILE...] [-- COMMAND]",
 	.help = "Reads the JSON logs of gateways from files or standard input, plain or as gzip. Shows "
 		"duplicates and refusals by route and client, and ends with the options that would have "
-                "refused none of that traffic, unless a warning says why. Given the COMMAND that you "
-                "observed with, it prints the whole new command.\v"
+		"refused none of that traffic, unless a warning says why. Given the COMMAND that you "
+		"observed with, it prints the whole new command.\v"
 		"Exits with 1 if a file cannot be read, or no line is a request.\n\n"
 		"Examples:\n"
 		"  idem report idem.log -- idem serve --upstream http://127.0.0.1:9000\n"
