@@ -73,7 +73,13 @@ ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf)
 {
     ngx_http_idempotency_main_conf_t *mcf = conf;
 
-    ngx_str_t  text;
+    ngx_str_t                   text;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    /* with our long names, nginx would warn that its hash is too small */
+
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+    cmcf->variables_hash_max_size += 2048;
 
     ngx_str_set(&text, "$http_idempotency_key");
     mcf->key = ngx_http_idempotency_compile_key(cf, &text);
