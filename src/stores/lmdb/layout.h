@@ -493,6 +493,8 @@ int idem_lmdb_writer_start(struct lmdb_env *env) IDEM_MUST_CHECK;
 /* Writes what is queued, and ends the thread. */
 void idem_lmdb_writer_stop(struct lmdb_env *env);
 
+/* list.c */
+
 void idem_lmdb_list_init(struct op_list *list);
 void idem_lmdb_list_add(struct op_list *list, struct op *op);
 struct op *idem_lmdb_list_take(struct op_list *list);

@@ -7,6 +7,7 @@ lmdb_sources = files(
   'env.c',
   'index.c',
   'length.c',
+  'list.c',
   'member.c',
   'read.c',
   'registry.c',
