@@ -39,7 +39,7 @@ def sdk(tmp_path_factory):
 @pytest.mark.parametrize("path, version", [("/rpc", "1.0"), ("/rpc", "0.3"), ("/rest", "1.0")])
 def test_the_official_client_gets_one_answer_to_a_message(nginx, sdk, key, path, version, stream):
     if path == "/rest":
-        gateway = start_recipe(nginx, "a2a_rest.conf", types.SimpleNamespace(port=sdk("port")))
+        gateway = start_recipe(nginx, "a2a_rest.conf", types.SimpleNamespace(port=sdk("port")), {"$http_authorization": "$remote_addr"})
     else:
         gateway = nginx(f"location / {{ idempotency keys; idempotency_contract a2a; proxy_http_version 1.1; proxy_pass http://127.0.0.1:{sdk('port')}; }}")
     assert sdk("connect", url=f"http://127.0.0.1:{gateway.port}{path}", version=version) is None

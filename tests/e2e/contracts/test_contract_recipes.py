@@ -10,6 +10,8 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
 
+ALICE = [("Authorization", "alice")]
+
 
 @pytest.fixture
 def recipe(nginx, tally):
@@ -27,7 +29,7 @@ def errors(code):
 
 def graphql(gateway, tally, answer, key=None, **body):
     tally.bodies["a"] = json.dumps(answer).encode()
-    return json.loads(request(gateway, "/graphql?is=a", key, body=json.dumps(body).encode()).body)
+    return json.loads(request(gateway, "/graphql?is=a", key, body=json.dumps(body).encode(), headers=ALICE).body)
 
 
 def test_graphql_frees_a_key_only_if_no_resolver_ran(recipe, tally):
@@ -53,14 +55,14 @@ def test_a_form_is_submitted_once_after_and_during_its_validation(recipe, tally,
     gateway = recipe("precognition.conf", {"proxy_pass ": "set $args $http_x_script; proxy_pass "})
 
     def validation(script=""):
-        return [("Precognition", "true"), ("X-Script", "nobody=204&h=Precognition:true" + script)]
+        return [*ALICE, ("Precognition", "true"), ("X-Script", "nobody=204&h=Precognition:true" + script)]
 
     assert [request(gateway, "/orders", each, headers=validation()).status for each in (key, None)] == [204, 204]
     assert all(" released " in line for line in gateway.results(2))
     with Http1(gateway.port) as slow:
         slow.send("/orders", key, body=b'{"half":"typed"}', headers=validation("&gate=g"))
         wait_until(lambda: tally.count() == 3)
-        first, retry = (request(gateway, "/orders", key) for _ in range(2))
+        first, retry = (request(gateway, "/orders", key, headers=ALICE) for _ in range(2))
         tally.open("g")
         assert (slow.read().status, first.status, retry.replayed, tally.count()) == (204, 200, True, 4)
 
@@ -82,3 +84,14 @@ def test_githubs_body_is_handled_once_under_two_delivery_ids(recipe):
     deliveries = [("create", b'{"ref":"a"}'), ("create", b'{"ref":"a"}'), ("create", b'{"ref":"b"}'), ("delete", b'{"ref":"a"}')]
     assert [request(gateway, "/webhooks/github", body=body, headers=[("X-GitHub-Event", event), ("X-GitHub-Delivery", n), ("X-GitHub-Hook-ID", n)]).replayed
             for n, (event, body) in enumerate(deliveries)] == [False, True, False, False]
+
+
+@pytest.mark.parametrize("name, target", [("graphql.conf", "/graphql"), ("precognition.conf", "/orders"), ("a2a_rest.conf", "/message:send")])
+def test_users_with_cookies_do_not_get_each_others_responses(recipe, tally, name, target):
+    def send(gateway):
+        answers = [request(gateway, target, "k", body=b'{"message":{"messageId":"k"}}', headers=[("Cookie", user)]) for user in "aba"]
+        return [(each.status, each.replayed) for each in answers]
+
+    assert send(recipe(name)) == [(400, False)] * 3
+    sessions = f"idempotency_whoami /me header=X-User; location = /me {{ proxy_pass http://127.0.0.1:{tally.port}/?h=X-User:$http_cookie; }}"
+    assert send(recipe(name, {"idempotency_scope $http_authorization required;": sessions})) == [(200, False), (200, False), (200, True)]
