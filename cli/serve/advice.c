@@ -41,18 +41,21 @@ note_inherited_callers(struct serve *serve, const struct block *route)
 	const struct directive *contract = route->contract;
 	const char *scope = inherited(route, "idempotency_scope", serve->scope);
 	bool token = inherited(route, "idempotency_token", serve->token) != NULL, good;
+	bool user = scope != NULL && strstr(scope, "idempotency_user") != NULL;
 	char *cure = NULL;
 
 	if (!serve_is_for_webhooks(contract) ||
-	    (!token && (scope == NULL || !serve_split_scope(scope).required)))
+	    (!token && !user && (scope == NULL || !serve_split_scope(scope).required)))
 		return true;
 	/* Without the token, nginx refuses a fallback scope, and any (former) scope that uses the token's
 	 * claims. */
 	good = (!token || add_cure(&cure, contract, "token", "off")) &&
+	       (inherited(route, "idempotency_whoami", NULL) == NULL ||
+	        add_cure(&cure, contract, "whoami", "off")) &&
 	       (scope == NULL || add_cure(&cure, contract, "scope", "$host")) &&
 	       (inherited(route, "idempotency_fallback_scope", NULL) == NULL ||
 	        add_cure(&cure, contract, "fallback_scope", "off")) &&
-	       (!token || inherited(route, "idempotency_former_scope", NULL) == NULL ||
+	       ((!token && !user) || inherited(route, "idempotency_former_scope", NULL) == NULL ||
 	        add_cure(&cure, contract, "former_scope", "off")) &&
 	       words_add(&serve->notes, "webhooks to %.*s %s, add%s", (int)contract->path_len, contract->path,
 	                 token ? "get 401 unless they carry a token; if they have none"

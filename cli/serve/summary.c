@@ -112,6 +112,14 @@ describe_callers(struct callers callers, bool observed)
 	       "get the response of a user who is logged in by cookie; for sessions, pass --whoami";
 }
 
+static void
+say_former_scope(const char *scope)
+{
+	say("with such a change, add --set 'former_scope=%s' for one ttl, or retries of earlier requests are "
+	    "executed again",
+	    scope);
+}
+
 static bool
 say_callers(struct summary *summary, const struct block *route)
 {
@@ -124,14 +132,17 @@ say_callers(struct summary *summary, const struct block *route)
 	if (text == NULL || words_have(&summary->said, text))
 		return true;
 	say("%s", text);
-	if (callers.whoami != NULL && callers.scope == NULL)
+	if (callers.whoami != NULL && callers.scope == NULL) {
 		say("if each host has its own users, pass --scope '$host $idempotency_user', or equal ids "
 		    "share their keys");
+		say_former_scope("$idempotency_user");
+	}
 	if (callers.by_default) {
 		say("a retry with a renewed token counts as a new request: pass --token URL for JWTs, "
 		    "--whoami for sessions and other tokens, or --scope '$http_x_api_key required'");
 		say("keep \"required\" in a scope, or a stranger can get the response of a user who is "
 		    "logged in by cookie");
+		say_former_scope("$http_authorization required");
 	}
 	return words_add(&summary->said, "%s", text);
 }

@@ -109,6 +109,22 @@ def test_webhooks_are_freed_from_a_former_scope_that_needs_the_token(serve, toke
     takes_webhooks(serve(*words, *advice(notes(*words), "they have none, add (.*)"), scope=None).ready(), "/hooks")
 
 
+def test_webhooks_are_freed_from_a_scope_that_needs_whoami(serve, tally):
+    words = ["--whoami", "/me /id", "--scope", "$host $idempotency_user", "--set", "former_scope=$idempotency_user", "--contract", "/hooks stripe-webhooks"]
+    takes_webhooks(serve(*words, *advice(notes(*words), "no credentials, add (.*)"), scope=None).ready(), "/hooks")
+    assert tally.count("/me") == 0
+
+
+@pytest.mark.parametrize("step", [0, 1])
+def test_the_advice_for_a_new_scope_keeps_the_records(serve, key, step):
+    whoami = ["--whoami", "/me header=X-User", "--set", "/me set=$args h=X-User:$http_authorization"]
+    before, after = [[], whoami, [*whoami, "--scope", "$host $idempotency_user"]][step:step + 2]
+    with serve(*before, scope=None) as served:
+        request(served, "/a", key, headers=[("Authorization", "alice")])
+    with serve(*after, *advice(served.said(), "add (--set .*) for one ttl"), scope=None) as served:
+        assert [request(served, "/a", key, headers=[("Authorization", who)]).replayed for who in ("alice", "bob")] == [True, False]
+
+
 def test_a_scope_of_a_shorter_path_is_noticed_too():
     words = ["--set", "/v1 scope=$http_a required", "--contract", "/v1/hooks stripe-webhooks"]
     assert notes(*words, *advice(notes(*words), "credentials, add (.*)")) == ""
