@@ -107,7 +107,7 @@ def test_a_hot_key_is_found_by_its_id(guarded, tmp_path):
     run = subprocess.run(command.replace("/var/log/nginx/api.log", gateway.path("ids.log")), shell=True, check=True,
                          capture_output=True, text=True)
     count, found = run.stdout.split()
-    assert count == "7" and Store(gateway).get("--id", found)["label"] == "/hot"
+    assert count == "7" and Store(gateway).get("--id", found.removeprefix("id="))["label"] == "/hot"
 
 
 def test_a_clock_of_a_gateway_that_jumps(clock, guarded, tally, key, monkeypatch):
