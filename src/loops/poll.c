@@ -8,12 +8,12 @@
 
 #include <idem/loop.h>
 
-/* What a timer's host area holds: its place in the list, which is sorted by time. */
+/* What a timer's host area holds: its place in a pairing heap, which needs no allocation. */
 struct entry {
 	uint64_t at_ms;
-	unsigned turn; /* of the loop, when it was started */
-	struct idem_timer *next;
-	struct idem_timer **link;
+	uint64_t number; /* of timers that were started before it */
+	struct idem_timer *child, *next;
+	struct idem_timer **link; /* the child or next that points to it, unless it is the root */
 };
 
 _Static_assert(sizeof(struct entry) <= IDEM_LOOP_HOST_BYTES, "an entry fits into a timer");
@@ -25,8 +25,8 @@ struct watched {
 
 struct poll_loop {
 	struct idem_loop base;
-	struct idem_timer *timers;
-	unsigned turn;
+	struct idem_timer *timers; /* the root, which is due first */
+	uint64_t started;
 	struct watched *watched;
 	struct pollfd *polled;
 	size_t count, cap;
@@ -51,37 +51,79 @@ poll_now_ms(struct idem_loop *loop)
 /* ---- timers ---- */
 
 static void
-poll_timer_stop(struct idem_loop *loop, struct idem_timer *timer)
+link_timer(struct idem_timer **link, struct idem_timer *timer)
 {
+	*link = timer;
+	if (timer != NULL)
+		entry_of(timer)->link = link;
+}
+
+static bool
+is_earlier(const struct entry *a, const struct entry *b)
+{
+	return a->at_ms != b->at_ms ? a->at_ms < b->at_ms : a->number < b->number;
+}
+
+/* Joins two heaps, either of which may be NULL.  A root's next means nothing. */
+static struct idem_timer *
+meld(struct idem_timer *a, struct idem_timer *b)
+{
+	if (a == NULL || b == NULL)
+		return a != NULL ? a : b;
+	if (is_earlier(entry_of(b), entry_of(a)))
+		return meld(b, a);
+	link_timer(&entry_of(b)->next, entry_of(a)->child);
+	link_timer(&entry_of(a)->child, b);
+	return a;
+}
+
+/* Joins a list of heaps: first in pairs, and then those from last to first. */
+static struct idem_timer *
+meld_list(struct idem_timer *list)
+{
+	struct idem_timer *pairs = NULL, *root = NULL;
+
+	while (list != NULL) {
+		struct idem_timer *pair = list, *second = entry_of(list)->next;
+
+		list = second != NULL ? entry_of(second)->next : NULL;
+		pair = meld(pair, second);
+		entry_of(pair)->next = pairs;
+		pairs = pair;
+	}
+	for (; pairs != NULL; pairs = list) {
+		list = entry_of(pairs)->next;
+		root = meld(root, pairs);
+	}
+	return root;
+}
+
+static void
+poll_timer_stop(struct idem_loop *base, struct idem_timer *timer)
+{
+	struct poll_loop *loop = (struct poll_loop *)base;
 	struct entry *entry = entry_of(timer);
 
-	(void)loop;
 	if (!timer->armed)
 		return;
 	timer->armed = false;
-	*entry->link = entry->next;
-	if (entry->next != NULL)
-		entry_of(entry->next)->link = entry->link;
+	if (timer == loop->timers)
+		loop->timers = NULL;
+	else
+		link_timer(entry->link, entry->next);
+	loop->timers = meld(loop->timers, meld_list(entry->child));
 }
 
 static void
 poll_timer_start(struct idem_loop *base, struct idem_timer *timer, uint64_t after_ms)
 {
 	struct poll_loop *loop = (struct poll_loop *)base;
-	struct entry *entry = entry_of(timer);
-	struct idem_timer **link = &loop->timers;
 	uint64_t now = poll_now_ms(base);
 
 	poll_timer_stop(base, timer);
-	entry->at_ms = after_ms > UINT64_MAX - now ? UINT64_MAX : now + after_ms;
-	while (*link != NULL && entry_of(*link)->at_ms <= entry->at_ms)
-		link = &entry_of(*link)->next;
-	entry->turn = loop->turn;
-	entry->next = *link;
-	entry->link = link;
-	if (entry->next != NULL)
-		entry_of(entry->next)->link = &entry->next;
-	*link = timer;
+	*entry_of(timer) = (struct entry){.at_ms = after_ms > UINT64_MAX - now ? UINT64_MAX : now + after_ms,
+	                                  .number = loop->started++};
+	loop->timers = meld(loop->timers, timer);
 	timer->armed = true;
 }
 
@@ -188,14 +230,13 @@ call_ready(struct poll_loop *loop, const bool *stop)
 static void
 call_due(struct poll_loop *loop, const bool *stop)
 {
-	uint64_t now = poll_now_ms(&loop->base);
+	uint64_t now = poll_now_ms(&loop->base), started = loop->started;
 
-	loop->turn++;
 	while (loop->timers != NULL && entry_of(loop->timers)->at_ms <= now && !stopped(stop)) {
 		struct idem_timer *timer = loop->timers;
 
-		if (entry_of(timer)->turn == loop->turn)
-			return; /* and so were those behind it */
+		if (entry_of(timer)->number >= started)
+			return; /* a callback of this turn has started it */
 		poll_timer_stop(&loop->base, timer);
 		timer->fire(timer);
 	}

@@ -25,7 +25,7 @@ TEST(timers_fire_in_order_and_once)
 	struct idem_loop *loop;
 	int order[8] = {0}, count = 0;
 	struct ticker tickers[4];
-	static const uint64_t after[] = {30, 10, 20, 20};
+	static const uint64_t after[] = {60000, 10, 0, 0};
 
 	assert_ok(idem_poll_loop_new(&loop));
 	for (int i = 0; i < 4; i++) {
@@ -41,6 +41,38 @@ TEST(timers_fire_in_order_and_once)
 	assert_int_equal(order[2], 1);
 	assert_false(tickers[0].timer.armed);
 	loop->ops->timer_stop(loop, &tickers[0].timer);
+	idem_poll_loop_free(loop);
+}
+
+TEST(many_timers_keep_their_order_while_others_are_stopped_and_restarted)
+{
+	enum { COUNT = 500 };
+	static struct ticker tickers[COUNT];
+	static int order[COUNT];
+	struct idem_loop *loop;
+	uint32_t seed = 1;
+
+	assert_ok(idem_poll_loop_new(&loop));
+	for (int round = 0; round < 20; round++) {
+		int count = 0, due = 0;
+
+		for (int step = 1; step <= 2 * COUNT; step++) {
+			struct ticker *ticker = &tickers[((seed = seed * 1664525 + 1013904223) >> 8) % COUNT];
+			unsigned choice = seed >> 30;
+
+			loop->ops->timer_stop(loop, &ticker->timer);
+			*ticker = (struct ticker){{.fire = tick},        loop,  NULL,
+			                          choice > 1 ? step : 0, order, &count};
+			if (choice > 0)
+				loop->ops->timer_start(loop, &ticker->timer, choice > 1 ? 0 : seed);
+		}
+		for (int i = 0; i < COUNT; i++)
+			due += tickers[i].timer.armed && tickers[i].number > 0;
+		assert_int_equal(idem_poll_loop_run(loop, NULL, 0), IDEM_PENDING);
+		assert_int_equal(count, due);
+		for (int i = 1; i < count; i++)
+			assert_true(order[i - 1] < order[i]);
+	}
 	idem_poll_loop_free(loop);
 }
 
