@@ -218,9 +218,7 @@ report_settlement(const struct request *request, enum idem_http_settled settled)
 	unsigned schema = request->claim_sent ? idem_call_schema_version(request->call) : 0;
 
 	if (request->result != IDEM_OK)
-		idem_mhd_trouble(request->mhd,
-		                 "The store failed to record a request's outcome. Idem retries until the "
-		                 "lease expires; after that, the key is in doubt.");
+		idem_mhd_trouble(request->mhd, idem_http_warn_unrecorded);
 	else if (settled == IDEM_HTTP_TAKEN_OVER)
 		idem_mhd_trouble(request->mhd,
 		                 "An execution ended after its key was taken over; its response is "

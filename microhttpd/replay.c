@@ -44,10 +44,7 @@ report_unusable_record(struct idem_mhd *mhd, int status)
 		idem_mhd_trouble(mhd,
 		                 "Cannot read the record of a key: check the store with \"idem verify\".");
 	else if (!atomic_exchange(&mhd->route_reported, true))
-		idem_mhd_trouble(mhd,
-		                 "A retry got outcome-unknown, because its record has a gateway's internal "
-		                 "redirects, whose access control only a gateway can apply. Send such "
-		                 "requests to the gateway.");
+		idem_mhd_trouble(mhd, idem_http_warn_routed);
 }
 
 enum MHD_Result

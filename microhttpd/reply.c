@@ -5,18 +5,6 @@
 #include <string.h>
 #include <strings.h>
 
-/* RFC 9110, section 5.6.2 */
-static bool
-is_token(struct idem_bytes name)
-{
-	const unsigned char *p = name.data;
-
-	for (size_t i = 0; i < name.len; i++)
-		if (p[i] <= ' ' || p[i] >= 0x7f || strchr("\"(),/:;<=>?@[\\]{}", p[i]) != NULL)
-			return false;
-	return name.len > 0;
-}
-
 static bool
 is(struct idem_bytes name, const char *other)
 {
@@ -26,12 +14,8 @@ is(struct idem_bytes name, const char *other)
 bool
 idem_mhd_field_can_be_sent(struct idem_bytes name, struct idem_bytes value)
 {
-	const unsigned char *p = value.data;
-
-	for (size_t i = 0; i < value.len; i++)
-		if (p[i] < ' ' || p[i] == 0x7f)
-			return false;
-	return value.len > 0 && is_token(name) && !is(name, "Content-Length") &&
+	return value.len > 0 && idem_http_is_valid_field((struct idem_field){name, value}) &&
+	       memchr(value.data, '\t', value.len) == NULL && !is(name, "Content-Length") &&
 	       !is(name, "Transfer-Encoding") && !is(name, "Trailer");
 }
 

@@ -290,17 +290,6 @@ ngx_http_idempotency_drop_fields(ngx_http_request_t *r,
     struct idem_bytes   run, from;
     struct idem_field   field;
 
-    static ngx_str_t    names[] = {
-        ngx_string("Content-Encoding"),
-        ngx_string("Content-Digest"),
-        ngx_string("Content-MD5"),
-        ngx_string("Digest"),
-        ngx_string("ETag"),
-        ngx_string("Repr-Digest")
-    };
-
-    static ngx_array_t  of_body = ngx_http_idempotency_array(names);
-
     run = response->field_run;
 
     kept = ngx_pnalloc(r->pool, run.len);
@@ -315,7 +304,7 @@ ngx_http_idempotency_drop_fields(ngx_http_request_t *r,
         name.len = field.name.len;
 
         if (!ngx_http_idempotency_key_is(name, "Mcp-Session-Id")
-            && !(rewritten && ngx_http_idempotency_is_among(&name, &of_body)))
+            && !(rewritten && idem_http_describes_body(field.name)))
         {
             p = ngx_cpymem(p, from.data, from.len - run.len);
         }

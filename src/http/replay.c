@@ -3,6 +3,10 @@
 
 #include "fields.h"
 
+const char idem_http_warn_routed[] =
+	"A retry got outcome-unknown, because its record has a gateway's internal redirects, whose access "
+        "control only a gateway can apply. Send such requests to the gateway.";
+
 /* Answers for a record without a body: with its status, and its Location if it has one. */
 static enum idem_http_step
 refuse_as_not_kept(const struct idem_response *record, struct idem_problem *ret_problem)
@@ -71,6 +75,29 @@ idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_bytes *
 		if (is_replayed(rules, ret_field->name))
 			return true;
 	return false;
+}
+
+/* RFC 9110, sections 5.5 and 5.6.2. */
+bool
+idem_http_is_valid_field(struct idem_field field)
+{
+	const unsigned char *name = field.name.data, *value = field.value.data;
+
+	for (size_t i = 0; i < field.name.len; i++)
+		if (name[i] <= ' ' || name[i] >= 0x7f || strchr("\"(),/:;<=>?@[\\]{}", name[i]) != NULL)
+			return false;
+	for (size_t i = 0; i < field.value.len; i++)
+		if ((value[i] < ' ' && value[i] != '\t') || value[i] == 0x7f)
+			return false;
+	return field.name.len > 0;
+}
+
+bool
+idem_http_describes_body(struct idem_bytes name)
+{
+	return IS_NAMED(name, "Content-Encoding") || IS_NAMED(name, "Content-Digest") ||
+	       IS_NAMED(name, "Content-MD5") || IS_NAMED(name, "Digest") || IS_NAMED(name, "ETag") ||
+	       IS_NAMED(name, "Repr-Digest");
 }
 
 /* The HTML Standard, section 9.2.6.  Of several ids in one event, the last counts. */

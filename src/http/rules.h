@@ -1,5 +1,5 @@
 /*
- * The HTTP rules that every host follows: the nginx module and the libmicrohttpd adapter.
+ * The HTTP rules that every host follows: the nginx module, the libmicrohttpd adapter and the Node package.
  *
  * A host reads requests, drives a guard or a call, and writes responses.  Whenever there is something to
  * decide, it collects the facts and asks here:
@@ -164,6 +164,9 @@ enum idem_http_settled {
 enum idem_http_settled idem_http_follow_settlement(const struct idem_http_rules *rules,
                                                    const struct idem_http_settlement *settlement);
 
+/* What a host tells its operator of a settlement that has failed. */
+extern const char idem_http_warn_unrecorded[];
+
 /* An execution that is settled. */
 struct idem_http_ending {
 	const struct idem_evidence *evidence; /* its recorded is set for IDEM_HTTP_RECORDED_BY_BACKEND */
@@ -241,6 +244,15 @@ struct idem_bytes idem_http_begin_replay(const struct idem_response *record, str
 /* Takes the next field that a replay sends.  False: there is none. */
 bool idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_bytes *run,
                              struct idem_field *ret_field);
+
+/* Tells whether HTTP allows the field's name and value.  A record may come from a more lenient host. */
+bool idem_http_is_valid_field(struct idem_field field);
+
+/* Tells whether a field becomes wrong if a replay sends other bytes than the recorded body. */
+bool idem_http_describes_body(struct idem_bytes name);
+
+/* What a host without routes tells its operator of a record that has one. */
+extern const char idem_http_warn_routed[];
 
 /* Returns how many bytes of an event stream end with the first event that has this id, or 0 if none has. */
 size_t idem_http_skip_events(struct idem_bytes stream, struct idem_bytes id);
