@@ -1,0 +1,164 @@
+/// <reference types="node" />
+import type { OutgoingHttpHeaders } from "node:http";
+
+/** A time with its unit, as in the gateway: "500ms", "1m30s", "7d". */
+export type Time = string | 0;
+/** Bytes, or a size such as "64k" or "1m". */
+export type Size = string | number;
+/** Names a caller. null, undefined and "" name nobody. */
+export type Scope = string | number | bigint | Uint8Array | null | undefined;
+export type Outcome = "executed" | "refused" | "not-executed" | "unknown";
+type Awaitable<T> = T | Promise<T>;
+
+export interface Response {
+  /** Default: 200. */
+  status?: number;
+  headers?: OutgoingHttpHeaders | Iterable<[string, string]>;
+  /** A string is sent as text, a Buffer or a stream as bytes, and anything else as JSON. */
+  body?: unknown;
+}
+
+export interface Attempt {
+  /** The key's id, as the idem command shows it. */
+  id: string;
+  /** The number of the execution, from 1. */
+  attempt: number;
+}
+
+/** A route inherits each option that it does not set. Req is the framework's request. */
+export interface Options<Req = any> {
+  /** Names the caller, after the login. A retry with another scope is executed again. Without a caller, the request gets scope-missing. */
+  scope?: (req: Req) => Awaitable<Scope>;
+  /** The scope that you used before, so that retries find its records. Keep it for one ttl. */
+  formerScope?: (req: Req) => Awaitable<Scope>;
+  /** Keeps verified and unverified callers of the same name apart, on a store that has both. Default: "any", which uses every record. */
+  trust?: "any" | "verified" | "unverified";
+  /** Other methods pass unguarded. Default: ["POST", "PATCH"]. */
+  methods?: string[];
+  /** With false, a request without a key passes unguarded. Default: true. */
+  required?: boolean;
+  /** The header with the key, or a function that returns up to 255 characters. Default: "Idempotency-Key". */
+  key?: string | ((req: Req) => string | number | bigint | null | undefined);
+  /** What a retry must repeat, besides the body. Default: the method and the URL. */
+  fingerprint?: (req: Req) => string;
+  /** Compares bodies by their bytes, as JSON values, or not at all. Default: "raw". */
+  fingerprintBody?: "raw" | "json" | "off";
+  /** A name for operators, stored with the key and cut to 255 bytes. Leave out personal data. */
+  label?: (req: Req) => string;
+  /** How long a record or a doubt is kept. Default: "24h". */
+  ttl?: Time;
+  /** How long the keys of a dead process stay in progress. Default: "60s". */
+  lease?: Time;
+  /** How long a duplicate waits for the first response. Default: "20s". */
+  wait?: Time;
+  /** How long a handler may be silent before its client gets 504. Default: "60s". */
+  timeout?: Time;
+  /** For how much longer its response is still recorded. Then the key is in doubt. Default: "10m". */
+  late?: Time;
+  /** How long a stream may go on without its client. Then its response closes, and the key is in doubt. Default: "5m". */
+  linger?: Time;
+  /** Retry-After in Idem's own answers. Default: "1s". */
+  retryAfter?: Time;
+  /** The status of in-progress. Default: 409. */
+  conflictStatus?: 409 | 429;
+  /** Judges a complete response. With undefined, its status decides. The body is undefined if it is not kept. */
+  outcome?: (response: { status: number; headers: OutgoingHttpHeaders; body: Buffer | undefined }) => Outcome | undefined;
+  /** With "retry", a key in doubt is executed again, so the handler can run twice. Default: "reject". */
+  inDoubt?: "reject" | "retry";
+  /** Resolves a doubt with the earlier attempt's response, or with "not-executed" if that can have no effect any more. undefined keeps the doubt. */
+  ask?: (req: Req, attempt: Attempt) => Awaitable<Response | "not-executed" | undefined>;
+  /** Gives the handler the claim for idem-transaction, and retries keys in doubt. Needs PostgreSQL. Default: false. */
+  transaction?: boolean;
+  /** With "pass", requests run unguarded while the store is down or full. Default: "fail". */
+  storeError?: "fail" | "pass";
+  /** Request bodies are held in memory, and a larger one is an error with the status 413. Default: "16m". */
+  maxBody?: Size;
+  /** Of a larger response, only the status and the headers are recorded. Default: "1m". */
+  maxResponse?: Size;
+  /** With "on", each write() reaches the client at once. Default: "auto", for event streams and bodies above maxResponse. */
+  stream?: "auto" | "on";
+  /** The headers that only the first client gets. */
+  hideHeaders?: string[];
+  /** The page that Idem's own answers link to. */
+  docsUrl?: string;
+}
+
+export type Handler<Req = any> = (req: Req) => Awaitable<Response>;
+export type Middleware = (req: any, res: any, next: (error?: any) => void) => void;
+
+/** A job inherits ttl, lease, wait and maxResponse from open(). */
+export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxResponse"> {
+  /** Whose keys these are, such as the name of a queue. */
+  scope: NonNullable<Scope>;
+  key: string | number | bigint;
+  /** What a duplicate must repeat: a Buffer, or a value that is compared as JSON. */
+  input?: unknown;
+  label?: string;
+  /** After this time the key is in doubt, although the work goes on. Default: "1d". */
+  timeout?: Time;
+  ask?: (attempt: Attempt) => Awaitable<{ result: T } | "not-executed" | undefined>;
+}
+
+export interface Run extends Attempt {
+  /** Says that the work has had no effect, so that the key is released when it throws or returns. */
+  notExecuted(): void;
+}
+
+/** A message of the diagnostics channel "idem:request", published in the request's asynchronous context. */
+export interface RequestEvent {
+  /** "passed": unguarded, because of storeError. "withdrawn": the client left before the handler was called. */
+  result: "executed" | "replayed" | "refused" | "passed" | "withdrawn";
+  /** The code of Idem's own answer, such as "key-reused". */
+  code?: string;
+  outcome?: Outcome;
+  status?: number;
+  id?: string;
+  attempt: number;
+  /** The request or the job. */
+  request: unknown;
+}
+
+/** A message of the diagnostics channel "idem:warning". Node also prints each text, at most once a minute. */
+export interface WarningEvent {
+  /** Such as "store", "not-recorded", "lease-lost" or "in-doubt". */
+  code: string;
+  message: string;
+  id?: string;
+  error?: unknown;
+}
+
+export class IdemError extends Error {
+  private constructor();
+  /** Such as "key-reused", "in-progress", "outcome-unknown", "response-not-kept" or "store-unavailable". */
+  code: string;
+  status: number;
+}
+
+/** An open store. Each process and worker thread opens its own. Wrong options throw a TypeError. */
+export class Idem<Req = any> {
+  private constructor();
+
+  /** Rejects for a wrong URI or unusable files. It does not wait for a server: while that is down, requests get 503. */
+  static open<Req = any>(uri: string, options: Options<Req> & Required<Pick<Options<Req>, "scope">>): Promise<Idem<Req>>;
+
+  /** Makes middleware for Express. Put it after the login, and before or after the body parser. */
+  guard(options?: Options<Req>): Middleware;
+
+  /** Makes a guarded handler for Express from a function that returns its response. */
+  route(handler: Handler<Req>, options?: Options<Req>): Middleware;
+
+  /** The plugin for Fastify. A route's config.idempotency holds its own options, or false. */
+  readonly fastify: (app: any, options: Options<Req>) => Promise<void>;
+
+  /**
+   * Runs the work once for the key. Duplicates get its result by way of JSON, or as a Buffer, or reject with an IdemError.
+   * If the work throws, so does this call, and the key is in doubt.
+   */
+  once<T>(job: Job<T>, work: (run: Run) => Awaitable<T>): Promise<T>;
+
+  /** For the option "verify" of a body parser. Only requests that do not come from node:http need it, as in serverless adapters. */
+  readonly keepBody: (req: any, res: unknown, body: Uint8Array) => void;
+
+  /** Refuses new requests, and waits for running ones and their records. */
+  close(): Promise<void>;
+}

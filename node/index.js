@@ -1,0 +1,88 @@
+// Idem as middleware. index.d.ts describes what is public.
+"use strict";
+const { expectBodies, keepBody } = require("./lib/body");
+const { Engine } = require("./lib/engine");
+const { makeGuard, makeRoute } = require("./lib/express");
+const { makePlugin } = require("./lib/fastify");
+const { configureJobs, once } = require("./lib/once");
+const { DEFAULTS, configure } = require("./lib/options");
+const { IdemError, warn } = require("./lib/report");
+
+/** @typedef {import("./lib/options").Options} Options */
+/** @typedef {import("./lib/options").Settings} Settings */
+
+class Idem {
+  keepBody = keepBody;
+  #engine;
+  #settings;
+  #jobs;
+
+  /**
+   * @param {Engine} engine
+   * @param {Settings} settings
+   */
+  constructor(engine, settings) {
+    if (!(engine instanceof Engine)) throw new TypeError("idem: use await Idem.open(uri, { scope })");
+    this.#engine = engine;
+    this.#settings = settings;
+    this.#jobs = configureJobs(settings);
+    this.fastify = makePlugin(engine, this.#configureRoute);
+    expectBodies(settings);
+  }
+
+  /**
+   * @param {string} uri
+   * @param {Options} options
+   */
+  static async open(uri, options) {
+    if (typeof uri !== "string" || !/^[^\0]+$/.test(uri)) throw new TypeError('idem: open() needs the URI of a store, such as "redis://localhost" or "lmdb:keys"');
+    if (typeof options?.scope !== "function") {
+      throw new TypeError("idem: the option scope is required, so that nobody gets another caller's response: for example, scope: (req) => req.user.id");
+    }
+    const settings = configure(DEFAULTS, options);
+    const engine = await Engine.open(uri);
+    if (engine.kind === "memory") {
+      warn("memory-store", "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
+        "In production, use LMDB, Redis or PostgreSQL.");
+    }
+    return new Idem(engine, settings);
+  }
+
+  /** @type {(options?: Options, outer?: Settings) => Settings} */
+  #configureRoute = (options, outer = this.#settings) => {
+    const settings = configure(outer, options);
+    if (settings.transaction && (this.#engine.kind !== "postgres" || this.#engine.encrypted)) {
+      throw new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
+    }
+    expectBodies(settings);
+    return settings;
+  };
+
+  /** @param {Options} [options] */
+  guard(options) {
+    if (!(this instanceof Idem)) throw new TypeError("idem: guard makes the middleware, so call it: app.use(idem.guard())");
+    return makeGuard(this.#engine, this.#configureRoute(options));
+  }
+
+  /**
+   * @param {Parameters<typeof makeRoute>[2]} handler
+   * @param {Options} [options]
+   */
+  route(handler, options) {
+    return makeRoute(this.#engine, this.#configureRoute(options), handler);
+  }
+
+  /**
+   * @param {Parameters<typeof once>[2]} job
+   * @param {Parameters<typeof once>[3]} work
+   */
+  once(job, work) {
+    return once(this.#engine, this.#jobs, job, work);
+  }
+
+  close() {
+    return this.#engine.close(this.#settings.lease);
+  }
+}
+
+module.exports = { Idem, IdemError };

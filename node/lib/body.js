@@ -1,0 +1,126 @@
+// Gets a request's body as the client sent it, before or after a parser reads it.
+//
+// A parser unpacks the bytes and drops them, but the fingerprint needs them, as in the gateway. So they are noted on
+// their way into the request's stream, which stays unread.
+"use strict";
+const { channel } = require("node:diagnostics_channel");
+const { isUint8Array } = require("node:util").types;
+const { IdemError } = require("./report");
+
+const TAP = Symbol("idem.tap");
+// A chunk costs about so many bytes besides its own, which must not get around the limit.
+const CHUNK_COST = 128;
+const arrivals = channel("http.server.request.start");
+
+/** @typedef {import("node:http").IncomingMessage & { [TAP]?: Tap, rawBody?: unknown }} Request */
+
+/** @type {Set<string>} The headers that mark a request which a guard may want. */
+const markers = new Set();
+let largestLimit = 0;
+
+class Tap {
+  /** @type {Uint8Array[]} */
+  chunks = [];
+  size = 0;
+  isOver = false;
+  /** @type {(() => void) | undefined} Is set while a guard waits for the rest. */
+  wake;
+
+  /** @param {Request} req */
+  constructor(req) {
+    this.limit = largestLimit;
+    const push = req.push;
+    req.push = (chunk, encoding) => {
+      if (!this.isOver) this.#note(typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk);
+      return push.call(req, chunk, encoding) || (this.wake !== undefined && !this.isOver);
+    };
+  }
+
+  /** @param {Uint8Array | null | undefined} chunk */
+  #note(chunk) {
+    if (chunk) {
+      this.size += chunk.length;
+      if ((this.chunks.push(chunk) - 1024) * CHUNK_COST > this.limit || this.size > this.limit) {
+        this.chunks = [];
+        this.size = Infinity;
+      }
+    }
+    this.isOver = chunk === null || this.size === Infinity;
+    if (this.isOver) this.wake?.();
+  }
+}
+
+/**
+ * Starts noting the body, unless some of it has passed already.
+ * @param {Request} req
+ */
+function tap(req) {
+  if (!req[TAP] && !req.readableDidRead && !req.readableEnded && req.readableLength === 0) req[TAP] = new Tap(req);
+  return req[TAP];
+}
+
+/** @param {any} message */
+function noteArrival({ request }) {
+  for (const name of markers) if (request.headers[name] !== undefined) tap(request);
+}
+
+/**
+ * From now on, notes the bodies that a guard with these settings may want.
+ * @param {import("./options").Settings} settings
+ */
+function expectBodies({ key, maxBody }) {
+  if (markers.size === 0) arrivals.subscribe(noteArrival);
+  for (const name of typeof key === "string" ? [key] : ["content-length", "transfer-encoding"]) markers.add(name);
+  largestLimit = Math.max(largestLimit, maxBody);
+}
+
+/** @param {number} limit */
+const tooLarge = (limit) => new IdemError("body-too-large", `the request's body is longer than the ${limit} bytes of maxBody`, 413);
+
+/**
+ * Resolves to undefined if the client leaves before the body's end.
+ * @param {Request} req
+ * @param {Tap} noted
+ * @param {number} limit
+ */
+async function awaitBody(req, noted, limit) {
+  if (req.destroyed) return undefined;
+  noted.limit = limit;
+  await new Promise((resolve) => {
+    req.once("close", (noted.wake = () => resolve(undefined)));
+    req.read(0);
+    if (req.httpVersionMajor === 1) req.socket?.resume?.(); // Node pauses it when the request's buffer is full.
+  });
+  return noted.isOver && !req.aborted ? readBody(req, limit) : undefined;
+}
+
+/**
+ * @param {Request} req
+ * @param {number} limit
+ * @returns {import("./wire").Bytes[] | Promise<import("./wire").Bytes[] | undefined>}
+ */
+function readBody(req, limit) {
+  let noted = req[TAP];
+  if (!noted) {
+    if (isUint8Array(req.rawBody) || typeof req.rawBody === "string") return [req.rawBody];
+    if (req.httpVersionMajor === 1 && !req.headers["transfer-encoding"] && !Number(req.headers["content-length"]) && !req.readableDidRead) return [];
+    noted = tap(req);
+  }
+  if (!noted) {
+    throw new IdemError("body-unavailable", "the request's body arrived unseen: create guards before the server listens, or give the body " +
+      "parser { verify: idem.keepBody } and put it before the guard", 500);
+  }
+  if (noted.size > limit || (!noted.isOver && Number(req.headers["content-length"]) > limit)) throw tooLarge(limit);
+  return noted.isOver ? noted.chunks : awaitBody(req, noted, limit);
+}
+
+/**
+ * @param {Request} req
+ * @param {unknown} _res
+ * @param {Uint8Array} body
+ */
+function keepBody(req, _res, body) {
+  if (!req[TAP]) req.rawBody = body;
+}
+
+module.exports = { expectBodies, keepBody, readBody, tap };

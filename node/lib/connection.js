@@ -1,0 +1,54 @@
+// Tells a request that its connection is closing, and lets it delay that.
+//
+// Handlers and pipes stop when their connection closes, which would leave the key in doubt or record half a response.
+// Express closes the connection if a handler throws after its answer, which may still be waiting for the store.
+"use strict";
+const { Socket } = require("node:net");
+
+/** @typedef {{ delaysClose(byClient: boolean): boolean }} Watcher */
+
+const NETWORK_ERRORS = ["ECONNRESET", "ECONNABORTED", "EPIPE", "ETIMEDOUT", "EHOSTUNREACH", "ENETUNREACH"];
+/** @type {WeakMap<Socket, Connection>} */
+const connections = new WeakMap();
+
+class Connection {
+  /** @type {Watcher[]} Several, if requests are pipelined. */
+  watchers = [];
+  /** @type {(() => void) | undefined} */
+  delayed;
+
+  /** @param {Socket} socket */
+  constructor(socket) {
+    const destroy = socket.destroy;
+    socket.destroy = (/** @type {[NodeJS.ErrnoException?]} */ ...args) => {
+      const byClient = args[0] ? NETWORK_ERRORS.includes(args[0].code ?? "") : socket.readableEnded && !this.delayed;
+      if (this.watchers.filter((watcher) => watcher.delaysClose(byClient)).length === 0) return destroy.apply(socket, args);
+      this.delayed ??= () => destroy.apply(socket, args);
+      return socket;
+    };
+  }
+
+  /** @param {Watcher} watcher */
+  remove(watcher) {
+    this.watchers = this.watchers.filter((other) => other !== watcher);
+    if (this.watchers.length === 0) this.delayed?.();
+  }
+}
+
+/**
+ * Returns the connection from which the watcher must remove itself. With HTTP/2 there is none, and nothing is delayed.
+ * @param {import("node:http").IncomingMessage} req
+ * @param {import("node:http").ServerResponse} res
+ * @param {Watcher} watcher
+ */
+function watch(req, res, watcher) {
+  const { socket } = req;
+  let connection = connections.get(socket);
+  if (!connection && req.httpVersionMajor === 1 && socket instanceof Socket) connections.set(socket, (connection = new Connection(socket)));
+  if (connection) connection.watchers.push(watcher);
+  else res.once("close", () => watcher.delaysClose(false));
+  if (socket?.destroyed || connection?.delayed) watcher.delaysClose(true);
+  return connection;
+}
+
+module.exports = { watch };

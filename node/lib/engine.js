@@ -1,0 +1,142 @@
+// An open store. It sends commands to the engine in batches, and hands each reply to its exchange.
+"use strict";
+const { setImmediate } = require("node:timers");
+const { load } = require("./binding");
+const { IdemError, warn } = require("./report");
+const { EMPTY, REPLY, Writer, readReplies } = require("./wire");
+
+const OUTBOX_BYTES = 64 * 1024;
+// So many commands go at once, so that the store works on them while JavaScript reads more requests.
+const BATCH = 32;
+const FAILURE = { type: REPLY.FAIL, attempt: 0, outcome: undefined, status: 0, id: "", code: "", reason: "", fields: "", body: EMPTY };
+
+/** @typedef {{ receive(reply: import("./wire").Reply): void, withdraw(): void }} Receiver */
+
+/** @type {Set<Engine>} */
+const running = new Set();
+const stopAll = () => running.forEach((engine) => engine.stop());
+
+class Engine {
+  kind = "";
+  encrypted = false;
+  #binding = load();
+  /** @type {any} Undefined once the engine is stopped. */
+  #handle;
+  /** @type {(Receiver | undefined)[]} */
+  #exchanges = [];
+  /** @type {number[]} */
+  #freeNumbers = [];
+  #active = 0;
+  #outbox = new Writer(OUTBOX_BYTES);
+  #queued = 0;
+  /** @type {Promise<void> | undefined} */
+  #closing;
+  #whenIdle = () => {};
+
+  /** @param {string} uri */
+  static async open(uri) {
+    const engine = new Engine();
+    ({ handle: engine.#handle, kind: engine.kind, encrypted: engine.encrypted } = await engine.#binding.open(uri, engine.#receive));
+    if (running.add(engine).size === 1) process.on("exit", stopAll);
+    return engine;
+  }
+
+  /**
+   * Returns the number of a new exchange, which keeps Node running until its last reply.
+   * @param {Receiver} exchange
+   */
+  add(exchange) {
+    if (this.#closing || !this.#handle) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
+    const number = this.#freeNumbers.pop() ?? this.#exchanges.length;
+    this.#exchanges[number] = exchange;
+    if (this.#active++ === 0) this.#binding.ref(this.#handle, true);
+    return number;
+  }
+
+  /**
+   * @param {number} command
+   * @param {number} number
+   * @param {(out: Writer) => void} [writeRest]
+   */
+  send(command, number, writeRest) {
+    const out = this.#outbox;
+    const length = out.length;
+    try {
+      const start = out.number(command).number(number).open();
+      writeRest?.(out);
+      out.close(start);
+    } catch (error) {
+      out.length = length;
+      this.#fail(error);
+    }
+    if (++this.#queued === BATCH || out.length > OUTBOX_BYTES / 2) this.#flush();
+    else if (this.#queued === 1) setImmediate(this.#flush);
+  }
+
+  #flush = () => {
+    const { buffer, length } = this.#outbox;
+    this.#outbox.length = this.#queued = 0;
+    if (buffer.length > OUTBOX_BYTES) this.#outbox = new Writer(OUTBOX_BYTES);
+    try {
+      if (length > 0 && this.#handle) this.#binding.send(this.#handle, buffer, length);
+    } catch (error) {
+      this.#fail(error);
+    }
+  };
+
+  /** @param {Buffer | string | null} message */
+  #receive = (message) => {
+    if (message === null) this.#fail();
+    else if (typeof message === "string") warn("store", message);
+    else for (const reply of readReplies(message)) this.#dispatch(reply);
+  };
+
+  /** @param {import("./wire").Reply} reply */
+  #dispatch(reply) {
+    const exchange = this.#exchanges[reply.number];
+    if (reply.type === REPLY.WARN) return warn(reply.code, reply.body.toString(), { id: reply.id });
+    exchange?.receive(reply);
+    if (!exchange || reply.type < REPLY.PASS) return;
+    this.#exchanges[reply.number] = undefined;
+    this.#freeNumbers.push(reply.number);
+    if (--this.#active > 0) return;
+    if (this.#handle) this.#binding.ref(this.#handle, false);
+    this.#whenIdle();
+  }
+
+  /**
+   * After a lost message the two sides disagree about their exchanges, so all of them end.
+   * @param {unknown} [error]
+   */
+  #fail(error) {
+    warn("stopped", "Idem ran out of memory and refuses all requests. Restart the process.", { error });
+    this.stop();
+    this.#exchanges.forEach((_, number) => this.#dispatch({ ...FAILURE, number }));
+  }
+
+  #takeHandle() {
+    const handle = this.#handle;
+    this.#handle = undefined;
+    if (running.delete(this) && running.size === 0) process.off("exit", stopAll);
+    return handle;
+  }
+
+  /** Closes at once. Responses are still recorded, and only the keys of running handlers are left in doubt. */
+  stop() {
+    for (const exchange of this.#exchanges) exchange?.withdraw();
+    this.#flush();
+    if (!this.#handle) return;
+    this.#binding.ref(this.#handle, false);
+    this.#binding.stop(this.#takeHandle());
+  }
+
+  /** @param {number} graceMs How long the engine may go on with records that the store has failed to take. */
+  close(graceMs) {
+    return (this.#closing ??= (async () => {
+      if (this.#active > 0) await new Promise((resolve) => (this.#whenIdle = () => resolve(undefined)));
+      if (this.#handle) await this.#binding.close(this.#takeHandle(), graceMs);
+    })());
+  }
+}
+
+module.exports = { Engine };

@@ -1,0 +1,221 @@
+// One run of an HTTP handler: collects its response, has it recorded, and sends the client what the engine decides.
+"use strict";
+const { Capture } = require("./capture");
+const { NO_RESPONSE } = require("./exchange");
+const { warn } = require("./report");
+const { applyReply, getHeaders, hasBody, listFields, resetHeaders, setHeaders } = require("./response");
+const { OUTCOMES, REPLY } = require("./wire");
+
+/** @typedef {import("./wire").Bytes} Bytes */
+/** @typedef {import("./wire").Reply} Reply */
+/** @typedef {import("./response").Head} Head */
+
+class Execution {
+  /** @type {"nothing" | "stream" | "other"} What the client has got so far. */
+  #sent = "nothing";
+  #clientLeft = false;
+  /** The handler could see its response close, and may have stopped writing for that reason. */
+  #sawClose = false;
+  /** @type {Capture | undefined} */
+  #capture;
+  /** @type {Head | undefined} */
+  #head;
+  /** @type {Buffer[]} The body so far, unless that exceeds maxResponse. */
+  #chunks = [];
+  #size = 0;
+  /** @type {Bytes | undefined} What the client still lacks, once the handler has ended. */
+  #rest;
+  #progressAt = 0;
+  /** @type {NodeJS.Timeout | undefined} */
+  #linger;
+  #exchange;
+  #settings;
+  #res;
+  #earlier;
+
+  /**
+   * @param {import("./exchange").Exchange} exchange
+   * @param {import("./options").Settings} settings
+   * @param {import("./response").Response} res
+   * @param {import("./response").Headers} earlier The headers that earlier middleware has set.
+   */
+  constructor(exchange, settings, res, earlier) {
+    this.#exchange = exchange;
+    this.#settings = settings;
+    this.#res = res;
+    this.#earlier = earlier;
+    exchange.onLate = (reply) => this.#sent === "nothing" && this.answer(reply);
+  }
+
+  /** From now on, takes what is written to the response. */
+  capture() {
+    return (this.#capture ??= new Capture(this.#res, this));
+  }
+
+  // ---- from the handler ----
+
+  /** @param {Head} head */
+  takeHead(head) {
+    this.#head = head;
+    if (this.#capture && /^text\/event-stream\s*(;|$)/i.test(String(head.headers.get("content-type")?.[1]))) this.#beginStream(head);
+  }
+
+  /** @param {Buffer} chunk */
+  takeChunk(chunk) {
+    const { maxResponse, stream, timeout } = this.#settings;
+    this.#size += chunk.length;
+    if (this.#head && (this.#size > maxResponse || stream === "on")) this.#beginStream(this.#head);
+    if (this.#size > maxResponse) this.#chunks = [];
+    else this.#chunks.push(chunk);
+    if (this.#clientLeft || this.#sawClose) return true;
+    if (performance.now() - this.#progressAt > timeout / 100) {
+      this.#progressAt = performance.now();
+      this.#exchange.progress();
+    }
+    return this.#sent !== "stream" || this.capture().callReal("write", chunk);
+  }
+
+  /** @param {Bytes} last */
+  takeEnd(last) {
+    const { status, headers } = /** @type {Head} */ (this.#head);
+    const size = this.#size + Buffer.byteLength(last);
+    const length = Number(headers.get("content-length")?.[1]);
+    const body = this.#chunks.length > 0 ? Buffer.concat([...this.#chunks, Buffer.from(last)]) : last;
+    const mayBeCut = this.#sawClose && this.#size > 0 && size !== length;
+    this.#rest = this.#sent === "stream" ? last : body;
+    if (!hasBody(status)) this.#settle(true, "");
+    else this.#settle(!(size < length), size > this.#settings.maxResponse || mayBeCut ? undefined : body);
+  }
+
+  /** Ends an execution whose client has got a response that Idem has not seen. */
+  giveUp() {
+    this.#sent = "other";
+    this.#settle(false);
+  }
+
+  /**
+   * @param {boolean} whole
+   * @param {Bytes} [body]
+   */
+  #settle(whole, body) {
+    const head = this.#head;
+    this.#exchange.settle(!head ? NO_RESPONSE : {
+      status: head.status,
+      reason: head.reason && `${head.status} ${head.reason}`.slice(0, 255),
+      fields: listFields(head.headers, this.#earlier),
+      body: whole ? body : undefined,
+      whole,
+      outcome: whole && this.#settings.outcome ? this.#chooseOutcome(head, body) : "",
+    });
+  }
+
+  /**
+   * @param {Head} head
+   * @param {Bytes | undefined} body
+   */
+  #chooseOutcome({ status, headers }, body) {
+    try {
+      const named = Object.fromEntries([...headers].map(([lower, [, value]]) => [lower, value]));
+      const outcome = this.#settings.outcome?.({ status, headers: named, body: body === undefined ? body : Buffer.from(body) }) || undefined;
+      if (!OUTCOMES.includes(outcome)) throw new TypeError(`it must return nothing, or one of ${OUTCOMES.slice(1).join(", ")}`);
+      return outcome ?? "";
+    } catch (error) {
+      warn("outcome-invalid", "The option outcome failed, so the key is in doubt.", { error });
+      return "unknown";
+    }
+  }
+
+  // ---- the connection ----
+
+  /** @param {boolean} byClient */
+  delaysClose(byClient) {
+    if (this.#exchange.stage === "settling") return this.#rest !== undefined;
+    if (this.#sent === "other") return false;
+    if (byClient && !this.#res.destroyed) {
+      this.#clientLeft = true;
+      this.#startLingering();
+      process.nextTick(() => this.#res.emit("drain"));
+      return true;
+    }
+    this.#sawClose = true;
+    if (this.#head || this.#res.destroyed) this.#settle(false);
+    return false;
+  }
+
+  #startLingering() {
+    if (this.#clientLeft && this.#sent === "stream") this.#linger ??= setTimeout(() => this.#res.destroy(), this.#settings.linger);
+  }
+
+  // ---- to the client ----
+
+  /**
+   * Undoes what was done to the response after the handler's head, which Node would have refused.
+   * @param {Head} head
+   */
+  #restore({ status, reason, headers }) {
+    const res = this.#res;
+    res.statusCode = status;
+    if (!("stream" in res) && (res.statusMessage ?? "") !== reason) res.statusMessage = reason;
+    resetHeaders(res, headers);
+    for (const name of ["idempotency-outcome", "idempotent-replayed"]) if (headers.has(name)) res.removeHeader(name);
+  }
+
+  /** @param {Head} head */
+  #beginStream(head) {
+    if (this.#sent !== "nothing") return;
+    const capture = this.capture();
+    this.#sent = "stream";
+    this.#startLingering();
+    if (this.#clientLeft) return;
+    this.#restore(head);
+    capture.callReal("writeHead", head.status);
+    capture.callReal("flushHeaders");
+    for (const chunk of this.#chunks) capture.callReal("write", chunk);
+  }
+
+  /** @param {Reply} reply */
+  #release({ fields }) {
+    if (this.#sent === "nothing") {
+      this.#restore(/** @type {Head} */ (this.#head));
+      if (fields) setHeaders(this.#res, fields.split("\0"));
+    }
+    if (!this.#capture) return void this.#res.end(this.#rest);
+    this.#capture.isOpen = true;
+    this.#capture.callReal("end", this.#rest);
+  }
+
+  /** @param {Reply} reply */
+  #replace(reply) {
+    const res = this.#res;
+    const { statusCode } = res;
+    const headers = getHeaders(res);
+    const capture = this.capture();
+    this.#sent = "other";
+    this.#sawClose = true;
+    this.#restore({ status: reply.status, reason: "", headers: this.#earlier });
+    applyReply(res, reply);
+    capture.isOpen = this.#rest !== undefined;
+    capture.callReal("writeHead", reply.status);
+    capture.callReal("end", reply.body);
+    if (capture.isOpen) return;
+    capture.detach(headers);
+    res.statusCode = statusCode;
+    if (!("stream" in res)) res.statusMessage = "";
+  }
+
+  /** @param {Reply} reply The last one, or LATE. */
+  answer(reply) {
+    clearTimeout(this.#linger);
+    if (this.#sent === "other") return;
+    try {
+      if (reply.type === REPLY.RELEASE) this.#release(reply);
+      else if (this.#sent === "stream") this.#res.destroy();
+      else this.#replace(reply.type === REPLY.FAIL ? { ...reply, status: 502 } : reply);
+    } catch (error) {
+      warn("not-sent", "A response could not be sent, so its connection was closed.", { id: reply.id, error });
+      this.#res.destroy();
+    }
+  }
+}
+
+module.exports = { Execution };

@@ -1,0 +1,80 @@
+// The middleware and the route wrapper, for Express and others with its (req, res, next).
+"use strict";
+const { pipeline } = require("node:stream");
+const { isUint8Array } = require("node:util").types;
+const { toError, warn } = require("./report");
+const { guardRequest } = require("./request");
+const { applyReturned, getHeaders } = require("./response");
+
+/** @typedef {(req: import("./request").Request, res: import("./response").Response, next: (error?: unknown) => void) => void} Middleware */
+
+/**
+ * @param {import("./engine").Engine} engine
+ * @param {import("./options").Settings} settings
+ * @returns {Middleware}
+ */
+function makeGuard(engine, settings) {
+  return function idemGuard(req, res, next) {
+    guardRequest(engine, settings, req, res, {
+      request: req,
+      run(execution) {
+        execution?.capture();
+        next();
+      },
+      fail: next,
+    });
+  };
+}
+
+/**
+ * @param {import("./response").Response} res
+ * @param {import("..").Response} returned
+ * @param {import("./execution").Execution | undefined} execution
+ */
+function sendReturned(res, returned, execution) {
+  if (res.headersSent) {
+    warn("sent-past", "A response was sent while the handler of route() ran, so its key is in doubt. Return the response, or use guard().");
+    return execution?.giveUp();
+  }
+  const { status, body } = applyReturned(res, returned);
+  res.statusCode = status;
+  if (typeof body !== "string" && !isUint8Array(body)) {
+    execution?.capture();
+    pipeline(body, res, (error) => error && warn("not-sent", "The stream of a response has failed.", { error }));
+  } else if (execution) {
+    execution.takeHead({ status, reason: "", headers: getHeaders(res) });
+    execution.takeEnd(body);
+  } else {
+    res.end(body);
+  }
+}
+
+/**
+ * The handler returns its response, so only streams and error pages need to be captured.
+ * @param {import("./engine").Engine} engine
+ * @param {import("./options").Settings} settings
+ * @param {import("..").Handler} handler
+ * @returns {Middleware}
+ */
+function makeRoute(engine, settings, handler) {
+  if (typeof handler !== "function" || handler.length > 1) {
+    throw new TypeError("idem: route() takes a function of req that returns the response; for a handler with res, use guard()");
+  }
+  return function idemRoute(req, res, next) {
+    guardRequest(engine, settings, req, res, {
+      request: req,
+      async run(execution) {
+        try {
+          sendReturned(res, await handler(req), execution);
+        } catch (error) {
+          if (res.headersSent) execution?.giveUp();
+          else execution?.capture();
+          next(toError(error));
+        }
+      },
+      fail: next,
+    });
+  };
+}
+
+module.exports = { makeGuard, makeRoute };

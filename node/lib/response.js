@@ -1,0 +1,122 @@
+// Converts between Node's responses, those that handlers return, and the engine's.
+"use strict";
+const { isUint8Array } = require("node:util").types;
+
+/** @typedef {import("node:http").ServerResponse} Response */
+/** @typedef {Map<string, [name: string, value: import("node:http").OutgoingHttpHeader]>} Headers By their names in lower case. */
+/** @typedef {{ status: number, reason: string, headers: Headers }} Head */
+
+/** @param {import("node:http").OutgoingHttpHeader | undefined} value */
+const toList = (value) => (Array.isArray(value) ? value : value === undefined ? [] : [String(value)]);
+
+/** @param {import("node:http").OutgoingMessage & { getRawHeaderNames?(): string[] }} res */
+function getHeaders(res) {
+  /** @type {Headers} */
+  const headers = new Map();
+  for (const name of res.getRawHeaderNames?.() ?? res.getHeaderNames()) {
+    const value = res.getHeader(name) ?? "";
+    headers.set(name.toLowerCase(), [name, Array.isArray(value) ? value.slice() : value]);
+  }
+  return headers;
+}
+
+/**
+ * Leaves the response with exactly these headers.
+ * @param {Response} res
+ * @param {Headers} headers
+ */
+function resetHeaders(res, headers) {
+  for (const name of res.getHeaderNames()) if (!headers.has(name)) res.removeHeader(name);
+  for (const [lower, [name, value]] of headers) if (res.getHeader(lower) !== value) res.setHeader(name, value);
+}
+
+/**
+ * Sets headers from an object, pairs, or names and values in turn. A repeated name keeps all its values.
+ * @param {import("node:http").OutgoingMessage} res
+ * @param {any} headers
+ */
+function setHeaders(res, headers) {
+  let list = Symbol.iterator in headers ? [...headers] : Object.entries(headers);
+  if (Array.isArray(list[0])) list = list.flat();
+  const seen = new Set();
+  for (let i = 0; i + 1 < list.length; i += 2) {
+    const lower = String(list[i]).toLowerCase();
+    res.setHeader(list[i], seen.has(lower) ? toList(res.getHeader(lower)).concat(list[i + 1]) : list[i + 1]);
+    seen.add(lower);
+  }
+}
+
+/**
+ * Sets headers as setHeaders() does, but keeps the cookies of earlier middleware.
+ * @param {import("node:http").OutgoingMessage} res
+ * @param {unknown} headers
+ */
+function mergeHeaders(res, headers) {
+  const cookies = res.getHeader("set-cookie");
+  setHeaders(res, headers);
+  if (cookies !== undefined) res.setHeader("Set-Cookie", [...new Set([...toList(cookies), ...toList(res.getHeader("set-cookie"))])]);
+}
+
+/**
+ * Lists the fields for the engine. Middleware before the guard sets its own again for a replay, so those are left out.
+ * @param {Headers} headers
+ * @param {Headers} earlier
+ */
+function listFields(headers, earlier) {
+  let fields = "";
+  for (const [lower, [name, value]] of headers) {
+    const before = lower === "content-type" ? undefined : earlier.get(lower)?.[1];
+    if (before !== undefined && String(before) === String(value)) continue;
+    for (const line of toList(value)) {
+      if (lower !== "set-cookie" || !toList(before).includes(line)) fields += `${name}\0${line}\0`;
+    }
+  }
+  return fields;
+}
+
+/** @param {any} status */
+function checkStatus(status) {
+  if (!(status >= 200 && status <= 999)) throw new RangeError("idem: a response's status must be from 200 to 999");
+  return Math.trunc(status);
+}
+
+/** @param {number} status */
+const hasBody = (status) => status !== 204 && status !== 304;
+
+/**
+ * Gives the message the headers of a response that route() or ask() got, and returns its status and body.
+ * @param {import("node:http").OutgoingMessage} res
+ * @param {import("..").Response} returned
+ * @returns {{ status: number, body: import("./wire").Bytes | NodeJS.ReadableStream }}
+ */
+function applyReturned(res, returned) {
+  const names = Object.keys(returned ?? {});
+  if (names.length === 0 || names.some((name) => name !== "status" && name !== "headers" && name !== "body")) {
+    throw new TypeError("idem: return a response as { status, headers, body }");
+  }
+  const status = checkStatus(returned.status ?? 200);
+  /** @type {any} */
+  let body = hasBody(status) ? returned.body : undefined;
+  let type = typeof body === "string" ? "text/plain; charset=utf-8" : "application/octet-stream";
+  if (body !== undefined && typeof body !== "string" && !isUint8Array(body) && !body?.[Symbol.asyncIterator]) {
+    body = JSON.stringify(body);
+    type = "application/json; charset=utf-8";
+  }
+  if (body !== undefined) res.setHeader("Content-Type", type);
+  if (returned.headers) mergeHeaders(res, returned.headers);
+  return { status, body: body ?? "" };
+}
+
+/**
+ * Gives the response the status and the headers of a reply.
+ * @param {Response} res
+ * @param {import("./wire").Reply} reply
+ */
+function applyReply(res, { status, reason, fields, body }) {
+  res.statusCode = status;
+  if (reason && !("stream" in res) && /^\d+ [\t -~\x80-\xff]+$/.test(reason)) res.statusMessage = reason.slice(4); // HTTP/2 has none.
+  mergeHeaders(res, fields.split("\0"));
+  if (hasBody(status)) res.setHeader("Content-Length", body.length);
+}
+
+module.exports = { applyReply, applyReturned, checkStatus, getHeaders, hasBody, listFields, resetHeaders, setHeaders };

@@ -1,0 +1,374 @@
+/*
+ * The Node-API addon.  It runs the host on a thread of its own, so that a busy event loop neither lets leases
+ * expire nor counts against the store's timeout.  lib/binding.js describes its functions.
+ */
+#define NAPI_VERSION 8
+#include <node_api.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <idem/postgres.h>
+
+#include "../../src/calls/handle.h"
+#include "../../src/engine/container.h"
+#include "../../src/stores/open.h"
+#include "host.h"
+
+struct engine {
+	struct host host;     /* belongs to the handle's thread */
+	struct idem *idem;    /* NULL: not open */
+	pthread_mutex_t lock; /* is held while the store closes */
+	struct job stop;
+	uint64_t grace_ms;
+	napi_threadsafe_function receive;
+	unsigned users; /* of this structure: receive, and the handle in JavaScript */
+
+	/* Opening and closing, which block, in Node's pool of threads. */
+	napi_async_work work;
+	napi_deferred deferred;
+	char *uri;
+	const char *kind;
+	bool encrypted;
+	int status;
+	char why[1024];
+};
+
+/* What goes from one thread to the other. */
+struct parcel {
+	struct job job;
+	struct engine *engine;
+	bool is_report;
+	size_t len;
+	char bytes[];
+};
+
+#define OK(call) ((call) == napi_ok)
+
+static struct parcel *
+pack(struct engine *engine, const void *bytes, size_t len)
+{
+	struct parcel *parcel = bytes != NULL ? malloc(sizeof *parcel + len) : NULL;
+
+	if (parcel != NULL) {
+		*parcel = (struct parcel){.engine = engine, .len = len};
+		memcpy(parcel->bytes, bytes, len);
+	}
+	return parcel;
+}
+
+/* ---- on the engine's thread ---- */
+
+static void
+send_back(const struct engine *engine, struct parcel *parcel)
+{
+	if (!OK(napi_call_threadsafe_function(engine->receive, parcel, napi_tsfn_nonblocking)))
+		free(parcel); /* JavaScript has ended */
+}
+
+static void
+deliver(struct host *host, void *bytes, size_t len)
+{
+	struct engine *engine = CONTAINER_OF(host, struct engine, host);
+
+	send_back(engine, pack(engine, bytes, len));
+	free(bytes);
+}
+
+static void
+report(void *engine, const char *sentence)
+{
+	struct parcel *parcel = pack(engine, sentence, strlen(sentence));
+
+	if (parcel != NULL) {
+		parcel->is_report = true;
+		send_back(engine, parcel);
+	}
+}
+
+static void
+run_commands(struct job *job)
+{
+	struct parcel *parcel = CONTAINER_OF(job, struct parcel, job);
+
+	host_receive(&parcel->engine->host, parcel->bytes, parcel->len);
+	free(parcel);
+}
+
+static void
+stop_host(struct job *job)
+{
+	struct engine *engine = CONTAINER_OF(job, struct engine, stop);
+
+	host_stop(&engine->host);
+	engine->idem->policy.lease_ms = engine->grace_ms; /* for which idem_close() waits */
+}
+
+/* ---- in Node's pool of threads ---- */
+
+static void
+open_store(napi_env env, void *data)
+{
+	struct engine *engine = data;
+	struct idem_options options = {.report = report, .report_data = engine};
+	struct store_uri uri;
+
+	(void)env;
+	engine->status = idem_uri_read(engine->uri, &uri, engine->why, sizeof engine->why);
+	if (engine->status != IDEM_OK)
+		return;
+	engine->kind = uri.kind->name;
+	engine->encrypted = uri.key_file != NULL;
+	options.store_timeout_ms = uri.timeout_ms;
+	idem_uri_free(&uri);
+	engine->status = idem_open(engine->uri, &options, &engine->idem, engine->why, sizeof engine->why);
+	if (engine->status == IDEM_OK)
+		engine->host = (struct host){.env = &engine->idem->env,
+		                             .name = engine->idem->name,
+		                             .schema_version = idem_postgres_schema_version,
+		                             .deliver = deliver};
+}
+
+/* JavaScript's thread calls it too, when that ends. */
+static void
+close_store(napi_env env, void *data)
+{
+	struct engine *engine = data;
+
+	(void)env;
+	(void)pthread_mutex_lock(&engine->lock);
+	if (engine->idem != NULL) {
+		idem_handle_post(engine->idem, &engine->stop);
+		idem_close(engine->idem);
+		engine->idem = NULL;
+	}
+	(void)pthread_mutex_unlock(&engine->lock);
+}
+
+/* ---- on JavaScript's thread ---- */
+
+static napi_value
+fail(napi_env env)
+{
+	(void)napi_throw_error(env, NULL, "idem: the addon is out of memory, or was called wrongly");
+	return NULL;
+}
+
+static void
+unpack(napi_env env, napi_value receive, void *context, void *data)
+{
+	struct parcel *parcel = data;
+	napi_value nothing, value;
+
+	(void)context;
+	if (env != NULL && OK(napi_get_null(env, &nothing))) {
+		if (parcel == NULL ||
+		    !OK(parcel->is_report
+		                ? napi_create_string_utf8(env, parcel->bytes, parcel->len, &value)
+		                : napi_create_buffer_copy(env, parcel->len, parcel->bytes, NULL, &value)))
+			value = nothing;
+		(void)napi_call_function(env, nothing, receive, 1, &value,
+		                         NULL); /* Node reports an exception */
+	}
+	free(parcel);
+}
+
+static void
+drop_user(napi_env env, void *data, void *hint)
+{
+	struct engine *engine = data;
+
+	(void)env;
+	(void)hint;
+	if (--engine->users > 0)
+		return;
+	(void)pthread_mutex_destroy(&engine->lock);
+	free(engine->uri);
+	free(engine);
+}
+
+/* Cleanup hooks run last to first, so the thread ends before Node destroys engine->receive. */
+static void
+clean_up(void *engine)
+{
+	close_store(NULL, engine);
+}
+
+static void
+dispose(napi_env env, struct engine *engine)
+{
+	close_store(env, engine);
+	(void)napi_remove_env_cleanup_hook(env, clean_up, engine);
+	(void)napi_release_threadsafe_function(engine->receive, napi_tsfn_release);
+}
+
+/* Returns the promise that done() settles, or NULL. */
+static napi_value
+start_work(napi_env env, struct engine *engine, napi_async_execute_callback run,
+           napi_async_complete_callback done)
+{
+	napi_value name, promise;
+
+	if (OK(napi_create_string_utf8(env, "idem", NAPI_AUTO_LENGTH, &name)) &&
+	    OK(napi_create_promise(env, &engine->deferred, &promise)) &&
+	    OK(napi_create_async_work(env, NULL, name, run, done, engine, &engine->work)) &&
+	    OK(napi_queue_async_work(env, engine->work)))
+		return promise;
+	dispose(env, engine);
+	return fail(env);
+}
+
+static bool
+resolve_open(napi_env env, struct engine *engine)
+{
+	napi_value result, value;
+
+	if (!OK(napi_create_external(env, engine, drop_user, NULL, &value)))
+		return false;
+	engine->users++;
+	return OK(napi_create_object(env, &result)) &&
+	       OK(napi_set_named_property(env, result, "handle", value)) &&
+	       OK(napi_create_string_utf8(env, engine->kind, NAPI_AUTO_LENGTH, &value)) &&
+	       OK(napi_set_named_property(env, result, "kind", value)) &&
+	       OK(napi_get_boolean(env, engine->encrypted, &value)) &&
+	       OK(napi_set_named_property(env, result, "encrypted", value)) &&
+	       OK(napi_resolve_deferred(env, engine->deferred, result));
+}
+
+static void
+finish_opening(napi_env env, napi_status status, void *data)
+{
+	struct engine *engine = data;
+	const char *why = engine->why[0] != '\0' ? engine->why : idem_strerror(engine->status);
+	napi_value text, error;
+
+	(void)napi_delete_async_work(env, engine->work);
+	if (OK(status) && engine->status == IDEM_OK && resolve_open(env, engine))
+		return;
+	if (OK(napi_create_string_utf8(env, why, NAPI_AUTO_LENGTH, &text)) &&
+	    OK(napi_create_error(env, NULL, text, &error)))
+		(void)napi_reject_deferred(env, engine->deferred, error);
+	dispose(env, engine);
+}
+
+static void
+finish_closing(napi_env env, napi_status status, void *data)
+{
+	struct engine *engine = data;
+	napi_value nothing;
+
+	(void)status;
+	(void)napi_delete_async_work(env, engine->work);
+	if (OK(napi_get_undefined(env, &nothing)))
+		(void)napi_resolve_deferred(env, engine->deferred, nothing);
+	dispose(env, engine);
+}
+
+static napi_value
+js_open(napi_env env, napi_callback_info info)
+{
+	napi_value args[2], name;
+	struct engine *engine = malloc(sizeof *engine);
+	size_t len;
+
+	if (engine == NULL)
+		return fail(env);
+	*engine = (struct engine){.lock = PTHREAD_MUTEX_INITIALIZER, .stop.run = stop_host, .users = 1};
+	if (!OK(napi_get_cb_info(env, info, &(size_t){2}, args, NULL, NULL)) ||
+	    !OK(napi_get_value_string_utf8(env, args[0], NULL, 0, &len)) ||
+	    (engine->uri = malloc(len + 1)) == NULL ||
+	    !OK(napi_get_value_string_utf8(env, args[0], engine->uri, len + 1, NULL)) ||
+	    !OK(napi_create_string_utf8(env, "idem", NAPI_AUTO_LENGTH, &name)) ||
+	    !OK(napi_create_threadsafe_function(env, args[1], NULL, name, 0, 1, engine, drop_user, NULL,
+	                                        unpack, &engine->receive))) {
+		drop_user(env, engine, NULL);
+		return fail(env);
+	}
+	if (OK(napi_unref_threadsafe_function(env, engine->receive)) &&
+	    OK(napi_add_env_cleanup_hook(env, clean_up, engine)))
+		return start_work(env, engine, open_store, finish_opening);
+	dispose(env, engine);
+	return fail(env);
+}
+
+/* Reads three arguments, and returns the engine of the first, or NULL. */
+static struct engine *
+read_arguments(napi_env env, napi_callback_info info, napi_value ret_args[3])
+{
+	void *engine;
+
+	return OK(napi_get_cb_info(env, info, &(size_t){3}, ret_args, NULL, NULL)) &&
+	                       OK(napi_get_value_external(env, ret_args[0], &engine))
+	               ? engine
+	               : NULL;
+}
+
+static napi_value
+js_send(napi_env env, napi_callback_info info)
+{
+	napi_value args[3];
+	struct engine *engine = read_arguments(env, info, args);
+	struct parcel *parcel;
+	void *bytes;
+	size_t capacity;
+	uint32_t len;
+
+	if (engine == NULL || engine->idem == NULL ||
+	    !OK(napi_get_buffer_info(env, args[1], &bytes, &capacity)) ||
+	    !OK(napi_get_value_uint32(env, args[2], &len)) || len > capacity ||
+	    (parcel = pack(engine, bytes, len)) == NULL)
+		return fail(env);
+	parcel->job.run = run_commands;
+	idem_handle_post(engine->idem, &parcel->job);
+	return NULL;
+}
+
+static napi_value
+js_ref(napi_env env, napi_callback_info info)
+{
+	napi_value args[3];
+	const struct engine *engine = read_arguments(env, info, args);
+	bool on;
+
+	if (engine == NULL || engine->idem == NULL || !OK(napi_get_value_bool(env, args[1], &on)) ||
+	    !OK((on ? napi_ref_threadsafe_function : napi_unref_threadsafe_function)(env, engine->receive)))
+		return fail(env);
+	return NULL;
+}
+
+static napi_value
+js_close(napi_env env, napi_callback_info info)
+{
+	napi_value args[3];
+	struct engine *engine = read_arguments(env, info, args);
+	uint32_t grace_ms;
+
+	if (engine == NULL || engine->idem == NULL || !OK(napi_get_value_uint32(env, args[1], &grace_ms)))
+		return fail(env);
+	engine->grace_ms = grace_ms;
+	return start_work(env, engine, close_store, finish_closing);
+}
+
+static napi_value
+js_stop(napi_env env, napi_callback_info info)
+{
+	napi_value args[3];
+	struct engine *engine = read_arguments(env, info, args);
+
+	if (engine == NULL)
+		return fail(env);
+	close_store(env, engine);
+	return NULL;
+}
+
+NAPI_MODULE_INIT()
+{
+	static const napi_property_descriptor functions[] = {
+		{.utf8name = "open", .method = js_open}, {.utf8name = "send", .method = js_send},
+		{.utf8name = "ref", .method = js_ref},   {.utf8name = "close", .method = js_close},
+		{.utf8name = "stop", .method = js_stop},
+	};
+
+	return OK(napi_define_properties(env, exports, sizeof functions / sizeof *functions, functions))
+	               ? exports
+	               : fail(env);
+}
