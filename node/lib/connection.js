@@ -26,6 +26,10 @@ class Connection {
       this.delayed ??= () => destroy.apply(socket, args);
       return socket;
     };
+    // Express's parsers skip the body of a request whose socket has ended, although all of it is there.
+    const hideEnd = () => Object.defineProperty(socket, "readable", { configurable: true, get: () => this.watchers.length > 0, set() {} });
+    if (socket.readableEnded) hideEnd();
+    else socket.once("end", hideEnd);
   }
 
   /** @param {Watcher} watcher */
@@ -47,7 +51,7 @@ function watch(req, res, watcher) {
   if (!connection && req.httpVersionMajor === 1 && socket instanceof Socket) connections.set(socket, (connection = new Connection(socket)));
   if (connection) connection.watchers.push(watcher);
   else res.once("close", () => watcher.delaysClose(false));
-  if (socket?.destroyed || connection?.delayed) watcher.delaysClose(true);
+  if (socket?.destroyed) watcher.delaysClose(false);
   return connection;
 }
 

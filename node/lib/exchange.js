@@ -134,6 +134,11 @@ class Exchange {
     this.#send(COMMAND.WITHDRAW);
   }
 
+  /** Stops a duplicate's wait. A first request is still executed, as it would be without Idem. */
+  leave() {
+    this.#send(COMMAND.LEAVE);
+  }
+
   /** Restarts the handler's timeout. */
   progress() {
     this.#send(COMMAND.PROGRESS);

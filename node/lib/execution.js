@@ -99,10 +99,14 @@ class Execution {
    */
   #settle(whole, body) {
     const head = this.#head;
-    this.#exchange.settle(!head ? NO_RESPONSE : {
+    if (!head) return this.#exchange.settle(NO_RESPONSE);
+    const fields = listFields(head.headers, this.#earlier);
+    // Before a string, Node would send the headers as UTF-8, and so differently from their replay.
+    if (typeof this.#rest === "string" && /[\x80-\xff]/.test(fields)) this.#rest = Buffer.from(this.#rest);
+    this.#exchange.settle({
       status: head.status,
       reason: head.reason && `${head.status} ${head.reason}`.slice(0, 255),
-      fields: listFields(head.headers, this.#earlier),
+      fields,
       body: whole ? body : undefined,
       whole,
       outcome: whole && this.#settings.outcome ? this.#chooseOutcome(head, body) : "",

@@ -9,12 +9,24 @@ const { applyReturned, getHeaders } = require("./response");
 /** @typedef {(req: import("./request").Request, res: import("./response").Response, next: (error?: unknown) => void) => void} Middleware */
 
 /**
+ * Express changes each response's prototype, after which V8 gives that response a new hidden class for every added
+ * property, and caches no lookup. Deleting a property turns it into a dictionary, which is faster here.
+ * @param {Partial<import("./response").Response>} res
+ */
+function avoidHiddenClasses(res) {
+  const { sendDate } = res;
+  delete res.sendDate;
+  res.sendDate = sendDate;
+}
+
+/**
  * @param {import("./engine").Engine} engine
  * @param {import("./options").Settings} settings
  * @returns {Middleware}
  */
 function makeGuard(engine, settings) {
   return function idemGuard(req, res, next) {
+    avoidHiddenClasses(res);
     guardRequest(engine, settings, req, res, {
       request: req,
       run(execution) {
@@ -61,6 +73,7 @@ function makeRoute(engine, settings, handler) {
     throw new TypeError("idem: route() takes a function of req that returns the response; for a handler with res, use guard()");
   }
   return function idemRoute(req, res, next) {
+    avoidHiddenClasses(res);
     guardRequest(engine, settings, req, res, {
       request: req,
       async run(execution) {

@@ -126,15 +126,17 @@ async function follow(exchange, settings, req, res, framework) {
   /** @type {import("./connection").Watcher} */
   const watcher = {
     delaysClose(byClient) {
-      exchange.withdraw();
-      return execution?.delaysClose(byClient) ?? false;
+      if (execution) return execution.delaysClose(byClient);
+      if (byClient) exchange.leave();
+      else exchange.withdraw();
+      return byClient;
     },
   };
   const connection = watch(req, res, watcher);
-  const isWanted = () => !res.headersSent && !(connection && req.socket.readableEnded);
-  const verdict = await exchange.claim((attempt) => ask(settings, request, attempt), isWanted);
+  const verdict = await exchange.claim((attempt) => ask(settings, request, attempt), () => !res.headersSent);
   if (verdict.type === REPLY.EXECUTE) {
     execution = new Execution(exchange, settings, res, framework.getHeaders?.() ?? getHeaders(res));
+    if (connection?.delayed) execution.delaysClose(true);
     tellHandler(req.headers, verdict);
     run(execution);
     execution.answer(await exchange.end());

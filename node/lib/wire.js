@@ -1,7 +1,7 @@
 // The messages to and from the engine. src/wire.h describes them.
 "use strict";
 
-const COMMAND = { BEGIN: 0, RESPOND: 1, RETRY: 2, WITHDRAW: 3, PROGRESS: 4 };
+const COMMAND = { BEGIN: 0, RESPOND: 1, RETRY: 2, WITHDRAW: 3, PROGRESS: 4, LEAVE: 5 };
 const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, PASS: 4, RELEASE: 5, REPLACE: 6, FAIL: 7 };
 /** @type {(import("..").Outcome | undefined)[]} */
 const OUTCOMES = [undefined, "executed", "refused", "not-executed", "unknown"];

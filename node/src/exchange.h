@@ -9,7 +9,8 @@
 #define HIDDEN_MAX 32 /* as in lib/options.js */
 
 enum stage {
-	STAGE_CLAIMING, /* or waiting, or resolving a doubt */
+	STAGE_CLAIMING, /* or resolving a doubt */
+	STAGE_WAITING,
 	STAGE_ASKING,
 	STAGE_EXECUTING,
 	STAGE_SETTLING,
@@ -34,7 +35,7 @@ struct exchange {
 	struct idem_bytes docs_url;
 	struct idem_body_rules body_rules;
 	enum idem_trust trust;
-	uint64_t timeout_ms, late_ms;
+	uint64_t wait_ms, timeout_ms, late_ms;
 	bool sends_claim;
 
 	/* The request. */

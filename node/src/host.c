@@ -236,12 +236,12 @@ report_claim(const struct exchange *exchange, const struct idem_http_claim *clai
 		reply_warning(
 			exchange, "other-trust",
 			"A request got outcome-unknown, because a verified and an unverified caller have the "
-		        "same scope and key. If both are one caller, change the option trust.");
+			"same scope and key. If both are one caller, change the option trust.");
 	else if (claim->verdict == IDEM_IN_PROGRESS && exchange->has_outer)
 		reply_warning(
 			exchange, "behind-gateway",
 			"A request from a gateway found its key in progress. If that gateway uses this store "
-		        "and scope, it holds the key itself: guard the route in only one of them.");
+			"and scope, it holds the key itself: guard the route in only one of them.");
 }
 
 static void
@@ -254,6 +254,7 @@ follow_claim(struct idem_guard *guard, void *data)
 		.key_used = exchange->was_asked || idem_guard_key_used(guard),
 		.met_other_trust = idem_guard_met_other_trust(guard),
 		.offered_body = exchange->offered_body,
+		.may_wait = exchange->wait_ms > 0 && exchange->stage != STAGE_WAITING,
 		.may_ask = exchange->rules.in_doubt == IDEM_HTTP_DOUBT_ASK && !exchange->was_asked,
 		.json_too_long = exchange->json_too_long,
 	};
@@ -263,6 +264,10 @@ follow_claim(struct idem_guard *guard, void *data)
 	report_claim(exchange, &claim);
 	if (step == IDEM_HTTP_EXECUTE) {
 		execute(exchange);
+	} else if (step == IDEM_HTTP_WAIT) {
+		enter(exchange, STAGE_WAITING, 0);
+		if (idem_guard_await(guard, exchange->wait_ms) != IDEM_PENDING)
+			follow_claim(guard, exchange);
 	} else if (step == IDEM_HTTP_DROP_BODY) {
 		resolve(exchange);
 	} else if (step == IDEM_HTTP_ASK) {
@@ -334,7 +339,11 @@ obey_while_executing(struct exchange *exchange, enum command command, struct ide
 static void
 obey(struct exchange *exchange, enum command command, struct idem_bytes in)
 {
-	if (exchange->stage == STAGE_EXECUTING) {
+	if (command == COMMAND_LEAVE) {
+		exchange->wait_ms = 0;
+		if (exchange->stage == STAGE_WAITING)
+			finish(exchange, IDEM_HTTP_FAIL, NULL);
+	} else if (exchange->stage == STAGE_EXECUTING) {
 		obey_while_executing(exchange, command, in);
 	} else if (command == COMMAND_WITHDRAW && exchange->stage != STAGE_SETTLING) {
 		finish(exchange, IDEM_HTTP_FAIL, NULL);

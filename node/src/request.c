@@ -20,7 +20,7 @@ read_options(struct exchange *exchange, struct idem_bytes in)
 	                                  .hidden = exchange->hidden};
 	exchange->request.policy.ttl_ms = read_time(&in);
 	exchange->request.policy.lease_ms = read_time(&in);
-	exchange->request.wait_ms = read_time(&in);
+	exchange->wait_ms = read_time(&in);
 	exchange->timeout_ms = read_time(&in);
 	exchange->late_ms = read_time(&in);
 	rules->retry_after_ms = read_time(&in);

@@ -16,6 +16,7 @@ enum command {
 	COMMAND_RETRY,    /* ask() says that the request was not executed */
 	COMMAND_WITHDRAW, /* the handler was not called, and will not be */
 	COMMAND_PROGRESS, /* the handler has sent more of its stream */
+	COMMAND_LEAVE,    /* the client has left, so it need not wait for another execution */
 };
 
 /* From the engine.  reply.c writes the rest. */
