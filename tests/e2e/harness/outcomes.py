@@ -13,6 +13,11 @@ def problem(response):
     return json.loads(response.body)["code"] if response.get("Content-Type") == "application/problem+json" else None
 
 
+def describe(answer):
+    """The status, with "replayed" or the code of Idem's own answer."""
+    return " ".join(filter(None, [str(answer.status), "replayed" if answer.replayed else problem(answer)]))
+
+
 def insist(gateway, target, key, version=1):
     """The answer for a client that comes again when it is told "in-progress": not all duplicates may wait."""
     def ask():

@@ -1,5 +1,6 @@
-"""One table of scenarios for the nginx module and the libmicrohttpd adapter, alone and on one shared store."""
+"""One table of scenarios for the nginx module, the libmicrohttpd adapter and the Node package, alone and on one shared store."""
 import dataclasses
+import gzip
 import itertools
 import json
 import uuid
@@ -9,7 +10,8 @@ import pytest
 from harness.client import Http1, request
 from harness.embedded import Service
 from harness.idem import Store, uri
-from harness.outcomes import problem
+from harness.node import WASM, NodeService
+from harness.outcomes import describe
 from harness.stores import STORE
 from harness.tokens import ISSUER, Signer, bearer, publish
 from harness.wait import wait_until
@@ -27,6 +29,12 @@ PROFILES = {
             {"required": 0, "retry": 1, "scope_required": 1, "docs_url": DOCS, "conflict": 429, "retry_after_ms": 2500}),
     "own lists": ("idempotency_unknown 500;", {"unknown": 500}),
 }
+NODE_PROFILES = {
+    "strict": {"hideHeaders": ["X-Secret"], "maxResponse": "1k"},
+    "lax": {"required": False, "inDoubt": "retry", "docsUrl": DOCS, "conflictStatus": 429, "retryAfter": "2500ms"},
+    "own lists": {"outcome": "({ status }) => (status === 500 ? 'unknown' : undefined)"},
+}
+NODE_FORMS = {"memory": ["express4", "wasm"], "lmdb": ["fastify"], "redis": ["route"], "postgres": ["express5"]}[STORE]
 ALICE, BOB = ("Authorization", "Bearer alice"), ("Authorization", "Bearer bob")
 OUTER = ("Idempotency-Attempt", "1")  # the client is another Idem
 
@@ -108,11 +116,17 @@ class Hosts:
 
 @pytest.fixture
 def hosts(guarded, tally, tmp_path):
+    """With a form, the Node package takes the adapter's place."""
     services = []
 
-    def start(directives="", server="", **settings):
+    def start(directives="", server="", form=None, **settings):
         gateway = guarded("idempotency_wait 0; proxy_http_version 1.1;" + directives, server)
-        services.append(Service(tmp_path, "threads", "memory:" if STORE == "memory" else uri(gateway), wait_ms=0, rules=1, **settings))
+        store = "memory:" if STORE == "memory" else uri(gateway)
+        if form:
+            services.append(NodeService(tmp_path, form, store + ("&timeout=10s" if "?" in store else ""), options={"wait": 0, **settings},
+                                        environment=WASM if form == "wasm" else {}))
+        else:
+            services.append(Service(tmp_path, "threads", store, wait_ms=0, rules=1, **settings))
         return Hosts(gateway, services[-1].start(), tally)
 
     yield start
@@ -120,8 +134,12 @@ def hosts(guarded, tally, tmp_path):
         service.stop()
 
 
-def describe(answer):
-    return " ".join(filter(None, [str(answer.status), "replayed" if answer.replayed else problem(answer)]))
+def with_node(*forms):
+    return pytest.mark.parametrize("form", [None, *(pytest.param(form, marks=pytest.mark.extra) for form in forms)])
+
+
+def start_profile(hosts, profile, form):
+    return hosts(PROFILES[profile][0], form=form, **(NODE_PROFILES[profile] if form else PROFILES[profile][1]))
 
 
 def play(scenario, hosts, pair):
@@ -140,16 +158,18 @@ def play(scenario, hosts, pair):
 
 @pytest.mark.each_store
 @pytest.mark.parametrize("profile", PROFILES)
-def test_both_hosts_follow_the_same_rules(hosts, profile):
-    both = hosts(PROFILES[profile][0], **PROFILES[profile][1])
+@with_node(*NODE_FORMS)
+def test_both_hosts_follow_the_same_rules(hosts, profile, form):
+    both = start_profile(hosts, profile, form)
     results = {(scenario.name, *pair): play(scenario, both, pair) for scenario in SCENARIOS if scenario.profile == profile for pair in PAIRS}
     assert results and {case: seen for case, (seen, _) in results.items()} == {case: wanted for case, (_, wanted) in results.items()}
 
 
 @pytest.mark.each_store
 @pytest.mark.parametrize("first, second", PAIRS)
-def test_a_duplicate_is_told_when_to_come_again(hosts, tally, key, first, second):
-    both = hosts(PROFILES["lax"][0], **PROFILES["lax"][1])
+@with_node(NODE_FORMS[0])
+def test_a_duplicate_is_told_when_to_come_again(hosts, tally, key, first, second, form):
+    both = start_profile(hosts, "lax", form)
     with Http1(getattr(both, first).port) as client:
         client.send("/a?gate=1", key, headers=[ALICE])
         wait_until(both.count)
@@ -161,13 +181,14 @@ def test_a_duplicate_is_told_when_to_come_again(hosts, tally, key, first, second
 
 
 @SHARED
-def test_a_client_that_sends_a_verified_name_to_the_adapter_neither_gets_nor_plants_a_record(hosts, tmp_path):
+@with_node("express5")
+def test_a_client_that_sends_a_verified_name_to_the_adapter_neither_gets_nor_plants_a_record(hosts, tmp_path, form):
     signer = Signer("HS256")
-    both = hosts(f"idempotency_token {publish(tmp_path / 'jwks.json', signer.jwk)};")
+    both = hosts(f"idempotency_token {publish(tmp_path / 'jwks.json', signer.jwk)};", form=form, **({"trust": "unverified"} if form else {}))
     alice, forged = bearer(signer.token(sub="alice")), [("Authorization", f"{ISSUER}#alice")]
     assert request(both.module, "/a", "hers", headers=alice).status == 200
     assert describe(request(both.adapter, "/a", "hers", headers=forged)) == "409 outcome-unknown"
-    assert "a verified and an unverified caller" in both.adapter.said()
+    wait_until(lambda: "a verified and an unverified caller" in both.adapter.said())
 
     assert request(both.adapter, "/a", "planted", headers=forged).status == 201
     assert describe(request(both.module, "/a", "planted", headers=alice)) == "409 outcome-unknown"
@@ -192,14 +213,15 @@ def test_the_adapter_can_be_told_how_far_its_scope_is_trusted(hosts, scope, sett
 
 @SHARED
 @pytest.mark.parametrize("length", [10, 2000], ids=["with its body", "without its body"])
-def test_the_adapter_shows_nothing_of_a_record_whose_route_it_cannot_follow(hosts, tally, key, length):
+@with_node("express5")
+def test_the_adapter_shows_nothing_of_a_record_whose_route_it_cannot_follow(hosts, tally, key, length, form):
     inner = f"location /inner {{ internal; auth_request /admit; proxy_pass http://127.0.0.1:{tally.port}; }}"
-    both = hosts("idempotency_max_response 1k;", inner + "location = /admit { if ($http_x_ticket) { return 204; } return 403; }")
+    both = hosts("idempotency_max_response 1k;", inner + "location = /admit { if ($http_x_ticket) { return 204; } return 403; }", form)
     target = f"/a?h=X-Accel-Redirect:/inner%3Flen={length}%26h=Location:/secret"
-    assert request(both.module, target, key, headers=[("X-Ticket", "1")]).status == 200
-    assert request(both.module, target, key).status == 403
+    assert request(both.module, target, key, headers=[ALICE, ("X-Ticket", "1")]).status == 200
+    assert request(both.module, target, key, headers=[ALICE]).status == 403
     for _ in range(2):
-        answer = request(both.adapter, target, key)
+        answer = request(both.adapter, target, key, headers=[ALICE])
         assert (describe(answer), answer.all("Idempotency-Outcome")) == ("409 outcome-unknown", [])
         assert not [name for name in json.loads(answer.body) if name.startswith("original_")]
     assert both.adapter.said().count("internal redirects") == 1 and both.adapter.count() == 0
@@ -215,9 +237,20 @@ def test_the_adapter_leaves_out_what_is_not_meant_for_its_clients(hosts, key):
 
 
 @SHARED
-def test_both_hosts_record_the_same_causes(hosts):
-    both = hosts("")
+@with_node("express5")
+def test_both_hosts_record_the_same_causes(hosts, form):
+    both = hosts(form=form)
     for host, (script, cause) in itertools.product((both.module, both.adapter), [("status=503", "status-503"), (says("unknown"), "backend-said")]):
         key = str(uuid.uuid4())
-        request(host, "/a?" + script, key)
-        assert Store(both.module).get(key)["cause"] == cause
+        request(host, "/a?" + script, key, headers=[ALICE])
+        assert Store(both.module).get(key, "--scope", ALICE[1])["cause"] == cause
+
+
+@SHARED
+@pytest.mark.extra
+def test_behind_a_parser_the_node_package_compares_the_bytes_that_were_sent(hosts):
+    both = hosts(form="express5")
+    for (first, second), (coding, body) in itertools.product(itertools.permutations((both.module, both.adapter)),
+                                                             [("identity", b'{ "a": 1.0 }'), ("gzip", gzip.compress(b"{}"))]):
+        key, headers = str(uuid.uuid4()), [ALICE, ("Content-Type", "application/json"), ("Content-Encoding", coding)]
+        assert [describe(request(host, "/a?status=201", key, body=body, headers=headers)) for host in (first, second)] == ["201", "201 replayed"]

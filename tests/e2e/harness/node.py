@@ -1,0 +1,95 @@
+"""Services behind the Node package, which `make npm` has built. Their programs are in tests/node/app."""
+import fcntl
+import functools
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+from .client import Http1
+from .gateway import BUILD, ROOT
+from .ports import free_port
+from .wait import wait_until
+
+APP = pathlib.Path(ROOT, "tests/node/app")
+FORMS = ["express4", "express5", "route", "fastify"]
+WASM = {"IDEM_ENGINE": "wasm"}
+
+
+@functools.cache
+def find_modules():
+    """Installs the frameworks once for all parts, and returns the environment in which programs find them and our packages."""
+    home, lock = pathlib.Path(BUILD, "node-tests"), (APP / "package-lock.json").read_text()
+    assert pathlib.Path(BUILD, "node/package/index.js").exists(), 'run "make npm" first'
+    home.mkdir(exist_ok=True)
+    with open(home / "installed", "a+", encoding="utf-8") as stamp:
+        fcntl.flock(stamp, fcntl.LOCK_EX)
+        stamp.seek(0)
+        if stamp.read() != lock:
+            for file in APP.glob("package*.json"):
+                shutil.copy(file, home)
+            subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=home, check=True)
+            (home / "node_modules/idem-middleware").symlink_to("../../node/package")
+            (home / "node_modules/idem-transaction").symlink_to(pathlib.Path(ROOT, "helpers/node"))
+            stamp.truncate(0)
+            stamp.write(lock)
+    return {**os.environ, "NODE_PATH": str(home / "node_modules")}
+
+
+def run_node(*words, timeout=300, **environment):
+    done = subprocess.run(["node", *words], cwd=APP, env={**find_modules(), **environment}, capture_output=True, text=True, timeout=timeout, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+class NodeService:
+    """config: see service.js."""
+
+    def __init__(self, directory, form, uri, program="service.js", environment=(), **config):
+        self.directory, self.port = pathlib.Path(tempfile.mkdtemp(dir=directory)), free_port()
+        self.config = {"form": form, "uri": uri, "port": self.port, "options": {}, "routes": {}, **config}
+        self.program, self.environment, self.process = APP / program, dict(environment), None
+
+    def start(self):
+        with open(self.directory / "log", "wb") as log:
+            self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "node", self.program, json.dumps(self.config)], cwd=self.directory,
+                                            env={**find_modules(), **self.environment}, stdout=log, stderr=log)
+        wait_until(lambda: self.said().count("ready\n") == self.config.get("workers", 1) or self.process.poll() is not None, 120, "the service")
+        assert self.process.poll() is None, self.said()
+        return self
+
+    def stop(self):
+        self.process.kill()
+        self.process.wait()
+
+    def said(self):
+        return (self.directory / "log").read_text(errors="replace")
+
+    def noted(self, name):
+        """The whole lines of "ledger", "ended", "events" or "warnings"."""
+        path = self.directory / name
+        return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
+
+    def warnings(self):
+        return {warning["code"] for warning in self.noted("warnings")}
+
+    def count(self):
+        return len(self.noted("ledger"))
+
+    def open(self):
+        (self.directory / "gate").touch()
+
+    def forget(self):
+        for name in ("gate", "ledger", "ended", "events", "warnings"):
+            (self.directory / name).unlink(missing_ok=True)
+
+    def send(self, target, key, caller="alice", headers=(), **more):
+        client = Http1(self.port, timeout=60)
+        client.send(target, key, headers=[("Authorization", caller), ("Content-Type", "application/json"), *headers], **more)
+        return client
+
+    def post(self, *what, **more):
+        with self.send(*what, **more) as client:
+            return client.read()

@@ -1,0 +1,136 @@
+// What needs no other process: options, jobs, threads and Fastify's inject(). STORE is the URI of a store.
+"use strict";
+const assert = require("node:assert/strict");
+const { randomUUID } = require("node:crypto");
+const { once } = require("node:events");
+const { Readable } = require("node:stream");
+const { test } = require("node:test");
+const { Worker } = require("node:worker_threads");
+const { Idem, IdemError } = require("idem-middleware");
+
+const { STORE } = process.env;
+const scope = () => "alice";
+const newJob = (more) => ({ scope: "orders", key: randomUUID(), ...more });
+const never = () => assert.fail("the work was repeated");
+const fails = () => Promise.reject(new Error("failed"));
+
+function story(name, run) {
+  test(name, async () => {
+    const idem = await Idem.open(STORE, { scope });
+    await run(idem).finally(() => idem.close());
+  });
+}
+
+test("open() needs a store and a scope, and shows no password", async () => {
+  await assert.rejects(Idem.open(STORE), /scope is required/);
+  await assert.rejects(Idem.open(STORE, { scope: "" }), /scope is required/);
+  await assert.rejects(Idem.open(undefined, { scope }), /URI of a store/);
+  await assert.rejects(Idem.open("redis://:hunter2@127.0.0.1?colour=1", { scope }), (error) => !error.message.includes("hunter2"));
+});
+
+story("a wrong option is refused by name", async (idem) => {
+  for (const options of [{ tll: "1d" }, { ttl: 3600 }, { ttl: "0" }, { methods: ["post"] }, { maxBody: -1 }, { required: "no" }, { key: "a b" },
+    { inDoubt: "retry", ask() {} }, { docsUrl: "https://a\r\nb" }, { hideHeaders: "X" }, ...(STORE.startsWith("postgres") ? [] : [{ transaction: true }])]) {
+    assert.throws(() => idem.guard(options), { name: "TypeError", message: new RegExp(Object.keys(options)[0]) });
+  }
+  assert.throws(() => idem.route((_req, res) => res.end()), /use guard/);
+});
+
+story("racing duplicates of a job get its result", async (idem) => {
+  for (const result of [{ id: "ü" }, "text", 0, null, undefined, Buffer.from([0, 255])]) {
+    const job = newJob({ key: `order "${randomUUID()}", müller` });
+    let runs = 0;
+    const results = await Promise.all(Array.from({ length: 40 }, () => idem.once(job, async () => ++runs && result)));
+    assert.deepEqual([runs, results], [1, Array(40).fill(result)]);
+  }
+});
+
+story("a job's input is compared by value, within its scope", async (idem) => {
+  const job = newJob({ input: { a: 1, b: 2 } });
+  await idem.once(job, () => 1);
+  assert.equal(await idem.once({ ...job, input: { b: 2, a: 1 } }, never), 1);
+  assert.equal(await idem.once({ ...job, scope: "refunds" }, () => 2), 2);
+  await assert.rejects(idem.once({ ...job, input: { a: 2 } }, never), (error) => error instanceof IdemError && error.code === "key-reused");
+});
+
+story("values that would make different jobs equal are refused", async (idem) => {
+  for (const wrong of [{ scope: "" }, { scope: undefined }, { scope: {} }, { scope: "undefined" }, { scope: "\ud800" }, { key: NaN }, { key: 2 ** 53 },
+    { key: null }, { key: "k".repeat(256) }, { input: new Map() }]) {
+    await assert.rejects(idem.once(newJob(wrong), never), /idem: /);
+  }
+});
+
+story("a job that throws is in doubt until somebody decides", async (idem) => {
+  for (const [decision, result] of [[{ inDoubt: "retry" }, 2], [{ ask: () => "not-executed" }, 2], [{ ask: () => ({ result: "found" }) }, "found"]]) {
+    const job = newJob();
+    await assert.rejects(idem.once(job, fails), /failed/);
+    for (const ask of [undefined, fails, () => true, () => new Promise(() => {})]) {
+      await assert.rejects(idem.once({ ...job, ask, timeout: "100ms" }, never), { code: "outcome-unknown" });
+    }
+    assert.equal(await idem.once({ ...job, ...decision }, (run) => run.attempt), result);
+    assert.equal(await idem.once(job, never), result);
+  }
+});
+
+story("a job can say that it has done nothing", async (idem) => {
+  const job = newJob();
+  await assert.rejects(idem.once(job, (run) => fails(run.notExecuted())), /failed/);
+  assert.equal(await idem.once(job, (run) => run.attempt), 1);
+});
+
+story("a result that cannot be kept reaches the first caller", async (idem) => {
+  for (const result of [1n, "x".repeat(2 << 20)]) {
+    const job = newJob();
+    assert.equal(await idem.once(job, () => result), result);
+    await assert.rejects(idem.once(job, never), { code: "response-not-kept" });
+  }
+});
+
+story("close() waits for running work, and refuses more", async (idem) => {
+  const order = [];
+  const running = idem.once(newJob(), () => new Promise((resolve) => setTimeout(() => resolve(order.push("worked")), 50)));
+  const closing = idem.close().then(() => order.push("closed"));
+  await assert.rejects(idem.once(newJob(), never), { code: "store-unavailable", status: 503 });
+  await Promise.all([running, closing]);
+  assert.deepEqual(order, ["worked", "closed"]);
+});
+
+if (STORE.startsWith("memory:")) {
+  story("Fastify's injected requests are guarded, and no route is left out in silence", async (idem) => {
+    const app = require("fastify")().post("/early", never);
+    await app.register(idem.fastify);
+    app.post("/a", async () => randomUUID()).post("/free", { config: { idempotency: false } }, async () => "free");
+    const post = (url, payload = { a: 1 }) => app.inject({ method: "POST", url, payload, headers: { "idempotency-key": "k" } });
+    assert.equal((await post("/a")).body, (await post("/a")).body);
+    assert.equal((await post("/a", { a: 2 })).json().code, "key-reused");
+    assert.equal((await post("/free")).body, "free");
+    assert.match((await post("/early")).body, /added before the plugin/);
+    assert.equal((await post("/none")).statusCode, 404);
+  });
+
+  story("a body that was read unseen is refused, and never counts as empty", async (idem) => {
+    const req = Object.assign(Readable.from(["{}"]), { method: "POST", url: "/", headers: { "idempotency-key": "k" } });
+    await req.toArray();
+    assert.equal((await new Promise((next) => idem.guard()(req, {}, next))).code, "body-unavailable");
+  });
+} else {
+  const startThread = (job, work) => new Worker(`
+    const { parentPort, threadId, workerData } = require("node:worker_threads");
+    require(${JSON.stringify(require.resolve("idem-middleware"))}).Idem.open(process.env.STORE, { scope() {} })
+      .then((idem) => idem.once(workerData, ${work})).then((result) => parentPort.postMessage(result));`, { eval: true, workerData: job });
+
+  story("worker threads share their keys, and end without close()", async (idem) => {
+    const job = newJob();
+    const threads = [1, 2, 3].map(() => startThread(job, "() => threadId"));
+    const seen = await Promise.all(threads.map((thread) => Promise.all([once(thread, "message"), once(thread, "exit")])));
+    assert.deepEqual(seen, Array(3).fill([[await idem.once(job, never)], [0]]));
+  });
+
+  story("a terminated thread leaves a doubt at once", async (idem) => {
+    const job = newJob();
+    const thread = startThread(job, "() => { parentPort.postMessage(0); for (;;); }");
+    await once(thread, "message");
+    await thread.terminate();
+    await assert.rejects(idem.once({ ...job, wait: 0 }, never), { code: "outcome-unknown" });
+  });
+}

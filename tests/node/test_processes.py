@@ -1,0 +1,144 @@
+"""Stores, processes and threads: stalls, kills, outages, and the idem command."""
+import json
+import signal
+
+import pytest
+
+from harness.idem import idem
+from harness.node import WASM, run_node
+from harness.outcomes import describe
+from harness.redis import Redis
+from harness.wait import wait_until
+
+shared_stores = pytest.mark.parametrize("store", ["lmdb", "redis", "postgres"])
+over_redis = pytest.mark.parametrize("store", ["redis"])
+
+
+@pytest.fixture
+def server():
+    redis = Redis()
+    yield redis
+    redis.stop()
+
+
+@pytest.mark.parametrize("store", ["memory", "wasm", "lmdb", "redis", "postgres"])
+def test_options_jobs_and_threads(store, uri):
+    assert "# pass 11\n" in run_node("--test-reporter=tap", "api.test.js", STORE=uri, **(WASM if store == "wasm" else {}))
+
+
+def test_the_memory_store_warns(start):
+    service = start("memory:")
+    wait_until(lambda: "belongs to one process" in service.said())
+
+
+def test_a_stall_of_the_event_loop_is_no_outage(start, server, key):
+    assert describe(start(f"unix:{server.socket}?timeout=1400ms").post("/a?stall=1", key)) == "201"
+
+
+@over_redis
+def test_a_handler_that_blocks_keeps_its_key_even_with_retry(start, uri, key):
+    first, second = (start(uri, options={"lease": "2s", "inDoubt": "retry", "wait": "4s"}) for _ in range(2))
+    second.open()
+    with first.send("/a?block=1", key) as client:
+        wait_until(first.count)
+        assert describe(second.post("/a?block=1", key)) == "409 in-progress"
+        first.open()
+        assert (client.read().body, 0) == (second.post("/a?block=1", key).body, second.count())
+
+
+@over_redis
+def test_two_clients_never_get_different_responses(start, uri, key):
+    first, second = (start(uri, options={"lease": lease, "inDoubt": "retry"}) for lease in ("500ms", "60s"))
+    with first.send("/a?gate=1", key) as client:
+        wait_until(first.count)
+        first.process.send_signal(signal.SIGSTOP)
+        second.open()
+        taken = second.post("/a?gate=1", key)
+        first.open()
+        first.process.send_signal(signal.SIGCONT)
+        assert (describe(client.read()), json.loads(taken.body)["attempt"]) == ("409 in-progress", "2")
+    assert "lease-lost" in first.warnings() and first.post("/a?gate=1", key).body == taken.body
+
+
+@shared_stores
+def test_the_workers_of_a_cluster_share_their_keys(start, uri, key):
+    service = start(uri, workers=3)
+    clients = [service.send("/a", f"{key}{number // 5}") for number in range(100)]
+    answers = {(number // 5, answer.status, answer.body) for number, answer in enumerate(client.read() for client in clients)}
+    for client in clients:
+        client.close()
+    assert len(answers) == service.count() == 20
+
+
+@shared_stores
+def test_an_operator_finds_and_resolves_the_key_of_a_killed_process(start, uri, key):
+    service = start(uri, options={"lease": "500ms", "label": "(req) => req.get('Idempotency-Key')"})
+    with service.send("/a?gate=1", key):
+        wait_until(service.count)
+        service.stop()
+    service.start().open()
+    assert describe(service.post("/a?gate=1", key)) == "409 outcome-unknown"
+    assert json.loads(idem("list", "--store", uri, "--json", "--label", key))["cause"] == "gateway-died"
+    idem("resolve", "--store", uri, "--scope", "alice", "--retry", "--yes", key)
+    assert describe(service.post("/a?gate=1", key)) == "201"
+
+
+@over_redis
+def test_a_graceful_stop_records_a_response_whose_client_has_left(start, uri, key):
+    service = start(uri)
+    with service.send("/a?gate=1", key):
+        wait_until(service.count)
+    service.process.terminate()
+    service.open()
+    assert service.process.wait(60) == 0
+    assert describe(service.start().post("/a?gate=1", key)) == "201 replayed"
+
+
+@shared_stores
+def test_an_exit_records_what_is_answered_and_gives_up_the_rest(start, uri, key):
+    service = start(uri, options={"wait": 0})
+    with service.send("/a?gate=1", key + "2"):
+        wait_until(service.count)
+        with service.send("/a?do=exits", key):
+            assert service.process.wait(60) == 0
+    service.start()
+    assert [describe(service.post("/a?do=exits", key)), describe(service.post("/a?gate=1", key + "2"))] == ["201 replayed", "409 outcome-unknown"]
+
+
+def test_an_outage_refuses_new_requests_but_not_a_running_one(start, server, key):
+    service = start(f"unix:{server.socket}?timeout=2s", routes={"/lax": {"storeError": "pass"}})
+    with service.send("/a?gate=1", key) as client:
+        wait_until(service.count)
+        server.kill()
+        assert (describe(service.post("/a", "new")), service.count()) == ("503 store-unavailable", 1)
+        assert describe(service.post("/lax", "lax")) == "201"
+        service.open()
+        assert client.read().status == 201
+    assert service.warnings() == {"store", "not-recorded"}
+    server.start()
+    wait_until(lambda: service.post("/a", "new").status == 201)
+
+
+def test_a_request_is_executed_with_its_body_if_its_client_leaves_during_the_claim(start, server, key):
+    service = start(f"unix:{server.socket}?timeout=30s")
+    assert service.post("/a", "first").status == 201
+    server.freeze()
+    service.send("/early", key, body=b"[7]").close()
+    assert [service.post("/a", None).status for _ in range(2)] == [400, 400]  # So it has seen the client leave.
+    server.thaw()
+    retry = service.post("/early", key, body=b"[7]")
+    assert (describe(retry), json.loads(retry.body)["body"]) == ("201 replayed", [7])
+
+
+def test_a_store_without_room_for_a_body_keeps_the_status(start, key):
+    service = start("memory:?size=1m", options={"maxResponse": "4m"})
+    assert [describe(service.post("/a?len=2000000", key)) for _ in range(2)] == ["201", "409 response-not-kept"]
+
+
+@pytest.mark.sweep
+@over_redis
+def test_memory_stays_flat_over_a_million_requests(uri):
+    lines = run_node("--expose-gc", "million.js", STORE=uri, timeout=1800).splitlines()
+    print(*lines, sep="\n")
+    resident, heap = zip(*(map(float, line.split()) for line in lines))
+    assert len(lines) == 10 and min(resident[-3:]) < max(resident[:3]) + 10 and heap[-1] < heap[1] + 2

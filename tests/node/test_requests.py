@@ -1,0 +1,272 @@
+"""What clients get from Express and Fastify, whatever the handlers and the middleware around them do."""
+import gzip
+import json
+
+import pytest
+
+from harness.check import Report
+from harness.client import Http2
+from harness.node import FORMS, WASM, NodeService
+from harness.outcomes import describe
+from harness.wait import wait_until
+
+ROUTES = {
+    "/small": {"maxBody": "1k"},
+    "/late": {"timeout": "100ms"},
+    "/limited": {"timeout": "100ms", "late": 0},
+    "/unattended": {"linger": 0},
+    "/optional": {"required": False},
+    "/hooks": {"key": "(req) => req.body.id", "fingerprintBody": "json"},
+    "/whole-user": {"scope": "(req) => req.user"},
+    "/no-login": {"scope": "() => Promise.reject()"},
+    "/moved": {"scope": "async () => 7", "formerScope": "(req) => req.user.id", "fingerprint": "() => 'POST /a'"},
+    "/asks": {"ask": "async (req) => JSON.parse(req.headers['x-found'])"},
+}
+EVENTS = b"id: 1\ndata: one\n\nid: 2\ndata: two\n\n"
+every_form = pytest.mark.parametrize("form", [*FORMS, "wasm"])
+middleware = pytest.mark.parametrize("form", ["express4", "express5"])
+
+
+@pytest.fixture(scope="module")
+def services():
+    started = {}
+    yield started
+    for each in started.values():
+        each.stop()
+
+
+@pytest.fixture
+def api(form, services, tmp_path):
+    if form not in services:
+        services[form] = NodeService(tmp_path, form, "memory:", routes=ROUTES, environment=WASM if form == "wasm" else {}).start()
+    services[form].forget()
+    yield services[form]
+    assert services[form].process.poll() is None, services[form].said()
+
+
+def assert_replayed(api, first, *what, **more):
+    retry = api.post(*what, **more)
+    assert (retry.replayed, retry.status, retry.reason, retry.body, api.count()) == (True, first.status, first.reason, first.body, 1)
+    return retry
+
+
+def leave(api, client, how="close"):
+    """Returns when the service has noticed it, because it has answered a later request."""
+    getattr(client, how)()
+    assert api.post("/a", None).status == 400
+
+
+@every_form
+@pytest.mark.parametrize("script", ["status=201", "len=3000", "status=204", "throw=1", "h=X-Name:m%C3%BCller&h=X-Empty:"])
+def test_a_replay_equals_the_first_response(api, key, script):
+    first = api.post(f"/a?{script}", key)
+    retry = assert_replayed(api, first, f"/a?{script}", key)
+    assert {name.lower() for name, _ in set(first.headers) ^ set(retry.headers) if first.all(name) != retry.all(name)} <= {"date", "idempotent-replayed"}
+
+
+@every_form
+def test_idem_check_passes(api):
+    report = Report(f"http://127.0.0.1:{api.port}/a", "-H", "Authorization: alice", "-H", "Content-Type: application/json", "-d", '{"amount":1}',
+                    "--other-caller", "Authorization: bob", count=f"cat {api.directory}/ledger 2>/dev/null | wc -l")
+    assert not {rule: report.evidence[rule] for rule in report.failed | report.untold} and report.not_tried == {"renewed"}
+
+
+@every_form
+def test_handlers_and_events_keep_their_asynchronous_context(api, key):
+    callers = [f"tenant{number}" for number in range(8)]
+    for caller, client in [(caller, api.send("/a", key, caller)) for caller in callers]:
+        with client:
+            assert json.loads(client.read().body)["tenant"] == caller
+    api.post("/a", key, "tenant1")
+    api.post("/a", key, "tenant2", body=b"[]")
+    assert sorted((event["result"], event["tenant"], event.get("code")) for event in api.noted("events")) == [
+        *(("executed", caller, None) for caller in callers), ("refused", "tenant2", "key-reused"), ("replayed", "tenant1", None)]
+
+
+@every_form
+def test_nothing_runs_without_a_caller(api, key):
+    assert [describe(api.post(path, key, "")) for path in ("/a", "/whole-user", "/no-login")] == ["400 scope-missing", "500", "500"]
+    assert api.count() == 0
+
+
+@every_form
+def test_routes_have_their_own_options(api, key):
+    assert_replayed(api, api.post("/a", key), "/moved", key)
+    api.forget()
+    assert_replayed(api, api.post("/hooks", None, body=b'{"id":"evt 1","a":1}'), "/hooks", None, body=b'{"a": 1, "id": "evt 1"}')
+    assert describe(api.post("/hooks", None)) == "400 key-missing"
+    assert api.post("/a", None, method="PUT").status == 201
+
+
+@every_form
+def test_a_client_cannot_give_the_handler_a_claim(api, key):
+    seen = [json.loads(api.post("/optional", each, headers=[("Idempotency-Claim", "00"), ("Idempotency-Attempt", "9")]).body) for each in (key, None)]
+    assert [(each.get("attempt"), each.get("claim")) for each in seen] == [("1", None), (None, None)]
+
+
+@every_form
+@pytest.mark.parametrize("found, answer, executions", [
+    ('{"status": 201, "body": {"id": 1}}', "201 replayed", 1), ('"not-executed"', "504", 2),
+    ("null", "409 outcome-unknown", 1), ("throws", "409 outcome-unknown", 1), ('{"id": 1}', "409 outcome-unknown", 1)])
+def test_ask_resolves_a_doubt(api, key, found, answer, executions):
+    api.post("/asks?status=504", key)
+    assert (describe(api.post("/asks?status=504", key, headers=[("X-Found", found)])), api.count()) == (answer, executions)
+
+
+@every_form
+def test_a_4xx_that_leaves_a_doubt_becomes_a_5xx(api, key):
+    answer = api.post("/a?status=408&h=X-Own:1&session=1", key)
+    assert (describe(answer), answer.get("X-Own"), bool(answer.get("X-Session")), api.warnings()) == ("504 outcome-unknown", None, True, {"in-doubt"})
+
+
+# ---- request bodies ----
+
+@middleware
+@pytest.mark.parametrize("target", ["/a", "/early", "/early?slowLogin=1"])
+@pytest.mark.parametrize("size, chunked", [(1, False), (1, True), (600_000, False), (600_000, True)])
+def test_the_guard_works_before_and_after_the_parser(api, key, target, size, chunked):
+    body = b'["%s", 9007199254740992]' % (b"x" * size)
+    first = api.post(target, key, body=body, chunked=chunked)
+    assert json.loads(first.body)["body"] == json.loads(body)
+    assert_replayed(api, first, target, key, body=body)
+    assert describe(api.post(target, key, body=body.replace(b"992]", b"993]"))) == "422 key-reused"  # The parser rounds both to one number.
+
+
+@middleware
+@pytest.mark.parametrize("body, chunked", [(None, False), (b"", False), (b"", True)])
+def test_a_request_may_have_no_body(api, key, body, chunked):
+    assert api.post("/early", key, body=body, chunked=chunked).status == 201
+
+
+@every_form
+@pytest.mark.parametrize("chunked", [False, True])
+def test_a_body_above_the_limit_is_refused(api, key, chunked):
+    assert (api.post("/small", key, body=b"[%s]" % (b" " * 1023), chunked=chunked).status, api.count()) == (413, 0)
+
+
+@middleware
+def test_a_request_that_never_reached_its_handler_leaves_no_doubt(api, key):
+    leave(api, api.send("/early", key, length=100))
+    assert (api.post("/early", key, body=b"{,").status, api.post("/early", key).status, api.count()) == (400, 201, 1)
+
+
+# ---- responses ----
+
+@every_form
+@pytest.mark.parametrize("way", ["send", "flat"])
+def test_repeated_headers_are_kept(api, key, way):
+    target = f"/a?do={way}&h=Set-Cookie:a=1&h=Set-Cookie:b=2"
+    first = api.post(target, key)
+    assert first.all("Set-Cookie") == assert_replayed(api, first, target, key).all("Set-Cookie") == ["a=1", "b=2"]
+
+
+@every_form
+def test_a_replay_has_the_new_headers_of_earlier_middleware(api, key):
+    first, retry = (api.post("/a?session=1&h=Set-Cookie:a=1", key) for _ in range(2))
+    assert retry.get("X-Session") not in (None, first.get("X-Session"))
+    assert len(retry.all("Set-Cookie")) == 2 and set(retry.all("Set-Cookie")) & set(first.all("Set-Cookie")) == {"a=1"}
+
+
+@middleware
+@pytest.mark.parametrize("path", ["/zipped", "/zipping"])
+def test_compression_works_on_either_side(api, key, path):
+    first, retry = (api.post(f"{path}?len=3000&h=Content-Type:text/plain", key, headers=[("Accept-Encoding", "gzip")]) for _ in range(2))
+    assert retry.replayed and gzip.decompress(first.body) == gzip.decompress(retry.body) == b"\0\xff\xc8" * 1000
+
+
+@middleware
+@pytest.mark.parametrize("way", ["throwsAfter", "twice"])
+def test_a_handlers_first_answer_stands(api, key, way):
+    first = api.post(f"/a?do={way}", key)
+    assert (first.status, first.get("X-Second")) == (201, None)
+    assert_replayed(api, first, f"/a?do={way}", key)
+
+
+@middleware
+@pytest.mark.parametrize("way", ["throwsWithin", "destroys", "short"])
+def test_half_a_response_leaves_a_doubt(api, key, way):
+    with api.send(f"/a?do={way}", key):
+        wait_until(api.count)
+        assert (describe(api.post(f"/a?do={way}", key)), api.count()) == ("409 outcome-unknown", 1)
+
+
+@middleware
+def test_a_second_guard_is_an_error_that_releases_the_key(api, key):
+    assert [describe(api.post("/double", key)) for _ in range(2)] == ["500", "500"] and api.count() == 0
+
+
+@every_form
+@pytest.mark.parametrize("way", ["send", "pieces"])
+def test_an_oversized_response_reaches_only_the_first_client(api, key, way):
+    target = f"/a?len=3000000&do={way}"
+    assert api.post(target, key).body == b"\0\xff\xc8" * 1000000
+    assert (describe(api.post(target, key)), api.count()) == ("409 response-not-kept", 1)
+
+
+def read_first_event(client):
+    client.read_head()
+    assert b"data: one\n" in iter(client.stream.readline, b"")
+    return client
+
+
+@every_form
+def test_events_arrive_at_once_and_can_be_resumed(api, key):
+    with read_first_event(api.send("/a?events=1", key)) as client:
+        api.open()
+        assert b"0\r\n" in iter(client.stream.readline, b"")
+    assert api.post("/a?events=1", key).body == EVENTS
+    assert (api.post("/a?events=1", key, headers=[("Last-Event-ID", "1")]).body, api.count()) == (b"id: 2\ndata: two\n\n", 1)
+
+
+# ---- clients that leave, and handlers that take long ----
+
+@every_form
+@pytest.mark.parametrize("how", ["close", "reset"])
+@pytest.mark.parametrize("script, body", [("gate=1&len=3", b"\0\xff\xc8"), ("events=1", EVENTS)], ids=["whole", "stream"])
+def test_an_execution_outlives_its_client(api, key, how, script, body):
+    client = api.send(f"/a?{script}", key)
+    wait_until(api.count)
+    leave(api, client, how)
+    api.open()
+    assert (api.post(f"/a?{script}", key).body, api.count()) == (body, 1)
+
+
+@every_form
+def test_a_stream_can_end_with_its_client(api, key):
+    leave(api, read_first_event(api.send("/unattended?events=1", key)))
+    assert describe(api.post("/unattended?events=1", key)) == "409 outcome-unknown"
+
+
+@every_form
+def test_a_duplicate_stops_waiting_when_its_client_leaves(api, key):
+    with api.send("/a?gate=1&status=429", key) as first:
+        wait_until(api.count)
+        duplicate = api.send("/a?gate=1&status=429", key)
+        assert api.post("/a", None).status == 400
+        leave(api, duplicate)
+        wait_until(lambda: "withdrawn" in [event["result"] for event in api.noted("events")])
+        api.open()
+        assert (first.read().status, api.count()) == (429, 1)
+
+
+@every_form
+def test_a_late_response_is_recorded(api, key):
+    target = "/late?gate=1&h=X-Order:7"
+    assert describe(api.post(target, key)) == "504 in-progress"
+    api.open()
+    retry = api.post(target, key)
+    assert (describe(retry), retry.reason, retry.get("X-Order"), retry.get("Retry-After"), api.count()) == ("201 replayed", "Created", "7", None, 1)
+
+
+@every_form
+def test_a_handler_that_never_answers_is_given_up(api, key):
+    assert [describe(api.post("/limited?gate=1", key)) for _ in range(2)] == ["504 outcome-unknown", "409 outcome-unknown"]
+    api.open()
+    assert api.post("/a?gate=1", key + "2").status == 201 and "HEADERS_SENT" not in api.said()
+
+
+@pytest.mark.parametrize("form", ["http2"])
+def test_fastify_is_guarded_over_http2(api, key):
+    with Http2(api.port) as client:
+        first, retry, other = (client.read(client.send("/a", key, body, headers=[("authorization", "alice")])) for body in (b"1", b"1", b"2"))
+    assert ([describe(answer) for answer in (first, retry, other)], retry.body) == (["201", "201 replayed", "422 key-reused"], first.body)
