@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from load import Client, table
 from servers import wait_for
-from setups import GUARDS, IDEM, LUA, POWERTOOLS, Kind, Setup
+from setups import GUARDS, IDEM, LUA, MIDDLEWARE, POWERTOOLS, ROUTE, Kind, Setup
 
 SHORT_LOCK_MS = 2000
 PAUSE = 1.25 * SHORT_LOCK_MS / 1000  # seconds, after which a short lock has expired
@@ -162,7 +162,7 @@ def behaviour_table(module: str, installed: pathlib.Path) -> str:
 
     def short_lock(kind: Kind) -> list[str]:
         """Not scored: whoever sets a short lock prefers a second execution to a blocked key."""
-        if kind not in (IDEM, LUA, POWERTOOLS):
+        if kind not in (ROUTE, MIDDLEWARE, IDEM, LUA, POWERTOOLS):
             return ["no separate lock"] * 2
         with Setup(kind, module, installed, SHORT_LOCK_MS) as setup:
             killed = killed_process(Trial(setup, "killed"))[1]

@@ -13,7 +13,7 @@ import time
 
 from load import MANY, NEW, Round, alternating, check_recorded, measure, per_request, rate, ratio, store_keys, table
 from servers import cpu_seconds
-from setups import BARE, FOR_REFERENCE, GUARDED, GUARDS, IDEM, LIBRARIES, LUA, PROXY, Kind, Setup
+from setups import BARE, FOR_REFERENCE, GUARDED, GUARDS, IDEM, LIBRARIES, LUA, MIDDLEWARE, PEERS, PROXY, ROUTE, Kind, Setup
 
 CONNECTIONS = 64
 ROUNDS, SECONDS, REPLAY_ROUNDS = 10, 2, 3
@@ -62,6 +62,8 @@ def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
         for kind in alternating([kind for kind in ORDER if kind in (BARE, *guarded)], 1 if quick else REPLAY_ROUNDS):
             replays[kind].append(checked_round(setups[kind], NEW if kind == BARE else MANY, 1))
         for kind in ORDER:
+            if kind in (ROUTE, MIDDLEWARE) and "not-recorded" in (setups[kind].directory / "log").read_text():
+                sys.exit(f"{kind.title} has failed to record a response")
             if kind.location == GUARDED:
                 check_recorded([setups[kind].url], sum(each.requests for each in firsts[kind]))
 
@@ -71,7 +73,11 @@ def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
                 per_request(firsts[kind], lambda each: each.total_cpu),
                 per_request(firsts[kind], lambda each: each.store_cpu) if kind in GUARDS else ""]
 
+    def divided(kind: Kind, others: list[Kind], title: str) -> list[str]:
+        first, replay = (max((rounds[other] for other in others), key=lambda own: sum(each.requests for each in own)) for rounds in (firsts, replays))
+        return [f"{kind.title} divided by {title}", ratio(firsts[kind], first), "", ratio(replays[kind], replay), "",
+                ratio(firsts[kind], first, of=lambda each: each.total_cpu / each.requests), ""]
+
     return table(["", "first requests", "per second", "replays", "per second", "all servers' CPU per first request", "Redis's part"],
                  [*map(row, [BARE, *GUARDS, *FOR_REFERENCE]),
-                  ["Idem divided by the Lua guard", ratio(firsts[IDEM], firsts[LUA]), "", ratio(replays[IDEM], replays[LUA]), "",
-                   ratio(firsts[IDEM], firsts[LUA], of=lambda each: each.total_cpu / each.requests), ""]])
+                  *(divided(kind, PEERS, "the best other library") for kind in (ROUTE, MIDDLEWARE)), divided(IDEM, [LUA], "the Lua guard")])

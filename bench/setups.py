@@ -26,13 +26,15 @@ class Kind:
 PROXY = "proxy_pass http://app/charges;"
 GUARDED = "idempotency keys; idempotency_lease {lock_ms}ms; idempotency_in_doubt {in_doubt}; " + PROXY
 BARE = Kind("Express alone")
-IDEM = Kind("Idem", location=GUARDED)
+IDEM = Kind("Idem's gateway", location=GUARDED)
 LUA = Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require("setnx")("{redis}", {lock_ms}) }}')
 POWERTOOLS = Kind("AWS Powertools", "@aws-lambda-powertools/idempotency")
-LIBRARIES = [Kind("`express-idempotency`", "express-idempotency"), Kind("`@node-idempotency/core`", "@node-idempotency/core"), POWERTOOLS]
-GUARDS = [IDEM, LUA, *LIBRARIES]
+ROUTE, MIDDLEWARE = Kind("`idem.route()`", "idem.route"), Kind("`idem.guard()`", "idem.guard")
+PEERS = [Kind("`express-idempotency`", "express-idempotency"), POWERTOOLS, Kind("`@node-idempotency/core`", "@node-idempotency/core")]
+LIBRARIES = [*PEERS, MIDDLEWARE, ROUTE]
+GUARDS = [ROUTE, MIDDLEWARE, IDEM, LUA, *PEERS]
 # They show how much of a gateway's cost is the extra hop, and how much is Redis.
-FOR_REFERENCE = [Kind("nginx as a plain proxy", location=PROXY), Kind("Idem, memory store", location=GUARDED, store="memory:?size=256m")]
+FOR_REFERENCE = [Kind("nginx as a plain proxy", location=PROXY), Kind("Idem's gateway, memory store", location=GUARDED, store="memory:?size=256m")]
 
 GATEWAY = """
 {modules}

@@ -1,4 +1,4 @@
-// One Express API, bare or with one of three libraries. Each is set up by its own documentation, with every option
+// One Express API, bare or with a library. Each is set up by its own documentation, with every option
 // that makes it safer.
 //
 // Usage: node app.js LIBRARY PORT REDIS-SOCKET LEDGER LOCK-MS
@@ -29,8 +29,17 @@ const redis = { socket: { path }, disableOfflineQueue: true };
 // Without a listener, a lost connection would end the process.
 const connect = () => require("@redis/client").createClient(redis).on("error", () => {}).connect();
 
+const openIdem = () => require("../../node/package").Idem.open(`unix:${path}`, {
+  scope: (req) => req.headers.authorization ?? "anonymous",
+  lease: `${lockMs}ms`,
+  inDoubt: lockMs < 86400000 ? "retry" : "reject",
+});
+
 const handlers = {
   none: async () => async (req, res) => send(res, await charge(req)),
+
+  "idem.guard": async () => [(await openIdem()).guard(), await handlers.none()],
+  "idem.route": async () => (await openIdem()).route(async (req) => ({ status: 201, body: await charge(req) })),
 
   // The package has no store for Redis; this adapter is a third party's. Keys are global, so the validator keeps one
   // caller from getting another's response.
