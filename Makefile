@@ -12,7 +12,7 @@ SHELL := scripts/env
 .SHELLFLAGS := sh -c
 # The targets share one build directory.
 .NOTPARALLEL:
-.PHONY: all build demo check test test-extra sweep chaos doubt lint bench bundle deb release reference install uninstall clean help
+.PHONY: all build demo check test test-extra sweep chaos doubt lint bench bundle npm deb release reference install uninstall clean help
 
 all: build
 
@@ -28,8 +28,9 @@ help:
 	@echo 'make lint       run the formatters, the compilers and static analysis'
 	@echo 'make bench      measure throughput, latency and memory'
 	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
+	@echo 'make npm        pack the middleware for Node as $(BUILD)/idem-middleware-VERSION.tgz'
 	@echo 'make deb        build Debian packages in $(BUILD)/packages/'
-	@echo 'make release    write the source tarball, the bundle, the Debian packages and checksums to $(BUILD)/release/'
+	@echo 'make release    write the source tarball, the bundle, the Debian and npm packages and checksums to $(BUILD)/release/'
 	@echo 'make reference  generate the HTML reference of the library in $(BUILD)/reference/'
 	@echo 'make install    install under PREFIX ($(PREFIX)), and under DESTDIR if it is set'
 	@echo 'make uninstall  remove what the last "make install" installed'
@@ -47,13 +48,13 @@ demo:
 	@DEMO_STORE=$(or $(STORE),lmdb) examples/demo/story $(BUILD)
 
 check test: MORE :=
-test-extra: MORE := extra
-sweep: MORE := extra deb doubt sweep
+test-extra: MORE := extra npm
+sweep: MORE := extra npm deb doubt sweep
 # With -Dtests=enabled Meson looks for the tests' libraries again, and fails without them.
 check test test-extra sweep:
 	@test -z '$(MORE)' || test -n '$(PARTS)' || test "$$(id -u)" = 0 || { echo 'These tests need root: run "sudo make $@".' >&2; exit 1; }
 	@$(NEED) build test $(MORE)
-	@$(COMPILE) -Dtests=enabled
+	@$(COMPILE) -Dtests=enabled $(if $(MORE),all node-files && node/pack $(BUILD))
 	@set -f; scripts/test.py $(BUILD) $(or $(PARTS),$@)
 
 chaos:
@@ -67,7 +68,7 @@ doubt:
 	@tests/doubt/run.py $(BUILD) $(ROWS)
 
 lint:
-	@$(NEED) build test lint
+	@$(NEED) build test npm lint
 	@scripts/lint
 
 bench:
@@ -79,6 +80,11 @@ bundle:
 	@$(NEED) build
 	@$(COMPILE) cli/idem nginx/ngx_http_idempotency_module.so
 	@packaging/bundle/build $(BUILD)/cli/idem $(BUILD)/nginx/ngx_http_idempotency_module.so $(BUILD)
+
+npm:
+	@$(NEED) build npm
+	@$(COMPILE) node-files
+	@node/pack $(BUILD)
 
 deb:
 	@$(NEED) build deb

@@ -54,6 +54,7 @@ subdir('src/tokens')
 subdir('contracts')
 subdir('nginx')
 subdir('cli')
+subdir('node')
 install_data('packaging/prometheus-alerts.yml', 'packaging/grafana-dashboard.json', 'packaging/idem.logrotate',
   install_dir: get_option('datadir') / 'idem')
 # A unit names its program by the whole path.

@@ -29,10 +29,8 @@ admin_sources = files(
   'admin/values.c',
 )
 
-# Without those that speak to servers.
-core_sources = lmdb_sources + files(
-  'calls/call.c',
-  'calls/handle.c',
+# These also run as WebAssembly, in node/.
+portable_sources = files(
   'engine/body.c',
   'engine/canonical.c',
   'engine/claim.c',
@@ -66,12 +64,6 @@ core_sources = lmdb_sources + files(
   'engine/step.c',
   'engine/utf8.c',
   'loops/poll.c',
-  'stores/doubts.c',
-  'stores/encryption/cipher.c',
-  'stores/encryption/keyring.c',
-  'stores/encryption/store.c',
-  'stores/kinds.c',
-  'stores/lmdb/estimate.c',
   'stores/memory/cells.c',
   'stores/memory/format.c',
   'stores/memory/lock.c',
@@ -81,10 +73,22 @@ core_sources = lmdb_sources + files(
   'stores/memory/store.c',
   'stores/memory/verify.c',
   'stores/memory/sweep.c',
-  'stores/open.c',
-  'stores/shared_lock.c',
   'stores/units.c',
   'stores/uri.c',
+)
+
+# Without those that speak to servers.
+core_sources = lmdb_sources + portable_sources + files(
+  'calls/call.c',
+  'calls/handle.c',
+  'stores/doubts.c',
+  'stores/encryption/cipher.c',
+  'stores/encryption/keyring.c',
+  'stores/encryption/store.c',
+  'stores/kinds.c',
+  'stores/lmdb/estimate.c',
+  'stores/open.c',
+  'stores/shared_lock.c',
   'stores/wake.c',
 )
 

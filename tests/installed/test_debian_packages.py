@@ -25,7 +25,7 @@ def test_each_file_of_the_release_has_its_checksum(packages):
     release = packages["idem"].parent
     checked = {line.partition(":")[0] for line in run("sha256sum", "--check", "SHA256SUMS", cwd=release).splitlines()}
     assert checked == {path.name for path in release.iterdir()} - {"SHA256SUMS"}
-    assert f"idem-{VERSION}.tar.gz" in checked
+    assert {f"idem-{VERSION}.tar.gz", f"idem-middleware-{VERSION}.tgz"} <= checked
 
 
 @pytest.mark.parametrize("suite", ["only a shell", "trixie"])

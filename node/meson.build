@@ -1,0 +1,60 @@
+# The compiled files of the npm package. Only "make npm" builds them, so that nothing else needs Node or clang.
+
+host_sources = files('src/host.c', 'src/record.c', 'src/reply.c', 'src/request.c', 'src/wire.c')
+
+addon = static_library('addon', host_sources, 'src/addon.c', 'link/streams.c',
+  include_directories: public_include,
+  # After the system's headers, because Node has OpenSSL's too.
+  c_args: strict_args + ['-idirafter/usr/include/node', '-idirafter/usr/local/include/node'],
+  pic: true,
+  build_by_default: false)
+
+# Objects, because Meson would link a library's shared dependencies too. OpenSSL comes from Node.
+addon_objects = []
+foreach part : [addon, parts['core'], parts['http'], parts['shared'], parts['server'], parts['redis']]
+  addon_objects += part.extract_all_objects(recursive: false)
+endforeach
+
+# Only the second addon needs libpq. lib/binding.js loads it when a PostgreSQL store is opened.
+node_files = []
+foreach name, has_postgres : {'idem': false, 'idem-postgres': true}
+  node_files += shared_module(name, has_postgres ? [] : 'link/no_postgres.c',
+    name_prefix: '',
+    name_suffix: 'node',
+    objects: addon_objects + (has_postgres ? [parts['postgres'].extract_all_objects(recursive: false)] : []),
+    include_directories: public_include,
+    dependencies: [threads] + (has_postgres ? [libpq] : []),
+    c_args: strict_args,
+    link_args: [
+      '-l:libhiredis.a', '-l:liblmdb.a', '-l:libjansson.a', '-lm',
+      '-Wl,--wrap=stdin,--wrap=stderr', # see link/streams.c
+      '-Wl,--gc-sections,--version-script=' + meson.current_source_dir() / 'link/exports.map',
+      '-Wl,-z,relro,-z,now', # a missing symbol fails the loading, and not a request
+      '-Wl,-z,nodelete', # its threads may outlive the worker that loaded it
+    ],
+    link_depends: 'link/exports.map',
+    build_by_default: false)
+endforeach
+
+# Through env, so that clang is looked for only when it runs.
+env_program = find_program('env')
+wasm_clang = ['clang', '--target=wasm32-wasi']
+wasm_compiler = generator(env_program,
+  arguments: wasm_clang + strict_args + (get_option('werror') ? ['-Werror'] : []) + [
+    '-std=gnu11', '-O1', '-Wall', '-Wextra',
+    # The memory store counts in 64 bits, and has 1 GB at most here.
+    '-Wno-shorten-64-to-32', '-Wno-tautological-constant-out-of-range-compare',
+    '-I', meson.project_source_root() / 'include', '-isystem', meson.current_source_dir() / 'wasm/include',
+    '-MD', '-MF', '@DEPFILE@', '-c', '@INPUT@', '-o', '@OUTPUT@'],
+  depfile: '@BASENAME@.d',
+  output: '@BASENAME@.o')
+node_files += custom_target('idem.wasm',
+  input: wasm_compiler.process(portable_sources, http_sources, host_sources,
+    files('wasm/module.c', 'wasm/system.c', '../src/stores/address.c', '../src/stores/options.c'),
+    preserve_path_from: meson.project_source_root()),
+  output: 'idem.wasm',
+  # Up to 2 GB, JavaScript sees no address as negative.
+  command: [env_program, wasm_clang, '-mexec-model=reactor', '@INPUT@', '-o', '@OUTPUT@',
+    '-Wl,--strip-debug,--stack-first,-z,stack-size=1048576,--max-memory=2147483648,--export=malloc,--export=free'])
+
+alias_target('node-files', node_files)

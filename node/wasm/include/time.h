@@ -1,0 +1,4 @@
+/* There is one monotonic clock. */
+#include_next <time.h>
+
+#define CLOCK_MONOTONIC_COARSE CLOCK_MONOTONIC
