@@ -65,6 +65,7 @@ choose_strictness(struct lmdb_env *env)
 /*
  * After a failed fsync the kernel may restore a meta page's old contents.  LMDB would then build on the
  * commit before the last durable one.  It chooses the right page once all processes have reopened the files.
+ * A backup that is copied over the file lacks commits too, and reopening gives it an index of its own.
  */
 static int
 check_meta_page(const struct lmdb_env *env, MDB_txn *txn)
@@ -72,7 +73,7 @@ check_meta_page(const struct lmdb_env *env, MDB_txn *txn)
 	MDB_envinfo info;
 
 	/* The id of txn comes from lock.mdb, and is normally one above that of the newest page. */
-	if (mdb_env_info(env->mdb, &info) == 0 && info.me_last_txnid + 2 != mdb_txn_id(txn))
+	if (mdb_env_info(env->mdb, &info) == 0 && info.me_last_txnid + 1 >= mdb_txn_id(txn))
 		return 0;
 	atomic_store(&env->run->index_session, 0); /* makes them all reopen */
 	return MDB_PANIC;

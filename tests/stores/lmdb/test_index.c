@@ -418,10 +418,12 @@ TEST(a_bucket_that_was_being_filled)
 
 	set_up(&bench, (size_t)8 << 20);
 	assert_true(crowd_run(&bench.crowd, 1000));
+	assert_int_equal(pthread_rwlock_wrlock(&env_of(&bench)->gate), 0); /* an idle writer grows it too */
 	next = buckets(&bench);
 	/* The file has room for it already. */
 	assert_true((next + 1) * sizeof(struct bucket) <= env_of(&bench)->run->buckets_len);
 	memset(&env_of(&bench)->buckets[next], 0x11, sizeof(struct bucket));
+	assert_int_equal(pthread_rwlock_unlock(&env_of(&bench)->gate), 0);
 	assert_true(crowd_run(&bench.crowd, 2000));
 	assert_true(buckets(&bench) > next);
 	assert_all_found(&bench, 2000);

@@ -21,6 +21,38 @@ put_file(const char *name, const struct copy *copy)
 	assert_int_equal(rename(aside, name), 0);
 }
 
+static struct lmdb_env *
+env_of(struct bench *bench)
+{
+	return idem_lmdb_downcast(bench->crowd.actor.store)->env;
+}
+
+/* Even an idle writer uses the files once a second, and must not meet a change that is half done. */
+static void
+pause_writer(struct bench *bench)
+{
+	assert_int_equal(pthread_rwlock_wrlock(&env_of(bench)->gate), 0);
+}
+
+static void
+resume_writer(struct bench *bench)
+{
+	assert_int_equal(pthread_rwlock_unlock(&env_of(bench)->gate), 0);
+}
+
+/* Keeps the inode, and does not shorten the file. */
+static void
+overwrite(struct bench *bench, const char *name, const void *bytes, size_t len)
+{
+	int fd = open(name, O_WRONLY | O_CLOEXEC);
+
+	assert_true(fd >= 0);
+	pause_writer(bench);
+	assert_int_equal(pwrite(fd, bytes, len, 0), len);
+	resume_writer(bench);
+	(void)close(fd);
+}
+
 static void
 assert_fails(struct bench *bench, int status)
 {
@@ -61,7 +93,9 @@ TEST(a_file_that_is_cut_short_under_it)
 
 	bench_fill(&bench);
 	copy = read_file(bench.data);
+	pause_writer(&bench);
 	assert_int_equal(truncate(bench.data, 4096), 0);
+	resume_writer(&bench);
 	assert_keeps_failing(&bench, IDEM_E_CORRUPT);
 	put_file(bench.data, &copy);
 	assert_recovers(&bench);
@@ -122,15 +156,11 @@ TEST(a_lock_file_that_is_overwritten_is_made_anew)
 	static const uint8_t nothing[8192];
 	struct bench bench;
 	char name[128];
-	int fd;
 
 	bench_fill(&bench);
 	(void)snprintf(name, sizeof name, "%s/lock.mdb", bench.world.path);
 	assert_whole(&bench); /* who has read has a place in it */
-	fd = open(name, O_WRONLY | O_CLOEXEC);
-	assert_true(fd >= 0);
-	assert_int_equal(pwrite(fd, nothing, sizeof nothing, 0), sizeof nothing); /* as long as it was */
-	(void)close(fd);
+	overwrite(&bench, name, nothing, sizeof nothing);
 	assert_recovers(&bench);
 	bench_free(&bench);
 }
@@ -223,8 +253,10 @@ TEST(another_store_in_its_place_is_told_and_not_used)
 	}
 	assert_non_null(strstr(bench.world.report, "another store than the one that was in use"));
 	assert_keeps_failing(&bench, IDEM_E_CORRUPT);
+	pause_writer(&bench);
 	assert_int_equal(rename(bench.world.path, other), 0);
 	assert_int_equal(rename(aside, bench.world.path), 0);
+	resume_writer(&bench);
 	assert_recovers(&bench);
 	remove_store(other);
 	bench_free(&bench);
@@ -258,19 +290,17 @@ TEST(an_overwritten_idem_run_is_told_with_the_cure)
 {
 	struct bench bench;
 	struct run *run;
-	pthread_rwlock_t *gate;
 	char name[128];
 	int fd, status;
 	pid_t child;
 
 	bench_fill(&bench);
-	gate = &idem_lmdb_downcast(bench.crowd.actor.store)->env->gate;
 	(void)snprintf(name, sizeof name, "%s/idem.run", bench.world.path);
 	fd = open(name, O_RDWR | O_CLOEXEC);
 	assert_true(fd >= 0);
 	run = mmap(NULL, sizeof *run, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	assert_true(run != MAP_FAILED);
-	assert_int_equal(pthread_rwlock_wrlock(gate), 0); /* or the writer could repair the mutex first */
+	pause_writer(&bench); /* or the writer could repair the mutex first */
 	child = fork();
 	assert_true(child >= 0);
 	if (child == 0)
@@ -279,7 +309,7 @@ TEST(an_overwritten_idem_run_is_told_with_the_cure)
 	assert_int_equal(status, 0);
 	assert_int_equal(pthread_mutex_lock(&run->turn), EOWNERDEAD);
 	assert_int_equal(pthread_mutex_unlock(&run->turn), 0); /* as it is: glibc gives it up */
-	assert_int_equal(pthread_rwlock_unlock(gate), 0);
+	resume_writer(&bench);
 	for (int i = 0; i < 3; i++)
 		assert_fails(&bench, IDEM_E_UNAVAILABLE);
 	assert_int_equal(idem_poll_loop_run(bench.crowd.actor.loop, NULL, 600), IDEM_PENDING);
@@ -318,28 +348,78 @@ TEST(a_newcomer_does_not_make_a_removed_file_anew)
 	bench_free(&bench);
 }
 
-TEST(another_stores_file_that_is_copied_over_it)
+static uint64_t
+commits_of(struct bench *bench)
+{
+	return atomic_load(&env_of(bench)->run->durable);
+}
+
+static void
+commit_until(struct bench *bench, uint64_t commits)
+{
+	while (commits_of(bench) < commits)
+		assert_int_equal(crowd_ask(&bench->crowd.actor, 200000 + commits_of(bench)), NOTE_NOTHING);
+}
+
+static void
+copy_another_store_over_it(bool is_behind)
 {
 	struct bench bench, other;
+	struct bench *ahead = is_behind ? &bench : &other, *behind = is_behind ? &other : &bench;
 	struct copy copy, others;
 
 	bench_fill(&bench);
 	bench_fill(&other);
+	commit_until(behind, commits_of(ahead));
+	commit_until(ahead, commits_of(behind) + 1);
 	bench_close(&other);
 	copy = read_file(bench.data);
 	others = read_file(other.data);
-	if (others.len < copy.len) {
-		others.bytes = realloc(others.bytes, copy.len);
-		assert_non_null(others.bytes);
-		memset(others.bytes + others.len, 0, copy.len - others.len);
-		others.len = copy.len;
-	}
-	write_file(bench.data, others.bytes, others.len);
+	overwrite(&bench, bench.data, others.bytes, others.len);
+	/* Missing commits stop the writer before it reads the file.  It learns the cause when it reopens. */
+	if (is_behind)
+		assert_int_equal(crowd_ask(&bench.crowd.actor, BENCH_KEYS), NOTE_UNKNOWN);
 	assert_keeps_failing(&bench, IDEM_E_CORRUPT);
+	pause_writer(&bench);
 	put_file(bench.data, &copy);
+	resume_writer(&bench);
 	assert_recovers(&bench);
 	bench_free(&bench);
 	bench_free(&other);
 	free(copy.bytes);
 	free(others.bytes);
+}
+
+TEST(another_stores_file_with_more_commits_that_is_copied_over_it)
+{
+	copy_another_store_over_it(false);
+}
+
+TEST(another_stores_file_with_fewer_commits_that_is_copied_over_it)
+{
+	copy_another_store_over_it(true);
+}
+
+/* The index no longer leads to the backup's claim, so the key would look new. */
+TEST(a_backup_that_is_copied_over_it_keeps_its_claims)
+{
+	struct request request = actor_request(BENCH_KEYS, 60000, 3600000);
+	struct bench bench;
+	struct claim claim;
+	struct copy backup;
+	enum note found;
+
+	bench_fill(&bench);
+	assert_int_equal(actor_claim(&bench.crowd.actor, &request, &claim), IDEM_EXECUTE);
+	backup = read_file(bench.data);
+	assert_int_equal(actor_settle(&bench.crowd.actor, &request, &claim, IDEM_RELEASE, bytes_of("")),
+	                 IDEM_RECORDED);
+	commit_until(&bench, commits_of(&bench) + 1);
+	overwrite(&bench, bench.data, backup.bytes, backup.len);
+	found = crowd_ask(&bench.crowd.actor, BENCH_KEYS);
+	assert_true(found == NOTE_UNKNOWN || found == NOTE_CLAIMED);
+	assert_recovers(&bench);
+	assert_int_equal(crowd_ask(&bench.crowd.actor, BENCH_KEYS), NOTE_CLAIMED);
+	bench_free(&bench);
+	free(backup.bytes);
 }
