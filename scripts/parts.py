@@ -65,6 +65,8 @@ OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity inte
 SERVE = files("serve_routes serve_traffic serve_names serve_lifecycle serve_log")
 # Tests on a minimal Debian and of deployments need root, and have parts of their own.
 INSTALLED = ["tests/installed", "-k", "not test_debian_ and not test_deploy_"]
+NODE_ON_DEBIAN = "tests/node/test_package_debian.py"
+NODE = ["tests/node", f"--ignore={NODE_ON_DEBIAN}"]
 # Keeps a server busy for a minute, so it does not share one with other stories.
 MILLION = "million_keys"
 
@@ -106,6 +108,11 @@ def deploy(build: str) -> Setting:
     return Setting({"PATH": f"{os.environ['PATH']}:{directory}/bin"}, [("scripts/server", "deploy", directory)])
 
 
+def newest_node(build: str) -> Setting:
+    directory = f"{build}/servers/node-newest"
+    return Setting({"PATH": f"{directory}/bin:{os.environ['PATH']}"}, [("scripts/server", "node-newest", directory)])
+
+
 def nginx(build: str, suite: str) -> Setting:
     directory = f"{build}/servers/nginx-{suite}"
     options = [f"-Dnginx_source={directory}/usr/share/nginx/src", "-Dtests=disabled"]
@@ -138,6 +145,7 @@ def test(build: str) -> Iterator[Part]:
 
 
 def extra(build: str) -> Iterator[Part]:
+    yield Part("node", "pytest", [*NODE, *ONCE_AND_EXTRA])
     yield Part("helpers", "pytest", ["tests/helpers", *ONCE_AND_EXTRA])
     for store in ("memory", "lmdb", "redis", "postgres"):
         yield Part(f"extra-{store}", "pytest", ["tests/e2e", *EXTRA], store=store)
@@ -167,6 +175,10 @@ def sweep(build: str) -> Iterator[Part]:
     yield from sanitizers(build)
     yield from versions(build)
     yield Part("more-installed", "pytest", [*INSTALLED, *THE_REST])
+    yield Part("more-node", "pytest", [*NODE, *THE_REST])
+    yield Part("node-newest", "pytest", NODE, newest_node(build))
+    yield Part("node-debian", "pytest", [NODE_ON_DEBIAN],
+               Setting(needs=[("scripts/server", name, f"{build}/servers/{name}") for name in ("node-20", "node-newest")]))
     yield Part("more-helpers", "pytest", ["tests/helpers", *THE_REST])
     for store in ("redis", "postgres", "lmdb"):
         yield Part(f"million-{store}", "pytest", [*files("idem"), "-k", MILLION], store=store)

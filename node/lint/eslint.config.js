@@ -1,0 +1,20 @@
+// The rules for node/ and tests/node/.
+"use strict";
+const { configs } = require("@eslint/js");
+const globals = require("globals");
+
+module.exports = [
+  configs.recommended,
+  { files: ["**/*.js"], languageOptions: { sourceType: "commonjs" } },
+  {
+    languageOptions: { globals: globals.node },
+    rules: {
+      eqeqeq: ["error", "smart"],
+      "no-control-regex": "off", // they refuse such characters
+      "no-unused-vars": ["error", { argsIgnorePattern: "^_", ignoreRestSiblings: true }],
+      "no-var": "error",
+      "prefer-const": ["error", { destructuring: "all" }],
+      strict: "error",
+    },
+  },
+];

@@ -1,0 +1,109 @@
+"""The npm package as a user installs it, outside the checkout."""
+import json
+import os
+import re
+import shutil
+import subprocess
+import tarfile
+
+import pytest
+
+from packed import IMPORTS, INSTALL, ONCE, TARBALL, arguments, secure_stores
+
+
+def run(directory, *words, **environment):
+    done = subprocess.run(words, cwd=directory, env={**os.environ, **environment}, capture_output=True, text=True, timeout=300, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.splitlines(), done.stderr
+
+
+@pytest.fixture(scope="module")
+def original(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("project")
+    (directory / "package.json").write_text("{}")
+    run(directory, *INSTALL, TARBALL)
+    return directory
+
+
+@pytest.fixture
+def project(original, tmp_path):
+    return shutil.copytree(original, tmp_path / "project")
+
+
+def addon(project, name="idem"):
+    path, = project.rglob(f"{name}.node")
+    return path
+
+
+def rename_inside(path, old, new):
+    assert old in path.read_bytes()
+    path.write_bytes(path.read_bytes().replace(old, new))
+
+
+def test_it_has_its_licenses_and_neither_scripts_nor_dependencies():
+    with tarfile.open(TARBALL) as tar:
+        names = {re.sub(r"^package/|linux-\w+/", "", member.name) for member in tar if member.isfile()}
+        manifest = json.load(tar.extractfile("package/package.json"))
+    assert {name for name in names if not re.fullmatch(r"lib/\w+\.js", name)} == {
+        "package.json", "index.js", "index.d.ts", "LICENSE", "prebuilds/idem.wasm", "prebuilds/idem.node", "prebuilds/idem-postgres.node",
+        *(f"licenses/{name}.txt" for name in ("hiredis", "lmdb", "jansson", "wasi-libc"))}
+    assert not [name for name in manifest if re.search("scripts|dependencies|^os$|^cpu$", name, re.I)]
+
+
+@pytest.mark.parametrize("name, libraries", [("idem", set()), ("idem-postgres", {"libpq"})])
+def test_an_addon_hides_its_libraries_and_is_never_unloaded(project, name, libraries):
+    exported, _ = run(project, "nm", "--dynamic", "--defined-only", "--just-symbols", addon(project, name))
+    assert set(exported) - {"node_api_module_get_api_version_v1"} == {"napi_register_module_v1"}
+    dynamic = "\n".join(run(project, "readelf", "--dynamic", addon(project, name))[0])
+    assert set(re.findall(r"NEEDED.*\[(lib\w+)", dynamic)) == {"libc", "libm", *libraries}
+    assert "NODELETE" in dynamic and not re.search("PATH|TEXTREL", dynamic)
+
+
+@pytest.mark.parametrize("kind", IMPORTS)
+def test_the_addon_executes_once(project, kind):
+    lines, warnings = run(project, "node", *arguments("memory:", "lmdb:keys?size=8m&timeout=30s", kind=kind))
+    assert lines == [ONCE] * 2 and "WebAssembly" not in warnings
+
+
+def test_tls_and_encryption_work_with_the_openssl_of_node(project):
+    with secure_stores() as (_, uris):
+        lines, warnings = run(project, "node", *arguments(*uris))
+    assert lines == [ONCE] * 2, warnings
+
+
+@pytest.mark.parametrize("cause", ["IDEM_ENGINE=wasm", "no addon for darwin", "libX.so.6"])
+def test_webassembly_says_why_it_runs_and_refuses_other_stores(project, cause):
+    rename_inside(addon(project), b"libm.so.6", b"libX.so.6")
+    before = 'Object.defineProperty(process, "platform", { value: "darwin" });' * ("darwin" in cause)
+    uris = ["memory:", "lmdb:keys", f"unix:{project}/socket?password=s3cret", f"postgres://me:s3cret@/db?host={project}"]
+    (first, *others), warnings = run(project, "node", *arguments(*uris, before=before), IDEM_ENGINE="wasm" * ("wasm" in cause))
+    assert first == ONCE and re.search(f"runs as WebAssembly.*{cause}", warnings) and "Experimental" not in warnings
+    assert ['only the store "memory:"' in line and cause in line and "s3cret" not in line for line in others] == [True] * 3
+
+
+def test_webassembly_checks_its_options(project):
+    answers = {"size=1m": ONCE, "size=2g": "1g", "size=4097m": "size", "key_file=keys": "cannot encrypt", "sise=1m": "size=SIZE"}
+    lines, _ = run(project, "node", *arguments(*(f"memory:?{option}" for option in answers)), IDEM_ENGINE="wasm")
+    assert all(answer in line for answer, line in zip(answers.values(), lines, strict=True)), lines
+
+
+def test_webassembly_expires_keys_under_fake_timers(project):
+    program = """setTimeout = setImmediate = Date.now = process.hrtime = () => 0;
+      performance = { now: () => 0 };
+      require("idem-middleware").Idem.open("memory:", { scope: () => "alice", ttl: "1s", lease: "1s" }).then(async (idem) => {
+        let count = 0;
+        while (await idem.once({ scope: "orders", key: "order-1", input: 5 }, () => ++count) < 2) await require("timers/promises").setTimeout(100);
+        console.log("expired");
+      });"""
+    assert run(project, "node", "-e", program, IDEM_ENGINE="wasm")[0] == ["expired"]
+
+
+def test_an_unknown_engine_is_refused(project):
+    assert "IDEM_ENGINE has an unknown value" in run(project, "node", *arguments("memory:"), IDEM_ENGINE="wsam")[0][0]
+
+
+def test_only_postgresql_needs_libpq(project):
+    rename_inside(addon(project, "idem-postgres"), b"libpq.so.5", b"libpX.so.5")
+    (refusal, other), warnings = run(project, "node", *arguments(f"postgresql://me:s3cret@/db?host={project}", "memory:"))
+    assert "libpX.so.5" in refusal and "the package is libpq5" in refusal and "s3cret" not in refusal
+    assert other == ONCE and "WebAssembly" not in warnings
