@@ -186,6 +186,10 @@ ngx_http_idempotency_note_answer(ngx_http_idempotency_exec_t *ex,
         ngx_http_idempotency_note_fields(r, ex, &u->headers_in.headers);
         ngx_http_idempotency_note_fields(r, ex, &u->headers_in.trailers);
 
+        if (u->headers_in.trailers.part.nelts && ex->received) {
+            idem_rpc_note_message(&ex->evidence);
+        }
+
     } else {
         ngx_http_idempotency_note_fields(r, ex, &r->headers_out.headers);
     }

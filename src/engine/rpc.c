@@ -173,9 +173,8 @@ idem_rpc_note_end(enum idem_rpc rpc, char *body, size_t len, struct idem_evidenc
 		rc = note_connect_end(text, len, evidence);
 	else
 		note_trailers(text, evidence);
-	/* After a message, RESOURCE_EXHAUSTED and UNAUTHENTICATED break off work that has begun. */
-	if (frame != body && (evidence->grpc_status == 8 || evidence->grpc_status == 16))
-		evidence->grpc_status = 2; /* UNKNOWN, an ordinary error */
+	if (frame != body)
+		idem_rpc_note_message(evidence);
 	free(unpacked);
 	return rc;
 }

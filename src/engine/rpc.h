@@ -24,6 +24,14 @@ idem_rpc_has_end_frame(enum idem_rpc rpc)
 	return rpc >= IDEM_RPC_CONNECT_STREAM;
 }
 
+/* After a message, RESOURCE_EXHAUSTED and UNAUTHENTICATED break off work that has begun. */
+static inline void
+idem_rpc_note_message(struct idem_evidence *evidence)
+{
+	if (evidence->grpc_status == 8 || evidence->grpc_status == 16)
+		evidence->grpc_status = 2; /* UNKNOWN, an ordinary error */
+}
+
 /* type is the value of Content-Type. */
 enum idem_rpc idem_rpc_of_type(struct idem_bytes type);
 

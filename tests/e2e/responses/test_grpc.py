@@ -20,7 +20,7 @@ class Api:
         self.deadlines = []
         self.gate = threading.Event()
         self.server = grpc.server(futures.ThreadPoolExecutor(4))
-        methods = {"Charge": grpc.unary_unary_rpc_method_handler(self.charge)}
+        methods = {"Charge": grpc.unary_unary_rpc_method_handler(self.charge), "Report": grpc.unary_stream_rpc_method_handler(self.report)}
         self.server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler("pay.Api", methods),))
         self.port = self.server.add_insecure_port("127.0.0.1:0")
         self.server.start()
@@ -37,6 +37,10 @@ class Api:
             context.abort(grpc.StatusCode[status], "backend")
         return message
 
+    def report(self, message, context):
+        yield b"charged"
+        yield self.charge(message, context)
+
 
 @pytest.fixture
 def api():
@@ -50,12 +54,12 @@ def api():
 def connect(nginx, api):
     channels = []
 
-    def start(extra="", retries=False):
+    def start(extra="", retries=False, streams=False):
         gateway = nginx(f"location / {{ idempotency keys; {extra} grpc_pass grpc://127.0.0.1:{api.port}; }}")
         channels.append(grpc.insecure_channel(f"127.0.0.1:{gateway.port2}",
                                               [("grpc.service_config", RETRY_POLICY)] if retries else []))
-        method = channels[-1].unary_unary("/pay.Api/Charge")
-        return lambda script, key: method.future(script.encode(), 30, [("idempotency-key", key)] if key else [])
+        method = channels[-1].unary_stream("/pay.Api/Report") if streams else channels[-1].unary_unary("/pay.Api/Charge").future
+        return lambda script, key: method(script.encode(), 30, [("idempotency-key", key)] if key else [])
 
     yield start
     for channel in channels:
@@ -79,6 +83,17 @@ def test_a_call_is_judged_by_its_word_and_its_grpc_status(connect, api, form):
         assert first[0] == script.split()[0]
         assert retry == (("FAILED_PRECONDITION", "outcome-unknown") if script in doubted else first), script
         assert len(api.deadlines) == (2 if script in released else 1), script
+
+
+@pytest.mark.parametrize("extra", ["", "idempotency_stream on;"])
+def test_after_a_message_only_the_backends_word_releases_the_key(connect, api, extra):
+    call = connect(extra, streams=True)
+    for number, (script, executions) in enumerate([("RESOURCE_EXHAUSTED", 1), ("UNAUTHENTICATED", 1), ("RESOURCE_EXHAUSTED says=not-executed", 2)]):
+        api.deadlines.clear()
+        for _ in range(2):
+            with pytest.raises(grpc.RpcError, match=script.split()[0]):
+                list(call(script, f"k{number}"))
+        assert len(api.deadlines) == executions, script
 
 
 def test_the_deadline_of_a_caller_is_not_the_deadline_of_the_execution(connect, api, key):
