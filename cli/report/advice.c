@@ -75,6 +75,10 @@ list_gaps(struct report *report)
 	mention(list, report->outages, "request", "met an outage. A guard still refuses these, with 503.");
 	if (counts[GUARDED] > 0 && report->sets.count > 0)
 		ADD(list, "A guard was already on. Leave out the rules for refusals that you want.");
+	if (counts[GUARDED] > 0 && counts[NEW_CALLER] + counts[REFUSED] > 0)
+		ADD(list, "If you change the scope of a guarded path, also by --token or --whoami, keep the "
+		          "old one as former_scope= for one ttl. Otherwise retries of earlier requests are "
+		          "executed again.");
 	if (report->keys_guarded == 0)
 		ADD(list, "THIS GUARDS NONE of the logged requests.");
 }

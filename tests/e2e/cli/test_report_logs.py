@@ -108,6 +108,13 @@ def test_an_expired_token_is_no_reason_to_change_the_scope():
         assert report(log)["recommendation"]["unguarded"] == []
 
 
+@pytest.mark.parametrize("mode", ["guard", "observe"])
+def test_the_advice_to_change_a_guarded_scope_names_the_former_one(mode):
+    found = report([keyed(mode=mode), keyed(1, caller="renewed", credential="renewed", mode=mode)])
+    assert "--whoami" in found["recommendation"]["unguarded"][0]
+    assert ("former_scope" in " ".join(found["warnings"])) == (mode == "guard")
+
+
 def test_a_client_that_fails_everywhere_gets_one_rule():
     log = [line(uri=f"/{letter}/do", key=f"{letter}:36", code="scope-missing") for letter in "abcdefghijklmnopqrstuvwxyz"]
     found = report([*log, keyed(key="other:36")])
