@@ -106,6 +106,9 @@ def test_haproxy_does_not_release_if_earlier_rules_skip_the_recipe(scene):
     scene.texts["haproxy"] = "http-request allow if { query -m sub hold }\n http-response deny deny_status 503 if { status 500 }\n" + scene.texts["haproxy"]
     backend = behind(scene, "haproxy retrying")
     first = hold(scene, "k")
+    # A killed process may close its listener last. The second try would then connect, and end in 502.
+    backend.process.terminate()
+    wait_until(lambda: charge(backend, "probe") is None, PATIENCE, "Node to stop listening")
     backend.kill()
     assert first.result().status == 503
     assert_stays_in_doubt(scene, "k", "hold=1")
