@@ -1,11 +1,9 @@
 // Stands between a handler and its response. To the handler, all that it writes looks sent.
 "use strict";
-const { OutgoingMessage } = require("node:http");
 const { isUint8Array } = require("node:util").types;
 const { checkStatus, getHeaders, setHeaders } = require("./response");
 
 const CAPTURE = Symbol("idem.capture");
-const HEADER_METHODS = ["setHeader", "setHeaders", "appendHeader", "removeHeader", "getHeader", "getHeaders", "hasHeader", "getHeaderNames", "getRawHeaderNames"];
 
 /** @typedef {import("./wire").Bytes} Bytes */
 /**
@@ -75,8 +73,8 @@ class Capture {
   /** @type {(status: unknown, reason?: unknown, headers?: unknown) => unknown} */
   #writeHead(status, reason, headers = typeof reason === "string" ? undefined : reason) {
     const res = this.#res;
-    if (this.headersSent) return res;
     res.statusCode = checkStatus(status);
+    if (this.headersSent) return res;
     if (typeof reason === "string") res.statusMessage = reason;
     if (headers) setHeaders(res, headers);
     this.headersSent = true;
@@ -118,22 +116,6 @@ class Capture {
       return this.real[method]?.apply(this.#res, args);
     } finally {
       this.isOpen = wasOpen;
-    }
-  }
-
-  /**
-   * Lets the handler go on with its own headers after the client has got another response.
-   * @param {import("./response").Headers} headers
-   */
-  detach(headers) {
-    /** @type {any} */
-    const own = new OutgoingMessage();
-    setHeaders(own, headers.values());
-    for (const name of HEADER_METHODS) {
-      this.#res[name] = (/** @type {unknown[]} */ ...args) => {
-        const result = own[name](...args);
-        return result === own ? this.#res : result;
-      };
     }
   }
 }

@@ -19,23 +19,38 @@ class Connection {
 
   /** @param {Socket} socket */
   constructor(socket) {
+    this.socket = socket;
     const destroy = socket.destroy;
     socket.destroy = (/** @type {[NodeJS.ErrnoException?]} */ ...args) => {
       const byClient = args[0] ? NETWORK_ERRORS.includes(args[0].code ?? "") : socket.readableEnded && !this.delayed;
       if (this.watchers.filter((watcher) => watcher.delaysClose(byClient)).length === 0) return destroy.apply(socket, args);
       this.delayed ??= () => destroy.apply(socket, args);
+      if (byClient) this.#hideEnd();
       return socket;
     };
-    // Express's parsers skip the body of a request whose socket has ended, although all of it is there.
-    const hideEnd = () => Object.defineProperty(socket, "readable", { configurable: true, get: () => this.watchers.length > 0, set() {} });
-    if (socket.readableEnded) hideEnd();
-    else socket.once("end", hideEnd);
+    if (socket.readableEnded) this.#hideEnd();
+    else socket.once("end", () => this.#hideEnd());
+  }
+
+  /** On a socket that has ended, Express's parsers skip the body, sendFile() never answers, and compression stalls. */
+  #hideEnd() {
+    const open = { configurable: true, get: () => this.watchers.length > 0, set() {} };
+    Object.defineProperty(this.socket, "readable", open);
+    if (!this.socket.writable) Object.defineProperty(this.socket, "writable", open).write = () => true;
+  }
+
+  /** @param {Buffer} bytes The last that the client gets. Handlers do not notice. */
+  hangUp(bytes) {
+    this.socket.end(bytes);
+    this.#hideEnd();
   }
 
   /** @param {Watcher} watcher */
   remove(watcher) {
     this.watchers = this.watchers.filter((other) => other !== watcher);
-    if (this.watchers.length === 0) this.delayed?.();
+    if (this.watchers.length > 0) return;
+    if (this.delayed) this.delayed();
+    else if (this.socket.writableEnded) this.socket.destroySoon();
   }
 }
 

@@ -3,7 +3,7 @@
 const { Capture } = require("./capture");
 const { NO_RESPONSE } = require("./exchange");
 const { warn } = require("./report");
-const { applyReply, getHeaders, hasBody, listFields, resetHeaders, setHeaders } = require("./response");
+const { applyReply, formatReply, hasBody, listFields, resetHeaders, setHeaders } = require("./response");
 const { OUTCOMES, REPLY } = require("./wire");
 
 /** @typedef {import("./wire").Bytes} Bytes */
@@ -32,22 +32,26 @@ class Execution {
   #settings;
   #res;
   #earlier;
+  #connection;
 
   /**
    * @param {import("./exchange").Exchange} exchange
    * @param {import("./options").Settings} settings
    * @param {import("./response").Response} res
    * @param {import("./response").Headers} earlier The headers that earlier middleware has set.
+   * @param {ReturnType<typeof import("./connection").watch>} connection
    */
-  constructor(exchange, settings, res, earlier) {
+  constructor(exchange, settings, res, earlier, connection) {
     this.#exchange = exchange;
     this.#settings = settings;
     this.#res = res;
     this.#earlier = earlier;
-    exchange.onLate = (reply) => this.#sent === "nothing" && this.answer(reply);
+    this.#connection = connection;
+    exchange.onLate = (reply) => this.answer(reply);
+    if (connection?.delayed) this.delaysClose(true);
   }
 
-  /** From now on, takes what is written to the response. */
+  /** @returns {Capture} From now on, it takes what is written to the response. */
   capture() {
     return (this.#capture ??= new Capture(this.#res, this));
   }
@@ -81,10 +85,15 @@ class Execution {
     const size = this.#size + Buffer.byteLength(last);
     const length = Number(headers.get("content-length")?.[1]);
     const body = this.#chunks.length > 0 ? Buffer.concat([...this.#chunks, Buffer.from(last)]) : last;
-    const mayBeCut = this.#sawClose && this.#size > 0 && size !== length;
+    const res = /** @type {import("./response").Response & { stream?: { destroyed: boolean } }} */ (this.#res);
+    // An error page within a response, which Node would have refused.
+    const isMixed = (res.statusCode >= 400 && res.statusCode !== status) || !Object.is(Number(res.getHeader("content-length") ?? length), length);
+    // A handler that sees the close may fail, or end before it has written everything.
+    const mayBeCut = (this.#sawClose || res.destroyed || res.stream?.destroyed) &&
+      (status === 500 || (size !== length && (this.#size > 0 || (size === 0 && status === 200))));
     this.#rest = this.#sent === "stream" ? last : body;
     if (!hasBody(status)) this.#settle(true, "");
-    else this.#settle(!(size < length), size > this.#settings.maxResponse || mayBeCut ? undefined : body);
+    else this.#settle(!(size < length || isMixed || mayBeCut), size > this.#settings.maxResponse ? undefined : body);
   }
 
   /** Ends an execution whose client has got a response that Idem has not seen. */
@@ -191,8 +200,6 @@ class Execution {
   /** @param {Reply} reply */
   #replace(reply) {
     const res = this.#res;
-    const { statusCode } = res;
-    const headers = getHeaders(res);
     const capture = this.capture();
     this.#sent = "other";
     this.#sawClose = true;
@@ -202,17 +209,28 @@ class Execution {
     capture.callReal("writeHead", reply.status);
     capture.callReal("end", reply.body);
     if (capture.isOpen) return;
-    capture.detach(headers);
-    res.statusCode = statusCode;
-    if (!("stream" in res)) res.statusMessage = "";
+    // The handler goes on, and Node would throw at its headers.
+    for (const name of ["setHeader", "setHeaders", "appendHeader", "removeHeader"]) Object.assign(res, { [name]: () => res });
+  }
+
+  /**
+   * Answers past the response, which the handler and other middleware still need. Where that is impossible, the client waits.
+   * @param {Reply} reply
+   */
+  #dismissClient(reply) {
+    if (this.#sent !== "nothing" || this.#clientLeft || this.#sawClose || !this.#connection || this.#res.socket?.writableEnded !== false) return;
+    this.#connection.hangUp(formatReply(reply, this.#earlier));
+    this.#clientLeft = true;
   }
 
   /** @param {Reply} reply The last one, or LATE. */
   answer(reply) {
-    clearTimeout(this.#linger);
+    if (reply.type !== REPLY.LATE) clearTimeout(this.#linger);
+    if (!this.#capture && this.#res.headersSent) this.#sent = "other";
     if (this.#sent === "other") return;
     try {
-      if (reply.type === REPLY.RELEASE) this.#release(reply);
+      if (reply.type === REPLY.LATE) this.#dismissClient(reply);
+      else if (reply.type === REPLY.RELEASE) this.#release(reply);
       else if (this.#sent === "stream") this.#res.destroy();
       else this.#replace(reply.type === REPLY.FAIL ? { ...reply, status: 502 } : reply);
     } catch (error) {

@@ -24,18 +24,22 @@ function avoidHiddenClasses(res) {
  * @param {import("./options").Settings} settings
  * @returns {Middleware}
  */
-function makeGuard(engine, settings) {
+function makeGuard(engine, settings, run = runNext) {
   return function idemGuard(req, res, next) {
+    const { method, route } = /** @type {any} */ (req);
+    if (!settings.methods.includes(method) && /^(POST|PATCH|PUT|DELETE)$/.test(method) && route?.methods &&
+      !["_all", ...settings.methods].some((name) => route.methods[name.toLowerCase()])) {
+      warn("not-guarded", `${method} ${route.path} is not guarded: add its method to the option methods.`);
+    }
     avoidHiddenClasses(res);
-    guardRequest(engine, settings, req, res, {
-      request: req,
-      run(execution) {
-        execution?.capture();
-        next();
-      },
-      fail: next,
-    });
+    guardRequest(engine, settings, req, res, { request: req, run: (execution) => run(execution, req, res, next), fail: next });
   };
+}
+
+/** @type {(execution: import("./execution").Execution | undefined, ...args: Parameters<Middleware>) => void} */
+function runNext(execution, _req, _res, next) {
+  execution?.capture();
+  next();
 }
 
 /**
@@ -72,22 +76,15 @@ function makeRoute(engine, settings, handler) {
   if (typeof handler !== "function" || handler.length > 1) {
     throw new TypeError("idem: route() takes a function of req that returns the response; for a handler with res, use guard()");
   }
-  return function idemRoute(req, res, next) {
-    avoidHiddenClasses(res);
-    guardRequest(engine, settings, req, res, {
-      request: req,
-      async run(execution) {
-        try {
-          sendReturned(res, await handler(req), execution);
-        } catch (error) {
-          if (res.headersSent) execution?.giveUp();
-          else execution?.capture();
-          next(toError(error));
-        }
-      },
-      fail: next,
-    });
-  };
+  return makeGuard(engine, settings, async (execution, req, res, next) => {
+    try {
+      sendReturned(res, await handler(req), execution);
+    } catch (error) {
+      if (res.headersSent) execution?.giveUp();
+      else execution?.capture();
+      next(toError(error));
+    }
+  });
 }
 
 module.exports = { makeGuard, makeRoute };

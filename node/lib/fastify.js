@@ -20,16 +20,16 @@ function makeHook(engine, settings) {
   return function idemGuard(request, reply, done) {
     guardRequest(engine, settings, request.raw, reply.raw, {
       request,
-      getHeaders: () => new Map(Object.entries(reply.getHeaders()).map(([name, value]) => [name, [name, structuredClone(value)]])),
+      getHeaders: () => new Map(Object.entries(reply.getHeaders()).map(([name, value]) => [name, [name, Array.isArray(value) ? value.slice() : value]])),
       run(execution) {
         execution?.capture();
         done();
       },
       fail: done,
       takeOver() {
-        if (!reply.raw.headersSent) setHeaders(reply.raw, reply.getHeaders());
         reply.hijack();
         done();
+        if (!reply.raw.headersSent) setHeaders(reply.raw, reply.getHeaders());
       },
     });
   };
@@ -40,16 +40,23 @@ function makeHook(engine, settings) {
  * @param {(options?: import("..").Options, outer?: Settings) => Settings} configure
  */
 function makePlugin(engine, configure) {
+  const SETTINGS = Symbol("idem.settings"); // Inner contexts inherit it.
   /** @type {(app: any, options: import("..").Options) => Promise<void>} */
   async function plugin(app, options) {
     if (!app?.addHook) throw new TypeError("idem: register the plugin as await app.register(idem.fastify, options)");
-    const settings = configure(options);
-    app.addHook("onRoute", (/** @type {any} */ route) => {
+    const settings = (app[SETTINGS] = configure(options, app[SETTINGS]));
+    app.addHook("onRoute", /** @this {any} */ function (/** @type {any} */ route) {
       const own = route.config?.idempotency;
-      if (own === false) return;
-      // Fastify passes a route twice if it has a second path, and an inner registration replaces an outer one.
-      const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[SEEN]);
-      route.preHandler = [...hooks, Object.assign(makeHook(engine, configure(own === true ? {} : own, settings)), { [SEEN]: true })];
+      if (own === false || this[SETTINGS] !== settings) return;
+      const chosen = configure(own === true ? {} : own, settings);
+      if (own && ![route.method].flat().some((method) => method === "HEAD" || chosen.methods.includes(method))) {
+        throw new TypeError(`idem: ${route.method} ${route.url} would not be guarded: add its method to the option methods`);
+      }
+      // Later plugins add their hooks first. Fastify passes a route twice if it has a second path.
+      this.after(() => {
+        const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[SEEN]);
+        route.preHandler = [...hooks, Object.assign(makeHook(engine, chosen), { [SEEN]: true })];
+      });
       route.config = { ...route.config, [SEEN]: true };
     });
     // Unlike onRoute, this hook also reaches the routes that were added earlier.

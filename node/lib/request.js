@@ -100,10 +100,12 @@ function tellHandler(headers, verdict) {
 /**
  * @param {import("./response").Response} res
  * @param {import("./wire").Reply} reply
+ * @param {Framework} framework
  */
-function answer(res, reply) {
-  if (res.headersSent) return; // Other middleware has answered, for example at its timeout.
+function answer(res, reply, framework) {
   try {
+    framework.takeOver?.();
+    if (res.headersSent) return; // Other middleware has answered, for example at its timeout.
     applyReply(res, reply.type === REPLY.REPLACE ? reply : { ...reply, status: 503 });
     res.end(reply.body);
   } catch (error) {
@@ -120,7 +122,7 @@ function answer(res, reply) {
  * @param {Framework} framework
  */
 async function follow(exchange, settings, req, res, framework) {
-  const { request, run, takeOver } = framework;
+  const { request, run } = framework;
   /** @type {Execution | undefined} */
   let execution;
   /** @type {import("./connection").Watcher} */
@@ -135,8 +137,7 @@ async function follow(exchange, settings, req, res, framework) {
   const connection = watch(req, res, watcher);
   const verdict = await exchange.claim((attempt) => ask(settings, request, attempt), () => !res.headersSent);
   if (verdict.type === REPLY.EXECUTE) {
-    execution = new Execution(exchange, settings, res, framework.getHeaders?.() ?? getHeaders(res));
-    if (connection?.delayed) execution.delaysClose(true);
+    execution = new Execution(exchange, settings, res, framework.getHeaders?.() ?? getHeaders(res), connection);
     tellHandler(req.headers, verdict);
     run(execution);
     execution.answer(await exchange.end());
@@ -145,8 +146,7 @@ async function follow(exchange, settings, req, res, framework) {
     tellHandler(req.headers);
     run();
   } else {
-    takeOver?.();
-    answer(res, verdict);
+    answer(res, verdict, framework);
   }
   connection?.remove(watcher);
 }
@@ -163,12 +163,10 @@ async function guardRequest(engine, settings, req, res, framework) {
   const { headers } = req;
   let exchange;
   try {
-    if (guarded.has(req)) {
-      res.setHeader("Idempotency-Outcome", "not-executed");
-      throw new IdemError("guarded-twice", "a request has reached a second guard, which would wait for the first: use one for each route", 500);
-    }
+    if (guarded.has(req)) throw new IdemError("guarded-twice", "a request has reached a second guard, which would wait for the first: use one for each route", 500);
     const key = typeof settings.key === "string" ? headers[settings.key]?.toString() : toName("the result of key()", settings.key(framework.request)) || undefined;
     if (key !== undefined || settings.required) {
+      if (res.headersSent && !res.writableEnded) throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
       guarded.add(req);
       const identity = await identify(settings, req, framework.request, key);
       if (!identity) return framework.takeOver?.();

@@ -1,5 +1,6 @@
 // Converts between Node's responses, those that handlers return, and the engine's.
 "use strict";
+const { OutgoingMessage, STATUS_CODES } = require("node:http");
 const { isUint8Array } = require("node:util").types;
 
 /** @typedef {import("node:http").ServerResponse} Response */
@@ -119,4 +120,17 @@ function applyReply(res, { status, reason, fields, body }) {
   if (hasBody(status)) res.setHeader("Content-Length", body.length);
 }
 
-module.exports = { applyReply, applyReturned, checkStatus, getHeaders, hasBody, listFields, resetHeaders, setHeaders };
+/**
+ * Returns a reply as the last response of an HTTP/1 connection.
+ * @param {import("./wire").Reply} reply
+ * @param {Headers} earlier
+ */
+function formatReply(reply, earlier) {
+  const message = /** @type {Response} */ (new OutgoingMessage());
+  resetHeaders(message, earlier);
+  applyReply(message.setHeader("Connection", "close"), reply);
+  const lines = listFields(getHeaders(message), new Map()).replace(/\0(.*?)\0/g, ": $1\r\n");
+  return Buffer.concat([Buffer.from(`HTTP/1.1 ${reply.status} ${STATUS_CODES[reply.status]}\r\n${lines}\r\n`, "latin1"), reply.body]);
+}
+
+module.exports = { applyReply, applyReturned, checkStatus, formatReply, getHeaders, hasBody, listFields, resetHeaders, setHeaders };

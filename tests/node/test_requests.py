@@ -6,7 +6,7 @@ import pytest
 
 from harness.check import Report
 from harness.client import Http2
-from harness.node import FORMS, WASM, NodeService
+from harness.node import FORMS, WASM, NodeService, run_node
 from harness.outcomes import describe
 from harness.wait import wait_until
 
@@ -119,6 +119,10 @@ def test_a_4xx_that_leaves_a_doubt_becomes_a_5xx(api, key):
     assert (describe(answer), answer.get("X-Own"), bool(answer.get("X-Session")), api.warnings()) == ("504 outcome-unknown", None, True, {"in-doubt"})
 
 
+def test_idem_works_among_other_middleware(tmp_path):
+    run_node("--test-force-exit", "neighbours.test.js", DIRECTORY=str(tmp_path))
+
+
 # ---- request bodies ----
 
 @middleware
@@ -188,11 +192,6 @@ def test_half_a_response_leaves_a_doubt(api, key, way):
     with api.send(f"/a?do={way}", key):
         wait_until(api.count)
         assert (describe(api.post(f"/a?do={way}", key)), api.count()) == ("409 outcome-unknown", 1)
-
-
-@middleware
-def test_a_second_guard_is_an_error_that_releases_the_key(api, key):
-    assert [describe(api.post("/double", key)) for _ in range(2)] == ["500", "500"] and api.count() == 0
 
 
 @every_form

@@ -93,7 +93,6 @@ function startExpress(idem, routes) {
   const guarded = (options) => (config.form === "route" ? idem.route(work, options) : [idem.guard(options), handle]);
   for (const [path, options] of routes) app.all(path, parser, guarded(options));
   app.post("/early", idem.guard(), parser, handle);
-  app.post("/double", idem.guard(), guarded());
   app.post("/zipped", require("compression")(), guarded());
   app.post("/zipping", idem.guard(), require("compression")(), handle);
   return new Promise((resolve) => {

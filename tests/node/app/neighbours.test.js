@@ -1,0 +1,211 @@
+// Idem among the middleware, plugins and habits of applications. Each test has its own application, on a socket in DIRECTORY.
+"use strict";
+const assert = require("node:assert/strict");
+const { randomBytes, randomUUID } = require("node:crypto");
+const { subscribe } = require("node:diagnostics_channel");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const http = require("node:http");
+const http2 = require("node:http2");
+const net = require("node:net");
+const { Readable } = require("node:stream");
+const { text } = require("node:stream/consumers");
+const { test } = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
+const compression = require("compression");
+const express = require("express");
+const session = require("express-session");
+const fastify = require("fastify");
+const { Idem } = require("idem-middleware");
+
+const HEADERS = { "idempotency-key": "k", authorization: "alice" };
+const REQUEST = "POST / HTTP/1.1\r\nHost: a\r\nIdempotency-Key: k\r\nAuthorization: alice\r\nAccept-Encoding: gzip\r\n\r\n";
+let idem, path, warnings, reached, open, opened;
+process.chdir(process.env.DIRECTORY);
+subscribe("idem:warning", ({ code }) => warnings?.push(code));
+
+function story(name, run) {
+  test(name, { timeout: 60_000 }, async () => {
+    idem = await Idem.open("memory:", { scope: (req) => req.headers.authorization });
+    [path, warnings, reached] = [randomUUID(), [], undefined];
+    opened = new Promise((resolve) => (open = resolve));
+    await run();
+  });
+}
+
+/** Middleware, or a hook, that waits for open(). */
+function gate(req, _res, next) {
+  reached = req;
+  opened.then(() => next());
+}
+
+async function until(holds) {
+  while (!holds()) await sleep(2);
+}
+
+const serve = (...handlers) => express().set("env", "test").post("/", handlers).listen(path).unref();
+const describe = (status, body) => `${status} ${/"code": ?"(.*?)"/.exec(body)?.[1] ?? body}`;
+
+async function post(options) {
+  const [res] = await once(http.request({ socketPath: path, method: "POST", headers: HEADERS, agent: false, ...options }).end(), "response");
+  return describe(res.statusCode, await text(res));
+}
+
+async function inject(app, headers) {
+  const res = await app.inject({ method: "POST", url: "/", headers: { ...HEADERS, ...headers } });
+  return describe(res.statusCode, res.body);
+}
+
+function send(request = REQUEST) {
+  const client = net.connect({ path, allowHalfOpen: true });
+  client.write(request);
+  return client;
+}
+
+// ---- late handlers, and clients that leave ----
+
+for (const [name, handler, expected] of [
+  ["status", (_req, res) => res.status(402).send("declined"), "402 declined"],
+  ["pipe", (_req, res) => Readable.from(["a", "b"]).pipe(res), "200 ab"],
+  ["file", (_req, res) => res.sendFile("package.json", { root: __dirname }), `200 ${fs.readFileSync(`${__dirname}/package.json`)}`],
+]) {
+  for (const isLate of [true, false]) {
+    story(`a ${name} is recorded after ${isLate ? "the 504" : "the client has left"}, and the socket is closed`, async () => {
+      const cors = (_req, res, next) => res.set("Access-Control-Allow-Origin", "*") && next();
+      serve(cors, compression(), session({ secret: "s", resave: true, saveUninitialized: true }), idem.guard(isLate ? { timeout: "100ms" } : {}), gate, handler);
+      const client = send();
+      await until(() => reached);
+      if (isLate) assert.match(String(await once(client, "data")), /^HTTP\/1.1 504 .*Allow-Origin: \*\r\n/s);
+      else await once(client.end().resume(), "end");
+      open();
+      assert.equal(await post(), expected);
+      assert.ok(reached.socket.destroyed);
+      client.destroy();
+    });
+  }
+}
+
+story("Fastify's late stream is recorded", async () => {
+  const app = await fastify().register(idem.fastify, { timeout: "100ms" });
+  await app.post("/", () => opened.then(() => Readable.from(["a", "b"]))).listen({ path });
+  app.server.unref();
+  assert.equal(await post(), "504 in-progress");
+  open();
+  assert.equal(await post(), "200 ab");
+});
+
+story("a compressed stream waits for a slow reader, and ends without it", async () => {
+  const noise = Readable.from(Array(60).fill(randomBytes(50_000)));
+  serve(compression(), idem.guard(), gate, (_req, res) => noise.pipe(res.type("txt")));
+  open();
+  const client = send();
+  await until(() => reached?.socket.writableLength > 0 && noise.isPaused());
+  client.destroy();
+  assert.equal(await post(), "409 response-not-kept");
+});
+
+story("pipelined requests get their own responses", async () => {
+  let runs = 0;
+  serve(idem.guard(), gate, (req, res) => res.send(`<${req.headers.authorization} ${++runs}>`));
+  const client = send(REQUEST + REQUEST.replace("alice", "bob") + REQUEST.replace("Host", "Connection: close\r\nHost"));
+  await until(() => reached?.headers.authorization === "bob");
+  open();
+  assert.deepEqual((await text(client)).match(/<.*?>/g), ["<alice 1>", "<bob 2>", "<alice 1>"]);
+});
+
+story("route() outlasts its timeout after other middleware has answered", async () => {
+  serve(gate, idem.route((req) => req.res.status(503).send("slow") && until(() => warnings.includes("in-doubt")).then(() => ({ body: "late" })),
+    { timeout: "100ms", late: "1ms" }));
+  open();
+  assert.deepEqual([await post(), await post()], ["503 slow", "409 outcome-unknown"]);
+  await until(() => warnings.length > 1);
+  assert.deepEqual(warnings, ["in-doubt", "sent-past"]);
+});
+
+// ---- broken responses ----
+
+for (const [name, sendError] of Object.entries({
+  json: (res) => res.json({ ok: false }),
+  writeHead: (res) => res.writeHead(500).end("failed"),
+})) {
+  story(`an error page by ${name}() does not complete half a response`, async () => {
+    serve(idem.guard(), (_req, res) => res.write("half", () => sendError(res)));
+    assert.deepEqual([await post(), await post()], ["502 outcome-unknown", "409 outcome-unknown"]);
+  });
+}
+
+for (const [name, handler, expected = "409 outcome-unknown"] of [
+  ["ends what it has destroyed", (res) => res.write("half") && !res.destroy() && res.end()],
+  ["ends at the close", (res) => res.on("close", () => res.end())],
+  ["writes less after the close", (res) => res.on("close", () => res.write("half", () => res.end()))],
+  ["fails at the close", (res) => res.on("close", () => res.writeHead(500).end("aborted"))],
+  ["answers after the close", (res) => res.on("close", () => res.end("whole")), "200 whole"],
+]) {
+  story(`an HTTP/2 handler ${name}`, async () => {
+    const guard = idem.guard();
+    http2.createServer((req, res) => guard(req, res, () => handler((reached = res)))).listen(path).unref();
+    const client = http2.connect("http://localhost", { createConnection: () => net.connect(path) });
+    const request = () => client.request({ ":method": "POST", ...HEADERS }).end();
+    const first = request();
+    await until(() => reached);
+    first.close(http2.constants.NGHTTP2_CANCEL);
+    const retry = request();
+    const answer = describe((await once(retry, "response"))[0][":status"], await text(retry));
+    client.destroy();
+    assert.equal(answer, expected);
+  });
+}
+
+// ---- mistakes ----
+
+story("work between two guards is not repeated", async () => {
+  let runs = 0;
+  serve(idem.guard(), (_req, _res, next) => ++runs && next(), idem.guard());
+  for (const answer of [await post(), await post()]) assert.match(answer, /^500 .*second guard/s);
+  assert.equal(runs, 1);
+});
+
+story("a response that has begun before the guard is an error", async () => {
+  serve((_req, res, next) => next(res.flushHeaders()), idem.guard(), (error, _req, res, _next) => res.end(error.code));
+  assert.equal(await post(), "200 headers-sent");
+});
+
+story("a guard that does not cover its route's method says so", async () => {
+  const route = idem.route(() => ({ body: "" }));
+  express().use(idem.guard()).put("/", route).all("/all", route).get("/", route).listen(path).unref();
+  await post({ method: "PUT", path: "/all" });
+  await post({ method: "GET" });
+  await post({ method: "PUT" });
+  assert.deepEqual(warnings, ["not-guarded"]);
+  const app = await fastify().register(idem.fastify);
+  app.put("/free", () => "").get("/", { config: { idempotency: { methods: ["GET"] } } }, () => "");
+  assert.throws(() => app.put("/", { config: { idempotency: true } }, () => ""), /option methods/);
+});
+
+// ---- Fastify's plugins and hooks ----
+
+story("a permission check that a later plugin adds to routes also sees replays", async () => {
+  const app = await fastify().register(idem.fastify);
+  const check = (request, reply, done) => (request.headers.revoked ? reply.code(403).send("revoked") : done());
+  app.addHook("onRoute", (route) => (route.preHandler = [route.preHandler ?? [], check].flat())).post("/", () => "secret");
+  assert.deepEqual([await inject(app), await inject(app, { revoked: "1" })], ["200 secret", "403 revoked"]);
+});
+
+story("an inner registration keeps the scope of the outer one", async () => {
+  const app = await fastify().register(idem.fastify, { scope: (request) => request.headers.user });
+  app.register(async (inner) => {
+    await inner.register(idem.fastify, { required: false, key: "x-key" });
+    inner.post("/", (request) => request.headers.user + request.headers["idempotency-attempt"]);
+  });
+  const answers = [await inject(app, { user: "a", "x-key": "k" }), await inject(app, { user: "b", "x-key": "k" }), await inject(app, { user: "c" })];
+  assert.deepEqual(answers, ["200 a1", "200 b1", "200 cundefined"]);
+});
+
+story("odd headers from a hook do not end the process", async () => {
+  const app = await fastify().register(idem.fastify);
+  app.addHook("onRequest", async (request, reply) => void reply.header("X-Name", request.query.name ?? { toString: () => "a" }));
+  await app.post("/", () => "done").listen({ path });
+  app.server.unref();
+  await assert.rejects(post({ path: "/?name=%E5%BC%A0", headers: {} }), { code: "ECONNRESET" });
+  assert.equal(await post(), "200 done");
+});
