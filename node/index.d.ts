@@ -49,7 +49,7 @@ export interface Options<Req = any> {
   ttl?: Time;
   /** How long the keys of a dead process stay in progress. Default: "60s". */
   lease?: Time;
-  /** How long a duplicate waits for the first response. Default: "20s". */
+  /** How long a duplicate waits for the first response. At most 1024 wait at a time, and more get in-progress at once. Default: "20s". */
   wait?: Time;
   /** How long a handler may be silent before its client gets 504. Default: "60s". */
   timeout?: Time;
@@ -86,15 +86,15 @@ export interface Options<Req = any> {
 export type Handler<Req = any> = (req: Req) => Awaitable<Response>;
 export type Middleware = (req: any, res: any, next: (error?: any) => void) => void;
 
-/** A job inherits ttl, lease, wait and maxResponse from open(). */
-export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxResponse"> {
+/** A job inherits ttl, lease, wait, trust, maxBody (for its input) and maxResponse from open(). */
+export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxBody" | "maxResponse"> {
   /** Whose keys these are, such as the name of a queue. */
   scope: NonNullable<Scope>;
   key: string | number | bigint;
   /** What a duplicate must repeat: a Buffer, or a value that is compared as JSON. */
   input?: unknown;
   label?: string;
-  /** After this time the key is in doubt, although the work goes on. Default: "1d". */
+  /** After so much of the work, once() rejects and the key is in doubt, although the work goes on. Default: "1d". */
   timeout?: Time;
   ask?: (attempt: Attempt) => Awaitable<{ result: T } | "not-executed" | undefined>;
 }
@@ -131,6 +131,7 @@ export class IdemError extends Error {
   private constructor();
   /** Such as "key-reused", "in-progress", "outcome-unknown", "response-not-kept" or "store-unavailable". */
   code: string;
+  /** For error handlers. That of once() is always 500, because the request around a job may have had other effects. */
   status: number;
 }
 

@@ -40,7 +40,9 @@ class Idem {
       throw new TypeError("idem: the option scope is required, so that nobody gets another caller's response: for example, scope: (req) => req.user.id");
     }
     const settings = configure(DEFAULTS, options);
-    const engine = await Engine.open(uri);
+    const engine = await Engine.open(uri).catch((error) => {
+      throw new Error(`idem: cannot open the store: ${error.message}`);
+    });
     if (engine.kind === "memory") {
       warn("memory-store", "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
         "In production, use LMDB, Redis or PostgreSQL.");

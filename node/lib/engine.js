@@ -41,12 +41,16 @@ class Engine {
     return engine;
   }
 
+  get isClosed() {
+    return this.#closing !== undefined || !this.#handle;
+  }
+
   /**
    * Returns the number of a new exchange, which keeps Node running until its last reply.
    * @param {Receiver} exchange
    */
   add(exchange) {
-    if (this.#closing || !this.#handle) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
+    if (this.isClosed) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
     const number = this.#freeNumbers.pop() ?? this.#exchanges.length;
     this.#exchanges[number] = exchange;
     if (this.#active++ === 0) this.#binding.ref(this.#handle, true);
@@ -69,11 +73,11 @@ class Engine {
       out.length = length;
       this.#fail(error);
     }
-    if (++this.#queued === BATCH || out.length > OUTBOX_BYTES / 2) this.#flush();
-    else if (this.#queued === 1) setImmediate(this.#flush);
+    if (++this.#queued === BATCH || out.length > OUTBOX_BYTES / 2) this.flush();
+    else if (this.#queued === 1) setImmediate(this.flush);
   }
 
-  #flush = () => {
+  flush = () => {
     const { buffer, length } = this.#outbox;
     this.#outbox.length = this.#queued = 0;
     if (buffer.length > OUTBOX_BYTES) this.#outbox = new Writer(OUTBOX_BYTES);
@@ -85,10 +89,14 @@ class Engine {
   };
 
   /** @param {Buffer | string | null} message */
-  #receive = (message) => {
-    if (message === null) this.#fail();
-    else if (typeof message === "string") warn("store", message);
-    else for (const reply of readReplies(message)) this.#dispatch(reply);
+  #receive = async (message) => {
+    if (message === null) return this.#fail();
+    if (typeof message === "string") return warn("store", message);
+    for (const reply of readReplies(message)) {
+      this.#dispatch(reply);
+      // This handler starts before the next one counts as started, so if it exits, that one's key is not in doubt.
+      if (reply.type === REPLY.EXECUTE) await undefined;
+    }
   };
 
   /** @param {import("./wire").Reply} reply */
@@ -124,7 +132,7 @@ class Engine {
   /** Closes at once. Responses are still recorded, and only the keys of running handlers are left in doubt. */
   stop() {
     for (const exchange of this.#exchanges) exchange?.withdraw();
-    this.#flush();
+    this.flush();
     if (!this.#handle) return;
     this.#binding.ref(this.#handle, false);
     this.#binding.stop(this.#takeHandle());
@@ -134,7 +142,8 @@ class Engine {
   close(graceMs) {
     return (this.#closing ??= (async () => {
       if (this.#active > 0) await new Promise((resolve) => (this.#whenIdle = () => resolve(undefined)));
-      if (this.#handle) await this.#binding.close(this.#takeHandle(), graceMs);
+      if (this.#handle) await this.#binding.close(this.#handle, graceMs);
+      this.#takeHandle(); // only now, so that an exit can stop the wait
     })());
   }
 }

@@ -1,5 +1,6 @@
 // Runs a job once for its key. Its result is recorded as an HTTP response, so the idem command can show and resolve it.
 "use strict";
+const { clearTimeout, setTimeout } = require("node:timers");
 const { isUint8Array } = require("node:util").types;
 const { Exchange, NO_RESPONSE } = require("./exchange");
 const { configure, toName, toScope } = require("./options");
@@ -8,17 +9,18 @@ const { REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
 
-const OPTIONS = ["ttl", "lease", "wait", "timeout", "inDoubt", "ask", "storeError", "maxResponse"];
+const OPTIONS = ["ttl", "lease", "wait", "timeout", "inDoubt", "ask", "storeError", "maxBody", "maxResponse"];
 const BYTES = "Content-Type\0application/octet-stream\0";
 const JSON_TEXT = "Content-Type\0application/json\0";
 
 /**
- * JSON.stringify() would write these as {}, and so make different inputs equal.
+ * JSON.stringify() would write a Map, an Error and their like as {}, and so make different inputs equal.
  * @type {(name: string, value: unknown) => unknown}
  */
 function refuseOpaque(_name, value) {
-  const [, type] = (typeof value === "object" && /^\[object (Map|Set|Promise|ArrayBuffer|Blob)\]$/.exec(Object.prototype.toString.call(value))) || [];
-  if (type) throw new TypeError(`idem: JSON cannot hold a ${type}: use arrays, objects or a Buffer`);
+  if (typeof value !== "object" || value === null || Array.isArray(value) || Object.keys(value).length > 0) return value;
+  const type = Object.prototype.toString.call(value).slice(8, -1);
+  if (type !== "Object") throw new TypeError(`idem: JSON cannot hold the type ${type}: use arrays, objects or a Buffer`);
   return value;
 }
 
@@ -44,12 +46,18 @@ function toRecording(result, { maxResponse }) {
 }
 
 /** @param {import("./wire").Reply} reply */
-function readResult({ type, code, status, fields, body }) {
-  if (type === REPLY.FAIL) throw new IdemError("outcome-unknown", "the job has exceeded its timeout, or Idem has run out of memory", 502);
-  if (code) throw new IdemError(code, JSON.parse(body.toString()).detail, status);
-  if (status >= 300) throw new IdemError("job-failed", `the job's key was resolved with the status ${status}`, status);
-  if (fields.includes(BYTES)) return Buffer.from(body);
-  return body.length > 0 ? JSON.parse(body.toString()) : undefined;
+function readResult({ type, id, code, status, fields, body }) {
+  /** @type {(name: string, text: string) => IdemError} */
+  const explain = (name, text) => new IdemError(name, id ? `${text} The key's id is ${id}.` : text);
+  if (type === REPLY.FAIL) throw explain("outcome-unknown", "The job has exceeded its timeout, or Idem has run out of memory.");
+  if (code) throw explain(code, JSON.parse(body.toString()).detail);
+  if (status >= 300) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
+  if (fields.toLowerCase().includes(BYTES.toLowerCase())) return Buffer.from(body);
+  try {
+    return body.length > 0 ? JSON.parse(body.toString()) : undefined;
+  } catch {
+    throw explain("response-not-kept", 'The job is done, but its record is not JSON. Correct it with "idem resolve --done FILE --replace".');
+  }
 }
 
 /**
@@ -57,7 +65,7 @@ function readResult({ type, code, status, fields, body }) {
  * @param {Settings} outer
  */
 function configureJobs(outer) {
-  return configure(outer, { key: String, required: true, inDoubt: "reject", storeError: "fail", timeout: "1d", late: 0 });
+  return configure(outer, { key: String, required: true, inDoubt: "reject", storeError: "fail", timeout: "1d", late: "1d", hideHeaders: [] });
 }
 
 /**
@@ -75,8 +83,10 @@ async function once(engine, outer, job, work) {
   const identity = {
     keyLines: 1, key: toName("key", key), scope: toScope("scope", scope), formerScope: "", operation: "once", label: String(label), body: [serialize(input)], headers: {},
   };
-  if (identity.key === "") throw new IdemError("key-missing", "once() needs a key, such as the id of the message", 400);
-  if (identity.scope.length === 0) throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue", 400);
+  if (identity.key === "") throw new IdemError("key-missing", "once() needs a key, such as the id of the message");
+  if (identity.scope.length === 0) throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");
+  if (Buffer.byteLength(identity.body[0]) > settings.maxBody) throw new RangeError("idem: a job's input exceeds maxBody: pass its hash instead");
+  if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");
 
   const exchange = new Exchange(engine, settings, identity, job);
   const verdict = await exchange.claim(async (attempt) => {
@@ -91,17 +101,26 @@ async function once(engine, outer, job, work) {
   let release;
   const run = { id: verdict.id, attempt: verdict.attempt, notExecuted: () => void (release = { ...NO_RESPONSE, status: 503, whole: true, outcome: "not-executed" }) };
   if (verdict.type === REPLY.PASS) return work(run);
-  let result;
-  try {
-    result = await work(run);
-  } catch (error) {
-    exchange.settle(release ?? NO_RESPONSE);
-    await exchange.end();
-    throw error;
-  }
-  exchange.settle(release ?? toRecording(result, settings));
+  // The engine's own timeout would also count the time for which other jobs keep this one from starting.
+  const timer = setTimeout(() => exchange.settle(NO_RESPONSE), settings.timeout);
+  let endedInTime = false;
+  const working = (async () => {
+    let recording = NO_RESPONSE;
+    try {
+      const result = await work(run);
+      if (!release) recording = toRecording(result, settings);
+      return result;
+    } finally {
+      endedInTime = exchange.stage === "executing";
+      exchange.settle(release ?? recording);
+      engine.flush(); // The next job may block for long, or crash.
+    }
+  })();
+  working.catch(() => {}); // It is thrown below, once the key is settled.
   const reply = await exchange.end();
-  return reply.type === REPLY.RELEASE ? result : readResult(reply);
+  clearTimeout(timer);
+  if (endedInTime) await working;
+  return reply.type === REPLY.RELEASE ? working : readResult(reply);
 }
 
 module.exports = { configureJobs, once };

@@ -14,9 +14,10 @@ class IdemError extends Error {
   /**
    * @param {string} code
    * @param {string} message
-   * @param {number} status Express and Fastify answer with it, and with the headers.
+   * @param {number} status Express and Fastify answer with it, and with the headers. An error that a handler can throw
+   *   must keep 500, or its response would say that the request has had no effect.
    */
-  constructor(code, message, status) {
+  constructor(code, message, status = 500) {
     super(`idem: ${message}`);
     this.name = "IdemError";
     this.code = code;

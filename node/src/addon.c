@@ -14,18 +14,20 @@
 #include "../../src/stores/open.h"
 #include "host.h"
 
-struct engine {
-	struct host host;     /* belongs to the handle's thread */
-	struct idem *idem;    /* NULL: not open */
-	pthread_mutex_t lock; /* is held while the store closes */
-	struct job stop;
-	uint64_t grace_ms;
-	napi_threadsafe_function receive;
-	unsigned users; /* of this structure: receive, and the handle in JavaScript */
+#define DRAIN_POLL_MS 20
 
-	/* Opening and closing, which block, in Node's pool of threads. */
+struct engine {
+	struct host host;  /* belongs to the handle's thread */
+	struct idem *idem; /* NULL: not open */
+	struct job drain, stop;
+	struct idem_timer drain_poll;
+	uint32_t polls_left;
+	napi_threadsafe_function receive;
+	unsigned users;         /* of this structure: receive, and the handle in JavaScript */
+	napi_deferred deferred; /* of open(), and later of close() */
+
+	/* Opening, which blocks, in Node's pool of threads. */
 	napi_async_work work;
-	napi_deferred deferred;
 	char *uri;
 	const char *kind;
 	bool encrypted;
@@ -41,6 +43,8 @@ struct parcel {
 	size_t len;
 	char bytes[];
 };
+
+static char drained; /* its address is sent instead of a parcel */
 
 #define OK(call) ((call) == napi_ok)
 
@@ -94,13 +98,35 @@ run_commands(struct job *job)
 	free(parcel);
 }
 
+/* Waits for the guards' background work.  In Node's pool of threads, that would hold up process.exit(). */
+static void
+poll_drain(struct idem_timer *timer)
+{
+	struct engine *engine = CONTAINER_OF(timer, struct engine, drain_poll);
+	struct idem_guard_env *env = engine->host.env;
+
+	if (env->busy > 0 && engine->polls_left-- > 0)
+		env->loop->ops->timer_start(env->loop, timer, DRAIN_POLL_MS);
+	else /* it fails only if JavaScript has ended */
+		(void)napi_call_threadsafe_function(engine->receive, &drained, napi_tsfn_nonblocking);
+}
+
+static void
+drain_host(struct job *job)
+{
+	struct engine *engine = CONTAINER_OF(job, struct engine, drain);
+
+	host_stop(&engine->host);
+	poll_drain(&engine->drain_poll);
+}
+
 static void
 stop_host(struct job *job)
 {
 	struct engine *engine = CONTAINER_OF(job, struct engine, stop);
 
 	host_stop(&engine->host);
-	engine->idem->policy.lease_ms = engine->grace_ms; /* for which idem_close() waits */
+	engine->idem->policy.lease_ms = 0; /* so idem_close() waits for only two of the store's timeouts */
 }
 
 /* ---- in Node's pool of threads ---- */
@@ -128,23 +154,28 @@ open_store(napi_env env, void *data)
 		                             .deliver = deliver};
 }
 
-/* JavaScript's thread calls it too, when that ends. */
+/* ---- on JavaScript's thread ---- */
+
+/* It is also a cleanup hook.  Those run last to first, so the thread ends before engine->receive does. */
 static void
-close_store(napi_env env, void *data)
+close_store(void *data)
 {
 	struct engine *engine = data;
 
-	(void)env;
-	(void)pthread_mutex_lock(&engine->lock);
 	if (engine->idem != NULL) {
 		idem_handle_post(engine->idem, &engine->stop);
 		idem_close(engine->idem);
 		engine->idem = NULL;
 	}
-	(void)pthread_mutex_unlock(&engine->lock);
 }
 
-/* ---- on JavaScript's thread ---- */
+static void
+dispose(napi_env env, struct engine *engine)
+{
+	close_store(engine);
+	(void)napi_remove_env_cleanup_hook(env, close_store, engine);
+	(void)napi_release_threadsafe_function(engine->receive, napi_tsfn_release);
+}
 
 static napi_value
 fail(napi_env env)
@@ -156,10 +187,16 @@ fail(napi_env env)
 static void
 unpack(napi_env env, napi_value receive, void *context, void *data)
 {
+	struct engine *engine = context;
 	struct parcel *parcel = data;
 	napi_value nothing, value;
 
-	(void)context;
+	if (data == &drained) {
+		if (env != NULL && OK(napi_get_undefined(env, &nothing)) &&
+		    OK(napi_resolve_deferred(env, engine->deferred, nothing)))
+			dispose(env, engine);
+		return;
+	}
 	if (env != NULL && OK(napi_get_null(env, &nothing))) {
 		if (parcel == NULL ||
 		    !OK(parcel->is_report
@@ -181,40 +218,8 @@ drop_user(napi_env env, void *data, void *hint)
 	(void)hint;
 	if (--engine->users > 0)
 		return;
-	(void)pthread_mutex_destroy(&engine->lock);
 	free(engine->uri);
 	free(engine);
-}
-
-/* Cleanup hooks run last to first, so the thread ends before Node destroys engine->receive. */
-static void
-clean_up(void *engine)
-{
-	close_store(NULL, engine);
-}
-
-static void
-dispose(napi_env env, struct engine *engine)
-{
-	close_store(env, engine);
-	(void)napi_remove_env_cleanup_hook(env, clean_up, engine);
-	(void)napi_release_threadsafe_function(engine->receive, napi_tsfn_release);
-}
-
-/* Returns the promise that done() settles, or NULL. */
-static napi_value
-start_work(napi_env env, struct engine *engine, napi_async_execute_callback run,
-           napi_async_complete_callback done)
-{
-	napi_value name, promise;
-
-	if (OK(napi_create_string_utf8(env, "idem", NAPI_AUTO_LENGTH, &name)) &&
-	    OK(napi_create_promise(env, &engine->deferred, &promise)) &&
-	    OK(napi_create_async_work(env, NULL, name, run, done, engine, &engine->work)) &&
-	    OK(napi_queue_async_work(env, engine->work)))
-		return promise;
-	dispose(env, engine);
-	return fail(env);
 }
 
 static bool
@@ -250,42 +255,33 @@ finish_opening(napi_env env, napi_status status, void *data)
 	dispose(env, engine);
 }
 
-static void
-finish_closing(napi_env env, napi_status status, void *data)
-{
-	struct engine *engine = data;
-	napi_value nothing;
-
-	(void)status;
-	(void)napi_delete_async_work(env, engine->work);
-	if (OK(napi_get_undefined(env, &nothing)))
-		(void)napi_resolve_deferred(env, engine->deferred, nothing);
-	dispose(env, engine);
-}
-
 static napi_value
 js_open(napi_env env, napi_callback_info info)
 {
-	napi_value args[2], name;
+	napi_value args[2], name, promise;
 	struct engine *engine = malloc(sizeof *engine);
 	size_t len;
 
 	if (engine == NULL)
 		return fail(env);
-	*engine = (struct engine){.lock = PTHREAD_MUTEX_INITIALIZER, .stop.run = stop_host, .users = 1};
+	*engine = (struct engine){
+		.drain.run = drain_host, .drain_poll.fire = poll_drain, .stop.run = stop_host, .users = 1};
 	if (!OK(napi_get_cb_info(env, info, &(size_t){2}, args, NULL, NULL)) ||
 	    !OK(napi_get_value_string_utf8(env, args[0], NULL, 0, &len)) ||
 	    (engine->uri = malloc(len + 1)) == NULL ||
 	    !OK(napi_get_value_string_utf8(env, args[0], engine->uri, len + 1, NULL)) ||
 	    !OK(napi_create_string_utf8(env, "idem", NAPI_AUTO_LENGTH, &name)) ||
-	    !OK(napi_create_threadsafe_function(env, args[1], NULL, name, 0, 1, engine, drop_user, NULL,
+	    !OK(napi_create_threadsafe_function(env, args[1], NULL, name, 0, 1, engine, drop_user, engine,
 	                                        unpack, &engine->receive))) {
 		drop_user(env, engine, NULL);
 		return fail(env);
 	}
 	if (OK(napi_unref_threadsafe_function(env, engine->receive)) &&
-	    OK(napi_add_env_cleanup_hook(env, clean_up, engine)))
-		return start_work(env, engine, open_store, finish_opening);
+	    OK(napi_add_env_cleanup_hook(env, close_store, engine)) &&
+	    OK(napi_create_promise(env, &engine->deferred, &promise)) &&
+	    OK(napi_create_async_work(env, NULL, name, open_store, finish_opening, engine, &engine->work)) &&
+	    OK(napi_queue_async_work(env, engine->work)))
+		return promise;
 	dispose(env, engine);
 	return fail(env);
 }
@@ -340,12 +336,16 @@ js_close(napi_env env, napi_callback_info info)
 {
 	napi_value args[3];
 	struct engine *engine = read_arguments(env, info, args);
+	napi_value promise;
 	uint32_t grace_ms;
 
-	if (engine == NULL || engine->idem == NULL || !OK(napi_get_value_uint32(env, args[1], &grace_ms)))
+	if (engine == NULL || engine->idem == NULL || !OK(napi_get_value_uint32(env, args[1], &grace_ms)) ||
+	    !OK(napi_ref_threadsafe_function(env, engine->receive)) ||
+	    !OK(napi_create_promise(env, &engine->deferred, &promise)))
 		return fail(env);
-	engine->grace_ms = grace_ms;
-	return start_work(env, engine, close_store, finish_closing);
+	engine->polls_left = grace_ms / DRAIN_POLL_MS;
+	idem_handle_post(engine->idem, &engine->drain);
+	return promise;
 }
 
 static napi_value
@@ -356,7 +356,7 @@ js_stop(napi_env env, napi_callback_info info)
 
 	if (engine == NULL)
 		return fail(env);
-	close_store(env, engine);
+	close_store(engine);
 	return NULL;
 }
 

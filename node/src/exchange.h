@@ -9,6 +9,7 @@
 #define HIDDEN_MAX 32 /* as in lib/options.js */
 
 enum stage {
+	STAGE_NONE,
 	STAGE_CLAIMING, /* or resolving a doubt */
 	STAGE_WAITING,
 	STAGE_ASKING,

@@ -8,15 +8,34 @@
 #include "../../src/engine/guard_lease.h"
 #include "exchange.h"
 
+/*
+ * A burst would spend the store's timeout in its queue, and so look like an outage.  While AT_STORE_MAX
+ * exchanges are at the store, commands stay in the inbox instead, for up to DELAY_MAX of its timeouts.
+ */
+#define AT_STORE_MAX 512
+#define DELAY_MAX 10
+#define WAITING_MAX 1024 /* as index.d.ts says */
+
 static void follow_claim(struct idem_guard *guard, void *data);
 static void follow_settlement(struct idem_guard *guard, void *data);
+
+static bool
+is_at_store(enum stage stage)
+{
+	return stage == STAGE_CLAIMING || stage == STAGE_SETTLING;
+}
 
 /* Enters a stage, which may take limit_ms.  With 0, the guard limits it. */
 static void
 enter(struct exchange *exchange, enum stage stage, uint64_t limit_ms)
 {
-	struct idem_loop *loop = exchange->host->env->loop;
+	struct host *host = exchange->host;
+	struct idem_loop *loop = host->env->loop;
 
+	host->at_store = host->at_store + is_at_store(stage) - is_at_store(exchange->stage);
+	host->waiting = host->waiting + (stage == STAGE_WAITING) - (exchange->stage == STAGE_WAITING);
+	if (host->overdue.armed && !host->resume.armed)
+		loop->ops->timer_start(loop, &host->resume, 0);
 	exchange->stage = stage;
 	if (limit_ms > 0)
 		loop->ops->timer_start(loop, &exchange->limit, limit_ms);
@@ -36,7 +55,7 @@ forget_response(struct exchange *exchange)
 static void
 free_exchange(struct exchange *exchange)
 {
-	enter(exchange, exchange->stage, 0);
+	enter(exchange, STAGE_NONE, 0);
 	forget_response(exchange);
 	idem_guard_free(exchange->guard);
 	exchange->host->exchanges[exchange->number] = NULL;
@@ -254,7 +273,8 @@ follow_claim(struct idem_guard *guard, void *data)
 		.key_used = exchange->was_asked || idem_guard_key_used(guard),
 		.met_other_trust = idem_guard_met_other_trust(guard),
 		.offered_body = exchange->offered_body,
-		.may_wait = exchange->wait_ms > 0 && exchange->stage != STAGE_WAITING,
+		.may_wait = exchange->wait_ms > 0 && exchange->stage != STAGE_WAITING &&
+	                    exchange->host->waiting < WAITING_MAX,
 		.may_ask = exchange->rules.in_doubt == IDEM_HTTP_DOUBT_ASK && !exchange->was_asked,
 		.json_too_long = exchange->json_too_long,
 	};
@@ -332,6 +352,7 @@ obey_while_executing(struct exchange *exchange, enum command command, struct ide
 		exchange->evidence.sent = false;
 	else
 		read_response(exchange, in);
+	exchange->timed_out = exchange->is_late && !exchange->evidence.answered;
 	settle(exchange);
 }
 
@@ -355,24 +376,61 @@ obey(struct exchange *exchange, enum command command, struct idem_bytes in)
 	}
 }
 
-void
-host_receive(struct host *host, const void *bytes, size_t len)
+static void
+read_inbox(struct host *host, size_t at_store_max, bool may_begin)
 {
-	for (struct idem_bytes in = {bytes, len}; in.len > 0;) {
+	struct idem_loop *loop = host->env->loop;
+
+	while (host->obeyed < host->inbox.len && host->at_store < at_store_max) {
+		struct idem_bytes in = {host->inbox.bytes + host->obeyed, host->inbox.len - host->obeyed};
 		enum command command = read_number(&in);
 		uint32_t number = read_number(&in);
 		struct idem_bytes rest = read_bytes(&in);
 
-		if (command == COMMAND_BEGIN)
-			begin(host, number, rest);
-		else if (number < host->capacity && host->exchanges[number] != NULL)
+		host->obeyed = host->inbox.len - in.len;
+		if (number < host->capacity && host->exchanges[number] != NULL)
 			obey(host->exchanges[number], command, rest);
+		else if (command == COMMAND_BEGIN && may_begin)
+			begin(host, number, rest);
 	}
+	if (host->obeyed == host->inbox.len) {
+		loop->ops->timer_stop(loop, &host->resume);
+		loop->ops->timer_stop(loop, &host->overdue);
+		free(host->inbox.bytes);
+		host->inbox = (struct writer){.failed = host->inbox.failed};
+		host->obeyed = 0;
+	} else if (!host->overdue.armed) {
+		loop->ops->timer_start(loop, &host->overdue, DELAY_MAX * host->env->store_timeout_ms);
+	}
+}
+
+static void
+read_more(struct idem_timer *timer)
+{
+	read_inbox(CONTAINER_OF(timer, struct host, resume), AT_STORE_MAX, true);
+}
+
+static void
+read_all(struct idem_timer *timer)
+{
+	read_inbox(CONTAINER_OF(timer, struct host, overdue), SIZE_MAX, true);
+}
+
+void
+host_receive(struct host *host, const void *bytes, size_t len)
+{
+	host->resume.fire = read_more;
+	host->overdue.fire = read_all;
+	write_raw(&host->inbox, bytes, len);
+	if (host->inbox.failed)
+		host->deliver(host, NULL, 0);
+	read_more(&host->resume);
 }
 
 void
 host_stop(struct host *host)
 {
+	read_inbox(host, SIZE_MAX, false);
 	for (size_t i = 0; i < host->capacity; i++)
 		if (host->exchanges[i] != NULL)
 			free_exchange(host->exchanges[i]);

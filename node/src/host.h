@@ -19,15 +19,17 @@ struct host {
 	unsigned (*schema_version)(struct idem_store *store);
 
 	/*
-	 * Is called from a timer with the messages for JavaScript, and must free(3) them.  NULL bytes mean
+	 * Is called with the messages for JavaScript, and must free(3) them.  NULL bytes mean
 	 * that messages were lost for lack of memory, and that the host must be stopped.
 	 */
 	void (*deliver)(struct host *host, void *bytes, size_t len);
 
 	struct exchange **exchanges; /* by the numbers that JavaScript gives them */
 	size_t capacity;
-	struct writer outbox;
-	struct idem_timer flush;
+	size_t at_store, waiting; /* how many of them claim or settle, and how many are waiting duplicates */
+	struct writer inbox, outbox;
+	size_t obeyed; /* bytes of the inbox */
+	struct idem_timer resume, overdue, flush;
 };
 
 /* Acts on whole messages from JavaScript.  It keeps no pointer to them. */

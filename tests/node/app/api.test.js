@@ -25,7 +25,7 @@ test("open() needs a store and a scope, and shows no password", async () => {
   await assert.rejects(Idem.open(STORE), /scope is required/);
   await assert.rejects(Idem.open(STORE, { scope: "" }), /scope is required/);
   await assert.rejects(Idem.open(undefined, { scope }), /URI of a store/);
-  await assert.rejects(Idem.open("redis://:hunter2@127.0.0.1?colour=1", { scope }), (error) => !error.message.includes("hunter2"));
+  await assert.rejects(Idem.open("redis://:hunter2@127.0.0.1?colour=1", { scope }), /idem: cannot open the store: (?!.*hunter2)/s);
 });
 
 story("a wrong option is refused by name", async (idem) => {
@@ -55,7 +55,7 @@ story("a job's input is compared by value, within its scope", async (idem) => {
 
 story("values that would make different jobs equal are refused", async (idem) => {
   for (const wrong of [{ scope: "" }, { scope: undefined }, { scope: {} }, { scope: "undefined" }, { scope: "\ud800" }, { key: NaN }, { key: 2 ** 53 },
-    { key: null }, { key: "k".repeat(256) }, { input: new Map() }]) {
+    { key: null }, { key: "k".repeat(256) }, { input: new Map() }, { input: [new URLSearchParams("a=1")] }, { input: "long", maxBody: 3 }]) {
     await assert.rejects(idem.once(newJob(wrong), never), /idem: /);
   }
 });
@@ -90,7 +90,7 @@ story("close() waits for running work, and refuses more", async (idem) => {
   const order = [];
   const running = idem.once(newJob(), () => new Promise((resolve) => setTimeout(() => resolve(order.push("worked")), 50)));
   const closing = idem.close().then(() => order.push("closed"));
-  await assert.rejects(idem.once(newJob(), never), { code: "store-unavailable", status: 503 });
+  await assert.rejects(idem.once(newJob(), never), { code: "store-unavailable", status: 500 });
   await Promise.all([running, closing]);
   assert.deepEqual(order, ["worked", "closed"]);
 });

@@ -1,0 +1,117 @@
+"""Queue consumers: bursts, exits, and the idem command on their keys."""
+import json
+
+import pytest
+
+from harness.idem import idem
+from harness.node import run_node
+from harness.redis import Redis
+
+over_redis = pytest.mark.parametrize("store", ["redis"])
+
+
+def consume(uri, program, setup=""):
+    """Runs the body of an async function, and returns its result. job() resolves to a result or the code of an error."""
+    return json.loads(run_node("-e", """
+      const { setTimeout: sleep } = require("node:timers/promises");
+      const many = (length, make) => Array.from({ length }, (_, i) => make(i));
+      %s
+      require("idem-middleware").Idem.open(process.env.STORE, { scope() {}, lease: "1h", hideHeaders: ["Content-Type"] }).then(async (idem) => {
+        const job = (key, work, more) => idem.once({ scope: "orders", key, ...more }, work).catch((error) => error.code ?? error.name);
+        %s
+      }).then((result) => process.exit(console.log(JSON.stringify(result))));""" % (setup, program), STORE=uri, timeout=90) or "null")
+
+
+@pytest.fixture
+def server():
+    redis = Redis()
+    yield redis
+    redis.stop()
+
+
+def test_a_burst_reaches_the_store_in_portions(server):
+    assert consume(f"unix:{server.socket}.held?timeout=60s&connections=1", """
+      await job("first", () => 1);
+      sent = "";
+      links.forEach((link) => link.cork());
+      const jobs = many(1000, (i) => job(i, () => i));
+      while (countCalls() < 200) await sleep(10);
+      await sleep(100);
+      const calls = countCalls();
+      links.forEach((link) => link.uncork());
+      return [calls < 600, (await Promise.all(jobs)).every((result, i) => result === i)];""", """
+      let sent = "";
+      const links = [], path = %r, countCalls = () => sent.split("EVAL").length;
+      net.createServer((link) => {
+        links.push(link.on("data", (data) => (sent += data)).pipe(net.connect(path)).pipe(link));
+      }).listen(path + ".held");""" % str(server.socket)) == [True, True]
+
+
+def test_only_so_many_duplicates_wait():
+    assert consume("memory:", """
+      const jobs = many(1026, () => job("k", () => jobs.at(-1).then(() => "done"), { wait: "80s" }));
+      return (await Promise.all(jobs)).filter((result) => result !== "done");""") == ["in-progress"]
+
+
+@over_redis
+def test_an_exit_in_one_job_leaves_only_that_one_in_doubt(uri):
+    consume(uri, "let runs = 0; await Promise.all(many(700, (i) => job(i, () => ++runs === 3 && process.exit())));")
+    assert consume(uri, "return (await Promise.all(many(700, (i) => job(i, () => 1, { wait: 0 })))).filter((result) => result !== 1).sort();") == [
+        False, False, "outcome-unknown"]
+
+
+@over_redis
+def test_a_timeout_counts_from_the_start_of_the_work(uri):
+    assert consume(uri, """
+      const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150) && "done";
+      const results = await Promise.all(many(3, (i) => job(i, block, { timeout: "100ms" })));
+      return [...results, await job("hangs", () => new Promise(() => {}), { timeout: "100ms" })];""") == ["done"] * 3 + ["outcome-unknown"]
+
+
+@over_redis
+def test_a_result_is_recorded_while_the_next_job_blocks(uri):
+    assert consume(uri, """
+      if (process.env.IS_CHILD) return job("k", () => "again");
+      await new Promise((resolve) => job("k", () => (process.nextTick(resolve), "done")));
+      return JSON.parse(child_process.execFileSync("node", process.execArgv, { env: { ...process.env, IS_CHILD: 1 } }));""") == "done"
+
+
+@pytest.mark.parametrize("ending, kept", [("", False), ("needReplicas(0); await closing", True)], ids=["exit", "wait"])
+def test_close_retries_a_record_but_does_not_hold_up_an_exit(server, ending, kept):
+    uri = f"unix:{server.socket}?timeout=1s"
+    consume(uri, """
+      const needReplicas = (count) => child_process.execFileSync("redis-cli", ["-s", %r, "CONFIG", "SET", "min-replicas-to-write", count]);
+      while (await job("k", () => needReplicas(1) && "done") !== "done") await sleep(50);
+      const closing = idem.close();
+      await sleep(50);
+      %s;
+      return null;""" % (str(server.socket), ending))
+    server.cli("CONFIG", "SET", "min-replicas-to-write", "0")
+    assert ("done" == json.loads(idem("get", "--store", uri.replace("=1s", "=30s"), "--scope", "orders", "--json", "k"))["state"]) == kept
+
+
+def test_the_error_of_a_job_does_not_release_the_key_of_its_request():
+    assert consume("memory:", """
+      const closed = await idem.constructor.open("memory:", { scope() {} });
+      await closed.close();
+      let charges = 0;
+      const server = require("express")().post("/:key", idem.guard({ scope: () => "alice" }), (req) =>
+        ({ closed, idem })[req.params.key].once({ scope: "mails", key: "k".repeat(256), input: ++charges }, () => {})).listen(0, "127.0.0.1");
+      await events.once(server, "listening");
+      for (const [i, key] of ["closed", "closed", "idem", "idem"].entries()) {
+        const options = { method: "POST", headers: { "Idempotency-Key": key } };
+        await events.once(http.request(`http://127.0.0.1:${server.address().port}/${key}?${i}`, options).end(), "response");
+      }
+      return charges;""") == 2
+
+
+@over_redis
+def test_an_operator_resolves_jobs(uri, tmp_path):
+    consume(uri, "return Promise.all(many(4, (i) => job(`order ${i}`, () => Promise.reject(new Error()))));")
+    for number, response in enumerate(["200 OK\n\n[7]", "200 OK\ncontent-type: application/octet-stream\n\na", "200 OK\n\nshipped", "402 No\n\n"]):
+        (tmp_path / "response").write_text("HTTP/1.1 " + response)
+        idem("resolve", "--store", uri, "--scope", "orders", "--done", str(tmp_path / "response"), "--yes", f"order {number}")
+    buffer = {"type": "Buffer", "data": [97]}
+    assert consume(uri, """
+      await job("order 4", () => Buffer.from("a"));
+      return Promise.all(many(5, (i) => job(`order ${i}`, () => "again")));""") == [[7], buffer, "response-not-kept", "job-failed", buffer]
