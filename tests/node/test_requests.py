@@ -14,6 +14,7 @@ ROUTES = {
     "/small": {"maxBody": "1k"},
     "/late": {"timeout": "100ms"},
     "/limited": {"timeout": "100ms", "late": 0},
+    "/patient": {"timeout": "10s"},
     "/unattended": {"linger": 0},
     "/optional": {"required": False},
     "/hooks": {"key": "(req) => req.body.id", "fingerprintBody": "json"},
@@ -255,6 +256,12 @@ def test_a_late_response_is_recorded(api, key):
     api.open()
     retry = api.post(target, key)
     assert (describe(retry), retry.reason, retry.get("X-Order"), retry.get("Retry-After"), api.count()) == ("201 replayed", "Created", "7", None, 1)
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("form", ["express5"])
+def test_only_silence_counts_against_the_timeout(api, key):
+    assert api.post("/patient?do=drips", key).body == b"x" * 120
 
 
 @every_form

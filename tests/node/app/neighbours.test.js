@@ -46,8 +46,8 @@ async function until(holds) {
 const serve = (...handlers) => express().set("env", "test").post("/", handlers).listen(path).unref();
 const describe = (status, body) => `${status} ${/"code": ?"(.*?)"/.exec(body)?.[1] ?? body}`;
 
-async function post(options) {
-  const [res] = await once(http.request({ socketPath: path, method: "POST", headers: HEADERS, agent: false, ...options }).end(), "response");
+async function post(options, body) {
+  const [res] = await once(http.request({ socketPath: path, method: "POST", headers: HEADERS, agent: false, ...options }).end(body), "response");
   return describe(res.statusCode, await text(res));
 }
 
@@ -61,6 +61,37 @@ function send(request = REQUEST) {
   client.write(request);
   return client;
 }
+
+story("what a handler has written looks sent, and its buffer is free", async () => {
+  const buffer = Buffer.from("a");
+  serve(idem.guard(), (_req, res) => res.write(buffer, () => res.end(`${buffer.fill("b")} ${res.headersSent}`)));
+  assert.equal(await post(), "200 ab true");
+});
+
+story("the option stream sends each write at once", async () => {
+  serve(idem.guard({ stream: "on" }), (_req, res) => res.write("a", () => opened.then(() => res.end("b"))));
+  const client = send();
+  await once(client, "data");
+  open();
+  assert.equal(await post(), "200 ab");
+  client.destroy();
+});
+
+story("keepBody gives the guard a body that has arrived unseen", async () => {
+  const addKey = (req, _res, next) => Object.assign(req.headers, HEADERS) && next();
+  serve(express.text({ type: () => true, verify: idem.keepBody }), addKey, idem.guard(), (req, res) => res.send(req.body));
+  assert.deepEqual([await post({ headers: {} }, "a"), await post({ headers: {} }, "b")], ["200 a", "422 key-reused"]);
+});
+
+story("a request that other middleware answers during its claim is not executed", async () => {
+  let [requests, runs] = [0, 0];
+  const refuseFirst = (_req, res, next) => {
+    next();
+    if (++requests === 1) res.status(429).send("busy");
+  };
+  serve((req, res, next) => setImmediate(refuseFirst, req, res, next), idem.guard(), (_req, res) => res.end(`request ${requests}, run ${++runs}`));
+  assert.deepEqual([await post({ agent: new http.Agent({ keepAlive: true }) }), await post()], ["429 busy", "200 request 2, run 1"]);
+});
 
 // ---- late handlers, and clients that leave ----
 

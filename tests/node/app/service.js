@@ -54,6 +54,10 @@ const WAYS = {
     for (let at = 0; at < body.length; at += 50_000) await new Promise((resolve) => res.write(body.subarray(at, at + 50_000), resolve));
     res.end();
   },
+  async drips(res) {
+    for (let i = 0; i < 120; i++) res.write(await sleep(100, "x"));
+    res.end();
+  },
   throwsAfter(res, response) {
     WAYS.send(res, response);
     throw new Error("after the answer");
