@@ -204,6 +204,17 @@ def test_a_flush_is_reported_though_the_keys_are_recorded_again(served, redis, k
 
 
 @pytest.mark.sweep
+def test_an_idle_gateway_reports_a_flush_though_the_index_of_doubts_is_back(served, redis, key):
+    server = redis()
+    idle = served(uri_of(server))
+    record(served(uri_of(server)), key, 1)
+    wait_until(lambda: "idem:doubts" in server.cli("KEYS", "*"))
+    surveyed(idle, server)
+    server.cli("EVAL", "local index = redis.call('DUMP', KEYS[1]) redis.call('FLUSHDB') redis.call('RESTORE', KEYS[1], 0, index)", "1", "idem:doubts")
+    logged(idle, "its database was flushed")
+
+
+@pytest.mark.sweep
 def test_what_loses_nothing_is_not_reported(served, redis, key):
     """Keys that an operator removes or that expire, a flush of another database, and a restart from the disk."""
     server = redis(*DURABLE)

@@ -103,7 +103,9 @@ idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 	                     replicas < node->shared->uri.wait_replicas &&
 	                     (before->lacks_replicas || strcmp(now.run_id, before->run_id) != 0);
 	(void)snprintf(database, sizeof database, "db%u", node->shared->uri.database);
-	now.has_keys = idem_redis_info_field(info, database) != NULL;
+	/* One key does not count: gateways create the index of doubts even in an empty database. */
+	now.has_keys = idem_redis_info_field(info, database) != NULL &&
+	               !idem_redis_info_is(info, database, "keys=1,");
 	now.emptied = before->has_keys && !now.has_keys && strstr(info, "# Keyspace") != NULL &&
 	              !idem_redis_info_is(info, "role", "slave");
 	if (before->run_id[0] != '\0' && strcmp(now.run_id, before->run_id) != 0 && now.run_id[0] != '\0')
