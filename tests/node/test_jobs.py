@@ -8,6 +8,8 @@ from harness.node import run_node
 from harness.redis import Redis
 
 over_redis = pytest.mark.parametrize("store", ["redis"])
+# Redis refuses all calls while it lacks a replica.
+REPLICAS = 'const needReplicas = (count) => child_process.execFileSync("redis-cli", ["-s", %r, "CONFIG", "SET", "min-replicas-to-write", count]);'
 
 
 def consume(uri, program, setup=""):
@@ -78,16 +80,23 @@ def test_a_result_is_recorded_while_the_next_job_blocks(uri):
 
 @pytest.mark.parametrize("ending, kept", [("", False), ("needReplicas(0); await closing", True)], ids=["exit", "wait"])
 def test_close_retries_a_record_but_does_not_hold_up_an_exit(server, ending, kept):
-    uri = f"unix:{server.socket}?timeout=1s"
+    uri = f"unix:{server.socket}?timeout=500ms"
     consume(uri, """
-      const needReplicas = (count) => child_process.execFileSync("redis-cli", ["-s", %r, "CONFIG", "SET", "min-replicas-to-write", count]);
       while (await job("k", () => needReplicas(1) && "done") !== "done") await sleep(50);
       const closing = idem.close();
       await sleep(50);
       %s;
-      return null;""" % (str(server.socket), ending))
+      return null;""" % ending, REPLICAS % str(server.socket))
     server.cli("CONFIG", "SET", "min-replicas-to-write", "0")
-    assert ("done" == json.loads(idem("get", "--store", uri.replace("=1s", "=30s"), "--scope", "orders", "--json", "k"))["state"]) == kept
+    assert ("done" == json.loads(idem("get", "--store", uri.replace("=500ms", "=30s"), "--scope", "orders", "--json", "k"))["state"]) == kept
+
+
+def test_a_result_is_withheld_if_the_key_may_have_been_taken_over_during_an_outage(server):
+    assert consume(f"unix:{server.socket}?timeout=500ms", """
+      for (let key = 0; ; key++) {
+        const result = await job(key, () => needReplicas(1) && sleep(150, "done"), { lease: "100ms", inDoubt: "retry" });
+        if (result !== "store-unavailable") return result;
+      }""", REPLICAS % str(server.socket)) == "in-progress"
 
 
 def test_the_error_of_a_job_does_not_release_the_key_of_its_request():
