@@ -390,10 +390,11 @@ def test_over_a_wire_of_200_ms_all_is_as_it_was_but_for_the_time(served, tally, 
     one, other = (served(server, "idempotency_wait 30s;", port=wire.port, timeout="2s") for _ in range(2))
     request(one, "/free")
     request(other, "/b", key + "-other")
-    clients = [in_thread(lambda n=n: request(one, f"/b?len={n}", f"{key}-{n}")) for n in range(40)]
-    _, seconds = timed(lambda: [join() for join in clients])
-    # a claim and a completion, of all at once
-    assert 0.4 < seconds < 2, seconds
+    clients = [in_thread(lambda n=n: timed(lambda: request(one, f"/b?len={n}", f"{key}-{n}"))) for n in range(40)]
+    # Each waits for its claim and its completion. One after another, these would exceed the store's timeout.
+    for response, seconds in [join() for join in clients]:
+        assert response.status == 200 and seconds > 0.4
+    assert '"keys" failed' not in one.log()
     for n in range(3):
         assert request(other, f"/b?len={n}", f"{key}-{n}").replayed
     client = executing(one, tally, key)
