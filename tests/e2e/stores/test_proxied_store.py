@@ -25,6 +25,8 @@ def follows_its_proxy(guarded, tally, key, servers, uri):
         first = request(start(), "/b", key + "-moved")
         wait_until(lambda: "it is another server than before" in old.log(), 75, "the idle gateway to notice")
         wait_until(lambda: "the store has lost data" in old.log(), 20, "the gateway to move")
+        if isinstance(servers[0], Postgres):  # An extra connection may notice the change before the others move.
+            wait_until(lambda: servers[0].connections() == 0, 75, "all connections to move")
         assert request(old, "/b", key + "-moved").same_as(first) and tally.count("/b") == 1
         assert metric(old, "idempotency_store_loss_timestamp_seconds", store="keys", cause="server_changed")
 
