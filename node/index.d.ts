@@ -51,7 +51,7 @@ export interface Options<Req = any> {
   lease?: Time;
   /** How long a duplicate waits for the first response. At most 1024 wait at a time, and more get in-progress at once. Default: "20s". */
   wait?: Time;
-  /** How long a handler may be silent before its client gets 504. Default: "60s". */
+  /** How long a handler may be silent before its HTTP/1 client gets 504. Other clients wait for `late`, too. Default: "60s". */
   timeout?: Time;
   /** For how much longer its response is still recorded. Then the key is in doubt. Default: "10m". */
   late?: Time;
@@ -142,13 +142,16 @@ export class Idem<Req = any> {
   /** Rejects for a wrong URI or unusable files. It does not wait for a server: while that is down, requests get 503. */
   static open<Req = any>(uri: string, options: Options<Req> & Required<Pick<Options<Req>, "scope">>): Promise<Idem<Req>>;
 
-  /** Makes middleware for Express. Put it after the login, and before or after the body parser. */
+  /**
+   * Makes middleware for Express. Put it after the login, and before or after the body parser.
+   * With plain node:http, next must not call the handler if it gets an error.
+   */
   guard(options?: Options<Req>): Middleware;
 
   /** Makes a guarded handler for Express from a function that returns its response. */
   route(handler: Handler<Req>, options?: Options<Req>): Middleware;
 
-  /** The plugin for Fastify. A route's config.idempotency holds its own options, or false. */
+  /** The plugin for Fastify. A route's config.idempotency holds its own options, or false. An inner registration inherits the outer one's. */
   readonly fastify: (app: any, options: Options<Req>) => Promise<void>;
 
   /**

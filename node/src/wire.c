@@ -58,9 +58,10 @@ write_raw(struct writer *out, const void *data, size_t len)
 		size_t capacity = 2 * out->len + len + 512;
 		unsigned char *bytes = realloc(out->bytes, capacity);
 
-		out->failed = bytes == NULL;
-		if (out->failed)
+		if (bytes == NULL) {
+			out->failed = true;
 			return;
+		}
 		out->bytes = bytes;
 		out->capacity = capacity;
 	}
