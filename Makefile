@@ -72,8 +72,9 @@ lint:
 	@scripts/lint
 
 bench:
-	@$(NEED) build bench
-	@$(COMPILE)
+	@$(NEED) build npm bench
+	@$(COMPILE) all node-files
+	@node/pack $(BUILD)
 	@bench/report.py $(BUILD) $(if $(QUICK),--quick)
 
 bundle:
