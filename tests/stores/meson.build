@@ -120,6 +120,7 @@ store_tests = {
     'damaged': {},
     'disk': counted + {'sources': ['lmdb/disk.c'], 'link_args': interposed},
     'full': {'suite': ['stores', 'sweep']},
+    'gather': {'link_args': ['-Wl,--wrap=idem_lmdb_uptime_us,--wrap=nanosleep']},
     'index': {},
     'kills': counted,
     'nomem': nomem,

@@ -21,10 +21,16 @@ idem_lmdb_boot(char boot[BOOT_MAX])
 }
 
 uint64_t
-idem_lmdb_uptime_ms(void)
+idem_lmdb_uptime_us(void)
 {
 	struct timespec now;
 
 	(void)clock_gettime(CLOCK_BOOTTIME, &now); /* cannot fail for this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+}
+
+uint64_t
+idem_lmdb_uptime_ms(void)
+{
+	return idem_lmdb_uptime_us() / 1000;
 }

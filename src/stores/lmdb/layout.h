@@ -238,6 +238,7 @@ struct lmdb_env {
 	bool leading;
 	uint64_t own_work_ms; /* when a batch last had operations from our queue */
 	uint32_t rings_heard;
+	int64_t pause_budget_us; /* see gather.c */
 
 	/* They change only while nothing is posted. */
 	struct team *team; /* or NULL */
@@ -317,6 +318,7 @@ int idem_lmdb_run_sync(struct lmdb_env *env) IDEM_MUST_CHECK;
 int idem_lmdb_boot(char boot[BOOT_MAX]) IDEM_MUST_CHECK;
 /* How long ago it was; the time of suspend counts. */
 uint64_t idem_lmdb_uptime_ms(void);
+uint64_t idem_lmdb_uptime_us(void);
 
 /* trouble.c */
 
@@ -486,6 +488,13 @@ void idem_lmdb_sync(struct lmdb_env *env);
 void idem_lmdb_fail_held(struct lmdb_env *env);
 /* Must an answer that tells of this cell wait until it is durable? */
 bool idem_lmdb_is_undurable(const struct lmdb_env *env, const struct found *found);
+
+/* gather.c: the writer's thread */
+
+/* The operations that wait for this writer, up to BATCH_OPS. */
+size_t idem_lmdb_count_waiting(struct lmdb_env *env);
+/* May pause until so many wait.  commit_us: how long the last commit took. */
+void idem_lmdb_gather(struct lmdb_env *env, size_t expected, uint64_t commit_us);
 
 /* writer.c */
 

@@ -5,6 +5,7 @@ lmdb_sources = files(
   'cells.c',
   'clock.c',
   'env.c',
+  'gather.c',
   'index.c',
   'length.c',
   'list.c',

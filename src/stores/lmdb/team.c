@@ -216,13 +216,14 @@ idem_lmdb_team_lead(struct lmdb_env *env)
 	return true;
 }
 
-bool
-idem_lmdb_team_has_work(const struct lmdb_env *env)
+size_t
+idem_lmdb_team_count_posted(const struct lmdb_env *env)
 {
+	size_t count = 0;
+
 	for (size_t i = 0; i < TEAM_SLOTS; i++)
-		if (state_of(atomic_load(&env->team->marks[i])) == SLOT_POSTED)
-			return true;
-	return false;
+		count += state_of(atomic_load(&env->team->marks[i])) == SLOT_POSTED;
+	return count;
 }
 
 size_t

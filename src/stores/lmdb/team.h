@@ -83,7 +83,7 @@ bool idem_lmdb_team_lead(struct lmdb_env *env);
 
 /* team.c: the leader */
 
-bool idem_lmdb_team_has_work(const struct lmdb_env *env);
+size_t idem_lmdb_team_count_posted(const struct lmdb_env *env);
 /* Takes all posted operations, and counts them.  They have no store. */
 size_t idem_lmdb_team_take(struct lmdb_env *env, struct op **ops);
 /* Answers a taken operation, and frees it. */

@@ -49,17 +49,19 @@ deliver(struct op *op)
 	idem_lmdb_list_add(&store->done, op);
 }
 
-/* Everything that is as durable as it must be. */
-static void
+/* Answers the operations that are as durable as they must be, and counts them. */
+static size_t
 answer_held(struct lmdb_env *env)
 {
 	uint64_t durable = env->sync == IDEM_LMDB_SYNC_PROCESS ? UINT64_MAX : atomic_load(&env->run->durable);
 	struct op_list later, now;
+	size_t answered = 0;
 	struct op *op;
 
 	idem_lmdb_list_init(&later);
 	idem_lmdb_list_init(&now);
 	while ((op = idem_lmdb_list_take(&env->held)) != NULL) {
+		answered += op->commit <= durable;
 		if (op->commit > durable)
 			idem_lmdb_list_add(&later, op);
 		else if (op->store == NULL)
@@ -76,14 +78,15 @@ answer_held(struct lmdb_env *env)
 	while ((op = idem_lmdb_list_take(&now)) != NULL)
 		deliver(op);
 	(void)pthread_mutex_unlock(&env->lock);
+	return answered;
 }
 
-static void
+static size_t
 answer_or_hold(struct lmdb_env *env, struct op **ops, size_t count)
 {
 	for (size_t i = 0; i < count; i++)
 		idem_lmdb_list_add(&env->held, ops[i]);
-	answer_held(env);
+	return answer_held(env);
 }
 
 /* Passes on the leader's answers. */
@@ -170,12 +173,7 @@ take_batch(struct lmdb_env *env, struct op **ops)
 static bool
 nothing_is_queued(struct lmdb_env *env)
 {
-	bool empty;
-
-	(void)pthread_mutex_lock(&env->lock);
-	empty = env->queue.first == NULL;
-	(void)pthread_mutex_unlock(&env->lock);
-	return empty && !(env->leading && idem_lmdb_team_has_work(env));
+	return idem_lmdb_count_waiting(env) == 0;
 }
 
 /* Closes what is broken and opens it again; it is not made anew. */
@@ -245,8 +243,8 @@ static void
 work(struct lmdb_env *env, struct op **ops)
 {
 	int status = idem_lmdb_env_health_of_all(env);
-	uint64_t before = env->last_commit;
-	size_t count;
+	uint64_t before = env->last_commit, began_us = idem_lmdb_uptime_us();
+	size_t count, waiting, answered;
 
 	if (status == IDEM_OK) {
 		count = write_batch(env, ops);
@@ -256,8 +254,11 @@ work(struct lmdb_env *env, struct op **ops)
 		count = take_batch(env, ops);
 		fail_batch(ops, count, status);
 	}
-	answer_or_hold(env, ops, count);
+	waiting = idem_lmdb_count_waiting(env);
+	answered = answer_or_hold(env, ops, count);
 	collect(env, ops); /* what we posted before we led */
+	if (env->leading && answered > 0 && env->held.first != NULL && env->last_commit != before)
+		idem_lmdb_gather(env, waiting + answered, idem_lmdb_uptime_us() - began_us);
 	/* The next commit makes this one durable, if one is coming. */
 	if (nothing_is_queued(env) || env->last_commit == before)
 		flush_held(env);

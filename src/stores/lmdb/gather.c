@@ -1,0 +1,63 @@
+/*
+ * A short pause between two commits.
+ *
+ * An answer is often followed at once by another operation: a claim by its completion, and that by the
+ * client's next claim.  It would just miss the next commit, and so wait for three flushes instead of two.
+ *
+ * With a slow backend or busy processors, a pause only delays the other operations.  So pauses have a budget:
+ * it gets the time that they save and 2% of the commits' time, and pays for the time that they waste.
+ */
+#include <sys/param.h>
+#include <time.h>
+
+#include "team.h"
+
+#define PAUSE_MAX_US 2000
+#define POLL_US 50
+#define ALLOWANCE_PERCENT 2
+/* Bounds both savings and debt, so that the writer soon adapts to a new load. */
+#define BUDGET_MAX_US 20000
+
+size_t
+idem_lmdb_count_waiting(struct lmdb_env *env)
+{
+	size_t count = env->leading ? idem_lmdb_team_count_posted(env) : 0;
+
+	(void)pthread_mutex_lock(&env->lock);
+	for (const struct op *op = env->queue.first; op != NULL && count < BATCH_OPS; op = op->next)
+		count++;
+	(void)pthread_mutex_unlock(&env->lock);
+	return count;
+}
+
+/*
+ * Returns the time saved, which is negative if the operations did not come or this thread woke too late.
+ * It polls, so that those who add operations need not wake the writer for each.
+ */
+static int64_t
+pause_for(struct lmdb_env *env, size_t expected, int64_t limit_us)
+{
+	static const struct timespec interval = {.tv_nsec = POLL_US * 1000L};
+	uint64_t began_us = idem_lmdb_uptime_us();
+	int64_t paused_us = 0;
+
+	while (idem_lmdb_count_waiting(env) < expected) {
+		if (paused_us + POLL_US > limit_us)
+			return -paused_us;
+		(void)nanosleep(&interval, NULL); /* waking early does no harm */
+		paused_us = (int64_t)(idem_lmdb_uptime_us() - began_us);
+	}
+	return paused_us > 0 ? limit_us - paused_us : 0;
+}
+
+void
+idem_lmdb_gather(struct lmdb_env *env, size_t expected, uint64_t commit_us)
+{
+	/* An operation sees two pauses, so longer ones would cost more than the flush that they save. */
+	int64_t limit_us = (int64_t)MIN(commit_us / 2, PAUSE_MAX_US);
+	int64_t budget_us = env->pause_budget_us + (int64_t)commit_us * ALLOWANCE_PERCENT / 100;
+
+	if (budget_us > 0)
+		budget_us += pause_for(env, expected, limit_us);
+	env->pause_budget_us = MAX(-BUDGET_MAX_US, MIN(budget_us, BUDGET_MAX_US));
+}
