@@ -59,6 +59,7 @@ def main() -> None:
     parser.add_argument("build")
     parser.add_argument("--quick", action="store_true", help="one round of each, only to see that it works")
     parser.add_argument("--only", choices=PARTS, action="append", help="measure only this part")
+    parser.add_argument("--baseline", metavar="BUILD", help="add this build to the tables of workers")
     options = parser.parse_args()
     build, quick, module = os.path.abspath(options.build), options.quick, module_of(options.build)
     measure: dict[str, Callable[[], dict[str, str]]] = {
@@ -66,7 +67,8 @@ def main() -> None:
         "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), quick)},
         "latency": lambda: {"Latency": latency.latency_table(module, 1 if quick else 15)},
         "stores": lambda: {"Throughput": throughput_table(build, quick)},
-        "workers": lambda: {"Workers": workers.workers_table(build, 1 if quick else 7)},
+        "workers": lambda: {title: workers.workers_table(build, 1 if quick else 7, options.baseline, slow_flush)
+                            for title, slow_flush in (("Workers", False), ("Workers, with a flush of 2 ms", True))},
         "cluster": lambda: {"Redis Cluster": cluster.cluster_table(module, 1 if quick else 7)},
         "parts": lambda: {"Records, fingerprints and streams": parts_table(build, quick)},
     }

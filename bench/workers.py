@@ -19,8 +19,8 @@ CONNECTIONS, SECONDS = 16, 2
 
 
 class Gateway:
-    def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None) -> None:
-        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench."))
+    def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None, preload: str) -> None:
+        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench.", dir="/dev/shm" if preload else None))
         usual, spread, status = (f"127.0.0.1:{free_port()}" for _ in range(3))
         self.title = f"`--workers {workers}`" if workers else "defaults, not spread"
         self.url, self.status_url = f"http://{spread if workers else usual}/charges", f"http://{status}"
@@ -31,7 +31,7 @@ class Gateway:
             [f"{build}/cli/idem", "serve", "--module", module_of(build), "--upstream", upstream, "--listen", usual, "--status", status,
              "--store", f"lmdb:{directory}/keys", *(["--user", "root"] if os.geteuid() == 0 else []),
              *(["--workers", str(workers), "--set", f"server listen={spread} reuseport"] if workers else [])],
-            stdout=stack.enter_context(log.open("ab")), stderr=subprocess.STDOUT))
+            stdout=stack.enter_context(log.open("ab")), stderr=subprocess.STDOUT, env={**os.environ, "LD_PRELOAD": preload}))
         stack.callback(self.process.terminate)
         wait_for("idem serve", lambda: self.process.poll() is not None or answers(usual))
         if self.process.poll() is not None:
@@ -53,10 +53,17 @@ class Gateway:
         self.busy.append(sum(each > sum(used) / CONNECTIONS / 2 for each in used))  # half of one connection's share
 
 
-def workers_table(build: str, rounds: int) -> str:
+def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: bool) -> str:
+    preload = f"{build}/bench/libslow_flush.so" if slow_flush else ""
+    if slow_flush and not os.path.exists(preload):
+        sys.exit(f"{preload} is missing: run make")
     with contextlib.ExitStack() as stack:
         upstream = stack.enter_context(Servers(module_of(build), "memory", gateways=0)).backend_url
-        defaults, one, *more = gateways = [Gateway(stack, build, upstream, workers) for workers in (None, 1, 8, 16)]
+        gateways = [Gateway(stack, build, upstream, workers, preload) for workers in (1, 8, 16, None)]
+        one = gateways[0]
+        if baseline:
+            gateways.append(Gateway(stack, os.path.abspath(baseline), upstream, 1, preload))
+            gateways[-1].title += " of the baseline"
         for gateway in alternating(gateways, rounds):
             gateway.add_round()
         for gateway in gateways:
@@ -64,4 +71,4 @@ def workers_table(build: str, rounds: int) -> str:
     return table(["`idem serve`", "busy workers", "first requests", "per second", "p99"],
                  [[gateway.title, str(statistics.median_low(gateway.busy)), "1" if gateway is one else ratio(gateway.rounds, one.rounds),
                    rate(gateway.rounds), f"{statistics.median(each.p99_us for each in gateway.rounds) / 1000:.1f} ms"]
-                  for gateway in (one, *more, defaults)])
+                  for gateway in gateways])
