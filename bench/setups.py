@@ -31,7 +31,8 @@ LUA = Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require(
 POWERTOOLS = Kind("AWS Powertools", "@aws-lambda-powertools/idempotency")
 ROUTE, MIDDLEWARE = Kind("`idem.route()`", "idem.route"), Kind("`idem.guard()`", "idem.guard")
 PEERS = [Kind("`express-idempotency`", "express-idempotency"), POWERTOOLS, Kind("`@node-idempotency/core`", "@node-idempotency/core")]
-LIBRARIES = [*PEERS, MIDDLEWARE, ROUTE]
+TUNED = Kind("`@node-idempotency/core`, tuned", "tuned")
+LIBRARIES = [*PEERS, MIDDLEWARE, ROUTE, TUNED]
 GUARDS = [ROUTE, MIDDLEWARE, IDEM, LUA, *PEERS]
 # They show how much of a gateway's cost is the extra hop, and how much is Redis.
 FOR_REFERENCE = [Kind("nginx as a plain proxy", location=PROXY), Kind("Idem's gateway, memory store", location=GUARDED, store="memory:?size=256m")]
