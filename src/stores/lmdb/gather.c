@@ -1,11 +1,11 @@
 /*
  * A short pause between two commits.
  *
- * An answer is often followed at once by another operation: a claim by its completion, and that by the
- * client's next claim.  It would just miss the next commit, and so wait for three flushes instead of two.
+ * With a fast backend, a completion comes right after its claim is answered, and the client's next claim may
+ * follow as quickly.  Each would just miss the next commit, and so wait for three flushes instead of two.
  *
- * With a slow backend or busy processors, a pause only delays the other operations.  So pauses have a budget:
- * it gets the time that they save and 2% of the commits' time, and pays for the time that they waste.
+ * With a slow backend or busy processors, a pause only delays the other operations.  So pauses have a budget.
+ * It gets their estimated savings and 2% of the writer's time, and pays for the time that they waste.
  */
 #include <sys/param.h>
 #include <time.h>
@@ -58,6 +58,6 @@ idem_lmdb_gather(struct lmdb_env *env, size_t expected, uint64_t commit_us)
 	int64_t budget_us = env->pause_budget_us + (int64_t)commit_us * ALLOWANCE_PERCENT / 100;
 
 	if (budget_us > 0)
-		budget_us += pause_for(env, expected, limit_us);
+		budget_us += pause_for(env, MIN(expected, BATCH_OPS), limit_us);
 	env->pause_budget_us = MAX(-BUDGET_MAX_US, MIN(budget_us, BUDGET_MAX_US));
 }

@@ -493,7 +493,7 @@ bool idem_lmdb_is_undurable(const struct lmdb_env *env, const struct found *foun
 
 /* The operations that wait for this writer, up to BATCH_OPS. */
 size_t idem_lmdb_count_waiting(struct lmdb_env *env);
-/* May pause until so many wait.  commit_us: how long the last commit took. */
+/* May pause until the expected operations are waiting.  commit_us: how long the last batch took in all. */
 void idem_lmdb_gather(struct lmdb_env *env, size_t expected, uint64_t commit_us);
 
 /* writer.c */
