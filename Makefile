@@ -26,7 +26,7 @@ help:
 	@echo 'make chaos      inject faults and check the guarantees; options: DURATION=300 (seconds), SEED=N, STORE=lmdb|redis|postgres'
 	@echo 'make doubt      count the keys that restarts, overload and timeouts leave in doubt; ROWS=... selects some events'
 	@echo 'make lint       run the formatters, the compilers and static analysis'
-	@echo 'make bench      measure throughput, latency and memory'
+	@echo 'make bench      measure throughput, latency and memory; BASELINE=DIR compares LMDB with another build'
 	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
 	@echo 'make npm        pack the middleware for Node as $(BUILD)/idem-middleware-VERSION.tgz'
 	@echo 'make deb        build Debian packages in $(BUILD)/packages/'

@@ -6,6 +6,7 @@ gateway with a given number of workers gets its load on a second listener with r
 import contextlib
 import os
 import pathlib
+import shutil
 import statistics
 import subprocess
 import sys
@@ -16,11 +17,17 @@ from servers import answers, children, free_port, module_of, wait_for
 from stores import Servers
 
 CONNECTIONS, SECONDS = 16, 2
+TMPFS, TMPFS_MB = "/dev/shm", 512
+SLOW_REQUEST_US = 4 * 2000  # a first request waits for at least four flushes
 
 
 class Gateway:
     def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None, preload: str) -> None:
-        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench.", dir="/dev/shm" if preload else None))
+        directory = store = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench."))
+        environment = dict(os.environ)
+        if preload:
+            store = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench.", dir=TMPFS))
+            environment["LD_PRELOAD"] = preload
         usual, spread, status = (f"127.0.0.1:{free_port()}" for _ in range(3))
         self.title = f"`--workers {workers}`" if workers else "defaults, not spread"
         self.url, self.status_url = f"http://{spread if workers else usual}/charges", f"http://{status}"
@@ -29,9 +36,9 @@ class Gateway:
         log = pathlib.Path(directory, "log")
         self.process = stack.enter_context(subprocess.Popen(
             [f"{build}/cli/idem", "serve", "--module", module_of(build), "--upstream", upstream, "--listen", usual, "--status", status,
-             "--store", f"lmdb:{directory}/keys", *(["--user", "root"] if os.geteuid() == 0 else []),
+             "--store", f"lmdb:{store}/keys", *(["--user", "root"] if os.geteuid() == 0 else []),
              *(["--workers", str(workers), "--set", f"server listen={spread} reuseport"] if workers else [])],
-            stdout=stack.enter_context(log.open("ab")), stderr=subprocess.STDOUT, env={**os.environ, "LD_PRELOAD": preload}))
+            stdout=stack.enter_context(log.open("ab")), stderr=subprocess.STDOUT, env=environment))
         stack.callback(self.process.terminate)
         wait_for("idem serve", lambda: self.process.poll() is not None or answers(usual))
         if self.process.poll() is not None:
@@ -55,8 +62,8 @@ class Gateway:
 
 def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: bool) -> str:
     preload = f"{build}/bench/libslow_flush.so" if slow_flush else ""
-    if slow_flush and not os.path.exists(preload):
-        sys.exit(f"{preload} is missing: run make")
+    if slow_flush and shutil.disk_usage(TMPFS).free < TMPFS_MB << 20:
+        return f"Not measured: this needs {TMPFS_MB} MB free in {TMPFS}.\n"
     with contextlib.ExitStack() as stack:
         upstream = stack.enter_context(Servers(module_of(build), "memory", gateways=0)).backend_url
         gateways = [Gateway(stack, build, upstream, workers, preload) for workers in (1, 8, 16, None)]
@@ -68,6 +75,8 @@ def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: boo
             gateway.add_round()
         for gateway in gateways:
             check_recorded([gateway.status_url], sum(each.requests for each in gateway.rounds), "/metrics")
+            if slow_flush and any(each.p99_us < SLOW_REQUEST_US for each in gateway.rounds):
+                sys.exit(f"{preload} has not slowed the flushes down")
     return table(["`idem serve`", "busy workers", "first requests", "per second", "p99"],
                  [[gateway.title, str(statistics.median_low(gateway.busy)), "1" if gateway is one else ratio(gateway.rounds, one.rounds),
                    rate(gateway.rounds), f"{statistics.median(each.p99_us for each in gateway.rounds) / 1000:.1f} ms"]
