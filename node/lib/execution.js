@@ -96,7 +96,7 @@ class Execution {
     else this.#settle(!(size < length || isMixed || mayBeCut), size > this.#settings.maxResponse ? undefined : body);
   }
 
-  /** Ends an execution whose client has got a response that Idem has not seen. */
+  /** Ends an execution whose response Idem will never see. */
   giveUp() {
     this.#sent = "other";
     this.#settle(false);
@@ -150,9 +150,16 @@ class Execution {
       process.nextTick(() => this.#res.emit("drain"));
       return true;
     }
+    if (!this.#sawClose) this.#watchPipes();
     this.#sawClose = true;
     if (this.#head || this.#res.destroyed) this.#settle(false);
     return false;
+  }
+
+  /** The close stops a pipe, and a later pipeline() destroys its source. Neither ends the response. */
+  #watchPipes() {
+    this.#res.once("unpipe", (source) => source.readableEnded || this.#settle(false));
+    this.#res.once("pipe", (source) => source.once("close", () => source.readableAborted && this.#settle(false)));
   }
 
   #startLingering() {

@@ -9,7 +9,9 @@ const { setHeaders } = require("./response");
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {(request: any, reply: any, done: (error?: unknown) => void) => void} Hook */
 
-const SEEN = Symbol("idem.seen");
+const IS_GUARD = Symbol("idem.isGuard");
+/** @type {WeakMap<object, import("./execution").Execution>} By their HTTP/2 requests. */
+const executions = new WeakMap();
 
 /**
  * @param {import("./engine").Engine} engine
@@ -23,6 +25,7 @@ function makeHook(engine, settings) {
       getHeaders: () => new Map(Object.entries(reply.getHeaders()).map(([name, value]) => [name, [name, Array.isArray(value) ? value.slice() : value]])),
       run(execution) {
         execution?.capture();
+        if (execution && request.raw.httpVersionMajor === 2) executions.set(request, execution);
         done();
       },
       fail: done,
@@ -33,6 +36,20 @@ function makeHook(engine, settings) {
       },
     });
   };
+}
+
+/**
+ * After an HTTP/2 cancel, Fastify drops a stream and never ends the response.
+ * @type {(request: any, reply: any, payload: any, done: () => void) => void}
+ */
+function noteDroppedStream(request, reply, payload, done) {
+  const body = payload?.body ?? payload;
+  const execution = executions.get(request);
+  if (execution && reply.statusCode !== 204 && (body?.pipe || body?.getReader)) {
+    if (reply.raw.stream?.closed) execution.giveUp();
+    else reply.raw.once("close", () => execution.giveUp());
+  }
+  done();
 }
 
 /**
@@ -54,16 +71,19 @@ function makePlugin(engine, configure) {
       }
       // Later plugins add their hooks first. Fastify passes a route twice if it has a second path.
       this.after(() => {
-        const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[SEEN]);
-        route.preHandler = [...hooks, Object.assign(makeHook(engine, chosen), { [SEEN]: true })];
+        const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[IS_GUARD]);
+        route.preHandler = [...hooks, Object.assign(makeHook(engine, chosen), { [IS_GUARD]: true })];
+        if (this.initialConfig.http2) route.onSend = [route.onSend ?? [], noteDroppedStream].flat();
       });
-      route.config = { ...route.config, [SEEN]: true };
+      route.config = { ...route.config, [SETTINGS]: settings };
     });
     // Unlike onRoute, this hook also reaches the routes that were added earlier.
     app.addHook("onRequest", /** @type {Hook} */ (request, _reply, done) => {
       const { config } = request.routeOptions;
       if (request.is404 || config.idempotency === false || !(config.idempotency?.methods ?? settings.methods).includes(request.method)) return done();
-      if (!config[SEEN]) return done(new IdemError("not-guarded", "this route was added before the plugin: await app.register(idem.fastify) first", 500));
+      if (config[SETTINGS] !== request.server[SETTINGS]) { // It would have no guard, or the scope of another registration.
+        return done(new IdemError("not-guarded", "this route was added before the plugin: await app.register(idem.fastify) first", 500));
+      }
       if (!(request.raw instanceof IncomingMessage)) tap(request.raw); // Node announces neither HTTP/2 requests nor injected ones.
       done();
     });

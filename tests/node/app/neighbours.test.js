@@ -8,7 +8,7 @@ const fs = require("node:fs");
 const http = require("node:http");
 const http2 = require("node:http2");
 const net = require("node:net");
-const { Readable } = require("node:stream");
+const { Readable, pipeline } = require("node:stream");
 const { text } = require("node:stream/consumers");
 const { test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
@@ -49,6 +49,19 @@ const describe = (status, body) => `${status} ${/"code": ?"(.*?)"/.exec(body)?.[
 async function post(options, body) {
   const [res] = await once(http.request({ socketPath: path, method: "POST", headers: HEADERS, agent: false, ...options }).end(body), "response");
   return describe(res.statusCode, await text(res));
+}
+
+/** Cancels an HTTP/2 request that has reached its handler, and returns the answer to its retry. */
+async function cancelAndRetry() {
+  const client = http2.connect("http://localhost", { createConnection: () => net.connect(path) });
+  const request = () => client.request({ ":method": "POST", ...HEADERS }).end();
+  const first = request();
+  await until(() => reached);
+  first.close(http2.constants.NGHTTP2_CANCEL);
+  const retry = request();
+  const answer = describe((await once(retry, "response"))[0][":status"], await text(retry));
+  client.destroy();
+  return answer;
 }
 
 async function inject(app, headers) {
@@ -110,7 +123,7 @@ for (const [name, handler, expected] of [
       else await once(client.end().resume(), "end");
       open();
       assert.equal(await post(), expected);
-      assert.ok(reached.socket.destroyed);
+      await until(() => reached.socket.destroyed);
       client.destroy();
     });
   }
@@ -175,15 +188,36 @@ for (const [name, handler, expected = "409 outcome-unknown"] of [
   story(`an HTTP/2 handler ${name}`, async () => {
     const guard = idem.guard();
     http2.createServer((req, res) => guard(req, res, () => handler((reached = res)))).listen(path).unref();
-    const client = http2.connect("http://localhost", { createConnection: () => net.connect(path) });
-    const request = () => client.request({ ":method": "POST", ...HEADERS }).end();
-    const first = request();
-    await until(() => reached);
-    first.close(http2.constants.NGHTTP2_CANCEL);
-    const retry = request();
-    const answer = describe((await once(retry, "response"))[0][":status"], await text(retry));
-    client.destroy();
-    assert.equal(answer, expected);
+    assert.equal(await cancelAndRetry(), expected);
+  });
+}
+
+const makeSilent = () => new Readable({ read() {} });
+
+for (const [name, handler, expected = "409 outcome-unknown"] of [
+  ["a silent stream", makeSilent],
+  ["a silent web stream", () => new ReadableStream()],
+  ["a later stream", (closed) => closed.then(() => Readable.from(["a"]))],
+  ["a later Response", (closed) => closed.then(() => new Response("a"))],
+  ["a later Buffer", (closed) => closed.then(() => Buffer.from("a")), "200 a"],
+]) {
+  story(`in Fastify, an HTTP/2 cancel settles the key of ${name}`, async () => {
+    const app = await fastify({ http2: true }).register(idem.fastify);
+    await app.post("/", (_request, reply) => handler(once((reached = reply.raw), "close"))).listen({ path });
+    app.server.unref();
+    assert.equal(await cancelAndRetry(), expected);
+  });
+}
+
+for (const isLater of [false, true]) {
+  story(`a server that closes the connection settles the key of a ${isLater ? "later" : "silent"} pipeline`, async () => {
+    const server = serve(idem.guard(), async (_req, res) => {
+      setImmediate(() => server.closeAllConnections());
+      if (isLater) await once(res, "close");
+      pipeline(makeSilent(), res, () => {});
+    });
+    await assert.rejects(post(), { code: "ECONNRESET" });
+    assert.equal(await post(), "409 outcome-unknown");
   });
 }
 
@@ -230,6 +264,12 @@ story("an inner registration keeps the scope of the outer one", async () => {
   });
   const answers = [await inject(app, { user: "a", "x-key": "k" }), await inject(app, { user: "b", "x-key": "k" }), await inject(app, { user: "c" })];
   assert.deepEqual(answers, ["200 a1", "200 b1", "200 cundefined"]);
+});
+
+story("a route that has missed an inner registration does not use the outer scope", async () => {
+  const app = await fastify().register(idem.fastify);
+  app.register(async (inner) => void inner.register(idem.fastify, { scope: (request) => request.headers.user }).post("/", (request) => request.headers.user));
+  assert.deepEqual([await inject(app, { user: "a" }), await inject(app, { user: "b" })], ["500 not-guarded", "500 not-guarded"]);
 });
 
 story("odd headers from a hook do not end the process", async () => {
