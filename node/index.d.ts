@@ -9,6 +9,8 @@ export type Size = string | number;
 export type Scope = string | number | bigint | Uint8Array | null | undefined;
 export type Outcome = "executed" | "refused" | "not-executed" | "unknown";
 type Awaitable<T> = T | Promise<T>;
+/** TypeScript infers Promise<string> for an async function that only returns "not-executed". Any other string keeps the doubt. */
+type Answer<T> = Awaitable<T | "not-executed" | undefined> | Promise<string>;
 
 export interface Response {
   /** Default: 200. */
@@ -66,7 +68,7 @@ export interface Options<Req = any> {
   /** With "retry", a key in doubt is executed again, so the handler can run twice. Default: "reject". */
   inDoubt?: "reject" | "retry";
   /** Resolves a doubt with the earlier attempt's response, or with "not-executed" if that can have no effect any more. undefined keeps the doubt. */
-  ask?: (req: Req, attempt: Attempt) => Awaitable<Response | "not-executed" | undefined>;
+  ask?: (req: Req, attempt: Attempt) => Answer<Response>;
   /** Gives the handler the claim for idem-transaction, and retries keys in doubt. Needs PostgreSQL. Default: false. */
   transaction?: boolean;
   /** With "pass", requests run unguarded while the store is down or full. Default: "fail". */
@@ -96,7 +98,7 @@ export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait"
   label?: string;
   /** After so much of the work, once() rejects and the key is in doubt, although the work goes on. Default: "1d". */
   timeout?: Time;
-  ask?: (attempt: Attempt) => Awaitable<{ result: T } | "not-executed" | undefined>;
+  ask?: (attempt: Attempt) => Answer<{ result: T }>;
 }
 
 export interface Run extends Attempt {
@@ -165,4 +167,11 @@ export class Idem<Req = any> {
 
   /** Refuses new requests, and waits for running ones and their records. */
   close(): Promise<void>;
+}
+
+// Without Fastify, TypeScript ignores this.
+declare module "fastify" {
+  interface FastifyContextConfig {
+    idempotency?: boolean | Options;
+  }
 }

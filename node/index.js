@@ -35,6 +35,7 @@ class Idem {
    * @param {Options} options
    */
   static async open(uri, options) {
+    if (parseInt(process.versions.node) < 18) throw new Error(`idem: Node ${process.versions.node} is too old: use Node 20 or later`);
     if (typeof uri !== "string" || !/^[^\0]+$/.test(uri)) throw new TypeError('idem: open() needs the URI of a store, such as "redis://localhost" or "lmdb:keys"');
     if (typeof options?.scope !== "function") {
       throw new TypeError("idem: the option scope is required, so that nobody gets another caller's response: for example, scope: (req) => req.user.id");

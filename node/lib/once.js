@@ -91,8 +91,9 @@ async function once(engine, outer, job, work) {
   const exchange = new Exchange(engine, settings, identity, job);
   const verdict = await exchange.claim(async (attempt) => {
     const answer = await job.ask?.(attempt);
-    if (!answer || answer === "not-executed") return answer || undefined;
-    if (!Object.hasOwn(answer, "result")) throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
+    if (!answer) return undefined;
+    if (answer === "not-executed") return answer;
+    if (typeof answer !== "object" || !Object.hasOwn(answer, "result")) throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
     return toRecording(answer.result, settings);
   });
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict);

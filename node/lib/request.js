@@ -77,7 +77,9 @@ async function identify(settings, req, request, key) {
  */
 async function ask(settings, request, attempt) {
   const answer = await settings.ask?.(request, attempt);
-  if (!answer || answer === "not-executed") return answer || undefined;
+  if (!answer) return undefined;
+  if (answer === "not-executed") return answer;
+  if (typeof answer !== "object") throw new TypeError('idem: ask() returns { status, headers, body }, "not-executed" or undefined');
   const message = new OutgoingMessage();
   const { status, body } = applyReturned(message, answer);
   if (typeof body !== "string" && !isUint8Array(body)) throw new TypeError("idem: ask() cannot return a stream");

@@ -8,12 +8,13 @@ import tarfile
 
 import pytest
 
+from harness.node import APP, find_modules
 from packed import IMPORTS, INSTALL, ONCE, TARBALL, arguments, secure_stores
 
 
 def run(directory, *words, **environment):
     done = subprocess.run(words, cwd=directory, env={**os.environ, **environment}, capture_output=True, text=True, timeout=300, check=False)
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout.splitlines(), done.stderr
 
 
@@ -45,7 +46,7 @@ def test_it_has_its_licenses_and_neither_scripts_nor_dependencies():
         names = {re.sub(r"^package/|linux-\w+/", "", member.name) for member in tar if member.isfile()}
         manifest = json.load(tar.extractfile("package/package.json"))
     assert {name for name in names if not re.fullmatch(r"lib/\w+\.js", name)} == {
-        "package.json", "index.js", "index.d.ts", "LICENSE", "prebuilds/idem.wasm", "prebuilds/idem.node", "prebuilds/idem-postgres.node",
+        "package.json", "index.js", "index.d.ts", "README.md", "LICENSE", "prebuilds/idem.wasm", "prebuilds/idem.node", "prebuilds/idem-postgres.node",
         *(f"licenses/{name}.txt" for name in ("hiredis", "lmdb", "jansson", "wasi-libc"))}
     assert not [name for name in manifest if re.search("scripts|dependencies|^os$|^cpu$", name, re.I)]
 
@@ -107,3 +108,16 @@ def test_only_postgresql_needs_libpq(project):
     (refusal, other), warnings = run(project, "node", *arguments(f"postgresql://me:s3cret@/db?host={project}", "memory:"))
     assert "libpX.so.5" in refusal and "the package is libpq5" in refusal and "s3cret" not in refusal
     assert other == ONCE and "WebAssembly" not in warnings
+
+
+def test_an_old_node_is_refused(project):
+    before = 'Object.defineProperty(process.versions, "node", { value: "16.20.2" });'
+    assert run(project, "node", *arguments("memory:", before=before))[0] == ["idem: Node 16.20.2 is too old: use Node 20 or later"]
+
+
+@pytest.mark.sweep
+def test_the_types_fit_what_users_write(project):
+    modules = find_modules()["NODE_PATH"]
+    for name in ("@types", "fastify"):
+        (project / "node_modules" / name).symlink_to(f"{modules}/{name}")
+    run(project, f"{modules}/.bin/tsc", "--strict", "--noEmit", "--skipLibCheck", "--module", "nodenext", shutil.copy(APP / "types.mts", project))
