@@ -4,7 +4,7 @@ import json
 import pytest
 
 from harness.idem import idem
-from harness.node import run_node
+from harness.node import WASM, run_node
 from harness.redis import Redis
 
 over_redis = pytest.mark.parametrize("store", ["redis"])
@@ -12,7 +12,7 @@ over_redis = pytest.mark.parametrize("store", ["redis"])
 REPLICAS = 'const needReplicas = (count) => child_process.execFileSync("redis-cli", ["-s", %r, "CONFIG", "SET", "min-replicas-to-write", count]);'
 
 
-def consume(uri, program, setup=""):
+def consume(uri, program, setup="", **environment):
     """Runs the body of an async function, and returns its result. job() resolves to a result or the code of an error."""
     return json.loads(run_node("-e", """
       const { setTimeout: sleep } = require("node:timers/promises");
@@ -21,7 +21,7 @@ def consume(uri, program, setup=""):
       require("idem-middleware").Idem.open(process.env.STORE, { scope() {}, lease: "1h", hideHeaders: ["Content-Type"] }).then(async (idem) => {
         const job = (key, work, more) => idem.once({ scope: "orders", key, ...more }, work).catch((error) => error.code ?? error.name);
         %s
-      }).then((result) => process.exit(console.log(JSON.stringify(result))));""" % (setup, program), STORE=uri, timeout=90) or "null")
+      }).then((result) => process.exit(console.log(JSON.stringify(result))));""" % (setup, program), STORE=uri, timeout=90, **environment) or "null")
 
 
 @pytest.fixture
@@ -124,3 +124,20 @@ def test_an_operator_resolves_jobs(uri, tmp_path):
     assert consume(uri, """
       await job("order 4", () => Buffer.from("a"));
       return Promise.all(many(5, (i) => job(`order ${i}`, () => "again")));""") == [[7], buffer, "response-not-kept", "job-failed", buffer]
+
+
+@pytest.mark.sweep
+def test_webassembly_keeps_the_key_of_a_job_that_blocks_for_twice_its_lease():
+    assert consume("memory:", """
+      const options = { lease: "2s", inDoubt: "retry", wait: 0, input: Buffer.alloc(100_000) }; // So much input is sent at once.
+      return job("k", () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4000) && Promise.all([job("k", () => "again", options)]), options);
+      """, **WASM) == ["in-progress"]
+
+
+def test_lmdb_works_after_chdir_and_child_processes_inherit_none_of_its_files(tmp_path):
+    result, own, inherited = consume("lmdb:keys?size=8m&timeout=30s", """
+      process.chdir("/");
+      await job("k", () => "done");
+      return [await job("k", () => "again"), ...[process.pid, "self"].map((pid) => String(child_process.spawnSync("ls", ["-l", `/proc/${pid}/fd`]).stdout))];""",
+                                     f"process.chdir({str(tmp_path)!r});")
+    assert result == "done" and "/keys/data.mdb" in own and "->" in inherited and "/keys" not in inherited

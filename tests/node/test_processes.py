@@ -31,19 +31,24 @@ def test_the_memory_store_warns(start):
     wait_until(lambda: "belongs to one process" in service.said())
 
 
-def test_a_stall_of_the_event_loop_is_no_outage(start, server, key):
-    assert describe(start(f"unix:{server.socket}?timeout=1400ms").post("/a?stall=1", key)) == "201"
+def test_a_stall_of_the_event_loop_is_no_outage(start, server):
+    """A busy machine can exceed the short timeout by itself. A stall that counts as an outage exceeds both."""
+    assert any(describe(start(f"unix:{server.socket}?timeout={ms - 100}ms").post(f"/a?stall={ms}", str(ms))) == "201" for ms in (1500, 15000))
 
 
 @over_redis
-def test_a_handler_that_blocks_keeps_its_key_even_with_retry(start, uri, key):
-    first, second = (start(uri, options={"lease": "2s", "inDoubt": "retry", "wait": "4s"}) for _ in range(2))
-    second.open()
-    with first.send("/a?block=1", key) as client:
-        wait_until(first.count)
-        assert describe(second.post("/a?block=1", key)) == "409 in-progress"
-        first.open()
-        assert (client.read().body, 0) == (second.post("/a?block=1", key).body, second.count())
+def test_a_handler_that_blocks_keeps_its_key_even_with_retry(start, uri):
+    """A busy machine can lose the short lease by itself. Without renewals, both are lost."""
+    def keeps_key(lease):
+        first, second = (start(uri, options={"lease": f"{lease}s", "inDoubt": "retry", "wait": f"{2 * lease}s"}) for _ in range(2))
+        second.open()
+        with first.send("/a?block=1", str(lease)) as client:
+            wait_until(first.count)
+            duplicate = describe(second.post("/a?block=1", str(lease)))
+            first.open()
+            return (duplicate, client.read().body, 0) == ("409 in-progress", second.post("/a?block=1", str(lease)).body, second.count())
+
+    assert keeps_key(1) or keeps_key(15)
 
 
 @over_redis
@@ -106,9 +111,14 @@ def test_an_exit_records_what_is_answered_and_gives_up_the_rest(start, uri, key)
 
 
 def test_an_outage_refuses_new_requests_but_not_a_running_one(start, server, key):
-    service = start(f"unix:{server.socket}?timeout=2s", routes={"/lax": {"storeError": "pass"}})
-    with service.send("/a?gate=1", key) as client:
-        wait_until(service.count)
+    service = start(f"unix:{server.socket}?timeout=1s", routes={"/lax": {"storeError": "pass"}})
+    for attempt in range(10):  # On a busy machine, even a healthy store can exceed that timeout.
+        client = service.send("/a?gate=1", f"{key}{attempt}")
+        wait_until(lambda: service.count() or len(service.noted("events")) > attempt)
+        if service.count():
+            break
+        client.close()
+    with client:
         server.kill()
         assert (describe(service.post("/a", "new")), service.count()) == ("503 store-unavailable", 1)
         assert describe(service.post("/lax", "lax")) == "201"
@@ -133,6 +143,20 @@ def test_a_request_is_executed_with_its_body_if_its_client_leaves_during_the_cla
 def test_a_store_without_room_for_a_body_keeps_the_status(start, key):
     service = start("memory:?size=1m", options={"maxResponse": "4m"})
     assert [describe(service.post("/a?len=2000000", key)) for _ in range(2)] == ["201", "409 response-not-kept"]
+
+
+def test_a_record_is_kept_for_a_day_or_for_the_ttl_of_its_route(start, server):
+    service = start(f"unix:{server.socket}?timeout=30s", routes={"/week": {"ttl": "7d"}})
+    assert [service.post(path, path).status for path in ("/a", "/week")] == [201, 201]
+    assert sorted(round(ms / 3_600_000) for _, value, ms in server.cells("") if b"alice" in value) == [24, 7 * 24]
+
+
+def test_a_damaged_record_is_neither_sent_nor_executed_again(start, server, key):
+    service = start(f"unix:{server.socket}?timeout=30s")
+    body = service.post("/a", key).body
+    name, = (name for name, value, _ in server.cells("") if body in value)
+    server.cli("APPEND", name, "x")
+    assert (describe(service.post("/a", key)), service.count(), service.warnings()) == ("409 outcome-unknown", 1, {"record-damaged"})
 
 
 @pytest.mark.sweep

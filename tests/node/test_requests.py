@@ -16,6 +16,7 @@ ROUTES = {
     "/limited": {"timeout": "100ms", "late": 0},
     "/patient": {"timeout": "10s"},
     "/unattended": {"linger": 0},
+    "/impatient": {"wait": 0},
     "/optional": {"required": False},
     "/hooks": {"key": "(req) => req.body.id", "fingerprintBody": "json"},
     "/whole-user": {"scope": "(req) => req.user"},
@@ -108,7 +109,8 @@ def test_a_client_cannot_give_the_handler_a_claim(api, key):
 @every_form
 @pytest.mark.parametrize("found, answer, executions", [
     ('{"status": 201, "body": {"id": 1}}', "201 replayed", 1), ('"not-executed"', "504", 2),
-    ("null", "409 outcome-unknown", 1), ("throws", "409 outcome-unknown", 1), ('{"id": 1}', "409 outcome-unknown", 1)])
+    ("null", "409 outcome-unknown", 1), ("throws", "409 outcome-unknown", 1), ('{"id": 1}', "409 outcome-unknown", 1),
+    ('"not executed"', "409 outcome-unknown", 1)])
 def test_ask_resolves_a_doubt(api, key, found, answer, executions):
     api.post("/asks?status=504", key)
     assert (describe(api.post("/asks?status=504", key, headers=[("X-Found", found)])), api.count()) == (answer, executions)
@@ -118,6 +120,23 @@ def test_ask_resolves_a_doubt(api, key, found, answer, executions):
 def test_a_4xx_that_leaves_a_doubt_becomes_a_5xx(api, key):
     answer = api.post("/a?status=408&h=X-Own:1&session=1", key)
     assert (describe(answer), answer.get("X-Own"), bool(answer.get("X-Session")), api.warnings()) == ("504 outcome-unknown", None, True, {"in-doubt"})
+
+
+@pytest.mark.parametrize("form", ["express5", "wasm"])
+@pytest.mark.parametrize("field, retry, warning", [
+    ("X" * 256 + ":1", "409 response-not-kept", "record-limits"), ("Idempotency-Outcome:perhaps", "201 replayed", "outcome-invalid")], ids=["long", "wrong"])
+def test_an_unusable_header_is_reported(api, key, field, retry, warning):
+    assert ([describe(api.post(f"/a?h={field}", key)) for _ in range(2)], api.warnings()) == (["201", retry], {warning})
+
+
+@pytest.mark.parametrize("form", ["express5"])
+def test_a_gateway_that_may_hold_the_key_is_reported(api, key):
+    with api.send("/impatient?gate=1", key) as first:
+        wait_until(api.count)
+        for headers, warnings in ([], set()), ([("Idempotency-Attempt", "1")], {"behind-gateway"}):
+            assert (describe(api.post("/impatient?gate=1", key, headers=headers)), api.warnings()) == ("409 in-progress", warnings)
+        api.open()
+        assert first.read().status == 201
 
 
 def test_idem_works_among_other_middleware(tmp_path):
@@ -276,3 +295,11 @@ def test_fastify_is_guarded_over_http2(api, key):
     with Http2(api.port) as client:
         first, retry, other = (client.read(client.send("/a", key, body, headers=[("authorization", "alice")])) for body in (b"1", b"1", b"2"))
     assert ([describe(answer) for answer in (first, retry, other)], retry.body) == (["201", "201 replayed", "422 key-reused"], first.body)
+
+
+@pytest.mark.parametrize("form", ["http2"])
+def test_a_stream_is_recorded_over_http2(api, key):
+    api.open()
+    with Http2(api.port) as client:
+        answers = [client.read(client.send("/a?events=1", key, b"1", headers=[("authorization", "alice")])) for _ in range(2)]
+    assert [(describe(answer), answer.body) for answer in answers] == [("200", EVENTS), ("200 replayed", EVENTS)]

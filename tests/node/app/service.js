@@ -87,7 +87,7 @@ function login(req, setHeader, next) {
   if (script.has("session")) for (const name of ["Set-Cookie", "X-Session"]) setHeader(name, `session=${randomUUID()}`);
   req.user = { id: req.headers.authorization };
   tenant.run(req.headers.authorization, () => (script.has("slowLogin") ? setTimeout(next, 50) : next()));
-  if (script.has("stall")) setImmediate(() => setImmediate(block, 1500));
+  if (script.has("stall")) setImmediate(() => setImmediate(block, Number(script.get("stall"))));
 }
 
 function startExpress(idem, routes) {
