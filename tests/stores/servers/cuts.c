@@ -206,7 +206,7 @@ cuts_everywhere(struct cuts *cuts, const struct deed *deed, uint64_t out, uint64
 			deed->after(cuts);
 			after += step == 0 || after < first_few ? 1 : step;
 		}
-		assert_true(after > at_least[way]);
+		assert_in_range(after, at_least[way] + 1, UINT64_MAX);
 		/* A step may pass over all bytes of the answer. */
 		assert_true(cuts->unknown > unknown || step > 0 || !deed->asks);
 		assert_int_equal(cuts->answered, cuts->begun);

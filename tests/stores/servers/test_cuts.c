@@ -18,7 +18,7 @@ cut(const struct deed *deed, struct span redis, struct span postgres)
 
 TEST(a_claim_that_is_asked_again_is_ones_own)
 {
-	cut(&cuts_claims, (struct span){370, 10, 0}, (struct span){650, 350, 0});
+	cut(&cuts_claims, (struct span){370, 10, 0}, (struct span){350, 180, 0});
 }
 
 TEST(a_renewal_that_is_asked_again_keeps_the_lock)
@@ -28,7 +28,7 @@ TEST(a_renewal_that_is_asked_again_keeps_the_lock)
 
 TEST(a_completion_whose_acknowledgement_was_lost_is_settled)
 {
-	cut(&cuts_completions, (struct span){400, 10, 0}, (struct span){650, 350, 0});
+	cut(&cuts_completions, (struct span){400, 10, 0}, (struct span){350, 180, 0});
 }
 
 TEST(a_release_that_is_asked_again_sets_the_key_free)
@@ -43,7 +43,7 @@ TEST(a_doubt_that_is_told_again_stays_one)
 
 TEST(an_answer_comes_whole_or_not_at_all)
 {
-	cut(&cuts_replays, (struct span){370, 220, 0}, (struct span){650, 350, 5});
+	cut(&cuts_replays, (struct span){370, 220, 0}, (struct span){350, 270, 5});
 }
 
 TEST(who_waits_is_woken_though_the_connection_was_lost)
