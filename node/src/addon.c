@@ -360,6 +360,9 @@ js_stop(napi_env env, napi_callback_info info)
 	return NULL;
 }
 
+/* The macro below defines this function without declaring it. */
+NAPI_MODULE_EXPORT int32_t node_api_module_get_api_version_v1(void);
+
 NAPI_MODULE_INIT()
 {
 	static const napi_property_descriptor functions[] = {

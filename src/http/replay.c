@@ -5,7 +5,7 @@
 
 const char idem_http_warn_routed[] =
 	"A retry got outcome-unknown, because its record has a gateway's internal redirects, whose access "
-        "control only a gateway can apply. Send such requests to the gateway.";
+	"control only a gateway can apply. Send such requests to the gateway.";
 
 /* Answers for a record without a body: with its status, and its Location if it has one. */
 static enum idem_http_step

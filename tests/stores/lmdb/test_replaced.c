@@ -364,7 +364,7 @@ commit_until(struct bench *bench, uint64_t commits)
 static void
 copy_another_store_over_it(bool is_behind)
 {
-	struct bench bench, other;
+	struct bench bench = {0}, other = {0};
 	struct bench *ahead = is_behind ? &bench : &other, *behind = is_behind ? &other : &bench;
 	struct copy copy, others;
 
