@@ -280,3 +280,12 @@ story("odd headers from a hook do not end the process", async () => {
   await assert.rejects(post({ path: "/?name=%E5%BC%A0", headers: {} }), { code: "ECONNRESET" });
   assert.equal(await post(), "200 done");
 });
+
+for (const form of ["guard", "route"]) {
+  story(`a handler of ${form}() may reuse its buffer before the store answers`, async () => {
+    const buffer = Buffer.from("alice");
+    const lend = () => (setImmediate(() => buffer.write("bobby")), buffer);
+    serve(...(form === "guard" ? [idem.guard(), (_req, res) => res.end(lend())] : [idem.route(() => ({ body: lend() }))]));
+    assert.deepEqual([await post(), await post()], ["200 alice", "200 alice"]);
+  });
+}
