@@ -57,12 +57,22 @@ class Engine {
     return number;
   }
 
+  /** @param {number} number Of an exchange that has ended, or has sent nothing. */
+  remove(number) {
+    this.#exchanges[number] = undefined;
+    this.#freeNumbers.push(number);
+    if (--this.#active > 0) return;
+    if (this.#handle) this.#binding.ref(this.#handle, false);
+    this.#whenIdle();
+  }
+
   /**
    * @param {number} command
    * @param {number} number
    * @param {(out: Writer) => void} [writeRest]
+   * @param {boolean} [mayThrow] The caller copes with a command that cannot be encoded. Otherwise that stops the engine.
    */
-  send(command, number, writeRest) {
+  send(command, number, writeRest, mayThrow = false) {
     const out = this.#outbox;
     const length = out.length;
     try {
@@ -71,6 +81,7 @@ class Engine {
       out.close(start);
     } catch (error) {
       out.length = length;
+      if (mayThrow) throw error;
       this.#fail(error);
     }
     if (++this.#queued === BATCH || out.length > OUTBOX_BYTES / 2) this.flush();
@@ -104,12 +115,7 @@ class Engine {
     const exchange = this.#exchanges[reply.number];
     if (reply.type === REPLY.WARN) return warn(reply.code, reply.body.toString(), { id: reply.id });
     exchange?.receive(reply);
-    if (!exchange || reply.type < REPLY.PASS) return;
-    this.#exchanges[reply.number] = undefined;
-    this.#freeNumbers.push(reply.number);
-    if (--this.#active > 0) return;
-    if (this.#handle) this.#binding.ref(this.#handle, false);
-    this.#whenIdle();
+    if (exchange && reply.type >= REPLY.PASS) this.remove(reply.number);
   }
 
   /**

@@ -56,31 +56,43 @@ class Exchange {
   constructor(engine, settings, { keyLines, key, scope, formerScope, operation, label, body, headers }, request) {
     this.#engine = engine;
     this.#request = request;
-    this.#number = engine.add(this);
     const lastEventId = String(headers["last-event-id"] ?? "");
     const type = String(headers["content-type"] ?? "");
-    this.#send(COMMAND.BEGIN, (out) => {
-      const start = out.open();
-      out.bytes(settings.encoded).bytes(label).bytes(lastEventId, "latin1").number(headers["idempotency-attempt"] !== undefined).close(start);
-      out.number(keyLines).bytes(key).bytes(scope).bytes(formerScope).bytes(operation).bytes(type, "latin1");
-      for (const chunk of body) out.raw(chunk);
-    });
+    this.#number = engine.add(this);
+    try {
+      this.#send(COMMAND.BEGIN, (out) => {
+        const start = out.open();
+        out.bytes(settings.encoded).bytes(label).bytes(lastEventId, "latin1").number(headers["idempotency-attempt"] !== undefined).close(start);
+        out.number(keyLines).bytes(key).bytes(scope).bytes(formerScope).bytes(operation).bytes(type, "latin1");
+        for (const chunk of body) out.raw(chunk);
+      }, true);
+    } catch (error) {
+      engine.remove(this.#number);
+      throw error;
+    }
   }
 
   /**
    * After the last reply, the number belongs to another exchange.
    * @param {number} command
    * @param {(out: import("./wire").Writer) => void} [writeRest]
+   * @param {boolean} [mayThrow]
    */
-  #send(command, writeRest) {
-    if (!this.#last) this.#engine.send(command, this.#number, writeRest);
+  #send(command, writeRest, mayThrow) {
+    if (!this.#last) this.#engine.send(command, this.#number, writeRest, mayThrow);
   }
 
   /** @param {Recording} recording */
-  #respond({ status, whole, outcome, reason, fields, body }) {
-    this.#send(COMMAND.RESPOND, (out) => {
-      out.number(status).number(whole).bytes(outcome).number(body !== undefined).bytes(reason, "latin1").bytes(fields, "latin1").raw(body ?? "");
-    });
+  #respond(recording) {
+    const { status, whole, outcome, reason, fields, body } = recording;
+    try {
+      this.#send(COMMAND.RESPOND, (out) => {
+        out.number(status).number(whole).bytes(outcome).number(body !== undefined).bytes(reason, "latin1").bytes(fields, "latin1").raw(body ?? "");
+      }, body !== undefined);
+    } catch (error) {
+      warn("result-not-kept", "A body or a job's result could not be copied, so its duplicates get response-not-kept.", { error });
+      this.#respond({ ...recording, body: undefined });
+    }
   }
 
   /** @param {Reply} reply */

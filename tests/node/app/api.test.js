@@ -60,6 +60,16 @@ story("values that would make different jobs equal are refused", async (idem) =>
   }
 });
 
+story("bytes that were transferred away fail only their job", async (idem) => {
+  const gone = new Uint8Array(3);
+  structuredClone(gone, { transfer: [gone.buffer] });
+  const [other, job] = [idem.once(newJob(), () => "done"), newJob()];
+  await assert.rejects(idem.once({ ...job, input: gone }, never), TypeError);
+  assert.equal(await idem.once(job, () => gone), gone);
+  await assert.rejects(idem.once(job, never), { code: "response-not-kept" });
+  assert.equal(await other, "done");
+});
+
 story("a job that throws is in doubt until somebody decides", async (idem) => {
   for (const [decision, result] of [[{ inDoubt: "retry" }, 2], [{ ask: () => "not-executed" }, 2], [{ ask: () => ({ result: "found" }) }, "found"]]) {
     const job = newJob();
