@@ -16,7 +16,7 @@ export interface Response {
   /** Default: 200. */
   status?: number;
   headers?: OutgoingHttpHeaders | Iterable<[string, string]>;
-  /** A string is sent as text, a Buffer or a stream as bytes, and anything else as JSON. */
+  /** A string is sent as text, a Buffer or a stream as bytes, and anything else as JSON. Return no Buffer that concurrent handlers write to. */
   body?: unknown;
 }
 
@@ -39,7 +39,7 @@ export interface Options<Req = any> {
   methods?: string[];
   /** With false, a request without a key passes unguarded. Default: true. */
   required?: boolean;
-  /** The header with the key, or a function that returns up to 255 characters. Default: "Idempotency-Key". */
+  /** The header with the key, or a function that returns up to 255 characters. One that reads req.body needs the parser before the guard. Default: "Idempotency-Key". */
   key?: string | ((req: Req) => string | number | bigint | null | undefined);
   /** What a retry must repeat, besides the body. Default: the method and the URL. */
   fingerprint?: (req: Req) => string;
@@ -90,7 +90,7 @@ export type Middleware = (req: any, res: any, next: (error?: any) => void) => vo
 
 /** A job inherits ttl, lease, wait, trust, maxBody (for its input) and maxResponse from open(). */
 export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxBody" | "maxResponse"> {
-  /** Whose keys these are, such as the name of a queue. */
+  /** Whose keys these are, such as the name of a queue. It must be a name that no HTTP caller can have. */
   scope: NonNullable<Scope>;
   key: string | number | bigint;
   /** What a duplicate must repeat: a Buffer, or a value that is compared as JSON. */
