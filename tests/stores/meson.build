@@ -130,7 +130,8 @@ store_tests = {
     'replaced': {},
     'scan': {},
     'team': {'sources': ['lmdb/disk.c'], 'link_args': interposed + [
-      '-Wl,--wrap=idem_lmdb_team_join,--wrap=idem_lmdb_team_lead,--wrap=idem_lmdb_team_take,--wrap=idem_lmdb_team_answer']},
+      '-Wl,--wrap=idem_lmdb_team_join,--wrap=idem_lmdb_team_lead,--wrap=idem_lmdb_team_take,--wrap=idem_lmdb_team_answer',
+      '-Wl,--wrap=idem_lmdb_team_wait']},
     'threads': racing,
   },
   'redis': {

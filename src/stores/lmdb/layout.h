@@ -138,6 +138,7 @@ _Static_assert(sizeof(struct group) == 256, "a group has four lines of a cache")
 
 #define BATCH_OPS 512
 #define TEAM_SLOTS 256
+#define TEAM_BELLS 256
 
 /* What became of a transaction. */
 enum fate {
@@ -238,9 +239,10 @@ struct lmdb_env {
 	bool leading;
 	uint64_t own_work_ms; /* when a batch last had operations from our queue */
 	uint32_t rings_heard;
-	int64_t pause_budget_us; /* see gather.c */
+	bool bells_due[TEAM_BELLS]; /* of members that have new answers */
+	int64_t pause_budget_us;    /* see gather.c */
 
-	/* They change only while nothing is posted. */
+	/* They change only while nothing is posted, and handles do not post. */
 	struct team *team; /* or NULL */
 	uint32_t member;   /* our number in it */
 
@@ -248,7 +250,9 @@ struct lmdb_env {
 	pthread_cond_t wanted;
 	struct op_list queue;
 	struct op *posted[TEAM_SLOTS]; /* ours, by slot */
-	_Atomic unsigned posted_count; /* only the writer raises it, and so may read it without the lock */
+	_Atomic unsigned
+		posted_count; /* others raise it only with handles_post, so the writer needs no lock */
+	bool handles_post;    /* set only while the writer waits for its team */
 	bool stopping;
 	struct lmdb_store *stores;
 

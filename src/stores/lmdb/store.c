@@ -56,6 +56,17 @@ create_op(struct lmdb_store *store, struct idem_io *io)
 	return op;
 }
 
+/* The queue has just got its first operation, and the lock is held. */
+static void
+post_or_wake_writer(struct lmdb_env *env)
+{
+	if (env->handles_post && idem_lmdb_team_post_queue(env) && atomic_load(&env->team->has_leader))
+		return;
+	(void)pthread_cond_signal(&env->wanted);
+	if (env->handles_post || env->posted_count > 0)
+		idem_lmdb_team_wake(env);
+}
+
 static int
 enqueue(struct lmdb_store *store, struct idem_io *io)
 {
@@ -71,9 +82,7 @@ enqueue(struct lmdb_store *store, struct idem_io *io)
 	idem_lmdb_list_add(&env->queue, op);
 	store->pending++;
 	if (was_empty)
-		(void)pthread_cond_signal(&env->wanted);
-	if (was_empty && env->posted_count > 0)
-		idem_lmdb_team_wake(env);
+		post_or_wake_writer(env);
 	(void)pthread_mutex_unlock(&env->lock);
 	return IDEM_OK;
 }

@@ -95,11 +95,8 @@ can_post(const struct op *op)
 }
 
 bool
-idem_lmdb_team_post(struct lmdb_env *env)
+idem_lmdb_team_post_queue(struct lmdb_env *env)
 {
-	bool all, no_slot;
-
-	(void)pthread_mutex_lock(&env->lock);
 	for (size_t i = 0; i < TEAM_SLOTS && can_post(env->queue.first); i++) {
 		struct slot *slot = &env->team->slots[i];
 		struct op *op;
@@ -115,7 +112,16 @@ idem_lmdb_team_post(struct lmdb_env *env)
 		put_cell(slot, &op->write);
 		atomic_store(&env->team->marks[i], mark_of(env->member, SLOT_POSTED));
 	}
-	all = env->queue.first == NULL;
+	return env->queue.first == NULL;
+}
+
+bool
+idem_lmdb_team_post(struct lmdb_env *env)
+{
+	bool all, no_slot;
+
+	(void)pthread_mutex_lock(&env->lock);
+	all = idem_lmdb_team_post_queue(env);
 	no_slot = can_post(env->queue.first);
 	(void)pthread_mutex_unlock(&env->lock);
 	if (no_slot)
@@ -190,12 +196,23 @@ idem_lmdb_team_collect(struct lmdb_env *env, struct op **ops)
 /* ---- the leader ---- */
 
 static void
-hand_back(struct team *team, size_t i, enum slot_state state)
+hand_back(struct lmdb_env *env, size_t i, enum slot_state state)
 {
-	uint64_t owner = owner_of(atomic_load(&team->marks[i]));
+	uint64_t owner = owner_of(atomic_load(&env->team->marks[i]));
 
-	atomic_store(&team->marks[i], mark_of(owner, state));
-	ring(team, owner);
+	atomic_store(&env->team->marks[i], mark_of(owner, state));
+	env->bells_due[owner % TEAM_BELLS] = true;
+}
+
+/* One wake-up for each member: woken at its first answer, it would run again for each of the others. */
+void
+idem_lmdb_team_wake_answered(struct lmdb_env *env)
+{
+	for (size_t bell = 0; bell < TEAM_BELLS; bell++) {
+		if (env->bells_due[bell])
+			ring(env->team, bell);
+		env->bells_due[bell] = false;
+	}
 }
 
 bool
@@ -204,14 +221,18 @@ idem_lmdb_team_lead(struct lmdb_env *env)
 	struct team *team = env->team;
 	int rc = pthread_mutex_trylock(&team->lead);
 
-	if (rc != EOWNERDEAD)
-		return rc == 0;
+	if (rc != 0 && rc != EOWNERDEAD)
+		return false;
+	atomic_store(&team->has_leader, true);
+	if (rc == 0)
+		return true;
 	for (size_t i = 0; i < TEAM_SLOTS; i++) {
 		if (state_of(atomic_load(&team->marks[i])) == SLOT_TAKEN) {
 			team->slots[i].status = IDEM_E_INDOUBT;
-			hand_back(team, i, SLOT_ANSWERED);
+			hand_back(env, i, SLOT_ANSWERED);
 		}
 	}
+	idem_lmdb_team_wake_answered(env);
 	(void)pthread_mutex_consistent(&team->lead); /* cannot fail after EOWNERDEAD */
 	return true;
 }
@@ -242,7 +263,7 @@ idem_lmdb_team_take(struct lmdb_env *env, struct op **ops)
 			continue;
 		op = calloc(1, sizeof *op);
 		if (op == NULL) {
-			hand_back(team, i, SLOT_RETURNED);
+			hand_back(env, i, SLOT_RETURNED);
 			continue;
 		}
 		op->slot = i;
@@ -268,14 +289,15 @@ idem_lmdb_team_answer(struct lmdb_env *env, struct op *op)
 		slot->applied = op->applied;
 		put_cell(slot, &op->seen);
 	}
-	hand_back(env->team, op->slot, answers ? SLOT_ANSWERED : SLOT_RETURNED);
+	hand_back(env, op->slot, answers ? SLOT_ANSWERED : SLOT_RETURNED);
 	idem_lmdb_op_free(op);
 }
 
-/* Members post first and then try to lead.  So each of them either finds the lead free, or is woken here. */
+/* Members post first and then look for a leader.  So each of them either finds none, or is woken here. */
 void
 idem_lmdb_team_resign(struct lmdb_env *env)
 {
+	atomic_store(&env->team->has_leader, false);
 	(void)pthread_mutex_unlock(&env->team->lead);
 	for (size_t i = 0; i < TEAM_SLOTS; i++) {
 		uint64_t mark = atomic_load(&env->team->marks[i]);

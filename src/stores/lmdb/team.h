@@ -2,7 +2,8 @@
  * A team: processes whose operations share commits.
  *
  * A writer thread that has work tries to become the leader.  If there is one already, it posts its operations
- * in slots of shared memory.  The leader commits them with its own, and answers when they are durable:
+ * in slots of shared memory.  While that thread waits for answers, handles post further operations
+ * themselves. The leader commits them with its own, and answers when they are durable:
  *
  *   free -> FILLING -> POSTED -> TAKEN -> ANSWERED or RETURNED -> free
  *
@@ -26,8 +27,7 @@
 #include "layout.h"
 
 /* Raise it with any change to struct team or its rules.  Each version forms its own team. */
-#define TEAM_VERSION 1
-#define TEAM_BELLS 256
+#define TEAM_VERSION 2
 #define SLOT_BYTES 65536
 
 _Static_assert(TEAM_SLOTS < BATCH_OPS, "a batch has room for the leader's own operations");
@@ -46,6 +46,7 @@ struct slot {
 struct team {
 	uint8_t name[32];                   /* a hash of all that the members have in common */
 	pthread_mutex_t lead;               /* robust, and never waited for */
+	_Atomic bool has_leader;            /* stays set if the leader dies */
 	_Atomic uint32_t members;           /* how many have ever joined */
 	_Atomic uint32_t bells[TEAM_BELLS]; /* futexes; members that share one wake needlessly */
 	_Atomic uint64_t marks[TEAM_SLOTS]; /* owner * SLOT_STATES + state, or 0 if the slot is free */
@@ -63,14 +64,16 @@ bool idem_lmdb_team_has_left(const struct lmdb_env *env, uint64_t member);
 
 /* team.c: any thread, while env->lock is held */
 
-/* Ends idem_lmdb_team_wait().  Something must be posted. */
+/* Posts the queued operations.  False: it stopped at one that cannot be posted now. */
+bool idem_lmdb_team_post_queue(struct lmdb_env *env);
+/* Ends idem_lmdb_team_wait().  Something must be posted, or env->handles_post be set. */
 void idem_lmdb_team_wake(struct lmdb_env *env);
 /* False: it is not posted, or the leader has taken it. */
 bool idem_lmdb_team_withdraw(struct lmdb_env *env, const struct op *op);
 
 /* team.c: the writer's thread */
 
-/* Posts the queued operations.  False: it stopped at one that cannot be posted now. */
+/* Calls idem_lmdb_team_post_queue(), and frees the slots of dead members if none was left. */
 bool idem_lmdb_team_post(struct lmdb_env *env);
 /* Returns our operations that no leader has taken. */
 void idem_lmdb_team_recall(struct lmdb_env *env);
@@ -86,8 +89,9 @@ bool idem_lmdb_team_lead(struct lmdb_env *env);
 size_t idem_lmdb_team_count_posted(const struct lmdb_env *env);
 /* Takes all posted operations, and counts them.  They have no store. */
 size_t idem_lmdb_team_take(struct lmdb_env *env, struct op **ops);
-/* Answers a taken operation, and frees it. */
+/* Answers a taken operation, and frees it.  Its owner sleeps until idem_lmdb_team_wake_answered(). */
 void idem_lmdb_team_answer(struct lmdb_env *env, struct op *op);
+void idem_lmdb_team_wake_answered(struct lmdb_env *env);
 /* All that was taken has been answered. */
 void idem_lmdb_team_resign(struct lmdb_env *env);
 

@@ -24,6 +24,8 @@
 #define REPAIR_EVERY_MS 500
 /* A leader resigns after this time without work of its own, so that an idle process is safe to suspend. */
 #define LEAD_IDLE_MS 100
+/* A member that keeps getting answers checks its own files after this time. */
+#define FOLLOW_MS 100
 
 /* ---- answers ---- */
 
@@ -69,6 +71,8 @@ answer_held(struct lmdb_env *env)
 		else
 			idem_lmdb_list_add(&now, op);
 	}
+	if (env->leading)
+		idem_lmdb_team_wake_answered(env);
 	while ((op = idem_lmdb_list_take(&later)) != NULL)
 		idem_lmdb_list_add(&env->held, op);
 	for (op = now.first; op != NULL; op = op->next)
@@ -89,16 +93,17 @@ answer_or_hold(struct lmdb_env *env, struct op **ops, size_t count)
 	return answer_held(env);
 }
 
-/* Passes on the leader's answers. */
-static void
+/* Passes on the leader's answers.  False: there were none. */
+static bool
 collect(struct lmdb_env *env, struct op **ops)
 {
 	size_t count = idem_lmdb_team_collect(env, ops);
 
 	if (count == 0)
-		return;
+		return false;
 	idem_lmdb_report_ops(env, ops, count);
 	answer_or_hold(env, ops, count);
+	return true;
 }
 
 /* Answers all held operations, without waiting for another commit.  The gate is held for reading. */
@@ -294,19 +299,22 @@ lead(struct lmdb_env *env, struct op **ops)
 	return true;
 }
 
-/* With the gate held for reading.  Nothing is held before or after it. */
-static void
+/* With the gate held for reading.  Nothing is held before or after it.  True: another leader has all our
+ * work. */
+static bool
 work_in_team(struct lmdb_env *env, struct op **ops)
 {
 	if (is_fit_for_team(env)) {
 		bool all_posted;
 
 		if (lead(env, ops))
-			return;
+			return false;
 		env->due = false; /* the leader sweeps */
 		all_posted = idem_lmdb_team_post(env);
-		if (lead(env, ops) || all_posted)
-			return;
+		if (lead(env, ops))
+			return false;
+		if (all_posted)
+			return true;
 	} else {
 		idem_lmdb_team_recall(env);
 		if (idem_lmdb_team_lead(env)) /* only to answer for a dead leader */
@@ -315,6 +323,37 @@ work_in_team(struct lmdb_env *env, struct op **ops)
 	if (env->posted_count == 0) {
 		work(env, ops);
 		flush_held(env);
+	}
+	return false;
+}
+
+/* Changes nothing and returns false if something is queued, which the writer must see to first. */
+static bool
+let_handles_post(struct lmdb_env *env)
+{
+	bool allowed;
+
+	(void)pthread_mutex_lock(&env->lock);
+	allowed = env->handles_post = env->queue.first == NULL;
+	(void)pthread_mutex_unlock(&env->lock);
+	return allowed;
+}
+
+/* Passes on answers for as long as they keep coming.  Handles post meanwhile, so this thread wakes half as
+ * often. */
+static void
+follow(struct lmdb_env *env, struct op **ops)
+{
+	uint64_t until_ms = idem_lmdb_uptime_ms() + FOLLOW_MS;
+
+	while (let_handles_post(env)) {
+		idem_lmdb_team_wait(env);
+		(void)pthread_mutex_lock(&env->lock);
+		env->handles_post = false;
+		(void)pthread_mutex_unlock(&env->lock);
+		if (!collect(env, ops) || !atomic_load(&env->team->has_leader) ||
+		    atomic_load(&env->status) != IDEM_OK || idem_lmdb_uptime_ms() >= until_ms)
+			return;
 	}
 }
 
@@ -336,15 +375,19 @@ write_all(void *data)
 	}
 	(void)prctl(PR_SET_NAME, "idem-lmdb"); /* as top(1) shows it */
 	while (wait_for_work(env)) {
+		bool follows = false;
+
 		if (atomic_load(&env->status) != IDEM_OK && env->posted_count == 0)
 			repair(env);
 		(void)pthread_rwlock_rdlock(&env->gate);
 		if (env->team != NULL)
-			work_in_team(env, ops);
+			follows = work_in_team(env, ops);
 		else
 			work(env, ops);
 		(void)pthread_rwlock_unlock(&env->gate);
-		if (env->posted_count > 0) {
+		if (follows) {
+			follow(env, ops);
+		} else if (env->posted_count > 0) {
 			idem_lmdb_team_wait(env);
 			collect(env, ops);
 		}

@@ -19,7 +19,7 @@
 
 static struct bench bench, after_cut;
 static struct actor *const actor = &bench.crowd.actor;
-static _Atomic bool may_lead, stops_after_taking, has_no_memory;
+static _Atomic bool may_lead, stops_after_taking, has_no_memory, holds_writer, writer_is_held;
 static _Atomic unsigned steps_left; /* 0: this process is not to die */
 static _Atomic unsigned *answers;   /* that leaders have given; shared with the children */
 
@@ -38,6 +38,7 @@ __typeof__(idem_lmdb_team_lead) __real_idem_lmdb_team_lead, __wrap_idem_lmdb_tea
 __typeof__(idem_lmdb_team_take) __real_idem_lmdb_team_take, __wrap_idem_lmdb_team_take;
 __typeof__(idem_lmdb_team_answer) __real_idem_lmdb_team_answer, __wrap_idem_lmdb_team_answer;
 __typeof__(idem_lmdb_team_join) __real_idem_lmdb_team_join, __wrap_idem_lmdb_team_join;
+__typeof__(idem_lmdb_team_wait) __real_idem_lmdb_team_wait, __wrap_idem_lmdb_team_wait;
 
 bool
 __wrap_idem_lmdb_team_lead(struct lmdb_env *env)
@@ -76,6 +77,16 @@ __wrap_idem_lmdb_team_join(struct lmdb_env *env)
 	return has_no_memory ? ENOSPC : __real_idem_lmdb_team_join(env);
 }
 
+void
+__wrap_idem_lmdb_team_wait(struct lmdb_env *env)
+{
+	while (holds_writer) {
+		writer_is_held = true;
+		usleep(1000);
+	}
+	__real_idem_lmdb_team_wait(env);
+}
+
 /* ---- members and leaders ---- */
 
 static int
@@ -97,6 +108,7 @@ tear_down(void **state)
 
 	(void)state;
 	may_lead = true;
+	holds_writer = false;
 	assert_ok(idem_lmdb_verify(actor->store, NULL, NULL, fault, sizeof fault));
 	bench_free(&bench);
 	return munmap((void *)answers, sizeof *answers);
@@ -298,6 +310,36 @@ TEST_F(a_leader_that_fails_fails_nobody_else_and_cancelled_claims_are_not_writte
 	assert_int_equal(crowd_ask(actor, 1), NOTE_CLAIMED);
 	assert_int_equal(crowd_ask(actor, 2), NOTE_NOTHING);
 	assert_int_equal(crowd_ask(actor, 3), NOTE_NOTHING);
+}
+
+TEST_F(a_handle_posts_while_its_writer_sleeps_and_wakes_it_only_if_nobody_leads)
+{
+	_Atomic uint32_t *bell = &our_env()->team->bells[our_env()->member % TEAM_BELLS];
+	struct call first, with_leader, without_leader;
+	uint32_t rings;
+	pid_t leader;
+
+	post(&first, 1, 0);
+	leader = start_leader(0, DISK_FINE, true);
+	assert_true(WIFSTOPPED(wait_for(leader)));
+	holds_writer = true;
+	AWAIT(writer_is_held);
+	rings = *bell;
+	post(&with_leader, 2, 0);
+	assert_int_equal(*bell, rings);
+	assert_int_equal(kill(leader, SIGCONT), 0);
+	assert_int_equal(wait_for(leader), 0);
+	assert_int_not_equal(*bell, rings);
+	rings = *bell;
+	post(&without_leader, 3, 0);
+	assert_int_not_equal(*bell, rings);
+	may_lead = true;
+	holds_writer = false;
+	assert_ok(status_of(&first));
+	assert_ok(status_of(&with_leader));
+	assert_ok(status_of(&without_leader));
+	for (uint64_t key = 1; key <= 3; key++)
+		assert_int_equal(crowd_ask(actor, key), NOTE_CLAIMED);
 }
 
 TEST_F(payloads_around_the_size_of_a_slot_arrive_whole_in_both_directions)
