@@ -242,7 +242,7 @@ struct lmdb_env {
 	bool bells_due[TEAM_BELLS]; /* of members that have new answers */
 	int64_t pause_budget_us;    /* see gather.c */
 
-	/* They change only while nothing is posted, and handles do not post. */
+	/* They change only while nothing is posted and handles_post is false. */
 	struct team *team; /* or NULL */
 	uint32_t member;   /* our number in it */
 
@@ -250,9 +250,9 @@ struct lmdb_env {
 	pthread_cond_t wanted;
 	struct op_list queue;
 	struct op *posted[TEAM_SLOTS]; /* ours, by slot */
-	_Atomic unsigned
-		posted_count; /* others raise it only with handles_post, so the writer needs no lock */
-	bool handles_post;    /* set only while the writer waits for its team */
+	/* Handles raise it only while handles_post is set, so the writer may read it without the lock. */
+	_Atomic unsigned posted_count;
+	bool handles_post; /* set only while the writer waits for its team */
 	bool stopping;
 	struct lmdb_store *stores;
 

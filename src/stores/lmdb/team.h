@@ -2,8 +2,8 @@
  * A team: processes whose operations share commits.
  *
  * A writer thread that has work tries to become the leader.  If there is one already, it posts its operations
- * in slots of shared memory.  While that thread waits for answers, handles post further operations
- * themselves. The leader commits them with its own, and answers when they are durable:
+ * in slots of shared memory.  While it waits for answers, handles post further operations themselves.
+ * The leader commits all posted operations with its own, and answers when they are durable:
  *
  *   free -> FILLING -> POSTED -> TAKEN -> ANSWERED or RETURNED -> free
  *
@@ -73,7 +73,7 @@ bool idem_lmdb_team_withdraw(struct lmdb_env *env, const struct op *op);
 
 /* team.c: the writer's thread */
 
-/* Calls idem_lmdb_team_post_queue(), and frees the slots of dead members if none was left. */
+/* Like idem_lmdb_team_post_queue(), but takes the lock.  If slots run out, frees those of dead members. */
 bool idem_lmdb_team_post(struct lmdb_env *env);
 /* Returns our operations that no leader has taken. */
 void idem_lmdb_team_recall(struct lmdb_env *env);
@@ -89,8 +89,9 @@ bool idem_lmdb_team_lead(struct lmdb_env *env);
 size_t idem_lmdb_team_count_posted(const struct lmdb_env *env);
 /* Takes all posted operations, and counts them.  They have no store. */
 size_t idem_lmdb_team_take(struct lmdb_env *env, struct op **ops);
-/* Answers a taken operation, and frees it.  Its owner sleeps until idem_lmdb_team_wake_answered(). */
+/* Answers a taken operation, and frees it.  It does not wake the owner. */
 void idem_lmdb_team_answer(struct lmdb_env *env, struct op *op);
+/* Wakes each member that has new answers. */
 void idem_lmdb_team_wake_answered(struct lmdb_env *env);
 /* All that was taken has been answered. */
 void idem_lmdb_team_resign(struct lmdb_env *env);

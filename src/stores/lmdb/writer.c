@@ -299,8 +299,10 @@ lead(struct lmdb_env *env, struct op **ops)
 	return true;
 }
 
-/* With the gate held for reading.  Nothing is held before or after it.  True: another leader has all our
- * work. */
+/*
+ * With the gate held for reading.  Nothing is held before or after it.
+ * True: another process leads, and all our work is posted.
+ */
 static bool
 work_in_team(struct lmdb_env *env, struct op **ops)
 {
@@ -327,7 +329,7 @@ work_in_team(struct lmdb_env *env, struct op **ops)
 	return false;
 }
 
-/* Changes nothing and returns false if something is queued, which the writer must see to first. */
+/* Lets handles post, unless something is queued. */
 static bool
 let_handles_post(struct lmdb_env *env)
 {
@@ -339,8 +341,7 @@ let_handles_post(struct lmdb_env *env)
 	return allowed;
 }
 
-/* Passes on answers for as long as they keep coming.  Handles post meanwhile, so this thread wakes half as
- * often. */
+/* Passes on answers while they keep coming.  Handles post meanwhile, so this thread wakes half as often. */
 static void
 follow(struct lmdb_env *env, struct op **ops)
 {
@@ -407,6 +408,8 @@ idem_lmdb_writer_stop(struct lmdb_env *env)
 	(void)pthread_mutex_lock(&env->lock);
 	env->stopping = true;
 	(void)pthread_cond_signal(&env->wanted);
+	if (env->handles_post)
+		idem_lmdb_team_wake(env);
 	(void)pthread_mutex_unlock(&env->lock);
 	(void)pthread_join(env->writer, NULL);
 }

@@ -312,27 +312,41 @@ TEST_F(a_leader_that_fails_fails_nobody_else_and_cancelled_claims_are_not_writte
 	assert_int_equal(crowd_ask(actor, 3), NOTE_NOTHING);
 }
 
-TEST_F(a_handle_posts_while_its_writer_sleeps_and_wakes_it_only_if_nobody_leads)
+static uint32_t
+our_rings(void)
 {
-	_Atomic uint32_t *bell = &our_env()->team->bells[our_env()->member % TEAM_BELLS];
-	struct call first, with_leader, without_leader;
-	uint32_t rings;
+	return our_env()->team->bells[our_env()->member % TEAM_BELLS];
+}
+
+/* Posts a claim that a new leader takes before it stops, and then holds our writer in its wait. */
+static pid_t
+stop_leader_and_hold_writer(struct call *taken)
+{
 	pid_t leader;
 
-	post(&first, 1, 0);
+	post(taken, 1, 0);
 	leader = start_leader(0, DISK_FINE, true);
 	assert_true(WIFSTOPPED(wait_for(leader)));
+	writer_is_held = false;
 	holds_writer = true;
 	AWAIT(writer_is_held);
-	rings = *bell;
+	return leader;
+}
+
+TEST_F(a_handle_posts_while_its_writer_sleeps_and_wakes_it_only_if_nobody_leads)
+{
+	struct call first, with_leader, without_leader;
+	pid_t leader = stop_leader_and_hold_writer(&first);
+	uint32_t rings = our_rings();
+
 	post(&with_leader, 2, 0);
-	assert_int_equal(*bell, rings);
+	assert_int_equal(our_rings(), rings);
 	assert_int_equal(kill(leader, SIGCONT), 0);
 	assert_int_equal(wait_for(leader), 0);
-	assert_int_not_equal(*bell, rings);
-	rings = *bell;
+	assert_int_not_equal(our_rings(), rings);
+	rings = our_rings();
 	post(&without_leader, 3, 0);
-	assert_int_not_equal(*bell, rings);
+	assert_int_not_equal(our_rings(), rings);
 	may_lead = true;
 	holds_writer = false;
 	assert_ok(status_of(&first));
@@ -340,6 +354,35 @@ TEST_F(a_handle_posts_while_its_writer_sleeps_and_wakes_it_only_if_nobody_leads)
 	assert_ok(status_of(&without_leader));
 	for (uint64_t key = 1; key <= 3; key++)
 		assert_int_equal(crowd_ask(actor, key), NOTE_CLAIMED);
+}
+
+TEST_F(what_a_handle_posts_for_a_dead_leader_is_written)
+{
+	struct call taken, posted;
+	pid_t leader = stop_leader_and_hold_writer(&taken);
+
+	assert_int_equal(kill(leader, SIGKILL), 0);
+	assert_int_equal(wait_for(leader), SIGKILL);
+	post(&posted, 2, 0);
+	may_lead = true;
+	holds_writer = false;
+	assert_int_equal(status_of(&taken), IDEM_E_INDOUBT);
+	assert_ok(status_of(&posted));
+	assert_int_equal(crowd_ask(actor, 2), NOTE_CLAIMED);
+}
+
+TEST_F(a_leader_wakes_a_member_once_for_all_answers_of_a_batch)
+{
+	struct call calls[3];
+	uint32_t rings;
+
+	for (unsigned i = 0; i < 3; i++)
+		post(&calls[i], i, 0);
+	rings = our_rings();
+	assert_int_equal(wait_for(start_leader(0, DISK_FINE, false)), 0);
+	assert_int_equal(our_rings(), rings + 1);
+	for (unsigned i = 0; i < 3; i++)
+		assert_ok(status_of(&calls[i]));
 }
 
 TEST_F(payloads_around_the_size_of_a_slot_arrive_whole_in_both_directions)
