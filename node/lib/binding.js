@@ -38,6 +38,15 @@ function loadWasm(uri, cause, fix) {
   return require("./wasm");
 }
 
+/** A process must open an LMDB directory only once, and each copy of the addon knows only what it has opened itself. */
+function reserveLmdb() {
+  const owner = Symbol.for("idem-middleware.lmdb");
+  const ours = join(__dirname, "..");
+  const first = Reflect.get(globalThis, owner) ?? ours;
+  if (first !== ours) throw new Error(`another copy of this package, ${first}, already uses LMDB in this process. Keep one copy: try "npm dedupe".`);
+  Reflect.set(globalThis, owner, ours);
+}
+
 /** @type {(uri: string) => Binding} */
 function choose(uri) {
   const forced = process.env.IDEM_ENGINE;
@@ -46,6 +55,7 @@ function choose(uri) {
 
   const addon = loadAddon("idem");
   if (typeof addon === "string") return loadWasm(uri, addon, 'use Linux with glibc, and a package that "make npm" has built for it');
+  if (uri.startsWith("lmdb:")) reserveLmdb();
   if (!/^postgres(ql)?:/.test(uri)) return addon;
 
   const withLibpq = loadAddon("idem-postgres");

@@ -110,6 +110,14 @@ def test_only_postgresql_needs_libpq(project):
     assert other == ONCE and "WebAssembly" not in warnings
 
 
+def test_only_one_installed_copy_uses_lmdb(project):
+    shutil.copytree(project / "node_modules/idem-middleware", project / "node_modules/other-copy")
+    before = 'require("other-copy").Idem.open("lmdb:keys", { scope: () => "alice" }).then((idem) => idem.close());'
+    (refusal, other), _ = run(project, "node", *arguments("lmdb:keys", "memory:", before=before))
+    assert "other-copy" in refusal and "npm dedupe" in refusal
+    assert other == ONCE
+
+
 def test_an_old_node_is_refused(project):
     before = 'Object.defineProperty(process.versions, "node", { value: "16.20.2" });'
     assert run(project, "node", *arguments("memory:", before=before))[0] == ["idem: Node 16.20.2 is too old: use Node 20 or later"]
