@@ -27,7 +27,6 @@ static ngx_uint_t ngx_http_idempotency_scope_expires(ngx_str_t *scope,
     ngx_msec_t ttl);
 static ngx_uint_t ngx_http_idempotency_renews(ngx_http_request_t *r,
     ngx_str_t *set_cookie, ngx_str_t *scope);
-static ngx_uint_t ngx_http_idempotency_is_session(ngx_str_t *set_cookie);
 
 
 /*
@@ -67,7 +66,8 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
         if (!conf->watch->session_logged
             && !idem_http_is_hidden(&conf->rules,
                                     ngx_http_idempotency_bytes(&h->key))
-            && ngx_http_idempotency_is_session(&h->value))
+            && idem_http_is_session_cookie(
+                   ngx_http_idempotency_bytes(&h->value)))
         {
             conf->watch->session_logged = 1;
 
@@ -261,37 +261,4 @@ ngx_http_idempotency_renews(ngx_http_request_t *r, ngx_str_t *set_cookie,
 
     return ngx_memn2cmp(old->data, value.data, old->len, value.len) != 0
            && memmem(scope->data, scope->len, old->data, old->len) != NULL;
-}
-
-
-/* It has a value, and is hidden from scripts or named like a session. */
-
-static ngx_uint_t
-ngx_http_idempotency_is_session(ngx_str_t *set_cookie)
-{
-    u_char      *p, *last, *equals;
-    ngx_uint_t   i;
-
-    static ngx_str_t  hidden = ngx_string("httponly");
-    static ngx_str_t  names[] = {
-        ngx_string("sess"), ngx_string("sid="), ngx_string("auth"),
-        ngx_string("jwt"), ngx_null_string
-    };
-
-    p = set_cookie->data;
-    last = p + set_cookie->len;
-
-    equals = ngx_strlchr(p, last, '=');
-
-    if (equals == NULL || equals + 1 == last || equals[1] == ';') {
-        return 0;
-    }
-
-    for (i = 0; names[i].len; i++) {
-        if (ngx_strlcasestrn(p, equals + 1, names[i].data, names[i].len - 1)) {
-            return 1;
-        }
-    }
-
-    return ngx_strlcasestrn(equals, last, hidden.data, hidden.len - 1) != NULL;
 }

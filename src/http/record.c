@@ -1,5 +1,6 @@
 /* Reads from a response what became of its execution, and decides what is recorded of it. */
 #include <stdio.h>
+#include <string.h>
 
 #include "../engine/doubt.h"
 #include "fields.h"
@@ -107,6 +108,34 @@ idem_http_is_hidden(const struct idem_http_rules *rules, struct idem_bytes name)
 {
 	return IS_NAMED(name, IDEM_OUTCOME_FIELD) || is_same_name(name, rules->trace_field) ||
 	       is_listed_as_hidden(rules, name);
+}
+
+/* word is in lower case, and matches in any case. */
+static bool
+contains(const char *text, size_t len, const char *word)
+{
+	size_t word_len = strlen(word);
+
+	for (size_t i = 0; i + word_len <= len; i++)
+		if (idem_ascii_is((struct idem_bytes){text + i, word_len}, word))
+			return true;
+	return false;
+}
+
+bool
+idem_http_is_session_cookie(struct idem_bytes set_cookie)
+{
+	static const char *const names[] = {"sess", "sid=", "auth", "jwt"};
+	const char *text = set_cookie.data;
+	const char *equals = set_cookie.len > 0 ? memchr(text, '=', set_cookie.len) : NULL;
+	size_t value_at = equals != NULL ? (size_t)(equals - text) + 1 : set_cookie.len;
+
+	if (value_at == set_cookie.len || text[value_at] == ';')
+		return false;
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (contains(text, value_at, names[i]))
+			return true;
+	return contains(text + value_at, set_cookie.len - value_at, "httponly");
 }
 
 /* That a request was executed can be recorded of every response. */

@@ -222,6 +222,9 @@ bool idem_http_status_tells_outcome(const struct idem_judge_rules *usual,
 /* Tells whether a field is left out of records, although the first client may get it. */
 bool idem_http_is_hidden(const struct idem_http_rules *rules, struct idem_bytes name);
 
+/* Tells whether a Set-Cookie field gives a value to a cookie that is HttpOnly or named like a session. */
+bool idem_http_is_session_cookie(struct idem_bytes set_cookie);
+
 /*
  * Makes a response fit the limits of a record, and sets the length of that record's head.  False: only its
  * status and its label are left.  *ret_head_len is 0 if even they do not fit.
