@@ -5,7 +5,7 @@ import type { OutgoingHttpHeaders } from "node:http";
 export type Time = string | 0;
 /** Bytes, or a size such as "64k" or "1m". */
 export type Size = string | number;
-/** Names a caller. null, undefined and "" name nobody. */
+/** Names a caller. null, undefined and "" name nobody. A string counts as UTF-8; a gateway sees a header as Buffer.from(value, "latin1"). */
 export type Scope = string | number | bigint | Uint8Array | null | undefined;
 export type Outcome = "executed" | "refused" | "not-executed" | "unknown";
 type Awaitable<T> = T | Promise<T>;
@@ -33,8 +33,11 @@ export interface Options<Req = any> {
   scope?: (req: Req) => Awaitable<Scope>;
   /** The scope that you used before, so that retries find its records. Keep it for one ttl. */
   formerScope?: (req: Req) => Awaitable<Scope>;
-  /** Keeps verified and unverified callers of the same name apart, on a store that has both. Default: "any", which uses every record. */
-  trust?: "any" | "verified" | "unverified";
+  /**
+   * "verified" and "unverified" callers of the same name cannot use each other's keys, and "any" uses all. Default: "auto".
+   * With that, a scope that equals the Authorization header is "unverified", one that equals another header is "any", and all others are "verified".
+   */
+  trust?: "auto" | "any" | "verified" | "unverified";
   /** Other methods pass unguarded. Default: ["POST", "PATCH"]. */
   methods?: string[];
   /** With false, a request without a key passes unguarded. Default: true. */

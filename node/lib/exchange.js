@@ -1,7 +1,8 @@
 // The conversation with the engine about one request or job.
 "use strict";
+const { chooseTrust } = require("./options");
 const { publishResult, warn } = require("./report");
-const { COMMAND, REPLY } = require("./wire");
+const { COMMAND, REPLY, TRUSTS } = require("./wire");
 
 /** @typedef {import("./wire").Bytes} Bytes */
 /** @typedef {import("./wire").Reply} Reply */
@@ -63,7 +64,9 @@ class Exchange {
       this.#send(COMMAND.BEGIN, (out) => {
         const start = out.open();
         out.bytes(settings.encoded).bytes(label).bytes(lastEventId, "latin1").number(headers["idempotency-attempt"] !== undefined).close(start);
-        out.number(keyLines).bytes(key).bytes(scope).bytes(formerScope).bytes(operation).bytes(type, "latin1");
+        out.number(keyLines).bytes(key);
+        for (const each of [scope, formerScope]) out.bytes(each).number(each.length > 0 && TRUSTS.indexOf(chooseTrust(settings, each, headers)));
+        out.bytes(operation).bytes(type, "latin1");
         for (const chunk of body) out.raw(chunk);
       }, true);
     } catch (error) {

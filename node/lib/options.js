@@ -1,7 +1,7 @@
 // Checks options, adds their defaults, and encodes them for the engine. index.d.ts describes each.
 "use strict";
 const { isUint8Array } = require("node:util").types;
-const { Writer } = require("./wire");
+const { TRUSTS, Writer } = require("./wire");
 
 const DAY = 86_400_000;
 /** @type {Record<string, number>} */
@@ -10,7 +10,6 @@ const HIDDEN_MAX = 32;
 // In the order of the engine's enums.
 const BODY_MODES = ["raw", "json", "off"];
 const DOUBT_MODES = ["reject", "retry", "ask"];
-const TRUSTS = ["any", "verified", "unverified"];
 
 /**
  * A bare number is no time: it would mean seconds to the gateway, and milliseconds to JavaScript.
@@ -52,7 +51,7 @@ const callback = { expected: "a function", accepts: (value) => typeof value === 
 const RULES = {
   scope: callback,
   formerScope: callback,
-  trust: oneOf(...TRUSTS),
+  trust: oneOf("auto", ...TRUSTS),
   methods: {
     usual: ["POST", "PATCH"],
     expected: "a list of methods in upper case, without HEAD, OPTIONS, TRACE and CONNECT",
@@ -114,7 +113,7 @@ function encode(settings) {
   out.number(settings.required).number(typeof settings.key === "function");
   out.number(DOUBT_MODES.indexOf(settings.transaction ? "retry" : settings.ask ? "ask" : settings.inDoubt));
   out.number(settings.storeError === "pass").number(settings.conflictStatus).number(BODY_MODES.indexOf(settings.fingerprintBody));
-  out.number(TRUSTS.indexOf(settings.trust)).number(settings.transaction).bytes(settings.docsUrl ?? "");
+  out.number(settings.transaction).bytes(settings.docsUrl ?? "");
   for (const name of settings.hideHeaders) out.bytes(name);
   return out.buffer.subarray(0, out.length);
 }
@@ -164,4 +163,19 @@ function toName(name, value) {
  */
 const toScope = (name, value) => (isUint8Array(value) ? value : toName(name, value));
 
-module.exports = { DEFAULTS, configure, toName, toScope };
+/**
+ * Any client can choose the Authorization header, which is also a gateway's default scope. Another header may come from
+ * a client or from a trusted proxy. A scope that is no header has come from the application's login.
+ * @param {Settings} settings
+ * @param {import("./wire").Bytes} scope
+ * @param {import("node:http").IncomingHttpHeaders} headers
+ */
+function chooseTrust({ trust }, scope, headers) {
+  if (trust !== "auto") return trust;
+  const text = typeof scope === "string" ? scope : Buffer.from(scope).toString("latin1");
+  if (text === headers.authorization) return "unverified";
+  for (const name in headers) if (headers[name] === text && name !== "content-length") return "any";
+  return "verified";
+}
+
+module.exports = { DEFAULTS, chooseTrust, configure, toName, toScope };

@@ -5,6 +5,7 @@ const COMMAND = { BEGIN: 0, RESPOND: 1, RETRY: 2, WITHDRAW: 3, PROGRESS: 4, LEAV
 const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, PASS: 4, RELEASE: 5, REPLACE: 6, FAIL: 7 };
 /** @type {(import("..").Outcome | undefined)[]} */
 const OUTCOMES = [undefined, "executed", "refused", "not-executed", "unknown"];
+const TRUSTS = ["any", "verified", "unverified"];
 const EMPTY = Buffer.alloc(0);
 
 /** @typedef {string | Uint8Array} Bytes */
@@ -107,4 +108,4 @@ function readReplies(buffer) {
   return replies;
 }
 
-module.exports = { COMMAND, EMPTY, OUTCOMES, REPLY, Writer, readReplies };
+module.exports = { COMMAND, EMPTY, OUTCOMES, REPLY, TRUSTS, Writer, readReplies };

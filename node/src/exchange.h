@@ -35,7 +35,6 @@ struct exchange {
 	struct idem_bytes hidden[HIDDEN_MAX];
 	struct idem_bytes docs_url;
 	struct idem_body_rules body_rules;
-	enum idem_trust trust;
 	uint64_t wait_ms, timeout_ms, late_ms;
 	bool sends_claim;
 

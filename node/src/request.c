@@ -30,7 +30,6 @@ read_options(struct exchange *exchange, struct idem_bytes in)
 	rules->pass_store_errors = read_number(&in);
 	rules->conflict_status = read_number(&in);
 	exchange->body_rules = (struct idem_body_rules){.mode = read_number(&in), .json_max = JSON_MAX};
-	exchange->trust = read_number(&in);
 	exchange->sends_claim = read_number(&in);
 	exchange->docs_url = read_bytes(&in);
 	while (in.len > 0 && rules->hidden_count < HIDDEN_MAX)
@@ -94,10 +93,9 @@ make_fingerprint(struct exchange *exchange, struct idem_bytes in, struct idem_fo
 }
 
 static enum idem_trust
-find_trust(const struct exchange *exchange, struct idem_bytes scope)
+refine_trust(enum idem_trust trust, struct idem_bytes scope)
 {
-	return exchange->trust == IDEM_TRUST_UNVERIFIED ? idem_http_distrust_scope(scope, to_bytes(NULL))
-	                                                : exchange->trust;
+	return trust == IDEM_TRUST_UNVERIFIED ? idem_http_distrust_scope(scope, to_bytes(NULL)) : trust;
 }
 
 enum idem_http_step
@@ -109,7 +107,9 @@ identify_request(struct exchange *exchange, struct idem_bytes in, const struct i
 	struct idem_former_fingerprints former;
 	enum idem_http_step step = read_key(&exchange->rules, &in, buf, &key, ret_problem);
 	struct idem_bytes scope = read_bytes(&in);
+	enum idem_trust trust = read_number(&in);
 	struct idem_bytes former_scope = read_bytes(&in);
+	enum idem_trust former_trust = read_number(&in);
 
 	if (step != IDEM_HTTP_CLAIM)
 		return step;
@@ -123,8 +123,8 @@ identify_request(struct exchange *exchange, struct idem_bytes in, const struct i
 		return IDEM_HTTP_FAIL;
 	idem_guard_set_gateway(exchange->guard, exchange->host->name);
 	idem_guard_set_former(exchange->guard, &former);
-	idem_guard_set_trust(exchange->guard, find_trust(exchange, scope),
-	                     find_trust(exchange, former_scope));
+	idem_guard_set_trust(exchange->guard, refine_trust(trust, scope),
+	                     refine_trust(former_trust, former_scope));
 	if (former_scope.len > 0)
 		idem_guard_set_former_id(exchange->guard, &former_id);
 	return IDEM_HTTP_CLAIM;

@@ -184,7 +184,7 @@ def test_a_duplicate_is_told_when_to_come_again(hosts, tally, key, first, second
 @with_node("express5")
 def test_a_client_that_sends_a_verified_name_to_the_adapter_neither_gets_nor_plants_a_record(hosts, tmp_path, form):
     signer = Signer("HS256")
-    both = hosts(f"idempotency_token {publish(tmp_path / 'jwks.json', signer.jwk)};", form=form, **({"trust": "unverified"} if form else {}))
+    both = hosts(f"idempotency_token {publish(tmp_path / 'jwks.json', signer.jwk)};", form=form)
     alice, forged = bearer(signer.token(sub="alice")), [("Authorization", f"{ISSUER}#alice")]
     assert request(both.module, "/a", "hers", headers=alice).status == 200
     assert describe(request(both.adapter, "/a", "hers", headers=forged)) == "409 outcome-unknown"
@@ -209,6 +209,30 @@ def test_the_adapter_can_be_told_how_far_its_scope_is_trusted(hosts, scope, sett
     for key, first, second in (("one", both.module, both.adapter), ("two", both.adapter, both.module)):
         assert request(first, "/a", key, headers=alice).status < 300
         assert describe(request(second, "/a", key, headers=alice)).endswith(answer)
+
+
+LOGIN = "(req) => req.get('X-Account').slice('key-of-'.length)"
+ACCOUNT = "(req) => req.get('X-Account')"
+
+
+@SHARED
+@pytest.mark.extra
+@pytest.mark.parametrize("scope, settings, answer", [
+    ("$http_authorization", {"scope": LOGIN}, "409 outcome-unknown"),
+    ("$http_authorization", {"scope": "(req) => req.get('Content-Length')"}, "409 outcome-unknown"),
+    ("$http_authorization", {"scope": LOGIN, "trust": "any"}, "replayed"),
+    ("$http_authorization verified", {"scope": LOGIN}, "replayed"),
+    ("$http_authorization verified", {}, "409 outcome-unknown"),
+    ("$http_x_account", {"scope": ACCOUNT}, "replayed"),
+    ("$http_x_account", {"scope": f"(req) => Buffer.from(({ACCOUNT})(req), 'latin1')"}, "replayed"),
+    ("$http_x_account verified", {"scope": ACCOUNT}, "replayed"),
+    ("$http_x_account verified", {"scope": ACCOUNT, "trust": "unverified"}, "409 outcome-unknown"),
+])
+def test_the_node_package_keeps_a_logged_in_caller_from_a_client_that_sends_its_id(hosts, key, scope, settings, answer):
+    both = hosts(f"idempotency_scope {scope};", form="express5", **settings)
+    account, header = ("X-Account", "key-of-2"), ("Authorization", "2")
+    assert request(both.adapter, "/a", key, body=b"{}", headers=[account] if settings else [account, header]).status == 201
+    assert describe(request(both.module, "/a", key, body=b"{}", headers=[account, header])).endswith(answer)
 
 
 @SHARED
