@@ -166,20 +166,22 @@ reply_record(const struct exchange *exchange)
 	struct idem_bytes run, charset;
 	struct idem_field field;
 	size_t skipped = 0;
+	bool is_first_client = exchange->stage == STAGE_SETTLING;
 
 	if (idem_http_plan_replay(decode(exchange, &record), &record, false, &problem) !=
 	    IDEM_HTTP_SEND_RECORD) {
 		reply_problem(exchange, REPLY_REPLACE, problem);
 		return;
 	}
-	if (exchange->stage == STAGE_SETTLING) {
-		rules.hidden_count = 0; /* this is the first client */
+	if (is_first_client) {
+		rules.hidden_count = 0;
 	} else {
 		add_field(&reply, "Idempotent-Replayed", "true");
 		skipped = find_resumption(exchange, &record);
 	}
 	for (run = idem_http_begin_replay(&record, &charset); idem_http_next_replayed(&rules, &run, &field);)
 		if (idem_http_is_valid_field(field) && !idem_response_field_left_out(field.name) &&
+		    (is_first_client || !is_hidden_session(exchange, field)) &&
 		    !(skipped > 0 && idem_http_describes_body(field.name)))
 			write_field(&reply.fields, field);
 	tell_outer(exchange, &reply,
