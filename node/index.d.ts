@@ -48,7 +48,7 @@ export interface Options<Req = any> {
   fingerprint?: (req: Req) => string;
   /** Compares bodies by their bytes, as JSON values, or not at all. Default: "raw". */
   fingerprintBody?: "raw" | "json" | "off";
-  /** A name for operators, stored with the key and cut to 255 bytes. Leave out personal data. */
+  /** A name for operators, stored with the key and cut to 255 bytes. Leave out personal data. Default: the key, the method and the path. */
   label?: (req: Req) => string;
   /** How long a record or a doubt is kept. Default: "24h". */
   ttl?: Time;
@@ -98,6 +98,7 @@ export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait"
   key: string | number | bigint;
   /** What a duplicate must repeat: a Buffer, or a value that is compared as JSON. */
   input?: unknown;
+  /** Default: the key. */
   label?: string;
   /** After so much of the work, once() rejects and the key is in doubt, although the work goes on. Default: "1d". */
   timeout?: Time;

@@ -78,7 +78,7 @@ function configureJobs(outer) {
  */
 async function once(engine, outer, job, work) {
   if (typeof job !== "object" || job === null || typeof work !== "function") throw new TypeError("idem: call once({ scope, key, input }, work)");
-  const { scope, key, input, label = "", ...options } = job;
+  const { scope, key, input, label = key, ...options } = job;
   const settings = configure({ ...outer, fingerprintBody: isUint8Array(input) ? "raw" : "json" }, /** @type {any} */ (options), OPTIONS);
   const identity = {
     keyLines: 1, key: toName("key", key), scope: toScope("scope", scope), formerScope: "", operation: "once", label: String(label), body: [serialize(input)], headers: {},

@@ -64,7 +64,7 @@ async function identify(settings, req, request, key) {
   identity.scope = toScope("the result of scope()", await settings.scope(request));
   if (identity.scope.length === 0) return identity;
   if (settings.formerScope) identity.formerScope = toScope("the result of formerScope()", await settings.formerScope(request));
-  if (settings.label) identity.label = String(settings.label(request) ?? "");
+  identity.label = String((settings.label ? settings.label(request) : `${key} ${req.method} ${(req.originalUrl ?? req.url)?.split("?", 1)[0]}`) ?? "");
   identity.operation = nameOperation(settings, req, request);
   const body = await readBody(req, settings.maxBody);
   return body && Object.assign(identity, { body });

@@ -77,13 +77,14 @@ def test_the_workers_of_a_cluster_share_their_keys(start, uri, key):
 
 @shared_stores
 def test_an_operator_finds_and_resolves_the_key_of_a_killed_process(start, uri, key):
-    service = start(uri, options={"lease": "500ms", "label": "(req) => req.get('Idempotency-Key')"})
+    service = start(uri, options={"lease": "500ms"})
     with service.send("/a?gate=1", key):
         wait_until(service.count)
         service.stop()
     service.start().open()
     assert describe(service.post("/a?gate=1", key)) == "409 outcome-unknown"
-    assert json.loads(idem("list", "--store", uri, "--json", "--label", key))["cause"] == "gateway-died"
+    found = json.loads(idem("list", "--store", uri, "--json", "--label", key))
+    assert (found["cause"], found["label"]) == ("gateway-died", f"{key} POST /a")
     idem("resolve", "--store", uri, "--scope", "alice", "--retry", "--yes", key)
     assert describe(service.post("/a?gate=1", key)) == "201"
 
@@ -157,6 +158,12 @@ def test_a_session_is_neither_stored_nor_replayed_from_the_record_of_another_hos
     ours.post(target, "ours")
     assert [b"sid=secret" in value for _, value, _ in server.cells("") if b"alice" in value] == [False]
     assert [service.post(target, "other").all("Set-Cookie") for service in (other, other, ours)] == [["sid=secret"], ["sid=secret"], []]
+
+
+def test_a_route_can_replace_the_label(start, server, key):
+    uri = f"unix:{server.socket}?timeout=30s"
+    start(uri, options={"label": "(req) => req.method"}).post("/a", key)
+    assert json.loads(idem("list", "--store", uri, "--json"))["label"] == "POST"
 
 
 def test_a_damaged_record_is_neither_sent_nor_executed_again(start, server, key):
