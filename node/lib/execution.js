@@ -84,15 +84,16 @@ class Execution {
     const { status, headers } = /** @type {Head} */ (this.#head);
     const size = this.#size + Buffer.byteLength(last);
     const length = Number(headers.get("content-length")?.[1]);
-    const own = typeof last === "string" ? last : Buffer.from(last); // The handler may reuse its buffer before the store answers.
-    const body = this.#chunks.length > 0 ? Buffer.concat([...this.#chunks, typeof own === "string" ? Buffer.from(own) : own]) : own;
+    // Bytes are copied, because the handler may reuse its buffer before the store answers.
+    const body = typeof last === "string" && this.#chunks.length === 0 ? last
+      : Buffer.concat([...this.#chunks, typeof last === "string" ? Buffer.from(last) : last]);
     const res = /** @type {import("./response").Response & { stream?: { destroyed: boolean } }} */ (this.#res);
     // An error page within a response, which Node would have refused.
     const isMixed = (res.statusCode >= 400 && res.statusCode !== status) || !Object.is(Number(res.getHeader("content-length") ?? length), length);
     // A handler that sees the close may fail, or end before it has written everything.
     const mayBeCut = (this.#sawClose || res.destroyed || res.stream?.destroyed) &&
-      (status === 500 || (size !== length && (this.#size > 0 || (size === 0 && status === 200))));
-    this.#rest = this.#sent === "stream" ? own : body;
+      (status === 500 || (this.#capture && size !== length && (this.#size > 0 || (size === 0 && status === 200))));
+    this.#rest = this.#sent === "stream" && typeof body !== "string" ? body.subarray(body.length - (size - this.#size)) : body;
     if (!hasBody(status)) this.#settle(true, "");
     else this.#settle(!(size < length || isMixed || mayBeCut), size > this.#settings.maxResponse ? undefined : body);
   }

@@ -56,7 +56,9 @@ function sendReturned(res, returned, execution) {
   res.statusCode = status;
   if (typeof body !== "string" && !isUint8Array(body)) {
     execution?.capture();
-    pipeline(body, res, (error) => error && warn("not-sent", "The stream of a response has failed.", { error }));
+    pipeline(body, res, (error) => {
+      if (error && error.code !== "ERR_STREAM_PREMATURE_CLOSE") warn("not-sent", "The stream of a response has failed.", { error });
+    });
   } else if (execution) {
     execution.takeHead({ status, reason: "", headers: getHeaders(res) });
     execution.takeEnd(body);

@@ -90,6 +90,11 @@ story("the option stream sends each write at once", async () => {
   client.destroy();
 });
 
+story("a stream's last bytes are sent once", async () => {
+  serve(idem.guard({ stream: "on" }), (_req, res) => res.write("a", () => res.end(Buffer.from("bc"))));
+  assert.deepEqual([await post(), await post()], ["200 abc", "200 abc"]);
+});
+
 story("keepBody gives the guard a body that has arrived unseen", async () => {
   const addKey = (req, _res, next) => Object.assign(req.headers, HEADERS) && next();
   serve(express.text({ type: () => true, verify: idem.keepBody }), addKey, idem.guard(), (req, res) => res.send(req.body));
@@ -218,6 +223,31 @@ for (const isLater of [false, true]) {
     });
     await assert.rejects(post(), { code: "ECONNRESET" });
     assert.equal(await post(), "409 outcome-unknown");
+  });
+}
+
+story("route() records an empty response after the server has closed the connection", async () => {
+  const server = serve(idem.route(async (req) => {
+    setImmediate(() => server.closeAllConnections());
+    await once(req.res, "close");
+    return { status: 200 };
+  }));
+  await assert.rejects(post(), { code: "ECONNRESET" });
+  assert.equal(await post(), "200 ");
+});
+
+for (const [name, end, expected, warned] of [
+  ["outlives its client", () => "b", "200 ab", []],
+  ["fails", () => Promise.reject(new Error("broken")), "409 outcome-unknown", ["in-doubt", "not-sent"]],
+]) {
+  story(`route() warns only of failures when its stream ${name}`, async () => {
+    serve((req, _res, next) => (reached ??= req) && next(), idem.route(() => ({ body: Readable.from(["a", opened.then(end)]) }), { stream: "on" }));
+    const client = send();
+    await once(client, "data");
+    await once(client.end().resume(), "end");
+    open();
+    await until(() => reached.socket.destroyed);
+    assert.deepEqual([await post(), warnings.sort()], [expected, warned]);
   });
 }
 
