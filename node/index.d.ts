@@ -35,7 +35,7 @@ export interface Options<Req = any> {
   formerScope?: (req: Req) => Awaitable<Scope>;
   /**
    * "verified" and "unverified" callers of the same name cannot use each other's keys, and "any" uses all. Default: "auto".
-   * With that, a scope that equals the Authorization header is "unverified", one that equals another header is "any", and all others are "verified".
+   * With that, a scope is "verified" unless it equals the header Authorization, X-Api-Key, Api-Key or Apikey.
    */
   trust?: "auto" | "any" | "verified" | "unverified";
   /** Other methods pass unguarded. Default: ["POST", "PATCH"]. */

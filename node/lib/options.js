@@ -7,6 +7,7 @@ const DAY = 86_400_000;
 /** @type {Record<string, number>} */
 const TIME_UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY, M: 30 * DAY, y: 365 * DAY };
 const HIDDEN_MAX = 32;
+const CREDENTIALS = ["authorization", "x-api-key", "api-key", "apikey"];
 // In the order of the engine's enums.
 const BODY_MODES = ["raw", "json", "off"];
 const DOUBT_MODES = ["reject", "retry", "ask"];
@@ -164,8 +165,8 @@ function toName(name, value) {
 const toScope = (name, value) => (isUint8Array(value) ? value : toName(name, value));
 
 /**
- * Any client can choose the Authorization header, which is also a gateway's default scope. Another header may come from
- * a client or from a trusted proxy. A scope that is no header has come from the application's login.
+ * A scope is taken for the result of a login, unless it is the client's credential, as at a gateway. Other headers do not
+ * count, because they can equal a user's id by chance.
  * @param {Settings} settings
  * @param {import("./wire").Bytes} scope
  * @param {import("node:http").IncomingHttpHeaders} headers
@@ -173,9 +174,7 @@ const toScope = (name, value) => (isUint8Array(value) ? value : toName(name, val
 function chooseTrust({ trust }, scope, headers) {
   if (trust !== "auto") return trust;
   const text = typeof scope === "string" ? scope : Buffer.from(scope).toString("latin1");
-  if (text === headers.authorization) return "unverified";
-  for (const name in headers) if (headers[name] === text && name !== "content-length") return "any";
-  return "verified";
+  return CREDENTIALS.some((name) => headers[name] === text) ? "unverified" : "verified";
 }
 
 module.exports = { DEFAULTS, chooseTrust, configure, toName, toScope };

@@ -211,28 +211,29 @@ def test_the_adapter_can_be_told_how_far_its_scope_is_trusted(hosts, scope, sett
         assert describe(request(second, "/a", key, headers=alice)).endswith(answer)
 
 
-LOGIN = "(req) => req.get('X-Account').slice('key-of-'.length)"
-ACCOUNT = "(req) => req.get('X-Account')"
+LOGIN = "(req) => req.get('X-Api-Key').slice('key-of-'.length)"
+API_KEY = "(req) => req.get('X-Api-Key')"
 
 
 @SHARED
 @pytest.mark.extra
 @pytest.mark.parametrize("scope, settings, answer", [
     ("$http_authorization", {"scope": LOGIN}, "409 outcome-unknown"),
-    ("$http_authorization", {"scope": "(req) => req.get('Content-Length')"}, "409 outcome-unknown"),
     ("$http_authorization", {"scope": LOGIN, "trust": "any"}, "replayed"),
     ("$http_authorization verified", {"scope": LOGIN}, "replayed"),
     ("$http_authorization verified", {}, "409 outcome-unknown"),
-    ("$http_x_account", {"scope": ACCOUNT}, "replayed"),
-    ("$http_x_account", {"scope": f"(req) => Buffer.from(({ACCOUNT})(req), 'latin1')"}, "replayed"),
-    ("$http_x_account verified", {"scope": ACCOUNT}, "replayed"),
-    ("$http_x_account verified", {"scope": ACCOUNT, "trust": "unverified"}, "409 outcome-unknown"),
+    ("$http_x_api_key", {"scope": API_KEY}, "replayed"),
+    ("$http_x_api_key", {"scope": f"(req) => Buffer.from(({API_KEY})(req), 'latin1')"}, "replayed"),
+    ("$http_x_api_key unverified", {"scope": f"(req) => 'unverified\\n' + ({API_KEY})(req)", "trust": "unverified"}, "replayed"),
+    ("$http_x_api_key verified", {"scope": API_KEY}, "409 outcome-unknown"),
+    ("$http_x_api_key verified", {"scope": API_KEY, "trust": "verified"}, "replayed"),
 ])
 def test_the_node_package_keeps_a_logged_in_caller_from_a_client_that_sends_its_id(hosts, key, scope, settings, answer):
     both = hosts(f"idempotency_scope {scope};", form="express5", **settings)
-    account, header = ("X-Account", "key-of-2"), ("Authorization", "2")
-    assert request(both.adapter, "/a", key, body=b"{}", headers=[account] if settings else [account, header]).status == 201
-    assert describe(request(both.module, "/a", key, body=b"{}", headers=[account, header])).endswith(answer)
+    user = [("X-Api-Key", "key-of-1"), ("DNT", "1")]  # It equals the user's id by chance.
+    client = [*user, ("Authorization", "1")]
+    assert request(both.adapter, "/a", key, headers=user if settings else client).status == 201
+    assert describe(request(both.module, "/a", key, headers=client)).endswith(answer)
 
 
 @SHARED
