@@ -42,7 +42,6 @@ struct exchange {
 	struct idem_guard_request request;
 	struct idem_bytes last_event_id;
 	bool has_outer, json_too_long;
-	bool hides_sessions; /* several users can share the scope, each with a session of their own */
 
 	/* What has happened. */
 	bool was_asked, is_late, timed_out, lost, offered_body;
@@ -66,8 +65,8 @@ enum idem_http_step identify_request(struct exchange *exchange, struct idem_byte
 
 /* ---- record.c ---- */
 
-/* Tells whether the field is a session cookie that only the first client may get. */
-bool is_hidden_session(const struct exchange *exchange, struct idem_field field);
+/* Only the first client may get such a field: users can share a scope, each with a session of their own. */
+bool sets_session(struct idem_field field);
 
 /* Reads COMMAND_RESPOND into the evidence and the records.  Without memory there are no records. */
 void read_response(struct exchange *exchange, struct idem_bytes in);

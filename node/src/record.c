@@ -6,10 +6,9 @@
 #include "exchange.h"
 
 bool
-is_hidden_session(const struct exchange *exchange, struct idem_field field)
+sets_session(struct idem_field field)
 {
-	return exchange->hides_sessions && IS_NAMED(field.name, "Set-Cookie") &&
-	       idem_http_is_session_cookie(field.value);
+	return IS_NAMED(field.name, "Set-Cookie") && idem_http_is_session_cookie(field.value);
 }
 
 static struct record
@@ -42,7 +41,7 @@ read_fields(struct exchange *exchange, struct idem_bytes in, struct writer *kept
 			reply_warning(exchange, "outcome-invalid",
 			              "The handler's " IDEM_OUTCOME_FIELD
 			              " is ignored: it must be executed, refused, not-executed or unknown.");
-		if (!idem_http_is_hidden(&exchange->rules, field.name) && !is_hidden_session(exchange, field) &&
+		if (!idem_http_is_hidden(&exchange->rules, field.name) && !sets_session(field) &&
 		    !idem_response_field_left_out(field.name))
 			write_raw(kept, &field, sizeof field);
 	}

@@ -121,7 +121,6 @@ identify_request(struct exchange *exchange, struct idem_bytes in, const struct i
 	    idem_guard_new(exchange->host->env, &exchange->request, events, exchange, &exchange->guard) !=
 	            IDEM_OK)
 		return IDEM_HTTP_FAIL;
-	exchange->hides_sessions = trust != IDEM_TRUST_UNVERIFIED;
 	idem_guard_set_gateway(exchange->guard, exchange->host->name);
 	idem_guard_set_former(exchange->guard, &former);
 	idem_guard_set_trust(exchange->guard, refine_trust(trust, scope),

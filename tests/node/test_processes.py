@@ -152,17 +152,14 @@ def test_a_record_is_kept_for_a_day_or_for_the_ttl_of_its_route(start, server):
     assert sorted(round(ms / 3_600_000) for _, value, ms in server.cells("") if b"alice" in value) == [24, 7 * 24]
 
 
-def test_a_session_is_neither_stored_nor_replayed_from_the_record_of_another_host(start, server):
-    ours, other = (start(f"unix:{server.socket}?timeout=30s", options=options) for options in ({"trust": "any"}, {}))
-    target = "/a?h=Set-Cookie:sid=secret"
-    ours.post(target, "ours")
+def test_a_session_is_not_stored(start, server, key):
+    start(f"unix:{server.socket}?timeout=30s").post("/a?h=Set-Cookie:sid=secret", key)
     assert [b"sid=secret" in value for _, value, _ in server.cells("") if b"alice" in value] == [False]
-    assert [service.post(target, "other").all("Set-Cookie") for service in (other, other, ours)] == [["sid=secret"], ["sid=secret"], []]
 
 
 def test_a_route_can_replace_the_label(start, server, key):
     uri = f"unix:{server.socket}?timeout=30s"
-    start(uri, options={"label": "(req) => req.method"}).post("/a", key)
+    start(uri, routes={"/a": {"label": "(req) => req.method"}}).post("/a", key)
     assert json.loads(idem("list", "--store", uri, "--json"))["label"] == "POST"
 
 

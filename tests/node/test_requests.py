@@ -22,7 +22,6 @@ ROUTES = {
     "/whole-user": {"scope": "(req) => req.user"},
     "/no-login": {"scope": "() => Promise.reject()"},
     "/moved": {"scope": "async () => 7", "formerScope": "(req) => req.user.id", "fingerprint": "() => 'POST /a'"},
-    "/team": {"scope": "() => 'team'"},
     "/asks": {"ask": "async (req) => JSON.parse(req.headers['x-found'])"},
 }
 EVENTS = b"id: 1\ndata: one\n\nid: 2\ndata: two\n\n"
@@ -193,11 +192,10 @@ def test_a_replay_has_the_new_headers_of_earlier_middleware(api, key):
 
 
 @every_form
-@pytest.mark.parametrize("path, replayed", [("/team", 2), ("/a", 5)])
-def test_a_replay_gives_nobody_the_session_of_a_colleague(api, key, path, replayed):
+def test_a_replay_gives_nobody_the_session_of_a_colleague(api, key):
     cookies = ["cart=1", "sid=;Max-Age=0", "connect.SID=1", "sessionId=1", "who=1;HttpOnly"]
-    first, retry = (api.post(f"{path}?" + "&".join(f"h=Set-Cookie:{cookie}" for cookie in cookies), key) for _ in range(2))
-    assert (first.all("Set-Cookie"), retry.all("Set-Cookie")) == (cookies, cookies[:replayed])
+    first, retry = (api.post("/a?" + "&".join(f"h=Set-Cookie:{cookie}" for cookie in cookies), key) for _ in range(2))
+    assert (first.all("Set-Cookie"), retry.all("Set-Cookie")) == (cookies, cookies[:2])
 
 
 @middleware

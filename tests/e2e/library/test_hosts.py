@@ -237,6 +237,14 @@ def test_the_node_package_keeps_a_logged_in_caller_from_a_client_that_sends_its_
 
 
 @SHARED
+@pytest.mark.extra
+def test_the_node_package_replays_no_session_that_a_gateway_has_recorded(hosts, key):
+    both = hosts(form="express5")
+    answers = [request(host, "/a?h=Set-Cookie:sid=1&h=Set-Cookie:cart=1", key, headers=[ALICE]) for host in (both.module, both.adapter)]
+    assert [answer.all("Set-Cookie") for answer in answers] == [["sid=1", "cart=1"], ["cart=1"]] and answers[1].replayed
+
+
+@SHARED
 @pytest.mark.parametrize("length", [10, 2000], ids=["with its body", "without its body"])
 @with_node("express5")
 def test_the_adapter_shows_nothing_of_a_record_whose_route_it_cannot_follow(hosts, tally, key, length, form):
