@@ -53,7 +53,8 @@ def test_the_count_reveals_any_other_refusal_that_looks_like_a_success(shop, ans
 @pytest.mark.parametrize("status,result", [(302, "/login"), sweep(303, "/orders/{id}"), sweep(302, "/admin/auth/user/"),
                                            sweep(303, "/{user}/orders/{id}"), sweep(302, "/thanks?order={id}")])
 def test_a_redirect_after_an_effect_is_a_success(form, status, result):
-    report = check(form(result, "/login?next=/charges", status), settle="1s" if result != "/login" else "300ms")
+    """Duplicates wait, because a redirect for "in progress" looks like any other refusal."""
+    report = check(form(result, "/login?next=/charges", status, waits=True), settle="1s" if result != "/login" else "300ms")
     assert report.json["verdict"] == "passed"
     assert report.evidence["no-credentials"].endswith(f"refused with {status} to a login page")
 

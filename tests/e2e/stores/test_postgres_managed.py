@@ -65,12 +65,20 @@ def test_nothing_is_left_in_a_pooled_session(served, tally, key, server, pooled)
     pooler = pooled(server, user="owner", size=1)
     server.need("old", version=2)
     uri, old, new = (uri_of(pooler, who="owner", more="?schema=" + schema) for schema in ("idem", "old", "new"))
-    before = pooler.sql("LOAD 'plpgsql'; " + SESSION)
+
+    def keeps_session(words):
+        """PgBouncer replaces the session if its client leaves during a statement. That shows nothing, so the caller tries again."""
+        before = pooler.sql("LOAD 'plpgsql'; " + SESSION)
+        idem(*words, code=3 if "nobody_at_all" in words else None)
+        after = pooler.sql(SESSION)
+        assert after == before or after.partition("|")[0] != before.partition("|")[0], words
+        return after == before
+
     for words in (["init", new, "--role", "gateway"], ["init", uri, "--role", "gateway", "--service", "service"],
                   ["init", uri, "--role", "nobody_at_all"], ["init", old, "--fast-path"], ["init", old, "--upgrade"],
                   ["doctor", uri], *([command, "--store", uri] for command in ("list", "stats", "verify"))):
-        idem(*words, code=3 if "nobody_at_all" in words else None)
-        assert pooler.sql(SESSION) == before, words
+        assert any(keeps_session(words) for _ in range(5)), words
+    before = pooler.sql(SESSION)
     pooler.sql(idem("init", "--print", uri + "_printed", "--role", "gateway"))
     works(served(uri), tally, key)
     assert pooler.sql(SESSION) == before
