@@ -142,11 +142,15 @@ class Postgres:
                        pathlib.Path(SCHEMA).read_text("ascii"))
         self.psql("-v", "gateway=gateway", "-v", "schema=" + schema, *words, "-f", "-", input=steps)
 
-    @contextlib.contextmanager
     def locking(self, table):
+        return self.holding(f"LOCK {table}")
+
+    @contextlib.contextmanager
+    def holding(self, statement):
+        """Runs a statement without a result, and rolls it back afterwards."""
         with subprocess.Popen([PROGRAMS + "psql", "-Xqt", self.uri("", "owner").partition("&schema")[0]], text=True,
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE) as psql:
-            print(f"BEGIN; LOCK {table}; SELECT 1;", file=psql.stdin, flush=True)
+            print(f"BEGIN; {statement}; SELECT 1;", file=psql.stdin, flush=True)
             psql.stdout.readline()
             try:
                 yield

@@ -3,6 +3,7 @@ import itertools
 import os
 import random
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -142,6 +143,22 @@ def test_swap_one_makes_its_commit_durable_and_declines_an_old_snapshot(server):
     for given, used in [("off", "on"), ("remote_write", "on"), ("remote_apply", "remote_apply")]:
         assert server.sql(f"""SET synchronous_commit = {given}; SET client_min_messages = error; BEGIN; {claim};
             SHOW synchronous_commit; SHOW client_min_messages; SHOW lock_timeout""").split() == ["1", used, "warning", "1s"]
+
+
+@pytest.mark.parametrize("function, form", [("swap_one", "{}"), ("swap_fast", "ARRAY[{}]")])
+def test_a_claim_that_has_waited_past_its_deadline_is_undone(server, function, form):
+    def claim(deadline):
+        values = [NEW, NEW, "NULL::bytea", CLAIMED, "'locked'", "1::bigint", "60000::bigint", "60000::bigint", "sha256('')", "''::bytea", "true",
+                  f"now() + interval '{deadline}'"]
+        return f"DO $$ BEGIN PERFORM idem.{function}({', '.join(map(form.format, values))}, 60000); END $$"
+
+    server.need("idem")
+    overdue = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'transactionid' AND now() > xact_start + interval '3 s'"
+    with ThreadPoolExecutor() as pool, server.holding(claim("1 hour")):
+        late = pool.submit(server.sql, claim("3 s"), check=False)
+        wait_until(lambda: server.sql(overdue) == "1", 30)
+    late.result()
+    assert server.sql("SELECT count(*) FROM idem.cells") == "0"
 
 
 def test_of_several_steps_for_one_key_one_is_written(server):
