@@ -79,12 +79,15 @@ def measure(module: str, store: str) -> list[int]:
         run_round(ports["gateway"])
         time.sleep(6)  # for the first count of keys in doubt, which loads its scripts into Redis
         pids = [nginx.pid, *([find_serving_pid(server)] if server else [])]
+        began = time.monotonic()
         for _ in range(ROUNDS):
             if isinstance(server, Redis):
                 server.ask("ECHO", "")
             elif server:
                 os.kill(pids[1], signal.SIGHUP)
             run_round(ports["gateway"])
+        if time.monotonic() - began > ROUNDS:
+            raise SystemExit("rounds took more than a second, so they include periodic work: measure on an idle machine")
         result = [read_cheapest(counts, pid) for pid in pids]
     return result
 
