@@ -138,7 +138,8 @@ read_set_cookie(const uint8_t *data, size_t size)
 	ngx_str_t scope = ngx_string("user " OLD_COOKIE);
 	char *text = string_copy(data, size);
 
-	require(!ngx_http_idempotency_is_session(value) || memchr(data, '=', size) != NULL);
+	require(!idem_http_is_session_cookie(ngx_http_idempotency_bytes(value)) ||
+	        memchr(data, '=', size) != NULL);
 	if (ngx_http_idempotency_renews(r, value, &scope))
 		require(strncasecmp(text, "s=", 2) == 0 && text[2] != ';' &&
 		        strncmp(text + 2, OLD_COOKIE ";", sizeof OLD_COOKIE) != 0);
