@@ -111,7 +111,8 @@ class Gateway:
         if code != 0:
             raise AssertionError("nginx did not start: " + self.read("stderr") + self.read("error.log"))
         self.running = True
-        wait_until(lambda: self.read("nginx.pid").strip() and self.workers(), what="nginx to start")
+        # Each worker, because reload() and others act on those that they find.
+        wait_until(lambda: len(self.workers()) >= self.parts["workers"], what="nginx to start its workers")
         return self
 
     def stop(self, quick=True):
