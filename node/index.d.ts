@@ -5,7 +5,10 @@ import type { OutgoingHttpHeaders } from "node:http";
 export type Time = string | 0;
 /** Bytes, or a size such as "64k" or "1m". */
 export type Size = string | number;
-/** Names a caller. null, undefined and "" name nobody. A string counts as UTF-8; a gateway sees a header as Buffer.from(value, "latin1"). */
+/**
+ * Names a caller. null, undefined and "" name nobody, and a string with a missing part, such as "acme:undefined", is a TypeError.
+ * A string counts as UTF-8; a gateway sees a header as Buffer.from(value, "latin1").
+ */
 export type Scope = string | number | bigint | Uint8Array | null | undefined;
 export type Outcome = "executed" | "refused" | "not-executed" | "unknown";
 type Awaitable<T> = T | Promise<T>;

@@ -8,6 +8,8 @@ const DAY = 86_400_000;
 const TIME_UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY, M: 30 * DAY, y: 365 * DAY };
 const HIDDEN_MAX = 32;
 const CREDENTIALS = ["authorization", "x-api-key", "api-key", "apikey"];
+// What a template makes of a missing value. At the start of a longer name, such as "undefined-labs", the word may be meant.
+const MISSING_PART = /[^a-zA-Z\d]undefined(?![a-zA-Z\d])|^undefined[^\w.@-]/;
 // In the order of the engine's enums.
 const BODY_MODES = ["raw", "json", "off"];
 const DOUBT_MODES = ["reject", "retry", "ask"];
@@ -154,8 +156,13 @@ function configure(outer, options = {}, names = Object.keys(RULES)) {
 function toName(name, value) {
   if (value === undefined || value === null || value === "undefined" || value === "null") return "";
   if (Number.isSafeInteger(value) || typeof value === "bigint") return String(value);
-  if (typeof value === "string" && !/\p{Surrogate}|\[object \w+\]/u.test(value)) return value;
-  throw new TypeError(`idem: ${name} must be a well-formed string or a safe integer, and no object`);
+  if (typeof value !== "string" || /\p{Surrogate}|\[object \w+\]/u.test(value)) {
+    throw new TypeError(`idem: ${name} must be a well-formed string or a safe integer, and no object`);
+  }
+  if (MISSING_PART.test(value)) {
+    throw new TypeError(`idem: ${name} contains "undefined", so a part of it seems to be missing. If that word can be meant, pass a hash of the text`);
+  }
+  return value;
 }
 
 /**

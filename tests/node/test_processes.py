@@ -23,7 +23,7 @@ def server():
 
 @pytest.mark.parametrize("store", ["memory", "wasm", "lmdb", "redis", "postgres"])
 def test_options_jobs_and_threads(store, uri):
-    assert "# pass 12\n" in run_node("--test-reporter=tap", "api.test.js", STORE=uri, **(WASM if store == "wasm" else {}))
+    assert "# pass 13\n" in run_node("--test-reporter=tap", "api.test.js", STORE=uri, **(WASM if store == "wasm" else {}))
 
 
 def test_the_memory_store_warns(start):

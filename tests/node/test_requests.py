@@ -20,6 +20,7 @@ ROUTES = {
     "/optional": {"required": False},
     "/hooks": {"key": "(req) => req.body.id", "fingerprintBody": "json"},
     "/whole-user": {"scope": "(req) => req.user"},
+    "/half-user": {"scope": "(req) => `acme:${req.user.name}`"},
     "/no-login": {"scope": "() => Promise.reject()"},
     "/moved": {"scope": "async () => 7", "formerScope": "(req) => req.user.id", "fingerprint": "() => 'POST /a'"},
     "/asks": {"ask": "async (req) => JSON.parse(req.headers['x-found'])"},
@@ -87,7 +88,7 @@ def test_handlers_and_events_keep_their_asynchronous_context(api, key):
 
 @every_form
 def test_nothing_runs_without_a_caller(api, key):
-    assert [describe(api.post(path, key, "")) for path in ("/a", "/whole-user", "/no-login")] == ["400 scope-missing", "500", "500"]
+    assert [describe(api.post(path, key, "")) for path in ("/a", "/whole-user", "/half-user", "/no-login")] == ["400 scope-missing", *["500"] * 3]
     assert api.count() == 0
 
 

@@ -60,6 +60,17 @@ story("values that would make different jobs equal are refused", async (idem) =>
   }
 });
 
+story("a name that was built from a missing value is refused, but not one that only resembles it", async (idem) => {
+  for (const option of ["scope", "key"]) {
+    for (const name of ["acme:undefined", "undefined/42", "order-undefined", "order_undefined_7", "unverified\nundefined"]) {
+      await assert.rejects(idem.once(newJob({ [option]: name }), never), { name: "TypeError", message: new RegExp(`${option} contains "undefined"`) });
+    }
+    for (const name of ["undefined-labs", "undefined@example.com", "undefinedness", "notundefined"]) {
+      assert.equal(await idem.once(newJob({ scope: randomUUID(), [option]: name }), () => name), name);
+    }
+  }
+});
+
 story("bytes that were transferred away fail only their job", async (idem) => {
   const gone = new Uint8Array(3);
   structuredClone(gone, { transfer: [gone.buffer] });
