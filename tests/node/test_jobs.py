@@ -126,6 +126,12 @@ def test_an_operator_resolves_jobs(uri, tmp_path):
       return Promise.all(many(5, (i) => job(`order ${i}`, () => "again")));""") == [[7], buffer, "response-not-kept", "job-failed", buffer]
 
 
+@over_redis
+def test_a_job_is_labelled_with_its_key_unless_it_has_a_label(uri):
+    consume(uri, 'await job("order 1", () => 1); return job("order 2", () => 2, { label: "second" });')
+    assert sorted(json.loads(line)["label"] for line in idem("list", "--store", uri, "--json").splitlines()) == ["order 1", "second"]
+
+
 @pytest.mark.sweep
 def test_webassembly_keeps_the_key_of_a_job_that_blocks_for_twice_its_lease():
     assert consume("memory:", """

@@ -238,6 +238,15 @@ def test_the_node_package_keeps_a_logged_in_caller_from_a_client_that_sends_its_
 
 @SHARED
 @pytest.mark.extra
+@pytest.mark.parametrize("scope, replayed", [("$http_x_api_key", True), ("$http_x_api_key verified", False)])
+def test_a_former_scope_of_the_node_package_has_its_own_trust(hosts, key, scope, replayed):
+    both = hosts(f"idempotency_scope {scope};", form="express5", scope=LOGIN, formerScope=API_KEY)
+    first, retry = (request(host, "/a", key, headers=[("X-Api-Key", "key-of-1")]) for host in (both.module, both.adapter))
+    assert (retry.replayed, retry.body == first.body) == (replayed, replayed)
+
+
+@SHARED
+@pytest.mark.extra
 def test_the_node_package_replays_no_session_that_a_gateway_has_recorded(hosts, key):
     both = hosts(form="express5")
     answers = [request(host, "/a?h=Set-Cookie:sid=1&h=Set-Cookie:cart=1", key, headers=[ALICE]) for host in (both.module, both.adapter)]
