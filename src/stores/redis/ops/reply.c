@@ -36,8 +36,8 @@ report_cell(struct swap *swap, const char *what)
 }
 
 /*
- * Handles an error reply.  It means that nothing was written, because the script writes only once and reads
- * nothing after that.
+ * Handles an error reply.  It means that the cell was not swapped, because no command after the swap can fail
+ * the script.  A waiter's mark may have been set, which is harmless.
  */
 static void
 handle_error(struct swap *swap, struct link *link, const char *error)
