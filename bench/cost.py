@@ -16,7 +16,7 @@ from servers import cpu_seconds
 from setups import BARE, FOR_REFERENCE, GUARDED, GUARDS, IDEM, LIBRARIES, LUA, MIDDLEWARE, PEERS, PROXY, ROUTE, TUNED, Kind, Setup
 
 CONNECTIONS = 64
-ROUNDS, SECONDS, REPLAY_ROUNDS = 10, 2, 3
+ROUNDS, SECONDS, REPLAY_ROUNDS = 10, 2, 14
 WARM_UP = 20000  # requests; until then, V8 is still compiling
 ORDER = [*LIBRARIES, BARE, IDEM, LUA, *FOR_REFERENCE]
 
