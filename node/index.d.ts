@@ -6,8 +6,8 @@ export type Time = string | 0;
 /** Bytes, or a size such as "64k" or "1m". */
 export type Size = string | number;
 /**
- * Names a caller. null, undefined and "" name nobody, and a string with a missing part, such as "acme:undefined", is a TypeError.
- * A string counts as UTF-8; a gateway sees a header as Buffer.from(value, "latin1").
+ * Names a caller. null, undefined and "" name nobody. A string that seems to lack a part, such as "acme:undefined", is a TypeError.
+ * A string counts as UTF-8, except for an unverified credential header. A gateway sees any header as Buffer.from(value, "latin1").
  */
 export type Scope = string | number | bigint | Uint8Array | null | undefined;
 export type Outcome = "executed" | "refused" | "not-executed" | "unknown";
@@ -85,7 +85,7 @@ export interface Options<Req = any> {
   maxResponse?: Size;
   /** With "on", each write() reaches the client at once. Default: "auto", for event streams and bodies above maxResponse. */
   stream?: "auto" | "on";
-  /** The headers that only the first client gets. */
+  /** The headers that only the first client gets. Cookies that look like a session's are always among them. */
   hideHeaders?: string[];
   /** The page that Idem's own answers link to. */
   docsUrl?: string;

@@ -1,6 +1,6 @@
 // The conversation with the engine about one request or job.
 "use strict";
-const { chooseTrust } = require("./options");
+const { describeScope } = require("./options");
 const { publishResult, warn } = require("./report");
 const { COMMAND, REPLY, TRUSTS } = require("./wire");
 
@@ -65,7 +65,10 @@ class Exchange {
         const start = out.open();
         out.bytes(settings.encoded).bytes(label).bytes(lastEventId, "latin1").number(headers["idempotency-attempt"] !== undefined).close(start);
         out.number(keyLines).bytes(key);
-        for (const each of [scope, formerScope]) out.bytes(each).number(each.length > 0 && TRUSTS.indexOf(chooseTrust(settings, each, headers)));
+        for (const each of [scope, formerScope]) {
+          const { trust, encoding } = describeScope(settings, each, headers);
+          out.bytes(each, encoding).number(each.length > 0 && TRUSTS.indexOf(trust));
+        }
         out.bytes(operation).bytes(type, "latin1");
         for (const chunk of body) out.raw(chunk);
       }, true);

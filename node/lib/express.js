@@ -56,8 +56,10 @@ function sendReturned(res, returned, execution) {
   res.statusCode = status;
   if (typeof body !== "string" && !isUint8Array(body)) {
     execution?.capture();
+    let closedFirst = res.destroyed;
+    res.once("close", () => (closedFirst = !("destroyed" in body && body.destroyed)));
     pipeline(body, res, (error) => {
-      if (error && error.code !== "ERR_STREAM_PREMATURE_CLOSE") warn("not-sent", "The stream of a response has failed.", { error });
+      if (error && !(closedFirst && error.code === "ERR_STREAM_PREMATURE_CLOSE")) warn("not-sent", "The stream of a response has failed.", { error });
     });
   } else if (execution) {
     execution.takeHead({ status, reason: "", headers: getHeaders(res) });

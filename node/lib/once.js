@@ -78,10 +78,10 @@ function configureJobs(outer) {
  */
 async function once(engine, outer, job, work) {
   if (typeof job !== "object" || job === null || typeof work !== "function") throw new TypeError("idem: call once({ scope, key, input }, work)");
-  const { scope, key, input, label = key, ...options } = job;
+  const { scope, key, input, label, ...options } = job;
   const settings = configure({ ...outer, fingerprintBody: isUint8Array(input) ? "raw" : "json" }, /** @type {any} */ (options), OPTIONS);
   const identity = {
-    keyLines: 1, key: toName("key", key), scope: toScope("scope", scope), formerScope: "", operation: "once", label: String(label), body: [serialize(input)], headers: {},
+    keyLines: 1, key: toName("key", key), scope: toScope("scope", scope), formerScope: "", operation: "once", label: String(label ?? key), body: [serialize(input)], headers: {},
   };
   if (identity.key === "") throw new IdemError("key-missing", "once() needs a key, such as the id of the message");
   if (identity.scope.length === 0) throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");

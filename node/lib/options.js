@@ -8,8 +8,9 @@ const DAY = 86_400_000;
 const TIME_UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY, M: 30 * DAY, y: 365 * DAY };
 const HIDDEN_MAX = 32;
 const CREDENTIALS = ["authorization", "x-api-key", "api-key", "apikey"];
-// What a template makes of a missing value. At the start of a longer name, such as "undefined-labs", the word may be meant.
-const MISSING_PART = /[^a-zA-Z\d]undefined(?![a-zA-Z\d])|^undefined[^\w.@-]/;
+// What a template makes of a missing value. In an e-mail address, or a name such as "undefined-labs", the word may be meant.
+const MISSING = /^(Bearer )?(undefined|null)$/;
+const MISSING_PART = /[^a-zA-Z\d]undefined(?![a-zA-Z\d@]|\.[a-z])|^undefined([^\w.@-]|[_.-]\d)/;
 // In the order of the engine's enums.
 const BODY_MODES = ["raw", "json", "off"];
 const DOUBT_MODES = ["reject", "retry", "ask"];
@@ -154,13 +155,14 @@ function configure(outer, options = {}, names = Object.keys(RULES)) {
  * @param {unknown} value
  */
 function toName(name, value) {
-  if (value === undefined || value === null || value === "undefined" || value === "null") return "";
+  if (value === undefined || value === null) return "";
   if (Number.isSafeInteger(value) || typeof value === "bigint") return String(value);
   if (typeof value !== "string" || /\p{Surrogate}|\[object \w+\]/u.test(value)) {
     throw new TypeError(`idem: ${name} must be a well-formed string or a safe integer, and no object`);
   }
+  if (MISSING.test(value)) return "";
   if (MISSING_PART.test(value)) {
-    throw new TypeError(`idem: ${name} contains "undefined", so a part of it seems to be missing. If that word can be meant, pass a hash of the text`);
+    throw new TypeError(`idem: ${name} contains "undefined", so a part seems to be missing. If the word is meant, pass a scope as a Buffer, or a key's hash`);
   }
   return value;
 }
@@ -173,15 +175,17 @@ const toScope = (name, value) => (isUint8Array(value) ? value : toName(name, val
 
 /**
  * A scope is taken for the result of a login, unless it is the client's credential, as at a gateway. Other headers do not
- * count, because they can equal a user's id by chance.
+ * count, because they can equal a user's id by chance. A gateway sees a credential's bytes, which Node has read as Latin-1.
  * @param {Settings} settings
  * @param {import("./wire").Bytes} scope
  * @param {import("node:http").IncomingHttpHeaders} headers
+ * @returns {{ trust: (typeof TRUSTS)[number], encoding?: "latin1" }}
  */
-function chooseTrust({ trust }, scope, headers) {
-  if (trust !== "auto") return trust;
+function describeScope({ trust }, scope, headers) {
+  if (trust === "verified" || trust === "any") return { trust };
   const text = typeof scope === "string" ? scope : Buffer.from(scope).toString("latin1");
-  return CREDENTIALS.some((name) => headers[name] === text) ? "unverified" : "verified";
+  if (CREDENTIALS.some((name) => headers[name] === text)) return { trust: "unverified", encoding: "latin1" };
+  return { trust: trust === "auto" ? "verified" : trust };
 }
 
-module.exports = { DEFAULTS, chooseTrust, configure, toName, toScope };
+module.exports = { DEFAULTS, configure, describeScope, toName, toScope };

@@ -135,6 +135,9 @@ idem_http_is_session_cookie(struct idem_bytes set_cookie)
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (contains(text, value_at, names[i]))
 			return true;
+	/* A page's script reads its CSRF or XSRF token, which logs nobody in. */
+	if (contains(text, value_at, "token") && !contains(text, value_at, "srf"))
+		return true;
 	return contains(text + value_at, set_cookie.len - value_at, "httponly");
 }
 

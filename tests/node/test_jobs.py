@@ -128,8 +128,8 @@ def test_an_operator_resolves_jobs(uri, tmp_path):
 
 @over_redis
 def test_a_job_is_labelled_with_its_key_unless_it_has_a_label(uri):
-    consume(uri, 'await job("order 1", () => 1); return job("order 2", () => 2, { label: "second" });')
-    assert sorted(json.loads(line)["label"] for line in idem("list", "--store", uri, "--json").splitlines()) == ["order 1", "second"]
+    consume(uri, 'await job("order 1", () => 1); await job("order 3", () => 3, { label: null }); return job("order 2", () => 2, { label: "second" });')
+    assert sorted(json.loads(line)["label"] for line in idem("list", "--store", uri, "--json").splitlines()) == ["order 1", "order 3", "second"]
 
 
 @pytest.mark.sweep

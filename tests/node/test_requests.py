@@ -89,6 +89,7 @@ def test_handlers_and_events_keep_their_asynchronous_context(api, key):
 @every_form
 def test_nothing_runs_without_a_caller(api, key):
     assert [describe(api.post(path, key, "")) for path in ("/a", "/whole-user", "/half-user", "/no-login")] == ["400 scope-missing", *["500"] * 3]
+    assert {describe(api.post("/a", key, f"Bearer {word}")) for word in ("undefined", "null")} == {"400 scope-missing"}
     assert api.count() == 0
 
 
@@ -194,9 +195,9 @@ def test_a_replay_has_the_new_headers_of_earlier_middleware(api, key):
 
 @every_form
 def test_a_replay_gives_nobody_the_session_of_a_colleague(api, key):
-    cookies = ["cart=1", "sid=;Max-Age=0", "connect.SID=1", "sessionId=1", "who=1;HttpOnly"]
+    cookies = ["cart=1", "sid=;Max-Age=0", "XSRF-TOKEN=1", "connect.SID=1", "sessionId=1", "who=1;HttpOnly", "my_auth=1", "JWT=1", "access_token=1"]
     first, retry = (api.post("/a?" + "&".join(f"h=Set-Cookie:{cookie}" for cookie in cookies), key) for _ in range(2))
-    assert (first.all("Set-Cookie"), retry.all("Set-Cookie")) == (cookies, cookies[:2])
+    assert (first.all("Set-Cookie"), retry.all("Set-Cookie")) == (cookies, cookies[:3])
 
 
 @middleware

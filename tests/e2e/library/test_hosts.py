@@ -238,6 +238,15 @@ def test_the_node_package_keeps_a_logged_in_caller_from_a_client_that_sends_its_
 
 @SHARED
 @pytest.mark.extra
+@pytest.mark.parametrize("header", ["Authorization", "X-Api-Key", "Api-Key", "Apikey"])
+def test_the_node_package_and_a_gateway_read_a_credential_as_the_same_bytes(hosts, key, header):
+    both = hosts(f"idempotency_scope $http_{header.lower().replace('-', '_')};", form="express5", scope=f"(req) => req.get('{header}')")
+    first, retry = (request(host, "/a", key, headers=[(header, "j\xf6rg")]) for host in (both.adapter, both.module))
+    assert retry.replayed and retry.body == first.body
+
+
+@SHARED
+@pytest.mark.extra
 @pytest.mark.parametrize("scope, replayed", [("$http_x_api_key", True), ("$http_x_api_key verified", False)])
 def test_a_former_scope_of_the_node_package_has_its_own_trust(hosts, key, scope, replayed):
     both = hosts(f"idempotency_scope {scope};", form="express5", scope=LOGIN, formerScope=API_KEY)

@@ -62,13 +62,14 @@ story("values that would make different jobs equal are refused", async (idem) =>
 
 story("a name that was built from a missing value is refused, but not one that only resembles it", async (idem) => {
   for (const option of ["scope", "key"]) {
-    for (const name of ["acme:undefined", "undefined/42", "order-undefined", "order_undefined_7", "unverified\nundefined"]) {
+    for (const name of ["acme:undefined", "undefined/42", "order-undefined", "order_undefined_7", "undefined-42", "unverified\nundefined"]) {
       await assert.rejects(idem.once(newJob({ [option]: name }), never), { name: "TypeError", message: new RegExp(`${option} contains "undefined"`) });
     }
-    for (const name of ["undefined-labs", "undefined@example.com", "undefinedness", "notundefined"]) {
+    for (const name of ["undefined-labs", "undefined@example.com", "jo@undefined.io", "undefinedness", "notundefined"]) {
       assert.equal(await idem.once(newJob({ scope: randomUUID(), [option]: name }), () => name), name);
     }
   }
+  assert.equal(await idem.once(newJob({ scope: Buffer.from("acme:undefined") }), () => 1), 1);
 });
 
 story("bytes that were transferred away fail only their job", async (idem) => {

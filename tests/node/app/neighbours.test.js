@@ -226,6 +226,12 @@ for (const isLater of [false, true]) {
   });
 }
 
+story("route() warns of a stream that is destroyed without an error", async () => {
+  serve(idem.route(() => ({ body: new Readable({ read() { this.destroy(); } }) })));
+  await post().catch(() => {});
+  await until(() => warnings.includes("not-sent"));
+});
+
 story("route() records an empty response after the server has closed the connection", async () => {
   const server = serve(idem.route(async (req) => {
     setImmediate(() => server.closeAllConnections());
