@@ -56,10 +56,11 @@ function sendReturned(res, returned, execution) {
   res.statusCode = status;
   if (typeof body !== "string" && !isUint8Array(body)) {
     execution?.capture();
-    let closedFirst = res.destroyed;
-    res.once("close", () => (closedFirst = !("destroyed" in body && body.destroyed)));
+    // pipeline() has one error for a client that leaves and for a source that is destroyed.
+    let hasLeft = res.destroyed;
+    res.once("close", () => (hasLeft = !("readableAborted" in body && body.readableAborted)));
     pipeline(body, res, (error) => {
-      if (error && !(closedFirst && error.code === "ERR_STREAM_PREMATURE_CLOSE")) warn("not-sent", "The stream of a response has failed.", { error });
+      if (error && !(hasLeft && error.code === "ERR_STREAM_PREMATURE_CLOSE")) warn("not-sent", "The stream of a response has failed.", { error });
     });
   } else if (execution) {
     execution.takeHead({ status, reason: "", headers: getHeaders(res) });
