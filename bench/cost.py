@@ -16,15 +16,15 @@ from servers import cpu_seconds
 from setups import BARE, FOR_REFERENCE, GUARDED, GUARDS, IDEM, LIBRARIES, LUA, MIDDLEWARE, PEERS, PROXY, ROUTE, TUNED, Kind, Setup
 
 CONNECTIONS = 64
-ROUNDS, SECONDS, REPLAY_ROUNDS = 10, 2, 14
+ROUNDS = 25  # of one second: short ones suffer least from a machine whose speed drifts
 WARM_UP = 20000  # requests; until then, V8 is still compiling
 ORDER = [*LIBRARIES, BARE, IDEM, LUA, *FOR_REFERENCE]
 
 
-def checked_round(setup: Setup, keys: int, seconds: int) -> Round:
+def checked_round(setup: Setup, keys: int) -> Round:
     """A guard must not be fast because it skips its work."""
     executions, store, total = setup.executions(), cpu_seconds(setup.redis.process), sum(map(cpu_seconds, setup.processes))
-    result = measure([setup.url], keys, CONNECTIONS, seconds)
+    result = measure([setup.url], keys, CONNECTIONS)
     result.store_cpu = cpu_seconds(setup.redis.process) - store
     result.total_cpu = sum(map(cpu_seconds, setup.processes)) - total
     time.sleep(0.05)  # for the requests that wrk has abandoned
@@ -57,10 +57,10 @@ def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
             while not quick and setup.executions() < WARM_UP:
                 measure([setup.url], NEW, CONNECTIONS)
         for kind in alternating(ORDER, 1 if quick else ROUNDS):
-            firsts[kind].append(checked_round(setups[kind], NEW, 1 if quick else SECONDS))
+            firsts[kind].append(checked_round(setups[kind], NEW))
         # Replays are compared with rounds of Express alone between them.
-        for kind in alternating([kind for kind in ORDER if kind in (BARE, *guarded)], 1 if quick else REPLAY_ROUNDS):
-            replays[kind].append(checked_round(setups[kind], NEW if kind == BARE else MANY, 1))
+        for kind in alternating([kind for kind in ORDER if kind in (BARE, *guarded)], 1 if quick else ROUNDS):
+            replays[kind].append(checked_round(setups[kind], NEW if kind == BARE else MANY))
         for kind in ORDER:
             if kind in (ROUTE, MIDDLEWARE) and "not-recorded" in (setups[kind].directory / "log").read_text():
                 sys.exit(f"{kind.title} has failed to record a response")
