@@ -145,7 +145,7 @@ get_status(const char *url, uint64_t timeout_ms)
 }
 
 static const char *
-why_no_status(void)
+why_no_status(const json_t *body)
 {
 	const char *detail = "";
 	unsigned long error = ERR_peek_error_data(&detail, NULL);
@@ -155,7 +155,8 @@ why_no_status(void)
 	/* OpenSSL repeats a refused connection until the deadline, and then reports only a timeout. */
 	if (ERR_GET_LIB(error) == ERR_LIB_BIO && ERR_GET_REASON(error) == BIO_R_CONNECT_TIMEOUT)
 		return "the connection was refused or timed out";
-	if (strncmp(detail, "code=401", 8) == 0)
+	/* OpenSSL 3.0 fails at a 401, whereas 3.5 returns its body. */
+	if (strncmp(detail, "code=401", 8) == 0 || json_integer_value(json_object_get(body, "status")) == 401)
 		return "it asks for a credential, as the admin API does, and the doctor sends none";
 	return error != 0 && reason != NULL ? reason : "the response is not Idem's status in JSON";
 }
@@ -170,7 +171,7 @@ doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeo
 		findings->unusable++;
 		found_problem(findings,
 		              "pass the http:// address of idempotency_status, or of idem serve --status",
-		              "the status page cannot be read: %s", why_no_status());
+		              "the status page cannot be read: %s", why_no_status(status));
 	} else if (json_array_size(warnings) == 0) {
 		found_ok(findings, ALL_WELL);
 	}
