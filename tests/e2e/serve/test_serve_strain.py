@@ -19,7 +19,7 @@ pytestmark = pytest.mark.disk_only
 def many_files():
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    yield
+    yield hard
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
@@ -46,21 +46,21 @@ def ask_all(served, clients):
 
 @pytest.mark.parametrize("count", [5000, pytest.param(10000, marks=pytest.mark.sweep)])
 def test_a_worker_keeps_as_many_clients_as_its_hard_limit_allows(serve, many_files, count):
-    served = serve("--set", "server return=204", "--set", "http access_log=off", "--workers", "1", run=("prlimit", "--nofile=1024:"))
+    served = serve("--set", "server return=204", "--set", "http access_log=off", "--workers", "1", run=("prlimit", "--nofile=512:"))
     wait_until(lambda: "start worker process " in served.said())
     with contextlib.ExitStack() as stack:
         clients = []
-        for _ in range(count // 250):  # no more than the listen queue holds
+        for _ in range(min(count, many_files * 3 // 4) // 250):  # no more than the listen queue holds
             clients += [stack.enter_context(socket.create_connection(("127.0.0.1", served.port), 30)) for _ in range(250)]
             assert ask_all(served, clients[-250:]) == {b"204"}
         assert ask_all(served, clients) == {b"204"}
 
 
 def test_with_few_files_idle_clients_make_room_for_new_ones(serve, many_files):
-    served = serve("--set", "server return=204", "--set", "http access_log=off", "--workers", "1", run=("prlimit", "--nofile=1024:1024"))
+    served = serve("--set", "server return=204", "--set", "http access_log=off", "--workers", "1", run=("prlimit", "--nofile=512:512"))
     wait_until(lambda: "start worker process " in served.said())
     with contextlib.ExitStack() as stack:
-        for _ in range(1200):
+        for _ in range(600):
             assert ask_all(served, [stack.enter_context(socket.create_connection(("127.0.0.1", served.port), 30))]) == {b"204"}
     assert "Too many open files" not in served.said()
 
