@@ -1,6 +1,6 @@
 // The middleware and the route wrapper, for Express and others with its (req, res, next).
 "use strict";
-const { pipeline } = require("node:stream");
+const { Writable, pipeline } = require("node:stream");
 const { isUint8Array } = require("node:util").types;
 const { toError, warn } = require("./report");
 const { guardRequest } = require("./request");
@@ -44,6 +44,27 @@ function runNext(execution, _req, _res, next) {
 
 /**
  * @param {import("./response").Response} res
+ * @param {NodeJS.ReadableStream} body
+ * @param {import("./execution").Execution | undefined} execution
+ */
+function sendStream(res, body, execution) {
+  // Node 24 and later throw if the destination is closed, and leave the source open.
+  if (res.destroyed) {
+    execution?.giveUp();
+    pipeline(body, new Writable({ write() {} }), () => {}).destroy();
+    return;
+  }
+  execution?.capture();
+  // pipeline() has one error for a client that leaves and for a source that is destroyed.
+  let hasLeft = false;
+  res.once("close", () => (hasLeft = !("readableAborted" in body && body.readableAborted)));
+  pipeline(body, res, (error) => {
+    if (error && !(hasLeft && error.code === "ERR_STREAM_PREMATURE_CLOSE")) warn("not-sent", "The stream of a response has failed.", { error });
+  });
+}
+
+/**
+ * @param {import("./response").Response} res
  * @param {import("..").Response} returned
  * @param {import("./execution").Execution | undefined} execution
  */
@@ -55,13 +76,7 @@ function sendReturned(res, returned, execution) {
   const { status, body } = applyReturned(res, returned);
   res.statusCode = status;
   if (typeof body !== "string" && !isUint8Array(body)) {
-    execution?.capture();
-    // pipeline() has one error for a client that leaves and for a source that is destroyed.
-    let hasLeft = res.destroyed;
-    res.once("close", () => (hasLeft = !("readableAborted" in body && body.readableAborted)));
-    pipeline(body, res, (error) => {
-      if (error && !(hasLeft && error.code === "ERR_STREAM_PREMATURE_CLOSE")) warn("not-sent", "The stream of a response has failed.", { error });
-    });
+    sendStream(res, body, execution);
   } else if (execution) {
     execution.takeHead({ status, reason: "", headers: getHeaders(res) });
     execution.takeEnd(body);

@@ -226,6 +226,22 @@ for (const isLater of [false, true]) {
   });
 }
 
+for (const [name, headers] of [["a guarded", HEADERS], ["an unguarded", {}]]) {
+  for (const file of [__filename, "no-such-file"]) {
+    story(`route() closes a ${file === __filename ? "good" : "failing"} stream that ${name} request can no longer get`, async () => {
+      let body;
+      const server = serve(idem.route(async (req) => {
+        setImmediate(() => server.closeAllConnections());
+        await once(req.res, "close");
+        return { body: (body = fs.createReadStream(file)) };
+      }, { required: false }));
+      await assert.rejects(post({ headers }), { code: "ECONNRESET" });
+      await until(() => body?.closed);
+      if (headers === HEADERS) assert.equal(await post(), "409 outcome-unknown");
+    });
+  }
+}
+
 story("route() warns of a stream that is destroyed without an error", async () => {
   serve(idem.route(() => ({ body: new Readable({ read() { this.destroy(); } }) })));
   await post().catch(() => {});
