@@ -89,7 +89,8 @@ def test_handlers_and_events_keep_their_asynchronous_context(api, key):
 @every_form
 def test_nothing_runs_without_a_caller(api, key):
     assert [describe(api.post(path, key, "")) for path in ("/a", "/whole-user", "/half-user", "/no-login")] == ["400 scope-missing", *["500"] * 3]
-    assert {describe(api.post("/a", key, f"Bearer {word}")) for word in ("undefined", "null")} == {"400 scope-missing"}
+    for credential in "Bearer undefined", "Bearer null", "bearer undefined", "Token null":
+        assert describe(api.post("/a", key, credential)) == "400 scope-missing"
     assert api.count() == 0
 
 
