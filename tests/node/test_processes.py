@@ -75,6 +75,35 @@ def test_the_workers_of_a_cluster_share_their_keys(start, uri, key):
     assert len(answers) == service.count() == 20
 
 
+def reload_during_a_request(service, key):
+    """Returns the request's client, once PM2 has told its worker to stop."""
+    client = service.send("/a?gate=1", key)
+    wait_until(service.count)
+    service.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: service.noted("ledger")[0] in service.noted("stopping"), 120)
+    return client
+
+
+@pytest.mark.parametrize("store", ["lmdb", "redis"])
+def test_a_reload_by_pm2_lets_a_request_finish(start, uri, key):
+    service = start(uri, program="under-pm2.js", workers=2, killTimeout=120_000)
+    with reload_during_a_request(service, key) as client:
+        service.open()
+        first = client.read()
+    wait_until(lambda: "reloaded\n" in service.said(), 120)
+    retries = {(describe(retry), retry.body) for retry in (service.post("/a?gate=1", key) for _ in range(4))}
+    assert (retries, service.count()) == ({("201 replayed", first.body)}, 1)
+
+
+@over_redis
+def test_a_request_that_outlasts_the_default_kill_timeout_of_pm2_is_in_doubt(start, uri, key):
+    service = start(uri, program="under-pm2.js", workers=2, options={"lease": "500ms"})
+    with reload_during_a_request(service, key):
+        wait_until(lambda: "reloaded\n" in service.said(), 120)
+    service.open()
+    assert (describe(service.post("/a?gate=1", key)), service.count()) == ("409 outcome-unknown", 1)
+
+
 @shared_stores
 def test_an_operator_finds_and_resolves_the_key_of_a_killed_process(start, uri, key):
     service = start(uri, options={"lease": "500ms"})

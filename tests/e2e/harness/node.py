@@ -53,7 +53,8 @@ class NodeService:
         self.program, self.environment, self.process = APP / program, dict(environment), None
 
     def start(self):
-        with open(self.directory / "log", "wb") as log:
+        (self.directory / "log").unlink(missing_ok=True)
+        with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "node", self.program, json.dumps(self.config)], cwd=self.directory,
                                             env={**find_modules(), **self.environment}, stdout=log, stderr=log)
         wait_until(lambda: self.said().count("ready\n") == self.config.get("workers", 1) or self.process.poll() is not None, 120, "the service")
@@ -68,7 +69,7 @@ class NodeService:
         return (self.directory / "log").read_text(errors="replace")
 
     def noted(self, name):
-        """The whole lines of "ledger", "ended", "events" or "warnings"."""
+        """The whole lines of "ledger", "ended", "stopping", "events" or "warnings"."""
         path = self.directory / name
         return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
 

@@ -127,6 +127,10 @@ async function serve() {
   const start = ["fastify", "http2"].includes(config.form) ? startFastify : startExpress;
   const close = await start(idem, Object.entries({ "/a": {}, ...revive(config.routes) }));
   process.on("SIGTERM", () => close().then(() => idem.close()));
+  process.on("SIGINT", () => {
+    note("stopping", process.pid);
+    close().then(() => idem.close()).then(() => process.exit(0));
+  });
   console.log("ready");
 }
 
