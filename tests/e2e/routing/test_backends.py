@@ -102,6 +102,7 @@ def test_idle_connections_without_a_time_of_their_own_are_warned_of(nginx, upstr
 
 
 @pytest.mark.parametrize("cookie,extra,lines", [("PHPSESSID=1", "", 1), ("x=1%3B%20HttpOnly", "", 1), ("theme=dark", "", 0),
+                                                ("access_token=1", "", 1), ("XSRF-TOKEN=1", "", 0),
                                                 ("sid=%3B%20HttpOnly", "", 0), ("sid=1", "idempotency_hide_header Set-Cookie;", 0)])
 def test_a_recorded_session_is_warned_of_once(guarded, key, cookie, extra, lines):
     gateway = guarded(extra, workers=1)
