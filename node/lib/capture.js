@@ -92,7 +92,7 @@ class Capture {
     this.#beginBody();
     const hasRoom = this.writableEnded || this.#sink.takeChunk(copy);
     if (typeof callback !== "function") return hasRoom;
-    if (hasRoom) setImmediate(() => callback());
+    if (hasRoom || this.#res.destroyed) setImmediate(() => callback());
     else this.#res.once("drain", callback);
     return hasRoom;
   }

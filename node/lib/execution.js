@@ -71,6 +71,8 @@ class Execution {
     if (this.#head && (this.#size > maxResponse || stream === "on")) this.#beginStream(this.#head);
     if (this.#size > maxResponse) this.#chunks = [];
     else this.#chunks.push(chunk);
+    // Only a full response makes pipeline() stop a generator.
+    if (this.#sent === "stream" && this.#res.destroyed) return false;
     if (this.#clientLeft || this.#sawClose) return true;
     if (performance.now() - this.#progressAt > timeout / 100) {
       this.#progressAt = performance.now();

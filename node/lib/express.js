@@ -1,6 +1,6 @@
 // The middleware and the route wrapper, for Express and others with its (req, res, next).
 "use strict";
-const { Writable, pipeline } = require("node:stream");
+const { Readable, Writable, pipeline } = require("node:stream");
 const { isUint8Array } = require("node:util").types;
 const { toError, warn } = require("./report");
 const { guardRequest } = require("./request");
@@ -43,6 +43,16 @@ function runNext(execution, _req, _res, next) {
 }
 
 /**
+ * pipeline() stops other sources only at their next chunk.
+ * @param {any} body
+ * @returns {NodeJS.ReadableStream}
+ */
+function toNodeStream(body) {
+  if (typeof body.pipe === "function") return body;
+  return body instanceof ReadableStream ? Readable.fromWeb(/** @type {any} */ (body)) : Readable.from(body, { objectMode: false });
+}
+
+/**
  * @param {import("./response").Response} res
  * @param {NodeJS.ReadableStream} body
  * @param {import("./execution").Execution | undefined} execution
@@ -76,7 +86,7 @@ function sendReturned(res, returned, execution) {
   const { status, body } = applyReturned(res, returned);
   res.statusCode = status;
   if (typeof body !== "string" && !isUint8Array(body)) {
-    sendStream(res, body, execution);
+    sendStream(res, toNodeStream(body), execution);
   } else if (execution) {
     execution.takeHead({ status, reason: "", headers: getHeaders(res) });
     execution.takeEnd(body);

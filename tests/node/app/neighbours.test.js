@@ -242,6 +242,29 @@ for (const [name, headers] of [["a guarded", HEADERS], ["an unguarded", {}]]) {
   }
 }
 
+async function* makeEndless() {
+  try {
+    for (;;) yield await sleep(1, "a");
+  } finally {
+    open();
+  }
+}
+
+for (const [name, makeHandlers] of [
+  ["a generator in route()", (options) => [idem.route(() => ({ body: makeEndless() }), options)]],
+  ["a quiet web stream in route()", (options) => [idem.route(() => ({ body: new ReadableStream({ start: (out) => out.enqueue("a"), cancel: open }) }), options)]],
+  ["a generator behind guard()", (options) => [idem.guard(options), (_req, res) => pipeline(makeEndless(), res, () => {})]],
+]) {
+  story(`linger stops ${name}`, async () => {
+    serve(...makeHandlers({ stream: "on", linger: 0 }));
+    const client = send();
+    await once(client, "data");
+    client.destroy();
+    await opened;
+    assert.equal(await post(), "409 outcome-unknown");
+  });
+}
+
 story("route() warns of a stream that is destroyed without an error", async () => {
   serve(idem.route(() => ({ body: new Readable({ read() { this.destroy(); } }) })));
   await post().catch(() => {});
