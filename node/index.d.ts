@@ -7,9 +7,9 @@ export type Time = string | 0;
 export type Size = string | number;
 /**
  * Names a caller. null, undefined and "" name nobody, and neither do strings such as "null" and "Bearer undefined".
- * A string that seems to lack a part is a TypeError, also as a computed key. Parts are separated by ":", "/", "|" or a line feed.
- * Refused are the part "null" and the word "undefined", except in an e-mail address or at the start of a part such as "undefined-labs".
- * So "order-null" passes. Bytes are not checked: if users choose their own names, return Buffer.from(name).
+ * A string that seems to lack a part is a TypeError, also as a computed key. That is one with "null" between ":", "/", "|", line feeds or its ends,
+ * or with the word "undefined". The word is allowed in an e-mail address, and at the start before a hyphen and a lower-case letter ("undefined-labs").
+ * Bytes are not checked: if users choose their own names, return Buffer.from(name).
  * A string counts as UTF-8, except for an unverified credential header. A gateway sees any header as Buffer.from(value, "latin1").
  */
 export type Scope = string | number | bigint | Uint8Array | null | undefined;

@@ -8,12 +8,11 @@ const DAY = 86_400_000;
 const TIME_UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY, M: 30 * DAY, y: 365 * DAY };
 const HIDDEN_MAX = 32;
 const CREDENTIALS = ["authorization", "x-api-key", "api-key", "apikey"];
-// What a template makes of a missing value, alone or after a scheme such as "Bearer".
-const MISSING = /^([a-zA-Z]+ )?(undefined|null)$/;
-// An e-mail address, up to the first dot of its domain.
-const ADDRESS = /(?<![\w.+-])[\w.+-]+@[\w-]+\./g;
-// The word may be meant at the start of a name, such as "undefined-labs", or within a domain.
-const UNDEFINED_WORD = /^undefined(?![a-zA-Z\d]|[-._][a-zA-Z])|[^a-zA-Z\d]undefined(?![a-zA-Z\d]|\.[a-z])/;
+// What a template makes of a missing value. "null" must be a whole part, because names such as "dev-null" are common.
+const MISSING_CREDENTIAL = /^([Bb]earer|[Tt]oken) (undefined|null)$/;
+const MISSING_PART = /(?<![a-zA-Z\d])undefined(?![a-zA-Z\d])|(?<![^:/|\n])null(?![^:/|\n])/;
+// Where the word may be meant: in a name such as "undefined-labs", and in an e-mail address up to its last dot.
+const MEANT = /^undefined-[a-z]|(?<![\w.+-])[\w.+-]+@([\p{L}\d-]+\.)+/gu;
 // In the order of the engine's enums.
 const BODY_MODES = ["raw", "json", "off"];
 const DOUBT_MODES = ["reject", "retry", "ask"];
@@ -153,17 +152,6 @@ function configure(outer, options = {}, names = Object.keys(RULES)) {
 }
 
 /**
- * Returns the word that seems to stand for a missing part. "null" counts only as a whole part, because names such as "dev-null" are common.
- * @param {string} text
- */
-function findMissingPart(text) {
-  if (!/undefined|null/.test(text)) return undefined;
-  const parts = text.replace(ADDRESS, "address.").split(/[:/|\n]/);
-  if (parts.some((part) => UNDEFINED_WORD.test(part))) return "undefined";
-  return parts.find((part) => part === "null");
-}
-
-/**
  * Returns the text of a scope or a key, or "" for none. It refuses values that would give different callers the same text.
  * @param {string} name
  * @param {unknown} value
@@ -174,8 +162,8 @@ function toName(name, value) {
   if (typeof value !== "string" || /\p{Surrogate}|\[object \w+\]/u.test(value)) {
     throw new TypeError(`idem: ${name} must be a well-formed string or a safe integer, and no object`);
   }
-  if (MISSING.test(value)) return "";
-  const word = findMissingPart(value);
+  if (value === "undefined" || value === "null") return "";
+  const word = MISSING_PART.test(value) && MISSING_PART.exec(value.replace(MEANT, "x"))?.[0];
   if (word) {
     throw new TypeError(`idem: ${name} contains "${word}", so a part seems to be missing. If the word is meant, pass a scope as a Buffer, or a key's hash`);
   }
@@ -186,7 +174,10 @@ function toName(name, value) {
  * @param {string} name
  * @param {unknown} value
  */
-const toScope = (name, value) => (isUint8Array(value) ? value : toName(name, value));
+function toScope(name, value) {
+  if (isUint8Array(value)) return value;
+  return typeof value === "string" && MISSING_CREDENTIAL.test(value) ? "" : toName(name, value);
+}
 
 /**
  * A scope is taken for the result of a login, unless it is the client's credential, as at a gateway. Other headers do not

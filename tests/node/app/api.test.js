@@ -63,12 +63,13 @@ story("values that would make different jobs equal are refused", async (idem) =>
 story("a name that was built from a missing value is refused, but not one that only resembles it", async (idem) => {
   for (const option of ["scope", "key"]) {
     for (const name of ["acme:undefined", "undefined/42", "order-undefined", "order_undefined_7", "undefined-42", "unverified\nundefined",
-      "order-undefined-paid", "jo@undefined", "jo@example.com-undefined", "acme:null", "null/42", "github|null|7"]) {
+      "order-undefined-paid", "jo@undefined", "jo@example.com-undefined", "acme:undefined-live", "undefined_cus_1", "invoice-undefined.pdf", "order undefined",
+      "acme:null", "null/42", "github|null|7"]) {
       const message = new RegExp(`${option} contains "${/undefined|null/.exec(name)}"`);
       await assert.rejects(idem.once(newJob({ [option]: name }), never), { name: "TypeError", message });
     }
-    for (const name of ["undefined-labs", "acme:undefined-labs", "https://undefined-labs.example.com#1", "undefined@example.com", "undefined.1990@example.com",
-      "jo+undefined@example.com", "jo@undefined.io", "jo@undefined-labs.com", "jo@mail.undefined.io", "undefinedness", "notundefined", "github|dev-null"]) {
+    for (const name of ["undefined-labs", "undefined@münchen.example", "undefined.1990@example.com", "jo+undefined@example.com",
+      "jo@undefined.io", "jo@mail.undefined-labs.com", "undefinedness", "notundefined", "github|dev-null"]) {
       assert.equal(await idem.once(newJob({ scope: randomUUID(), [option]: name }), () => name), name);
     }
   }

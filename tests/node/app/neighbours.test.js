@@ -265,6 +265,11 @@ for (const [name, makeHandlers] of [
   });
 }
 
+story("a computed key with a missing part does not switch an optional guard off", async () => {
+  serve(idem.route(() => assert.fail("executed"), { required: false, key: (req) => `token ${req.id}` }), (error, _req, res, _next) => res.end(error.message));
+  assert.match(await post(), /contains "undefined"/);
+});
+
 story("route() warns of a stream that is destroyed without an error", async () => {
   serve(idem.route(() => ({ body: new Readable({ read() { this.destroy(); } }) })));
   await post().catch(() => {});
