@@ -353,6 +353,7 @@ def test_what_redis_forgets_is_found():
     found = server_doctor(server)
     assert not found["warning"] and has(found["ok"], "appendfsync always") and has(found["ok"], "its maxmemory, 1.0 GB")
     assert has(found["ok"], "the server's clock")
+    server.cli("SETRANGE", "others", str(20 << 20), "x")  # much more than the server's buffers vary by
     server.cli("CONFIG", "SET", "maxmemory", str(int(server.info("used_memory")) * 5 // 4))
     assert has(server_doctor(server)["warning"], "3/4 of its maxmemory")
 

@@ -160,6 +160,7 @@ def test_a_full_store_refuses_new_keys_and_keeps_the_old_ones(guarded, tally):
         if response.status == 503:
             break
         answers.append(response)
+    stay_full()
     for refused in (response, request(gateway, "/a?len=20000", "another", 2)):
         problem(refused, 503, "store-unavailable")
         assert refused.get("Retry-After") == "1"

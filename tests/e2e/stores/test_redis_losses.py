@@ -121,11 +121,17 @@ def test_new_keys_are_refused_before_the_server_evicts(served, redis, managed, t
     gateway = served(uri_of(managed(server, hidden=hidden), "?evicting=refuse"))
     record(gateway, key, 1)
     leave_room(server, 8)
-    answers = [request(gateway, "/b?len=50000", f"{key}-large-{n}") for n in range(200)]
-    taken = [n for n, answer in enumerate(answers) if answer.status == 200]
-    assert 80 < len(taken) < 170 and code(answers[-1]) == "store-unavailable"
-    assert all(request(gateway, "/b?len=50000", f"{key}-large-{n}").replayed for n in taken)
-    assert tally.count("/b") == len(taken) and server.info("evicted_keys") == "0"
+
+    def post(n):
+        return request(gateway, "/b?len=50000", f"{key}-large-{n}")
+
+    taken = next((n for n in range(200) if post(n).status != 200), 200)
+    assert 80 < taken < 170
+    # Redis soon shrinks idle buffers by about 100 kB. Just above 90 %, that would make room for another key.
+    server.cli("CONFIG", "SET", "maxmemory", str(int(server.info("used_memory")) * 100 // 95))
+    assert {code(post(n)) for n in range(taken, 200)} == {"store-unavailable"}
+    assert all(post(n).replayed for n in range(taken))
+    assert tally.count("/b") == taken and server.info("evicted_keys") == "0"
     assert "the server uses 90 % of its maxmemory and would soon evict" in gateway.log()
     server.make_room()
     assert request(gateway, "/a", key + "-new").status == 200
