@@ -5,25 +5,13 @@
 
 #include "idem_contract_texts.h" /* made by embed.sh */
 
-static const struct contract *
-find(const struct contract *all, const char *name)
-{
-	for (const struct contract *contract = all; contract->name != NULL; contract++)
-		if (strcmp(contract->name, name) == 0)
-			return contract;
-	return NULL;
-}
-
 const struct contract *
 idem_contract_find(const char *name)
 {
-	return find(idem_contracts, name);
-}
-
-const struct contract *
-idem_defaults_find(const char *level)
-{
-	return find(idem_levels, level);
+	for (const struct contract *contract = idem_contracts; contract->name != NULL; contract++)
+		if (strcmp(contract->name, name) == 0)
+			return contract;
+	return NULL;
 }
 
 static const char *

@@ -32,15 +32,6 @@ const struct contract *idem_contract_find(const char *name);
 /* All names, for messages: "acp, cloudevents, ...". */
 extern const char idem_contract_names[];
 
-/* The same three for the levels of idempotency_defaults, the files in defaults/.  A released one never
- * changes. */
-extern const struct contract idem_levels[];
-const struct contract *idem_defaults_find(const char *level);
-extern const char idem_level_names[];
-
-/* The level that this version recommends. */
-#define IDEM_NEWEST_LEVEL "0.4"
-
 /*
  * Reads the directive at *text, which starts as a contract's text, and advances *text.  Returns false at the
  * end.  *text is then at its NUL, unless the text breaks the rules above.

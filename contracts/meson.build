@@ -5,7 +5,6 @@ contracts_dep = declare_dependency(
       'a2a.conf',
       'acp.conf',
       'cloudevents.conf',
-      'defaults/0.4.conf',
       'draft.conf',
       'github-webhooks.conf',
       'jsonrpc.conf',

@@ -7,6 +7,7 @@ subdir('stores/postgres')
 http_sources = files(
   'http/age.c',
   'http/answer.c',
+  'http/defaults.c',
   'http/identify.c',
   'http/next.c',
   'http/record.c',

@@ -1,4 +1,4 @@
-/* idem contract and idem defaults: print the embedded files of directives. */
+/* idem contract: prints the embedded files of directives. */
 #include <stdio.h>
 
 #include "contracts.h"
@@ -15,24 +15,6 @@ take_name(const char *text, struct argp_state *state)
 	named = idem_contract_find(text);
 	if (named == NULL)
 		argp_error(state, "unknown contract \"%s\"; the contracts are %s", text, idem_contract_names);
-}
-
-static void
-take_level(const char *text, struct argp_state *state)
-{
-	if (named != NULL)
-		argp_error(state, "give only one LEVEL");
-	named = idem_defaults_find(text);
-	if (named == NULL)
-		argp_error(state, "unknown level \"%s\"; the levels are %s", text, idem_level_names);
-}
-
-static int
-print_defaults(struct context *context)
-{
-	(void)context;
-	(void)fputs((named != NULL ? named : idem_defaults_find(IDEM_NEWEST_LEVEL))->text, stdout);
-	return EXIT_DONE;
 }
 
 static int
@@ -56,16 +38,4 @@ const struct command command_contract = {
 		"\vExample:\n  idem contract stripe > /etc/nginx/snippets/stripe.conf",
 	.take_argument = take_name,
 	.run = run,
-};
-
-const struct command command_defaults = {
-	.name = "defaults",
-	.summary = "print a release's recommended defaults as nginx directives",
-	.usage = "[LEVEL]",
-	.help = "Prints the directives that \"idempotency_defaults LEVEL;\" and \"idem serve --defaults "
-		"LEVEL\" "
-		"select (default: " IDEM_NEWEST_LEVEL "). Contracts and your own directives override them."
-		"\vExample:\n  idem defaults " IDEM_NEWEST_LEVEL,
-	.take_argument = take_level,
-	.run = print_defaults,
 };

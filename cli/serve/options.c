@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "contracts.h"
+#include "http/defaults.h"
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/serve.h"
@@ -58,9 +58,11 @@ is_log_format(const char *name, const char *text)
 static bool
 is_level(const char *name, const char *text)
 {
-	if (strcmp(text, "off") == 0 || idem_defaults_find(text) != NULL)
+	enum idem_level level;
+
+	if (idem_level_parse(text, &level))
 		return true;
-	say("--%s: \"%s\" is neither off nor one of these levels: %s", name, text, idem_level_names);
+	say("--%s: \"%s\" is neither off nor one of these levels: " IDEM_LEVEL_LIST, name, text);
 	return false;
 }
 

@@ -50,6 +50,8 @@ bool plan_applies(const struct directive *directive, const struct block *block);
 const struct directive *plan_find(const struct block *block, const char *name);
 /* Tells whether that directive is set at the block's own level. */
 bool plan_has_own(const struct block *block, const char *name);
+/* Returns a setting's default at the block's level of defaults (http/defaults.h), or NULL. */
+const char *plan_find_default(const struct block *block, const char *name);
 
 /* plan.c */
 

@@ -6,9 +6,6 @@
 #include "io/text.h"
 #include "serve/plan.h"
 
-/* Callers who do not say who they are would share their keys: so they have to. */
-#define DEFAULT_SCOPE "$http_authorization required"
-
 static void
 put_scope(FILE *out, const char *text)
 {
@@ -100,8 +97,8 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 		put_token(out, serve->token);
 	if (serve->scope != NULL && (scope == NULL || scope->path_len == 0))
 		put_scope(out, serve->scope);
-	else if (callers.by_default)
-		put_scope(out, DEFAULT_SCOPE);
+	else if (callers.by_default && strcmp(plan_find_default(route, "anonymous"), "refuse") == 0)
+		put_scope(out, "$http_authorization required");
 	if (callers.whoami != NULL && callers.whoami == serve->whoami) {
 		(void)fputs("            idempotency_whoami", out);
 		put_words(out, serve->whoami);

@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "contracts.h"
+#include "http/defaults.h"
 #include "io/exit_code.h"
 #include "io/message.h"
 #include "io/text.h"

@@ -43,8 +43,8 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 
 	if (!route->guarded)
 		return set_text(text, "not guarded");
-	good = get_value(route, "idempotency_methods", "POST and PATCH", &methods) &&
-	       get_value(route, "idempotency_required", "on", &required) &&
+	good = get_value(route, "idempotency_methods", plan_find_default(route, "methods"), &methods) &&
+	       get_value(route, "idempotency_required", plan_find_default(route, "required"), &required) &&
 	       get_value(route, "idempotency_key", usual_key, &key);
 	if (good) {
 		bool needs_key = strstr(required, "off") == NULL;
@@ -55,7 +55,8 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 		if (optional != NULL)
 			*optional = '\0';
 		good = set_text(text, "%s %s; a request without %s %s",
-		                observed ? "only observing" : "guarding", methods,
+		                observed ? "only observing" : "guarding",
+		                strcmp(methods, "POST PATCH") == 0 ? "POST and PATCH" : methods,
 		                strcmp(key, usual_key) == 0 ? "Idempotency-Key" : "its key",
 		                !needs_key ? "passes unguarded"
 		                : observed ? "would get key-missing (400) under the guard"

@@ -16,6 +16,7 @@
 #include "../../src/engine/content.h"
 #include "../../src/http/rules.h"
 #include "../../src/stores/kinds.h"
+#include "../../src/http/defaults.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX  63
@@ -31,6 +32,7 @@
 
 typedef struct ngx_http_idempotency_verifier_s  ngx_http_idempotency_verifier_t;
 typedef struct ngx_http_idempotency_table_s  ngx_http_idempotency_table_t;
+typedef struct ngx_http_idempotency_loc_conf_s  ngx_http_idempotency_loc_conf_t;
 typedef struct ngx_http_idempotency_watch_s  ngx_http_idempotency_watch_t;
 typedef struct ngx_http_idempotency_shared_s  ngx_http_idempotency_shared_t;
 typedef struct ngx_http_idempotency_admin_s  ngx_http_idempotency_admin_t;
@@ -192,6 +194,7 @@ typedef struct {
     ngx_int_t                        server_name;
 
     /* the values of directives that were not given */
+    ngx_http_idempotency_loc_conf_t *defaults;
     ngx_http_idempotency_key_t      *key;
     ngx_http_idempotency_key_t      *scope;
     ngx_http_idempotency_key_t      *caller;   /* the scope, with a token */
@@ -232,8 +235,6 @@ typedef struct {
     u_char                          *branch;
 } ngx_http_idempotency_assignment_t;
 
-
-typedef struct ngx_http_idempotency_loc_conf_s  ngx_http_idempotency_loc_conf_t;
 
 struct ngx_http_idempotency_loc_conf_s {
     ngx_http_idempotency_loc_conf_t *parent;
@@ -316,8 +317,8 @@ struct ngx_http_idempotency_loc_conf_s {
 
     struct idem_http_rules           rules;    /* made from the above */
 
-    ngx_http_idempotency_loc_conf_t *defaults; /* NULL: the built-in ones */
-    ngx_uint_t                       is_level; /* of defaults: not "off" */
+    ngx_http_idempotency_loc_conf_t *defaults;
+    enum idem_level                  level;    /* set only in defaults */
     ngx_http_idempotency_loc_conf_t *given;    /* while merging: which words
                                                   are no defaults */
 

@@ -22,7 +22,7 @@ ngx_http_idempotency_note_lenient(ngx_http_idempotency_ctx_t *ctx)
 
     ctx->lenient = NULL;
 
-    if (ctx->conf->defaults && ctx->conf->defaults->is_level) {
+    if (ctx->conf->defaults->level != IDEM_LEVEL_OFF) {
         return NGX_OK;
     }
 

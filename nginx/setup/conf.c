@@ -1,6 +1,6 @@
 
 /*
- * Defaults, and how directives are inherited.
+ * How directives are inherited.
  */
 
 
@@ -22,15 +22,6 @@ static void ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
 static ngx_int_t ngx_http_idempotency_note_own(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
-
-
-static ngx_http_idempotency_method_t  ngx_http_idempotency_post_patch[] = {
-    { .name = ngx_string("POST") },
-    { .name = ngx_string("PATCH") }
-};
-
-static ngx_array_t  ngx_http_idempotency_methods =
-    ngx_http_idempotency_array(ngx_http_idempotency_post_patch);
 
 
 void *
@@ -90,7 +81,10 @@ ngx_http_idempotency_init_main_conf(ngx_conf_t *cf, void *conf)
     ngx_str_set(&text, "$request_method $request_uri");
     mcf->fingerprint = ngx_http_idempotency_compile(cf, &text);
 
+    mcf->defaults = ngx_http_idempotency_read_defaults(cf, IDEM_LEVEL_OFF);
+
     if (mcf->key == NULL || mcf->scope == NULL || mcf->fingerprint == NULL
+        || mcf->defaults == NULL
         || ngx_http_idempotency_add_variables(cf, 1) != NGX_OK
         || ngx_http_idempotency_add_answer_variables(cf) != NGX_OK
         || ngx_http_idempotency_add_path_variable(cf) != NGX_OK
@@ -137,12 +131,8 @@ ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
     conf->key = NGX_CONF_UNSET_PTR;
     conf->key_min = NGX_CONF_UNSET_UINT;
     conf->key_max = NGX_CONF_UNSET_UINT;
-    conf->methods = NGX_CONF_UNSET_PTR;
     conf->scope = NGX_CONF_UNSET_PTR;
     conf->verifier = NGX_CONF_UNSET_PTR;
-    conf->body_rules = NGX_CONF_UNSET_PTR;
-    conf->in_doubt = NGX_CONF_UNSET_UINT;
-    conf->stream = NGX_CONF_UNSET;
     conf->linger = NGX_CONF_UNSET_MSEC;
     conf->hide_headers = NGX_CONF_UNSET_PTR;
 
@@ -199,10 +189,13 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_http_idempotency_loc_conf_t  outer;
+    if (conf->in_doubt == NGX_CONF_UNSET_UINT) {
+        conf->ask = prev->ask;
+    }
 
-    outer = *prev;
-    prev = &outer;
+    if (conf->body_rules == NGX_CONF_UNSET_PTR) {
+        conf->unpacks = prev->unpacks;
+    }
 
     if (ngx_http_idempotency_merge_defaults(cf, prev, conf) != NGX_OK) {
         return NGX_ERROR;
@@ -216,43 +209,12 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
         conf->line = prev->line;
     }
 
-    ngx_conf_merge_uint_value(conf->key_syntax, prev->key_syntax,
-                              IDEM_KEY_LENIENT);
-    ngx_conf_merge_uint_value(conf->key_format, prev->key_format,
-                              IDEM_KEY_ANY);
     ngx_conf_merge_uint_value(conf->key_min, prev->key_min, 1);
     ngx_conf_merge_uint_value(conf->key_max, prev->key_max, IDEM_KEY_MAX);
 
-    ngx_conf_merge_value(conf->required, prev->required, 1);
-    ngx_conf_merge_uint_value(conf->empty_is_absent, prev->empty_is_absent, 0);
-    ngx_conf_merge_msec_value(conf->ttl, prev->ttl, 24 * 3600 * 1000);
     ngx_conf_merge_ptr_value(conf->first_sent, prev->first_sent, NULL);
-    ngx_conf_merge_msec_value(conf->lease, prev->lease, 60000);
-    ngx_conf_merge_msec_value(conf->late, prev->late, 0);
-    ngx_conf_merge_msec_value(conf->wait, prev->wait, 20000);
-    ngx_conf_merge_uint_value(conf->waiters, prev->waiters, 16);
-    ngx_conf_merge_msec_value(conf->retry_after, prev->retry_after, 1000);
-    ngx_conf_merge_uint_value(conf->conflict_status, prev->conflict_status,
-                              409);
-    ngx_conf_merge_uint_value(conf->doubt_is_5xx, prev->doubt_is_5xx, 0);
-    ngx_conf_merge_uint_value(conf->only_access_tokens,
-                              prev->only_access_tokens, 0);
-    ngx_conf_merge_uint_value(conf->trusts_refusals, prev->trusts_refusals, 0);
-
-    if (conf->in_doubt == NGX_CONF_UNSET_UINT) {
-        conf->ask = prev->ask;
-    }
-
-    ngx_conf_merge_uint_value(conf->in_doubt, prev->in_doubt,
-                              IDEM_HTTP_DOUBT_REJECT);
-    ngx_conf_merge_uint_value(conf->store_error_pass, prev->store_error_pass,
-                              0);
-    ngx_conf_merge_size_value(conf->max_response, prev->max_response,
-                              1024 * 1024);
-    ngx_conf_merge_value(conf->stream, prev->stream, 0);
-    ngx_conf_merge_msec_value(conf->linger, prev->linger, 5 * 60 * 1000);
-    ngx_conf_merge_value(conf->resume, prev->resume, 0);
-    ngx_conf_merge_value(conf->clean_close, prev->clean_close, 0);
+    ngx_conf_merge_msec_value(conf->linger, prev->linger,
+                              conf->defaults->linger);
     ngx_conf_merge_ptr_value(conf->label, prev->label, NULL);
     ngx_conf_merge_str_value(conf->trace_header, prev->trace_header, "");
     ngx_conf_merge_str_value(conf->docs_url, prev->docs_url, "");
@@ -260,8 +222,6 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
     ngx_conf_merge_ptr_value(conf->hide_headers, prev->hide_headers, NULL);
     ngx_conf_merge_ptr_value(conf->whoami, prev->whoami, NULL);
     ngx_conf_merge_ptr_value(conf->jsonrpc, prev->jsonrpc, NULL);
-    ngx_conf_merge_ptr_value(conf->methods, prev->methods,
-                             &ngx_http_idempotency_methods);
 
     ngx_conf_merge_ptr_value(conf->outcome, prev->outcome, NULL);
     ngx_conf_merge_ptr_value(conf->retryable, prev->retryable, NULL);
@@ -450,19 +410,15 @@ ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
     }
 
     ngx_conf_merge_ptr_value(conf->scope, prev->scope, mcf->scope);
+
+    if (conf->scope == mcf->scope) {
+        conf->scope_required = conf->defaults->scope_required;
+    }
+
     ngx_conf_merge_ptr_value(conf->fingerprint, prev->fingerprint,
                              mcf->fingerprint);
 
-    if (conf->body_rules == NGX_CONF_UNSET_PTR) {
-        conf->unpacks = prev->unpacks;
-    }
-
-    ngx_conf_merge_ptr_value(conf->body_rules, prev->body_rules, NULL);
-
-    if (conf->body_rules) {
-        conf->body = *conf->body_rules;
-    }
-
+    conf->body = *conf->body_rules;
     conf->body.keep_json = conf->key->json;
     conf->body.json_max = NGX_HTTP_IDEMPOTENCY_JSON_MAX;
 }

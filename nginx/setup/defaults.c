@@ -1,17 +1,20 @@
 
 /*
- * "idempotency_defaults": a file in contracts/defaults/ replaces built-in
- * defaults.  Contracts and directives win over it, also those of outer levels.
+ * Reads the defaults of src/http/defaults.c, at the level that
+ * "idempotency_defaults" selects.  Contracts and directives win over them, also
+ * those of outer blocks.
  *
- * Such a file may only have directives that set one word of the configuration,
- * the one at their command's offset.
+ * A default sets one word of the configuration: the one at its command's offset.
  */
 
 
 #include "setup.h"
 #include "../../contracts/contracts.h"
+#include "../../src/base/units.h"
 
 
+static ngx_int_t ngx_http_idempotency_apply_default(ngx_conf_t *cf,
+    ngx_command_t *cmd, ngx_http_idempotency_loc_conf_t *defaults);
 static ngx_uint_t ngx_http_idempotency_is_set(
     ngx_http_idempotency_loc_conf_t *conf, ngx_command_t *cmd);
 
@@ -29,9 +32,8 @@ ngx_http_idempotency_set_defaults(ngx_conf_t *cf, ngx_command_t *cmd,
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    ngx_str_t              *value;
-    ngx_http_module_t      *module;
-    const struct contract  *file;
+    ngx_str_t        *value;
+    enum idem_level   level;
 
     if (lcf->defaults != NGX_CONF_UNSET_PTR) {
         return "is duplicate";
@@ -39,35 +41,85 @@ ngx_http_idempotency_set_defaults(ngx_conf_t *cf, ngx_command_t *cmd,
 
     value = cf->args->elts;
 
-    file = idem_defaults_find((char *) value[1].data);
-
-    if (file == NULL && ngx_strcmp(value[1].data, "off") != 0) {
+    if (!idem_level_parse((char *) value[1].data, &level)) {
         return ngx_http_idempotency_invalid(cf, &value[1],
-                   "it must be \"off\" or one of these levels: %s",
-                   idem_level_names);
+                 "it must be \"off\" or one of these levels: " IDEM_LEVEL_LIST);
     }
+
+    lcf->defaults = ngx_http_idempotency_read_defaults(cf, level);
+
+    return lcf->defaults ? NGX_CONF_OK : NGX_CONF_ERROR;
+}
+
+
+/* Returns a configuration in which only the defaults are set, or NULL. */
+
+ngx_http_idempotency_loc_conf_t *
+ngx_http_idempotency_read_defaults(ngx_conf_t *cf, enum idem_level level)
+{
+    uint64_t                          linger;
+    const char                       *text;
+    ngx_command_t                    *cmd;
+    ngx_http_module_t                *module;
+    ngx_http_idempotency_loc_conf_t  *defaults;
 
     module = ngx_http_idempotency_module.ctx;
 
-    lcf->defaults = module->create_loc_conf(cf);
-
-    if (lcf->defaults == NULL
-        || (file
-            && ngx_http_idempotency_apply_file(cf, file, lcf->defaults)
-               != NGX_OK))
-    {
-        return NGX_CONF_ERROR;
+    defaults = module->create_loc_conf(cf);
+    if (defaults == NULL) {
+        return NULL;
     }
 
-    lcf->defaults->is_level = (file != NULL);
+    defaults->level = level;
 
-    return NGX_CONF_OK;
+    for (cmd = ngx_http_idempotency_module.commands; cmd->name.len; cmd++) {
+        if (cmd->offset
+            && ngx_http_idempotency_apply_default(cf, cmd, defaults) != NGX_OK)
+        {
+            return NULL;
+        }
+    }
+
+    /* these two are parameters of other directives */
+
+    text = idem_default_find(IDEM_HOST_MODULE, level, "anonymous");
+    defaults->scope_required = (ngx_strcmp(text, "refuse") == 0);
+
+    text = idem_default_find(IDEM_HOST_MODULE, level, "linger");
+
+    if (!idem_time_parse(text, ngx_strlen(text), &linger)) {
+        return NULL;
+    }
+
+    defaults->linger = linger;
+
+    return defaults;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_apply_default(ngx_conf_t *cf, ngx_command_t *cmd,
+    ngx_http_idempotency_loc_conf_t *defaults)
+{
+    u_char           line[256];
+    const char      *value;
+    struct contract  file = { .name = "defaults", .text = (char *) line };
+
+    value = idem_default_find(IDEM_HOST_MODULE, defaults->level,
+                          (char *) cmd->name.data + sizeof("idempotency_") - 1);
+    if (value == NULL) {
+        return NGX_OK;
+    }
+
+    *ngx_snprintf(line, sizeof(line) - 1, "%V %s;", &cmd->name, value) = '\0';
+
+    return ngx_http_idempotency_apply_file(cf, &file, defaults);
 }
 
 
 /*
- * Call it before conf inherits from outer, which must be a copy of the outer
- * level.  Replaces the defaults in that copy by those that conf selects.
+ * Completes each setting of conf that has a default: from the nearest outer
+ * block that gives it, or else from the defaults that conf selects.
  */
 
 ngx_int_t
@@ -75,8 +127,9 @@ ngx_http_idempotency_merge_defaults(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *outer,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_command_t                    *cmd;
-    ngx_http_idempotency_loc_conf_t  *given;
+    ngx_command_t                     *cmd;
+    ngx_http_idempotency_loc_conf_t   *given, *from;
+    ngx_http_idempotency_main_conf_t  *mcf;
 
     conf->given = ngx_palloc(cf->temp_pool,
                              sizeof(ngx_http_idempotency_loc_conf_t));
@@ -90,23 +143,22 @@ ngx_http_idempotency_merge_defaults(ngx_conf_t *cf,
 
     given = outer->given ? outer->given : outer;
 
-    ngx_conf_init_ptr_value(outer->defaults, NULL);
-    ngx_conf_init_ptr_value(conf->defaults, outer->defaults);
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+
+    ngx_conf_merge_ptr_value(conf->defaults, outer->defaults, mcf->defaults);
 
     for (cmd = ngx_http_idempotency_module.commands; cmd->name.len; cmd++) {
 
-        if (cmd->conf != NGX_HTTP_LOC_CONF_OFFSET || cmd->offset == 0) {
+        if (cmd->offset == 0 || ngx_http_idempotency_is_set(conf, cmd)
+            || !ngx_http_idempotency_is_set(conf->defaults, cmd))
+        {
             continue;
         }
 
-        if (ngx_http_idempotency_is_set(given, cmd)) {
-            ngx_http_idempotency_copy_word(conf->given, given, cmd);
+        from = ngx_http_idempotency_is_set(given, cmd) ? given : conf->defaults;
 
-        } else if (ngx_http_idempotency_is_set(conf->defaults, cmd)
-                   || ngx_http_idempotency_is_set(outer->defaults, cmd))
-        {
-            ngx_http_idempotency_copy_word(outer, conf->defaults, cmd);
-        }
+        ngx_http_idempotency_copy_word(conf, from, cmd);
+        ngx_http_idempotency_copy_word(conf->given, given, cmd);
     }
 
     return NGX_OK;
@@ -119,6 +171,6 @@ ngx_http_idempotency_is_set(ngx_http_idempotency_loc_conf_t *conf,
 {
     static ngx_uint_t  unset = NGX_CONF_UNSET_UINT;
 
-    return conf && memcmp(ngx_http_idempotency_word(conf, cmd), &unset,
-                          sizeof(ngx_uint_t)) != 0;
+    return memcmp(ngx_http_idempotency_word(conf, cmd), &unset,
+                  sizeof(ngx_uint_t)) != 0;
 }

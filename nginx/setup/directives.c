@@ -184,7 +184,7 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
       ngx_http_idempotency_set_methods,
       NGX_HTTP_LOC_CONF_OFFSET,
-      0,
+      offsetof(ngx_http_idempotency_loc_conf_t, methods),
       NULL },
 
     { ngx_string("idempotency_jsonrpc"),
@@ -268,7 +268,7 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
       ngx_http_idempotency_set_fingerprint_body,
       NGX_HTTP_LOC_CONF_OFFSET,
-      0,
+      offsetof(ngx_http_idempotency_loc_conf_t, body_rules),
       NULL },
 
     { ngx_string("idempotency_ttl"),
@@ -373,7 +373,7 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
       ngx_http_idempotency_set_in_doubt,
       NGX_HTTP_LOC_CONF_OFFSET,
-      0,
+      offsetof(ngx_http_idempotency_loc_conf_t, in_doubt),
       NULL },
 
     { ngx_string("idempotency_store_error"),
@@ -394,7 +394,7 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE12,
       ngx_http_idempotency_set_stream,
       NGX_HTTP_LOC_CONF_OFFSET,
-      0,
+      offsetof(ngx_http_idempotency_loc_conf_t, stream),
       NULL },
 
     { ngx_string("idempotency_resume"),

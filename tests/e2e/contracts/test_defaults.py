@@ -45,7 +45,7 @@ def test_what_is_printed_can_stand_in_its_place(guarded, key):
 
 def test_a_level_has_only_directives_that_it_can_set():
     table = pathlib.Path(ROOT, "nginx/setup/directives.c").read_text("utf-8")
-    used = {name for path in pathlib.Path(ROOT).glob("contracts/defaults/*.conf") for name in re.findall(r"^\w+", path.read_text("utf-8"), re.M)}
+    used = set(re.findall(r"^\w+", subprocess.check_output([IDEM, "defaults"], text=True), re.M))
     assert used and used <= set(re.findall(r'ngx_string\("(\w+)"\),[^}]*offsetof', table))
 
 

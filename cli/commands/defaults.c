@@ -1,0 +1,57 @@
+/* idem defaults: prints what a level changes, as directives. */
+#include "http/defaults.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "io/message.h"
+#include "runner/command.h"
+
+static enum idem_level level;
+
+static void
+take_level(const char *text, struct argp_state *state)
+{
+	if (level != IDEM_LEVEL_OFF)
+		argp_error(state, "give only one LEVEL");
+	if (!idem_level_parse(text, &level) || level == IDEM_LEVEL_OFF)
+		argp_error(state, "unknown level \"%s\"; the levels are " IDEM_LEVEL_LIST, text);
+}
+
+static bool
+is_printed(const struct idem_default *row)
+{
+	return row->level != IDEM_LEVEL_OFF && row->level <= level && (row->hosts & IDEM_HOST_MODULE) != 0 &&
+	       row->value == idem_default_find(IDEM_HOST_MODULE, level, row->name);
+}
+
+static int
+run(struct context *context)
+{
+	size_t width = 0;
+
+	(void)context;
+	if (level == IDEM_LEVEL_OFF)
+		take_level(IDEM_NEWEST_LEVEL, NULL);
+	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++)
+		if (is_printed(row) && strlen(row->name) > width)
+			width = strlen(row->name);
+	(void)printf("# What Idem %s recommends\n", idem_level_names[level]);
+	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++)
+		if (is_printed(row))
+			(void)printf("\n# %s\nidempotency_%-*s %s;\n", row->reason, (int)width, row->name,
+			             row->value);
+	return EXIT_DONE;
+}
+
+const struct command command_defaults = {
+	.name = "defaults",
+	.summary = "print a release's recommended defaults as nginx directives",
+	.usage = "[LEVEL]",
+	.help = "Prints the directives that \"idempotency_defaults LEVEL;\" and \"idem serve --defaults "
+		"LEVEL\" "
+		"select (default: " IDEM_NEWEST_LEVEL "). Contracts and your own directives override them."
+		"\vExample:\n  idem defaults " IDEM_NEWEST_LEVEL,
+	.take_argument = take_level,
+	.run = run,
+};

@@ -1,0 +1,104 @@
+/* The table of defaults.  What a released version has at a level, or without one, never changes. */
+#include "defaults.h"
+
+#include <string.h>
+
+const char *const idem_level_names[] = {"off", "0.4", NULL};
+
+#define USUAL(hosts, name, value)                                                                            \
+	{                                                                                                    \
+		IDEM_LEVEL_OFF, hosts, name, value, NULL                                                     \
+	}
+
+/* Of the rows that apply to a host and a level, the last one counts. */
+const struct idem_default idem_defaults[] = {
+	/* Which requests are guarded, and how they are told apart. */
+	USUAL(IDEM_HOSTS_ALL, "methods", "POST PATCH"),
+	USUAL(IDEM_HOSTS_ALL, "required", "on"),
+	USUAL(IDEM_HOSTS_ALL, "anonymous", "share"),
+	USUAL(IDEM_HOSTS_ALL, "fingerprint_body", "raw"),
+	USUAL(IDEM_HOSTS_ALL, "labels", "off"),
+	USUAL(IDEM_HOSTS_GATEWAY, "key_syntax", "lenient"),
+	USUAL(IDEM_HOSTS_GATEWAY, "key_format", "any"),
+	USUAL(IDEM_HOSTS_GATEWAY, "empty_key", "invalid"),
+	USUAL(IDEM_HOSTS_GATEWAY, "token_type", "any"),
+	USUAL(IDEM_HOSTS_EMBEDDED, "key_header", "Idempotency-Key"),
+	USUAL(IDEM_HOSTS_NODE, "trust", "auto"),
+
+	/* Times and limits. */
+	USUAL(IDEM_HOSTS_ALL, "ttl", "24h"),
+	USUAL(IDEM_HOSTS_ALL, "lease", "60s"),
+	USUAL(IDEM_HOSTS_ALL, "wait", "20s"),
+	USUAL(IDEM_HOSTS_ALL, "late", "0"),
+	USUAL(IDEM_HOSTS_ALL, "linger", "5m"),
+	USUAL(IDEM_HOSTS_ALL, "max_response", "1m"),
+	USUAL(IDEM_HOSTS_GATEWAY, "waiters", "16"),    /* for each key */
+	USUAL(IDEM_HOSTS_NODE, "max_waiting", "1024"), /* for all keys together */
+	USUAL(IDEM_HOST_NODE, "timeout", "60s"),
+	USUAL(IDEM_HOST_JOB, "timeout", "1d"),
+	USUAL(IDEM_HOSTS_NODE, "max_body", "16m"),
+	USUAL(IDEM_HOST_ADAPTER, "max_body", "1m"),
+
+	/* Outcomes and failures. */
+	USUAL(IDEM_HOSTS_ALL, "in_doubt", "reject"),
+	USUAL(IDEM_HOSTS_ALL, "store_error", "fail"),
+	USUAL(IDEM_HOSTS_GATEWAY, "refused_stream", "unknown"),
+	USUAL(IDEM_HOSTS_GATEWAY, "clean_close", "off"),
+	USUAL(IDEM_HOSTS_EMBEDDED, "statuses", "gateway"),
+
+	/* What clients get. */
+	USUAL(IDEM_HOSTS_ALL, "retry_after", "1s"),
+	USUAL(IDEM_HOSTS_ALL, "conflict_status", "409"),
+	USUAL(IDEM_HOSTS_ALL, "doubt_status", "409"),
+	USUAL(IDEM_HOSTS_ALL, "stream", "auto"),
+	USUAL(IDEM_HOSTS_ALL, "resume", "off"),
+	USUAL(IDEM_HOSTS_ALL, "session_cookies", "replay"),
+
+	/* Where a host was released with other defaults than the module. */
+	USUAL(IDEM_HOST_SERVE | IDEM_HOSTS_NODE, "anonymous", "refuse"),
+	USUAL(IDEM_HOST_SERVE | IDEM_HOSTS_NODE, "labels", "on"),
+	USUAL(IDEM_HOST_ADAPTER, "wait", "1s"),
+	USUAL(IDEM_HOST_ADAPTER, "statuses", "0.1"),
+	USUAL(IDEM_HOST_NODE, "late", "10m"),
+	USUAL(IDEM_HOST_JOB, "late", "1d"),
+	USUAL(IDEM_HOSTS_NODE, "doubt_status", "5xx"),
+	USUAL(IDEM_HOSTS_NODE, "resume", "on"),
+	USUAL(IDEM_HOSTS_NODE, "session_cookies", "hide"),
+
+	{IDEM_LEVEL_0_4, IDEM_HOSTS_GATEWAY, "late", "10m",
+         "After the backend's timeout, keep listening and record its response."},
+	{IDEM_LEVEL_0_4, IDEM_HOSTS_ALL, "doubt_status", "5xx",
+         "A client reads a 4xx as \"nothing was done\"."},
+	{IDEM_LEVEL_0_4, IDEM_HOSTS_ALL, "resume", "on",
+         "A client that reconnects with Last-Event-ID has the events up to that one."},
+	{IDEM_LEVEL_0_4, IDEM_HOSTS_GATEWAY, "empty_key", "absent",
+         "Models fill an optional argument with \"\"."},
+	{IDEM_LEVEL_0_4, IDEM_HOSTS_GATEWAY, "token_type", "access",
+         "An issuer signs logout tokens and others with the same keys."},
+	{IDEM_LEVEL_0_4, IDEM_HOST_ADAPTER, "statuses", "gateway", "A 503 can follow the work."},
+
+	{0},
+};
+
+bool
+idem_level_parse(const char *text, enum idem_level *ret_level)
+{
+	for (unsigned i = 0; idem_level_names[i] != NULL; i++) {
+		if (strcmp(text, idem_level_names[i]) == 0) {
+			*ret_level = (enum idem_level)i;
+			return true;
+		}
+	}
+	return false;
+}
+
+const char *
+idem_default_find(enum idem_host host, enum idem_level level, const char *name)
+{
+	const char *value = NULL;
+
+	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++)
+		if (row->level <= level && (row->hosts & host) != 0 && strcmp(row->name, name) == 0)
+			value = row->value;
+	return value;
+}

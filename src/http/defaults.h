@@ -1,0 +1,54 @@
+/*
+ * The defaults of every host, at every level.  defaults.c has the table.
+ *
+ * All functions are pure, and the texts that they return are static.
+ */
+#ifndef IDEM_HTTP_DEFAULTS_H
+#define IDEM_HTTP_DEFAULTS_H
+
+#include <idem/types.h>
+
+/* Each host is one bit, so that a row can name several. */
+enum idem_host {
+	IDEM_HOST_MODULE = 1,
+	IDEM_HOST_SERVE = 2,
+	IDEM_HOST_ADAPTER = 4,
+	IDEM_HOST_NODE = 8,
+	IDEM_HOST_JOB = 16, /* Node's once() */
+
+	IDEM_HOSTS_GATEWAY = IDEM_HOST_MODULE | IDEM_HOST_SERVE,
+	IDEM_HOSTS_NODE = IDEM_HOST_NODE | IDEM_HOST_JOB,
+	IDEM_HOSTS_EMBEDDED = IDEM_HOST_ADAPTER | IDEM_HOSTS_NODE,
+	IDEM_HOSTS_ALL = IDEM_HOSTS_GATEWAY | IDEM_HOSTS_EMBEDDED,
+};
+
+/* A level includes those before it. */
+enum idem_level {
+	IDEM_LEVEL_OFF,
+	IDEM_LEVEL_0_4,
+};
+
+#define IDEM_NEWEST_LEVEL "0.4"
+#define IDEM_LEVEL_LIST "0.4" /* for messages */
+
+/* By enum idem_level.  The list ends with NULL. */
+extern const char *const idem_level_names[];
+
+struct idem_default {
+	enum idem_level level;
+	unsigned hosts;
+	const char *name;   /* a directive without "idempotency_", or an option of host/options.c */
+	const char *value;  /* words with one space between them */
+	const char *reason; /* why a level has it; "idem defaults" prints this */
+};
+
+/* The list ends with a NULL name. */
+extern const struct idem_default idem_defaults[];
+
+/* Reads "off" or the name of a level.  False: it is neither. */
+bool idem_level_parse(const char *text, enum idem_level *ret_level) IDEM_MUST_CHECK;
+
+/* Returns the default of a setting, or NULL if the host has none. */
+const char *idem_default_find(enum idem_host host, enum idem_level level, const char *name);
+
+#endif
