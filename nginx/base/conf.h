@@ -186,7 +186,6 @@ typedef struct {
     u_char                          *log_secret;    /* IDEM_SHA256_LEN bytes */
 
     /* warnings about scopes */
-    ngx_atomic_t                    *tenants;  /* see response/tenants.c */
     ngx_http_idempotency_watch_t    *watches;
     ngx_shm_t                        said;
     ngx_fd_t                         doctor;

@@ -8,6 +8,7 @@
 
 
 #include "shared.h"
+#include "../../src/warnings/detect.h"
 
 
 /*
@@ -98,39 +99,12 @@ enum {
 };
 
 
-typedef enum {
-    NGX_HTTP_IDEMPOTENCY_NO_RECORD = 0,
-    NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES,
-    NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY,
-    NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED,
-    NGX_HTTP_IDEMPOTENCY_SCOPE_SIGNED,
-    NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES,
-    NGX_HTTP_IDEMPOTENCY_HOST_IGNORED,
-    NGX_HTTP_IDEMPOTENCY_CLAIM_IGNORED,
-    NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED,
-    NGX_HTTP_IDEMPOTENCY_TOKEN_READ_EARLY,
-    NGX_HTTP_IDEMPOTENCY_SET_SKIPPED,
-    NGX_HTTP_IDEMPOTENCY_KEY_NOT_FOUND,
-    NGX_HTTP_IDEMPOTENCY_BODY_VARIES,
-    NGX_HTTP_IDEMPOTENCY_WARNINGS
-} ngx_http_idempotency_warning_e;
-
-
-/* Slots of mcf->tenants. */
-#define NGX_HTTP_IDEMPOTENCY_TENANTS  65536
-
-
-/* Bytes of a warning's subject, with the null byte at its end. */
-#define NGX_HTTP_IDEMPOTENCY_SUBJECT  168
-
-
 /* One warning about one location, in shared memory. */
 
 typedef struct {
     ngx_atomic_t                     taken;    /* by the worker that gives it */
     ngx_atomic_t                     given;    /* subject is complete */
-    ngx_atomic_t                     count;    /* of the signs that lead to it */
-    u_char                           subject[NGX_HTTP_IDEMPOTENCY_SUBJECT];
+    char                             subject[IDEM_SUBJECT_SIZE];
 } ngx_http_idempotency_said_t;
 
 
@@ -144,14 +118,9 @@ struct ngx_http_idempotency_watch_s {
     ngx_http_idempotency_said_t     *said;     /* one for each warning */
 
     /* a worker's own */
-    ngx_uint_t                       executions;
-    ngx_uint_t                       empty;    /* of those in this window */
+    struct idem_detector             detector;
     ngx_uint_t                       word_logged;
     time_t                           unproven_logged;
-    ngx_uint_t                       session_logged;
-
-    /* the names of headers that look like a key: see request/keyless.c */
-    u_char                           candidates[NGX_HTTP_IDEMPOTENCY_SUBJECT];
 };
 
 
@@ -184,14 +153,12 @@ ngx_int_t ngx_http_idempotency_add_watch(ngx_conf_t *cf,
 ngx_int_t ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf);
 void ngx_http_idempotency_warn(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind);
-void ngx_http_idempotency_note_subject(ngx_http_idempotency_said_t *said,
-    ngx_str_t *subject);
+    ngx_http_idempotency_watch_t *watch, enum idem_warning kind);
 void ngx_http_idempotency_warn_about(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind,
+    ngx_http_idempotency_watch_t *watch, enum idem_warning kind,
     ngx_str_t *subject);
 void ngx_http_idempotency_withdraw(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, ngx_http_idempotency_warning_e kind);
+    ngx_http_idempotency_watch_t *watch, enum idem_warning kind);
 void ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_main_conf_t *mcf);
 

@@ -160,23 +160,20 @@ static void
 ngx_http_idempotency_meter_record(ngx_http_idempotency_store_t *store,
     const struct idem_op *op)
 {
-    size_t  bytes;
+    size_t              len;
+    struct idem_writes  writes;
 
-    bytes = (op->verb == IDEM_GIVE_UP) ? op->label.len : op->payload.len;
-
-    if (store->kind->footprint) {
-        bytes = store->kind->footprint(bytes);
-    }
+    len = (op->verb == IDEM_GIVE_UP) ? op->label.len : op->payload.len;
+    writes = idem_capacity_weigh(store->kind, len, op->policy.ttl_ms);
 
     ngx_http_idempotency_add(store->row, NGX_HTTP_IDEMPOTENCY_CELL_WRITTEN,
-                             bytes);
+                             writes.bytes);
     ngx_http_idempotency_add(store->row, NGX_HTTP_IDEMPOTENCY_CELL_RETAINED,
-                             bytes * (op->policy.ttl_ms / 1000)
-                             + bytes * (op->policy.ttl_ms % 1000) / 1000);
+                             writes.byte_seconds);
 
     /* a burst may fill the store before the timer of the next check ends */
 
-    store->unchecked -= bytes;
+    store->unchecked -= writes.bytes;
 
     if (store->unchecked < 0 && store->capacity.handler) {
         ngx_post_event(&store->capacity, &ngx_posted_events);

@@ -9,6 +9,7 @@
 
 #include "../base/base.h"
 #include "../../src/engine/doubt.h"
+#include "../../src/warnings/capacity.h"
 
 
 /* What a look at a store's cells has found. */
@@ -78,33 +79,6 @@ typedef struct {
 } ngx_http_idempotency_census_t;
 
 
-/* A store's growth during some time: stores/capacity.c. */
-
-typedef struct {
-    double                           rate;      /* bytes a second */
-    double                           needed;    /* bytes, at that rate */
-    ngx_msec_t                       length;    /* 0: not measured yet */
-} ngx_http_idempotency_window_t;
-
-
-typedef struct {
-    /* when the open window began, and the readings of that time */
-    ngx_atomic_t                     began;
-    ngx_uint_t                       written;
-    ngx_uint_t                       retained;
-    uint64_t                         used;
-
-    ngx_http_idempotency_window_t    last;
-    ngx_http_idempotency_window_t    before;
-
-    /* when these were last done */
-    ngx_atomic_t                     expired;
-    ngx_atomic_t                     warned_filling;
-    ngx_atomic_t                     warned_too_small;
-    size_t                           size;      /* of the store, at that time */
-} ngx_http_idempotency_growth_t;
-
-
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_EVICTED = 0,
     NGX_HTTP_IDEMPOTENCY_DATA_LOST,
@@ -117,7 +91,11 @@ struct ngx_http_idempotency_shared_s {
     ngx_atomic_t                     eviction;  /* 1 + idem_eviction; or 0 */
     ngx_atomic_t                     losses[NGX_HTTP_IDEMPOTENCY_LOSSES];
                                                 /* Unix time of the latest */
-    ngx_http_idempotency_growth_t    growth;
+
+    /* see stores/capacity.c */
+    struct idem_growth               growth;
+    size_t                           size;      /* that its warnings are for */
+    atomic_ulong                     expired;   /* when that was last done */
 
     /* workers read census[censuses % 2], while the other one is written */
     ngx_atomic_t                     censuses;

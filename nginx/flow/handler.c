@@ -247,7 +247,7 @@ ngx_http_idempotency_guard_here(ngx_http_request_t *r,
 
     if (ctx->met_token && !ctx->conf->verifier && !ctx->conf->token_off) {
         ngx_http_idempotency_warn(r, ctx->conf->watch,
-                                  NGX_HTTP_IDEMPOTENCY_TOKEN_DROPPED);
+                                  IDEM_WARN_TOKEN_DROPPED);
     }
 
     if (r->stream) {

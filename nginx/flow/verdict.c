@@ -91,7 +91,7 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
     if (claim.status == IDEM_OK
         && (claim.verdict == IDEM_REPLAY || claim.verdict == IDEM_MISMATCH))
     {
-        ngx_http_idempotency_watch_tenants(r, ctx);
+        ngx_http_idempotency_watch_duplicate(r, ctx);
     }
 
     return ngx_http_idempotency_follow(r, ctx, &claim);
@@ -145,7 +145,7 @@ ngx_http_idempotency_follow(ngx_http_request_t *r,
 
     if (claim->met_other_trust) {
         ngx_http_idempotency_warn(r, ctx->conf->watch,
-                                  NGX_HTTP_IDEMPOTENCY_SCOPE_COLLIDES);
+                                  IDEM_WARN_SCOPES_COLLIDE);
     }
 
     if (claim->status != IDEM_OK && step != IDEM_HTTP_DROP_BODY) {

@@ -86,10 +86,6 @@ ngx_uint_t ngx_http_idempotency_keyless(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *text);
 
-/* keyless.c */
-
-void ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx);
-
 /* lenient.c */
 
 ngx_int_t ngx_http_idempotency_note_lenient(ngx_http_idempotency_ctx_t *ctx);

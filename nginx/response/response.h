@@ -226,11 +226,6 @@ ngx_uint_t ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex);
 ngx_int_t ngx_http_idempotency_stream_header(ngx_http_idempotency_exec_t *ex);
 ngx_int_t ngx_http_idempotency_stream_body(ngx_http_idempotency_exec_t *ex);
 
-/* tenants.c */
-
-void ngx_http_idempotency_watch_tenants(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
-
 /* trace.c */
 
 void ngx_http_idempotency_trace(ngx_http_request_t *r, ngx_str_t *id);
@@ -241,6 +236,9 @@ ngx_uint_t ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *scope);
 void ngx_http_idempotency_watch(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_watch_duplicate(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx);
 
 /* whole.c */
 

@@ -289,7 +289,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
                                            ex->outcome))
     {
         ngx_http_idempotency_warn(ex->request, ex->conf->watch,
-                                  NGX_HTTP_IDEMPOTENCY_NO_RECORD);
+                                  IDEM_WARN_NO_RECORD);
     }
 
     /* with its copy of the response, which need not wait for a slow client */
@@ -307,6 +307,6 @@ ngx_http_idempotency_check_outer(ngx_http_request_t *r,
 {
     if (ctx->peek->status == IDEM_OK && ctx->peek->cell.state == IDEM_LOCKED) {
         ngx_http_idempotency_warn(r, ctx->exec->conf->watch,
-                                  NGX_HTTP_IDEMPOTENCY_NO_RECORD);
+                                  IDEM_WARN_NO_RECORD);
     }
 }

@@ -1,134 +1,199 @@
 
 /*
- * Signs in an execution that its retries will go wrong: they will have another
- * scope, callers share one, or a replay will sign a user in again.  They are
- * found in the scope's value, so a "map" hides none.
+ * Gives the detectors of src/warnings/ the facts of a request.
  */
 
 
 #include "response.h"
 
 
-/* "Often" is 10 of a worker's 100 executions in a row. */
-#define NGX_HTTP_IDEMPOTENCY_WINDOW  100
-#define NGX_HTTP_IDEMPOTENCY_OFTEN   10
-
-/* After the first window, one scope of so many is searched. */
-#define NGX_HTTP_IDEMPOTENCY_SAMPLE  61
-
-/* A shorter cookie may be part of a scope by chance. */
-#define NGX_HTTP_IDEMPOTENCY_COOKIE_MIN  8
+static void ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_facts *facts);
+static void ngx_http_idempotency_take_warning(void *data,
+    enum idem_warning kind, struct idem_bytes subject);
+static struct idem_fields ngx_http_idempotency_request_fields(void *data);
+static struct idem_fields ngx_http_idempotency_copy_fields(ngx_pool_t *pool,
+    ngx_list_t *list);
 
 
-static ngx_uint_t ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx);
-static ngx_uint_t ngx_http_idempotency_scope_signed(ngx_str_t *scope);
-static ngx_uint_t ngx_http_idempotency_scope_expires(ngx_str_t *scope,
-    ngx_msec_t ttl);
-static ngx_uint_t ngx_http_idempotency_renews(ngx_http_request_t *r,
-    ngx_str_t *set_cookie, ngx_str_t *scope);
+#define ngx_http_idempotency_facts(ctx)                                       \
+    { .detector = &(ctx)->conf->watch->detector,                              \
+      .request = ctx,                                                         \
+      .warn = ngx_http_idempotency_take_warning,                              \
+      .list_fields = ngx_http_idempotency_request_fields }
 
 
-/*
- * Called with the header of an execution's response.  Only requests that the
- * backend has accepted count, so that strangers cannot raise a warning.
- */
+/* Called with the header of an execution's response. */
 
 void
 ngx_http_idempotency_watch(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_uint_t                        scoped;
+    struct idem_facts  facts = ngx_http_idempotency_facts(ctx);
+
+    ngx_str_t                         space;
     ngx_table_elt_t                  *h;
     ngx_http_idempotency_loc_conf_t  *conf;
 
-    if (r->headers_out.status >= NGX_HTTP_BAD_REQUEST) {
-        return;
-    }
-
-    ngx_http_idempotency_watch_tenants(r, ctx);
-
     conf = ctx->conf;
 
-    scoped = !ctx->refused && ngx_http_idempotency_watch_scope(r, ctx);
+    facts.rules = &conf->rules;
+    facts.status = r->headers_out.status;
+
+    if (!ctx->refused) {
+        ngx_http_idempotency_describe_caller(r, ctx, &facts);
+
+        facts.scope = ngx_http_idempotency_bytes(&ctx->scope);
+        facts.names_nobody = !ctx->fallback
+                            && ngx_http_idempotency_scope_empty(r, conf->scope);
+        facts.kept_until = ngx_time() + (time_t) (conf->ttl / 1000);
+        facts.id_has_body = conf->key_space_body;
+    }
+
+    if (facts.id_has_body && ctx->outer == NULL
+        && ngx_http_idempotency_expand(ctx, conf->key_space, &space) == NGX_OK)
+    {
+        facts.key = ngx_http_idempotency_bytes(&ctx->key);
+        facts.key_space = ngx_http_idempotency_bytes(&space);
+    }
 
     ngx_http_idempotency_each_field(h, &r->headers_out.headers) {
 
-        if (!h->hash || !ngx_http_idempotency_key_is(h->key, "Set-Cookie")) {
-            continue;
-        }
-
-        if (scoped && ngx_http_idempotency_renews(r, &h->value, &ctx->scope)) {
-            ngx_http_idempotency_warn(r, conf->watch,
-                                      NGX_HTTP_IDEMPOTENCY_SCOPE_RENEWED);
-        }
-
-        if (!conf->watch->session_logged
-            && !idem_http_is_hidden(&conf->rules,
-                                    ngx_http_idempotency_bytes(&h->key))
-            && idem_http_is_session_cookie(
-                   ngx_http_idempotency_bytes(&h->value)))
+        if (ngx_http_idempotency_key_is(h->key, "Set-Cookie")
+            && facts.response_fields.all == NULL)
         {
-            conf->watch->session_logged = 1;
-
-            ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                          "idempotency: a guarded response sets a session "
-                          "cookie, and a replay would undo a logout; do not "
-                          "guard logins, or use \"idempotency_hide_header "
-                          "Set-Cookie\"");
+            facts.response_fields = ngx_http_idempotency_copy_fields(r->pool,
+                                                       &r->headers_out.headers);
         }
+    }
+
+    idem_detect_execution(&facts);
+}
+
+
+/* Called for a replay and for a mismatch. */
+
+void
+ngx_http_idempotency_watch_duplicate(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    struct idem_facts  facts = ngx_http_idempotency_facts(ctx);
+
+    /* a fault of the former scope is already cured */
+
+    if (ctx->refused
+        || (ctx->former_id
+            && ngx_memcmp(&ctx->id, ctx->former_id, IDEM_ID_LEN) == 0))
+    {
+        return;
+    }
+
+    ngx_http_idempotency_describe_caller(r, ctx, &facts);
+    idem_detect_duplicate(&facts);
+}
+
+
+/* Called when a request has ended. */
+
+void
+ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
+{
+    struct idem_facts              facts;
+    ngx_http_request_t            *r;
+    ngx_http_idempotency_watch_t  *watch;
+
+    r = ctx->request;
+    watch = ctx->conf->watch;
+
+    if (ctx->has_id) {
+
+        if (idem_detect_key(&watch->detector,
+                            watch->said[IDEM_WARN_KEY_NOT_FOUND].given))
+        {
+            ngx_http_idempotency_withdraw(r, watch, IDEM_WARN_KEY_NOT_FOUND);
+        }
+
+    } else if (ctx->lacks_key) {
+        facts = (struct idem_facts) ngx_http_idempotency_facts(ctx);
+        facts.status = ngx_max(r->headers_out.status, r->err_status);
+
+        idem_detect_keyless(&facts);
     }
 }
 
 
-/* Returns 0 if the scope names no caller. */
-
-static ngx_uint_t
-ngx_http_idempotency_watch_scope(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx)
+static void
+ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_facts *facts)
 {
-    ngx_uint_t                     n;
-    ngx_http_idempotency_watch_t  *watch;
+    ngx_str_t                          caller;
+    ngx_http_idempotency_main_conf_t  *mcf;
 
-    static ngx_str_t  cookie = ngx_string("cookie");
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
-    watch = ctx->conf->watch;
-    n = watch->executions++;
+    facts->id = &ctx->id;
+    facts->store = (uintptr_t) ctx->conf->store;
+    facts->host = ngx_http_idempotency_bytes(&r->headers_in.server);
 
-    if (n % NGX_HTTP_IDEMPOTENCY_WINDOW == 0) {
-        watch->empty = 0;
+    if (ctx->conf->verifier && !ctx->fallback
+        && ngx_http_complex_value(r, mcf->caller->value, &caller) == NGX_OK)
+    {
+        facts->caller = ngx_http_idempotency_bytes(&caller);
+        facts->tenants = ngx_http_idempotency_token_tenants(r, ctx->conf);
+    }
+}
+
+
+static void
+ngx_http_idempotency_take_warning(void *data, enum idem_warning kind,
+    struct idem_bytes subject)
+{
+    ngx_http_idempotency_ctx_t  *ctx = data;
+
+    ngx_str_t  text = { subject.len, (u_char *) subject.data };
+
+    ngx_http_idempotency_warn_about(ctx->request, ctx->conf->watch, kind,
+                                    &text);
+}
+
+
+static struct idem_fields
+ngx_http_idempotency_request_fields(void *data)
+{
+    ngx_http_idempotency_ctx_t  *ctx = data;
+
+    return ngx_http_idempotency_copy_fields(ctx->request->pool,
+                                            &ctx->request->headers_in.headers);
+}
+
+
+/* Without memory there are none, and a later request raises the warning. */
+
+static struct idem_fields
+ngx_http_idempotency_copy_fields(ngx_pool_t *pool, ngx_list_t *list)
+{
+    size_t              n;
+    ngx_table_elt_t    *h;
+    struct idem_field  *all;
+
+    n = 0;
+
+    ngx_http_idempotency_each_field(h, list) {
+        n++;
     }
 
-    if (!ctx->fallback
-        && ngx_http_idempotency_scope_empty(r, ctx->conf->scope))
-    {
+    all = ngx_palloc(pool, n * sizeof(struct idem_field));
+    n = 0;
 
-        /* where the body is part of the key, only its sender can repeat it */
+    ngx_http_idempotency_each_field(h, list) {
 
-        if (!ctx->conf->key_space_body
-            && (++watch->empty == NGX_HTTP_IDEMPOTENCY_OFTEN
-                || ngx_http_idempotency_count_fields(r, &cookie)))
-        {
-            ngx_http_idempotency_warn(r, watch,
-                                      NGX_HTTP_IDEMPOTENCY_SCOPE_EMPTY);
+        if (all && h->hash) {
+            all[n].name = ngx_http_idempotency_bytes(&h->key);
+            all[n++].value = ngx_http_idempotency_bytes(&h->value);
         }
-
-        return 0;
     }
 
-    if (n >= NGX_HTTP_IDEMPOTENCY_WINDOW && n % NGX_HTTP_IDEMPOTENCY_SAMPLE) {
-        return 1;
-    }
-
-    if (ngx_http_idempotency_scope_signed(&ctx->scope)) {
-        ngx_http_idempotency_warn(r, watch, NGX_HTTP_IDEMPOTENCY_SCOPE_SIGNED);
-
-    } else if (ngx_http_idempotency_scope_expires(&ctx->scope, ctx->conf->ttl))
-    {
-        ngx_http_idempotency_warn(r, watch, NGX_HTTP_IDEMPOTENCY_SCOPE_EXPIRES);
-    }
-
-    return 1;
+    return (struct idem_fields) { all, n };
 }
 
 
@@ -168,97 +233,4 @@ ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     }
 
     return empty;
-}
-
-
-/*
- * It has a parameter that changes with each request, as in SigV4, OAuth 1,
- * Digest and Hawk.  In base64, nothing but "=" follows a "=".
- */
-
-static ngx_uint_t
-ngx_http_idempotency_scope_signed(ngx_str_t *scope)
-{
-    u_char     *p, *last;
-    ngx_str_t  *name;
-
-    static ngx_str_t  names[] = {
-        ngx_string("signature="), ngx_string("nonce="), ngx_null_string
-    };
-
-    last = scope->data + scope->len;
-
-    for (name = names; name->len && scope->len; name++) {
-        p = ngx_strlcasestrn(scope->data, last, name->data, name->len - 1);
-
-        if (p && p + name->len < last && p[name->len] != '=') {
-            return 1;
-        }
-    }
-
-    return 0;
-}
-
-
-/* A JWT begins with "eyJ", the base64url of a brace, a quote and a letter. */
-
-static ngx_uint_t
-ngx_http_idempotency_scope_expires(ngx_str_t *scope, ngx_msec_t ttl)
-{
-    ngx_str_t  text;
-
-    text.data = scope->len ? memmem(scope->data, scope->len, "eyJ", 3) : NULL;
-    if (text.data == NULL) {
-        return 0;
-    }
-
-    text.len = scope->data + scope->len - text.data;
-
-    return ngx_http_idempotency_jwt_expires(&text)
-           < ngx_time() + (time_t) (ttl / 1000);
-}
-
-
-/* The field gives a new value to a cookie whose old value is in the scope. */
-
-static ngx_uint_t
-ngx_http_idempotency_renews(ngx_http_request_t *r, ngx_str_t *set_cookie,
-    ngx_str_t *scope)
-{
-    u_char                     *p, *last, *equals, buf[128];
-    ngx_str_t                   name, value;
-    ngx_http_variable_value_t  *old;
-
-    p = set_cookie->data;
-
-    last = ngx_strlchr(p, p + set_cookie->len, ';');
-    if (last == NULL) {
-        last = p + set_cookie->len;
-    }
-
-    equals = ngx_strlchr(p, last, '=');
-
-    /* an empty value ends a session */
-
-    if (equals == NULL || equals + 1 == last) {
-        return 0;
-    }
-
-    value.data = equals + 1;
-    value.len = last - value.data;
-
-    name.data = buf;
-    name.len = ngx_snprintf(buf, sizeof(buf), "cookie_%*s", equals - p, p)
-               - buf;
-
-    old = ngx_http_get_variable(r, &name, ngx_hash_strlow(buf, buf, name.len));
-
-    if (old == NULL || old->not_found || old->len > scope->len
-        || old->len < NGX_HTTP_IDEMPOTENCY_COOKIE_MIN)
-    {
-        return 0;
-    }
-
-    return ngx_memn2cmp(old->data, value.data, old->len, value.len) != 0
-           && memmem(scope->data, scope->len, old->data, old->len) != NULL;
 }

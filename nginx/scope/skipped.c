@@ -83,7 +83,7 @@ ngx_http_idempotency_check_skipped(ngx_http_idempotency_ctx_t *ctx,
     name = &((ngx_http_variable_t *) cmcf->variables.elts)[index].name;
 
     ngx_http_idempotency_warn_about(r, ctx->conf->watch,
-                                    NGX_HTTP_IDEMPOTENCY_SET_SKIPPED, name);
+                                    IDEM_WARN_SET_SKIPPED, name);
 
     ngx_log_error(NGX_LOG_ERR, log, 0,
                   "idempotency: the scope is refused, because it depends on "

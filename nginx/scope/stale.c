@@ -82,7 +82,7 @@ ngx_http_idempotency_check_stale(ngx_http_idempotency_ctx_t *ctx,
     v = cmcf->variables.elts;
 
     ngx_http_idempotency_warn_about(r, ctx->conf->watch,
-                                    NGX_HTTP_IDEMPOTENCY_TOKEN_READ_EARLY,
+                                    IDEM_WARN_TOKEN_READ_EARLY,
                                     &v[missed.index].name);
 
     ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,

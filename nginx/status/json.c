@@ -164,7 +164,8 @@ static void
 ngx_http_idempotency_json_capacity(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store)
 {
-    ngx_http_idempotency_capacity_t  cap;
+    ngx_str_t             advice;
+    struct idem_capacity  cap;
 
     if (ngx_http_idempotency_capacity(store, &cap) != NGX_OK) {
         ngx_http_idempotency_print(text, ",\"capacity\":null");
@@ -172,22 +173,26 @@ ngx_http_idempotency_json_capacity(ngx_http_idempotency_text_t *text,
     }
 
     ngx_http_idempotency_print(text, ",\"capacity\":{\"filling\":%s",
-                               cap.filling ? "true" : "false");
+                               cap.is_filling ? "true" : "false");
     ngx_http_idempotency_print(text,
-                               cap.measured ? ",\"needed\":%uL"
-                                            : ",\"needed\":null", cap.needed);
+                               cap.is_measured ? ",\"needed\":%uL"
+                                               : ",\"needed\":null",
+                               cap.needed_bytes);
     ngx_http_idempotency_print(text,
-                               cap.too_small ? ",\"full_in\":%T"
-                                             : ",\"full_in\":null",
-                               cap.full_in * 1000);
+                               cap.is_too_small ? ",\"full_in\":%uL"
+                                                : ",\"full_in\":null",
+                               cap.full_in_seconds * 1000);
 
-    if (cap.advice.len == 0) {
+    advice.data = (u_char *) cap.advice;
+    advice.len = ngx_strlen(cap.advice);
+
+    if (advice.len == 0) {
         ngx_http_idempotency_print(text, ",\"advice\":null}");
         return;
     }
 
     ngx_http_idempotency_print(text, ",\"advice\":");
-    ngx_http_idempotency_print_json(text, &cap.advice);
+    ngx_http_idempotency_print_json(text, &advice);
     ngx_http_idempotency_print(text, "}");
 }
 

@@ -419,10 +419,10 @@ ngx_http_idempotency_usage(ngx_http_idempotency_samples_t *out)
 static void
 ngx_http_idempotency_needed(ngx_http_idempotency_samples_t *out)
 {
-    ngx_http_idempotency_capacity_t  cap;
+    struct idem_capacity  cap;
 
     if (ngx_http_idempotency_capacity(out->store, &cap) == NGX_OK) {
-        ngx_http_idempotency_sample(out, "} %uL", cap.needed);
+        ngx_http_idempotency_sample(out, "} %uL", cap.needed_bytes);
     }
 }
 

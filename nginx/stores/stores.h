@@ -16,23 +16,6 @@
 #define NGX_HTTP_IDEMPOTENCY_WHY_MAX         512
 
 
-/* How full a store is, and will be. */
-
-typedef struct {
-    uint64_t        used;
-    uint64_t        limit;
-    ngx_uint_t      filling;     /* it is 80% full */
-
-    ngx_uint_t      measured;    /* the rate is known, and so are: */
-    uint64_t        needed;      /* at the current rate and ttl */
-    ngx_uint_t      too_small;
-    time_t          full_in;     /* if it is too small */
-
-    ngx_str_t       advice;      /* empty unless filling or too small */
-    u_char          text[128];
-} ngx_http_idempotency_capacity_t;
-
-
 extern struct idem_loop  ngx_http_idempotency_loop;
 
 
@@ -42,7 +25,7 @@ void ngx_http_idempotency_capacity_watch(ngx_http_idempotency_store_t *store);
 ngx_int_t ngx_http_idempotency_store_usage(ngx_http_idempotency_store_t *store,
     uint64_t *used, uint64_t *limit);
 ngx_int_t ngx_http_idempotency_capacity(ngx_http_idempotency_store_t *store,
-    ngx_http_idempotency_capacity_t *cap);
+    struct idem_capacity *cap);
 
 /* directive.c */
 

@@ -95,38 +95,28 @@ ngx_http_idempotency_lacks_jwt(ngx_http_request_t *r,
 }
 
 
-/*
- * The JSON Pointer and the value of the n-th claim of a verified token that
- * suggests a tenant.  NGX_DECLINED: there is none.
- */
+/* Returns what idem_jwt_tenants() has found in the verified token, if any. */
 
-ngx_int_t
-ngx_http_idempotency_token_tenant(ngx_http_request_t *r,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t n, ngx_keyval_t *claim)
+struct idem_bytes
+ngx_http_idempotency_token_tenants(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf)
 {
+    u_char                            *p, *last;
     ngx_http_idempotency_bearer_t     *bearer;
     ngx_http_idempotency_main_conf_t  *mcf;
 
-    bearer = conf->verifier ? ngx_http_idempotency_bearer(r, conf->verifier)
-                            : NULL;
+    bearer = ngx_http_idempotency_bearer(r, conf->verifier);
 
     if (bearer == NULL || bearer->result != NGX_HTTP_IDEMPOTENCY_JWT_OK) {
-        return NGX_DECLINED;
+        return (struct idem_bytes) { NULL, 0 };
     }
 
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
-    claim->key.data = ngx_http_idempotency_bearer_value(bearer,
-                                               mcf->token_vars.nelts + 2 * n);
-    if (claim->key.data == NULL) {
-        return NGX_DECLINED;
-    }
+    p = ngx_http_idempotency_bearer_value(bearer, mcf->token_vars.nelts);
+    last = bearer->verified.values.data + bearer->verified.values.len;
 
-    claim->key.len = ngx_strlen(claim->key.data);
-    claim->value.data = claim->key.data + claim->key.len + 1;
-    claim->value.len = ngx_strlen(claim->value.data);
-
-    return NGX_OK;
+    return (struct idem_bytes) { p, p ? last - p : 0 };
 }
 
 

@@ -174,8 +174,8 @@ ngx_int_t ngx_http_idempotency_check_token(ngx_http_request_t *r,
     ngx_http_idempotency_finding_t *found);
 ngx_int_t ngx_http_idempotency_lacks_jwt(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf);
-ngx_int_t ngx_http_idempotency_token_tenant(ngx_http_request_t *r,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t n, ngx_keyval_t *claim);
+struct idem_bytes ngx_http_idempotency_token_tenants(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf);
 ngx_int_t ngx_http_idempotency_token_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data);
 ngx_http_idempotency_verifier_t *ngx_http_idempotency_current_verifier(
@@ -252,7 +252,6 @@ ngx_http_idempotency_jwt_e ngx_http_idempotency_find_token(
 ngx_http_idempotency_jwt_e ngx_http_idempotency_verify_token(
     ngx_http_request_t *r, ngx_http_idempotency_bearer_t *bearer,
     ngx_str_t *token);
-time_t ngx_http_idempotency_jwt_expires(ngx_str_t *text);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_TOKEN_H_INCLUDED_ */

@@ -375,25 +375,9 @@ ngx_http_idempotency_token_values(ngx_http_request_t *r, struct idem_jwt *jwt,
         *p++ = '\0';
     }
 
-    p += idem_jwt_tenants(jwt, (char *) p);
+    p += idem_jwt_tenants(&jwt->claims, (char *) p);
 
     values->len = p - values->data;
 
     return NGX_OK;
-}
-
-
-/*
- * When the JWT at the start of text says that it expires.  Nothing is verified.
- * NGX_MAX_TIME_T_VALUE: never, or it is no JWT.
- */
-
-time_t
-ngx_http_idempotency_jwt_expires(ngx_str_t *text)
-{
-    int64_t  expires;
-
-    expires = idem_jwt_expires(ngx_http_idempotency_bytes(text));
-
-    return ngx_min(expires, NGX_MAX_TIME_T_VALUE);
 }

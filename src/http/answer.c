@@ -3,18 +3,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "../base/bytes.h"
 #include "rules.h"
-
-static struct idem_bytes
-to_bytes(const char *text)
-{
-	return (struct idem_bytes){text, text != NULL ? strlen(text) : 0};
-}
 
 enum idem_http_step
 idem_http_refuse(enum idem_problem_code code, const char *detail, struct idem_problem *ret_problem)
 {
-	*ret_problem = (struct idem_problem){.code = code, .detail = to_bytes(detail)};
+	*ret_problem = (struct idem_problem){.code = code, .detail = idem_bytes_of(detail)};
 	return IDEM_HTTP_ANSWER;
 }
 
@@ -52,12 +47,12 @@ idem_http_list_answer_fields(const struct idem_http_rules *rules, const struct i
 		memcpy(link + 1, docs_url.data, docs_url.len);
 		memcpy(link + 1 + docs_url.len, relation, sizeof relation - 1);
 		ret_fields[count++] =
-			(struct idem_field){to_bytes("Link"), {link, docs_url.len + sizeof relation}};
+			(struct idem_field){idem_bytes_of("Link"), {link, docs_url.len + sizeof relation}};
 	}
 	if (answer->invites_retry) {
 		(void)snprintf(buf, SECONDS_LEN, "%" PRIu64,
 		               rules->retry_after_ms / 1000 + (rules->retry_after_ms % 1000 > 0));
-		ret_fields[count++] = (struct idem_field){to_bytes("Retry-After"), to_bytes(buf)};
+		ret_fields[count++] = (struct idem_field){idem_bytes_of("Retry-After"), idem_bytes_of(buf)};
 	}
 	return count;
 }

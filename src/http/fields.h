@@ -3,6 +3,7 @@
 #define IDEM_HTTP_FIELDS_H
 
 #include "../base/ascii.h"
+#include "../base/bytes.h"
 #include "rules.h"
 
 /* Ignores letter case. */
@@ -20,6 +21,16 @@ is_same_name(struct idem_bytes a, struct idem_bytes b)
 }
 
 #define IS_NAMED(name, literal) is_same_name(name, (struct idem_bytes){literal, sizeof(literal) - 1})
+
+/* Returns the value of the first field with this name.  Its data is NULL if there is none. */
+static inline struct idem_bytes
+find_field(struct idem_fields fields, const char *name)
+{
+	for (size_t i = 0; i < fields.count; i++)
+		if (is_same_name(fields.all[i].name, idem_bytes_of(name)))
+			return fields.all[i].value;
+	return (struct idem_bytes){0};
+}
 
 /* Tells whether the configuration names the field as hidden. */
 static inline bool

@@ -24,6 +24,12 @@
 
 #include "../engine/flags.h"
 
+/* The header fields of a request or a response, in their order. */
+struct idem_fields {
+	const struct idem_field *all;
+	size_t count;
+};
+
 /* What happens to the retry of a key that is in doubt. */
 enum idem_http_doubt {
 	IDEM_HTTP_DOUBT_REJECT,
@@ -31,7 +37,7 @@ enum idem_http_doubt {
 	IDEM_HTTP_DOUBT_ASK,
 };
 
-/* What hosts configure.  Each has its own defaults, and owns what the members point to. */
+/* What hosts configure.  Each owns what the members point to. */
 struct idem_http_rules {
 	struct idem_key_rules key;
 	bool key_required;
@@ -45,6 +51,7 @@ struct idem_http_rules {
 	const struct idem_bytes *hidden; /* the names of the fields that only the first client gets */
 	size_t hidden_count;
 	bool hides_cookies;            /* Set-Cookie too, so that a replay brings no old session back */
+	bool hides_sessions;           /* only the cookies of idem_http_is_session_cookie() */
 	struct idem_bytes trace_field; /* the name of a field that the host adds to records, or empty */
 };
 

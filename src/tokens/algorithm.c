@@ -4,7 +4,7 @@
 #include <openssl/ec.h>
 #include <openssl/rsa.h>
 
-#include "jose.h"
+#include "../formats/jose.h"
 
 enum scheme { PKCS1, PSS, ECDSA, EDDSA, MAC };
 

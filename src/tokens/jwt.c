@@ -52,23 +52,6 @@ read_object(struct idem_bytes part, uint8_t *out, struct idem_json *json, size_t
 	return rc == IDEM_OK && json->values->type == IDEM_JSON_OBJECT ? IDEM_JWT_OK : IDEM_JWT_MALFORMED;
 }
 
-/* Leaves *ret_time alone if the claim is absent.  False: it is no number. */
-static bool
-read_time(struct idem_jose_object *claims, const char *name, int64_t *ret_time)
-{
-	const struct idem_json_value *value = idem_jose_member(claims, name);
-	double seconds;
-
-	if (value == NULL || (value->type != IDEM_JSON_INTEGER && value->type != IDEM_JSON_REAL))
-		return value == NULL;
-	seconds = strtod(idem_json_text(claims->json, value).data, NULL);
-	if (seconds >= (double)IDEM_JWT_NEVER)
-		*ret_time = IDEM_JWT_NEVER;
-	else
-		*ret_time = seconds > 0 ? (int64_t)seconds : 0;
-	return true;
-}
-
 static enum idem_jwt_result
 read_header(struct idem_jwt *jwt)
 {
@@ -108,18 +91,18 @@ read_claims(struct idem_jwt *jwt)
 	const struct idem_json_value *iss;
 
 	/* JavaScript writes NaN as null, and such a token must not last for ever. */
-	if (!read_time(&claims, "exp", &jwt->expires) || claims.has_null)
+	if (!idem_jose_read_time(&claims, "exp", &jwt->expires) || claims.has_null)
 		return IDEM_JWT_MALFORMED;
 	iss = idem_jose_member(&claims, "iss");
 	jwt->issuer = idem_jose_text(&jwt->claims, iss);
 	jwt->subject = idem_jose_text(&jwt->claims, idem_jose_member(&claims, "sub"));
-	if (!read_time(&claims, "nbf", &jwt->not_before) || (iss != NULL && iss->type != IDEM_JSON_STRING) ||
-	    claims.ambiguous)
+	if (!idem_jose_read_time(&claims, "nbf", &jwt->not_before) ||
+	    (iss != NULL && iss->type != IDEM_JSON_STRING) || claims.ambiguous)
 		return IDEM_JWT_MALFORMED;
 	if (jwt->subject.len > 0 && memchr(jwt->subject.data, '\0', jwt->subject.len) != NULL)
 		return IDEM_JWT_MALFORMED;
 	jwt->issued = jwt->not_before;
-	(void)read_time(&hints, "iat", &jwt->issued);
+	(void)idem_jose_read_time(&hints, "iat", &jwt->issued);
 	return IDEM_JWT_OK;
 }
 
@@ -270,23 +253,6 @@ idem_jwt_verify(const struct idem_jwt *jwt, const struct idem_keyset *set)
 	if (named_usable)
 		return IDEM_JWT_WRONG_ALGORITHM;
 	return named_skipped ? IDEM_JWT_SKIPPED_KEY : IDEM_JWT_UNKNOWN_KEY;
-}
-
-int64_t
-idem_jwt_expires(struct idem_bytes text)
-{
-	struct idem_bytes rest = {text.data, text.len < IDEM_JWT_MAX_BYTES ? text.len : IDEM_JWT_MAX_BYTES};
-	uint8_t decoded[IDEM_JWT_MAX_BYTES];
-	struct idem_json json = {0};
-	int64_t expires = IDEM_JWT_NEVER;
-	size_t len;
-
-	if (idem_jose_decode(next_part(&rest), decoded, &len) &&
-	    read_object(next_part(&rest), decoded, &json, &len) == IDEM_JWT_OK)
-		(void)read_time(&(struct idem_jose_object){.json = &json, .value = json.values}, "exp",
-		                &expires);
-	free(json.values);
-	return expires;
 }
 
 bool

@@ -4,10 +4,8 @@
 
 #include <idem/fingerprint.h>
 
+#include "../formats/jwt_hints.h"
 #include "keyset.h"
-
-#define IDEM_JWT_MAX_BYTES 16384
-#define IDEM_JWT_NEVER INT64_MAX
 
 enum idem_jwt_result {
 	IDEM_JWT_OK,
@@ -44,10 +42,11 @@ struct idem_jwt {
 	int64_t not_before; /* or 0 */
 	int64_t issued;     /* "iat", else "nbf", else 0 */
 	size_t payload_len;
+	struct idem_json claims;
 
 	/* Private. */
 	struct idem_bytes message, signature;
-	struct idem_json header, claims;
+	struct idem_json header;
 	idem_algorithms algorithm;
 	bool has_nonce;
 	uint8_t *decoded;
@@ -72,9 +71,6 @@ enum idem_jwt_result idem_jwt_verify(const struct idem_jwt *jwt,
 /* Tells whether its header's "typ" names a kind of token that grants no access. */
 bool idem_jwt_has_other_purpose(const struct idem_jwt *jwt);
 
-/* When the JWT at the start of text says that it expires, or IDEM_JWT_NEVER.  Nothing is verified. */
-int64_t idem_jwt_expires(struct idem_bytes text);
-
 /* The SHA-256 that a token or a key file is remembered by.  It allocates nothing.  False: OpenSSL failed. */
 bool idem_jwt_sha256(struct idem_bytes text, uint8_t digest[IDEM_SHA256_LEN]) IDEM_MUST_CHECK;
 
@@ -92,11 +88,5 @@ enum idem_jwt_claim idem_jwt_claim(const struct idem_jwt *jwt, const struct idem
 
 /* Writes "ISSUER#SUBJECT" and returns its length: at most 3 * payload_len, and 0 without a usable subject. */
 size_t idem_jwt_caller(const struct idem_jwt *jwt, char *out);
-
-/*
- * Writes the JSON Pointer and the text of each claim whose name suggests a tenant, each followed by a NUL.
- * Returns the length: at most 2 * payload_len.
- */
-size_t idem_jwt_tenants(const struct idem_jwt *jwt, char *out);
 
 #endif

@@ -2,8 +2,8 @@
 #ifndef IDEM_KEYSET_H
 #define IDEM_KEYSET_H
 
+#include "../formats/jose.h"
 #include "algorithm.h"
-#include "jose.h"
 
 #define IDEM_KEYSET_MAX_BYTES (256 * 1024)
 

@@ -2,7 +2,6 @@
 token_sources = files(
   'algorithm.c',
   'claims.c',
-  'jose.c',
   'jwk.c',
   'jwt.c',
   'keyset.c',

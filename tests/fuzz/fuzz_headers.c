@@ -7,48 +7,11 @@
 
 /* NOLINTBEGIN(bugprone-suspicious-include) */
 #include "../../nginx/request/nested.c"
-#include "../../nginx/response/watch.c"
 #include "../../nginx/scope/value.c"
+#include "../../src/warnings/scopes.c"
 /* NOLINTEND(bugprone-suspicious-include) */
 
 #define OLD_COOKIE "12345678"
-
-/* NOLINTBEGIN(misc-unused-parameters): stand-ins for nginx */
-
-u_char *
-ngx_snprintf(u_char *buf, size_t max, const char *fmt, ...)
-{
-	va_list args;
-
-	va_start(args, fmt);
-	buf = ngx_vslprintf(buf, buf + max, fmt, args);
-	va_end(args);
-	return buf;
-}
-
-ngx_uint_t
-ngx_hash_strlow(u_char *dst, u_char *src, size_t n)
-{
-	ngx_strlow(dst, src, n);
-	return 0;
-}
-
-ngx_int_t
-ngx_memn2cmp(u_char *s1, u_char *s2, size_t n1, size_t n2)
-{
-	return n1 != n2 || memcmp(s1, s2, n1) != 0;
-}
-
-/* The request has one cookie, "s". */
-ngx_http_variable_value_t *
-ngx_http_get_variable(ngx_http_request_t *r, ngx_str_t *name, ngx_uint_t key)
-{
-	static ngx_http_variable_value_t old = {.len = sizeof OLD_COOKIE - 1, .data = (u_char *)OLD_COOKIE};
-
-	return ngx_http_idempotency_key_is(*name, "cookie_s") ? &old : NULL;
-}
-
-/* NOLINTEND(misc-unused-parameters) */
 
 static void
 require_within(ngx_str_t part, ngx_http_request_t *r)
@@ -135,12 +98,14 @@ read_set_cookie(const uint8_t *data, size_t size)
 {
 	ngx_http_request_t *r = request_with("Set-Cookie", data, size);
 	ngx_str_t *value = &((ngx_table_elt_t *)r->headers_in.headers.part.elts)->value;
-	ngx_str_t scope = ngx_string("user " OLD_COOKIE);
+	const struct idem_field cookie = {idem_bytes_of("Cookie"), idem_bytes_of("s=" OLD_COOKIE)};
+	const struct idem_field any = {cookie.name, {data, size}};
 	char *text = string_copy(data, size);
 
 	require(!idem_http_is_session_cookie(ngx_http_idempotency_bytes(value)) ||
 	        memchr(data, '=', size) != NULL);
-	if (ngx_http_idempotency_renews(r, value, &scope))
+	require(!has_any_of(find_cookie((struct idem_fields){&any, 1}, idem_bytes_of("s")), ";", 1));
+	if (renews_scope(any.value, (struct idem_fields){&cookie, 1}, idem_bytes_of("user " OLD_COOKIE)))
 		require(strncasecmp(text, "s=", 2) == 0 && text[2] != ';' &&
 		        strncmp(text + 2, OLD_COOKIE ";", sizeof OLD_COOKIE) != 0);
 	free(text);
@@ -155,7 +120,7 @@ read_scope(const uint8_t *data, size_t size)
 	const uint8_t *url = memmem(data, size, "://", 3);
 
 	require(ngx_http_idempotency_covers_bearer(r, &h->value));
-	require(!ngx_http_idempotency_scope_signed(&h->value) || memchr(data, '=', size) != NULL);
+	require(!is_signature(scope) || memchr(data, '=', size) != NULL);
 	require((idem_http_distrust_scope(scope, issuer) == IDEM_TRUST_SUSPECT) ==
 	        (memmem(data, size, "id#", 3) != NULL));
 	require((idem_http_distrust_scope(scope, any) == IDEM_TRUST_SUSPECT) ==

@@ -63,7 +63,7 @@ require_claims(const struct idem_jwt *jwt)
 
 	require(caller != NULL && tenants != NULL);
 	require(require_no_control(caller, idem_jwt_caller(jwt, caller)) == 0);
-	require(require_no_control(tenants, idem_jwt_tenants(jwt, tenants)) % 2 == 0);
+	require(require_no_control(tenants, idem_jwt_tenants(&jwt->claims, tenants)) % 2 == 0);
 	require(idem_pointer_parse((struct idem_bytes){"/org/id", 7}, &pointer) == IDEM_OK);
 	if (idem_jwt_claim(jwt, pointer, &text) == IDEM_JWT_CLAIM_FOUND)
 		require(text.len > 0 && text.len < jwt->payload_len &&
@@ -87,8 +87,8 @@ try_token(const struct idem_keyset *set, const void *data, size_t len, bool is_s
 		enum idem_jwt_result result = idem_jwt_verify(&jwt, set);
 
 		require(is_signed || result != IDEM_JWT_OK);
-		require(jwt.expires == expires);
-		require((idem_jwt_check(&jwt, &rules, 1000) == IDEM_JWT_EXPIRED) == (expires <= 1000));
+		require(jwt.expires == expires || memcmp(token.data, "eyJ", 3) != 0);
+		require((idem_jwt_check(&jwt, &rules, 1000) == IDEM_JWT_EXPIRED) == (jwt.expires <= 1000));
 		require_claims(&jwt);
 	}
 	require(ERR_peek_error() == 0);

@@ -2,6 +2,9 @@
 #include "jose.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+
+#include "../base/utf8.h"
 
 static bool
 is_same(const struct idem_json *json, const struct idem_json_value *a, const struct idem_json_value *b)
@@ -92,4 +95,54 @@ idem_jose_show(struct idem_bytes id, char shown[IDEM_JOSE_SHOWN_LEN])
 			len += (size_t)snprintf(shown + len, sizeof "%00", "%%%02X", p[i]);
 	}
 	shown[len] = '\0';
+}
+
+bool
+idem_jose_read_time(struct idem_jose_object *claims, const char *name, int64_t *ret_time)
+{
+	const struct idem_json_value *value = idem_jose_member(claims, name);
+	double seconds;
+
+	if (value == NULL || (value->type != IDEM_JSON_INTEGER && value->type != IDEM_JSON_REAL))
+		return value == NULL;
+	seconds = strtod(idem_json_text(claims->json, value).data, NULL);
+	if (seconds >= (double)IDEM_JWT_NEVER)
+		*ret_time = IDEM_JWT_NEVER;
+	else
+		*ret_time = seconds > 0 ? (int64_t)seconds : 0;
+	return true;
+}
+
+bool
+idem_jose_is_unsafe(struct idem_bytes text)
+{
+	const uint8_t *p = text.data;
+
+	for (size_t i = 0; i < text.len; i++)
+		if (p[i] < 0x20 || p[i] == 0x7f)
+			return true;
+	return text.len > 0 && !idem_is_utf8(text);
+}
+
+char *
+idem_jose_put(char *out, struct idem_bytes text)
+{
+	memcpy(out, text.data, text.len);
+	return out + text.len;
+}
+
+char *
+idem_jose_put_escaped(char *out, struct idem_bytes text, const char *special, const char *first, const char *second)
+{
+	const char *p = text.data;
+
+	for (size_t i = 0; i < text.len; i++) {
+		const char *escape = p[i] == special[0] ? first : second;
+
+		if (p[i] == special[0] || p[i] == special[1])
+			out = idem_jose_put(out, (struct idem_bytes){escape, strlen(escape)});
+		else
+			*out++ = p[i];
+	}
+	return out;
 }

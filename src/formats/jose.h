@@ -10,7 +10,10 @@
 
 #include <string.h>
 
-#include "../formats/json.h"
+#include "json.h"
+
+#define IDEM_JWT_MAX_BYTES 16384
+#define IDEM_JWT_NEVER INT64_MAX
 
 /* Bytes of a key id as idem_jose_show() writes it, with the NUL. */
 #define IDEM_JOSE_SHOWN_LEN 200
@@ -35,6 +38,16 @@ bool idem_jose_decode(struct idem_bytes text, uint8_t *out, size_t *ret_len);
 
 /* Writes the beginning of a key id so that it is safe between quotes in a log, in JSON and on a terminal. */
 void idem_jose_show(struct idem_bytes id, char shown[IDEM_JOSE_SHOWN_LEN]);
+
+/* Reads Unix seconds, and leaves *ret_time alone if the claim is absent.  False: it is no number. */
+bool idem_jose_read_time(struct idem_jose_object *claims, const char *name, int64_t *ret_time);
+
+/* Tells whether the text has a control character, or is not UTF-8. */
+bool idem_jose_is_unsafe(struct idem_bytes text);
+
+/* These write text, and return its end.  The second replaces the two special characters. */
+char *idem_jose_put(char *out, struct idem_bytes text);
+char *idem_jose_put_escaped(char *out, struct idem_bytes text, const char *special, const char *first, const char *second);
 
 static inline bool
 idem_jose_equal(struct idem_bytes a, struct idem_bytes b)

@@ -1,0 +1,51 @@
+/* Compares and splits runs of bytes.  An empty run may have NULL as its data. */
+#ifndef IDEM_BASE_BYTES_H
+#define IDEM_BASE_BYTES_H
+
+#include <string.h>
+
+#include <idem/types.h>
+
+/* NULL counts as empty. */
+static inline struct idem_bytes
+idem_bytes_of(const char *text)
+{
+	return (struct idem_bytes){text, text != NULL ? strlen(text) : 0};
+}
+
+static inline bool
+idem_bytes_equal(struct idem_bytes a, struct idem_bytes b)
+{
+	return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
+}
+
+static inline bool
+idem_bytes_is(struct idem_bytes bytes, const char *text)
+{
+	return idem_bytes_equal(bytes, idem_bytes_of(text));
+}
+
+/* Takes up to len bytes from the start of *rest. */
+static inline struct idem_bytes
+idem_bytes_take(struct idem_bytes *rest, size_t len)
+{
+	struct idem_bytes part = {rest->data, len < rest->len ? len : rest->len};
+
+	if (part.len > 0)
+		*rest = (struct idem_bytes){(const char *)rest->data + part.len, rest->len - part.len};
+	return part;
+}
+
+/* Takes what precedes the next separator, or all that is left, and drops that separator. */
+static inline struct idem_bytes
+idem_bytes_split(struct idem_bytes *rest, char separator)
+{
+	const char *end = rest->len > 0 ? memchr(rest->data, separator, rest->len) : NULL;
+	struct idem_bytes part =
+		idem_bytes_take(rest, end != NULL ? (size_t)(end - (const char *)rest->data) : rest->len);
+
+	(void)idem_bytes_take(rest, 1);
+	return part;
+}
+
+#endif

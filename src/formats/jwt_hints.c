@@ -1,0 +1,132 @@
+/* Reads the expiry and the tenants of a JWT that may be unverified. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem() */
+#endif
+#include "jwt_hints.h"
+
+#include <stdlib.h>
+
+#include "../base/ascii.h"
+#include "../base/bytes.h"
+
+/*
+ * A JWT begins with "eyJ", the base64url of a brace, a quote and a letter.  The caller frees claims->values,
+ * whatever the result.
+ */
+static bool
+find_claims(struct idem_bytes text, uint8_t buf[IDEM_JWT_MAX_BYTES], struct idem_json *claims)
+{
+	const char *start = text.len > 0 ? memmem(text.data, text.len, "eyJ", 3) : NULL;
+	struct idem_bytes token, header;
+	size_t len;
+
+	if (start == NULL)
+		return false;
+	(void)idem_bytes_take(&text, (size_t)(start - (const char *)text.data));
+	token = idem_bytes_take(&text, IDEM_JWT_MAX_BYTES);
+	header = idem_bytes_split(&token, '.');
+	if (!idem_jose_decode(header, buf, &len) ||
+	    !idem_jose_decode(idem_bytes_split(&token, '.'), buf, &len))
+		return false;
+	buf[len] = '\0';
+	return idem_json_read((char *)buf, len, claims) == IDEM_OK &&
+	       claims->values->type == IDEM_JSON_OBJECT;
+}
+
+int64_t
+idem_jwt_expires(struct idem_bytes text)
+{
+	uint8_t buf[IDEM_JWT_MAX_BYTES];
+	struct idem_json json = {0};
+	int64_t expires = IDEM_JWT_NEVER;
+
+	if (find_claims(text, buf, &json))
+		(void)idem_jose_read_time(&(struct idem_jose_object){.json = &json, .value = json.values},
+		                          "exp", &expires);
+	free(json.values);
+	return expires;
+}
+
+/* Ignores case, "_", "-" and a namespace, as in "https://example.com/tenant_id" or "custom:tenantId". */
+static bool
+suggests_tenant(struct idem_bytes name)
+{
+	static const char *const words[] = {
+		"tid",          "tenant",         "tenantid",       "org",        "orgid", "orgcode",
+		"organization", "organizationid", "organisationid", "workspaceid"};
+	const char *p = name.data;
+	char word[16];
+	size_t len = 0;
+
+	for (size_t i = 0; i < name.len; i++) {
+		if (p[i] == '/' || p[i] == ':' || p[i] == '.')
+			len = 0;
+		else if (p[i] != '_' && p[i] != '-' && len < sizeof word)
+			word[len++] = p[i];
+	}
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (idem_ascii_is((struct idem_bytes){word, len}, words[i]))
+			return true;
+	return false;
+}
+
+/* inner is the rest of the pointer, after the name. */
+static char *
+put_tenant(char *out, struct idem_bytes name, const char *inner, struct idem_bytes value)
+{
+	if (value.len == 0 || idem_jose_is_unsafe(value) || idem_jose_is_unsafe(name))
+		return out;
+	*out++ = '/';
+	out = idem_jose_put_escaped(out, name, "~/", "~0", "~1");
+	out = idem_jose_put(idem_jose_put(out, (struct idem_bytes){inner, strlen(inner) + 1}), value);
+	*out++ = '\0';
+	return out;
+}
+
+size_t
+idem_jwt_tenants(const struct idem_json *json, char *out)
+{
+	struct idem_json_value *end = idem_json_after(json->values);
+	char *p = out;
+
+	for (struct idem_json_value *each = json->values + 1; each < end; each = idem_json_after(each + 1)) {
+		struct idem_bytes name = idem_json_text(json, each);
+		struct idem_jose_object inner = {.json = json, .value = each + 1};
+		bool is_tenant = suggests_tenant(name);
+
+		/* Firebase has "firebase": {"tenant": ...}, Clerk "o": {"id": ...}, Keycloak "organization":
+		 * [...]. */
+		if (idem_ascii_is(name, "firebase"))
+			p = put_tenant(p, name, "/tenant",
+			               idem_jose_text(json, idem_jose_member(&inner, "tenant")));
+		else if (inner.value->type == IDEM_JSON_OBJECT && (is_tenant || idem_ascii_is(name, "o")))
+			p = put_tenant(p, name, "/id", idem_jose_text(json, idem_jose_member(&inner, "id")));
+		else if (is_tenant && inner.value->type == IDEM_JSON_ARRAY && inner.value->len == 1)
+			p = put_tenant(p, name, "/0", idem_jose_text(json, inner.value + 1));
+		else if (is_tenant)
+			p = put_tenant(p, name, "", idem_jose_text(json, inner.value));
+	}
+	return (size_t)(p - out);
+}
+
+bool
+idem_jwt_find_tenants(struct idem_bytes text, char *out, struct idem_bytes *ret_tenants,
+                      struct idem_bytes *ret_subject)
+{
+	uint8_t buf[IDEM_JWT_MAX_BYTES];
+	struct idem_json json = {0};
+	bool found = find_claims(text, buf, &json);
+
+	if (found) {
+		struct idem_jose_object claims = {.json = &json, .value = json.values};
+		struct idem_bytes subject = idem_jose_text(&json, idem_jose_member(&claims, "sub"));
+		size_t len = idem_jwt_tenants(&json, out);
+
+		if (subject.len > 0)
+			memcpy(out + len, subject.data, subject.len);
+		*ret_tenants = (struct idem_bytes){out, len};
+		*ret_subject = (struct idem_bytes){out + len, subject.len};
+	}
+	free(json.values);
+	return found;
+}

@@ -1,0 +1,23 @@
+/* What a JWT suggests about its lifetime and its tenant, for warnings.  Nothing here verifies a token. */
+#ifndef IDEM_JWT_HINTS_H
+#define IDEM_JWT_HINTS_H
+
+#include "jose.h"
+
+/* Returns when the first JWT within text expires, in Unix seconds, or IDEM_JWT_NEVER. */
+int64_t idem_jwt_expires(struct idem_bytes text);
+
+/*
+ * Writes the JSON Pointer and the text of each claim whose name suggests a tenant, each followed by a NUL.
+ * Returns the length, which is at most twice that of the claims' JSON.
+ */
+size_t idem_jwt_tenants(const struct idem_json *json, char *out);
+
+/*
+ * Does the same for the first JWT within text, and writes its subject after them.  out has room for
+ * 3 * text.len bytes.  False: there is no JWT.
+ */
+bool idem_jwt_find_tenants(struct idem_bytes text, char *out, struct idem_bytes *ret_tenants,
+                           struct idem_bytes *ret_subject);
+
+#endif

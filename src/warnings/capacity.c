@@ -1,0 +1,159 @@
+/* Measures a store's growth, and says how much room it needs. */
+#include "capacity.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#define WARN_EVERY_MS 3600000
+#define WINDOW_MS 30000
+#define WINDOW_MAX_MS 3600000
+#define MEGABYTE ((uint64_t)1 << 20)
+#define NEEDED_MAX ((uint64_t)1 << 60)
+
+static uint64_t
+larger(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+struct idem_writes
+idem_capacity_weigh(const struct store_kind *kind, size_t len, uint64_t ttl_ms)
+{
+	uint64_t bytes = kind->footprint != NULL ? kind->footprint(len) : len;
+
+	return (struct idem_writes){bytes, bytes * (ttl_ms / 1000) + bytes * (ttl_ms % 1000) / 1000};
+}
+
+/* A store that fills fast gets short windows, and a quiet one gets long ones. */
+static bool
+is_window_over(long length_ms, long previous_ms, uint64_t grown, uint64_t limit)
+{
+	if (length_ms < WINDOW_MS)
+		return length_ms >= IDEM_CAPACITY_CHECK_MS && grown >= limit / 8;
+	return grown >= limit / IDEM_CAPACITY_SAMPLE || length_ms / 2 >= previous_ms ||
+	       length_ms >= WINDOW_MAX_MS;
+}
+
+/*
+ * The growth of a local store is what was written to it.  That of a server is read from its usage, which
+ * includes other hosts' records and its overhead.
+ */
+void
+idem_capacity_measure(struct idem_growth *growth, const struct idem_capacity *capacity,
+                      struct idem_writes writes, unsigned long now_ms)
+{
+	unsigned long began_ms = growth->began_ms;
+	long length_ms = (long)(now_ms - began_ms);
+	uint64_t used = capacity->usage.used_bytes, used_before = growth->used_bytes;
+	uint64_t written = writes.bytes - growth->writes.bytes;
+	uint64_t grown =
+		capacity->kind->footprint != NULL ? written : larger(used, used_before) - used_before;
+
+	if (began_ms != 0 &&
+	    !is_window_over(length_ms, growth->last.length_ms, grown, capacity->usage.limit_bytes))
+		return;
+	if (!atomic_compare_exchange_strong(&growth->began_ms, &began_ms, now_ms))
+		return;
+	if (began_ms != 0) {
+		double rate = 1000.0 * (double)grown / (double)length_ms;
+		double ttl = written > 0 ? (double)(writes.byte_seconds - growth->writes.byte_seconds) /
+		                                   (double)written
+		                         : 0;
+
+		growth->before = growth->last;
+		growth->last = (struct idem_growth_window){rate, rate * ttl, length_ms};
+	}
+	growth->writes = writes;
+	growth->used_bytes = used;
+}
+
+static void
+advise(struct idem_capacity *capacity)
+{
+	const struct store_kind *kind = capacity->kind;
+	uint64_t limit = capacity->usage.limit_bytes,
+		 size = larger(capacity->needed_bytes / 10 * 13, limit / 2 * 3);
+	uint64_t megabytes = (size + MEGABYTE - 1) / MEGABYTE;
+	char *advice = capacity->advice, amount[24];
+	const size_t room = sizeof capacity->advice;
+
+	if (megabytes > 2048)
+		(void)snprintf(amount, sizeof amount, "%" PRIu64 "g", (megabytes + 1023) / 1024);
+	else
+		(void)snprintf(amount, sizeof amount, "%" PRIu64 "m", megabytes);
+
+	if (kind->on_server)
+		(void)snprintf(advice, room, "set \"%s %sb\" on the server", kind->limit_name, amount);
+	else if (kind->in_region)
+		(void)snprintf(advice, room, "set \"%s=%s\" and restart %s, which loses all keys",
+		               kind->limit_name, amount,
+		               (capacity->host & IDEM_HOSTS_GATEWAY) != 0 ? "nginx" : "the process");
+	else if (size <= capacity->size) /* only its disk is too small */
+		(void)snprintf(advice, room, "free %" PRIu64 " MB or more on its disk",
+		               larger(size - limit, kind->reserve_pages * (uint64_t)sysconf(_SC_PAGESIZE)) /
+		                       MEGABYTE);
+	else
+		(void)snprintf(advice, room, "%sset \"%s=%s\"",
+		               limit < capacity->size ? "free space on its disk and " : "", kind->limit_name,
+		               amount);
+}
+
+void
+idem_capacity_predict(const struct idem_growth *growth, struct idem_capacity *capacity)
+{
+	struct idem_growth_window window =
+		growth->before.needed <= growth->last.needed ? growth->before : growth->last;
+	uint64_t used = capacity->usage.used_bytes, limit = capacity->usage.limit_bytes;
+	/* A sixteenth is a reserve, or holds records that have just expired. */
+	uint64_t usable = limit - limit / 16;
+
+	capacity->is_filling = used * 5 >= limit * 4;
+	capacity->is_measured = growth->before.length_ms != 0;
+	capacity->needed_bytes = window.needed < (double)NEEDED_MAX ? (uint64_t)window.needed : NEEDED_MAX;
+	capacity->is_too_small = capacity->needed_bytes > usable && window.rate > 0;
+	capacity->full_in_seconds = capacity->is_too_small && used < usable
+	                                    ? (uint64_t)((double)(usable - used) / window.rate)
+	                                    : 0;
+
+	/* A server stops growing once records expire as fast as they come. */
+	if (capacity->is_measured && capacity->kind->footprint == NULL)
+		capacity->needed_bytes = larger(capacity->needed_bytes, used);
+	capacity->advice[0] = '\0';
+	if (capacity->is_filling || capacity->is_too_small)
+		advise(capacity);
+}
+
+bool
+idem_is_due(atomic_ulong *last_ms, unsigned long now_ms, long every_ms)
+{
+	unsigned long then_ms = *last_ms;
+
+	return (then_ms == 0 || (long)(now_ms - then_ms) >= every_ms) &&
+	       atomic_compare_exchange_strong(last_ms, &then_ms, now_ms);
+}
+
+bool
+idem_capacity_take_warning(struct idem_growth *growth, const struct idem_capacity *capacity,
+                           unsigned long now_ms, enum idem_warning *ret_warning,
+                           char ret_subject[IDEM_SUBJECT_SIZE])
+{
+	uint64_t limit = capacity->usage.limit_bytes;
+
+	now_ms |= 1; /* 0 stands for "never" */
+	if (capacity->is_too_small && idem_is_due(&growth->too_small_warned_ms, now_ms, WARN_EVERY_MS)) {
+		*ret_warning = IDEM_WARN_STORE_TOO_SMALL;
+		(void)snprintf(ret_subject, IDEM_SUBJECT_SIZE,
+		               "needs %" PRIu64 " MB, has %" PRIu64 " MB, and may be full in %" PRIu64 " min",
+		               capacity->needed_bytes / MEGABYTE, (limit + MEGABYTE / 2) / MEGABYTE,
+		               (capacity->full_in_seconds + 59) / 60);
+		return true;
+	}
+	if (capacity->is_filling && idem_is_due(&growth->filling_warned_ms, now_ms, WARN_EVERY_MS)) {
+		*ret_warning = IDEM_WARN_STORE_FILLING;
+		(void)snprintf(ret_subject, IDEM_SUBJECT_SIZE, "%" PRIu64,
+		               capacity->usage.used_bytes * 100 / limit);
+		return true;
+	}
+	return false;
+}

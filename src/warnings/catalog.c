@@ -1,0 +1,287 @@
+/* The texts of the warnings.  A released code never changes. */
+#include "catalog.h"
+
+#include <stdio.h>
+
+#include "../base/ascii.h"
+#include "../base/bytes.h"
+
+_Static_assert(IDEM_WARN_COUNT < 64, "a set of warnings is one word, and all ones mean that it is unset");
+
+struct entry {
+	const char *code;      /* entries that share one stand together */
+	const char *node_code; /* if the Node package was released with another */
+	const char *lead, *cause;
+
+	/* The cures.  A host without one never gives the warning.  embedded is for both Node and the adapter.
+	 */
+	const char *gateway, *node, *adapter, *embedded;
+};
+
+static const char about_scope[] = "The scope will not hold: ";
+static const char about_route[] = "A route can execute a request twice: ";
+
+/* A new scope hides the records of the old one. */
+#define GATEWAY_FORMER ", and keep the old scope as \"idempotency_former_scope\" for one ttl"
+#define NODE_FORMER " Keep the old function as formerScope for one ttl."
+#define ADAPTER_FORMER " Retries of earlier requests then run again, so change it while none are pending."
+
+/* clang-format off */
+static const struct entry entries[IDEM_WARN_COUNT] = {
+	[IDEM_WARN_NO_RECORD] = {
+		.code = "no-record",
+		.node_code = "not-finished",
+		.lead = about_route,
+		.cause = "it sends the claim, but a handler succeeded without committing idem.finish()",
+		.gateway = "call idem.finish() in every handler, or move that handler to a location that "
+		           "does not send $idempotency_claim (docs/embed.md)",
+		.node = "Use idem-transaction in that handler, or remove the option transaction.",
+		.adapter = "Finish every claim, or do not call idem_mhd_claimed().",
+	},
+	[IDEM_WARN_TOKEN_EXPIRES] = {
+		.code = "token-expires",
+		.lead = about_scope,
+		.cause = "it is a token that expires before its record does, so a retry with a new token is "
+		         "executed again",
+		.gateway = "use \"idempotency_token /path/to/jwks.json issuer=ISSUER audience=AUDIENCE;\" "
+		           "(idem serve: --token), replace the token with $idempotency_caller in any "
+		           "\"idempotency_scope\"" GATEWAY_FORMER,
+		.node = "Verify the token before the guard, and let the option scope return its user's id."
+		        NODE_FORMER,
+		.adapter = "Let settings.scope verify the token and return its user's id." ADAPTER_FORMER,
+	},
+	[IDEM_WARN_OFTEN_EMPTY] = {
+		.code = "often-empty",
+		.lead = about_scope,
+		.cause = "it is often empty, or requests with cookies share the empty scope, so callers "
+		         "with equal keys get each other's responses",
+		.gateway = "use \"idempotency_scope $account required;\" with a variable that names each "
+		           "caller, or for sessions idempotency_whoami (idem serve: --whoami; "
+		           "docs/callers.md)" GATEWAY_FORMER,
+		.adapter = "Let settings.scope name each caller, and set settings.scope_required."
+		           ADAPTER_FORMER,
+	},
+	[IDEM_WARN_COOKIE_RENEWED] = {
+		.code = "cookie-renewed",
+		.lead = about_scope,
+		.cause = "it is a cookie that the backend renews, so a retry with the new cookie is "
+		         "executed again",
+		.gateway = "use \"idempotency_scope $account required;\" with the account from "
+		           "\"auth_request\", or idempotency_whoami instead (idem serve: --whoami; "
+		           "docs/callers.md)" GATEWAY_FORMER,
+		.node = "Let the option scope return the id of the session's user." NODE_FORMER,
+		.adapter = "Let settings.scope return the id of the session's user." ADAPTER_FORMER,
+	},
+	[IDEM_WARN_REQUEST_SIGNED] = {
+		.code = "request-signed",
+		.lead = about_scope,
+		.cause = "it is the signature of one request, so a retry that is signed anew is executed "
+		         "again",
+		.gateway = "take the scope, or the fallback scope, from an \"auth_request\" that checks the "
+		           "signature (docs/callers.md)" GATEWAY_FORMER,
+		.node = "Check the signature before the guard, and let the option scope return the signer's "
+		        "id." NODE_FORMER,
+		.adapter = "Let settings.scope check the signature and return the signer's id."
+		           ADAPTER_FORMER,
+	},
+	[IDEM_WARN_SCOPES_COLLIDE] = {
+		.code = "scopes-collide",
+		.node_code = "other-trust",
+		.lead = about_scope,
+		.cause = "a verified and an unverified request had the same scope and key, and the later "
+		         "one was refused",
+		.gateway = "add \"unverified\" to the scope that clients can choose, or \"verified\" if "
+		           "they cannot (docs/callers.md)" GATEWAY_FORMER,
+		.node = "If one user is both a verified and an unverified caller, change the option trust.",
+		.adapter = "If one user is both a verified and an unverified caller, see "
+		           "idem_mhd_set_trust().",
+	},
+	[IDEM_WARN_HOST_IGNORED] = {
+		.code = "host-ignored",
+		.lead = about_scope,
+		.cause = "it ignores the host, so a request for \"{subject}\" found the record of another "
+		         "host, and was not executed",
+		.gateway = "if these are tenants, add $host to the scope, beside the caller, in a \"map\" "
+		           "that stays empty for anonymous callers (docs/callers.md); add it to a fallback "
+		           "scope directly" GATEWAY_FORMER,
+		.node = "If these are tenants, let the option scope return the host beside the caller, and "
+		        "nothing for an anonymous one." NODE_FORMER,
+		.adapter = "If these are tenants, let settings.scope return the host beside the caller, and "
+		           "nothing for an anonymous one." ADAPTER_FORMER,
+	},
+	[IDEM_WARN_CLAIM_IGNORED] = {
+		.code = "claim-ignored",
+		.lead = about_scope,
+		.cause = "it ignores the JWT claim \"{subject}\", of which one caller has two values, so "
+		         "tenants with equal keys get each other's responses",
+		.gateway = "use \"idempotency_token_claim $tenant {subject} optional;\" and "
+		           "\"idempotency_scope '$tenant $idempotency_caller';\", or add $tenant to the "
+		           "\"idempotency_scope\" that you have (docs/callers.md)" GATEWAY_FORMER,
+		.node = "Let the option scope return that claim beside the caller." NODE_FORMER,
+		.adapter = "Let settings.scope return that claim beside the caller." ADAPTER_FORMER,
+	},
+	[IDEM_WARN_TOKEN_DROPPED] = {
+		.code = "token-dropped",
+		.lead = about_scope,
+		.cause = "requests come from a location whose \"idempotency_token\" does not apply here, so "
+		         "tokens are not verified, and a retry with a new token may be executed again",
+		.gateway = "write \"idempotency_token off;\" in this location, or repeat "
+		           "\"idempotency_token\" and its scope in it" GATEWAY_FORMER,
+	},
+	[IDEM_WARN_TOKEN_READ_EARLY] = {
+		.code = "token-read-early",
+		.lead = about_scope,
+		.cause = "it may depend on a read of ${subject} before the token was verified, so callers "
+		         "would share it, and their requests are refused",
+		.gateway = "read ${subject} only in a location that has \"idempotency_token\": move each "
+		           "\"set\" or \"if\" that uses it there, also if it does so through a \"map\", and "
+		           "leave none in \"server\"",
+	},
+	[IDEM_WARN_SET_SKIPPED] = {
+		.code = "set-skipped",
+		.lead = about_scope,
+		.cause = "it depends on a \"set ${subject}\" that nginx skips (under \"limit_except\", in a "
+		         "nested location, or after \"break\" or \"last\"), or that a \"set\" in "
+		         "\"server\" undoes (at \"auth_request\" or an internal redirect), so callers would "
+		         "share it, and their requests are refused",
+		.gateway = "replace each \"set ${subject}\" by one \"map\", or move it to where it runs, "
+		           "such as the top of \"server\"",
+	},
+	[IDEM_WARN_KEY_NOT_FOUND] = {
+		.code = "key-not-found",
+		.lead = about_route,
+		.cause = "almost all requests pass unguarded, because they have no key (their headers that "
+		         "look like one: {subject}); Idem looks for it in {detail}",
+		.gateway = "have clients send a key, or name what stays the same in their retries in this "
+		           "location's \"idempotency_key\", as $http_x_event_id names the header X-Event-Id "
+		           "(idem serve: --set 'PATH key=...', or for a contract --set 'contract PATH "
+		           "key=...')",
+		.node = "Have clients send a key, or set the option key to what stays the same in their "
+		        "retries.",
+		.adapter = "Have clients send a key, or set settings.key_field to a header that stays the "
+		           "same in their retries.",
+	},
+	[IDEM_WARN_BODY_VARIES] = {
+		.code = "body-varies",
+		.lead = about_route,
+		.cause = "ids that were handled return with other bodies, and each is executed again",
+		.gateway = "if these are repeats, add \"ignore=POINTER\" for each member that changes "
+		           "between them to \"idempotency_fingerprint_body json\", beside those of the "
+		           "contract; different events need no change (docs/contracts.md)",
+	},
+	[IDEM_WARN_SESSION_REPLAYED] = {
+		.code = "session-replayed",
+		.lead = "Replays are unsafe: ",
+		.cause = "a guarded response sets a session cookie, and a replay would undo a logout",
+		.gateway = "do not guard logins, or use \"idempotency_hide_header Set-Cookie\"",
+		.adapter = "Do not guard logins, or call idem_mhd_set(mhd, \"session_cookies\", \"hide\").",
+	},
+	[IDEM_WARN_STORE_TOO_SMALL] = {
+		.code = "store-too-small",
+		.lead = "The store ",
+		.cause = "is too small: at the current rate and ttl it {subject}",
+		.gateway = "lower \"idempotency_ttl\", or {detail}",
+		.node = "Lower the option ttl, or {detail}.",
+		.adapter = "Lower ttl_ms, or {detail}.",
+	},
+	[IDEM_WARN_STORE_FILLING] = {
+		.code = "store-filling",
+		.lead = "The store ",
+		.cause = "is filling up: {subject} percent are used",
+		.gateway = "lower \"idempotency_ttl\", or {detail}",
+		.node = "Lower the option ttl, or {detail}.",
+		.adapter = "Lower ttl_ms, or {detail}.",
+	},
+};
+/* clang-format on */
+
+static const char *
+get_code(const struct entry *entry, enum idem_host host)
+{
+	return (host & IDEM_HOSTS_NODE) != 0 && entry->node_code != NULL ? entry->node_code : entry->code;
+}
+
+static const char *
+get_cure(const struct entry *entry, enum idem_host host)
+{
+	if ((host & IDEM_HOSTS_GATEWAY) != 0)
+		return entry->gateway;
+	if (entry->embedded != NULL)
+		return entry->embedded;
+	return host == IDEM_HOST_ADAPTER ? entry->adapter : entry->node;
+}
+
+/* Appends what fits to the text in buf. */
+static void
+append(char *buf, size_t size, struct idem_bytes text)
+{
+	size_t len = strlen(buf);
+
+	if (text.len > 0)
+		(void)snprintf(buf + len, size - len, "%.*s", (int)text.len, (const char *)text.data);
+}
+
+static void
+fill_in(const char *text, struct idem_bytes subject, struct idem_bytes detail, char *buf, size_t size)
+{
+	buf[0] = '\0';
+	for (struct idem_bytes rest = idem_bytes_of(text); rest.len > 0;) {
+		append(buf, size, idem_bytes_split(&rest, '{'));
+		if (rest.len > 0)
+			append(buf, size,
+			       idem_bytes_is(idem_bytes_split(&rest, '}'), "subject") ? subject : detail);
+	}
+}
+
+void
+idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_bytes subject,
+                  struct idem_bytes detail, struct idem_wording *ret_wording)
+{
+	const struct entry *entry = &entries[warning];
+
+	ret_wording->code = get_code(entry, host);
+	ret_wording->lead = entry->lead != NULL ? entry->lead : "";
+	ret_wording->is_about_scope = entry->lead == about_scope;
+	fill_in(entry->cause, subject, detail, ret_wording->cause, sizeof ret_wording->cause);
+	fill_in(get_cure(entry, host), subject, detail, ret_wording->cure, sizeof ret_wording->cure);
+}
+
+void
+idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_SIZE])
+{
+	static const char usual[] = "abcdefghijklmnopqrstuvwxyz0123456789_-./:~, ";
+	const char *p = text.data;
+	size_t i = 0;
+
+	for (; i < text.len && i < IDEM_SUBJECT_SIZE - 1; i++)
+		ret_subject[i] =
+			(char)(memchr(usual, idem_ascii_lower(p[i]), sizeof usual - 1) != NULL ? p[i] : '?');
+	ret_subject[i] = '\0';
+}
+
+uint64_t
+idem_warning_find(enum idem_host host, struct idem_bytes code)
+{
+	uint64_t found = 0;
+
+	for (size_t i = 0; i < IDEM_WARN_COUNT; i++)
+		if (get_cure(&entries[i], host) != NULL && (idem_bytes_is(code, entries[i].code) ||
+		                                            idem_bytes_is(code, get_code(&entries[i], host))))
+			found |= IDEM_WARN_BIT(i);
+	return found;
+}
+
+void
+idem_warning_list(enum idem_host host, char *buf, size_t size)
+{
+	const char *last = "";
+
+	buf[0] = '\0';
+	for (const struct entry *entry = entries; entry < entries + IDEM_WARN_COUNT; entry++) {
+		if (get_cure(entry, host) == NULL || strcmp(get_code(entry, host), last) == 0)
+			continue;
+		last = get_code(entry, host);
+		append(buf, size, idem_bytes_of(buf[0] != '\0' ? ", " : ""));
+		append(buf, size, idem_bytes_of(last));
+	}
+}

@@ -1,0 +1,62 @@
+/* The warnings of all hosts.  Each has a stable code, a cause, and a cure in the words of each host. */
+#ifndef IDEM_WARNINGS_CATALOG_H
+#define IDEM_WARNINGS_CATALOG_H
+
+#include "../http/defaults.h"
+
+enum idem_warning {
+	/* Mistakes in a route's settings, which are reported once.  A gateway lists them on its status page.
+	 */
+	IDEM_WARN_NO_RECORD,
+	IDEM_WARN_TOKEN_EXPIRES,
+	IDEM_WARN_OFTEN_EMPTY,
+	IDEM_WARN_COOKIE_RENEWED,
+	IDEM_WARN_REQUEST_SIGNED,
+	IDEM_WARN_SCOPES_COLLIDE,
+	IDEM_WARN_HOST_IGNORED,
+	IDEM_WARN_CLAIM_IGNORED,
+	IDEM_WARN_TOKEN_DROPPED,
+	IDEM_WARN_TOKEN_READ_EARLY,
+	IDEM_WARN_SET_SKIPPED,
+	IDEM_WARN_KEY_NOT_FOUND,
+	IDEM_WARN_BODY_VARIES,
+	IDEM_WARN_LISTED_COUNT,
+
+	/* Those that a gateway only logs. */
+	IDEM_WARN_SESSION_REPLAYED = IDEM_WARN_LISTED_COUNT,
+	IDEM_WARN_ROUTE_COUNT,
+
+	IDEM_WARN_STORE_TOO_SMALL = IDEM_WARN_ROUTE_COUNT,
+	IDEM_WARN_STORE_FILLING,
+
+	IDEM_WARN_COUNT
+};
+
+/* A set of warnings is a uint64_t of these bits. */
+#define IDEM_WARN_BIT(warning) ((uint64_t)1 << (warning))
+
+/* The size of a subject that comes from a request, with its NUL. */
+#define IDEM_SUBJECT_SIZE 168
+
+/* A warning as one host gives it. */
+struct idem_wording {
+	const char *code;
+	const char *lead;    /* what precedes the cause in a host without locations */
+	bool is_about_scope; /* otherwise a listed warning is about requests that escape the guard */
+	char cause[640], cure[512];
+};
+
+/* Words a warning.  Its texts say what subject and detail stand for; both may be empty. */
+void idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_bytes subject,
+                       struct idem_bytes detail, struct idem_wording *ret_wording);
+
+/* Copies a request's text for use as a subject.  It is cut, and unusual bytes become "?". */
+void idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_SIZE]);
+
+/* Returns the set of the host's warnings that have this code. */
+uint64_t idem_warning_find(enum idem_host host, struct idem_bytes code);
+
+/* Writes the host's codes, with commas between them and a NUL after them.  They are cut to fit. */
+void idem_warning_list(enum idem_host host, char *buf, size_t size);
+
+#endif

@@ -1,0 +1,77 @@
+/*
+ * Detectors of scopes and keys that will go wrong.  A host gives them the facts of a request, and they call
+ * it back with each warning that those facts raise.  The host decides how often it repeats a warning.
+ *
+ * Only requests that the backend has accepted count, so that strangers cannot raise a warning.
+ */
+#ifndef IDEM_WARNINGS_DETECT_H
+#define IDEM_WARNINGS_DETECT_H
+
+#include <stdatomic.h>
+
+#include "../http/rules.h"
+#include "catalog.h"
+
+/* These two start zeroed.  Processes may share them, without a lock. */
+
+#define IDEM_RECENT_SLOTS 65536
+
+/* Recent executions of all routes: see tenants.c. */
+struct idem_recent {
+	volatile uint64_t slots[IDEM_RECENT_SLOTS];
+};
+
+struct idem_route_signs {
+	atomic_long key_balance;       /* see keyless.c */
+	atomic_ulong returned_ids;     /* those that came again with another body */
+	char claim[IDEM_SUBJECT_SIZE]; /* the first that has suggested a tenant */
+};
+
+/* What one process knows of one route.  The host zeroes it, and sets the pointers. */
+struct idem_detector {
+	struct idem_recent *recent;
+	struct idem_route_signs *signs;
+
+	size_t executions, empty_scopes;
+	char key_headers[IDEM_SUBJECT_SIZE]; /* the names that look like a key's */
+};
+
+/* A request, as far as the function that gets it needs to know. */
+struct idem_facts {
+	struct idem_detector *detector;
+	void *request; /* the host's own */
+	void (*warn)(void *request, enum idem_warning warning, struct idem_bytes subject);
+	struct idem_fields (*list_fields)(void *request); /* of the request; few detectors need them */
+
+	/* Of a request with a key. */
+	const struct idem_id *id;  /* NULL: its scope is not to be examined */
+	uintptr_t store;           /* any number that tells stores apart */
+	struct idem_bytes host;    /* in lower case, without a port */
+	struct idem_bytes caller;  /* whom its JWT names; without data if it has none */
+	struct idem_bytes tenants; /* from idem_jwt_tenants() */
+
+	/* Of an execution. */
+	const struct idem_http_rules *rules;
+	struct idem_bytes scope;
+	bool names_nobody;  /* the scope lacks its caller */
+	int64_t kept_until; /* when its record will expire, in Unix seconds */
+	bool id_has_body;
+	struct idem_bytes key, key_space; /* with id_has_body; without data if it is not to be examined */
+	unsigned status;
+	struct idem_fields response_fields; /* at least each Set-Cookie */
+};
+
+/* Only one thread at a time may use a detector for these two. */
+void idem_detect_execution(const struct idem_facts *facts);
+void idem_detect_duplicate(const struct idem_facts *facts); /* a replay or a mismatch */
+
+/* Notes a request that has passed for lack of a key.  One thread may do so, beside that of the above. */
+void idem_detect_keyless(const struct idem_facts *facts);
+
+/* Notes a request with a key, on any thread.  True: key-not-found was given, and no longer holds. */
+bool idem_detect_key(struct idem_detector *detector, bool has_warned);
+
+/* The part of idem_detect_execution() that is in tenants.c. */
+void idem_detect_tenants(const struct idem_facts *facts, bool is_execution);
+
+#endif

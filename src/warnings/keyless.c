@@ -1,0 +1,85 @@
+/*
+ * Notices a route whose optional key is almost never found.  It guards nothing, usually because the key is
+ * somewhere else.
+ *
+ * Each route has a balance.  An accepted request without a key takes one from it, and a request with a key
+ * adds a hundred.  So it runs out only if fewer than one request in a hundred has a key, and a route that has
+ * seen keys survives a long run of requests without.
+ */
+#include <stdio.h>
+
+#include "../base/bytes.h"
+#include "../http/fields.h"
+#include "../http/key_header.h"
+#include "detect.h"
+
+#define KEY_CREDIT 100
+#define CREDIT_MAX 10000
+
+/* So far below zero the balance runs out.  So far above, the warning is withdrawn. */
+#define MARGIN 300
+
+/* Below zero, a request with a header such as Svix-Id takes so much. */
+#define MISSED_KEY_COST 3
+
+bool
+idem_detect_key(struct idem_detector *detector, bool has_warned)
+{
+	atomic_long *balance = &detector->signs->key_balance;
+
+	if (has_warned && *balance >= MARGIN) {
+		*balance = CREDIT_MAX; /* so that the warning does not come and go */
+		return true;
+	}
+	if (*balance < CREDIT_MAX)
+		*balance += KEY_CREDIT;
+	return false;
+}
+
+/* Adds the name to the list, if it is new and fits. */
+static void
+note_header(char list[IDEM_SUBJECT_SIZE], struct idem_bytes name)
+{
+	struct idem_bytes rest = idem_bytes_of(list);
+	size_t len = rest.len;
+
+	for (; rest.len > 0; (void)idem_bytes_take(&rest, 1))
+		if (is_same_name(idem_bytes_split(&rest, ','), name))
+			return;
+	if (len + 2 + name.len < IDEM_SUBJECT_SIZE)
+		(void)snprintf(list + len, IDEM_SUBJECT_SIZE - len, "%s%.*s", len > 0 ? ", " : "",
+		               (int)name.len, (const char *)name.data);
+}
+
+/* Notes the headers that look like a key, and returns what the request costs. */
+static long
+examine_headers(const struct idem_facts *facts)
+{
+	struct idem_fields fields = facts->list_fields(facts->request);
+	long cost = 1;
+
+	for (size_t i = 0; i < fields.count; i++) {
+		enum idem_key_likeness likeness = idem_header_key_likeness(fields.all[i].name);
+
+		if (likeness != IDEM_UNLIKE_KEY)
+			note_header(facts->detector->key_headers, fields.all[i].name);
+		if (likeness == IDEM_LIKE_KEY)
+			cost = MISSED_KEY_COST;
+	}
+	return cost;
+}
+
+void
+idem_detect_keyless(const struct idem_facts *facts)
+{
+	atomic_long *balance = &facts->detector->signs->key_balance;
+	const char *names = facts->detector->key_headers;
+	long cost;
+
+	if (facts->status == 0 || facts->status >= 400 || *balance <= -MARGIN)
+		return;
+	cost = *balance <= 0 ? examine_headers(facts) : 1;
+	if (atomic_fetch_sub(balance, cost) - cost <= -MARGIN)
+		facts->warn(facts->request, IDEM_WARN_KEY_NOT_FOUND,
+		            idem_bytes_of(names[0] != '\0' ? names : "none"));
+}

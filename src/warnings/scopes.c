@@ -1,0 +1,143 @@
+/*
+ * Finds signs in an execution that its retries will go wrong: they will have another scope, callers share
+ * one, or a replay will sign a user in again.  It reads the scope's value, so no expression hides them.
+ */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem() */
+#endif
+#include "../base/bytes.h"
+#include "../formats/jwt_hints.h"
+#include "../http/fields.h"
+#include "detect.h"
+
+/* "Often" is 10 of 100 executions in a row. */
+#define WINDOW 100
+#define OFTEN 10
+
+/* After the first window, one scope of so many is searched. */
+#define SAMPLE 61
+
+/* A shorter cookie may be part of a scope by chance. */
+#define COOKIE_MIN 8
+
+static void
+warn(const struct idem_facts *facts, enum idem_warning warning)
+{
+	facts->warn(facts->request, warning, (struct idem_bytes){0});
+}
+
+/* Looks for "name=" before a value.  In base64, nothing but "=" follows a "=". */
+static bool
+has_parameter(struct idem_bytes scope, const char *name)
+{
+	size_t len = strlen(name);
+
+	while (scope.len > 0) {
+		struct idem_bytes before = idem_bytes_split(&scope, '=');
+
+		if (before.len < len || scope.len == 0 || *(const char *)scope.data == '=')
+			continue;
+		(void)idem_bytes_take(&before, before.len - len);
+		if (idem_ascii_is(before, name))
+			return true;
+	}
+	return false;
+}
+
+/* These parameters change with each request in SigV4, OAuth 1, Digest and Hawk. */
+static bool
+is_signature(struct idem_bytes scope)
+{
+	return has_parameter(scope, "signature") || has_parameter(scope, "nonce");
+}
+
+static void
+examine_scope(const struct idem_facts *facts)
+{
+	struct idem_detector *detector = facts->detector;
+	size_t number = detector->executions++;
+
+	if (number % WINDOW == 0)
+		detector->empty_scopes = 0;
+	if (facts->names_nobody) {
+		/* Where the body is part of the id, only its sender can repeat it. */
+		if (!facts->id_has_body &&
+		    (++detector->empty_scopes == OFTEN ||
+		     find_field(facts->list_fields(facts->request), "Cookie").data != NULL))
+			warn(facts, IDEM_WARN_OFTEN_EMPTY);
+	} else if (number < WINDOW || number % SAMPLE == 0) {
+		if (is_signature(facts->scope))
+			warn(facts, IDEM_WARN_REQUEST_SIGNED);
+		else if (idem_jwt_expires(facts->scope) < facts->kept_until)
+			warn(facts, IDEM_WARN_TOKEN_EXPIRES);
+	}
+}
+
+static struct idem_bytes
+find_cookie(struct idem_fields fields, struct idem_bytes name)
+{
+	for (size_t i = 0; i < fields.count; i++) {
+		struct idem_bytes rest = fields.all[i].value;
+
+		while (rest.len > 0 && IS_NAMED(fields.all[i].name, "Cookie")) {
+			struct idem_bytes cookie = idem_bytes_split(&rest, ';');
+
+			while (cookie.len > 0 && *(const char *)cookie.data == ' ')
+				(void)idem_bytes_take(&cookie, 1);
+			if (is_same_name(idem_bytes_split(&cookie, '='), name))
+				return cookie;
+		}
+	}
+	return (struct idem_bytes){0};
+}
+
+/* Tells whether a cookie in the scope gets a new value.  An empty value ends a session instead. */
+static bool
+renews_scope(struct idem_bytes set_cookie, struct idem_fields request_fields, struct idem_bytes scope)
+{
+	struct idem_bytes value = idem_bytes_split(&set_cookie, ';');
+	struct idem_bytes old = find_cookie(request_fields, idem_bytes_split(&value, '='));
+
+	return value.len > 0 && old.len >= COOKIE_MIN && old.len <= scope.len &&
+	       !idem_bytes_equal(old, value) && memmem(scope.data, scope.len, old.data, old.len) != NULL;
+}
+
+static void
+examine_cookies(const struct idem_facts *facts)
+{
+	struct idem_fields request_fields = {0};
+
+	for (size_t i = 0; i < facts->response_fields.count; i++) {
+		struct idem_field field = facts->response_fields.all[i];
+
+		if (!IS_NAMED(field.name, "Set-Cookie"))
+			continue;
+		if (request_fields.all == NULL)
+			request_fields = facts->list_fields(facts->request);
+		if (facts->id != NULL && !facts->names_nobody &&
+		    renews_scope(field.value, request_fields, facts->scope))
+			warn(facts, IDEM_WARN_COOKIE_RENEWED);
+		if (!facts->rules->hides_sessions && !idem_http_is_hidden(facts->rules, field.name) &&
+		    idem_http_is_session_cookie(field.value))
+			warn(facts, IDEM_WARN_SESSION_REPLAYED);
+	}
+}
+
+void
+idem_detect_execution(const struct idem_facts *facts)
+{
+	if (facts->status == 0 || facts->status >= 400)
+		return;
+	if (facts->id != NULL) {
+		idem_detect_tenants(facts, true);
+		examine_scope(facts);
+	}
+	examine_cookies(facts);
+}
+
+void
+idem_detect_duplicate(const struct idem_facts *facts)
+{
+	if (facts->id != NULL)
+		idem_detect_tenants(facts, false);
+}

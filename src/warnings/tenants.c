@@ -1,0 +1,114 @@
+/*
+ * Notices tenants whom the scope does not tell apart: one key that comes for two hosts, or one caller with
+ * two values of a claim such as "org_id".  In the same way, it notices an event that returns with another
+ * body.
+ *
+ * A slot of the table of recent executions is one word, with 40 bits of hash for what it is about and 24 for
+ * the tenant.  It needs no lock: if it is overwritten, the warning only comes with a later request.
+ */
+#include "../base/bytes.h"
+#include "detect.h"
+
+#define TENANT_BITS ((uint64_t)0xffffff)
+
+/* One forged or reused id raises no warning. */
+#define RETURNED_IDS_MIN 10
+
+/* FNV-1a. */
+static uint64_t
+mix(uint64_t hash, struct idem_bytes text)
+{
+	for (size_t i = 0; i < text.len; i++)
+		hash = (hash ^ ((const uint8_t *)text.data)[i]) * 0x100000001b3;
+	return hash;
+}
+
+/* Tells whether the last execution was for another tenant.  An execution notes its own. */
+static bool
+had_other_tenant(const struct idem_facts *facts, bool is_execution, uint64_t about, struct idem_bytes tenant)
+{
+	volatile uint64_t *slot = &facts->detector->recent->slots[about % IDEM_RECENT_SLOTS];
+	uint64_t now = (about & ~TENANT_BITS) | (mix(about, tenant) & TENANT_BITS), before = *slot;
+
+	if (is_execution)
+		*slot = now;
+	return before != now && (before ^ now) <= TENANT_BITS;
+}
+
+static bool
+is_address(struct idem_bytes host)
+{
+	const char *text = host.data;
+
+	for (size_t i = 0; i < host.len; i++)
+		if (text[i] != '.' && (text[i] < '0' || text[i] > '9'))
+			return text[0] == '[';
+	return true;
+}
+
+/* An address, or a name with and without "www.", is no other tenant. */
+static void
+examine_host(const struct idem_facts *facts, bool is_execution, uint64_t key)
+{
+	struct idem_bytes name = facts->host;
+
+	if (is_address(name))
+		return;
+	if (!idem_bytes_is(idem_bytes_take(&name, 4), "www."))
+		name = facts->host;
+	if (had_other_tenant(facts, is_execution, key, name) && !is_execution)
+		facts->warn(facts->request, IDEM_WARN_HOST_IGNORED, facts->host);
+}
+
+/* Compares by caller, because colleagues may share the scope of their account. */
+static void
+examine_claims(const struct idem_facts *facts, bool is_execution, uint64_t scope, uint64_t key)
+{
+	char *first_name = facts->detector->signs->claim;
+	struct idem_bytes rest = facts->tenants, name = {0};
+	uint64_t caller = mix(scope, facts->caller);
+	uint8_t count = 0;
+
+	for (; rest.len > 0; count++) {
+		name = idem_bytes_split(&rest, '\0');
+		if (had_other_tenant(facts, is_execution, mix(caller, name), idem_bytes_split(&rest, '\0')))
+			facts->warn(facts->request, IDEM_WARN_CLAIM_IGNORED, name);
+	}
+
+	/* Of two tokens with one key, one may lack the claim, and so its name. */
+	if (name.len > 0 && first_name[0] == '\0')
+		idem_warning_copy_subject(name, first_name);
+	if (had_other_tenant(facts, is_execution, mix(key, facts->caller), (struct idem_bytes){&count, 1}) &&
+	    !is_execution)
+		facts->warn(facts->request, IDEM_WARN_CLAIM_IGNORED,
+		            name.len > 0 ? name : idem_bytes_of(first_name));
+}
+
+/* The body is part of the id, so the same event with another body has a new id. */
+static void
+examine_body(const struct idem_facts *facts, uint64_t scope)
+{
+	uint64_t event = mix(~mix(scope, facts->key), facts->key_space);
+	struct idem_bytes id = {facts->id->b, IDEM_ID_LEN};
+
+	/* A second slot remembers that this event has been counted. */
+	if (had_other_tenant(facts, true, event, id) && !had_other_tenant(facts, true, ~event, id) &&
+	    ++facts->detector->signs->returned_ids >= RETURNED_IDS_MIN)
+		facts->warn(facts->request, IDEM_WARN_BODY_VARIES, (struct idem_bytes){0});
+}
+
+void
+idem_detect_tenants(const struct idem_facts *facts, bool is_execution)
+{
+	uint64_t scope, key;
+
+	memcpy(&scope, facts->id->b, sizeof scope);
+	memcpy(&key, facts->id->b + IDEM_ID_LEN / 2, sizeof key);
+	scope ^= facts->store;
+	key ^= facts->store;
+	examine_host(facts, is_execution, key);
+	if (facts->caller.data != NULL)
+		examine_claims(facts, is_execution, scope, ~key);
+	if (is_execution && facts->key.data != NULL && facts->status < 300)
+		examine_body(facts, ~scope);
+}
