@@ -1,32 +1,10 @@
-/* Creates, configures and frees an adapter. */
+/* Creates and frees an adapter. */
 #include "adapter.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#define MEGABYTE ((size_t)1 << 20)
-
-void
-idem_mhd_settings_init(struct idem_mhd_settings *settings)
-{
-	static const char *const methods[] = {"POST", "PATCH", NULL};
-	static const struct idem_key_rules key_rules = IDEM_KEY_RULES_DEFAULT;
-
-	*settings = (struct idem_mhd_settings){
-		.methods = methods,
-		.required = true,
-		.key_field = "Idempotency-Key",
-		.key_rules = key_rules,
-		.wait_ms = 1000,
-		.retry_after_ms = 1000,
-		.conflict_status = 409,
-		.outcomes = idem_outcome_rules_default,
-		.max_request = MEGABYTE,
-		.max_response = MEGABYTE,
-	};
-}
 
 static bool
 docs_url_can_be_sent(const char *url)
@@ -85,31 +63,6 @@ count_names(const char *const *names)
 	return count;
 }
 
-/* Unlike the nginx module, the adapter ignores grpc-status, and has the lists of statuses of version 0.1. */
-static void
-make_rules(struct idem_mhd *mhd)
-{
-	const struct idem_mhd_settings *settings = &mhd->settings;
-
-	mhd->rules = (struct idem_http_rules){
-		.key = settings->key_rules,
-		.key_required = settings->required,
-		.outcomes = {.unknown = {settings->outcomes.unknown, settings->outcomes.unknown_count},
-	                     .not_executed = {settings->outcomes.retryable,
-	                                      settings->outcomes.retryable_count}},
-		.in_doubt = settings->ask != NULL ? IDEM_HTTP_DOUBT_ASK : IDEM_HTTP_DOUBT_REJECT,
-		.pass_store_errors = settings->pass_store_errors,
-		.conflict_status = settings->conflict_status,
-		.retry_after_ms = settings->retry_after_ms,
-		.hidden = mhd->hidden,
-		.hidden_count = count_names(settings->hide_fields),
-	};
-	mhd->usual = &mhd->rules.outcomes;
-	for (size_t i = 0; i < mhd->rules.hidden_count; i++)
-		mhd->hidden[i] =
-			(struct idem_bytes){settings->hide_fields[i], strlen(settings->hide_fields[i])};
-}
-
 int
 idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct idem_mhd **ret_mhd)
 {
@@ -132,7 +85,12 @@ idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct
 	}
 	mhd->idem = idem;
 	mhd->settings = *settings;
-	make_rules(mhd);
+	mhd->route.driver = &idem->driver;
+	mhd->route.reply = idem_mhd_take_reply;
+	mhd->route.end = idem_mhd_wake;
+	mhd->route.reports_no_response = true; /* a handler that returns MHD_NO wants its connection closed */
+	idem_settings_init(&mhd->named, IDEM_HOST_ADAPTER);
+	idem_mhd_configure(mhd);
 	mhd->options[0] =
 		(struct MHD_OptionItem){MHD_OPTION_URI_LOG_CALLBACK, (intptr_t)idem_mhd_arrived, mhd};
 	mhd->options[1] =
@@ -142,34 +100,10 @@ idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings, struct
 	return IDEM_OK;
 }
 
-void
-idem_mhd_set_rules(struct idem_mhd *mhd, const struct idem_judge_rules *rules)
-{
-	mhd->rules.outcomes = *rules;
-	mhd->usual = &idem_judge_rules_default;
-}
-
-int
-idem_mhd_set_trust(struct idem_mhd *mhd, enum idem_trust trust)
-{
-	if ((unsigned)trust > IDEM_TRUST_SUSPECT)
-		return IDEM_E_INVALID;
-	mhd->trust = trust;
-	mhd->has_trust = true;
-	return IDEM_OK;
-}
-
 struct MHD_OptionItem *
 idem_mhd_options(struct idem_mhd *mhd)
 {
 	return mhd->options;
-}
-
-void
-idem_mhd_trouble(const struct idem_mhd *mhd, const char *sentence)
-{
-	if (mhd->settings.report != NULL)
-		mhd->settings.report(mhd->settings.report_cls, sentence);
 }
 
 void

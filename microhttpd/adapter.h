@@ -1,146 +1,133 @@
-/* The adapter from the inside: what its files share. */
+/*
+ * What the adapter's files share.  The adapter reads requests, calls the handler and sends responses, on the
+ * daemon's threads.  The driver of src/host/ does the rest, on the handle's thread.
+ */
 #ifndef IDEM_MICROHTTPD_ADAPTER_H
 #define IDEM_MICROHTTPD_ADAPTER_H
 
-#include <pthread.h>
-#include <stdatomic.h>
+#include <semaphore.h>
 
 #include <idem/microhttpd.h>
 
-#include "../src/engine/doubt.h"
-#include "../src/http/rules.h"
+#include "../src/calls/handle.h"
+#include "../src/http/fields.h"
 
 struct idem_mhd {
 	struct idem *idem;
-	struct idem_mhd_settings settings;
-	struct idem_http_rules rules;
-	const struct idem_judge_rules *usual; /* an outer Idem is not told what follows from these */
-	enum idem_trust trust;                /* in every scope, if has_trust */
-	bool has_trust;
 	struct MHD_OptionItem options[3];
-	atomic_bool odd_word_reported, no_record_reported, route_reported, trust_reported;
+
+	/* What the program has chosen, and the route that follows from it. */
+	struct idem_mhd_settings settings;
+	struct idem_settings named;
+	struct idem_judge_rules outcomes;
+	bool has_outcomes;
+	enum idem_trust trust;
+	struct idem_route route;
 
 	pthread_mutex_t lock;
 	pthread_cond_t left;
-	size_t under_way; /* requests that may be suspended, or will */
+	size_t under_way; /* requests that are suspended, or may be */
 	bool stopping;
 
-	struct idem_bytes hidden[]; /* for the rules */
-};
-
-struct reply_field {
-	char *text; /* what field leads into */
-	struct idem_field field;
+	struct idem_bytes hidden[]; /* for the route's rules */
 };
 
 /* What the handler has answered so far. */
 struct idem_mhd_reply {
-	struct reply_field *fields;
+	struct idem_field *fields; /* each name is from malloc(3), and has its value after it */
 	size_t count, capacity;
 	unsigned status; /* 0: nothing is queued */
 	char *body;
 	size_t len;
 	bool may_queue;
-	const struct idem_http_rules *rules;
-	struct idem_evidence evidence; /* what its fields say */
-	bool odd_word;                 /* IDEM_OUTCOME_FIELD had an unknown word */
 
-	/* Of a guarded request; otherwise "" and NULL. */
+	/* Of a guarded request.  Otherwise they are empty. */
 	char id[IDEM_ID_TEXT_LEN];
-	const struct idem_call *call;
-	bool *claim_sent; /* the request's: the handler asks for the claim through a const reply */
+	uint32_t attempt;
+	struct idem_claim claim;
+	int claim_status;
+	bool *took_claim; /* the request's, because the handler asks through a const reply */
 };
 
 enum stage {
-	ARRIVED,   /* only its target was read */
-	UNGUARDED, /* the handler's alone */
-	UPLOADING, /* held until its body is whole */
-	CLAIMING,
-	RESOLVING, /* a doubt: the service knew */
-	SETTLING,
+	ARRIVED,   /* only its target has been read */
+	UNGUARDED, /* it belongs to the handler alone */
+	UPLOADING, /* it is held until its body is complete */
+	REFUSED,   /* likewise, but it has its answer, and the body is dropped */
+	DRIVEN,    /* its exchange has begun */
 };
-
-/* What is answered in the service's stead, without having asked the store. */
-enum refusal { NOT_REFUSED, REFUSED, TOO_LARGE, NO_SUSPENSION };
 
 struct request {
 	struct idem_mhd *mhd;
 	struct MHD_Connection *connection;
-	char *target; /* as it was sent */
 	enum stage stage;
+	bool lacks_key;
 	bool is_counted; /* in under_way */
-	bool must_not_wait;
 
-	enum refusal refusal;
-	struct idem_problem problem; /* of REFUSED */
-	char detail[IDEM_HTTP_DETAIL_MAX];
-
-	struct idem_body *hashed;
-	char *body;
-	size_t len, cap;
-
-	struct idem_request claim;
-	struct idem_former_fingerprints former;
-	enum idem_trust trust;
+	/* The request.  The exchange's head points to these. */
+	char *target, *line, *scope;
 	char label[IDEM_LABEL_MAX + 2]; /* with the first byte that is cut off, and a NUL */
-	struct idem_call *call;         /* NULL: executed unguarded */
-	int result;                     /* of what the store was asked for last */
-	bool offered_body;              /* in the last record that it was given */
-	bool drops_body;                /* it had no room for that */
-	bool was_asked;                 /* settings.ask */
+	struct idem_field *fields;
+	char *body;
+	size_t len, capacity;
 
-	struct idem_evidence evidence; /* of the execution */
-	enum idem_judgement judgement;
-	bool was_called; /* the handler */
-	void *req_cls;   /* its own */
-	bool claim_sent;
+	/* The next command for the driver. */
+	struct idem_exchange exchange;
+	struct job job;
+	enum idem_command command;
+	struct idem_recording recording;
+	bool suspends; /* its thread serves other connections too, so it must not wait for replied */
+	sem_t replied;
+
+	/* The driver's last reply. */
+	enum idem_reply_type step;
+	struct MHD_Response *response; /* NULL: there is none to send */
+	unsigned status;
+
+	/* The handler. */
+	bool was_called, took_claim;
+	void *req_cls;
 	struct idem_mhd_reply reply;
 };
 
-/* One call of the handler: what it is called with. */
-struct turn {
-	struct request *request;
-	const char *url, *method, *version;
-};
+/* Each file uses only those listed before it. */
 
-void idem_mhd_trouble(const struct idem_mhd *mhd, const char *sentence);
-
-/* stop.c: they count a running request.  False: the adapter is stopping, and the request is not counted. */
+/* stop.c counts running requests.  False: the adapter is stopping, and the request is not counted. */
 bool idem_mhd_enter(struct idem_mhd *mhd) IDEM_MUST_CHECK;
 void idem_mhd_leave(struct idem_mhd *mhd);
 
-/* request.c: as MHD_OPTION_URI_LOG_CALLBACK and MHD_OPTION_NOTIFY_COMPLETED want them. */
+/* reply.c */
+void idem_mhd_reply_reset(struct idem_mhd_reply *reply);
+bool idem_mhd_field_can_be_sent(struct idem_field field) IDEM_MUST_CHECK;
+
+/* answer.c makes responses.  Without memory, a request has none. */
+void idem_mhd_make_response(struct request *request, const struct idem_reply *reply);
+void idem_mhd_make_unguarded_response(struct request *request);
+/* Refuses a request for a reason that has nothing to do with keys. */
+void idem_mhd_refuse_length(struct request *request);
+void idem_mhd_refuse_daemon(struct request *request);
+/* Queues the request's response.  Without one it returns MHD_NO, which closes the connection. */
+enum MHD_Result idem_mhd_send(struct request *request) IDEM_MUST_CHECK;
+
+/* bridge.c */
+void idem_mhd_trouble(const struct idem_mhd *mhd, const char *sentence);
+/* The callbacks of the route. */
+void idem_mhd_take_reply(struct idem_exchange *exchange, const struct idem_reply *reply);
+void idem_mhd_wake(struct idem_exchange *exchange);
+/* Begins the exchange, or gives it request->command.  It suspends the connection, or waits for the reply. */
+void idem_mhd_call_driver(struct request *request);
+
+/* request.c: MHD_OPTION_URI_LOG_CALLBACK and MHD_OPTION_NOTIFY_COMPLETED. */
 void *idem_mhd_arrived(void *cls, const char *uri, struct MHD_Connection *connection);
 void idem_mhd_completed(void *cls, struct MHD_Connection *connection, void **req_cls,
                         enum MHD_RequestTerminationCode code);
-/* The next piece of its body.  IDEM_OK or IDEM_E_NOMEM; one that grows too long becomes TOO_LARGE. */
-int idem_mhd_upload(struct request *request, const char *data, size_t len) IDEM_MUST_CHECK;
+/* Keeps the next part of the body.  False: out of memory. */
+bool idem_mhd_upload(struct request *request, const char *data, size_t len) IDEM_MUST_CHECK;
 
-/* identify.c */
-/* Looks at the head: the request is UNGUARDED, or UPLOADING and maybe refused.  False: no memory. */
-bool idem_mhd_examine(struct request *request, const char *method) IDEM_MUST_CHECK;
-/* The body is whole: fills request->claim.  IDEM_OK or IDEM_E_NOMEM. */
-int idem_mhd_identify(struct request *request, const char *url, const char *method) IDEM_MUST_CHECK;
+/* identify.c reads the head, after which the request is UNGUARDED, UPLOADING or REFUSED. */
+void idem_mhd_examine(struct request *request, const char *url, const char *method);
 
-/* reply.c */
-/* As if nothing had been answered. */
-void idem_mhd_reply_reset(struct idem_mhd_reply *reply);
-bool idem_mhd_field_can_be_sent(struct idem_bytes name, struct idem_bytes value) IDEM_MUST_CHECK;
-
-/* answer.c: they queue a response; MHD_NO closes the connection. */
-enum MHD_Result idem_mhd_send_reply(struct request *request) IDEM_MUST_CHECK;
-enum MHD_Result idem_mhd_send_refusal(struct request *request) IDEM_MUST_CHECK;
-enum MHD_Result idem_mhd_send_problem(struct request *request,
-                                      const struct idem_problem *problem) IDEM_MUST_CHECK;
-/* MHD_NO: no memory, or a field that libmicrohttpd refuses. */
-enum MHD_Result idem_mhd_add_field(struct MHD_Response *response, struct idem_bytes name,
-                                   struct idem_bytes value) IDEM_MUST_CHECK;
-/* Adds IDEM_OUTCOME_FIELD if the client is another Idem.  MHD_NO: no memory. */
-enum MHD_Result idem_mhd_add_outcome(const struct request *request, struct MHD_Response *response,
-                                     enum idem_judgement judgement) IDEM_MUST_CHECK;
-
-/* replay.c */
-/* Sends the call's record, or the answer that must stand for it. */
-enum MHD_Result idem_mhd_replay(struct request *request) IDEM_MUST_CHECK;
+/* settings.c applies what the program has chosen to the route. */
+void idem_mhd_configure(struct idem_mhd *mhd);
 
 #endif

@@ -1,154 +1,130 @@
-/* Responses that are sent: what the handler answered, and what is answered in its stead. */
+/* Makes libmicrohttpd's responses from the handler's answers and the driver's replies. */
 #include "adapter.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
-enum MHD_Result
-idem_mhd_add_field(struct MHD_Response *response, struct idem_bytes name, struct idem_bytes value)
+static bool
+add_field(struct MHD_Response *response, struct idem_field field)
 {
-	char *text = malloc(name.len + value.len + 2);
-	enum MHD_Result result;
+	char *name, *value;
+	bool added;
 
-	if (text == NULL)
-		return MHD_NO;
-	memcpy(text, name.data, name.len);
-	text[name.len] = '\0';
-	memcpy(text + name.len + 1, value.data, value.len);
-	text[name.len + 1 + value.len] = '\0';
-	result = MHD_add_response_header(response, text, text + name.len + 1);
-	free(text);
-	return result;
+	/* A gateway that uses the same store may have recorded it. */
+	if (!idem_mhd_field_can_be_sent(field))
+		return true;
+	name = calloc(1, field.name.len + field.value.len + 2);
+	if (name == NULL)
+		return false;
+	memcpy(name, field.name.data, field.name.len);
+	value = memcpy(name + field.name.len + 1, field.value.data, field.value.len);
+	added = MHD_add_response_header(response, name, value) == MHD_YES;
+	free(name);
+	return added;
 }
 
-enum MHD_Result
-idem_mhd_add_outcome(const struct request *request, struct MHD_Response *response,
-                     enum idem_judgement judgement)
+static bool
+add_fields(const struct request *request, const struct idem_reply *reply, struct MHD_Response *response)
 {
-	if (judgement == IDEM_JUDGED_NONE ||
-	    MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Idempotency-Attempt") == NULL)
-		return MHD_YES;
-	return MHD_add_response_header(response, IDEM_OUTCOME_FIELD, idem_judgement_name(judgement));
+	const struct idem_mhd_reply *own = &request->reply;
+
+	for (size_t i = 0; i < reply->fields.count; i++)
+		if (!add_field(response, reply->fields.all[i]))
+			return false;
+	for (size_t i = 0; reply->type == IDEM_REPLY_RELEASE && i < own->count; i++)
+		if (!IS_NAMED(own->fields[i].name, IDEM_OUTCOME_FIELD) &&
+		    !add_field(response, own->fields[i]))
+			return false;
+	return true;
 }
 
-/* Returns what an outer Idem is told of the handler's answer.  It judges a bare status by its own lists. */
-static enum idem_judgement
-find_outcome_to_tell(const struct request *request)
+static struct MHD_Response *
+create_response(struct request *request, const struct idem_reply *reply)
 {
-	if (request->call == NULL)
-		return request->reply.evidence.said;
-	return idem_http_status_tells_outcome(request->mhd->usual, &request->evidence, request->judgement)
-	               ? IDEM_JUDGED_NONE
-	               : request->judgement;
+	struct MHD_Response *response;
+
+	if (reply->type == IDEM_REPLY_REPLACE)
+		return MHD_create_response_from_buffer(reply->body.len, (void *)(uintptr_t)reply->body.data,
+		                                       MHD_RESPMEM_MUST_COPY);
+	response = MHD_create_response_from_buffer(request->reply.len, request->reply.body,
+	                                           MHD_RESPMEM_MUST_FREE);
+	if (response != NULL)
+		request->reply.body = NULL;
+	return response;
 }
 
-enum MHD_Result
-idem_mhd_send_reply(struct request *request)
+static void
+drop_response(struct request *request)
 {
-	struct idem_mhd_reply *reply = &request->reply;
-	struct MHD_Response *response =
-		MHD_create_response_from_buffer(reply->len, reply->body, MHD_RESPMEM_MUST_FREE);
-	enum MHD_Result result;
-
-	if (response == NULL)
-		return MHD_NO;
-	reply->body = NULL;
-	result = idem_mhd_add_outcome(request, response, find_outcome_to_tell(request));
-	for (size_t i = 0; result == MHD_YES && i < reply->count; i++)
-		result = idem_mhd_add_field(response, reply->fields[i].field.name,
-		                            reply->fields[i].field.value);
-	if (result == MHD_YES)
-		result = MHD_queue_response(request->connection, reply->status, response);
-	MHD_destroy_response(response);
-	return result;
+	MHD_destroy_response(request->response);
+	request->response = NULL;
 }
 
-static struct idem_bytes
-get_docs_url(const struct request *request)
+void
+idem_mhd_make_response(struct request *request, const struct idem_reply *reply)
 {
-	const char *url = request->mhd->settings.docs_url;
-
-	return (struct idem_bytes){url, url != NULL ? strlen(url) : 0};
+	drop_response(request);
+	request->status = reply->status;
+	request->response = create_response(request, reply);
+	if (request->response != NULL && !add_fields(request, reply, request->response))
+		drop_response(request);
 }
 
-/* Sends one of Idem's own answers, and frees json. */
-static enum MHD_Result
-send_json(struct request *request, const struct idem_http_answer *answer, char *json, size_t len)
+/* An outer Idem is told the outcome that the handler has stated. */
+void
+idem_mhd_make_unguarded_response(struct request *request)
 {
-	char values[IDEM_HTTP_ANSWER_BUF_LEN +
-	            IDEM_PROBLEM_URL_MAX]; /* idem_mhd_new() refuses a longer URL */
-	struct idem_field fields[IDEM_HTTP_ANSWER_FIELDS_MAX];
-	size_t count = idem_http_list_answer_fields(&request->mhd->rules, answer, get_docs_url(request),
-	                                            values, fields);
-	struct MHD_Response *response = MHD_create_response_from_buffer(len, json, MHD_RESPMEM_MUST_FREE);
-	enum MHD_Result result;
+	const struct idem_mhd_reply *own = &request->reply;
+	struct idem_reply reply = {.type = IDEM_REPLY_RELEASE, .status = own->status};
+	enum idem_judgement said = IDEM_JUDGED_NONE;
+	struct idem_field field;
 
-	if (response == NULL) {
-		free(json);
-		return MHD_NO;
+	for (size_t i = 0; i < own->count; i++)
+		if (IS_NAMED(own->fields[i].name, IDEM_OUTCOME_FIELD))
+			said = idem_judgement_join(said, idem_judgement_parse(own->fields[i].value));
+	if (said != IDEM_JUDGED_NONE && MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND,
+	                                                            "Idempotency-Attempt") != NULL) {
+		field = (struct idem_field){idem_bytes_of(IDEM_OUTCOME_FIELD),
+		                            idem_bytes_of(idem_judgement_name(said))};
+		reply.fields = (struct idem_fields){&field, 1};
 	}
-	result = MHD_add_response_header(response, "Content-Type", IDEM_PROBLEM_MEDIA_TYPE);
-	if (result == MHD_YES)
-		result = MHD_add_response_header(response, "Content-Language", "en");
-	if (result == MHD_YES)
-		result = idem_mhd_add_outcome(request, response, answer->outcome);
-	for (size_t i = 0; result == MHD_YES && i < count; i++)
-		result = idem_mhd_add_field(response, fields[i].name, fields[i].value);
-	if (result == MHD_YES)
-		result = MHD_queue_response(request->connection, answer->status, response);
-	MHD_destroy_response(response);
-	return result;
+	idem_mhd_make_response(request, &reply);
 }
 
-enum MHD_Result
-idem_mhd_send_problem(struct request *request, const struct idem_problem *problem)
+/* RFC 9457, section 4.2.1. */
+static void
+refuse_without_code(struct request *request, unsigned status, const char *title, const char *detail)
 {
-	const struct idem_http_answer answer = idem_http_plan_answer(
-		&request->mhd->rules, problem->code, request->was_called || request->was_asked);
-	struct idem_problem full = *problem;
-	char *json;
-	size_t len;
+	char json[256];
 
-	full.status = answer.status;
-	full.docs_url = get_docs_url(request);
-	if (idem_problem_render(&full, &json, &len) != IDEM_OK)
-		return MHD_NO;
-	return send_json(request, &answer, json, len);
-}
-
-/* What has nothing to do with keys: RFC 9457, section 4.2.1. */
-static enum MHD_Result
-send_blank(struct request *request, unsigned status, const char *title, const char *detail)
-{
-	const struct idem_http_answer answer = {.status = status, .outcome = IDEM_JUDGED_NOT_EXECUTED};
-	size_t cap = 96 + strlen(title) + strlen(detail);
-	char *json = malloc(cap);
-	int len;
-
-	if (json == NULL)
-		return MHD_NO;
-	len = snprintf(json, cap,
+	(void)snprintf(json, sizeof json,
 	               "{\"type\":\"about:blank\",\"title\":\"%s\",\"status\":%u,\"detail\":\"%s\"}", title,
 	               status, detail);
-	return send_json(request, &answer, json, (size_t)len);
+	idem_exchange_refuse_with(&request->exchange, status, idem_bytes_of(json));
+	request->stage = REFUSED;
 }
 
-enum MHD_Result
-idem_mhd_send_refusal(struct request *request)
+void
+idem_mhd_refuse_length(struct request *request)
 {
 	char detail[96];
 
-	switch (request->refusal) {
-	case TOO_LARGE:
-		(void)snprintf(detail, sizeof detail, "The request's body is longer than %zu bytes.",
-		               request->mhd->settings.max_request);
-		return send_blank(request, 413, "Content Too Large", detail);
-	case NO_SUSPENSION:
-		return send_blank(
-			request, 500, "Internal Server Error",
-			"The service is not configured for idempotency keys. Nothing was executed.");
-	default:
-		return idem_mhd_send_problem(request, &request->problem);
-	}
+	(void)snprintf(detail, sizeof detail, "The request's body is longer than %zu bytes.",
+	               request->mhd->settings.max_request);
+	refuse_without_code(request, 413, "Content Too Large", detail);
+}
+
+void
+idem_mhd_refuse_daemon(struct request *request)
+{
+	refuse_without_code(request, 500, "Internal Server Error",
+	                    "The service is not configured for idempotency keys. Nothing was executed.");
+}
+
+enum MHD_Result
+idem_mhd_send(struct request *request)
+{
+	return request->response != NULL
+	               ? MHD_queue_response(request->connection, request->status, request->response)
+	               : MHD_NO;
 }

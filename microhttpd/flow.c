@@ -1,42 +1,17 @@
 /*
- * A guarded request, step by step: it is held, claimed, executed, settled and answered.
+ * What libmicrohttpd calls for a request.  It holds a guarded one until its body is complete, and then does
+ * what the driver replies.
  *
- * On a thread that may wait it goes from step to step; on one that must not, the connection is suspended
- * while the store is asked, and libmicrohttpd calls again when it was resumed.
+ * A thread that serves one connection waits for each reply.  Any other suspends the connection, and
+ * libmicrohttpd calls again when it has been resumed.
  */
 #include "adapter.h"
 
-#include <stdlib.h>
-
-static enum MHD_Result follow_claim(const struct turn *turn);
-static enum MHD_Result follow_settlement(const struct turn *turn);
-
-/* ---- suspended ---- */
-
-/* Resumes the connection when the store has answered.  It runs on the handle's thread. */
-static void
-resume(struct idem_call *call, int result, void *data)
-{
-	struct request *request = data;
-	struct MHD_Connection *connection = request->connection;
-	void (*wake)(void *) = request->mhd->settings.wake;
-	void *wake_cls = request->mhd->settings.wake_cls;
-
-	(void)call;
-	request->result = result;
-	MHD_resume_connection(connection); /* after which the request may be gone, and the adapter too */
-	if (wake != NULL)
-		wake(wake_cls);
-}
-
-/* Leaves the connection suspended, unless rc says that the store was not asked. */
-static enum MHD_Result
-await_store(struct request *request, int rc)
-{
-	if (rc != IDEM_OK)
-		resume(NULL, rc, request);
-	return MHD_YES;
-}
+/* The arguments of one call from libmicrohttpd. */
+struct turn {
+	struct request *request;
+	const char *url, *method, *version;
+};
 
 /* ---- the handler ---- */
 
@@ -89,371 +64,140 @@ run_handler(const struct turn *turn)
 static enum MHD_Result
 pass(const struct turn *turn, const char *data, size_t *len)
 {
+	struct request *request = turn->request;
 	enum MHD_Result result = call_handler(turn, data, len);
 
-	if (result == MHD_YES && turn->request->reply.status != 0)
-		result = idem_mhd_send_reply(turn->request);
-	return result;
+	if (result != MHD_YES || request->reply.status == 0)
+		return result;
+	if (request->lacks_key)
+		idem_exchange_note_keyless(&request->exchange, request->reply.status);
+	idem_mhd_make_unguarded_response(request);
+	return idem_mhd_send(request);
 }
 
-/* ---- recording ---- */
-
-static int
-send_to_store(struct request *request, const struct idem_response *response)
-{
-	struct idem_call *call = request->call;
-
-	if (request->stage == RESOLVING)
-		return request->must_not_wait ? idem_resolve_done_async(call, response, resume, request)
-		                              : idem_resolve_done(call, response);
-	if (request->judgement == IDEM_JUDGED_REFUSED)
-		return request->must_not_wait ? idem_refuse_async(call, response, resume, request)
-		                              : idem_refuse(call, response);
-	return request->must_not_wait ? idem_finish_async(call, response, resume, request)
-	                              : idem_finish(call, response);
-}
-
-/* Gives the reply to the store. */
-static int
-record_reply(struct request *request)
-{
-	const struct idem_mhd *mhd = request->mhd;
-	const struct idem_mhd_reply *reply = &request->reply;
-	struct idem_field *fields = calloc(reply->count + 1, sizeof *fields);
-	struct idem_response response = {.status = reply->status,
-	                                 .label = request->claim.label,
-	                                 .body_kept = !request->drops_body &&
-	                                              reply->len <= mhd->settings.max_response,
-	                                 .body = {reply->body, reply->len},
-	                                 .fields = fields};
-	size_t head_len;
-	int rc;
-
-	if (fields == NULL)
-		return IDEM_E_NOMEM;
-	for (size_t i = 0; i < reply->count; i++)
-		if (!idem_http_is_hidden(&mhd->rules, reply->fields[i].field.name))
-			fields[response.field_count++] = reply->fields[i].field;
-	if (!idem_http_fit_record(&response, &head_len))
-		idem_mhd_trouble(mhd, "A response exceeds the limits of a record, so only its status is "
-		                      "recorded. Send fewer or shorter header fields.");
-	request->offered_body = response.body_kept;
-	rc = send_to_store(request, &response);
-	free(fields);
-	return rc;
-}
-
-/* ---- settling ---- */
+/* ---- the driver's replies ---- */
 
 static void
-judge(struct request *request)
+respond(struct request *request, enum idem_judgement outcome)
 {
 	const struct idem_mhd_reply *reply = &request->reply;
-	struct idem_evidence *evidence = &request->evidence;
 
-	*evidence = reply->evidence;
-	evidence->earlier_doubt = idem_mhd_attempt(reply) > 1;
-	evidence->sent = evidence->whole = true;
-	evidence->answered = reply->status != 0;
-	evidence->status = reply->status;
-	if (request->claim_sent)
-		idem_http_note_claim(idem_call_schema_version(request->call), evidence);
-	if (reply->odd_word && !atomic_exchange(&request->mhd->odd_word_reported, true))
-		idem_mhd_trouble(request->mhd,
-		                 "The handler's " IDEM_OUTCOME_FIELD
-		                 " is ignored: it must be executed, refused, not-executed or unknown.");
-	request->judgement = idem_judge(&request->mhd->rules.outcomes, evidence);
-}
-
-static int
-abandon(struct request *request)
-{
-	char cause[IDEM_CAUSE_SIZE];
-	int rc;
-
-	idem_http_name_cause(&request->mhd->rules, &request->evidence, IDEM_CAUSE_GAVE_UP, cause);
-	rc = idem_call_set_cause(request->call, cause);
-	if (rc != IDEM_OK)
-		return rc;
-	return request->must_not_wait ? idem_abandon_async(request->call, resume, request)
-	                              : idem_abandon(request->call);
-}
-
-static int
-write_outcome(struct request *request)
-{
-	if (idem_http_is_kept(request->judgement))
-		return record_reply(request);
-	if (request->judgement == IDEM_JUDGED_NOT_EXECUTED)
-		return request->must_not_wait ? idem_release_async(request->call, resume, request)
-		                              : idem_release(request->call);
-	return abandon(request);
-}
-
-static enum MHD_Result
-settle(const struct turn *turn)
-{
-	struct request *request = turn->request;
-
-	request->stage = SETTLING;
-	request->offered_body = false;
-	if (request->must_not_wait) {
-		MHD_suspend_connection(request->connection);
-		return await_store(request, write_outcome(request));
-	}
-	request->result = write_outcome(request);
-	return follow_settlement(turn);
-}
-
-/* Sends the handler's answer, or closes the connection if there is none. */
-static enum MHD_Result
-send_response(struct request *request)
-{
-	return request->reply.status != 0 ? idem_mhd_send_reply(request) : MHD_NO;
+	request->command = IDEM_COMMAND_RESPOND;
+	request->recording = (struct idem_recording){.status = reply->status,
+	                                             .is_whole = true,
+	                                             .took_claim = request->took_claim,
+	                                             .outcome = outcome,
+	                                             .fields = {reply->fields, reply->count},
+	                                             .body = {reply->len > 0 ? reply->body : "", reply->len}};
 }
 
 static void
-report_settlement(const struct request *request, enum idem_http_settled settled)
-{
-	unsigned schema = request->claim_sent ? idem_call_schema_version(request->call) : 0;
-
-	if (request->result != IDEM_OK)
-		idem_mhd_trouble(request->mhd, idem_http_warn_unrecorded);
-	else if (settled == IDEM_HTTP_TAKEN_OVER)
-		idem_mhd_trouble(request->mhd,
-		                 "An execution ended after its key was taken over; its response is "
-		                 "not kept. If this recurs, raise lease_ms.");
-	else if (settled == IDEM_HTTP_SETTLED &&
-	         idem_http_expects_record(schema, &request->evidence, request->judgement) &&
-	         !atomic_exchange(&request->mhd->no_record_reported, true))
-		idem_mhd_trouble(
-			request->mhd,
-			"A handler took the claim and succeeded without committing idem.finish(), so it "
-			"can run twice. Finish every claim, or do not call idem_mhd_claimed().");
-}
-
-static enum MHD_Result
-follow_settlement(const struct turn *turn)
-{
-	struct request *request = turn->request;
-	const struct idem_http_rules *rules = &request->mhd->rules;
-	const struct idem_http_settlement settlement = {.status = request->result,
-	                                                .verdict = idem_call_verdict(request->call),
-	                                                .offered_body = request->offered_body,
-	                                                .lost = idem_call_is_lost(request->call),
-	                                                .lease_expired =
-	                                                        idem_call_lease_expired(request->call)};
-	enum idem_http_settled settled = idem_http_follow_settlement(rules, &settlement);
-	/* A handler that returns MHD_NO wants its connection closed, which stands for an error page. */
-	const struct idem_http_ending ending = {.evidence = &request->evidence,
-	                                        .outcome = request->judgement,
-	                                        .taken_over = settled == IDEM_HTTP_TAKEN_OVER,
-	                                        .has_error_page = true};
-	struct idem_problem problem;
-
-	if (settled == IDEM_HTTP_NO_ROOM_FOR_BODY) {
-		request->drops_body = true;
-		return settle(turn);
-	}
-	report_settlement(request, settled);
-	request->evidence.recorded = settled == IDEM_HTTP_RECORDED_BY_BACKEND;
-	switch (idem_http_choose_response(rules, &ending, &problem)) {
-	case IDEM_HTTP_SEND_RESPONSE:
-		return send_response(request);
-	case IDEM_HTTP_SEND_RECORD:
-		return idem_mhd_replay(request);
-	case IDEM_HTTP_ANSWER:
-		return idem_mhd_send_problem(request, &problem);
-	default:
-		return MHD_NO;
-	}
-}
-
-static enum MHD_Result
 execute(const struct turn *turn)
 {
-	struct request *request = turn->request;
-
+	idem_mhd_reply_reset(&turn->request->reply);
 	if (!run_handler(turn))
-		idem_mhd_reply_reset(&request->reply);
-	if (request->call == NULL)
-		return send_response(request);
-	judge(request);
-	return settle(turn);
+		idem_mhd_reply_reset(&turn->request->reply);
+	respond(turn->request, IDEM_JUDGED_NONE);
 }
 
-/* ---- resolving a doubt ---- */
-
-/* A reply means that the request was executed. */
-static int
-write_resolution(struct request *request)
+static void
+ask(struct request *request)
 {
-	if (request->reply.status != 0)
-		return record_reply(request);
-	return request->must_not_wait ? idem_resolve_retry_async(request->call, resume, request)
-	                              : idem_resolve_retry(request->call);
-}
-
-static enum MHD_Result
-resolve(const struct turn *turn)
-{
-	struct request *request = turn->request;
-
-	request->stage = RESOLVING;
-	request->offered_body = false;
-	if (request->must_not_wait) {
-		MHD_suspend_connection(request->connection);
-		return await_store(request, write_resolution(request));
-	}
-	request->result = write_resolution(request);
-	return follow_claim(turn);
-}
-
-static enum MHD_Result
-ask(const struct turn *turn)
-{
-	struct request *request = turn->request;
 	const struct idem_mhd_settings *settings = &request->mhd->settings;
 	enum idem_outcome outcome;
 
-	request->was_asked = true;
 	request->reply.may_queue = true;
 	outcome = settings->ask(settings->ask_cls, request->connection, &request->reply);
 	if (outcome != IDEM_OUTCOME_KEEP)
 		idem_mhd_reply_reset(&request->reply);
-	return outcome == IDEM_OUTCOME_RELEASE || request->reply.status != 0 ? resolve(turn)
-	                                                                     : follow_claim(turn);
+	if (outcome == IDEM_OUTCOME_RELEASE)
+		request->command = IDEM_COMMAND_RETRY;
+	else
+		respond(request, IDEM_JUDGED_EXECUTED);
 }
 
-/* ---- claiming ---- */
-
-static struct idem_http_claim
-describe_claim(const struct request *request)
-{
-	struct idem_http_claim claim = {.status = request->result,
-	                                .offered_body = request->offered_body,
-	                                .may_ask = request->mhd->settings.ask != NULL && !request->was_asked};
-
-	if (request->call != NULL) {
-		claim.verdict = idem_call_verdict(request->call);
-		claim.key_used = request->was_asked || idem_call_key_used(request->call);
-		claim.met_other_trust = idem_call_met_other_trust(request->call);
-	}
-	return claim;
-}
-
-static void
-report_other_trust(struct idem_mhd *mhd)
-{
-	if (!atomic_exchange(&mhd->trust_reported, true))
-		idem_mhd_trouble(
-			mhd,
-			"A request got outcome-unknown, because a verified and an unverified caller have "
-			"the same scope and key. If both are one caller, see idem_mhd_set_trust().");
-}
-
-/* Takes the step that follows a claim, or the resolution of a doubt.  The call itself does the waiting. */
+/* Acts on the last reply. */
 static enum MHD_Result
-follow_claim(const struct turn *turn)
+finish(const struct turn *turn)
+{
+	if (turn->request->step == IDEM_REPLY_PASS && run_handler(turn))
+		idem_mhd_make_unguarded_response(turn->request);
+	return idem_mhd_send(turn->request);
+}
+
+static enum MHD_Result
+follow_driver(const struct turn *turn)
 {
 	struct request *request = turn->request;
-	const struct idem_http_claim claim = describe_claim(request);
-	struct idem_problem problem;
-	enum idem_http_step step = idem_http_follow_claim(&request->mhd->rules, &claim, &problem);
+	const bool suspends = request->suspends;
 
-	request->drops_body = step == IDEM_HTTP_DROP_BODY;
-	if (request->drops_body)
-		return resolve(turn);
-	idem_mhd_reply_reset(&request->reply);
-	if (claim.status == IDEM_OK) {
-		request->reply.call = request->call;
-		request->reply.claim_sent = &request->claim_sent;
-		idem_id_text(&request->claim.id, request->reply.id);
-	}
-	switch (step) {
-	case IDEM_HTTP_PASS:
-		idem_call_free(request->call);
-		request->call = NULL;
-		return execute(turn);
-	case IDEM_HTTP_EXECUTE:
-		return execute(turn);
-	case IDEM_HTTP_SEND_RECORD:
-		return idem_mhd_replay(request);
-	case IDEM_HTTP_ASK:
-		return ask(turn);
-	case IDEM_HTTP_ANSWER:
-		if (claim.met_other_trust)
-			report_other_trust(request->mhd);
-		return idem_mhd_send_problem(request, &problem);
-	default:
-		return MHD_NO;
-	}
+	do {
+		if (request->stage == UPLOADING)
+			request->stage = DRIVEN;
+		else if (request->step == IDEM_REPLY_ASK)
+			ask(request);
+		else if (request->step == IDEM_REPLY_EXECUTE)
+			execute(turn);
+		else
+			return finish(turn);
+		idem_mhd_call_driver(request);
+	} while (!suspends);
+	return MHD_YES;
 }
 
 static enum MHD_Result
 begin(const struct turn *turn)
 {
 	struct request *request = turn->request;
+	struct idem_exchange *exchange = &request->exchange;
 
-	request->stage = CLAIMING;
-	request->result =
-		idem_call_new(request->mhd->idem, &request->claim, &request->former, &request->call);
-	if (request->result == IDEM_OK)
-		request->result = idem_call_set_trust(request->call, request->trust);
-	if (request->result != IDEM_OK)
-		return follow_claim(turn);
-	if (request->must_not_wait) {
-		MHD_suspend_connection(request->connection);
-		return await_store(request, idem_call_begin_async(request->call, resume, request));
-	}
-	request->result = idem_call_begin(request->call);
-	return follow_claim(turn);
-}
-
-static enum MHD_Result
-claim(const struct turn *turn)
-{
-	static const char stopped[] = "The service is about to stop. Try again.";
-	const struct idem_problem problem = {.code = IDEM_PROBLEM_STORE_UNAVAILABLE,
-	                                     .detail = {stopped, sizeof stopped - 1}};
-	struct request *request = turn->request;
-
-	if (idem_mhd_identify(request, turn->url, turn->method) != IDEM_OK)
+	if (!idem_exchange_end_body(exchange))
 		return MHD_NO;
 	request->is_counted = idem_mhd_enter(request->mhd);
-	if (!request->is_counted)
-		return idem_mhd_send_problem(request, &problem);
-	return begin(turn);
+	if (!request->is_counted) {
+		idem_exchange_refuse(exchange, IDEM_PROBLEM_STORE_UNAVAILABLE,
+		                     "The service is about to stop. Try again.");
+		return finish(turn);
+	}
+	if (idem_handle_is_ours(request->mhd->idem))
+		return follow_driver(turn);
+
+	idem_mhd_trouble(
+		request->mhd,
+		"Cannot use a store that another process has opened: call idem_open() after fork().");
+	if (exchange->route->rules.pass_store_errors)
+		request->step = IDEM_REPLY_PASS;
+	else
+		idem_exchange_refuse(exchange, IDEM_PROBLEM_STORE_UNAVAILABLE, NULL);
+	return finish(turn);
 }
 
 /* ---- what libmicrohttpd calls ---- */
 
 static enum MHD_Result
-look_at_head(const struct turn *turn, const char *data, size_t *len)
+take_head(const struct turn *turn, const char *data, size_t *len)
 {
 	struct request *request = turn->request;
 
-	if (!idem_mhd_examine(request, turn->method))
-		return MHD_NO;
+	idem_mhd_examine(request, turn->url, turn->method);
 	if (request->stage == UNGUARDED)
 		return pass(turn, data, len);
 	/* A client that waits for "100 Continue" is refused before it sends its body. */
-	if (request->refusal != NOT_REFUSED &&
+	if (request->stage == REFUSED &&
 	    MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Expect") != NULL)
-		return idem_mhd_send_refusal(request);
+		return idem_mhd_send(request);
 	return MHD_YES;
 }
 
 static enum MHD_Result
-upload(const struct turn *turn, const char *data, size_t *len)
+take_body(const struct turn *turn, const char *data, size_t *len)
 {
 	size_t n = *len;
 
 	if (n == 0)
-		return turn->request->refusal != NOT_REFUSED ? idem_mhd_send_refusal(turn->request)
-		                                             : claim(turn);
+		return turn->request->stage == REFUSED ? idem_mhd_send(turn->request) : begin(turn);
 	*len = 0;
-	return idem_mhd_upload(turn->request, data, n) == IDEM_OK ? MHD_YES : MHD_NO;
+	return idem_mhd_upload(turn->request, data, n) ? MHD_YES : MHD_NO;
 }
 
 enum MHD_Result
@@ -470,15 +214,13 @@ idem_mhd_handle(void *mhd, struct MHD_Connection *connection, const char *url, c
 	}
 	switch (turn.request->stage) {
 	case ARRIVED:
-		return look_at_head(&turn, upload_data, upload_data_size);
+		return take_head(&turn, upload_data, upload_data_size);
 	case UNGUARDED:
 		return pass(&turn, upload_data, upload_data_size);
 	case UPLOADING:
-		return upload(&turn, upload_data, upload_data_size);
-	case CLAIMING:
-	case RESOLVING:
-		return follow_claim(&turn);
+	case REFUSED:
+		return take_body(&turn, upload_data, upload_data_size);
 	default:
-		return follow_settlement(&turn);
+		return follow_driver(&turn);
 	}
 }

@@ -1,17 +1,18 @@
 microhttpd_sources = files(
   'adapter.c',
   'answer.c',
+  'bridge.c',
   'flow.c',
   'identify.c',
-  'replay.c',
   'reply.c',
   'request.c',
+  'settings.c',
   'stop.c',
 )
 
 install_headers('../include/idem/microhttpd.h', subdir: 'idem')
 
-libidem_microhttpd_static = static_library('idem-microhttpd', microhttpd_sources + http_sources,
+libidem_microhttpd_static = static_library('idem-microhttpd', microhttpd_sources,
   include_directories: public_include,
   dependencies: [microhttpd, threads],
   c_args: strict_args,

@@ -1,54 +1,40 @@
-/* By what a handler answers: it is held until the store has acknowledged it. */
+/* Collects the answer of a handler, which is held until the store has acknowledged it. */
 #include "adapter.h"
 
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "../src/base/grow.h"
 
-static bool
-is(struct idem_bytes name, const char *other)
-{
-	return name.len == strlen(other) && strncasecmp(name.data, other, name.len) == 0;
-}
-
 bool
-idem_mhd_field_can_be_sent(struct idem_bytes name, struct idem_bytes value)
+idem_mhd_field_can_be_sent(struct idem_field field)
 {
-	return value.len > 0 && idem_http_is_valid_field((struct idem_field){name, value}) &&
-	       memchr(value.data, '\t', value.len) == NULL && !is(name, "Content-Length") &&
-	       !is(name, "Transfer-Encoding") && !is(name, "Trailer");
+	return field.value.len > 0 && idem_http_is_valid_field(field) &&
+	       memchr(field.value.data, '\t', field.value.len) == NULL &&
+	       !IS_NAMED(field.name, "Content-Length") && !IS_NAMED(field.name, "Transfer-Encoding") &&
+	       !IS_NAMED(field.name, "Trailer");
 }
 
 enum MHD_Result
 idem_mhd_header(struct idem_mhd_reply *reply, const char *name, const char *value)
 {
-	const struct idem_bytes names = {name, strlen(name)}, values = {value, strlen(value)};
-	struct reply_field *fields;
+	struct idem_field field = {{name, strlen(name)}, {value, strlen(value)}}, *fields;
 	char *copy;
 
-	if (reply->status != 0 || !idem_mhd_field_can_be_sent(names, values))
+	if (reply->status != 0 || !idem_mhd_field_can_be_sent(field))
 		return MHD_NO;
-	if (is(names, "Idempotent-Replayed"))
+	if (IS_NAMED(field.name, "Idempotent-Replayed"))
 		return MHD_YES; /* only a replay says that it is one */
-	reply->odd_word |=
-		!idem_http_note_field(reply->rules, (struct idem_field){names, values}, &reply->evidence);
-	if (is(names, IDEM_OUTCOME_FIELD))
-		return MHD_YES;
 	fields = idem_grow(reply->fields, &reply->capacity, reply->count + 1, sizeof *fields);
 	if (fields == NULL)
 		return MHD_NO;
 	reply->fields = fields;
-	copy = malloc(names.len + 1 + values.len);
+	copy = malloc(field.name.len + field.value.len);
 	if (copy == NULL)
 		return MHD_NO;
-	memcpy(copy, name, names.len + 1);
-	memcpy(copy + names.len + 1, value, values.len);
-	fields[reply->count].text = copy;
-	fields[reply->count].field =
-		(struct idem_field){{copy, names.len}, {copy + names.len + 1, values.len}};
-	reply->count++;
+	field.name.data = memcpy(copy, field.name.data, field.name.len);
+	field.value.data = memcpy(copy + field.name.len, field.value.data, field.value.len);
+	fields[reply->count++] = field;
 	return MHD_YES;
 }
 
@@ -75,7 +61,7 @@ idem_mhd_queue(struct idem_mhd_reply *reply, unsigned status, const void *body, 
 uint32_t
 idem_mhd_attempt(const struct idem_mhd_reply *reply)
 {
-	return reply->call != NULL ? idem_call_attempt(reply->call) : 0;
+	return reply->attempt;
 }
 
 const char *
@@ -87,18 +73,20 @@ idem_mhd_id(const struct idem_mhd_reply *reply)
 int
 idem_mhd_claimed(const struct idem_mhd_reply *reply, struct idem_claim *ret_claim)
 {
-	int rc = reply->call != NULL ? idem_call_claimed(reply->call, ret_claim) : IDEM_E_INVALID;
-
-	if (rc == IDEM_OK)
-		*reply->claim_sent = true;
-	return rc;
+	if (reply->attempt == 0)
+		return IDEM_E_INVALID;
+	if (reply->claim_status == IDEM_OK) {
+		*ret_claim = reply->claim;
+		*reply->took_claim = true;
+	}
+	return reply->claim_status;
 }
 
 void
 idem_mhd_reply_reset(struct idem_mhd_reply *reply)
 {
 	for (size_t i = 0; i < reply->count; i++)
-		free(reply->fields[i].text);
+		free((void *)(uintptr_t)reply->fields[i].name.data);
 	free(reply->fields);
 	free(reply->body);
 	reply->fields = NULL;
@@ -106,5 +94,4 @@ idem_mhd_reply_reset(struct idem_mhd_reply *reply)
 	reply->body = NULL;
 	reply->len = 0;
 	reply->status = 0;
-	reply->evidence = (struct idem_evidence){0};
 }

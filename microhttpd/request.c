@@ -1,4 +1,4 @@
-/* One request, from its first line to its end. */
+/* Creates and frees a request, and holds its body. */
 #include "adapter.h"
 
 #include <stdlib.h>
@@ -14,14 +14,29 @@ idem_mhd_arrived(void *cls, const char *uri, struct MHD_Connection *connection)
 	if (request == NULL)
 		return NULL;
 	request->mhd = cls;
-	request->reply.rules = &request->mhd->rules;
+	request->exchange.route = &request->mhd->route;
+	request->reply.took_claim = &request->took_claim;
 	request->connection = connection;
 	request->target = strdup(uri);
-	if (request->target == NULL) {
+	if (request->target == NULL || sem_init(&request->replied, 0, 0) != 0) {
+		free(request->target);
 		free(request);
 		return NULL;
 	}
 	return request;
+}
+
+/* libmicrohttpd can close a resumed connection before the adapter has called the handler. */
+static void
+end_exchange(struct request *request)
+{
+	if (request->stage == DRIVEN &&
+	    (request->step == IDEM_REPLY_ASK || request->step == IDEM_REPLY_EXECUTE)) {
+		request->command = IDEM_COMMAND_WITHDRAW;
+		request->suspends = false;
+		idem_mhd_call_driver(request);
+	}
+	idem_exchange_clear(&request->exchange);
 }
 
 void
@@ -36,42 +51,34 @@ idem_mhd_completed(void *cls, struct MHD_Connection *connection, void **req_cls,
 		return;
 	if (request->was_called && mhd->settings.completed != NULL)
 		mhd->settings.completed(mhd->settings.completed_cls, connection, &request->req_cls, code);
-	idem_call_free(request->call); /* in doubt, if it was executed and could not be settled */
-	idem_body_free(request->hashed);
+	end_exchange(request);
+	(void)sem_destroy(&request->replied);
+	MHD_destroy_response(request->response);
 	idem_mhd_reply_reset(&request->reply);
 	free(request->body);
+	free(request->fields);
+	free(request->scope);
+	free(request->line);
 	free(request->target);
 	if (request->is_counted)
 		idem_mhd_leave(mhd);
 	free(request);
 }
 
-static int
-reserve(struct request *request, size_t len)
-{
-	char *body = idem_grow(request->body, &request->cap, len, 1);
-
-	if (body == NULL)
-		return IDEM_E_NOMEM;
-	request->body = body;
-	return IDEM_OK;
-}
-
-int
+bool
 idem_mhd_upload(struct request *request, const char *data, size_t len)
 {
-	int rc;
+	char *body;
 
-	if (request->refusal != NOT_REFUSED)
-		return IDEM_OK; /* read and dropped: who is answered before he has sent all may miss it */
-	if (len > request->mhd->settings.max_request - request->len) {
-		request->refusal = TOO_LARGE;
-		return IDEM_OK;
-	}
-	rc = reserve(request, request->len + len);
-	if (rc != IDEM_OK)
-		return rc;
-	memcpy(request->body + request->len, data, len);
+	if (request->stage == UPLOADING && len > request->mhd->settings.max_request - request->len)
+		idem_mhd_refuse_length(request);
+	if (request->stage == REFUSED)
+		return true; /* a client that is answered while it still sends may miss the answer */
+	body = idem_grow(request->body, &request->capacity, request->len + len, 1);
+	if (body == NULL)
+		return false;
+	request->body = body;
+	memcpy(body + request->len, data, len);
 	request->len += len;
-	return idem_body_add(request->hashed, data, len);
+	return idem_exchange_add_body(&request->exchange, (struct idem_bytes){data, len});
 }

@@ -35,6 +35,10 @@ export interface Attempt {
 
 /** A route inherits each option that it does not set. Req is the framework's request. */
 export interface Options<Req = any> {
+  /** Selects the defaults that a release recommends. Other options override them. Those described here are the same for "off" and "0.4". */
+  defaults?: "off" | "0.4";
+  /** The codes of warnings that are neither published nor printed. Give those about the store to open(). */
+  silence?: string[];
   /** Names the caller, after the login. A retry with another scope is executed again. Without a caller, the request gets scope-missing. */
   scope?: (req: Req) => Awaitable<Scope>;
   /** The scope that you used before, so that retries find its records. Keep it for one ttl. */
@@ -100,8 +104,8 @@ export interface Options<Req = any> {
 export type Handler<Req = any> = (req: Req) => Awaitable<Response>;
 export type Middleware = (req: any, res: any, next: (error?: any) => void) => void;
 
-/** A job inherits ttl, lease, wait, trust, maxBody (for its input) and maxResponse from open(). */
-export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxBody" | "maxResponse"> {
+/** A job inherits defaults, silence, ttl, lease, wait, trust, maxBody (for its input) and maxResponse from open(). */
+export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxBody" | "maxResponse" | "silence"> {
   /** Whose keys these are, such as the name of a queue. It must be a name that no HTTP caller can have. */
   scope: NonNullable<Scope>;
   key: string | number | bigint;
@@ -135,7 +139,7 @@ export interface RequestEvent {
 
 /** A message of the diagnostics channel "idem:warning". Node also prints each text, at most once a minute. */
 export interface WarningEvent {
-  /** Such as "store", "not-recorded", "lease-lost" or "in-doubt". */
+  /** Such as "token-expires", "store", "lease-lost" or "in-doubt". A mistake in a route's scope is reported once. */
   code: string;
   message: string;
   id?: string;

@@ -1,33 +1,32 @@
 // Idem as middleware. index.d.ts describes what is public.
 "use strict";
+const { choose } = require("./lib/binding");
 const { expectBodies, keepBody } = require("./lib/body");
 const { Engine } = require("./lib/engine");
 const { makeGuard, makeRoute } = require("./lib/express");
 const { makePlugin } = require("./lib/fastify");
-const { configureJobs, once } = require("./lib/once");
-const { DEFAULTS, configure } = require("./lib/options");
+const { once } = require("./lib/once");
+const { configureRoute, inherit } = require("./lib/options");
 const { IdemError, warn } = require("./lib/report");
 
 /** @typedef {import("./lib/options").Options} Options */
 /** @typedef {import("./lib/options").Settings} Settings */
 
+/** @type {(error: Error) => never} */
+function failToOpen(error) {
+  throw new Error(`idem: cannot open the store: ${error.message}`);
+}
+
 class Idem {
   keepBody = keepBody;
   #engine;
-  #settings;
-  #jobs;
 
-  /**
-   * @param {Engine} engine
-   * @param {Settings} settings
-   */
-  constructor(engine, settings) {
+  /** @param {Engine} engine */
+  constructor(engine) {
     if (!(engine instanceof Engine)) throw new TypeError("idem: use await Idem.open(uri, { scope })");
     this.#engine = engine;
-    this.#settings = settings;
-    this.#jobs = configureJobs(settings);
     this.fastify = makePlugin(engine, this.#configureRoute);
-    expectBodies(settings);
+    expectBodies(engine.settings);
   }
 
   /**
@@ -40,21 +39,25 @@ class Idem {
     if (typeof options?.scope !== "function") {
       throw new TypeError("idem: the option scope is required, so that nobody gets another caller's response: for example, scope: (req) => req.user.id");
     }
-    const settings = configure(DEFAULTS, options);
-    const engine = await Engine.open(uri).catch((error) => {
-      throw new Error(`idem: cannot open the store: ${error.message}`);
-    });
+    const given = inherit({}, options);
+    const binding = await Promise.resolve(uri).then(choose).catch(failToOpen);
+    const settings = configureRoute(binding, given);
+    const engine = new Engine(binding, settings);
+    await engine.open(uri).catch(failToOpen);
+    if (binding.whyWasm) {
+      warn(settings, "wasm", `Idem runs as WebAssembly, which is for development and tests, because ${binding.whyWasm}.`);
+    }
     if (engine.kind === "memory") {
-      warn("memory-store", "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
+      warn(settings, "memory-store", "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
         "In production, use LMDB, Redis or PostgreSQL.");
     }
-    return new Idem(engine, settings);
+    return new Idem(engine);
   }
 
   /** @type {(options?: Options, outer?: Settings) => Settings} */
-  #configureRoute = (options, outer = this.#settings) => {
-    const settings = configure(outer, options);
-    if (settings.transaction && (this.#engine.kind !== "postgres" || this.#engine.encrypted)) {
+  #configureRoute = (options, outer = this.#engine.settings) => {
+    const settings = configureRoute(this.#engine.binding, inherit(outer.options, options));
+    if (settings.options.transaction && (this.#engine.kind !== "postgres" || this.#engine.encrypted)) {
       throw new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
     }
     expectBodies(settings);
@@ -76,15 +79,15 @@ class Idem {
   }
 
   /**
-   * @param {Parameters<typeof once>[2]} job
-   * @param {Parameters<typeof once>[3]} work
+   * @param {Parameters<typeof once>[1]} job
+   * @param {Parameters<typeof once>[2]} work
    */
   once(job, work) {
-    return once(this.#engine, this.#jobs, job, work);
+    return once(this.#engine, job, work);
   }
 
   close() {
-    return this.#engine.close(this.#settings.lease);
+    return this.#engine.close(this.#engine.settings.lease);
   }
 }
 

@@ -1,8 +1,6 @@
 # The compiled files of the npm package. Only "make npm" builds them, so that nothing else needs Node or clang.
 
-host_sources = files('src/host.c', 'src/record.c', 'src/reply.c', 'src/request.c', 'src/wire.c')
-
-addon = static_library('addon', host_sources, 'src/addon.c', 'link/streams.c',
+addon = static_library('addon', channel_sources, 'src/addon.c', 'link/streams.c',
   include_directories: public_include,
   # After the system's headers, because Node has OpenSSL's too.
   c_args: strict_args + ['-idirafter/usr/include/node', '-idirafter/usr/local/include/node'],
@@ -11,7 +9,7 @@ addon = static_library('addon', host_sources, 'src/addon.c', 'link/streams.c',
 
 # Objects, because Meson would link a library's shared dependencies too. OpenSSL comes from Node.
 addon_objects = []
-foreach part : [addon, parts['core'], parts['http'], parts['shared'], parts['server'], parts['redis']]
+foreach part : [addon, parts['core'], parts['shared'], parts['server'], parts['redis']]
   addon_objects += part.extract_all_objects(recursive: false)
 endforeach
 
@@ -49,7 +47,7 @@ wasm_compiler = generator(env_program,
   depfile: '@BASENAME@.d',
   output: '@BASENAME@.o')
 node_files += custom_target('idem.wasm',
-  input: wasm_compiler.process(portable_sources, http_sources, host_sources,
+  input: wasm_compiler.process(portable_sources, channel_sources,
     files('wasm/module.c', 'wasm/system.c', '../src/stores/address.c', '../src/stores/options.c'),
     preserve_path_from: meson.project_source_root()),
   output: 'idem.wasm',

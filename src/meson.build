@@ -3,18 +3,10 @@ subdir('stores/server') # linked into each plugin
 subdir('stores/redis')
 subdir('stores/postgres')
 
-# Private, so the shared library leaves them out, and the adapter has a copy.
-http_sources = files(
-  'http/age.c',
-  'http/answer.c',
-  'http/defaults.c',
-  'http/identify.c',
-  'http/next.c',
-  'http/record.c',
-  'http/replay.c',
-)
+# The driver's messages, which only bindings need.
+channel_sources = files('host/channel.c', 'host/wire.c')
 
-# What the command and the module's pages share.  Private, like the above.
+# What the command and the module's pages share.  The shared library leaves them out.
 admin_sources = files(
   'admin/answer.c',
   'admin/causes.c',
@@ -67,7 +59,21 @@ portable_sources = files(
   'formats/members.c',
   'formats/multipart.c',
   'formats/pointer.c',
+  'host/flow.c',
+  'host/record.c',
+  'host/reply.c',
+  'host/request.c',
+  'host/route.c',
+  'host/settings.c',
+  'host/warn.c',
+  'http/age.c',
+  'http/answer.c',
+  'http/defaults.c',
+  'http/identify.c',
   'http/key_header.c',
+  'http/next.c',
+  'http/record.c',
+  'http/replay.c',
   'loops/poll.c',
   'stores/memory/cells.c',
   'stores/memory/format.c',
@@ -120,7 +126,7 @@ shared_sources = files(
 )
 
 # For who compiles all of it otherwise.
-idem_sources = core_sources + http_sources + admin_sources + shared_sources + server_sources + redis_sources + postgres_sources
+idem_sources = core_sources + admin_sources + shared_sources + server_sources + redis_sources + postgres_sources
 
 core_deps = [openssl, jansson, lmdb, threads, cc.find_library('m', required: false)]
 redis_deps = [openssl, ssl, hiredis, threads]
@@ -130,7 +136,6 @@ postgres_deps = [libpq, openssl, threads]
 parts = {}
 foreach name, what : {
     'core': [core_sources, core_deps],
-    'http': [http_sources, []],
     'admin': [admin_sources, core_deps],
     'shared': [shared_sources, [threads]],
     'server': [server_sources, [threads]],
@@ -146,7 +151,7 @@ endforeach
 
 # The static library has everything in it: for nginx's module, "idem", the tests, and whoever wants one file.
 libidem_static = static_library('idem',
-  link_whole: [parts['core'], parts['http'], parts['admin'], parts['shared'], parts['server'], parts['redis'], parts['postgres']],
+  link_whole: [parts['core'], parts['admin'], parts['shared'], parts['server'], parts['redis'], parts['postgres']],
   install: true)
 
 # The shared one loads Redis and PostgreSQL when such a store is opened: see plugin.c.
@@ -154,7 +159,7 @@ libidem = shared_library('idem', 'plugin.c',
   include_directories: public_include,
   dependencies: core_deps + [cc.find_library('dl', required: false)],
   c_args: strict_args + ['-DIDEM_VERSION="@0@"'.format(meson.project_version())],
-  link_whole: [parts['core'], parts['http'], parts['shared']],
+  link_whole: [parts['core'], parts['shared']],
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'libidem.map',
   link_depends: 'libidem.map',
   version: meson.project_version(),

@@ -9,6 +9,7 @@
  *   idem_mhd_settings_init(&settings)
  *   settings.handler = pay
  *   idem_mhd_new(idem, &settings, &mhd)
+ *   idem_mhd_set(mhd, "defaults", "0.4", ...)
  *   MHD_start_daemon(flags, port, NULL, NULL, idem_mhd_handle, mhd,
  *                    MHD_OPTION_ARRAY, idem_mhd_options(mhd), MHD_OPTION_END)
  *   ...
@@ -22,11 +23,11 @@
  *  - A guarded request is held until its body is whole.  Then its key is claimed, and only the winner of the
  *    claim runs the handler.
  *  - What the handler answers is sent after the store has acknowledged it: a retry will see the same bytes.
- *  - If the key was taken over meanwhile (idem_call_is_lost()), the client gets in-progress instead.
+ *  - If the key was taken over meanwhile, the client gets in-progress instead.
  *  - A handler that has begun and returns MHD_NO, or ends without an answer, leaves its key in doubt, which
  *    only the service itself can resolve (settings.ask).
  *  - A gateway's record with a route (idem_response_has_route()) is not replayed: the client gets
- *    outcome-unknown, and settings.report is told once.
+ *    outcome-unknown, and settings.report is told.
  *  - When a client goes away, the work that was begun is completed and kept.
  *
  * Daemons.  With MHD_USE_THREAD_PER_CONNECTION the connection's own thread waits for the store.  In every
@@ -189,7 +190,12 @@ struct idem_mhd_settings {
 	void (*wake)(void *wake_cls);
 	void *wake_cls;
 
-	/* Gets one sentence about a fault and its fix, on any thread.  Default: NULL. */
+	/*
+	 * Gets a message about a fault and its fix, on any thread, and must return quickly.  A warning ends
+	 * with its code in brackets, and is repeated at most once a minute.  If the handle has no report() of
+	 * its own, the store's messages come here, too.  Default: NULL, which is stderr if a level is
+	 * selected.
+	 */
 	void (*report)(void *report_cls, const char *sentence);
 	void *report_cls;
 };
@@ -206,6 +212,23 @@ IDEM_API void idem_mhd_settings_init(struct idem_mhd_settings *settings);
  */
 IDEM_API int idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *settings,
                           struct idem_mhd **ret_mhd) IDEM_MUST_CHECK;
+
+/*
+ * Changes a setting that has no member above.  Call it before MHD_start_daemon(); the order does not matter.
+ * It keeps neither name nor value.
+ *
+ *   defaults          "0.4", or "off" (the default): the defaults that a release recommends.  What you set
+ *                     by name, and the members that you have changed, override them.
+ *   silence           the codes of warnings that are not to be reported, with a space between them
+ *   statuses          "0.1", the lists of settings.outcomes; from level 0.4 "gateway", the nginx module's
+ *   doubt_status      "409"; from level 0.4 "5xx": a 4xx that leaves a doubt becomes 502 or 504
+ *   resume            "off"; from level 0.4 "on": a replayed event stream begins after Last-Event-ID
+ *   session_cookies   "replay", or "hide": only the first client gets a cookie that looks like a session's
+ *
+ * IDEM_OK, or IDEM_E_INVALID: nothing has changed, and why (cap bytes, NUL included) says what is allowed.
+ */
+IDEM_API int idem_mhd_set(struct idem_mhd *mhd, const char *name, const char *value, char *why,
+                          size_t cap) IDEM_MUST_CHECK;
 
 /*
  * Replaces settings.outcomes by rules that know classes of statuses, and refusals that may be corrected;

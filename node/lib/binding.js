@@ -2,17 +2,18 @@
 "use strict";
 const { existsSync } = require("node:fs");
 const { join } = require("node:path");
-const { warn } = require("./report");
 
 /**
- * Gets the host's messages, a report of the store, or null if messages were lost. Never called from inside send().
+ * Gets the driver's messages, a report of the store, or null if messages were lost. Never called from inside send().
  * @typedef {(message: Buffer | string | null) => void} Receive
  */
 
 /**
  * @typedef {object} Binding
+ * @property {string} [whyWasm]
+ * @property {(options: Buffer) => Buffer} check Calls idem_channel_check_options().
  * @property {(uri: string, receive: Receive) => Promise<{ handle: any, kind: string, encrypted: boolean }>} open
- * @property {(handle: any, buffer: Buffer, length: number) => void} send Copies messages for the host.
+ * @property {(handle: any, buffer: Buffer, length: number) => void} send Copies messages for the driver.
  * @property {(handle: any, keepsAlive: boolean) => void} ref Sets whether the engine keeps Node running; at first it does not.
  * @property {(handle: any, graceMs: number) => Promise<void>} close Gives up all requests, and waits so long for background work.
  * @property {(handle: any) => void} stop Closes synchronously and briefly.
@@ -34,8 +35,7 @@ function loadWasm(uri, cause, fix) {
   if (!uri.startsWith("memory:")) {
     throw new Error(`only the store "memory:" works here, as WebAssembly, because ${cause}. For any other store, ${fix}.`);
   }
-  warn("wasm", `Idem runs as WebAssembly, which is for development and tests, because ${cause}.`);
-  return require("./wasm");
+  return { ...require("./wasm"), whyWasm: cause };
 }
 
 /** A process must open an LMDB directory only once, and each copy of the addon knows only what it has opened itself. */
@@ -63,17 +63,4 @@ function choose(uri) {
   throw new Error(`a PostgreSQL store needs libpq 15 or later, and ${withLibpq}. Install it: on Debian and Ubuntu, the package is libpq5.`);
 }
 
-/** @returns {Binding} For one store. Its open() chooses the engine. */
-function load() {
-  /** @type {Binding} */
-  let engine;
-  return {
-    open: async (uri, receive) => (engine = choose(uri)).open(uri, receive),
-    send: (handle, buffer, length) => engine.send(handle, buffer, length),
-    ref: (handle, keepsAlive) => engine.ref(handle, keepsAlive),
-    close: (handle, graceMs) => engine.close(handle, graceMs),
-    stop: (handle) => engine.stop(handle),
-  };
-}
-
-module.exports = { load };
+module.exports = { choose };

@@ -68,9 +68,9 @@ function noteArrival({ request }) {
  * From now on, notes the bodies that a guard with these settings may want.
  * @param {import("./options").Settings} settings
  */
-function expectBodies({ key, maxBody }) {
+function expectBodies({ options, keyHeader, maxBody }) {
   if (markers.size === 0) arrivals.subscribe(noteArrival);
-  for (const name of typeof key === "string" ? [key] : ["content-length", "transfer-encoding"]) markers.add(name);
+  for (const name of typeof options.key !== "function" ? [keyHeader] : ["content-length", "transfer-encoding"]) markers.add(name);
   largestLimit = Math.max(largestLimit, maxBody);
 }
 

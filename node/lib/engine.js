@@ -1,14 +1,13 @@
-// An open store. It sends commands to the engine in batches, and hands each reply to its exchange.
+// An open store. It sends commands to the driver in batches, and hands each reply to its exchange.
 "use strict";
 const { setImmediate } = require("node:timers");
-const { load } = require("./binding");
-const { IdemError, warn } = require("./report");
-const { EMPTY, REPLY, Writer, readReplies } = require("./wire");
+const { IdemError, publishWarning, warn } = require("./report");
+const { EMPTY, REPLY, Reader, Writer } = require("./wire");
 
 const OUTBOX_BYTES = 64 * 1024;
 // So many commands go at once, so that the store works on them while JavaScript reads more requests.
 const BATCH = 32;
-const FAILURE = { type: REPLY.FAIL, attempt: 0, outcome: undefined, status: 0, id: "", code: "", reason: "", fields: "", body: EMPTY };
+const FAILURE = { type: REPLY.FAIL, attempt: 0, outcome: undefined, status: 0, isRepeat: false, id: "", code: "", reason: "", fields: [], body: EMPTY };
 
 /** @typedef {{ receive(reply: import("./wire").Reply): void, withdraw(): void }} Receiver */
 
@@ -19,7 +18,6 @@ const stopAll = () => running.forEach((engine) => engine.stop());
 class Engine {
   kind = "";
   encrypted = false;
-  #binding = load();
   /** @type {any} Undefined once the engine is stopped. */
   #handle;
   /** @type {(Receiver | undefined)[]} */
@@ -33,12 +31,19 @@ class Engine {
   #closing;
   #whenIdle = () => {};
 
+  /**
+   * @param {import("./binding").Binding} binding
+   * @param {import("./options").Settings} settings Those of open().
+   */
+  constructor(binding, settings) {
+    this.binding = binding;
+    this.settings = settings;
+  }
+
   /** @param {string} uri */
-  static async open(uri) {
-    const engine = new Engine();
-    ({ handle: engine.#handle, kind: engine.kind, encrypted: engine.encrypted } = await engine.#binding.open(uri, engine.#receive));
-    if (running.add(engine).size === 1) process.on("exit", stopAll);
-    return engine;
+  async open(uri) {
+    ({ handle: this.#handle, kind: this.kind, encrypted: this.encrypted } = await this.binding.open(uri, this.#receive));
+    if (running.add(this).size === 1) process.on("exit", stopAll);
   }
 
   get isClosed() {
@@ -53,7 +58,7 @@ class Engine {
     if (this.isClosed) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
     const number = this.#freeNumbers.pop() ?? this.#exchanges.length;
     this.#exchanges[number] = exchange;
-    if (this.#active++ === 0) this.#binding.ref(this.#handle, true);
+    if (this.#active++ === 0) this.binding.ref(this.#handle, true);
     return number;
   }
 
@@ -62,7 +67,7 @@ class Engine {
     this.#exchanges[number] = undefined;
     this.#freeNumbers.push(number);
     if (--this.#active > 0) return;
-    if (this.#handle) this.#binding.ref(this.#handle, false);
+    if (this.#handle) this.binding.ref(this.#handle, false);
     this.#whenIdle();
   }
 
@@ -93,7 +98,7 @@ class Engine {
     this.#outbox.length = this.#queued = 0;
     if (buffer.length > OUTBOX_BYTES) this.#outbox = new Writer(OUTBOX_BYTES);
     try {
-      if (length > 0 && this.#handle) this.#binding.send(this.#handle, buffer, length);
+      if (length > 0 && this.#handle) this.binding.send(this.#handle, buffer, length);
     } catch (error) {
       this.#fail(error);
     }
@@ -102,8 +107,9 @@ class Engine {
   /** @param {Buffer | string | null} message */
   #receive = async (message) => {
     if (message === null) return this.#fail();
-    if (typeof message === "string") return warn("store", message);
-    for (const reply of readReplies(message)) {
+    if (typeof message === "string") return warn(this.settings, "store", message);
+    for (const reader = new Reader(message); reader.hasMore; ) {
+      const reply = reader.reply();
       this.#dispatch(reply);
       // This handler starts before the next one counts as started, so if it exits, that one's key is not in doubt.
       if (reply.type === REPLY.EXECUTE) await undefined;
@@ -113,7 +119,9 @@ class Engine {
   /** @param {import("./wire").Reply} reply */
   #dispatch(reply) {
     const exchange = this.#exchanges[reply.number];
-    if (reply.type === REPLY.WARN) return warn(reply.code, reply.body.toString(), { id: reply.id });
+    if (reply.type === REPLY.WARN) {
+return publishWarning({ code: reply.code, message: reply.body.toString(), id: reply.id || undefined }, reply.isRepeat);
+}
     exchange?.receive(reply);
     if (exchange && reply.type >= REPLY.PASS) this.remove(reply.number);
   }
@@ -123,7 +131,7 @@ class Engine {
    * @param {unknown} [error]
    */
   #fail(error) {
-    warn("stopped", "Idem ran out of memory and refuses all requests. Restart the process.", { error });
+    warn(this.settings, "stopped", "Idem ran out of memory and refuses all requests. Restart the process.", { error });
     this.stop();
     this.#exchanges.forEach((_, number) => this.#dispatch({ ...FAILURE, number }));
   }
@@ -140,15 +148,15 @@ class Engine {
     for (const exchange of this.#exchanges) exchange?.withdraw();
     this.flush();
     if (!this.#handle) return;
-    this.#binding.ref(this.#handle, false);
-    this.#binding.stop(this.#takeHandle());
+    this.binding.ref(this.#handle, false);
+    this.binding.stop(this.#takeHandle());
   }
 
   /** @param {number} graceMs How long the engine may go on with records that the store has failed to take. */
   close(graceMs) {
     return (this.#closing ??= (async () => {
       if (this.#active > 0) await new Promise((resolve) => (this.#whenIdle = () => resolve(undefined)));
-      if (this.#handle) await this.#binding.close(this.#handle, graceMs);
+      if (this.#handle) await this.binding.close(this.#handle, graceMs);
       this.#takeHandle(); // only now, so that an exit can stop the wait
     })());
   }

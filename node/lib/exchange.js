@@ -1,29 +1,28 @@
-// The conversation with the engine about one request or job.
+// The conversation with the driver about one request or job. src/host/driver.h draws its stages.
 "use strict";
-const { describeScope } = require("./options");
 const { publishResult, warn } = require("./report");
-const { COMMAND, REPLY, TRUSTS } = require("./wire");
+const { COMMAND, REPLY } = require("./wire");
 
 /** @typedef {import("./wire").Bytes} Bytes */
 /** @typedef {import("./wire").Reply} Reply */
 
 /**
  * @typedef {object} Identity
- * @property {number} keyLines How often the key was sent.
- * @property {string} key
+ * @property {Bytes} line The method, a space and the target.
+ * @property {import("./wire").Fields} fields
  * @property {Bytes} scope
  * @property {Bytes} formerScope
- * @property {Bytes} operation
- * @property {string} label
  * @property {Bytes[]} body
- * @property {import("node:http").IncomingHttpHeaders} headers
+ * @property {string | undefined} key This and the next two are what the options have computed, if anything.
+ * @property {string | undefined} operation
+ * @property {string | undefined} label
  */
 
 /**
  * @typedef {object} Recording
  * @property {number} status 0: there is no response.
  * @property {string} reason
- * @property {string} fields
+ * @property {import("./wire").Fields} fields
  * @property {Bytes | undefined} body Undefined: it is not kept.
  * @property {boolean} whole
  * @property {string} outcome The one that the user has chosen, or "".
@@ -32,14 +31,42 @@ const { COMMAND, REPLY, TRUSTS } = require("./wire");
 /** @typedef {(attempt: import("..").Attempt) => Promise<Recording | "not-executed" | undefined>} Ask */
 
 /** @type {Recording} */
-const NO_RESPONSE = { status: 0, reason: "", fields: "", body: undefined, whole: false, outcome: "" };
+const NO_RESPONSE = { status: 0, reason: "", fields: [], body: undefined, whole: false, outcome: "" };
+
+/** @type {(out: import("./wire").Writer, settings: import("./options").Settings, identity: Identity) => void} */
+function writeRequest(out, { route, encoded }, { line, key, operation, label, scope, formerScope, fields, body }) {
+  const start = out.number(route).bytes(encoded).open();
+  out.bytes(line).bytes(key).bytes(operation).bytes(label);
+  out.bytes(scope).number(typeof scope === "string");
+  out.bytes(formerScope).number(typeof formerScope === "string");
+  out.fields(fields).close(start);
+  for (const chunk of body) out.raw(chunk);
+}
+
+/** @type {(out: import("./wire").Writer, recording: Recording) => void} */
+function writeRecording(out, { status, whole, outcome, reason, body, fields }) {
+  out.number(status).number(whole).bytes(outcome).bytes(reason, "latin1").bytes(body).fields(fields);
+}
+
+/**
+ * Tells the driver's detectors of a request that has passed for lack of a key.
+ * @param {import("./engine").Engine} engine
+ * @param {import("./options").Settings} settings
+ * @param {number} status
+ * @param {import("./wire").Fields} fields
+ */
+function noteKeyless(engine, { route, encoded }, status, fields) {
+  if (engine.isClosed) return;
+  engine.send(COMMAND.KEYLESS, 0, (out) => out.number(route).bytes(encoded).number(status).fields(fields));
+}
 
 class Exchange {
   /** @type {"claiming" | "withdrawn" | "executing" | "settling"} */
   stage = "claiming";
-  /** @type {((reply: Reply) => void) | undefined} */
-  onLate;
+  /** @type {((reply: Reply) => void) | undefined} Gets LATE and CLOSE. */
+  onTimeout;
   #engine;
+  #settings;
   #number;
   #request;
   /** @type {Reply | undefined} */
@@ -54,24 +81,13 @@ class Exchange {
    * @param {Identity} identity
    * @param {unknown} request For events.
    */
-  constructor(engine, settings, { keyLines, key, scope, formerScope, operation, label, body, headers }, request) {
+  constructor(engine, settings, identity, request) {
     this.#engine = engine;
+    this.#settings = settings;
     this.#request = request;
-    const lastEventId = String(headers["last-event-id"] ?? "");
-    const type = String(headers["content-type"] ?? "");
     this.#number = engine.add(this);
     try {
-      this.#send(COMMAND.BEGIN, (out) => {
-        const start = out.open();
-        out.bytes(settings.encoded).bytes(label).bytes(lastEventId, "latin1").number(headers["idempotency-attempt"] !== undefined).close(start);
-        out.number(keyLines).bytes(key);
-        for (const each of [scope, formerScope]) {
-          const { trust, encoding } = describeScope(settings, each, headers);
-          out.bytes(each, encoding).number(each.length > 0 && TRUSTS.indexOf(trust));
-        }
-        out.bytes(operation).bytes(type, "latin1");
-        for (const chunk of body) out.raw(chunk);
-      }, true);
+      this.#send(COMMAND.BEGIN, (out) => writeRequest(out, settings, identity), true);
     } catch (error) {
       engine.remove(this.#number);
       throw error;
@@ -90,13 +106,10 @@ class Exchange {
 
   /** @param {Recording} recording */
   #respond(recording) {
-    const { status, whole, outcome, reason, fields, body } = recording;
     try {
-      this.#send(COMMAND.RESPOND, (out) => {
-        out.number(status).number(whole).bytes(outcome).number(body !== undefined).bytes(reason, "latin1").bytes(fields, "latin1").raw(body ?? "");
-      }, body !== undefined);
+      this.#send(COMMAND.RESPOND, (out) => writeRecording(out, recording), recording.body !== undefined);
     } catch (error) {
-      warn("result-not-kept", "A body or a job's result could not be copied, so its duplicates get response-not-kept.", { error });
+      warn(this.#settings, "result-not-kept", "A body or a job's result could not be copied, so its duplicates get response-not-kept.", { error });
       this.#respond({ ...recording, body: undefined });
     }
   }
@@ -104,8 +117,8 @@ class Exchange {
   /** @param {Reply} reply */
   receive(reply) {
     if (reply.type >= REPLY.PASS) this.#last = reply;
-    if (reply.type !== REPLY.LATE) this.#wake?.(reply);
-    else if (this.stage === "executing") this.onLate?.(reply);
+    if (reply.type !== REPLY.LATE && reply.type !== REPLY.CLOSE) this.#wake?.(reply);
+    else if (this.stage === "executing") this.onTimeout?.(reply);
   }
 
   /** @returns {Reply | Promise<Reply>} */
@@ -131,7 +144,7 @@ class Exchange {
         this.stage = "executing";
         return reply;
       }
-      this.#ask(ask, reply); // The engine limits its time.
+      this.#ask(ask, reply); // The driver limits its time.
     }
   }
 
@@ -140,7 +153,7 @@ class Exchange {
    * @param {Reply} reply
    */
   async #ask(ask, { id, attempt }) {
-    const answer = await ask({ id, attempt }).catch((error) => warn("ask-failed", "ask() failed, so the key stays in doubt.", { id, error }));
+    const answer = await ask({ id, attempt }).catch((error) => warn(this.#settings, "ask-failed", "ask() failed, so the key stays in doubt.", { id, error }));
     if (answer === "not-executed") this.#send(COMMAND.RETRY);
     else this.#respond(answer ?? NO_RESPONSE);
   }
@@ -157,6 +170,11 @@ class Exchange {
     this.#send(COMMAND.LEAVE);
   }
 
+  /** Starts the time that a stream may go on without its client. */
+  linger() {
+    this.#send(COMMAND.LINGER);
+  }
+
   /** Restarts the handler's timeout. */
   progress() {
     this.#send(COMMAND.PROGRESS);
@@ -169,7 +187,7 @@ class Exchange {
     this.#respond(recording);
   }
 
-  /** Resolves to the last reply of an execution: after settle(), or when the engine gives up. */
+  /** Resolves to the last reply of an execution: after settle(), or when the driver gives up. */
   async end() {
     const reply = await this.#nextReply();
     publishResult(reply, true, this.#request);
@@ -177,4 +195,4 @@ class Exchange {
   }
 }
 
-module.exports = { Exchange, NO_RESPONSE };
+module.exports = { Exchange, NO_RESPONSE, noteKeyless };

@@ -1,4 +1,12 @@
-// One run of an HTTP handler: collects its response, has it recorded, and sends the client what the engine decides.
+// One run of an HTTP handler: collects its response, has it recorded, and sends the client what the driver decides.
+//
+// The handler goes from its head through chunks to its end. Apart from that, #sent says what the client has got:
+//
+//   nothing -- an event stream, a large body, or the option stream --> stream
+//   nothing -- REPLACE, FAIL, or a response that was sent past Idem -> other
+//
+// RELEASE sends all that the client lacks, and any other last reply cuts a stream off. After LATE, or once the client
+// has left, the handler's output is only recorded.
 "use strict";
 const { Capture } = require("./capture");
 const { NO_RESPONSE } = require("./exchange");
@@ -26,8 +34,6 @@ class Execution {
   /** @type {Bytes | undefined} What the client still lacks, once the handler has ended. */
   #rest;
   #progressAt = 0;
-  /** @type {NodeJS.Timeout | undefined} */
-  #linger;
   #exchange;
   #settings;
   #res;
@@ -47,7 +53,7 @@ class Execution {
     this.#res = res;
     this.#earlier = earlier;
     this.#connection = connection;
-    exchange.onLate = (reply) => this.answer(reply);
+    exchange.onTimeout = (reply) => (reply.type === REPLY.CLOSE ? res.destroy() : this.answer(reply));
     if (connection?.delayed) this.delaysClose(true);
   }
 
@@ -66,9 +72,9 @@ class Execution {
 
   /** @param {Buffer} chunk */
   takeChunk(chunk) {
-    const { maxResponse, stream, timeout } = this.#settings;
+    const { maxResponse, streams, timeout } = this.#settings;
     this.#size += chunk.length;
-    if (this.#head && (this.#size > maxResponse || stream === "on")) this.#beginStream(this.#head);
+    if (this.#head && (this.#size > maxResponse || streams)) this.#beginStream(this.#head);
     if (this.#size > maxResponse) this.#chunks = [];
     else this.#chunks.push(chunk);
     // Only a full response makes pipeline() stop a generator.
@@ -115,7 +121,7 @@ class Execution {
     if (!head) return this.#exchange.settle(NO_RESPONSE);
     const fields = listFields(head.headers, this.#earlier);
     // Before a string, Node would send the headers as UTF-8, and so differently from their replay.
-    if (typeof this.#rest === "string" && /[\x80-\xff]/.test(fields)) this.#rest = Buffer.from(this.#rest);
+    if (typeof this.#rest === "string" && fields.some((text) => /[\x80-\xff]/.test(text))) this.#rest = Buffer.from(this.#rest);
     this.#exchange.settle({
       status: head.status,
       reason: head.reason && `${head.status} ${head.reason}`.slice(0, 255),
@@ -151,7 +157,7 @@ class Execution {
   }
 
   #startLingering() {
-    if (this.#clientLeft && this.#sent === "stream") this.#linger ??= setTimeout(() => this.#res.destroy(), this.#settings.linger);
+    if (this.#clientLeft && this.#sent === "stream") this.#exchange.linger();
   }
 
   // ---- to the client ----
@@ -185,7 +191,7 @@ class Execution {
   #release({ fields }) {
     if (this.#sent === "nothing") {
       this.#restore(/** @type {Head} */ (this.#head));
-      if (fields) setHeaders(this.#res, fields.split("\0"));
+      if (fields.length > 0) setHeaders(this.#res, fields);
     }
     if (!this.#capture) return void this.#res.end(this.#rest);
     this.#capture.isOpen = true;
@@ -220,7 +226,6 @@ class Execution {
 
   /** @param {Reply} reply The last one, or LATE. */
   answer(reply) {
-    if (reply.type !== REPLY.LATE) clearTimeout(this.#linger);
     if (!this.#capture && this.#res.headersSent) this.#sent = "other";
     if (this.#sent === "other") return;
     try {
@@ -229,7 +234,7 @@ class Execution {
       else if (this.#sent === "stream") this.#res.destroy();
       else this.#replace(reply.type === REPLY.FAIL ? { ...reply, status: 502 } : reply);
     } catch (error) {
-      warn("not-sent", "A response could not be sent, so its connection was closed.", { id: reply.id, error });
+      warn(this.#settings, "not-sent", "A response could not be sent, so its connection was closed.", { id: reply.id, error });
       this.#res.destroy();
     }
   }

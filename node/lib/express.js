@@ -32,7 +32,7 @@ function makeGuard(engine, settings, run = runNext) {
     const { method, route } = /** @type {any} */ (req);
     if (!settings.methods.includes(method) && /^(POST|PATCH|PUT|DELETE)$/.test(method) && route?.methods &&
       !["_all", ...settings.methods].some((name) => route.methods[name.toLowerCase()])) {
-      warn("not-guarded", `${method} ${route.path} is not guarded: add its method to the option methods.`);
+      warn(settings, "not-guarded", `${method} ${route.path} is not guarded: add its method to the option methods.`);
     }
     if (HIDDEN_CLASSES_ARE_SLOW) avoidHiddenClasses(res);
     guardRequest(engine, settings, req, res, { request: req, run: (execution) => run(execution, req, res, next), fail: next });
@@ -56,11 +56,12 @@ function toNodeStream(body) {
 }
 
 /**
+ * @param {import("./options").Settings} settings
  * @param {import("./response").Response} res
  * @param {NodeJS.ReadableStream} body
  * @param {import("./execution").Execution | undefined} execution
  */
-function sendStream(res, body, execution) {
+function sendStream(settings, res, body, execution) {
   // Node 24 and later throw if the destination is closed, and leave the source open.
   if (res.destroyed) {
     execution?.giveUp();
@@ -72,24 +73,25 @@ function sendStream(res, body, execution) {
   let hasLeft = false;
   res.once("close", () => (hasLeft = !("readableAborted" in body && body.readableAborted)));
   pipeline(body, res, (error) => {
-    if (error && !(hasLeft && error.code === "ERR_STREAM_PREMATURE_CLOSE")) warn("not-sent", "The stream of a response has failed.", { error });
+    if (error && !(hasLeft && error.code === "ERR_STREAM_PREMATURE_CLOSE")) warn(settings, "not-sent", "The stream of a response has failed.", { error });
   });
 }
 
 /**
+ * @param {import("./options").Settings} settings
  * @param {import("./response").Response} res
  * @param {import("..").Response} returned
  * @param {import("./execution").Execution | undefined} execution
  */
-function sendReturned(res, returned, execution) {
+function sendReturned(settings, res, returned, execution) {
   if (res.headersSent) {
-    warn("sent-past", "A response was sent while the handler of route() ran, so its key is in doubt. Return the response, or use guard().");
+    warn(settings, "sent-past", "A response was sent while the handler of route() ran, so its key is in doubt. Return the response, or use guard().");
     return execution?.giveUp();
   }
   const { status, body } = applyReturned(res, returned);
   res.statusCode = status;
   if (typeof body !== "string" && !isUint8Array(body)) {
-    sendStream(res, toNodeStream(body), execution);
+    sendStream(settings, res, toNodeStream(body), execution);
   } else if (execution) {
     execution.takeHead({ status, reason: "", headers: getHeaders(res) });
     execution.takeEnd(body);
@@ -111,7 +113,7 @@ function makeRoute(engine, settings, handler) {
   }
   return makeGuard(engine, settings, async (execution, req, res, next) => {
     try {
-      sendReturned(res, await handler(req), execution);
+      sendReturned(settings, res, await handler(req), execution);
     } catch (error) {
       if (res.headersSent) execution?.giveUp();
       else execution?.capture();

@@ -3,15 +3,15 @@
 const { clearTimeout, setTimeout } = require("node:timers");
 const { isUint8Array } = require("node:util").types;
 const { Exchange, NO_RESPONSE } = require("./exchange");
-const { configure, toName, toScope } = require("./options");
+const { toName, toScope } = require("./names");
+const { configureJob, inherit } = require("./options");
 const { IdemError, warn } = require("./report");
 const { REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
 
-const OPTIONS = ["ttl", "lease", "wait", "timeout", "inDoubt", "ask", "storeError", "maxBody", "maxResponse"];
-const BYTES = "Content-Type\0application/octet-stream\0";
-const JSON_TEXT = "Content-Type\0application/json\0";
+const OPTIONS = ["ttl", "lease", "wait", "timeout", "inDoubt", "ask", "storeError", "maxBody", "maxResponse", "silence"];
+const BYTES = "application/octet-stream";
 
 /**
  * JSON.stringify() would write a Map, an Error and their like as {}, and so make different inputs equal.
@@ -33,14 +33,14 @@ const serialize = (value) => (isUint8Array(value) ? value : (JSON.stringify(valu
  * @param {Settings} settings
  * @returns {import("./exchange").Recording}
  */
-function toRecording(result, { maxResponse }) {
-  const recording = { ...NO_RESPONSE, status: 200, whole: true, fields: isUint8Array(result) ? BYTES : JSON_TEXT };
+function toRecording(result, settings) {
+  const recording = { ...NO_RESPONSE, status: 200, whole: true, fields: ["Content-Type", isUint8Array(result) ? BYTES : "application/json"] };
   try {
     const body = serialize(result);
-    if (Buffer.byteLength(body) > maxResponse) throw new RangeError("it exceeds maxResponse");
+    if (Buffer.byteLength(body) > settings.maxResponse) throw new RangeError("it exceeds maxResponse");
     return { ...recording, body };
   } catch (error) {
-    warn("result-not-kept", "The result of a job cannot be kept, so its duplicates get response-not-kept. Return less, as JSON or a Buffer.", { error });
+    warn(settings, "result-not-kept", "The result of a job cannot be kept, so its duplicates get response-not-kept. Return less, as JSON or a Buffer.", { error });
     return recording;
   }
 }
@@ -52,7 +52,8 @@ function readResult({ type, id, code, status, fields, body }) {
   if (type === REPLY.FAIL) throw explain("outcome-unknown", "The job has exceeded its timeout, or Idem has run out of memory.");
   if (code) throw explain(code, JSON.parse(body.toString()).detail);
   if (status >= 300) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
-  if (fields.toLowerCase().includes(BYTES.toLowerCase())) return Buffer.from(body);
+  const types = fields.filter((_, i) => i % 2 === 1 && fields[i - 1].toLowerCase() === "content-type");
+  if (types.some((each) => each.toLowerCase() === BYTES)) return Buffer.from(body);
   try {
     return body.length > 0 ? JSON.parse(body.toString()) : undefined;
   } catch {
@@ -62,26 +63,29 @@ function readResult({ type, id, code, status, fields, body }) {
 
 /**
  * Of the store's options, jobs inherit none that could run them twice.
- * @param {Settings} outer
+ * @param {import("..").Options} options
+ * @param {unknown} input
+ * @returns {import("..").Options}
  */
-function configureJobs(outer) {
-  return configure(outer, { key: String, required: true, inDoubt: "reject", storeError: "fail", timeout: "1d", late: "1d", hideHeaders: [] });
+function chooseInherited({ defaults, silence, ttl, lease, wait, trust, maxBody, maxResponse, conflictStatus }, input) {
+  const fingerprintBody = isUint8Array(input) ? "raw" : "json";
+  return { defaults, silence, ttl, lease, wait, trust, maxBody, maxResponse, conflictStatus, fingerprintBody, key: String };
 }
 
 /**
  * @template T
  * @param {import("./engine").Engine} engine
- * @param {Settings} outer From configureJobs().
  * @param {import("..").Job<T>} job
  * @param {(run: import("..").Run) => T | Promise<T>} work
  * @returns {Promise<T>}
  */
-async function once(engine, outer, job, work) {
+async function once(engine, job, work) {
   if (typeof job !== "object" || job === null || typeof work !== "function") throw new TypeError("idem: call once({ scope, key, input }, work)");
   const { scope, key, input, label, ...options } = job;
-  const settings = configure({ ...outer, fingerprintBody: isUint8Array(input) ? "raw" : "json" }, /** @type {any} */ (options), OPTIONS);
+  const inherited = chooseInherited(engine.settings.options, input);
+  const settings = configureJob(engine.binding, inherit(inherited, /** @type {any} */ (options), OPTIONS));
   const identity = {
-    keyLines: 1, key: toName("key", key), scope: toScope("scope", scope), formerScope: "", operation: "once", label: String(label ?? key), body: [serialize(input)], headers: {},
+    line: "", key: toName("key", key), scope: toScope("scope", scope), formerScope: "", operation: "once", label: String(label ?? key), body: [serialize(input)], fields: [],
   };
   if (identity.key === "") throw new IdemError("key-missing", "once() needs a key, such as the id of the message");
   if (identity.scope.length === 0) throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");
@@ -124,4 +128,4 @@ async function once(engine, outer, job, work) {
   return reply.type === REPLY.RELEASE ? working : readResult(reply);
 }
 
-module.exports = { configureJobs, once };
+module.exports = { once };

@@ -33,21 +33,32 @@ class IdemError extends Error {
 const toError = (thrown) => (typeof thrown === "object" && thrown !== null ? thrown : new Error(String(thrown)));
 
 /**
- * Publishes every warning, and prints each one at most once a minute.
- * @param {string} code
- * @param {string} message
- * @param {{ id?: string, error?: unknown }} [about]
+ * Publishes a warning, and prints it unless that was done within the last minute.
+ * @param {import("..").WarningEvent} event
+ * @param {boolean} isRepeat A driver says so of its own warnings. A process can have several drivers.
  */
-function warn(code, message, about) {
-  warnings.publish({ code, message, ...about });
+function publishWarning(event, isRepeat) {
+  const { code, message, id, error } = event;
+  warnings.publish(event);
   if (Math.abs(Date.now() - recentSince) > REPEAT_MS) {
     recent.clear();
     recentSince = Date.now();
   }
-  if (recent.has(message)) return;
+  if (isRepeat || recent.has(message)) return;
   recent.add(message);
-  const detail = about?.error instanceof Error ? about.error.stack : about?.id && `The key's id is ${about.id}.`;
-  process.emitWarning(message, { type: "IdemWarning", code, detail });
+  const detail = error instanceof Error ? error.stack : id && `The key's id is ${id}.`;
+  process.emitWarning(message, { type: "IdemWarning", code, detail: detail || undefined });
+}
+
+/**
+ * Gives a warning that does not come from the driver. Its code must be in src/warnings/catalog.c.
+ * @param {import("./options").Settings} settings
+ * @param {string} code
+ * @param {string} message
+ * @param {{ id?: string, error?: unknown }} [about]
+ */
+function warn({ options }, code, message, about) {
+  if (!options.silence?.includes(code)) publishWarning({ code, message, ...about }, false);
 }
 
 /**
@@ -64,4 +75,4 @@ function publishResult({ type, code, id, attempt, outcome, status }, executed, r
   requests.publish({ result, code: code || undefined, outcome, status: status || undefined, id: id || undefined, attempt, request });
 }
 
-module.exports = { IdemError, publishResult, toError, warn };
+module.exports = { IdemError, publishResult, publishWarning, toError, warn };

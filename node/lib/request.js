@@ -4,9 +4,9 @@ const { OutgoingMessage } = require("node:http");
 const { isUint8Array } = require("node:util").types;
 const { readBody } = require("./body");
 const { watch } = require("./connection");
-const { Exchange } = require("./exchange");
+const { Exchange, noteKeyless } = require("./exchange");
 const { Execution } = require("./execution");
-const { toName, toScope } = require("./options");
+const { toName, toScope } = require("./names");
 const { IdemError, toError, warn } = require("./report");
 const { applyReply, applyReturned, chooseOutcome, getHeaders, listFields } = require("./response");
 const { REPLY } = require("./wire");
@@ -28,27 +28,36 @@ const { REPLY } = require("./wire");
 const guarded = new WeakSet();
 
 /**
- * Node joins the lines of a header with commas.
+ * Lists the headers as earlier middleware has left them.
+ * @param {Settings} settings
  * @param {Request} req
- * @param {string} name
- * @param {string} value
  */
-function countLines(req, name, value) {
-  return (value.includes(",") && req.rawHeaders?.filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length) || 1;
+function listRequestFields({ keyHeader }, { headers, rawHeaders }) {
+  const fields = [];
+  for (const name in headers) {
+    const value = headers[name]?.toString();
+    if (value === undefined) continue;
+    fields.push(name, value);
+    // Node joins the lines of a header with commas, but the driver must see that a key came twice.
+    if (name !== keyHeader || !value.includes(",")) continue;
+    if (rawHeaders?.filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1) fields.push(name, value);
+  }
+  return fields;
 }
 
 /**
  * @param {Settings} settings
  * @param {Request} req
  * @param {unknown} request
+ * @returns {string | undefined}
  */
-function nameOperation({ fingerprint }, req, request) {
-  const text = fingerprint ? fingerprint(request) : `${req.method} ${req.originalUrl ?? req.url}`;
-  if (typeof text !== "string") throw new TypeError("idem: the option fingerprint must return a string");
-  return !fingerprint && /[\x80-\xff]/.test(text) ? Buffer.from(text, "latin1") : text;
+function findKey({ options, keyHeader }, req, request) {
+  if (typeof options.key !== "function") return req.headers[keyHeader]?.toString();
+  return toName("the result of key()", options.key(request)) || undefined;
 }
 
 /**
+ * Without a key or a scope, the driver refuses the request, so the rest is not computed.
  * @param {Settings} settings
  * @param {Request} req
  * @param {unknown} request
@@ -56,16 +65,26 @@ function nameOperation({ fingerprint }, req, request) {
  * @returns {Promise<import("./exchange").Identity | undefined>} Undefined: the client has left.
  */
 async function identify(settings, req, request, key) {
+  const { options } = settings;
+  const line = `${req.method} ${req.originalUrl ?? req.url}`;
   /** @type {import("./exchange").Identity} */
-  const identity = { keyLines: 0, key: "", scope: "", formerScope: "", operation: "", label: "", body: [], headers: req.headers };
+  const identity = {
+    line: /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line,
+    fields: listRequestFields(settings, req),
+    scope: "", formerScope: "", body: [],
+    key: typeof options.key === "function" ? key : undefined, operation: undefined, label: undefined,
+  };
   if (key === undefined) return identity;
-  identity.key = key;
-  identity.keyLines = typeof settings.key === "string" ? countLines(req, settings.key, key) : 1;
-  identity.scope = toScope("the result of scope()", await settings.scope(request));
+  identity.scope = toScope("the result of scope()", await options.scope?.(request));
   if (identity.scope.length === 0) return identity;
-  if (settings.formerScope) identity.formerScope = toScope("the result of formerScope()", await settings.formerScope(request));
-  identity.label = String((settings.label ? settings.label(request) : `${key} ${req.method} ${(req.originalUrl ?? req.url)?.split("?", 1)[0]}`) ?? "");
-  identity.operation = nameOperation(settings, req, request);
+  if (options.formerScope) {
+    identity.formerScope = toScope("the result of formerScope()", await options.formerScope(request));
+  }
+  if (options.label) identity.label = String(options.label(request) ?? "");
+  if (options.fingerprint) {
+    identity.operation = options.fingerprint(request);
+    if (typeof identity.operation !== "string") throw new TypeError("idem: the option fingerprint must return a string");
+  }
   const body = await readBody(req, settings.maxBody);
   return body && Object.assign(identity, { body });
 }
@@ -76,7 +95,7 @@ async function identify(settings, req, request, key) {
  * @param {import("..").Attempt} attempt
  */
 async function ask(settings, request, attempt) {
-  const answer = await settings.ask?.(request, attempt);
+  const answer = await settings.options.ask?.(request, attempt);
   if (!answer) return undefined;
   if (answer === "not-executed") return answer;
   if (typeof answer !== "object") throw new TypeError('idem: ask() returns { status, headers, body }, "not-executed" or undefined');
@@ -102,18 +121,19 @@ function tellHandler(headers, verdict) {
 }
 
 /**
+ * @param {Settings} settings
  * @param {import("./response").Response} res
  * @param {import("./wire").Reply} reply
  * @param {Framework} framework
  */
-function answer(res, reply, framework) {
+function answer(settings, res, reply, framework) {
   try {
     framework.takeOver?.();
     if (res.headersSent) return; // Other middleware has answered, for example at its timeout.
     applyReply(res, reply.type === REPLY.REPLACE ? reply : { ...reply, status: 503 });
     res.end(reply.body);
   } catch (error) {
-    warn("not-sent", "A response could not be sent, so its connection was closed.", { id: reply.id, error });
+    warn(settings, "not-sent", "A response could not be sent, so its connection was closed.", { id: reply.id, error });
     res.destroy();
   }
 }
@@ -150,7 +170,7 @@ async function follow(exchange, settings, req, res, framework) {
     tellHandler(req.headers);
     run();
   } else {
-    answer(res, verdict, framework);
+    answer(settings, res, verdict, framework);
   }
   connection?.remove(watcher);
 }
@@ -164,11 +184,10 @@ async function follow(exchange, settings, req, res, framework) {
  */
 async function guardRequest(engine, settings, req, res, framework) {
   if (!settings.methods.includes(req.method ?? "")) return framework.run();
-  const { headers } = req;
   let exchange;
   try {
     if (guarded.has(req)) throw new IdemError("guarded-twice", "a request has reached a second guard, which would wait for the first: use one for each route", 500);
-    const key = typeof settings.key === "string" ? headers[settings.key]?.toString() : toName("the result of key()", settings.key(framework.request)) || undefined;
+    const key = findKey(settings, req, framework.request);
     if (key !== undefined || settings.required) {
       if (res.headersSent && !res.writableEnded) throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
       guarded.add(req);
@@ -180,7 +199,8 @@ async function guardRequest(engine, settings, req, res, framework) {
     return framework.fail(toError(error));
   }
   if (exchange) return follow(exchange, settings, req, res, framework);
-  tellHandler(headers);
+  tellHandler(req.headers);
+  res.once?.("finish", () => noteKeyless(engine, settings, res.statusCode, listRequestFields(settings, req)));
   return framework.run();
 }
 

@@ -66,12 +66,12 @@ function mergeHeaders(res, headers) {
  * @param {Headers} earlier
  */
 function listFields(headers, earlier) {
-  let fields = "";
+  const fields = [];
   for (const [lower, [name, value]] of headers) {
     const before = lower === "content-type" ? undefined : earlier.get(lower)?.[1];
     if (before !== undefined && String(before) === String(value)) continue;
     for (const line of toList(value)) {
-      if (lower !== "set-cookie" || !toList(before).includes(line)) fields += `${name}\0${line}\0`;
+      if (lower !== "set-cookie" || !toList(before).includes(line)) fields.push(name, String(line));
     }
   }
   return fields;
@@ -118,7 +118,7 @@ function applyReturned(res, returned) {
 function applyReply(res, { status, reason, fields, body }) {
   res.statusCode = status;
   if (reason && !("stream" in res) && /^\d+ [\t -~\x80-\xff]+$/.test(reason)) res.statusMessage = reason.slice(4); // HTTP/2 has none.
-  mergeHeaders(res, fields.split("\0"));
+  mergeHeaders(res, fields);
   if (hasBody(status)) res.setHeader("Content-Length", body.length);
 }
 
@@ -131,7 +131,7 @@ function formatReply(reply, earlier) {
   const message = /** @type {Response} */ (new OutgoingMessage());
   resetHeaders(message, earlier);
   applyReply(message.setHeader("Connection", "close"), reply);
-  const lines = listFields(getHeaders(message), new Map()).replace(/\0(.*?)\0/g, ": $1\r\n");
+  const lines = listFields(getHeaders(message), new Map()).map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join("");
   return Buffer.concat([Buffer.from(`HTTP/1.1 ${reply.status} ${STATUS_CODES[reply.status]}\r\n${lines}\r\n`, "latin1"), reply.body]);
 }
 
@@ -142,14 +142,14 @@ function formatReply(reply, earlier) {
  * @param {import("./wire").Bytes | undefined} body
  */
 function chooseOutcome(settings, { status, headers }, body) {
-  if (!settings.outcome) return "";
+  if (!settings.options.outcome) return "";
   try {
     const named = Object.fromEntries([...headers].map(([lower, [, value]]) => [lower, value]));
-    const outcome = settings.outcome({ status, headers: named, body: body === undefined ? body : Buffer.from(body) }) || undefined;
+    const outcome = settings.options.outcome({ status, headers: named, body: body === undefined ? body : Buffer.from(body) }) || undefined;
     if (!OUTCOMES.includes(outcome)) throw new TypeError(`it must return nothing, or one of ${OUTCOMES.slice(1).join(", ")}`);
     return outcome ?? "";
   } catch (error) {
-    warn("outcome-invalid", "The option outcome failed, so the key is in doubt.", { error });
+    warn(settings, "outcome-invalid", "The option outcome failed, so the key is in doubt.", { error });
     return "unknown";
   }
 }

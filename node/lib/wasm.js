@@ -69,11 +69,8 @@ class Instance {
   #timer;
   #keepsAlive = false;
 
-  /**
-   * @param {string} uri
-   * @param {import("./binding").Receive} receive
-   */
-  constructor(uri, receive) {
+  /** @param {import("./binding").Receive} receive */
+  constructor(receive) {
     // As with the addon, no reply arrives in the AsyncLocalStorage of some other request.
     this.#receive = AsyncResource.bind(receive);
     this.#module = new WebAssembly.Instance(compiled, {
@@ -82,8 +79,23 @@ class Instance {
       wasi_snapshot_preview1: new Proxy({}, { get: (_, name) => (name === "clock_time_get" ? this.#readClock : () => ENOSYS) }),
     }).exports;
     this.#module._initialize();
+  }
+
+  /** @param {string} uri */
+  open(uri) {
     const why = this.#module.open(this.#copyIn(Buffer.from(`${uri}\0`)));
     if (why !== 0) throw new Error(this.#view(why).toString());
+    return this;
+  }
+
+  /** @param {Buffer} options */
+  check(options) {
+    const address = this.#copyIn(options);
+    const result = this.#module.check(address, options.length);
+    this.#module.free(address);
+    if (result === 0) throw new RangeError("the WebAssembly engine is out of memory");
+    const span = this.#view(result, 8);
+    return Buffer.from(this.#view(span.readUInt32LE(0), span.readUInt32LE(4)));
   }
 
   /** @type {View} */
@@ -108,7 +120,7 @@ class Instance {
   };
 
   /** @type {Imports[string]} */
-  #deliver = (_host, address, length) => {
+  #deliver = (_channel, address, length) => {
     setImmediate(this.#receive, address === 0 ? null : Buffer.from(this.#view(address, length)));
     this.#module.free(address);
   };
@@ -143,9 +155,12 @@ class Instance {
   }
 }
 
+const checker = new Instance(() => {});
+
 /** @type {import("./binding").Binding} */
 module.exports = {
-  open: async (uri, receive) => ({ handle: new Instance(uri, receive), kind: "memory", encrypted: false }),
+  check: (options) => checker.check(options),
+  open: async (uri, receive) => ({ handle: new Instance(receive).open(uri), kind: "memory", encrypted: false }),
   send: (instance, buffer, length) => instance.send(buffer.subarray(0, length)),
   ref: (instance, keepsAlive) => instance.ref(keepsAlive),
   close: async (instance) => instance.stop(),

@@ -1,14 +1,16 @@
-// The messages to and from the engine. src/wire.h describes them.
+// The messages to and from the driver. src/host/channel.h describes them.
 "use strict";
 
-const COMMAND = { BEGIN: 0, RESPOND: 1, RETRY: 2, WITHDRAW: 3, PROGRESS: 4, LEAVE: 5 };
-const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, PASS: 4, RELEASE: 5, REPLACE: 6, FAIL: 7 };
+const COMMAND = { RESPOND: 0, RETRY: 1, WITHDRAW: 2, PROGRESS: 3, LEAVE: 4, LINGER: 5, BEGIN: 16, KEYLESS: 17 };
+const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, CLOSE: 4, PASS: 5, RELEASE: 6, REPLACE: 7, FAIL: 8 };
 /** @type {(import("..").Outcome | undefined)[]} */
 const OUTCOMES = [undefined, "executed", "refused", "not-executed", "unknown"];
-const TRUSTS = ["any", "verified", "unverified"];
+const NONE = 0xffff_ffff;
+const BEYOND_LATIN1 = /[^\0-\xff]/;
 const EMPTY = Buffer.alloc(0);
 
 /** @typedef {string | Uint8Array} Bytes */
+/** @typedef {string[]} Fields Names and values in turn. */
 
 /**
  * @typedef {object} Reply
@@ -17,10 +19,11 @@ const EMPTY = Buffer.alloc(0);
  * @property {number} attempt
  * @property {import("..").Outcome | undefined} outcome
  * @property {number} status
+ * @property {boolean} isRepeat
  * @property {string} id
  * @property {string} code
  * @property {string} reason
- * @property {string} fields
+ * @property {Fields} fields
  * @property {Buffer} body
  */
 
@@ -45,11 +48,6 @@ class Writer {
     this.#reserve(4);
     this.length = this.buffer.writeUInt32LE(Number(value), this.length);
     return this;
-  }
-
-  /** @param {number} ms */
-  time(ms) {
-    return this.number(ms % 2 ** 32).number(Math.floor(ms / 2 ** 32));
   }
 
   /**
@@ -80,32 +78,74 @@ class Writer {
   }
 
   /**
-   * @param {Bytes} value
+   * @param {Bytes | undefined} value
    * @param {"utf8" | "latin1"} [encoding]
    */
   bytes(value, encoding) {
+    if (value === undefined) return this.number(NONE);
     const start = this.open();
     return this.raw(value, encoding).close(start);
   }
-}
 
-/**
- * @param {Buffer} buffer
- * @returns {Reply[]}
- */
-function readReplies(buffer) {
-  let at = 0;
-  const number = () => buffer.readUInt32LE((at += 4) - 4);
-  const text = (length = number()) => (length === 0 ? "" : buffer.toString("latin1", at, (at += length)));
-  const bytes = (length = number()) => (length === 0 ? EMPTY : buffer.subarray(at, (at += length)));
-  const replies = [];
-  while (at < buffer.length) {
-    replies.push({
-      type: number(), number: number(), attempt: number(), outcome: OUTCOMES[number()], status: number(),
-      id: text(), code: text(), reason: text(), fields: text(), body: bytes(),
-    });
+  /**
+   * @param {Fields} fields
+   * @returns {this}
+   */
+  fields(fields) {
+    const text = fields.join("");
+    // Only a program can make such a header. Latin-1 would drop bits of it, and so make different values equal.
+    if (BEYOND_LATIN1.test(text)) {
+      return this.fields(fields.map((each) => (BEYOND_LATIN1.test(each) ? Buffer.from(each).toString("latin1") : each)));
+    }
+    this.number(fields.length / 2);
+    for (const each of fields) this.number(each.length);
+    return this.raw(text, "latin1");
   }
-  return replies;
 }
 
-module.exports = { COMMAND, EMPTY, OUTCOMES, REPLY, TRUSTS, Writer, readReplies };
+class Reader {
+  #at = 0;
+  #buffer;
+
+  /** @param {Buffer} buffer */
+  constructor(buffer) {
+    this.#buffer = buffer;
+  }
+
+  get hasMore() {
+    return this.#at < this.#buffer.length;
+  }
+
+  number() {
+    this.#at += 4;
+    return this.#buffer.readUInt32LE(this.#at - 4);
+  }
+
+  text(length = this.number()) {
+    return length === 0 ? "" : this.#buffer.toString("latin1", this.#at, (this.#at += length));
+  }
+
+  bytes(length = this.number()) {
+    return length === 0 ? EMPTY : this.#buffer.subarray(this.#at, (this.#at += length));
+  }
+
+  /** @returns {Fields} */
+  fields() {
+    /** @type {number[]} */
+    const ends = [];
+    let length = 0;
+    for (let left = 2 * this.number(); left > 0; left--) ends.push((length += this.number()));
+    const text = this.text(length);
+    return ends.map((end, i) => text.slice(i > 0 ? ends[i - 1] : 0, end));
+  }
+
+  /** @returns {Reply} */
+  reply() {
+    return {
+      type: this.number(), number: this.number(), attempt: this.number(), outcome: OUTCOMES[this.number()], status: this.number(),
+      isRepeat: this.number() === 1, id: this.text(), code: this.text(), reason: this.text(), fields: this.fields(), body: this.bytes(),
+    };
+  }
+}
+
+module.exports = { COMMAND, EMPTY, OUTCOMES, REPLY, Reader, Writer };

@@ -1,24 +1,22 @@
 /*
- * The Node-API addon.  It runs the host on a thread of its own, so that a busy event loop neither lets leases
- * expire nor counts against the store's timeout.  lib/binding.js describes its functions.
+ * The Node-API addon.  It runs the driver on a thread of its own, so that a busy event loop neither lets
+ * leases expire nor counts against the store's timeout.  lib/binding.js describes its functions.
  */
 #define NAPI_VERSION 8
 #include <node_api.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <idem/postgres.h>
-
 #include "../../src/base/container.h"
 #include "../../src/calls/handle.h"
+#include "../../src/host/channel.h"
 #include "../../src/stores/open.h"
-#include "host.h"
 
 #define DRAIN_POLL_MS 20
 
 struct engine {
-	struct host host;  /* belongs to the handle's thread */
-	struct idem *idem; /* NULL: not open */
+	struct idem_channel channel; /* belongs to the handle's thread */
+	struct idem *idem;           /* NULL: not open */
 	struct job drain, stop;
 	struct idem_timer drain_poll;
 	uint32_t polls_left;
@@ -70,9 +68,9 @@ send_back(const struct engine *engine, struct parcel *parcel)
 }
 
 static void
-deliver(struct host *host, void *bytes, size_t len)
+deliver(struct idem_channel *channel, void *bytes, size_t len)
 {
-	struct engine *engine = CONTAINER_OF(host, struct engine, host);
+	struct engine *engine = CONTAINER_OF(channel, struct engine, channel);
 
 	send_back(engine, pack(engine, bytes, len));
 	free(bytes);
@@ -94,7 +92,7 @@ run_commands(struct job *job)
 {
 	struct parcel *parcel = CONTAINER_OF(job, struct parcel, job);
 
-	host_receive(&parcel->engine->host, parcel->bytes, parcel->len);
+	idem_channel_receive(&parcel->engine->channel, parcel->bytes, parcel->len);
 	free(parcel);
 }
 
@@ -103,7 +101,7 @@ static void
 poll_drain(struct idem_timer *timer)
 {
 	struct engine *engine = CONTAINER_OF(timer, struct engine, drain_poll);
-	struct idem_guard_env *env = engine->host.env;
+	struct idem_guard_env *env = engine->channel.driver->env;
 
 	if (env->busy > 0 && engine->polls_left-- > 0)
 		env->loop->ops->timer_start(env->loop, timer, DRAIN_POLL_MS);
@@ -112,20 +110,20 @@ poll_drain(struct idem_timer *timer)
 }
 
 static void
-drain_host(struct job *job)
+drain_channel(struct job *job)
 {
 	struct engine *engine = CONTAINER_OF(job, struct engine, drain);
 
-	host_stop(&engine->host);
+	idem_channel_stop(&engine->channel);
 	poll_drain(&engine->drain_poll);
 }
 
 static void
-stop_host(struct job *job)
+stop_channel(struct job *job)
 {
 	struct engine *engine = CONTAINER_OF(job, struct engine, stop);
 
-	host_stop(&engine->host);
+	idem_channel_stop(&engine->channel);
 	engine->idem->policy.lease_ms = 0; /* so idem_close() waits for only two of the store's timeouts */
 }
 
@@ -148,10 +146,7 @@ open_store(napi_env env, void *data)
 	idem_uri_free(&uri);
 	engine->status = idem_open(engine->uri, &options, &engine->idem, engine->why, sizeof engine->why);
 	if (engine->status == IDEM_OK)
-		engine->host = (struct host){.env = &engine->idem->env,
-		                             .name = engine->idem->name,
-		                             .schema_version = idem_postgres_schema_version,
-		                             .deliver = deliver};
+		engine->channel = (struct idem_channel){.driver = &engine->idem->driver, .deliver = deliver};
 }
 
 /* ---- on JavaScript's thread ---- */
@@ -264,8 +259,10 @@ js_open(napi_env env, napi_callback_info info)
 
 	if (engine == NULL)
 		return fail(env);
-	*engine = (struct engine){
-		.drain.run = drain_host, .drain_poll.fire = poll_drain, .stop.run = stop_host, .users = 1};
+	*engine = (struct engine){.drain.run = drain_channel,
+	                          .drain_poll.fire = poll_drain,
+	                          .stop.run = stop_channel,
+	                          .users = 1};
 	if (!OK(napi_get_cb_info(env, info, &(size_t){2}, args, NULL, NULL)) ||
 	    !OK(napi_get_value_string_utf8(env, args[0], NULL, 0, &len)) ||
 	    (engine->uri = malloc(len + 1)) == NULL ||
@@ -360,6 +357,24 @@ js_stop(napi_env env, napi_callback_info info)
 	return NULL;
 }
 
+static napi_value
+js_check(napi_env env, napi_callback_info info)
+{
+	struct idem_writer out = {0};
+	napi_value options, result;
+	void *bytes;
+	size_t len;
+
+	if (!OK(napi_get_cb_info(env, info, &(size_t){1}, &options, NULL, NULL)) ||
+	    !OK(napi_get_buffer_info(env, options, &bytes, &len)))
+		return fail(env);
+	idem_channel_check_options((struct idem_bytes){bytes, len}, &out);
+	if (out.failed || !OK(napi_create_buffer_copy(env, out.len, out.bytes, NULL, &result)))
+		result = fail(env);
+	free(out.bytes);
+	return result;
+}
+
 /* The macro below defines this function without declaring it. */
 NAPI_MODULE_EXPORT int32_t node_api_module_get_api_version_v1(void);
 
@@ -368,7 +383,7 @@ NAPI_MODULE_INIT()
 	static const napi_property_descriptor functions[] = {
 		{.utf8name = "open", .method = js_open}, {.utf8name = "send", .method = js_send},
 		{.utf8name = "ref", .method = js_ref},   {.utf8name = "close", .method = js_close},
-		{.utf8name = "stop", .method = js_stop},
+		{.utf8name = "stop", .method = js_stop}, {.utf8name = "check", .method = js_check},
 	};
 
 	return OK(napi_define_properties(env, exports, sizeof functions / sizeof *functions, functions))

@@ -1,4 +1,4 @@
-/* The host over a memory store, as WebAssembly.  lib/wasm.js makes an instance for each store. */
+/* The driver over a memory store, as WebAssembly.  lib/wasm.js makes an instance for each store. */
 #include <imported.h>
 #include <limits.h>
 #include <poll.h>
@@ -7,8 +7,8 @@
 #include <idem/call.h>
 #include <idem/memory.h>
 
+#include "../../src/host/channel.h"
 #include "../../src/stores/kinds.h"
-#include "../src/host.h"
 
 #define EXPORTED(name) __attribute__((export_name(#name))) module_##name
 
@@ -17,10 +17,14 @@ const char *EXPORTED(open)(const char *text);
 void EXPORTED(receive)(const void *bytes, size_t len);
 /* Fires the timers that are due.  Returns the milliseconds until the next one, or -1. */
 int EXPORTED(run)(void);
-void IMPORTED(deliver)(struct host *host, void *bytes, size_t len);
+/* Returns the address and the length of the result, which last until the next call.  NULL: out of memory. */
+const struct idem_bytes *EXPORTED(check)(const void *options, size_t len);
+void IMPORTED(deliver)(struct idem_channel *channel, void *bytes, size_t len);
 
 static struct idem_guard_env env = {.store_timeout_ms = IDEM_DEFAULT_STORE_TIMEOUT_MS};
-static struct host host = {.env = &env, .name = "wasm", .deliver = deliver};
+static struct store_uri uri;
+static struct idem_driver driver;
+static struct idem_channel channel;
 static bool is_idle;
 static int idle_ms;
 
@@ -43,9 +47,9 @@ const struct store_kind idem_kinds[] = {
 };
 
 const struct store_kind *
-idem_kind_find(const char *uri)
+idem_kind_find(const char *text)
 {
-	return idem_scheme_find(idem_kinds->schemes, uri) != NULL ? idem_kinds : NULL;
+	return idem_scheme_find(idem_kinds->schemes, text) != NULL ? idem_kinds : NULL;
 }
 
 /* Frees nothing: all memory goes with the instance. */
@@ -55,7 +59,6 @@ module_open(const char *text)
 	static char why[1024];
 	static struct idem_memory_options options;
 	struct uri_fault fault;
-	struct store_uri uri;
 	int rc;
 
 	if (idem_uri_parse(text, &uri, &fault) != IDEM_OK) {
@@ -69,6 +72,11 @@ module_open(const char *text)
 	    idem_poll_loop_new(&env.loop) != IDEM_OK)
 		return idem_strerror(IDEM_E_NOMEM);
 	options.loop = env.loop;
+	driver.env = &env;
+	driver.uri = &uri;
+	driver.name = "wasm";
+	channel.driver = &driver;
+	channel.deliver = deliver;
 	rc = idem_memory_format(options.region, options.len, (struct idem_bytes){"idem", 4});
 	if (rc == IDEM_OK)
 		rc = idem_memory_open(&options, &env.store);
@@ -78,7 +86,20 @@ module_open(const char *text)
 void
 module_receive(const void *bytes, size_t len)
 {
-	host_receive(&host, bytes, len);
+	idem_channel_receive(&channel, bytes, len);
+}
+
+const struct idem_bytes *
+module_check(const void *options, size_t len)
+{
+	static struct idem_writer out;
+	static struct idem_bytes result;
+
+	out.len = 0;
+	out.failed = false;
+	idem_channel_check_options((struct idem_bytes){options, len}, &out);
+	result = (struct idem_bytes){out.bytes, out.len};
+	return out.failed ? NULL : &result;
 }
 
 /* Where the loop would sleep, it stops instead, and JavaScript sets a timer. */

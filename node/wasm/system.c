@@ -86,6 +86,13 @@ idem_wake_close(struct wake *wake)
 }
 
 /* No store is encrypted. */
+
+const char *
+idem_payload_key_name(struct idem_bytes payload)
+{
+	return NULL;
+}
+
 struct idem_store *
 idem_store_unwrap(struct idem_store *store)
 {

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include <idem/memory.h>
+#include <idem/postgres.h>
 
 #include "../base/container.h"
 #include "../stores/open.h"
@@ -145,6 +146,7 @@ static void
 close_store(struct idem *idem)
 {
 	idem_store_close(idem->env.store);
+	idem_uri_free(&idem->uri);
 	if (idem->wake.fd >= 0) {
 		(void)(idem->env.loop->ops->fd_watch(idem->env.loop, &idem->wake, 0) == IDEM_OK); /* it is */
 		(void)close(idem->wake.fd);
@@ -217,20 +219,23 @@ open_store(struct idem *idem, const char *text, const struct idem_options *optio
 	                          .report = options->report,
 	                          .report_data = options->report_data};
 	struct idem_keyring *keyring = NULL;
-	struct store_uri uri;
-	int rc = idem_uri_read(text, &uri, why, cap);
+	struct store_uri *uri = &idem->uri;
+	int rc = idem_uri_read(text, uri, why, cap);
 
 	if (rc != IDEM_OK)
 		return rc;
-	rc = idem_uri_read_keyring(&uri, &keyring, why, cap);
-	if (rc == IDEM_OK && uri.kind->in_region)
-		rc = make_region(idem, idem_uri_size(&uri));
+	if (host.report == NULL) {
+		host.report = idem_driver_hold_report;
+		host.report_data = &idem->driver;
+	}
+	rc = idem_uri_read_keyring(uri, &keyring, why, cap);
+	if (rc == IDEM_OK && uri->kind->in_region)
+		rc = make_region(idem, idem_uri_size(uri));
 	host.region = idem->region;
 	host.region_len = idem->region_len;
 	if (rc == IDEM_OK)
-		rc = idem_uri_open(&uri, &host, keyring, &idem->env.store, why, cap);
+		rc = idem_uri_open(uri, &host, keyring, &idem->env.store, why, cap);
 	idem_keyring_free(keyring);
-	idem_uri_free(&uri);
 	return rc;
 }
 
@@ -276,6 +281,10 @@ new_handle(const struct idem_options *options)
 		.ttl_ms = or_default(options->ttl_ms, IDEM_DEFAULT_TTL_MS),
 		.retry_in_doubt = options->retry_in_doubt,
 	};
+	idem->driver.env = &idem->env;
+	idem->driver.uri = &idem->uri;
+	idem->driver.name = idem->name;
+	idem->driver.schema_version = idem_postgres_schema_version;
 	return idem;
 }
 

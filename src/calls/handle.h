@@ -10,6 +10,7 @@
 #include <idem/guard.h>
 
 #include "../engine/doubt.h"
+#include "../host/driver.h"
 
 /*
  * Work for the handle's thread.  The poster owns the job.  If it does not wait, run() may free the job.
@@ -25,6 +26,7 @@ struct idem {
 	struct idem_guard_env env;
 	struct idem_policy policy;
 	pid_t process;
+	struct store_uri uri;
 	char name[IDEM_GATEWAY_SIZE]; /* of the process, in its locks and doubts */
 	void *region;                 /* of a memory store, or NULL */
 	size_t region_len;
@@ -39,10 +41,12 @@ struct idem {
 	/* Under the lock. */
 	pthread_mutex_t lock;
 	struct job *first, **last;
+
+	struct idem_driver driver; /* for the hosts on this handle */
 };
 
 /* Posts the job and returns at once. */
-void idem_handle_post(struct idem *idem, struct job *job);
+IDEM_PRIVATE_API void idem_handle_post(struct idem *idem, struct job *job);
 
 /* Posts the job, and waits until idem_handle_end_job() was called for it. */
 int idem_handle_do(struct idem *idem, struct job *job) IDEM_MUST_CHECK;
@@ -51,6 +55,6 @@ int idem_handle_do(struct idem *idem, struct job *job) IDEM_MUST_CHECK;
 void idem_handle_end_job(struct idem *idem, struct job *job);
 
 /* Tells whether this process has opened the handle. */
-bool idem_handle_is_ours(const struct idem *idem);
+IDEM_PRIVATE_API bool idem_handle_is_ours(const struct idem *idem);
 
 #endif

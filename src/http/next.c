@@ -1,9 +1,6 @@
 /* Decides what follows the store's answer to a claim or to a settlement. */
 #include "rules.h"
 
-const char idem_http_warn_unrecorded[] = "The store failed to record a request's outcome. Idem retries until "
-					 "the lease expires; after that, the key is in doubt.";
-
 static enum idem_http_step
 follow_failure(const struct idem_http_rules *rules, const struct idem_http_claim *claim,
                struct idem_problem *ret_problem)

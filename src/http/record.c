@@ -142,9 +142,10 @@ idem_http_is_session_cookie(struct idem_bytes set_cookie)
 }
 
 bool
-idem_http_sets_session(struct idem_field field)
+idem_http_hides_session(const struct idem_http_rules *rules, struct idem_field field)
 {
-	return IS_NAMED(field.name, "Set-Cookie") && idem_http_is_session_cookie(field.value);
+	return rules->hides_sessions && IS_NAMED(field.name, "Set-Cookie") &&
+	       idem_http_is_session_cookie(field.value);
 }
 
 /* That a request was executed can be recorded of every response. */

@@ -4,10 +4,6 @@
 #include "../formats/events.h"
 #include "fields.h"
 
-const char idem_http_warn_routed[] =
-	"A retry got outcome-unknown, because its record has a gateway's internal redirects, whose access "
-	"control only a gateway can apply. Send such requests to the gateway.";
-
 /* Answers for a record without a body: with its status, and its Location if it has one. */
 static enum idem_http_step
 refuse_as_not_kept(const struct idem_response *record, struct idem_problem *ret_problem)
@@ -73,7 +69,7 @@ idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_bytes *
                         struct idem_field *ret_field)
 {
 	while (idem_response_next(run, ret_field))
-		if (is_replayed(rules, ret_field->name))
+		if (is_replayed(rules, ret_field->name) && !idem_http_hides_session(rules, *ret_field))
 			return true;
 	return false;
 }

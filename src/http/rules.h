@@ -1,7 +1,7 @@
 /*
  * The HTTP rules that every host follows: the nginx module, the libmicrohttpd adapter and the Node package.
  *
- * A host reads requests, drives a guard or a call, and writes responses.  Whenever there is something to
+ * A host reads requests, drives a guard, and writes responses.  Whenever there is something to
  * decide, it collects the facts and asks here:
  *
  *   identify.c  which key a request has, and how far its scope is trusted
@@ -12,8 +12,7 @@
  *   answer.c    Idem's own answers
  *
  * All functions are pure: they do no I/O, keep nothing, allocate nothing, and any thread may call them.
- * They use only the library's public functions, because the adapter has its own copy of them.
- *  This header is not installed.
+ * This header is not installed.
  */
 #ifndef IDEM_HTTP_RULES_H
 #define IDEM_HTTP_RULES_H
@@ -22,6 +21,7 @@
 #include <idem/judge.h>
 #include <idem/key.h>
 
+#include "../base/private.h"
 #include "../engine/flags.h"
 
 /* The header fields of a request or a response, in their order. */
@@ -171,9 +171,6 @@ enum idem_http_settled {
 enum idem_http_settled idem_http_follow_settlement(const struct idem_http_rules *rules,
                                                    const struct idem_http_settlement *settlement);
 
-/* What a host tells its operator of a settlement that has failed. */
-extern const char idem_http_warn_unrecorded[];
-
 /* An execution that is settled. */
 struct idem_http_ending {
 	const struct idem_evidence *evidence; /* its recorded is set for IDEM_HTTP_RECORDED_BY_BACKEND */
@@ -232,8 +229,9 @@ bool idem_http_is_hidden(const struct idem_http_rules *rules, struct idem_bytes 
 /* Tells whether a Set-Cookie field gives a value to a cookie that is HttpOnly or named like a session. */
 bool idem_http_is_session_cookie(struct idem_bytes set_cookie);
 
-/* Tells whether a field sets such a cookie.  Users can share a scope, each with a session of their own. */
-bool idem_http_sets_session(struct idem_field field);
+/* Tells whether a field sets such a cookie, and the rules hide those.  Users can share a scope, each with a
+ * session of their own. */
+bool idem_http_hides_session(const struct idem_http_rules *rules, struct idem_field field);
 
 /*
  * Makes a response fit the limits of a record, and sets the length of that record's head.  False: only its
@@ -259,13 +257,10 @@ bool idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_by
                              struct idem_field *ret_field);
 
 /* Tells whether HTTP allows the field's name and value.  A record may come from a more lenient host. */
-bool idem_http_is_valid_field(struct idem_field field);
+IDEM_PRIVATE_API bool idem_http_is_valid_field(struct idem_field field);
 
 /* Tells whether a field becomes wrong if a replay sends other bytes than the recorded body. */
 bool idem_http_describes_body(struct idem_bytes name);
-
-/* What a host without routes tells its operator of a record that has one. */
-extern const char idem_http_warn_routed[];
 
 /* Returns how many bytes of an event stream end with the first event that has this id, or 0 if none has. */
 size_t idem_http_skip_events(struct idem_bytes stream, struct idem_bytes id);

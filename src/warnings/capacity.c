@@ -130,7 +130,7 @@ idem_is_due(atomic_ulong *last_ms, unsigned long now_ms, long every_ms)
 	unsigned long then_ms = *last_ms;
 
 	return (then_ms == 0 || (long)(now_ms - then_ms) >= every_ms) &&
-	       atomic_compare_exchange_strong(last_ms, &then_ms, now_ms);
+	       atomic_compare_exchange_strong(last_ms, &then_ms, now_ms != 0 ? now_ms : 1);
 }
 
 bool
@@ -140,7 +140,6 @@ idem_capacity_take_warning(struct idem_growth *growth, const struct idem_capacit
 {
 	uint64_t limit = capacity->usage.limit_bytes;
 
-	now_ms |= 1; /* 0 stands for "never" */
 	if (capacity->is_too_small && idem_is_due(&growth->too_small_warned_ms, now_ms, WARN_EVERY_MS)) {
 		*ret_warning = IDEM_WARN_STORE_TOO_SMALL;
 		(void)snprintf(ret_subject, IDEM_SUBJECT_SIZE,

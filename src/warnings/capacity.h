@@ -10,7 +10,7 @@
 #include "../stores/kinds.h"
 #include "catalog.h"
 
-/* A host checks its store so often, and whenever it has written this fraction of the limit. */
+/* How often a host checks its store, and the fraction of its limit that tells growth from noise. */
 #define IDEM_CAPACITY_CHECK_MS 1000
 #define IDEM_CAPACITY_SAMPLE 512
 

@@ -192,6 +192,101 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		.node = "Lower the option ttl, or {detail}.",
 		.adapter = "Lower ttl_ms, or {detail}.",
 	},
+	[IDEM_WARN_STORE] = {
+		.code = "store",
+		.cause = "{subject}",
+		.embedded = "",
+	},
+	[IDEM_WARN_STORE_FULL] = {
+		.code = "store",
+		.cause = "The store is full",
+		.node = "Give it more room, or lower the option ttl.",
+		.adapter = "Give it more room, or lower ttl_ms.",
+	},
+	[IDEM_WARN_NOT_RECORDED] = {
+		.code = "not-recorded",
+		.cause = "The store failed to record a request's outcome",
+		.embedded = "Idem retries until the lease expires; after that, the key is in doubt.",
+	},
+	[IDEM_WARN_LEASE_LOST] = {
+		.code = "lease-lost",
+		.cause = "A key was taken over while its handler ran, so that response is not kept",
+		.node = "If this recurs, raise the option lease.",
+		.adapter = "If this recurs, raise lease_ms.",
+	},
+	[IDEM_WARN_IN_DOUBT] = {
+		.code = "in-doubt",
+		.cause = "A key is in doubt, so its retries are refused",
+		.embedded = "See why with \"idem list\", and end that with \"idem resolve\".",
+	},
+	[IDEM_WARN_RETRY_IN_DOUBT] = {
+		.code = "retry-in-doubt",
+		.cause = "A retry was refused, because its key is in doubt (cause {subject})",
+		.node = "Find such keys with \"idem list\", and end their doubt with \"idem resolve\" or "
+		        "the option ask.",
+		.adapter = "Find such keys with \"idem list\", and end their doubt with \"idem resolve\" or "
+		           "settings.ask.",
+	},
+	[IDEM_WARN_LATE] = {
+		.code = "late",
+		.cause = "A handler has exceeded its timeout, and Idem keeps waiting to record its response",
+		.node = "If it needs that long, raise the option timeout.",
+	},
+	[IDEM_WARN_TOO_MANY_WAITERS] = {
+		.code = "too-many-waiters",
+		.cause = "So many duplicates wait that more get in-progress at once",
+		.node = "Find out why their first requests are slow, or lower the option wait.",
+	},
+	[IDEM_WARN_ASK_TIMEOUT] = {
+		.code = "ask-failed",
+		.cause = "ask() did not answer within the timeout, so the key stays in doubt",
+		.node = "The next retry asks again.",
+	},
+	[IDEM_WARN_ASK_UNUSABLE] = {
+		.code = "ask-failed",
+		.cause = "ask() returned a response that shows no execution, such as a 503, so the key "
+		         "stays in doubt",
+		.embedded = "To record it anyway, give it the header \"Idempotency-Outcome: executed\".",
+	},
+	[IDEM_WARN_BEHIND_GATEWAY] = {
+		.code = "behind-gateway",
+		.cause = "A request from a gateway found its key in progress",
+		.embedded = "If that gateway uses this store and scope, it holds the key itself: guard the "
+		            "route in only one of them.",
+	},
+	[IDEM_WARN_OUTCOME_INVALID] = {
+		.code = "outcome-invalid",
+		.cause = "The handler's Idempotency-Outcome is ignored",
+		.embedded = "It must be executed, refused, not-executed or unknown.",
+	},
+	[IDEM_WARN_RECORD_LIMITS] = {
+		.code = "record-limits",
+		.cause = "A response exceeds the limits of a record, so only its status is recorded",
+		.embedded = "Send fewer or shorter header fields.",
+	},
+	[IDEM_WARN_RECORD_DAMAGED] = {
+		.code = "record-damaged",
+		.cause = "Cannot read the record of a key",
+		.embedded = "Check the store with \"idem verify\".",
+	},
+	[IDEM_WARN_RECORD_ENCRYPTED] = {
+		.code = "record-encrypted",
+		.cause = "The store has encrypted records, which this process cannot replay",
+		.embedded = "Add key_file to the store's URI.",
+	},
+	[IDEM_WARN_RECORD_ROUTED] = {
+		.code = "record-routed",
+		.cause = "A retry got outcome-unknown, because its record has a gateway's internal "
+		         "redirects, whose access control only a gateway can apply",
+		.embedded = "Send such requests to the gateway.",
+	},
+	[IDEM_WARN_MEMORY_STORE] = {.code = "memory-store", .node = ""},
+	[IDEM_WARN_WASM] = {.code = "wasm", .node = ""},
+	[IDEM_WARN_STOPPED] = {.code = "stopped", .node = ""},
+	[IDEM_WARN_NOT_GUARDED] = {.code = "not-guarded", .node = ""},
+	[IDEM_WARN_NOT_SENT] = {.code = "not-sent", .node = ""},
+	[IDEM_WARN_SENT_PAST] = {.code = "sent-past", .node = ""},
+	[IDEM_WARN_RESULT_NOT_KEPT] = {.code = "result-not-kept", .node = ""},
 };
 /* clang-format on */
 

@@ -89,9 +89,9 @@ def layouts(text):
 
 
 def exported(library):
-    """Each symbol with its version."""
+    """Each symbol with its version, except those that only the adapter of the same version can use."""
     listed = subprocess.run(["nm", "-D", "--defined-only", library], check=True, capture_output=True, text=True).stdout
-    names = [line.split()[2] for line in listed.splitlines() if line.split()[1] != "A"]
+    names = [line.split()[2] for line in listed.splitlines() if line.split()[1] != "A" and "@IDEM_PRIVATE_" not in line]
     return dict(name.split("@@") if "@@" in name else (name, "no version") for name in names)
 
 

@@ -1,5 +1,6 @@
 """A scripted service in C behind the adapter for libmicrohttpd (tests/microhttpd/service.c)."""
 import os
+import re
 import subprocess
 
 from .client import Http1
@@ -54,6 +55,9 @@ class Service:
         """Without the line that each new store has."""
         with open(self.log, encoding="utf-8") as log:
             return "".join(line for line in log if "so a new, empty one was made" not in line)
+
+    def warnings(self):
+        return set(re.findall(r"\[([a-z-]+)\]$", self.said(), re.M))
 
     def get(self, target):
         """In a pool a connection may be given to a thread that is in the handler: then by another one."""

@@ -19,7 +19,7 @@ const fastify = require("fastify");
 const { Idem } = require("idem-middleware");
 
 const HEADERS = { "idempotency-key": "k", authorization: "alice" };
-const REQUEST = "POST / HTTP/1.1\r\nHost: a\r\nIdempotency-Key: k\r\nAuthorization: alice\r\nAccept-Encoding: gzip\r\n\r\n";
+const REQUEST = "POST / HTTP/1.1\r\nHost: localhost\r\nIdempotency-Key: k\r\nAuthorization: alice\r\nAccept-Encoding: gzip\r\n\r\n";
 let idem, path, warnings, reached, open, opened;
 process.chdir(process.env.DIRECTORY);
 subscribe("idem:warning", ({ code }) => warnings?.push(code));
@@ -167,8 +167,8 @@ story("route() outlasts its timeout after other middleware has answered", async 
     { timeout: "100ms", late: "1ms" }));
   open();
   assert.deepEqual([await post(), await post()], ["503 slow", "409 outcome-unknown"]);
-  await until(() => warnings.length > 1);
-  assert.deepEqual(warnings, ["in-doubt", "sent-past"]);
+  await until(() => warnings.includes("sent-past"));
+  assert.deepEqual(warnings.sort(), ["in-doubt", "late", "retry-in-doubt", "sent-past"]);
 });
 
 // ---- broken responses ----
@@ -288,7 +288,7 @@ story("route() records an empty response after the server has closed the connect
 
 for (const [name, end, expected, warned] of [
   ["outlives its client", () => "b", "200 ab", []],
-  ["fails", () => Promise.reject(new Error("broken")), "409 outcome-unknown", ["in-doubt", "not-sent"]],
+  ["fails", () => Promise.reject(new Error("broken")), "409 outcome-unknown", ["in-doubt", "not-sent", "retry-in-doubt"]],
 ]) {
   story(`route() warns only of failures when its stream ${name}`, async () => {
     serve((req, _res, next) => (reached ??= req) && next(), idem.route(() => ({ body: Readable.from(["a", opened.then(end)]) }), { stream: "on" }));

@@ -1,0 +1,143 @@
+/* The adapter's settings: its structure, those that are set by name, and the route that follows from both. */
+#include "adapter.h"
+
+#include <stdio.h>
+
+#define USUAL_METHODS_MAX 8
+
+/* The defaults without a level. */
+static pthread_once_t has_read_defaults = PTHREAD_ONCE_INIT;
+static struct idem_settings usual;
+static const char *usual_methods[USUAL_METHODS_MAX + 1];
+
+static void
+read_defaults(void)
+{
+	static char names[64];
+	char *rest = names;
+
+	idem_settings_init(&usual, IDEM_HOST_ADAPTER);
+	idem_settings_complete(&usual);
+	(void)snprintf(names, sizeof names, "%s", (const char *)usual.methods.data);
+	for (size_t i = 0; i < USUAL_METHODS_MAX; i++)
+		usual_methods[i] = strsep(&rest, " ");
+}
+
+void
+idem_mhd_settings_init(struct idem_mhd_settings *settings)
+{
+	(void)pthread_once(&has_read_defaults, read_defaults);
+	*settings = (struct idem_mhd_settings){
+		.methods = usual_methods,
+		.required = usual.required,
+		.key_field = usual.key_header.data,
+		.key_rules = IDEM_KEY_RULES_DEFAULT,
+		.scope_required = usual.refuses_anonymous,
+		.body_rules.mode = (enum idem_body_mode)usual.body_mode,
+		.wait_ms = usual.wait_ms,
+		.retry_after_ms = usual.retry_after_ms,
+		.conflict_status = usual.conflict_is_429 ? 429 : 409,
+		.outcomes = idem_outcome_rules_default,
+		.pass_store_errors = usual.passes_store_errors,
+		.max_request = (size_t)usual.max_body,
+		.max_response = (size_t)usual.max_response,
+		.label = usual.has_labels,
+	};
+}
+
+/* A member that the program has left as it was follows the level.  UINT64_MAX is a way to say "no limit". */
+static void
+take_if_changed(uint64_t *setting, uint64_t value, uint64_t usual_value)
+{
+	if (value != usual_value)
+		*setting = value != IDEM_UNSET ? value : value - 1;
+}
+
+static void
+take_members(const struct idem_mhd *mhd, struct idem_settings *all)
+{
+	const struct idem_mhd_settings *given = &mhd->settings;
+	const struct idem_policy *policy = &mhd->idem->policy;
+
+	take_if_changed(&all->ttl_ms, policy->ttl_ms, usual.ttl_ms);
+	take_if_changed(&all->lease_ms, policy->lease_ms, usual.lease_ms);
+	take_if_changed(&all->retries_doubts, policy->retry_in_doubt, usual.retries_doubts);
+	take_if_changed(&all->required, given->required, usual.required);
+	take_if_changed(&all->refuses_anonymous, given->scope_required, usual.refuses_anonymous);
+	take_if_changed(&all->wait_ms, given->wait_ms, usual.wait_ms);
+	take_if_changed(&all->retry_after_ms, given->retry_after_ms, usual.retry_after_ms);
+	take_if_changed(&all->conflict_is_429, given->conflict_status == 429, usual.conflict_is_429);
+	take_if_changed(&all->passes_store_errors, given->pass_store_errors, usual.passes_store_errors);
+	take_if_changed(&all->max_response, given->max_response, usual.max_response);
+	all->key_header = idem_bytes_of(given->key_field);
+	all->docs_url = idem_bytes_of(given->docs_url);
+	all->asks = given->ask != NULL;
+	all->trust = given->scope != NULL ? IDEM_TRUSTS_ANY : IDEM_TRUSTS_UNVERIFIED;
+}
+
+static void
+take_outcomes(struct idem_mhd *mhd)
+{
+	const struct idem_outcome_rules *given = &mhd->settings.outcomes,
+					*first = &idem_outcome_rules_default;
+	struct idem_judge_rules *rules = &mhd->route.rules.outcomes;
+
+	if (given->unknown != first->unknown || given->unknown_count != first->unknown_count)
+		rules->unknown = (struct idem_statuses){given->unknown, given->unknown_count};
+	if (given->retryable != first->retryable || given->retryable_count != first->retryable_count)
+		rules->not_executed = (struct idem_statuses){given->retryable, given->retryable_count};
+	if (mhd->has_outcomes) {
+		*rules = mhd->outcomes;
+		mhd->route.usual_outcomes = &idem_judge_rules_default;
+	}
+}
+
+void
+idem_mhd_configure(struct idem_mhd *mhd)
+{
+	struct idem_http_rules *rules = &mhd->route.rules;
+	struct idem_settings all = mhd->named;
+
+	(void)pthread_once(&has_read_defaults, read_defaults);
+	take_members(mhd, &all);
+	idem_route_configure(&mhd->route, &all);
+
+	/* These members say more than a setting can. */
+	take_outcomes(mhd);
+	mhd->route.body_rules = mhd->settings.body_rules;
+	rules->key = mhd->settings.key_rules;
+	rules->hidden = mhd->hidden;
+	for (const char *const *name = mhd->settings.hide_fields; name != NULL && *name != NULL; name++)
+		mhd->hidden[rules->hidden_count++] = idem_bytes_of(*name);
+}
+
+int
+idem_mhd_set(struct idem_mhd *mhd, const char *name, const char *value, char *why, size_t cap)
+{
+	char expected[IDEM_EXPECTED_SIZE];
+
+	if (!idem_settings_set(&mhd->named, idem_bytes_of(name), idem_bytes_of(value), expected)) {
+		(void)snprintf(why, cap, "The setting \"%s\" %s.", name, expected);
+		return IDEM_E_INVALID;
+	}
+	idem_mhd_configure(mhd);
+	return IDEM_OK;
+}
+
+void
+idem_mhd_set_rules(struct idem_mhd *mhd, const struct idem_judge_rules *rules)
+{
+	mhd->outcomes = *rules;
+	mhd->has_outcomes = true;
+	idem_mhd_configure(mhd);
+}
+
+int
+idem_mhd_set_trust(struct idem_mhd *mhd, enum idem_trust trust)
+{
+	if ((unsigned)trust > IDEM_TRUST_SUSPECT)
+		return IDEM_E_INVALID;
+	mhd->trust = trust;
+	mhd->route.fixed_trust = &mhd->trust;
+	return IDEM_OK;
+}

@@ -1,0 +1,362 @@
+/* Turns messages into the driver's commands, and its replies into messages. */
+#include "channel.h"
+
+#include "../base/bytes.h"
+#include "../base/container.h"
+#include "../base/grow.h"
+
+/*
+ * A burst would spend the store's timeout in its queue, and so look like an outage.  While AT_STORE_MAX
+ * exchanges are at the store, messages stay in the inbox instead, for up to DELAY_MAX of its timeouts.
+ */
+#define AT_STORE_MAX 512
+#define DELAY_MAX 10
+
+struct channel_route {
+	struct idem_route base;
+	size_t users; /* its exchanges, and the channel while it remembers the route */
+	size_t options_len;
+	unsigned char options[];
+};
+
+struct channel_exchange {
+	struct idem_exchange base;
+	struct idem_channel *channel;
+	uint32_t number;
+	struct idem_field *fields;
+	unsigned char head[];
+};
+
+/* ---- replies ---- */
+
+static void
+flush(struct idem_timer *timer)
+{
+	struct idem_channel *channel = CONTAINER_OF(timer, struct idem_channel, flush);
+	struct idem_writer out = channel->outbox;
+
+	channel->outbox = (struct idem_writer){0};
+	if (out.failed) {
+		free(out.bytes);
+		out.bytes = NULL;
+	}
+	channel->deliver(channel, out.bytes, out.len);
+}
+
+static void
+write_reply(struct idem_exchange *base, const struct idem_reply *reply)
+{
+	const struct channel_exchange *exchange = CONTAINER_OF(base, struct channel_exchange, base);
+	struct idem_channel *channel = exchange->channel;
+	struct idem_loop *loop = channel->driver->env->loop;
+	const uint32_t numbers[] = {
+		reply->type,   exchange->number, base->guard != NULL ? idem_guard_attempt(base->guard) : 0,
+		base->outcome, reply->status,    reply->is_repeat};
+	struct idem_writer *out = &channel->outbox;
+	char id[IDEM_ID_TEXT_LEN] = "";
+
+	if (base->guard != NULL)
+		idem_id_text(idem_guard_found_id(base->guard), id);
+	idem_wire_write_raw(out, numbers, sizeof numbers);
+	idem_wire_write_bytes(out, idem_bytes_of(id));
+	idem_wire_write_bytes(out, idem_bytes_of(reply->code));
+	idem_wire_write_bytes(out, reply->reason);
+	idem_wire_write_fields(out, reply->fields);
+	idem_wire_write_bytes(out, reply->body);
+	if (!channel->flush.armed) {
+		channel->flush.fire = flush;
+		loop->ops->timer_start(loop, &channel->flush, 0);
+	}
+}
+
+/* ---- routes ---- */
+
+/* Returns false, and writes what is wrong, unless all options are valid. */
+static bool
+read_options(struct idem_bytes in, struct idem_settings *settings, struct idem_writer *fault)
+{
+	struct idem_fields options = {0};
+	struct idem_field *array;
+	char why[IDEM_EXPECTED_SIZE];
+	bool valid;
+
+	idem_settings_init(settings, idem_wire_read_number(&in) == 1 ? IDEM_HOST_JOB : IDEM_HOST_NODE);
+	array = idem_wire_read_fields(&in, &options);
+	valid = array != NULL;
+	fault->failed |= !valid;
+	for (size_t i = 0; valid && i < options.count; i++) {
+		valid = idem_settings_set(settings, options.all[i].name, options.all[i].value, why);
+		if (!valid) {
+			idem_wire_write_bytes(fault, idem_bytes_of(why));
+			idem_wire_write_bytes(fault, options.all[i].name);
+		}
+	}
+	free(array);
+	return valid;
+}
+
+void
+idem_channel_check_options(struct idem_bytes options, struct idem_writer *out)
+{
+	struct idem_settings settings;
+	struct idem_bytes value;
+	const char *name;
+	char buf[24];
+
+	if (!read_options(options, &settings, out))
+		return;
+	idem_settings_complete(&settings);
+	idem_wire_write_bytes(out, idem_bytes_of(""));
+	for (size_t i = 0; (name = idem_settings_show(&settings, i, buf, &value)) != NULL; i++) {
+		idem_wire_write_bytes(out, idem_bytes_of(name));
+		idem_wire_write_bytes(out, value);
+	}
+}
+
+static void
+drop_route(struct channel_route *route)
+{
+	if (route != NULL && --route->users == 0)
+		free(route);
+}
+
+static void
+free_exchange(struct idem_exchange *base)
+{
+	struct channel_exchange *exchange = CONTAINER_OF(base, struct channel_exchange, base);
+
+	idem_exchange_clear(base);
+	drop_route(CONTAINER_OF(base->route, struct channel_route, base));
+	exchange->channel->exchanges[exchange->number] = NULL;
+	free(exchange->fields);
+	free(exchange);
+}
+
+static struct channel_route *
+create_route(const struct idem_channel *channel, struct idem_bytes options)
+{
+	struct channel_route *route = options.len > 0 ? calloc(1, sizeof *route + options.len) : NULL;
+	struct idem_writer nowhere = {.failed = true};
+	struct idem_settings settings;
+
+	if (route == NULL)
+		return NULL;
+	options.data = memcpy(route->options, options.data, options.len);
+	if (!read_options(options, &settings, &nowhere)) {
+		free(route);
+		return NULL;
+	}
+	route->options_len = options.len;
+	route->users = 1;
+	route->base.driver = channel->driver;
+	route->base.reply = write_reply;
+	route->base.end = free_exchange;
+	idem_route_configure(&route->base, &settings);
+	return route;
+}
+
+/* NULL: out of memory, or the binding has not checked the options. */
+static struct channel_route *
+read_route(struct idem_channel *channel, struct idem_bytes *in)
+{
+	struct channel_route **slot = &channel->routes[idem_wire_read_number(in) % IDEM_CHANNEL_ROUTES],
+			     *known = *slot;
+	struct idem_bytes options = idem_wire_read_bytes(in);
+
+	if (known == NULL ||
+	    !idem_bytes_equal(options, (struct idem_bytes){known->options, known->options_len})) {
+		drop_route(known);
+		*slot = create_route(channel, options);
+	}
+	return *slot;
+}
+
+/* ---- exchanges ---- */
+
+static bool
+make_room(struct idem_channel *channel, size_t number)
+{
+	size_t capacity = channel->capacity;
+	struct channel_exchange **exchanges =
+		idem_grow(channel->exchanges, &capacity, number + 1, sizeof(struct channel_exchange *));
+
+	if (exchanges == NULL)
+		return false;
+	channel->exchanges = exchanges;
+	while (channel->capacity < capacity)
+		exchanges[channel->capacity++] = NULL;
+	return true;
+}
+
+static struct idem_scope
+read_scope(struct idem_bytes *in)
+{
+	struct idem_bytes bytes = idem_wire_read_bytes(in);
+
+	return (struct idem_scope){bytes, idem_wire_read_number(in) != 0};
+}
+
+/* Copies and reads a head.  NULL: out of memory. */
+static struct channel_exchange *
+create_exchange(struct idem_channel *channel, uint32_t number, struct channel_route *route,
+                struct idem_bytes in)
+{
+	struct channel_exchange *exchange =
+		in.len > 0 && make_room(channel, number) ? malloc(sizeof *exchange + in.len) : NULL;
+	struct idem_head *head;
+
+	if (exchange == NULL)
+		return NULL;
+	*exchange =
+		(struct channel_exchange){.base.route = &route->base, .channel = channel, .number = number};
+	in.data = memcpy(exchange->head, in.data, in.len);
+	head = &exchange->base.head;
+	head->line = idem_wire_read_bytes(&in);
+	head->key = idem_wire_read_bytes(&in);
+	head->operation = idem_wire_read_bytes(&in);
+	head->label = idem_wire_read_bytes(&in);
+	head->scope = read_scope(&in);
+	head->former_scope = read_scope(&in);
+	exchange->fields = idem_wire_read_fields(&in, &head->fields);
+	if (exchange->fields == NULL) {
+		free(exchange);
+		return NULL;
+	}
+	route->users++;
+	channel->exchanges[number] = exchange;
+	return exchange;
+}
+
+static void
+begin(struct idem_channel *channel, uint32_t number, struct idem_bytes in)
+{
+	struct channel_route *route = read_route(channel, &in);
+	struct channel_exchange *exchange =
+		route != NULL ? create_exchange(channel, number, route, idem_wire_read_bytes(&in)) : NULL;
+
+	if (exchange == NULL) {
+		struct channel_exchange empty = {.channel = channel, .number = number};
+
+		write_reply(&empty.base, &(struct idem_reply){.type = IDEM_REPLY_FAIL});
+	} else if (idem_exchange_read_key(&exchange->base) && idem_exchange_identify(&exchange->base) &&
+	           idem_exchange_add_body(&exchange->base, in) && idem_exchange_end_body(&exchange->base)) {
+		idem_exchange_begin(&exchange->base);
+	} else {
+		free_exchange(&exchange->base);
+	}
+}
+
+static void
+note_keyless(struct idem_channel *channel, struct idem_bytes in)
+{
+	struct channel_route *route = read_route(channel, &in);
+	struct channel_exchange exchange = {.channel = channel};
+	unsigned status = idem_wire_read_number(&in);
+
+	exchange.fields = idem_wire_read_fields(&in, &exchange.base.head.fields);
+	if (route != NULL) {
+		exchange.base.route = &route->base;
+		idem_exchange_note_keyless(&exchange.base, status);
+	}
+	free(exchange.fields);
+}
+
+static void
+respond(struct idem_exchange *exchange, struct idem_bytes in)
+{
+	struct idem_recording recording = {.status = idem_wire_read_number(&in)};
+	struct idem_field *array;
+
+	recording.is_whole = idem_wire_read_number(&in);
+	recording.outcome = idem_judgement_parse(idem_wire_read_bytes(&in));
+	recording.reason = idem_wire_read_bytes(&in);
+	recording.body = idem_wire_read_bytes(&in);
+	array = idem_wire_read_fields(&in, &recording.fields);
+	if (array == NULL) /* its fields may state the outcome */
+		recording.outcome = IDEM_JUDGED_UNKNOWN;
+	idem_exchange_obey(exchange, IDEM_COMMAND_RESPOND, &recording);
+	free(array);
+}
+
+/* ---- the inbox ---- */
+
+static void
+read_message(struct idem_channel *channel, bool may_begin)
+{
+	struct idem_bytes in = {channel->inbox.bytes + channel->obeyed, channel->inbox.len - channel->obeyed};
+	uint32_t type = idem_wire_read_number(&in);
+	uint32_t number = idem_wire_read_number(&in);
+	struct idem_bytes rest = idem_wire_read_bytes(&in);
+	struct channel_exchange *exchange = number < channel->capacity ? channel->exchanges[number] : NULL;
+
+	channel->obeyed = channel->inbox.len - in.len;
+	if (type == IDEM_MESSAGE_KEYLESS)
+		note_keyless(channel, rest);
+	else if (exchange != NULL && type == IDEM_COMMAND_RESPOND)
+		respond(&exchange->base, rest);
+	else if (exchange != NULL)
+		idem_exchange_obey(&exchange->base, (enum idem_command)type, NULL);
+	else if (type == IDEM_MESSAGE_BEGIN && may_begin)
+		begin(channel, number, rest);
+}
+
+static void
+read_inbox(struct idem_channel *channel, size_t at_store_max, bool may_begin)
+{
+	struct idem_driver *driver = channel->driver;
+	struct idem_loop *loop = driver->env->loop;
+
+	while (channel->obeyed < channel->inbox.len && driver->at_store < at_store_max)
+		read_message(channel, may_begin);
+	if (channel->obeyed == channel->inbox.len) {
+		driver->when_less_busy = NULL;
+		loop->ops->timer_stop(loop, &channel->resume);
+		loop->ops->timer_stop(loop, &channel->overdue);
+		free(channel->inbox.bytes);
+		channel->inbox = (struct idem_writer){.failed = channel->inbox.failed};
+		channel->obeyed = 0;
+	} else if (!channel->overdue.armed) {
+		driver->when_less_busy = &channel->resume;
+		loop->ops->timer_start(loop, &channel->overdue, DELAY_MAX * driver->env->store_timeout_ms);
+	}
+}
+
+static void
+read_more(struct idem_timer *timer)
+{
+	read_inbox(CONTAINER_OF(timer, struct idem_channel, resume), AT_STORE_MAX, true);
+}
+
+static void
+read_all(struct idem_timer *timer)
+{
+	read_inbox(CONTAINER_OF(timer, struct idem_channel, overdue), SIZE_MAX, true);
+}
+
+void
+idem_channel_receive(struct idem_channel *channel, const void *bytes, size_t len)
+{
+	channel->resume.fire = read_more;
+	channel->overdue.fire = read_all;
+	idem_wire_write_raw(&channel->inbox, bytes, len);
+	if (channel->inbox.failed)
+		channel->deliver(channel, NULL, 0);
+	read_more(&channel->resume);
+}
+
+void
+idem_channel_stop(struct idem_channel *channel)
+{
+	struct idem_loop *loop = channel->driver->env->loop;
+
+	read_inbox(channel, SIZE_MAX, false);
+	for (size_t i = 0; i < channel->capacity; i++)
+		if (channel->exchanges[i] != NULL)
+			free_exchange(&channel->exchanges[i]->base);
+	for (size_t i = 0; i < IDEM_CHANNEL_ROUTES; i++)
+		drop_route(channel->routes[i]);
+	loop->ops->timer_stop(loop, &channel->flush);
+	free(channel->exchanges);
+	free(channel->outbox.bytes);
+	*channel = (struct idem_channel){.driver = channel->driver, .deliver = channel->deliver};
+}

@@ -1,0 +1,60 @@
+/*
+ * The driver behind messages, for bindings of other languages.  It knows no language and no threads, so
+ * Node's addon and its WebAssembly module share it.  A channel belongs to the thread of its driver's loop.
+ *
+ * wire.h describes numbers, bytes and fields.  A message from the binding is its type, the number that the
+ * binding has chosen for its exchange, and the rest as bytes.  The types are those of enum idem_command, and
+ * two more.  Only these have a rest:
+ *
+ *   BEGIN    route, the head as bytes, and the body up to the end
+ *   KEYLESS  route, the response's status, the request's fields; it has no exchange
+ *   RESPOND  status, is_whole, the outcome's word, reason, body, fields
+ *
+ *   route    a number, and the options as bytes.  Requests with the same of both share their detectors.
+ *   options  a number that is 1 for a job, and fields with the names and values of settings.c
+ *   head     line, key, operation, label, then bytes and is_text of the scope and of the former one, fields
+ *
+ * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, the key's id, code,
+ * reason, fields and body.
+ */
+#ifndef IDEM_HOST_CHANNEL_H
+#define IDEM_HOST_CHANNEL_H
+
+#include "driver.h"
+#include "wire.h"
+
+enum { IDEM_MESSAGE_BEGIN = 16, IDEM_MESSAGE_KEYLESS };
+
+#define IDEM_CHANNEL_ROUTES 4096 /* are remembered */
+
+/* Its owner zeroes it, and sets the first two members. */
+struct idem_channel {
+	struct idem_driver *driver;
+
+	/*
+	 * Is called with the replies of one turn of the loop, and must free(3) them.  NULL bytes mean that
+	 * messages were lost for lack of memory, and that the channel must be stopped.
+	 */
+	void (*deliver)(struct idem_channel *channel, void *bytes, size_t len);
+
+	struct channel_route *routes[IDEM_CHANNEL_ROUTES];
+	struct channel_exchange **exchanges; /* by their numbers */
+	size_t capacity;
+	struct idem_writer inbox, outbox;
+	size_t obeyed; /* bytes of the inbox */
+	struct idem_timer resume, overdue, flush;
+};
+
+/*
+ * Checks options, on any thread.  It writes why one is wrong and then its name, or an empty text and then the
+ * name and value of every setting, each as bytes.
+ */
+void idem_channel_check_options(struct idem_bytes options, struct idem_writer *out);
+
+/* Acts on whole messages.  It keeps no pointer to them. */
+void idem_channel_receive(struct idem_channel *channel, const void *bytes, size_t len);
+
+/* Gives up all requests, and frees what the channel has.  Run the loop until env->busy is 0 afterwards. */
+void idem_channel_stop(struct idem_channel *channel);
+
+#endif

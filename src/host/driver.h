@@ -1,0 +1,226 @@
+/*
+ * The driver of the hosts inside a process: Node's package and the libmicrohttpd adapter.
+ *
+ * A host reads requests, calls handlers and writes responses.  The driver does all that lies between, by the
+ * rules of src/http/.  One request or job is an exchange, in which the host gives commands (in lower case
+ * below) and gets replies (in upper case).  Bindings of other languages send both as messages: see channel.h.
+ *
+ *   preparing -- no key, or a refusal --------------------------> PASS, REPLACE
+ *     | begin
+ *     v
+ *   claiming --- a record, a refusal, or a store's failure -----> REPLACE, PASS
+ *     |  |
+ *     |  +-- in progress ---> waiting: back when the other execution or the wait ends; leave --> FAIL
+ *     |  +-- in doubt: ASK -> asking: back after respond, retry or the timeout
+ *     |
+ *     | EXECUTE
+ *     v
+ *   executing -- the timeout: LATE, and the execution goes on; progress restarts it
+ *     |       -- linger, and later: CLOSE
+ *     | respond, withdraw, or the end of the late time
+ *     v
+ *   settling ---------------------------------------------------> RELEASE, REPLACE, FAIL
+ *
+ * Before EXECUTE, withdraw ends an exchange with FAIL.  A command that has crossed a reply is ignored if it
+ * no longer fits.  WARN can come at any time.
+ *
+ * Threads.  Any thread may prepare an exchange.  From begin() on, it belongs to the thread of the driver's
+ * loop. Replies come on the thread that has the exchange, also from inside a call, and must give no command.
+ */
+#ifndef IDEM_HOST_DRIVER_H
+#define IDEM_HOST_DRIVER_H
+
+#include "../warnings/capacity.h"
+#include "../warnings/detect.h"
+#include "settings.h"
+
+/* One for each open store.  Its owner zeroes it, and sets the first members. */
+struct idem_driver {
+	struct idem_guard_env *env;
+	const struct store_uri *uri;
+	const char *name; /* of this process, in locks and doubts */
+
+	/* Tells the version of the store's SQL schema.  NULL: it has none. */
+	unsigned (*schema_version)(struct idem_store *store);
+
+	/* Optional.  It is started when at_store falls. */
+	struct idem_timer *when_less_busy;
+
+	size_t at_store, waiting; /* how many exchanges claim or settle, and how many wait */
+
+	/* For warnings. */
+	atomic_ulong logged_ms[IDEM_WARN_COUNT];
+	char held_reports[2048]; /* one in each line */
+	struct idem_growth growth;
+	struct idem_writes writes;
+	uint64_t next_check_ms, next_check_bytes;
+	struct idem_recent recent;
+};
+
+/* A store's report() for an owner without a log.  The sentence becomes a warning of the next exchange. */
+void idem_driver_hold_report(void *driver, const char *sentence);
+
+enum idem_command {
+	IDEM_COMMAND_RESPOND,  /* with the response of the handler, or with the one that asking has found */
+	IDEM_COMMAND_RETRY,    /* asking has shown that the request was not executed */
+	IDEM_COMMAND_WITHDRAW, /* the handler was not called, and will not be */
+	IDEM_COMMAND_PROGRESS, /* the handler has sent more of its stream */
+	IDEM_COMMAND_LEAVE,    /* the client has left, so it need not wait for another execution */
+	IDEM_COMMAND_LINGER,   /* the handler's stream has lost its client */
+};
+
+enum idem_reply_type {
+	IDEM_REPLY_WARN,    /* the body is a message for operators */
+	IDEM_REPLY_ASK,     /* ask the program what became of the earlier attempt */
+	IDEM_REPLY_EXECUTE, /* call the handler; the body is the claim, or empty */
+	IDEM_REPLY_LATE,    /* send this response now, and keep waiting for the handler's */
+	IDEM_REPLY_CLOSE,   /* close the stream that has lost its client */
+
+	/* The others are the last of their exchange. */
+	IDEM_REPLY_PASS,    /* call the handler, unguarded */
+	IDEM_REPLY_RELEASE, /* send the handler's response, with these fields added */
+	IDEM_REPLY_REPLACE, /* send this response */
+	IDEM_REPLY_FAIL,    /* there is nothing to send */
+};
+
+/* It is valid only during the callback. */
+struct idem_reply {
+	enum idem_reply_type type;
+	const char *code; /* of a problem or a warning, or NULL */
+	bool is_repeat;   /* of a warning that was logged within the last minute */
+	unsigned status;
+	struct idem_bytes reason, body;
+	struct idem_fields fields;
+};
+
+struct idem_exchange;
+
+/* Requests with the same settings.  It must not move, and must outlive their exchanges. */
+struct idem_route {
+	/* The host zeroes it, sets these, and calls idem_route_configure(). */
+	struct idem_driver *driver;
+	void (*reply)(struct idem_exchange *exchange, const struct idem_reply *reply);
+	void (*end)(struct idem_exchange *exchange); /* follows the last reply after begin(); may free it */
+	bool reports_no_response;                    /* so FAIL stands for outcome-unknown then */
+
+	/* These follow from the settings.  A host with finer settings of its own may change them afterwards.
+	 */
+	struct idem_settings settings;
+	struct idem_http_rules rules;
+	struct idem_body_rules body_rules;
+	const struct idem_judge_rules *usual_outcomes; /* an outer Idem is not told what follows from these */
+	const enum idem_trust *fixed_trust;            /* NULL: settings.trust decides */
+	struct idem_bytes hidden[IDEM_HIDDEN_MAX];
+
+	/* For warnings. */
+	struct idem_detector detector;
+	struct idem_route_signs signs;
+	atomic_bool has_warned[IDEM_WARN_ROUTE_COUNT];
+	atomic_bool is_noting_keyless;
+};
+
+/* Completes and applies the settings, while the route has no exchange.  Their texts must outlive the route.
+ */
+IDEM_PRIVATE_API void idem_route_configure(struct idem_route *route, const struct idem_settings *settings);
+
+struct idem_scope {
+	struct idem_bytes bytes;
+	bool is_text; /* it is UTF-8, from a language that reads headers as Latin-1 */
+};
+
+/* A request without its body.  What it points to must stay valid until the exchange has ended. */
+struct idem_head {
+	struct idem_fields fields;
+	struct idem_bytes line; /* the method, a space and the target */
+	struct idem_scope scope, former_scope;
+
+	/* What the program has computed.  Those without data have their defaults. */
+	struct idem_bytes key, operation, label;
+};
+
+/* The response of IDEM_COMMAND_RESPOND. */
+struct idem_recording {
+	unsigned status; /* 0: there is none */
+	bool is_whole;
+	bool took_claim;             /* the handler has got the claim from the guard */
+	enum idem_judgement outcome; /* the one that the program has chosen, if any */
+	struct idem_bytes reason;
+	struct idem_fields fields;
+	struct idem_bytes body; /* without data if it is not kept */
+};
+
+enum idem_stage {
+	IDEM_STAGE_PREPARING,
+	IDEM_STAGE_CLAIMING, /* or resolving a doubt */
+	IDEM_STAGE_WAITING,
+	IDEM_STAGE_ASKING,
+	IDEM_STAGE_EXECUTING,
+	IDEM_STAGE_SETTLING,
+	IDEM_STAGE_ENDED,
+};
+
+/* An encoded response, from malloc(3). */
+struct idem_encoded {
+	void *bytes;
+	size_t len;
+};
+
+/* The host owns it, zeroes it, and sets the route and the head.  It may read the rest during a reply. */
+struct idem_exchange {
+	struct idem_route *route;
+	struct idem_head head;
+
+	enum idem_stage stage;
+	struct idem_guard *guard;    /* NULL before begin() */
+	enum idem_judgement outcome; /* of its execution */
+
+	/* The request. */
+	struct idem_key key;
+	struct idem_body *body; /* while it arrives */
+	size_t body_len;
+	struct idem_guard_request request;
+	struct idem_former_fingerprints former_fingerprints;
+	struct idem_id former_id;
+	enum idem_trust trust, former_trust;
+	char label[IDEM_LABEL_MAX + 1]; /* with the first byte that is cut off */
+	bool has_outer;                 /* its client is another Idem */
+
+	/* What has happened. */
+	struct idem_timer limit, linger;
+	bool client_left, was_asked, is_late, timed_out, lost, offered_body;
+	unsigned schema; /* in which the handler records its response; 0: it has no claim */
+	struct idem_evidence evidence;
+	struct idem_encoded with_body, without_body; /* the records that the store has not been given */
+};
+
+/*
+ * Prepare an exchange, in this order.  read_key() needs only the head's fields and key.  If one of them
+ * returns false, it has given the last reply.
+ */
+IDEM_PRIVATE_API bool idem_exchange_read_key(struct idem_exchange *exchange) IDEM_MUST_CHECK;
+IDEM_PRIVATE_API bool idem_exchange_identify(struct idem_exchange *exchange) IDEM_MUST_CHECK;
+IDEM_PRIVATE_API bool idem_exchange_add_body(struct idem_exchange *exchange,
+                                             struct idem_bytes part) IDEM_MUST_CHECK;
+IDEM_PRIVATE_API bool idem_exchange_end_body(struct idem_exchange *exchange) IDEM_MUST_CHECK;
+
+/* After read_key(), these word a refusal of the host's own as a reply.  json is a problem document. */
+IDEM_PRIVATE_API void idem_exchange_refuse(struct idem_exchange *exchange, enum idem_problem_code code,
+                                           const char *detail);
+IDEM_PRIVATE_API void idem_exchange_refuse_with(struct idem_exchange *exchange, unsigned status,
+                                                struct idem_bytes json);
+
+/* Tells the detectors the status of a request that has passed for lack of a key.  Any thread. */
+IDEM_PRIVATE_API void idem_exchange_note_keyless(struct idem_exchange *exchange, unsigned status);
+
+/* Claims the key of a prepared exchange. */
+IDEM_PRIVATE_API void idem_exchange_begin(struct idem_exchange *exchange);
+
+/* recording is only for IDEM_COMMAND_RESPOND, and is copied. */
+IDEM_PRIVATE_API void idem_exchange_obey(struct idem_exchange *exchange, enum idem_command command,
+                                         const struct idem_recording *recording);
+
+/* Frees what an exchange holds, at any stage and without a callback.  A running handler's key is left in
+ * doubt. */
+IDEM_PRIVATE_API void idem_exchange_clear(struct idem_exchange *exchange);
+
+#endif

@@ -1,0 +1,48 @@
+/* What the files of the driver share.  Each uses only those listed before it. */
+#ifndef IDEM_HOST_EXCHANGE_H
+#define IDEM_HOST_EXCHANGE_H
+
+#include "../http/fields.h"
+#include "driver.h"
+
+/* ---- warn.c ---- */
+
+/* Reports something that has happened to this exchange.  subject may be NULL. */
+void idem_exchange_warn(struct idem_exchange *exchange, enum idem_warning warning, const char *subject);
+
+/* These give the detectors the facts of each step. */
+void idem_exchange_watch_key(struct idem_exchange *exchange);
+void idem_exchange_watch_duplicate(struct idem_exchange *exchange);
+void idem_exchange_watch_response(struct idem_exchange *exchange, const struct idem_recording *recording);
+void idem_exchange_watch_store(struct idem_exchange *exchange);
+void idem_exchange_count_record(const struct idem_exchange *exchange, size_t len);
+
+/* ---- reply.c ---- */
+
+/* text may be NULL. */
+void idem_reply_step(struct idem_exchange *exchange, enum idem_reply_type type, const char *text);
+void idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type,
+                        struct idem_problem problem);
+
+/* Gives the last reply, for ANSWER, SEND_RECORD, SEND_RESPONSE, PASS or FAIL.  Only ANSWER needs a problem.
+ */
+void idem_reply_last(struct idem_exchange *exchange, enum idem_http_step step,
+                     const struct idem_problem *problem);
+
+/* ---- record.c ---- */
+
+/* Reads a response into the evidence and the records.  Without memory there are no records. */
+void idem_exchange_read_response(struct idem_exchange *exchange, const struct idem_recording *recording);
+
+/* Takes the largest record that is left, which the caller then owns. */
+struct idem_encoded idem_exchange_take_record(struct idem_exchange *exchange);
+
+/* Drops the evidence and the records. */
+void idem_exchange_forget_response(struct idem_exchange *exchange);
+
+/* ---- route.c ---- */
+
+/* A longer body is not read as JSON, unless the host has its own limit. */
+#define IDEM_ROUTE_JSON_MAX ((size_t)1 << 20)
+
+#endif

@@ -1,0 +1,409 @@
+/* Takes an exchange through the stages that driver.h draws.  src/http/ decides which one follows. */
+#include <time.h>
+
+#include "../base/container.h"
+#include "../engine/doubt.h"
+#include "../engine/guard_lease.h"
+#include "exchange.h"
+
+static void follow_claim(struct idem_guard *guard, void *data);
+static void follow_settlement(struct idem_guard *guard, void *data);
+
+static bool
+is_at_store(enum idem_stage stage)
+{
+	return stage == IDEM_STAGE_CLAIMING || stage == IDEM_STAGE_SETTLING;
+}
+
+/* Enters a stage, which may take limit_ms.  With 0, the driver does not limit it. */
+static void
+enter(struct idem_exchange *exchange, enum idem_stage stage, uint64_t limit_ms)
+{
+	struct idem_driver *driver = exchange->route->driver;
+	struct idem_loop *loop = driver->env->loop;
+
+	driver->at_store = driver->at_store + is_at_store(stage) - is_at_store(exchange->stage);
+	driver->waiting =
+		driver->waiting + (stage == IDEM_STAGE_WAITING) - (exchange->stage == IDEM_STAGE_WAITING);
+	if (is_at_store(exchange->stage) && driver->when_less_busy != NULL && !driver->when_less_busy->armed)
+		loop->ops->timer_start(loop, driver->when_less_busy, 0);
+	if (stage != IDEM_STAGE_EXECUTING && exchange->linger.armed)
+		loop->ops->timer_stop(loop, &exchange->linger);
+	exchange->stage = stage;
+	if (limit_ms > 0)
+		loop->ops->timer_start(loop, &exchange->limit, limit_ms);
+	else
+		loop->ops->timer_stop(loop, &exchange->limit);
+}
+
+void
+idem_exchange_clear(struct idem_exchange *exchange)
+{
+	if (exchange->guard != NULL)
+		enter(exchange, IDEM_STAGE_ENDED, 0);
+	idem_exchange_forget_response(exchange);
+	idem_guard_free(exchange->guard);
+	idem_body_free(exchange->body);
+	exchange->guard = NULL;
+	exchange->body = NULL;
+}
+
+static void
+finish(struct idem_exchange *exchange, enum idem_http_step step, const struct idem_problem *problem)
+{
+	idem_exchange_watch_store(exchange);
+	idem_reply_last(exchange, step, problem);
+	idem_exchange_clear(exchange);
+	exchange->route->end(exchange);
+}
+
+/* ---- settling ---- */
+
+static int
+give_up(const struct idem_exchange *exchange)
+{
+	const char *failure = exchange->evidence.answered ? IDEM_CAUSE_TRUNCATED : IDEM_CAUSE_GAVE_UP;
+	struct idem_doubt note = {0};
+
+	idem_http_name_cause(&exchange->route->rules, &exchange->evidence,
+	                     exchange->timed_out ? IDEM_CAUSE_TIMEOUT : failure, note.cause);
+	return idem_guard_give_up_noting(exchange->guard, &note);
+}
+
+static void
+settle(struct idem_exchange *exchange)
+{
+	struct idem_encoded record = {0};
+	int rc;
+
+	enter(exchange, IDEM_STAGE_SETTLING, 0);
+	exchange->offered_body = false;
+	exchange->outcome = idem_judge(&exchange->route->rules.outcomes, &exchange->evidence);
+	if (idem_http_is_kept(exchange->outcome))
+		record = idem_exchange_take_record(exchange);
+	if (exchange->outcome == IDEM_JUDGED_NOT_EXECUTED)
+		rc = idem_guard_release(exchange->guard);
+	else if (record.bytes == NULL)
+		rc = give_up(exchange);
+	else if (exchange->outcome == IDEM_JUDGED_REFUSED)
+		rc = idem_guard_refuse(exchange->guard, record.bytes, record.len);
+	else
+		rc = idem_guard_complete(exchange->guard, record.bytes, record.len);
+	if (rc != IDEM_PENDING)
+		follow_settlement(exchange->guard, exchange);
+}
+
+static void
+note_lost_lease(struct idem_guard *guard, void *data)
+{
+	struct idem_exchange *exchange = data;
+
+	(void)guard;
+	if (!exchange->lost)
+		idem_exchange_warn(exchange, IDEM_WARN_LEASE_LOST, NULL);
+	exchange->lost = true;
+}
+
+static void
+report_settlement(struct idem_exchange *exchange, const struct idem_http_ending *ending)
+{
+	if (ending->taken_over)
+		note_lost_lease(exchange->guard, exchange);
+	else if (idem_guard_settled_status(exchange->guard) != IDEM_OK)
+		idem_exchange_warn(exchange, IDEM_WARN_NOT_RECORDED, NULL);
+	else if (idem_http_doubt_is_final(&exchange->route->rules, ending))
+		idem_exchange_warn(exchange, IDEM_WARN_IN_DOUBT, NULL);
+	else if (!exchange->evidence.recorded &&
+	         idem_http_expects_record(exchange->schema, &exchange->evidence, exchange->outcome))
+		idem_exchange_warn(exchange, IDEM_WARN_NO_RECORD, NULL);
+}
+
+static void
+follow_settlement(struct idem_guard *guard, void *data)
+{
+	struct idem_exchange *exchange = data;
+	const struct idem_http_settlement settlement = {.status = idem_guard_settled_status(guard),
+	                                                .verdict = idem_guard_settled_verdict(guard),
+	                                                .offered_body = exchange->offered_body,
+	                                                .lost = exchange->lost,
+	                                                .lease_expired = idem_guard_lease_is_over(guard)};
+	enum idem_http_settled settled = idem_http_follow_settlement(&exchange->route->rules, &settlement);
+	struct idem_http_ending ending = {.evidence = &exchange->evidence,
+	                                  .outcome = exchange->outcome,
+	                                  .taken_over = settled == IDEM_HTTP_TAKEN_OVER,
+	                                  .timed_out = exchange->timed_out,
+	                                  .has_error_page = exchange->route->reports_no_response,
+	                                  .cut = exchange->evidence.answered && !exchange->evidence.whole};
+	struct idem_problem problem;
+
+	if (settled == IDEM_HTTP_NO_ROOM_FOR_BODY) {
+		idem_exchange_warn(exchange, IDEM_WARN_STORE_FULL, NULL);
+		settle(exchange);
+		return;
+	}
+	exchange->evidence.recorded = settled == IDEM_HTTP_RECORDED_BY_BACKEND;
+	if (exchange->evidence.recorded)
+		ending.outcome = exchange->outcome = IDEM_JUDGED_EXECUTED;
+	report_settlement(exchange, &ending);
+	finish(exchange, idem_http_choose_response(&exchange->route->rules, &ending, &problem), &problem);
+}
+
+/* ---- executing ---- */
+
+static void
+note_claim(struct idem_exchange *exchange)
+{
+	const struct idem_driver *driver = exchange->route->driver;
+
+	if (driver->schema_version != NULL)
+		exchange->schema = driver->schema_version(driver->env->store);
+	idem_http_note_claim(exchange->schema, &exchange->evidence);
+}
+
+static void
+execute(struct idem_exchange *exchange)
+{
+	char text[IDEM_CLAIM_TEXT_LEN + 1] = "";
+	struct idem_claim claim;
+
+	idem_exchange_forget_response(exchange);
+	exchange->evidence.sent = true;
+	exchange->evidence.earlier_doubt = idem_guard_attempt(exchange->guard) > 1;
+	if (exchange->route->settings.sends_claim && idem_guard_claimed(exchange->guard, &claim) == IDEM_OK) {
+		idem_claim_encode(&claim, text);
+		note_claim(exchange);
+	}
+	enter(exchange, IDEM_STAGE_EXECUTING, exchange->route->settings.timeout_ms);
+	idem_reply_step(exchange, IDEM_REPLY_EXECUTE, text);
+}
+
+static void
+time_out(struct idem_timer *timer)
+{
+	struct idem_exchange *exchange = CONTAINER_OF(timer, struct idem_exchange, limit);
+
+	if (exchange->stage == IDEM_STAGE_ASKING) {
+		idem_exchange_warn(exchange, IDEM_WARN_ASK_TIMEOUT, NULL);
+		follow_claim(exchange->guard, exchange);
+	} else if (exchange->is_late || exchange->route->settings.late_ms == 0) {
+		exchange->timed_out = true;
+		settle(exchange);
+	} else {
+		exchange->is_late = true;
+		idem_exchange_warn(exchange, IDEM_WARN_LATE, NULL);
+		enter(exchange, IDEM_STAGE_EXECUTING, exchange->route->settings.late_ms);
+		if (!exchange->has_outer) /* which would take the 504 for the end */
+			idem_reply_problem(
+				exchange, IDEM_REPLY_LATE,
+				(struct idem_problem){.code = IDEM_PROBLEM_IN_PROGRESS, .status = 504});
+	}
+}
+
+static void
+stop_lingering(struct idem_timer *timer)
+{
+	idem_reply_step(CONTAINER_OF(timer, struct idem_exchange, linger), IDEM_REPLY_CLOSE, NULL);
+}
+
+/* ---- claiming ---- */
+
+/* rc is the result of starting a claim or a resolution. */
+static void
+await_verdict(struct idem_exchange *exchange, int rc)
+{
+	enter(exchange, IDEM_STAGE_CLAIMING, 0);
+	if (rc != IDEM_PENDING)
+		follow_claim(exchange->guard, exchange);
+}
+
+/* Records the response that asking has found.  Without one the doubt stays. */
+static void
+resolve(struct idem_exchange *exchange)
+{
+	struct idem_encoded record = idem_exchange_take_record(exchange);
+
+	await_verdict(exchange, record.bytes != NULL
+	                                ? idem_guard_resolve_done(exchange->guard, record.bytes, record.len)
+	                                : IDEM_OK);
+}
+
+/*
+ * Judges the response that asking has found like a handler's.  One that would not be recorded, such as a 503,
+ * is usually an error of the system that was asked, and proves nothing about the attempt.
+ */
+static void
+follow_answer(struct idem_exchange *exchange, const struct idem_recording *recording)
+{
+	struct idem_evidence evidence;
+
+	idem_exchange_read_response(exchange, recording);
+	evidence = exchange->evidence;
+	evidence.sent = true;
+	if (evidence.answered &&
+	    !idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence))) {
+		idem_exchange_warn(exchange, IDEM_WARN_ASK_UNUSABLE, NULL);
+		idem_exchange_forget_response(exchange);
+	}
+	resolve(exchange);
+}
+
+static void
+report_doubt(struct idem_exchange *exchange)
+{
+	const struct idem_cell *cell = idem_guard_found(exchange->guard);
+	struct idem_doubt note;
+
+	if (idem_cell_is_in_doubt(cell)) {
+		(void)idem_doubt_read(cell, 1000 * (uint64_t)time(NULL), &note);
+		idem_exchange_warn(exchange, IDEM_WARN_RETRY_IN_DOUBT, note.cause);
+	}
+}
+
+static void
+report_claim(struct idem_exchange *exchange, const struct idem_http_claim *claim)
+{
+	if (claim->status != IDEM_OK)
+		idem_exchange_warn(exchange,
+		                   claim->status == IDEM_E_FULL ? IDEM_WARN_STORE_FULL : IDEM_WARN_STORE,
+		                   idem_strerror(claim->status));
+	else if (claim->met_other_trust)
+		idem_exchange_warn(exchange, IDEM_WARN_SCOPES_COLLIDE, NULL);
+	else if (claim->verdict == IDEM_IN_PROGRESS && exchange->has_outer)
+		idem_exchange_warn(exchange, IDEM_WARN_BEHIND_GATEWAY, NULL);
+	else if (claim->verdict == IDEM_IN_DOUBT && !claim->may_ask)
+		report_doubt(exchange);
+	else if (claim->verdict == IDEM_REPLAY || claim->verdict == IDEM_MISMATCH)
+		idem_exchange_watch_duplicate(exchange);
+}
+
+/* A duplicate waits once, and only while there is room. */
+static bool
+admit_waiter(struct idem_exchange *exchange)
+{
+	const struct idem_settings *settings = &exchange->route->settings;
+
+	if (settings->wait_ms == 0 || exchange->client_left || exchange->stage == IDEM_STAGE_WAITING)
+		return false;
+	if (settings->max_waiting == 0 || exchange->route->driver->waiting < settings->max_waiting)
+		return true;
+	idem_exchange_warn(exchange, IDEM_WARN_TOO_MANY_WAITERS, NULL);
+	return false;
+}
+
+/* The client is told of the usual limit only. */
+static bool
+is_too_long_for_json(const struct idem_exchange *exchange)
+{
+	const struct idem_body_rules *rules = &exchange->route->body_rules;
+
+	return rules->mode == IDEM_BODY_JSON && rules->json_max == IDEM_ROUTE_JSON_MAX &&
+	       exchange->body_len > rules->json_max;
+}
+
+static void
+follow_claim(struct idem_guard *guard, void *data)
+{
+	struct idem_exchange *exchange = data;
+	const struct idem_http_claim claim = {
+		.status = idem_guard_status(guard),
+		.verdict = idem_guard_verdict(guard),
+		.key_used = exchange->was_asked || idem_guard_key_used(guard),
+		.met_other_trust = idem_guard_met_other_trust(guard),
+		.offered_body = exchange->offered_body,
+		.may_wait = idem_guard_verdict(guard) == IDEM_IN_PROGRESS && admit_waiter(exchange),
+		.may_ask = exchange->route->rules.in_doubt == IDEM_HTTP_DOUBT_ASK && !exchange->was_asked,
+		.json_too_long = is_too_long_for_json(exchange),
+	};
+	struct idem_problem problem;
+	enum idem_http_step step = idem_http_follow_claim(&exchange->route->rules, &claim, &problem);
+
+	report_claim(exchange, &claim);
+	if (step == IDEM_HTTP_EXECUTE) {
+		execute(exchange);
+	} else if (step == IDEM_HTTP_WAIT) {
+		enter(exchange, IDEM_STAGE_WAITING, 0);
+		if (idem_guard_await(guard, exchange->route->settings.wait_ms) != IDEM_PENDING)
+			follow_claim(guard, exchange);
+	} else if (step == IDEM_HTTP_DROP_BODY) {
+		resolve(exchange);
+	} else if (step == IDEM_HTTP_ASK) {
+		exchange->was_asked = true;
+		enter(exchange, IDEM_STAGE_ASKING, exchange->route->settings.timeout_ms);
+		idem_reply_step(exchange, IDEM_REPLY_ASK, NULL);
+	} else {
+		finish(exchange, step, &problem);
+	}
+}
+
+/* ---- commands ---- */
+
+void
+idem_exchange_begin(struct idem_exchange *exchange)
+{
+	static const struct idem_guard_events events = {follow_claim, follow_settlement, note_lost_lease};
+	struct idem_driver *driver = exchange->route->driver;
+
+	if (idem_guard_new(driver->env, &exchange->request, &events, exchange, &exchange->guard) != IDEM_OK) {
+		finish(exchange, IDEM_HTTP_FAIL, NULL);
+		return;
+	}
+	idem_guard_set_gateway(exchange->guard, driver->name);
+	idem_guard_set_former(exchange->guard, &exchange->former_fingerprints);
+	idem_guard_set_trust(exchange->guard, exchange->trust, exchange->former_trust);
+	if (exchange->head.former_scope.bytes.len > 0)
+		idem_guard_set_former_id(exchange->guard, &exchange->former_id);
+	exchange->limit.fire = time_out;
+	exchange->linger.fire = stop_lingering;
+	idem_exchange_watch_key(exchange);
+	await_verdict(exchange, idem_guard_begin(exchange->guard));
+}
+
+static void
+obey_while_executing(struct idem_exchange *exchange, enum idem_command command,
+                     const struct idem_recording *recording)
+{
+	struct idem_loop *loop = exchange->route->driver->env->loop;
+
+	switch (command) {
+	case IDEM_COMMAND_PROGRESS:
+		exchange->is_late = false;
+		enter(exchange, IDEM_STAGE_EXECUTING, exchange->route->settings.timeout_ms);
+		break;
+	case IDEM_COMMAND_LINGER:
+		if (!exchange->linger.armed)
+			loop->ops->timer_start(loop, &exchange->linger, exchange->route->settings.linger_ms);
+		break;
+	case IDEM_COMMAND_WITHDRAW:
+		exchange->evidence.sent = false;
+		settle(exchange);
+		break;
+	case IDEM_COMMAND_RESPOND:
+		if (recording->took_claim)
+			note_claim(exchange);
+		idem_exchange_read_response(exchange, recording);
+		idem_exchange_watch_response(exchange, recording);
+		exchange->timed_out = exchange->is_late && !exchange->evidence.answered;
+		settle(exchange);
+		break;
+	default:
+		break;
+	}
+}
+
+void
+idem_exchange_obey(struct idem_exchange *exchange, enum idem_command command,
+                   const struct idem_recording *recording)
+{
+	enum idem_stage stage = exchange->stage;
+
+	exchange->client_left |= command == IDEM_COMMAND_LEAVE;
+	if (stage == IDEM_STAGE_EXECUTING)
+		obey_while_executing(exchange, command, recording);
+	else if ((command == IDEM_COMMAND_LEAVE && stage == IDEM_STAGE_WAITING) ||
+	         (command == IDEM_COMMAND_WITHDRAW && stage != IDEM_STAGE_SETTLING))
+		finish(exchange, IDEM_HTTP_FAIL, NULL);
+	else if (command == IDEM_COMMAND_RETRY && stage == IDEM_STAGE_ASKING)
+		await_verdict(exchange, idem_guard_resolve_retry(exchange->guard));
+	else if (command == IDEM_COMMAND_RESPOND && stage == IDEM_STAGE_ASKING)
+		follow_answer(exchange, recording);
+}

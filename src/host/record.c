@@ -1,0 +1,93 @@
+/* Reads a response, and makes its records. */
+#include <stdlib.h>
+
+#include "exchange.h"
+
+static struct idem_encoded
+encode(struct idem_exchange *exchange, struct idem_response *response)
+{
+	size_t head_len;
+	char *bytes;
+
+	if (!idem_http_fit_record(response, &head_len))
+		idem_exchange_warn(exchange, IDEM_WARN_RECORD_LIMITS, NULL);
+	bytes = head_len > 0 ? malloc(head_len + response->body.len) : NULL;
+	if (bytes == NULL)
+		return (struct idem_encoded){0};
+	idem_response_encode_head(response, bytes);
+	if (response->body.len > 0)
+		memcpy(bytes + head_len, response->body.data, response->body.len);
+	return (struct idem_encoded){bytes, head_len + response->body.len};
+}
+
+static bool
+is_recorded(const struct idem_http_rules *rules, struct idem_field field)
+{
+	return !idem_http_is_hidden(rules, field.name) && !idem_http_hides_session(rules, field) &&
+	       !idem_response_field_left_out(field.name) && idem_http_is_valid_field(field);
+}
+
+static void
+make_records(struct idem_exchange *exchange, const struct idem_recording *recording)
+{
+	struct idem_field *fields = malloc((recording->fields.count + 1) * sizeof *fields);
+	bool keeps_body =
+		recording->body.data != NULL && recording->body.len <= exchange->route->settings.max_response;
+	struct idem_response response = {.status = recording->status,
+	                                 .reason = recording->reason,
+	                                 .label = exchange->request.label,
+	                                 .fields = fields,
+	                                 .body_kept = keeps_body,
+	                                 .body = recording->body};
+
+	if (fields == NULL)
+		return;
+	for (size_t i = 0; i < recording->fields.count; i++)
+		if (is_recorded(&exchange->route->rules, recording->fields.all[i]))
+			fields[response.field_count++] = recording->fields.all[i];
+	if (keeps_body)
+		exchange->with_body = encode(exchange, &response);
+	response.body_kept = false;
+	/* A question can be repeated when there is memory for its answer's body. */
+	if (!keeps_body || exchange->with_body.bytes != NULL || exchange->stage != IDEM_STAGE_ASKING)
+		exchange->without_body = encode(exchange, &response);
+	free(fields);
+}
+
+void
+idem_exchange_read_response(struct idem_exchange *exchange, const struct idem_recording *recording)
+{
+	struct idem_evidence *evidence = &exchange->evidence;
+
+	evidence->status = recording->status;
+	evidence->answered = recording->status != 0;
+	evidence->whole = recording->is_whole;
+	evidence->configured = recording->outcome;
+	for (size_t i = 0; i < recording->fields.count; i++)
+		if (!idem_http_note_field(&exchange->route->rules, recording->fields.all[i], evidence))
+			idem_exchange_warn(exchange, IDEM_WARN_OUTCOME_INVALID, NULL);
+	if (evidence->answered)
+		make_records(exchange, recording);
+}
+
+struct idem_encoded
+idem_exchange_take_record(struct idem_exchange *exchange)
+{
+	struct idem_encoded *from =
+		exchange->with_body.bytes != NULL ? &exchange->with_body : &exchange->without_body;
+	struct idem_encoded record = *from;
+
+	exchange->offered_body = from == &exchange->with_body;
+	*from = (struct idem_encoded){0};
+	idem_exchange_count_record(exchange, record.len);
+	return record;
+}
+
+void
+idem_exchange_forget_response(struct idem_exchange *exchange)
+{
+	free(exchange->with_body.bytes);
+	free(exchange->without_body.bytes);
+	exchange->with_body = exchange->without_body = (struct idem_encoded){0};
+	exchange->evidence = (struct idem_evidence){0};
+}

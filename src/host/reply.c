@@ -1,0 +1,198 @@
+/* Makes the driver's replies: steps for the host, Idem's own answers, and replays. */
+#include <stdlib.h>
+
+#include <idem/encryption.h>
+
+#include "exchange.h"
+
+static struct idem_field
+make_field(const char *name, const char *value)
+{
+	return (struct idem_field){idem_bytes_of(name), idem_bytes_of(value)};
+}
+
+/* Writes the field that tells an outer Idem the outcome, if there is one.  Returns the number of fields. */
+static size_t
+tell_outer(const struct idem_exchange *exchange, enum idem_judgement outcome, struct idem_field *ret_field)
+{
+	if (!exchange->has_outer)
+		return 0;
+	*ret_field = make_field(IDEM_OUTCOME_FIELD, idem_judgement_name(outcome));
+	return 1;
+}
+
+void
+idem_reply_step(struct idem_exchange *exchange, enum idem_reply_type type, const char *text)
+{
+	exchange->route->reply(exchange, &(struct idem_reply){.type = type, .body = idem_bytes_of(text)});
+}
+
+static void
+release_response(struct idem_exchange *exchange)
+{
+	struct idem_field field;
+	struct idem_reply reply = {
+		.type = IDEM_REPLY_RELEASE, .status = exchange->evidence.status, .fields.all = &field};
+
+	if (!idem_http_status_tells_outcome(exchange->route->usual_outcomes, &exchange->evidence,
+	                                    exchange->outcome))
+		reply.fields.count = tell_outer(exchange, exchange->outcome, &field);
+	exchange->route->reply(exchange, &reply);
+}
+
+/* ---- Idem's own answers ---- */
+
+static void
+send_answer(struct idem_exchange *exchange, struct idem_reply reply, const struct idem_http_answer *answer)
+{
+	const struct idem_route *route = exchange->route;
+	struct idem_field fields[3 + IDEM_HTTP_ANSWER_FIELDS_MAX];
+	char values[IDEM_HTTP_ANSWER_BUF_LEN + IDEM_PROBLEM_URL_MAX];
+	size_t count = 0;
+
+	fields[count++] = make_field("Content-Type", IDEM_PROBLEM_MEDIA_TYPE);
+	fields[count++] = make_field("Content-Language", "en");
+	count += tell_outer(exchange, answer->outcome, fields + count);
+	count += idem_http_list_answer_fields(&route->rules, answer, route->settings.docs_url, values,
+	                                      fields + count);
+	reply.status = answer->status;
+	reply.fields = (struct idem_fields){fields, count};
+	route->reply(exchange, &reply);
+}
+
+void
+idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, struct idem_problem problem)
+{
+	struct idem_http_answer answer = idem_http_plan_answer(
+		&exchange->route->rules, problem.code, exchange->evidence.sent || exchange->was_asked);
+	struct idem_reply reply = {.type = type, .code = idem_problem_name(problem.code)};
+	char *json;
+
+	answer.status = problem.status = problem.status != 0 ? problem.status : answer.status;
+	problem.docs_url = exchange->route->settings.docs_url;
+	if (idem_problem_render(&problem, &json, &reply.body.len) != IDEM_OK) {
+		if (type != IDEM_REPLY_LATE)
+			idem_reply_step(exchange, IDEM_REPLY_FAIL, NULL);
+		return;
+	}
+	reply.body.data = json;
+	send_answer(exchange, reply, &answer);
+	free(json);
+}
+
+void
+idem_exchange_refuse(struct idem_exchange *exchange, enum idem_problem_code code, const char *detail)
+{
+	idem_reply_problem(exchange, IDEM_REPLY_REPLACE,
+	                   (struct idem_problem){.code = code, .detail = idem_bytes_of(detail)});
+}
+
+void
+idem_exchange_refuse_with(struct idem_exchange *exchange, unsigned status, struct idem_bytes json)
+{
+	send_answer(exchange, (struct idem_reply){.type = IDEM_REPLY_REPLACE, .body = json},
+	            &(struct idem_http_answer){.status = status, .outcome = IDEM_JUDGED_NOT_EXECUTED});
+}
+
+/* ---- records ---- */
+
+static int
+decode(struct idem_exchange *exchange, struct idem_response *record)
+{
+	struct idem_bytes payload = idem_guard_found(exchange->guard)->payload;
+	int status = idem_response_decode(payload, record);
+
+	if (exchange->route->driver->uri->key_file == NULL && idem_payload_key_name(payload) != NULL) {
+		idem_exchange_warn(exchange, IDEM_WARN_RECORD_ENCRYPTED, NULL);
+	} else if (status != IDEM_OK) {
+		idem_exchange_warn(exchange, IDEM_WARN_RECORD_DAMAGED, NULL);
+	} else if (idem_response_has_route(record)) {
+		idem_exchange_warn(exchange, IDEM_WARN_RECORD_ROUTED, NULL);
+		status = IDEM_E_ROUTED;
+	}
+	return status;
+}
+
+/* Returns how much of the body the client has already.  An outer Idem would record the rest as the whole. */
+static size_t
+find_resumption(const struct idem_exchange *exchange, const struct idem_response *record)
+{
+	struct idem_bytes run = record->field_run,
+			  last_id = find_field(exchange->head.fields, "Last-Event-ID");
+	struct idem_field field;
+	bool has_events = false;
+
+	if (!exchange->route->settings.resumes || last_id.len == 0 || exchange->has_outer)
+		return 0;
+	while (idem_response_next(&run, &field)) {
+		if (IS_NAMED(field.name, "Content-Encoding"))
+			return 0;
+		has_events |= IS_NAMED(field.name, "Content-Type") &&
+		              idem_ascii_is_type(field.value, "text/event-stream");
+	}
+	return has_events ? idem_http_skip_events(record->body, last_id) : 0;
+}
+
+/* fields has room for those of the record, and two more. */
+static void
+send_record(struct idem_exchange *exchange, const struct idem_response *record, struct idem_field *fields)
+{
+	struct idem_reply reply = {.type = IDEM_REPLY_REPLACE,
+	                           .status = record->status,
+	                           .reason = record->reason,
+	                           .body = record->body};
+	bool is_refusal = idem_cell_is_correctable(idem_guard_found(exchange->guard));
+	struct idem_http_rules rules = exchange->route->rules;
+	struct idem_bytes charset, run = idem_http_begin_replay(record, &charset);
+	struct idem_field field;
+	size_t count = 0, skipped = 0;
+
+	if (exchange->stage == IDEM_STAGE_SETTLING) { /* this is the first client */
+		rules.hidden_count = 0;
+		rules.hides_sessions = false;
+	} else {
+		fields[count++] = make_field("Idempotent-Replayed", "true");
+		skipped = idem_bytes_take(&reply.body, find_resumption(exchange, record)).len;
+	}
+	while (idem_http_next_replayed(&rules, &run, &field))
+		if (idem_http_is_valid_field(field) && !idem_response_field_left_out(field.name) &&
+		    !(skipped > 0 && idem_http_describes_body(field.name)))
+			fields[count++] = field;
+	count +=
+		tell_outer(exchange, is_refusal ? IDEM_JUDGED_REFUSED : IDEM_JUDGED_EXECUTED, fields + count);
+	reply.fields = (struct idem_fields){fields, count};
+	exchange->route->reply(exchange, &reply);
+}
+
+static void
+replay(struct idem_exchange *exchange)
+{
+	struct idem_response record;
+	struct idem_problem problem;
+	struct idem_field *fields;
+
+	if (idem_http_plan_replay(decode(exchange, &record), &record, false, &problem) !=
+	    IDEM_HTTP_SEND_RECORD) {
+		idem_reply_problem(exchange, IDEM_REPLY_REPLACE, problem);
+		return;
+	}
+	fields = malloc((record.field_count + 2) * sizeof *fields);
+	if (fields != NULL)
+		send_record(exchange, &record, fields);
+	else
+		idem_reply_step(exchange, IDEM_REPLY_FAIL, NULL);
+	free(fields);
+}
+
+void
+idem_reply_last(struct idem_exchange *exchange, enum idem_http_step step, const struct idem_problem *problem)
+{
+	if (step == IDEM_HTTP_ANSWER)
+		idem_reply_problem(exchange, IDEM_REPLY_REPLACE, *problem);
+	else if (step == IDEM_HTTP_SEND_RECORD)
+		replay(exchange);
+	else if (step == IDEM_HTTP_SEND_RESPONSE && exchange->evidence.answered)
+		release_response(exchange);
+	else
+		idem_reply_step(exchange, step == IDEM_HTTP_PASS ? IDEM_REPLY_PASS : IDEM_REPLY_FAIL, NULL);
+}

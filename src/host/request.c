@@ -1,0 +1,200 @@
+/* Prepares an exchange: finds its key, its id, the trust in its scope, its label and its fingerprint. */
+#include "../engine/body.h"
+#include "exchange.h"
+
+/* Returns its argument.  All that can fail here fails for lack of memory. */
+static bool
+fail_unless(struct idem_exchange *exchange, bool has_worked)
+{
+	if (!has_worked)
+		idem_reply_last(exchange, IDEM_HTTP_FAIL, NULL);
+	return has_worked;
+}
+
+/* ---- the key ---- */
+
+/* Sets head->key, and returns in how many lines it was sent. */
+static size_t
+find_key(const struct idem_settings *settings, struct idem_head *head)
+{
+	size_t lines = 0;
+
+	if (settings->computes_key)
+		return head->key.data != NULL;
+	for (size_t i = 0; i < head->fields.count; i++) {
+		if (is_same_name(head->fields.all[i].name, settings->key_header)) {
+			head->key = head->fields.all[i].value;
+			lines++;
+		}
+	}
+	return lines;
+}
+
+bool
+idem_exchange_read_key(struct idem_exchange *exchange)
+{
+	const struct idem_route *route = exchange->route;
+	struct idem_head *head = &exchange->head;
+	size_t lines = find_key(&route->settings, head);
+	enum idem_http_step step = IDEM_HTTP_CLAIM;
+	char detail[IDEM_HTTP_DETAIL_MAX];
+	struct idem_problem problem;
+
+	exchange->has_outer = find_field(head->fields, "Idempotency-Attempt").data != NULL;
+	/* A computed key has none of a header's quotes and commas. */
+	if (!route->settings.computes_key || lines == 0)
+		step = idem_http_read_key(&route->rules, lines, head->key, detail, &exchange->key, &problem);
+	else if (idem_key_from_parts(&route->rules.key, &head->key, 1, false, &exchange->key, detail,
+	                             sizeof detail) != IDEM_OK)
+		step = idem_http_refuse(IDEM_PROBLEM_KEY_INVALID, detail, &problem);
+	if (step != IDEM_HTTP_CLAIM)
+		idem_reply_last(exchange, step, &problem);
+	return step == IDEM_HTTP_CLAIM;
+}
+
+/* ---- the scope ---- */
+
+/* Tells whether UTF-8 text has the characters that the value has in Latin-1. */
+static bool
+spells_latin1(struct idem_bytes text, struct idem_bytes value)
+{
+	for (size_t i = 0; i < value.len; i++) {
+		const uint8_t byte = ((const uint8_t *)value.data)[i];
+		const uint8_t pair[] = {(uint8_t)(0xc0 | byte >> 6), (uint8_t)(0x80 | (byte & 0x3f))};
+		struct idem_bytes character =
+			byte < 0x80 ? (struct idem_bytes){&byte, 1} : (struct idem_bytes){pair, 2};
+
+		if (!idem_bytes_equal(idem_bytes_take(&text, character.len), character))
+			return false;
+	}
+	return text.len == 0;
+}
+
+/*
+ * Tells whether the scope is the request's credential, and then gives it the bytes that a gateway would see.
+ * Other headers do not count, because they can equal a user's id by chance.
+ */
+static bool
+match_credential(struct idem_fields fields, struct idem_scope *scope)
+{
+	static const char *const names[] = {"Authorization", "X-Api-Key", "Api-Key", "Apikey"};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+		struct idem_bytes value = find_field(fields, names[i]);
+
+		if (idem_bytes_equal(scope->bytes, value) ||
+		    (scope->is_text && spells_latin1(scope->bytes, value))) {
+			scope->bytes = value;
+			return true;
+		}
+	}
+	return false;
+}
+
+static enum idem_trust
+judge_scope(const struct idem_route *route, struct idem_fields fields, struct idem_scope *scope)
+{
+	uint64_t setting = route->settings.trust;
+
+	if (route->fixed_trust != NULL)
+		return *route->fixed_trust;
+	if (setting == IDEM_TRUSTS_ANY)
+		return IDEM_TRUST_ANY;
+	if (setting == IDEM_TRUSTS_VERIFIED ||
+	    (!match_credential(fields, scope) && setting == IDEM_TRUSTS_AUTO))
+		return IDEM_TRUST_VERIFIED;
+	return idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
+}
+
+static bool
+make_ids(struct idem_exchange *exchange)
+{
+	struct idem_head *head = &exchange->head;
+
+	if (head->former_scope.bytes.len > 0) {
+		exchange->former_trust = judge_scope(exchange->route, head->fields, &head->former_scope);
+		if (idem_id_make(head->former_scope.bytes, &exchange->key, &exchange->former_id) != IDEM_OK)
+			return false;
+	}
+	exchange->trust = judge_scope(exchange->route, head->fields, &head->scope);
+	return idem_id_make(head->scope.bytes, &exchange->key, &exchange->request.id) == IDEM_OK;
+}
+
+/* ---- the label ---- */
+
+static void
+extend_label(struct idem_exchange *exchange, struct idem_bytes text)
+{
+	size_t len = exchange->request.label.len;
+	struct idem_bytes part = idem_bytes_take(&text, sizeof exchange->label - len);
+
+	if (part.len > 0)
+		memcpy(exchange->label + len, part.data, part.len);
+	exchange->request.label = (struct idem_bytes){exchange->label, len + part.len};
+}
+
+/* The key comes first, because a long label is cut.  The query is left out, because it may hold secrets. */
+static void
+make_label(struct idem_exchange *exchange)
+{
+	struct idem_bytes line = exchange->head.line;
+
+	if (exchange->head.label.data != NULL) {
+		extend_label(exchange, exchange->head.label);
+	} else if (exchange->route->settings.has_labels) {
+		extend_label(exchange, exchange->head.key);
+		extend_label(exchange, idem_bytes_of(" "));
+		extend_label(exchange, idem_bytes_split(&line, '?'));
+	}
+	exchange->request.label.len = idem_http_cut_label(exchange->request.label);
+}
+
+bool
+idem_exchange_identify(struct idem_exchange *exchange)
+{
+	const struct idem_route *route = exchange->route;
+	struct idem_bytes type = find_field(exchange->head.fields, "Content-Type");
+
+	if (exchange->head.scope.bytes.len == 0 && route->settings.refuses_anonymous) {
+		idem_exchange_refuse(exchange, IDEM_PROBLEM_SCOPE_MISSING, NULL);
+		return false;
+	}
+	exchange->request.policy =
+		(struct idem_policy){.ttl_ms = route->settings.ttl_ms,
+	                             .lease_ms = route->settings.lease_ms,
+	                             .retry_in_doubt = route->rules.in_doubt == IDEM_HTTP_DOUBT_RETRY};
+	make_label(exchange);
+	return fail_unless(exchange,
+	                   make_ids(exchange) &&
+	                           idem_body_new(&route->body_rules, &exchange->body) == IDEM_OK &&
+	                           (type.len == 0 || idem_body_set_type(exchange->body, type) == IDEM_OK));
+}
+
+/* ---- the body ---- */
+
+bool
+idem_exchange_add_body(struct idem_exchange *exchange, struct idem_bytes part)
+{
+	exchange->body_len += part.len;
+	return fail_unless(exchange, idem_body_add(exchange->body, part.data, part.len) == IDEM_OK);
+}
+
+bool
+idem_exchange_end_body(struct idem_exchange *exchange)
+{
+	const struct idem_head *head = &exchange->head;
+	struct idem_bytes operation = head->operation.data != NULL ? head->operation : head->line;
+	struct idem_former_fingerprints *former = &exchange->former_fingerprints;
+	struct idem_body *body = exchange->body;
+	bool made = idem_body_finish(body) == IDEM_OK &&
+	            idem_fingerprint_make(operation, body, &exchange->request.fingerprint) == IDEM_OK &&
+	            idem_fingerprint_former(operation, body, former) == IDEM_OK;
+
+	/* The key's record may be from before the switch to JSON. */
+	if (made && exchange->route->body_rules.mode == IDEM_BODY_JSON)
+		made = idem_fingerprint_add_former(operation, IDEM_BODY_FORM_RAW, idem_body_sha256(body),
+		                                   former) == IDEM_OK;
+	idem_body_free(body);
+	exchange->body = NULL;
+	return fail_unless(exchange, made);
+}

@@ -1,0 +1,52 @@
+/* Turns the settings of a route into its rules. */
+#include <idem/outcome.h>
+
+#include "exchange.h"
+
+static enum idem_http_doubt
+choose_doubt_rule(const struct idem_settings *settings)
+{
+	if (settings->sends_claim || settings->retries_doubts)
+		return IDEM_HTTP_DOUBT_RETRY;
+	return settings->asks ? IDEM_HTTP_DOUBT_ASK : IDEM_HTTP_DOUBT_REJECT;
+}
+
+static struct idem_judge_rules
+choose_outcomes(const struct idem_settings *settings)
+{
+	const struct idem_outcome_rules *old = &idem_outcome_rules_default;
+
+	if (!settings->has_old_statuses)
+		return idem_judge_rules_default;
+	return (struct idem_judge_rules){.unknown = {old->unknown, old->unknown_count},
+	                                 .not_executed = {old->retryable, old->retryable_count}};
+}
+
+void
+idem_route_configure(struct idem_route *route, const struct idem_settings *settings)
+{
+	route->settings = *settings;
+	idem_settings_complete(&route->settings);
+	settings = &route->settings;
+
+	route->rules = (struct idem_http_rules){
+		.key = IDEM_KEY_RULES_DEFAULT,
+		.key_required = settings->required,
+		.outcomes = choose_outcomes(settings),
+		.in_doubt = choose_doubt_rule(settings),
+		.pass_store_errors = settings->passes_store_errors,
+		.conflict_status = settings->conflict_is_429 ? 429 : 409,
+		.doubt_is_5xx = settings->doubt_is_5xx,
+		.retry_after_ms = settings->retry_after_ms,
+		.hidden = route->hidden,
+		.hides_sessions = settings->hides_sessions,
+	};
+	if (settings->computes_key)
+		route->rules.key.syntax = IDEM_KEY_TEXT;
+	for (struct idem_bytes rest = settings->hide_headers; rest.len > 0;)
+		route->hidden[route->rules.hidden_count++] = idem_bytes_split(&rest, ' ');
+	route->body_rules = (struct idem_body_rules){.mode = (enum idem_body_mode)settings->body_mode,
+	                                             .json_max = IDEM_ROUTE_JSON_MAX};
+	route->usual_outcomes = &route->rules.outcomes;
+	route->detector = (struct idem_detector){.recent = &route->driver->recent, .signs = &route->signs};
+}

@@ -1,0 +1,258 @@
+/* Gives the detectors of src/warnings/ the facts of an exchange, and passes warnings on to the host. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include <idem/encryption.h>
+
+#include "../formats/jwt_hints.h"
+#include "exchange.h"
+
+#define LOG_EVERY_MS 60000
+
+/* After so many executions of a route, only the tokens of one scope in TOKEN_SAMPLE are read. */
+#define ALL_TOKENS_UNTIL 1000
+#define TOKEN_SAMPLE 16
+
+/* A burst gets so many checks before it has filled the store. */
+#define CHECKS_UNTIL_FULL 32
+
+/* How much of a round of expiry one exchange waits for. */
+#define EXPIRY_STEPS 16
+
+static uint64_t
+get_now_ms(const struct idem_driver *driver)
+{
+	return driver->env->loop->ops->now_ms(driver->env->loop);
+}
+
+static bool
+is_silenced(const struct idem_exchange *exchange, enum idem_warning warning)
+{
+	return (exchange->route->settings.silenced & IDEM_WARN_BIT(warning)) != 0;
+}
+
+static void
+send_warning(struct idem_exchange *exchange, enum idem_warning warning, struct idem_bytes subject,
+             struct idem_bytes detail, bool is_repeat)
+{
+	struct idem_reply reply = {.type = IDEM_REPLY_WARN, .is_repeat = is_repeat};
+	struct idem_wording wording;
+	char message[sizeof wording + 64];
+
+	if (is_silenced(exchange, warning))
+		return;
+	idem_warning_word(warning, exchange->route->settings.host, subject, detail, &wording);
+	(void)snprintf(message, sizeof message, "%s%s%s%s", wording.lead, wording.cause,
+	               wording.cure[0] != '\0' ? ". " : "", wording.cure);
+	reply.code = wording.code;
+	reply.body = idem_bytes_of(message);
+	exchange->route->reply(exchange, &reply);
+}
+
+void
+idem_exchange_warn(struct idem_exchange *exchange, enum idem_warning warning, const char *subject)
+{
+	struct idem_driver *driver = exchange->route->driver;
+
+	if (!is_silenced(exchange, warning))
+		send_warning(exchange, warning, idem_bytes_of(subject), (struct idem_bytes){0},
+		             !idem_is_due(&driver->logged_ms[warning], (unsigned long)get_now_ms(driver),
+		                          LOG_EVERY_MS));
+}
+
+/* ---- scopes and keys ---- */
+
+static void
+warn_once(void *request, enum idem_warning warning, struct idem_bytes subject)
+{
+	struct idem_exchange *exchange = request;
+	const struct idem_settings *settings = &exchange->route->settings;
+	char shown[IDEM_SUBJECT_SIZE];
+
+	if (atomic_exchange(&exchange->route->has_warned[warning], true))
+		return;
+	idem_warning_copy_subject(subject, shown);
+	send_warning(exchange, warning, idem_bytes_of(shown),
+	             settings->computes_key ? idem_bytes_of("the result of key()") : settings->key_header,
+	             false);
+}
+
+static struct idem_fields
+list_fields(void *request)
+{
+	return ((const struct idem_exchange *)request)->head.fields;
+}
+
+static struct idem_facts
+begin_facts(struct idem_exchange *exchange)
+{
+	return (struct idem_facts){.detector = &exchange->route->detector,
+	                           .request = exchange,
+	                           .warn = warn_once,
+	                           .list_fields = list_fields};
+}
+
+/* Writes the host as nginx would: in lower case, without a port or a final dot. */
+static struct idem_bytes
+read_host(struct idem_fields fields, char buf[IDEM_SUBJECT_SIZE])
+{
+	struct idem_bytes value = find_field(fields, "Host"), name;
+	size_t len = 0;
+
+	if (value.len == 0)
+		value = find_field(fields, ":authority");
+	for (name = idem_bytes_split(&value, ':'); len < name.len && len < IDEM_SUBJECT_SIZE; len++)
+		buf[len] = idem_ascii_lower(((const char *)name.data)[len]);
+	return (struct idem_bytes){buf, len - (len > 0 && buf[len - 1] == '.')};
+}
+
+/* Adds the host and the token's tenants.  The program has verified the token, if it trusts its caller at all.
+ */
+static void
+detect_with_caller(struct idem_exchange *exchange, struct idem_facts *facts,
+                   void (*detect)(const struct idem_facts *facts))
+{
+	struct idem_bytes token = find_field(exchange->head.fields, "Authorization");
+	char host[IDEM_SUBJECT_SIZE], *claims = NULL;
+
+	facts->id = &exchange->request.id;
+	facts->host = read_host(exchange->head.fields, host);
+	if (token.len > 0 &&
+	    (facts->detector->executions < ALL_TOKENS_UNTIL || facts->id->b[0] % TOKEN_SAMPLE == 0))
+		claims = malloc(3 * token.len);
+	if (claims != NULL)
+		(void)idem_jwt_find_tenants(token, claims, &facts->tenants, &facts->caller);
+	detect(facts);
+	free(claims);
+}
+
+void
+idem_exchange_watch_response(struct idem_exchange *exchange, const struct idem_recording *recording)
+{
+	struct idem_facts facts = begin_facts(exchange);
+
+	facts.rules = &exchange->route->rules;
+	facts.scope = exchange->head.scope.bytes;
+	facts.names_nobody = facts.scope.len == 0;
+	facts.kept_until = (int64_t)time(NULL) + (int64_t)(exchange->request.policy.ttl_ms / 1000);
+	facts.status = recording->status;
+	facts.response_fields = recording->fields;
+	detect_with_caller(exchange, &facts, idem_detect_execution);
+}
+
+void
+idem_exchange_watch_duplicate(struct idem_exchange *exchange)
+{
+	struct idem_facts facts = begin_facts(exchange);
+
+	/* A fault of the former scope is already cured. */
+	if (memcmp(idem_guard_found_id(exchange->guard), &exchange->request.id, IDEM_ID_LEN) == 0)
+		detect_with_caller(exchange, &facts, idem_detect_duplicate);
+}
+
+void
+idem_exchange_watch_key(struct idem_exchange *exchange)
+{
+	struct idem_route *route = exchange->route;
+	atomic_bool *has_warned = &route->has_warned[IDEM_WARN_KEY_NOT_FOUND];
+
+	if (!route->rules.key_required && idem_detect_key(&route->detector, *has_warned))
+		*has_warned = false;
+}
+
+void
+idem_exchange_note_keyless(struct idem_exchange *exchange, unsigned status)
+{
+	struct idem_facts facts = begin_facts(exchange);
+
+	/* The detector loses nothing by a request that it does not see. */
+	if (atomic_exchange(&exchange->route->is_noting_keyless, true))
+		return;
+	facts.status = status;
+	idem_detect_keyless(&facts);
+	exchange->route->is_noting_keyless = false;
+}
+
+/* ---- the store ---- */
+
+void
+idem_driver_hold_report(void *driver, const char *sentence)
+{
+	struct idem_driver *self = driver;
+	size_t len = strlen(self->held_reports), room = sizeof self->held_reports - len;
+
+	if (strlen(sentence) + 2 <= room)
+		(void)snprintf(self->held_reports + len, room, "%s\n", sentence);
+}
+
+void
+idem_exchange_count_record(const struct idem_exchange *exchange, size_t len)
+{
+	struct idem_driver *driver = exchange->route->driver;
+	struct idem_writes more =
+		idem_capacity_weigh(driver->uri->kind, len, exchange->request.policy.ttl_ms);
+
+	driver->writes.bytes += more.bytes;
+	driver->writes.byte_seconds += more.byte_seconds;
+}
+
+/* False: the store has no limit, or may look full only because of expired records. */
+static bool
+read_usage(struct idem_driver *driver, struct store_usage *usage)
+{
+	const struct store_kind *kind = driver->uri->kind;
+	struct idem_store *store = idem_store_unwrap(driver->env->store);
+	bool has_expired = true;
+
+	if (kind->limit_name == NULL || kind->usage(driver->uri, store, usage) != IDEM_OK ||
+	    usage->limit_bytes == 0)
+		return false;
+	if (kind->expire == NULL || usage->used_bytes < usage->limit_bytes / 2)
+		return true;
+	for (int i = 0; has_expired && i < EXPIRY_STEPS; i++)
+		if (kind->expire(store, &has_expired) != IDEM_OK)
+			return false; /* requests meet the same error, and report it */
+	if (has_expired) {
+		driver->next_check_ms = 0;
+		return false;
+	}
+	return kind->usage(driver->uri, store, usage) == IDEM_OK;
+}
+
+static void
+check_capacity(struct idem_exchange *exchange, uint64_t now_ms)
+{
+	struct idem_driver *driver = exchange->route->driver;
+	struct idem_capacity capacity = {
+		.host = exchange->route->settings.host, .kind = driver->uri->kind, .size = driver->uri->size};
+	char subject[IDEM_SUBJECT_SIZE];
+	enum idem_warning warning;
+
+	driver->next_check_ms = now_ms + IDEM_CAPACITY_CHECK_MS;
+	driver->next_check_bytes = UINT64_MAX;
+	if (!read_usage(driver, &capacity.usage))
+		return;
+	driver->next_check_bytes = driver->writes.bytes + capacity.usage.limit_bytes / CHECKS_UNTIL_FULL;
+	idem_capacity_measure(&driver->growth, &capacity, driver->writes, (unsigned long)now_ms);
+	idem_capacity_predict(&driver->growth, &capacity);
+	while (idem_capacity_take_warning(&driver->growth, &capacity, (unsigned long)now_ms, &warning,
+	                                  subject))
+		send_warning(exchange, warning, idem_bytes_of(subject), idem_bytes_of(capacity.advice),
+		             false);
+}
+
+/* Only requests fill a store, so they drive its checks, and an idle process has no timer. */
+void
+idem_exchange_watch_store(struct idem_exchange *exchange)
+{
+	struct idem_driver *driver = exchange->route->driver;
+	uint64_t now_ms = get_now_ms(driver);
+
+	for (struct idem_bytes rest = idem_bytes_of(driver->held_reports); rest.len > 0;)
+		send_warning(exchange, IDEM_WARN_STORE, idem_bytes_split(&rest, '\n'), (struct idem_bytes){0},
+		             false);
+	driver->held_reports[0] = '\0';
+	if (now_ms >= driver->next_check_ms || driver->writes.bytes >= driver->next_check_bytes)
+		check_capacity(exchange, now_ms);
+}

@@ -1,0 +1,33 @@
+/*
+ * The values in the messages of channel.h.
+ *
+ * A number has 32 bits, little-endian.  Bytes follow their length, and the length IDEM_WIRE_NONE stands for
+ * no value.  Fields are their count, the lengths of each name and each value, and then all their bytes.
+ */
+#ifndef IDEM_HOST_WIRE_H
+#define IDEM_HOST_WIRE_H
+
+#include "../http/rules.h"
+
+#define IDEM_WIRE_NONE UINT32_MAX
+
+/* These advance *in.  Beyond its end they return zeros. */
+uint32_t idem_wire_read_number(struct idem_bytes *in);
+struct idem_bytes idem_wire_read_bytes(struct idem_bytes *in);
+
+/* Returns the fields as an array from malloc(3), which points into the message.  NULL: out of memory. */
+struct idem_field *idem_wire_read_fields(struct idem_bytes *in, struct idem_fields *ret_fields);
+
+/* A growing buffer, which starts zeroed. */
+struct idem_writer {
+	unsigned char *bytes;
+	size_t len, capacity;
+	bool failed; /* for lack of memory */
+};
+
+void idem_wire_write_raw(struct idem_writer *out, const void *data, size_t len);
+void idem_wire_write_number(struct idem_writer *out, size_t number);
+void idem_wire_write_bytes(struct idem_writer *out, struct idem_bytes bytes);
+void idem_wire_write_fields(struct idem_writer *out, struct idem_fields fields);
+
+#endif
