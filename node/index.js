@@ -34,10 +34,14 @@ class Idem {
    * @param {Options} options
    */
   static async open(uri, options) {
-    if (parseInt(process.versions.node) < 18) throw new Error(`idem: Node ${process.versions.node} is too old: use Node 20 or later`);
-    if (typeof uri !== "string" || !/^[^\0]+$/.test(uri)) throw new TypeError('idem: open() needs the URI of a store, such as "redis://localhost" or "lmdb:keys"');
+    if (parseInt(process.versions.node) < 18)
+      throw new Error(`idem: Node ${process.versions.node} is too old: use Node 20 or later`);
+    if (typeof uri !== "string" || !/^[^\0]+$/.test(uri))
+      throw new TypeError('idem: open() needs the URI of a store, such as "redis://localhost" or "lmdb:keys"');
     if (typeof options?.scope !== "function") {
-      throw new TypeError("idem: the option scope is required, so that nobody gets another caller's response: for example, scope: (req) => req.user.id");
+      throw new TypeError(
+        "idem: the option scope is required, so that nobody gets another caller's response: for example, scope: (req) => req.user.id",
+      );
     }
     const given = inherit({}, options);
     const binding = await Promise.resolve(uri).then(choose).catch(failToOpen);
@@ -45,11 +49,19 @@ class Idem {
     const engine = new Engine(binding, settings);
     await engine.open(uri).catch(failToOpen);
     if (binding.whyWasm) {
-      warn(settings, "wasm", `Idem runs as WebAssembly, which is for development and tests, because ${binding.whyWasm}.`);
+      warn(
+        settings,
+        "wasm",
+        `Idem runs as WebAssembly, which is for development and tests, because ${binding.whyWasm}.`,
+      );
     }
     if (engine.kind === "memory") {
-      warn(settings, "memory-store", "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
-        "In production, use LMDB, Redis or PostgreSQL.");
+      warn(
+        settings,
+        "memory-store",
+        "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
+          "In production, use LMDB, Redis or PostgreSQL.",
+      );
     }
     return new Idem(engine);
   }
@@ -66,7 +78,8 @@ class Idem {
 
   /** @param {Options} [options] */
   guard(options) {
-    if (!(this instanceof Idem)) throw new TypeError("idem: guard makes the middleware, so call it: app.use(idem.guard())");
+    if (!(this instanceof Idem))
+      throw new TypeError("idem: guard makes the middleware, so call it: app.use(idem.guard())");
     return makeGuard(this.#engine, this.#configureRoute(options));
   }
 

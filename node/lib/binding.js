@@ -33,7 +33,9 @@ function loadAddon(name) {
 /** @type {(uri: string, cause: string, fix: string) => Binding} */
 function loadWasm(uri, cause, fix) {
   if (!uri.startsWith("memory:")) {
-    throw new Error(`only the store "memory:" works here, as WebAssembly, because ${cause}. For any other store, ${fix}.`);
+    throw new Error(
+      `only the store "memory:" works here, as WebAssembly, because ${cause}. For any other store, ${fix}.`,
+    );
   }
   return { ...require("./wasm"), whyWasm: cause };
 }
@@ -43,7 +45,10 @@ function reserveLmdb() {
   const owner = Symbol.for("idem-middleware.lmdb");
   const ours = join(__dirname, "..");
   const first = Reflect.get(globalThis, owner) ?? ours;
-  if (first !== ours) throw new Error(`another copy of this package, ${first}, already uses LMDB in this process. Keep one copy: try "npm dedupe".`);
+  if (first !== ours)
+    throw new Error(
+      `another copy of this package, ${first}, already uses LMDB in this process. Keep one copy: try "npm dedupe".`,
+    );
   Reflect.set(globalThis, owner, ours);
 }
 
@@ -54,13 +59,16 @@ function choose(uri) {
   if (forced) throw new Error('IDEM_ENGINE has an unknown value: set it to "wasm", or unset it');
 
   const addon = loadAddon("idem");
-  if (typeof addon === "string") return loadWasm(uri, addon, 'use Linux with glibc, and a package that "make npm" has built for it');
+  if (typeof addon === "string")
+    return loadWasm(uri, addon, 'use Linux with glibc, and a package that "make npm" has built for it');
   if (uri.startsWith("lmdb:")) reserveLmdb();
   if (!/^postgres(ql)?:/.test(uri)) return addon;
 
   const withLibpq = loadAddon("idem-postgres");
   if (typeof withLibpq !== "string") return withLibpq;
-  throw new Error(`a PostgreSQL store needs libpq 15 or later, and ${withLibpq}. Install it: on Debian and Ubuntu, the package is libpq5.`);
+  throw new Error(
+    `a PostgreSQL store needs libpq 15 or later, and ${withLibpq}. Install it: on Debian and Ubuntu, the package is libpq5.`,
+  );
 }
 
 module.exports = { choose };

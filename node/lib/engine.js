@@ -7,7 +7,18 @@ const { EMPTY, REPLY, Reader, Writer } = require("./wire");
 const OUTBOX_BYTES = 64 * 1024;
 // So many commands go at once, so that the store works on them while JavaScript reads more requests.
 const BATCH = 32;
-const FAILURE = { type: REPLY.FAIL, attempt: 0, outcome: undefined, status: 0, isRepeat: false, id: "", code: "", reason: "", fields: [], body: EMPTY };
+const FAILURE = {
+  type: REPLY.FAIL,
+  attempt: 0,
+  outcome: undefined,
+  status: 0,
+  isRepeat: false,
+  id: "",
+  code: "",
+  reason: "",
+  fields: [],
+  body: EMPTY,
+};
 
 /** @typedef {{ receive(reply: import("./wire").Reply): void, withdraw(): void }} Receiver */
 
@@ -42,7 +53,11 @@ class Engine {
 
   /** @param {string} uri */
   async open(uri) {
-    ({ handle: this.#handle, kind: this.kind, encrypted: this.encrypted } = await this.binding.open(uri, this.#receive));
+    ({
+      handle: this.#handle,
+      kind: this.kind,
+      encrypted: this.encrypted,
+    } = await this.binding.open(uri, this.#receive));
     if (running.add(this).size === 1) process.on("exit", stopAll);
   }
 
@@ -108,7 +123,7 @@ class Engine {
   #receive = async (message) => {
     if (message === null) return this.#fail();
     if (typeof message === "string") return warn(this.settings, "store", message);
-    for (const reader = new Reader(message); reader.hasMore; ) {
+    for (const reader = new Reader(message); reader.hasMore;) {
       const reply = reader.reply();
       this.#dispatch(reply);
       // This handler starts before the next one counts as started, so if it exits, that one's key is not in doubt.
@@ -120,8 +135,11 @@ class Engine {
   #dispatch(reply) {
     const exchange = this.#exchanges[reply.number];
     if (reply.type === REPLY.WARN) {
-return publishWarning({ code: reply.code, message: reply.body.toString(), id: reply.id || undefined }, reply.isRepeat);
-}
+      return publishWarning(
+        { code: reply.code, message: reply.body.toString(), id: reply.id || undefined },
+        reply.isRepeat,
+      );
+    }
     exchange?.receive(reply);
     if (exchange && reply.type >= REPLY.PASS) this.remove(reply.number);
   }

@@ -109,7 +109,12 @@ class Exchange {
     try {
       this.#send(COMMAND.RESPOND, (out) => writeRecording(out, recording), recording.body !== undefined);
     } catch (error) {
-      warn(this.#settings, "result-not-kept", "A body or a job's result could not be copied, so its duplicates get response-not-kept.", { error });
+      warn(
+        this.#settings,
+        "result-not-kept",
+        "A body or a job's result could not be copied, so its duplicates get response-not-kept.",
+        { error },
+      );
       this.#respond({ ...recording, body: undefined });
     }
   }
@@ -153,7 +158,9 @@ class Exchange {
    * @param {Reply} reply
    */
   async #ask(ask, { id, attempt }) {
-    const answer = await ask({ id, attempt }).catch((error) => warn(this.#settings, "ask-failed", "ask() failed, so the key stays in doubt.", { id, error }));
+    const answer = await ask({ id, attempt }).catch((error) =>
+      warn(this.#settings, "ask-failed", "ask() failed, so the key stays in doubt.", { id, error }),
+    );
     if (answer === "not-executed") this.#send(COMMAND.RETRY);
     else this.#respond(answer ?? NO_RESPONSE);
   }

@@ -67,7 +67,8 @@ class Execution {
   /** @param {Head} head */
   takeHead(head) {
     this.#head = head;
-    if (this.#capture && /^text\/event-stream\s*(;|$)/i.test(String(head.headers.get("content-type")?.[1]))) this.#beginStream(head);
+    if (this.#capture && /^text\/event-stream\s*(;|$)/i.test(String(head.headers.get("content-type")?.[1])))
+      this.#beginStream(head);
   }
 
   /** @param {Buffer} chunk */
@@ -93,15 +94,21 @@ class Execution {
     const size = this.#size + Buffer.byteLength(last);
     const length = Number(headers.get("content-length")?.[1]);
     // Bytes are copied, because the handler may reuse its buffer before the store answers.
-    const body = typeof last === "string" && this.#chunks.length === 0 ? last
-      : Buffer.concat([...this.#chunks, typeof last === "string" ? Buffer.from(last) : last]);
+    const body =
+      typeof last === "string" && this.#chunks.length === 0
+        ? last
+        : Buffer.concat([...this.#chunks, typeof last === "string" ? Buffer.from(last) : last]);
     const res = /** @type {import("./response").Response & { stream?: { destroyed: boolean } }} */ (this.#res);
     // An error page within a response, which Node would have refused.
-    const isMixed = (res.statusCode >= 400 && res.statusCode !== status) || !Object.is(Number(res.getHeader("content-length") ?? length), length);
+    const isMixed =
+      (res.statusCode >= 400 && res.statusCode !== status) ||
+      !Object.is(Number(res.getHeader("content-length") ?? length), length);
     // A handler that sees the close may fail, or end before it has written everything.
-    const mayBeCut = (this.#sawClose || res.destroyed || res.stream?.destroyed) &&
+    const mayBeCut =
+      (this.#sawClose || res.destroyed || res.stream?.destroyed) &&
       (status === 500 || (this.#capture && size !== length && (this.#size > 0 || (size === 0 && status === 200))));
-    this.#rest = this.#sent === "stream" && typeof body !== "string" ? body.subarray(body.length - (size - this.#size)) : body;
+    this.#rest =
+      this.#sent === "stream" && typeof body !== "string" ? body.subarray(body.length - (size - this.#size)) : body;
     if (!hasBody(status)) this.#settle(true, "");
     else this.#settle(!(size < length || isMixed || mayBeCut), size > this.#settings.maxResponse ? undefined : body);
   }
@@ -121,7 +128,8 @@ class Execution {
     if (!head) return this.#exchange.settle(NO_RESPONSE);
     const fields = listFields(head.headers, this.#earlier);
     // Before a string, Node would send the headers as UTF-8, and so differently from their replay.
-    if (typeof this.#rest === "string" && fields.some((text) => /[\x80-\xff]/.test(text))) this.#rest = Buffer.from(this.#rest);
+    if (typeof this.#rest === "string" && fields.some((text) => /[\x80-\xff]/.test(text)))
+      this.#rest = Buffer.from(this.#rest);
     this.#exchange.settle({
       status: head.status,
       reason: head.reason && `${head.status} ${head.reason}`.slice(0, 255),
@@ -211,7 +219,8 @@ class Execution {
     capture.callReal("end", reply.body);
     if (capture.isOpen) return;
     // The handler goes on, and Node would throw at its headers.
-    for (const name of ["setHeader", "setHeaders", "appendHeader", "removeHeader"]) Object.assign(res, { [name]: () => res });
+    for (const name of ["setHeader", "setHeaders", "appendHeader", "removeHeader"])
+      Object.assign(res, { [name]: () => res });
   }
 
   /**
@@ -219,7 +228,14 @@ class Execution {
    * @param {Reply} reply
    */
   #dismissClient(reply) {
-    if (this.#sent !== "nothing" || this.#clientLeft || this.#sawClose || !this.#connection || this.#res.socket?.writableEnded !== false) return;
+    if (
+      this.#sent !== "nothing" ||
+      this.#clientLeft ||
+      this.#sawClose ||
+      !this.#connection ||
+      this.#res.socket?.writableEnded !== false
+    )
+      return;
     this.#connection.hangUp(formatReply(reply, this.#earlier));
     this.#clientLeft = true;
   }
@@ -234,7 +250,10 @@ class Execution {
       else if (this.#sent === "stream") this.#res.destroy();
       else this.#replace(reply.type === REPLY.FAIL ? { ...reply, status: 502 } : reply);
     } catch (error) {
-      warn(this.#settings, "not-sent", "A response could not be sent, so its connection was closed.", { id: reply.id, error });
+      warn(this.#settings, "not-sent", "A response could not be sent, so its connection was closed.", {
+        id: reply.id,
+        error,
+      });
       this.#res.destroy();
     }
   }

@@ -30,12 +30,20 @@ function avoidHiddenClasses(res) {
 function makeGuard(engine, settings, run = runNext) {
   return function idemGuard(req, res, next) {
     const { method, route } = /** @type {any} */ (req);
-    if (!settings.methods.includes(method) && /^(POST|PATCH|PUT|DELETE)$/.test(method) && route?.methods &&
-      !["_all", ...settings.methods].some((name) => route.methods[name.toLowerCase()])) {
+    if (
+      !settings.methods.includes(method) &&
+      /^(POST|PATCH|PUT|DELETE)$/.test(method) &&
+      route?.methods &&
+      !["_all", ...settings.methods].some((name) => route.methods[name.toLowerCase()])
+    ) {
       warn(settings, "not-guarded", `${method} ${route.path} is not guarded: add its method to the option methods.`);
     }
     if (HIDDEN_CLASSES_ARE_SLOW) avoidHiddenClasses(res);
-    guardRequest(engine, settings, req, res, { request: req, run: (execution) => run(execution, req, res, next), fail: next });
+    guardRequest(engine, settings, req, res, {
+      request: req,
+      run: (execution) => run(execution, req, res, next),
+      fail: next,
+    });
   };
 }
 
@@ -52,7 +60,9 @@ function runNext(execution, _req, _res, next) {
  */
 function toNodeStream(body) {
   if (typeof body.pipe === "function") return body;
-  return body instanceof ReadableStream ? Readable.fromWeb(/** @type {any} */ (body)) : Readable.from(body, { objectMode: false });
+  return body instanceof ReadableStream
+    ? Readable.fromWeb(/** @type {any} */ (body))
+    : Readable.from(body, { objectMode: false });
 }
 
 /**
@@ -73,7 +83,8 @@ function sendStream(settings, res, body, execution) {
   let hasLeft = false;
   res.once("close", () => (hasLeft = !("readableAborted" in body && body.readableAborted)));
   pipeline(body, res, (error) => {
-    if (error && !(hasLeft && error.code === "ERR_STREAM_PREMATURE_CLOSE")) warn(settings, "not-sent", "The stream of a response has failed.", { error });
+    if (error && !(hasLeft && error.code === "ERR_STREAM_PREMATURE_CLOSE"))
+      warn(settings, "not-sent", "The stream of a response has failed.", { error });
   });
 }
 
@@ -85,7 +96,11 @@ function sendStream(settings, res, body, execution) {
  */
 function sendReturned(settings, res, returned, execution) {
   if (res.headersSent) {
-    warn(settings, "sent-past", "A response was sent while the handler of route() ran, so its key is in doubt. Return the response, or use guard().");
+    warn(
+      settings,
+      "sent-past",
+      "A response was sent while the handler of route() ran, so its key is in doubt. Return the response, or use guard().",
+    );
     return execution?.giveUp();
   }
   const { status, body } = applyReturned(res, returned);
@@ -109,7 +124,9 @@ function sendReturned(settings, res, returned, execution) {
  */
 function makeRoute(engine, settings, handler) {
   if (typeof handler !== "function" || handler.length > 1) {
-    throw new TypeError("idem: route() takes a function of req that returns the response; for a handler with res, use guard()");
+    throw new TypeError(
+      "idem: route() takes a function of req that returns the response; for a handler with res, use guard()",
+    );
   }
   return makeGuard(engine, settings, async (execution, req, res, next) => {
     try {

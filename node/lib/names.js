@@ -22,7 +22,9 @@ function toName(name, value) {
   if (value === "undefined" || value === "null") return "";
   const word = MISSING_PART.test(value) && MISSING_PART.exec(value.replace(MEANT, "x"))?.[0];
   if (word) {
-    throw new TypeError(`idem: ${name} contains "${word}", so a part seems to be missing. If the word is meant, pass a scope as a Buffer, or a key's hash`);
+    throw new TypeError(
+      `idem: ${name} contains "${word}", so a part seems to be missing. If the word is meant, pass a scope as a Buffer, or a key's hash`,
+    );
   }
   return value;
 }

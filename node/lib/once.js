@@ -10,7 +10,18 @@ const { REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
 
-const OPTIONS = ["ttl", "lease", "wait", "timeout", "inDoubt", "ask", "storeError", "maxBody", "maxResponse", "silence"];
+const OPTIONS = [
+  "ttl",
+  "lease",
+  "wait",
+  "timeout",
+  "inDoubt",
+  "ask",
+  "storeError",
+  "maxBody",
+  "maxResponse",
+  "silence",
+];
 const BYTES = "application/octet-stream";
 
 /**
@@ -18,9 +29,11 @@ const BYTES = "application/octet-stream";
  * @type {(name: string, value: unknown) => unknown}
  */
 function refuseOpaque(_name, value) {
-  if (typeof value !== "object" || value === null || Array.isArray(value) || Object.keys(value).length > 0) return value;
+  if (typeof value !== "object" || value === null || Array.isArray(value) || Object.keys(value).length > 0)
+    return value;
   const type = Object.prototype.toString.call(value).slice(8, -1);
-  if (type !== "Object") throw new TypeError(`idem: JSON cannot hold the type ${type}: use arrays, objects or a Buffer`);
+  if (type !== "Object")
+    throw new TypeError(`idem: JSON cannot hold the type ${type}: use arrays, objects or a Buffer`);
   return value;
 }
 
@@ -34,13 +47,23 @@ const serialize = (value) => (isUint8Array(value) ? value : (JSON.stringify(valu
  * @returns {import("./exchange").Recording}
  */
 function toRecording(result, settings) {
-  const recording = { ...NO_RESPONSE, status: 200, whole: true, fields: ["Content-Type", isUint8Array(result) ? BYTES : "application/json"] };
+  const recording = {
+    ...NO_RESPONSE,
+    status: 200,
+    whole: true,
+    fields: ["Content-Type", isUint8Array(result) ? BYTES : "application/json"],
+  };
   try {
     const body = serialize(result);
     if (Buffer.byteLength(body) > settings.maxResponse) throw new RangeError("it exceeds maxResponse");
     return { ...recording, body };
   } catch (error) {
-    warn(settings, "result-not-kept", "The result of a job cannot be kept, so its duplicates get response-not-kept. Return less, as JSON or a Buffer.", { error });
+    warn(
+      settings,
+      "result-not-kept",
+      "The result of a job cannot be kept, so its duplicates get response-not-kept. Return less, as JSON or a Buffer.",
+      { error },
+    );
     return recording;
   }
 }
@@ -49,7 +72,8 @@ function toRecording(result, settings) {
 function readResult({ type, id, code, status, fields, body }) {
   /** @type {(name: string, text: string) => IdemError} */
   const explain = (name, text) => new IdemError(name, id ? `${text} The key's id is ${id}.` : text);
-  if (type === REPLY.FAIL) throw explain("outcome-unknown", "The job has exceeded its timeout, or Idem has run out of memory.");
+  if (type === REPLY.FAIL)
+    throw explain("outcome-unknown", "The job has exceeded its timeout, or Idem has run out of memory.");
   if (code) throw explain(code, JSON.parse(body.toString()).detail);
   if (status >= 300) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
   const types = fields.filter((_, i) => i % 2 === 1 && fields[i - 1].toLowerCase() === "content-type");
@@ -57,7 +81,10 @@ function readResult({ type, id, code, status, fields, body }) {
   try {
     return body.length > 0 ? JSON.parse(body.toString()) : undefined;
   } catch {
-    throw explain("response-not-kept", 'The job is done, but its record is not JSON. Correct it with "idem resolve --done FILE --replace".');
+    throw explain(
+      "response-not-kept",
+      'The job is done, but its record is not JSON. Correct it with "idem resolve --done FILE --replace".',
+    );
   }
 }
 
@@ -69,7 +96,19 @@ function readResult({ type, id, code, status, fields, body }) {
  */
 function chooseInherited({ defaults, silence, ttl, lease, wait, trust, maxBody, maxResponse, conflictStatus }, input) {
   const fingerprintBody = isUint8Array(input) ? "raw" : "json";
-  return { defaults, silence, ttl, lease, wait, trust, maxBody, maxResponse, conflictStatus, fingerprintBody, key: String };
+  return {
+    defaults,
+    silence,
+    ttl,
+    lease,
+    wait,
+    trust,
+    maxBody,
+    maxResponse,
+    conflictStatus,
+    fingerprintBody,
+    key: String,
+  };
 }
 
 /**
@@ -80,16 +119,26 @@ function chooseInherited({ defaults, silence, ttl, lease, wait, trust, maxBody, 
  * @returns {Promise<T>}
  */
 async function once(engine, job, work) {
-  if (typeof job !== "object" || job === null || typeof work !== "function") throw new TypeError("idem: call once({ scope, key, input }, work)");
+  if (typeof job !== "object" || job === null || typeof work !== "function")
+    throw new TypeError("idem: call once({ scope, key, input }, work)");
   const { scope, key, input, label, ...options } = job;
   const inherited = chooseInherited(engine.settings.options, input);
   const settings = configureJob(engine.binding, inherit(inherited, /** @type {any} */ (options), OPTIONS));
   const identity = {
-    line: "", key: toName("key", key), scope: toScope("scope", scope), formerScope: "", operation: "once", label: String(label ?? key), body: [serialize(input)], fields: [],
+    line: "",
+    key: toName("key", key),
+    scope: toScope("scope", scope),
+    formerScope: "",
+    operation: "once",
+    label: String(label ?? key),
+    body: [serialize(input)],
+    fields: [],
   };
   if (identity.key === "") throw new IdemError("key-missing", "once() needs a key, such as the id of the message");
-  if (identity.scope.length === 0) throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");
-  if (Buffer.byteLength(identity.body[0]) > settings.maxBody) throw new RangeError("idem: a job's input exceeds maxBody: pass its hash instead");
+  if (identity.scope.length === 0)
+    throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");
+  if (Buffer.byteLength(identity.body[0]) > settings.maxBody)
+    throw new RangeError("idem: a job's input exceeds maxBody: pass its hash instead");
   if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");
 
   const exchange = new Exchange(engine, settings, identity, job);
@@ -97,14 +146,19 @@ async function once(engine, job, work) {
     const answer = await job.ask?.(attempt);
     if (!answer) return undefined;
     if (answer === "not-executed") return answer;
-    if (typeof answer !== "object" || !Object.hasOwn(answer, "result")) throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
+    if (typeof answer !== "object" || !Object.hasOwn(answer, "result"))
+      throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
     return toRecording(answer.result, settings);
   });
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict);
 
   /** @type {import("./exchange").Recording | undefined} */
   let release;
-  const run = { id: verdict.id, attempt: verdict.attempt, notExecuted: () => void (release = { ...NO_RESPONSE, status: 503, whole: true, outcome: "not-executed" }) };
+  const run = {
+    id: verdict.id,
+    attempt: verdict.attempt,
+    notExecuted: () => void (release = { ...NO_RESPONSE, status: 503, whole: true, outcome: "not-executed" }),
+  };
   if (verdict.type === REPLY.PASS) return work(run);
   // The engine's own timeout would also count the time for which other jobs keep this one from starting.
   const timer = setTimeout(() => exchange.settle(NO_RESPONSE), settings.timeout);

@@ -44,7 +44,10 @@ const TYPES = {
   trust: TEXT,
   methods: LIST,
   required: FLAG,
-  key: { expected: "a header's name or a function", accepts: (value) => typeof value === "string" || CALLBACK.accepts(value) },
+  key: {
+    expected: "a header's name or a function",
+    accepts: (value) => typeof value === "string" || CALLBACK.accepts(value),
+  },
   fingerprint: CALLBACK,
   fingerprintBody: TEXT,
   label: CALLBACK,

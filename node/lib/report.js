@@ -72,7 +72,15 @@ function publishResult({ type, code, id, attempt, outcome, status }, executed, r
   if (executed) result = "executed";
   else if (type === REPLY.PASS) result = "passed";
   else if (type === REPLY.REPLACE) result = code ? "refused" : "replayed";
-  requests.publish({ result, code: code || undefined, outcome, status: status || undefined, id: id || undefined, attempt, request });
+  requests.publish({
+    result,
+    code: code || undefined,
+    outcome,
+    status: status || undefined,
+    id: id || undefined,
+    attempt,
+    request,
+  });
 }
 
 module.exports = { IdemError, publishResult, publishWarning, toError, warn };

@@ -40,7 +40,8 @@ function listRequestFields({ keyHeader }, { headers, rawHeaders }) {
     fields.push(name, value);
     // Node joins the lines of a header with commas, but the driver must see that a key came twice.
     if (name !== keyHeader || !value.includes(",")) continue;
-    if (rawHeaders?.filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1) fields.push(name, value);
+    if (rawHeaders?.filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1)
+      fields.push(name, value);
   }
   return fields;
 }
@@ -71,8 +72,12 @@ async function identify(settings, req, request, key) {
   const identity = {
     line: /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line,
     fields: listRequestFields(settings, req),
-    scope: "", formerScope: "", body: [],
-    key: typeof options.key === "function" ? key : undefined, operation: undefined, label: undefined,
+    scope: "",
+    formerScope: "",
+    body: [],
+    key: typeof options.key === "function" ? key : undefined,
+    operation: undefined,
+    label: undefined,
   };
   if (key === undefined) return identity;
   identity.scope = toScope("the result of scope()", await options.scope?.(request));
@@ -83,7 +88,8 @@ async function identify(settings, req, request, key) {
   if (options.label) identity.label = String(options.label(request) ?? "");
   if (options.fingerprint) {
     identity.operation = options.fingerprint(request);
-    if (typeof identity.operation !== "string") throw new TypeError("idem: the option fingerprint must return a string");
+    if (typeof identity.operation !== "string")
+      throw new TypeError("idem: the option fingerprint must return a string");
   }
   const body = await readBody(req, settings.maxBody);
   return body && Object.assign(identity, { body });
@@ -98,7 +104,8 @@ async function ask(settings, request, attempt) {
   const answer = await settings.options.ask?.(request, attempt);
   if (!answer) return undefined;
   if (answer === "not-executed") return answer;
-  if (typeof answer !== "object") throw new TypeError('idem: ask() returns { status, headers, body }, "not-executed" or undefined');
+  if (typeof answer !== "object")
+    throw new TypeError('idem: ask() returns { status, headers, body }, "not-executed" or undefined');
   const message = new OutgoingMessage();
   const { status, body } = applyReturned(message, answer);
   if (typeof body !== "string" && !isUint8Array(body)) throw new TypeError("idem: ask() cannot return a stream");
@@ -159,7 +166,10 @@ async function follow(exchange, settings, req, res, framework) {
     },
   };
   const connection = watch(req, res, watcher);
-  const verdict = await exchange.claim((attempt) => ask(settings, request, attempt), () => !res.headersSent);
+  const verdict = await exchange.claim(
+    (attempt) => ask(settings, request, attempt),
+    () => !res.headersSent,
+  );
   if (verdict.type === REPLY.EXECUTE) {
     execution = new Execution(exchange, settings, res, framework.getHeaders?.() ?? getHeaders(res), connection);
     tellHandler(req.headers, verdict);
@@ -186,10 +196,16 @@ async function guardRequest(engine, settings, req, res, framework) {
   if (!settings.methods.includes(req.method ?? "")) return framework.run();
   let exchange;
   try {
-    if (guarded.has(req)) throw new IdemError("guarded-twice", "a request has reached a second guard, which would wait for the first: use one for each route", 500);
+    if (guarded.has(req))
+      throw new IdemError(
+        "guarded-twice",
+        "a request has reached a second guard, which would wait for the first: use one for each route",
+        500,
+      );
     const key = findKey(settings, req, framework.request);
     if (key !== undefined || settings.required) {
-      if (res.headersSent && !res.writableEnded) throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
+      if (res.headersSent && !res.writableEnded)
+        throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
       guarded.add(req);
       const identity = await identify(settings, req, framework.request, key);
       if (!identity) return framework.takeOver?.();

@@ -57,7 +57,8 @@ function setHeaders(res, headers) {
 function mergeHeaders(res, headers) {
   const cookies = res.getHeader("set-cookie");
   setHeaders(res, headers);
-  if (cookies !== undefined) res.setHeader("Set-Cookie", [...new Set([...toList(cookies), ...toList(res.getHeader("set-cookie"))])]);
+  if (cookies !== undefined)
+    res.setHeader("Set-Cookie", [...new Set([...toList(cookies), ...toList(res.getHeader("set-cookie"))])]);
 }
 
 /**
@@ -131,8 +132,13 @@ function formatReply(reply, earlier) {
   const message = /** @type {Response} */ (new OutgoingMessage());
   resetHeaders(message, earlier);
   applyReply(message.setHeader("Connection", "close"), reply);
-  const lines = listFields(getHeaders(message), new Map()).map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join("");
-  return Buffer.concat([Buffer.from(`HTTP/1.1 ${reply.status} ${STATUS_CODES[reply.status]}\r\n${lines}\r\n`, "latin1"), reply.body]);
+  const lines = listFields(getHeaders(message), new Map())
+    .map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`))
+    .join("");
+  return Buffer.concat([
+    Buffer.from(`HTTP/1.1 ${reply.status} ${STATUS_CODES[reply.status]}\r\n${lines}\r\n`, "latin1"),
+    reply.body,
+  ]);
 }
 
 /**
@@ -145,8 +151,11 @@ function chooseOutcome(settings, { status, headers }, body) {
   if (!settings.options.outcome) return "";
   try {
     const named = Object.fromEntries([...headers].map(([lower, [, value]]) => [lower, value]));
-    const outcome = settings.options.outcome({ status, headers: named, body: body === undefined ? body : Buffer.from(body) }) || undefined;
-    if (!OUTCOMES.includes(outcome)) throw new TypeError(`it must return nothing, or one of ${OUTCOMES.slice(1).join(", ")}`);
+    const outcome =
+      settings.options.outcome({ status, headers: named, body: body === undefined ? body : Buffer.from(body) }) ||
+      undefined;
+    if (!OUTCOMES.includes(outcome))
+      throw new TypeError(`it must return nothing, or one of ${OUTCOMES.slice(1).join(", ")}`);
     return outcome ?? "";
   } catch (error) {
     warn(settings, "outcome-invalid", "The option outcome failed, so the key is in doubt.", { error });
@@ -154,4 +163,15 @@ function chooseOutcome(settings, { status, headers }, body) {
   }
 }
 
-module.exports = { applyReply, applyReturned, checkStatus, chooseOutcome, formatReply, getHeaders, hasBody, listFields, resetHeaders, setHeaders };
+module.exports = {
+  applyReply,
+  applyReturned,
+  checkStatus,
+  chooseOutcome,
+  formatReply,
+  getHeaders,
+  hasBody,
+  listFields,
+  resetHeaders,
+  setHeaders,
+};

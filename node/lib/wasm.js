@@ -76,7 +76,10 @@ class Instance {
     this.#module = new WebAssembly.Instance(compiled, {
       env: { ...importCrypto(this.#view), ...importJson(this.#view), deliver: this.#deliver },
       // The C library also imports functions for files, which the engine never calls.
-      wasi_snapshot_preview1: new Proxy({}, { get: (_, name) => (name === "clock_time_get" ? this.#readClock : () => ENOSYS) }),
+      wasi_snapshot_preview1: new Proxy(
+        {},
+        { get: (_, name) => (name === "clock_time_get" ? this.#readClock : () => ENOSYS) },
+      ),
     }).exports;
     this.#module._initialize();
   }

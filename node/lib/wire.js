@@ -95,7 +95,9 @@ class Writer {
     const text = fields.join("");
     // Only a program can make such a header. Latin-1 would drop bits of it, and so make different values equal.
     if (BEYOND_LATIN1.test(text)) {
-      return this.fields(fields.map((each) => (BEYOND_LATIN1.test(each) ? Buffer.from(each).toString("latin1") : each)));
+      return this.fields(
+        fields.map((each) => (BEYOND_LATIN1.test(each) ? Buffer.from(each).toString("latin1") : each)),
+      );
     }
     this.number(fields.length / 2);
     for (const each of fields) this.number(each.length);
@@ -142,8 +144,17 @@ class Reader {
   /** @returns {Reply} */
   reply() {
     return {
-      type: this.number(), number: this.number(), attempt: this.number(), outcome: OUTCOMES[this.number()], status: this.number(),
-      isRepeat: this.number() === 1, id: this.text(), code: this.text(), reason: this.text(), fields: this.fields(), body: this.bytes(),
+      type: this.number(),
+      number: this.number(),
+      attempt: this.number(),
+      outcome: OUTCOMES[this.number()],
+      status: this.number(),
+      isRepeat: this.number() === 1,
+      id: this.text(),
+      code: this.text(),
+      reason: this.text(),
+      fields: this.fields(),
+      body: this.bytes(),
     };
   }
 }
