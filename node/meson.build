@@ -1,6 +1,6 @@
 # The compiled files of the npm package. Only "make npm" builds them, so that nothing else needs Node or clang.
 
-addon = static_library('addon', channel_sources, 'src/addon.c', 'link/streams.c',
+addon = static_library('addon', 'src/addon.c', 'link/streams.c',
   include_directories: public_include,
   # After the system's headers, because Node has OpenSSL's too.
   c_args: strict_args + ['-idirafter/usr/include/node', '-idirafter/usr/local/include/node'],
@@ -47,7 +47,7 @@ wasm_compiler = generator(env_program,
   depfile: '@BASENAME@.d',
   output: '@BASENAME@.o')
 node_files += custom_target('idem.wasm',
-  input: wasm_compiler.process(portable_sources, channel_sources,
+  input: wasm_compiler.process(portable_sources,
     files('wasm/module.c', 'wasm/system.c', '../src/stores/address.c', '../src/stores/options.c'),
     preserve_path_from: meson.project_source_root()),
   output: 'idem.wasm',

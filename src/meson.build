@@ -3,9 +3,6 @@ subdir('stores/server') # linked into each plugin
 subdir('stores/redis')
 subdir('stores/postgres')
 
-# The driver's messages, which only bindings need.
-channel_sources = files('host/channel.c', 'host/wire.c')
-
 # What the command and the module's pages share.  The shared library leaves them out.
 admin_sources = files(
   'admin/answer.c',
@@ -59,6 +56,7 @@ portable_sources = files(
   'formats/members.c',
   'formats/multipart.c',
   'formats/pointer.c',
+  'host/channel.c',
   'host/flow.c',
   'host/record.c',
   'host/reply.c',
@@ -66,6 +64,7 @@ portable_sources = files(
   'host/route.c',
   'host/settings.c',
   'host/warn.c',
+  'host/wire.c',
   'http/age.c',
   'http/answer.c',
   'http/defaults.c',

@@ -110,6 +110,7 @@ typedef struct {
     struct idem_keyring             *keyring;
 
     ngx_http_idempotency_row_t      *row;
+    uint64_t                         silenced; /* by any of its locations */
 
     /* a worker's own */
     struct idem_guard_env            env;
@@ -276,6 +277,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_flag_t                       lacks_token;  /* the scope needs one */
     ngx_http_idempotency_whoami_t   *whoami;   /* or NULL */
     ngx_http_idempotency_watch_t    *watch;
+    uint64_t                        *silenced; /* a set of warnings */
 
     ngx_http_complex_value_t        *fingerprint;
     ngx_http_complex_value_t        *label;    /* NULL: none */

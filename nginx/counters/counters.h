@@ -116,6 +116,7 @@ struct ngx_http_idempotency_watch_s {
     ngx_str_t                        location;
     ngx_str_t                        key;      /* "idempotency_key" as written */
     ngx_http_idempotency_said_t     *said;     /* one for each warning */
+    uint64_t                         silenced;
 
     /* a worker's own */
     struct idem_detector             detector;

@@ -61,6 +61,9 @@ ngx_http_idempotency_add_watch(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
+    conf->store->silenced |= *conf->silenced;
+
+    watch->silenced = *conf->silenced;
     watch->server = conf->row->zone;
     watch->key.data = conf->key->text.data;
     watch->key.len = ngx_min(conf->key->text.len,
@@ -173,7 +176,9 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
 
     said = &watch->said[kind];
 
-    if (said->taken || !ngx_atomic_cmp_set(&said->taken, 0, 1)) {
+    if (said->taken || (watch->silenced & IDEM_WARN_BIT(kind))
+        || !ngx_atomic_cmp_set(&said->taken, 0, 1))
+    {
         return;
     }
 
@@ -195,19 +200,19 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
     if (kind >= IDEM_WARN_LISTED_COUNT) {
         ngx_log_error(NGX_LOG_ERR, &log, 0,
                       "idempotency: %s; %s, in location \"%V\" of server "
-                      "\"%V\"", wording.cause, wording.cure,
-                      &watch->location, &watch->server);
+                      "\"%V\" [%s]", wording.cause, wording.cure,
+                      &watch->location, &watch->server, wording.code);
         return;
     }
 
     ngx_log_error(NGX_LOG_ERR, &log, 0,
                   wording.is_about_scope
                   ? "idempotency: the scope of location \"%V\" of server "
-                    "\"%V\" will not hold: %s; %s"
+                    "\"%V\" will not hold: %s; %s [%s]"
                   : "idempotency: location \"%V\" of server \"%V\" can "
-                    "execute a request twice: %s; %s",
+                    "execute a request twice: %s; %s [%s]",
                   &watch->location, &watch->server,
-                  wording.cause, wording.cure);
+                  wording.cause, wording.cure, wording.code);
 
     ngx_http_idempotency_tell_doctor(r, watch, kind);
 }

@@ -432,6 +432,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idempotency_silence"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
+      ngx_http_idempotency_set_silence,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, silenced),
+      NULL },
+
     { ngx_string("idempotency_answer"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_2MORE,
       ngx_http_idempotency_set_answer,

@@ -200,6 +200,8 @@ char *ngx_http_idempotency_set_stream(ngx_conf_t *cf, ngx_command_t *cmd,
 char *ngx_http_idempotency_set_hide(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 ngx_uint_t ngx_http_idempotency_is_token(ngx_str_t *s);
+char *ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
 char *ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,

@@ -370,6 +370,48 @@ ngx_http_idempotency_set_hide(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
 
 char *
+ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    char         codes[512];
+    uint64_t     found;
+    ngx_str_t   *value;
+    ngx_uint_t   i;
+
+    if (lcf->silenced != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    lcf->silenced = ngx_pcalloc(cf->pool, sizeof(uint64_t));
+    if (lcf->silenced == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    value = cf->args->elts;
+
+    if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "none") == 0) {
+        return NGX_CONF_OK;
+    }
+
+    for (i = 1; i < cf->args->nelts; i++) {
+        found = idem_warning_find(IDEM_HOST_MODULE,
+                                  ngx_http_idempotency_bytes(&value[i]));
+        if (found == 0) {
+            idem_warning_list(IDEM_HOST_MODULE, codes, sizeof(codes));
+
+            return ngx_http_idempotency_invalid(cf, &value[i],
+                              "it must be \"none\" alone, or one of %s", codes);
+        }
+
+        *lcf->silenced |= found;
+    }
+
+    return NGX_CONF_OK;
+}
+
+
+char *
 ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;

@@ -194,11 +194,15 @@ ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
     while (idem_capacity_take_warning(&store->row->shared->growth, cap,
                                       ngx_current_msec, &kind, subject))
     {
+        if (store->silenced & IDEM_WARN_BIT(kind)) {
+            continue;
+        }
+
         idem_warning_word(kind, IDEM_HOST_MODULE, idem_bytes_of(subject),
                           idem_bytes_of(cap->advice), &wording);
 
         ngx_log_error(NGX_LOG_ERR, ngx_cycle->log, 0,
-                      "idempotency store \"%V\" %s; %s",
-                      &store->name, wording.cause, wording.cure);
+                      "idempotency store \"%V\" %s; %s [%s]",
+                      &store->name, wording.cause, wording.cure, wording.code);
     }
 }

@@ -227,6 +227,14 @@ resolve(struct idem_exchange *exchange)
 	                                : IDEM_OK);
 }
 
+/* With any other status, the word may be about the question itself, as in the refusal of another Idem. */
+static bool
+denies_execution(const struct idem_evidence *evidence)
+{
+	return evidence->said == IDEM_JUDGED_NOT_EXECUTED && evidence->configured == IDEM_JUDGED_NONE &&
+	       (evidence->status / 100 == 2 || evidence->status == 404);
+}
+
 /*
  * Judges the response that asking has found like a handler's.  One that would not be recorded, such as a 503,
  * is usually an error of the system that was asked, and proves nothing about the attempt.
@@ -239,6 +247,10 @@ follow_answer(struct idem_exchange *exchange, const struct idem_recording *recor
 	idem_exchange_read_response(exchange, recording);
 	evidence = exchange->evidence;
 	evidence.sent = true;
+	if (denies_execution(&evidence)) {
+		await_verdict(exchange, idem_guard_resolve_retry(exchange->guard));
+		return;
+	}
 	if (evidence.answered &&
 	    !idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence))) {
 		idem_exchange_warn(exchange, IDEM_WARN_ASK_UNUSABLE, NULL);

@@ -54,6 +54,8 @@ const struct idem_default idem_defaults[] = {
 	USUAL(IDEM_HOSTS_ALL, "resume", "off"),
 	USUAL(IDEM_HOSTS_ALL, "session_cookies", "replay"),
 
+	USUAL(IDEM_HOSTS_GATEWAY, "silence", "none"),
+
 	/* Where a host was released with other defaults than the module. */
 	USUAL(IDEM_HOST_SERVE | IDEM_HOSTS_NODE, "anonymous", "refuse"),
 	USUAL(IDEM_HOST_SERVE | IDEM_HOSTS_NODE, "labels", "on"),

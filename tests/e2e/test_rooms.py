@@ -18,7 +18,7 @@ ROOMS = ["base", "counters", "stores", "token", "scope", "response", "request", 
 HOUSE = pathlib.Path(ROOT, "nginx").resolve()
 # The same for the Redis store. Its other files are below all of these, except store.c, which joins them.
 REDIS_LAYERS = ["net", "topology", "health", "ops", "store.c"]
-WITHOUT_CIRCLES = ["nginx", "cli", "microhttpd", "src/base", "src/formats", "src/engine", "src/http",
+WITHOUT_CIRCLES = ["nginx", "cli", "microhttpd", "src/base", "src/formats", "src/engine", "src/http", "src/warnings", "src/host",
                    *sorted(str(path.parent.relative_to(ROOT)) for path in pathlib.Path(ROOT).glob("src/stores/*/store.c"))]
 # nginx finds contexts and configurations by these, so every file names them.
 MODULES = {"ngx_http_idempotency_module", "ngx_http_idem_serve_module"}

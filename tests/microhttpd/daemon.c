@@ -2,6 +2,7 @@
 #include "daemon.h"
 
 #include <arpa/inet.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/select.h>
@@ -68,6 +69,21 @@ flags_of(const char *mode)
 }
 
 int daemon_trust = -1;
+const char *daemon_settings[32];
+
+static bool
+apply_settings(struct idem_mhd *mhd)
+{
+	char why[1024];
+
+	for (const char **each = daemon_settings; *each != NULL; each += 2) {
+		if (idem_mhd_set(mhd, each[0], each[1], why, sizeof why) != IDEM_OK) {
+			(void)fprintf(stderr, "%s\n", why);
+			return false;
+		}
+	}
+	return true;
+}
 
 bool
 daemon_start(struct daemon *daemon, const char *mode, uint16_t port, struct idem *idem,
@@ -87,7 +103,7 @@ daemon_start(struct daemon *daemon, const char *mode, uint16_t port, struct idem
 		settings->wake = ring;
 		settings->wake_cls = daemon;
 	}
-	if (idem_mhd_new(idem, settings, &daemon->mhd) != IDEM_OK)
+	if (idem_mhd_new(idem, settings, &daemon->mhd) != IDEM_OK || !apply_settings(daemon->mhd))
 		return false;
 	if (rules != NULL)
 		idem_mhd_set_rules(daemon->mhd, rules);

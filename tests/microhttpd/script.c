@@ -84,8 +84,13 @@ static enum MHD_Result
 answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const char *data, size_t len)
 {
 	const char *field = said(connection, "field"), *word = said(connection, "word");
+	const char *text = said(connection, "text");
 	unsigned status = (unsigned)number(connection, "status", 201);
 
+	if (text != NULL)
+		return add_scripted_field(connection, reply) == MHD_YES
+		               ? idem_mhd_queue(reply, status, text, strlen(text))
+		               : MHD_NO;
 	if (idem_mhd_header(reply, "Content-Type", "text/plain") != MHD_YES ||
 	    idem_mhd_header(reply, "Set-Cookie", "a=1") != MHD_YES ||
 	    idem_mhd_header(reply, "Set-Cookie", "b=2") != MHD_YES ||
@@ -186,13 +191,29 @@ script_handle(void *cls, struct MHD_Connection *connection, const char *url, con
 	return strcmp(method, "GET") == 0 ? tell(reply, url) : execute(connection, upload, reply);
 }
 
+/* The request's headers say what a ledger would answer. */
+static enum idem_outcome
+ask_ledger(struct MHD_Connection *connection, struct idem_mhd_reply *reply)
+{
+	const char *status = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "X-Status");
+	const char *word = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "X-Word");
+
+	if (word != NULL && strcmp(word, "not-executed") == 0)
+		return IDEM_OUTCOME_RELEASE;
+	if (word != NULL && idem_mhd_header(reply, IDEM_OUTCOME_FIELD, word) != MHD_YES)
+		return IDEM_OUTCOME_DOUBT;
+	return idem_mhd_queue(reply, (unsigned)atoi(status), "found", 5) == MHD_YES ? IDEM_OUTCOME_KEEP
+	                                                                            : IDEM_OUTCOME_DOUBT;
+}
+
 enum idem_outcome
 script_ask(void *cls, struct MHD_Connection *connection, struct idem_mhd_reply *reply)
 {
 	const char *truth = cls;
 
-	(void)connection;
 	(void)atomic_fetch_add(&questions, 1);
+	if (strcmp(truth, "ledger") == 0)
+		return ask_ledger(connection, reply);
 	if (strcmp(truth, "undone") == 0)
 		return IDEM_OUTCOME_RELEASE;
 	if (strcmp(truth, "silent") == 0)

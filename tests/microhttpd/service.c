@@ -37,6 +37,7 @@ static const struct idem_judge_rules own_rules = {.unknown = {&unknown, 1}}, *ru
 static bool
 set(struct idem_options *options, struct idem_mhd_settings *settings, const char *name, const char *value)
 {
+	static size_t named;
 	uint64_t n = strtoull(value, NULL, 10);
 
 	if (strcmp(name, "lease_ms") == 0)
@@ -79,6 +80,12 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 		settings->ask = script_ask, settings->ask_cls = (void *)(uintptr_t)value;
 	else if (strcmp(name, "method") == 0)
 		methods[0] = value, settings->methods = methods;
+	else if (strcmp(name, "json") == 0)
+		settings->body_rules = (struct idem_body_rules){.mode = IDEM_BODY_JSON, .json_max = 1 << 20};
+	else if (strcmp(name, "mute") == 0)
+		options->report = settings->report = NULL;
+	else if (named + 2 < sizeof daemon_settings / sizeof *daemon_settings)
+		daemon_settings[named++] = name, daemon_settings[named++] = value;
 	else
 		return false;
 	return true;

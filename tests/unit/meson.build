@@ -27,6 +27,7 @@ unit_tests = {
     'guard/test_waiting.c',
   ],
   'guard lives': ['test_guard_lives.c'],
+  'settings': ['test_settings.c'],
   'units': ['test_units.c'],
   'loop': ['test_loop.c'],
 }

@@ -56,7 +56,7 @@ class Http1:
         self.socket.sendall(data)
 
     def send(self, target, key=None, body=b"{}", method="POST", headers=(), chunked=False, length=None):
-        fields = [("Host", "gateway"), *headers]
+        fields = [*headers] if "Host" in dict(headers) else [("Host", "gateway"), *headers]
         if key is not None:
             fields.append(("Idempotency-Key", key))
         if chunked:

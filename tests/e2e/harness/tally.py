@@ -10,6 +10,7 @@ The query of a request is its script:
     h=Name:Value   a header field; may be repeated
     len=N          a body of N bytes (every byte value); otherwise a line with the execution's number
     is=NAME        the body that the test has put into Tally.bodies
+    text=TEXT      this body
     pieces=N       write the body in pieces of N bytes
     chunked=1      chunked coding
     cut=N          declare the whole length, close after N bytes
@@ -178,6 +179,8 @@ class Tally:
     def _body(self, request, number):
         if request.arg("is") is not None:
             return self.bodies[request.arg("is")]
+        if request.arg("text") is not None:
+            return request.arg("text").encode()
         if request.arg("len") is not None:
             size = int(request.arg("len"))
             seed = hashlib.sha256(str(number).encode()).digest() + bytes(range(256))

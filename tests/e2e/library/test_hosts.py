@@ -3,6 +3,7 @@ import dataclasses
 import gzip
 import itertools
 import json
+import urllib.parse
 import uuid
 
 import pytest
@@ -28,11 +29,19 @@ PROFILES = {
             "idempotency_conflict_status 429; idempotency_retry_after 2500ms;",
             {"required": 0, "retry": 1, "scope_required": 1, "docs_url": DOCS, "conflict": 429, "retry_after_ms": 2500}),
     "own lists": ("idempotency_unknown 500;", {"unknown": 500}),
+    "no level": ("", {"rules": None}),
+    "level 0.4": ("idempotency_defaults 0.4;", {"defaults": "0.4", "rules": None}),
+    "ask": ("idempotency_in_doubt ask=/ledger;", {"ask": "ledger"}),
+    "late": ("idempotency_defaults 0.4; proxy_read_timeout 100ms;", {"defaults": "0.4"}),
 }
 NODE_PROFILES = {
     "strict": {"hideHeaders": ["X-Secret"], "maxResponse": "1k"},
     "lax": {"required": False, "inDoubt": "retry", "docsUrl": DOCS, "conflictStatus": 429, "retryAfter": "2500ms"},
     "own lists": {"outcome": "({ status }) => (status === 500 ? 'unknown' : undefined)"},
+    "no level": {},
+    "level 0.4": {"defaults": "0.4"},
+    "ask": {"ask": "({ headers }) => ({ status: +headers['x-status'], headers: { 'Idempotency-Outcome': headers['x-word'] ?? '' }, body: 'found' })"},
+    "late": {"timeout": "100ms"},
 }
 NODE_FORMS = {"memory": ["express4", "wasm"], "lmdb": ["fastify"], "redis": ["route"], "postgres": ["express5"]}[STORE]
 ALICE, BOB = ("Authorization", "Bearer alice"), ("Authorization", "Bearer bob")
@@ -48,16 +57,22 @@ class Step:
     body: bytes = b"{}"
     headers: tuple = (ALICE,)
     detail: str = ""
+    content: bytes = None  # of a replay, if that is not the first response's
+    is_gated: bool = False  # the backend answers only after the client's answer; later steps wait for that
 
 
 @dataclasses.dataclass
 class Scenario:
-    """script is the query, which both backends obey. The first step goes to one host, and the rest to the other."""
+    """script is the query, which both backends obey. The first step goes to one host, and the rest to the other.
+
+    only names the hosts that behave so, if the others do not.
+    """
     name: str
     script: str
     steps: list
     executions: int
     profile: str = "strict"
+    only: str = "module adapter node"
 
 
 def told(answer, word, **more):
@@ -68,6 +83,17 @@ def says(word):
     return f"h=Idempotency-Outcome:{word}"
 
 
+def asks(answer, status, word=None):
+    return Step(answer, headers=(ALICE, ("X-Status", status), *([("X-Word", word)] if word else [])), content=b"found")
+
+
+def resumes(last, content):
+    return Step("200 replayed", headers=(ALICE, ("Last-Event-ID", last)), content=content)
+
+
+DOUBT = "409 outcome-unknown"
+EVENTS = b"id:1\ndata:a\n\n", b"id:2\ndata:b\n\n"
+STREAM = "status=200&h=Content-Type:text/event-stream&text=" + urllib.parse.quote(b"".join(EVENTS))
 SILENT = {"Idempotency-Outcome": None}
 SCENARIOS = [
     Scenario("a retry is replayed", "status=201&h=X-Order:7", [Step("201"), Step("201 replayed", {"X-Order": "7", **SILENT})], 1),
@@ -103,6 +129,43 @@ SCENARIOS = [
     Scenario("an outer Idem is told of a doubt", "status=504", [told("504", None), told("409 outcome-unknown", "unknown")], 1),
     Scenario("an outer Idem is told what only our lists say", "status=500", [told("500", "unknown"), Step("409 outcome-unknown")], 1, "own lists"),
     Scenario("an outer Idem is told that a later attempt proves nothing", "status=504", [told("504", None), told("504", "unknown")], 2, "lax"),
+
+    *(Scenario(f"a {status} is executed", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step("422 key-reused", body=b"[]")], 1, "level 0.4")
+      for status in (200, 302, 303, 402, 404, 406, 409, 500, 501)),
+    *(Scenario(f"a {status} is refused", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step(f"{status}", body=b"[]")], 2, "level 0.4")
+      for status in (400, 422)),
+    *(Scenario(f"a {status} is not executed", f"status={status}", [Step(f"{status}")] * 2, 2, "level 0.4")
+      for status in (307, 308, 401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425, 426, 428, 429, 431, 511)),
+    *(Scenario(f"a {status} is unknown", f"status={status}", [Step(f"{status}"), Step(DOUBT)], 1, "level 0.4") for status in (502, 503, 504, 520, 527, 530)),
+    Scenario("a 4xx that leaves a doubt becomes a 5xx", "status=408", [Step("504 outcome-unknown"), Step(DOUBT)], 1, "level 0.4"),
+    Scenario("the backend's word leaves a doubt", "status=201&" + says("unknown"), [Step("201", SILENT), Step(DOUBT)], 1, "level 0.4"),
+    Scenario("a stream is replayed, or resumed", STREAM, [Step("200"), Step("200 replayed"), resumes("1", EVENTS[1]), resumes("9", None)], 1, "level 0.4"),
+    Scenario("what asking finds is recorded", "status=504", [Step("504"), asks("201 replayed", 201), asks("201 replayed", 200)], 1, "ask"),
+    Scenario("asking can show that nothing was done", "status=504", [Step("504"), asks("504", 404, "not-executed"), asks("504", 200, "not-executed")], 3, "ask"),
+    Scenario("an undecided question is repeated", "status=504", [Step("504"), asks(DOUBT, 200, "unknown"), asks("201 replayed", 201)], 1, "ask"),
+
+    # The differences that stay.
+    Scenario("a ledger's outage keeps the doubt", "status=504",
+             [Step("504"), asks(DOUBT, 503), asks(DOUBT, 429), asks(DOUBT, 503, "not-executed"), asks("201 replayed", 201)], 1, "ask", "module node"),
+    Scenario("the adapter's ask states its outcome, whatever the status", "status=504", [Step("504"), asks("503 replayed", 503)], 1, "ask", "adapter"),
+    Scenario("a gateway reads the status of the question", "status=504", [Step("504"), asks(DOUBT, 500), asks("504", 404)], 2, "ask", "module"),
+    *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", "adapter node")
+      for status in (404, 500)),
+    Scenario("a late response is recorded; the adapter has no timeout", "status=201&gate=1&text=late",
+             [Step("504 in-progress", is_gated=True), Step("201 replayed", content=b"late")], 1, "late", "module node"),
+    Scenario("a gateway reads grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step(DOUBT)], 1, "level 0.4", "module"),
+    Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, "level 0.4", "adapter node"),
+    Scenario("a gateway resumes a compressed stream", STREAM + "&gz=1", [Step("200"), resumes("1", EVENTS[1])], 1, "level 0.4", "module"),
+    Scenario("the others replay it whole", STREAM + "&h=Content-Encoding:gzip", [Step("200"), resumes("1", None)], 1, "level 0.4", "node"),
+    Scenario("Node refuses anonymous callers", "status=201", [Step("400 scope-missing", headers=())], 0, "level 0.4", "node"),
+    Scenario("the others give them one scope", "status=201", [Step("201", headers=()), Step("201 replayed", headers=())], 1, "level 0.4", "module adapter"),
+    Scenario("Node replays no session", "status=201&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": None})], 1, "level 0.4", "node"),
+    Scenario("the others replay it", "status=201&text=a&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": "sid=1"})], 1, "level 0.4", "module adapter"),
+    Scenario("the adapter has the statuses of 0.1", "status=503", [Step("503")] * 2, 2, "no level", "adapter"),
+    Scenario("the module passes a 408 on", "status=408", [Step("408"), Step(DOUBT)], 1, "no level", "module"),
+    Scenario("Node replaces a 408, as at level 0.4", "status=408", [Step("504 outcome-unknown")], 1, "no level", "node"),
+    Scenario("Node resumes, as at level 0.4", STREAM, [Step("200"), resumes("1", EVENTS[1])], 1, "no level", "node"),
+    Scenario("the others replay a whole stream", STREAM, [Step("200"), resumes("1", None)], 1, "no level", "module adapter"),
 ]
 
 
@@ -111,7 +174,16 @@ class Hosts:
         self.module, self.adapter, self.tally = gateway, service, tally
 
     def count(self):
-        return self.tally.count() + self.adapter.count()
+        return self.tally.count("/a") + self.adapter.count()
+
+    def open(self):
+        self.tally.open("1")
+        self.adapter.open()
+
+    def shut(self):
+        self.tally.gates.clear()
+        if isinstance(self.adapter, NodeService):
+            (self.adapter.directory / "gate").unlink()
 
 
 @pytest.fixture
@@ -119,14 +191,15 @@ def hosts(guarded, tally, tmp_path):
     """With a form, the Node package takes the adapter's place."""
     services = []
 
-    def start(directives="", server="", form=None, **settings):
-        gateway = guarded("idempotency_wait 0; proxy_http_version 1.1;" + directives, server)
+    def start(directives="", server="", form=None, rules=1, **settings):
+        ledger = f"location = /ledger {{ internal; proxy_pass http://127.0.0.1:{tally.port}/?text=found&status=$http_x_status&{says('$http_x_word')}; }}"
+        gateway = guarded("idempotency_wait 0; proxy_http_version 1.1;" + directives, server + ledger)
         store = "memory:" if STORE == "memory" else uri(gateway)
         if form:
             services.append(NodeService(tmp_path, form, store + ("&timeout=10s" if "?" in store else ""), options={"wait": 0, **settings},
                                         environment=WASM if form == "wasm" else {}))
         else:
-            services.append(Service(tmp_path, "threads", store, wait_ms=0, rules=1, **settings))
+            services.append(Service(tmp_path, "threads", store, wait_ms=0, **({"rules": rules} if rules else {}), **settings))
         return Hosts(gateway, services[-1].start(), tally)
 
     yield start
@@ -149,8 +222,12 @@ def play(scenario, hosts, pair):
     for number, step in enumerate(scenario.steps):
         answer = request(getattr(hosts, pair[number > 0]), "/a?" + scenario.script, step.key and step.key.replace("KEY", key),
                          body=step.body, headers=list(step.headers))
+        if step.is_gated:
+            hosts.open()
+            wait_until(lambda: request(getattr(hosts, pair[0]), "/a?" + scenario.script, key, headers=[ALICE]).replayed)
+            hosts.shut()
         bodies.append(answer.body)
-        is_body_right = answer.body == bodies[0] if answer.replayed else step.detail.encode() in answer.body
+        is_body_right = answer.body == (step.content or bodies[0]) if answer.replayed else step.detail.encode() in answer.body
         seen.append((describe(answer), {name: answer.get(name) for name in step.fields}, is_body_right))
         wanted.append((step.answer, step.fields, True))
     return (seen, hosts.count() - before), (wanted, scenario.executions)
@@ -161,21 +238,23 @@ def play(scenario, hosts, pair):
 @with_node(*NODE_FORMS)
 def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     both = start_profile(hosts, profile, form)
-    results = {(scenario.name, *pair): play(scenario, both, pair) for scenario in SCENARIOS if scenario.profile == profile for pair in PAIRS}
-    assert results and {case: seen for case, (seen, _) in results.items()} == {case: wanted for case, (_, wanted) in results.items()}
+    kinds = {"module": "module", "adapter": "node" if form else "adapter"}
+    results = {(scenario.name, *pair): play(scenario, both, pair) for scenario in SCENARIOS for pair in PAIRS
+               if scenario.profile == profile and all(kinds[host] in scenario.only for host in pair)}
+    wrong = [f"{case}: {seen} instead of {wanted}" for case, (seen, wanted) in results.items() if seen != wanted]
+    assert results and not wrong, "\n".join(wrong)
 
 
 @pytest.mark.each_store
 @pytest.mark.parametrize("first, second", PAIRS)
 @with_node(NODE_FORMS[0])
-def test_a_duplicate_is_told_when_to_come_again(hosts, tally, key, first, second, form):
+def test_a_duplicate_is_told_when_to_come_again(hosts, key, first, second, form):
     both = start_profile(hosts, "lax", form)
     with Http1(getattr(both, first).port) as client:
         client.send("/a?gate=1", key, headers=[ALICE])
         wait_until(both.count)
         duplicate = request(getattr(both, second), "/a?gate=1", key, headers=[ALICE])
-        tally.open("1")
-        both.adapter.open()
+        both.open()
         assert (describe(duplicate), duplicate.get("Retry-After")) == ("429 in-progress", "3")
         assert client.read().body == request(getattr(both, second), "/a?gate=1", key, headers=[ALICE]).body
 
@@ -305,3 +384,10 @@ def test_behind_a_parser_the_node_package_compares_the_bytes_that_were_sent(host
                                                              [("identity", b'{ "a": 1.0 }'), ("gzip", gzip.compress(b"{}"))]):
         key, headers = str(uuid.uuid4()), [ALICE, ("Content-Type", "application/json"), ("Content-Encoding", coding)]
         assert [describe(request(host, "/a?status=201", key, body=body, headers=headers)) for host in (first, second)] == ["201", "201 replayed"]
+
+
+@SHARED
+@with_node("express5")
+def test_a_switch_to_json_hides_no_record(hosts, key, form):
+    both = hosts(form=form, **({"fingerprintBody": "json"} if form else {"json": 1}))
+    assert [request(host, "/a", key, headers=[ALICE]).replayed for host in (both.module, both.adapter)] == [False, True]

@@ -30,7 +30,8 @@ test("open() needs a store and a scope, and shows no password", async () => {
 
 story("a wrong option is refused by name", async (idem) => {
   for (const options of [{ tll: "1d" }, { ttl: 3600 }, { ttl: "0" }, { methods: ["post"] }, { maxBody: -1 }, { required: "no" }, { key: "a b" },
-    { inDoubt: "retry", ask() {} }, { docsUrl: "https://a\r\nb" }, { hideHeaders: "X" }, ...(STORE.startsWith("postgres") ? [] : [{ transaction: true }])]) {
+    { inDoubt: "retry", ask() {} }, { docsUrl: "https://a\r\nb" }, { hideHeaders: "X" }, { defaults: "0.3" }, { silence: ["token-expired"] },
+    { retryAfter: "60" }, { methods: [] }, { inDoubt: "ask" }, ...(STORE.startsWith("postgres") ? [] : [{ transaction: true }])]) {
     assert.throws(() => idem.guard(options), { name: "TypeError", message: new RegExp(Object.keys(options)[0]) });
   }
   assert.throws(() => idem.route((_req, res) => res.end()), /use guard/);

@@ -1,5 +1,5 @@
 // A scripted service behind the middleware. Usage: node service.js CONFIG, which tests/e2e/harness/node.py writes.
-// A request's query is its script. It has the words of the tally (status, h, len, gate), and "do" names one of WAYS.
+// A request's query is its script. It has the words of the tally (status, h, len, text, gate), and "do" names one of WAYS.
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 const cluster = require("node:cluster");
@@ -39,7 +39,7 @@ async function work(req) {
   if (script.has("events")) return { headers: [["Content-Type", "text/event-stream"]], status: 200, body: Readable.from(events()) };
   const { "idempotency-attempt": attempt, "idempotency-claim": claim } = req.headers;
   const body = script.has("len") ? Buffer.alloc(Number(script.get("len")), Buffer.from([0, 255, 200]))
-    : { id: randomUUID(), body: req.body, tenant: tenant.getStore(), attempt, claim };
+    : script.get("text") ?? { id: randomUUID(), body: req.body, tenant: tenant.getStore(), attempt, claim };
   return { status: Number(script.get("status") ?? 201), headers, body };
 }
 
