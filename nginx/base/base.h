@@ -256,4 +256,21 @@ ngx_int_t ngx_http_idempotency_as_worker(ngx_conf_t *cf,
     ngx_http_idempotency_as_pt handler, void *data);
 
 
+/* Returns the data of the pool's latest cleanup with this handler, or NULL. */
+
+static ngx_inline void *
+ngx_http_idempotency_find_cleanup(ngx_pool_t *pool, ngx_pool_cleanup_pt handler)
+{
+    ngx_pool_cleanup_t  *cln;
+
+    for (cln = pool->cleanup; cln; cln = cln->next) {
+        if (cln->handler == handler) {
+            return cln->data;
+        }
+    }
+
+    return NULL;
+}
+
+
 #endif /* _NGX_HTTP_IDEMPOTENCY_BASE_H_INCLUDED_ */

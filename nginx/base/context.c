@@ -68,7 +68,6 @@ ngx_http_idempotency_create_ctx(ngx_http_request_t *r,
 ngx_http_idempotency_ctx_t *
 ngx_http_idempotency_get_ctx(ngx_http_request_t *r)
 {
-    ngx_pool_cleanup_t          *cln;
     ngx_http_idempotency_ctx_t  *ctx;
 
     r = r->main;
@@ -81,14 +80,9 @@ ngx_http_idempotency_get_ctx(ngx_http_request_t *r)
 
     /* an internal redirect has cleared the contexts of all modules */
 
-    for (cln = r->pool->cleanup; cln; cln = cln->next) {
-
-        if (cln->handler == ngx_http_idempotency_cleanup_ctx) {
-            ctx = cln->data;
-            ngx_http_set_ctx(r, ctx, ngx_http_idempotency_module);
-            break;
-        }
-    }
+    ctx = ngx_http_idempotency_find_cleanup(r->pool,
+                                            ngx_http_idempotency_cleanup_ctx);
+    ngx_http_set_ctx(r, ctx, ngx_http_idempotency_module);
 
     return ctx;
 }

@@ -151,15 +151,8 @@ ngx_http_idempotency_shared_connection(ngx_http_request_t *r)
 static ngx_http_idempotency_orphans_t *
 ngx_http_idempotency_find_orphans(ngx_connection_t *c)
 {
-    ngx_pool_cleanup_t  *cln;
-
-    for (cln = c->pool->cleanup; cln; cln = cln->next) {
-        if (cln->handler == ngx_http_idempotency_cleanup_orphans) {
-            return cln->data;
-        }
-    }
-
-    return NULL;
+    return ngx_http_idempotency_find_cleanup(c->pool,
+                                          ngx_http_idempotency_cleanup_orphans);
 }
 
 

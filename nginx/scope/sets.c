@@ -100,15 +100,8 @@ ngx_http_idempotency_forget_sets(void *data)
 ngx_http_idempotency_fate_t *
 ngx_http_idempotency_latest_set(ngx_http_request_t *r)
 {
-    ngx_pool_cleanup_t  *cln;
-
-    for (cln = r->pool->cleanup; cln; cln = cln->next) {
-        if (cln->handler == ngx_http_idempotency_forget_sets) {
-            return cln->data;
-        }
-    }
-
-    return NULL;
+    return ngx_http_idempotency_find_cleanup(r->pool,
+                                          ngx_http_idempotency_forget_sets);
 }
 
 

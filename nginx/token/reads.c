@@ -75,15 +75,8 @@ ngx_http_idempotency_note_read(ngx_http_request_t *r,
 ngx_http_idempotency_reads_t *
 ngx_http_idempotency_find_reads(ngx_http_request_t *r)
 {
-    ngx_pool_cleanup_t  *cln;
-
-    for (cln = r->pool->cleanup; cln; cln = cln->next) {
-        if (cln->handler == ngx_http_idempotency_reads_mark) {
-            return cln->data;
-        }
-    }
-
-    return NULL;
+    return ngx_http_idempotency_find_cleanup(r->pool,
+                                          ngx_http_idempotency_reads_mark);
 }
 
 
