@@ -219,7 +219,7 @@ typedef struct {
 } ngx_http_idempotency_first_sent_t;
 
 
-/* One of nginx's "set" directives. */
+/* One of nginx's "set" directives, or a named capture, whose code is its "if". */
 typedef struct {
     ngx_uint_t                       index;     /* of its variable */
     ngx_http_complex_value_t        *value;     /* NULL: it is not known */

@@ -25,11 +25,11 @@ static ngx_int_t ngx_http_idempotency_find_lost(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_complex_value_t *expression, ngx_http_variable_value_t *real,
     ngx_uint_t *index);
 static ngx_uint_t ngx_http_idempotency_is_wanted(ngx_http_request_t *r,
-    ngx_http_idempotency_fate_t *fate);
+    ngx_http_idempotency_fate_t *fate, ngx_http_complex_value_t *expression);
 static ngx_uint_t ngx_http_idempotency_is_fallback(
-    ngx_http_idempotency_fate_t *fate);
+    ngx_http_idempotency_fate_t *fate, ngx_http_complex_value_t *expression);
 static ngx_uint_t ngx_http_idempotency_is_lost(ngx_http_request_t *r,
-    ngx_http_idempotency_fate_t *fate);
+    ngx_http_idempotency_fate_t *fate, ngx_http_variable_value_t *real);
 static ngx_int_t ngx_http_idempotency_trace_reads(
     ngx_http_idempotency_ctx_t *ctx, ngx_http_complex_value_t *expression,
     ngx_http_idempotency_marks_t *marks, ngx_uint_t *index);
@@ -124,9 +124,11 @@ ngx_http_idempotency_find_lost(ngx_http_idempotency_ctx_t *ctx,
         own = &marks[fate->set->index];
         fate->matters = !own->decided;
 
-        if (fate->matters && ngx_http_idempotency_is_wanted(r, fate)) {
+        if (fate->matters
+            && ngx_http_idempotency_is_wanted(r, fate, expression))
+        {
             own->decided = !fate->set->reads_itself;
-            own->lost |= ngx_http_idempotency_is_lost(r, fate);
+            own->lost |= ngx_http_idempotency_is_lost(r, fate, real);
 
             rc = own->lost ? NGX_AGAIN : rc;
         }
@@ -153,13 +155,13 @@ ngx_http_idempotency_find_lost(ngx_http_idempotency_ctx_t *ctx,
 
 static ngx_uint_t
 ngx_http_idempotency_is_wanted(ngx_http_request_t *r,
-    ngx_http_idempotency_fate_t *fate)
+    ngx_http_idempotency_fate_t *fate, ngx_http_complex_value_t *expression)
 {
     ngx_http_script_engine_t   e = { .request = r, .quote = 1 };
     ngx_http_variable_value_t  stack[2] = { 0 };  /* for a comparison */
 
     if (fate->state == NGX_HTTP_IDEMPOTENCY_SET_NOT_REACHED
-        && ngx_http_idempotency_is_fallback(fate))
+        && ngx_http_idempotency_is_fallback(fate, expression))
     {
         return 0;
     }
@@ -188,21 +190,32 @@ ngx_http_idempotency_is_wanted(ngx_http_request_t *r,
 /*
  * nginx has no "else", so an "if" leaves the block instead.  What follows is
  * skipped on purpose if the variable got its value in an "if", or if a constant
- * would replace that value.
+ * would replace that value.  Such a constant is never missed if the scope itself
+ * names the variable, because it could only make callers share that part.
  */
 
 static ngx_uint_t
-ngx_http_idempotency_is_fallback(ngx_http_idempotency_fate_t *fate)
+ngx_http_idempotency_is_fallback(ngx_http_idempotency_fate_t *fate,
+    ngx_http_complex_value_t *expression)
 {
+    ngx_uint_t                          is_named, *index;
     ngx_http_idempotency_assignment_t  *set;
 
-    for (set = fate->set; fate && set->is_else; fate = fate->earlier) {
+    set = fate->set;
+    is_named = 0;
+
+    for (index = expression->flushes; index && *index != (ngx_uint_t) -1; index++)
+    {
+        is_named |= (*index == set->index);
+    }
+
+    for ( /* void */ ; fate && (set->is_else || is_named); fate = fate->earlier) {
 
         if (fate->set->index == set->index
             && fate->state == NGX_HTTP_IDEMPOTENCY_SET_RAN)
         {
             return fate->value.len
-                   && (fate->set->branch
+                   && ((set->is_else && fate->set->branch)
                        || (set->value && set->inputs.nelts == 0
                            && fate->inputs > 0));
         }
@@ -216,7 +229,7 @@ ngx_http_idempotency_is_fallback(ngx_http_idempotency_fate_t *fate)
 
 static ngx_uint_t
 ngx_http_idempotency_is_lost(ngx_http_request_t *r,
-    ngx_http_idempotency_fate_t *fate)
+    ngx_http_idempotency_fate_t *fate, ngx_http_variable_value_t *real)
 {
     ngx_str_t                   wanted;
     ngx_http_variable_t        *v;
@@ -234,14 +247,22 @@ ngx_http_idempotency_is_lost(ngx_http_request_t *r,
 
     wanted = fate->value;
 
-    if (fate->state == NGX_HTTP_IDEMPOTENCY_SET_NOT_REACHED
-        && (fate->set->value == NULL
-            || ngx_http_complex_value(r, fate->set->value, &wanted) != NGX_OK))
+    if (fate->set->code == fate->set->branch) {
+
+        /* trying the condition has captured it */
+
+        wanted.data = r->variables[fate->set->index].data;
+        wanted.len = r->variables[fate->set->index].len;
+
+    } else if (fate->state == NGX_HTTP_IDEMPOTENCY_SET_NOT_REACHED
+               && (fate->set->value == NULL
+                   || ngx_http_complex_value(r, fate->set->value, &wanted)
+                      != NGX_OK))
     {
         return 1;
     }
 
-    now = &r->variables[fate->set->index];
+    now = &real[fate->set->index];
 
     return wanted.len
            && (!now->valid || now->len != wanted.len

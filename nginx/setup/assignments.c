@@ -16,6 +16,8 @@
 
 static ngx_int_t ngx_http_idempotency_add_assignment(ngx_conf_t *cf,
     ngx_array_t *list, ngx_http_idempotency_assignment_t *found, u_char *value);
+static ngx_int_t ngx_http_idempotency_add_captures(ngx_conf_t *cf,
+    ngx_array_t *list, ngx_http_idempotency_assignment_t *found);
 static ngx_int_t ngx_http_idempotency_add_inputs(
     ngx_http_idempotency_assignment_t *set, u_char *p, u_char *last);
 static ngx_int_t ngx_http_idempotency_recover_value(ngx_conf_t *cf, u_char *p,
@@ -72,6 +74,12 @@ ngx_http_idempotency_list_assignments(ngx_conf_t *cf,
             set.condition = test;
             set.branch = p;
 
+            if (ngx_http_idempotency_add_captures(cf, &conf->assignments, &set)
+                != NGX_OK)
+            {
+                return NGX_ERROR;
+            }
+
             *(ngx_http_script_code_pt *) p = ngx_http_idempotency_run_if;
             value = p;
 
@@ -95,6 +103,39 @@ ngx_http_idempotency_list_assignments(ngx_conf_t *cf,
 
             *(ngx_http_script_code_pt *) p = ngx_http_idempotency_run_set;
             value = p;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+/* An "if" assigns the named captures of its regular expression. */
+
+static ngx_int_t
+ngx_http_idempotency_add_captures(ngx_conf_t *cf, ngx_array_t *list,
+    ngx_http_idempotency_assignment_t *found)
+{
+    u_char            *p;
+    ngx_uint_t         i;
+    ngx_http_regex_t  *regex;
+
+    p = found->condition + sizeof(ngx_http_script_var_code_t);
+
+    if (p >= found->branch || !ngx_http_idempotency_is_code(p, regex_start)) {
+        return NGX_OK;
+    }
+
+    regex = ((ngx_http_script_regex_code_t *) p)->regex;
+    found->code = found->branch;
+
+    for (i = 0; i < regex->nvariables; i++) {
+        found->index = regex->variables[i].index;
+
+        if (ngx_http_idempotency_add_assignment(cf, list, found, found->code)
+            != NGX_OK)
+        {
+            return NGX_ERROR;
         }
     }
 

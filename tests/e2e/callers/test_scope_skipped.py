@@ -61,6 +61,8 @@ def pay(nginx, tally, key):
     "set $caller '$host $arg_v'; location / { SCOPE auth_request /login; PASS }",
     "if ($uri ~ ^/(.+)) { set $caller $1; } location / { SCOPE auth_request /login; PASS }",
     "location / { set $caller $remote_addr; if ($http_authorization) { break; } SET SCOPE PASS }",
+    "location / { if ($http_authorization ~ (?<caller>.+)) {} SCOPE LIMIT PASS }",
+    "location / { if ($http_authorization ~ (?<part>.)(?<caller>.+)) {} SCOPE location /a { PASS } }",
 ])
 def test_the_request_is_refused_and_the_log_says_why(pay, tally, server):
     assert pay(server) == ([(500, False)] * 3, ["set-skipped"]) and tally.count() == 0
@@ -97,6 +99,9 @@ def test_the_request_is_refused_and_the_log_says_why(pay, tally, server):
     "set $caller $host; set $caller '$caller $uri $http_authorization'; location / { SCOPE auth_request /login; PASS }",
     "set $user guest; location / { idempotency_scope $user; auth_request /login; PASS }",
     "set $caller guest; if ($uri = /b) { SET } location /a { try_files /missing /b; } location /b { SCOPE PASS }",
+    "SET location / { set $caller guest; SCOPE location /a { PASS } }",
+    "location / { if ($http_authorization ~ (?<caller>.+)) {} SCOPE PASS }",
+    "SET location / { if ($http_authorization ~ (?<caller>.+)) {} if ($http_x_admin ~ (?<caller>.+)) {} SCOPE LIMIT PASS }",
 ])
 def test_a_set_that_ran_or_is_left_out_on_purpose_keeps_working(pay, server):
     assert pay(server) == ([(200, False), (200, False), (200, True)], [])
