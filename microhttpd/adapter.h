@@ -84,6 +84,10 @@ struct request {
 	struct MHD_Response *response; /* NULL: there is none to send */
 	unsigned status;
 
+	/* Its warnings that are not logged yet, each with its NUL.  They change under the adapter's lock. */
+	char *warnings;
+	size_t warnings_len;
+
 	/* The handler. */
 	bool was_called, took_claim;
 	void *req_cls;
@@ -111,6 +115,8 @@ enum MHD_Result idem_mhd_send(struct request *request) IDEM_MUST_CHECK;
 
 /* bridge.c */
 void idem_mhd_trouble(const struct idem_mhd *mhd, const char *sentence);
+/* Logs the request's warnings, on its connection's thread. */
+void idem_mhd_log_warnings(struct request *request);
 /* The callbacks of the route. */
 void idem_mhd_take_reply(struct idem_exchange *exchange, const struct idem_reply *reply);
 void idem_mhd_wake(struct idem_exchange *exchange);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "../src/base/container.h"
 
@@ -16,16 +17,43 @@ idem_mhd_trouble(const struct idem_mhd *mhd, const char *sentence)
 		(void)fprintf(stderr, "idem: %s\n", sentence);
 }
 
+/* report() may block, and on the handle's thread that would stop the renewal of leases. */
 static void
-log_warning(const struct request *request, const struct idem_reply *reply)
+queue_warning(struct request *request, const struct idem_reply *reply)
 {
-	char sentence[sizeof(struct idem_wording) + 128];
+	char sentence[sizeof(struct idem_wording) + 128], *all;
+	size_t size;
 
 	if (reply->is_repeat)
 		return;
 	(void)snprintf(sentence, sizeof sentence, "%.*s [%s]", (int)reply->body.len,
 	               (const char *)reply->body.data, reply->code);
-	idem_mhd_trouble(request->mhd, sentence);
+	size = strlen(sentence) + 1;
+	(void)pthread_mutex_lock(&request->mhd->lock);
+	all = realloc(request->warnings, request->warnings_len + size);
+	if (all != NULL) {
+		memcpy(all + request->warnings_len, sentence, size);
+		request->warnings = all;
+		request->warnings_len += size;
+	}
+	(void)pthread_mutex_unlock(&request->mhd->lock);
+}
+
+void
+idem_mhd_log_warnings(struct request *request)
+{
+	char *all;
+	size_t len;
+
+	(void)pthread_mutex_lock(&request->mhd->lock);
+	all = request->warnings;
+	len = request->warnings_len;
+	request->warnings = NULL;
+	request->warnings_len = 0;
+	(void)pthread_mutex_unlock(&request->mhd->lock);
+	for (size_t at = 0; at < len; at += strlen(all + at) + 1)
+		idem_mhd_trouble(request->mhd, all + at);
+	free(all);
 }
 
 /* Afterwards the request may be gone, and the adapter too. */
@@ -64,7 +92,7 @@ idem_mhd_take_reply(struct idem_exchange *exchange, const struct idem_reply *rep
 	struct request *request = CONTAINER_OF(exchange, struct request, exchange);
 
 	if (reply->type == IDEM_REPLY_WARN) {
-		log_warning(request, reply);
+		queue_warning(request, reply);
 		return;
 	}
 	request->step = reply->type;

@@ -120,6 +120,7 @@ ask(struct request *request)
 static enum MHD_Result
 finish(const struct turn *turn)
 {
+	idem_mhd_log_warnings(turn->request);
 	if (turn->request->step == IDEM_REPLY_PASS && run_handler(turn))
 		idem_mhd_make_unguarded_response(turn->request);
 	return idem_mhd_send(turn->request);

@@ -52,6 +52,7 @@ idem_mhd_completed(void *cls, struct MHD_Connection *connection, void **req_cls,
 	if (request->was_called && mhd->settings.completed != NULL)
 		mhd->settings.completed(mhd->settings.completed_cls, connection, &request->req_cls, code);
 	end_exchange(request);
+	idem_mhd_log_warnings(request);
 	(void)sem_destroy(&request->replied);
 	MHD_destroy_response(request->response);
 	idem_mhd_reply_reset(&request->reply);

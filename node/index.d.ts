@@ -37,7 +37,7 @@ export interface Attempt {
 export interface Options<Req = any> {
   /** Selects the defaults that a release recommends. Other options override them. Those described here are the same for "off" and "0.4". */
   defaults?: "off" | "0.4";
-  /** The codes of warnings that are neither published nor printed. Give those about the store to open(). */
+  /** The codes of warnings that are neither published nor printed. A route adds to them. Give those about the store to open(). */
   silence?: string[];
   /** Names the caller, after the login. A retry with another scope is executed again. Without a caller, the request gets scope-missing. */
   scope?: (req: Req) => Awaitable<Scope>;

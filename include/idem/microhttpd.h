@@ -191,7 +191,7 @@ struct idem_mhd_settings {
 	void *wake_cls;
 
 	/*
-	 * Gets a message about a fault and its fix, on any thread, and must return quickly.  A warning ends
+	 * Gets a message about a fault and its fix, on any thread.  A warning ends
 	 * with its code in brackets, and is repeated at most once a minute.  If the handle has no report() of
 	 * its own, the store's messages come here, too.  Default: NULL, which is stderr if a level is
 	 * selected.

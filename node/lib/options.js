@@ -104,6 +104,7 @@ function inherit(outer, options = {}, allowed = Object.keys(TYPES)) {
     if (!accepts(value)) throw new TypeError(`idem: the option ${name} must be ${expected}`);
     Object.assign(merged, { [name]: value });
   }
+  if (outer.silence && options.silence) merged.silence = [...outer.silence, ...options.silence];
   return merged;
 }
 

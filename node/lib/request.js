@@ -31,18 +31,21 @@ const guarded = new WeakSet();
  * Lists the headers as earlier middleware has left them.
  * @param {Settings} settings
  * @param {Request} req
+ * @param {string} [key] As it was before the options' functions ran.
  */
-function listRequestFields({ keyHeader }, { headers, rawHeaders }) {
+function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
   const fields = [];
   for (const name in headers) {
-    const value = headers[name]?.toString();
-    if (value === undefined) continue;
+    // Middleware can keep anything there, but Node's own headers are texts under names in lower case.
+    const value = name === keyHeader ? key : headers[name];
+    if (typeof value !== "string" || name !== name.toLowerCase()) continue;
     fields.push(name, value);
     // Node joins the lines of a header with commas, but the driver must see that a key came twice.
     if (name !== keyHeader || !value.includes(",")) continue;
     if (rawHeaders?.filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1)
       fields.push(name, value);
   }
+  if (key !== undefined && !(keyHeader in headers)) fields.push(keyHeader, key);
   return fields;
 }
 
@@ -67,11 +70,10 @@ function findKey({ options, keyHeader }, req, request) {
  */
 async function identify(settings, req, request, key) {
   const { options } = settings;
-  const line = `${req.method} ${req.originalUrl ?? req.url}`;
   /** @type {import("./exchange").Identity} */
   const identity = {
-    line: /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line,
-    fields: listRequestFields(settings, req),
+    line: "",
+    fields: [],
     scope: "",
     formerScope: "",
     body: [],
@@ -86,6 +88,8 @@ async function identify(settings, req, request, key) {
     identity.formerScope = toScope("the result of formerScope()", await options.formerScope(request));
   }
   if (options.label) identity.label = String(options.label(request) ?? "");
+  const line = `${req.method} ${req.originalUrl ?? req.url}`;
+  identity.line = /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line;
   if (options.fingerprint) {
     identity.operation = options.fingerprint(request);
     if (typeof identity.operation !== "string")
@@ -209,6 +213,7 @@ async function guardRequest(engine, settings, req, res, framework) {
       guarded.add(req);
       const identity = await identify(settings, req, framework.request, key);
       if (!identity) return framework.takeOver?.();
+      identity.fields = listRequestFields(settings, req, key);
       exchange = new Exchange(engine, settings, identity, framework.request);
     }
   } catch (error) {
