@@ -44,6 +44,7 @@ create_response(struct request *request, const struct idem_reply *reply)
 	struct MHD_Response *response;
 
 	if (reply->type == IDEM_REPLY_REPLACE)
+		/* NOLINTNEXTLINE(performance-no-int-to-ptr) */
 		return MHD_create_response_from_buffer(reply->body.len, (void *)(uintptr_t)reply->body.data,
 		                                       MHD_RESPMEM_MUST_COPY);
 	response = MHD_create_response_from_buffer(request->reply.len, request->reply.body,

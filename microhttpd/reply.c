@@ -86,6 +86,7 @@ void
 idem_mhd_reply_reset(struct idem_mhd_reply *reply)
 {
 	for (size_t i = 0; i < reply->count; i++)
+		/* NOLINTNEXTLINE(performance-no-int-to-ptr) */
 		free((void *)(uintptr_t)reply->fields[i].name.data);
 	free(reply->fields);
 	free(reply->body);

@@ -132,7 +132,8 @@ idem_jose_put(char *out, struct idem_bytes text)
 }
 
 char *
-idem_jose_put_escaped(char *out, struct idem_bytes text, const char *special, const char *first, const char *second)
+idem_jose_put_escaped(char *out, struct idem_bytes text, const char *special, const char *first,
+                      const char *second)
 {
 	const char *p = text.data;
 

@@ -47,7 +47,8 @@ bool idem_jose_is_unsafe(struct idem_bytes text);
 
 /* These write text, and return its end.  The second replaces the two special characters. */
 char *idem_jose_put(char *out, struct idem_bytes text);
-char *idem_jose_put_escaped(char *out, struct idem_bytes text, const char *special, const char *first, const char *second);
+char *idem_jose_put_escaped(char *out, struct idem_bytes text, const char *special, const char *first,
+                            const char *second);
 
 static inline bool
 idem_jose_equal(struct idem_bytes a, struct idem_bytes b)
