@@ -100,6 +100,10 @@ struct request {
 bool idem_mhd_enter(struct idem_mhd *mhd) IDEM_MUST_CHECK;
 void idem_mhd_leave(struct idem_mhd *mhd);
 
+/* settings.c applies what the program has chosen to the route, and to a request. */
+void idem_mhd_configure(struct idem_mhd *mhd);
+bool idem_mhd_guards(const struct request *request, const char *method) IDEM_MUST_CHECK;
+
 /* reply.c */
 void idem_mhd_reply_reset(struct idem_mhd_reply *reply);
 bool idem_mhd_field_can_be_sent(struct idem_field field) IDEM_MUST_CHECK;
@@ -132,8 +136,5 @@ bool idem_mhd_upload(struct request *request, const char *data, size_t len) IDEM
 
 /* identify.c reads the head, after which the request is UNGUARDED, UPLOADING or REFUSED. */
 void idem_mhd_examine(struct request *request, const char *url, const char *method);
-
-/* settings.c applies what the program has chosen to the route. */
-void idem_mhd_configure(struct idem_mhd *mhd);
 
 #endif

@@ -80,7 +80,7 @@ describe_execution(struct request *request)
 	const struct idem_guard *guard = request->exchange.guard;
 	struct idem_mhd_reply *reply = &request->reply;
 
-	idem_id_text(&request->exchange.request.id, reply->id);
+	idem_id_text(idem_guard_found_id(guard), reply->id);
 	reply->attempt = request->step == IDEM_REPLY_EXECUTE ? idem_guard_attempt(guard) : 0;
 	reply->claim_status = idem_guard_claimed(guard, &reply->claim);
 }

@@ -63,15 +63,6 @@ check_daemon(struct request *request)
 
 /* ---- the head ---- */
 
-static bool
-is_guarded_method(const struct idem_mhd *mhd, const char *method)
-{
-	for (const char *const *guarded = mhd->settings.methods; *guarded != NULL; guarded++)
-		if (strcmp(*guarded, method) == 0)
-			return true;
-	return false;
-}
-
 static enum MHD_Result
 add_field(void *cls, enum MHD_ValueKind kind, const char *name, size_t name_len, const char *value,
           size_t len)
@@ -145,7 +136,7 @@ idem_mhd_examine(struct request *request, const char *url, const char *method)
 	bool is_identified;
 
 	request->stage = UNGUARDED;
-	if (!is_guarded_method(request->mhd, method))
+	if (!idem_mhd_guards(request, method))
 		return;
 	is_identified = read_head(request, url, method) && idem_exchange_read_key(&request->exchange) &&
 	                read_scope(request) && idem_exchange_identify(&request->exchange);

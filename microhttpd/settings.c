@@ -111,9 +111,30 @@ idem_mhd_configure(struct idem_mhd *mhd)
 		mhd->hidden[rules->hidden_count++] = idem_bytes_of(*name);
 }
 
+bool
+idem_mhd_guards(const struct request *request, const char *method)
+{
+	const struct idem_mhd_settings *settings = &request->mhd->settings;
+
+	if (settings->methods == usual_methods) {
+		enum idem_method_rule rule =
+			idem_route_find_method(&request->mhd->route, idem_bytes_of(method));
+
+		return rule == IDEM_METHOD_GUARDED ||
+		       (rule == IDEM_METHOD_OPTIONAL &&
+		        MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND,
+		                                    settings->key_field) != NULL);
+	}
+	for (const char *const *guarded = settings->methods; *guarded != NULL; guarded++)
+		if (strcmp(*guarded, method) == 0)
+			return true;
+	return false;
+}
+
 int
 idem_mhd_set(struct idem_mhd *mhd, const char *name, const char *value, char *why, size_t cap)
 {
+	struct idem_settings before = mhd->named;
 	char expected[IDEM_EXPECTED_SIZE];
 
 	if (!idem_settings_set(&mhd->named, idem_bytes_of(name), idem_bytes_of(value), expected)) {
@@ -121,7 +142,15 @@ idem_mhd_set(struct idem_mhd *mhd, const char *name, const char *value, char *wh
 		return IDEM_E_INVALID;
 	}
 	idem_mhd_configure(mhd);
-	return IDEM_OK;
+	if (!mhd->route.settings.refuses_local_store || !mhd->idem->uri.kind->in_region ||
+	    !idem_runs_in_kubernetes())
+		return IDEM_OK;
+	(void)snprintf(why, cap,
+	               "Under Kubernetes, each pod would have its own memory store and execute each key "
+	               "again. Use Redis or PostgreSQL, or first set \"local_store\" to \"allow\".");
+	mhd->named = before;
+	idem_mhd_configure(mhd);
+	return IDEM_E_INVALID;
 }
 
 void

@@ -35,8 +35,8 @@ export interface Attempt {
 
 /** A route inherits each option that it does not set. Req is the framework's request. */
 export interface Options<Req = any> {
-  /** Selects the defaults that a release recommends. Other options override them. Those described here are the same for "off" and "0.4". */
-  defaults?: "off" | "0.4";
+  /** Selects the defaults that a release recommends. Other options override them. "off" and "0.4" are the same. */
+  defaults?: "off" | "0.4" | "0.5";
   /** The codes of warnings that are neither published nor printed. A route adds to them. Give those about the store to open(). */
   silence?: string[];
   /** Names the caller, after the login. A retry with another scope is executed again. Without a caller, the request gets scope-missing. */
@@ -48,7 +48,16 @@ export interface Options<Req = any> {
    * With that, a scope is "verified" unless it equals the header Authorization, X-Api-Key, Api-Key or Apikey.
    */
   trust?: "auto" | "any" | "verified" | "unverified";
-  /** Other methods pass unguarded. Default: ["POST", "PATCH"]. */
+  /** What happens to a request with a random key that was already sent in another unverified scope. Default: "execute", and from 0.5 "refuse". */
+  newCredential?: "execute" | "refuse";
+  /** Which keys count as random. Default: "uuid", those that end in a UUID of version 4 or 7. */
+  randomKeys?: "uuid" | "all";
+  /** What happens to a key that is not random, and was first sent to another host. Default: "replay", and from 0.5 "refuse". */
+  otherHost?: "replay" | "refuse";
+  /**
+   * Other methods pass unguarded. Those after the word "optional" need no key.
+   * Default: ["POST", "PATCH"], and from 0.5 ["POST", "PATCH", "optional", "PUT", "DELETE"].
+   */
   methods?: string[];
   /** With false, a request without a key passes unguarded. Default: true. */
   required?: boolean;
@@ -78,17 +87,28 @@ export interface Options<Req = any> {
   conflictStatus?: 409 | 429;
   /** Judges a complete response. With undefined, its status decides. The body is undefined if it is not kept. */
   outcome?: (response: { status: number; headers: OutgoingHttpHeaders; body: Buffer | undefined }) => Outcome | undefined;
+  /** What a 307 or 308 to another resource does to the key. Default: "release", and from 0.5 "record". */
+  redirects?: "release" | "record";
+  /**
+   * What the status of a thrown error, such as another API's 429, does to the key. Default: "release", and from 0.5 "record".
+   * The application's own errors always count as their status. They have the property `expose`, as from http-errors, or come from Boom, Fastify or NestJS.
+   */
+  foreignErrors?: "release" | "record";
+  /** With "explicit", a 404 or a 5xx from ask() keeps the doubt unless it has Idempotency-Outcome. Default: "status", and from 0.5 "explicit". */
+  askProof?: "status" | "explicit";
   /** With "retry", a key in doubt is executed again, so the handler can run twice. Default: "reject". */
   inDoubt?: "reject" | "retry";
   /**
    * Resolves a doubt with the earlier attempt's response, or with "not-executed" if that can have no effect any more. undefined keeps the doubt.
-   * So does a response that would not be recorded from the handler, such as a 429 or a 503. A 404 or a 500 is recorded, so throw if your lookup fails.
+   * So does a response that would not be recorded from the handler, such as a 429 or a 503. See also askProof, and throw if your lookup fails.
    */
   ask?: (req: Req, attempt: Attempt) => Answer<Response>;
   /** Gives the handler the claim for idem-transaction, and retries keys in doubt. Needs PostgreSQL. Default: false. */
   transaction?: boolean;
   /** With "pass", requests run unguarded while the store is down or full. Default: "fail". */
   storeError?: "fail" | "pass";
+  /** Whether "memory:" may be used with NODE_ENV=production, in a cluster or under Kubernetes. Default: "allow", and from 0.5 "refuse". */
+  localStore?: "allow" | "refuse";
   /** Request bodies are held in memory, and a larger one is an error with the status 413. Default: "16m". */
   maxBody?: Size;
   /** Of a larger response, only the status and the headers are recorded. Default: "1m". */
@@ -97,6 +117,8 @@ export interface Options<Req = any> {
   stream?: "auto" | "on";
   /** The headers that only the first client gets. Cookies that look like a session's are always among them. */
   hideHeaders?: string[];
+  /** With "accepted", a compressed record is decoded for a client that does not accept its coding. Default: "recorded", and from 0.5 "accepted". */
+  replayCoding?: "recorded" | "accepted";
   /** The page that Idem's own answers link to. */
   docsUrl?: string;
 }

@@ -1,5 +1,6 @@
 // Idem as middleware. index.d.ts describes what is public.
 "use strict";
+const cluster = require("node:cluster");
 const { choose } = require("./lib/binding");
 const { expectBodies, keepBody } = require("./lib/body");
 const { Engine } = require("./lib/engine");
@@ -15,6 +16,20 @@ const { IdemError, warn } = require("./lib/report");
 /** @type {(error: Error) => never} */
 function failToOpen(error) {
   throw new Error(`idem: cannot open the store: ${error.message}`);
+}
+
+/** @param {Settings} settings Of something that uses a memory store. */
+function checkMemoryStore(settings) {
+  const { KUBERNETES_SERVICE_HOST, NODE_ENV } = process.env;
+  if (
+    settings.refusesLocalStore &&
+    (KUBERNETES_SERVICE_HOST || NODE_ENV === "production" || Reflect.get(cluster, "isWorker"))
+  ) {
+    throw new TypeError(
+      "idem: in production, in a cluster or under Kubernetes, each process would have its own memory: store and " +
+        'execute each key again. Use LMDB, Redis or PostgreSQL, or set the option localStore to "allow".',
+    );
+  }
 }
 
 class Idem {
@@ -46,6 +61,7 @@ class Idem {
     const given = inherit({}, options);
     const binding = await Promise.resolve(uri).then(choose).catch(failToOpen);
     const settings = configureRoute(binding, given);
+    if (uri.startsWith("memory:")) checkMemoryStore(settings);
     const engine = new Engine(binding, settings);
     await engine.open(uri).catch(failToOpen);
     if (binding.whyWasm) {
@@ -72,6 +88,7 @@ class Idem {
     if (settings.options.transaction && (this.#engine.kind !== "postgres" || this.#engine.encrypted)) {
       throw new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
     }
+    if (this.#engine.kind === "memory") checkMemoryStore(settings);
     expectBodies(settings);
     return settings;
   };

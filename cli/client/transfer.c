@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "client/batch.h"
+#include "engine/pin.h"
 #include "io/message.h"
 #include "io/show.h"
 
@@ -36,6 +37,7 @@ struct transfer {
 	struct client *from, *to;
 	const struct transfer_options *options;
 	struct transfer_counts *counts;
+	uint64_t pins;           /* they are copied along, but are no keys */
 	struct batch_list found; /* of struct item */
 	size_t started, in_flight, payloads;
 	struct client *culprit; /* of status */
@@ -86,6 +88,11 @@ judge(const struct item *item, const struct idem_cell *there)
 	const struct transfer_options *options = item->transfer->options;
 	struct transfer_counts *counts = item->transfer->counts;
 
+	if (idem_id_is_pin(&item->id))
+		return there->state == IDEM_ABSENT ||
+		                       (options->replace && !is_same(&item->cell.tag, &there->tag))
+		               ? &item->transfer->pins
+		               : NULL;
 	if (there->state == IDEM_ABSENT)
 		return &counts->copied;
 	if (idem_tag_same_owner(&item->cell.tag, &there->tag)) {
@@ -140,7 +147,7 @@ after_write(struct item *item)
 	if (item->to.applied)
 		++*item->success;
 	else if (is_same(&item->to.seen.tag, &item->cell.tag))
-		item->transfer->counts->present++; /* it was found twice */
+		item->transfer->counts->present += !idem_id_is_pin(&item->id); /* it was found twice */
 	else
 		item->transfer->counts->changed++;
 	return STAGE_OVER;
@@ -251,7 +258,7 @@ finish(struct item *item)
 		transfer->from->store->ops->release(transfer->from->store, &item->from);
 	}
 	item->read = false;
-	transfer->counts->looked_at++;
+	transfer->counts->looked_at += !idem_id_is_pin(&item->id);
 	transfer->in_flight--;
 	transfer->wake = true;
 }
@@ -337,7 +344,7 @@ collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	struct transfer *transfer = data;
 	const struct item item = {.id = *id, .cell = *cell, .transfer = transfer};
 
-	if (!filter_takes(transfer->options->filter, id, cell))
+	if (!idem_id_is_pin(id) && !filter_takes(transfer->options->filter, id, cell))
 		return true;
 	if (idem_cell_lease_left_ms(cell) > 0 && !transfer->options->running) {
 		transfer->counts->running++;
@@ -374,7 +381,7 @@ transfer_run(struct client *from, struct client *to, const struct transfer_optio
              struct progress *progress, struct transfer_counts *ret_counts)
 {
 	struct transfer transfer = {.from = from, .to = to, .options = options, .counts = ret_counts};
-	struct client_walk walk = {.found = collect, .data = &transfer};
+	struct client_walk walk = {.found = collect, .data = &transfer, .listing.show_pins = true};
 	int rc;
 
 	*ret_counts = (struct transfer_counts){0};

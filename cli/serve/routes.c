@@ -97,7 +97,8 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 		put_token(out, serve->token);
 	if (serve->scope != NULL && (scope == NULL || scope->path_len == 0))
 		put_scope(out, serve->scope);
-	else if (callers.by_default && strcmp(plan_find_default(route, "anonymous"), "refuse") == 0)
+	else if (callers.by_default && plan_find(route, "idempotency_anonymous") == NULL &&
+	         strcmp(plan_find_default(route, "anonymous"), "refuse") == 0)
 		put_scope(out, "$http_authorization required");
 	if (callers.whoami != NULL && callers.whoami == serve->whoami) {
 		(void)fputs("            idempotency_whoami", out);

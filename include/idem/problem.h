@@ -31,9 +31,10 @@ enum idem_problem_code {
 	IDEM_PROBLEM_TOKEN_KEY_UNKNOWN,  /* 503 token-key-unknown */
 	IDEM_PROBLEM_KEY_EXPIRED,        /* 412 key-expired */
 	IDEM_PROBLEM_CALLER_UNAVAILABLE, /* 503 caller-unavailable */
+	IDEM_PROBLEM_CALLER_CHANGED,     /* 409 caller-changed */
 };
 
-#define IDEM_PROBLEM_COUNT 12     /* the number of codes */
+#define IDEM_PROBLEM_COUNT 13     /* the number of codes */
 #define IDEM_PROBLEM_URL_MAX 4096 /* the maximum length of docs_url, in bytes */
 
 /* The Content-Type of the document. */

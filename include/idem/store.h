@@ -45,6 +45,7 @@ extern "C" {
 /*
  * Identifies a cell.  The first half is a hash of the scope, and the second a hash of the first half and the
  * key (idem_id_make() in idem/key.h).  A store may use the first half to count or list the cells of a scope.
+ * An id that begins with the text "idem pin, no key" is that of a helper cell, which listings should skip.
  */
 struct idem_id {
 	uint8_t b[IDEM_ID_LEN]; /* two hashes of 16 bytes */

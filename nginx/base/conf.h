@@ -266,6 +266,10 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_http_idempotency_key_t      *scope;
     ngx_uint_t                       scope_required;
+    ngx_uint_t                       refuses_anonymous;
+    ngx_uint_t                       pins_callers;
+    ngx_uint_t                       keys_are_random;
+    ngx_uint_t                       pins_hosts;
     ngx_http_idempotency_key_t      *fallback_scope;  /* or NULL */
     ngx_http_idempotency_key_t      *former_scope;    /* or NULL */
     ngx_uint_t                       scope_origin;    /* see scope/scope.h */
@@ -299,13 +303,17 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_array_t                     *retryable;   /* uint16_t; NULL: not set */
     ngx_array_t                     *unknown;
     ngx_array_t                     *correctable;
+    ngx_uint_t                       keeps_redirects;
+    ngx_uint_t                       has_own_lists;
     ngx_http_complex_value_t        *outcome;     /* NULL: none */
     ngx_array_t                      outcome_rules;
                                                /* struct idem_content_rule */
     ngx_uint_t                       trusts_refusals;  /* REFUSED_STREAM */
     ngx_uint_t                       in_doubt;
     ngx_http_idempotency_target_t    ask;      /* of "ask=" */
+    ngx_uint_t                       needs_explicit_proof;
     ngx_uint_t                       store_error_pass;
+    ngx_uint_t                       refuses_local_store;
 
     size_t                           max_response;
     ngx_flag_t                       stream;
@@ -313,6 +321,8 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_flag_t                       resume;
     ngx_flag_t                       clean_close;
     ngx_array_t                     *hide_headers;      /* ngx_str_t */
+    ngx_uint_t                       hides_sessions;
+    ngx_uint_t                       decodes_replays;
     ngx_str_t                        trace_header;      /* empty: none */
     ngx_str_t                        docs_url;
 
@@ -342,6 +352,16 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       password;   /* "auth_basic" must pass */
     uintptr_t                        access[NGX_HTTP_IDEMPOTENCY_ACCESS];
 };
+
+
+/* An id that includes the body is as secret as the body, so it needs none. */
+
+#define ngx_http_idempotency_refuses_anonymous(conf)                          \
+    ((conf)->refuses_anonymous && !(conf)->key_space_body)
+
+#define ngx_http_idempotency_needs_caller(conf)                               \
+    ((conf)->scope_required || (conf)->whoami                                 \
+     || ngx_http_idempotency_refuses_anonymous(conf))
 
 
 extern ngx_module_t  ngx_http_idempotency_module;

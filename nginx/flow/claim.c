@@ -5,6 +5,7 @@
 
 #include "flow.h"
 #include "../../src/engine/guard_replace.h"
+#include "../../src/engine/guard_redirect.h"
 
 
 /* A derived key is of use only while the outer execution runs. */
@@ -22,6 +23,8 @@ static void ngx_http_idempotency_choose_former(ngx_http_request_t *r,
 static void ngx_http_idempotency_repeated(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static int ngx_http_idempotency_start_guard(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+static void ngx_http_idempotency_set_pin(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_decided(struct idem_guard *guard, void *host);
 static void ngx_http_idempotency_lost(struct idem_guard *guard, void *host);
@@ -281,6 +284,7 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     int                               rc;
+    ngx_table_elt_t                  *h;
     struct idem_cell                 *replaced;
     struct idem_guard_request         request;
     struct idem_former_fingerprints   former;
@@ -295,10 +299,18 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
         return IDEM_E_NOMEM;
     }
 
+    if (conf->decodes_replays) {
+        ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+            if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
+                ctx->codings = h->value;
+            }
+        }
+    }
+
     /* only now, because the fingerprint may include Accept-Encoding */
 
     if (!conf->observe
-        && (conf->outcome_rules.nelts
+        && (conf->outcome_rules.nelts || conf->decodes_replays
             || idem_rpc_has_end_frame(ngx_http_idempotency_rpc(r))))
     {
         ngx_http_idempotency_limit_codings(r);
@@ -337,6 +349,12 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
 
     idem_guard_set_former(ctx->guard, &former);
     idem_guard_set_trust(ctx->guard, ctx->trust, ctx->former_trust);
+    idem_guard_set_target(ctx->guard,
+                          ngx_http_idempotency_bytes(&r->unparsed_uri));
+
+    if (ctx->outer == NULL && !ctx->refused && ctx->lenient == NULL) {
+        ngx_http_idempotency_set_pin(r, ctx);
+    }
 
     if (ctx->former_id && ctx->outer == NULL) {
         idem_guard_set_former_id(ctx->guard, ctx->former_id);
@@ -354,6 +372,25 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     ngx_http_idempotency_add(conf->row, NGX_HTTP_IDEMPOTENCY_CELL_RUNNING, 1);
 
     return idem_guard_begin(ctx->guard);
+}
+
+
+static void
+ngx_http_idempotency_set_pin(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    struct idem_bytes        text = { NULL, 0 };
+    struct idem_http_sender  sender = {
+        .key = ngx_http_idempotency_bytes(&ctx->key),
+        .whole_key = ngx_http_idempotency_bytes(&ctx->whole_key),
+        .host = ngx_http_idempotency_bytes(&r->headers_in.server),
+        .trust = ctx->trust,
+        .has_outer = ctx->relayed
+    };
+
+    ctx->pin = idem_http_choose_pin(&ctx->conf->rules, &sender, &text);
+
+    idem_guard_set_pin(ctx->guard, ctx->pin, text);
 }
 
 

@@ -132,6 +132,7 @@ ngx_http_idempotency_follow(ngx_http_request_t *r,
     } else if (claim->verdict == IDEM_MISMATCH) {
         result = NGX_HTTP_IDEMPOTENCY_MISMATCH;
         claim->met_other_trust = idem_guard_met_other_trust(ctx->guard);
+        claim->refusing_pin = idem_guard_refusing_pin(ctx->guard);
         claim->json_too_long = ctx->conf->body.mode == IDEM_BODY_JSON
                                && ngx_http_idempotency_body_too_long(r);
 

@@ -77,7 +77,10 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
         return conf->first_sent != NULL;
 
     case IDEM_PROBLEM_SCOPE_MISSING:
-        return conf->scope_required || conf->whoami;
+        return ngx_http_idempotency_needs_caller(conf);
+
+    case IDEM_PROBLEM_CALLER_CHANGED:
+        return conf->rules.pins_callers || conf->rules.pins_hosts;
 
     case IDEM_PROBLEM_CALLER_UNAVAILABLE:
         return conf->whoami != NULL;

@@ -64,7 +64,7 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
                                "\"expires_after_seconds\":%M.%03M,"
                                "\"wait_seconds\":%M.%03M,"
                                "\"retry_after_seconds\":%M,",
-                               (conf->scope_required || conf->whoami)
+                               ngx_http_idempotency_needs_caller(conf)
                                ? "true" : "false",
                                conf->body.mode == IDEM_BODY_JSON ? "json"
                                : conf->body.mode == IDEM_BODY_OFF ? "off"

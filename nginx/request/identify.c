@@ -74,6 +74,14 @@ ngx_http_idempotency_identify(ngx_http_request_t *r,
         idem_store_prefetch(conf->store->env.store, &ctx->id);
     }
 
+    if (conf->rules.pins_callers
+        && ngx_http_idempotency_format(r->pool, &ctx->whole_key, key.len, "%*s",
+                                       key.len, key.text)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     ctx->has_id = 1;
 
     return (conf->former_scope || conf->former_key)

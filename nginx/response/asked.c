@@ -87,9 +87,11 @@ ngx_http_idempotency_ask_body(ngx_http_request_t *r,
 void
 ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
 {
+    ngx_uint_t            is_explicit;
     ngx_http_upstream_t  *u;
 
     u = ask->request->upstream;
+    is_explicit = 0;
 
     ask->evidence.sent = 1;
 
@@ -100,6 +102,8 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
         if (ngx_http_idempotency_ask_location_doubts(ask)) {
             ask->evidence.configured = IDEM_JUDGED_UNKNOWN;
         }
+
+        is_explicit = (ask->evidence.said == IDEM_JUDGED_NOT_EXECUTED);
 
         if (u->headers_in.status_n == NGX_HTTP_NOT_FOUND) {
             ask->evidence.said = ngx_http_idempotency_ask_not_found(ask);
@@ -112,6 +116,18 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
 
     if (ask->end != NGX_HTTP_IDEMPOTENCY_COMPLETE) {
         ask->outcome = IDEM_JUDGED_UNKNOWN;
+    }
+
+    if (ask->outcome == IDEM_JUDGED_NOT_EXECUTED && !is_explicit
+        && ask->conf->needs_explicit_proof)
+    {
+        ask->outcome = IDEM_JUDGED_UNKNOWN;
+
+        ngx_log_error(NGX_LOG_ERR, ask->request->connection->log, 0,
+                      "idempotency: status %ui from \"ask=%V\" does not prove "
+                      "that nothing was executed; check that the route exists, "
+                      "and let it send \"" IDEM_OUTCOME_FIELD ": not-executed\"",
+                      (ngx_uint_t) ask->evidence.status, &ask->conf->ask.path);
     }
 }
 

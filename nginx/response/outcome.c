@@ -5,8 +5,11 @@
 
 
 #include "response.h"
+#include "../../src/engine/guard_redirect.h"
+#include "../../src/http/fields.h"
 
 
+static void ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex);
 static ngx_uint_t ngx_http_idempotency_page_failed(
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_log_unproven(ngx_http_idempotency_exec_t *ex);
@@ -35,6 +38,10 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
 
     if (e->whole) {
         ngx_http_idempotency_note_content(ex);
+    }
+
+    if (idem_http_is_kept_redirect(&ex->conf->rules, e)) {
+        ngx_http_idempotency_note_redirect(ex);
     }
 
     /* it has a copy of the body, which need not wait for a slow client */
@@ -71,6 +78,24 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
 
     ex->body = NGX_HTTP_IDEMPOTENCY_MAYBE_CUT;
     ex->outcome = idem_judge(&ex->conf->rules.outcomes, e);
+}
+
+
+/* It reads the Location that the client gets, after "proxy_redirect". */
+
+static void
+ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex)
+{
+    struct idem_fields  fields = { ex->response.fields,
+                                   ex->response.field_count };
+
+    if (ex == ex->ctx->exec && ex->ctx->guard
+        && ex->response.status == ex->evidence.status
+        && idem_guard_note_redirect(ex->ctx->guard,
+                                    find_field(fields, "Location")))
+    {
+        idem_http_note_redirect(&ex->conf->rules, &ex->evidence);
+    }
 }
 
 

@@ -77,6 +77,7 @@ ngx_http_idempotency_advice(enum idem_problem_code code)
 
     case IDEM_PROBLEM_OUTCOME_UNKNOWN:
     case IDEM_PROBLEM_KEY_EXPIRED:
+    case IDEM_PROBLEM_CALLER_CHANGED:
         return "<h1>Your request may have gone through</h1>\n"
                "<p>We have no confirmation. Check your account or contact "
                "support before you fill in a new form.";

@@ -307,6 +307,13 @@ ngx_http_idempotency_configured_answer(ngx_http_idempotency_loc_conf_t *conf,
 
     if (conf->answers[code]) {
         answer = *conf->answers[code];
+
+    } else if (code == IDEM_PROBLEM_CALLER_CHANGED
+               && conf->answers[IDEM_PROBLEM_OUTCOME_UNKNOWN])
+    {
+        /* the default answer may say that nothing was executed */
+
+        answer = *conf->answers[IDEM_PROBLEM_OUTCOME_UNKNOWN];
     }
 
     fallback = conf->answers[NGX_HTTP_IDEMPOTENCY_DEFAULT_ANSWER];

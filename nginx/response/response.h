@@ -176,6 +176,8 @@ ngx_int_t ngx_http_idempotency_send_replay(ngx_http_request_t *r,
 
 /* resume.c */
 
+ngx_int_t ngx_http_idempotency_decode_replay(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 ngx_int_t ngx_http_idempotency_skip_events(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);
 
@@ -232,8 +234,6 @@ void ngx_http_idempotency_trace(ngx_http_request_t *r, ngx_str_t *id);
 
 /* watch.c */
 
-ngx_uint_t ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
-    ngx_http_idempotency_key_t *scope);
 void ngx_http_idempotency_watch(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_watch_duplicate(ngx_http_request_t *r,

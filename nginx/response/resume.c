@@ -1,6 +1,7 @@
 
 /*
- * "idempotency_resume": a replay begins after the client's Last-Event-ID.
+ * Fits the body of a replay to its client: it begins after the Last-Event-ID, and
+ * has a coding that the client accepts.
  */
 
 
@@ -9,15 +10,17 @@
 #include "../../src/formats/gzip.h"
 
 
+static ngx_int_t ngx_http_idempotency_unpack(ngx_http_request_t *r, size_t max,
+    struct idem_bytes *body);
+
+
 ngx_int_t
 ngx_http_idempotency_skip_events(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
 {
-    char                *text;
-    size_t               skip;
-    ngx_table_elt_t     *h;
-    struct idem_bytes    body, coding, id = { NULL, 0 };
-    ngx_pool_cleanup_t  *cln;
+    size_t              skip;
+    ngx_table_elt_t    *h;
+    struct idem_bytes   body, coding, id = { NULL, 0 };
 
     /* an outer Idem would record the part, and a new call needs its result */
 
@@ -40,26 +43,16 @@ ngx_http_idempotency_skip_events(ngx_http_request_t *r,
     body = response->body;
     coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
 
-    if (coding.len && !idem_ascii_is(coding, "identity")) {
-        cln = ngx_pool_cleanup_add(r->pool, 0);
-        if (cln == NULL) {
-            return NGX_ERROR;
-        }
-
-        if (idem_gunzip(body, ctx->conf->max_response, &text, &body.len)
-            != IDEM_OK)
-        {
-            ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                          "idempotency: a stream is replayed from its start, "
-                          "because it does not unpack as gzip within "
-                          "\"idempotency_max_response\"; let the backend send "
-                          "it uncompressed");
-            return NGX_OK;
-        }
-
-        cln->handler = free;
-        cln->data = text;
-        body.data = text;
+    if (coding.len && !idem_ascii_is(coding, "identity")
+        && ngx_http_idempotency_unpack(r, ctx->conf->max_response, &body)
+           != NGX_OK)
+    {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: a stream is replayed from its start, "
+                      "because it does not unpack as gzip within "
+                      "\"idempotency_max_response\"; let the backend send "
+                      "it uncompressed");
+        return NGX_OK;
     }
 
     skip = idem_http_skip_events(body, id);
@@ -72,4 +65,61 @@ ngx_http_idempotency_skip_events(ngx_http_request_t *r,
     response->body.len = body.len - skip;
 
     return ngx_http_idempotency_drop_fields(r, response, 1);
+}
+
+
+ngx_int_t
+ngx_http_idempotency_decode_replay(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_response *response)
+{
+    struct idem_bytes  coding;
+
+    if (!ctx->conf->decodes_replays || response->body.len == 0) {
+        return NGX_OK;
+    }
+
+    coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
+
+    if (idem_http_accepts_coding(ngx_http_idempotency_bytes(&ctx->codings),
+                                 coding))
+    {
+        return NGX_OK;
+    }
+
+    if (ngx_http_idempotency_unpack(r, IDEM_HTTP_DECODED_MAX, &response->body)
+        != NGX_OK)
+    {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: a replay keeps a coding that its client "
+                      "does not accept, because it does not unpack as gzip "
+                      "within 32 MB; let the backend send it uncompressed");
+        return NGX_OK;
+    }
+
+    return ngx_http_idempotency_drop_fields(r, response, 1);
+}
+
+
+/* Replaces *body by its unpacked form, unless that fails. */
+
+static ngx_int_t
+ngx_http_idempotency_unpack(ngx_http_request_t *r, size_t max,
+    struct idem_bytes *body)
+{
+    char                *text;
+    size_t               len;
+    ngx_pool_cleanup_t  *cln;
+
+    cln = ngx_pool_cleanup_add(r->pool, 0);
+
+    if (cln == NULL || idem_gunzip(*body, max, &text, &len) != IDEM_OK) {
+        return NGX_ERROR;
+    }
+
+    cln->handler = free;
+    cln->data = text;
+
+    *body = (struct idem_bytes) { text, len };
+
+    return NGX_OK;
 }

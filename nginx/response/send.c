@@ -416,16 +416,19 @@ ngx_http_idempotency_save_hidden(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex, ngx_array_t *fields)
 {
     ngx_table_elt_t    *h;
-    struct idem_field  *field;
+    struct idem_field  *field, each;
 
     ngx_http_idempotency_each_field(h, &r->headers_out.headers) {
 
+        each.name = ngx_http_idempotency_bytes(&h->key);
+        each.value = ngx_http_idempotency_bytes(&h->value);
+
         if (h->hash == 0
             || !(ngx_http_idempotency_is_among(&h->key, ex->conf->hide_headers)
+                 || idem_http_hides_session(&ex->conf->rules, each)
                  || (ex->conf->rules.hides_cookies
                      && ngx_http_idempotency_key_is(h->key, "Set-Cookie")))
-            || idem_response_field_left_out(
-                                      ngx_http_idempotency_bytes(&h->key)))
+            || idem_response_field_left_out(each.name))
         {
             continue;
         }
@@ -435,8 +438,7 @@ ngx_http_idempotency_save_hidden(ngx_http_request_t *r,
             return NGX_ERROR;
         }
 
-        field->name = ngx_http_idempotency_bytes(&h->key);
-        field->value = ngx_http_idempotency_bytes(&h->value);
+        *field = each;
     }
 
     return NGX_OK;

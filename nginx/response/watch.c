@@ -38,6 +38,8 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
     conf = ctx->conf;
 
     facts.rules = &conf->rules;
+    facts.pin = ctx->pin;
+    facts.has_namespace = (conf->key_space != NULL);
     facts.status = r->headers_out.status;
 
     if (!ctx->refused) {
@@ -87,6 +89,8 @@ ngx_http_idempotency_watch_duplicate(ngx_http_request_t *r,
     {
         return;
     }
+
+    facts.refusing_pin = idem_guard_refusing_pin(ctx->guard);
 
     ngx_http_idempotency_describe_caller(r, ctx, &facts);
     idem_detect_duplicate(&facts);
@@ -194,43 +198,4 @@ ngx_http_idempotency_copy_fields(ngx_pool_t *pool, ngx_list_t *list)
     }
 
     return (struct idem_fields) { all, n };
-}
-
-
-/*
- * All variables that could name a caller are empty, as in "$host $account".  A
- * scope without such variables is shared on purpose.
- */
-
-ngx_uint_t
-ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
-    ngx_http_idempotency_key_t *scope)
-{
-    ngx_uint_t                        *index, empty;
-    ngx_http_variable_value_t         *value;
-    ngx_http_idempotency_main_conf_t  *mcf;
-
-    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
-    empty = 0;
-
-    for (index = scope->value->flushes;
-         index && *index != (ngx_uint_t) -1;
-         index++)
-    {
-        if ((ngx_int_t) *index == mcf->host
-            || (ngx_int_t) *index == mcf->server_name)
-        {
-            continue;
-        }
-
-        value = ngx_http_get_indexed_variable(r, *index);
-
-        if (value && !value->not_found && value->len) {
-            return 0;
-        }
-
-        empty = 1;
-    }
-
-    return empty;
 }

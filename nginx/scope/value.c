@@ -57,8 +57,21 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
                    "The token names no caller: its scope is empty.");
     }
 
-    return ngx_http_idempotency_judge_scope(ctx, conf, conf->scope, &ctx->scope,
-                                            &ctx->trust);
+    if (ngx_http_idempotency_judge_scope(ctx, conf, conf->scope, &ctx->scope,
+                                         &ctx->trust)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    if (ngx_http_idempotency_refuses_anonymous(conf)
+        && ngx_http_idempotency_scope_empty(ctx->request, conf->scope))
+    {
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
+                                            IDEM_PROBLEM_SCOPE_MISSING, NULL);
+    }
+
+    return NGX_OK;
 }
 
 
@@ -185,4 +198,43 @@ ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
 
     return ngx_http_idempotency_judge_scope(ctx, conf, conf->former_scope,
                                             scope, &ctx->former_trust);
+}
+
+
+/*
+ * All variables that could name a caller are empty, as in "$host $account".  A
+ * scope without such variables is shared on purpose.
+ */
+
+ngx_uint_t
+ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *scope)
+{
+    ngx_uint_t                        *index, empty;
+    ngx_http_variable_value_t         *value;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+    empty = 0;
+
+    for (index = scope->value->flushes;
+         index && *index != (ngx_uint_t) -1;
+         index++)
+    {
+        if ((ngx_int_t) *index == mcf->host
+            || (ngx_int_t) *index == mcf->server_name)
+        {
+            continue;
+        }
+
+        value = ngx_http_get_indexed_variable(r, *index);
+
+        if (value && !value->not_found && value->len) {
+            return 0;
+        }
+
+        empty = 1;
+    }
+
+    return empty;
 }

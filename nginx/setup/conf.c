@@ -274,6 +274,16 @@ ngx_http_idempotency_make_rules(ngx_conf_t *cf,
     rules->retry_after_ms = conf->retry_after;
     rules->trace_field = ngx_http_idempotency_bytes(&conf->trace_header);
     rules->hides_cookies = (conf->whoami != NULL);
+    rules->hides_sessions = conf->hides_sessions;
+    rules->keys_are_random = conf->keys_are_random;
+
+    /* a webhook's sender repeats an event until it is accepted, for each host */
+
+    rules->pins_callers = conf->pins_callers && !conf->key_space_body;
+    rules->pins_hosts = conf->pins_hosts && !conf->key_space_body;
+    rules->keeps_redirects = conf->keeps_redirects && !conf->key_space_body
+                             && conf->jsonrpc == NULL;
+
     rules->hidden_count = conf->hide_headers ? conf->hide_headers->nelts : 0;
 
     if (rules->hidden_count == 0) {
@@ -324,6 +334,17 @@ ngx_http_idempotency_guard(ngx_conf_t *cf,
     }
 
     if (ngx_http_idempotency_find_store(cf, conf) != NGX_CONF_OK) {
+        return NGX_CONF_ERROR;
+    }
+
+    if (conf->refuses_local_store && conf->store->kind->in_region
+        && idem_runs_in_kubernetes())
+    {
+        ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
+                      "under Kubernetes, each pod would have its own memory "
+                      "store and execute each key again; use Redis or "
+                      "PostgreSQL, or set \"idempotency_local_store allow\" "
+                      "for the guard in %s:%ui", conf->file, conf->line);
         return NGX_CONF_ERROR;
     }
 
@@ -410,11 +431,6 @@ ngx_http_idempotency_merge_expressions(ngx_conf_t *cf,
     }
 
     ngx_conf_merge_ptr_value(conf->scope, prev->scope, mcf->scope);
-
-    if (conf->scope == mcf->scope) {
-        conf->scope_required = conf->defaults->scope_required;
-    }
-
     ngx_conf_merge_ptr_value(conf->fingerprint, prev->fingerprint,
                              mcf->fingerprint);
 

@@ -80,10 +80,7 @@ ngx_http_idempotency_read_defaults(ngx_conf_t *cf, enum idem_level level)
         }
     }
 
-    /* these two are parameters of other directives */
-
-    text = idem_default_find(IDEM_HOST_MODULE, level, "anonymous");
-    defaults->scope_required = (ngx_strcmp(text, "refuse") == 0);
+    /* this is a parameter of another directive */
 
     text = idem_default_find(IDEM_HOST_MODULE, level, "linger");
 

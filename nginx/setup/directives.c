@@ -64,6 +64,12 @@ static ngx_http_idempotency_choice_t  ngx_http_idempotency_store_errors[] = {
 };
 
 
+/* The words for 0 and for 1. */
+
+#define ngx_http_idempotency_either(no, yes)                                  \
+    (ngx_http_idempotency_choice_t []) { { no, 0 }, { yes, 1 }, { NULL, 0 } }
+
+
 #define NGX_HTTP_IDEMPOTENCY_YEAR  (365 * 24 * 3600 * (ngx_msec_t) 1000)
 
 
@@ -200,6 +206,34 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
       NULL },
+
+    { ngx_string("idempotency_anonymous"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, refuses_anonymous),
+      ngx_http_idempotency_either("share", "refuse") },
+
+    { ngx_string("idempotency_new_credential"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, pins_callers),
+      ngx_http_idempotency_either("execute", "refuse") },
+
+    { ngx_string("idempotency_random_keys"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, keys_are_random),
+      ngx_http_idempotency_either("uuid", "all") },
+
+    { ngx_string("idempotency_other_host"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, pins_hosts),
+      ngx_http_idempotency_either("replay", "refuse") },
 
     { ngx_string("idempotency_fallback_scope"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
@@ -355,6 +389,20 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       offsetof(ngx_http_idempotency_loc_conf_t, correctable),
       NULL },
 
+    { ngx_string("idempotency_redirects"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, keeps_redirects),
+      ngx_http_idempotency_either("release", "record") },
+
+    { ngx_string("idempotency_status_lists"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, has_own_lists),
+      ngx_http_idempotency_either("coupled", "independent") },
+
     { ngx_string("idempotency_outcome"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_1MORE,
       ngx_http_idempotency_set_outcome,
@@ -376,12 +424,26 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       offsetof(ngx_http_idempotency_loc_conf_t, in_doubt),
       NULL },
 
+    { ngx_string("idempotency_ask_proof"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, needs_explicit_proof),
+      ngx_http_idempotency_either("status", "explicit") },
+
     { ngx_string("idempotency_store_error"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
       ngx_http_idempotency_set_choice,
       NGX_HTTP_LOC_CONF_OFFSET,
       offsetof(ngx_http_idempotency_loc_conf_t, store_error_pass),
       &ngx_http_idempotency_store_errors },
+
+    { ngx_string("idempotency_local_store"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, refuses_local_store),
+      ngx_http_idempotency_either("allow", "refuse") },
 
     { ngx_string("idempotency_max_response"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
@@ -417,6 +479,20 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
       NULL },
+
+    { ngx_string("idempotency_session_cookies"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, hides_sessions),
+      ngx_http_idempotency_either("replay", "hide") },
+
+    { ngx_string("idempotency_replay_coding"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, decodes_replays),
+      ngx_http_idempotency_either("recorded", "accepted") },
 
     { ngx_string("idempotency_trace_header"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,

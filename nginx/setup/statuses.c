@@ -255,7 +255,21 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
     rules = &conf->rules.outcomes;
     *rules = idem_judge_rules_default;
 
-    if (conf->retryable || conf->unknown) {
+    if (conf->has_own_lists) {
+
+        /* a status that one list is given leaves the default of the other */
+
+        if (ngx_http_idempotency_rule(cf, &rules->unknown, NULL,
+                                      conf->retryable) != NGX_OK
+            || ngx_http_idempotency_rule(cf, &rules->not_executed, NULL,
+                                         conf->unknown) != NGX_OK)
+        {
+            return NGX_CONF_ERROR;
+        }
+
+        rules->trust_retry_after = !(conf->retryable || conf->unknown);
+
+    } else if (conf->retryable || conf->unknown) {
 
         /* a configuration that was written for 0.1 keeps its meaning */
 
@@ -298,21 +312,23 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
 }
 
 
-/* "idempotency_unknown 5xx" looks cautious, and has a bare 503 release. */
+/* With coupled lists, any "idempotency_unknown" lets a bare 503 release. */
 
 void
 ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location)
 {
     if (conf->retryable == NULL && conf->unknown
-        && ngx_http_idempotency_listed(conf->unknown, IDEM_STATUS_CLASS + 5)
         && ngx_http_idempotency_status_means(conf, 503)
            == IDEM_JUDGED_NOT_EXECUTED)
     {
         ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                       "status 503 releases its key in guarded location \"%V\" "
-                      "in spite of \"idempotency_unknown 5xx\", add 503 to "
-                      "that list or set \"idempotency_retryable\"", location);
+                      "in spite of \"idempotency_unknown%s\", add 503 to "
+                      "that list or set \"idempotency_retryable\"", location,
+                      ngx_http_idempotency_listed(conf->unknown,
+                                                  IDEM_STATUS_CLASS + 5)
+                      ? " 5xx" : "");
     }
 }
 

@@ -17,6 +17,7 @@ const FAILURE = {
   code: "",
   reason: "",
   fields: [],
+  coding: "",
   body: EMPTY,
 };
 

@@ -25,6 +25,7 @@ const { COMMAND, REPLY } = require("./wire");
  * @property {import("./wire").Fields} fields
  * @property {Bytes | undefined} body Undefined: it is not kept.
  * @property {boolean} whole
+ * @property {boolean} [isForeign] The status is that of another API's error.
  * @property {string} outcome The one that the user has chosen, or "".
  */
 
@@ -44,8 +45,8 @@ function writeRequest(out, { route, encoded }, { line, key, operation, label, sc
 }
 
 /** @type {(out: import("./wire").Writer, recording: Recording) => void} */
-function writeRecording(out, { status, whole, outcome, reason, body, fields }) {
-  out.number(status).number(whole).bytes(outcome).bytes(reason, "latin1").bytes(body).fields(fields);
+function writeRecording(out, { status, whole, isForeign = false, outcome, reason, body, fields }) {
+  out.number(status).number(whole).number(isForeign).bytes(outcome).bytes(reason, "latin1").bytes(body).fields(fields);
 }
 
 /**

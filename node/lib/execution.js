@@ -19,6 +19,8 @@ const { REPLY } = require("./wire");
 /** @typedef {import("./response").Head} Head */
 
 class Execution {
+  /** The status of another API's error that the handler has thrown. */
+  foreignStatus = NaN;
   /** @type {"nothing" | "stream" | "other"} What the client has got so far. */
   #sent = "nothing";
   #clientLeft = false;
@@ -136,6 +138,7 @@ class Execution {
       fields,
       body: whole ? body : undefined,
       whole,
+      isForeign: head.status === this.foreignStatus,
       outcome: whole ? chooseOutcome(this.#settings, head, body) : "",
     });
   }

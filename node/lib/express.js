@@ -2,6 +2,7 @@
 "use strict";
 const { Readable, Writable, pipeline } = require("node:stream");
 const { isUint8Array } = require("node:util").types;
+const { expectExpressErrors, noteError } = require("./errors");
 const { toError, warn } = require("./report");
 const { guardRequest } = require("./request");
 const { applyReturned, getHeaders } = require("./response");
@@ -41,7 +42,10 @@ function makeGuard(engine, settings, run = runNext) {
     if (HIDDEN_CLASSES_ARE_SLOW) avoidHiddenClasses(res);
     guardRequest(engine, settings, req, res, {
       request: req,
-      run: (execution) => run(execution, req, res, next),
+      run(execution) {
+        if (execution && settings.watchesErrors) expectExpressErrors(req, execution);
+        run(execution, req, res, next);
+      },
       fail: next,
     });
   };
@@ -132,6 +136,7 @@ function makeRoute(engine, settings, handler) {
     try {
       sendReturned(settings, res, await handler(req), execution);
     } catch (error) {
+      noteError(req, error);
       if (res.headersSent) execution?.giveUp();
       else execution?.capture();
       next(toError(error));

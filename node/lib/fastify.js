@@ -2,6 +2,7 @@
 "use strict";
 const { IncomingMessage } = require("node:http");
 const { tap } = require("./body");
+const { expectErrors, noteError } = require("./errors");
 const { IdemError } = require("./report");
 const { guardRequest } = require("./request");
 const { setHeaders } = require("./response");
@@ -25,6 +26,7 @@ function makeHook(engine, settings) {
       getHeaders: () => new Map(Object.entries(reply.getHeaders()).map(([name, value]) => [name, [name, Array.isArray(value) ? value.slice() : value]])),
       run(execution) {
         execution?.capture();
+        if (execution && settings.watchesErrors) expectErrors(request, execution);
         if (execution && request.raw.httpVersionMajor === 2) executions.set(request, execution);
         done();
       },
@@ -36,6 +38,12 @@ function makeHook(engine, settings) {
       },
     });
   };
+}
+
+/** @type {(request: any, reply: any, error: unknown, done: () => void) => void} */
+function passOnError(request, _reply, error, done) {
+  noteError(request, error);
+  done();
 }
 
 /**
@@ -73,6 +81,7 @@ function makePlugin(engine, configure) {
       this.after(() => {
         const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[IS_GUARD]);
         route.preHandler = [...hooks, Object.assign(makeHook(engine, chosen), { [IS_GUARD]: true })];
+        if (chosen.watchesErrors) route.onError = [route.onError ?? [], passOnError].flat();
         if (this.initialConfig.http2) route.onSend = [route.onSend ?? [], noteDroppedStream].flat();
       });
       route.config = { ...route.config, [SETTINGS]: settings };
@@ -81,6 +90,7 @@ function makePlugin(engine, configure) {
     app.addHook("onRequest", /** @type {Hook} */ (request, _reply, done) => {
       const { config } = request.routeOptions;
       if (request.is404 || config.idempotency === false || !(config.idempotency?.methods ?? settings.methods).includes(request.method)) return done();
+      if (!config[SETTINGS] && settings.optionalMethods.includes(request.method) && !(settings.keyHeader in request.headers)) return done();
       if (config[SETTINGS] !== request.server[SETTINGS]) { // It would have no guard, or the scope of another registration.
         return done(new IdemError("not-guarded", "this route was added before the plugin: await app.register(idem.fastify) first", 500));
       }

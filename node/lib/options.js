@@ -12,9 +12,12 @@ const { Reader, Writer } = require("./wire");
  * @property {number} route Requests with the same number share their warnings.
  * @property {Buffer} encoded
  * @property {string[]} methods
+ * @property {string[]} optionalMethods Those of them whose requests need no key.
  * @property {boolean} required
  * @property {string} keyHeader In lower case.
  * @property {boolean} streams
+ * @property {boolean} watchesErrors
+ * @property {boolean} refusesLocalStore
  * @property {number} lease In milliseconds, like the timeout.
  * @property {number} timeout
  * @property {number} maxBody In bytes, like maxResponse.
@@ -42,6 +45,9 @@ const TYPES = {
   scope: CALLBACK,
   formerScope: CALLBACK,
   trust: TEXT,
+  newCredential: TEXT,
+  randomKeys: TEXT,
+  otherHost: TEXT,
   methods: LIST,
   required: FLAG,
   key: {
@@ -60,14 +66,19 @@ const TYPES = {
   retryAfter: TEXT,
   conflictStatus: TEXT,
   outcome: CALLBACK,
+  redirects: TEXT,
+  foreignErrors: TEXT,
   inDoubt: TEXT,
+  askProof: TEXT,
   ask: CALLBACK,
   transaction: FLAG,
   storeError: TEXT,
+  localStore: TEXT,
   maxBody: TEXT,
   maxResponse: TEXT,
   stream: TEXT,
   hideHeaders: LIST,
+  replayCoding: TEXT,
   docsUrl: TEXT,
 };
 
@@ -144,13 +155,17 @@ function resolve(binding, isJob, fields) {
   /** @type {Record<string, string>} */
   const values = {};
   while (result.hasMore) values[result.text()] = result.text();
+  const methods = values.methods.split(" ");
   return {
     route: routes++ >>> 0,
     encoded,
-    methods: values.methods.split(" "),
+    methods: methods.filter((word) => word !== "optional"),
+    optionalMethods: methods.includes("optional") ? methods.slice(methods.indexOf("optional") + 1) : [],
     required: values.required === "on",
     keyHeader: values.key_header.toLowerCase(),
     streams: values.stream === "on",
+    watchesErrors: values.foreign_errors === "record",
+    refusesLocalStore: values.local_store === "refuse",
     lease: Number(values.lease),
     timeout: Number(values.timeout),
     maxBody: Number(values.max_body),

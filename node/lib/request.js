@@ -3,6 +3,7 @@
 const { OutgoingMessage } = require("node:http");
 const { isUint8Array } = require("node:util").types;
 const { readBody } = require("./body");
+const { decode } = require("./coding");
 const { watch } = require("./connection");
 const { Exchange, noteKeyless } = require("./exchange");
 const { Execution } = require("./execution");
@@ -184,7 +185,7 @@ async function follow(exchange, settings, req, res, framework) {
     tellHandler(req.headers);
     run();
   } else {
-    answer(settings, res, verdict, framework);
+    answer(settings, res, verdict.coding ? await decode(settings, verdict) : verdict, framework);
   }
   connection?.remove(watcher);
 }
@@ -198,6 +199,7 @@ async function follow(exchange, settings, req, res, framework) {
  */
 async function guardRequest(engine, settings, req, res, framework) {
   if (!settings.methods.includes(req.method ?? "")) return framework.run();
+  const isOptional = settings.optionalMethods.includes(req.method ?? "");
   let exchange;
   try {
     if (guarded.has(req))
@@ -207,7 +209,7 @@ async function guardRequest(engine, settings, req, res, framework) {
         500,
       );
     const key = findKey(settings, req, framework.request);
-    if (key !== undefined || settings.required) {
+    if (key !== undefined || (settings.required && !isOptional)) {
       if (res.headersSent && !res.writableEnded)
         throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
       guarded.add(req);
@@ -221,7 +223,8 @@ async function guardRequest(engine, settings, req, res, framework) {
   }
   if (exchange) return follow(exchange, settings, req, res, framework);
   tellHandler(req.headers);
-  res.once?.("finish", () => noteKeyless(engine, settings, res.statusCode, listRequestFields(settings, req)));
+  if (!isOptional)
+    res.once?.("finish", () => noteKeyless(engine, settings, res.statusCode, listRequestFields(settings, req)));
   return framework.run();
 }
 

@@ -24,6 +24,7 @@ const EMPTY = Buffer.alloc(0);
  * @property {string} code
  * @property {string} reason
  * @property {Fields} fields
+ * @property {string} coding Of a body that must be decoded for its client, or "".
  * @property {Buffer} body
  */
 
@@ -154,6 +155,7 @@ class Reader {
       code: this.text(),
       reason: this.text(),
       fields: this.fields(),
+      coding: this.text(),
       body: this.bytes(),
     };
   }

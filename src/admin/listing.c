@@ -6,6 +6,7 @@
 
 #include "../base/container.h"
 #include "../base/grow.h"
+#include "../engine/pin.h"
 #include "describe.h"
 #include "resolve.h"
 
@@ -34,6 +35,8 @@ take_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem_ce
 	struct idem_listing_read *read;
 	struct idem_doubt doubt;
 
+	if (idem_id_is_pin(id) && !listing->show_pins)
+		return;
 	if (!idem_cell_is_in_doubt(cell) || idem_doubt_read(cell, 0, &doubt)) {
 		listing->found(listing, id, cell);
 		return;

@@ -16,6 +16,7 @@ struct idem_listing {
 	void (*found)(struct idem_listing *listing, const struct idem_id *id, const struct idem_cell *cell);
 	void (*done)(struct idem_listing *listing);
 	bool show_labels; /* of keys in doubt, even with "encrypt-labels" */
+	bool show_pins;   /* which are no keys: engine/pin.h */
 
 	/* Private. */
 	struct idem_store *store;

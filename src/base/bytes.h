@@ -48,4 +48,19 @@ idem_bytes_split(struct idem_bytes *rest, char separator)
 	return part;
 }
 
+/* Drops the spaces and tabs at both ends. */
+static inline struct idem_bytes
+idem_bytes_trim(struct idem_bytes bytes)
+{
+	const char *text = bytes.data;
+	size_t start = 0;
+
+	while (bytes.len > 0 && (text[bytes.len - 1] == ' ' || text[bytes.len - 1] == '\t'))
+		bytes.len--;
+	while (start < bytes.len && (text[start] == ' ' || text[start] == '\t'))
+		start++;
+	(void)idem_bytes_take(&bytes, start);
+	return bytes;
+}
+
 #endif

@@ -71,8 +71,19 @@ phase_after_failure(const struct idem_guard *guard)
 static bool
 may_have_won(const struct idem_guard *guard)
 {
+	if (guard->pin_stage != IDEM_PIN_IDLE)
+		return guard->pin_verdict == IDEM_EXECUTE;
 	return guard->op.status == IDEM_E_INDOUBT && guard->op.verb != IDEM_RESOLVE_DONE &&
 	       guard->former_id.stage == IDEM_FORMER_SWAP;
+}
+
+static void
+release_unused_lock(struct idem_guard *guard)
+{
+	if (may_have_won(guard)) {
+		guard->lease_until_ms = idem_guard_now(guard) + guard->op.policy.lease_ms;
+		idem_guard_release_behind(guard, &guard->op.won, guard->op.attempt);
+	}
 }
 
 static int
@@ -83,11 +94,7 @@ claim_failed(struct idem_guard *guard)
 	guard->phase = phase_after_failure(guard);
 	if (guard->phase == IDEM_GUARD_OVER)
 		memset(&guard->op.found, 0, sizeof guard->op.found);
-	if (may_have_won(guard)) {
-		/* Let go of it. */
-		guard->lease_until_ms = idem_guard_now(guard) + guard->op.policy.lease_ms;
-		idem_guard_release_behind(guard, &guard->op.won, guard->op.attempt);
-	}
+	release_unused_lock(guard);
 	return IDEM_OK;
 }
 
@@ -121,6 +128,7 @@ claim_decided(struct idem_guard *guard)
 	guard->phase = guard->verdict == IDEM_IN_DOUBT ? IDEM_GUARD_DOUBTING : IDEM_GUARD_OVER;
 	guard->owner = guard->op.found.tag;
 	guard->attempt = guard->op.found.attempt;
+	release_unused_lock(guard);
 	return IDEM_OK;
 }
 
@@ -153,6 +161,7 @@ idem_guard_claim_by(struct idem_guard *guard, enum idem_verb verb)
 {
 	guard->phase = IDEM_GUARD_CLAIMING;
 	guard->op.verb = verb;
+	guard->pin_stage = IDEM_PIN_IDLE;
 	if (idem_guard_op_start(guard, claim_ended) == IDEM_PENDING)
 		return IDEM_PENDING;
 	return claim_decided(guard);

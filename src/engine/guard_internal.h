@@ -5,6 +5,7 @@
 #include <idem/guard.h>
 
 #include "doubt.h"
+#include "pin.h"
 
 /* Longer than this between two tries of something that failed is never needed. */
 #define IDEM_GUARD_MAX_DELAY_MS 1000
@@ -48,6 +49,23 @@ struct idem_replaced {
 	uint8_t payload[];
 };
 
+/* See guard_pin.c. */
+enum idem_pin_stage {
+	IDEM_PIN_IDLE,
+	IDEM_PIN_READING,
+	IDEM_PIN_WRITING,
+	IDEM_PIN_READING_RIVAL,
+	IDEM_PIN_REFUSED,
+	IDEM_PIN_FAILED,
+};
+
+struct idem_pin {
+	struct idem_id id;
+	struct idem_fingerprint owner; /* the id of the request's cell, or a hash of its host */
+	struct idem_tag seen_tag;
+	uint8_t record[IDEM_LABEL_PAYLOAD_MAX];
+};
+
 struct idem_guard {
 	struct idem_guard_env *env;
 	const struct idem_guard_events *events;
@@ -60,6 +78,20 @@ struct idem_guard {
 	bool met_other_trust;
 	bool requires_known;
 	bool is_interim;
+
+	/* See pin.h. */
+	enum idem_pin_kind pin_kind;
+	enum idem_pin_stage pin_stage;
+	enum idem_verdict pin_verdict; /* of the key's own cell, which stands if the pin admits the request */
+	struct idem_bytes pin_text;
+	struct idem_pin *pin; /* NULL until it is needed */
+
+	/* See guard_redirect.h. */
+	struct idem_bytes target;
+	uint64_t location; /* a hash, if the execution redirects */
+	bool redirects;
+	bool seeks_redirect; /* no record so far redirects to the target, so op.id may only be read */
+	uint8_t hops;
 
 	enum idem_guard_phase phase;
 	bool detached; /* the host has called free() */
@@ -148,6 +180,19 @@ void idem_guard_trust_mark(const struct idem_guard *guard, struct idem_tag *tag)
 
 /* Hides a cell of the other kind from the result of guard->io. */
 void idem_guard_trust_filter(struct idem_guard *guard);
+
+/* guard_pin.c: both return true if guard->io is the next io, and false if the op has ended */
+
+/* A claim or a resolution has its verdict. */
+bool idem_guard_pin_begin(struct idem_guard *guard) IDEM_MUST_CHECK;
+bool idem_guard_pin_step(struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/* guard_redirect.c */
+
+void idem_guard_redirect_mark(const struct idem_guard *guard, struct idem_tag *tag);
+
+/* guard->io has found another request's cell.  True: that is a redirect, and op.id is now the next id. */
+bool idem_guard_follow_redirect(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 /* guard_note.c: the label and the note */
 

@@ -148,24 +148,53 @@ adapt_swap(struct idem_guard *guard)
 	if (guard->replaced != NULL)
 		adapt_to_replaced(guard);
 	/* If the key must be known, a swap that would create its cell replaces nothing by nothing instead. */
-	if (guard->requires_known && guard->phase == IDEM_GUARD_CLAIMING && idem_tag_is_zero(&io->expect))
+	if ((guard->requires_known || guard->seeks_redirect) && guard->phase == IDEM_GUARD_CLAIMING &&
+	    idem_tag_is_zero(&io->expect))
 		io->write = (struct idem_cell){.state = IDEM_ABSENT, .fingerprint = io->write.fingerprint};
 	idem_guard_former_id_begin(guard);
 }
 
-/* True: guard->io is the next one to perform. */
+/* Each of these three returns true if guard->io is the next one to perform. */
+
+static bool
+follow_mismatch(struct idem_guard *guard)
+{
+	guard->op.status = IDEM_OK;
+	guard->op.verdict = IDEM_MISMATCH;
+	if (guard->op.verb != IDEM_CLAIM || !idem_guard_follow_redirect(guard) ||
+	    !idem_step(&guard->op, NULL, &guard->io))
+		return false;
+	adapt_swap(guard);
+	return true;
+}
+
+/* A guard whose host has left executes nothing, so it needs no pin. */
+static bool
+follow_verdict(struct idem_guard *guard)
+{
+	if (guard->phase != IDEM_GUARD_CLAIMING || guard->op.status != IDEM_OK || guard->detached)
+		return false;
+	if (guard->op.verdict == IDEM_MISMATCH)
+		return follow_mismatch(guard);
+	return guard->pin_kind != IDEM_PIN_NONE && idem_guard_pin_begin(guard);
+}
+
 static bool
 step(struct idem_guard *guard)
 {
 	struct idem_io *io = &guard->io;
 	bool another = false;
 
+	if (guard->phase == IDEM_GUARD_CLAIMING && guard->pin_stage != IDEM_PIN_IDLE)
+		return idem_guard_pin_step(guard);
 	if (guard->phase == IDEM_GUARD_CLAIMING && io->status == IDEM_OK) {
 		idem_guard_trust_filter(guard);
 		if (!io->applied && io->seen.state != IDEM_ABSENT)
 			guard->key_used = true;
 		if (idem_guard_former_id_step(guard))
 			return true;
+		if (guard->seeks_redirect)
+			return follow_mismatch(guard);
 		if (guard->requires_known && io->applied && io->write.state == IDEM_ABSENT) {
 			guard->op.status = IDEM_OK;
 			guard->op.verdict = IDEM_LOST;
@@ -174,7 +203,7 @@ step(struct idem_guard *guard)
 		another = guard->former.count > 0 && idem_guard_match_former(guard);
 	}
 	if (!another && !idem_step(&guard->op, io, io))
-		return false;
+		return follow_verdict(guard);
 	adapt_swap(guard);
 	return true;
 }
@@ -274,6 +303,8 @@ idem_guard_op_repeat(struct idem_guard *guard, void (*op_ended)(struct idem_guar
 		return end(guard, IDEM_E_RANDOM);
 	if (op->verb != IDEM_RENEW)
 		idem_guard_trust_mark(guard, &op->fresh);
+	if (guard->redirects && op->verb == IDEM_COMPLETE)
+		idem_guard_redirect_mark(guard, &op->fresh);
 	if (guard->is_interim && (op->verb == IDEM_COMPLETE || op->verb == IDEM_RESOLVE_DONE))
 		memcpy(op->fresh.b + IDEM_MARK_AT, IDEM_INTERIM_MARK, sizeof IDEM_INTERIM_MARK);
 	if (!idem_step(op, NULL, &guard->io))

@@ -52,6 +52,10 @@ static const struct {
 		{503, "caller-unavailable", "The caller cannot be identified at the moment",
                  "This attempt was not executed, because this service cannot check who sent it. An earlier "
                  "one may have been. Retry later with the same key."},
+	[IDEM_PROBLEM_CALLER_CHANGED] =
+		{409, "caller-changed", "Idempotency-Key was first sent by another caller",
+                 "This request was already sent with other credentials, and may have been executed. Do not "
+                 "send it with a new key: check whether it took effect."},
 };
 
 const char *

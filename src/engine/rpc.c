@@ -42,7 +42,8 @@ idem_rpc_status_of(enum idem_problem_code code)
 {
 	if (code == IDEM_PROBLEM_IN_PROGRESS || idem_problem_status(code) == 503)
 		return 14; /* UNAVAILABLE, which retry policies repeat */
-	if (code == IDEM_PROBLEM_OUTCOME_UNKNOWN || code == IDEM_PROBLEM_KEY_EXPIRED)
+	if (code == IDEM_PROBLEM_OUTCOME_UNKNOWN || code == IDEM_PROBLEM_KEY_EXPIRED ||
+	    code == IDEM_PROBLEM_CALLER_CHANGED)
 		return 9; /* FAILED_PRECONDITION */
 	if (code == IDEM_PROBLEM_RESPONSE_NOT_KEPT)
 		return 6; /* ALREADY_EXISTS */

@@ -48,8 +48,8 @@ idem_jwt_expires(struct idem_bytes text)
 }
 
 /* Ignores case, "_", "-" and a namespace, as in "https://example.com/tenant_id" or "custom:tenantId". */
-static bool
-suggests_tenant(struct idem_bytes name)
+bool
+idem_name_suggests_tenant(struct idem_bytes name)
 {
 	static const char *const words[] = {
 		"tid",          "tenant",         "tenantid",       "org",        "orgid", "orgcode",
@@ -92,7 +92,7 @@ idem_jwt_tenants(const struct idem_json *json, char *out)
 	for (struct idem_json_value *each = json->values + 1; each < end; each = idem_json_after(each + 1)) {
 		struct idem_bytes name = idem_json_text(json, each);
 		struct idem_jose_object inner = {.json = json, .value = each + 1};
-		bool is_tenant = suggests_tenant(name);
+		bool is_tenant = idem_name_suggests_tenant(name);
 
 		/* Firebase has "firebase": {"tenant": ...}, Clerk "o": {"id": ...}, Keycloak "organization":
 		 * [...]. */

@@ -7,6 +7,9 @@
 /* Returns when the first JWT within text expires, in Unix seconds, or IDEM_JWT_NEVER. */
 int64_t idem_jwt_expires(struct idem_bytes text);
 
+/* Tells whether a claim or a header has a name such as "org_id" or "Tenant-Id". */
+bool idem_name_suggests_tenant(struct idem_bytes name);
+
 /*
  * Writes the JSON Pointer and the text of each claim whose name suggests a tenant, each followed by a NUL.
  * Returns the length, which is at most twice that of the claims' JSON.

@@ -62,6 +62,7 @@ write_reply(struct idem_exchange *base, const struct idem_reply *reply)
 	idem_wire_write_bytes(out, idem_bytes_of(reply->code));
 	idem_wire_write_bytes(out, reply->reason);
 	idem_wire_write_fields(out, reply->fields);
+	idem_wire_write_bytes(out, reply->coding);
 	idem_wire_write_bytes(out, reply->body);
 	if (!channel->flush.armed) {
 		channel->flush.fire = flush;
@@ -268,6 +269,7 @@ respond(struct idem_exchange *exchange, struct idem_bytes in)
 	struct idem_field *array;
 
 	recording.is_whole = idem_wire_read_number(&in);
+	recording.is_foreign = idem_wire_read_number(&in);
 	recording.outcome = idem_judgement_parse(idem_wire_read_bytes(&in));
 	recording.reason = idem_wire_read_bytes(&in);
 	recording.body = idem_wire_read_bytes(&in);

@@ -8,14 +8,14 @@
  *
  *   BEGIN    route, the head as bytes, and the body up to the end
  *   KEYLESS  route, the response's status, the request's fields; it has no exchange
- *   RESPOND  status, is_whole, the outcome's word, reason, body, fields
+ *   RESPOND  status, is_whole, is_foreign, the outcome's word, reason, body, fields
  *
  *   route    a number, and the options as bytes.  Requests with the same of both share their detectors.
  *   options  a number that is 1 for a job, and fields with the names and values of settings.c
  *   head     line, key, operation, label, then bytes and is_text of the scope and of the former one, fields
  *
  * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, the key's id, code,
- * reason, fields and body.
+ * reason, fields, coding and body.
  */
 #ifndef IDEM_HOST_CHANNEL_H
 #define IDEM_HOST_CHANNEL_H

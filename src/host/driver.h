@@ -90,6 +90,7 @@ struct idem_reply {
 	bool is_repeat;   /* of a warning that was logged within the last minute */
 	unsigned status;
 	struct idem_bytes reason, body;
+	struct idem_bytes coding; /* of a body that the host must decode; the fields do not name it */
 	struct idem_fields fields;
 };
 
@@ -123,6 +124,15 @@ struct idem_route {
  */
 IDEM_PRIVATE_API void idem_route_configure(struct idem_route *route, const struct idem_settings *settings);
 
+enum idem_method_rule {
+	IDEM_METHOD_UNGUARDED,
+	IDEM_METHOD_OPTIONAL, /* a request without a key passes, and needs no exchange */
+	IDEM_METHOD_GUARDED,
+};
+
+IDEM_PRIVATE_API enum idem_method_rule idem_route_find_method(const struct idem_route *route,
+                                                              struct idem_bytes method);
+
 struct idem_scope {
 	struct idem_bytes bytes;
 	bool is_text; /* it is UTF-8, from a language that reads headers as Latin-1 */
@@ -142,6 +152,7 @@ struct idem_head {
 struct idem_recording {
 	unsigned status; /* 0: there is none */
 	bool is_whole;
+	bool is_foreign;             /* its status comes from the error of another API */
 	bool took_claim;             /* the handler has got the claim from the guard */
 	enum idem_judgement outcome; /* the one that the program has chosen, if any */
 	struct idem_bytes reason;
@@ -183,7 +194,10 @@ struct idem_exchange {
 	struct idem_id former_id;
 	enum idem_trust trust, former_trust;
 	char label[IDEM_LABEL_MAX + 1]; /* with the first byte that is cut off */
-	bool has_outer;                 /* its client is another Idem */
+	struct idem_bytes host;         /* in lower case, without a port */
+	char host_text[256];
+	enum idem_pin_kind pin;
+	bool has_outer; /* its client is another Idem */
 
 	/* What has happened. */
 	struct idem_timer limit, linger;

@@ -4,6 +4,7 @@
 #include "../base/container.h"
 #include "../engine/doubt.h"
 #include "../engine/guard_lease.h"
+#include "../engine/guard_redirect.h"
 #include "exchange.h"
 
 static void follow_claim(struct idem_guard *guard, void *data);
@@ -251,6 +252,10 @@ follow_answer(struct idem_exchange *exchange, const struct idem_recording *recor
 		await_verdict(exchange, idem_guard_resolve_retry(exchange->guard));
 		return;
 	}
+	/* These are more often a failed lookup than the attempt's own response. */
+	if (exchange->route->settings.needs_explicit_proof && evidence.configured == IDEM_JUDGED_NONE &&
+	    (evidence.status == 404 || evidence.status >= 500))
+		evidence.configured = IDEM_JUDGED_UNKNOWN;
 	if (evidence.answered &&
 	    !idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence))) {
 		idem_exchange_warn(exchange, IDEM_WARN_ASK_UNUSABLE, NULL);
@@ -321,6 +326,7 @@ follow_claim(struct idem_guard *guard, void *data)
 		.verdict = idem_guard_verdict(guard),
 		.key_used = exchange->was_asked || idem_guard_key_used(guard),
 		.met_other_trust = idem_guard_met_other_trust(guard),
+		.refusing_pin = idem_guard_refusing_pin(guard),
 		.offered_body = exchange->offered_body,
 		.may_wait = idem_guard_verdict(guard) == IDEM_IN_PROGRESS && admit_waiter(exchange),
 		.may_ask = exchange->route->rules.in_doubt == IDEM_HTTP_DOUBT_ASK && !exchange->was_asked,
@@ -349,11 +355,24 @@ follow_claim(struct idem_guard *guard, void *data)
 
 /* ---- commands ---- */
 
+static void
+set_pin(struct idem_exchange *exchange)
+{
+	const struct idem_bytes key = {exchange->key.text, exchange->key.len};
+	const struct idem_http_sender sender = {key, key, exchange->host, exchange->trust,
+	                                        exchange->has_outer};
+	struct idem_bytes text = {0};
+
+	exchange->pin = idem_http_choose_pin(&exchange->route->rules, &sender, &text);
+	idem_guard_set_pin(exchange->guard, exchange->pin, text);
+}
+
 void
 idem_exchange_begin(struct idem_exchange *exchange)
 {
 	static const struct idem_guard_events events = {follow_claim, follow_settlement, note_lost_lease};
 	struct idem_driver *driver = exchange->route->driver;
+	struct idem_bytes target = exchange->head.line;
 
 	if (idem_guard_new(driver->env, &exchange->request, &events, exchange, &exchange->guard) != IDEM_OK) {
 		finish(exchange, IDEM_HTTP_FAIL, NULL);
@@ -364,10 +383,47 @@ idem_exchange_begin(struct idem_exchange *exchange)
 	idem_guard_set_trust(exchange->guard, exchange->trust, exchange->former_trust);
 	if (exchange->head.former_scope.bytes.len > 0)
 		idem_guard_set_former_id(exchange->guard, &exchange->former_id);
+	(void)idem_bytes_split(&target, ' ');
+	idem_guard_set_target(exchange->guard, target);
+	set_pin(exchange);
 	exchange->limit.fire = time_out;
 	exchange->linger.fire = stop_lingering;
 	idem_exchange_watch_key(exchange);
 	await_verdict(exchange, idem_guard_begin(exchange->guard));
+}
+
+/* Such a status says that the other API has done nothing.  The handler may have, unless a transaction undid
+ * it. */
+static void
+distrust_status(struct idem_exchange *exchange)
+{
+	struct idem_evidence *evidence = &exchange->evidence;
+	enum idem_judgement outcome = idem_http_judge_last_try(&exchange->route->rules, evidence);
+
+	if (evidence->claim_sent || evidence->said != IDEM_JUDGED_NONE ||
+	    evidence->configured != IDEM_JUDGED_NONE ||
+	    (outcome != IDEM_JUDGED_NOT_EXECUTED && outcome != IDEM_JUDGED_REFUSED))
+		return;
+	evidence->configured = IDEM_JUDGED_EXECUTED;
+	idem_exchange_warn(exchange, IDEM_WARN_FOREIGN_ERROR, NULL);
+}
+
+static void
+take_response(struct idem_exchange *exchange, const struct idem_recording *recording)
+{
+	const struct idem_http_rules *rules = &exchange->route->rules;
+
+	if (recording->took_claim)
+		note_claim(exchange);
+	idem_exchange_read_response(exchange, recording);
+	if (recording->is_foreign && exchange->route->settings.keeps_foreign_errors)
+		distrust_status(exchange);
+	if (idem_http_is_kept_redirect(rules, &exchange->evidence) &&
+	    idem_guard_note_redirect(exchange->guard, find_field(recording->fields, "Location")))
+		idem_http_note_redirect(rules, &exchange->evidence);
+	idem_exchange_watch_response(exchange, recording);
+	exchange->timed_out = exchange->is_late && !exchange->evidence.answered;
+	settle(exchange);
 }
 
 static void
@@ -390,12 +446,7 @@ obey_while_executing(struct idem_exchange *exchange, enum idem_command command,
 		settle(exchange);
 		break;
 	case IDEM_COMMAND_RESPOND:
-		if (recording->took_claim)
-			note_claim(exchange);
-		idem_exchange_read_response(exchange, recording);
-		idem_exchange_watch_response(exchange, recording);
-		exchange->timed_out = exchange->is_late && !exchange->evidence.answered;
-		settle(exchange);
+		take_response(exchange, recording);
 		break;
 	default:
 		break;

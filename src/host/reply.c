@@ -133,6 +133,22 @@ find_resumption(const struct idem_exchange *exchange, const struct idem_response
 	return has_events ? idem_http_skip_events(record->body, last_id) : 0;
 }
 
+/* Returns the coding of the body if the client does not accept it, and else nothing. */
+static struct idem_bytes
+find_unwanted_coding(const struct idem_exchange *exchange, const struct idem_response *record)
+{
+	struct idem_bytes run = record->field_run;
+	struct idem_field field;
+
+	while (exchange->route->settings.decodes_replays && record->body.len > 0 &&
+	       idem_response_next(&run, &field))
+		if (IS_NAMED(field.name, "Content-Encoding") &&
+		    !idem_http_accepts_coding(find_field(exchange->head.fields, "Accept-Encoding"),
+		                              field.value))
+			return field.value;
+	return (struct idem_bytes){0};
+}
+
 /* fields has room for those of the record, and two more. */
 static void
 send_record(struct idem_exchange *exchange, const struct idem_response *record, struct idem_field *fields)
@@ -152,11 +168,12 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 		rules.hides_sessions = false;
 	} else {
 		fields[count++] = make_field("Idempotent-Replayed", "true");
+		reply.coding = find_unwanted_coding(exchange, record);
 		skipped = idem_bytes_take(&reply.body, find_resumption(exchange, record)).len;
 	}
 	while (idem_http_next_replayed(&rules, &run, &field))
 		if (idem_http_is_valid_field(field) && !idem_response_field_left_out(field.name) &&
-		    !(skipped > 0 && idem_http_describes_body(field.name)))
+		    !((skipped > 0 || reply.coding.len > 0) && idem_http_describes_body(field.name)))
 			fields[count++] = field;
 	count +=
 		tell_outer(exchange, is_refusal ? IDEM_JUDGED_REFUSED : IDEM_JUDGED_EXECUTED, fields + count);

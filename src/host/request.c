@@ -120,6 +120,20 @@ make_ids(struct idem_exchange *exchange)
 	return idem_id_make(head->scope.bytes, &exchange->key, &exchange->request.id) == IDEM_OK;
 }
 
+/* Writes the host as nginx would: in lower case, without a port or a final dot. */
+static struct idem_bytes
+read_host(struct idem_fields fields, char *buf, size_t size)
+{
+	struct idem_bytes value = find_field(fields, "Host"), name;
+	size_t len = 0;
+
+	if (value.len == 0)
+		value = find_field(fields, ":authority");
+	for (name = idem_bytes_split(&value, ':'); len < name.len && len < size; len++)
+		buf[len] = idem_ascii_lower(((const char *)name.data)[len]);
+	return (struct idem_bytes){buf, len - (len > 0 && buf[len - 1] == '.')};
+}
+
 /* ---- the label ---- */
 
 static void
@@ -163,6 +177,7 @@ idem_exchange_identify(struct idem_exchange *exchange)
 		(struct idem_policy){.ttl_ms = route->settings.ttl_ms,
 	                             .lease_ms = route->settings.lease_ms,
 	                             .retry_in_doubt = route->rules.in_doubt == IDEM_HTTP_DOUBT_RETRY};
+	exchange->host = read_host(exchange->head.fields, exchange->host_text, sizeof exchange->host_text);
 	make_label(exchange);
 	return fail_unless(exchange,
 	                   make_ids(exchange) &&

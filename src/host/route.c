@@ -33,6 +33,10 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 		.key = IDEM_KEY_RULES_DEFAULT,
 		.key_required = settings->required,
 		.outcomes = choose_outcomes(settings),
+		.pins_callers = settings->pins_callers,
+		.pins_hosts = settings->pins_hosts,
+		.keys_are_random = settings->keys_are_random,
+		.keeps_redirects = settings->keeps_redirects,
 		.in_doubt = choose_doubt_rule(settings),
 		.pass_store_errors = settings->passes_store_errors,
 		.conflict_status = settings->conflict_is_429 ? 429 : 409,
@@ -49,4 +53,20 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 	                                             .json_max = IDEM_ROUTE_JSON_MAX};
 	route->usual_outcomes = &route->rules.outcomes;
 	route->detector = (struct idem_detector){.recent = &route->driver->recent, .signs = &route->signs};
+}
+
+enum idem_method_rule
+idem_route_find_method(const struct idem_route *route, struct idem_bytes method)
+{
+	enum idem_method_rule rule = IDEM_METHOD_GUARDED;
+
+	for (struct idem_bytes rest = route->settings.methods; rest.len > 0;) {
+		struct idem_bytes word = idem_bytes_split(&rest, ' ');
+
+		if (idem_bytes_is(word, "optional"))
+			rule = IDEM_METHOD_OPTIONAL;
+		else if (idem_bytes_equal(word, method))
+			return rule;
+	}
+	return IDEM_METHOD_UNGUARDED;
 }

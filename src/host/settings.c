@@ -54,10 +54,14 @@ is_method(struct idem_bytes name)
 static bool
 are_methods(struct idem_bytes list)
 {
-	while (is_method(idem_bytes_split(&list, ' ')))
+	for (;;) {
+		struct idem_bytes word = idem_bytes_split(&list, ' ');
+
 		if (list.len == 0)
-			return true;
-	return false;
+			return is_method(word);
+		if (!is_method(word) && !idem_bytes_is(word, "optional"))
+			return false;
+	}
 }
 
 /* It stands between "<" and ">" in a Link field, and gets a fragment. */
@@ -89,7 +93,10 @@ static const struct option options[] = {
 	{"key_header", AT(key_header), TEXT, .accepts = is_header_name, .expected = "a header's name"},
 	{"computed_key", AT(computes_key), FLAG},
 	{"required", AT(required), FLAG},
-	{"anonymous", AT(refuses_anonymous), ONE_OF("share", "refuse")},
+	{"anonymous", AT(refuses_anonymous), ONE_OF("share", "refuse"), .is_for_adapter = true},
+	{"new_credential", AT(pins_callers), ONE_OF("execute", "refuse"), .is_for_adapter = true},
+	{"random_keys", AT(keys_are_random), ONE_OF("uuid", "all"), .is_for_adapter = true},
+	{"other_host", AT(pins_hosts), ONE_OF("replay", "refuse"), .is_for_adapter = true},
 	{"labels", AT(has_labels), FLAG},
 	{"trust", AT(trust), ONE_OF("any", "verified", "unverified", "auto")},
 	{"fingerprint_body", AT(body_mode), ONE_OF("raw", "json", "off")},
@@ -107,6 +114,10 @@ static const struct option options[] = {
 	{"statuses", AT(has_old_statuses), ONE_OF("gateway", "0.1"), .is_for_adapter = true},
 	{"in_doubt", AT(retries_doubts), ONE_OF("reject", "retry")},
 	{"ask", AT(asks), FLAG},
+	{"redirects", AT(keeps_redirects), ONE_OF("release", "record"), .is_for_adapter = true},
+	{"ask_proof", AT(needs_explicit_proof), ONE_OF("status", "explicit")},
+	{"foreign_errors", AT(keeps_foreign_errors), ONE_OF("release", "record")},
+	{"local_store", AT(refuses_local_store), ONE_OF("allow", "refuse"), .is_for_adapter = true},
 	{"transaction", AT(sends_claim), FLAG},
 	{"store_error", AT(passes_store_errors), ONE_OF("fail", "pass")},
 
@@ -116,6 +127,7 @@ static const struct option options[] = {
 	{"stream", AT(streams), ONE_OF("auto", "on")},
 	{"resume", AT(resumes), FLAG, .is_for_adapter = true},
 	{"session_cookies", AT(hides_sessions), ONE_OF("replay", "hide"), .is_for_adapter = true},
+	{"replay_coding", AT(decodes_replays), ONE_OF("recorded", "accepted")},
 	{"hide_headers", AT(hide_headers), TEXT, .accepts = are_header_names,
          .expected = "a list of up to 32 names of headers"},
 	{"docs_url", AT(docs_url), TEXT, .accepts = is_docs_url,

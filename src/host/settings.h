@@ -28,6 +28,7 @@ struct idem_settings {
 	struct idem_bytes methods, key_header;
 	uint64_t computes_key; /* the program gives the key as text, instead of key_header */
 	uint64_t required, refuses_anonymous, has_labels;
+	uint64_t pins_callers, pins_hosts, keys_are_random;
 	uint64_t trust;     /* enum idem_trust_setting */
 	uint64_t body_mode; /* enum idem_body_mode */
 
@@ -37,9 +38,11 @@ struct idem_settings {
 
 	/* Outcomes. */
 	uint64_t has_old_statuses, retries_doubts, asks, sends_claim, passes_store_errors;
+	uint64_t keeps_redirects, keeps_foreign_errors, needs_explicit_proof, refuses_local_store;
 
 	/* Responses. */
-	uint64_t retry_after_ms, conflict_is_429, doubt_is_5xx, streams, resumes, hides_sessions;
+	uint64_t retry_after_ms, conflict_is_429, doubt_is_5xx, streams, resumes, hides_sessions,
+		decodes_replays;
 	struct idem_bytes hide_headers, docs_url;
 };
 

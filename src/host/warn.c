@@ -93,20 +93,6 @@ begin_facts(struct idem_exchange *exchange)
 	                           .list_fields = list_fields};
 }
 
-/* Writes the host as nginx would: in lower case, without a port or a final dot. */
-static struct idem_bytes
-read_host(struct idem_fields fields, char buf[IDEM_SUBJECT_SIZE])
-{
-	struct idem_bytes value = find_field(fields, "Host"), name;
-	size_t len = 0;
-
-	if (value.len == 0)
-		value = find_field(fields, ":authority");
-	for (name = idem_bytes_split(&value, ':'); len < name.len && len < IDEM_SUBJECT_SIZE; len++)
-		buf[len] = idem_ascii_lower(((const char *)name.data)[len]);
-	return (struct idem_bytes){buf, len - (len > 0 && buf[len - 1] == '.')};
-}
-
 /* Adds the host and the token's tenants.  The program has verified the token, if it trusts its caller at all.
  */
 static void
@@ -114,10 +100,10 @@ detect_with_caller(struct idem_exchange *exchange, struct idem_facts *facts,
                    void (*detect)(const struct idem_facts *facts))
 {
 	struct idem_bytes token = find_field(exchange->head.fields, "Authorization");
-	char host[IDEM_SUBJECT_SIZE], *claims = NULL;
+	char *claims = NULL;
 
 	facts->id = &exchange->request.id;
-	facts->host = read_host(exchange->head.fields, host);
+	facts->host = exchange->host;
 	if (token.len > 0 &&
 	    (facts->detector->executions < ALL_TOKENS_UNTIL || facts->id->b[0] % TOKEN_SAMPLE == 0))
 		claims = malloc(3 * token.len);
@@ -136,6 +122,7 @@ idem_exchange_watch_response(struct idem_exchange *exchange, const struct idem_r
 	facts.scope = exchange->head.scope.bytes;
 	facts.names_nobody = facts.scope.len == 0;
 	facts.kept_until = (int64_t)time(NULL) + (int64_t)(exchange->request.policy.ttl_ms / 1000);
+	facts.pin = exchange->pin;
 	facts.status = recording->status;
 	facts.response_fields = recording->fields;
 	detect_with_caller(exchange, &facts, idem_detect_execution);
@@ -146,6 +133,7 @@ idem_exchange_watch_duplicate(struct idem_exchange *exchange)
 {
 	struct idem_facts facts = begin_facts(exchange);
 
+	facts.refusing_pin = idem_guard_refusing_pin(exchange->guard);
 	/* A fault of the former scope is already cured. */
 	if (memcmp(idem_guard_found_id(exchange->guard), &exchange->request.id, IDEM_ID_LEN) == 0)
 		detect_with_caller(exchange, &facts, idem_detect_duplicate);

@@ -5,18 +5,36 @@
 
 #define UUID_LEN 36
 
+/* Reads the UUID at the end of a key, and returns the digit of its version, or 0: RFC 9562, section 4. */
+static int
+read_uuid(struct idem_bytes key, struct idem_key *uuid)
+{
+	static const struct idem_key_rules rules = {IDEM_KEY_LENIENT, IDEM_KEY_UUID_NOCASE, 1, IDEM_KEY_MAX};
+
+	if (key.len < UUID_LEN)
+		return 0;
+	key = (struct idem_bytes){(const char *)key.data + key.len - UUID_LEN, UUID_LEN};
+	return idem_key_from_text(&rules, key, uuid) == IDEM_KEY_OK && strchr("89ab", uuid->text[19]) != NULL
+	               ? uuid->text[14]
+	               : 0;
+}
+
+bool
+idem_http_is_random(struct idem_bytes key)
+{
+	struct idem_key uuid;
+	int version = read_uuid(key, &uuid);
+
+	return version == '4' || version == '7';
+}
+
 /* RFC 9562, section 5.7: the first 48 bits are the time. */
 bool
 idem_http_read_uuid7(struct idem_bytes key, uint64_t *ret_ms)
 {
-	static const struct idem_key_rules rules = {IDEM_KEY_LENIENT, IDEM_KEY_UUID_NOCASE, 1, IDEM_KEY_MAX};
 	struct idem_key uuid;
 
-	if (key.len < UUID_LEN)
-		return false;
-	key = (struct idem_bytes){(const char *)key.data + key.len - UUID_LEN, UUID_LEN};
-	if (idem_key_from_text(&rules, key, &uuid) != IDEM_KEY_OK || uuid.text[14] != '7' ||
-	    strchr("89ab", uuid.text[19]) == NULL)
+	if (read_uuid(key, &uuid) != '7')
 		return false;
 	*ret_ms = 0;
 	for (const char *p = uuid.text; p < uuid.text + 13; p++)

@@ -1,9 +1,10 @@
 /* The table of defaults.  What a released version has at a level, or without one, never changes. */
 #include "defaults.h"
 
+#include <stdlib.h>
 #include <string.h>
 
-const char *const idem_level_names[] = {"off", "0.4", NULL};
+const char *const idem_level_names[] = {"off", "0.4", "0.5", NULL};
 
 #define USUAL(hosts, name, value)                                                                            \
 	{                                                                                                    \
@@ -24,6 +25,9 @@ const struct idem_default idem_defaults[] = {
 	USUAL(IDEM_HOSTS_GATEWAY, "token_type", "any"),
 	USUAL(IDEM_HOSTS_EMBEDDED, "key_header", "Idempotency-Key"),
 	USUAL(IDEM_HOSTS_NODE, "trust", "auto"),
+	USUAL(IDEM_HOSTS_HTTP, "new_credential", "execute"),
+	USUAL(IDEM_HOSTS_HTTP, "random_keys", "uuid"),
+	USUAL(IDEM_HOSTS_HTTP, "other_host", "replay"),
 
 	/* Times and limits. */
 	USUAL(IDEM_HOSTS_ALL, "ttl", "24h"),
@@ -42,9 +46,14 @@ const struct idem_default idem_defaults[] = {
 	/* Outcomes and failures. */
 	USUAL(IDEM_HOSTS_ALL, "in_doubt", "reject"),
 	USUAL(IDEM_HOSTS_ALL, "store_error", "fail"),
+	USUAL(IDEM_HOSTS_ALL, "local_store", "allow"),
+	USUAL(IDEM_HOST_NODE, "foreign_errors", "release"),
 	USUAL(IDEM_HOSTS_GATEWAY, "refused_stream", "unknown"),
 	USUAL(IDEM_HOSTS_GATEWAY, "clean_close", "off"),
 	USUAL(IDEM_HOSTS_EMBEDDED, "statuses", "gateway"),
+	USUAL(IDEM_HOSTS_HTTP, "redirects", "release"),
+	USUAL(IDEM_HOSTS_HTTP, "ask_proof", "status"),
+	USUAL(IDEM_HOSTS_GATEWAY, "status_lists", "coupled"),
 
 	/* What clients get. */
 	USUAL(IDEM_HOSTS_ALL, "retry_after", "1s"),
@@ -53,6 +62,7 @@ const struct idem_default idem_defaults[] = {
 	USUAL(IDEM_HOSTS_ALL, "stream", "auto"),
 	USUAL(IDEM_HOSTS_ALL, "resume", "off"),
 	USUAL(IDEM_HOSTS_ALL, "session_cookies", "replay"),
+	USUAL(IDEM_HOSTS_GATEWAY | IDEM_HOST_NODE, "replay_coding", "recorded"),
 
 	USUAL(IDEM_HOSTS_GATEWAY, "silence", "none"),
 
@@ -79,6 +89,29 @@ const struct idem_default idem_defaults[] = {
          "An issuer signs logout tokens and others with the same keys."},
 	{IDEM_LEVEL_0_4, IDEM_HOST_ADAPTER, "statuses", "gateway", "A 503 can follow the work."},
 
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_HTTP, "methods", "POST PATCH optional PUT DELETE",
+         "A client that sends a key relies on it, whatever the method."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_ALL, "anonymous", "refuse",
+         "Callers without a scope would get each other's responses."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_HTTP, "new_credential", "refuse",
+         "A client that has renewed its token would pay twice."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_HTTP, "other_host", "refuse",
+         "Two tenants can each have a user 1 who sends the key invoice-1."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_HTTP, "redirects", "record",
+         "FastAPI and Next.js answer 307 after the work."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_HTTP, "ask_proof", "explicit",
+         "A route that does not exist also answers 404."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_GATEWAY, "status_lists", "independent",
+         "Setting one list of statuses must not change another."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_ALL, "session_cookies", "hide",
+         "A replayed session would undo a logout, or reach a colleague."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_GATEWAY | IDEM_HOST_NODE, "replay_coding", "accepted",
+         "A retry can come from a client that does not read gzip."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_ALL, "local_store", "refuse",
+         "Under Kubernetes, each replica with its own store executes the key."},
+	{IDEM_LEVEL_0_5, IDEM_HOST_NODE, "foreign_errors", "record",
+         "Another API can answer 429 after this one has charged."},
+
 	{0},
 };
 
@@ -103,4 +136,10 @@ idem_default_find(enum idem_host host, enum idem_level level, const char *name)
 		if (row->level <= level && (row->hosts & host) != 0 && strcmp(row->name, name) == 0)
 			value = row->value;
 	return value;
+}
+
+bool
+idem_runs_in_kubernetes(void)
+{
+	return getenv("KUBERNETES_SERVICE_HOST") != NULL;
 }

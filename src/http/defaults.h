@@ -1,12 +1,12 @@
 /*
  * The defaults of every host, at every level.  defaults.c has the table.
  *
- * All functions are pure, and the texts that they return are static.
+ * Any thread may call these functions, and the texts that they return are static.
  */
 #ifndef IDEM_HTTP_DEFAULTS_H
 #define IDEM_HTTP_DEFAULTS_H
 
-#include <idem/types.h>
+#include "../base/private.h"
 
 /* Each host is one bit, so that a row can name several. */
 enum idem_host {
@@ -20,16 +20,18 @@ enum idem_host {
 	IDEM_HOSTS_NODE = IDEM_HOST_NODE | IDEM_HOST_JOB,
 	IDEM_HOSTS_EMBEDDED = IDEM_HOST_ADAPTER | IDEM_HOSTS_NODE,
 	IDEM_HOSTS_ALL = IDEM_HOSTS_GATEWAY | IDEM_HOSTS_EMBEDDED,
+	IDEM_HOSTS_HTTP = IDEM_HOSTS_ALL & ~IDEM_HOST_JOB,
 };
 
 /* A level includes those before it. */
 enum idem_level {
 	IDEM_LEVEL_OFF,
 	IDEM_LEVEL_0_4,
+	IDEM_LEVEL_0_5,
 };
 
 #define IDEM_NEWEST_LEVEL "0.4"
-#define IDEM_LEVEL_LIST "0.4" /* for messages */
+#define IDEM_LEVEL_LIST "0.4, 0.5" /* for messages */
 
 /* By enum idem_level.  The list ends with NULL. */
 extern const char *const idem_level_names[];
@@ -50,5 +52,8 @@ bool idem_level_parse(const char *text, enum idem_level *ret_level) IDEM_MUST_CH
 
 /* Returns the default of a setting, or NULL if the host has none. */
 const char *idem_default_find(enum idem_host host, enum idem_level level, const char *name);
+
+/* Reads from the environment whether the setting local_store applies. */
+IDEM_PRIVATE_API bool idem_runs_in_kubernetes(void);
 
 #endif

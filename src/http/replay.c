@@ -89,6 +89,37 @@ idem_http_is_valid_field(struct idem_field field)
 	return field.name.len > 0;
 }
 
+/* RFC 9110, section 12.4.2. */
+static bool
+is_weight_zero(struct idem_bytes parameters)
+{
+	const char *text = parameters.data;
+
+	for (size_t i = 0; i < parameters.len; i++)
+		if (text[i] >= '1' && text[i] <= '9')
+			return false;
+	return parameters.len > 0;
+}
+
+/* The RFC allows any coding without the field, but clients that omit it usually decode none. */
+bool
+idem_http_accepts_coding(struct idem_bytes accepted, struct idem_bytes coding)
+{
+	bool accepts_any = false;
+
+	if (coding.len == 0 || IS_NAMED(coding, "identity"))
+		return true;
+	while (accepted.len > 0) {
+		struct idem_bytes parameters = idem_bytes_split(&accepted, ',');
+		struct idem_bytes name = idem_bytes_trim(idem_bytes_split(&parameters, ';'));
+
+		if (is_same_name(name, coding))
+			return !is_weight_zero(parameters);
+		accepts_any |= IS_NAMED(name, "*") && !is_weight_zero(parameters);
+	}
+	return accepts_any;
+}
+
 bool
 idem_http_describes_body(struct idem_bytes name)
 {

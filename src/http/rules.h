@@ -6,6 +6,7 @@
  *
  *   identify.c  which key a request has, and how far its scope is trusted
  *   age.c       whether a request is too old for its key to be new
+ *   pin.c       whether a key is tied to its first caller or host
  *   next.c      what follows a claim, and what follows a settlement
  *   record.c    what a response tells about its execution, and what is recorded of it
  *   replay.c    whether a record is replayed, and with which fields
@@ -23,6 +24,7 @@
 
 #include "../base/private.h"
 #include "../engine/flags.h"
+#include "../engine/pin.h"
 
 /* The header fields of a request or a response, in their order. */
 struct idem_fields {
@@ -43,6 +45,8 @@ struct idem_http_rules {
 	bool key_required;
 	struct idem_judge_rules outcomes;
 	bool reads_grpc_status;
+	bool pins_callers, pins_hosts, keys_are_random;
+	bool keeps_redirects; /* a 307 or 308 to another resource is executed */
 	enum idem_http_doubt in_doubt;
 	bool pass_store_errors;
 	unsigned conflict_status;
@@ -127,9 +131,29 @@ enum idem_http_age {
 /* Reads the Unix time of a key that ends in a UUID of version 7.  False: it is another key. */
 bool idem_http_read_uuid7(struct idem_bytes key, uint64_t *ret_ms);
 
+/* Tells whether a key ends in a UUID of version 4 or 7. */
+bool idem_http_is_random(struct idem_bytes key);
+
 /* skew_ms is how far the client's clock may be ahead. */
 enum idem_http_age idem_http_judge_age(uint64_t first_sent_ms, uint64_t now_ms, uint64_t ttl_ms,
                                        uint64_t skew_ms);
+
+/* ---- pin.c ---- */
+
+struct idem_http_sender {
+	struct idem_bytes key;       /* as the client has sent it */
+	struct idem_bytes whole_key; /* with its namespace */
+	struct idem_bytes host;      /* in lower case, without a port */
+	enum idem_trust trust;
+	bool has_outer; /* it is another Idem */
+};
+
+/* Returns the arguments of idem_guard_set_pin().  *ret_text points into what the sender points to. */
+enum idem_pin_kind idem_http_choose_pin(const struct idem_http_rules *rules,
+                                        const struct idem_http_sender *sender, struct idem_bytes *ret_text);
+
+/* Returns the part of a host that could tell tenants apart.  It is empty for an address. */
+struct idem_bytes idem_http_name_tenant(struct idem_bytes host);
 
 /* ---- next.c ---- */
 
@@ -144,6 +168,7 @@ struct idem_http_claim {
 	bool may_ask;              /* the host can still ask about this request */
 	bool json_too_long;        /* the request's body counts as bytes, and not as JSON as configured */
 	enum idem_http_age age;
+	enum idem_pin_kind refusing_pin; /* idem_guard_refusing_pin() */
 };
 
 /* Returns EXECUTE, SEND_RECORD, WAIT, ASK, PASS, DROP_BODY or ANSWER; or FAIL if there is no verdict. */
@@ -202,6 +227,12 @@ bool idem_http_doubt_is_final(const struct idem_http_rules *rules, const struct 
 bool idem_http_note_field(const struct idem_http_rules *rules, struct idem_field field,
                           struct idem_evidence *evidence);
 
+/* Tells whether the answer is a redirect whose Location the host must give to idem_guard_note_redirect(). */
+bool idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct idem_evidence *evidence);
+
+/* Notes that such a redirect leads to another resource, and so may have followed the work. */
+void idem_http_note_redirect(const struct idem_http_rules *rules, struct idem_evidence *evidence);
+
 /* Notes that the backend was given the claim.  schema is idem_postgres_schema_version(). */
 void idem_http_note_claim(unsigned schema, struct idem_evidence *evidence);
 
@@ -258,6 +289,12 @@ bool idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_by
 
 /* Tells whether HTTP allows the field's name and value.  A record may come from a more lenient host. */
 IDEM_PRIVATE_API bool idem_http_is_valid_field(struct idem_field field);
+
+/* A replay that would be longer when decoded keeps its coding. */
+#define IDEM_HTTP_DECODED_MAX ((size_t)32 << 20)
+
+/* Tells whether the value of an Accept-Encoding, which may be empty, allows a content coding. */
+bool idem_http_accepts_coding(struct idem_bytes accepted, struct idem_bytes coding);
 
 /* Tells whether a field becomes wrong if a replay sends other bytes than the recorded body. */
 bool idem_http_describes_body(struct idem_bytes name);

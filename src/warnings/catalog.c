@@ -169,6 +169,30 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		           "between them to \"idempotency_fingerprint_body json\", beside those of the "
 		           "contract; different events need no change (docs/contracts.md)",
 	},
+	[IDEM_WARN_CALLER_CHANGED] = {
+		.code = "caller-changed",
+		.lead = about_scope,
+		.cause = "a retry came with a new credential, so it got caller-changed instead of its "
+		         "response",
+		.gateway = "name callers with \"idempotency_token\" or \"idempotency_whoami\" (idem serve: "
+		           "--token or --whoami; docs/callers.md)" GATEWAY_FORMER,
+		.node = "Check the credential before the guard, and let the option scope return its user's "
+		        "id." NODE_FORMER,
+		.adapter = "Let settings.scope check the credential and return its user's id."
+		           ADAPTER_FORMER,
+	},
+	[IDEM_WARN_HEADER_IGNORED] = {
+		.code = "header-ignored",
+		.lead = "Tenants may share their keys: ",
+		.cause = "the scope ignores the header \"{subject}\", of which one caller has sent two "
+		         "values",
+		.gateway = "if it names a tenant, add it to \"idempotency_scope\", beside the caller "
+		           "(docs/callers.md)" GATEWAY_FORMER,
+		.node = "If it names a tenant, let the option scope return it beside the caller."
+		        NODE_FORMER,
+		.adapter = "If it names a tenant, let settings.scope return it beside the caller."
+		           ADAPTER_FORMER,
+	},
 	[IDEM_WARN_SESSION_REPLAYED] = {
 		.code = "session-replayed",
 		.lead = "Replays are unsafe: ",
@@ -232,6 +256,13 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		.cause = "A handler has exceeded its timeout, and Idem keeps waiting to record its response",
 		.node = "If it needs that long, raise the option timeout.",
 	},
+	[IDEM_WARN_FOREIGN_ERROR] = {
+		.code = "foreign-error",
+		.cause = "A handler threw an error whose status may be another API's, so its response is "
+		         "recorded instead of releasing the key",
+		.node = "If the error is your own and means that nothing was done, give it the property "
+		        "expose, as http-errors does.",
+	},
 	[IDEM_WARN_TOO_MANY_WAITERS] = {
 		.code = "too-many-waiters",
 		.cause = "So many duplicates wait that more get in-progress at once",
@@ -285,6 +316,7 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 	[IDEM_WARN_STOPPED] = {.code = "stopped", .node = ""},
 	[IDEM_WARN_NOT_GUARDED] = {.code = "not-guarded", .node = ""},
 	[IDEM_WARN_NOT_SENT] = {.code = "not-sent", .node = ""},
+	[IDEM_WARN_NOT_DECODED] = {.code = "not-decoded", .node = ""},
 	[IDEM_WARN_SENT_PAST] = {.code = "sent-past", .node = ""},
 	[IDEM_WARN_RESULT_NOT_KEPT] = {.code = "result-not-kept", .node = ""},
 };

@@ -36,6 +36,13 @@ struct idem_detector {
 	char key_headers[IDEM_SUBJECT_SIZE]; /* the names that look like a key's */
 };
 
+/* Tells whether the costlier detectors examine the next execution: the first hundred, and then a few. */
+static inline bool
+idem_detector_samples(const struct idem_detector *detector)
+{
+	return detector->executions < 100 || detector->executions % 61 == 0;
+}
+
 /* A request, as far as the function that gets it needs to know. */
 struct idem_facts {
 	struct idem_detector *detector;
@@ -49,6 +56,8 @@ struct idem_facts {
 	struct idem_bytes host;    /* in lower case, without a port */
 	struct idem_bytes caller;  /* whom its JWT names; without data if it has none */
 	struct idem_bytes tenants; /* from idem_jwt_tenants() */
+	bool has_namespace;        /* which may tell its tenant apart */
+	enum idem_pin_kind refusing_pin;
 
 	/* Of an execution. */
 	const struct idem_http_rules *rules;
@@ -57,6 +66,7 @@ struct idem_facts {
 	int64_t kept_until; /* when its record will expire, in Unix seconds */
 	bool id_has_body;
 	struct idem_bytes key, key_space; /* with id_has_body; without data if it is not to be examined */
+	enum idem_pin_kind pin;
 	unsigned status;
 	struct idem_fields response_fields; /* at least each Set-Cookie */
 };

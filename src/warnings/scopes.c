@@ -14,9 +14,6 @@
 #define WINDOW 100
 #define OFTEN 10
 
-/* After the first window, one scope of so many is searched. */
-#define SAMPLE 61
-
 /* A shorter cookie may be part of a scope by chance. */
 #define COOKIE_MIN 8
 
@@ -51,13 +48,20 @@ is_signature(struct idem_bytes scope)
 	return has_parameter(scope, "signature") || has_parameter(scope, "nonce");
 }
 
+/* Then a new credential causes no second execution, and has a warning of its own. */
+static bool
+is_pinned_to_caller(const struct idem_facts *facts)
+{
+	return facts->pin == IDEM_PIN_CALLER || facts->pin == IDEM_PIN_INNER_CALLER;
+}
+
 static void
 examine_scope(const struct idem_facts *facts)
 {
 	struct idem_detector *detector = facts->detector;
-	size_t number = detector->executions++;
+	bool is_sampled = idem_detector_samples(detector);
 
-	if (number % WINDOW == 0)
+	if (detector->executions++ % WINDOW == 0)
 		detector->empty_scopes = 0;
 	if (facts->names_nobody) {
 		/* Where the body is part of the id, only its sender can repeat it. */
@@ -65,7 +69,7 @@ examine_scope(const struct idem_facts *facts)
 		    (++detector->empty_scopes == OFTEN ||
 		     find_field(facts->list_fields(facts->request), "Cookie").data != NULL))
 			warn(facts, IDEM_WARN_OFTEN_EMPTY);
-	} else if (number < WINDOW || number % SAMPLE == 0) {
+	} else if (is_sampled && !is_pinned_to_caller(facts)) {
 		if (is_signature(facts->scope))
 			warn(facts, IDEM_WARN_REQUEST_SIGNED);
 		else if (idem_jwt_expires(facts->scope) < facts->kept_until)
@@ -80,10 +84,8 @@ find_cookie(struct idem_fields fields, struct idem_bytes name)
 		struct idem_bytes rest = fields.all[i].value;
 
 		while (rest.len > 0 && IS_NAMED(fields.all[i].name, "Cookie")) {
-			struct idem_bytes cookie = idem_bytes_split(&rest, ';');
+			struct idem_bytes cookie = idem_bytes_trim(idem_bytes_split(&rest, ';'));
 
-			while (cookie.len > 0 && *(const char *)cookie.data == ' ')
-				(void)idem_bytes_take(&cookie, 1);
 			if (is_same_name(idem_bytes_split(&cookie, '='), name))
 				return cookie;
 		}
@@ -114,7 +116,7 @@ examine_cookies(const struct idem_facts *facts)
 			continue;
 		if (request_fields.all == NULL)
 			request_fields = facts->list_fields(facts->request);
-		if (facts->id != NULL && !facts->names_nobody &&
+		if (facts->id != NULL && !facts->names_nobody && !is_pinned_to_caller(facts) &&
 		    renews_scope(field.value, request_fields, facts->scope))
 			warn(facts, IDEM_WARN_COOKIE_RENEWED);
 		if (!facts->rules->hides_sessions && !idem_http_is_hidden(facts->rules, field.name) &&
@@ -138,6 +140,10 @@ idem_detect_execution(const struct idem_facts *facts)
 void
 idem_detect_duplicate(const struct idem_facts *facts)
 {
-	if (facts->id != NULL)
+	if (facts->refusing_pin == IDEM_PIN_HOST)
+		facts->warn(facts->request, IDEM_WARN_HOST_IGNORED, facts->host);
+	else if (facts->refusing_pin != IDEM_PIN_NONE)
+		warn(facts, IDEM_WARN_CALLER_CHANGED);
+	else if (facts->id != NULL)
 		idem_detect_tenants(facts, false);
 }

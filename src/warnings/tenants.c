@@ -6,7 +6,9 @@
  * A slot of the table of recent executions is one word, with 40 bits of hash for what it is about and 24 for
  * the tenant.  It needs no lock: if it is overwritten, the warning only comes with a later request.
  */
+#include "../base/ascii.h"
 #include "../base/bytes.h"
+#include "../formats/jwt_hints.h"
 #include "detect.h"
 
 #define TENANT_BITS ((uint64_t)0xffffff)
@@ -35,27 +37,13 @@ had_other_tenant(const struct idem_facts *facts, bool is_execution, uint64_t abo
 	return before != now && (before ^ now) <= TENANT_BITS;
 }
 
-static bool
-is_address(struct idem_bytes host)
-{
-	const char *text = host.data;
-
-	for (size_t i = 0; i < host.len; i++)
-		if (text[i] != '.' && (text[i] < '0' || text[i] > '9'))
-			return text[0] == '[';
-	return true;
-}
-
-/* An address, or a name with and without "www.", is no other tenant. */
 static void
 examine_host(const struct idem_facts *facts, bool is_execution, uint64_t key)
 {
-	struct idem_bytes name = facts->host;
+	struct idem_bytes name = idem_http_name_tenant(facts->host);
 
-	if (is_address(name))
+	if (name.len == 0)
 		return;
-	if (!idem_bytes_is(idem_bytes_take(&name, 4), "www."))
-		name = facts->host;
 	if (had_other_tenant(facts, is_execution, key, name) && !is_execution)
 		facts->warn(facts->request, IDEM_WARN_HOST_IGNORED, facts->host);
 }
@@ -84,6 +72,28 @@ examine_claims(const struct idem_facts *facts, bool is_execution, uint64_t scope
 		            name.len > 0 ? name : idem_bytes_of(first_name));
 }
 
+static bool
+suggests_tenant(struct idem_bytes name)
+{
+	struct idem_bytes rest = name;
+
+	return idem_name_suggests_tenant(idem_ascii_is(idem_bytes_take(&rest, 2), "x-") ? rest : name);
+}
+
+static void
+examine_headers(const struct idem_facts *facts, uint64_t scope)
+{
+	struct idem_fields fields = facts->list_fields(facts->request);
+
+	for (size_t i = 0; i < fields.count; i++) {
+		struct idem_field field = fields.all[i];
+
+		if (suggests_tenant(field.name) &&
+		    had_other_tenant(facts, true, mix(scope, field.name), field.value))
+			facts->warn(facts->request, IDEM_WARN_HEADER_IGNORED, field.name);
+	}
+}
+
 /* The body is part of the id, so the same event with another body has a new id. */
 static void
 examine_body(const struct idem_facts *facts, uint64_t scope)
@@ -107,6 +117,8 @@ idem_detect_tenants(const struct idem_facts *facts, bool is_execution)
 	scope ^= facts->store;
 	key ^= facts->store;
 	examine_host(facts, is_execution, key);
+	if (is_execution && !facts->has_namespace && idem_detector_samples(facts->detector))
+		examine_headers(facts, scope);
 	if (facts->caller.data != NULL)
 		examine_claims(facts, is_execution, scope, ~key);
 	if (is_execution && facts->key.data != NULL && facts->status < 300)

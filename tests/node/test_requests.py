@@ -339,3 +339,7 @@ def test_a_response_becomes_a_dictionary_only_where_that_is_faster():
           idem.guard()(req, res, () => %HasFastProperties(res) || console.log(value));
         });
       }""").split() in (["20.0.0", "22.0.0"], ["22.0.0", "20.0.0"])
+
+
+def test_only_the_applications_own_error_releases_a_key():
+    run_node("errors.test.js")

@@ -20,6 +20,7 @@ unit_tests = {
     'guard/test_leases.c',
     'guard/test_leaving.c',
     'guard/test_meter.c',
+    'guard/test_pins.c',
     'guard/test_randomness.c',
     'guard/test_replacing.c',
     'guard/test_service_records.c',
@@ -28,6 +29,7 @@ unit_tests = {
   ],
   'guard lives': ['test_guard_lives.c'],
   'settings': ['test_settings.c'],
+  'target': ['test_target.c'],
   'units': ['test_units.c'],
   'loop': ['test_loop.c'],
 }

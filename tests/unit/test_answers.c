@@ -75,6 +75,7 @@ TEST(every_problem_has_type_title_status_detail_and_code)
 		{IDEM_PROBLEM_TOKEN_INVALID, 401, "token-invalid"},
 		{IDEM_PROBLEM_TOKEN_KEY_UNKNOWN, 503, "token-key-unknown"},
 		{IDEM_PROBLEM_CALLER_UNAVAILABLE, 503, "caller-unavailable"},
+		{IDEM_PROBLEM_CALLER_CHANGED, 409, "caller-changed"},
 	};
 
 	for (size_t i = 0; i < IDEM_PROBLEM_COUNT; i++) {

@@ -329,7 +329,8 @@ attempt(struct lmdb_env *env, struct op **ops, size_t count, int *ret_lost)
 	if (rc == 0 && !idem_lmdb_index_is_sound(env))
 		rc = MDB_PANIC;
 	if (rc == 0 && applied)
-		rc = idem_lmdb_sweep(env, txn, now_ms, sweep_max(env, count * SWEEP_PER_OP), &env->due);
+		rc = idem_lmdb_sweep(env, txn, &meta, now_ms, sweep_max(env, count * SWEEP_PER_OP),
+		                     &env->due);
 	if (rc != 0 || !applied) {
 		idem_lmdb_txn_abort(env, txn);
 		return rc;
@@ -352,7 +353,7 @@ sweep(struct lmdb_env *env, bool *ret_removed)
 		return rc;
 	rc = mdb_stat(txn, env->cells, &before);
 	if (rc == 0)
-		rc = idem_lmdb_sweep(env, txn, now_ms, sweep_max(env, SWEEP_ALONE), &env->due);
+		rc = idem_lmdb_sweep(env, txn, &meta, now_ms, sweep_max(env, SWEEP_ALONE), &env->due);
 	if (rc == 0)
 		rc = mdb_stat(txn, env->cells, &after);
 	if (rc == 0)

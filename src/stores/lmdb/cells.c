@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "../../base/sha256.h"
+#include "../../engine/pin.h"
 #include "../rules.h"
 #include "unfinished.h"
 
@@ -355,6 +356,7 @@ idem_lmdb_put(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, const struc
 
 	if (rc != 0)
 		return rc;
+	meta->pins += !old->there && idem_id_is_pin(&op->id);
 	if (old->there && may_stay(idem_lmdb_due(&place), end_ms, op->write.retain_ms)) {
 		rc = kept.state == IDEM_STORED ? unlist(env, txn, old)
 		                               : idem_lmdb_unfinished_add(env, txn, &place);
@@ -399,7 +401,8 @@ first_due(const struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms, struct foun
 
 /* The index needs no word of it: there, a place whose time is over is free. */
 int
-idem_lmdb_sweep(const struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms, unsigned max, bool *ret_more)
+idem_lmdb_sweep(const struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms, unsigned max,
+                bool *ret_more)
 {
 	struct found found;
 	int rc = idem_lmdb_unfinished_sweep(env, txn, now_ms, max);
@@ -412,6 +415,7 @@ idem_lmdb_sweep(const struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms, unsig
 		*ret_more = i == max;
 		if (*ret_more)
 			break;
+		meta->pins -= meta->pins > 0 && found.there && idem_id_is_pin(&found.kept.id);
 		/* A damaged one cannot say where its payload is. */
 		rc = found.there ? remove_cell(env, txn, &found)
 		                 : delete_key(txn, env->cells, place_key(&found.place));

@@ -47,7 +47,7 @@
 struct meta {
 	char magic[8];
 	uint32_t version;
-	uint32_t unused; /* 0 */
+	uint32_t pins; /* among the cells (engine/pin.h); versions before 0.5 leave the number as it is */
 	uint8_t uuid[16];
 	char boot[BOOT_MAX];   /* in which boot the offset holds: see clock.c */
 	uint64_t clock_offset; /* added to CLOCK_BOOTTIME, modulo 2^64 */
@@ -415,8 +415,8 @@ int idem_lmdb_kept_check(const struct kept *kept) IDEM_MUST_CHECK;
 int idem_lmdb_read_cell(const MDB_val *key, const MDB_val *value, uint64_t now_ms,
                         struct found *ret_found) IDEM_MUST_CHECK;
 /* Removes cells that are over, at most max.  *ret_more: some are left. */
-int idem_lmdb_sweep(const struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms, unsigned max,
-                    bool *ret_more) IDEM_MUST_CHECK;
+int idem_lmdb_sweep(const struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms,
+                    unsigned max, bool *ret_more) IDEM_MUST_CHECK;
 /* A conflict, as its caller may see it.  *ret_payload: from malloc(), or NULL. */
 int idem_lmdb_show(const struct lmdb_env *env, MDB_txn *txn, const struct found *found, uint64_t now_ms,
                    const struct idem_fingerprint *brought, bool want_payload, struct idem_cell *ret_seen,

@@ -20,7 +20,7 @@ idem_lmdb_meta_get(const struct lmdb_env *env, MDB_txn *txn, struct meta *ret_me
 
 	if (rc != 0)
 		return rc;
-	if (value.mv_size < offsetof(struct meta, unused))
+	if (value.mv_size < offsetof(struct meta, pins))
 		return MDB_INCOMPATIBLE;
 	memset(ret_meta, 0, sizeof *ret_meta);
 	memcpy(ret_meta, value.mv_data, value.mv_size < sizeof *ret_meta ? value.mv_size : sizeof *ret_meta);

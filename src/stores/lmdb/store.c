@@ -444,9 +444,12 @@ read_usage(struct lmdb_store *store, MDB_txn *txn, struct idem_lmdb_usage *usage
 	MDB_env *mdb = store->env->mdb;
 	uint64_t page = store->env->page_bytes, used_pages;
 	struct stat st;
+	struct meta meta;
 	MDB_stat cells;
 	int fd, rc = mdb_stat(txn, store->env->cells, &cells);
 
+	if (rc == 0)
+		rc = idem_lmdb_meta_get(store->env, txn, &meta);
 	if (rc == 0)
 		rc = mdb_env_get_fd(mdb, &fd);
 	if (rc == 0 && fstat(fd, &st) == -1)
@@ -457,7 +460,7 @@ read_usage(struct lmdb_store *store, MDB_txn *txn, struct idem_lmdb_usage *usage
 		rc = idem_lmdb_room_limit(store->env, &usage->bytes_total);
 	if (rc != 0)
 		return rc;
-	usage->cells = cells.ms_entries;
+	usage->cells = cells.ms_entries > meta.pins ? cells.ms_entries - meta.pins : 0;
 	usage->bytes_used = used_pages * page;
 	usage->bytes_file = (uint64_t)st.st_size;
 	return 0;

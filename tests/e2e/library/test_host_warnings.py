@@ -47,6 +47,7 @@ MISTAKES = [
     Mistake("often-empty", [("", "NEW", [])] * 30, not_in={"node": "it refuses an empty scope"}),
     Mistake("host-ignored", [("", "k", [*ALICE, ("Host", host)]) for host in ("a.example", "B.example:8080")], '"b.example"'),
     Mistake("claim-ignored", [("", "NEW", member_of(name)) for name in ("hush-1", "hush-2")], '"/org_id"', VERIFIED),
+    Mistake("header-ignored", [("", "NEW", [*ALICE, ("x-tenant-id", name)]) for name in ("hush-1", "hush-2")], '"x-tenant-id"'),
     Mistake("key-not-found", [("", None, [*ALICE, ("x-event-id", "hush")])] * 120, "x-event-id", OPTIONAL),
     Mistake("session-replayed", [("h=Set-Cookie:sid=hush", "k", ALICE)], not_in={"node": "it replays no session"}),
     Mistake("store-filling", [("len=50000", "NEW", ALICE)] * 75, '"size='),

@@ -1,0 +1,22 @@
+/*
+ * Lets a client follow a recorded 307 or 308, although it sends the same key with another request.  Not part
+ * of the library's interface.
+ *
+ * The record's tag says where it redirects to.  A request for that target is guarded under the next id, which
+ * follows from the key's.  Any other request with the key is still a mismatch.
+ */
+#ifndef IDEM_ENGINE_GUARD_REDIRECT_H
+#define IDEM_ENGINE_GUARD_REDIRECT_H
+
+#include <idem/guard.h>
+
+/* Gives the guard its request's target, before begin().  It must stay valid until the guard is freed. */
+void idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target);
+
+/*
+ * Notes the Location of the redirect that the execution has answered.  False: it is the request's own
+ * resource, and nothing is noted.
+ */
+bool idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes location);
+
+#endif

@@ -1,0 +1,85 @@
+/* Resolves a reference against a target, as a hash. */
+#include "target.h"
+
+#include "../base/bytes.h"
+#include "percent.h"
+
+/* Deeper segments count as part of the last one. */
+#define DEPTH_MAX 32
+
+struct parts {
+	bool is_absolute;
+	struct idem_bytes path, query;
+};
+
+/* The hash of a path after each of its segments, so that ".." can go back. */
+struct walk {
+	uint64_t hashes[DEPTH_MAX + 1];
+	size_t depth;
+};
+
+/* FNV-1a of the separator and the decoded text. */
+static uint64_t
+mix(uint64_t hash, char separator, struct idem_bytes text, unsigned flags)
+{
+	const uint64_t prime = 0x100000001b3;
+	const char *at = text.len > 0 ? text.data : "", *end = at + text.len;
+
+	hash = (hash ^ (uint8_t)separator) * prime;
+	while (at < end)
+		hash = (hash ^ (uint8_t)idem_percent_next(&at, end, flags)) * prime;
+	return hash;
+}
+
+/* In a request's target, "//" begins a path, and not a host. */
+static struct parts
+split(struct idem_bytes text, bool is_target)
+{
+	struct parts parts = {.query = idem_bytes_split(&text, '#')};
+	struct idem_bytes rest, first;
+
+	rest = parts.path = idem_bytes_split(&parts.query, '?');
+	first = idem_bytes_split(&rest, '/');
+	parts.is_absolute = parts.path.len > 0 && first.len == 0;
+	if ((first.len > 0 ? ((const char *)first.data)[first.len - 1] == ':' : !is_target) &&
+	    idem_bytes_is(idem_bytes_take(&rest, 1), "/")) {
+		(void)idem_bytes_split(&rest, '/'); /* the host */
+		parts.path = rest;
+		parts.is_absolute = true;
+	}
+	return parts;
+}
+
+static void
+follow(struct walk *walk, struct idem_bytes path)
+{
+	while (path.len > 0) {
+		struct idem_bytes segment = idem_bytes_split(&path, '/');
+		uint64_t parent = walk->hashes[walk->depth];
+
+		if (idem_bytes_is(segment, "..")) {
+			walk->depth -= walk->depth > 0;
+		} else if (segment.len > 0 && !idem_bytes_is(segment, ".")) {
+			walk->depth += walk->depth < DEPTH_MAX;
+			walk->hashes[walk->depth] = mix(parent, '/', segment, 0);
+		}
+	}
+}
+
+uint64_t
+idem_target_hash(struct idem_bytes base, struct idem_bytes reference)
+{
+	struct parts from = split(base, true), to = split(reference, false);
+	struct walk walk = {.hashes = {0xcbf29ce484222325}};
+
+	if (!to.is_absolute) {
+		while (to.path.len > 0 && from.path.len > 0 &&
+		       ((const char *)from.path.data)[from.path.len - 1] != '/')
+			from.path.len--;
+		follow(&walk, from.path);
+		if (to.path.len == 0 && to.query.len == 0)
+			to.query = from.query;
+	}
+	follow(&walk, to.path);
+	return mix(walk.hashes[walk.depth], '?', to.query, IDEM_PERCENT_PLUS_IS_SPACE);
+}

@@ -1,0 +1,14 @@
+/* Compares a request's target with the Location of a redirect (RFC 3986, section 5.2). */
+#ifndef IDEM_FORMATS_TARGET_H
+#define IDEM_FORMATS_TARGET_H
+
+#include <idem/types.h>
+
+/*
+ * Returns a hash of the resource that the reference leads to from base, a request's target.  It ignores the
+ * scheme, the host, the fragment, empty segments and percent-encoding.  An empty reference leads to base
+ * itself. Stored cells depend on this hash, which is not cryptographic.
+ */
+uint64_t idem_target_hash(struct idem_bytes base, struct idem_bytes reference);
+
+#endif

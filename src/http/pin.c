@@ -1,0 +1,41 @@
+/* Decides whether a key is tied to its first caller or to its first host. */
+#include "../base/bytes.h"
+#include "rules.h"
+
+/* A name without a dot is that of a container or a service, and no tenant's. */
+static bool
+is_address(struct idem_bytes host)
+{
+	const char *text = host.data;
+
+	for (size_t i = 0; i < host.len; i++)
+		if (text[i] != '.' && (text[i] < '0' || text[i] > '9'))
+			return text[0] == '[' || memchr(text, '.', host.len) == NULL;
+	return true;
+}
+
+struct idem_bytes
+idem_http_name_tenant(struct idem_bytes host)
+{
+	struct idem_bytes rest = host;
+
+	if (is_address(host))
+		return (struct idem_bytes){0};
+	return idem_bytes_is(idem_bytes_take(&rest, 4), "www.") ? rest : host;
+}
+
+enum idem_pin_kind
+idem_http_choose_pin(const struct idem_http_rules *rules, const struct idem_http_sender *sender,
+                     struct idem_bytes *ret_text)
+{
+	if (!rules->pins_callers && !rules->pins_hosts)
+		return IDEM_PIN_NONE;
+	if (!rules->keys_are_random && !idem_http_is_random(sender->key)) {
+		*ret_text = idem_http_name_tenant(sender->host);
+		return rules->pins_hosts && ret_text->len > 0 ? IDEM_PIN_HOST : IDEM_PIN_NONE;
+	}
+	if (!rules->pins_callers || sender->trust == IDEM_TRUST_VERIFIED)
+		return IDEM_PIN_NONE;
+	*ret_text = sender->whole_key;
+	return sender->has_outer ? IDEM_PIN_INNER_CALLER : IDEM_PIN_CALLER;
+}

@@ -1,0 +1,248 @@
+"""One table of ordinary mistakes, for every host. With level 0.5 alone they are harmless, and with 0.4 all is as released."""
+import concurrent.futures
+import gzip
+import json
+import subprocess
+import urllib.parse
+import uuid
+
+import pytest
+
+from harness.client import request
+from harness.embedded import Service
+from harness.idem import idem, uri
+from harness.node import NodeService
+from harness.outcomes import describe
+from harness.status import LOCATION, status
+from harness.stores import STORE
+from harness.wait import wait_until
+
+LEVEL = "idempotency_defaults 0.5;"
+NODE = pytest.param("node", marks=pytest.mark.extra)
+CHANGED, REPLAYED, REUSED = "409 caller-changed", "201 replayed", "422 key-reused"
+DONE = "/a?status=201"
+
+
+def step(token="one", key="UUID", target=DONE, host="a.example", **more):
+    """UUID stands for a new one in each row."""
+    return {"target": target, "key": key, "headers": [("Host", host), *([("Authorization", token)] if token else [])], **more}
+
+
+def redirect(target):
+    return f"/a?status=307&text=moved&h=Location:{urllib.parse.quote(target)}"
+
+
+def invoice(host, **more):
+    return step(key="UUID-invoice", host=host, **more)
+
+
+# A name, requests, their answers at 0.4, and at 0.5 if those differ. An answer without "replayed" or a code is an execution.
+ROWS = [
+    ("a renewed token", [step(), step("two"), step("two"), step()], ["201", "201", REPLAYED, REPLAYED], ["201", CHANGED, CHANGED, REPLAYED]),
+    ("Stripe's key", [step(token, "stripe-node-retry-UUID") for token in "ab"], ["201"] * 2, ["201", CHANGED]),
+    ("a UUID of version 7", [step(token, "01941F29-7C00-7ABC-8DEF-0123456789AB") for token in "ab"], ["201"] * 2, ["201", CHANGED]),
+    ("a renewed token after a doubt", [step(token, target="/a?status=504") for token in "ab"], ["504"] * 2, ["504", CHANGED]),
+    ("a renewed token after a 401", [step(token, target="/a?status=401") for token in "aba"], ["401"] * 3, None),
+    ("a renewed token after a refusal", [step(token, target="/a?status=422") for token in "ab"], ["422"] * 2, None),
+    ("two callers' order-1", [step(token, "order-1") for token in "ab"], ["201"] * 2, None),
+    ("a derived UUID", [step(token, str(uuid.uuid5(uuid.NAMESPACE_URL, "1"))) for token in "ab"], ["201"] * 2, None),
+    ("one UUID with two requests", [step(), step("two", body=b"[]")], ["201"] * 2, None),
+    *((f"a {method} with a key", [step(method=method)] * 2, ["201"] * 2, ["201", REPLAYED]) for method in ("PUT", "DELETE")),
+    ("a PUT without a key or a caller", [step(None, None, method="PUT")] * 2, ["201"] * 2, None),
+    ("another tenant", [invoice("a.example"), invoice("b.example"), invoice("a.example")], ["201", REPLAYED, REPLAYED], ["201", CHANGED, REPLAYED]),
+    ("another address", [invoice(host) for host in ("a.example", "WWW.a.example:81", "10.0.0.2", "[::1]:80", "replica-2")], ["201", *[REPLAYED] * 4], None),
+    ("an alias with a random key", [step(), step(host="b.example")], ["201", REPLAYED], None),
+    ("another tenant after a 429", [invoice(host, target="/a?status=429") for host in ("a.example", "b.example")], ["429"] * 2, None),
+    ("a redirect after the work", [step(target=redirect(DONE))] * 2, ["307"] * 2, ["307", "307 replayed"]),
+    ("a redirect that is followed", [step(target=redirect(DONE)), step()] * 2, ["307", "201", REUSED, REPLAYED], ["307", "201", "307 replayed", REPLAYED]),
+    ("another request after a redirect", [step(target=redirect("/b")), step(target=redirect("/b"), body=b"[]"), step()], ["307", "307", "201"], ["307", REUSED, REUSED]),
+    ("a redirect to the same resource", [step(target=redirect("#top"))] * 2, ["307"] * 2, None),
+]
+
+
+@pytest.fixture
+def start(guarded, serve, tally, tmp_path):
+    """Returns a host, which can count its executions and show its log."""
+    services = []
+
+    def start_host(kind, level, **settings):
+        if kind == "module":
+            host = guarded(f"idempotency_defaults {level};")
+            host.said = host.log
+        elif kind == "serve":
+            host = serve("--defaults", level, scope=None).ready()
+        else:
+            store = "memory:" if STORE == "memory" else uri(guarded())
+            services.append(NodeService(tmp_path, "express5", store, options={"defaults": level, **settings}) if kind == "node" else
+                            Service(tmp_path, "pool", store, **settings, defaults=level))
+            return services[-1].start()
+        host.count = tally.count
+        return host
+
+    yield start_host
+    for service in services:
+        service.stop()
+
+
+def send(host, key, **parts):
+    return request(host, **{**(what := step(**parts)), "key": what["key"].replace("UUID", key)})
+
+
+@pytest.mark.each_store
+@pytest.mark.parametrize("level", ["0.4", "0.5"])
+@pytest.mark.parametrize("kind", ["module", "serve", "adapter", NODE])
+def test_the_level_alone_makes_each_mistake_harmless(start, kind, level):
+    host = start(kind, level)
+    for name, steps, released, safe in ROWS:
+        key, before, wanted = str(uuid.uuid4()), host.count(), level == "0.5" and safe or released
+        answers = [describe(request(host, **{**each, "key": each["key"] and each["key"].replace("UUID", key)})) for each in steps]
+        assert (answers, host.count() - before) == (wanted, sum(answer.isdigit() for answer in wanted)), name
+    assert ("[caller-changed]" in host.said()) == (level == "0.5") and "[host-ignored]" in host.said()
+
+    shares_scope = level == "0.4" and kind in ("module", "adapter")
+    assert describe(send(host, str(uuid.uuid4()), token=None)) == ("201" if shares_scope else "400 scope-missing")
+    cookies = [send(host, "login", target="/a?text=a&h=Set-Cookie:sid=1").get("Set-Cookie") for _ in range(2)]
+    assert cookies == ["sid=1", "sid=1" if level == "0.4" and kind != "node" else None]
+
+
+@pytest.mark.parametrize("kind", ["module", "adapter", NODE])
+def test_curl_follows_a_chain_of_redirects_and_each_link_runs_once(start, key, kind):
+    host = start(kind, "0.5")
+    command = ["curl", "-fsSL", "--noproxy", "*", "-d", "1", "-H", "Authorization: a", "-H", f"Idempotency-Key: {key}",
+               f"http://127.0.0.1:{host.port}{redirect(redirect('/a?text=arrived'))}"]
+    assert [subprocess.check_output(command) for _ in range(3)] == [b"arrived"] * 3 and host.count() == 3
+
+
+@pytest.mark.each_store
+def test_one_of_three_racing_tokens_executes(guarded, tally, tmp_path):
+    gateway = guarded(LEVEL)
+    other = None if STORE == "memory" else Service(tmp_path, "pool", uri(gateway), defaults="0.5").start()
+    try:
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            for _ in range(100):
+                answers = pool.map(lambda host, key, token: describe(send(host, key, token=token)), [gateway, gateway, other or gateway], [str(uuid.uuid4())] * 3, "abc")
+                assert sorted(answers) == ["201", CHANGED, CHANGED]
+        assert tally.count() + (other.count() if other else 0) == 100
+    finally:
+        if other:
+            other.stop()
+
+
+@pytest.mark.parametrize("directives, key, second", [
+    ("idempotency_new_credential refuse;", "UUID", CHANGED),
+    (LEVEL + "idempotency_new_credential execute;", "UUID", "201"),
+    (LEVEL + "idempotency_random_keys all;", "V1StGXR8_Z5jdHi6B", CHANGED),
+    (LEVEL + "idempotency_scope $http_authorization verified;", "UUID", "201"),
+    (LEVEL + "idempotency_namespace $http_authorization;", "UUID", "201"),
+])
+def test_settings_decide_what_a_new_credential_means(guarded, directives, key, second):
+    gateway, key = guarded(directives), key.replace("UUID", str(uuid.uuid4()))
+    assert [describe(send(gateway, key, token=token)) for token in "ab"] == ["201", second]
+
+
+def test_a_contract_never_says_that_the_first_callers_request_was_rejected(guarded):
+    gateway, key = guarded(LEVEL + "idempotency_contract stripe;"), str(uuid.uuid4())
+    _, answer = (send(gateway, key, token=token) for token in "ab")
+    assert (answer.status, json.loads(answer.body)["error"]["type"], answer.get("Stripe-Should-Retry")) == (500, "api_error", "false")
+
+
+@pytest.mark.durable_only
+def test_a_retry_is_replayed_during_a_switch_in_both_directions(guarded, tmp_path):
+    gateway = guarded(LEVEL)
+    old = Service(tmp_path, "pool", uri(gateway), defaults="0.4").start()
+    try:
+        for hosts in (gateway, old), (old, gateway):
+            for key in str(uuid.uuid4()), f"{uuid.uuid4()}-invoice":
+                assert [describe(send(host, key)) for host in hosts] == ["201", REPLAYED]
+        assert [describe(send(host, "k", target=target)) for host in (gateway, old) for target in (redirect(DONE), DONE)] == ["307", "201", "307 replayed", REPLAYED]
+    finally:
+        old.stop()
+
+
+@pytest.mark.durable_only
+@pytest.mark.each_store
+def test_operators_see_only_keys_and_a_release_frees_the_request(guarded, tmp_path):
+    gateway, key, copy = guarded(LEVEL, LOCATION), str(uuid.uuid4()), f"lmdb:{tmp_path}/copy?size=8m"
+    assert [describe(send(gateway, each)) for each in (key, "order-1")] == ["201"] * 2
+    assert len(idem("list", "--json", uri(gateway)).splitlines()) == 2
+    wait_until(lambda: (status(gateway)["stores"][0]["keys"] or {}).get("done") == 2)
+    idem("verify", uri(gateway))
+    idem("init", copy)
+    assert idem("copy", uri(gateway), copy).startswith("2 keys copied")
+    assert "2 keys are stored" in idem("doctor", copy, code=None)
+    moved = Service(tmp_path, "pool", copy, defaults="0.5").start()
+    try:
+        assert describe(send(moved, key, token="two")) == describe(send(moved, "order-1", host="b.example")) == CHANGED
+    finally:
+        moved.stop()
+    assert idem("purge", "--yes", "--older", "0", uri(gateway)) == "2 keys forgotten\n"
+    assert [describe(send(gateway, key, token=token)) for token in ("two", "one")] == ["201", CHANGED]
+
+
+@pytest.mark.parametrize("level, script, executions", [("0.4", "status=404", 2), ("0.5", "status=404", 1), ("0.5", "h=Idempotency-Status:429", 1),
+                                                       ("0.5", "status=404&h=Idempotency-Outcome:not-executed", 2)])
+def test_a_missing_route_does_not_prove_that_nothing_was_executed(guarded, tally, key, level, script, executions):
+    gateway = guarded(f"idempotency_defaults {level}; idempotency_in_doubt ask=/ask;", f"location = /ask {{ proxy_pass http://127.0.0.1:{tally.port}/?{script}; }}")
+    for _ in range(2):
+        send(gateway, key, target="/a?status=504")
+    assert (tally.count("/a"), "check that the route exists" in gateway.log()) == (executions, executions == 1)
+
+
+@pytest.mark.extra
+@pytest.mark.parametrize("found", [404, 500])
+def test_the_error_of_a_lookup_is_not_recorded(start, key, found):
+    host = start("node", "0.5", ask=f"() => ({{ status: {found} }})")
+    assert [describe(send(host, key, target="/a?status=504")) for _ in range(2)] == ["504", "409 outcome-unknown"]
+
+
+@pytest.mark.parametrize("level, directive, released", [("0.4", "unknown 500 502 504", {503}), ("0.5", "unknown 500 502 504", {403}),
+                                                        ("0.5", "unknown 403", set()), ("0.5", "retryable 503", {503})])
+def test_one_list_of_statuses_does_not_change_another(guarded, level, directive, released):
+    gateway = guarded(f"idempotency_defaults {level}; idempotency_{directive};")
+    assert {code for code in (403, 503) if [describe(send(gateway, str(code), target=f"/a?status={code}")) for _ in range(2)][1].isdigit()} == released
+    assert ("503 releases its key" in gateway.test()[1]) == (level == "0.4")
+
+
+@pytest.mark.parametrize("level", ["0.4", "0.5"])
+@pytest.mark.parametrize("kind", ["module", NODE])
+def test_a_replay_has_a_coding_that_its_client_accepts(start, key, kind, level):
+    host, text = start(kind, level), "a" * 2000
+    for accepted, is_packed in ("gzip", True), ("deflate, GZIP;q=0.5", True), ("*", True), (None, False), ("br, gzip;q=0.0, *", False):
+        answer = request(host, f"/zipping?gz=1&text={text}", key, headers=[("Authorization", "a"), *([("Accept-Encoding", accepted)] if accepted else [])])
+        assert answer.get("Content-Encoding") == ("gzip" if is_packed or level == "0.4" else None)
+        assert (gzip.decompress if answer.get("Content-Encoding") else bytes)(answer.body) == text.encode()
+    assert host.count() == 1
+
+
+@pytest.mark.memory_only("that store is the subject")
+@pytest.mark.parametrize("kind, variable, value, cure", [
+    ("module", "KUBERNETES_SERVICE_HOST", "127.0.0.1", "idempotency_local_store allow"),
+    ("adapter", "KUBERNETES_SERVICE_HOST", "127.0.0.1", "local_store"),
+    pytest.param("node", "KUBERNETES_SERVICE_HOST", "127.0.0.1", "localStore", marks=pytest.mark.extra),
+    pytest.param("node", "NODE_ENV", "production", "localStore", marks=pytest.mark.extra),
+])
+def test_among_replicas_a_memory_store_must_be_chosen_on_purpose(guarded, tmp_path, monkeypatch, kind, variable, value, cure):
+    def launch(level, allowed=False):
+        if kind == "node":
+            options = {"defaults": level, **({"localStore": "allow"} if allowed else {})}
+            NodeService(tmp_path, "route", "memory:", options=options, environment={variable: value}).start().stop()
+            return
+        monkeypatch.setenv(variable, value)
+        if kind == "adapter":
+            Service(tmp_path, "pool", "memory:", **({"local_store": "allow"} if allowed else {}), defaults=level).start().stop()
+        else:
+            guarded(f"idempotency_defaults {level};" + "idempotency_local_store allow;" * allowed)
+
+    launch("0.4")
+    launch("0.5", allowed=True)
+    with pytest.raises(AssertionError, match=cure):
+        launch("0.5")
+
+
+@pytest.mark.memory_only("no store is opened")
+def test_under_kubernetes_idem_serve_has_no_default_store(monkeypatch):
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+    words = ["serve", "-u", "http://127.0.0.1:1", "--print-config", "--defaults"]
+    idem(*words, "0.5", code=2)
+    assert "--store" in idem.said
+    assert "lmdb:" in idem(*words, "0.4") and "lmdb:" in idem(*words, "0.5", "--store", "lmdb:/data")

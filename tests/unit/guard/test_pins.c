@@ -1,0 +1,130 @@
+/* Pins let one of several scopes execute a request, and keep a record from another host, under any faults. */
+#include "../../../src/base/bytes.h"
+#include "../../../src/engine/pin.h"
+#include "world.h"
+
+#define SENDERS 3
+#define STEPS 40
+
+struct sender {
+	struct idem_guard *guard;
+	struct host host;
+};
+
+struct race {
+	struct world world;
+	enum idem_pin_kind kind;
+	struct sender senders[SENDERS];
+	unsigned seed;
+	unsigned executed; /* a bit for each sender whose request has had an effect */
+	unsigned executions, refusals;
+};
+
+static unsigned
+draw(struct race *race, unsigned count)
+{
+	return (unsigned)rand_r(&race->seed) % count;
+}
+
+/* Each sender has a scope of its own, or else a host. */
+static void
+send_request(struct race *race, unsigned number)
+{
+	static const char *const hosts[SENDERS] = {"a.example", "b.example", "c.example"};
+	struct sender *sender = &race->senders[number];
+	bool by_host = race->kind == IDEM_PIN_HOST;
+	struct idem_guard_request request = {.id = *make_id((char)(by_host ? 'a' : 'a' + number)),
+	                                     .policy = race->world.policy};
+
+	assert_ok(idem_guard_new(&race->world.env, &request, &events, &sender->host, &sender->guard));
+	idem_guard_set_pin(sender->guard, race->kind, idem_bytes_of(by_host ? hosts[number] : "key"));
+	assert_true(idem_guard_begin(sender->guard) >= IDEM_OK);
+}
+
+static void
+leave(struct sender *sender)
+{
+	idem_guard_free(sender->guard);
+	sender->guard = NULL;
+}
+
+/* A backend mostly answers 401, so that the key changes hands often. */
+static void
+follow_verdict(struct race *race, unsigned number)
+{
+	struct idem_guard *guard = race->senders[number].guard;
+	enum idem_verdict verdict = idem_guard_verdict(guard);
+
+	race->refusals += idem_guard_refusing_pin(guard) != IDEM_PIN_NONE;
+	if (verdict == IDEM_REPLAY) {
+		assert_int_equal(race->executed, 1U << number);
+		assert_true(idem_bytes_is(idem_guard_found(guard)->payload, "paid"));
+	} else if (verdict == IDEM_EXECUTE && draw(race, 3) > 0) {
+		assert_true(idem_guard_release(guard) >= IDEM_OK);
+	} else if (verdict == IDEM_EXECUTE) {
+		assert_true(race->executed == 0 ||
+		            (race->world.policy.retry_in_doubt && race->executed == 1U << number));
+		race->executed |= 1U << number;
+		race->executions++;
+		assert_true((draw(race, 2) > 0 ? complete(guard, "paid") : idem_guard_give_up(guard)) >=
+		            IDEM_OK);
+	}
+}
+
+static void
+run_race(struct race *race)
+{
+	struct world *world = &race->world;
+	bool has_faults = draw(race, 2) > 0;
+
+	init_world(world);
+	world->policy.retry_in_doubt = draw(race, 4) == 0;
+	race->executed = 0;
+	for (size_t i = 0; i < sizeof world->store.faults / sizeof *world->store.faults; i++)
+		world->store.faults[i] =
+			draw(race, has_faults && draw(race, 4) == 0 ? SIM_FAULTS : SIM_LATE + 1);
+	for (int step = 0; step < STEPS; step++) {
+		unsigned number = draw(race, SENDERS);
+		struct sender *sender = &race->senders[number];
+
+		if (sender->guard == NULL) {
+			send_request(race, number);
+		} else if (idem_guard_status(sender->guard) != IDEM_PENDING || draw(race, 16) == 0) {
+			follow_verdict(race, number);
+			leave(sender);
+		}
+		sim_pass(&world->loop, draw(race, 16) == 0 ? 300 : draw(race, 8));
+	}
+	for (size_t i = 0; i < SENDERS; i++)
+		leave(&race->senders[i]);
+	sim_pass(&world->loop, 20000);
+	assert_quiet(world);
+}
+
+TEST(only_one_scope_or_host_executes_a_pinned_request_and_gets_its_record)
+{
+	static const enum idem_pin_kind kinds[] = {IDEM_PIN_CALLER, IDEM_PIN_HOST};
+
+	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+		struct race race = {.kind = kinds[i], .seed = 1};
+
+		for (int round = 0; round < 10000; round++)
+			run_race(&race);
+		assert_true(race.executions > 5000 && race.refusals > 5000);
+	}
+}
+
+TEST(a_claim_whose_pin_cannot_be_written_is_released)
+{
+	struct race race = {.kind = IDEM_PIN_CALLER};
+
+	init_world(&race.world);
+	race.world.store.faults[1] = SIM_FULL;
+	send_request(&race, 0);
+	assert_int_equal(idem_guard_status(race.senders[0].guard), IDEM_E_FULL);
+	leave(&race.senders[0]);
+	send_request(&race, 0);
+	assert_int_equal(idem_guard_verdict(race.senders[0].guard), IDEM_EXECUTE);
+	leave(&race.senders[0]);
+	assert_quiet(&race.world);
+}
