@@ -34,7 +34,7 @@ struct idem_mhd {
 
 /* What the handler has answered so far. */
 struct idem_mhd_reply {
-	struct idem_field *fields; /* each name is from malloc(3), and has its value after it */
+	struct idem_field *fields; /* C strings; each name is from malloc(3), with its value after it */
 	size_t count, capacity;
 	unsigned status; /* 0: nothing is queued */
 	char *body;
@@ -65,8 +65,7 @@ struct request {
 	bool is_counted; /* in under_way */
 
 	/* The request.  The exchange's head points to these. */
-	char *target, *line, *scope;
-	char label[IDEM_LABEL_MAX + 2]; /* with the first byte that is cut off, and a NUL */
+	char *target, *line, *scope, *label;
 	struct idem_field *fields;
 	char *body;
 	size_t len, capacity;

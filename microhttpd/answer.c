@@ -33,7 +33,8 @@ add_fields(const struct request *request, const struct idem_reply *reply, struct
 			return false;
 	for (size_t i = 0; reply->type == IDEM_REPLY_RELEASE && i < own->count; i++)
 		if (!IS_NAMED(own->fields[i].name, IDEM_OUTCOME_FIELD) &&
-		    !add_field(response, own->fields[i]))
+		    MHD_add_response_header(response, own->fields[i].name.data, own->fields[i].value.data) !=
+		            MHD_YES)
 			return false;
 	return true;
 }
@@ -111,7 +112,7 @@ idem_mhd_refuse_length(struct request *request)
 	char detail[96];
 
 	(void)snprintf(detail, sizeof detail, "The request's body is longer than %zu bytes.",
-	               request->mhd->settings.max_request);
+	               (size_t)request->mhd->route.settings.max_body);
 	refuse_without_code(request, 413, "Content Too Large", detail);
 }
 

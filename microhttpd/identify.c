@@ -1,7 +1,6 @@
 /* Reads the head of a request for the driver, and checks that the daemon can serve a guarded one. */
 #include "adapter.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 /* ---- the daemon ---- */
@@ -75,26 +74,36 @@ add_field(void *cls, enum MHD_ValueKind kind, const char *name, size_t name_len,
 	return MHD_YES;
 }
 
+/* Returns both words with a space between them, from malloc(3), or NULL. */
+static char *
+join(const char *first, const char *second)
+{
+	char *text = malloc(strlen(first) + strlen(second) + 2);
+
+	if (text != NULL)
+		(void)stpcpy(stpcpy(stpcpy(text, first), " "), second);
+	return text;
+}
+
 /* False: out of memory. */
 static bool
 read_head(struct request *request, const char *url, const char *method)
 {
 	struct idem_head *head = &request->exchange.head;
 	int count = MHD_get_connection_values_n(request->connection, MHD_HEADER_KIND, NULL, NULL);
-	size_t len = strlen(method) + 1 + strlen(request->target);
 
-	request->line = malloc(len + 1);
+	request->line = join(method, request->target);
 	request->fields = count >= 0 ? malloc(((size_t)count + 1) * sizeof *request->fields) : NULL;
 	if (request->line == NULL || request->fields == NULL)
 		return false;
-	(void)stpcpy(stpcpy(stpcpy(request->line, method), " "), request->target);
-	head->line = (struct idem_bytes){request->line, len};
+	head->line = idem_bytes_of(request->line);
 	head->fields.all = request->fields;
 	(void)MHD_get_connection_values_n(request->connection, MHD_HEADER_KIND, add_field, request);
-	if (request->mhd->settings.label &&
-	    snprintf(request->label, sizeof request->label, "%s %s", method, url) > 0)
-		head->label = idem_bytes_of(request->label);
-	return true;
+	if (!request->mhd->route.settings.has_labels)
+		return true;
+	request->label = join(method, url);
+	head->label = idem_bytes_of(request->label);
+	return request->label != NULL;
 }
 
 static bool
@@ -127,7 +136,7 @@ is_too_long(const struct request *request)
 		MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Content-Length");
 
 	/* libmicrohttpd has checked that it is a number. */
-	return length != NULL && strtoull(length, NULL, 10) > request->mhd->settings.max_request;
+	return length != NULL && strtoull(length, NULL, 10) > request->mhd->route.settings.max_body;
 }
 
 void

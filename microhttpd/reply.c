@@ -29,11 +29,11 @@ idem_mhd_header(struct idem_mhd_reply *reply, const char *name, const char *valu
 	if (fields == NULL)
 		return MHD_NO;
 	reply->fields = fields;
-	copy = malloc(field.name.len + field.value.len);
+	copy = malloc(field.name.len + field.value.len + 2);
 	if (copy == NULL)
 		return MHD_NO;
-	field.name.data = memcpy(copy, field.name.data, field.name.len);
-	field.value.data = memcpy(copy + field.name.len, field.value.data, field.value.len);
+	field.name.data = memcpy(copy, name, field.name.len + 1);
+	field.value.data = memcpy(copy + field.name.len + 1, value, field.value.len + 1);
 	fields[reply->count++] = field;
 	return MHD_YES;
 }

@@ -59,6 +59,7 @@ idem_mhd_completed(void *cls, struct MHD_Connection *connection, void **req_cls,
 	free(request->body);
 	free(request->fields);
 	free(request->scope);
+	free(request->label);
 	free(request->line);
 	free(request->target);
 	if (request->is_counted)
@@ -71,7 +72,7 @@ idem_mhd_upload(struct request *request, const char *data, size_t len)
 {
 	char *body;
 
-	if (request->stage == UPLOADING && len > request->mhd->settings.max_request - request->len)
+	if (request->stage == UPLOADING && len > request->mhd->route.settings.max_body - request->len)
 		idem_mhd_refuse_length(request);
 	if (request->stage == REFUSED)
 		return true; /* a client that is answered while it still sends may miss the answer */

@@ -69,7 +69,11 @@ take_members(const struct idem_mhd *mhd, struct idem_settings *all)
 	take_if_changed(&all->conflict_is_429, given->conflict_status == 429, usual.conflict_is_429);
 	take_if_changed(&all->passes_store_errors, given->pass_store_errors, usual.passes_store_errors);
 	take_if_changed(&all->max_response, given->max_response, usual.max_response);
-	all->key_header = idem_bytes_of(given->key_field);
+	take_if_changed(&all->max_body, given->max_request, usual.max_body);
+	take_if_changed(&all->has_labels, given->label, usual.has_labels);
+	take_if_changed(&all->body_mode, given->body_rules.mode, usual.body_mode);
+	if (given->key_field != usual.key_header.data)
+		all->key_header = idem_bytes_of(given->key_field);
 	all->docs_url = idem_bytes_of(given->docs_url);
 	all->asks = given->ask != NULL;
 	all->trust = given->scope != NULL ? IDEM_TRUSTS_ANY : IDEM_TRUSTS_UNVERIFIED;
@@ -105,6 +109,7 @@ idem_mhd_configure(struct idem_mhd *mhd)
 	/* These members say more than a setting can. */
 	take_outcomes(mhd);
 	mhd->route.body_rules = mhd->settings.body_rules;
+	mhd->route.body_rules.mode = (enum idem_body_mode)mhd->route.settings.body_mode;
 	rules->key = mhd->settings.key_rules;
 	rules->hidden = mhd->hidden;
 	for (const char *const *name = mhd->settings.hide_fields; name != NULL && *name != NULL; name++)
@@ -123,7 +128,7 @@ idem_mhd_guards(const struct request *request, const char *method)
 		return rule == IDEM_METHOD_GUARDED ||
 		       (rule == IDEM_METHOD_OPTIONAL &&
 		        MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND,
-		                                    settings->key_field) != NULL);
+		                                    request->mhd->route.settings.key_header.data) != NULL);
 	}
 	for (const char *const *guarded = settings->methods; *guarded != NULL; guarded++)
 		if (strcmp(*guarded, method) == 0)

@@ -28,12 +28,17 @@ const EMPTY = Buffer.alloc(0);
  * @property {Buffer} body
  */
 
+/** @type {(buffer: Buffer) => DataView} It reads and writes numbers faster than a Buffer does. */
+const toView = (buffer) => new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
+
 class Writer {
   length = 0;
+  #view;
 
   /** @param {number} capacity */
   constructor(capacity) {
     this.buffer = Buffer.allocUnsafe(capacity);
+    this.#view = toView(this.buffer);
   }
 
   /** @param {number} more */
@@ -42,12 +47,14 @@ class Writer {
     const larger = Buffer.allocUnsafe(2 * this.length + more);
     this.buffer.copy(larger, 0, 0, this.length);
     this.buffer = larger;
+    this.#view = toView(larger);
   }
 
   /** @param {number | boolean} value */
   number(value) {
     this.#reserve(4);
-    this.length = this.buffer.writeUInt32LE(Number(value), this.length);
+    this.#view.setUint32(this.length, +value, true);
+    this.length += 4;
     return this;
   }
 
@@ -74,7 +81,7 @@ class Writer {
 
   /** @param {number} start The result of open(). */
   close(start) {
-    this.buffer.writeUInt32LE(this.length - start, start - 4);
+    this.#view.setUint32(start - 4, this.length - start, true);
     return this;
   }
 
@@ -84,6 +91,7 @@ class Writer {
    */
   bytes(value, encoding) {
     if (value === undefined) return this.number(NONE);
+    if (value === "") return this.number(0);
     const start = this.open();
     return this.raw(value, encoding).close(start);
   }
@@ -101,7 +109,9 @@ class Writer {
       );
     }
     this.number(fields.length / 2);
-    for (const each of fields) this.number(each.length);
+    this.#reserve(4 * fields.length);
+    for (let i = 0; i < fields.length; i++) this.#view.setUint32(this.length + 4 * i, fields[i].length, true);
+    this.length += 4 * fields.length;
     return this.raw(text, "latin1");
   }
 }
@@ -109,10 +119,12 @@ class Writer {
 class Reader {
   #at = 0;
   #buffer;
+  #view;
 
   /** @param {Buffer} buffer */
   constructor(buffer) {
     this.#buffer = buffer;
+    this.#view = toView(buffer);
   }
 
   get hasMore() {
@@ -121,7 +133,7 @@ class Reader {
 
   number() {
     this.#at += 4;
-    return this.#buffer.readUInt32LE(this.#at - 4);
+    return this.#view.getUint32(this.#at - 4, true);
   }
 
   text(length = this.number()) {

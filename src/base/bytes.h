@@ -6,6 +6,11 @@
 
 #include <idem/types.h>
 
+#define IDEM_BYTES_LITERAL(text)                                                                             \
+	{                                                                                                    \
+		text, sizeof(text) - 1                                                                       \
+	}
+
 /* NULL counts as empty. */
 static inline struct idem_bytes
 idem_bytes_of(const char *text)

@@ -22,6 +22,7 @@
 #include <idem/store.h>
 
 #include "../base/ascii.h"
+#include "../base/bytes.h"
 #include "flags.h"
 #include "record.h"
 
@@ -285,24 +286,24 @@ idem_response_decode(struct idem_bytes record, struct idem_response *ret_respons
 bool
 idem_response_field_left_out(struct idem_bytes name)
 {
-	static const char *const names[] = {
-		"connection",
-		"content-length",
-		"date",
-		"idempotent-replayed",
-		"keep-alive",
-		"proxy-authenticate",
-		"proxy-authentication-info",
-		"proxy-connection",
-		"server",
-		"te",
-		"trailer",
-		"transfer-encoding",
-		"upgrade",
+	static const struct idem_bytes names[] = {
+		IDEM_BYTES_LITERAL("connection"),
+		IDEM_BYTES_LITERAL("content-length"),
+		IDEM_BYTES_LITERAL("date"),
+		IDEM_BYTES_LITERAL("idempotent-replayed"),
+		IDEM_BYTES_LITERAL("keep-alive"),
+		IDEM_BYTES_LITERAL("proxy-authenticate"),
+		IDEM_BYTES_LITERAL("proxy-authentication-info"),
+		IDEM_BYTES_LITERAL("proxy-connection"),
+		IDEM_BYTES_LITERAL("server"),
+		IDEM_BYTES_LITERAL("te"),
+		IDEM_BYTES_LITERAL("trailer"),
+		IDEM_BYTES_LITERAL("transfer-encoding"),
+		IDEM_BYTES_LITERAL("upgrade"),
 	};
 
 	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-		if (idem_ascii_is(name, names[i]))
+		if (name.len == names[i].len && idem_ascii_is(name, names[i].data))
 			return true;
 	return false;
 }

@@ -74,17 +74,25 @@ idem_http_next_replayed(const struct idem_http_rules *rules, struct idem_bytes *
 	return false;
 }
 
-/* RFC 9110, sections 5.5 and 5.6.2. */
+/* RFC 9110, section 5.6.2. */
+static bool
+is_token_byte(unsigned char byte)
+{
+	return (unsigned char)((byte | 0x20) - 'a') < 26 || byte == '-' ||
+	       (byte != '\0' && strchr("0123456789!#$%&'*+.^_`|~", byte) != NULL);
+}
+
+/* RFC 9110, section 5.5. */
 bool
 idem_http_is_valid_field(struct idem_field field)
 {
 	const unsigned char *name = field.name.data, *value = field.value.data;
 
 	for (size_t i = 0; i < field.name.len; i++)
-		if (name[i] <= ' ' || name[i] >= 0x7f || strchr("\"(),/:;<=>?@[\\]{}", name[i]) != NULL)
+		if (!is_token_byte(name[i]))
 			return false;
 	for (size_t i = 0; i < field.value.len; i++)
-		if ((value[i] < ' ' && value[i] != '\t') || value[i] == 0x7f)
+		if (value[i] < ' ' ? value[i] != '\t' : value[i] == 0x7f)
 			return false;
 	return field.name.len > 0;
 }
