@@ -21,7 +21,7 @@ idem_mhd_trouble(const struct idem_mhd *mhd, const char *sentence)
 static void
 queue_warning(struct request *request, const struct idem_reply *reply)
 {
-	char sentence[sizeof(struct idem_wording) + 128], *all;
+	char sentence[IDEM_MESSAGE_SIZE + 64], *all;
 	size_t size;
 
 	if (reply->is_repeat)

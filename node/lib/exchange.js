@@ -54,11 +54,12 @@ function writeRecording(out, { status, whole, isForeign = false, outcome, reason
  * @param {import("./engine").Engine} engine
  * @param {import("./options").Settings} settings
  * @param {number} status
+ * @param {string} line
  * @param {import("./wire").Fields} fields
  */
-function noteKeyless(engine, { route, encoded }, status, fields) {
+function noteKeyless(engine, { route, encoded }, status, line, fields) {
   if (engine.isClosed) return;
-  engine.send(COMMAND.KEYLESS, 0, (out) => out.number(route).bytes(encoded).number(status).fields(fields));
+  engine.send(COMMAND.KEYLESS, 0, (out) => out.number(route).bytes(encoded).number(status).bytes(line).fields(fields));
 }
 
 class Exchange {

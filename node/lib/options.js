@@ -132,7 +132,8 @@ function spell(options) {
     if (value === undefined || (type !== TEXT && typeof value === "function")) continue;
     fields.push(String(NAMES.get(name)));
     if (type === FLAG) fields.push(value ? "on" : "off");
-    else fields.push(type === LIST ? value.join(" ") : String(value));
+    else if (type === LIST) fields.push(value.join(" "));
+    else fields.push(typeof value === "string" || typeof value === "number" ? String(value) : "");
   }
   return fields;
 }

@@ -28,6 +28,9 @@ const { REPLY } = require("./wire");
 /** @type {WeakSet<Request>} */
 const guarded = new WeakSet();
 
+/** @type {(req: Request) => string} */
+const formatLine = (req) => `${req.method} ${req.originalUrl ?? req.url}`;
+
 /**
  * Lists the headers as earlier middleware has left them.
  * @param {Settings} settings
@@ -89,7 +92,7 @@ async function identify(settings, req, request, key) {
     identity.formerScope = toScope("the result of formerScope()", await options.formerScope(request));
   }
   if (options.label) identity.label = String(options.label(request) ?? "");
-  const line = `${req.method} ${req.originalUrl ?? req.url}`;
+  const line = formatLine(req);
   identity.line = /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line;
   if (options.fingerprint) {
     identity.operation = options.fingerprint(request);
@@ -223,8 +226,10 @@ async function guardRequest(engine, settings, req, res, framework) {
   }
   if (exchange) return follow(exchange, settings, req, res, framework);
   tellHandler(req.headers);
-  if (!isOptional)
-    res.once?.("finish", () => noteKeyless(engine, settings, res.statusCode, listRequestFields(settings, req)));
+  if (!isOptional) {
+    const line = settings.options.label ? "" : formatLine(req); // With that option, paths may hold secrets.
+    res.once?.("finish", () => noteKeyless(engine, settings, res.statusCode, line, listRequestFields(settings, req)));
+  }
   return framework.run();
 }
 

@@ -254,6 +254,7 @@ note_keyless(struct idem_channel *channel, struct idem_bytes in)
 	struct channel_exchange exchange = {.channel = channel};
 	unsigned status = idem_wire_read_number(&in);
 
+	exchange.base.head.line = idem_wire_read_bytes(&in);
 	exchange.fields = idem_wire_read_fields(&in, &exchange.base.head.fields);
 	if (route != NULL) {
 		exchange.base.route = &route->base;

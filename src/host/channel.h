@@ -7,7 +7,7 @@
  * two more.  Only these have a rest:
  *
  *   BEGIN    route, the head as bytes, and the body up to the end
- *   KEYLESS  route, the response's status, the request's fields; it has no exchange
+ *   KEYLESS  route, the response's status, the request's line and fields; it has no exchange
  *   RESPOND  status, is_whole, is_foreign, the outcome's word, reason, body, fields
  *
  *   route    a number, and the options as bytes.  Requests with the same of both share their detectors.

@@ -83,6 +83,8 @@ enum idem_reply_type {
 	IDEM_REPLY_FAIL,    /* there is nothing to send */
 };
 
+#define IDEM_MESSAGE_SIZE 1536 /* of a warning, at most */
+
 /* It is valid only during the callback. */
 struct idem_reply {
 	enum idem_reply_type type;

@@ -245,6 +245,24 @@ explain(const struct option *option, enum idem_host host, char why[IDEM_EXPECTED
 	}
 }
 
+static bool
+has_option(enum idem_host host, const struct option *option)
+{
+	return host != IDEM_HOST_ADAPTER || option->is_for_adapter;
+}
+
+static void
+list_options(enum idem_host host, char why[IDEM_EXPECTED_SIZE])
+{
+	size_t len = 0;
+
+	for (const struct option *option = options; option->name != NULL && len < IDEM_EXPECTED_SIZE;
+	     option++)
+		if (has_option(host, option))
+			len += (size_t)snprintf(why + len, IDEM_EXPECTED_SIZE - len, "%s %s",
+			                        len == 0 ? "does not exist; there are" : ",", option->name);
+}
+
 void
 idem_settings_init(struct idem_settings *settings, enum idem_host host)
 {
@@ -259,15 +277,14 @@ idem_settings_set(struct idem_settings *settings, struct idem_bytes name, struct
                   char ret_why[IDEM_EXPECTED_SIZE])
 {
 	for (const struct option *option = options; option->name != NULL; option++) {
-		if (!idem_bytes_is(name, option->name) ||
-		    (settings->host == IDEM_HOST_ADAPTER && !option->is_for_adapter))
+		if (!idem_bytes_is(name, option->name) || !has_option(settings->host, option))
 			continue;
 		if (read_value(settings, option, value))
 			return true;
 		explain(option, settings->host, ret_why);
 		return false;
 	}
-	(void)snprintf(ret_why, IDEM_EXPECTED_SIZE, "does not exist");
+	list_options(settings->host, ret_why);
 	return false;
 }
 

@@ -49,7 +49,7 @@ struct idem_settings {
 /* Makes settings in which nothing is given. */
 IDEM_PRIVATE_API void idem_settings_init(struct idem_settings *settings, enum idem_host host);
 
-#define IDEM_EXPECTED_SIZE 768
+#define IDEM_EXPECTED_SIZE 1024
 
 /* Gives one setting.  False: nothing has changed, and ret_why completes the sentence "The option NAME ...".
  */

@@ -32,19 +32,34 @@ is_silenced(const struct idem_exchange *exchange, enum idem_warning warning)
 	return (exchange->route->settings.silenced & IDEM_WARN_BIT(warning)) != 0;
 }
 
+/* Says where a route's mistake was seen.  A program whose paths hold secrets gives its own labels. */
+static void
+name_route(const struct idem_head *head, char *buf, size_t size)
+{
+	struct idem_bytes line = head->line;
+	char shown[IDEM_SUBJECT_SIZE];
+
+	idem_warning_copy_subject(head->label.data != NULL ? head->label : idem_bytes_split(&line, '?'),
+	                          shown);
+	if (shown[0] != '\0')
+		(void)snprintf(buf, size, " First seen at \"%s\".", shown);
+}
+
 static void
 send_warning(struct idem_exchange *exchange, enum idem_warning warning, struct idem_bytes subject,
              struct idem_bytes detail, bool is_repeat)
 {
 	struct idem_reply reply = {.type = IDEM_REPLY_WARN, .is_repeat = is_repeat};
 	struct idem_wording wording;
-	char message[sizeof wording + 64];
+	char route[IDEM_SUBJECT_SIZE + 20] = "", message[IDEM_MESSAGE_SIZE];
 
 	if (is_silenced(exchange, warning))
 		return;
 	idem_warning_word(warning, exchange->route->settings.host, subject, detail, &wording);
-	(void)snprintf(message, sizeof message, "%s%s%s%s", wording.lead, wording.cause,
-	               wording.cure[0] != '\0' ? ". " : "", wording.cure);
+	if (warning < IDEM_WARN_ROUTE_COUNT)
+		name_route(&exchange->head, route, sizeof route);
+	(void)snprintf(message, sizeof message, "%s%s%s%s%s", wording.lead, wording.cause,
+	               wording.cure[0] != '\0' ? ". " : "", wording.cure, route);
 	reply.code = wording.code;
 	reply.body = idem_bytes_of(message);
 	exchange->route->reply(exchange, &reply);

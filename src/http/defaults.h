@@ -39,7 +39,7 @@ extern const char *const idem_level_names[];
 struct idem_default {
 	enum idem_level level;
 	unsigned hosts;
-	const char *name;   /* a directive without "idempotency_", or an option of host/options.c */
+	const char *name;   /* a directive without "idempotency_", or an option of host/settings.c */
 	const char *value;  /* words with one space between them */
 	const char *reason; /* why a level has it; "idem defaults" prints this */
 };

@@ -275,9 +275,9 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 	},
 	[IDEM_WARN_ASK_UNUSABLE] = {
 		.code = "ask-failed",
-		.cause = "ask() returned a response that shows no execution, such as a 503, so the key "
-		         "stays in doubt",
-		.embedded = "To record it anyway, give it the header \"Idempotency-Outcome: executed\".",
+		.cause = "ask() returned a response that shows no execution, so the key stays in doubt",
+		.node = "To record one such as a 503, give it the header \"Idempotency-Outcome: executed\".",
+		.adapter = "To record it, leave out its Idempotency-Outcome.",
 	},
 	[IDEM_WARN_BEHIND_GATEWAY] = {
 		.code = "behind-gateway",

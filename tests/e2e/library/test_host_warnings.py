@@ -97,7 +97,7 @@ def test_a_mistake_is_reported_once_in_the_words_of_its_host(start, kind, mistak
         return
     assert wait_until(lambda: list_codes(log())) == [mistake.code]
     (line,) = [line for line in log().splitlines() if list_codes(line)]
-    assert mistake.names in line and not re.search("hush|eyJ", line)
+    assert mistake.names in line and ("POST /a" in line or mistake.code == "store-filling") and not re.search("hush|eyJ", line)
     assert ("idempotency_" in line, "the option" in line) == (kind == "module", kind == "node")
 
     host, log = start(kind, mistake.settings.get(kind), f"store-too-small {mistake.code}")
