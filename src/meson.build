@@ -61,6 +61,7 @@ portable_sources = files(
   'formats/target.c',
   'host/channel.c',
   'host/flow.c',
+  'host/job.c',
   'host/record.c',
   'host/reply.c',
   'host/request.c',

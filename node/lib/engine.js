@@ -13,6 +13,7 @@ const FAILURE = {
   outcome: undefined,
   status: 0,
   isRepeat: false,
+  kind: 0,
   id: "",
   code: "",
   reason: "",

@@ -19,7 +19,9 @@ const { COMMAND, REPLY } = require("./wire");
  */
 
 /**
- * @typedef {object} Recording
+ * @typedef {ResponseRecording | { kind: number, body: Bytes | undefined }} Recording The second is a job's.
+ *
+ * @typedef {object} ResponseRecording
  * @property {number} status 0: there is no response.
  * @property {string} reason
  * @property {import("./wire").Fields} fields
@@ -45,7 +47,9 @@ function writeRequest(out, { route, encoded }, { line, key, operation, label, sc
 }
 
 /** @type {(out: import("./wire").Writer, recording: Recording) => void} */
-function writeRecording(out, { status, whole, isForeign = false, outcome, reason, body, fields }) {
+function writeRecording(out, recording) {
+  if ("kind" in recording) return void out.number(recording.kind).bytes(recording.body);
+  const { status, whole, isForeign = false, outcome, reason, body, fields } = recording;
   out.number(status).number(whole).number(isForeign).bytes(outcome).bytes(reason, "latin1").bytes(body).fields(fields);
 }
 
@@ -109,7 +113,8 @@ class Exchange {
   /** @param {Recording} recording */
   #respond(recording) {
     try {
-      this.#send(COMMAND.RESPOND, (out) => writeRecording(out, recording), recording.body !== undefined);
+      const command = "kind" in recording ? COMMAND.RESULT : COMMAND.RESPOND;
+      this.#send(command, (out) => writeRecording(out, recording), recording.body !== undefined);
     } catch (error) {
       warn(
         this.#settings,

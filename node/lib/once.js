@@ -1,4 +1,4 @@
-// Runs a job once for its key. Its result is recorded as an HTTP response, so the idem command can show and resolve it.
+// Runs a job once for its key. src/host/job.c makes its record.
 "use strict";
 const { clearTimeout, setTimeout } = require("node:timers");
 const { isUint8Array } = require("node:util").types;
@@ -6,7 +6,7 @@ const { Exchange, NO_RESPONSE } = require("./exchange");
 const { toName, toScope } = require("./names");
 const { configureJob, inherit } = require("./options");
 const { IdemError, warn } = require("./report");
-const { REPLY } = require("./wire");
+const { JOB, REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
 
@@ -22,7 +22,6 @@ const OPTIONS = [
   "maxResponse",
   "silence",
 ];
-const BYTES = "application/octet-stream";
 
 /**
  * JSON.stringify() would write a Map, an Error and their like as {}, and so make different inputs equal.
@@ -47,16 +46,11 @@ const serialize = (value) => (isUint8Array(value) ? value : (JSON.stringify(valu
  * @returns {import("./exchange").Recording}
  */
 function toRecording(result, settings) {
-  const recording = {
-    ...NO_RESPONSE,
-    status: 200,
-    whole: true,
-    fields: ["Content-Type", isUint8Array(result) ? BYTES : "application/json"],
-  };
+  const kind = isUint8Array(result) ? JOB.BYTES : JOB.JSON;
   try {
     const body = serialize(result);
     if (Buffer.byteLength(body) > settings.maxResponse) throw new RangeError("it exceeds maxResponse");
-    return { ...recording, body };
+    return { kind, body };
   } catch (error) {
     warn(
       settings,
@@ -64,20 +58,19 @@ function toRecording(result, settings) {
       "The result of a job cannot be kept, so its duplicates get response-not-kept. Return less, as JSON or a Buffer.",
       { error },
     );
-    return recording;
+    return { kind, body: undefined };
   }
 }
 
 /** @param {import("./wire").Reply} reply */
-function readResult({ type, id, code, status, fields, body }) {
+function readResult({ type, id, code, status, kind, body }) {
   /** @type {(name: string, text: string) => IdemError} */
   const explain = (name, text) => new IdemError(name, id ? `${text} The key's id is ${id}.` : text);
   if (type === REPLY.FAIL)
     throw explain("outcome-unknown", "The job has exceeded its timeout, or Idem has run out of memory.");
   if (code) throw explain(code, JSON.parse(body.toString()).detail);
-  if (status >= 300) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
-  const types = fields.filter((_, i) => i % 2 === 1 && fields[i - 1].toLowerCase() === "content-type");
-  if (types.some((each) => each.toLowerCase() === BYTES)) return Buffer.from(body);
+  if (kind === JOB.FAILED) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
+  if (kind === JOB.BYTES) return Buffer.from(body);
   try {
     return body.length > 0 ? JSON.parse(body.toString()) : undefined;
   } catch {
@@ -107,7 +100,6 @@ function chooseInherited({ defaults, silence, ttl, lease, wait, trust, maxBody, 
     maxResponse,
     conflictStatus,
     fingerprintBody,
-    key: String,
   };
 }
 
@@ -129,8 +121,8 @@ async function once(engine, job, work) {
     key: toName("key", key),
     scope: toScope("scope", scope),
     formerScope: "",
-    operation: "once",
-    label: String(label ?? key),
+    operation: undefined,
+    label: label?.toString(),
     body: [serialize(input)],
     fields: [],
   };
@@ -157,7 +149,7 @@ async function once(engine, job, work) {
   const run = {
     id: verdict.id,
     attempt: verdict.attempt,
-    notExecuted: () => void (release = { ...NO_RESPONSE, status: 503, whole: true, outcome: "not-executed" }),
+    notExecuted: () => void (release = { kind: JOB.NOT_EXECUTED, body: undefined }),
   };
   if (verdict.type === REPLY.PASS) return work(run);
   // The engine's own timeout would also count the time for which other jobs keep this one from starting.

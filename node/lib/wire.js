@@ -1,7 +1,18 @@
 // The messages to and from the driver. src/host/channel.h describes them.
 "use strict";
 
-const COMMAND = { RESPOND: 0, RETRY: 1, WITHDRAW: 2, PROGRESS: 3, LEAVE: 4, LINGER: 5, BEGIN: 16, KEYLESS: 17 };
+const COMMAND = {
+  RESPOND: 0,
+  RETRY: 1,
+  WITHDRAW: 2,
+  PROGRESS: 3,
+  LEAVE: 4,
+  LINGER: 5,
+  BEGIN: 16,
+  KEYLESS: 17,
+  RESULT: 18,
+};
+const JOB = { JSON: 0, BYTES: 1, NOT_EXECUTED: 2, FAILED: 3 };
 const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, CLOSE: 4, PASS: 5, RELEASE: 6, REPLACE: 7, FAIL: 8 };
 /** @type {(import("..").Outcome | undefined)[]} */
 const OUTCOMES = [undefined, "executed", "refused", "not-executed", "unknown"];
@@ -20,6 +31,7 @@ const EMPTY = Buffer.alloc(0);
  * @property {import("..").Outcome | undefined} outcome
  * @property {number} status
  * @property {boolean} isRepeat
+ * @property {number} kind Of a job's result.
  * @property {string} id
  * @property {string} code
  * @property {string} reason
@@ -163,6 +175,7 @@ class Reader {
       outcome: OUTCOMES[this.number()],
       status: this.number(),
       isRepeat: this.number() === 1,
+      kind: this.number(),
       id: this.text(),
       code: this.text(),
       reason: this.text(),
@@ -173,4 +186,4 @@ class Reader {
   }
 }
 
-module.exports = { COMMAND, EMPTY, OUTCOMES, REPLY, Reader, Writer };
+module.exports = { COMMAND, EMPTY, JOB, OUTCOMES, REPLY, Reader, Writer };

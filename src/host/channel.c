@@ -49,9 +49,13 @@ write_reply(struct idem_exchange *base, const struct idem_reply *reply)
 	const struct channel_exchange *exchange = CONTAINER_OF(base, struct channel_exchange, base);
 	struct idem_channel *channel = exchange->channel;
 	struct idem_loop *loop = channel->driver->env->loop;
-	const uint32_t numbers[] = {
-		reply->type,   exchange->number, base->guard != NULL ? idem_guard_attempt(base->guard) : 0,
-		base->outcome, reply->status,    reply->is_repeat};
+	const uint32_t numbers[] = {reply->type,
+	                            exchange->number,
+	                            base->guard != NULL ? idem_guard_attempt(base->guard) : 0,
+	                            base->outcome,
+	                            reply->status,
+	                            reply->is_repeat,
+	                            idem_job_read_record(reply)};
 	struct idem_writer *out = &channel->outbox;
 	char id[IDEM_ID_TEXT_LEN] = "";
 
@@ -281,6 +285,15 @@ respond(struct idem_exchange *exchange, struct idem_bytes in)
 	free(array);
 }
 
+static void
+respond_for_job(struct idem_exchange *exchange, struct idem_bytes in)
+{
+	enum idem_job_result kind = (enum idem_job_result)idem_wire_read_number(&in);
+	struct idem_recording recording = idem_job_record(kind, idem_wire_read_bytes(&in));
+
+	idem_exchange_obey(exchange, IDEM_COMMAND_RESPOND, &recording);
+}
+
 /* ---- the inbox ---- */
 
 static void
@@ -297,6 +310,8 @@ read_message(struct idem_channel *channel, bool may_begin)
 		note_keyless(channel, rest);
 	else if (exchange != NULL && type == IDEM_COMMAND_RESPOND)
 		respond(&exchange->base, rest);
+	else if (exchange != NULL && type == IDEM_MESSAGE_RESULT)
+		respond_for_job(&exchange->base, rest);
 	else if (exchange != NULL)
 		idem_exchange_obey(&exchange->base, (enum idem_command)type, NULL);
 	else if (type == IDEM_MESSAGE_BEGIN && may_begin)

@@ -4,18 +4,19 @@
  *
  * wire.h describes numbers, bytes and fields.  A message from the binding is its type, the number that the
  * binding has chosen for its exchange, and the rest as bytes.  The types are those of enum idem_command, and
- * two more.  Only these have a rest:
+ * three more.  Only these have a rest:
  *
  *   BEGIN    route, the head as bytes, and the body up to the end
  *   KEYLESS  route, the response's status, the request's line and fields; it has no exchange
  *   RESPOND  status, is_whole, is_foreign, the outcome's word, reason, body, fields
+ *   RESULT   enum idem_job_result, and the result as bytes; it stands for a job's RESPOND
  *
  *   route    a number, and the options as bytes.  Requests with the same of both share their detectors.
  *   options  a number that is 1 for a job, and fields with the names and values of settings.c
  *   head     line, key, operation, label, then bytes and is_text of the scope and of the former one, fields
  *
- * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, the key's id, code,
- * reason, fields, coding and body.
+ * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result,
+ * the key's id, code, reason, fields, coding and body.
  */
 #ifndef IDEM_HOST_CHANNEL_H
 #define IDEM_HOST_CHANNEL_H
@@ -23,7 +24,7 @@
 #include "driver.h"
 #include "wire.h"
 
-enum { IDEM_MESSAGE_BEGIN = 16, IDEM_MESSAGE_KEYLESS };
+enum { IDEM_MESSAGE_BEGIN = 16, IDEM_MESSAGE_KEYLESS, IDEM_MESSAGE_RESULT };
 
 #define IDEM_CHANNEL_ROUTES 4096 /* are remembered */
 

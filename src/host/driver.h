@@ -162,6 +162,19 @@ struct idem_recording {
 	struct idem_bytes body; /* without data if it is not kept */
 };
 
+enum idem_job_result {
+	IDEM_JOB_JSON,
+	IDEM_JOB_BYTES,
+	IDEM_JOB_NOT_EXECUTED, /* only from the work: it has had no effect */
+	IDEM_JOB_FAILED,       /* only from a record: an operator has resolved its key with an error */
+};
+
+/* Makes the recording of a job, which points to the result.  One without data is not kept. */
+struct idem_recording idem_job_record(enum idem_job_result kind, struct idem_bytes result);
+
+/* Tells what the body of a job's replay is. */
+enum idem_job_result idem_job_read_record(const struct idem_reply *reply);
+
 enum idem_stage {
 	IDEM_STAGE_PREPARING,
 	IDEM_STAGE_CLAIMING, /* or resolving a doubt */

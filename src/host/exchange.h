@@ -40,6 +40,10 @@ struct idem_encoded idem_exchange_take_record(struct idem_exchange *exchange);
 /* Drops the evidence and the records. */
 void idem_exchange_forget_response(struct idem_exchange *exchange);
 
+/* ---- job.c ---- */
+
+void idem_job_complete_head(struct idem_head *head);
+
 /* ---- route.c ---- */
 
 /* A longer body is not read as JSON, unless the host has its own limit. */

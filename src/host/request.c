@@ -178,6 +178,8 @@ idem_exchange_identify(struct idem_exchange *exchange)
 	                             .lease_ms = route->settings.lease_ms,
 	                             .retry_in_doubt = route->rules.in_doubt == IDEM_HTTP_DOUBT_RETRY};
 	exchange->host = read_host(exchange->head.fields, exchange->host_text, sizeof exchange->host_text);
+	if (route->settings.host == IDEM_HOST_JOB)
+		idem_job_complete_head(&exchange->head);
 	make_label(exchange);
 	return fail_unless(exchange,
 	                   make_ids(exchange) &&

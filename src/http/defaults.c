@@ -24,6 +24,7 @@ const struct idem_default idem_defaults[] = {
 	USUAL(IDEM_HOSTS_GATEWAY, "empty_key", "invalid"),
 	USUAL(IDEM_HOSTS_GATEWAY, "token_type", "any"),
 	USUAL(IDEM_HOSTS_EMBEDDED, "key_header", "Idempotency-Key"),
+	USUAL(IDEM_HOST_JOB, "computed_key", "on"),
 	USUAL(IDEM_HOSTS_NODE, "trust", "auto"),
 	USUAL(IDEM_HOSTS_HTTP, "new_credential", "execute"),
 	USUAL(IDEM_HOSTS_HTTP, "random_keys", "uuid"),

@@ -1,0 +1,41 @@
+/*
+ * What makes a job differ from a request.  Its result is recorded as an HTTP response, so that the idem
+ * command can show and resolve it.  Stored records depend on the texts in this file.
+ */
+#include "exchange.h"
+
+#define BYTES_TYPE "application/octet-stream"
+
+void
+idem_job_complete_head(struct idem_head *head)
+{
+	head->operation = idem_bytes_of("once");
+	if (head->label.data == NULL)
+		head->label = head->key;
+}
+
+struct idem_recording
+idem_job_record(enum idem_job_result kind, struct idem_bytes result)
+{
+	static const struct idem_field as_json = {IDEM_BYTES_LITERAL("Content-Type"),
+	                                          IDEM_BYTES_LITERAL("application/json")};
+	static const struct idem_field as_bytes = {IDEM_BYTES_LITERAL("Content-Type"),
+	                                           IDEM_BYTES_LITERAL(BYTES_TYPE)};
+
+	if (kind == IDEM_JOB_NOT_EXECUTED)
+		return (struct idem_recording){
+			.status = 503, .is_whole = true, .outcome = IDEM_JUDGED_NOT_EXECUTED};
+	return (struct idem_recording){.status = 200,
+	                               .is_whole = true,
+	                               .fields = {kind == IDEM_JOB_BYTES ? &as_bytes : &as_json, 1},
+	                               .body = result};
+}
+
+enum idem_job_result
+idem_job_read_record(const struct idem_reply *reply)
+{
+	if (reply->status >= 300)
+		return IDEM_JOB_FAILED;
+	return IS_NAMED(find_field(reply->fields, "Content-Type"), BYTES_TYPE) ? IDEM_JOB_BYTES
+	                                                                       : IDEM_JOB_JSON;
+}
