@@ -13,6 +13,10 @@ export type Size = string | number;
  * A string counts as UTF-8, except for an unverified credential header. A gateway sees any header as Buffer.from(value, "latin1").
  */
 export type Scope = string | number | bigint | Uint8Array | null | undefined;
+/** A scope of several parts, such as [tenant, user]. If one of them names nobody, so does the list. */
+export type ScopeParts = Scope | readonly Scope[];
+/** A scope that can say whether a login has checked it, as in `req.user ? { verified: req.user.id } : { unverified: req.cookies.guest }`. */
+export type Caller = ScopeParts | { verified: ScopeParts } | { unverified: ScopeParts };
 export type Outcome = "executed" | "refused" | "not-executed" | "unknown";
 type Awaitable<T> = T | Promise<T>;
 /** TypeScript infers Promise<string> for an async function that only returns "not-executed". Any other string keeps the doubt. */
@@ -39,15 +43,20 @@ export interface Options<Req = any> {
   defaults?: "off" | "0.4" | "0.5";
   /** The codes of warnings that are neither published nor printed. A route adds to them. Give those about the store to open(). */
   silence?: string[];
-  /** Names the caller, after the login. A retry with another scope is executed again. Without a caller, the request gets scope-missing. */
-  scope?: (req: Req) => Awaitable<Scope>;
+  /** Names the caller, after the login. A retry with another scope gets no replay. Without a caller, the request gets scope-missing. */
+  scope?: (req: Req) => Awaitable<Caller>;
   /** The scope that you used before, so that retries find its records. Keep it for one ttl. */
-  formerScope?: (req: Req) => Awaitable<Scope>;
+  formerScope?: (req: Req) => Awaitable<Caller>;
   /**
    * "verified" and "unverified" callers of the same name cannot use each other's keys, and "any" uses all. Default: "auto".
    * With that, a scope is "verified" unless it equals the header Authorization, X-Api-Key, Api-Key or Apikey.
    */
   trust?: "auto" | "any" | "verified" | "unverified";
+  /**
+   * What "auto" makes of a scope that is found in a cookie or another header, and lacks the id of req.user or req.auth.
+   * Default: "verified", and from 0.5 "unverified".
+   */
+  sentScope?: "verified" | "unverified";
   /** What happens to a request with a random key that was already sent in another unverified scope. Default: "execute", and from 0.5 "refuse". */
   newCredential?: "execute" | "refuse";
   /** Which keys count as random. Default: "uuid", those that end in a UUID of version 4 or 7. */
@@ -129,7 +138,7 @@ export type Middleware = (req: any, res: any, next: (error?: any) => void) => vo
 /** A job inherits defaults, silence, ttl, lease, wait, trust, maxBody (for its input) and maxResponse from open(). */
 export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxBody" | "maxResponse" | "silence"> {
   /** Whose keys these are, such as the name of a queue. It must be a name that no HTTP caller can have. */
-  scope: NonNullable<Scope>;
+  scope: NonNullable<ScopeParts>;
   key: string | number | bigint;
   /** What a duplicate must repeat: a Buffer, or a value that is compared as JSON. */
   input?: unknown;

@@ -66,6 +66,7 @@ portable_sources = files(
   'host/reply.c',
   'host/request.c',
   'host/route.c',
+  'host/scope.c',
   'host/settings.c',
   'host/warn.c',
   'host/wire.c',

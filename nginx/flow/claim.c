@@ -384,7 +384,7 @@ ngx_http_idempotency_set_pin(ngx_http_request_t *r,
         .key = ngx_http_idempotency_bytes(&ctx->key),
         .whole_key = ngx_http_idempotency_bytes(&ctx->whole_key),
         .host = ngx_http_idempotency_bytes(&r->headers_in.server),
-        .trust = ctx->trust,
+        .is_verified = (ctx->trust == IDEM_TRUST_VERIFIED),
         .has_outer = ctx->relayed
     };
 

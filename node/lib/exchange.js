@@ -10,8 +10,9 @@ const { COMMAND, REPLY } = require("./wire");
  * @typedef {object} Identity
  * @property {Bytes} line The method, a space and the target.
  * @property {import("./wire").Fields} fields
- * @property {Bytes} scope
- * @property {Bytes} formerScope
+ * @property {import("./names").Scope} scope
+ * @property {import("./names").Scope} formerScope
+ * @property {string} user The id from the application's login, or "".
  * @property {Bytes[]} body
  * @property {string | undefined} key This and the next two are what the options have computed, if anything.
  * @property {string | undefined} operation
@@ -36,12 +37,19 @@ const { COMMAND, REPLY } = require("./wire");
 /** @type {Recording} */
 const NO_RESPONSE = { status: 0, reason: "", fields: [], body: undefined, whole: false, outcome: "" };
 
+/** @type {(out: import("./wire").Writer, scope: import("./names").Scope) => void} */
+function writeScope(out, { name, trust }) {
+  out.bytes(name).number(typeof name === "string");
+  out.number(trust);
+}
+
 /** @type {(out: import("./wire").Writer, settings: import("./options").Settings, identity: Identity) => void} */
-function writeRequest(out, { route, encoded }, { line, key, operation, label, scope, formerScope, fields, body }) {
+function writeRequest(out, { route, encoded }, identity) {
+  const { line, key, operation, label, user, scope, formerScope, fields, body } = identity;
   const start = out.number(route).bytes(encoded).open();
-  out.bytes(line).bytes(key).bytes(operation).bytes(label);
-  out.bytes(scope).number(typeof scope === "string");
-  out.bytes(formerScope).number(typeof formerScope === "string");
+  out.bytes(line).bytes(key).bytes(operation).bytes(label).bytes(user);
+  writeScope(out, scope);
+  writeScope(out, formerScope);
   out.fields(fields).close(start);
   for (const chunk of body) out.raw(chunk);
 }

@@ -2,6 +2,15 @@
 "use strict";
 const { isUint8Array } = require("node:util").types;
 
+/** @typedef {{ name: import("./wire").Bytes, trust: number }} Scope Its trust is 0, or one of TRUST. */
+
+const TRUST = new Map([
+  ["verified", 1],
+  ["unverified", 2],
+]);
+/** @type {Scope} */
+const NO_SCOPE = { name: "", trust: 0 };
+
 // What a template makes of a missing value. "null" must be a whole part, because names such as "dev-null" are common.
 const MISSING_CREDENTIAL = /^([Bb]earer|[Tt]oken) (undefined|null)$/;
 const MISSING_PART = /(?<![a-zA-Z\d])undefined(?![a-zA-Z\d])|(?<![^:/|\n])null(?![^:/|\n])/;
@@ -33,9 +42,37 @@ function toName(name, value) {
  * @param {string} name
  * @param {unknown} value
  */
-function toScope(name, value) {
+function toPart(name, value) {
   if (isUint8Array(value)) return value;
   return typeof value === "string" && MISSING_CREDENTIAL.test(value) ? "" : toName(name, value);
 }
 
-module.exports = { toName, toScope };
+/**
+ * Puts a line feed between the parts of a list, and escapes those inside them. Stored ids depend on that.
+ * @type {(name: string, value: unknown) => import("./wire").Bytes}
+ */
+function joinParts(name, value) {
+  if (!Array.isArray(value)) return toPart(name, value);
+  const parts = Array.from(value, (part) => Buffer.from(toPart(`a part of ${name}`, part)).toString("latin1"));
+  if (parts.includes("")) return "";
+  return Buffer.from(parts.map((part) => part.replace(/[\\\n]/g, "\\$&")).join("\n"), "latin1");
+}
+
+/** @type {(name: string, value: any) => Scope} */
+function toScope(name, value) {
+  const keys = value?.constructor === Object ? Object.keys(value) : undefined;
+  const trust = keys?.length === 1 ? TRUST.get(keys[0]) : undefined;
+  return { name: joinParts(name, keys && trust ? value[keys[0]] : value), trust: trust ?? 0 };
+}
+
+/**
+ * Returns the id that Passport, express-jwt and their like have left in a request, or "".
+ * @param {any} request
+ */
+function findUser(request) {
+  const user = request.user ?? request.auth?.payload ?? request.auth;
+  const id = typeof user === "object" ? (user?.id ?? user?.sub ?? user?.userId) : user;
+  return ["string", "number", "bigint"].includes(typeof id) ? String(id) : "";
+}
+
+module.exports = { NO_SCOPE, findUser, toName, toScope };

@@ -3,7 +3,7 @@
 const { clearTimeout, setTimeout } = require("node:timers");
 const { isUint8Array } = require("node:util").types;
 const { Exchange, NO_RESPONSE } = require("./exchange");
-const { toName, toScope } = require("./names");
+const { NO_SCOPE, toName, toScope } = require("./names");
 const { configureJob, inherit } = require("./options");
 const { IdemError, warn } = require("./report");
 const { JOB, REPLY } = require("./wire");
@@ -120,14 +120,15 @@ async function once(engine, job, work) {
     line: "",
     key: toName("key", key),
     scope: toScope("scope", scope),
-    formerScope: "",
+    formerScope: NO_SCOPE,
+    user: "",
     operation: undefined,
     label: label?.toString(),
     body: [serialize(input)],
     fields: [],
   };
   if (identity.key === "") throw new IdemError("key-missing", "once() needs a key, such as the id of the message");
-  if (identity.scope.length === 0)
+  if (identity.scope.name.length === 0)
     throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");
   if (Buffer.byteLength(identity.body[0]) > settings.maxBody)
     throw new RangeError("idem: a job's input exceeds maxBody: pass its hash instead");

@@ -16,6 +16,7 @@ const { Reader, Writer } = require("./wire");
  * @property {boolean} required
  * @property {string} keyHeader In lower case.
  * @property {boolean} streams
+ * @property {boolean} needsUser
  * @property {boolean} watchesErrors
  * @property {boolean} refusesLocalStore
  * @property {number} lease In milliseconds, like the timeout.
@@ -45,6 +46,7 @@ const TYPES = {
   scope: CALLBACK,
   formerScope: CALLBACK,
   trust: TEXT,
+  sentScope: TEXT,
   newCredential: TEXT,
   randomKeys: TEXT,
   otherHost: TEXT,
@@ -165,6 +167,7 @@ function resolve(binding, isJob, fields) {
     required: values.required === "on",
     keyHeader: values.key_header.toLowerCase(),
     streams: values.stream === "on",
+    needsUser: values.sent_scope === "unverified",
     watchesErrors: values.foreign_errors === "record",
     refusesLocalStore: values.local_store === "refuse",
     lease: Number(values.lease),

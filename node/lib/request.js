@@ -7,7 +7,7 @@ const { decode } = require("./coding");
 const { watch } = require("./connection");
 const { Exchange, noteKeyless } = require("./exchange");
 const { Execution } = require("./execution");
-const { toName, toScope } = require("./names");
+const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { IdemError, toError, warn } = require("./report");
 const { applyReply, applyReturned, chooseOutcome, getHeaders, listFields } = require("./response");
 const { REPLY } = require("./wire");
@@ -78,8 +78,9 @@ async function identify(settings, req, request, key) {
   const identity = {
     line: "",
     fields: [],
-    scope: "",
-    formerScope: "",
+    scope: NO_SCOPE,
+    formerScope: NO_SCOPE,
+    user: "",
     body: [],
     key: typeof options.key === "function" ? key : undefined,
     operation: undefined,
@@ -87,7 +88,8 @@ async function identify(settings, req, request, key) {
   };
   if (key === undefined) return identity;
   identity.scope = toScope("the result of scope()", await options.scope?.(request));
-  if (identity.scope.length === 0) return identity;
+  if (identity.scope.name.length === 0) return identity;
+  if (settings.needsUser) identity.user = findUser(request);
   if (options.formerScope) {
     identity.formerScope = toScope("the result of formerScope()", await options.formerScope(request));
   }

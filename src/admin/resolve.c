@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "../engine/origin.h"
 #include "describe.h"
 
 /* A comparison that fails: no cell has this tag. */
@@ -46,5 +47,5 @@ idem_prepare_write(const struct idem_id *id, const struct idem_cell *seen, const
 	io->write = *write;
 	/* The start of a tag says whether the caller was verified. */
 	io->write.tag = seen->tag;
-	return idem_random(NULL, io->write.tag.b + IDEM_TAG_TRUST_LEN, IDEM_TAG_LEN - IDEM_TAG_TRUST_LEN);
+	return idem_random(NULL, io->write.tag.b + IDEM_TAG_CALLER_LEN, IDEM_TAG_LEN - IDEM_TAG_CALLER_LEN);
 }

@@ -2,6 +2,8 @@
 #ifndef IDEM_ASCII_H
 #define IDEM_ASCII_H
 
+#include <string.h>
+
 #include <idem/types.h>
 
 static inline char
@@ -20,6 +22,18 @@ idem_ascii_is(struct idem_bytes text, const char *name)
 	while (i < text.len && name[i] != '\0' && idem_ascii_lower(p[i]) == name[i])
 		i++;
 	return i == text.len && name[i] == '\0';
+}
+
+/* word is in lower case. */
+static inline bool
+idem_ascii_contains(struct idem_bytes text, const char *word)
+{
+	size_t len = strlen(word);
+
+	for (size_t i = 0; i + len <= text.len; i++)
+		if (idem_ascii_is((struct idem_bytes){(const char *)text.data + i, len}, word))
+			return true;
+	return false;
 }
 
 /* Is the value of a Content-Type field this media type, with or without parameters?  type is in lower case.

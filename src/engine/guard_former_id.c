@@ -76,7 +76,7 @@ prepare_fence(struct idem_guard *guard)
 		.fingerprint = lock->fingerprint,
 		.payload = guard->op.label,
 	};
-	memcpy(io->write.tag.b, lock->tag.b, IDEM_TAG_TRUST_LEN);
+	memcpy(io->write.tag.b, lock->tag.b, IDEM_TAG_CALLER_LEN);
 	return true;
 }
 

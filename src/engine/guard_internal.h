@@ -5,6 +5,7 @@
 #include <idem/guard.h>
 
 #include "doubt.h"
+#include "origin.h"
 #include "pin.h"
 
 /* Longer than this between two tries of something that failed is never needed. */
@@ -34,6 +35,7 @@ struct idem_former_id {
 	bool set;
 	bool is_own; /* it was given, but equals the request's id */
 	enum idem_trust trust;
+	enum idem_origin origin;
 	enum idem_former_stage stage;
 	struct idem_id id;
 	struct idem_tag own_tag; /* of the request's own cell, as it was read */
@@ -78,6 +80,7 @@ struct idem_guard {
 	bool met_other_trust;
 	bool requires_known;
 	bool is_interim;
+	enum idem_origin origin;
 
 	/* See pin.h. */
 	enum idem_pin_kind pin_kind;

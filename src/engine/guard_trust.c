@@ -11,6 +11,32 @@
 /* Stored cells depend on these. */
 static const uint8_t verified_mark[IDEM_TAG_TRUST_LEN] = {'v', 'e', 'r', 0};
 static const uint8_t unverified_mark[IDEM_TAG_TRUST_LEN] = {'u', 'n', 'v', 0};
+#define ORIGIN_MARK 0xa7 /* before the origin's number */
+
+void
+idem_guard_set_origin(struct idem_guard *guard, enum idem_origin own, enum idem_origin former)
+{
+	guard->origin = own;
+	guard->former_id.origin = former;
+}
+
+/* Of the tags of versions before 0.5, three in 2^16 seem to have one. */
+static enum idem_origin
+read_origin(const struct idem_tag *tag)
+{
+	const uint8_t *mark = tag->b + IDEM_TAG_TRUST_LEN;
+
+	return mark[0] == ORIGIN_MARK && mark[1] <= IDEM_ORIGIN_COMPUTED ? (enum idem_origin)mark[1]
+	                                                                 : IDEM_ORIGIN_NONE;
+}
+
+static bool
+has_other_origin(enum idem_origin own, const struct idem_cell *cell)
+{
+	enum idem_origin found = read_origin(&cell->tag);
+
+	return own != IDEM_ORIGIN_NONE && found != IDEM_ORIGIN_NONE && found != own;
+}
 
 void
 idem_guard_set_trust(struct idem_guard *guard, enum idem_trust own, enum idem_trust former)
@@ -32,6 +58,10 @@ idem_guard_trust_mark(const struct idem_guard *guard, struct idem_tag *tag)
 		memcpy(tag->b, verified_mark, IDEM_TAG_TRUST_LEN);
 	else if (guard->trust == IDEM_TRUST_COMPETING || guard->trust == IDEM_TRUST_SUSPECT)
 		memcpy(tag->b, unverified_mark, IDEM_TAG_TRUST_LEN);
+	if (read_origin(tag) != guard->origin) {
+		tag->b[IDEM_TAG_TRUST_LEN] = ORIGIN_MARK;
+		tag->b[IDEM_TAG_TRUST_LEN + 1] = (uint8_t)guard->origin;
+	}
 }
 
 static bool
@@ -73,9 +103,12 @@ idem_guard_trust_filter(struct idem_guard *guard)
 	const struct idem_cell *seen = &guard->io.seen;
 	bool own = former->stage == IDEM_FORMER_SWAP || former->stage == IDEM_FORMER_OWN;
 
-	if (guard->io.applied || seen->state == IDEM_ABSENT ||
-	    !is_foreign(own ? guard->trust : former->trust, seen) ||
-	    (former->is_own && !is_foreign(former->trust, seen)))
+	if (guard->io.applied || seen->state == IDEM_ABSENT)
+		return;
+	if (own && !is_foreign(guard->trust, seen) && !has_other_origin(guard->origin, seen))
+		return;
+	if ((!own || former->is_own) && !is_foreign(former->trust, seen) &&
+	    !has_other_origin(former->origin, seen))
 		return;
 	guard->met_other_trust = true;
 	refuse(guard);

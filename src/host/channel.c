@@ -197,8 +197,9 @@ static struct idem_scope
 read_scope(struct idem_bytes *in)
 {
 	struct idem_bytes bytes = idem_wire_read_bytes(in);
+	bool is_text = idem_wire_read_number(in) != 0;
 
-	return (struct idem_scope){bytes, idem_wire_read_number(in) != 0};
+	return (struct idem_scope){bytes, is_text, (enum idem_trust_setting)idem_wire_read_number(in)};
 }
 
 /* Copies and reads a head.  NULL: out of memory. */
@@ -220,6 +221,7 @@ create_exchange(struct idem_channel *channel, uint32_t number, struct channel_ro
 	head->key = idem_wire_read_bytes(&in);
 	head->operation = idem_wire_read_bytes(&in);
 	head->label = idem_wire_read_bytes(&in);
+	head->user = idem_wire_read_bytes(&in);
 	head->scope = read_scope(&in);
 	head->former_scope = read_scope(&in);
 	exchange->fields = idem_wire_read_fields(&in, &head->fields);

@@ -13,7 +13,8 @@
  *
  *   route    a number, and the options as bytes.  Requests with the same of both share their detectors.
  *   options  a number that is 1 for a job, and fields with the names and values of settings.c
- *   head     line, key, operation, label, then bytes and is_text of the scope and of the former one, fields
+ *   head     line, key, operation, label, user, the scope and the former one, fields
+ *   scope    bytes, is_text, enum idem_trust_setting
  *
  * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result,
  * the key's id, code, reason, fields, coding and body.

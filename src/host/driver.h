@@ -30,6 +30,7 @@
 #ifndef IDEM_HOST_DRIVER_H
 #define IDEM_HOST_DRIVER_H
 
+#include "../engine/origin.h"
 #include "../warnings/capacity.h"
 #include "../warnings/detect.h"
 #include "settings.h"
@@ -137,7 +138,15 @@ IDEM_PRIVATE_API enum idem_method_rule idem_route_find_method(const struct idem_
 
 struct idem_scope {
 	struct idem_bytes bytes;
-	bool is_text; /* it is UTF-8, from a language that reads headers as Latin-1 */
+	bool is_text;                  /* it is UTF-8, from a language that reads headers as Latin-1 */
+	enum idem_trust_setting trust; /* VERIFIED or UNVERIFIED if the program says so, and else ANY */
+};
+
+/* How far a scope is trusted. */
+struct idem_caller {
+	enum idem_trust trust;
+	enum idem_origin origin;
+	bool is_verified;
 };
 
 /* A request without its body.  What it points to must stay valid until the exchange has ended. */
@@ -145,6 +154,7 @@ struct idem_head {
 	struct idem_fields fields;
 	struct idem_bytes line; /* the method, a space and the target */
 	struct idem_scope scope, former_scope;
+	struct idem_bytes user; /* the id from the program's login, if the host knows it */
 
 	/* What the program has computed.  Those without data have their defaults. */
 	struct idem_bytes key, operation, label;
@@ -207,7 +217,7 @@ struct idem_exchange {
 	struct idem_guard_request request;
 	struct idem_former_fingerprints former_fingerprints;
 	struct idem_id former_id;
-	enum idem_trust trust, former_trust;
+	struct idem_caller caller, former_caller;
 	char label[IDEM_LABEL_MAX + 1]; /* with the first byte that is cut off */
 	struct idem_bytes host;         /* in lower case, without a port */
 	char host_text[256];

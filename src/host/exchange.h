@@ -44,6 +44,12 @@ void idem_exchange_forget_response(struct idem_exchange *exchange);
 
 void idem_job_complete_head(struct idem_head *head);
 
+/* ---- scope.c ---- */
+
+/* A scope that is the request's credential gets the bytes that a gateway would see. */
+struct idem_caller idem_scope_judge(const struct idem_route *route, const struct idem_head *head,
+                                    struct idem_scope *scope);
+
 /* ---- route.c ---- */
 
 /* A longer body is not read as JSON, unless the host has its own limit. */

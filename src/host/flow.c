@@ -359,7 +359,7 @@ static void
 set_pin(struct idem_exchange *exchange)
 {
 	const struct idem_bytes key = {exchange->key.text, exchange->key.len};
-	const struct idem_http_sender sender = {key, key, exchange->host, exchange->trust,
+	const struct idem_http_sender sender = {key, key, exchange->host, exchange->caller.is_verified,
 	                                        exchange->has_outer};
 	struct idem_bytes text = {0};
 
@@ -380,7 +380,8 @@ idem_exchange_begin(struct idem_exchange *exchange)
 	}
 	idem_guard_set_gateway(exchange->guard, driver->name);
 	idem_guard_set_former(exchange->guard, &exchange->former_fingerprints);
-	idem_guard_set_trust(exchange->guard, exchange->trust, exchange->former_trust);
+	idem_guard_set_trust(exchange->guard, exchange->caller.trust, exchange->former_caller.trust);
+	idem_guard_set_origin(exchange->guard, exchange->caller.origin, exchange->former_caller.origin);
 	if (exchange->head.former_scope.bytes.len > 0)
 		idem_guard_set_former_id(exchange->guard, &exchange->former_id);
 	(void)idem_bytes_split(&target, ' ');

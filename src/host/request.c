@@ -54,69 +54,17 @@ idem_exchange_read_key(struct idem_exchange *exchange)
 
 /* ---- the scope ---- */
 
-/* Tells whether UTF-8 text has the characters that the value has in Latin-1. */
-static bool
-spells_latin1(struct idem_bytes text, struct idem_bytes value)
-{
-	for (size_t i = 0; i < value.len; i++) {
-		const uint8_t byte = ((const uint8_t *)value.data)[i];
-		const uint8_t pair[] = {(uint8_t)(0xc0 | byte >> 6), (uint8_t)(0x80 | (byte & 0x3f))};
-		struct idem_bytes character =
-			byte < 0x80 ? (struct idem_bytes){&byte, 1} : (struct idem_bytes){pair, 2};
-
-		if (!idem_bytes_equal(idem_bytes_take(&text, character.len), character))
-			return false;
-	}
-	return text.len == 0;
-}
-
-/*
- * Tells whether the scope is the request's credential, and then gives it the bytes that a gateway would see.
- * Other headers do not count, because they can equal a user's id by chance.
- */
-static bool
-match_credential(struct idem_fields fields, struct idem_scope *scope)
-{
-	static const char *const names[] = {"Authorization", "X-Api-Key", "Api-Key", "Apikey"};
-
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-		struct idem_bytes value = find_field(fields, names[i]);
-
-		if (idem_bytes_equal(scope->bytes, value) ||
-		    (scope->is_text && spells_latin1(scope->bytes, value))) {
-			scope->bytes = value;
-			return true;
-		}
-	}
-	return false;
-}
-
-static enum idem_trust
-judge_scope(const struct idem_route *route, struct idem_fields fields, struct idem_scope *scope)
-{
-	uint64_t setting = route->settings.trust;
-
-	if (route->fixed_trust != NULL)
-		return *route->fixed_trust;
-	if (setting == IDEM_TRUSTS_ANY)
-		return IDEM_TRUST_ANY;
-	if (setting == IDEM_TRUSTS_VERIFIED ||
-	    (!match_credential(fields, scope) && setting == IDEM_TRUSTS_AUTO))
-		return IDEM_TRUST_VERIFIED;
-	return idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
-}
-
 static bool
 make_ids(struct idem_exchange *exchange)
 {
 	struct idem_head *head = &exchange->head;
 
 	if (head->former_scope.bytes.len > 0) {
-		exchange->former_trust = judge_scope(exchange->route, head->fields, &head->former_scope);
+		exchange->former_caller = idem_scope_judge(exchange->route, head, &head->former_scope);
 		if (idem_id_make(head->former_scope.bytes, &exchange->key, &exchange->former_id) != IDEM_OK)
 			return false;
 	}
-	exchange->trust = judge_scope(exchange->route, head->fields, &head->scope);
+	exchange->caller = idem_scope_judge(exchange->route, head, &head->scope);
 	return idem_id_make(head->scope.bytes, &exchange->key, &exchange->request.id) == IDEM_OK;
 }
 

@@ -99,6 +99,7 @@ static const struct option options[] = {
 	{"other_host", AT(pins_hosts), ONE_OF("replay", "refuse"), .is_for_adapter = true},
 	{"labels", AT(has_labels), FLAG},
 	{"trust", AT(trust), ONE_OF("any", "verified", "unverified", "auto")},
+	{"sent_scope", AT(distrusts_sent_scopes), ONE_OF("verified", "unverified")},
 	{"fingerprint_body", AT(body_mode), ONE_OF("raw", "json", "off")},
 
 	{"ttl", AT(ttl_ms), TIME, .min = "1s", .max = "10y"},

@@ -28,7 +28,7 @@ struct idem_settings {
 	struct idem_bytes methods, key_header;
 	uint64_t computes_key; /* the program gives the key as text, instead of key_header */
 	uint64_t required, refuses_anonymous, has_labels;
-	uint64_t pins_callers, pins_hosts, keys_are_random;
+	uint64_t pins_callers, pins_hosts, keys_are_random, distrusts_sent_scopes;
 	uint64_t trust;     /* enum idem_trust_setting */
 	uint64_t body_mode; /* enum idem_body_mode */
 

@@ -26,6 +26,7 @@ const struct idem_default idem_defaults[] = {
 	USUAL(IDEM_HOSTS_EMBEDDED, "key_header", "Idempotency-Key"),
 	USUAL(IDEM_HOST_JOB, "computed_key", "on"),
 	USUAL(IDEM_HOSTS_NODE, "trust", "auto"),
+	USUAL(IDEM_HOST_NODE, "sent_scope", "verified"),
 	USUAL(IDEM_HOSTS_HTTP, "new_credential", "execute"),
 	USUAL(IDEM_HOSTS_HTTP, "random_keys", "uuid"),
 	USUAL(IDEM_HOSTS_HTTP, "other_host", "replay"),
@@ -112,6 +113,8 @@ const struct idem_default idem_defaults[] = {
          "Under Kubernetes, each replica with its own store executes the key."},
 	{IDEM_LEVEL_0_5, IDEM_HOST_NODE, "foreign_errors", "record",
          "Another API can answer 429 after this one has charged."},
+	{IDEM_LEVEL_0_5, IDEM_HOST_NODE, "sent_scope", "unverified",
+         "A guest can put a user's id into a cookie."},
 
 	{0},
 };

@@ -124,18 +124,6 @@ idem_http_is_hidden(const struct idem_http_rules *rules, struct idem_bytes name)
 	       is_listed_as_hidden(rules, name);
 }
 
-/* word is in lower case, and matches in any case. */
-static bool
-contains(const char *text, size_t len, const char *word)
-{
-	size_t word_len = strlen(word);
-
-	for (size_t i = 0; i + word_len <= len; i++)
-		if (idem_ascii_is((struct idem_bytes){text + i, word_len}, word))
-			return true;
-	return false;
-}
-
 bool
 idem_http_is_session_cookie(struct idem_bytes set_cookie)
 {
@@ -143,16 +131,18 @@ idem_http_is_session_cookie(struct idem_bytes set_cookie)
 	const char *text = set_cookie.data;
 	const char *equals = set_cookie.len > 0 ? memchr(text, '=', set_cookie.len) : NULL;
 	size_t value_at = equals != NULL ? (size_t)(equals - text) + 1 : set_cookie.len;
+	const struct idem_bytes name = {text, value_at};
 
 	if (value_at == set_cookie.len || text[value_at] == ';')
 		return false;
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (contains(text, value_at, names[i]))
+		if (idem_ascii_contains(name, names[i]))
 			return true;
 	/* A page's script reads its CSRF or XSRF token, which logs nobody in. */
-	if (contains(text, value_at, "token") && !contains(text, value_at, "srf"))
+	if (idem_ascii_contains(name, "token") && !idem_ascii_contains(name, "srf"))
 		return true;
-	return contains(text + value_at, set_cookie.len - value_at, "httponly");
+	return idem_ascii_contains((struct idem_bytes){text + value_at, set_cookie.len - value_at},
+	                           "httponly");
 }
 
 bool

@@ -144,7 +144,7 @@ struct idem_http_sender {
 	struct idem_bytes key;       /* as the client has sent it */
 	struct idem_bytes whole_key; /* with its namespace */
 	struct idem_bytes host;      /* in lower case, without a port */
-	enum idem_trust trust;
+	bool is_verified;
 	bool has_outer; /* it is another Idem */
 };
 

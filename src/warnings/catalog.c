@@ -92,7 +92,8 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		         "one was refused",
 		.gateway = "add \"unverified\" to the scope that clients can choose, or \"verified\" if "
 		           "they cannot (docs/callers.md)" GATEWAY_FORMER,
-		.node = "If one user is both a verified and an unverified caller, change the option trust.",
+		.node = "If that was one user, let the option scope return { verified: id }, or change the "
+		        "option trust.",
 		.adapter = "If one user is both a verified and an unverified caller, see "
 		           "idem_mhd_set_trust().",
 	},

@@ -1,0 +1,27 @@
+/*
+ * Where a scope has come from, for hosts that must guess whether it is verified.  Requests with two different
+ * origins cannot use each other's cells.  Not part of the library's interface.
+ *
+ * The origin has its own mark, after that of trust.  Guards without an origin ignore that mark, and all can
+ * use a cell without one.  So a host can begin or stop marking, and hides no record.
+ */
+#ifndef IDEM_ENGINE_ORIGIN_H
+#define IDEM_ENGINE_ORIGIN_H
+
+#include <idem/guard.h>
+
+/* The length of both marks.  Whoever rewrites a cell keeps them. */
+#define IDEM_TAG_CALLER_LEN (IDEM_TAG_TRUST_LEN + 2)
+
+/* Stored cells depend on these numbers. */
+enum idem_origin {
+	IDEM_ORIGIN_NONE,
+	IDEM_ORIGIN_LOGIN,    /* it names the user who has logged in */
+	IDEM_ORIGIN_REQUEST,  /* the client has sent it */
+	IDEM_ORIGIN_COMPUTED, /* neither can be seen */
+};
+
+/* Call it before begin().  A cell of another origin is treated as in idem_guard_set_trust(). */
+void idem_guard_set_origin(struct idem_guard *guard, enum idem_origin own, enum idem_origin former);
+
+#endif

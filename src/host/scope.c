@@ -1,0 +1,171 @@
+/* Finds out whether a login has checked a scope, or the client has merely sent it. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem() */
+#endif
+#include "../formats/percent.h"
+#include "exchange.h"
+
+/* A shorter value, such as "1", can be in a header or be part of a scope by chance. */
+#define UNIQUE_MIN 8
+
+#define COOKIE_MAX 4096 /* RFC 6265, section 6.1 */
+
+/* Tells whether UTF-8 text has the characters that the value has in Latin-1. */
+static bool
+spells_latin1(struct idem_bytes text, struct idem_bytes value)
+{
+	for (size_t i = 0; i < value.len; i++) {
+		const uint8_t byte = ((const uint8_t *)value.data)[i];
+		const uint8_t pair[] = {(uint8_t)(0xc0 | byte >> 6), (uint8_t)(0x80 | (byte & 0x3f))};
+		struct idem_bytes character =
+			byte < 0x80 ? (struct idem_bytes){&byte, 1} : (struct idem_bytes){pair, 2};
+
+		if (!idem_bytes_equal(idem_bytes_take(&text, character.len), character))
+			return false;
+	}
+	return text.len == 0;
+}
+
+/*
+ * Tells whether the scope is the request's credential, and then gives it the bytes that a gateway would see.
+ * Other headers do not count, because they can equal a user's id by chance.
+ */
+static bool
+match_credential(struct idem_fields fields, struct idem_scope *scope)
+{
+	static const char *const names[] = {"Authorization", "X-Api-Key", "Api-Key", "Apikey"};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+		struct idem_bytes value = find_field(fields, names[i]);
+
+		if (idem_bytes_equal(scope->bytes, value) ||
+		    (scope->is_text && spells_latin1(scope->bytes, value))) {
+			scope->bytes = value;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* ---- the origin ---- */
+
+static bool
+is_alphanumeric(char c)
+{
+	return (c >= '0' && c <= '9') || (idem_ascii_lower(c) >= 'a' && idem_ascii_lower(c) <= 'z');
+}
+
+/* Looks for the word between separators, as for "42" in "acme:42". */
+static bool
+has_word(struct idem_bytes scope, struct idem_bytes word)
+{
+	const char *text = scope.data;
+
+	for (size_t at = 0, end = word.len; word.len > 0 && end <= scope.len; at++, end++)
+		if ((at == 0 || !is_alphanumeric(text[at - 1])) &&
+		    (end == scope.len || !is_alphanumeric(text[end])) &&
+		    memcmp(text + at, word.data, word.len) == 0)
+			return true;
+	return false;
+}
+
+/* A short value counts only as the scope's last part, where a caller follows a tenant. */
+static bool
+is_made_of(struct idem_bytes scope, struct idem_bytes value)
+{
+	struct idem_bytes start;
+
+	if (value.len == 0 || value.len > scope.len)
+		return false;
+	if (value.len >= UNIQUE_MIN)
+		return memmem(scope.data, scope.len, value.data, value.len) != NULL;
+	start = idem_bytes_take(&scope, scope.len - value.len);
+	return idem_bytes_equal(scope, value) &&
+	       (start.len == 0 || !is_alphanumeric(((const char *)start.data)[start.len - 1]));
+}
+
+/* Reads each value as parsers of cookies do. */
+static bool
+is_from_cookie(struct idem_bytes scope, struct idem_bytes cookies)
+{
+	while (cookies.len > 0) {
+		struct idem_bytes value = idem_bytes_split(&cookies, ';');
+		char decoded[COOKIE_MAX];
+
+		(void)idem_bytes_split(&value, '=');
+		value = idem_bytes_trim(value);
+		if (value.len >= 2 && *(const char *)value.data == '"')
+			value = (struct idem_bytes){(const char *)value.data + 1, value.len - 2};
+		if (is_made_of(scope, value))
+			return true;
+		if (value.len == 0 || value.len > sizeof decoded)
+			continue;
+		value = (struct idem_bytes){decoded, idem_percent_copy(value.data, value.len, 0, decoded)};
+		if (is_made_of(scope, value))
+			return true;
+		/* The id of a session is the start of its signed cookie, "s:ID.SIGNATURE". */
+		if (idem_bytes_is(idem_bytes_take(&value, 2), "s:") &&
+		    is_made_of(scope, idem_bytes_split(&value, '.')))
+			return true;
+	}
+	return false;
+}
+
+static bool
+may_name_caller(struct idem_bytes name)
+{
+	static const char *const words[] = {"auth",   "token",  "key",      "secret",  "sess",
+	                                    "user",   "uid",    "guest",    "anon",    "visitor",
+	                                    "caller", "client", "customer", "account", "device"};
+
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (idem_ascii_contains(name, words[i]))
+			return !idem_ascii_contains(name, "idempot") && !IS_NAMED(name, ":authority");
+	return false;
+}
+
+static bool
+is_from_field(struct idem_bytes scope, struct idem_field field)
+{
+	struct idem_bytes after_scheme = field.value;
+
+	if (IS_NAMED(field.name, "Cookie"))
+		return is_made_of(scope, field.value) || is_from_cookie(scope, field.value);
+	if (scope.len >= UNIQUE_MIN && idem_bytes_equal(scope, field.value))
+		return true;
+	(void)idem_bytes_split(&after_scheme, ' ');
+	return (is_made_of(scope, field.value) || is_made_of(scope, idem_bytes_trim(after_scheme))) &&
+	       may_name_caller(field.name);
+}
+
+/* The login counts first, because analytics keep a user's id in a cookie. */
+static enum idem_origin
+find_origin(const struct idem_head *head, const struct idem_scope *scope)
+{
+	if (scope->trust == IDEM_TRUSTS_VERIFIED || has_word(scope->bytes, head->user))
+		return IDEM_ORIGIN_LOGIN;
+	for (size_t i = 0; i < head->fields.count; i++)
+		if (is_from_field(scope->bytes, head->fields.all[i]))
+			return IDEM_ORIGIN_REQUEST;
+	return IDEM_ORIGIN_COMPUTED;
+}
+
+struct idem_caller
+idem_scope_judge(const struct idem_route *route, const struct idem_head *head, struct idem_scope *scope)
+{
+	const struct idem_settings *settings = &route->settings;
+	uint64_t trust = scope->trust != IDEM_TRUSTS_ANY ? scope->trust : settings->trust;
+	struct idem_caller caller = {.trust = IDEM_TRUST_VERIFIED};
+
+	if (route->fixed_trust != NULL)
+		caller.trust = *route->fixed_trust;
+	else if (settings->trust == IDEM_TRUSTS_ANY)
+		caller.trust = IDEM_TRUST_ANY;
+	else if (trust != IDEM_TRUSTS_VERIFIED &&
+	         (match_credential(head->fields, scope) || trust == IDEM_TRUSTS_UNVERIFIED))
+		caller.trust = idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
+	else if (settings->distrusts_sent_scopes && settings->trust == IDEM_TRUSTS_AUTO)
+		caller.origin = find_origin(head, scope);
+	caller.is_verified = caller.trust == IDEM_TRUST_VERIFIED && caller.origin != IDEM_ORIGIN_REQUEST;
+	return caller;
+}
