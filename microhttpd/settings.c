@@ -75,6 +75,7 @@ take_members(const struct idem_mhd *mhd, struct idem_settings *all)
 	if (given->key_field != usual.key_header.data)
 		all->key_header = idem_bytes_of(given->key_field);
 	all->docs_url = idem_bytes_of(given->docs_url);
+	all->sources = idem_bytes_of(given->scope != NULL ? "callback" : "header");
 	all->asks = given->ask != NULL;
 	all->trust = given->scope != NULL ? IDEM_TRUSTS_ANY : IDEM_TRUSTS_UNVERIFIED;
 }

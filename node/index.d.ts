@@ -118,6 +118,8 @@ export interface Options<Req = any> {
   storeError?: "fail" | "pass";
   /** Whether "memory:" may be used with NODE_ENV=production, in a cluster or under Kubernetes. Default: "allow", and from 0.5 "refuse". */
   localStore?: "allow" | "refuse";
+  /** Warns if scope, key or fingerprint seem to have changed within the ttl, or if the store can lose keys. Default: false, and from 0.5 true. */
+  storeChecks?: boolean;
   /** Request bodies are held in memory, and a larger one is an error with the status 413. Default: "16m". */
   maxBody?: Size;
   /** Of a larger response, only the status and the headers are recorded. Default: "1m". */

@@ -92,6 +92,7 @@ portable_sources = files(
   'stores/uri.c',
   'warnings/capacity.c',
   'warnings/catalog.c',
+  'warnings/changes.c',
   'warnings/keyless.c',
   'warnings/scopes.c',
   'warnings/tenants.c',

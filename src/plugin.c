@@ -130,6 +130,14 @@ idem_redis_check(const struct idem_redis_options *options, char *why, size_t cap
 	return rc == IDEM_OK ? ((const struct idem_redis_plugin *)table)->check(options, why, cap) : rc;
 }
 
+bool
+idem_redis_is_volatile(struct idem_store *store)
+{
+	const struct idem_redis_plugin *table = loaded(&redis);
+
+	return table != NULL && table->is_volatile(store);
+}
+
 int
 idem_redis_usage(struct idem_store *store, struct idem_redis_usage *ret_usage)
 {

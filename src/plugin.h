@@ -11,12 +11,15 @@
 #include <idem/postgres_transaction.h>
 #include <idem/redis.h>
 
+#include "stores/redis/persistence.h"
+
 struct idem_redis_plugin {
 	const char *version; /* first in each of them */
 	int (*open)(const struct idem_redis_options *options, struct idem_store **ret_store, char *why,
 	            size_t cap);
 	int (*check)(const struct idem_redis_options *options, char *why, size_t cap);
 	int (*usage)(struct idem_store *store, struct idem_redis_usage *ret_usage);
+	__typeof__(idem_redis_is_volatile) *is_volatile;
 	__typeof__(idem_store_observe) *observe;
 };
 

@@ -18,10 +18,7 @@
 
 /* Whose readers hold old pages is known inside alone. */
 #include "stores/lmdb/layout.h"
-
-/* Not in every linux/magic.h. */
-#define SMB_NEW_MAGIC 0xFE534D42u
-#define CIFS_MAGIC 0xFF534D42u
+#include "stores/path.h"
 
 /* ---- the directory ---- */
 
@@ -95,7 +92,7 @@ check_kind(struct findings *findings, const char *path)
 		return;
 	}
 	kind = (unsigned)fs.f_type;
-	if (kind == NFS_SUPER_MAGIC || kind == SMB_SUPER_MAGIC || kind == SMB_NEW_MAGIC || kind == CIFS_MAGIC)
+	if (idem_path_is_remote(path))
 		found_warning(findings,
 		              "locks do not work across machines: use a local disk or another store",
 		              "%s is on a network file system", path);

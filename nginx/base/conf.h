@@ -314,6 +314,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       needs_explicit_proof;
     ngx_uint_t                       store_error_pass;
     ngx_uint_t                       refuses_local_store;
+    ngx_uint_t                       checks_store;
 
     size_t                           max_response;
     ngx_flag_t                       stream;

@@ -100,7 +100,8 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        key;      /* without quotes */
     ngx_str_t                        whole_key;  /* with its namespace */
     enum idem_pin_kind               pin;
-    ngx_str_t                        codings;  /* the client's Accept-Encoding */
+    struct idem_route_pin            route_pin;
+    ngx_str_t                        codings;  /* its Accept-Encoding */
     ngx_str_t                        call_id;  /* of JSON-RPC, as spelled */
     ngx_str_t                        progress_token;
     struct idem_mcp_round            round;

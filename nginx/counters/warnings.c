@@ -26,6 +26,8 @@ typedef struct {
 } ngx_http_idempotency_findings_t;
 
 
+static void ngx_http_idempotency_describe_settings(
+    ngx_http_idempotency_loc_conf_t *conf, struct idem_detector *detector);
 static void ngx_http_idempotency_warnings_cleanup(void *data);
 static void ngx_http_idempotency_word(ngx_http_idempotency_watch_t *watch,
     ngx_uint_t kind, struct idem_wording *wording);
@@ -72,11 +74,50 @@ ngx_http_idempotency_add_watch(ngx_conf_t *cf,
     watch->location.len = ngx_min(clcf->name.len,
                                   NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN);
 
+    ngx_http_idempotency_describe_settings(conf, &watch->detector);
+
     watch->next = mcf->watches;
     mcf->watches = watch;
     conf->watch = watch;
 
     return NGX_OK;
+}
+
+
+static void
+ngx_http_idempotency_describe_settings(ngx_http_idempotency_loc_conf_t *conf,
+    struct idem_detector *detector)
+{
+    ngx_uint_t  i;
+
+    static ngx_str_t  nocase = ngx_string("nocase");
+    static ngx_str_t  body = ngx_string("body");
+
+    struct {
+        enum idem_identity   part;
+        ngx_str_t           *text;
+    } texts[] = {
+        { IDEM_IDENTITY_SCOPE, &conf->scope->value->value },
+        { IDEM_IDENTITY_SCOPE, conf->whoami ? &conf->whoami->name : NULL },
+        { IDEM_IDENTITY_KEY, &conf->key->text },
+        { IDEM_IDENTITY_KEY,
+          conf->key_format == IDEM_KEY_UUID_NOCASE ? &nocase : NULL },
+        { IDEM_IDENTITY_FINGERPRINT, &conf->fingerprint->value },
+        { IDEM_IDENTITY_NAMESPACE,
+          conf->key_space ? &conf->key_space->value : NULL },
+        { IDEM_IDENTITY_NAMESPACE, conf->key_space_body ? &body : NULL }
+    };
+
+    detector->host = IDEM_HOST_MODULE;
+    detector->has_former[IDEM_IDENTITY_SCOPE] = (conf->former_scope != NULL);
+    detector->has_former[IDEM_IDENTITY_KEY] = (conf->former_key != NULL);
+
+    for (i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        if (texts[i].text) {
+            idem_detector_add_setting(detector, texts[i].part,
+                                     ngx_http_idempotency_bytes(texts[i].text));
+        }
+    }
 }
 
 

@@ -391,6 +391,14 @@ ngx_http_idempotency_set_pin(ngx_http_request_t *r,
     ctx->pin = idem_http_choose_pin(&ctx->conf->rules, &sender, &text);
 
     idem_guard_set_pin(ctx->guard, ctx->pin, text);
+
+    if (ctx->conf->checks_store && !ctx->relayed
+        && idem_detector_prepare_pin(&ctx->conf->watch->detector, sender.host,
+                                   ngx_http_idempotency_bytes(&r->unparsed_uri),
+                                   ngx_time(), &ctx->route_pin))
+    {
+        idem_guard_set_route_pin(ctx->guard, &ctx->route_pin);
+    }
 }
 
 

@@ -88,6 +88,10 @@ ngx_http_idempotency_decide(ngx_http_request_t *r,
 
     ctx->id = *idem_guard_found_id(ctx->guard);
 
+    if (ctx->route_pin.was_reached) {
+        ngx_http_idempotency_watch_changes(ctx);
+    }
+
     if (claim.status == IDEM_OK
         && (claim.verdict == IDEM_REPLAY || claim.verdict == IDEM_MISMATCH))
     {

@@ -97,6 +97,23 @@ ngx_http_idempotency_watch_duplicate(ngx_http_request_t *r,
 }
 
 
+/* Called with a verdict, if the guard has reached the pin of its route. */
+
+void
+ngx_http_idempotency_watch_changes(ngx_http_idempotency_ctx_t *ctx)
+{
+    struct idem_facts        facts = ngx_http_idempotency_facts(ctx);
+    struct idem_store_facts  store = {
+        .uri = &ctx->conf->store->parsed,
+        .unwrapped = idem_store_unwrap(ctx->conf->store->env.store),
+        .now = ngx_time(),
+        .ttl_ms = ctx->conf->ttl
+    };
+
+    idem_detect_changes(&facts, &ctx->route_pin, &store);
+}
+
+
 /* Called when a request has ended. */
 
 void

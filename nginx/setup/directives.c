@@ -445,6 +445,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       offsetof(ngx_http_idempotency_loc_conf_t, refuses_local_store),
       ngx_http_idempotency_either("allow", "refuse") },
 
+    { ngx_string("idempotency_store_checks"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, checks_store),
+      ngx_http_idempotency_either("off", "on") },
+
     { ngx_string("idempotency_max_response"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
       ngx_http_idempotency_set_size,

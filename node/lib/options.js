@@ -1,5 +1,6 @@
 // Gives options to the driver by name, which checks them and adds their defaults. index.d.ts describes each.
 "use strict";
+const { createHash } = require("node:crypto");
 const { Reader, Writer } = require("./wire");
 
 /** @typedef {import("..").Options} Options */
@@ -75,6 +76,7 @@ const TYPES = {
   ask: CALLBACK,
   transaction: FLAG,
   storeError: TEXT,
+  storeChecks: FLAG,
   localStore: TEXT,
   maxBody: TEXT,
   maxResponse: TEXT,
@@ -122,11 +124,25 @@ function inherit(outer, options = {}, allowed = Object.keys(TYPES)) {
 }
 
 /**
+ * Returns a digest of the properties and strings in a function, which formatters and minifiers keep.
+ * @param {unknown} option
+ */
+function digestSource(option) {
+  if (typeof option !== "function") return "-";
+  const tokens = String(option).match(/\/\/.*|\/\*[^]*?\*\/|\.[\w$]+|"[^"]*"|'[^']*'/g) ?? [];
+  const text = tokens.filter((token) => token[0] !== "/").join(" ");
+  return createHash("sha256").update(text.replace(/["'.]/g, "")).digest("hex").slice(0, 8);
+}
+
+/**
  * Lists the names and values of the options, as the driver spells them.
  * @param {Options} options
  */
 function spell(options) {
   const fields = [];
+  if (options.scope)
+    fields.push("sources", [options.scope, options.key, options.fingerprint].map(digestSource).join(" "));
+  if (options.formerScope) fields.push("former_scope", "on");
   if (options.ask) fields.push("ask", "on");
   if (typeof options.key === "function") fields.push("computed_key", "on");
   for (const [name, value] of Object.entries(options)) {

@@ -53,6 +53,15 @@ idem_bytes_split(struct idem_bytes *rest, char separator)
 	return part;
 }
 
+/* Continues a hash, by FNV-1a, which is not cryptographic. */
+static inline uint64_t
+idem_bytes_mix(uint64_t hash, struct idem_bytes bytes)
+{
+	for (size_t i = 0; i < bytes.len; i++)
+		hash = (hash ^ ((const uint8_t *)bytes.data)[i]) * 0x100000001b3;
+	return hash;
+}
+
 /* Drops the spaces and tabs at both ends. */
 static inline struct idem_bytes
 idem_bytes_trim(struct idem_bytes bytes)

@@ -54,6 +54,7 @@ struct idem_replaced {
 /* See guard_pin.c. */
 enum idem_pin_stage {
 	IDEM_PIN_IDLE,
+	IDEM_PIN_WRITING_ROUTE,
 	IDEM_PIN_READING,
 	IDEM_PIN_WRITING,
 	IDEM_PIN_READING_RIVAL,
@@ -87,7 +88,8 @@ struct idem_guard {
 	enum idem_pin_stage pin_stage;
 	enum idem_verdict pin_verdict; /* of the key's own cell, which stands if the pin admits the request */
 	struct idem_bytes pin_text;
-	struct idem_pin *pin; /* NULL until it is needed */
+	struct idem_route_pin *route_pin; /* or NULL */
+	struct idem_pin *pin;             /* NULL until it is needed */
 
 	/* See guard_redirect.h. */
 	struct idem_bytes target;

@@ -176,7 +176,7 @@ follow_verdict(struct idem_guard *guard)
 		return false;
 	if (guard->op.verdict == IDEM_MISMATCH)
 		return follow_mismatch(guard);
-	return guard->pin_kind != IDEM_PIN_NONE && idem_guard_pin_begin(guard);
+	return (guard->pin_kind != IDEM_PIN_NONE || guard->route_pin != NULL) && idem_guard_pin_begin(guard);
 }
 
 static bool

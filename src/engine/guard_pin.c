@@ -14,6 +14,8 @@
  * crash or a late write at any step can leave a doubt, but never lets two scopes execute.
  *
  * A host's pin is found by the key's id.  A first attempt writes it, and every other use of the key reads it.
+ *
+ * Now and then, a request that has won its lock first replaces the pin of its route.
  */
 #include <stdlib.h>
 
@@ -29,6 +31,12 @@ idem_guard_set_pin(struct idem_guard *guard, enum idem_pin_kind kind, struct ide
 {
 	guard->pin_kind = kind;
 	guard->pin_text = text;
+}
+
+void
+idem_guard_set_route_pin(struct idem_guard *guard, struct idem_route_pin *pin)
+{
+	guard->route_pin = pin;
 }
 
 enum idem_pin_kind
@@ -101,7 +109,7 @@ find_retention(const struct idem_guard *guard)
 }
 
 static bool
-write_pin(struct idem_guard *guard)
+write_cell(struct idem_guard *guard, enum idem_pin_stage stage)
 {
 	static const struct idem_response record = {.status = 204, .body_kept = true, .label = {"pin", 3}};
 	struct idem_pin *pin = guard->pin;
@@ -117,7 +125,13 @@ write_pin(struct idem_guard *guard)
 	memcpy(cell->tag.b, guard->op.won.b + IDEM_TAG_TRUST_LEN, IDEM_MARK_AT);
 	memcpy(cell->tag.b + IDEM_MARK_AT, IDEM_INTERIM_MARK, sizeof IDEM_INTERIM_MARK);
 	guard->io.expect = pin->seen_tag;
-	return start_io(guard, IDEM_PIN_WRITING, &pin->id);
+	return start_io(guard, stage, &pin->id);
+}
+
+static bool
+write_pin(struct idem_guard *guard)
+{
+	return write_cell(guard, IDEM_PIN_WRITING);
 }
 
 static bool
@@ -156,20 +170,6 @@ may_have_executed(const struct idem_guard *guard, const struct idem_cell *cell)
 	       memcmp(&cell->fingerprint, &guard->op.fingerprint, IDEM_FINGERPRINT_LEN) == 0;
 }
 
-bool
-idem_guard_pin_step(struct idem_guard *guard)
-{
-	const struct idem_io *io = &guard->io;
-
-	if (io->status != IDEM_OK)
-		return fail(guard, io->status);
-	if (guard->pin_stage == IDEM_PIN_WRITING)
-		return follow_write(guard);
-	if (guard->pin_stage == IDEM_PIN_READING_RIVAL)
-		return may_have_executed(guard, &io->seen) ? refuse(guard) : write_pin(guard);
-	return is_free_or_ours(guard, &io->seen) ? admit(guard) : refuse(guard);
-}
-
 /* ---- beginning ---- */
 
 /* Stored cells depend on how these hashes are made. */
@@ -189,12 +189,9 @@ static bool
 name_pin(struct idem_guard *guard)
 {
 	const struct idem_id *id = idem_guard_found_id(guard);
-	struct idem_pin *pin = guard->pin != NULL ? guard->pin : malloc(sizeof *pin);
+	struct idem_pin *pin = guard->pin;
 	bool named;
 
-	if (pin == NULL)
-		return false;
-	guard->pin = pin;
 	pin->seen_tag = (struct idem_tag){0};
 	if (guard->pin_kind == IDEM_PIN_HOST) {
 		named = hash('H', id->b, (struct idem_bytes){"", 0}, pin->id.b) &&
@@ -226,6 +223,52 @@ keep_payload(struct idem_guard *guard)
 	return true;
 }
 
+static bool
+begin_key_pin(struct idem_guard *guard)
+{
+	if (guard->pin_kind == IDEM_PIN_NONE)
+		return admit(guard);
+	if (!name_pin(guard))
+		return fail(guard, IDEM_E_NOMEM);
+	return guard->pin_verdict == IDEM_EXECUTE ? write_pin(guard)
+	                                          : read_cell(guard, IDEM_PIN_READING, &guard->pin->id);
+}
+
+/* ---- the route's pin ---- */
+
+static bool
+begin_route_pin(struct idem_guard *guard)
+{
+	struct idem_pin *pin = guard->pin;
+
+	pin->id = (struct idem_id){0};
+	memcpy(pin->id.b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2);
+	memcpy(pin->id.b + IDEM_ID_LEN / 2, &guard->route_pin->path, sizeof guard->route_pin->path);
+	pin->owner = guard->route_pin->settings;
+	pin->seen_tag = (struct idem_tag){0};
+	return write_cell(guard, IDEM_PIN_WRITING_ROUTE);
+}
+
+/* It only serves a warning, so the request goes on after an error or a lost race. */
+static bool
+follow_route_write(struct idem_guard *guard)
+{
+	struct idem_route_pin *route = guard->route_pin;
+	const struct idem_io *io = &guard->io;
+
+	if (guard->detached) /* and so the host's pin and its text are gone */
+		return admit(guard);
+	route->was_reached |= io->status == IDEM_OK;
+	if (io->status != IDEM_OK || io->applied || route->had_earlier || io->seen.state == IDEM_ABSENT)
+		return begin_key_pin(guard);
+	route->had_earlier = true;
+	route->earlier = io->seen.fingerprint;
+	guard->pin->seen_tag = io->seen.tag;
+	return write_cell(guard, IDEM_PIN_WRITING_ROUTE);
+}
+
+/* ---- what the guard calls ---- */
+
 bool
 idem_guard_pin_begin(struct idem_guard *guard)
 {
@@ -237,9 +280,27 @@ idem_guard_pin_begin(struct idem_guard *guard)
 	if (!executes && !(uses_cell && guard->pin_kind == IDEM_PIN_HOST))
 		return false;
 	guard->pin_verdict = op->verdict;
-	if (!name_pin(guard) || (!executes && !keep_payload(guard)))
+	if (guard->pin == NULL)
+		guard->pin = malloc(sizeof *guard->pin);
+	if (guard->pin == NULL || (!executes && !keep_payload(guard)))
 		return fail(guard, IDEM_E_NOMEM);
 	op->verdict = IDEM_UNDECIDED;
 	guard->op_until_ms = guard->env->loop->ops->now_ms(guard->env->loop) + guard->env->store_timeout_ms;
-	return executes ? write_pin(guard) : read_cell(guard, IDEM_PIN_READING, &guard->pin->id);
+	return executes && guard->route_pin != NULL ? begin_route_pin(guard) : begin_key_pin(guard);
+}
+
+bool
+idem_guard_pin_step(struct idem_guard *guard)
+{
+	const struct idem_io *io = &guard->io;
+
+	if (guard->pin_stage == IDEM_PIN_WRITING_ROUTE)
+		return follow_route_write(guard);
+	if (io->status != IDEM_OK)
+		return fail(guard, io->status);
+	if (guard->pin_stage == IDEM_PIN_WRITING)
+		return follow_write(guard);
+	if (guard->pin_stage == IDEM_PIN_READING_RIVAL)
+		return may_have_executed(guard, &io->seen) ? refuse(guard) : write_pin(guard);
+	return is_free_or_ours(guard, &io->seen) ? admit(guard) : refuse(guard);
 }

@@ -38,4 +38,17 @@ void idem_guard_set_pin(struct idem_guard *guard, enum idem_pin_kind kind, struc
 /* Returns the kind of the pin that has refused the request, or IDEM_PIN_NONE. */
 enum idem_pin_kind idem_guard_refusing_pin(const struct idem_guard *guard);
 
+/* Remembers the settings under which a path was last executed.  It refuses nothing. */
+struct idem_route_pin {
+	uint64_t path; /* a hash */
+	struct idem_fingerprint settings;
+
+	/* The guard sets these before a verdict, if the request has won its key. */
+	bool was_reached, had_earlier;
+	struct idem_fingerprint earlier;
+};
+
+/* Call it before begin().  The pin must stay valid until the guard is freed. */
+void idem_guard_set_route_pin(struct idem_guard *guard, struct idem_route_pin *pin);
+
 #endif

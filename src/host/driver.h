@@ -222,6 +222,7 @@ struct idem_exchange {
 	struct idem_bytes host;         /* in lower case, without a port */
 	char host_text[256];
 	enum idem_pin_kind pin;
+	struct idem_route_pin route_pin;
 	bool has_outer; /* its client is another Idem */
 
 	/* What has happened. */

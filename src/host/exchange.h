@@ -12,6 +12,7 @@ void idem_exchange_warn(struct idem_exchange *exchange, enum idem_warning warnin
 
 /* These give the detectors the facts of each step. */
 void idem_exchange_watch_key(struct idem_exchange *exchange);
+void idem_exchange_watch_changes(struct idem_exchange *exchange);
 void idem_exchange_watch_duplicate(struct idem_exchange *exchange);
 void idem_exchange_watch_response(struct idem_exchange *exchange, const struct idem_recording *recording);
 void idem_exchange_watch_store(struct idem_exchange *exchange);

@@ -279,6 +279,8 @@ report_doubt(struct idem_exchange *exchange)
 static void
 report_claim(struct idem_exchange *exchange, const struct idem_http_claim *claim)
 {
+	if (exchange->route_pin.was_reached)
+		idem_exchange_watch_changes(exchange);
 	if (claim->status != IDEM_OK)
 		idem_exchange_warn(exchange,
 		                   claim->status == IDEM_E_FULL ? IDEM_WARN_STORE_FULL : IDEM_WARN_STORE,
@@ -356,7 +358,7 @@ follow_claim(struct idem_guard *guard, void *data)
 /* ---- commands ---- */
 
 static void
-set_pin(struct idem_exchange *exchange)
+set_pins(struct idem_exchange *exchange, struct idem_bytes target)
 {
 	const struct idem_bytes key = {exchange->key.text, exchange->key.len};
 	const struct idem_http_sender sender = {key, key, exchange->host, exchange->caller.is_verified,
@@ -365,6 +367,10 @@ set_pin(struct idem_exchange *exchange)
 
 	exchange->pin = idem_http_choose_pin(&exchange->route->rules, &sender, &text);
 	idem_guard_set_pin(exchange->guard, exchange->pin, text);
+	if (exchange->route->settings.checks_store && !exchange->has_outer &&
+	    idem_detector_prepare_pin(&exchange->route->detector, exchange->host, target, time(NULL),
+	                              &exchange->route_pin))
+		idem_guard_set_route_pin(exchange->guard, &exchange->route_pin);
 }
 
 void
@@ -386,7 +392,7 @@ idem_exchange_begin(struct idem_exchange *exchange)
 		idem_guard_set_former_id(exchange->guard, &exchange->former_id);
 	(void)idem_bytes_split(&target, ' ');
 	idem_guard_set_target(exchange->guard, target);
-	set_pin(exchange);
+	set_pins(exchange, target);
 	exchange->limit.fire = time_out;
 	exchange->linger.fire = stop_lingering;
 	idem_exchange_watch_key(exchange);

@@ -22,6 +22,22 @@ choose_outcomes(const struct idem_settings *settings)
 	                                 .not_executed = {old->retryable, old->retryable_count}};
 }
 
+static void
+configure_detector(struct idem_route *route)
+{
+	const struct idem_settings *settings = &route->settings;
+	struct idem_detector *detector = &route->detector;
+	struct idem_bytes sources = settings->sources;
+
+	*detector = (struct idem_detector){
+		.recent = &route->driver->recent, .signs = &route->signs, .host = settings->host};
+	detector->has_former[IDEM_IDENTITY_SCOPE] = settings->has_former_scope;
+	idem_detector_add_setting(detector, IDEM_IDENTITY_SCOPE, idem_bytes_split(&sources, ' '));
+	idem_detector_add_setting(detector, IDEM_IDENTITY_KEY, idem_bytes_split(&sources, ' '));
+	idem_detector_add_setting(detector, IDEM_IDENTITY_KEY, settings->key_header);
+	idem_detector_add_setting(detector, IDEM_IDENTITY_FINGERPRINT, sources);
+}
+
 void
 idem_route_configure(struct idem_route *route, const struct idem_settings *settings)
 {
@@ -52,7 +68,7 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 	route->body_rules = (struct idem_body_rules){.mode = (enum idem_body_mode)settings->body_mode,
 	                                             .json_max = IDEM_ROUTE_JSON_MAX};
 	route->usual_outcomes = &route->rules.outcomes;
-	route->detector = (struct idem_detector){.recent = &route->driver->recent, .signs = &route->signs};
+	configure_detector(route);
 }
 
 enum idem_method_rule

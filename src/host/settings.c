@@ -87,6 +87,9 @@ is_docs_url(struct idem_bytes url)
 static const struct option options[] = {
 	{"defaults", AT(level), CHOICE, .words = idem_level_names, .is_for_adapter = true},
 	{"silence", AT(silenced), CODES, .is_for_adapter = true},
+	{"store_checks", AT(checks_store), FLAG, .is_for_adapter = true},
+	{"former_scope", AT(has_former_scope), FLAG},
+	{"sources", AT(sources), TEXT, .accepts = are_header_names, .expected = "a list of words"},
 
 	{"methods", AT(methods), TEXT, .accepts = are_methods,
          .expected = "a list of methods in upper case, without HEAD, OPTIONS, TRACE and CONNECT"},

@@ -40,6 +40,11 @@ struct idem_settings {
 	uint64_t has_old_statuses, retries_doubts, asks, sends_claim, passes_store_errors;
 	uint64_t keeps_redirects, keeps_foreign_errors, needs_explicit_proof, refuses_local_store;
 
+	/* For warnings.  sources has a digest of each of the program's functions for scope, key and
+	 * fingerprint. */
+	uint64_t checks_store, has_former_scope;
+	struct idem_bytes sources;
+
 	/* Responses. */
 	uint64_t retry_after_ms, conflict_is_429, doubt_is_5xx, streams, resumes, hides_sessions,
 		decodes_replays;

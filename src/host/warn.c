@@ -180,6 +180,17 @@ idem_exchange_note_keyless(struct idem_exchange *exchange, unsigned status)
 /* ---- the store ---- */
 
 void
+idem_exchange_watch_changes(struct idem_exchange *exchange)
+{
+	const struct idem_driver *driver = exchange->route->driver;
+	const struct idem_facts facts = begin_facts(exchange);
+	const struct idem_store_facts store = {driver->uri, idem_store_unwrap(driver->env->store), time(NULL),
+	                                       exchange->request.policy.ttl_ms};
+
+	idem_detect_changes(&facts, &exchange->route_pin, &store);
+}
+
+void
 idem_driver_hold_report(void *driver, const char *sentence)
 {
 	struct idem_driver *self = driver;

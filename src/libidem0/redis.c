@@ -8,5 +8,6 @@ const struct idem_redis_plugin idem_plugin = {
 	.open = idem_redis_open,
 	.check = idem_redis_check,
 	.usage = idem_redis_usage,
+	.is_volatile = idem_redis_is_volatile,
 	.observe = idem_store_observe,
 };

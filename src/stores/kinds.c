@@ -12,7 +12,9 @@
 
 #include "lmdb/estimate.h"
 #include "memory/estimate.h"
+#include "path.h"
 #include "postgres/syntax.h"
+#include "redis/persistence.h"
 #include "redis/syntax.h"
 
 #define SIZE_OPTION                                                                                          \
@@ -64,6 +66,13 @@ open_lmdb(const struct store_uri *uri, const struct store_host *host, struct ide
 	const struct idem_lmdb_options options = make_lmdb_options(uri, host);
 
 	return idem_lmdb_open(&options, ret_store, why, cap);
+}
+
+static bool
+is_lmdb_unsafe(const struct store_uri *uri, struct idem_store *store)
+{
+	(void)store;
+	return idem_path_is_remote(uri->address);
 }
 
 static int
@@ -170,6 +179,13 @@ measure_redis(const struct store_uri *uri, struct idem_store *store, struct stor
 	return rc;
 }
 
+static bool
+is_redis_unsafe(const struct store_uri *uri, struct idem_store *store)
+{
+	(void)uri;
+	return idem_redis_is_volatile(store);
+}
+
 /* ---- the table ---- */
 
 const struct store_kind idem_kinds[] = {
@@ -194,6 +210,7 @@ const struct store_kind idem_kinds[] = {
 		.create = create_lmdb,
 		.open = open_lmdb,
 		.usage = measure_lmdb,
+		.is_unsafe = is_lmdb_unsafe,
 		.footprint = idem_lmdb_estimate_footprint,
 	},
 	{
@@ -243,6 +260,7 @@ const struct store_kind idem_kinds[] = {
 		.check = check_redis,
 		.open = open_redis,
 		.usage = measure_redis,
+		.is_unsafe = is_redis_unsafe,
 	},
 	{0},
 };

@@ -65,6 +65,10 @@ struct store_kind {
 	/* Removes some expired cells, as idem_memory_expire() does.  NULL: the store does that by itself. */
 	int (*expire)(struct idem_store *store, bool *ret_more);
 
+	/* Tells whether a server would forget the keys at a restart, or a directory is remote.  May be NULL.
+	 */
+	bool (*is_unsafe)(const struct store_uri *uri, struct idem_store *store);
+
 	/* Estimates the bytes that a record takes.  NULL: the host measures the store's growth instead. */
 	size_t (*footprint)(size_t payload_bytes);
 };

@@ -4,6 +4,9 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#ifdef __linux__
+#include <sys/vfs.h>
+#endif
 #include <unistd.h>
 
 const char *
@@ -19,3 +22,20 @@ idem_path_absolute(const char *path, char buf[PATH_MAX])
 	n = snprintf(buf + len, PATH_MAX - len, "%s%s", len > 1 ? "/" : "", path);
 	return n >= 0 && (size_t)n < PATH_MAX - len ? buf : path;
 }
+
+#ifdef __linux__
+bool
+idem_path_is_remote(const char *path)
+{
+	/* NFS, SMB, SMB2 and CIFS, from statfs(2). */
+	static const unsigned types[] = {0x6969, 0x517b, 0xfe534d42, 0xff534d42};
+	struct statfs fs;
+
+	if (statfs(path, &fs) != 0)
+		return false;
+	for (size_t i = 0; i < sizeof types / sizeof *types; i++)
+		if ((unsigned)fs.f_type == types[i])
+			return true;
+	return false;
+}
+#endif

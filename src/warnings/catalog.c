@@ -201,6 +201,32 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		.gateway = "do not guard logins, or use \"idempotency_hide_header Set-Cookie\"",
 		.adapter = "Do not guard logins, or call idem_mhd_set(mhd, \"session_cookies\", \"hide\").",
 	},
+	[IDEM_WARN_SETTINGS_CHANGED] = {
+		.code = "settings-changed",
+		.lead = "Retries can miss their records: ",
+		.cause = "a path was guarded with another {subject} within the ttl, so retries of those "
+		         "requests can be executed again or refused",
+		.gateway = "undo the change, or keep the old value as \"idempotency_former_scope\" or "
+		           "\"idempotency_former_key\" for one ttl; give other services their own store",
+		.node = "Unless the new function returns the same, undo the change, or keep an old scope as "
+		        "the option formerScope for one ttl. Give other services their own store.",
+		.adapter = "Undo the change until none are pending. Give other services their own store.",
+	},
+	[IDEM_WARN_STORE_VOLATILE] = {
+		.code = "store-volatile",
+		.lead = "Retries can run again: ",
+		.cause = "Redis has no append-only file, so it loses keys when it restarts",
+		.gateway = "set appendonly yes with CONFIG SET, and then in redis.conf (docs/stores.md)",
+		.embedded = "Set appendonly yes with CONFIG SET, and then in redis.conf.",
+	},
+	[IDEM_WARN_STORE_ON_NETWORK] = {
+		.code = "store-on-network",
+		.lead = "Retries can run again: ",
+		.cause = "the store is on a network file system, where LMDB's locks do not work across "
+		         "machines",
+		.gateway = "use a local disk, Redis or PostgreSQL",
+		.embedded = "Use a local disk, Redis or PostgreSQL.",
+	},
 	[IDEM_WARN_STORE_TOO_SMALL] = {
 		.code = "store-too-small",
 		.lead = "The store ",

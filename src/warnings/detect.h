@@ -10,15 +10,19 @@
 #include <stdatomic.h>
 
 #include "../http/rules.h"
+#include "../stores/kinds.h"
 #include "catalog.h"
 
 /* These two start zeroed.  Processes may share them, without a lock. */
 
 #define IDEM_RECENT_SLOTS 65536
+#define IDEM_RECENT_PATHS 512
 
-/* Recent executions of all routes: see tenants.c. */
+/* Recent executions of all routes: see tenants.c and changes.c. */
 struct idem_recent {
 	volatile uint64_t slots[IDEM_RECENT_SLOTS];
+	volatile uint32_t paths_due[IDEM_RECENT_PATHS]; /* in Unix seconds */
+	atomic_bool has_warned_of_store;
 };
 
 struct idem_route_signs {
@@ -27,11 +31,23 @@ struct idem_route_signs {
 	char claim[IDEM_SUBJECT_SIZE]; /* the first that has suggested a tenant */
 };
 
-/* What one process knows of one route.  The host zeroes it, and sets the pointers. */
+/* The settings that decide which record a retry finds. */
+enum idem_identity {
+	IDEM_IDENTITY_SCOPE,
+	IDEM_IDENTITY_KEY,
+	IDEM_IDENTITY_FINGERPRINT,
+	IDEM_IDENTITY_NAMESPACE,
+	IDEM_IDENTITY_COUNT,
+};
+
+/* What one process knows of one route.  The host zeroes it, and sets the first members. */
 struct idem_detector {
 	struct idem_recent *recent;
 	struct idem_route_signs *signs;
+	enum idem_host host;
+	bool has_former[IDEM_IDENTITY_COUNT]; /* so a change of that setting is prepared for */
 
+	uint32_t digests[IDEM_IDENTITY_COUNT];
 	size_t executions, empty_scopes;
 	char key_headers[IDEM_SUBJECT_SIZE]; /* the names that look like a key's */
 };
@@ -83,5 +99,26 @@ bool idem_detect_key(struct idem_detector *detector, bool has_warned);
 
 /* The part of idem_detect_execution() that is in tenants.c. */
 void idem_detect_tenants(const struct idem_facts *facts, bool is_execution);
+
+/* ---- changes.c ---- */
+
+/* Adds a text to the digest of a setting, while the route is configured. */
+void idem_detector_add_setting(struct idem_detector *detector, enum idem_identity part,
+                               struct idem_bytes text);
+
+/* Fills in a zeroed pin, and tells whether the request's guard is to write it.  now is in Unix seconds. */
+bool idem_detector_prepare_pin(const struct idem_detector *detector, struct idem_bytes host,
+                               struct idem_bytes target, int64_t now, struct idem_route_pin *pin);
+
+struct idem_store_facts {
+	const struct store_uri *uri;
+	struct idem_store *unwrapped;
+	int64_t now;
+	uint64_t ttl_ms;
+};
+
+/* Call it at a verdict, if the guard has reached the pin. */
+void idem_detect_changes(const struct idem_facts *facts, const struct idem_route_pin *pin,
+                         const struct idem_store_facts *store);
 
 #endif

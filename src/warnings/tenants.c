@@ -16,21 +16,12 @@
 /* One forged or reused id raises no warning. */
 #define RETURNED_IDS_MIN 10
 
-/* FNV-1a. */
-static uint64_t
-mix(uint64_t hash, struct idem_bytes text)
-{
-	for (size_t i = 0; i < text.len; i++)
-		hash = (hash ^ ((const uint8_t *)text.data)[i]) * 0x100000001b3;
-	return hash;
-}
-
 /* Tells whether the last execution was for another tenant.  An execution notes its own. */
 static bool
 had_other_tenant(const struct idem_facts *facts, bool is_execution, uint64_t about, struct idem_bytes tenant)
 {
 	volatile uint64_t *slot = &facts->detector->recent->slots[about % IDEM_RECENT_SLOTS];
-	uint64_t now = (about & ~TENANT_BITS) | (mix(about, tenant) & TENANT_BITS), before = *slot;
+	uint64_t now = (about & ~TENANT_BITS) | (idem_bytes_mix(about, tenant) & TENANT_BITS), before = *slot;
 
 	if (is_execution)
 		*slot = now;
@@ -54,19 +45,21 @@ examine_claims(const struct idem_facts *facts, bool is_execution, uint64_t scope
 {
 	char *first_name = facts->detector->signs->claim;
 	struct idem_bytes rest = facts->tenants, name = {0};
-	uint64_t caller = mix(scope, facts->caller);
+	uint64_t caller = idem_bytes_mix(scope, facts->caller);
 	uint8_t count = 0;
 
 	for (; rest.len > 0; count++) {
 		name = idem_bytes_split(&rest, '\0');
-		if (had_other_tenant(facts, is_execution, mix(caller, name), idem_bytes_split(&rest, '\0')))
+		if (had_other_tenant(facts, is_execution, idem_bytes_mix(caller, name),
+		                     idem_bytes_split(&rest, '\0')))
 			facts->warn(facts->request, IDEM_WARN_CLAIM_IGNORED, name);
 	}
 
 	/* Of two tokens with one key, one may lack the claim, and so its name. */
 	if (name.len > 0 && first_name[0] == '\0')
 		idem_warning_copy_subject(name, first_name);
-	if (had_other_tenant(facts, is_execution, mix(key, facts->caller), (struct idem_bytes){&count, 1}) &&
+	if (had_other_tenant(facts, is_execution, idem_bytes_mix(key, facts->caller),
+	                     (struct idem_bytes){&count, 1}) &&
 	    !is_execution)
 		facts->warn(facts->request, IDEM_WARN_CLAIM_IGNORED,
 		            name.len > 0 ? name : idem_bytes_of(first_name));
@@ -89,7 +82,7 @@ examine_headers(const struct idem_facts *facts, uint64_t scope)
 		struct idem_field field = fields.all[i];
 
 		if (suggests_tenant(field.name) &&
-		    had_other_tenant(facts, true, mix(scope, field.name), field.value))
+		    had_other_tenant(facts, true, idem_bytes_mix(scope, field.name), field.value))
 			facts->warn(facts->request, IDEM_WARN_HEADER_IGNORED, field.name);
 	}
 }
@@ -98,7 +91,7 @@ examine_headers(const struct idem_facts *facts, uint64_t scope)
 static void
 examine_body(const struct idem_facts *facts, uint64_t scope)
 {
-	uint64_t event = mix(~mix(scope, facts->key), facts->key_space);
+	uint64_t event = idem_bytes_mix(~idem_bytes_mix(scope, facts->key), facts->key_space);
 	struct idem_bytes id = {facts->id->b, IDEM_ID_LEN};
 
 	/* A second slot remembers that this event has been counted. */

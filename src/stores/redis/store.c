@@ -1,5 +1,6 @@
 /* Joins the layers of the Redis store, and presents them to its users and to the server store. */
 #include "ops/ops.h"
+#include "persistence.h"
 
 /* ---- the events of a node ---- */
 
@@ -208,4 +209,14 @@ idem_redis_usage(struct idem_store *base, struct idem_redis_usage *ret_usage)
 		return IDEM_E_UNAVAILABLE;
 	*ret_usage = (struct idem_redis_usage){.bytes_total = capacity->limit, .bytes_used = capacity->used};
 	return IDEM_OK;
+}
+
+bool
+idem_redis_is_volatile(struct idem_store *store)
+{
+	for (struct node *node = ((struct redis_store *)store)->topology.nodes; node != NULL;
+	     node = node->next)
+		if (node->health->capacity.is_volatile)
+			return true;
+	return false;
 }

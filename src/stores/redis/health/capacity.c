@@ -91,6 +91,7 @@ idem_redis_capacity_read(struct node *node, const char *info)
 
 	capacity->known = idem_redis_info_number(info, "used_memory", &capacity->used) &&
 	                  idem_redis_info_number(info, "maxmemory", &capacity->limit);
+	capacity->is_volatile = idem_redis_info_is(info, "aof_enabled", "0");
 	read_policy(node, info);
 	publish_policy(node);
 	read_evictions(node, info);

@@ -22,6 +22,7 @@ struct capacity {
 	uint64_t used, limit;   /* in bytes; limit 0: it has none */
 	bool has_evicted_count; /* evicted is set */
 	uint64_t evicted;
+	bool is_volatile; /* it has no append-only file */
 };
 
 /* What INFO last said of a server's identity.  A text that it did not show is empty. */
