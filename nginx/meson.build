@@ -39,6 +39,7 @@ module_sources = files(
   'base/tries.c',
   'base/turn.c',
   'base/user.c',
+  'counters/hazards.c',
   'counters/meter.c',
   'counters/warnings.c',
   'counters/zone.c',

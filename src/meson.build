@@ -94,6 +94,7 @@ portable_sources = files(
   'warnings/catalog.c',
   'warnings/changes.c',
   'warnings/keyless.c',
+  'warnings/outcomes.c',
   'warnings/scopes.c',
   'warnings/tenants.c',
 )

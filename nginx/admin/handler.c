@@ -57,6 +57,8 @@ ngx_http_idempotency_admin_handler(ngx_http_request_t *r)
         return ngx_http_idempotency_admin_refuse(r);
     }
 
+    ngx_http_idempotency_watch_admin(r);
+
     if (path.len == 0 || ngx_http_idempotency_equal(&path, &status)) {
         return ngx_http_idempotency_status_json(r);
     }

@@ -16,7 +16,7 @@
 #include "../../src/engine/content.h"
 #include "../../src/http/rules.h"
 #include "../../src/stores/kinds.h"
-#include "../../src/http/defaults.h"
+#include "../../src/warnings/catalog.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX  63
@@ -110,7 +110,7 @@ typedef struct {
     struct idem_keyring             *keyring;
 
     ngx_http_idempotency_row_t      *row;
-    uint64_t                         silenced; /* by any of its locations */
+    struct idem_warning_set          silenced; /* by any of its locations */
 
     /* a worker's own */
     struct idem_guard_env            env;
@@ -281,7 +281,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_flag_t                       lacks_token;  /* the scope needs one */
     ngx_http_idempotency_whoami_t   *whoami;   /* or NULL */
     ngx_http_idempotency_watch_t    *watch;
-    uint64_t                        *silenced; /* a set of warnings */
+    struct idem_warning_set         *silenced;
 
     ngx_http_complex_value_t        *fingerprint;
     ngx_http_complex_value_t        *label;    /* NULL: none */

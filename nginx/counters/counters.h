@@ -116,7 +116,8 @@ struct ngx_http_idempotency_watch_s {
     ngx_str_t                        location;
     ngx_str_t                        key;      /* "idempotency_key" as written */
     ngx_http_idempotency_said_t     *said;     /* one for each warning */
-    uint64_t                         silenced;
+    ngx_http_idempotency_loc_conf_t *conf;
+    struct idem_warning_set         *silenced;
 
     /* a worker's own */
     struct idem_detector             detector;
@@ -178,6 +179,14 @@ ngx_uint_t ngx_http_idempotency_sum(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell);
 ngx_msec_t ngx_http_idempotency_latest(ngx_http_idempotency_row_t *row,
     ngx_uint_t cell);
+
+
+/* hazards.c */
+
+void ngx_http_idempotency_watch_subrequest(ngx_http_request_t *sr);
+void ngx_http_idempotency_watch_client(ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_watch_status(ngx_http_request_t *r);
+void ngx_http_idempotency_watch_admin(ngx_http_request_t *r);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_COUNTERS_H_INCLUDED_ */

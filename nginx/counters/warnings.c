@@ -41,6 +41,7 @@ ngx_int_t
 ngx_http_idempotency_add_watch(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
+    ngx_uint_t                         i;
     ngx_http_core_loc_conf_t          *clcf;
     ngx_http_idempotency_watch_t      *watch;
     ngx_http_idempotency_main_conf_t  *mcf;
@@ -63,9 +64,11 @@ ngx_http_idempotency_add_watch(ngx_conf_t *cf,
         return NGX_ERROR;
     }
 
-    conf->store->silenced |= *conf->silenced;
+    for (i = 0; i < IDEM_WARN_COUNT; i++) {
+        conf->store->silenced.has[i] |= conf->silenced->has[i];
+    }
 
-    watch->silenced = *conf->silenced;
+    watch->silenced = conf->silenced;
     watch->server = conf->row->zone;
     watch->key.data = conf->key->text.data;
     watch->key.len = ngx_min(conf->key->text.len,
@@ -74,8 +77,7 @@ ngx_http_idempotency_add_watch(ngx_conf_t *cf,
     watch->location.len = ngx_min(clcf->name.len,
                                   NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN);
 
-    ngx_http_idempotency_describe_settings(conf, &watch->detector);
-
+    watch->conf = conf;
     watch->next = mcf->watches;
     mcf->watches = watch;
     conf->watch = watch;
@@ -164,6 +166,8 @@ ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
         watch->said = findings->said;
         watch->detector.signs = &findings->signs;
         watch->detector.recent = recent;
+
+        ngx_http_idempotency_describe_settings(watch->conf, &watch->detector);
     }
 
     cln->handler = ngx_http_idempotency_warnings_cleanup;
@@ -217,7 +221,7 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
 
     said = &watch->said[kind];
 
-    if (said->taken || (watch->silenced & IDEM_WARN_BIT(kind))
+    if (said->taken || watch->silenced->has[kind]
         || !ngx_atomic_cmp_set(&said->taken, 0, 1))
     {
         return;

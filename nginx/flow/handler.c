@@ -286,9 +286,7 @@ ngx_http_idempotency_cleanup_request(void *data)
 
     ngx_http_idempotency_detach(ctx);
 
-    if (!ctx->conf->required) {
-        ngx_http_idempotency_watch_keys(ctx);
-    }
+    ngx_http_idempotency_watch_end(ctx);
 
     cell = ctx->conf->observe ? NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED
                               : NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS;

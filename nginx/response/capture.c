@@ -48,6 +48,10 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
         return ngx_http_idempotency_ask_header(r, ctx->ask);
     }
 
+    if (r != r->main) {
+        ngx_http_idempotency_watch_subrequest(r);
+    }
+
     if (ctx == NULL || r != r->main) {
         return ngx_http_idempotency_next_header_filter(r);
     }

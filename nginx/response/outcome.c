@@ -51,6 +51,8 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
 
     ex->outcome = idem_judge(&ex->conf->rules.outcomes, e);
 
+    ngx_http_idempotency_watch_outcome(ex);
+
     if (!idem_http_is_kept(ex->outcome)) {
         return;
     }

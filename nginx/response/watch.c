@@ -5,8 +5,10 @@
 
 
 #include "response.h"
+#include "../../contracts/contracts.h"
 
 
+static void ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_facts *facts);
 static void ngx_http_idempotency_take_warning(void *data,
@@ -42,6 +44,10 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
     facts.has_namespace = (conf->key_space != NULL);
     facts.status = r->headers_out.status;
 
+    if (conf->store->keyring == NULL) {
+        facts.label = ngx_http_idempotency_bytes(&ctx->label);
+    }
+
     if (!ctx->refused) {
         ngx_http_idempotency_describe_caller(r, ctx, &facts);
 
@@ -70,6 +76,45 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
     }
 
     idem_detect_execution(&facts);
+}
+
+
+/* Called when an execution, or the answer to a question, has been judged. */
+
+void
+ngx_http_idempotency_watch_outcome(ngx_http_idempotency_exec_t *ex)
+{
+    struct idem_facts  facts = ngx_http_idempotency_facts(ex->ctx);
+
+    struct idem_bytes                 start = { NULL, 0 };
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    if (ex == ex->ctx->ask) {
+
+        if (ex->copy && ex->body == NGX_HTTP_IDEMPOTENCY_KEPT) {
+            start.data = ex->copy->buf->start;
+            start.len = ex->copy->buf->last - ex->copy->buf->start;
+        }
+
+        idem_detect_answer(&facts, ex->outcome, start);
+        return;
+    }
+
+    conf = ex->ctx->conf;
+
+    facts.rules = &conf->rules;
+    facts.response_fields.all = ex->response.fields;
+    facts.response_fields.count = ex->response.field_count;
+
+    idem_detect_outcome(&facts, &ex->evidence);
+
+    if (ex->ctx->attempt > 1 && conf->in_doubt == IDEM_HTTP_DOUBT_RETRY
+        && !ex->evidence.claim_sent
+        && conf->contract && ngx_strcmp(conf->contract->name, "acp") == 0)
+    {
+        ngx_http_idempotency_warn(ex->request, conf->watch,
+                                  IDEM_WARN_DOUBT_RETRIED);
+    }
 }
 
 
@@ -117,6 +162,26 @@ ngx_http_idempotency_watch_changes(ngx_http_idempotency_ctx_t *ctx)
 /* Called when a request has ended. */
 
 void
+ngx_http_idempotency_watch_end(ngx_http_idempotency_ctx_t *ctx)
+{
+    struct idem_facts  facts;
+
+    if (!ctx->conf->required) {
+        ngx_http_idempotency_watch_keys(ctx);
+    }
+
+    if (ctx->result == NGX_HTTP_IDEMPOTENCY_REPLAYED && !ctx->conf->observe) {
+        facts = (struct idem_facts) ngx_http_idempotency_facts(ctx);
+        facts.status = ctx->request->headers_out.status;
+
+        idem_detect_replay(&facts);
+    }
+
+    ngx_http_idempotency_watch_client(ctx);
+}
+
+
+static void
 ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
 {
     struct idem_facts              facts;

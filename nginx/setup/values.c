@@ -374,8 +374,7 @@ ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    char         codes[512];
-    uint64_t     found;
+    char         codes[NGX_MAX_CONF_ERRSTR];
     ngx_str_t   *value;
     ngx_uint_t   i;
 
@@ -383,7 +382,7 @@ ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         return "is duplicate";
     }
 
-    lcf->silenced = ngx_pcalloc(cf->pool, sizeof(uint64_t));
+    lcf->silenced = ngx_pcalloc(cf->pool, sizeof(struct idem_warning_set));
     if (lcf->silenced == NULL) {
         return NGX_CONF_ERROR;
     }
@@ -395,16 +394,14 @@ ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     }
 
     for (i = 1; i < cf->args->nelts; i++) {
-        found = idem_warning_find(IDEM_HOST_MODULE,
-                                  ngx_http_idempotency_bytes(&value[i]));
-        if (found == 0) {
+        if (!idem_warning_set_add(lcf->silenced, IDEM_HOST_MODULE,
+                                  ngx_http_idempotency_bytes(&value[i])))
+        {
             idem_warning_list(IDEM_HOST_MODULE, codes, sizeof(codes));
 
             return ngx_http_idempotency_invalid(cf, &value[i],
                               "it must be \"none\" alone, or one of %s", codes);
         }
-
-        *lcf->silenced |= found;
     }
 
     return NGX_CONF_OK;

@@ -131,6 +131,8 @@ ngx_http_idempotency_check_status(ngx_conf_t *cf)
 static ngx_int_t
 ngx_http_idempotency_status_handler(ngx_http_request_t *r)
 {
+    ngx_http_idempotency_watch_status(r);
+
     return ngx_http_idempotency_status_answer(r,
                                           ngx_http_idempotency_status_form(r));
 }

@@ -194,7 +194,7 @@ ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
     while (idem_capacity_take_warning(&store->row->shared->growth, cap,
                                       ngx_current_msec, &kind, subject))
     {
-        if (store->silenced & IDEM_WARN_BIT(kind)) {
+        if (store->silenced.has[kind]) {
             continue;
         }
 

@@ -228,6 +228,14 @@ resolve(struct idem_exchange *exchange)
 	                                : IDEM_OK);
 }
 
+/* Asking has shown that the earlier attempt was not executed. */
+static void
+execute_retry(struct idem_exchange *exchange)
+{
+	idem_exchange_watch_answer(exchange, IDEM_JUDGED_NOT_EXECUTED, (struct idem_bytes){0});
+	await_verdict(exchange, idem_guard_resolve_retry(exchange->guard));
+}
+
 /* With any other status, the word may be about the question itself, as in the refusal of another Idem. */
 static bool
 denies_execution(const struct idem_evidence *evidence)
@@ -249,7 +257,7 @@ follow_answer(struct idem_exchange *exchange, const struct idem_recording *recor
 	evidence = exchange->evidence;
 	evidence.sent = true;
 	if (denies_execution(&evidence)) {
-		await_verdict(exchange, idem_guard_resolve_retry(exchange->guard));
+		execute_retry(exchange);
 		return;
 	}
 	/* These are more often a failed lookup than the attempt's own response. */
@@ -260,6 +268,8 @@ follow_answer(struct idem_exchange *exchange, const struct idem_recording *recor
 	    !idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence))) {
 		idem_exchange_warn(exchange, IDEM_WARN_ASK_UNUSABLE, NULL);
 		idem_exchange_forget_response(exchange);
+	} else if (evidence.answered) {
+		idem_exchange_watch_answer(exchange, IDEM_JUDGED_EXECUTED, recording->body);
 	}
 	resolve(exchange);
 }
@@ -473,7 +483,7 @@ idem_exchange_obey(struct idem_exchange *exchange, enum idem_command command,
 	         (command == IDEM_COMMAND_WITHDRAW && stage != IDEM_STAGE_SETTLING))
 		finish(exchange, IDEM_HTTP_FAIL, NULL);
 	else if (command == IDEM_COMMAND_RETRY && stage == IDEM_STAGE_ASKING)
-		await_verdict(exchange, idem_guard_resolve_retry(exchange->guard));
+		execute_retry(exchange);
 	else if (command == IDEM_COMMAND_RESPOND && stage == IDEM_STAGE_ASKING)
 		follow_answer(exchange, recording);
 }

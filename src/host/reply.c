@@ -168,6 +168,7 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 		rules.hides_sessions = false;
 	} else {
 		fields[count++] = make_field("Idempotent-Replayed", "true");
+		idem_exchange_watch_replay(exchange, record->status);
 		reply.coding = find_unwanted_coding(exchange, record);
 		skipped = idem_bytes_take(&reply.body, find_resumption(exchange, record)).len;
 	}

@@ -8,7 +8,6 @@
 
 #include "../base/units.h"
 #include "../http/fields.h"
-#include "../warnings/catalog.h"
 
 enum type { CHOICE, TIME, SIZE, CODES, TEXT };
 
@@ -188,17 +187,13 @@ read_choice(const struct option *option, struct idem_bytes text, uint64_t *ret_i
 }
 
 static bool
-read_codes(enum idem_host host, struct idem_bytes list, uint64_t *ret_set)
+read_codes(enum idem_host host, struct idem_bytes list, struct idem_warning_set *ret_set)
 {
-	uint64_t set = 0;
+	struct idem_warning_set set = {0};
 
-	while (list.len > 0) {
-		uint64_t found = idem_warning_find(host, idem_bytes_split(&list, ' '));
-
-		if (found == 0)
+	while (list.len > 0)
+		if (!idem_warning_set_add(&set, host, idem_bytes_split(&list, ' ')))
 			return false;
-		set |= found;
-	}
 	*ret_set = set;
 	return true;
 }
@@ -272,7 +267,7 @@ idem_settings_init(struct idem_settings *settings, enum idem_host host)
 {
 	*settings = (struct idem_settings){.host = host};
 	for (const struct option *option = options; option->name != NULL; option++)
-		if (option->type != TEXT)
+		if (option->type != TEXT && option->type != CODES)
 			*(uint64_t *)find_member(settings, option) = IDEM_UNSET;
 }
 
@@ -299,6 +294,8 @@ idem_settings_complete(struct idem_settings *settings)
 		void *member = find_member(settings, option);
 		const char *usual;
 
+		if (option->type == CODES)
+			continue;
 		if (option->type == TEXT ? ((struct idem_bytes *)member)->data != NULL
 		                         : *(uint64_t *)member != IDEM_UNSET)
 			continue;
@@ -321,6 +318,8 @@ idem_settings_show(const struct idem_settings *settings, size_t index, char buf[
 		return NULL;
 	if (option->type == TEXT) {
 		*ret_value = *(const struct idem_bytes *)member;
+	} else if (option->type == CODES) {
+		*ret_value = idem_bytes_of("");
 	} else if (option->type == CHOICE) {
 		*ret_value = idem_bytes_of(option->words[*(const uint64_t *)member]);
 	} else {

@@ -3,7 +3,7 @@
 #define IDEM_HOST_SETTINGS_H
 
 #include "../base/private.h"
-#include "../http/defaults.h"
+#include "../warnings/catalog.h"
 
 #define IDEM_UNSET UINT64_MAX
 #define IDEM_HIDDEN_MAX 32
@@ -21,8 +21,8 @@ enum idem_trust_setting {
  */
 struct idem_settings {
 	enum idem_host host;
-	uint64_t level;    /* enum idem_level */
-	uint64_t silenced; /* a set of warnings */
+	uint64_t level; /* enum idem_level */
+	struct idem_warning_set silenced;
 
 	/* Requests.  Lists have one space between their words. */
 	struct idem_bytes methods, key_header;
@@ -54,7 +54,7 @@ struct idem_settings {
 /* Makes settings in which nothing is given. */
 IDEM_PRIVATE_API void idem_settings_init(struct idem_settings *settings, enum idem_host host);
 
-#define IDEM_EXPECTED_SIZE 1024
+#define IDEM_EXPECTED_SIZE 1536
 
 /* Gives one setting.  False: nothing has changed, and ret_why completes the sentence "The option NAME ...".
  */

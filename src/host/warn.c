@@ -29,7 +29,7 @@ get_now_ms(const struct idem_driver *driver)
 static bool
 is_silenced(const struct idem_exchange *exchange, enum idem_warning warning)
 {
-	return (exchange->route->settings.silenced & IDEM_WARN_BIT(warning)) != 0;
+	return exchange->route->settings.silenced.has[warning];
 }
 
 /* Says where a route's mistake was seen.  A program whose paths hold secrets gives its own labels. */
@@ -56,7 +56,7 @@ send_warning(struct idem_exchange *exchange, enum idem_warning warning, struct i
 	if (is_silenced(exchange, warning))
 		return;
 	idem_warning_word(warning, exchange->route->settings.host, subject, detail, &wording);
-	if (warning < IDEM_WARN_ROUTE_COUNT)
+	if (warning < IDEM_WARN_ROUTE_COUNT && warning != IDEM_WARN_LABEL_SENSITIVE)
 		name_route(&exchange->head, route, sizeof route);
 	(void)snprintf(message, sizeof message, "%s%s%s%s%s", wording.lead, wording.cause,
 	               wording.cure[0] != '\0' ? ". " : "", wording.cure, route);
@@ -140,7 +140,31 @@ idem_exchange_watch_response(struct idem_exchange *exchange, const struct idem_r
 	facts.pin = exchange->pin;
 	facts.status = recording->status;
 	facts.response_fields = recording->fields;
+	facts.follows_login = exchange->caller.is_verified;
+	if (exchange->route->driver->uri->key_file == NULL)
+		facts.label = exchange->request.label;
 	detect_with_caller(exchange, &facts, idem_detect_execution);
+	idem_detect_outcome(&facts, &exchange->evidence);
+}
+
+void
+idem_exchange_watch_answer(struct idem_exchange *exchange, enum idem_judgement outcome,
+                           struct idem_bytes body)
+{
+	const struct idem_facts facts = begin_facts(exchange);
+
+	/* Many jobs have no result. */
+	if (exchange->route->settings.host != IDEM_HOST_JOB)
+		idem_detect_answer(&facts, outcome, body);
+}
+
+void
+idem_exchange_watch_replay(struct idem_exchange *exchange, unsigned status)
+{
+	struct idem_facts facts = begin_facts(exchange);
+
+	facts.status = status;
+	idem_detect_replay(&facts);
 }
 
 void

@@ -6,8 +6,6 @@
 #include "../base/ascii.h"
 #include "../base/bytes.h"
 
-_Static_assert(IDEM_WARN_COUNT < 64, "a set of warnings is one word, and all ones mean that it is unset");
-
 struct entry {
 	const char *code;      /* entries that share one stand together */
 	const char *node_code; /* if the Node package was released with another */
@@ -227,6 +225,142 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		.gateway = "use a local disk, Redis or PostgreSQL",
 		.embedded = "Use a local disk, Redis or PostgreSQL.",
 	},
+	[IDEM_WARN_SCOPE_IS_ADDRESS] = {
+		.code = "scope-is-address",
+		.lead = "Callers may share their keys: ",
+		.cause = "the scope is an IP address, which callers share, and which can change before a "
+		         "retry",
+		.gateway = "name the caller in \"idempotency_scope\" (docs/callers.md)" GATEWAY_FORMER,
+		.node = "Let the option scope return the user's id." NODE_FORMER,
+		.adapter = "Let settings.scope return the user's id." ADAPTER_FORMER,
+	},
+	[IDEM_WARN_SCOPE_INCOMPLETE] = {
+		.code = "scope-incomplete",
+		.lead = "Callers may share their keys: ",
+		.cause = "a scope ends in a separator, so its last part seems to be missing",
+		.gateway = "make \"idempotency_scope\" empty for such requests, with a \"map\" "
+		           "(docs/callers.md)",
+		.node = "Let the option scope return a list of its parts." NODE_FORMER,
+		.adapter = "Let settings.scope return nothing for such requests.",
+	},
+	[IDEM_WARN_JOB_SCOPE_SHARED] = {
+		.code = "job-scope-shared",
+		.cause = "A job and an HTTP caller have the same scope, so that caller can take the job's "
+		         "keys",
+		.node = "Give jobs a scope of their own, such as [\"jobs\", queue], while none are pending.",
+	},
+	[IDEM_WARN_ISSUERS_MIXED] = {
+		.code = "issuers-mixed",
+		.cause = "one set of keys verifies the tokens of several issuers, so each of them can sign "
+		         "for the callers of the others",
+		.gateway = "add \"issuer=\" to \"idempotency_token\", and give each issuer its own location "
+		           "and keys",
+	},
+	[IDEM_WARN_LABEL_SENSITIVE] = {
+		.code = "label-sensitive",
+		.lead = "Operators can read personal data: ",
+		.cause = "a label seems to hold an e-mail address or a token, and labels are stored and "
+		         "listed as plain text",
+		.gateway = "leave that out of \"idempotency_label\" (idem serve: --set label=...)",
+		.node = "Leave that out with the option label.",
+		.adapter = "Switch settings.label off.",
+	},
+	[IDEM_WARN_CHECK_AFTER_GUARD] = {
+		.code = "check-after-guard",
+		.cause = "A guarded handler has answered 403, but replays skip its check of permissions",
+		.node = "Put that check before the guard.",
+		.adapter = "Make that check in settings.scope.",
+	},
+	[IDEM_WARN_PROXY_RELEASED] = {
+		.code = "proxy-released",
+		.lead = "A request can run twice: ",
+		.cause = "a 503 with Retry-After has come through a proxy and released its key, but Varnish "
+		         "also sends that after the work",
+		.gateway = "make 503 unknown with \"idempotency_outcome\", or let the application send "
+		           "\"Idempotency-Outcome: not-executed\" with its own (docs/outcomes.md)",
+		.embedded = "Pass such a response on with \"Idempotency-Outcome: unknown\".",
+	},
+	[IDEM_WARN_CONFLICT_RECORDED] = {
+		.code = "conflict-recorded",
+		.lead = "A result may be lost: ",
+		.cause = "a 409 after an earlier attempt is recorded, although it may mean that this "
+		         "attempt still runs",
+		.gateway = "if so, let the backend send Retry-After with it, or add 409 to "
+		           "\"idempotency_unknown\"",
+		.embedded = "If so, send Retry-After with it.",
+	},
+	[IDEM_WARN_VALIDATION_RECORDED] = {
+		.code = "validation-recorded",
+		.lead = "A request may be lost: ",
+		.cause = "the answer to a validation of Precognition is recorded, and would be replayed to "
+		         "the real submission",
+		.gateway = "give validations their own keys with \"idempotency_key\", as "
+		           "examples/contracts/precognition.conf does",
+		.embedded = "Leave requests with the header Precognition unguarded.",
+	},
+	[IDEM_WARN_ERRORS_REPLAYED] = {
+		.code = "errors-replayed",
+		.lead = "Clients may be stuck: ",
+		.cause = "recorded errors with the status {subject} are replayed to retries, even after "
+		         "their cause is repaired",
+		.gateway = "if nothing was done, release those keys with \"idem resolve --retry "
+		           "--replace\", and let the backend send \"Idempotency-Outcome: not-executed\"",
+		.embedded = "If nothing was done, release those keys with \"idem resolve --retry "
+		            "--replace\", and send \"Idempotency-Outcome: not-executed\".",
+	},
+	[IDEM_WARN_ASK_CONSTANT] = {
+		.code = "ask-constant",
+		.lead = "Executions may be invented: ",
+		.cause = "questions about several keys have all got the same answer, which was recorded for "
+		         "each",
+		.gateway = "check that the route of \"ask=\" looks the key up, and is no page for unknown "
+		           "paths",
+		.embedded = "Check that ask() looks the key up.",
+	},
+	[IDEM_WARN_DOUBT_RETRIED] = {
+		.code = "doubt-retried",
+		.cause = "a request was executed again after a 5xx or a lost response, as the contract "
+		         "\"acp\" demands",
+		.gateway = "to prevent that, set \"idempotency_in_doubt\" to \"reject\" or \"ask=\" "
+		           "(docs/contracts.md)",
+	},
+	[IDEM_WARN_LOGIN_REPEATS] = {
+		.code = "login-repeats",
+		.cause = "\"auth_request {subject}\" gives its backend the method and URI of the client's "
+		         "request, which that backend may execute unguarded",
+		.gateway = "do not include fastcgi_params, uwsgi_params or scgi_params there "
+		           "(docs/callers.md)",
+	},
+	[IDEM_WARN_MIRROR_UNGUARDED] = {
+		.code = "mirror-unguarded",
+		.cause = "\"mirror {subject}\" sends copies of requests, which are not guarded",
+		.gateway = "make sure that its backend has no effects, or remove it",
+	},
+	[IDEM_WARN_CORS_MISSING] = {
+		.code = "cors-missing",
+		.cause = "a page on another origin cannot read Idem's own answers, so it cannot tell a "
+		         "doubt from a network error",
+		.gateway = "send Access-Control-Allow-Origin with \"add_header ... always\" "
+		           "(docs/browsers.md)",
+	},
+	[IDEM_WARN_UPLOAD_BUFFERED] = {
+		.code = "upload-buffered",
+		.cause = "a resumable upload (tus) broke off before its backend got a byte, so it starts "
+		         "again",
+		.gateway = "set \"idempotency off\" and \"proxy_request_buffering off\" for its path "
+		           "(docs/serve.md)",
+	},
+	[IDEM_WARN_STATUS_PUBLIC] = {
+		.code = "status-public",
+		.cause = "a public address has read the status page, which shows labels and has no login",
+		.gateway = "restrict it with \"allow\" and \"deny\" (idem serve: give --status a private "
+		           "address)",
+	},
+	[IDEM_WARN_ADMIN_WITHOUT_TLS] = {
+		.code = "admin-without-tls",
+		.cause = "the admin token has come over the network without TLS",
+		.gateway = "listen on loopback or with TLS, and replace the token (docs/admin.md)",
+	},
 	[IDEM_WARN_STORE_TOO_SMALL] = {
 		.code = "store-too-small",
 		.lead = "The store ",
@@ -413,15 +547,15 @@ idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_
 	ret_subject[i] = '\0';
 }
 
-uint64_t
-idem_warning_find(enum idem_host host, struct idem_bytes code)
+bool
+idem_warning_set_add(struct idem_warning_set *set, enum idem_host host, struct idem_bytes code)
 {
-	uint64_t found = 0;
+	bool found = false;
 
 	for (size_t i = 0; i < IDEM_WARN_COUNT; i++)
 		if (get_cure(&entries[i], host) != NULL && (idem_bytes_is(code, entries[i].code) ||
 		                                            idem_bytes_is(code, get_code(&entries[i], host))))
-			found |= IDEM_WARN_BIT(i);
+			found = set->has[i] = true;
 	return found;
 }
 

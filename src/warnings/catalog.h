@@ -29,6 +29,24 @@ enum idem_warning {
 	IDEM_WARN_SETTINGS_CHANGED,
 	IDEM_WARN_STORE_VOLATILE,
 	IDEM_WARN_STORE_ON_NETWORK,
+	IDEM_WARN_SCOPE_IS_ADDRESS,
+	IDEM_WARN_SCOPE_INCOMPLETE,
+	IDEM_WARN_JOB_SCOPE_SHARED,
+	IDEM_WARN_ISSUERS_MIXED,
+	IDEM_WARN_LABEL_SENSITIVE,
+	IDEM_WARN_CHECK_AFTER_GUARD,
+	IDEM_WARN_PROXY_RELEASED,
+	IDEM_WARN_CONFLICT_RECORDED,
+	IDEM_WARN_VALIDATION_RECORDED,
+	IDEM_WARN_ERRORS_REPLAYED,
+	IDEM_WARN_ASK_CONSTANT,
+	IDEM_WARN_DOUBT_RETRIED,
+	IDEM_WARN_LOGIN_REPEATS,
+	IDEM_WARN_MIRROR_UNGUARDED,
+	IDEM_WARN_CORS_MISSING,
+	IDEM_WARN_UPLOAD_BUFFERED,
+	IDEM_WARN_STATUS_PUBLIC,
+	IDEM_WARN_ADMIN_WITHOUT_TLS,
 	IDEM_WARN_ROUTE_COUNT,
 
 	IDEM_WARN_STORE_TOO_SMALL = IDEM_WARN_ROUTE_COUNT,
@@ -67,8 +85,9 @@ enum idem_warning {
 	IDEM_WARN_COUNT
 };
 
-/* A set of warnings is a uint64_t of these bits. */
-#define IDEM_WARN_BIT(warning) ((uint64_t)1 << (warning))
+struct idem_warning_set {
+	bool has[IDEM_WARN_COUNT];
+};
 
 /* The size of a subject that comes from a request, with its NUL. */
 #define IDEM_SUBJECT_SIZE 168
@@ -88,8 +107,8 @@ void idem_warning_word(enum idem_warning warning, enum idem_host host, struct id
 /* Copies a request's text for use as a subject.  It is cut, and unusual bytes become "?". */
 void idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_SIZE]);
 
-/* Returns the set of the host's warnings that have this code. */
-uint64_t idem_warning_find(enum idem_host host, struct idem_bytes code);
+/* Adds the host's warnings that have this code.  False: there are none. */
+bool idem_warning_set_add(struct idem_warning_set *set, enum idem_host host, struct idem_bytes code);
 
 /* Writes the host's codes, with commas between them and a NUL after them.  They are cut to fit. */
 void idem_warning_list(enum idem_host host, char *buf, size_t size);

@@ -26,9 +26,10 @@ struct idem_recent {
 };
 
 struct idem_route_signs {
-	atomic_long key_balance;       /* see keyless.c */
-	atomic_ulong returned_ids;     /* those that came again with another body */
-	char claim[IDEM_SUBJECT_SIZE]; /* the first that has suggested a tenant */
+	atomic_long key_balance;                                 /* see keyless.c */
+	atomic_ulong returned_ids;                               /* those that came again with another body */
+	char claim[IDEM_SUBJECT_SIZE];                           /* the first that has suggested a tenant */
+	atomic_ulong replayed_errors, last_answer, same_answers; /* see outcomes.c */
 };
 
 /* The settings that decide which record a retry finds. */
@@ -78,8 +79,10 @@ struct idem_facts {
 	/* Of an execution. */
 	const struct idem_http_rules *rules;
 	struct idem_bytes scope;
-	bool names_nobody;  /* the scope lacks its caller */
-	int64_t kept_until; /* when its record will expire, in Unix seconds */
+	bool names_nobody;       /* the scope lacks its caller */
+	int64_t kept_until;      /* when its record will expire, in Unix seconds */
+	bool follows_login;      /* the guard is inside the program, after its login */
+	struct idem_bytes label; /* if it is stored as plain text */
 	bool id_has_body;
 	struct idem_bytes key, key_space; /* with id_has_body; without data if it is not to be examined */
 	enum idem_pin_kind pin;
@@ -99,6 +102,17 @@ bool idem_detect_key(struct idem_detector *detector, bool has_warned);
 
 /* The part of idem_detect_execution() that is in tenants.c. */
 void idem_detect_tenants(const struct idem_facts *facts, bool is_execution);
+
+/* ---- outcomes.c ---- */
+
+/* Of an execution, it needs rules, follows_login and all response_fields. */
+void idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *evidence);
+
+/* Needs the status that was replayed. */
+void idem_detect_replay(const struct idem_facts *facts);
+
+/* Notes the answer to a question about a key in doubt. */
+void idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outcome, struct idem_bytes body);
 
 /* ---- changes.c ---- */
 

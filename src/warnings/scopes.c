@@ -5,6 +5,8 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* memmem() */
 #endif
+#include <arpa/inet.h>
+
 #include "../base/bytes.h"
 #include "../formats/jwt_hints.h"
 #include "../http/fields.h"
@@ -55,6 +57,53 @@ is_pinned_to_caller(const struct idem_facts *facts)
 	return facts->pin == IDEM_PIN_CALLER || facts->pin == IDEM_PIN_INNER_CALLER;
 }
 
+static bool
+is_address(struct idem_bytes text)
+{
+	char copy[INET6_ADDRSTRLEN] = "";
+	struct in6_addr address;
+
+	if (text.len >= sizeof copy)
+		return false;
+	memcpy(copy, text.data, text.len);
+	return inet_pton(AF_INET, copy, &address) == 1 || inet_pton(AF_INET6, copy, &address) == 1;
+}
+
+/* A line feed follows a prefix such as "unverified", or a tenant. */
+static void
+examine_last_part(const struct idem_facts *facts)
+{
+	struct idem_bytes rest = facts->scope, part = {0};
+
+	while (rest.len > 0)
+		part = idem_bytes_split(&rest, '\n');
+	if (part.len == 0)
+		return;
+	/* The scope of webhooks is often their host. */
+	if (is_address(part) && !facts->id_has_body)
+		warn(facts, IDEM_WARN_SCOPE_IS_ADDRESS);
+	else if (((const char *)part.data)[part.len - 1] == ':')
+		warn(facts, IDEM_WARN_SCOPE_INCOMPLETE);
+}
+
+/* A JWT begins with "eyJ".  Only the path counts, because a key can be the id of a mail. */
+static void
+examine_label(const struct idem_facts *facts)
+{
+	struct idem_bytes rest = facts->label;
+
+	(void)idem_bytes_split(&rest, '/');
+	while (rest.len > 0) {
+		struct idem_bytes segment = idem_bytes_split(&rest, '/'),
+				  start = idem_bytes_take(&segment, 1);
+
+		if (idem_ascii_contains(segment, ".") &&
+		    (idem_ascii_contains(segment, "@") || idem_ascii_contains(segment, "%40") ||
+		     (idem_bytes_is(start, "e") && idem_bytes_is(idem_bytes_take(&segment, 2), "yJ"))))
+			warn(facts, IDEM_WARN_LABEL_SENSITIVE);
+	}
+}
+
 static void
 examine_scope(const struct idem_facts *facts)
 {
@@ -63,6 +112,10 @@ examine_scope(const struct idem_facts *facts)
 
 	if (detector->executions++ % WINDOW == 0)
 		detector->empty_scopes = 0;
+	if (is_sampled) {
+		examine_last_part(facts);
+		examine_label(facts);
+	}
 	if (facts->names_nobody) {
 		/* Where the body is part of the id, only its sender can repeat it. */
 		if (!facts->id_has_body &&

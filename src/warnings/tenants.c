@@ -100,6 +100,35 @@ examine_body(const struct idem_facts *facts, uint64_t scope)
 		facts->warn(facts->request, IDEM_WARN_BODY_VARIES, (struct idem_bytes){0});
 }
 
+/* The tenants of one provider have issuers that differ only in their paths. */
+static void
+examine_issuer(const struct idem_facts *facts)
+{
+	struct idem_bytes rest = facts->caller, issuer = idem_bytes_split(&rest, '#'),
+			  provider = idem_bytes_split(&issuer, '/');
+	uintptr_t route = (uintptr_t)facts->detector->signs;
+
+	if (idem_bytes_is(idem_bytes_take(&issuer, 1), "/"))
+		provider = idem_bytes_split(&issuer, '/');
+	if (had_other_tenant(facts, true, idem_bytes_mix(1, (struct idem_bytes){&route, sizeof route}),
+	                     provider))
+		facts->warn(facts->request, IDEM_WARN_ISSUERS_MIXED, (struct idem_bytes){0});
+}
+
+static void
+examine_sample(const struct idem_facts *facts, uint64_t scope)
+{
+	enum idem_host host = facts->detector->host;
+
+	if (!facts->has_namespace)
+		examine_headers(facts, scope);
+	if (host == IDEM_HOST_MODULE && facts->caller.data != NULL)
+		examine_issuer(facts);
+	if ((host & IDEM_HOSTS_NODE) != 0 &&
+	    had_other_tenant(facts, true, scope, (struct idem_bytes){&host, sizeof host}))
+		facts->warn(facts->request, IDEM_WARN_JOB_SCOPE_SHARED, (struct idem_bytes){0});
+}
+
 void
 idem_detect_tenants(const struct idem_facts *facts, bool is_execution)
 {
@@ -110,8 +139,8 @@ idem_detect_tenants(const struct idem_facts *facts, bool is_execution)
 	scope ^= facts->store;
 	key ^= facts->store;
 	examine_host(facts, is_execution, key);
-	if (is_execution && !facts->has_namespace && idem_detector_samples(facts->detector))
-		examine_headers(facts, scope);
+	if (is_execution && idem_detector_samples(facts->detector))
+		examine_sample(facts, scope);
 	if (facts->caller.data != NULL)
 		examine_claims(facts, is_execution, scope, ~key);
 	if (is_execution && facts->key.data != NULL && facts->status < 300)

@@ -1,0 +1,245 @@
+
+/*
+ * Detectors of the mistakes that only a gateway can make: in its subrequests,
+ * toward browsers and uploads, and in who reaches its own pages.
+ */
+
+
+#include "counters.h"
+
+
+static ngx_uint_t ngx_http_idempotency_repeats_request(ngx_http_request_t *sr);
+static ngx_uint_t ngx_http_idempotency_is_cross_origin(ngx_http_request_t *r);
+static ngx_str_t ngx_http_idempotency_value_in(ngx_list_t *list, char *name);
+static ngx_uint_t ngx_http_idempotency_comes_from(ngx_http_request_t *r,
+    ngx_str_t *networks);
+static void ngx_http_idempotency_warn_of_page(ngx_http_request_t *r,
+    enum idem_warning kind);
+
+
+static ngx_str_t  ngx_http_idempotency_loopback[] = {
+    ngx_string("127.0.0.0/8"), ngx_string("::1"), ngx_null_string
+};
+
+static ngx_str_t  ngx_http_idempotency_private[] = {
+    ngx_string("10.0.0.0/8"), ngx_string("100.64.0.0/10"),
+    ngx_string("169.254.0.0/16"), ngx_string("172.16.0.0/12"),
+    ngx_string("192.168.0.0/16"), ngx_string("fc00::/7"),
+    ngx_string("fe80::/10"), ngx_null_string
+};
+
+
+/* "auth_request" and "mirror" want no body, and only the first is awaited. */
+
+void
+ngx_http_idempotency_watch_subrequest(ngx_http_request_t *sr)
+{
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ngx_http_get_module_loc_conf(sr->main, ngx_http_idempotency_module);
+
+    if (conf->watch == NULL || sr->upstream == NULL || !sr->header_only
+        || (sr->main->method & (NGX_HTTP_GET|NGX_HTTP_HEAD|NGX_HTTP_OPTIONS)))
+    {
+        return;
+    }
+
+    if (sr->background) {
+        ngx_http_idempotency_warn_about(sr, conf->watch,
+                                        IDEM_WARN_MIRROR_UNGUARDED, &sr->uri);
+
+    } else if (ngx_http_idempotency_repeats_request(sr)) {
+        ngx_http_idempotency_warn_about(sr, conf->watch,
+                                        IDEM_WARN_LOGIN_REPEATS, &sr->uri);
+    }
+}
+
+
+/* FastCGI, SCGI and uwsgi put up to two bytes between a name and its value. */
+
+static ngx_uint_t
+ngx_http_idempotency_repeats_request(ngx_http_request_t *sr)
+{
+    u_char      *p;
+    ngx_buf_t   *b;
+    ngx_uint_t   i;
+
+    ngx_keyval_t  params[] = {
+        { ngx_string("REQUEST_METHOD"), sr->main->method_name },
+        { ngx_string("REQUEST_URI"), sr->main->unparsed_uri }
+    };
+
+    b = sr->upstream->request_bufs ? sr->upstream->request_bufs->buf : NULL;
+
+    if (b == NULL || b->start == NULL) {
+        return 0;
+    }
+
+    for (i = 0; i < sizeof(params) / sizeof(params[0]); i++) {
+        p = memmem(b->start, b->last - b->start, params[i].key.data,
+                   params[i].key.len);
+        if (p == NULL) {
+            return 0;
+        }
+
+        p += params[i].key.len;
+
+        if (memmem(p, ngx_min((size_t) (b->last - p), params[i].value.len + 2),
+                   params[i].value.data, params[i].value.len)
+            == NULL)
+        {
+            return 0;
+        }
+    }
+
+    return 1;
+}
+
+
+/* Called when a request has ended. */
+
+void
+ngx_http_idempotency_watch_client(ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_http_request_t  *r;
+
+    r = ctx->request;
+
+    if (ctx->problem && r->header_sent && !ctx->relayed
+        && ngx_http_idempotency_is_cross_origin(r)
+        && ngx_http_idempotency_value_in(&r->headers_out.headers,
+                                        "Access-Control-Allow-Origin").len == 0)
+    {
+        ngx_http_idempotency_warn(r, ctx->conf->watch, IDEM_WARN_CORS_MISSING);
+    }
+
+    if (r->method == NGX_HTTP_PATCH && r->request_body && r->request_body->rest
+        && r->upstream_states == NULL
+        && ngx_http_idempotency_value_in(&r->headers_in.headers,
+                                         "Tus-Resumable").len)
+    {
+        ngx_http_idempotency_warn(r, ctx->conf->watch,
+                                  IDEM_WARN_UPLOAD_BUFFERED);
+    }
+}
+
+
+/* Browsers send the fields "Sec-Fetch-..." only to HTTPS and to loopback. */
+
+static ngx_uint_t
+ngx_http_idempotency_is_cross_origin(ngx_http_request_t *r)
+{
+    ngx_str_t    origin, mode, site, *host;
+    ngx_list_t  *fields;
+
+    fields = &r->headers_in.headers;
+    host = &r->headers_in.server;
+
+    origin = ngx_http_idempotency_value_in(fields, "Origin");
+    mode = ngx_http_idempotency_value_in(fields, "Sec-Fetch-Mode");
+    site = ngx_http_idempotency_value_in(fields, "Sec-Fetch-Site");
+
+    if (site.len) {
+        return ngx_http_idempotency_key_is(mode, "cors")
+               && !ngx_http_idempotency_key_is(site, "same-origin");
+    }
+
+    return origin.len && host->len
+           && memmem(origin.data, origin.len, host->data, host->len) == NULL;
+}
+
+
+static ngx_str_t
+ngx_http_idempotency_value_in(ngx_list_t *list, char *name)
+{
+    ngx_str_t         wanted = { ngx_strlen(name), (u_char *) name };
+    ngx_table_elt_t  *h;
+
+    ngx_http_idempotency_each_field(h, list) {
+        if (h->hash && ngx_http_idempotency_same_name(&h->key, &wanted)) {
+            return h->value;
+        }
+    }
+
+    return (ngx_str_t) ngx_null_string;
+}
+
+
+void
+ngx_http_idempotency_watch_status(ngx_http_request_t *r)
+{
+    ngx_uint_t                        i;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_ACCESS; i++) {
+        if (conf->access[i]) {
+            return;
+        }
+    }
+
+    if (!ngx_http_idempotency_comes_from(r, ngx_http_idempotency_loopback)
+        && !ngx_http_idempotency_comes_from(r, ngx_http_idempotency_private))
+    {
+        ngx_http_idempotency_warn_of_page(r, IDEM_WARN_STATUS_PUBLIC);
+    }
+}
+
+
+/* Called for a request with the right token. */
+
+void
+ngx_http_idempotency_watch_admin(ngx_http_request_t *r)
+{
+    if (r->connection->ssl == NULL && r->http_version <= NGX_HTTP_VERSION_20
+        && !ngx_http_idempotency_comes_from(r, ngx_http_idempotency_loopback))
+    {
+        ngx_http_idempotency_warn_of_page(r, IDEM_WARN_ADMIN_WITHOUT_TLS);
+    }
+}
+
+
+/* A Unix socket belongs to every network. */
+
+static ngx_uint_t
+ngx_http_idempotency_comes_from(ngx_http_request_t *r, ngx_str_t *networks)
+{
+    ngx_cidr_t   cidr;
+    ngx_array_t  one = { .elts = &cidr, .nelts = 1 };
+
+    for ( /* void */ ; networks->len; networks++) {
+        if (ngx_ptocidr(networks, &cidr) == NGX_OK
+            && ngx_cidr_match(r->connection->sockaddr, &one) == NGX_OK)
+        {
+            return 1;
+        }
+    }
+
+    return r->connection->sockaddr->sa_family == AF_UNIX;
+}
+
+
+/* These locations are not guarded, so each worker warns once. */
+
+static void
+ngx_http_idempotency_warn_of_page(ngx_http_request_t *r, enum idem_warning kind)
+{
+    struct idem_bytes                 nothing = { NULL, 0 };
+    struct idem_wording               wording;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    static ngx_uint_t  given[IDEM_WARN_COUNT];
+
+    conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+
+    if (conf->silenced->has[kind] || given[kind]++) {
+        return;
+    }
+
+    idem_warning_word(kind, IDEM_HOST_MODULE, nothing, nothing, &wording);
+
+    ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                  "idempotency: %s; %s [%s]",
+                  wording.cause, wording.cure, wording.code);
+}

@@ -1,0 +1,71 @@
+/* Finds responses whose usual outcome is likely to be wrong for this backend. */
+#include <stdio.h>
+
+#include "../http/fields.h"
+#include "detect.h"
+
+/* One client that retries a true failure raises no warning. */
+#define REPLAYED_ERRORS_MIN 10
+
+#define SAME_ANSWERS_MIN 3
+
+static void
+warn(const struct idem_facts *facts, enum idem_warning warning)
+{
+	facts->warn(facts->request, warning, (struct idem_bytes){0});
+}
+
+static bool
+has_field(const struct idem_facts *facts, const char *name)
+{
+	return find_field(facts->response_fields, name).data != NULL;
+}
+
+void
+idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *evidence)
+{
+	unsigned status = evidence->status;
+	enum idem_judgement outcome;
+
+	if (status < 204 || evidence->said != IDEM_JUDGED_NONE || evidence->configured != IDEM_JUDGED_NONE)
+		return;
+	outcome = idem_judge(&facts->rules->outcomes, evidence);
+	if (status == 503 && outcome == IDEM_JUDGED_NOT_EXECUTED && evidence->retry_after &&
+	    !evidence->claim_sent && (has_field(facts, "Via") || has_field(facts, "X-Varnish")))
+		warn(facts, IDEM_WARN_PROXY_RELEASED);
+	else if (status == 409 && idem_http_is_kept(outcome) && evidence->earlier_doubt &&
+	         !evidence->claim_sent)
+		warn(facts, IDEM_WARN_CONFLICT_RECORDED);
+	else if (status == 204 && idem_http_is_kept(outcome) && has_field(facts, "Precognition"))
+		warn(facts, IDEM_WARN_VALIDATION_RECORDED);
+	else if (status == 403 && facts->follows_login)
+		warn(facts, IDEM_WARN_CHECK_AFTER_GUARD);
+}
+
+void
+idem_detect_replay(const struct idem_facts *facts)
+{
+	char status[16];
+
+	if ((facts->status != 404 && facts->status < 500) ||
+	    ++facts->detector->signs->replayed_errors != REPLAYED_ERRORS_MIN)
+		return;
+	(void)snprintf(status, sizeof status, "%u", facts->status);
+	facts->warn(facts->request, IDEM_WARN_ERRORS_REPLAYED, idem_bytes_of(status));
+}
+
+void
+idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outcome, struct idem_bytes body)
+{
+	struct idem_route_signs *signs = facts->detector->signs;
+	unsigned long digest = (unsigned long)idem_bytes_mix(outcome, body) | 1, last;
+
+	if (outcome == IDEM_JUDGED_UNKNOWN)
+		return;
+	last = atomic_exchange(&signs->last_answer, digest);
+	if (!idem_http_is_kept(outcome) || (last != 0 && last != digest))
+		signs->same_answers =
+			SAME_ANSWERS_MIN; /* the route works, so the count never equals this again */
+	else if (++signs->same_answers == SAME_ANSWERS_MIN)
+		warn(facts, IDEM_WARN_ASK_CONSTANT);
+}
