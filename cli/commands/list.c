@@ -23,7 +23,8 @@ struct list {
 	const struct idem_filter *filter;
 	struct changes changes; /* with --follow */
 	uint64_t count;
-	bool failed;
+	struct idem_id first;
+	bool failed, has_several_callers;
 };
 
 static void
@@ -57,6 +58,10 @@ found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 		return !list->failed;
 	if (!filter_takes(list->filter, id, cell))
 		return true;
+	if (list->count == 0)
+		list->first = *id;
+	/* The first half of an id is its scope. */
+	list->has_several_callers |= memcmp(id->b, list->first.b, IDEM_ID_LEN / 2) != 0;
 	if (list->count++ == 0 && !options.json)
 		show_heading(wide);
 	list->failed = !(options.json ? show_json(idem_cell_json(id, cell)) : show_row(id, cell, wide));
@@ -131,6 +136,9 @@ run(struct context *context)
 	int rc = client_scan(client, NULL, found, &list);
 	bool left_out = rc == IDEM_OK && client_tell_unreadable(client);
 
+	if (list.has_several_callers && list.filter->label != NULL)
+		say("these keys belong to several callers, who can have equal keys: --scope-file selects "
+		    "one");
 	if (rc != IDEM_OK)
 		client_complain(client, rc);
 	else if (options.follow)

@@ -13,6 +13,9 @@
 
 #define DAY_MS 86400000
 
+/* The request of a younger doubt may well be running, so even a script is warned. */
+#define YOUNG_MS 600000
+
 static struct {
 	const char *done;
 	bool retry, yes, force, replace, dry_run, quiet;
@@ -144,7 +147,7 @@ resolve(struct context *context, const struct idem_cell *cell)
 		say("if that response came from the backend, the request will be executed a second time");
 	if (options.dry_run)
 		return rehearse(context, cell);
-	if (!options.yes)
+	if (!options.yes || cell->age_ms < YOUNG_MS)
 		show_risk(cell);
 	return agreed(options.yes, "Mark the request as not executed, and execute the next retry?")
 	               ? command_replace_cell(context, cell, &nothing, "resolved")

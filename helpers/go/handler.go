@@ -63,6 +63,7 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		if errors.Is(err, sql.ErrTxDone) && errors.Is(tx.Rollback(), sql.ErrTxDone) {
 			return fmt.Errorf("%w: %v", err, o.recordFailure(db, r))
 		}
+		o.warnIfEnded(tx, r)
 		return err
 	}
 	if held.flushed {
@@ -70,6 +71,7 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	}
 	held.setDefaults()
 	if held.status >= 500 {
+		o.warnIfEnded(tx, r)
 		return nil
 	}
 	if o.Guard {
@@ -87,6 +89,14 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		return o.recordAlone(db, r, held)
 	default:
 		return o.recordFailure(db, r)
+	}
+}
+
+// warnIfEnded rolls back after a failure, and reports work that may have committed before it.
+func (o Options) warnIfEnded(tx *sql.Tx, r *http.Request) {
+	if !o.Guard && errors.Is(tx.Rollback(), sql.ErrTxDone) && r.Context().Err() == nil {
+		log.Printf("idem: %s %q ended its transaction and then failed; if it committed, a retry repeats its work: "+
+			"set Options.Guard [commit-unguarded]", r.Method, r.URL.Path)
 	}
 }
 

@@ -60,6 +60,7 @@ final class Database
     private function run(?string $isolation, bool $guard, callable $work): void
     {
         $this->db->beginTransaction();
+        $record = null;
         try {
             if ($isolation !== null) {
                 $this->db->exec("SET TRANSACTION ISOLATION LEVEL $isolation");
@@ -87,6 +88,9 @@ final class Database
         } finally {
             if ($this->db->inTransaction()) {
                 $this->db->rollBack();
+            } elseif (!$guard && ($record === null || $record->status >= 500)) {
+                error_log('idem: the work ended its transaction and then failed; if it committed, a retry repeats it: '
+                    . 'pass guard: true [commit-unguarded]');
             }
         }
     }
