@@ -260,8 +260,7 @@ ngx_http_idempotency_lmdb_tell_again(ngx_shm_zone_t *zone, void *data)
     use_stderr = ngx_use_stderr;
     ngx_use_stderr = 0;
 
-    ngx_log_error(NGX_LOG_ERR, zone->shm.log, 0,
-                  "idempotency store \"%V\": %s", &name, zone->data);
+    ngx_http_idempotency_store_log(zone->shm.log, &name, zone->data);
 
     ngx_use_stderr = use_stderr;
 

@@ -4,6 +4,7 @@
  */
 
 #include "stores.h"
+#include "../../src/stores/report.h"
 
 
 /* What is full or away fails every request: one line a minute is enough. */
@@ -30,8 +31,32 @@ ngx_http_idempotency_store_report(void *data, const char *sentence)
 {
     ngx_http_idempotency_store_t  *store = data;
 
-    ngx_log_error(NGX_LOG_ERR, ngx_cycle->log, 0,
-                  "idempotency store \"%V\": %s", &store->name, sentence);
+    ngx_http_idempotency_store_log(ngx_cycle->log, &store->name, sentence);
+}
+
+
+/*
+ * A new store is no error.  But its path may be mistyped, so that warning also
+ * goes to a stock "error_log", which shows only errors.
+ */
+
+void
+ngx_http_idempotency_store_log(ngx_log_t *log, ngx_str_t *name,
+    const char *sentence)
+{
+    ngx_log_t   copy;
+    ngx_uint_t  level;
+
+    level = ngx_strstr(sentence, IDEM_REPORT_NEW_STORE) ? NGX_LOG_WARN
+                                                        : NGX_LOG_ERR;
+    copy = *log;
+
+    if (copy.log_level == NGX_LOG_ERR) {
+        copy.log_level = level;
+    }
+
+    ngx_log_error(level, &copy, 0, "idempotency store \"%V\": %s", name,
+                  sentence);
 }
 
 

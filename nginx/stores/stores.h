@@ -66,6 +66,8 @@ ngx_int_t ngx_http_idempotency_lmdb_claim(ngx_conf_t *cf,
 
 ngx_uint_t ngx_http_idempotency_store_log_level(
     ngx_http_idempotency_store_t *store, int status);
+void ngx_http_idempotency_store_log(ngx_log_t *log, ngx_str_t *name,
+    const char *sentence);
 void ngx_http_idempotency_store_report(void *data, const char *sentence);
 ngx_int_t ngx_http_idempotency_store_checked(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store, int status, const char *why);

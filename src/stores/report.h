@@ -12,6 +12,9 @@
 /* A sentence, with its NUL. */
 #define WHY_MAX 512
 
+/* A sentence with these words is no error. */
+#define IDEM_REPORT_NEW_STORE "there was no store, so a new, empty one was made"
+
 #define TROUBLES_MAX 24
 
 struct reporter {

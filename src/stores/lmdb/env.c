@@ -432,7 +432,7 @@ tell_begun(struct lmdb_env *env)
 	(void)pthread_mutex_lock(&env->lock);
 	(void)idem_say(
 		env->report, sizeof env->report, 0,
-		"%s: there was no store, so a new, empty one was made: this is normal on a first start; if "
+		"%s: " IDEM_REPORT_NEW_STORE ": this is normal on a first start; if "
 		"you expected keys there, correct the path, or retries of earlier requests are executed "
 		"again",
 		env->path);
