@@ -91,8 +91,8 @@ plan_has_own(const struct block *block, const char *name)
 	return found != NULL && found->level == block->level;
 }
 
-const char *
-plan_find_default(const struct block *block, const char *name)
+enum idem_level
+plan_find_level(const struct block *block)
 {
 	const struct directive *chosen = plan_find(block, "idempotency_defaults");
 	enum idem_level level;
@@ -102,6 +102,11 @@ plan_find_default(const struct block *block, const char *name)
 
 	(void)snprintf(text, sizeof text, "%.*s", (int)len, word);
 	/* nginx refuses an unknown level. */
-	return idem_default_find(IDEM_HOST_SERVE, idem_level_parse(text, &level) ? level : IDEM_LEVEL_OFF,
-	                         name);
+	return idem_level_parse(text, &level) ? level : IDEM_LEVEL_OFF;
+}
+
+const char *
+plan_find_default(const struct block *block, const char *name)
+{
+	return idem_default_find(IDEM_HOST_SERVE, plan_find_level(block), name);
 }

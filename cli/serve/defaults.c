@@ -3,7 +3,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "http/defaults.h"
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/serve.h"
@@ -36,7 +35,7 @@ static bool
 set_default_label(struct serve *serve)
 {
 	return serve_find_set(serve, "idempotency_label") != NULL ||
-	       strcmp(idem_default_find(IDEM_HOST_SERVE, IDEM_LEVEL_OFF, "labels"), "off") == 0 ||
+	       strcmp(serve_find_default(serve, "labels"), "off") == 0 ||
 	       words_add(&serve->sets, "label=\"$idempotency_client_key $request_method $uri\"");
 }
 

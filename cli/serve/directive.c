@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "http/defaults.h"
 #include "io/message.h"
 #include "serve/serve.h"
 
@@ -291,4 +292,16 @@ serve_read_scope(const char *text, struct serve_scope *ret)
 	}
 	*ret = scope;
 	return true;
+}
+
+const char *
+serve_find_default(const struct serve *serve, const char *name)
+{
+	const char *word =
+		serve->defaults != NULL ? serve->defaults : serve_find_set(serve, "idempotency_defaults");
+	enum idem_level level;
+
+	return idem_default_find(IDEM_HOST_SERVE,
+	                         word != NULL && idem_level_parse(word, &level) ? level : IDEM_LEVEL_OFF,
+	                         name);
 }

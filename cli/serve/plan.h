@@ -9,6 +9,7 @@
 #ifndef IDEM_CLI_SERVE_PLAN_H
 #define IDEM_CLI_SERVE_PLAN_H
 
+#include "http/defaults.h"
 #include "serve/serve.h"
 
 struct plan {
@@ -52,6 +53,7 @@ const struct directive *plan_find(const struct block *block, const char *name);
 bool plan_has_own(const struct block *block, const char *name);
 /* Returns a setting's default at the block's level of defaults (http/defaults.h), or NULL. */
 const char *plan_find_default(const struct block *block, const char *name);
+enum idem_level plan_find_level(const struct block *block);
 
 /* plan.c */
 

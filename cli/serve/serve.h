@@ -200,6 +200,8 @@ const char *serve_first_argument(const struct directive *directive, size_t *ret_
 bool serve_set_the_same(const struct directive *one, const struct directive *other);
 /* The value of the directive that is set for every guarded route, or NULL. */
 const char *serve_find_set(const struct serve *serve, const char *name);
+/* Returns the default of a setting at the level that is selected for all routes. */
+const char *serve_find_default(const struct serve *serve, const char *name);
 
 /* The directive that is set for every guarded route; its name is empty if there is none. */
 struct directive serve_find_directive(const struct serve *serve, const char *name);

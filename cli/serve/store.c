@@ -83,13 +83,10 @@ bool
 serve_choose_store(struct serve *serve)
 {
 	const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
-	enum idem_level level;
 
 	if (serve->store != NULL)
 		return make_paths_absolute(serve);
-	if (idem_runs_in_kubernetes() && serve->defaults != NULL &&
-	    idem_level_parse(serve->defaults, &level) &&
-	    strcmp(idem_default_find(IDEM_HOST_SERVE, level, "local_store"), "refuse") == 0) {
+	if (idem_runs_in_kubernetes() && strcmp(serve_find_default(serve, "local_store"), "refuse") == 0) {
 		say("under Kubernetes, each pod would have its own default store and execute each key again: "
 		    "pass --store with Redis or PostgreSQL, or for a single pod --store lmdb:DIRECTORY");
 		return false;

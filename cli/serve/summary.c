@@ -95,9 +95,22 @@ say_route(struct summary *summary, const struct block *route)
 	return good;
 }
 
-static const char *
-describe_callers(struct callers callers, bool observed)
+static bool
+refuses(const struct block *route, const char *directive)
 {
+	const struct directive *set = plan_find(route, directive);
+	const char *usual =
+		idem_default_find(IDEM_HOST_MODULE, plan_find_level(route), strchr(directive, '_') + 1);
+
+	return strstr(set != NULL ? set->value : usual, "refuse") != NULL;
+}
+
+static const char *
+describe_callers(const struct block *route, struct callers callers, bool observed)
+{
+	if (callers.by_default && plan_find(route, "idempotency_anonymous") != NULL &&
+	    !refuses(route, "idempotency_anonymous"))
+		return "requests without Authorization share their keys";
 	if (callers.by_default)
 		return observed ? "callers are identified by Authorization, which the guard would require"
 		                : "requests without Authorization are refused if they have a key";
@@ -109,7 +122,7 @@ describe_callers(struct callers callers, bool observed)
 		                : "guarded requests with an invalid JWT, or without credentials, get 401";
 	if (callers.scope == NULL || strstr(callers.scope, "$http_") == NULL)
 		return NULL;
-	if (serve_split_scope(callers.scope).required)
+	if (serve_split_scope(callers.scope).required || refuses(route, "idempotency_anonymous"))
 		return observed ? NULL : "requests with a key are refused if their scope is empty";
 	return "the scope is not \"required\", so all who lack its header share their keys: a stranger can "
 	       "get the response of a user who is logged in by cookie; for sessions, pass --whoami";
@@ -128,19 +141,24 @@ say_callers(struct summary *summary, const struct block *route)
 {
 	struct callers callers = plan_get_callers(summary->plan, route);
 	bool observed = is_observed(summary->plan, route);
-	const char *text = describe_callers(callers, observed);
+	const char *text = describe_callers(route, callers, observed);
 
 	summary->observes |= observed;
 	summary->guards |= !observed;
 	if (text == NULL || words_have(&summary->said, text))
 		return true;
 	say("%s", text);
-	if (callers.whoami != NULL && callers.scope == NULL) {
+	if (callers.whoami != NULL && callers.scope == NULL && !refuses(route, "idempotency_other_host")) {
 		say("if each host has its own users, pass --scope '$host $idempotency_user', or equal ids "
 		    "share their keys");
 		say_former_scope("$idempotency_user");
 	}
-	if (callers.by_default) {
+	if (callers.by_default && refuses(route, "idempotency_new_credential")) {
+		say("a retry with a renewed token gets caller-changed, or runs again if its key is not "
+		    "random; to "
+		    "replay it, pass --token URL for JWTs or --whoami");
+		say_former_scope("$http_authorization required");
+	} else if (callers.by_default) {
 		say("a retry with a renewed token counts as a new request: pass --token URL for JWTs, "
 		    "--whoami for sessions and other tokens, or --scope '$http_x_api_key required'");
 		say("keep \"required\" in a scope, or a stranger can get the response of a user who is "

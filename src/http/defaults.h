@@ -30,7 +30,7 @@ enum idem_level {
 	IDEM_LEVEL_0_5,
 };
 
-#define IDEM_NEWEST_LEVEL "0.4"
+#define IDEM_NEWEST_LEVEL "0.5"
 #define IDEM_LEVEL_LIST "0.4, 0.5" /* for messages */
 
 /* By enum idem_level.  The list ends with NULL. */
