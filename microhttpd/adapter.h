@@ -109,6 +109,8 @@ bool idem_mhd_field_can_be_sent(struct idem_field field) IDEM_MUST_CHECK;
 
 /* answer.c makes responses.  Without memory, a request has none. */
 void idem_mhd_make_response(struct request *request, const struct idem_reply *reply);
+/* False: the body could not be decoded. */
+bool idem_mhd_make_decoded_response(struct request *request, const struct idem_reply *reply) IDEM_MUST_CHECK;
 void idem_mhd_make_unguarded_response(struct request *request);
 /* Refuses a request for a reason that has nothing to do with keys. */
 void idem_mhd_refuse_length(struct request *request);

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "../src/formats/gzip.h"
+
 static bool
 add_field(struct MHD_Response *response, struct idem_field field)
 {
@@ -70,6 +72,27 @@ idem_mhd_make_response(struct request *request, const struct idem_reply *reply)
 	request->response = create_response(request, reply);
 	if (request->response != NULL && !add_fields(request, reply, request->response))
 		drop_response(request);
+}
+
+/* A body that is not gzip or deflate, or is too long, keeps its coding. */
+bool
+idem_mhd_make_decoded_response(struct request *request, const struct idem_reply *reply)
+{
+	struct idem_reply decoded = *reply;
+	char *text;
+
+	if (idem_gunzip(reply->body, IDEM_HTTP_DECODED_MAX, &text, &decoded.body.len) == IDEM_OK) {
+		decoded.body.data = text;
+		idem_mhd_make_response(request, &decoded);
+		free(text);
+		return true;
+	}
+	idem_mhd_make_response(request, reply);
+	if (request->response != NULL &&
+	    !add_field(request->response,
+	               (struct idem_field){idem_bytes_of("Content-Encoding"), reply->coding}))
+		drop_response(request);
+	return false;
 }
 
 /* An outer Idem is told the outcome that the handler has stated. */

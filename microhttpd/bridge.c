@@ -96,7 +96,10 @@ idem_mhd_take_reply(struct idem_exchange *exchange, const struct idem_reply *rep
 		return;
 	}
 	request->step = reply->type;
-	if (reply->type == IDEM_REPLY_RELEASE || reply->type == IDEM_REPLY_REPLACE) {
+	if (reply->coding.len > 0) {
+		if (!idem_mhd_make_decoded_response(request, reply))
+			idem_exchange_warn(exchange, IDEM_WARN_NOT_DECODED, NULL);
+	} else if (reply->type == IDEM_REPLY_RELEASE || reply->type == IDEM_REPLY_REPLACE) {
 		idem_mhd_make_response(request, reply);
 	} else if (reply->type == IDEM_REPLY_ASK || reply->type == IDEM_REPLY_EXECUTE) {
 		describe_execution(request);

@@ -114,7 +114,7 @@ core_sources = lmdb_sources + portable_sources + files(
   'stores/wake.c',
 )
 
-# For nginx's module alone, so that the library needs no zlib.
+# For nginx's module, so that libidem needs no zlib.
 module_engine_sources = files(
   'engine/content.c',
   'engine/rpc.c',

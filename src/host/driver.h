@@ -252,6 +252,10 @@ IDEM_PRIVATE_API void idem_exchange_refuse_with(struct idem_exchange *exchange, 
 /* Tells the detectors the status of a request that has passed for lack of a key.  Any thread. */
 IDEM_PRIVATE_API void idem_exchange_note_keyless(struct idem_exchange *exchange, unsigned status);
 
+/* Reports something that has happened to this exchange, as a WARN.  subject may be NULL. */
+IDEM_PRIVATE_API void idem_exchange_warn(struct idem_exchange *exchange, enum idem_warning warning,
+                                         const char *subject);
+
 /* Claims the key of a prepared exchange. */
 IDEM_PRIVATE_API void idem_exchange_begin(struct idem_exchange *exchange);
 

@@ -7,9 +7,6 @@
 
 /* ---- warn.c ---- */
 
-/* Reports something that has happened to this exchange.  subject may be NULL. */
-void idem_exchange_warn(struct idem_exchange *exchange, enum idem_warning warning, const char *subject);
-
 /* These give the detectors the facts of each step. */
 void idem_exchange_watch_key(struct idem_exchange *exchange);
 void idem_exchange_watch_changes(struct idem_exchange *exchange);

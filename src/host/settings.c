@@ -130,7 +130,7 @@ static const struct option options[] = {
 	{"stream", AT(streams), ONE_OF("auto", "on")},
 	{"resume", AT(resumes), FLAG, .is_for_adapter = true},
 	{"session_cookies", AT(hides_sessions), ONE_OF("replay", "hide"), .is_for_adapter = true},
-	{"replay_coding", AT(decodes_replays), ONE_OF("recorded", "accepted")},
+	{"replay_coding", AT(decodes_replays), ONE_OF("recorded", "accepted"), .is_for_adapter = true},
 	{"hide_headers", AT(hide_headers), TEXT, .accepts = are_header_names,
          .expected = "a list of up to 32 names of headers"},
 	{"docs_url", AT(docs_url), TEXT, .accepts = is_docs_url,

@@ -65,7 +65,7 @@ const struct idem_default idem_defaults[] = {
 	USUAL(IDEM_HOSTS_ALL, "stream", "auto"),
 	USUAL(IDEM_HOSTS_ALL, "resume", "off"),
 	USUAL(IDEM_HOSTS_ALL, "session_cookies", "replay"),
-	USUAL(IDEM_HOSTS_GATEWAY | IDEM_HOST_NODE, "replay_coding", "recorded"),
+	USUAL(IDEM_HOSTS_HTTP, "replay_coding", "recorded"),
 
 	USUAL(IDEM_HOSTS_GATEWAY, "silence", "none"),
 
@@ -108,7 +108,7 @@ const struct idem_default idem_defaults[] = {
          "Setting one list of statuses must not change another."},
 	{IDEM_LEVEL_0_5, IDEM_HOSTS_ALL, "session_cookies", "hide",
          "A replayed session would undo a logout, or reach a colleague."},
-	{IDEM_LEVEL_0_5, IDEM_HOSTS_GATEWAY | IDEM_HOST_NODE, "replay_coding", "accepted",
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_HTTP, "replay_coding", "accepted",
          "A retry can come from a client that does not read gzip."},
 	{IDEM_LEVEL_0_5, IDEM_HOSTS_ALL, "local_store", "refuse",
          "Under Kubernetes, each replica with its own store executes the key."},

@@ -477,7 +477,12 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 	[IDEM_WARN_STOPPED] = {.code = "stopped", .node = ""},
 	[IDEM_WARN_NOT_GUARDED] = {.code = "not-guarded", .node = ""},
 	[IDEM_WARN_NOT_SENT] = {.code = "not-sent", .node = ""},
-	[IDEM_WARN_NOT_DECODED] = {.code = "not-decoded", .node = ""},
+	[IDEM_WARN_NOT_DECODED] = {
+		.code = "not-decoded",
+		.cause = "A replay keeps a coding that its client does not accept",
+		.node = "",
+		.adapter = "Compress only with gzip or deflate.",
+	},
 	[IDEM_WARN_SENT_PAST] = {.code = "sent-past", .node = ""},
 	[IDEM_WARN_RESULT_NOT_KEPT] = {.code = "result-not-kept", .node = ""},
 };

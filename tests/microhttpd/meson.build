@@ -3,7 +3,7 @@ adapter_libraries = [libidem_microhttpd, libidem]
 
 service_tools = static_library('service_tools', 'client.c', 'daemon.c', 'script.c',
   include_directories: public_include,
-  dependencies: [microhttpd, threads],
+  dependencies: [microhttpd, libz, threads],
   c_args: store_test_args)
 
 executable('mhd_service', 'service.c',

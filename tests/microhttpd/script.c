@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <zlib.h>
 
 struct upload {
 	size_t len;
@@ -81,12 +82,26 @@ add_scripted_field(struct MHD_Connection *connection, struct idem_mhd_reply *rep
 }
 
 static enum MHD_Result
+answer_packed(struct idem_mhd_reply *reply, const char *text)
+{
+	Bytef packed[256];
+	uLongf len = sizeof packed;
+
+	if (compress(packed, &len, (const Bytef *)text, strlen(text)) != Z_OK ||
+	    idem_mhd_header(reply, "Content-Encoding", "deflate") != MHD_YES)
+		return MHD_NO;
+	return idem_mhd_queue(reply, 201, packed, len);
+}
+
+static enum MHD_Result
 answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const char *data, size_t len)
 {
 	const char *field = said(connection, "field"), *word = said(connection, "word");
 	const char *text = said(connection, "text");
 	unsigned status = (unsigned)number(connection, "status", 201);
 
+	if (text != NULL && said(connection, "gz") != NULL)
+		return answer_packed(reply, text);
 	if (text != NULL)
 		return add_scripted_field(connection, reply) == MHD_YES
 		               ? idem_mhd_queue(reply, status, text, strlen(text))

@@ -1,10 +1,10 @@
 """One table of ordinary mistakes, for every host. With level 0.5 alone they are harmless, and with 0.4 all is as released."""
 import concurrent.futures
-import gzip
 import json
 import subprocess
 import urllib.parse
 import uuid
+import zlib
 
 import pytest
 
@@ -84,7 +84,7 @@ def start(guarded, serve, tally, tmp_path):
         service.stop()
 
 
-def send(host, key, **parts):
+def send(host, key, /, **parts):
     return request(host, **{**(what := step(**parts)), "key": what["key"].replace("UUID", key)})
 
 
@@ -204,13 +204,13 @@ def test_one_list_of_statuses_does_not_change_another(guarded, level, directive,
 
 
 @pytest.mark.parametrize("level", ["0.4", "0.5"])
-@pytest.mark.parametrize("kind", ["module", NODE])
+@pytest.mark.parametrize("kind", ["module", "adapter", NODE])
 def test_a_replay_has_a_coding_that_its_client_accepts(start, key, kind, level):
-    host, text = start(kind, level), "a" * 2000
-    for accepted, is_packed in ("gzip", True), ("deflate, GZIP;q=0.5", True), ("*", True), (None, False), ("br, gzip;q=0.0, *", False):
+    host, text, coding = start(kind, level), "a" * 2000, "deflate" if kind == "adapter" else "gzip"
+    for accepted, is_packed in (coding, True), ("deflate, GZIP;q=0.5", True), ("*", True), (None, False), (f"br, {coding};q=0.0, *", False):
         answer = request(host, f"/zipping?gz=1&text={text}", key, headers=[("Authorization", "a"), *([("Accept-Encoding", accepted)] if accepted else [])])
-        assert answer.get("Content-Encoding") == ("gzip" if is_packed or level == "0.4" else None)
-        assert (gzip.decompress if answer.get("Content-Encoding") else bytes)(answer.body) == text.encode()
+        assert answer.get("Content-Encoding") == (coding if is_packed or level == "0.4" else None)
+        assert (zlib.decompress(answer.body, 47) if answer.get("Content-Encoding") else answer.body) == text.encode()
     assert host.count() == 1
 
 
