@@ -85,6 +85,7 @@ respond(struct request *request, enum idem_judgement outcome)
 	request->command = IDEM_COMMAND_RESPOND;
 	request->recording = (struct idem_recording){.status = reply->status,
 	                                             .is_whole = true,
+	                                             .has_valid_fields = true,
 	                                             .took_claim = request->took_claim,
 	                                             .outcome = outcome,
 	                                             .fields = {reply->fields, reply->count},

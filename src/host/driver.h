@@ -165,6 +165,7 @@ struct idem_recording {
 	unsigned status; /* 0: there is none */
 	bool is_whole;
 	bool is_foreign;             /* its status comes from the error of another API */
+	bool has_valid_fields;       /* the host has checked them */
 	bool took_claim;             /* the handler has got the claim from the guard */
 	enum idem_judgement outcome; /* the one that the program has chosen, if any */
 	struct idem_bytes reason;
@@ -220,7 +221,7 @@ struct idem_exchange {
 	struct idem_caller caller, former_caller;
 	char label[IDEM_LABEL_MAX + 1]; /* with the first byte that is cut off */
 	struct idem_bytes host;         /* in lower case, without a port */
-	char host_text[256];
+	char *host_text;
 	enum idem_pin_kind pin;
 	struct idem_route_pin route_pin;
 	bool has_outer; /* its client is another Idem */

@@ -1,4 +1,5 @@
 /* Takes an exchange through the stages that driver.h draws.  src/http/ decides which one follows. */
+#include <stdlib.h>
 #include <time.h>
 
 #include "../base/container.h"
@@ -45,6 +46,8 @@ idem_exchange_clear(struct idem_exchange *exchange)
 	idem_exchange_forget_response(exchange);
 	idem_guard_free(exchange->guard);
 	idem_body_free(exchange->body);
+	free(exchange->host_text);
+	exchange->host_text = NULL;
 	exchange->guard = NULL;
 	exchange->body = NULL;
 }

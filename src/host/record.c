@@ -24,7 +24,7 @@ static bool
 is_recorded(const struct idem_http_rules *rules, struct idem_field field)
 {
 	return !idem_http_is_hidden(rules, field.name) && !idem_http_hides_session(rules, field) &&
-	       !idem_response_field_left_out(field.name) && idem_http_is_valid_field(field);
+	       !idem_response_field_left_out(field.name);
 }
 
 static void
@@ -43,7 +43,8 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 	if (fields == NULL)
 		return;
 	for (size_t i = 0; i < recording->fields.count; i++)
-		if (is_recorded(&exchange->route->rules, recording->fields.all[i]))
+		if (is_recorded(&exchange->route->rules, recording->fields.all[i]) &&
+		    (recording->has_valid_fields || idem_http_is_valid_field(recording->fields.all[i])))
 			fields[response.field_count++] = recording->fields.all[i];
 	if (keeps_body)
 		exchange->with_body = encode(exchange, &response);

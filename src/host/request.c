@@ -1,4 +1,6 @@
 /* Prepares an exchange: finds its key, its id, the trust in its scope, its label and its fingerprint. */
+#include <stdlib.h>
+
 #include "../engine/body.h"
 #include "exchange.h"
 
@@ -68,18 +70,23 @@ make_ids(struct idem_exchange *exchange)
 	return idem_id_make(head->scope.bytes, &exchange->key, &exchange->request.id) == IDEM_OK;
 }
 
-/* Writes the host as nginx would: in lower case, without a port or a final dot. */
-static struct idem_bytes
-read_host(struct idem_fields fields, char *buf, size_t size)
+/* Reads the host as nginx does: in lower case, without a port or a final dot.  False: out of memory. */
+static bool
+read_host(struct idem_exchange *exchange)
 {
-	struct idem_bytes value = find_field(fields, "Host"), name;
-	size_t len = 0;
+	struct idem_bytes value = find_field(exchange->head.fields, "Host"), name;
+	char *text;
 
 	if (value.len == 0)
-		value = find_field(fields, ":authority");
-	for (name = idem_bytes_split(&value, ':'); len < name.len && len < size; len++)
-		buf[len] = idem_ascii_lower(((const char *)name.data)[len]);
-	return (struct idem_bytes){buf, len - (len > 0 && buf[len - 1] == '.')};
+		value = find_field(exchange->head.fields, ":authority");
+	name = idem_bytes_split(&value, ':');
+	text = exchange->host_text = malloc(name.len + 1);
+	if (text == NULL)
+		return false;
+	for (size_t i = 0; i < name.len; i++)
+		text[i] = idem_ascii_lower(((const char *)name.data)[i]);
+	exchange->host = (struct idem_bytes){text, name.len - (name.len > 0 && text[name.len - 1] == '.')};
+	return true;
 }
 
 /* ---- the label ---- */
@@ -125,12 +132,11 @@ idem_exchange_identify(struct idem_exchange *exchange)
 		(struct idem_policy){.ttl_ms = route->settings.ttl_ms,
 	                             .lease_ms = route->settings.lease_ms,
 	                             .retry_in_doubt = route->rules.in_doubt == IDEM_HTTP_DOUBT_RETRY};
-	exchange->host = read_host(exchange->head.fields, exchange->host_text, sizeof exchange->host_text);
 	if (route->settings.host == IDEM_HOST_JOB)
 		idem_job_complete_head(&exchange->head);
 	make_label(exchange);
 	return fail_unless(exchange,
-	                   make_ids(exchange) &&
+	                   read_host(exchange) && make_ids(exchange) &&
 	                           idem_body_new(&route->body_rules, &exchange->body) == IDEM_OK &&
 	                           (type.len == 0 || idem_body_set_type(exchange->body, type) == IDEM_OK));
 }
