@@ -38,6 +38,7 @@ PROMISES = {
     "streams": ("A stream is replayed whole", "replays of streams compared"),
     "3": ("A key serves one request", "other bodies refused"),
     "4": ("A key serves one caller", "keys executed for several callers"),
+    "renewed": ("A new credential executes nothing twice", "retries that got caller-changed"),
     "access": ("A replay must pass access control", "retries denied"),
     "5": ("An execution outlives its client", "responses replayed after a hang-up"),
     "6": ("A stale execution never wins", "live executions taken over"),
@@ -94,9 +95,12 @@ class Verdict:
         self.cases, self.violations = collections.Counter(), collections.defaultdict(list)
         keys = collections.defaultdict(lambda: collections.defaultdict(list))
         for event in of["request"] + of["execution"] + of["write"]:
-            keys[event["caller"], event["key"]][event["type"]].append(event)
+            keys[None if event["key"].startswith("renew") else event["caller"], event["key"]][event["type"]].append(event)
         self.keys = len(keys)
         for (_, key), its in keys.items():
+            if key.startswith("renew"):
+                self._judge_renewal(its["request"], its["execution"])
+                continue
             (Case if key.startswith("case") else Key)(self, its["request"], its["execution"], its["write"]).judge()
         callers = collections.Counter(key for (_, key), its in keys.items() if its["execution"])
         self.cases["4"] = sum(count > 1 for count in callers.values())
@@ -113,6 +117,18 @@ class Verdict:
         """For the gateway of that event. A worker can be frozen while it holds LMDB's lock."""
         return (fault["gateway"] is None or fault["kind"] == "lock-out" and fault["gateway"] == event["gateway"]
                 or fault["kind"] == "freeze-worker" and (self.run["store"] == "lmdb" or hits(fault, event)))
+
+    def _judge_renewal(self, requests, executions):
+        """The callers of a key named "renew..." are three credentials of one client."""
+        effects = sorted(filter(has_effect, executions), key=lambda execution: execution["start"])
+        for execution in effects[1:]:
+            self.broken("renewed", execution, f"repeats execution {effects[0]['id']}, perhaps under another credential")
+        for request in requests:
+            self.cases["renewed"] += request["code"] == "caller-changed"
+            if self.executions.get(request["execution"], request)["caller"] != request["caller"]:
+                self.broken("4", request, "got the response to another credential")
+            if request["code"] == "caller-changed" and effects and effects[0]["caller"] == request["caller"] and effects[0]["start"] < request["start"]:
+                self.broken("renewed", request, "was refused under the credential of the execution")
 
     def _workers_recover(self):
         """A retry at another worker would hide one that never finds its store again."""

@@ -40,13 +40,14 @@ SERVER = """
     location = /reject {{ idempotency keys; proxy_pass http://127.0.0.1:{port}; }}
     location = /retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
     location /late/ {{
-        idempotency_defaults 0.4;
+        idempotency_defaults 0.5;
         proxy_read_timeout {read_timeout:.0f}ms;
         location = /late/reject {{ idempotency keys; proxy_pass http://127.0.0.1:{port}; }}
         location = /late/retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
     }}
 """
-MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;", "impatient": "idempotency_late 200ms;"}
+MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;", "impatient": "idempotency_late 200ms;",
+            "unpinned": "idempotency_new_credential execute;"}
 # The master of nginx can be writing to a worker just when that is killed.
 EXPECTED_ALERTS = [r"sendmsg\(\) failed \((32|9):"]
 

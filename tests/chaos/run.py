@@ -18,7 +18,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 STORES = ("lmdb", "redis", "postgres")
 # Mistakes in the configuration, which a run must notice.
 PLANTS = {"pass": "idempotency_store_error pass", "scope": "one scope for all callers", "async": "no waiting for replicas",
-          "impatient": "too little time for late responses"}
+          "impatient": "too little time for late responses", "unpinned": "idempotency_new_credential execute"}
 NEEDS = """The chaos test needs PID, mount and network namespaces for its servers and their small disks, and cannot create them:
   {}
 Run it as root, or allow user namespaces (sysctl user.max_user_namespaces; on Ubuntu also

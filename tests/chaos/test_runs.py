@@ -25,6 +25,7 @@ def start(build, *words):
     ("pass", "lmdb", "1", "repeats execution"),
     ("scope", "lmdb", "4", "got the response to"),
     ("impatient", "lmdb", "late", "is lost"),
+    ("unpinned", "lmdb", "renewed", "under another credential"),
     ("async", "redis", "2", "had got the response of execution"),
     ("async", "postgres", "2", "had got the response of execution")])
 def test_a_planted_mistake_fails_the_run_and_its_history_is_kept(tmp_path, plant, store, promise, words):

@@ -8,6 +8,7 @@ import random
 import socket
 import threading
 import time
+import uuid
 
 from checker import LEASE, is_final
 from harness.client import Http1
@@ -109,6 +110,7 @@ class Clients:
     def start(self):
         for number in range(CLIENTS):
             self.spawn(self._client, random.Random(f"{self.seed} client {number}"))
+        self.spawn(self._renewing_client, random.Random(f"{self.seed} renewals"))
 
     def stop(self):
         self.over.set()
@@ -124,8 +126,8 @@ class Clients:
         dice = random.Random(f"{self.seed} {key}")
         policy, seconds, busy = dice.choice(["reject"] * 3 + ["retry"]), dice.choice([0] * 24 + [0.05, 0.1, 0.2, 0.4] * 3 + [1, 4]), dice.random() < 0.1
         if not key.startswith("key"):
-            policy, seconds, busy = *key.split("-")[1:3], key.startswith("slowbusy")
-        late = key.startswith("late") or key.startswith(("key", "case")) and dice.random() < 0.5
+            policy, seconds, busy = *key.split("-")[1:3], key.startswith(("slowbusy", "renewbusy"))
+        late = key.startswith(("late", "renew")) or key.startswith(("key", "case")) and dice.random() < 0.5
         mishaps, stream = (key.split("-")[3], False) if key.startswith("case") else ("busy" * busy, dice.random() < 0.3)
         return policy, late, (f"seconds={seconds}&size={dice.choice([20, 200, 200, 3000, 3000, 20000])}&status={dice.choice([201] * 9 + [500])}"
                               + f"&mishaps={mishaps}" + "&stream=1" * stream)
@@ -180,6 +182,13 @@ class Clients:
                 self.send(caller, key, "usual", dice.randrange(len(self.gateways)), revoked=True)
             for body in dice.choice([["usual"]] * 8 + [["other"], ["invalid", "usual"]]):
                 self._retry(dice, caller, key, body, 4)
+
+    def _renewing_client(self, dice):
+        """Sends each request under three credentials at once, with a random key."""
+        while not self.over.wait(0.3):
+            key = f"renew{dice.choice(['', 'busy'])}-reject-{dice.choice([0, 0.1, 1])}-{uuid.UUID(int=dice.getrandbits(128), version=4)}"
+            for token in CALLERS:
+                self.spawn(self._retry, random.Random(dice.random()), token, key, "usual", 3)
 
     def provoke(self, gateway):
         """Starts slow requests at that gateway, and duplicates at another. Returns the key that is most likely to be taken over."""

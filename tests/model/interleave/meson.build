@@ -7,12 +7,14 @@ interleave = executable('interleave', 'rules.c', 'scene.c', 'search.c', 'state.c
 foreach name, arguments : {
   'a request and its retry or correction': ['-r1', 'aa', 'ab'],
   'two callers': ['-f1', 'aA'],
+  'two credentials': ['-p', '-f1', 'aA'],
 }
   test('every interleaving of ' + name, interleave, args: arguments, suite: 'model', timeout: 300, verbose: true)
 endforeach
 
 foreach name, arguments : {
   'three requests': ['aab'],
+  'three requests under two credentials': ['-p', '-f1', '-s1', 'aaA'],
   'three retries, or corrections': ['-r1', '-f1', 'aaa', 'abc'],
   'calls that land late': ['-r1', '-s2', 'aa', 'ab'],
 }
@@ -25,6 +27,7 @@ foreach each : [
   ['1', 'doubt_is_executed_again', 'step', 'aa'],
   ['1', 'lease_is_not_renewed', 'guard', 'a'],
   ['1', 'refusal_after_a_try_is_correctable', 'judge', 'ab'],
+  ['1', 'rival_in_doubt_is_ignored', 'guard_pin', ['-p', 'aA']],
   ['2', 'lost_is_recorded', 'step', 'aa'],
   ['2', 'repeated_refusal_not_recognised', 'step', 'a'],
   ['3', 'fingerprint_ignored', 'step', 'ab'],

@@ -42,6 +42,7 @@ check_write(const struct request *request, const struct call *call)
 	const struct key *key = key_of(request);
 	const struct idem_cell *cell = &key->cell;
 
+	require(NOT_FOR_ANOTHER_CALLER, call->key == key, "a request writes the cell of another caller");
 	if (call->write.state == IDEM_ABSENT || idem_cell_is_correctable(&call->write))
 		require(DOUBT_IS_NOT_HIDDEN, !may_be_executed(key),
 		        "a key that may have been executed is set free");
@@ -72,6 +73,8 @@ check_execution(const struct request *request)
 	require(AT_MOST_ONE_EXECUTION,
 	        earlier->serial == 0 || (setup.way == RETRY && earlier->body == request->body),
 	        "a key is executed twice");
+	require(AT_MOST_ONE_EXECUTION, !setup.has_pins || scene.keys[!request->caller].effect.serial == 0,
+	        "a request is executed under two credentials");
 }
 
 /* A client is sent this response. */
@@ -112,6 +115,9 @@ check_verdict(const struct request *request)
 	case IDEM_MISMATCH:
 		require(NOT_FOR_ANOTHER_REQUEST, found->state == IDEM_ABSENT,
 		        "another request's cell is shown");
+		if (idem_guard_refusing_pin(&request->guard) != IDEM_PIN_NONE)
+			key = &scene.keys[!request->caller];
+		require(REFUSAL_DOES_NOT_BIND, key->cell.state != IDEM_ABSENT, "a free key is refused");
 		require(REFUSAL_DOES_NOT_BIND, !key->record.harmless, "a corrected request is refused");
 		return;
 	default:

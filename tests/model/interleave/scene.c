@@ -36,6 +36,8 @@ __wrap_malloc(size_t size)
 {
 	if (current != NULL && size == sizeof current->note)
 		return current->note;
+	if (current != NULL && size == sizeof current->pin)
+		return &current->pin;
 	return current != NULL && size == sizeof current->guard ? &current->guard : __real_malloc(size);
 }
 
@@ -44,7 +46,7 @@ __wrap_free(void *p)
 {
 	if (current != NULL && p == &current->guard)
 		current->has_guard = false;
-	else if (current == NULL || (p != &current->response && p != current->note))
+	else if (current == NULL || (p != &current->response && p != current->note && p != &current->pin))
 		__real_free(p);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -55,8 +57,10 @@ draw(void *unused, void *buf, size_t len)
 	(void)unused;
 	memset(buf, 0, len);
 	for (size_t at = 0; at < len; at += IDEM_TAG_LEN) {
-		serials++;
-		memcpy((char *)buf + at, &serials, sizeof serials);
+		uint64_t owner = ++serials;
+
+		owner |= owner << 40; /* a pin takes its tag from the later bytes */
+		memcpy((char *)buf + at, &owner, sizeof owner);
 	}
 	return IDEM_OK;
 }
@@ -104,7 +108,9 @@ call_of(const struct request *request)
 	struct call call = {
 		.expect = io->expect, .write = io->write, .settles = !idem_tag_is_zero(&request->lock)};
 
-	if (io->write.payload.len == sizeof call.response)
+	call.key = idem_id_is_pin(&io->id) ? &scene.pin
+	                                   : &scene.keys[memcmp(&io->id, &ids[0], IDEM_ID_LEN) != 0];
+	if (call.key != &scene.pin && io->write.payload.len == sizeof call.response)
 		memcpy(&call.response, io->write.payload.data, sizeof call.response);
 	return call;
 }
@@ -112,12 +118,13 @@ call_of(const struct request *request)
 static bool
 swap(const struct request *request, const struct call *call)
 {
-	struct key *key = key_of(request);
+	struct key *key = call->key;
 
 	check_access(request);
 	if (memcmp(&call->expect, &key->cell.tag, sizeof call->expect) != 0)
 		return false;
-	check_write(request, call);
+	if (key != &scene.pin)
+		check_write(request, call);
 	key->cell = call->write.state != IDEM_ABSENT ? call->write : (struct idem_cell){0};
 	key->cell.payload = (struct idem_bytes){NULL, 0};
 	key->record = call->response;
@@ -132,7 +139,7 @@ end_call(struct request *request, bool reaches_store, int status)
 {
 	const struct call call = call_of(request);
 	struct idem_io *io = &request->guard.io;
-	struct key *key = key_of(request);
+	struct key *key = call.key;
 
 	io->applied = reaches_store && swap(request, &call) && status == IDEM_OK;
 	io->status = status;
@@ -236,6 +243,8 @@ arrive(struct request *request)
 	request->at = CLAIMING;
 	request->has_guard = true;
 	expect(idem_guard_new(&env, &claim, &events, request, &guard), IDEM_OK);
+	if (setup.has_pins)
+		idem_guard_set_pin(guard, IDEM_PIN_CALLER, (struct idem_bytes){"k", 1});
 	expect(idem_guard_begin(guard), IDEM_PENDING);
 }
 

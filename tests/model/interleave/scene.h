@@ -62,7 +62,8 @@ struct call {
 	struct idem_tag expect;
 	struct idem_cell write;
 	struct response response;
-	bool settles; /* it renews or ends a lock */
+	struct key *key; /* the one whose cell it is for */
+	bool settles;    /* it renews or ends a lock */
 };
 
 struct request {
@@ -78,6 +79,7 @@ struct request {
 	bool has_cancelled, has_guard;
 	struct call cancelled; /* the last call that its guard gave up; it may still land */
 	struct idem_guard guard;
+	struct idem_pin pin;
 	uint8_t note[IDEM_DOUBT_PAYLOAD_MAX]; /* what the guard allocates for the cause of a doubt */
 };
 
@@ -96,12 +98,14 @@ struct scene {
 	uint64_t now_ms;
 	unsigned faults; /* so far, if they are limited */
 	struct key keys[2];
+	struct key pin; /* only its cell is used */
 	struct request requests[REQUESTS_MAX];
 };
 
 /* What stays the same during one search. */
 struct setup {
 	enum way way;
+	bool has_pins; /* the callers are two credentials of one client, who sends one request */
 	unsigned requests;
 	unsigned renewals;   /* at most, for each request */
 	unsigned faults;     /* of store calls, at most; 0: any number */

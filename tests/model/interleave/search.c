@@ -105,8 +105,8 @@ number(const char *text)
 static int
 usage(void)
 {
-	(void)fprintf(stderr,
-	              "usage: interleave [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] CAST ...\n");
+	(void)fprintf(stderr, "usage: interleave [-p] [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] "
+	                      "CAST ...\n");
 	return 2;
 }
 
@@ -115,9 +115,11 @@ main(int argc, char **argv)
 {
 	size_t total = 0;
 
-	for (int option; (option = getopt(argc, argv, "r:f:s:b:")) != -1;) {
+	for (int option; (option = getopt(argc, argv, "pr:f:s:b:")) != -1;) {
 		if (option == 'r')
 			setup.renewals = number(optarg);
+		else if (option == 'p')
+			setup.has_pins = true;
 		else if (option == 'f')
 			setup.faults = number(optarg);
 		else if (option == 's')

@@ -67,6 +67,10 @@ add_operation(struct digest *digest, const struct request *request)
 	if (op->status != IDEM_PENDING)
 		return; /* it will begin anew */
 	add(digest, 4U * guard->io_pending + 2U * op->held + (guard->op_until_ms > scene.now_ms));
+	if (guard->phase == IDEM_GUARD_CLAIMING && guard->pin_stage != IDEM_PIN_IDLE) {
+		add(digest, guard->pin_stage);
+		add_tag(digest, &request->pin.seen_tag);
+	}
 	add_tag(digest, &guard->io.expect);
 	add_cell(digest, &guard->io.write, &request->response);
 }
@@ -152,6 +156,7 @@ scene_hash(void)
 	add(&digest, scene.faults);
 	add_key(&digest, &scene.keys[0]);
 	add_key(&digest, &scene.keys[1]);
+	add_cell(&digest, &scene.pin.cell, &scene.pin.record);
 	for (unsigned i = 0; i < REQUESTS_MAX && sorted[i] != NULL; i++)
 		add_request(&digest, sorted[i]);
 	return digest.hash != 0 ? digest.hash : 1;
