@@ -40,9 +40,22 @@ is_accepted(const struct baseline *baseline, const struct reply *reply)
 	return !reports_error(reply) || (!fields_have(&reply->fields, "/jsonrpc") && reports_error(first));
 }
 
+/* A contract has its own status and shape for this refusal, but keeps Idem's code or its detail. */
+bool
+says_caller_changed(const struct reply *reply)
+{
+	for (size_t i = 0; i < reply->fields.count; i++)
+		if (strcmp(reply->fields.at[i].value, "caller-changed") == 0 ||
+		    strstr(reply->fields.at[i].value, "already sent with other credentials") != NULL)
+			return true;
+	return false;
+}
+
 bool
 is_refused(const struct baseline *baseline, const struct reply *reply)
 {
+	if (says_caller_changed(reply))
+		return true;
 	return reply->status != 0 && reply->status < 500 && reply->status != 408 && reply->status != 429 &&
 	       !is_accepted(baseline, reply);
 }

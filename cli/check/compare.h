@@ -29,6 +29,8 @@ bool reports_error(const struct reply *reply);
 bool is_accepted(const struct baseline *baseline, const struct reply *reply);
 /* Whether the API turned it down for good: no rate limit, no server error. */
 bool is_refused(const struct baseline *baseline, const struct reply *reply);
+/* Whether the request was recognized as a retry under another credential. */
+bool says_caller_changed(const struct reply *reply);
 
 /* LIKE_UNCLEAR unless both were accepted. */
 struct likeness compare(const struct baseline *baseline, const struct reply *a, const struct reply *b);

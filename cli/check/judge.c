@@ -151,6 +151,9 @@ judge_repeat(const struct trial *trial, const struct step *step, const char *wha
 	if (was_executed(&facts))
 		return FINDING(FAILED, "%s got %s and was executed again: %s", what, facts.got,
 		               proof(&facts));
+	if (facts.executions == 0 && step == &trial->renewed && says_caller_changed(facts.reply))
+		return FINDING(PASSED, "%s had no effect, but got %s (caller-changed) instead of the result",
+		               what, facts.got);
 	if (!facts.accepted && (step != &trial->retry || !facts.refused || facts.denied))
 		return FINDING(UNTOLD, "%s got %s", what, facts.got);
 	if (facts.executions == 0)

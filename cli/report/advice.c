@@ -68,6 +68,9 @@ list_gaps(struct report *report)
 	        "twice. "
 	        "Raise wait= for in-progress, and max_response= for response-not-kept. For outcome-unknown, "
 	        "set in_doubt=ask=URI, or in_doubt=retry on paths where a second execution does no harm.");
+	mention(list, report->changed_callers, "request",
+	        "repeated a key under another credential or host. A guard answers caller-changed. To replay "
+	        "these, pass --token or --whoami; if the hosts are tenants, add $host to the scope.");
 	mention(list, report->turned_away, "request",
 	        "got 401, 403, 404 or 405 anyway. A guard still refuses these, but with its own status: "
 	        "check "

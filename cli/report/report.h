@@ -26,7 +26,7 @@ struct report {
 	/* The recommendation.  command is NULL if there is none. */
 	struct words warnings, unguarded, sets, directives;
 	uint64_t keys_guarded, preventable;
-	uint64_t outages, held_back, turned_away; /* the refusals that remain */
+	uint64_t outages, changed_callers, held_back, turned_away; /* the refusals that remain */
 	const char *command, *instruction;
 };
 

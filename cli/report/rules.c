@@ -93,6 +93,8 @@ report_note_need(struct report *report, const struct entry *entry, const struct 
 		return;
 	if (met_outage(entry)) {
 		report->outages++;
+	} else if (is(code, "caller-changed")) {
+		report->changed_callers++;
 	} else if (is(code, "key-missing")) {
 		location->lacking++;
 	} else if ((facts & FACT(RECOGNISED)) && !(facts & FACT(REUSED))) {

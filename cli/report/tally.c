@@ -16,6 +16,8 @@ read_facts(const struct entry *entry)
 	if (is(result, "replayed") ||
 	    (!executed && (is(result, "in_progress") || is(result, "in_doubt") || is(result, "not_kept"))))
 		facts |= FACT(KEYED) | FACT(RECOGNISED) | (guarded ? FACT(PREVENTED) : 0);
+	if (is(entry->code, "caller-changed"))
+		facts |= FACT(KEYED) | FACT(RECOGNISED) | (guarded ? FACT(PREVENTED) : 0);
 	if (!executed && !is(entry->code, ""))
 		facts |= FACT(REFUSED) | (is(entry->code, "key-reused") ? FACT(REUSED) : 0);
 	return facts | (is(entry->cause, "") ? 0 : FACT(DOUBTS));

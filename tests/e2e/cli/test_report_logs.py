@@ -115,6 +115,11 @@ def test_the_advice_to_change_a_guarded_scope_names_the_former_one(mode):
     assert ("former_scope" in " ".join(found["warnings"])) == (mode == "guard")
 
 
+def test_caller_changed_leaves_no_path_unguarded():
+    found = report([keyed(), keyed(1, caller="renewed", credential="renewed", idempotency="mismatch", code="caller-changed")])
+    assert found["recommendation"]["unguarded"] == [] and "--whoami" in " ".join(found["warnings"])
+
+
 def test_a_client_that_fails_everywhere_gets_one_rule():
     log = [line(uri=f"/{letter}/do", key=f"{letter}:36", code="scope-missing") for letter in "abcdefghijklmnopqrstuvwxyz"]
     found = report([*log, keyed(key="other:36")])
