@@ -45,6 +45,12 @@ def test_without_the_guard_an_early_commit_is_not_repeated(shop):
     shop.wait_for_log(EARLY)
 
 
+@services(*OPTIONAL_GUARD)
+def test_without_the_guard_a_failure_after_a_commit_is_reported(shop):
+    assert shop.post("/echo", do="commit", status=503).status == 503
+    shop.wait_for_log("commit-unguarded")
+
+
 @services(*ALL, but=(*OPTIONAL_GUARD, "fastapi-asyncpg"))  # asyncpg takes one statement at a time.
 @pytest.mark.parametrize("script", [f"LOCK TABLE charges; {INSERT}; COMMIT", f"SAVEPOINT a|{INSERT}|ROLLBACK TO a|{INSERT}|COMMIT"],
                          ids=["in one text", "after a savepoint"])

@@ -61,9 +61,10 @@ def results():
     return re.findall(r'"(\w+)"', table)[1:]  # "none" is no result
 
 
-def merged_defaults():
-    """What the module's merge says: field name -> default, for those that are plain."""
-    return dict(re.findall(r"ngx_conf_merge_(?:\w+_)?value\(conf->(\w+), prev->\w+,\s*([^;]+)\);", module_source()))
+def usual_defaults():
+    """The module's defaults without a level, by the names of their directives."""
+    rows = re.findall(r'USUAL\(IDEM_HOSTS_(?:ALL|HTTP|GATEWAY), "(\w+)", "([^"]+)"', engine_source("../http/defaults.c"))
+    return {"idempotency_" + name: value for name, value in rows}
 
 
 def default_statuses(name):

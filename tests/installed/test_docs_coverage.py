@@ -51,22 +51,10 @@ def test_a_default_is_taken(default, tmp_path):
     assert code == 0 and "[warn]" not in said, said
 
 
-@pytest.mark.parametrize("field,source,told", [
-    ("required", "1", "idempotency_required on;"),
-    ("ttl", "24 * 3600 * 1000", "idempotency_ttl 24h;"),
-    ("lease", "60000", "idempotency_lease 60s;"),
-    ("wait", "20000", "idempotency_wait 20s;"),
-    ("retry_after", "1000", "idempotency_retry_after 1s;"),
-    ("conflict_status", "409", "idempotency_conflict_status 409;"),
-    ("key_syntax", "IDEM_KEY_LENIENT", "idempotency_key_syntax lenient;"),
-    ("key_format", "IDEM_KEY_ANY", "idempotency_key_format any;"),
-    ("in_doubt", "IDEM_HTTP_DOUBT_REJECT", "idempotency_in_doubt reject;"),
-    ("store_error_pass", "0", "idempotency_store_error fail;"),
-    ("max_response", "1024 * 1024", "idempotency_max_response 1m;"),
-])
-def test_the_defaults_are_those_of_the_module(field, source, told):
-    assert sources.merged_defaults()[field] == source
-    assert told in told_defaults().values()
+def test_the_defaults_are_those_of_the_module():
+    told = told_defaults()
+    usual = {name: f"{name} {value};" for name, value in sources.usual_defaults().items() if name in told}
+    assert len(usual) > 30 and usual == {name: told[name] for name in usual}
 
 
 @pytest.mark.parametrize("name,rule", [("retryable", "not_executed"), ("unknown", "unknown"), ("correctable", "refused")])

@@ -20,6 +20,13 @@ report(void *cls, const char *sentence)
 	(void)fprintf(stderr, "report: %s\n", sentence);
 }
 
+static void
+report_and_stall(void *cls, const char *sentence)
+{
+	report(cls, sentence);
+	(void)pause();
+}
+
 /* The account is what a service made of its caller's credentials. */
 static bool
 scope(void *cls, struct MHD_Connection *connection, struct idem_bytes *ret_scope)
@@ -82,6 +89,8 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 		methods[0] = value, settings->methods = methods;
 	else if (strcmp(name, "json") == 0)
 		settings->body_rules = (struct idem_body_rules){.mode = IDEM_BODY_JSON, .json_max = 1 << 20};
+	else if (strcmp(name, "stall") == 0)
+		settings->report = report_and_stall;
 	else if (strcmp(name, "mute") == 0)
 		options->report = settings->report = NULL;
 	else if (named + 2 < sizeof daemon_settings / sizeof *daemon_settings)

@@ -343,3 +343,7 @@ def test_a_response_becomes_a_dictionary_only_where_that_is_faster():
 
 def test_only_the_applications_own_error_releases_a_key():
     run_node("errors.test.js")
+
+
+def test_guests_users_and_lists_as_scopes():
+    run_node("scopes.test.js")

@@ -116,7 +116,7 @@ def test_the_advice_to_change_a_guarded_scope_names_the_former_one(mode):
 
 
 def test_caller_changed_leaves_no_path_unguarded():
-    found = report([keyed(), keyed(1, caller="renewed", credential="renewed", idempotency="mismatch", code="caller-changed")])
+    found = report([keyed(), keyed(1, "mismatch", caller="renewed", credential="renewed", code="caller-changed")])
     assert found["recommendation"]["unguarded"] == [] and "--whoami" in " ".join(found["warnings"])
 
 

@@ -1,5 +1,6 @@
 """One table of mistakes, of which the module, the adapter and the Node package all warn, unless that code is silenced."""
 import dataclasses
+import functools
 import itertools
 import re
 import subprocess
@@ -13,6 +14,7 @@ from harness.embedded import PROGRAM, Service
 from harness.node import NodeService
 from harness.outcomes import describe
 from harness.ports import free_port
+from harness.redis import Redis
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
@@ -28,7 +30,7 @@ VERIFIED = {"module": "idempotency_token JWKS;", "adapter": {"account": 1}, "nod
 
 @dataclasses.dataclass
 class Mistake:
-    """Each request is a script, a key and headers. The key NEW stands for a new one."""
+    """Each request is a script or a path, a key and headers. The key NEW stands for a new one."""
     code: str
     requests: list
     names: str = ""
@@ -50,6 +52,13 @@ MISTAKES = [
     Mistake("header-ignored", [("", "NEW", [*ALICE, ("x-tenant-id", name)]) for name in ("hush-1", "hush-2")], '"x-tenant-id"'),
     Mistake("key-not-found", [("", None, [*ALICE, ("x-event-id", "hush")])] * 120, "x-event-id", OPTIONAL),
     Mistake("session-replayed", [("h=Set-Cookie:sid=hush", "k", ALICE)], not_in={"node": "it replays no session"}),
+    Mistake("scope-is-address", [("", "k", [("Authorization", "2001:db8::1")])]),
+    Mistake("scope-incomplete", [("", "k", [("Authorization", "hush:")])]),
+    Mistake("label-sensitive", [("/hush@example.com", "k", ALICE)], settings={"module": "idempotency_label $uri;", "adapter": {"label": 1}}),
+    Mistake("errors-replayed", [("status=500", "k", ALICE)] * 12, "500"),
+    Mistake("validation-recorded", [("status=204&len=0&h=Precognition:true", "k", ALICE)]),
+    Mistake("check-after-guard", [("status=403", "k", member_of("a"))], settings={**VERIFIED, "adapter": {"account": 1, "trust": 1}},
+            not_in={"module": "every check of a backend follows it"}),
     Mistake("store-filling", [("len=50000", "NEW", ALICE)] * 75, '"size='),
 ]
 
@@ -65,7 +74,8 @@ def start(guarded, tmp_path):
             gateway = guarded(directives, http=f"idempotency_store keys {store}; idempotency_silence {silence};")
             return gateway, gateway.log
         if kind == "node":
-            services.append(NodeService(tmp_path, "route", store, options={"silence": [*silence.split(), "memory-store"], **(settings or {})}))
+            services.append(NodeService(tmp_path, "route", store, routes={"/a/:id": {}},
+                                        options={"silence": [*silence.split(), "memory-store"], **(settings or {})}))
         else:
             (directory := tmp_path / str(len(services))).mkdir()
             services.append(Service(directory, "threads", store, silence=silence, **(settings or {})))
@@ -78,9 +88,9 @@ def start(guarded, tmp_path):
 
 def send(host, requests):
     for script, key, headers in requests:
-        request(host, "/a?" + script, str(uuid.uuid4()) if key == "NEW" else key, headers=headers)
+        request(host, "/a" + "?" * (script[:1] != "/") + script, str(uuid.uuid4()) if key == "NEW" else key, headers=headers)
     # Its answer follows the warnings of the others.
-    request(host, "/a?status=403", "last", headers=ALICE)
+    request(host, "/a?status=429", "last", headers=ALICE)
 
 
 def list_codes(log):
@@ -97,8 +107,9 @@ def test_a_mistake_is_reported_once_in_the_words_of_its_host(start, kind, mistak
         return
     assert wait_until(lambda: list_codes(log())) == [mistake.code]
     (line,) = [line for line in log().splitlines() if list_codes(line)]
-    assert mistake.names in line and ("POST /a" in line or mistake.code == "store-filling") and not re.search("hush|eyJ", line)
-    assert ("idempotency_" in line, "the option" in line) == (kind == "module", kind == "node")
+    assert mistake.names in line and not re.search("hush|eyJ", line)
+    assert not re.search({"module": r"the option|settings\.", "adapter": "idempotency_|the option", "node": r"idempotency_|settings\."}[kind], line)
+    assert ("POST /a" in line) == (kind != "module" and mistake.code not in ("store-filling", "label-sensitive"))
 
     host, log = start(kind, mistake.settings.get(kind), f"store-too-small {mistake.code}")
     send(host, mistake.requests)
@@ -146,6 +157,67 @@ def test_an_adapter_with_a_level_and_no_callback_prints_what_the_store_says(star
     host, log = start("adapter", {"defaults": level, "mute": 1}, store=f"redis://127.0.0.1:{port}")
     send(host, [("", "k", ALICE)])
     assert (bool(log()), str(port) in log()) == (is_printed, is_printed)
+
+
+def at_level(kind, settings=None):
+    return "idempotency_defaults 0.5;" + (settings or "") if kind == "module" else {"defaults": "0.5", **(settings or {})}
+
+
+OF_ACCOUNT = "idempotency_scope $http_x_account;"
+in_node = functools.partial(pytest.param, "node", marks=pytest.mark.extra)
+
+
+@pytest.mark.parametrize("kind, settings, changed", [
+    ("module", OF_ACCOUNT, "scope"),
+    ("module", "idempotency_key $http_x_account;", "key"),
+    ("module", "idempotency_key_format uuid nocase;", "key"),
+    ("module", "idempotency_namespace $uri;", "namespace"),
+    ("module", "idempotency_fingerprint $uri;", "fingerprint"),
+    ("module", OF_ACCOUNT + "idempotency_former_scope $http_authorization;", None),
+    ("module", OF_ACCOUNT + "idempotency_store_checks off;", None),
+    ("module", "idempotency_scope $http_authorization required; idempotency_ttl 7d;", None),
+    ("adapter", {"account": 1}, "scope"),
+    in_node(VERIFIED["node"], "scope"),
+    in_node({**VERIFIED["node"], "formerScope": "(req) => req.user.id"}, None),
+    in_node({"scope": "(r) => /* minified.js */ r.user['id']"}, None),
+])
+def test_a_change_that_hides_records_is_reported_once(start, tmp_path, kind, settings, changed):
+    for number, each in enumerate([None, settings, settings]):
+        host, log = start(kind, at_level(kind, each), store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
+        before = len(log())
+        send(host, [(f"/{number}", "NEW", [*ALICE, ("X-Account", "account" + "s" * number)])])
+        host.stop()
+        found = re.findall(r"another (\w+)", log()[before:]) if list_codes(log()[before:]) else []
+        assert set(found) == ({changed} if changed and number == 1 else set())
+
+
+@pytest.mark.parametrize("namespace, codes", [("idempotency_namespace shop;", ["settings-changed"]), ("", [])])
+def test_a_service_notices_the_namespace_of_a_gateway(start, tmp_path, namespace, codes):
+    for kind, settings in ("module", namespace), ("adapter", None):
+        host, log = start(kind, at_level(kind, settings), store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
+        send(host, [("", "NEW", ALICE)])
+    assert list_codes(log()) == codes
+
+
+@pytest.mark.parametrize("appends, codes", [("no", ["store-volatile"]), ("yes", [])])
+@pytest.mark.parametrize("kind", ["module", *EMBEDDED])
+def test_a_redis_that_would_restart_empty_is_reported(start, kind, appends, codes):
+    redis = Redis("--appendonly", appends)
+    try:
+        host, log = start(kind, at_level(kind), store=f"redis://127.0.0.1:{redis.port}")
+        send(host, [(path, "NEW", ALICE) for path in ("/one", "/two")])
+        assert list_codes(log()) == codes
+    finally:
+        redis.stop()
+
+
+def test_a_report_that_blocks_stops_no_other_request(start):
+    host, log = start("adapter", {"stall": 1})
+    with Http1(host.port) as client:
+        client.send("/a", "k", headers=bearer(SIGNER.token()))
+        wait_until(log)
+        assert request(host, "/a", "k", headers=ALICE).status == 201
+        host.kill()
 
 
 def test_an_unknown_code_is_refused_with_the_known_ones(nginx):

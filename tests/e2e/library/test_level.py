@@ -246,3 +246,22 @@ def test_under_kubernetes_idem_serve_has_no_default_store(monkeypatch):
     idem(*words, "0.5", code=2)
     assert "--store" in idem.said
     assert "lmdb:" in idem(*words, "0.4") and "lmdb:" in idem(*words, "0.5", "--store", "lmdb:/data")
+
+
+@pytest.mark.disk_only
+def test_a_first_start_prints_no_error_and_a_put_is_not_sent_again(serve, tally):
+    host = serve("--defaults", "0.5", "--workers", "1", scope=None).ready()
+    assert describe(send(host, "first", target="/a?keep=1&status=201")) == "201"
+    assert "a new, empty one" in host.said() and "[error]" not in host.said()
+    assert describe(send(host, "second", target="/b?drop=1", method="PUT")) == "502 outcome-unknown" and tally.count("/b") == 1
+
+
+@pytest.mark.disk_only
+def test_operators_are_warned_of_equal_keys_and_of_a_young_doubt(guarded):
+    gateway = guarded(LEVEL + "idempotency_label $http_idempotency_key;")
+    for token in "ab":
+        send(gateway, "order-1", token=token, target="/a?status=504")
+        idem("list", "--label", "order-1", uri(gateway))
+        assert ("several callers" in idem.said) == (token == "b")
+    idem("resolve", "-s", uri(gateway), "--retry", "--yes", "--scope", "a", "order-1")
+    assert "may still be running" in idem.said

@@ -117,7 +117,7 @@ ONCE = ["idempotency_key $http_a;", "idempotency_key_syntax strict;", "idempoten
         "idempotency_key_length 1 2;", "idempotency_required on;", "idempotency_methods POST;",
         "idempotency_scope $http_b;", "idempotency_fingerprint $uri;", "idempotency_label $uri;", "idempotency_fingerprint_body raw;",
         "idempotency_ttl 1h;", "idempotency_lease 10s;", "idempotency_wait 1s;", "idempotency_retry_after 1s;",
-        "idempotency_conflict_status 429;", "idempotency_retryable 503;", "idempotency_unknown 502;",
+        "idempotency_conflict_status 429;", "idempotency_retryable 503;", "idempotency_unknown 502 503;",
         "idempotency_in_doubt retry;", "idempotency_store_error pass;", "idempotency_max_response 1k;",
         "idempotency_trace_header A;", "idempotency_docs_url http://x/;"]
 
@@ -181,7 +181,7 @@ def test_a_directive_given_twice_is_refused(nginx, text):
 
 @pytest.mark.parametrize("text", ONCE + [
     "idempotency_wait 0;", "idempotency_max_response 0;", "idempotency_hide_header A B; idempotency_hide_header C;",
-    "idempotency_retryable none;", "idempotency_unknown none;", "idempotency_retryable 502; idempotency_unknown 504;",
+    "idempotency_retryable none;", "idempotency_unknown none; idempotency_retryable 429;", "idempotency_retryable 502; idempotency_unknown 504;",
     'idempotency_key "$http_a$http_b";', "idempotency_key ${http_a};", "idempotency_key body=/a/0;",
     "idempotency_fingerprint_body json ignore=/a ignore=/b;", "idempotency_fingerprint_body off;",
     "idempotency keys observe;", "idempotency off;", "idempotency_scope $http_authorization required;",
@@ -194,6 +194,7 @@ def test_a_good_value_is_accepted_at_every_level_without_a_warning(nginx, where,
 
 @pytest.mark.parametrize("text,words", [
     ("proxy_next_upstream error non_idempotent;", ["proxy_next_upstream ... non_idempotent", "twice"]),
+    ("idempotency_unknown 500 502 504;", ["status 503 releases"]),
     ("idempotency_unknown 5xx;", ["status 503 releases"]),
     ("error_page 429 = @other;", ["error_page 429", "@other", "second backend"]),
     ("idempotency_scope everybody;", ["idempotency_scope", "everybody", "share"]),

@@ -9,6 +9,7 @@
 struct sender {
 	struct idem_guard *guard;
 	struct host host;
+	struct idem_route_pin route;
 };
 
 struct race {
@@ -38,6 +39,9 @@ send_request(struct race *race, unsigned number)
 
 	assert_ok(idem_guard_new(&race->world.env, &request, &events, &sender->host, &sender->guard));
 	idem_guard_set_pin(sender->guard, race->kind, idem_bytes_of(by_host ? hosts[number] : "key"));
+	sender->route = (struct idem_route_pin){0};
+	if (number == SENDERS - 1)
+		idem_guard_set_route_pin(sender->guard, &sender->route);
 	assert_true(idem_guard_begin(sender->guard) >= IDEM_OK);
 }
 

@@ -4,7 +4,7 @@
 const Stripe = require('stripe');
 
 const [port, retries, key, ...amounts] = process.argv.slice(2);
-const stripe = new Stripe('sk_test_alice', { host: '127.0.0.1', port, protocol: 'http', maxNetworkRetries: Number(retries) });
+const stripe = new Stripe(process.env.TEST_STRIPE_KEY ?? 'sk_test_alice', { host: '127.0.0.1', port, protocol: 'http', maxNetworkRetries: Number(retries) });
 
 Promise.all(amounts.map((amount) => stripe.charges.create({ amount, currency: 'eur' }, { idempotencyKey: key || undefined }).then(
   (charge) => ({ id: charge.id ?? null, replayed: 'idempotent-replayed' in charge.lastResponse.headers }),
