@@ -61,7 +61,7 @@ def measure(module: str, store: str) -> list[int]:
         uri = STORES[kind][0].format(dir=directory, size="16m")
         uri += {"postgres": "&connections=1", "encrypted": f"&key_file={directory}/records.keys"}.get(store, "")
         ports = {"backend": free_port(), "gateway": free_port()}
-        values = {"dir": directory, "body": BODY, "workers": 1, "module": module, **ports,
+        values = {"dir": directory, "body": BODY, "workers": 1, "more": "", "module": module, **ports,
                   "store": uri if kind == "memory" else f"{uri} timeout=60s", "user": "user root;" if os.getuid() == 0 else "",
                   "temp": " ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))}
         pathlib.Path(directory, "records.keys").write_text("0123456789abcdef" * 4, "ascii")

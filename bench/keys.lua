@@ -16,7 +16,7 @@ end
 
 function request()
    number = number + step
-   local key = prefix .. "-" .. (stored > 0 and number % stored or number)
+   local key = string.format("%s-00000000-0000-4000-8000-%012d", prefix, stored > 0 and number % stored or number)
 
    return wrk.format("POST", nil, {["Idempotency-Key"] = key, ["Content-Type"] = "application/json", Authorization = caller}, body)
 end

@@ -12,7 +12,7 @@ import statistics
 import sys
 import time
 
-from load import MANY, REQUEST, alternating, check_recorded, per_request, port_of, table
+from load import MANY, REQUEST, alternating, check_recorded, name_stored_key, per_request, port_of, table
 from stores import BODY, KINDS, STORES, Servers
 
 TURN = 16  # requests of one kind on each connection
@@ -21,7 +21,7 @@ NUMBERS = itertools.count()
 
 def make_request(kind: str) -> bytes:
     path, keys = KINDS[kind]
-    key = f"stored-{next(NUMBERS) % keys}" if keys else f"timed-{next(NUMBERS)}"
+    key = name_stored_key(next(NUMBERS) % keys) if keys else f"timed-{next(NUMBERS)}"
     return (f"POST {path} HTTP/1.1\r\nHost: bench\r\nIdempotency-Key: {key}\r\nContent-Type: application/json\r\n"
             f"Content-Length: {len(REQUEST)}\r\n\r\n{REQUEST}").encode()
 

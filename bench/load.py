@@ -79,11 +79,16 @@ def measure(urls: Sequence[str], keys: int, connections: int, seconds: int = 1, 
                  max(one.p99_us for one in each))
 
 
+def name_stored_key(number: int) -> str:
+    """As keys.lua does. It has the form of a random UUID."""
+    return f"stored-00000000-0000-4000-8000-{number:012}"
+
+
 def store_keys(url: str, keys: int) -> None:
     """Sends the first request of each key that will be replayed."""
     line, port = f"POST {urllib.parse.urlsplit(url).path}", port_of(url)
     for start in range(0, keys, 64):
-        clients = [Client(port).send(line, {"Idempotency-Key": f"stored-{number}", "Content-Type": "application/json"}, REQUEST)
+        clients = [Client(port).send(line, {"Idempotency-Key": name_stored_key(number), "Content-Type": "application/json"}, REQUEST)
                    for number in range(start, min(start + 64, keys))]
         if (statuses := {client.read()[0] for client in clients}) != {201}:
             sys.exit(f"{url} answered first requests with {statuses}")

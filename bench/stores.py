@@ -28,6 +28,7 @@ KINDS = {
     "plain": ("/plain", NEW), "return": ("/return", NEW), "peer": ("/", NEW),
     "first": ("/guarded", NEW), "replay-one": ("/guarded", ONE), "replay-many": ("/guarded", MANY),
     "first-encrypted": ("/encrypted", NEW), "replay-one-encrypted": ("/encrypted", ONE), "replay-many-encrypted": ("/encrypted", MANY),
+    "first-level": ("/level", NEW), "replay-many-level": ("/level", MANY), "first-verified": ("/verified", NEW),
 }
 GUARDED = ["first", "replay-one", "replay-many"]
 ENCRYPTED = [f"{kind}-encrypted" for kind in GUARDED]
@@ -73,16 +74,20 @@ http {{
         location /plain {{ proxy_pass http://backend; }}
         location /guarded {{ idempotency keys; idempotency_wait 5s; proxy_pass http://backend; }}
         location /encrypted {{ idempotency encrypted; idempotency_wait 5s; proxy_pass http://backend; }}
+        {more}
         location /idempotency/ {{ idempotency_status; }}
         location /return {{ return 201 '{body}'; }}
     }}
 }}
 """
+# Any header can stand for the credential. Older builds, which serve as baselines, lack this level.
+AT_LEVEL = "".join(f"location {path} {{ idempotency keys; idempotency_defaults 0.5; idempotency_scope $http_content_type {kind}; "
+                   "idempotency_wait 5s; proxy_pass http://backend; }" for path, kind in (("/level", "unverified"), ("/verified", "verified")))
 
 
 class Servers:
     def __init__(self, module: str, store: str, gateways: int = 1, peer: str | None = None, encrypted: bool = False,
-                 size: str = SIZE) -> None:
+                 size: str = SIZE, more: str = "") -> None:
         """store: a name in STORES, or the URI of a running server."""
         store = STORES[store][0] if store in STORES else store
         self.dir = tempfile.mkdtemp(prefix="idem-bench.")
@@ -90,7 +95,7 @@ class Servers:
         values = {
             "dir": self.dir, "backend": free_port(), "body": BODY, "workers": 2 if gateways == 1 else 1,
             "store": store.format(dir=self.dir, size=size), "encrypted_size": size if encrypted else "1m",
-            "module": module,
+            "module": module, "more": more,
             "user": "user root;" if os.getuid() == 0 else "",
             "temp": " ".join(f"{name}_temp_path {self.dir}/{name};" for name in names),
         }
