@@ -14,13 +14,14 @@ import behaviour
 import cluster
 import cost
 import latency
+import level
 import setups
 import stores
 import workers
 from load import HERE, table
 from servers import NGINX, PROGRAMS, module_of
 
-PARTS = ("behaviour", "cost", "latency", "stores", "workers", "cluster", "parts")
+PARTS = ("behaviour", "cost", "latency", "stores", "level", "workers", "cluster", "parts")
 
 
 def output(*command: str) -> str:
@@ -70,6 +71,7 @@ def main() -> None:
         "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), quick)},
         "latency": lambda: {"Latency": latency.latency_table(module, 1 if quick else 15)},
         "stores": lambda: {"Throughput": throughput_table(build, quick)},
+        "level": lambda: {"Level 0.5": level.level_table(module, 1 if quick else 15)},
         "workers": lambda: {title: workers.workers_table(build, 1 if quick else 7, options.baseline, slow_flush)
                             for title, slow_flush in (("Workers", False), ("Workers, with a flush of 2 ms", True))},
         "cluster": lambda: {"Redis Cluster": cluster.cluster_table(module, 1 if quick else 7)},

@@ -38,7 +38,7 @@ help(FILE *out)
 		for (const struct command *const *each = groups[i].commands; *each != NULL; each++)
 			(void)fprintf(out, "  %-11s %s\n", (*each)->name, (*each)->summary);
 	}
-	(void)fputs("\nExample: idem serve --defaults 0.4 --upstream http://127.0.0.1:9000\n\n"
+	(void)fputs("\nExample: idem serve --defaults 0.5 --upstream http://127.0.0.1:9000\n\n"
 	            "\"idem COMMAND --help\" lists a command's options. Exit codes: 0 success,\n"
 	            "1 not found or failed, 2 invalid arguments, 3 the store or the API cannot be\n"
 	            "used, 4 a check is inconclusive.\n",

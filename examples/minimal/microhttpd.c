@@ -45,7 +45,7 @@ main(void)
 	idem_mhd_settings_init(&settings);
 	settings.handler = pay;
 	if (idem_mhd_new(idem, &settings, &mhd) != IDEM_OK ||
-	    idem_mhd_set(mhd, "defaults", "0.4", why, sizeof why) != IDEM_OK)
+	    idem_mhd_set(mhd, "defaults", "0.5", why, sizeof why) != IDEM_OK)
 		return 1;
 	daemon = MHD_start_daemon(MHD_USE_AUTO_INTERNAL_THREAD | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
 	                          idem_mhd_handle, mhd, MHD_OPTION_ARRAY, idem_mhd_options(mhd),

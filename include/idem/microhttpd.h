@@ -9,7 +9,7 @@
  *   idem_mhd_settings_init(&settings)
  *   settings.handler = pay
  *   idem_mhd_new(idem, &settings, &mhd)
- *   idem_mhd_set(mhd, "defaults", "0.4", ...)
+ *   idem_mhd_set(mhd, "defaults", "0.5", ...)
  *   MHD_start_daemon(flags, port, NULL, NULL, idem_mhd_handle, mhd,
  *                    MHD_OPTION_ARRAY, idem_mhd_options(mhd), MHD_OPTION_END)
  *   ...
@@ -215,16 +215,26 @@ IDEM_API int idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *set
                           struct idem_mhd **ret_mhd) IDEM_MUST_CHECK;
 
 /*
- * Changes a setting that has no member above.  Call it before MHD_start_daemon(); the order does not matter.
- * It keeps neither name nor value.
+ * Changes a setting that has no member above.  Call it before MHD_start_daemon().  The order does not matter,
+ * except that local_store must precede defaults.  It keeps neither name nor value.
  *
- *   defaults          "0.4", or "off" (the default): the defaults that a release recommends.  What you set
- *                     by name, and the members that you have changed, override them.
+ *   defaults          "0.4", "0.5" or "off" (the default): the defaults that a release recommends.  What you
+ *                     set by name, and the members that you have changed, override them.
  *   silence           the codes of warnings that are not to be reported, with a space between them
  *   statuses          "0.1", the lists of settings.outcomes; from level 0.4 "gateway", the nginx module's
  *   doubt_status      "409"; from level 0.4 "5xx": a 4xx that leaves a doubt becomes 502 or 504
  *   resume            "off"; from level 0.4 "on": a replayed event stream begins after Last-Event-ID
- *   session_cookies   "replay", or "hide": only the first client gets a cookie that looks like a session's
+ *   session_cookies   "replay"; from 0.5 "hide": only the first client gets a session's cookie
+ *   anonymous         "share"; from 0.5 "refuse": an empty scope gets scope-missing
+ *   new_credential    "execute"; from 0.5 "refuse": a random key runs in only one unverified scope
+ *   random_keys       "uuid", those that end in one of version 4 or 7; or "all"
+ *   other_host        "replay"; from 0.5 "refuse": other keys are replayed only to their first Host
+ *   redirects         "release"; from 0.5 "record": what a 307 or 308 to another resource does
+ *   replay_coding     "recorded"; from 0.5 "accepted": gzip is unpacked for a client that lacks it
+ *   store_checks      "off"; from 0.5 "on": warn of changed settings, and of a store that can lose keys
+ *   local_store       "allow"; from 0.5 "refuse": under Kubernetes, a memory store makes this call fail
+ *
+ * Level 0.5 also guards a PUT or DELETE that has a key, unless you have changed settings.methods.
  *
  * IDEM_OK, or IDEM_E_INVALID: nothing has changed, and why (cap bytes, NUL included) says what is allowed.
  */

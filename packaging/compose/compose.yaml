@@ -8,7 +8,7 @@ x-gateway: &gateway
     context: ../..
     dockerfile: packaging/Containerfile
   environment:
-    IDEM_SERVE_DEFAULTS: "0.4"
+    IDEM_SERVE_DEFAULTS: "0.5"
     IDEM_SERVE_UPSTREAM: ${UPSTREAM:?set it to the URL of your API}
     IDEM_SERVE_STORE: redis://redis:6379
     IDEM_SERVE_STATUS: 0.0.0.0:8081

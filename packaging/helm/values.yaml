@@ -36,7 +36,7 @@ upstreamTimeoutSeconds: 60
 options:
   # Recommended, but not set here, so that "helm upgrade" changes no behaviour. With it, each of several replicas gets
   # 10 minutes more to stop, for late responses.
-  # defaults: "0.4"
+  # defaults: "0.5"
   # Without this or a CPU limit, there is a worker for each processor of the node.
   workers: 2
   # trusted-proxy: [10.0.0.0/8]

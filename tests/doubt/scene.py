@@ -140,7 +140,7 @@ class Scene(contextlib.ExitStack):
     def serve(self, *options):
         """Starts a gateway, to which the clients then turn."""
         if not self.redis:
-            self.redis = Redis(run=["setsid"])
+            self.redis = Redis("--appendonly", "yes", run=["setsid"])
             self.callback(self.redis.stop)
         words = self.texts["gateway"].replace("9000", str(self.front.port)).split()[2:]
         gateway = Served(tempfile.mkdtemp(dir=self.dir), *words, "--store", f"redis://127.0.0.1:{self.redis.port}", *options, scope=None, run=TIED)
@@ -158,6 +158,10 @@ class Scene(contextlib.ExitStack):
     def starts(self):
         """The key and the process of each execution."""
         return re.findall(r"^start (\S+) (\d+)\n", (self.dir / "ledger").read_text(), re.M)
+
+    def list_warnings(self):
+        """The codes in the log of the last gateway."""
+        return re.findall(r"\[([a-z]+(?:-[a-z]+)+)\]$", self.gateway.said(), re.M)
 
     def log(self):
         return (self.dir / "log").read_text()

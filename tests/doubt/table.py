@@ -5,12 +5,12 @@ import concurrent.futures
 from events import GRACEFUL, ROWS
 from scene import PLAIN, RECIPES, Scene
 
-SETUPS = {"released defaults": PLAIN, "`--defaults 0.4`": {**PLAIN, "gateway": PLAIN["gateway"] + " --defaults 0.4"}, "0.4 and recipes": RECIPES}
+SETUPS = {"released defaults": PLAIN, "`--defaults 0.5`": {**PLAIN, "gateway": PLAIN["gateway"] + " --defaults 0.5"}, "0.5 and recipes": RECIPES}
 
 
 def play(texts, event, *arguments):
     with Scene(texts, keep_sockets=texts is RECIPES) as scene:
-        return event(scene, *arguments).audit()
+        return event(scene, *arguments).audit() + collections.Counter(f"warning {code}" for code in scene.list_warnings())
 
 
 def total(rows):
@@ -47,9 +47,11 @@ def targets(rows):
     """Yields whether each target was met, and its figures. Events that cause no doubt with the released defaults prove nothing."""
     twice = [name for name, row in rows.items() if any(counts["twice"] for counts in row)]
     yield not twice, "No key is executed twice" + (f": it happened in {', '.join(twice)}." if twice else ".")
+    warnings = sorted({name for counts in total(rows.values()) for name in counts if name.startswith("warning")})
+    yield not warnings, "No gateway reports a mistake in its setup" + (f": {', '.join(warnings)}." if warnings else ".")
     if "late" in rows:
         before, *after = (counts["doubts"] for counts in rows["late"])
-        yield before > 0 and not any(after), f"No late response is lost under 0.4: {sum(after)}, against {before}."
+        yield before > 0 and not any(after), f"No late response is lost under 0.5: {sum(after)}, against {before}."
     if graceful := [rows[name] for name in GRACEFUL if name in rows]:
         before, _, after = (counts["doubts"] for counts in total(graceful))
         yield before > 0 and after * 100 <= before, f"With the recipes, graceful restarts and overload leave at most 1% of the doubts: {after} of {before}."
