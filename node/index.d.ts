@@ -53,7 +53,7 @@ export interface Options<Req = any> {
    */
   trust?: "auto" | "any" | "verified" | "unverified";
   /**
-   * What "auto" makes of a scope that is found in a cookie or another header, and lacks the id of req.user or req.auth.
+   * What "auto" makes of a scope that is found in a cookie or another header, and lacks the user of req.user, req.auth or req.session.
    * Default: "verified", and from 0.5 "unverified".
    */
   sentScope?: "verified" | "unverified";

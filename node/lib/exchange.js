@@ -12,7 +12,7 @@ const { COMMAND, REPLY } = require("./wire");
  * @property {import("./wire").Fields} fields
  * @property {import("./names").Scope} scope
  * @property {import("./names").Scope} formerScope
- * @property {string} user The id from the application's login, or "".
+ * @property {string} user The names from the application's login.
  * @property {Bytes[]} body
  * @property {string | undefined} key This and the next two are what the options have computed, if anything.
  * @property {string | undefined} operation

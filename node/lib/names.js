@@ -10,6 +10,8 @@ const TRUST = new Map([
 ]);
 /** @type {Scope} */
 const NO_SCOPE = { name: "", trust: 0 };
+const CREDENTIAL_NAME = /token|secret|session|key|password|jwt|^(sid|jti)$/i;
+const NAME_MAX = 255;
 
 // What a template makes of a missing value. "null" must be a whole part, because names such as "dev-null" are common.
 const MISSING_CREDENTIAL = /^([Bb]earer|[Tt]oken) (undefined|null)$/;
@@ -60,19 +62,33 @@ function joinParts(name, value) {
 
 /** @type {(name: string, value: any) => Scope} */
 function toScope(name, value) {
-  const keys = value?.constructor === Object ? Object.keys(value) : undefined;
+  const keys = Object.prototype.toString.call(value) === "[object Object]" ? Object.keys(value) : undefined;
   const trust = keys?.length === 1 ? TRUST.get(keys[0]) : undefined;
   return { name: joinParts(name, keys && trust ? value[keys[0]] : value), trust: trust ?? 0 };
 }
 
 /**
- * Returns the id that Passport, express-jwt and their like have left in a request, or "".
+ * Returns the names of the user and the account that logins usually leave in a request, one in each line.
  * @param {any} request
  */
 function findUser(request) {
-  const user = request.user ?? request.auth?.payload ?? request.auth;
-  const id = typeof user === "object" ? (user?.id ?? user?.sub ?? user?.userId) : user;
-  return ["string", "number", "bigint"].includes(typeof id) ? String(id) : "";
+  const { session, auth } = request;
+  const user = request.user ?? auth?.payload ?? auth ?? session?.user ?? request.res?.locals?.user;
+  const names = [
+    user,
+    user?.id,
+    user?._id?.toString?.(),
+    request.userId,
+    session?.userId,
+    session?.user_id,
+    session?.uid,
+  ];
+  if (typeof user === "object" && user !== null) {
+    for (const key of Object.keys(user)) if (!CREDENTIAL_NAME.test(key)) names.push(user[key]);
+  }
+  return names
+    .filter((name) => ["string", "number", "bigint"].includes(typeof name) && String(name).length <= NAME_MAX)
+    .join("\n");
 }
 
 module.exports = { NO_SCOPE, findUser, toName, toScope };

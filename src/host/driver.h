@@ -146,7 +146,7 @@ struct idem_scope {
 struct idem_caller {
 	enum idem_trust trust;
 	enum idem_origin origin;
-	bool is_verified;
+	bool is_verified; /* it is no credential, so it stays the same in a retry */
 };
 
 /* A request without its body.  What it points to must stay valid until the exchange has ended. */
@@ -154,7 +154,7 @@ struct idem_head {
 	struct idem_fields fields;
 	struct idem_bytes line; /* the method, a space and the target */
 	struct idem_scope scope, former_scope;
-	struct idem_bytes user; /* the id from the program's login, if the host knows it */
+	struct idem_bytes user; /* names from the program's login, one in each line */
 
 	/* What the program has computed.  Those without data have their defaults. */
 	struct idem_bytes key, operation, label;

@@ -8,6 +8,9 @@
 /* A shorter value, such as "1", can be in a header or be part of a scope by chance. */
 #define UNIQUE_MIN 8
 
+/* A scope of this length can be a credential in another form, such as its hash. */
+#define SECRET_MIN 16
+
 #define COOKIE_MAX 4096 /* RFC 6265, section 6.1 */
 
 /* Tells whether UTF-8 text has the characters that the value has in Latin-1. */
@@ -69,19 +72,25 @@ has_word(struct idem_bytes scope, struct idem_bytes word)
 	return false;
 }
 
-/* A short value counts only as the scope's last part, where a caller follows a tenant. */
+static bool
+ends_with_word(struct idem_bytes text, struct idem_bytes word)
+{
+	struct idem_bytes start = idem_bytes_take(&text, text.len > word.len ? text.len - word.len : 0);
+
+	return idem_bytes_equal(text, word) &&
+	       (start.len == 0 || !is_alphanumeric(((const char *)start.data)[start.len - 1]));
+}
+
+/* A short value counts only at the end of the scope, or of a part of a list. */
 static bool
 is_made_of(struct idem_bytes scope, struct idem_bytes value)
 {
-	struct idem_bytes start;
-
-	if (value.len == 0 || value.len > scope.len)
-		return false;
 	if (value.len >= UNIQUE_MIN)
 		return memmem(scope.data, scope.len, value.data, value.len) != NULL;
-	start = idem_bytes_take(&scope, scope.len - value.len);
-	return idem_bytes_equal(scope, value) &&
-	       (start.len == 0 || !is_alphanumeric(((const char *)start.data)[start.len - 1]));
+	while (value.len > 0 && scope.len > 0)
+		if (ends_with_word(idem_bytes_split(&scope, '\n'), value))
+			return true;
+	return false;
 }
 
 /* Reads each value as parsers of cookies do. */
@@ -103,10 +112,6 @@ is_from_cookie(struct idem_bytes scope, struct idem_bytes cookies)
 		value = (struct idem_bytes){decoded, idem_percent_copy(value.data, value.len, 0, decoded)};
 		if (is_made_of(scope, value))
 			return true;
-		/* The id of a session is the start of its signed cookie, "s:ID.SIGNATURE". */
-		if (idem_bytes_is(idem_bytes_take(&value, 2), "s:") &&
-		    is_made_of(scope, idem_bytes_split(&value, '.')))
-			return true;
 	}
 	return false;
 }
@@ -114,13 +119,17 @@ is_from_cookie(struct idem_bytes scope, struct idem_bytes cookies)
 static bool
 may_name_caller(struct idem_bytes name)
 {
-	static const char *const words[] = {"auth",   "token",  "key",      "secret",  "sess",
-	                                    "user",   "uid",    "guest",    "anon",    "visitor",
-	                                    "caller", "client", "customer", "account", "device"};
+	static const char *const others[] = {"idempot", ":authority", "request", "tenant", "org"};
+	static const char *const words[] = {"auth",   "token",    "key",     "secret", "sess",    "user",
+	                                    "uid",    "-id",      "guest",   "anon",   "visitor", "caller",
+	                                    "client", "customer", "account", "device"};
 
+	for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+		if (idem_ascii_contains(name, others[i]))
+			return false;
 	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (idem_ascii_contains(name, words[i]))
-			return !idem_ascii_contains(name, "idempot") && !IS_NAMED(name, ":authority");
+			return true;
 	return false;
 }
 
@@ -138,16 +147,31 @@ is_from_field(struct idem_bytes scope, struct idem_field field)
 	       may_name_caller(field.name);
 }
 
-/* The login counts first, because analytics keep a user's id in a cookie. */
-static enum idem_origin
-find_origin(const struct idem_head *head, const struct idem_scope *scope)
+static bool
+is_from_request(const struct idem_head *head, struct idem_bytes scope)
 {
-	if (scope->trust == IDEM_TRUSTS_VERIFIED || has_word(scope->bytes, head->user))
-		return IDEM_ORIGIN_LOGIN;
 	for (size_t i = 0; i < head->fields.count; i++)
-		if (is_from_field(scope->bytes, head->fields.all[i]))
-			return IDEM_ORIGIN_REQUEST;
-	return IDEM_ORIGIN_COMPUTED;
+		if (is_from_field(scope, head->fields.all[i]))
+			return true;
+	return false;
+}
+
+/* The login counts first, because analytics keep a user's id in a cookie. */
+static struct idem_caller
+guess_caller(const struct idem_head *head, struct idem_bytes scope)
+{
+	for (struct idem_bytes names = head->user; names.len > 0;) {
+		struct idem_bytes name = idem_bytes_split(&names, '\n');
+
+		if (has_word(scope, name))
+			return (struct idem_caller){IDEM_TRUST_VERIFIED, IDEM_ORIGIN_LOGIN,
+			                            .is_verified = scope.len < name.len + SECRET_MIN ||
+			                                           !is_from_request(head, scope)};
+	}
+	if (is_from_request(head, scope))
+		return (struct idem_caller){IDEM_TRUST_VERIFIED, IDEM_ORIGIN_REQUEST, .is_verified = false};
+	return (struct idem_caller){IDEM_TRUST_VERIFIED, IDEM_ORIGIN_COMPUTED,
+	                            .is_verified = scope.len < SECRET_MIN};
 }
 
 struct idem_caller
@@ -164,8 +188,10 @@ idem_scope_judge(const struct idem_route *route, const struct idem_head *head, s
 	else if (trust != IDEM_TRUSTS_VERIFIED &&
 	         (match_credential(head->fields, scope) || trust == IDEM_TRUSTS_UNVERIFIED))
 		caller.trust = idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
-	else if (settings->distrusts_sent_scopes && settings->trust == IDEM_TRUSTS_AUTO)
-		caller.origin = find_origin(head, scope);
-	caller.is_verified = caller.trust == IDEM_TRUST_VERIFIED && caller.origin != IDEM_ORIGIN_REQUEST;
+	else if (settings->distrusts_sent_scopes && trust == IDEM_TRUSTS_AUTO)
+		return guess_caller(head, scope->bytes);
+	else if (settings->distrusts_sent_scopes && scope->trust == IDEM_TRUSTS_VERIFIED)
+		caller.origin = IDEM_ORIGIN_LOGIN;
+	caller.is_verified = caller.trust == IDEM_TRUST_VERIFIED;
 	return caller;
 }

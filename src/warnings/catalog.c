@@ -90,7 +90,7 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		         "one was refused",
 		.gateway = "add \"unverified\" to the scope that clients can choose, or \"verified\" if "
 		           "they cannot (docs/callers.md)" GATEWAY_FORMER,
-		.node = "If that was one user, let the option scope return { verified: id }, or change the "
+		.node = "If that was one user, let the option scope say that it is verified, or change the "
 		        "option trust.",
 		.adapter = "If one user is both a verified and an unverified caller, see "
 		           "idem_mhd_set_trust().",

@@ -20,6 +20,7 @@ async function start(t, scope, more) {
     req.cookies = cookies.parse(req.get("Cookie") ?? "");
     if (req.get("X-Password") === "passport") req.user = { id: 42 };
     if (req.get("X-Password") === "own") req.account = 42;
+    if (req.get("X-Password") === "session") req.session = { userId: 42 };
     guards[req.get("X-Level") ?? "0.5"](req, res, next);
   });
   const server = app.use((_req, res) => res.status(201).json({})).listen(0, "127.0.0.1");
@@ -43,6 +44,8 @@ const OWN = { "X-Password": "own", "X-Retry-Count": "42" };
 const GUESTS = {
   "a cookie": [(req) => req.user?.id ?? req.cookies.guest, PASSPORT, { Cookie: "a=b; guest=42" }],
   "a converted cookie": [(req) => req.user?.id ?? Number(req.cookies.guest), PASSPORT, { Cookie: "guest=4.2e1" }],
+  "a session beside it": [(req) => req.session?.userId ?? req.cookies.guest, { ...PASSPORT, "X-Password": "session" }, { Cookie: "guest=42" }],
+  "a header in a list": [(req) => [req.account ?? req.get("X-Cart-Id"), "acme"], OWN, { "X-Cart-Id": "42" }],
   "an encoded cookie": [(req) => req.account ?? req.cookies.guest, OWN, { Cookie: "guest=%342" }],
   "a header after a prefix": [(req) => `acme:${req.account ?? req.get("X-Guest")}`, OWN, { "X-Guest": "42" }],
   "a stripped token": [(req) => req.account ?? req.get("Authorization").slice(7), OWN, { Authorization: "Bearer 42" }],
@@ -68,6 +71,13 @@ test("a renewed cookie or stripped token is a new credential, and another user i
     await send(randomUUID(), { Cookie: "sid=first" }, { Cookie: "sid=second" }, { Authorization: "Bearer third" }, PASSPORT),
     "executed caller-changed caller-changed executed",
   );
+});
+
+test("a credential is recognized in another form, and beside its user", async (t) => {
+  for (const scope of [(req) => btoa(req.get("Authorization")), (req) => [req.user.id, req.get("Authorization")]]) {
+    const send = await start(t, scope);
+    assert.equal(await send(randomUUID(), ...[1, 2].map(() => ({ ...PASSPORT, Authorization: randomUUID() }))), "executed caller-changed");
+  }
 });
 
 test("a scope can state its kind, at every level", async (t) => {
