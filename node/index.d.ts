@@ -100,7 +100,7 @@ export interface Options<Req = any> {
   redirects?: "release" | "record";
   /**
    * What the status of a thrown error, such as another API's 429, does to the key. Default: "release", and from 0.5 "record".
-   * The application's own errors always count as their status. They have the property `expose`, as from http-errors, or come from Boom, Fastify or NestJS.
+   * The application's own errors always count as their status. They have the property `expose`, as from http-errors, or `isOperational`, or come from Boom, Fastify or NestJS.
    */
   foreignErrors?: "release" | "record";
   /** With "explicit", a 404 or a 5xx from ask() keeps the doubt unless it has Idempotency-Outcome. Default: "status", and from 0.5 "explicit". */

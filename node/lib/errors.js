@@ -2,29 +2,27 @@
 "use strict";
 
 /** @typedef {import("./execution").Execution} Execution */
+/** @typedef {(error: unknown, req: object, res: unknown, next: (error: unknown) => void) => unknown} ErrorHandler */
 
 /** @type {WeakMap<object, Execution>} By their requests. */
 const executions = new WeakMap();
-/** @type {WeakMap<object, Set<string>>} The methods for which an Express route has noteError(). */
-const watched = new WeakMap();
+/** @type {WeakMap<object, number>} The length of each stack of Express when it was last searched. */
+const searched = new WeakMap();
+/** @type {WeakSet<ErrorHandler>} */
+const wrappers = new WeakSet();
 
 /**
- * Returns the status that an error may have from another API. An error with `expose`, as from http-errors, and those of
- * Boom, Fastify and NestJS were made for this request's client.
+ * Tells whether an error has a status that may be another API's. An error with `expose`, as from http-errors, or with
+ * `isOperational`, and those of Boom, Fastify and NestJS were made for this request's client.
  * @param {any} error
- * @returns {unknown}
  */
-function findForeignStatus(error) {
-  if (!error || typeof error.expose === "boolean" || error.isBoom || typeof error.getStatus === "function")
-    return undefined;
-  if (typeof error.code === "string" && error.code.startsWith("FST_")) return undefined;
-  return (
-    error.statusCode ??
-    error.status ??
-    error.response?.status ??
-    error.response?.statusCode ??
-    error.$metadata?.httpStatusCode
-  );
+function isForeign(error) {
+  if (!error || typeof error.getStatus === "function") return false;
+  // http-errors and Boom also add their marks to the errors of axios, got, stripe and AWS.
+  if (error.response?.headers || error.raw?.headers || error.$metadata?.httpStatusCode) return true;
+  if (typeof error.expose === "boolean" || error.isOperational || error.isBoom) return false;
+  if (typeof error.code === "string" && error.code.startsWith("FST_")) return false;
+  return (error.statusCode ?? error.status ?? error.response?.status) !== undefined;
 }
 
 /** @type {(request: object, execution: Execution) => void} */
@@ -35,38 +33,59 @@ function expectErrors(request, execution) {
 /** @type {(request: object, error: unknown) => void} */
 function noteError(request, error) {
   const execution = executions.get(request);
-  if (execution) execution.foreignStatus = Number(findForeignStatus(error));
+  if (execution) execution.hasForeignError ||= isForeign(error);
 }
 
-/** @type {(error: unknown, req: object, res: unknown, next: (error: unknown) => void) => void} */
-function idemErrorLayer(error, req, _res, next) {
-  noteError(req, error);
-  next(error);
+/** @type {(handler: ErrorHandler) => ErrorHandler} */
+function wrap(handler) {
+  /** @type {ErrorHandler} */
+  const wrapper = (error, req, res, next) => {
+    noteError(req, error);
+    return handler(error, req, res, next);
+  };
+  wrappers.add(wrapper);
+  return wrapper;
 }
 
-/** @type {(route: any, method: string) => void} */
-function watchRoute(route, method) {
-  if (typeof route?.[method] !== "function" || watched.get(route)?.has(method)) return;
-  watched.set(route, (watched.get(route) ?? new Set()).add(method));
-  route[method](idemErrorLayer);
+const passOn = wrap((error, _req, _res, next) => next(error));
+
+/** @param {any} stack The layers of a router or a route. Express knows an error handler by its four parameters. */
+function wrapErrorHandlers(stack) {
+  if (!Array.isArray(stack) || searched.get(stack) === stack.length) return;
+  searched.set(stack, stack.length);
+  for (const layer of stack) {
+    if (layer.handle?.length === 4 && !wrappers.has(layer.handle)) layer.handle = wrap(layer.handle);
+    wrapErrorHandlers(layer.route?.stack ?? layer.handle?.stack);
+  }
+}
+
+/** @param {any} req */
+function watchApplication(req) {
+  for (let { app } = req; app; app = app.parent) {
+    const stack = (app._router ?? app.router)?.stack;
+    if (Array.isArray(stack) && !searched.has(stack)) app.use(passOn); // for Express's own handler
+    wrapErrorHandlers(stack);
+  }
 }
 
 /**
- * Express shows middleware no error of a later handler, so each route that the request reaches gets an error layer.
+ * Express shows middleware no error of a later handler, so the application's error handlers report them.
+ * The request may yet reach a mounted application, which shows when it gets its route.
  * @type {(req: any, execution: Execution) => void}
  */
 function expectExpressErrors(req, execution) {
-  const method = req.method.toLowerCase();
   let { route } = req;
   expectErrors(req, execution);
-  watchRoute(route, method);
+  watchApplication(req);
+  wrapErrorHandlers(route?.stack);
   Object.defineProperty(req, "route", {
     configurable: true,
     enumerable: true,
     get: () => route,
     set(next) {
       route = next;
-      watchRoute(route, method);
+      watchApplication(req);
+      wrapErrorHandlers(route?.stack);
     },
   });
 }

@@ -19,8 +19,8 @@ const { REPLY } = require("./wire");
 /** @typedef {import("./response").Head} Head */
 
 class Execution {
-  /** The status of another API's error that the handler has thrown. */
-  foreignStatus = NaN;
+  /** The handler has thrown another API's error. */
+  hasForeignError = false;
   /** @type {"nothing" | "stream" | "other"} What the client has got so far. */
   #sent = "nothing";
   #clientLeft = false;
@@ -138,7 +138,7 @@ class Execution {
       fields,
       body: whole ? body : undefined,
       whole,
-      isForeign: head.status === this.foreignStatus,
+      isForeign: this.hasForeignError,
       outcome: whole ? chooseOutcome(this.#settings, head, body) : "",
     });
   }

@@ -20,11 +20,16 @@ const FAILURES = {
   axios: async () => axios.post(`http://127.0.0.1:${await limited}`, {}, { proxy: false }),
   stripe: async () =>
     new Stripe("sk_test_1", { host: "127.0.0.1", port: await limited, protocol: "http", maxNetworkRetries: 0, telemetry: false }).refunds.create(),
+  "axios in http-errors": () => FAILURES.axios().catch((error) => Promise.reject(createError(error))),
   own: () => Promise.reject(createError(429)),
 };
 
 const express = (name) => require(name)().set("env", "test");
+const translate = (_error, _req, res, _next) => res.sendStatus(403);
 const FORMS = {
+  "a route that translates": (idem, work) => express("express").post("/", idem.guard(), work, translate),
+  "middleware without a route": (idem, work) => express("express").use(idem.guard(), work),
+  "a mounted application that translates": (idem, work) => express("express").use(idem.guard(), express("express").post("/", work).use(translate)),
   "guard()": (idem, work) => express("express").post("/", idem.guard(), work),
   "app.use()": (idem, work) => express("express").use(idem.guard()).use(require("express").Router().post("/", work)),
   "Express 4": (idem, work) => express("express4").post("/", idem.guard(), (_req, _res, next) => work().catch(next)),
@@ -46,7 +51,7 @@ for (const [form, make] of Object.entries(FORMS)) {
         const port = await listen(await make(idem, () => ++charges && fail()));
         for (let i = 0; i < 3; i++) {
           const options = { host: "127.0.0.1", port, method: "POST", agent: false, headers: { "Idempotency-Key": "k" } };
-          assert.equal((await once(http.request(options).end(), "response"))[0].resume().statusCode, 429);
+          assert.equal((await once(http.request(options).end(), "response"))[0].resume().statusCode, form.includes("translates") ? 403 : 429);
         }
         await idem.close();
         assert.equal(charges, defaults === "0.5" && source !== "own" ? 1 : 3);
