@@ -196,7 +196,7 @@ bool idem_guard_pin_step(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 void idem_guard_redirect_mark(const struct idem_guard *guard, struct idem_tag *tag);
 
-/* guard->io has found another request's cell.  True: that is a redirect, and op.id is now the next id. */
+/* guard->io has found a cell.  True: that is another request's redirect, and op.id is now the next id. */
 bool idem_guard_follow_redirect(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 /* guard_note.c: the label and the note */

@@ -157,10 +157,8 @@ adapt_swap(struct idem_guard *guard)
 /* Each of these three returns true if guard->io is the next one to perform. */
 
 static bool
-follow_mismatch(struct idem_guard *guard)
+follow_redirect(struct idem_guard *guard)
 {
-	guard->op.status = IDEM_OK;
-	guard->op.verdict = IDEM_MISMATCH;
 	if (guard->op.verb != IDEM_CLAIM || !idem_guard_follow_redirect(guard) ||
 	    !idem_step(&guard->op, NULL, &guard->io))
 		return false;
@@ -174,8 +172,9 @@ follow_verdict(struct idem_guard *guard)
 {
 	if (guard->phase != IDEM_GUARD_CLAIMING || guard->op.status != IDEM_OK || guard->detached)
 		return false;
-	if (guard->op.verdict == IDEM_MISMATCH)
-		return follow_mismatch(guard);
+	if ((guard->op.verdict == IDEM_MISMATCH || guard->op.verdict == IDEM_REPLAY) &&
+	    follow_redirect(guard))
+		return true;
 	return (guard->pin_kind != IDEM_PIN_NONE || guard->route_pin != NULL) && idem_guard_pin_begin(guard);
 }
 
@@ -193,8 +192,11 @@ step(struct idem_guard *guard)
 			guard->key_used = true;
 		if (idem_guard_former_id_step(guard))
 			return true;
-		if (guard->seeks_redirect)
-			return follow_mismatch(guard);
+		if (guard->seeks_redirect) {
+			guard->op.status = IDEM_OK;
+			guard->op.verdict = IDEM_MISMATCH;
+			return follow_redirect(guard);
+		}
 		if (guard->requires_known && io->applied && io->write.state == IDEM_ABSENT) {
 			guard->op.status = IDEM_OK;
 			guard->op.verdict = IDEM_LOST;

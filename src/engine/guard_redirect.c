@@ -9,21 +9,22 @@
 /* Browsers follow as many. */
 #define HOPS_MAX 20
 
-/* A redirect's tag ends with this, and with five bytes of its target's hash.  Stored cells depend on that. */
+/*
+ * A redirect's tag ends with this mark, three bytes of its target's hash, and two of the hash of that
+ * target's end.  Stored cells depend on that.
+ */
 static const uint8_t redirect_mark[] = {'3', '0', '7'};
 
-static void
-mark(struct idem_tag *tag, uint64_t target)
-{
-	memcpy(tag->b + IDEM_MARK_AT, redirect_mark, sizeof redirect_mark);
-	for (size_t i = IDEM_MARK_AT + sizeof redirect_mark; i < IDEM_TAG_LEN; i++, target >>= 8)
-		tag->b[i] = (uint8_t)target;
-}
+#define HASHES_AT (IDEM_MARK_AT + sizeof redirect_mark)
+#define WHOLE_BITS UINT64_C(0xffffff)
+#define END_BITS (UINT64_C(0xffff) << 24)
 
 static uint64_t
-hash_own_target(const struct idem_guard *guard)
+hash_both(struct idem_bytes base, struct idem_bytes reference)
 {
-	return idem_target_hash(guard->target, (struct idem_bytes){0});
+	uint64_t end = idem_target_hash_end(reference.len > 0 ? reference : base);
+
+	return (idem_target_hash(base, reference) & WHOLE_BITS) | (end << 24 & END_BITS);
 }
 
 void
@@ -35,17 +36,28 @@ idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target)
 bool
 idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes location)
 {
-	guard->location = idem_target_hash(guard->target, location);
-	guard->redirects = location.len == 0 || guard->location != hash_own_target(guard);
-	if (location.len == 0) /* it leads nowhere */
-		guard->location = 0;
+	const struct idem_bytes itself = {0};
+	uint64_t own = hash_both(guard->target, itself);
+
+	guard->redirects = location.len == 0 || idem_target_hash(guard->target, location) !=
+	                                                idem_target_hash(guard->target, itself);
+	guard->location = hash_both(guard->target, location);
+	/* A retry must never pass for the request that follows the redirect. */
+	if (((guard->location ^ own) & WHOLE_BITS) == 0)
+		guard->location ^= WHOLE_BITS;
+	if (((guard->location ^ own) & END_BITS) == 0)
+		guard->location ^= END_BITS;
 	return guard->redirects;
 }
 
 void
 idem_guard_redirect_mark(const struct idem_guard *guard, struct idem_tag *tag)
 {
-	mark(tag, guard->location);
+	uint64_t hashes = guard->location;
+
+	memcpy(tag->b + IDEM_MARK_AT, redirect_mark, sizeof redirect_mark);
+	for (size_t i = HASHES_AT; i < IDEM_TAG_LEN; i++, hashes >>= 8)
+		tag->b[i] = (uint8_t)hashes;
 }
 
 /* The next id stays in the same scope. */
@@ -66,16 +78,21 @@ bool
 idem_guard_follow_redirect(struct idem_guard *guard)
 {
 	const struct idem_cell *seen = &guard->io.seen;
-	struct idem_tag to_here;
+	uint64_t difference;
 
 	if (guard->detached || guard->target.len == 0 || guard->hops == HOPS_MAX || guard->io.applied ||
 	    seen->state != IDEM_STORED ||
-	    memcmp(seen->tag.b + IDEM_MARK_AT, redirect_mark, sizeof redirect_mark) != 0 ||
-	    !advance(&guard->op.id) || !advance(&guard->former_id.id))
+	    memcmp(seen->tag.b + IDEM_MARK_AT, redirect_mark, sizeof redirect_mark) != 0)
 		return false;
-	to_here = seen->tag;
-	mark(&to_here, hash_own_target(guard));
-	guard->seeks_redirect = memcmp(&to_here, &seen->tag, IDEM_TAG_LEN) != 0;
+	difference = hash_both(guard->target, (struct idem_bytes){0});
+	for (size_t i = HASHES_AT; i < IDEM_TAG_LEN; i++)
+		difference ^= (uint64_t)seen->tag.b[i] << 8 * (i - HASHES_AT);
+	/* A fingerprint can be the same for both targets. */
+	if (guard->op.verdict == IDEM_REPLAY && (difference & WHOLE_BITS) != 0)
+		return false;
+	if (!advance(&guard->op.id) || !advance(&guard->former_id.id))
+		return false;
+	guard->seeks_redirect = (difference & WHOLE_BITS) != 0 && (difference & END_BITS) != 0;
 	guard->hops++;
 	return true;
 }

@@ -7,6 +7,8 @@
 /* Deeper segments count as part of the last one. */
 #define DEPTH_MAX 32
 
+#define SEED 0xcbf29ce484222325
+
 struct parts {
 	bool is_absolute;
 	struct idem_bytes path, query;
@@ -70,7 +72,7 @@ uint64_t
 idem_target_hash(struct idem_bytes base, struct idem_bytes reference)
 {
 	struct parts from = split(base, true), to = split(reference, false);
-	struct walk walk = {.hashes = {0xcbf29ce484222325}};
+	struct walk walk = {.hashes = {SEED}};
 
 	if (!to.is_absolute) {
 		while (to.path.len > 0 && from.path.len > 0 &&
@@ -82,4 +84,15 @@ idem_target_hash(struct idem_bytes base, struct idem_bytes reference)
 	}
 	follow(&walk, to.path);
 	return mix(walk.hashes[walk.depth], '?', to.query, IDEM_PERCENT_PLUS_IS_SPACE);
+}
+
+uint64_t
+idem_target_hash_end(struct idem_bytes reference)
+{
+	struct parts parts = split(reference, false);
+	struct idem_bytes last = parts.path;
+
+	for (; parts.path.len > 0; (void)idem_bytes_split(&parts.path, '/'))
+		last = parts.path;
+	return mix(mix(SEED, '/', last, 0), '?', parts.query, IDEM_PERCENT_PLUS_IS_SPACE);
 }

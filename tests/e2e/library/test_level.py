@@ -56,6 +56,7 @@ ROWS = [
     ("a redirect after the work", [step(target=redirect(DONE))] * 2, ["307"] * 2, ["307", "307 replayed"]),
     ("a redirect that is followed", [step(target=redirect(DONE)), step()] * 2, ["307", "201", REUSED, REPLAYED], ["307", "201", "307 replayed", REPLAYED]),
     ("another request after a redirect", [step(target=redirect("/b")), step(target=redirect("/b"), body=b"[]"), step()], ["307", "307", "201"], ["307", REUSED, REUSED]),
+    ("a redirect behind a proxy that strips a prefix", [step(target=redirect("/api/v1" + DONE)), step()], ["307", "201"], None),
     ("a redirect to the same resource", [step(target=redirect("#top"))] * 2, ["307"] * 2, None),
 ]
 
@@ -111,6 +112,11 @@ def test_curl_follows_a_chain_of_redirects_and_each_link_runs_once(start, key, k
     command = ["curl", "-fsSL", "--noproxy", "*", "-d", "1", "-H", "Authorization: a", "-H", f"Idempotency-Key: {key}",
                f"http://127.0.0.1:{host.port}{redirect(redirect('/a?text=arrived'))}"]
     assert [subprocess.check_output(command) for _ in range(3)] == [b"arrived"] * 3 and host.count() == 3
+
+
+def test_a_redirect_can_be_followed_if_both_targets_have_one_fingerprint(guarded, key):
+    gateway = guarded(LEVEL + "idempotency_fingerprint $request_method;")
+    assert [describe(send(gateway, key, target=target)) for target in (redirect(DONE), DONE) * 2] == ["307", "201", "307 replayed", REPLAYED]
 
 
 @pytest.mark.each_store
