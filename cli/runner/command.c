@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/guard_redirect.h"
 #include "io/message.h"
 
 /* In --help, a command's own options come after its groups. */
@@ -109,6 +110,17 @@ command_run(const struct command *command, int argc, char **argv)
 	return code;
 }
 
+static void
+mention_target(struct idem_id id, const struct idem_cell *cell)
+{
+	char text[IDEM_ID_TEXT_LEN];
+
+	if (!idem_redirect_advance(cell, &id))
+		return;
+	idem_id_text(&id, text);
+	say("this is the record of a redirect; for the request that follows it, pass --id %s", text);
+}
+
 int
 command_with_cell(struct context *context, bool want_payload,
                   int (*use)(struct context *context, const struct idem_cell *cell))
@@ -122,6 +134,8 @@ command_with_cell(struct context *context, bool want_payload,
 		say_no_such_key(&context->arguments);
 	else
 		code = use(context, &io.seen);
+	if (rc == IDEM_OK)
+		mention_target(context->id, &io.seen);
 	client_forget(&context->client, &io);
 	return code;
 }

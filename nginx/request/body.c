@@ -178,6 +178,15 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
+    if (ctx->conf->rules.keeps_redirects
+        && idem_http_add_slash_twin(bytes,
+                                   ngx_http_idempotency_bytes(&r->unparsed_uri),
+                                   ctx->body, former)
+           != IDEM_OK)
+    {
+        return NGX_ERROR;
+    }
+
     ngx_http_idempotency_body_free(ctx);
 
     return NGX_OK;

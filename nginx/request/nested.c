@@ -17,6 +17,7 @@
 
 
 #include "request.h"
+#include "../../src/engine/guard_redirect.h"
 
 
 /* Tokens in one field, each but the last with a comma behind it. */
@@ -93,17 +94,24 @@ ngx_http_idempotency_nested(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_handler_pt done)
 {
     ngx_int_t                     rc;
-    struct idem_id               *id;
+    struct idem_id               *id, next;
     ngx_http_idempotency_peek_t  *peek;
 
     peek = ctx->peek;
     id = &ctx->id;
+    next = peek ? peek->io.id : *id;
 
     if (peek == NULL) {
         ctx->tokens = ngx_http_idempotency_find_tokens(r);
 
     } else if (peek->status != IDEM_OK) {
         return peek->status;
+
+    } else if ((ctx->former_id == NULL
+                || ngx_http_idempotency_may_peek_former(ctx))
+               && idem_redirect_advance(&peek->cell, &next))
+    {
+        id = &next;
 
     } else {
         rc = (peek->cell.state == IDEM_LOCKED)

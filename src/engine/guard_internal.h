@@ -196,6 +196,9 @@ bool idem_guard_pin_step(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 void idem_guard_redirect_mark(const struct idem_guard *guard, struct idem_tag *tag);
 
+/* Tells whether guard->io has found a redirect to the request's target. */
+bool idem_guard_is_redirected_here(const struct idem_guard *guard);
+
 /* guard->io has found a cell.  True: that is another request's redirect, and op.id is now the next id. */
 bool idem_guard_follow_redirect(struct idem_guard *guard) IDEM_MUST_CHECK;
 

@@ -74,25 +74,55 @@ advance(struct idem_id *id)
 	return true;
 }
 
+static bool
+is_redirect(const struct idem_cell *cell)
+{
+	return cell->state == IDEM_STORED &&
+	       memcmp(cell->tag.b + IDEM_MARK_AT, redirect_mark, sizeof redirect_mark) == 0;
+}
+
+bool
+idem_redirect_advance(const struct idem_cell *cell, struct idem_id *id)
+{
+	return is_redirect(cell) && advance(id);
+}
+
+/* Tells whether these bits of the redirect that guard->io has found name the request's target. */
+static bool
+names_target(const struct idem_guard *guard, uint64_t bits)
+{
+	uint64_t difference = hash_both(guard->target, (struct idem_bytes){0});
+
+	for (size_t i = HASHES_AT; i < IDEM_TAG_LEN; i++)
+		difference ^= (uint64_t)guard->io.seen.tag.b[i] << 8 * (i - HASHES_AT);
+	return (difference & bits) == 0;
+}
+
+static bool
+has_found_redirect(const struct idem_guard *guard)
+{
+	return !guard->detached && guard->target.len > 0 && !guard->io.applied &&
+	       is_redirect(&guard->io.seen);
+}
+
+bool
+idem_guard_is_redirected_here(const struct idem_guard *guard)
+{
+	return has_found_redirect(guard) &&
+	       (names_target(guard, WHOLE_BITS) || names_target(guard, END_BITS));
+}
+
 bool
 idem_guard_follow_redirect(struct idem_guard *guard)
 {
-	const struct idem_cell *seen = &guard->io.seen;
-	uint64_t difference;
-
-	if (guard->detached || guard->target.len == 0 || guard->hops == HOPS_MAX || guard->io.applied ||
-	    seen->state != IDEM_STORED ||
-	    memcmp(seen->tag.b + IDEM_MARK_AT, redirect_mark, sizeof redirect_mark) != 0)
+	if (!has_found_redirect(guard) || guard->hops == HOPS_MAX)
 		return false;
-	difference = hash_both(guard->target, (struct idem_bytes){0});
-	for (size_t i = HASHES_AT; i < IDEM_TAG_LEN; i++)
-		difference ^= (uint64_t)seen->tag.b[i] << 8 * (i - HASHES_AT);
 	/* A fingerprint can be the same for both targets. */
-	if (guard->op.verdict == IDEM_REPLAY && (difference & WHOLE_BITS) != 0)
+	if (guard->op.verdict == IDEM_REPLAY && !names_target(guard, WHOLE_BITS))
 		return false;
 	if (!advance(&guard->op.id) || !advance(&guard->former_id.id))
 		return false;
-	guard->seeks_redirect = (difference & WHOLE_BITS) != 0 && (difference & END_BITS) != 0;
+	guard->seeks_redirect = !idem_guard_is_redirected_here(guard);
 	guard->hops++;
 	return true;
 }

@@ -19,4 +19,7 @@ void idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target);
  */
 bool idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes location);
 
+/* If the cell is a recorded redirect, changes its id to the next one, and returns true. */
+bool idem_redirect_advance(const struct idem_cell *cell, struct idem_id *id);
+
 #endif

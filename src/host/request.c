@@ -155,6 +155,7 @@ idem_exchange_end_body(struct idem_exchange *exchange)
 {
 	const struct idem_head *head = &exchange->head;
 	struct idem_bytes operation = head->operation.data != NULL ? head->operation : head->line;
+	struct idem_bytes target = head->line;
 	struct idem_former_fingerprints *former = &exchange->former_fingerprints;
 	struct idem_body *body = exchange->body;
 	bool made = idem_body_finish(body) == IDEM_OK &&
@@ -165,6 +166,9 @@ idem_exchange_end_body(struct idem_exchange *exchange)
 	if (made && exchange->route->body_rules.mode == IDEM_BODY_JSON)
 		made = idem_fingerprint_add_former(operation, IDEM_BODY_FORM_RAW, idem_body_sha256(body),
 		                                   former) == IDEM_OK;
+	(void)idem_bytes_split(&target, ' ');
+	if (made && exchange->route->rules.keeps_redirects)
+		made = idem_http_add_slash_twin(operation, target, body, former) == IDEM_OK;
 	idem_body_free(body);
 	exchange->body = NULL;
 	return fail_unless(exchange, made);

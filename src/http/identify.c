@@ -1,7 +1,11 @@
 /* Finds out which key a request has, and how far its scope is trusted. */
 #include <string.h>
 
+#include "../base/bytes.h"
 #include "rules.h"
+
+/* A longer request line has no twin. */
+#define TWIN_MAX 2048
 
 const char idem_http_key_sent_twice[] =
 	"The field that carries the key was sent more than once. Send it in one field line.";
@@ -58,4 +62,25 @@ idem_http_cut_label(struct idem_bytes label)
 	while (len > 0 && (text[len] & 0xc0) == 0x80)
 		len--;
 	return len;
+}
+
+int
+idem_http_add_slash_twin(struct idem_bytes operation, struct idem_bytes target, const struct idem_body *body,
+                         struct idem_former_fingerprints *former)
+{
+	const char *text = operation.data;
+	char twin[TWIN_MAX];
+	size_t start = operation.len - target.len, end, kept;
+
+	if (target.len == 0 || target.len > operation.len || operation.len >= sizeof twin ||
+	    memcmp(text + start, target.data, target.len) != 0 ||
+	    former->count == sizeof former->each / sizeof *former->each)
+		return IDEM_OK;
+	end = start + idem_bytes_split(&target, '?').len;
+	memcpy(twin, text, end);
+	twin[end] = '/';
+	kept = end > start && text[end - 1] == '/' ? end - 1 : end + 1;
+	memcpy(twin + kept, text + end, operation.len - end);
+	return idem_fingerprint_make((struct idem_bytes){twin, kept + operation.len - end}, body,
+	                             &former->each[former->count++]);
 }

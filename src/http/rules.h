@@ -119,6 +119,14 @@ enum idem_trust idem_http_distrust_scope(struct idem_bytes scope, struct idem_by
 /* Returns the length of a label, cut to IDEM_LABEL_MAX at the end of a UTF-8 character. */
 size_t idem_http_cut_label(struct idem_bytes label);
 
+/*
+ * After a redirect from /items to /items/, the key's record is that of the second, but a retry begins at the
+ * first.  So if the operation ends with the target, this adds the fingerprint with or without that slash.
+ */
+int idem_http_add_slash_twin(struct idem_bytes operation, struct idem_bytes target,
+                             const struct idem_body *body,
+                             struct idem_former_fingerprints *former) IDEM_MUST_CHECK;
+
 /* ---- age.c ---- */
 
 /* Unless a request is recent, its host calls idem_guard_require_known() of engine/guard_known.h. */

@@ -119,6 +119,28 @@ def test_a_redirect_can_be_followed_if_both_targets_have_one_fingerprint(guarded
     assert [describe(send(gateway, key, target=target)) for target in (redirect(DONE), DONE) * 2] == ["307", "201", "307 replayed", REPLAYED]
 
 
+@pytest.mark.parametrize("kind", ["module", "adapter", NODE])
+def test_after_a_slash_redirect_a_retry_at_the_first_uri_is_replayed(start, kind):
+    host = start(kind, "0.5")
+    for paths in ("/a/", "/a"), ("/a", "/a/"):
+        assert [describe(send(host, paths[0], target=path + "?status=201")) for path in paths] == ["201", REPLAYED]
+
+
+def test_a_redirect_is_followed_through_two_guards_on_one_store(guarded, key):
+    gateway = guarded(LEVEL, f"location /outer {{ idempotency keys; {LEVEL} proxy_pass http://127.0.0.1:$server_port/a?$args; }}")
+    targets = redirect("/outer?status=201").replace("/a?", "/outer?"), "/outer?status=201"
+    assert [describe(send(gateway, key, target=target)) for target in targets * 2] == ["307", "201", "307 replayed", REPLAYED]
+
+
+@pytest.mark.disk_only
+def test_an_operator_is_led_from_a_redirect_to_its_target(guarded):
+    gateway = guarded(LEVEL)
+    for target in redirect("/b?status=504"), "/b?status=504":
+        send(gateway, "k", target=target)
+    idem("get", "-s", uri(gateway), "--scope", "one", "k")
+    assert "in_doubt" in idem("get", "--json", "-s", uri(gateway), *idem.said.split()[-2:])
+
+
 @pytest.mark.each_store
 def test_one_of_three_racing_tokens_executes(guarded, tally, tmp_path):
     gateway = guarded(LEVEL)
