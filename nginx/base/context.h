@@ -99,6 +99,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        label;
     ngx_str_t                        key;      /* without quotes */
     ngx_str_t                        whole_key;  /* with its namespace */
+    ngx_str_t                        host;     /* perhaps a forwarded one */
     enum idem_pin_kind               pin;
     struct idem_route_pin            route_pin;
     ngx_str_t                        codings;  /* its Accept-Encoding */

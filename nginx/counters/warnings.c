@@ -114,6 +114,8 @@ ngx_http_idempotency_describe_settings(ngx_http_idempotency_loc_conf_t *conf,
     detector->has_former[IDEM_IDENTITY_SCOPE] = (conf->former_scope != NULL);
     detector->has_former[IDEM_IDENTITY_KEY] = (conf->former_key != NULL);
 
+    idem_detector_add_body_mode(detector, conf->body.mode);
+
     for (i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         if (texts[i].text) {
             idem_detector_add_setting(detector, texts[i].part,

@@ -24,6 +24,8 @@ static void ngx_http_idempotency_repeated(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static int ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_note_client(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_set_pin(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_decided(struct idem_guard *guard, void *host);
@@ -284,7 +286,6 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     int                               rc;
-    ngx_table_elt_t                  *h;
     struct idem_cell                 *replaced;
     struct idem_guard_request         request;
     struct idem_former_fingerprints   former;
@@ -299,12 +300,8 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
         return IDEM_E_NOMEM;
     }
 
-    if (conf->decodes_replays) {
-        ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
-            if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
-                ctx->codings = h->value;
-            }
-        }
+    if (ngx_http_idempotency_note_client(r, ctx) != NGX_OK) {
+        return IDEM_E_NOMEM;
     }
 
     /* only now, because the fingerprint may include Accept-Encoding */
@@ -375,6 +372,46 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
 }
 
 
+/* Notes the host that the client has asked for, and its codings. */
+
+static ngx_int_t
+ngx_http_idempotency_note_client(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_table_elt_t    *h;
+    struct idem_bytes   host;
+
+    ctx->host = r->headers_in.server;
+
+    if (!ctx->conf->decodes_replays && !ctx->conf->pins_hosts) {
+        return NGX_OK;
+    }
+
+    host = ngx_http_idempotency_bytes(&ctx->host);
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
+            ctx->codings = h->value;
+
+        } else if (ngx_http_idempotency_key_is(h->key, "X-Forwarded-Host")
+                   && idem_http_name_tenant(host).len == 0)
+        {
+            ctx->host.data = ngx_pnalloc(r->pool, h->value.len);
+            if (ctx->host.data == NULL) {
+                return NGX_ERROR;
+            }
+
+            host = idem_http_read_host(ngx_http_idempotency_bytes(&h->value),
+                                       (char *) ctx->host.data);
+            ctx->host.len = host.len;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
 static void
 ngx_http_idempotency_set_pin(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
@@ -383,8 +420,10 @@ ngx_http_idempotency_set_pin(ngx_http_request_t *r,
     struct idem_http_sender  sender = {
         .key = ngx_http_idempotency_bytes(&ctx->key),
         .whole_key = ngx_http_idempotency_bytes(&ctx->whole_key),
-        .host = ngx_http_idempotency_bytes(&r->headers_in.server),
-        .is_verified = (ctx->trust == IDEM_TRUST_VERIFIED),
+        .host = ngx_http_idempotency_bytes(&ctx->host),
+        .is_verified = ctx->trust == IDEM_TRUST_VERIFIED
+                       && (ctx->former_id == NULL
+                           || ctx->former_trust == IDEM_TRUST_VERIFIED),
         .has_outer = ctx->relayed
     };
 
@@ -394,6 +433,7 @@ ngx_http_idempotency_set_pin(ngx_http_request_t *r,
 
     if (ctx->conf->checks_store && !ctx->relayed
         && idem_detector_prepare_pin(&ctx->conf->watch->detector, sender.host,
+                                   ngx_http_idempotency_bytes(&r->method_name),
                                    ngx_http_idempotency_bytes(&r->unparsed_uri),
                                    ngx_time(), &ctx->route_pin))
     {

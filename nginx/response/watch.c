@@ -41,7 +41,6 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
 
     facts.rules = &conf->rules;
     facts.pin = ctx->pin;
-    facts.has_namespace = (conf->key_space != NULL);
     facts.status = r->headers_out.status;
 
     if (conf->store->keyring == NULL) {
@@ -219,7 +218,8 @@ ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
 
     facts->id = &ctx->id;
     facts->store = (uintptr_t) ctx->conf->store;
-    facts->host = ngx_http_idempotency_bytes(&r->headers_in.server);
+    facts->host = ngx_http_idempotency_bytes(&ctx->host);
+    facts->has_namespace = (ctx->conf->key_space != NULL);
 
     if (ctx->conf->verifier && !ctx->fallback
         && ngx_http_complex_value(r, mcf->caller->value, &caller) == NGX_OK)

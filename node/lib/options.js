@@ -90,6 +90,9 @@ const TYPES = {
 const NAMES = new Map(Object.keys(TYPES).map((name) => [name, name.replace(/[A-Z]/g, "_$&").toLowerCase()]));
 NAMES.set("key", "key_header");
 
+// A comment, a property, a string, or a piece of a template's text.
+const SOURCE_TOKEN = /\/\/.*|\/\*[^]*?\*\/|\.[\w$]+|"[^"]*"|'[^']*'|[`}][^`{}()\n]*?(\$\{|`)/g;
+
 const JOB_CACHE_MAX = 256;
 /** @type {Map<string, Resolved>} Each job has options of its own, which are mostly the same. */
 const jobCache = new Map();
@@ -129,9 +132,10 @@ function inherit(outer, options = {}, allowed = Object.keys(TYPES)) {
  */
 function digestSource(option) {
   if (typeof option !== "function") return "-";
-  const tokens = String(option).match(/\/\/.*|\/\*[^]*?\*\/|\.[\w$]+|"[^"]*"|'[^']*'/g) ?? [];
-  const text = tokens.filter((token) => token[0] !== "/").join(" ");
-  return createHash("sha256").update(text.replace(/["'.]/g, "")).digest("hex").slice(0, 8);
+  const tokens = String(option).match(SOURCE_TOKEN) ?? [];
+  const words = tokens.filter((token) => token[0] !== "/").map((token) => token.replace(/["'.]/g, "").toLowerCase());
+  const text = words.filter((word) => !/^(get|headers?)$/.test(word)).join(" ");
+  return createHash("sha256").update(text).digest("hex").slice(0, 8);
 }
 
 /**

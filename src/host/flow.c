@@ -371,17 +371,19 @@ follow_claim(struct idem_guard *guard, void *data)
 /* ---- commands ---- */
 
 static void
-set_pins(struct idem_exchange *exchange, struct idem_bytes target)
+set_pins(struct idem_exchange *exchange, struct idem_bytes method, struct idem_bytes target)
 {
 	const struct idem_bytes key = {exchange->key.text, exchange->key.len};
-	const struct idem_http_sender sender = {key, key, exchange->host, exchange->caller.is_verified,
-	                                        exchange->has_outer};
+	const bool is_verified =
+		exchange->caller.is_verified &&
+		(exchange->head.former_scope.bytes.len == 0 || exchange->former_caller.is_verified);
+	const struct idem_http_sender sender = {key, key, exchange->host, is_verified, exchange->has_outer};
 	struct idem_bytes text = {0};
 
 	exchange->pin = idem_http_choose_pin(&exchange->route->rules, &sender, &text);
 	idem_guard_set_pin(exchange->guard, exchange->pin, text);
 	if (exchange->route->settings.checks_store && !exchange->has_outer &&
-	    idem_detector_prepare_pin(&exchange->route->detector, exchange->host, target, time(NULL),
+	    idem_detector_prepare_pin(&exchange->route->detector, exchange->host, method, target, time(NULL),
 	                              &exchange->route_pin))
 		idem_guard_set_route_pin(exchange->guard, &exchange->route_pin);
 }
@@ -391,7 +393,7 @@ idem_exchange_begin(struct idem_exchange *exchange)
 {
 	static const struct idem_guard_events events = {follow_claim, follow_settlement, note_lost_lease};
 	struct idem_driver *driver = exchange->route->driver;
-	struct idem_bytes target = exchange->head.line;
+	struct idem_bytes target = exchange->head.line, method = idem_bytes_split(&target, ' ');
 
 	if (idem_guard_new(driver->env, &exchange->request, &events, exchange, &exchange->guard) != IDEM_OK) {
 		finish(exchange, IDEM_HTTP_FAIL, NULL);
@@ -403,9 +405,8 @@ idem_exchange_begin(struct idem_exchange *exchange)
 	idem_guard_set_origin(exchange->guard, exchange->caller.origin, exchange->former_caller.origin);
 	if (exchange->head.former_scope.bytes.len > 0)
 		idem_guard_set_former_id(exchange->guard, &exchange->former_id);
-	(void)idem_bytes_split(&target, ' ');
 	idem_guard_set_target(exchange->guard, target);
-	set_pins(exchange, target);
+	set_pins(exchange, method, target);
 	exchange->limit.fire = time_out;
 	exchange->linger.fire = stop_lingering;
 	idem_exchange_watch_key(exchange);

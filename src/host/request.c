@@ -70,22 +70,21 @@ make_ids(struct idem_exchange *exchange)
 	return idem_id_make(head->scope.bytes, &exchange->key, &exchange->request.id) == IDEM_OK;
 }
 
-/* Reads the host as nginx does: in lower case, without a port or a final dot.  False: out of memory. */
+/* False: out of memory. */
 static bool
 read_host(struct idem_exchange *exchange)
 {
-	struct idem_bytes value = find_field(exchange->head.fields, "Host"), name;
-	char *text;
+	struct idem_bytes value = find_field(exchange->head.fields, "Host");
+	struct idem_bytes forwarded = find_field(exchange->head.fields, "X-Forwarded-Host");
 
 	if (value.len == 0)
 		value = find_field(exchange->head.fields, ":authority");
-	name = idem_bytes_split(&value, ':');
-	text = exchange->host_text = malloc(name.len + 1);
-	if (text == NULL)
+	exchange->host_text = malloc(value.len + forwarded.len + 1);
+	if (exchange->host_text == NULL)
 		return false;
-	for (size_t i = 0; i < name.len; i++)
-		text[i] = idem_ascii_lower(((const char *)name.data)[i]);
-	exchange->host = (struct idem_bytes){text, name.len - (name.len > 0 && text[name.len - 1] == '.')};
+	exchange->host = idem_http_read_host(value, exchange->host_text);
+	if (forwarded.len > 0 && idem_http_name_tenant(exchange->host).len == 0)
+		exchange->host = idem_http_read_host(forwarded, exchange->host_text);
 	return true;
 }
 

@@ -36,6 +36,7 @@ configure_detector(struct idem_route *route)
 	idem_detector_add_setting(detector, IDEM_IDENTITY_KEY, idem_bytes_split(&sources, ' '));
 	idem_detector_add_setting(detector, IDEM_IDENTITY_KEY, settings->key_header);
 	idem_detector_add_setting(detector, IDEM_IDENTITY_FINGERPRINT, sources);
+	idem_detector_add_body_mode(detector, route->body_rules.mode);
 }
 
 void

@@ -1,4 +1,5 @@
 /* Decides whether a key is tied to its first caller or to its first host. */
+#include "../base/ascii.h"
 #include "../base/bytes.h"
 #include "rules.h"
 
@@ -6,12 +7,31 @@
 static bool
 is_address(struct idem_bytes host)
 {
+	static const char *const of_replicas[] = {".svc", ".cluster.local", ".compute.internal",
+	                                          ".ec2.internal"};
 	const char *text = host.data;
 
+	for (size_t i = 0; i < sizeof of_replicas / sizeof *of_replicas; i++) {
+		size_t len = strlen(of_replicas[i]);
+
+		if (host.len > len && memcmp(text + host.len - len, of_replicas[i], len) == 0)
+			return true;
+	}
 	for (size_t i = 0; i < host.len; i++)
 		if (text[i] != '.' && (text[i] < '0' || text[i] > '9'))
 			return text[0] == '[' || memchr(text, '.', host.len) == NULL;
 	return true;
+}
+
+struct idem_bytes
+idem_http_read_host(struct idem_bytes value, char *out)
+{
+	const char *text = value.data;
+	size_t len = 0;
+
+	for (; len < value.len && text[len] != ':' && text[len] != ','; len++)
+		out[len] = idem_ascii_lower(text[len]);
+	return (struct idem_bytes){out, len - (len > 0 && out[len - 1] == '.')};
 }
 
 struct idem_bytes

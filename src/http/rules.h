@@ -152,15 +152,20 @@ struct idem_http_sender {
 	struct idem_bytes key;       /* as the client has sent it */
 	struct idem_bytes whole_key; /* with its namespace */
 	struct idem_bytes host;      /* in lower case, without a port */
-	bool is_verified;
-	bool has_outer; /* it is another Idem */
+	bool is_verified;            /* its scope, and its former one if it has one */
+	bool has_outer;              /* it is another Idem */
 };
 
 /* Returns the arguments of idem_guard_set_pin().  *ret_text points into what the sender points to. */
 enum idem_pin_kind idem_http_choose_pin(const struct idem_http_rules *rules,
                                         const struct idem_http_sender *sender, struct idem_bytes *ret_text);
 
-/* Returns the part of a host that could tell tenants apart.  It is empty for an address. */
+/* Writes the first host of a Host or X-Forwarded-Host in lower case, without a port.  out has value.len
+ * bytes. */
+struct idem_bytes idem_http_read_host(struct idem_bytes value, char *out);
+
+/* Returns the part of a host that could tell tenants apart.  For an address it is empty, and X-Forwarded-Host
+ * counts instead. */
 struct idem_bytes idem_http_name_tenant(struct idem_bytes host);
 
 /* ---- next.c ---- */

@@ -26,6 +26,13 @@ idem_detector_add_setting(struct idem_detector *detector, enum idem_identity par
 		detector->digests[part] = (uint32_t)idem_bytes_mix(SEED ^ detector->digests[part], text);
 }
 
+void
+idem_detector_add_body_mode(struct idem_detector *detector, enum idem_body_mode mode)
+{
+	idem_detector_add_setting(detector, IDEM_IDENTITY_FINGERPRINT,
+	                          (struct idem_bytes){&(uint8_t){(uint8_t)mode}, 1});
+}
+
 /* Such as "17" or "ch_3Mt8a4", but not "v2". */
 static bool
 is_id(struct idem_bytes segment)
@@ -46,11 +53,12 @@ find_due_time(const struct idem_detector *detector, const struct idem_route_pin 
 
 bool
 idem_detector_prepare_pin(const struct idem_detector *detector, struct idem_bytes host,
-                          struct idem_bytes target, int64_t now, struct idem_route_pin *pin)
+                          struct idem_bytes method, struct idem_bytes target, int64_t now,
+                          struct idem_route_pin *pin)
 {
 	struct digests digests = {.host = detector->host};
 
-	pin->path = idem_bytes_mix(SEED, idem_http_name_tenant(host));
+	pin->path = idem_bytes_mix(idem_bytes_mix(SEED, method), idem_http_name_tenant(host));
 	for (struct idem_bytes path = idem_bytes_split(&target, '?'); path.len > 0;) {
 		struct idem_bytes segment = idem_bytes_split(&path, '/');
 

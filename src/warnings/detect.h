@@ -29,6 +29,7 @@ struct idem_route_signs {
 	atomic_long key_balance;                                 /* see keyless.c */
 	atomic_ulong returned_ids;                               /* those that came again with another body */
 	char claim[IDEM_SUBJECT_SIZE];                           /* the first that has suggested a tenant */
+	atomic_bool has_tenant_header;                           /* so every request is examined */
 	atomic_ulong replayed_errors, last_answer, same_answers; /* see outcomes.c */
 };
 
@@ -120,9 +121,13 @@ void idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outc
 void idem_detector_add_setting(struct idem_detector *detector, enum idem_identity part,
                                struct idem_bytes text);
 
+/* Adds how bodies count in the fingerprint. */
+void idem_detector_add_body_mode(struct idem_detector *detector, enum idem_body_mode mode);
+
 /* Fills in a zeroed pin, and tells whether the request's guard is to write it.  now is in Unix seconds. */
 bool idem_detector_prepare_pin(const struct idem_detector *detector, struct idem_bytes host,
-                               struct idem_bytes target, int64_t now, struct idem_route_pin *pin);
+                               struct idem_bytes method, struct idem_bytes target, int64_t now,
+                               struct idem_route_pin *pin);
 
 struct idem_store_facts {
 	const struct store_uri *uri;

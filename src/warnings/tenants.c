@@ -81,8 +81,10 @@ examine_headers(const struct idem_facts *facts, uint64_t scope)
 	for (size_t i = 0; i < fields.count; i++) {
 		struct idem_field field = fields.all[i];
 
-		if (suggests_tenant(field.name) &&
-		    had_other_tenant(facts, true, idem_bytes_mix(scope, field.name), field.value))
+		if (!suggests_tenant(field.name))
+			continue;
+		facts->detector->signs->has_tenant_header = true;
+		if (had_other_tenant(facts, true, idem_bytes_mix(scope, field.name), field.value))
 			facts->warn(facts->request, IDEM_WARN_HEADER_IGNORED, field.name);
 	}
 }
@@ -120,8 +122,6 @@ examine_sample(const struct idem_facts *facts, uint64_t scope)
 {
 	enum idem_host host = facts->detector->host;
 
-	if (!facts->has_namespace)
-		examine_headers(facts, scope);
 	if (host == IDEM_HOST_MODULE && facts->caller.data != NULL)
 		examine_issuer(facts);
 	if ((host & IDEM_HOSTS_NODE) != 0 &&
@@ -132,6 +132,7 @@ examine_sample(const struct idem_facts *facts, uint64_t scope)
 void
 idem_detect_tenants(const struct idem_facts *facts, bool is_execution)
 {
+	bool is_sample = is_execution && idem_detector_samples(facts->detector);
 	uint64_t scope, key;
 
 	memcpy(&scope, facts->id->b, sizeof scope);
@@ -139,7 +140,9 @@ idem_detect_tenants(const struct idem_facts *facts, bool is_execution)
 	scope ^= facts->store;
 	key ^= facts->store;
 	examine_host(facts, is_execution, key);
-	if (is_execution && idem_detector_samples(facts->detector))
+	if (!facts->has_namespace && (is_sample || facts->detector->signs->has_tenant_header))
+		examine_headers(facts, scope);
+	if (is_sample)
 		examine_sample(facts, scope);
 	if (facts->caller.data != NULL)
 		examine_claims(facts, is_execution, scope, ~key);

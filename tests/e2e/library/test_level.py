@@ -50,7 +50,7 @@ ROWS = [
     *((f"a {method} with a key", [step(method=method)] * 2, ["201"] * 2, ["201", REPLAYED]) for method in ("PUT", "DELETE")),
     ("a PUT without a key or a caller", [step(None, None, method="PUT")] * 2, ["201"] * 2, None),
     ("another tenant", [invoice("a.example"), invoice("b.example"), invoice("a.example")], ["201", REPLAYED, REPLAYED], ["201", CHANGED, REPLAYED]),
-    ("another address", [invoice(host) for host in ("a.example", "WWW.a.example:81", "10.0.0.2", "[::1]:80", "replica-2")], ["201", *[REPLAYED] * 4], None),
+    ("another address", [invoice(host) for host in ("a.example", "WWW.a.example:81", "10.0.0.2", "[::1]:80", "replica-2", "idem-1.idem.shop.svc")], ["201", *[REPLAYED] * 5], None),
     ("an alias with a random key", [step(), step(host="b.example")], ["201", REPLAYED], None),
     ("another tenant after a 429", [invoice(host, target="/a?status=429") for host in ("a.example", "b.example")], ["429"] * 2, None),
     ("a redirect after the work", [step(target=redirect(DONE))] * 2, ["307"] * 2, ["307", "307 replayed"]),
@@ -166,6 +166,22 @@ def test_one_of_three_racing_tokens_executes(guarded, tally, tmp_path):
 def test_settings_decide_what_a_new_credential_means(guarded, directives, key, second):
     gateway, key = guarded(directives), key.replace("UUID", str(uuid.uuid4()))
     assert [describe(send(gateway, key, token=token)) for token in "ab"] == ["201", second]
+
+
+def test_a_refused_retry_does_not_run_when_the_scope_is_cured(guarded):
+    same = LEVEL + "idempotency_fingerprint $args;"
+    gateway, key = guarded(same + """location /cured { idempotency keys; proxy_pass http://unix:/nonexistent;
+        idempotency_scope $host verified; idempotency_former_scope $http_authorization; }"""), str(uuid.uuid4())
+    assert describe(send(gateway, key)) == "201"
+    assert [describe(send(gateway, key, token=token, target="/cured?status=201")) for token in ("two", "one")] == [CHANGED, REPLAYED]
+
+
+@pytest.mark.parametrize("kind", ["module", "adapter", NODE])
+def test_behind_a_proxy_the_forwarded_host_counts(start, kind):
+    host = start(kind, "0.5")
+    assert [describe(request(host, DONE, "invoice-1", headers=[("Authorization", "a"), ("Host", name), ("X-Forwarded-Host", forwarded)]))
+            for name, forwarded in [("10.0.0.1", "a.example"), ("10.0.0.1", "b.example"), ("b.example", "a.example"), ("api", "A.example:443, c")]] == [
+        "201", CHANGED, CHANGED, REPLAYED]
 
 
 def test_a_contract_never_says_that_the_first_callers_request_was_rejected(guarded):
