@@ -28,6 +28,7 @@ struct client {
 	bool guest;                   /* the loop is another one's */
 	char reason[REASON_MAX];      /* the last that the store had to say */
 	uint64_t unreadable;          /* cells that a scan found and nobody can read: it is said which */
+	bool scans_pins;              /* client_scan() shows them: engine/pin.h */
 };
 
 /* The URI must outlive the client, and its timeout comes first.  False: said on stderr why not. */

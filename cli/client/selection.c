@@ -50,7 +50,7 @@ selection_count_cause(const struct batch_list *keys, size_t first)
 }
 
 struct deletion {
-	const struct selected *keys;
+	struct selected *keys;
 	struct progress progress;
 	size_t deleted, tried;
 	int status;
@@ -71,16 +71,16 @@ ended(void *data, size_t number, const struct idem_io *io)
 {
 	struct deletion *deletion = data;
 
-	(void)number;
 	if (deletion->status == IDEM_OK)
 		deletion->status = io->status;
-	deletion->deleted += io->status == IDEM_OK && io->applied;
+	deletion->keys[number].is_deleted = io->status == IDEM_OK && io->applied;
+	deletion->deleted += deletion->keys[number].is_deleted;
 	progress_show(&deletion->progress, ++deletion->tried);
 	return deletion->status == IDEM_OK;
 }
 
 int
-selection_delete(const struct batch_list *keys, struct client *client, const char *done, size_t *ret_count)
+selection_delete(struct batch_list *keys, struct client *client, const char *done, size_t *ret_count)
 {
 	struct deletion deletion = {.keys = keys->items};
 	const struct batch batch = {client, prepare, ended, &deletion};

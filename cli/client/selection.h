@@ -9,6 +9,7 @@ struct selected {
 	char cause[IDEM_CAUSE_SIZE]; /* empty unless it is in doubt */
 	struct idem_id id;
 	struct idem_tag tag;
+	bool is_deleted;
 };
 
 /* Returns false, and says why, if memory is short. */
@@ -21,7 +22,6 @@ void selection_sort(struct batch_list *keys);
 size_t selection_count_cause(const struct batch_list *keys, size_t first);
 
 /* Deletes the unchanged keys.  done names the progress bar.  Returns an exit code, and always the count. */
-int selection_delete(const struct batch_list *keys, struct client *client, const char *done,
-                     size_t *ret_count);
+int selection_delete(struct batch_list *keys, struct client *client, const char *done, size_t *ret_count);
 
 #endif

@@ -141,7 +141,7 @@ after_read(struct item *item)
 static enum stage
 after_write(struct item *item)
 {
-	if (item->to.applied && item->transfer->to->keyring != NULL &&
+	if (item->to.applied && !idem_id_is_pin(&item->id) && item->transfer->to->keyring != NULL &&
 	    idem_payload_key_name(item->from.seen.payload) != NULL)
 		item->transfer->counts->undecrypted++;
 	if (item->to.applied)

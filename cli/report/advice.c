@@ -157,7 +157,7 @@ report_advise(struct report *report, const struct words *observed, bool for_ngin
 	report_make_rules(report);
 	list_gaps(report);
 	report->command = write_command(report, observed);
-	refused = report->outages + report->held_back + report->turned_away;
+	refused = report->outages + report->held_back + report->turned_away + report->changed_callers;
 	report->instruction = pool_printf(
 		"This refuses %s of the logged requests. It guards %s of the %s with a key, and prevents %s "
 		"of %s. %s",

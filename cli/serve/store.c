@@ -83,10 +83,12 @@ bool
 serve_choose_store(struct serve *serve)
 {
 	const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+	const char *chosen = serve_find_set(serve, "idempotency_local_store");
 
 	if (serve->store != NULL)
 		return make_paths_absolute(serve);
-	if (idem_runs_in_kubernetes() && strcmp(serve_find_default(serve, "local_store"), "refuse") == 0) {
+	if (idem_runs_in_kubernetes() &&
+	    strcmp(chosen != NULL ? chosen : serve_find_default(serve, "local_store"), "refuse") == 0) {
 		say("under Kubernetes, each pod would have its own default store and execute each key again: "
 		    "pass --store with Redis or PostgreSQL, or for a single pod --store lmdb:DIRECTORY");
 		return false;

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 	"net/http"
+	"sync"
 )
 
 // COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
@@ -92,11 +93,16 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	}
 }
 
+// A handler that rolls back by itself looks the same, so the warning is given once.
+var warnOnce sync.Once
+
 // warnIfEnded rolls back after a failure, and reports work that may have committed before it.
 func (o Options) warnIfEnded(tx *sql.Tx, r *http.Request) {
 	if !o.Guard && errors.Is(tx.Rollback(), sql.ErrTxDone) && r.Context().Err() == nil {
-		log.Printf("idem: %s %q ended its transaction and then failed; if it committed, a retry repeats its work: "+
-			"set Options.Guard [commit-unguarded]", r.Method, r.URL.Path)
+		warnOnce.Do(func() {
+			log.Printf("idem: %s %q ended its transaction and then failed; if it committed, a retry repeats its work: "+
+				"set Options.Guard [commit-unguarded]", r.Method, r.URL.Path)
+		})
 	}
 }
 

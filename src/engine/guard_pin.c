@@ -10,7 +10,7 @@
  *            (it is gone, or refused)
  *
  * A pin is rewritten even if it names the own cell already.  Otherwise a rival that had seen that cell absent
- * could still take the pin.  Nothing removes a pin, and one that names an absent cell means nothing.  So a
+ * could still take the pin.  No guard removes a pin, and one that names an absent cell means nothing.  So a
  * crash or a late write at any step can leave a doubt, but never lets two scopes execute.
  *
  * A host's pin is found by the key's id.  A first attempt writes it, and every other use of the key reads it.
@@ -189,6 +189,15 @@ hash(uint8_t purpose, const uint8_t fixed[IDEM_SHA256_LEN], struct idem_bytes te
 	       idem_sha256_end(&sha, digest) == IDEM_OK;
 }
 
+bool
+idem_pin_name_for_host(const struct idem_id *key, struct idem_id *ret_pin)
+{
+	if (!hash('H', key->b, (struct idem_bytes){"", 0}, ret_pin->b))
+		return false;
+	memcpy(ret_pin->b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2);
+	return true;
+}
+
 static bool
 name_pin(struct idem_guard *guard)
 {
@@ -198,7 +207,7 @@ name_pin(struct idem_guard *guard)
 
 	pin->seen_tag = (struct idem_tag){0};
 	if (guard->pin_kind == IDEM_PIN_HOST) {
-		named = hash('H', id->b, (struct idem_bytes){"", 0}, pin->id.b) &&
+		named = idem_pin_name_for_host(id, &pin->id) &&
 		        hash('N', id->b, guard->pin_text, pin->owner.b);
 	} else {
 		named = hash(guard->pin_kind == IDEM_PIN_CALLER ? 'C' : 'I', guard->op.fingerprint.b,

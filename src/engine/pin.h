@@ -29,6 +29,9 @@ idem_id_is_pin(const struct idem_id *id)
 	return memcmp(id->b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2) == 0;
 }
 
+/* Makes the id of a key's pin for its host.  A caller's pin has the key's id as its fingerprint instead. */
+bool idem_pin_name_for_host(const struct idem_id *key, struct idem_id *ret_pin) IDEM_MUST_CHECK;
+
 /*
  * Gives the guard a pin, before begin().  text is the whole key for a caller's pin, and otherwise the host.
  * It must stay valid until the guard is freed.  A request that the pin refuses gets IDEM_MISMATCH.

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../../engine/pin.h"
 #include "unfinished.h"
 
 /* Removed in each transaction besides: twice what it can add, so that the store shrinks under any load. */
@@ -216,6 +217,7 @@ write_cell(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *op,
 
 	if (op->write.state == IDEM_ABSENT) {
 		rc = found->there ? idem_lmdb_remove(env, txn, found) : 0;
+		meta->pins -= meta->pins > 0 && found->there && idem_id_is_pin(&op->id);
 	} else {
 		if (!idem_lmdb_room_take(env, op, !found->live)) {
 			op->status = IDEM_E_FULL;

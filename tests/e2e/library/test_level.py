@@ -288,7 +288,7 @@ def test_under_kubernetes_idem_serve_has_no_default_store(monkeypatch):
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
     words = ["serve", "-u", "http://127.0.0.1:1", "--print-config", "--defaults"]
     idem(*words, "0.5", code=2)
-    assert "--store" in idem.said
+    assert "--store" in idem.said and "lmdb:" in idem(*words, "0.5", "--set", "local_store=allow")
     assert "lmdb:" in idem(*words, "0.4") and "lmdb:" in idem(*words, "0.5", "--store", "lmdb:/data")
 
 
@@ -309,3 +309,15 @@ def test_operators_are_warned_of_equal_keys_and_of_a_young_doubt(guarded):
         assert ("several callers" in idem.said) == (token == "b")
     idem("resolve", "-s", uri(gateway), "--retry", "--yes", "--scope", "a", "order-1")
     assert "may still be running" in idem.said
+
+
+@pytest.mark.disk_only
+def test_a_purge_frees_the_room_of_pins_and_keeps_those_of_other_keys(guarded, tmp_path):
+    store, kept = f"lmdb:{tmp_path}/small?size=1m&sync=process", str(uuid.uuid4())
+    gateway, counts = guarded(LEVEL, http=f"idempotency_store keys {store};"), []
+    send(gateway, kept, token="kept")
+    for _ in range(2):
+        counts.append(next(n for n in range(5000) if send(gateway, f"{uuid.uuid4()}{'-1' * (n % 2)}").status != 201))
+        idem("purge", "--yes", "--scope", "one", store)
+    assert counts[1] > 0.9 * counts[0] and describe(send(gateway, kept)) == CHANGED
+    assert "1 key is stored" in idem("doctor", store, code=None)
