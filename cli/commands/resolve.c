@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "admin/causes.h"
 #include "client/selection.h"
@@ -13,7 +14,7 @@
 
 #define DAY_MS 86400000
 
-/* The request of a younger doubt may well be running, so even a script is warned. */
+/* The request of a younger doubt may well be running, so a person is warned even with --yes. */
 #define YOUNG_MS 600000
 
 static struct {
@@ -147,7 +148,7 @@ resolve(struct context *context, const struct idem_cell *cell)
 		say("if that response came from the backend, the request will be executed a second time");
 	if (options.dry_run)
 		return rehearse(context, cell);
-	if (!options.yes || cell->age_ms < YOUNG_MS)
+	if (!options.yes || (cell->age_ms < YOUNG_MS && isatty(STDERR_FILENO) == 1))
 		show_risk(cell);
 	return agreed(options.yes, "Mark the request as not executed, and execute the next retry?")
 	               ? command_replace_cell(context, cell, &nothing, "resolved")
