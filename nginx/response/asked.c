@@ -126,7 +126,8 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
         ngx_log_error(NGX_LOG_ERR, ask->request->connection->log, 0,
                       "idempotency: status %ui from \"ask=%V\" does not prove "
                       "that nothing was executed; check that the route exists, "
-                      "and let it send \"" IDEM_OUTCOME_FIELD ": not-executed\"",
+                      "and let it send "
+                      "\"" IDEM_OUTCOME_FIELD ": not-executed\"",
                       (ngx_uint_t) ask->evidence.status, &ask->conf->ask.path);
     }
 }

@@ -223,7 +223,8 @@ ngx_http_idempotency_copy_list(ngx_list_t *list,
         fields[*n].name = name;
         fields[*n].value = ngx_http_idempotency_bytes(&h->value);
 
-        if (conf == NULL || !idem_http_hides_session(&conf->rules, fields[*n])) {
+        if (conf == NULL || !idem_http_hides_session(&conf->rules, fields[*n]))
+        {
             (*n)++;
         }
     }

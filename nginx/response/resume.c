@@ -1,7 +1,7 @@
 
 /*
- * Fits the body of a replay to its client: it begins after the Last-Event-ID, and
- * has a coding that the client accepts.
+ * Fits the body of a replay to its client: it begins after the Last-Event-ID,
+ * and has a coding that the client accepts.
  */
 
 

@@ -277,7 +277,7 @@ ngx_http_idempotency_make_rules(ngx_conf_t *cf,
     rules->hides_sessions = conf->hides_sessions;
     rules->keys_are_random = conf->keys_are_random;
 
-    /* a webhook's sender repeats an event until it is accepted, for each host */
+    /* a webhook's sender would repeat a refused event for days */
 
     rules->pins_callers = conf->pins_callers && !conf->key_space_body;
     rules->pins_hosts = conf->pins_hosts && !conf->key_space_body;

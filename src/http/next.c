@@ -20,7 +20,7 @@ follow_mismatch(const struct idem_http_claim *claim, struct idem_problem *ret_pr
 	static const char too_long[] = "This key was used before for a different request. A body above 1 MB "
 				       "is not read as JSON: a retry must repeat it byte for byte.";
 	static const char other_host[] = "This key was already sent to another host of this service. If that "
-	                                 "was this operation, retry it there, and not with a new key.";
+					 "was this operation, retry it there, and not with a new key.";
 
 	if (claim->refusing_pin != IDEM_PIN_NONE)
 		return idem_http_refuse(IDEM_PROBLEM_CALLER_CHANGED,
