@@ -359,10 +359,12 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
                    "A request that says when it was first sent needs a key.");
     }
 
-    if (ctx->keyless && found->detail) {
+    if (ctx->keyless && found->detail
+        && !ctx->conf->silenced->has[IDEM_WARN_KEY_UNREADABLE])
+    {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: a request passes unguarded, because no key "
-                      "is read from %s: %s",
+                      "is read from %s: %s [key-unreadable]",
                       ngx_http_idempotency_body_too_long(r)
                       ? "a body above 1 MB" : "it", found->detail);
     }

@@ -415,6 +415,7 @@ ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
     whoami->works = 1;
 
     if (!whoami->guest_logged
+        && !ctx->conf->silenced->has[IDEM_WARN_WHOAMI_GUEST]
         && (ngx_http_idempotency_find_credential(ctx->request) == NULL
             || ngx_http_idempotency_is_among(user, &guests)))
     {
@@ -425,7 +426,7 @@ ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
                       "guest, by that name or for lack of a cookie, "
                       "Authorization and API key; if all guests have "
                       "one \"%V\", they can get each other's responses, so use "
-                      "one that guests lack",
+                      "one that guests lack [whoami-guest]",
                       &whoami->target.path, &whoami->name);
     }
 

@@ -48,10 +48,15 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
         ngx_http_idempotency_check_upstream(cf, clcf, type);
     }
 
-    ngx_http_idempotency_check_error_pages(cf, clcf);
-    ngx_http_idempotency_check_statuses(cf, conf, &clcf->name);
+    if (!conf->silenced->has[IDEM_WARN_SECOND_BACKEND]) {
+        ngx_http_idempotency_check_error_pages(cf, clcf);
+    }
 
-    if (!conf->clean_close) {
+    if (!conf->silenced->has[IDEM_WARN_LISTS_COUPLED]) {
+        ngx_http_idempotency_check_statuses(cf, conf, &clcf->name);
+    }
+
+    if (!conf->clean_close && !conf->silenced->has[IDEM_WARN_OLD_HTTP]) {
         ngx_http_idempotency_check_version(cf, clcf);
     }
 
@@ -161,7 +166,8 @@ ngx_http_idempotency_check_version(ngx_conf_t *cf,
         ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                       "\"proxy_pass\" speaks HTTP/1.0 in guarded location "
                       "\"%V\", so a body without a length may be truncated and "
-                      "is not recorded; set \"proxy_http_version 1.1\"",
+                      "is not recorded; set \"proxy_http_version 1.1\" "
+                      "[old-http]",
                       &clcf->name);
     }
 }
@@ -200,7 +206,8 @@ ngx_http_idempotency_check_error_pages(ngx_conf_t *cf,
         {
             ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                           "\"error_page %i ... %V\" may send a request to a "
-                          "second backend in guarded location \"%V\"",
+                          "second backend in guarded location \"%V\" "
+                          "[second-backend]",
                           page[i].status, &page[i].value.value, &clcf->name);
             return;
         }

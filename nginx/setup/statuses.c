@@ -325,7 +325,8 @@ ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
         ngx_log_error(NGX_LOG_WARN, cf->log, 0,
                       "status 503 releases its key in guarded location \"%V\" "
                       "in spite of \"idempotency_unknown%s\", add 503 to "
-                      "that list or set \"idempotency_retryable\"", location,
+                      "that list or set \"idempotency_retryable\" "
+                      "[lists-coupled]", location,
                       ngx_http_idempotency_listed(conf->unknown,
                                                   IDEM_STATUS_CLASS + 5)
                       ? " 5xx" : "");

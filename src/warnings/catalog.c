@@ -485,6 +485,11 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 	},
 	[IDEM_WARN_SENT_PAST] = {.code = "sent-past", .node = ""},
 	[IDEM_WARN_RESULT_NOT_KEPT] = {.code = "result-not-kept", .node = ""},
+	[IDEM_WARN_KEY_UNREADABLE] = {.code = "key-unreadable", .gateway = ""},
+	[IDEM_WARN_WHOAMI_GUEST] = {.code = "whoami-guest", .gateway = ""},
+	[IDEM_WARN_SECOND_BACKEND] = {.code = "second-backend", .gateway = ""},
+	[IDEM_WARN_OLD_HTTP] = {.code = "old-http", .gateway = ""},
+	[IDEM_WARN_LISTS_COUPLED] = {.code = "lists-coupled", .gateway = ""},
 };
 /* clang-format on */
 

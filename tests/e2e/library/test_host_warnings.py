@@ -224,6 +224,6 @@ def test_a_report_that_blocks_stops_no_other_request(start):
 
 def test_an_unknown_code_is_refused_with_the_known_ones(nginx):
     code, said = nginx("idempotency_silence token-expired;", run=False).test()
-    assert code != 0 and "token-expires, often-empty" in said
+    assert code != 0 and "token-expires, often-empty" in said and "lists-coupled" in said
     done = subprocess.run([PROGRAM, "threads", "0", "memory:", "silence=token-expired"], input="", capture_output=True, text=True, check=False)
     assert done.returncode != 0 and "token-expires, often-empty" in done.stderr
