@@ -61,33 +61,34 @@ function wrapErrorHandlers(stack) {
 
 /** @param {any} req */
 function watchApplication(req) {
+  wrapErrorHandlers(req.route?.stack);
   for (let { app } = req; app; app = app.parent) {
     const stack = (app._router ?? app.router)?.stack;
-    if (Array.isArray(stack) && !searched.has(stack)) app.use(passOn); // for Express's own handler
+    if (Array.isArray(stack) && searched.get(stack) !== stack.length) app.use(passOn); // for Express's own handler
     wrapErrorHandlers(stack);
   }
 }
 
 /**
  * Express shows middleware no error of a later handler, so the application's error handlers report them.
- * The request may yet reach a mounted application, which shows when it gets its route.
+ * The request may yet reach a mounted application, which shows when it sets req.next.
  * @type {(req: any, execution: Execution) => void}
  */
 function expectExpressErrors(req, execution) {
-  let { route } = req;
   expectErrors(req, execution);
   watchApplication(req);
-  wrapErrorHandlers(route?.stack);
-  Object.defineProperty(req, "route", {
-    configurable: true,
-    enumerable: true,
-    get: () => route,
-    set(next) {
-      route = next;
-      watchApplication(req);
-      wrapErrorHandlers(route?.stack);
-    },
-  });
+  for (const name of ["route", "next"]) {
+    let value = req[name];
+    Object.defineProperty(req, name, {
+      configurable: true,
+      enumerable: true,
+      get: () => value,
+      set(next) {
+        value = next;
+        watchApplication(req);
+      },
+    });
+  }
 }
 
 module.exports = { expectErrors, expectExpressErrors, noteError };

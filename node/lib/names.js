@@ -11,7 +11,7 @@ const TRUST = new Map([
 /** @type {Scope} */
 const NO_SCOPE = { name: "", trust: 0 };
 const CREDENTIAL_NAME = /token|secret|session|key|password|jwt|^(sid|jti)$/i;
-const NAME_MAX = 255;
+const NAME = /^[^\t\n]{1,255}$/;
 
 // What a template makes of a missing value. "null" must be a whole part, because names such as "dev-null" are common.
 const MISSING_CREDENTIAL = /^([Bb]earer|[Tt]oken) (undefined|null)$/;
@@ -67,28 +67,32 @@ function toScope(name, value) {
   return { name: joinParts(name, keys && trust ? value[keys[0]] : value), trust: trust ?? 0 };
 }
 
+/** @param {unknown[]} values */
+function joinNames(values) {
+  return values
+    .filter((value) => ["string", "number", "bigint"].includes(typeof value) && NAME.test(String(value)))
+    .join("\n");
+}
+
 /**
- * Returns the names of the user and the account that logins usually leave in a request, one in each line.
+ * Returns what logins usually leave in a request, one name in each line: the user's ids, a tab, and other names such as the account's.
  * @param {any} request
  */
 function findUser(request) {
   const { session, auth } = request;
-  const user = request.user ?? auth?.payload ?? auth ?? session?.user ?? request.res?.locals?.user;
-  const names = [
+  const user = request.user ?? auth?.payload ?? auth ?? session?.user;
+  const ids = [
     user,
     user?.id,
+    user?.sub,
+    user?.uid,
+    user?.userId,
     user?._id?.toString?.(),
-    request.userId,
     session?.userId,
     session?.user_id,
-    session?.uid,
   ];
-  if (typeof user === "object" && user !== null) {
-    for (const key of Object.keys(user)) if (!CREDENTIAL_NAME.test(key)) names.push(user[key]);
-  }
-  return names
-    .filter((name) => ["string", "number", "bigint"].includes(typeof name) && String(name).length <= NAME_MAX)
-    .join("\n");
+  const keys = typeof user === "object" && user !== null ? Object.keys(user) : [];
+  return `${joinNames(ids)}\t${joinNames(keys.filter((key) => !CREDENTIAL_NAME.test(key)).map((key) => user[key]))}`;
 }
 
 module.exports = { NO_SCOPE, findUser, toName, toScope };

@@ -154,7 +154,7 @@ struct idem_head {
 	struct idem_fields fields;
 	struct idem_bytes line; /* the method, a space and the target */
 	struct idem_scope scope, former_scope;
-	struct idem_bytes user; /* names from the program's login, one in each line */
+	struct idem_bytes user; /* from the program's login: lines of ids, a tab, and lines of other names */
 
 	/* What the program has computed.  Those without data have their defaults. */
 	struct idem_bytes key, operation, label;

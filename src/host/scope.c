@@ -156,12 +156,14 @@ is_from_request(const struct idem_head *head, struct idem_bytes scope)
 	return false;
 }
 
-/* The login counts first, because analytics keep a user's id in a cookie. */
+/* A user's id counts first, because analytics keep it in a cookie.  Guests can have the other names, too. */
 static struct idem_caller
 guess_caller(const struct idem_head *head, struct idem_bytes scope)
 {
-	for (struct idem_bytes names = head->user; names.len > 0;) {
-		struct idem_bytes name = idem_bytes_split(&names, '\n');
+	struct idem_bytes others = head->user, ids = idem_bytes_split(&others, '\t');
+
+	while (ids.len > 0) {
+		struct idem_bytes name = idem_bytes_split(&ids, '\n');
 
 		if (has_word(scope, name))
 			return (struct idem_caller){IDEM_TRUST_VERIFIED, IDEM_ORIGIN_LOGIN,
@@ -170,6 +172,10 @@ guess_caller(const struct idem_head *head, struct idem_bytes scope)
 	}
 	if (is_from_request(head, scope))
 		return (struct idem_caller){IDEM_TRUST_VERIFIED, IDEM_ORIGIN_REQUEST, .is_verified = false};
+	while (others.len > 0)
+		if (idem_bytes_equal(scope, idem_bytes_split(&others, '\n')))
+			return (struct idem_caller){IDEM_TRUST_VERIFIED, IDEM_ORIGIN_LOGIN,
+			                            .is_verified = true};
 	return (struct idem_caller){IDEM_TRUST_VERIFIED, IDEM_ORIGIN_COMPUTED,
 	                            .is_verified = scope.len < SECRET_MIN};
 }

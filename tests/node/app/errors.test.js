@@ -29,7 +29,7 @@ const translate = (_error, _req, res, _next) => res.sendStatus(403);
 const FORMS = {
   "a route that translates": (idem, work) => express("express").post("/", idem.guard(), work, translate),
   "middleware without a route": (idem, work) => express("express").use(idem.guard(), work),
-  "a mounted application that translates": (idem, work) => express("express").use(idem.guard(), express("express").post("/", work).use(translate)),
+  "a mounted application that translates": (idem, work) => express("express").use(idem.guard(), express("express").use(work, translate)),
   "guard()": (idem, work) => express("express").post("/", idem.guard(), work),
   "app.use()": (idem, work) => express("express").use(idem.guard()).use(require("express").Router().post("/", work)),
   "Express 4": (idem, work) => express("express4").post("/", idem.guard(), (_req, _res, next) => work().catch(next)),

@@ -46,6 +46,7 @@ const GUESTS = {
   "a converted cookie": [(req) => req.user?.id ?? Number(req.cookies.guest), PASSPORT, { Cookie: "guest=4.2e1" }],
   "a session beside it": [(req) => req.session?.userId ?? req.cookies.guest, { ...PASSPORT, "X-Password": "session" }, { Cookie: "guest=42" }],
   "a header in a list": [(req) => [req.account ?? req.get("X-Cart-Id"), "acme"], OWN, { "X-Cart-Id": "42" }],
+  "a user object of its own": [(req) => ["acme", (req.user ??= { tenant: "acme", guest: "42" }).id ?? req.cookies.guest], PASSPORT, { Cookie: "guest=42" }],
   "an encoded cookie": [(req) => req.account ?? req.cookies.guest, OWN, { Cookie: "guest=%342" }],
   "a header after a prefix": [(req) => `acme:${req.account ?? req.get("X-Guest")}`, OWN, { "X-Guest": "42" }],
   "a stripped token": [(req) => req.account ?? req.get("Authorization").slice(7), OWN, { Authorization: "Bearer 42" }],
