@@ -100,6 +100,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        key;      /* without quotes */
     ngx_str_t                        whole_key;  /* with its namespace */
     ngx_str_t                        host;     /* perhaps a forwarded one */
+    struct idem_fingerprint          twin;     /* see idem_http_make_twin() */
     enum idem_pin_kind               pin;
     struct idem_route_pin            route_pin;
     ngx_str_t                        codings;  /* its Accept-Encoding */
@@ -146,6 +147,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    repeated:1;      /* a field of the key reads "K,K" */
     unsigned    dated:1;
     unsigned    has_id:1;
+    unsigned    has_twin:1;
     unsigned    counted:1;       /* as running */
     unsigned    waiting:1;       /* for another execution */
 };

@@ -347,7 +347,8 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     idem_guard_set_former(ctx->guard, &former);
     idem_guard_set_trust(ctx->guard, ctx->trust, ctx->former_trust);
     idem_guard_set_target(ctx->guard,
-                          ngx_http_idempotency_bytes(&r->unparsed_uri));
+                          ngx_http_idempotency_bytes(&r->unparsed_uri),
+                          ctx->has_twin ? &ctx->twin : NULL);
 
     if (ctx->outer == NULL && !ctx->refused && ctx->lenient == NULL) {
         ngx_http_idempotency_set_pin(r, ctx);

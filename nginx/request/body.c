@@ -178,14 +178,10 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    if (ctx->conf->rules.keeps_redirects
-        && idem_http_add_slash_twin(bytes,
+    ctx->has_twin = ctx->conf->keeps_redirects
+                    && idem_http_make_twin(bytes,
                                    ngx_http_idempotency_bytes(&r->unparsed_uri),
-                                   ctx->body, former)
-           != IDEM_OK)
-    {
-        return NGX_ERROR;
-    }
+                                   ctx->body, &ctx->twin);
 
     ngx_http_idempotency_body_free(ctx);
 

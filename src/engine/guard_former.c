@@ -16,8 +16,8 @@ equal(const struct idem_fingerprint *a, const struct idem_fingerprint *b)
 	return memcmp(a->b, b->b, sizeof a->b) == 0;
 }
 
-static bool
-is_this_request(const struct idem_guard *guard, const struct idem_cell *cell)
+bool
+idem_guard_is_this_request(const struct idem_guard *guard, const struct idem_cell *cell)
 {
 	const struct idem_former_fingerprints *former = &guard->former;
 
@@ -25,6 +25,8 @@ is_this_request(const struct idem_guard *guard, const struct idem_cell *cell)
 	for (size_t i = 0; i < former->count && i < sizeof former->each / sizeof former->each[0]; i++)
 		if (equal(&cell->fingerprint, &former->each[i]) && !idem_cell_is_correctable(cell))
 			return true;
+	if (guard->has_twin && equal(&cell->fingerprint, &guard->twin) && !idem_cell_is_correctable(cell))
+		return true;
 	return equal(&cell->fingerprint, &guard->op.fingerprint);
 }
 
@@ -50,7 +52,7 @@ idem_guard_match_former(struct idem_guard *guard)
 		io->applied = false;
 		io->seen.state = IDEM_ABSENT;
 	}
-	if (io->applied || io->seen.state == IDEM_ABSENT || !is_this_request(guard, &io->seen))
+	if (io->applied || io->seen.state == IDEM_ABSENT || !idem_guard_is_this_request(guard, &io->seen))
 		return false;
 	if (io->seen.state == IDEM_STORED && !equal(&io->seen.fingerprint, &io->write.fingerprint)) {
 		prepare_read(io);

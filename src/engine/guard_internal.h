@@ -94,7 +94,8 @@ struct idem_guard {
 	/* See guard_redirect.h. */
 	struct idem_bytes target;
 	uint64_t location; /* a hash, if the execution redirects */
-	bool redirects;
+	struct idem_fingerprint twin;
+	bool has_twin, redirects;
 	bool seeks_redirect; /* no record so far redirects to the target, so op.id may only be read */
 	uint8_t hops;
 
@@ -170,6 +171,9 @@ void idem_guard_timer_stop(struct idem_guard *guard);
  * response must be read first, and guard->io is that read.
  */
 bool idem_guard_match_former(struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/* Tells whether the cell has the request's fingerprint, a former one or its twin. */
+bool idem_guard_is_this_request(const struct idem_guard *guard, const struct idem_cell *cell);
 
 /* guard_former_id.c: the key under a former scope */
 

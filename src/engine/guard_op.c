@@ -202,8 +202,8 @@ step(struct idem_guard *guard)
 			guard->op.verdict = IDEM_LOST;
 			return false;
 		}
-		another = guard->former.count > 0 && !idem_guard_is_redirected_here(guard) &&
-		          idem_guard_match_former(guard);
+		another = (guard->former.count > 0 || guard->has_twin) &&
+		          !idem_guard_is_redirected_here(guard) && idem_guard_match_former(guard);
 	}
 	if (!another && !idem_step(&guard->op, io, io))
 		return follow_verdict(guard);

@@ -171,7 +171,7 @@ static bool
 may_have_executed(const struct idem_guard *guard, const struct idem_cell *cell)
 {
 	return cell->state != IDEM_ABSENT && !idem_cell_is_correctable(cell) &&
-	       memcmp(&cell->fingerprint, &guard->op.fingerprint, IDEM_FINGERPRINT_LEN) == 0;
+	       idem_guard_is_this_request(guard, cell);
 }
 
 /* ---- beginning ---- */
@@ -236,9 +236,16 @@ keep_payload(struct idem_guard *guard)
 	return true;
 }
 
+static void
+restart_timeout(struct idem_guard *guard)
+{
+	guard->op_until_ms = guard->env->loop->ops->now_ms(guard->env->loop) + guard->env->store_timeout_ms;
+}
+
 static bool
 begin_key_pin(struct idem_guard *guard)
 {
+	restart_timeout(guard);
 	if (guard->pin_kind == IDEM_PIN_NONE)
 		return admit(guard);
 	if (!name_pin(guard))
@@ -254,6 +261,7 @@ begin_route_pin(struct idem_guard *guard)
 {
 	struct idem_pin *pin = guard->pin;
 
+	restart_timeout(guard);
 	pin->id = (struct idem_id){0};
 	memcpy(pin->id.b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2);
 	memcpy(pin->id.b + IDEM_ID_LEN / 2, &guard->route_pin->path, sizeof guard->route_pin->path);
@@ -274,6 +282,7 @@ follow_route_write(struct idem_guard *guard)
 	route->was_reached |= io->status == IDEM_OK;
 	if (io->status != IDEM_OK || io->applied || route->had_earlier || io->seen.state == IDEM_ABSENT)
 		return begin_key_pin(guard);
+	restart_timeout(guard);
 	route->had_earlier = true;
 	route->earlier = io->seen.fingerprint;
 	guard->pin->seen_tag = io->seen.tag;
@@ -298,7 +307,6 @@ idem_guard_pin_begin(struct idem_guard *guard)
 	if (guard->pin == NULL || (!executes && !keep_payload(guard)))
 		return fail(guard, IDEM_E_NOMEM);
 	op->verdict = IDEM_UNDECIDED;
-	guard->op_until_ms = guard->env->loop->ops->now_ms(guard->env->loop) + guard->env->store_timeout_ms;
 	return executes && guard->route_pin != NULL ? begin_route_pin(guard) : begin_key_pin(guard);
 }
 

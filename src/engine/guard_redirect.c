@@ -28,8 +28,11 @@ hash_both(struct idem_bytes base, struct idem_bytes reference)
 }
 
 void
-idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target)
+idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target, const struct idem_fingerprint *twin)
 {
+	guard->has_twin = twin != NULL;
+	if (twin != NULL)
+		guard->twin = *twin;
 	guard->target = target;
 }
 

@@ -10,8 +10,12 @@
 
 #include <idem/guard.h>
 
-/* Gives the guard its request's target, before begin().  It must stay valid until the guard is freed. */
-void idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target);
+/*
+ * Gives the guard its request's target, before begin().  It must stay valid until the guard is freed.  twin
+ * is NULL, or a fingerprint that counts like a former one; it is copied.
+ */
+void idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target,
+                           const struct idem_fingerprint *twin);
 
 /*
  * Notes the Location of the redirect that the execution has answered.  False: it is the request's own

@@ -217,6 +217,7 @@ struct idem_exchange {
 	size_t body_len;
 	struct idem_guard_request request;
 	struct idem_former_fingerprints former_fingerprints;
+	struct idem_fingerprint twin;
 	struct idem_id former_id;
 	struct idem_caller caller, former_caller;
 	char label[IDEM_LABEL_MAX + 1]; /* with the first byte that is cut off */
@@ -224,6 +225,7 @@ struct idem_exchange {
 	char *host_text;
 	enum idem_pin_kind pin;
 	struct idem_route_pin route_pin;
+	bool has_twin;
 	bool has_outer; /* its client is another Idem */
 
 	/* What has happened. */

@@ -405,7 +405,7 @@ idem_exchange_begin(struct idem_exchange *exchange)
 	idem_guard_set_origin(exchange->guard, exchange->caller.origin, exchange->former_caller.origin);
 	if (exchange->head.former_scope.bytes.len > 0)
 		idem_guard_set_former_id(exchange->guard, &exchange->former_id);
-	idem_guard_set_target(exchange->guard, target);
+	idem_guard_set_target(exchange->guard, target, exchange->has_twin ? &exchange->twin : NULL);
 	set_pins(exchange, method, target);
 	exchange->limit.fire = time_out;
 	exchange->linger.fire = stop_lingering;

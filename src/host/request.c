@@ -166,8 +166,8 @@ idem_exchange_end_body(struct idem_exchange *exchange)
 		made = idem_fingerprint_add_former(operation, IDEM_BODY_FORM_RAW, idem_body_sha256(body),
 		                                   former) == IDEM_OK;
 	(void)idem_bytes_split(&target, ' ');
-	if (made && exchange->route->rules.keeps_redirects)
-		made = idem_http_add_slash_twin(operation, target, body, former) == IDEM_OK;
+	exchange->has_twin = made && exchange->route->rules.keeps_redirects &&
+	                     idem_http_make_twin(operation, target, body, &exchange->twin);
 	idem_body_free(body);
 	exchange->body = NULL;
 	return fail_unless(exchange, made);

@@ -64,23 +64,22 @@ idem_http_cut_label(struct idem_bytes label)
 	return len;
 }
 
-int
-idem_http_add_slash_twin(struct idem_bytes operation, struct idem_bytes target, const struct idem_body *body,
-                         struct idem_former_fingerprints *former)
+bool
+idem_http_make_twin(struct idem_bytes operation, struct idem_bytes target, const struct idem_body *body,
+                    struct idem_fingerprint *ret_twin)
 {
 	const char *text = operation.data;
 	char twin[TWIN_MAX];
 	size_t start = operation.len - target.len, end, kept;
 
 	if (target.len == 0 || target.len > operation.len || operation.len >= sizeof twin ||
-	    memcmp(text + start, target.data, target.len) != 0 ||
-	    former->count == sizeof former->each / sizeof *former->each)
-		return IDEM_OK;
+	    memcmp(text + start, target.data, target.len) != 0)
+		return false;
 	end = start + idem_bytes_split(&target, '?').len;
 	memcpy(twin, text, end);
 	twin[end] = '/';
 	kept = end > start && text[end - 1] == '/' ? end - 1 : end + 1;
 	memcpy(twin + kept, text + end, operation.len - end);
-	return idem_fingerprint_make((struct idem_bytes){twin, kept + operation.len - end}, body,
-	                             &former->each[former->count++]);
+	return idem_fingerprint_make((struct idem_bytes){twin, kept + operation.len - end}, body, ret_twin) ==
+	       IDEM_OK;
 }

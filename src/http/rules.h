@@ -121,11 +121,11 @@ size_t idem_http_cut_label(struct idem_bytes label);
 
 /*
  * After a redirect from /items to /items/, the key's record is that of the second, but a retry begins at the
- * first.  So if the operation ends with the target, this adds the fingerprint with or without that slash.
+ * first.  This makes the fingerprint with or without that slash.  False: there is none, as the
+ * operation does not end with the target.
  */
-int idem_http_add_slash_twin(struct idem_bytes operation, struct idem_bytes target,
-                             const struct idem_body *body,
-                             struct idem_former_fingerprints *former) IDEM_MUST_CHECK;
+bool idem_http_make_twin(struct idem_bytes operation, struct idem_bytes target, const struct idem_body *body,
+                         struct idem_fingerprint *ret_twin) IDEM_MUST_CHECK;
 
 /* ---- age.c ---- */
 

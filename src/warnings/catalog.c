@@ -361,6 +361,14 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		.cause = "the admin token has come over the network without TLS",
 		.gateway = "listen on loopback or with TLS, and replace the token (docs/admin.md)",
 	},
+	[IDEM_WARN_REDIRECT_COMMITTED] = {
+		.code = "redirect-committed",
+		.lead = "A client may be stuck: ",
+		.cause = "a handler with the claim has answered 307 or 308, and if it has recorded that, a "
+		         "client that follows gets key-reused",
+		.gateway = "answer 303 after the work",
+		.embedded = "Answer 303 after the work.",
+	},
 	[IDEM_WARN_STORE_TOO_SMALL] = {
 		.code = "store-too-small",
 		.lead = "The store ",

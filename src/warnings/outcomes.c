@@ -27,6 +27,9 @@ idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *
 	unsigned status = evidence->status;
 	enum idem_judgement outcome;
 
+	if (evidence->claim_sent && idem_http_is_kept_redirect(facts->rules, evidence) &&
+	    evidence->configured == IDEM_JUDGED_EXECUTED)
+		warn(facts, IDEM_WARN_REDIRECT_COMMITTED);
 	if (status < 204 || evidence->said != IDEM_JUDGED_NONE || evidence->configured != IDEM_JUDGED_NONE)
 		return;
 	outcome = idem_judge(&facts->rules->outcomes, evidence);

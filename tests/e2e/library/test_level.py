@@ -1,5 +1,6 @@
 """One table of ordinary mistakes, for every host. With level 0.5 alone they are harmless, and with 0.4 all is as released."""
 import concurrent.futures
+import contextlib
 import json
 import os
 import subprocess
@@ -16,6 +17,7 @@ from harness.node import NodeService
 from harness.outcomes import describe
 from harness.status import LOCATION, status
 from harness.stores import STORE
+from harness.transactions import RETRY, TARGET, Execution
 from harness.wait import wait_until
 
 LEVEL = "idempotency_defaults 0.5;"
@@ -125,6 +127,27 @@ def test_after_a_slash_redirect_a_retry_at_the_first_uri_is_replayed(start, kind
     host = start(kind, "0.5")
     for paths in ("/a/", "/a"), ("/a", "/a/"):
         assert [describe(send(host, paths[0], target=path + "?status=201")) for path in paths] == ["201", REPLAYED]
+
+
+def test_a_doubt_that_was_resolved_at_the_other_uri_keeps_its_caller(guarded, tally):
+    gateway, key = guarded(LEVEL + "idempotency_fingerprint_body json; idempotency_in_doubt ask=/ask;",
+                           f"location = /ask {{ proxy_pass http://127.0.0.1:{tally.port}/?status=201; }}"), str(uuid.uuid4())
+    assert [describe(send(gateway, key, token=token, target=path + "?status=504", body=b'{"b": 1, "a": 2}'))
+            for token, path in [("a", "/a/"), ("a", "/a"), ("b", "/a/")]] == ["504", REPLAYED, CHANGED]
+
+
+@pytest.mark.postgres_only
+def test_a_transaction_replays_no_session_and_is_warned_of_its_redirect(guarded, tally, key):
+    gateway = guarded(LEVEL + RETRY + "idempotency_anonymous share;")
+    with contextlib.ExitStack() as stack:
+        execution = Execution(gateway, tally, key, stack)
+        execution.begin_work()
+        execution.sql("SELECT IDEM.finish(%s, 201, %s::jsonb, %s)", execution.claim, '{"Set-Cookie": ["sid=1", "theme=dark"]}', b"paid")
+        execution.commit()
+    assert request(gateway, TARGET, key).all("Set-Cookie") == ["theme=dark"]
+    for target, warns in ("#top", False), ("/b", True):
+        send(gateway, "k", target=redirect(target))
+        assert ("[redirect-committed]" in gateway.log()) == warns
 
 
 def test_a_redirect_is_followed_through_two_guards_on_one_store(guarded, key):
