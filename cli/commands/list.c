@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "client/changes.h"
 #include "io/message.h"
@@ -136,7 +137,7 @@ run(struct context *context)
 	int rc = client_scan(client, NULL, found, &list);
 	bool left_out = rc == IDEM_OK && client_tell_unreadable(client);
 
-	if (list.has_several_callers && list.filter->label != NULL)
+	if (list.has_several_callers && list.filter->label != NULL && isatty(STDERR_FILENO) == 1)
 		say("these keys belong to several callers, who can have equal keys: --scope-file selects "
 		    "one");
 	if (rc != IDEM_OK)

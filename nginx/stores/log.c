@@ -36,7 +36,7 @@ ngx_http_idempotency_store_report(void *data, const char *sentence)
 
 
 /*
- * A new store is no error.  But its path may be mistyped, so that warning also
+ * A new store is no error.  But its path may be mistyped, so that notice also
  * goes to a stock "error_log", which shows only errors.
  */
 
@@ -47,11 +47,11 @@ ngx_http_idempotency_store_log(ngx_log_t *log, ngx_str_t *name,
     ngx_log_t   copy;
     ngx_uint_t  level;
 
-    level = ngx_strstr(sentence, IDEM_REPORT_NEW_STORE) ? NGX_LOG_WARN
+    level = ngx_strstr(sentence, IDEM_REPORT_NEW_STORE) ? NGX_LOG_NOTICE
                                                         : NGX_LOG_ERR;
     copy = *log;
 
-    if (copy.log_level == NGX_LOG_ERR) {
+    if (copy.log_level == NGX_LOG_ERR || copy.log_level == NGX_LOG_WARN) {
         copy.log_level = level;
     }
 

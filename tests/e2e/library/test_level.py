@@ -324,18 +324,22 @@ def test_a_first_start_prints_no_error_and_a_put_is_not_sent_again(serve, tally)
     assert describe(send(host, "second", target="/b?drop=1", method="PUT")) == "502 outcome-unknown" and tally.count("/b") == 1
 
 
+def tell_terminal(*words):
+    """The first line that the command writes to a terminal as its stderr."""
+    screen, terminal = os.openpty()
+    with open(screen, encoding="utf-8") as lines, open(terminal, "wb", buffering=0) as stderr:
+        subprocess.run([IDEM, *words], stderr=stderr, check=True)
+        stderr.write(b"\n")
+        return lines.readline()
+
+
 @pytest.mark.disk_only
 def test_operators_are_warned_of_equal_keys_and_of_a_young_doubt(guarded):
     gateway = guarded(LEVEL + "idempotency_label $http_idempotency_key;")
     for token in "ab":
         send(gateway, "order-1", token=token, target="/a?status=504")
-        idem("list", "--label", "order-1", uri(gateway), code=None)
-        assert ("several callers" in idem.said) == (token == "b")
-    screen, terminal = (open(descriptor, "rb", buffering=0) for descriptor in os.openpty())
-    with screen, terminal:
-        subprocess.run([IDEM, "resolve", "-s", uri(gateway), "--retry", "--yes", "--scope", "a", "order-1"], stderr=terminal, check=True)
-        os.set_blocking(screen.fileno(), False)
-        assert b"may still be running" in wait_until(lambda: screen.read(999))
+        assert ("several callers" in tell_terminal("list", "--label", "order-1", uri(gateway))) == (token == "b")
+    assert "may still be running" in tell_terminal("resolve", "-s", uri(gateway), "--retry", "--yes", "--scope", "a", "order-1")
 
 
 @pytest.mark.disk_only

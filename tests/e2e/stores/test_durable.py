@@ -103,7 +103,7 @@ def test_time_goes_on_while_nginx_is_stopped(guarded, tally, key):
 
 def new_stores(gateway):
     """Those that began, by the lines of the error log that everybody's log has: the directory of each."""
-    return re.findall(r"\[warn\].* \"keys\": (\S+): there was no store, so a new, empty one was made", gateway.log())
+    return re.findall(r"\[notice\].* \"keys\": (\S+): there was no store, so a new, empty one was made", gateway.log())
 
 
 @pytest.mark.disk_only
