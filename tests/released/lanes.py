@@ -85,8 +85,8 @@ def run_job(version, store, files, cases, ports, scratch):
     environment.update(IDEM_BUILD=BUILD if matches(files[0], INSTALLING) else tree / "build", IDEM_STORE=store, IDEM_PORTS=ports,
                        IDEM_NGINX=NGINX, IDEM_POSTGRES=PROGRAMS, IDEM_RELEASE=version, IDEM_CASES=cases,
                        IDEM_RESULTS=results, PYTHONPATH=HERE)
-    if version >= "0.4.0":  # its tests expect no note, and "idem serve" gives one for IDEM_NGINX alone
-        environment["IDEM_SERVE_NGINX"] = NGINX
+    if version >= "0.4.0":  # its tests find nginx themselves, and expect no note of "idem serve" about this variable
+        del environment["IDEM_NGINX"]
     # Compiled tests contain the rewriting, so each version of it has a cache of its own.
     cache = tree.parent / f"pycache-{zlib.crc32((HERE / 'wording.py').read_bytes())}"
     with log.open("wb") as output:

@@ -21,7 +21,8 @@ WASM = {"IDEM_ENGINE": "wasm"}
 @functools.cache
 def find_modules():
     """Installs the frameworks once for all parts, and returns the environment in which programs find them and our packages."""
-    home, lock = pathlib.Path(BUILD, "node-tests"), (APP / "package-lock.json").read_text()
+    # In the build of a release, its own tests install their packages, too.
+    home, lock = pathlib.Path(BUILD, "node-tests" + os.environ.get("IDEM_RELEASE", "")), (APP / "package-lock.json").read_text()
     assert pathlib.Path(BUILD, "node/package/index.js").exists(), 'run "make npm" first'
     home.mkdir(exist_ok=True)
     with open(home / "installed", "a+", encoding="utf-8") as stamp:
