@@ -306,6 +306,7 @@ idem_guard_pin_begin(struct idem_guard *guard)
 		guard->pin = malloc(sizeof *guard->pin);
 	if (guard->pin == NULL || (!executes && !keep_payload(guard)))
 		return fail(guard, IDEM_E_NOMEM);
+	op->status = IDEM_PENDING;
 	op->verdict = IDEM_UNDECIDED;
 	return executes && guard->route_pin != NULL ? begin_route_pin(guard) : begin_key_pin(guard);
 }
