@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "io/message.h"
 #include "runner/command.h"
@@ -31,8 +32,12 @@ run(struct context *context)
 	size_t width = 0;
 
 	(void)context;
-	if (level == IDEM_LEVEL_OFF)
-		take_level(IDEM_NEWEST_LEVEL, NULL);
+	/* A script may write this into a configuration, and an upgrade never selects a level. */
+	if (level == IDEM_LEVEL_OFF) {
+		level = IDEM_LEVEL_0_4;
+		if (isatty(STDERR_FILENO) == 1)
+			say("\"idem defaults " IDEM_NEWEST_LEVEL "\" prints the newest level");
+	}
 	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++)
 		if (is_printed(row) && strlen(row->name) > width)
 			width = strlen(row->name);
@@ -50,7 +55,7 @@ const struct command command_defaults = {
 	.usage = "[LEVEL]",
 	.help = "Prints the directives that \"idempotency_defaults LEVEL;\" and \"idem serve --defaults "
 		"LEVEL\" "
-		"select (default: " IDEM_NEWEST_LEVEL "). Contracts and your own directives override them."
+		"select (default: 0.4). Contracts and your own directives override them."
 		"\vExample:\n  idem defaults " IDEM_NEWEST_LEVEL,
 	.take_argument = take_level,
 	.run = run,

@@ -280,7 +280,7 @@ const struct setting serve_settings[] = {
          "Guard paths under PREFIX, and forward the others unguarded (default: /). Can be repeated"},
 	{"defaults", 0, "LEVEL", ONE(defaults), is_level, BASICS,
          "Use the defaults that a release recommends, such as " IDEM_NEWEST_LEVEL
-         ". \"idem defaults\" prints them (default: off)"},
+         ". \"idem defaults LEVEL\" prints them (default: off)"},
 	{"contract", 0, "[PATH ]NAME", LIST(contracts), serve_is_contract, BASICS,
          "Behave as the clients of this contract expect, on all guarded paths or under PATH. \"idem "
          "contract\" lists the names. Can be repeated"},

@@ -410,7 +410,8 @@ run_nginx(struct service *service)
 	if (service->serve->defaults == NULL &&
 	    serve_find_set(service->serve, "idempotency_defaults") == NULL)
 		say("--defaults " IDEM_NEWEST_LEVEL
-		    " is recommended, and prevents more duplicates; \"idem defaults\" shows what it sets");
+		    " is recommended, and prevents more duplicates; \"idem defaults " IDEM_NEWEST_LEVEL
+		    "\" shows what it sets");
 	serve_say_summary(service->serve);
 	return attend(service);
 }
