@@ -108,7 +108,8 @@ ngx_http_idempotency_apply_default(ngx_conf_t *cf, ngx_command_t *cmd,
         return NGX_OK;
     }
 
-    *ngx_snprintf(line, sizeof(line) - 1, "%V %s;", &cmd->name, value) = '\0';
+    *ngx_slprintf(line, line + sizeof(line) - 1, "%V %s;", &cmd->name,
+                  value) = '\0';
 
     return ngx_http_idempotency_apply_file(cf, &file, defaults);
 }

@@ -164,6 +164,17 @@ ngx_conf_full_name(ngx_cycle_t *cycle, ngx_str_t *name, ngx_uint_t conf_prefix)
 
 /* NOLINTEND(misc-unused-parameters) */
 
+/* Only for the numbers of a level, which are valid. */
+char *
+ngx_conf_set_num_slot(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+	const ngx_str_t *words = cf->args->elts;
+	ngx_int_t number = ngx_atoi(words[1].data, words[1].len);
+
+	memcpy((char *)conf + cmd->offset, &number, sizeof number);
+	return NGX_CONF_OK;
+}
+
 char *
 ngx_conf_set_flag_slot(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
