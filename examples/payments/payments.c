@@ -190,7 +190,7 @@ ended(void *cls, struct MHD_Connection *connection, void **req_cls, enum MHD_Req
 
 /* ---- the adapter in front of it ---- */
 
-/* A key is the account's, also when its API key is changed.  Nobody's: refused by serve(). */
+/* A key is the account's, also when its API key is changed.  Without an account, the adapter refuses it. */
 static bool
 scope(void *cls, struct MHD_Connection *connection, struct idem_bytes *ret_scope)
 {

@@ -57,7 +57,7 @@ def test_it_pays_once(service):
     assert again.replayed and again.same_as(first) and service.balance() == 999990
     assert json.loads(service.pay("k", 11).body)["code"] == "key-reused"
     assert service.pay("k", api_key="key-b").status == 201 and service.balance("key-b") == 999990
-    assert service.pay("k", api_key="nobody").status == 401
+    assert json.loads(service.pay("k", api_key="nobody").body)["code"] == "scope-missing"
     assert service.pay("k-2", 5000000).status == 402 and service.pay("k-2", 5000000).replayed
     assert service.pay("k-3", 0).status == 400
     assert service.balance() == 999990

@@ -116,7 +116,7 @@ enum sim_fault {
 	SIM_FAULTS,
 };
 
-#define SIM_CELLS 4
+#define SIM_CELLS 5
 
 struct sim_cell {
 	struct idem_id id;

@@ -188,7 +188,8 @@ def test_the_modules_advice_cures_and_opens_no_leak(nginx, tally, tmp_path, case
     first, leaks, refusals = meet("new", alice())
     retry = send("new", alice())
     assert (first.status, first.replayed, retry.replayed, retry.body, leaks) == (200, False, True, first.body, set())
-    assert not re.search(r"\[(warn|error)\](?!.*there was no store).*(idempotency|guarded)", gateway.log()[seen:])
+    # The issuers of these cases share their keys, which no scope cures.
+    assert not re.search(r"\[(warn|error)\](?!.*issuers-mixed).*(idempotency|guarded)", gateway.log()[seen:])
     assert failed or refusals >= refused
     if "FORMER" in case.after:  # an old record is found, and is no more exposed than it was
         again, leaks, _ = meet("old", old_login)

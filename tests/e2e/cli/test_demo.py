@@ -33,7 +33,7 @@ def test_without_idem_8000_are_left_and_behind_it_9000():
     assert "outcome-unknown" in run.stdout
     _, without, behind = run.stdout.split("$ idem check")
     assert re.search(r"failed +retry ", without) and re.search(r"failed +race ", without)
-    assert "8 passed, 0 failed, 0 inconclusive" in behind
+    assert "9 passed, 0 failed, 0 inconclusive" in behind
 
 
 @pytest.mark.sweep

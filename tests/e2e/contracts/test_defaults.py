@@ -63,7 +63,7 @@ def test_idem_serve_mentions_the_level_until_one_is_chosen(serve, key, words, st
     served = serve(*words, scope=None).ready()
     assert request(served, "/a?drop=1", key, headers=[("Authorization", "alice")]).status == status
     wait_until(lambda: ": guarding " in served.said())
-    assert served.said().count("--defaults 0.4") == mentions
+    assert served.said().count("--defaults 0.5") == mentions
 
 
 def test_the_policy_tells_clients_of_the_new_statuses(guarded):

@@ -327,7 +327,7 @@ def test_a_first_start_prints_no_error_and_a_put_is_not_sent_again(serve, tally)
 def tell_terminal(*words):
     """The first line that the command writes to a terminal as its stderr."""
     screen, terminal = os.openpty()
-    with open(screen, encoding="utf-8") as lines, open(terminal, "wb", buffering=0) as stderr:
+    with open(screen, encoding="utf-8", newline="\n") as lines, open(terminal, "wb", buffering=0) as stderr:
         subprocess.run([IDEM, *words], stderr=stderr, check=True)
         stderr.write(b"\n")
         return lines.readline()

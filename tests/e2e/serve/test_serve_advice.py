@@ -54,7 +54,7 @@ def notes(*words, **more):
 
 def keeps_callers_apart(served, *paths, alice=ALICE, bob=BOB):
     for path in paths:
-        key = str(uuid.uuid4())
+        key = f"{uuid.uuid4()}-order"  # not a random key, which level 0.5 refuses to another credential
         first, retry, other, nobody = (request(served, quote(path), key, headers=who) for who in (alice, alice, bob, []))
         assert (first.status, retry.replayed, other.status, other.replayed) == (200, True, 200, False), path
         assert nobody.status in (400, 401) and not nobody.replayed, path
