@@ -50,6 +50,7 @@ if meson.is_subproject()
   subdir_done()
 endif
 
+subdir('src/schema')
 subdir('src/tokens')
 subdir('contracts')
 subdir('nginx')

@@ -1,12 +1,3 @@
-schema = []
-foreach name, file : {'schema_text': 'schema.sql', 'schema_2_text': 'postgres-2.sql', 'schema_3_text': 'postgres-3.sql',
-    'schema_fast_text': 'postgres-fast.sql', 'schema_doubts_text': 'postgres-doubts.sql'}
-  schema += custom_target(name,
-    input: ['init/embed.py', '../src/stores/postgres' / file],
-    output: name + '.c',
-    command: [find_program('/usr/bin/python3', 'python3'), '@INPUT0@', '@INPUT1@', name, '@OUTPUT@'])
-endforeach
-
 # The directives that "idem serve --set" takes without their prefix: all that configure a guarded location.
 directive_names = custom_target(
   input: '../nginx/setup/directives.c',
@@ -24,14 +15,12 @@ executable('idem', [
     check_sources,
     directive_names,
     report_sources,
-    schema,
     'client/batch.c',
     'client/changes.c',
     'client/client.c',
     'client/crash.c',
     'client/filter.c',
     'client/key_census.c',
-    'client/postgres_server.c',
     'client/redis_server.c',
     'client/selection.c',
     'client/transfer.c',
@@ -71,9 +60,7 @@ executable('idem', [
     'doctor/store.c',
     'doctor/tokens.c',
     'init/lmdb.c',
-    'init/postgres.c',
     'init/redis.c',
-    'init/schema.c',
     'io/find_nginx.c',
     'io/http_message.c',
     'io/jwks_download.c',
@@ -113,6 +100,7 @@ executable('idem', [
     'serve/upstream.c',
     'serve/words.c',
   ],
+  link_with: schema_part,
   dependencies: [idem_dep, contracts_dep, tokens_dep, dependency('libcurl', version: '>= 7.85'), dependency('zlib')],
   include_directories: include_directories('../src'),
   c_args: strict_args + [

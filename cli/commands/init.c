@@ -2,11 +2,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/postgres_server.h"
 #include "client/trial.h"
 #include "init/init.h"
 #include "io/message.h"
 #include "runner/command.h"
+#include "schema/server.h"
 
 static struct init_options options;
 
@@ -58,6 +58,13 @@ try_store(const char *success)
 	return rc == IDEM_OK || rc == IDEM_E_FULL ? EXIT_DONE : EXIT_STORE;
 }
 
+static void
+complain(const struct init_options *unused, const char *sentence)
+{
+	(void)unused;
+	say("%s", sentence);
+}
+
 static int
 run(struct context *context)
 {
@@ -67,6 +74,8 @@ run(struct context *context)
 	if (!has_valid_store(&context->arguments) || !key_file_is_good(uri))
 		return EXIT_STORE;
 	options.uri = uri;
+	options.out = stdout;
+	options.complain = complain;
 	options.timeout_ms = context->arguments.timeout_ms;
 	if (uri->kind->in_region) {
 		(void)printf("nothing to create: nginx creates a %s store when it starts\n", uri->kind->name);

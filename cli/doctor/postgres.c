@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/postgres_server.h"
 #include "doctor/doctor.h"
+#include "schema/server.h"
 
 /* What the server answers, as one text; "" if it is NULL.  False, found: it does not. */
 static bool

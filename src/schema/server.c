@@ -1,12 +1,12 @@
 /* A connection to the server of a PostgreSQL store, for what is none of the store's own steps. */
-#include "client/postgres_server.h"
+#include "server.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* What the URI says is the store's to know. */
-#include "stores/postgres/internal.h"
+#include "../stores/postgres/internal.h"
 
 const int postgres_schema_version = SCHEMA_VERSION, postgres_oldest_schema_version = GATEWAY_VERSION;
 

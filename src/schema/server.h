@@ -1,6 +1,6 @@
 /* A connection to the server of a PostgreSQL store, for what is none of the store's own steps. */
-#ifndef IDEM_CLI_POSTGRES_SERVER_H
-#define IDEM_CLI_POSTGRES_SERVER_H
+#ifndef IDEM_SCHEMA_SERVER_H
+#define IDEM_SCHEMA_SERVER_H
 
 #include <libpq-fe.h>
 #include <stdbool.h>

@@ -5,13 +5,13 @@
  * psql's language the file uses "\if :{?NAME}", "\else", "\endif", "\set", "\ir" of a step, and :"NAME",
  * and no nesting of conditions.
  */
-#include "init/schema.h"
+#include "sql.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/postgres_server.h"
+#include "server.h"
 
 /* Made of the files. */
 extern const char schema_text[], schema_2_text[], schema_3_text[], schema_fast_text[], schema_doubts_text[];

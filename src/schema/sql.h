@@ -1,6 +1,6 @@
 /* schema.sql without psql: its variables and conditions are carried out here. */
-#ifndef IDEM_CLI_SCHEMA_H
-#define IDEM_CLI_SCHEMA_H
+#ifndef IDEM_SCHEMA_SQL_H
+#define IDEM_SCHEMA_SQL_H
 
 #include <stdbool.h>
 

@@ -1,13 +1,13 @@
-/* idem init: makes or upgrades the schema of a PostgreSQL store. */
+/* Makes, upgrades or prints the schema of a PostgreSQL store. */
+#include "init.h"
+
 #include <limits.h>
-#include <stdio.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/postgres_server.h"
-#include "init/init.h"
-#include "init/schema.h"
-#include "io/message.h"
+#include "server.h"
+#include "sql.h"
 
 #define NO_PRIVILEGE "42501" /* an SQLSTATE */
 
@@ -21,11 +21,23 @@ static const char *const changes_in_3[] = {
 	"  - restart, because prepared statements with finish() fail after the upgrade",
 };
 
+__attribute__((format(printf, 2, 3))) static void
+say(const struct init_options *options, const char *format, ...)
+{
+	char sentence[2 * POSTGRES_WHY_MAX];
+	va_list arguments;
+
+	va_start(arguments, format);
+	(void)vsnprintf(sentence, sizeof sentence, format, arguments);
+	va_end(arguments);
+	options->complain(options, sentence);
+}
+
 static void
-print_changes(const char *prefix)
+print_changes(const struct init_options *options, const char *prefix)
 {
 	for (size_t i = 0; i < sizeof changes_in_3 / sizeof *changes_in_3; i++)
-		(void)printf("%s%s\n", prefix, changes_in_3[i]);
+		(void)fprintf(options->out, "%s%s\n", prefix, changes_in_3[i]);
 }
 
 static int
@@ -59,8 +71,8 @@ print_schema(const struct init_options *options)
 	char *sql;
 
 	if (!postgres_server_schema(&server, options->uri->address)) {
-		say("%s", server.why);
-		return EXIT_STORE;
+		say(options, "%s", server.why);
+		return INIT_FAILED;
 	}
 	sql = schema_sql(
 		&(struct schema_words){.schema = server.schema,
@@ -70,19 +82,19 @@ print_schema(const struct init_options *options)
 	                               .from_version = options->upgrade ? target_version(options) - 1 : 0,
 	                               .to_version = target_version(options)});
 	if (sql == NULL) {
-		say("out of memory");
-		return EXIT_STORE;
+		say(options, "out of memory");
+		return INIT_FAILED;
 	}
 	if (options->upgrade && target_version(options) == 3)
-		print_changes("-- ");
-	(void)fputs(sql, stdout);
+		print_changes(options, "-- ");
+	(void)fputs(sql, options->out);
 	free(sql);
-	return EXIT_DONE;
+	return INIT_DONE;
 }
 
 /* Names the objects that use finish(), and the sessions that lock what the upgrade needs. */
 static void
-name_blockers(const struct postgres_server *server)
+name_blockers(const struct postgres_server *server, const struct init_options *options)
 {
 	static const char statement[] =
 		"SELECT format('%s %s depends on finish(): drop it, and create it again afterwards', "
@@ -107,7 +119,7 @@ name_blockers(const struct postgres_server *server)
 	PGresult *result = PQexecParams(server->connection, statement, 1, NULL, values, NULL, NULL, 0);
 
 	for (int row = 0; row < PQntuples(result); row++)
-		say("the upgrade is blocked: %s", PQgetvalue(result, row, 0));
+		say(options, "the upgrade is blocked: %s", PQgetvalue(result, row, 0));
 	PQclear(result);
 }
 
@@ -136,18 +148,18 @@ run_schema(struct postgres_server *server, const struct init_options *options, s
 	words.has_extras = server->extras;
 	sql = schema_sql(&words);
 	if (sql == NULL) {
-		say("out of memory");
-		return EXIT_STORE;
+		say(options, "out of memory");
+		return INIT_FAILED;
 	}
 	done = postgres_server_run(server, sql);
 	free(sql);
 	if (done)
-		return EXIT_DONE;
+		return INIT_DONE;
 	if (words.from_version > 0 && words.to_version == 3 && strcmp(server->sqlstate, NO_PRIVILEGE) != 0)
-		name_blockers(server);
+		name_blockers(server, options);
 	if (words.extras_only == 0 || !may_do_without(server, options))
-		say("%s: nothing was changed%s", server->why, advice_for(server->sqlstate));
-	return EXIT_STORE;
+		say(options, "%s: nothing was changed%s", server->why, advice_for(server->sqlstate));
+	return INIT_FAILED;
 }
 
 static int
@@ -155,12 +167,14 @@ make_schema(struct postgres_server *server, const struct init_options *options)
 {
 	int code = run_schema(server, options, (struct schema_words){.to_version = target_version(options)});
 
-	if (code != EXIT_DONE)
+	if (code != INIT_DONE)
 		return code;
-	(void)printf("created the schema \"%s\", version %d\n", server->schema, target_version(options));
+	(void)fprintf(options->out, "created the schema \"%s\", version %d\n", server->schema,
+	              target_version(options));
 	if (options->role == NULL)
-		(void)puts("only its owner can use it: grant the gateways access with --role ROLE");
-	return EXIT_DONE;
+		(void)fprintf(options->out, "%s\n",
+		              "only its owner can use it: grant the gateways access with --role ROLE");
+	return INIT_DONE;
 }
 
 static int
@@ -170,14 +184,14 @@ add_if_wanted(struct postgres_server *server, const struct init_options *options
 	int code;
 
 	if (!(wanted_extras(options) & extra) || (server->extras & extra) == extra)
-		return EXIT_DONE;
+		return INIT_DONE;
 	code = run_schema(server, options, (struct schema_words){.extras_only = extra});
-	if (code != EXIT_DONE)
-		return may_do_without(server, options) ? EXIT_DONE : code;
-	(void)printf("added %s to the schema \"%s\"; running gateways use it within seconds\n", name,
-	             server->schema);
+	if (code != INIT_DONE)
+		return may_do_without(server, options) ? INIT_DONE : code;
+	(void)fprintf(options->out, "added %s to the schema \"%s\"; running gateways use it within seconds\n",
+	              name, server->schema);
 	server->extras |= extra;
-	return EXIT_DONE;
+	return INIT_DONE;
 }
 
 static int
@@ -191,12 +205,12 @@ upgrade_schema(struct postgres_server *server, const struct init_options *option
 	                                                                       ? (int)options->timeout_ms
 	                                                                       : INT_MAX});
 
-	if (code == EXIT_DONE)
-		(void)printf("upgraded the schema \"%s\" from version %d to %d\n", server->schema, version,
-		             target);
+	if (code == INIT_DONE)
+		(void)fprintf(options->out, "upgraded the schema \"%s\" from version %d to %d\n",
+		              server->schema, version, target);
 	if (version == 2) /* version 1 has no finish() */
-		print_changes("");
-	if (code == EXIT_DONE)
+		print_changes(options, "");
+	if (code == INIT_DONE)
 		server->extras = EXTRAS_ALL;
 	return code;
 }
@@ -208,16 +222,18 @@ version_fits(const struct postgres_server *server, const struct init_options *op
 	int target = target_version(options);
 
 	if (version < 1 || version > postgres_schema_version)
-		say("the schema \"%s\" has version %d, but this Idem supports versions %d and %d: upgrade "
+		say(options,
+		    "the schema \"%s\" has version %d, but this Idem supports versions %d and %d: upgrade "
 		    "Idem, or create another schema with ?schema=NAME",
 		    server->schema, version, postgres_oldest_schema_version, postgres_schema_version);
 	else if (version > target)
-		say("the schema \"%s\" has version %d and cannot be downgraded to %d: create another one "
+		say(options,
+		    "the schema \"%s\" has version %d and cannot be downgraded to %d: create another one "
 		    "with "
 		    "?schema=NAME, and move the keys with idem copy",
 		    server->schema, version, target);
 	else if (version < postgres_oldest_schema_version || version < options->schema_version)
-		say("the schema \"%s\" has version %d: add --upgrade to upgrade it to version %d",
+		say(options, "the schema \"%s\" has version %d: add --upgrade to upgrade it to version %d",
 		    server->schema, version, target);
 	else
 		return true;
@@ -227,33 +243,34 @@ version_fits(const struct postgres_server *server, const struct init_options *op
 static int
 keep_schema(struct postgres_server *server, const struct init_options *options, int version)
 {
-	int code = EXIT_DONE;
+	int code = INIT_DONE;
 	const char *advice;
 
 	if (options->upgrade && version >= 1 && version < target_version(options)) {
 		code = upgrade_schema(server, options, version);
-		if (code != EXIT_DONE)
+		if (code != INIT_DONE)
 			return code;
 		version = target_version(options);
 	}
 	if (!version_fits(server, options, version))
-		return EXIT_NO;
+		return INIT_INCOMPATIBLE;
 	code = add_if_wanted(server, options, EXTRA_FAST_PATH, "the fast path");
-	if (code == EXIT_DONE)
+	if (code == INIT_DONE)
 		code = add_if_wanted(server, options, EXTRA_DOUBT_INDEX, "the index of doubts");
-	if (code == EXIT_DONE && (options->role != NULL || options->service != NULL))
+	if (code == INIT_DONE && (options->role != NULL || options->service != NULL))
 		code = run_schema(server, options,
 		                  (struct schema_words){.rights_only = true, .to_version = version});
-	if (code != EXIT_DONE)
+	if (code != INIT_DONE)
 		return code;
-	(void)printf("the schema \"%s\" exists, version %d\n", server->schema, version);
+	(void)fprintf(options->out, "the schema \"%s\" exists, version %d\n", server->schema, version);
 	advice = postgres_server_advise_fast_path(server);
 	if (advice != NULL && server->extras & EXTRA_SWAP_FAST) /* having none may be a choice */
-		(void)puts(advice);
+		(void)fprintf(options->out, "%s\n", advice);
 	if ((server->extras & EXTRA_DOUBT_INDEX) == EXTRA_SYNC_DOUBTS)
-		(void)puts("the schema has an older index of doubts: run idem init STORE --doubt-index as "
-		           "the schema's owner");
-	return EXIT_DONE;
+		(void)fprintf(options->out, "%s\n",
+		              "the schema has an older index of doubts: run idem init STORE --doubt-index as "
+		              "the schema's owner");
+	return INIT_DONE;
 }
 
 static int
@@ -267,14 +284,15 @@ init_in(struct postgres_server *server, const struct init_options *options)
 	case SCHEMA_THERE:
 		return keep_schema(server, options, version);
 	case SCHEMA_FOREIGN:
-		say("the schema \"%s\" exists but is not Idem's: choose another name with ?schema=NAME in "
+		say(options,
+		    "the schema \"%s\" exists but is not Idem's: choose another name with ?schema=NAME in "
 		    "the URI",
 		    server->schema);
-		return EXIT_NO;
+		return INIT_INCOMPATIBLE;
 	case SCHEMA_UNKNOWN:
 	default:
-		say("%s", server->why);
-		return EXIT_STORE;
+		say(options, "%s", server->why);
+		return INIT_FAILED;
 	}
 }
 
@@ -287,8 +305,8 @@ init_postgres(const struct init_options *options)
 	if (options->print)
 		return print_schema(options);
 	if (!postgres_server_connect(&server, options->uri->address, options->timeout_ms)) {
-		say("%s", server.why);
-		return EXIT_STORE;
+		say(options, "%s", server.why);
+		return INIT_FAILED;
 	}
 	code = init_in(&server, options);
 	postgres_server_close(&server);
