@@ -80,4 +80,4 @@ def test_after_an_error_the_client_gets_what_was_committed(open_shop, database, 
 def test_a_handler_that_ignores_its_claim_is_reported(open_shop, key):
     shop = open_shop()
     assert shop.post("/forgets", key).status == 200
-    wait_until(lambda: "without committing finish()" in shop.said())
+    wait_until(lambda: "[not-finished]" in shop.said())
