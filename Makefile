@@ -28,7 +28,7 @@ help:
 	@echo 'make lint       run the formatters, the compilers and static analysis'
 	@echo 'make bench      measure throughput, latency and memory; BASELINE=DIR compares LMDB with another build'
 	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
-	@echo 'make npm        pack the middleware for Node as $(BUILD)/idem-middleware-VERSION.tgz'
+	@echo 'make npm        pack idem-middleware and idem-transaction for Node, in $(BUILD)/'
 	@echo 'make deb        build Debian packages in $(BUILD)/packages/'
 	@echo 'make release    write the source tarball, the bundle, the Debian and npm packages and checksums to $(BUILD)/release/'
 	@echo 'make reference  generate the HTML reference of the library in $(BUILD)/reference/'

@@ -1,5 +1,7 @@
 /// <reference types="node" />
 import type { OutgoingHttpHeaders } from "node:http";
+// @ts-ignore: only the packed package has it.
+import type { Database } from "./transaction";
 
 /** A time with its unit, as in the gateway: "500ms", "1m30s", "7d". */
 export type Time = string | 0;
@@ -132,19 +134,27 @@ export interface Options<Req = any> {
   replayCoding?: "recorded" | "accepted";
   /** The page that Idem's own answers link to. */
   docsUrl?: string;
+  /** For jobs: when run.notExecuted() releases the key. Default: "always", and from 0.5 "if-thrown", so that a result is recorded. */
+  notExecuted?: "always" | "if-thrown";
+  /** For jobs: with "recorded", the first caller also gets the result by way of JSON. Default: "original", and from 0.5 "recorded". */
+  firstResult?: "original" | "recorded";
 }
 
 export type Handler<Req = any> = (req: Req) => Awaitable<Response>;
 export type Middleware = (req: any, res: any, next: (error?: any) => void) => void;
 
-/** A job inherits defaults, silence, ttl, lease, wait, trust, maxBody (for its input) and maxResponse from open(). */
-export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxBody" | "maxResponse" | "silence"> {
+/** A job inherits defaults, silence, ttl, lease, wait, trust, notExecuted, firstResult, maxBody (for its input) and maxResponse from open(). */
+export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait" | "inDoubt" | "storeError" | "maxBody" | "maxResponse" | "silence" | "notExecuted" | "firstResult"> {
   /** Whose keys these are, such as the name of a queue. It must be a name that no HTTP caller can have. */
   scope: NonNullable<ScopeParts>;
   key: string | number | bigint;
+  /** Names one of several steps of a job. It is a second part of the key, so work runs again if its step is added or renamed. */
+  step?: string;
+  /** Tells whether the work has had no effect at all when it throws this error. Then its key is released. */
+  retryOn?: (error: any) => Awaitable<boolean>;
   /** What a duplicate must repeat: a Buffer, or a value that is compared as JSON. */
   input?: unknown;
-  /** Default: the key. */
+  /** Default: the key and the step. */
   label?: string;
   /** After so much of the work, once() rejects and the key is in doubt, although the work goes on. Default: "1d". */
   timeout?: Time;
@@ -152,8 +162,22 @@ export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait"
 }
 
 export interface Run extends Attempt {
-  /** Says that the work has had no effect, so that the key is released when it throws or returns. */
+  /** Says that the work has had no effect, so that the key is released when it throws. See the option notExecuted. */
   notExecuted(): void;
+}
+
+/** What JSON makes of a value. For example, a Date becomes a string. */
+export type Json<T> = 0 extends 1 & T ? any
+  : T extends { toJSON(): infer R } ? R
+  : T extends string | number | boolean ? T
+  : T extends readonly unknown[] ? { [I in keyof T]: Json<T[I]> }
+  : T extends object ? { [K in keyof T as 0 extends 1 & T[K] ? K : T[K] extends Function ? never : K]: Json<T[K]> }
+  : T;
+export type Recorded<T> = 0 extends 1 & T ? any : T extends Uint8Array ? Buffer : Json<T>;
+
+/** once(), where every caller gets the recorded result. */
+export interface RecordedJobs {
+  once<T>(job: Job<T> & { transaction?: undefined }, work: (run: Run) => Awaitable<T>): Promise<Recorded<T>>;
 }
 
 /** A message of the diagnostics channel "idem:request", published in the request's asynchronous context. */
@@ -185,6 +209,10 @@ export class IdemError extends Error {
   code: string;
   /** For error handlers. That of once() is always 500, because the request around a job may have had other effects. */
   status: number;
+  /** The id of a job's key, for get() and resolve(). */
+  id?: string;
+  /** The code of the error that has left a job in doubt. */
+  thrown?: string;
 }
 
 /** An open store. Each process and worker thread opens its own. Wrong options throw a TypeError. */
@@ -192,6 +220,10 @@ export class Idem<Req = any> {
   private constructor();
 
   /** Rejects for a wrong URI or unusable files. It does not wait for a server: while that is down, requests get 503. */
+  static open<Req = any>(
+    uri: string,
+    options: Options<Req> & Required<Pick<Options<Req>, "scope">> & ({ defaults: "0.5" } | { firstResult: "recorded" }),
+  ): Promise<RecordedJobs & Idem<Req>>;
   static open<Req = any>(uri: string, options: Options<Req> & Required<Pick<Options<Req>, "scope">>): Promise<Idem<Req>>;
 
   /**
@@ -207,8 +239,13 @@ export class Idem<Req = any> {
   readonly fastify: (app: any, options: Options<Req>) => Promise<void>;
 
   /**
+   * Commits the work together with its result, in a transaction of the store's PostgreSQL database. After an error or a crash, a duplicate runs it again.
+   * So the work must have no effect outside of tx.
+   */
+  once<T, Tx>(job: Job<T> & { transaction: Database<Tx> }, work: (run: Run, tx: Tx) => Awaitable<T>): Promise<Recorded<T>>;
+  /**
    * Runs the work once for the key. Duplicates get its result by way of JSON, or as a Buffer, or reject with an IdemError.
-   * If the work throws, so does this call, and the key is in doubt.
+   * If the work throws, so does this call, and the key is in doubt unless retryOn accepts the error.
    */
   once<T>(job: Job<T>, work: (run: Run) => Awaitable<T>): Promise<T>;
 

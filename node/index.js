@@ -85,9 +85,7 @@ class Idem {
   /** @type {(options?: Options, outer?: Settings) => Settings} */
   #configureRoute = (options, outer = this.#engine.settings) => {
     const settings = configureRoute(this.#engine.binding, inherit(outer.options, options));
-    if (settings.options.transaction && (this.#engine.kind !== "postgres" || this.#engine.encrypted)) {
-      throw new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
-    }
+    if (settings.options.transaction) this.#engine.requireTransactions();
     if (this.#engine.kind === "memory") checkMemoryStore(settings);
     expectBodies(settings);
     return settings;

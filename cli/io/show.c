@@ -96,9 +96,11 @@ show_doubt(const struct idem_cell *cell)
 
 	idem_date_text(doubt.sent_ms, sent);
 	idem_date_text(doubt.since_ms, since);
-	(void)printf("cause    %s\nbackend  %s\ngateway  %s\nsent     %s\nsince    %s\n\n%s\n%s\n",
-	             doubt.cause, or_dash(doubt.backend), or_dash(doubt.gateway), or_dash(sent),
-	             or_dash(since), advice->meaning, advice->risk);
+	(void)printf("cause    %s\n", doubt.cause);
+	if (doubt.error[0] != '\0')
+		(void)printf("error    %s\n", doubt.error);
+	(void)printf("backend  %s\ngateway  %s\nsent     %s\nsince    %s\n\n%s\n%s\n", or_dash(doubt.backend),
+	             or_dash(doubt.gateway), or_dash(sent), or_dash(since), advice->meaning, advice->risk);
 	(void)puts("\nThe request may have been executed. Check the backend, then run \"idem resolve\".");
 }
 

@@ -31,6 +31,7 @@ const stopAll = () => running.forEach((engine) => engine.stop());
 class Engine {
   kind = "";
   encrypted = false;
+  schema = "idem";
   /** @type {any} Undefined once the engine is stopped. */
   #handle;
   /** @type {(Receiver | undefined)[]} */
@@ -60,7 +61,14 @@ class Engine {
       kind: this.kind,
       encrypted: this.encrypted,
     } = await this.binding.open(uri, this.#receive));
+    this.schema = new URLSearchParams(uri.slice(uri.lastIndexOf("?"))).get("schema") ?? this.schema;
     if (running.add(this).size === 1) process.on("exit", stopAll);
+  }
+
+  /** Throws unless a transaction can write this store's records. */
+  requireTransactions() {
+    if (this.kind !== "postgres" || this.encrypted)
+      throw new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
   }
 
   get isClosed() {

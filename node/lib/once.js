@@ -1,4 +1,4 @@
-// Runs a job once for its key. src/host/job.c makes its record.
+// Runs a job once for its key.
 "use strict";
 const { clearTimeout, setTimeout } = require("node:timers");
 const { isUint8Array } = require("node:util").types;
@@ -6,173 +6,184 @@ const { Exchange, NO_RESPONSE } = require("./exchange");
 const { NO_SCOPE, toName, toScope } = require("./names");
 const { configureJob, inherit } = require("./options");
 const { IdemError, warn } = require("./report");
+const { decodeResult, nameError, readResult, serialize, toRecording, toResponse } = require("./result");
 const { JOB, REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
+/** @typedef {import("./wire").Reply} Reply */
+/** @typedef {import("..").Job<any> & { transaction?: unknown }} Job */
+/** @typedef {(run: import("..").Run, tx?: any) => unknown} Work */
 
-const OPTIONS = [
-  "ttl",
-  "lease",
-  "wait",
-  "timeout",
-  "inDoubt",
-  "ask",
-  "storeError",
-  "maxBody",
-  "maxResponse",
-  "silence",
-];
+const SHARED = ["ttl", "lease", "wait", "maxBody", "maxResponse", "silence", "notExecuted", "firstResult"];
+// Of the store's options, jobs inherit none that could run them twice.
+const INHERITED = [...SHARED, "defaults", "trust", "conflictStatus"];
+const OPTIONS = [...SHARED, "timeout", "inDoubt", "ask", "storeError", "transaction", "step", "retryOn"];
+const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
 
-/**
- * JSON.stringify() would write a Map, an Error and their like as {}, and so make different inputs equal.
- * @type {(name: string, value: unknown) => unknown}
- */
-function refuseOpaque(_name, value) {
-  if (typeof value !== "object" || value === null || Array.isArray(value) || Object.keys(value).length > 0)
-    return value;
-  const type = Object.prototype.toString.call(value).slice(8, -1);
-  if (type !== "Object")
-    throw new TypeError(`idem: JSON cannot hold the type ${type}: use arrays, objects or a Buffer`);
-  return value;
-}
+const RECENT_MAX = 4096;
+/** @type {Map<string, string>} The source of the work, by the ids of recent keys. */
+const recentWork = new Map();
 
-/** @param {unknown} value */
-const serialize = (value) => (isUint8Array(value) ? value : (JSON.stringify(value, refuseOpaque) ?? ""));
-
-/**
- * The work is done, so a result that cannot be kept must still be recorded as done.
- * @param {unknown} result
- * @param {Settings} settings
- * @returns {import("./exchange").Recording}
- */
-function toRecording(result, settings) {
-  const kind = isUint8Array(result) ? JOB.BYTES : JOB.JSON;
-  try {
-    const body = serialize(result);
-    if (Buffer.byteLength(body) > settings.maxResponse) throw new RangeError("it exceeds maxResponse");
-    return { kind, body };
-  } catch (error) {
-    warn(
-      settings,
-      "result-not-kept",
-      "The result of a job cannot be kept, so its duplicates get response-not-kept. Return less, as JSON or a Buffer.",
-      { error },
-    );
-    return { kind, body: undefined };
+/** @type {(engine: import("./engine").Engine, job: Job) => Settings} */
+function configure(engine, { scope, key, step, label, input, retryOn, transaction, ...own }) {
+  if (retryOn !== undefined && typeof retryOn !== "function")
+    throw new TypeError("idem: the option retryOn must be a function of the error");
+  if (transaction !== undefined) {
+    if (Object(transaction) !== transaction)
+      throw new TypeError("idem: a job's option transaction is its database, such as a Pool of pg");
+    engine.requireTransactions();
   }
+  const inherited = Object.fromEntries(INHERITED.map((name) => [name, Reflect.get(engine.settings.options, name)]));
+  inherited.fingerprintBody = isUint8Array(input) ? "raw" : "json";
+  const options = /** @type {any} */ ({ ...own, transaction: transaction && true });
+  return configureJob(engine.binding, inherit(inherited, options, OPTIONS));
 }
 
-/** @param {import("./wire").Reply} reply */
-function readResult({ type, id, code, status, kind, body }) {
-  /** @type {(name: string, text: string) => IdemError} */
-  const explain = (name, text) => new IdemError(name, id ? `${text} The key's id is ${id}.` : text);
-  if (type === REPLY.FAIL)
-    throw explain("outcome-unknown", "The job has exceeded its timeout, or Idem has run out of memory.");
-  if (code) throw explain(code, JSON.parse(body.toString()).detail);
-  if (kind === JOB.FAILED) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
-  if (kind === JOB.BYTES) return Buffer.from(body);
-  try {
-    return body.length > 0 ? JSON.parse(body.toString()) : undefined;
-  } catch {
-    throw explain(
-      "response-not-kept",
-      'The job is done, but its record is not JSON. Correct it with "idem resolve --done FILE --replace".',
-    );
-  }
-}
-
-/**
- * Of the store's options, jobs inherit none that could run them twice.
- * @param {import("..").Options} options
- * @param {unknown} input
- * @returns {import("..").Options}
- */
-function chooseInherited({ defaults, silence, ttl, lease, wait, trust, maxBody, maxResponse, conflictStatus }, input) {
-  const fingerprintBody = isUint8Array(input) ? "raw" : "json";
-  return {
-    defaults,
-    silence,
-    ttl,
-    lease,
-    wait,
-    trust,
-    maxBody,
-    maxResponse,
-    conflictStatus,
-    fingerprintBody,
-  };
-}
-
-/**
- * @template T
- * @param {import("./engine").Engine} engine
- * @param {import("..").Job<T>} job
- * @param {(run: import("..").Run) => T | Promise<T>} work
- * @returns {Promise<T>}
- */
-async function once(engine, job, work) {
-  if (typeof job !== "object" || job === null || typeof work !== "function")
-    throw new TypeError("idem: call once({ scope, key, input }, work)");
-  const { scope, key, input, label, ...options } = job;
-  const inherited = chooseInherited(engine.settings.options, input);
-  const settings = configureJob(engine.binding, inherit(inherited, /** @type {any} */ (options), OPTIONS));
+/** @type {(job: Job, settings: Settings) => import("./exchange").Identity} */
+function identify({ scope, key, step, input, label }, settings) {
   const identity = {
     line: "",
     key: toName("key", key),
     scope: toScope("scope", scope),
     formerScope: NO_SCOPE,
     user: "",
-    operation: undefined,
+    operation: step === undefined ? undefined : toName("step", step),
     label: label?.toString(),
     body: [serialize(input)],
     fields: [],
   };
   if (identity.key === "") throw new IdemError("key-missing", "once() needs a key, such as the id of the message");
+  if (identity.operation === "") throw new TypeError('idem: the option step must be a name, such as "charge"');
   if (identity.scope.name.length === 0)
     throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");
   if (Buffer.byteLength(identity.body[0]) > settings.maxBody)
     throw new RangeError("idem: a job's input exceeds maxBody: pass its hash instead");
+  return identity;
+}
+
+/** @type {(job: Job, settings: Settings, attempt: import("..").Attempt) => ReturnType<import("./exchange").Ask>} */
+async function ask(job, settings, attempt) {
+  const answer = await job.ask?.(attempt);
+  if (!answer) return undefined;
+  if (answer === "not-executed") return answer;
+  if (typeof answer !== "object" || !Object.hasOwn(answer, "result"))
+    throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
+  return toRecording(answer.result, settings);
+}
+
+/** @type {(settings: Settings, verdict: Reply, work: Work) => void} Warns if a key was just used for another function. */
+function compareWork(settings, { type, id }, work) {
+  if (!id) return;
+  const source = `${work.name} ${work}`;
+  if (type === REPLY.REPLACE && (recentWork.get(id) ?? source) !== source) {
+    const message =
+      "once() skipped a function, because its key was used for a different one. " +
+      'If they are two steps of a job, name the later one: once({ ...job, step: "ship" }, ship).';
+    return warn(settings, "step-missing", message, { id });
+  }
+  if (recentWork.set(id, source).size > RECENT_MAX) recentWork.delete(String(recentWork.keys().next().value));
+}
+
+function loadHelper() {
+  // @ts-expect-error: only the packed package has this copy of idem-transaction.
+  return { ...require("../transaction"), ...require("../transaction/database"), ...require("../transaction/nested") };
+}
+
+/**
+ * Makes work that commits together with its record.
+ * @type {(db: unknown, schema: string, settings: Settings, claim: string, work: Work) => Work}
+ */
+function addTransaction(db, schema, settings, claim, work) {
+  return async (run) => {
+    const { finish, hasEnded, inTransaction } = loadHelper();
+    let result;
+    /** @type {(tx: unknown, value: unknown, isLost: () => Promise<boolean>) => Promise<void>} */
+    const record = async (tx, value, isLost) => {
+      if (hasEnded(tx) || (await isLost()))
+        throw new Error("idem: the job has returned, but its work is rolled back: throw, or roll back to a savepoint");
+      result = value;
+      await finish(tx, { headers: { "idempotency-claim": claim } }, toResponse(result, settings), { schema });
+    };
+    await inTransaction(db, true, async (/** @type {unknown} */ tx) => work(run, tx), record);
+    return result;
+  };
+}
+
+/** @type {(job: Job, settings: Settings, error: unknown) => Promise<boolean>} */
+async function isHarmless({ transaction, retryOn }, settings, error) {
+  try {
+    return Boolean(transaction ?? (await retryOn?.(error)));
+  } catch (failure) {
+    warn(settings, "retry-on-failed", "retryOn() failed, so the key is in doubt.", { error: failure });
+    return false;
+  }
+}
+
+/**
+ * Calls the work, and gives settle() what became of it.
+ * @param {Job} job
+ * @param {Settings} settings
+ * @param {Reply} verdict
+ * @param {Work} work
+ * @param {(recording: import("./exchange").Recording) => void} settle
+ */
+async function execute(job, settings, { id, attempt }, work, settle) {
+  let isDenied = false;
+  /** @type {import("./exchange").Recording} */
+  let recording = NO_RESPONSE;
+  try {
+    const result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
+    if (isDenied) {
+      const isKept = settings.keepsResults || job.transaction;
+      const effect = isKept ? "Its result is recorded. To release its key, throw." : "Its next delivery runs it again.";
+      warn(settings, "result-after-release", `A job called notExecuted() and then succeeded. ${effect}`, { id });
+      if (!isKept) {
+        recording = RELEASE;
+        return result;
+      }
+    }
+    const { kind, body } = (recording = toRecording(result, settings));
+    return settings.returnsRecord && body !== undefined ? decodeResult(kind, body) : result;
+  } catch (error) {
+    const isReleased = isDenied || (await isHarmless(job, settings, error));
+    recording = isReleased ? RELEASE : { kind: JOB.THREW, body: nameError(error) };
+    throw error;
+  } finally {
+    settle(recording);
+  }
+}
+
+/** @type {(engine: import("./engine").Engine, job: Job, work: Work) => Promise<any>} */
+async function once(engine, job, work) {
+  if (typeof job !== "object" || job === null || typeof work !== "function")
+    throw new TypeError("idem: call once({ scope, key, input }, work)");
+  const settings = configure(engine, job);
+  const identity = identify(job, settings);
+  const label = identity.label ?? [identity.key, identity.operation].join(" ").trimEnd();
   if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");
 
   const exchange = new Exchange(engine, settings, identity, job);
-  const verdict = await exchange.claim(async (attempt) => {
-    const answer = await job.ask?.(attempt);
-    if (!answer) return undefined;
-    if (answer === "not-executed") return answer;
-    if (typeof answer !== "object" || !Object.hasOwn(answer, "result"))
-      throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
-    return toRecording(answer.result, settings);
-  });
-  if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict);
+  const verdict = await exchange.claim((attempt) => ask(job, settings, attempt));
+  compareWork(settings, verdict, work);
+  if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, label);
+  if (job.transaction) work = addTransaction(job.transaction, engine.schema, settings, verdict.body.toString(), work);
+  if (verdict.type === REPLY.PASS) return execute(job, settings, verdict, work, () => {});
 
-  /** @type {import("./exchange").Recording | undefined} */
-  let release;
-  const run = {
-    id: verdict.id,
-    attempt: verdict.attempt,
-    notExecuted: () => void (release = { kind: JOB.NOT_EXECUTED, body: undefined }),
-  };
-  if (verdict.type === REPLY.PASS) return work(run);
   // The engine's own timeout would also count the time for which other jobs keep this one from starting.
   const timer = setTimeout(() => exchange.settle(NO_RESPONSE), settings.timeout);
   let endedInTime = false;
-  const working = (async () => {
-    let recording = NO_RESPONSE;
-    try {
-      const result = await work(run);
-      if (!release) recording = toRecording(result, settings);
-      return result;
-    } finally {
-      endedInTime = exchange.stage === "executing";
-      exchange.settle(release ?? recording);
-      engine.flush(); // The next job may block for long, or crash.
-    }
-  })();
+  const working = execute(job, settings, verdict, work, (recording) => {
+    endedInTime = exchange.stage === "executing";
+    exchange.settle(recording);
+    engine.flush(); // The next job may block for long, or crash.
+  });
   working.catch(() => {}); // It is thrown below, once the key is settled.
   const reply = await exchange.end();
   clearTimeout(timer);
+  // A commit can succeed although its answer is lost.
+  if (job.transaction && reply.type === REPLY.REPLACE && !reply.code) return readResult(reply, label);
   if (endedInTime) await working;
-  return reply.type === REPLY.RELEASE ? working : readResult(reply);
+  return reply.type === REPLY.RELEASE ? working : readResult(reply, label);
 }
 
 module.exports = { once };

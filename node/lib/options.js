@@ -20,6 +20,8 @@ const { Reader, Writer } = require("./wire");
  * @property {boolean} needsUser
  * @property {boolean} watchesErrors
  * @property {boolean} refusesLocalStore
+ * @property {boolean} keepsResults Of a job, also after notExecuted().
+ * @property {boolean} returnsRecord To the first caller of a job, too.
  * @property {number} lease In milliseconds, like the timeout.
  * @property {number} timeout
  * @property {number} maxBody In bytes, like maxResponse.
@@ -84,6 +86,8 @@ const TYPES = {
   hideHeaders: LIST,
   replayCoding: TEXT,
   docsUrl: TEXT,
+  notExecuted: TEXT,
+  firstResult: TEXT,
 };
 
 /** The driver's name for each option. */
@@ -190,6 +194,8 @@ function resolve(binding, isJob, fields) {
     needsUser: values.sent_scope === "unverified",
     watchesErrors: values.foreign_errors === "record",
     refusesLocalStore: values.local_store === "refuse",
+    keepsResults: values.not_executed === "if-thrown",
+    returnsRecord: values.first_result === "recorded",
     lease: Number(values.lease),
     timeout: Number(values.timeout),
     maxBody: Number(values.max_body),

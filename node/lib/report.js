@@ -11,6 +11,11 @@ const recent = new Set();
 let recentSince = 0;
 
 class IdemError extends Error {
+  /** @type {string | undefined} */
+  id;
+  /** @type {string | undefined} */
+  thrown;
+
   /**
    * @param {string} code
    * @param {string} message

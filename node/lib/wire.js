@@ -12,7 +12,7 @@ const COMMAND = {
   KEYLESS: 17,
   RESULT: 18,
 };
-const JOB = { JSON: 0, BYTES: 1, NOT_EXECUTED: 2, FAILED: 3 };
+const JOB = { JSON: 0, BYTES: 1, NOT_EXECUTED: 2, FAILED: 3, THREW: 4 };
 const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, CLOSE: 4, PASS: 5, RELEASE: 6, REPLACE: 7, FAIL: 8 };
 /** @type {(import("..").Outcome | undefined)[]} */
 const OUTCOMES = [undefined, "executed", "refused", "not-executed", "unknown"];

@@ -105,9 +105,9 @@ set_doubt(json_t *key, const struct idem_cell *cell)
 
 	idem_date_text(doubt.sent_ms, sent);
 	idem_date_text(doubt.since_ms, since);
-	return set_known(key, "cause", doubt.cause) && set_known(key, "backend", doubt.backend) &&
-	       set_known(key, "gateway", doubt.gateway) && set_known(key, "sent_at", sent) &&
-	       set_known(key, "in_doubt_since", since);
+	return set_known(key, "cause", doubt.cause) && set_known(key, "error", doubt.error) &&
+	       set_known(key, "backend", doubt.backend) && set_known(key, "gateway", doubt.gateway) &&
+	       set_known(key, "sent_at", sent) && set_known(key, "in_doubt_since", since);
 }
 
 json_t *

@@ -7,6 +7,7 @@
  *   1       6  sent_ms
  *   7       6  since_ms
  *   13         cause, gateway and backend, each after its length (1)
+ *              the error likewise, if there is one; 0.4.0 ignores it
  *
  * Later versions may append to it.
  */
@@ -61,7 +62,10 @@ idem_doubt_encode(struct idem_bytes label, const struct idem_doubt *note, void *
 	p = put_time(put_time(p, note->sent_ms), note->since_ms);
 	p = put_text(p, note->cause, sizeof note->cause);
 	p = put_text(p, note->gateway, sizeof note->gateway);
-	return (size_t)(put_text(p, note->backend, sizeof note->backend) - start);
+	p = put_text(p, note->backend, sizeof note->backend);
+	if (note->error[0] != '\0')
+		p = put_text(p, note->error, sizeof note->error);
+	return (size_t)(p - start);
 }
 
 static uint64_t
@@ -104,6 +108,8 @@ decode_note(struct idem_bytes bytes, struct idem_doubt *ret_note)
 	    !take_text(&bytes, note.gateway, sizeof note.gateway) ||
 	    !take_text(&bytes, note.backend, sizeof note.backend) || !idem_cause_is_valid(note.cause))
 		return false;
+	if (strcmp(note.cause, IDEM_CAUSE_THREW) == 0)
+		(void)take_text(&bytes, note.error, sizeof note.error);
 	*ret_note = note;
 	return true;
 }
@@ -129,5 +135,7 @@ idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt
 	if (doubt.since_ms == 0 && now_ms > ago_ms)
 		doubt.since_ms = now_ms - ago_ms;
 	*ret_doubt = doubt;
+	if (doubt.error[0] == '\0' && strcmp(doubt.cause, IDEM_CAUSE_THREW) == 0)
+		noted = false;
 	return noted || (plain && cell->payload.len != IDEM_SCAN_PAYLOAD);
 }

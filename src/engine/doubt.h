@@ -20,6 +20,7 @@
 #define IDEM_CAUSE_CONFIGURED "configured"
 #define IDEM_CAUSE_EARLIER_ATTEMPT "earlier-attempt"
 #define IDEM_CAUSE_GAVE_UP "gave-up"
+#define IDEM_CAUSE_THREW "threw"
 #define IDEM_CAUSE_GATEWAY_STOPPED "gateway-stopped"
 #define IDEM_CAUSE_GATEWAY_DIED "gateway-died"
 /* These two are never stored. */
@@ -30,19 +31,22 @@
 #define IDEM_CAUSE_SIZE 24
 #define IDEM_GATEWAY_SIZE 80
 #define IDEM_BACKEND_SIZE 120
+#define IDEM_ERROR_SIZE 48
 
 /* The texts are printable ASCII, and a cause has only a-z, 0-9 and "-".  Unknown parts are "" or 0. */
 struct idem_doubt {
 	char cause[IDEM_CAUSE_SIZE];
 	char gateway[IDEM_GATEWAY_SIZE]; /* "HOST/PID" */
 	char backend[IDEM_BACKEND_SIZE]; /* the address that got the request */
+	char error[IDEM_ERROR_SIZE];     /* the code of what a job has thrown */
 	uint64_t sent_ms;                /* when the request arrived, in Unix time */
 	uint64_t since_ms;               /* when the doubt began */
 };
 
 /* The longest payload of a lock or a doubt. */
 #define IDEM_DOUBT_PAYLOAD_MAX                                                                               \
-	(IDEM_LABEL_PAYLOAD_MAX + 13 + IDEM_CAUSE_SIZE + IDEM_GATEWAY_SIZE + IDEM_BACKEND_SIZE)
+	(IDEM_LABEL_PAYLOAD_MAX + 13 + IDEM_CAUSE_SIZE + IDEM_GATEWAY_SIZE + IDEM_BACKEND_SIZE +             \
+	 IDEM_ERROR_SIZE)
 
 /* Tells whether the cell is a doubt, or a lock whose lease has expired. */
 bool idem_cell_is_in_doubt(const struct idem_cell *cell) IDEM_MUST_CHECK;

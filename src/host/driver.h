@@ -92,8 +92,8 @@ struct idem_reply {
 	const char *code; /* of a problem or a warning, or NULL */
 	bool is_repeat;   /* of a warning that was logged within the last minute */
 	unsigned status;
-	struct idem_bytes reason, body;
-	struct idem_bytes coding; /* of a body that the host must decode; the fields do not name it */
+	struct idem_bytes reason, body; /* for a job in doubt, the reason is the code of its error */
+	struct idem_bytes coding;       /* of a body that the host must decode; the fields do not name it */
 	struct idem_fields fields;
 };
 
@@ -157,7 +157,7 @@ struct idem_head {
 	struct idem_bytes user; /* from the program's login: lines of ids, a tab, and lines of other names */
 
 	/* What the program has computed.  Those without data have their defaults. */
-	struct idem_bytes key, operation, label;
+	struct idem_bytes key, operation, label; /* a job's operation is its step */
 };
 
 /* The response of IDEM_COMMAND_RESPOND. */
@@ -170,7 +170,8 @@ struct idem_recording {
 	enum idem_judgement outcome; /* the one that the program has chosen, if any */
 	struct idem_bytes reason;
 	struct idem_fields fields;
-	struct idem_bytes body; /* without data if it is not kept */
+	struct idem_bytes body;  /* without data if it is not kept */
+	struct idem_bytes error; /* the code of what a job has thrown */
 };
 
 enum idem_job_result {
@@ -178,6 +179,7 @@ enum idem_job_result {
 	IDEM_JOB_BYTES,
 	IDEM_JOB_NOT_EXECUTED, /* only from the work: it has had no effect */
 	IDEM_JOB_FAILED,       /* only from a record: an operator has resolved its key with an error */
+	IDEM_JOB_THREW,        /* only from the work: the result is the code of its error */
 };
 
 /* Makes the recording of a job, which points to the result.  One without data is not kept. */

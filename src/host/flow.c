@@ -64,18 +64,24 @@ finish(struct idem_exchange *exchange, enum idem_http_step step, const struct id
 /* ---- settling ---- */
 
 static int
-give_up(const struct idem_exchange *exchange)
+give_up(const struct idem_exchange *exchange, struct idem_bytes error)
 {
 	const char *failure = exchange->evidence.answered ? IDEM_CAUSE_TRUNCATED : IDEM_CAUSE_GAVE_UP;
 	struct idem_doubt note = {0};
 
+	if (error.len > 0) {
+		failure = IDEM_CAUSE_THREW;
+		memcpy(note.error, error.data,
+		       error.len < sizeof note.error ? error.len : sizeof note.error - 1);
+	}
 	idem_http_name_cause(&exchange->route->rules, &exchange->evidence,
 	                     exchange->timed_out ? IDEM_CAUSE_TIMEOUT : failure, note.cause);
 	return idem_guard_give_up_noting(exchange->guard, &note);
 }
 
+/* error is that of struct idem_recording. */
 static void
-settle(struct idem_exchange *exchange)
+settle_with_error(struct idem_exchange *exchange, struct idem_bytes error)
 {
 	struct idem_encoded record = {0};
 	int rc;
@@ -88,13 +94,19 @@ settle(struct idem_exchange *exchange)
 	if (exchange->outcome == IDEM_JUDGED_NOT_EXECUTED)
 		rc = idem_guard_release(exchange->guard);
 	else if (record.bytes == NULL)
-		rc = give_up(exchange);
+		rc = give_up(exchange, error);
 	else if (exchange->outcome == IDEM_JUDGED_REFUSED)
 		rc = idem_guard_refuse(exchange->guard, record.bytes, record.len);
 	else
 		rc = idem_guard_complete(exchange->guard, record.bytes, record.len);
 	if (rc != IDEM_PENDING)
 		follow_settlement(exchange->guard, exchange);
+}
+
+static void
+settle(struct idem_exchange *exchange)
+{
+	settle_with_error(exchange, (struct idem_bytes){0});
 }
 
 static void
@@ -444,7 +456,7 @@ take_response(struct idem_exchange *exchange, const struct idem_recording *recor
 		idem_http_note_redirect(rules, &exchange->evidence);
 	idem_exchange_watch_response(exchange, recording);
 	exchange->timed_out = exchange->is_late && !exchange->evidence.answered;
-	settle(exchange);
+	settle_with_error(exchange, recording->error);
 }
 
 static void

@@ -10,7 +10,7 @@ void
 idem_job_complete_head(struct idem_head *head)
 {
 	head->operation = idem_bytes_of("once");
-	if (head->label.data == NULL)
+	if (head->label.data == NULL) /* for warnings */
 		head->label = head->key;
 }
 
@@ -22,6 +22,8 @@ idem_job_record(enum idem_job_result kind, struct idem_bytes result)
 	static const struct idem_field as_bytes = {IDEM_BYTES_LITERAL("Content-Type"),
 	                                           IDEM_BYTES_LITERAL(BYTES_TYPE)};
 
+	if (kind == IDEM_JOB_THREW)
+		return (struct idem_recording){.error = result};
 	if (kind == IDEM_JOB_NOT_EXECUTED)
 		return (struct idem_recording){
 			.status = 503, .is_whole = true, .outcome = IDEM_JUDGED_NOT_EXECUTED};

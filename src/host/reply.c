@@ -3,6 +3,7 @@
 
 #include <idem/encryption.h>
 
+#include "../engine/doubt.h"
 #include "exchange.h"
 
 static struct idem_field
@@ -66,8 +67,14 @@ idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, st
 	struct idem_http_answer answer = idem_http_plan_answer(
 		&exchange->route->rules, problem.code, exchange->evidence.sent || exchange->was_asked);
 	struct idem_reply reply = {.type = type, .code = idem_problem_name(problem.code)};
+	struct idem_doubt note;
 	char *json;
 
+	if (exchange->route->settings.host == IDEM_HOST_JOB && exchange->guard != NULL &&
+	    idem_guard_verdict(exchange->guard) == IDEM_IN_DOUBT) {
+		(void)idem_doubt_read(idem_guard_found(exchange->guard), 0, &note);
+		reply.reason = idem_bytes_of(note.error);
+	}
 	answer.status = problem.status = problem.status != 0 ? problem.status : answer.status;
 	problem.docs_url = exchange->route->settings.docs_url;
 	if (idem_problem_render(&problem, &json, &reply.body.len) != IDEM_OK) {

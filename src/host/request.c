@@ -15,6 +15,12 @@ fail_unless(struct idem_exchange *exchange, bool has_worked)
 
 /* ---- the key ---- */
 
+static bool
+has_step(const struct idem_exchange *exchange)
+{
+	return exchange->route->settings.host == IDEM_HOST_JOB && exchange->head.operation.data != NULL;
+}
+
 /* Sets head->key, and returns in how many lines it was sent. */
 static size_t
 find_key(const struct idem_settings *settings, struct idem_head *head)
@@ -46,7 +52,8 @@ idem_exchange_read_key(struct idem_exchange *exchange)
 	/* A computed key has none of a header's quotes and commas. */
 	if (!route->settings.computes_key || lines == 0)
 		step = idem_http_read_key(&route->rules, lines, head->key, detail, &exchange->key, &problem);
-	else if (idem_key_from_parts(&route->rules.key, &head->key, 1, false, &exchange->key, detail,
+	else if (idem_key_from_parts(&route->rules.key, (struct idem_bytes[]){head->key, head->operation},
+	                             has_step(exchange) ? 2 : 1, false, &exchange->key, detail,
 	                             sizeof detail) != IDEM_OK)
 		step = idem_http_refuse(IDEM_PROBLEM_KEY_INVALID, detail, &problem);
 	if (step != IDEM_HTTP_CLAIM)
@@ -106,13 +113,15 @@ static void
 make_label(struct idem_exchange *exchange)
 {
 	struct idem_bytes line = exchange->head.line;
+	struct idem_bytes place =
+		has_step(exchange) ? exchange->head.operation : idem_bytes_split(&line, '?');
 
 	if (exchange->head.label.data != NULL) {
 		extend_label(exchange, exchange->head.label);
 	} else if (exchange->route->settings.has_labels) {
 		extend_label(exchange, exchange->head.key);
-		extend_label(exchange, idem_bytes_of(" "));
-		extend_label(exchange, idem_bytes_split(&line, '?'));
+		extend_label(exchange, idem_bytes_of(place.len > 0 ? " " : ""));
+		extend_label(exchange, place);
 	}
 	exchange->request.label.len = idem_http_cut_label(exchange->request.label);
 }
@@ -131,9 +140,9 @@ idem_exchange_identify(struct idem_exchange *exchange)
 		(struct idem_policy){.ttl_ms = route->settings.ttl_ms,
 	                             .lease_ms = route->settings.lease_ms,
 	                             .retry_in_doubt = route->rules.in_doubt == IDEM_HTTP_DOUBT_RETRY};
+	make_label(exchange);
 	if (route->settings.host == IDEM_HOST_JOB)
 		idem_job_complete_head(&exchange->head);
-	make_label(exchange);
 	return fail_unless(exchange,
 	                   read_host(exchange) && make_ids(exchange) &&
 	                           idem_body_new(&route->body_rules, &exchange->body) == IDEM_OK &&

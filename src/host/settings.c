@@ -121,6 +121,8 @@ static const struct option options[] = {
 	{"ask_proof", AT(needs_explicit_proof), ONE_OF("status", "explicit")},
 	{"foreign_errors", AT(keeps_foreign_errors), ONE_OF("release", "record")},
 	{"local_store", AT(refuses_local_store), ONE_OF("allow", "refuse"), .is_for_adapter = true},
+	{"not_executed", AT(keeps_results), ONE_OF("always", "if-thrown")},
+	{"first_result", AT(returns_record), ONE_OF("original", "recorded")},
 	{"transaction", AT(sends_claim), FLAG},
 	{"store_error", AT(passes_store_errors), ONE_OF("fail", "pass")},
 

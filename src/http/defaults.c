@@ -51,6 +51,8 @@ const struct idem_default idem_defaults[] = {
 	USUAL(IDEM_HOSTS_ALL, "local_store", "allow"),
 	USUAL(IDEM_HOSTS_HTTP, "store_checks", "off"),
 	USUAL(IDEM_HOST_NODE, "foreign_errors", "release"),
+	USUAL(IDEM_HOST_JOB, "not_executed", "always"),
+	USUAL(IDEM_HOST_JOB, "first_result", "original"),
 	USUAL(IDEM_HOSTS_GATEWAY, "refused_stream", "unknown"),
 	USUAL(IDEM_HOSTS_GATEWAY, "clean_close", "off"),
 	USUAL(IDEM_HOSTS_EMBEDDED, "statuses", "gateway"),
@@ -118,6 +120,9 @@ const struct idem_default idem_defaults[] = {
          "Another API can answer 429 after this one has charged."},
 	{IDEM_LEVEL_0_5, IDEM_HOST_NODE, "sent_scope", "unverified",
          "A guest can put a user's id into a cookie."},
+	{IDEM_LEVEL_0_5, IDEM_HOST_JOB, "not_executed", "if-thrown", "Work can succeed after a failed try."},
+	{IDEM_LEVEL_0_5, IDEM_HOST_JOB, "first_result", "recorded",
+         "Code that expects a Date would fail only for duplicates."},
 
 	{0},
 };

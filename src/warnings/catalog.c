@@ -410,13 +410,14 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 	[IDEM_WARN_IN_DOUBT] = {
 		.code = "in-doubt",
 		.cause = "A key is in doubt, so its retries are refused",
-		.embedded = "See why with \"idem list\", and end that with \"idem resolve\".",
+		.node = "See why with \"npx idem-middleware list\", and end that with its command resolve.",
+		.adapter = "See why with \"idem list\", and end that with \"idem resolve\".",
 	},
 	[IDEM_WARN_RETRY_IN_DOUBT] = {
 		.code = "retry-in-doubt",
 		.cause = "A retry was refused, because its key is in doubt (cause {subject})",
-		.node = "Find such keys with \"idem list\", and end their doubt with \"idem resolve\" or "
-		        "the option ask.",
+		.node = "Find such keys with \"npx idem-middleware list\", and end their doubt with its "
+		        "command resolve or the option ask.",
 		.adapter = "Find such keys with \"idem list\", and end their doubt with \"idem resolve\" or "
 		           "settings.ask.",
 	},
@@ -493,6 +494,14 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 	},
 	[IDEM_WARN_SENT_PAST] = {.code = "sent-past", .node = ""},
 	[IDEM_WARN_RESULT_NOT_KEPT] = {.code = "result-not-kept", .node = ""},
+	[IDEM_WARN_STEP_MISSING] = {.code = "step-missing", .node = ""},
+	[IDEM_WARN_RESULT_AFTER_RELEASE] = {.code = "result-after-release", .node = ""},
+	[IDEM_WARN_RETRY_ON_FAILED] = {.code = "retry-on-failed", .node = ""},
+	[IDEM_WARN_WRONG_FORM] = {.code = "wrong-form", .node = ""},
+	[IDEM_WARN_COOKIES_UNSEEN] = {.code = "cookies-unseen", .node = ""},
+	[IDEM_WARN_UPLOAD_BEFORE_GUARD] = {.code = "upload-before-guard", .node = ""},
+	[IDEM_WARN_CLOSED_EARLY] = {.code = "closed-early", .node = ""},
+	[IDEM_WARN_RESOLVED] = {.code = "resolved", .node = ""},
 	[IDEM_WARN_KEY_UNREADABLE] = {.code = "key-unreadable", .gateway = ""},
 	[IDEM_WARN_WHOAMI_GUEST] = {.code = "whoami-guest", .gateway = ""},
 	[IDEM_WARN_SECOND_BACKEND] = {.code = "second-backend", .gateway = ""},

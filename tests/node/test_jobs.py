@@ -147,3 +147,46 @@ def test_lmdb_works_after_chdir_and_child_processes_inherit_none_of_its_files(tm
       return [await job("k", () => "again"), ...[process.pid, "self"].map((pid) => String(child_process.spawnSync("ls", ["-l", `/proc/${pid}/fd`]).stdout))];""",
                                      f"process.chdir({str(tmp_path)!r});")
     assert result == "done" and "/keys/data.mdb" in own and "->" in inherited and "/keys" not in inherited
+
+
+WARNINGS = 'const warnings = []; diagnostics_channel.subscribe("idem:warning", ({ code }) => warnings.push(code));'
+FAIL = 'const fail = (code) => () => Promise.reject(Object.assign(new Error("s3cret"), { code }));'
+
+
+def test_only_the_errors_of_retry_on_release_the_key():
+    assert consume("memory:", """
+      const rules = [(error) => error.code === "EBUSY", async () => false, (error) => error.no.such, undefined];
+      const deliver = async (retryOn, key) => [await job(key, fail("EBUSY"), { retryOn }), await job(key, () => "done")];
+      return [...await Promise.all(rules.map(deliver)), warnings.includes("retry-on-failed")];""", WARNINGS + FAIL) == [
+          ["EBUSY", "done"], *[["EBUSY", "outcome-unknown"]] * 3, True]
+
+
+@pytest.mark.parametrize("store", ["lmdb", "redis", "postgres"])
+def test_a_doubt_names_the_job_and_its_first_error(uri, key):
+    thrown, message = consume(uri, """
+      const order = { scope: "orders", key: process.env.KEY, step: "charge" };
+      await idem.once(order, fail("ETIMEDOUT")).catch(() => {});
+      return idem.once(order, fail("OTHER")).catch((error) => [error.thrown, error.message]);""", FAIL, KEY=key)
+    shown = idem("get", "--store", uri, "--scope", "orders", "--part", key, "--part", "charge")
+    assert thrown == "ETIMEDOUT" and f'"{key} charge" threw ETIMEDOUT' in message and "s3cret" not in message + shown
+    assert {"cause    threw", "error    ETIMEDOUT", f"label    {key} charge"} <= set(shown.splitlines())
+
+
+def test_each_step_runs_once_and_a_forgotten_step_is_reported():
+    assert consume("memory:", """
+      const done = [], charge = () => done.push("charge"), ship = () => done.push("ship");
+      for (const work of [charge, ship, charge, ship]) await job("k", work, { step: work.name });
+      const before = warnings.includes("step-missing");
+      for (const work of [charge, ship]) await job("k", work);
+      return [done, before, warnings.includes("step-missing")];""", WARNINGS) == [["charge", "ship", "charge"], False, True]
+
+
+@pytest.mark.parametrize("level, effects, first", [("0.4", 3, "object"), ("0.5", 1, "string")])
+def test_a_success_counts_and_every_caller_gets_the_same_result(level, effects, first):
+    assert consume("memory:", """
+      idem = await idem.constructor.open("memory:", { scope() {}, defaults: process.env.LEVEL });
+      let effects = 0;
+      for (const _ of [1, 2, 3]) await job("k", (run) => (run.notExecuted(), ++effects));
+      const dates = await Promise.all(many(2, () => job("date", () => ({ at: new Date() }))));
+      return [effects, warnings.includes("result-after-release"), ...dates.map(({ at }) => typeof at)];""",
+                   WARNINGS, LEVEL=level) == [effects, True, first, "string"]

@@ -45,7 +45,7 @@ def test_it_has_its_licenses_and_neither_scripts_nor_dependencies():
     with tarfile.open(TARBALL) as tar:
         names = {re.sub(r"^package/|linux-\w+/", "", member.name) for member in tar if member.isfile()}
         manifest = json.load(tar.extractfile("package/package.json"))
-    assert {name for name in names if not re.fullmatch(r"lib/\w+\.js", name)} == {
+    assert {name for name in names if not re.fullmatch(r"(lib|transaction)/\w+\.(js|d\.ts)", name)} == {
         "package.json", "index.js", "index.d.ts", "README.md", "LICENSE", "prebuilds/idem.wasm", "prebuilds/idem.node", "prebuilds/idem-postgres.node",
         *(f"licenses/{name}.txt" for name in ("hiredis", "lmdb", "jansson", "wasi-libc"))}
     assert not [name for name in manifest if re.search("scripts|dependencies|^os$|^cpu$", name, re.I)]

@@ -15,14 +15,15 @@ from .wait import wait_until
 
 APP = pathlib.Path(ROOT, "tests/node/app")
 FORMS = ["express4", "express5", "route", "fastify"]
+SWEEP_FORMS = ["nest", "nest-fastify", "bullmq"]
 WASM = {"IDEM_ENGINE": "wasm"}
 
 
 @functools.cache
-def find_modules():
+def find_modules(for_sweep=False):
     """Installs the frameworks once for all parts, and returns the environment in which programs find them and our packages."""
     # In the build of a release, its own tests install their packages, too.
-    home, lock = pathlib.Path(BUILD, "node-tests" + os.environ.get("IDEM_RELEASE", "")), (APP / "package-lock.json").read_text()
+    home, lock = pathlib.Path(BUILD, "node-tests" + "-sweep" * for_sweep + os.environ.get("IDEM_RELEASE", "")), (APP / "package-lock.json").read_text()
     assert pathlib.Path(BUILD, "node/package/index.js").exists(), 'run "make npm" first'
     home.mkdir(exist_ok=True)
     with open(home / "installed", "a+", encoding="utf-8") as stamp:
@@ -31,7 +32,8 @@ def find_modules():
         if stamp.read() != lock:
             for file in APP.glob("package*.json"):
                 shutil.copy(file, home)
-            subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=home, check=True)
+            subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit", "--include=dev" if for_sweep else "--omit=dev"],
+                           cwd=home, check=True)
             (home / "node_modules/idem-middleware").symlink_to("../../node/package")
             (home / "node_modules/idem-transaction").symlink_to(pathlib.Path(ROOT, "helpers/node"))
             stamp.truncate(0)
@@ -39,8 +41,9 @@ def find_modules():
     return {**os.environ, "NODE_PATH": str(home / "node_modules")}
 
 
-def run_node(*words, timeout=300, **environment):
-    done = subprocess.run(["node", *words], cwd=APP, env={**find_modules(), **environment}, capture_output=True, text=True, timeout=timeout, check=False)
+def run_node(*words, timeout=300, for_sweep=False, **environment):
+    done = subprocess.run(["node", *words], cwd=APP, env={**find_modules(for_sweep), **environment},
+                          capture_output=True, text=True, timeout=timeout, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
@@ -57,7 +60,7 @@ class NodeService:
         (self.directory / "log").unlink(missing_ok=True)
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "node", self.program, json.dumps(self.config)], cwd=self.directory,
-                                            env={**find_modules(), **self.environment}, stdout=log, stderr=log)
+                                            env={**find_modules(self.config["form"] in SWEEP_FORMS), **self.environment}, stdout=log, stderr=log)
         wait_until(lambda: self.said().count("ready\n") == self.config.get("workers", 1) or self.process.poll() is not None, 120, "the service")
         assert self.process.poll() is None, self.said()
         return self

@@ -1,0 +1,103 @@
+// Converts between the results and errors of jobs and the driver's messages. src/host/job.c makes their records.
+"use strict";
+const { isUint8Array } = require("node:util").types;
+const { IdemError, warn } = require("./report");
+const { JOB, REPLY } = require("./wire");
+
+/** @typedef {import("./options").Settings} Settings */
+/** @typedef {import("./wire").Bytes} Bytes */
+
+/**
+ * JSON.stringify() would write a Map, an Error and their like as {}, and so make different inputs equal.
+ * @type {(name: string, value: unknown) => unknown}
+ */
+function refuseOpaque(_name, value) {
+  if (typeof value !== "object" || value === null || Array.isArray(value) || Object.keys(value).length > 0)
+    return value;
+  const type = Object.prototype.toString.call(value).slice(8, -1);
+  if (type !== "Object")
+    throw new TypeError(`idem: JSON cannot hold the type ${type}: use arrays, objects or a Buffer`);
+  return value;
+}
+
+/** @param {unknown} value */
+const serialize = (value) => (isUint8Array(value) ? value : (JSON.stringify(value, refuseOpaque) ?? ""));
+
+/** @type {(result: unknown, settings: Settings) => { kind: number, body: Bytes }} */
+function encodeResult(result, { maxResponse }) {
+  const body = serialize(result);
+  if (Buffer.byteLength(body) > maxResponse) throw new RangeError("idem: the job's result exceeds maxResponse");
+  return { kind: isUint8Array(result) ? JOB.BYTES : JOB.JSON, body };
+}
+
+/** @type {(kind: number, body: Bytes) => unknown} */
+function decodeResult(kind, body) {
+  if (kind === JOB.BYTES) return Buffer.from(body);
+  return body.length > 0 ? JSON.parse(body.toString()) : undefined;
+}
+
+/** @type {(result: unknown, settings: Settings) => import("..").Response} For a record that is written past the driver. */
+function toResponse(result, settings) {
+  const { kind, body } = encodeResult(result, settings);
+  const type = kind === JOB.BYTES ? "application/octet-stream" : "application/json";
+  return { status: 200, headers: { "Content-Type": type }, body };
+}
+
+/**
+ * The work is done, so a result that cannot be kept must still be recorded as done.
+ * @type {(result: unknown, settings: Settings) => { kind: number, body: Bytes | undefined }}
+ */
+function toRecording(result, settings) {
+  try {
+    return encodeResult(result, settings);
+  } catch (error) {
+    warn(
+      settings,
+      "result-not-kept",
+      "The result of a job cannot be kept, so its duplicates get response-not-kept. Return less, as JSON or a Buffer.",
+      { error },
+    );
+    return { kind: isUint8Array(result) ? JOB.BYTES : JOB.JSON, body: undefined };
+  }
+}
+
+/**
+ * Returns the code of an error, or else its class. Its message is never stored, because that can hold secrets.
+ * @param {any} error
+ */
+function nameError(error) {
+  const names = [error?.code, error?.cause?.code, error?.name !== "Error" && error?.name, error?.constructor?.name];
+  return String(
+    names.find((name) => ["string", "number"].includes(typeof name) && /^[\w./-]{1,47}$/.test(name)) ?? "Error",
+  );
+}
+
+/**
+ * @param {import("./wire").Reply} reply
+ * @param {string} label
+ */
+function readResult({ type, id, code, status, kind, reason, body }, label) {
+  /** @type {(name: string, text: string) => IdemError} */
+  const explain = (name, text) =>
+    Object.assign(new IdemError(name, id ? `${text} The key's id is ${id}.` : text), { id: id || undefined });
+  if (type === REPLY.FAIL)
+    throw explain("outcome-unknown", "The job has exceeded its timeout, or Idem was closed or has run out of memory.");
+  if (code && reason) {
+    const text =
+      `The job ${JSON.stringify(label)} threw ${reason} earlier, and may have had an effect. ` +
+      'Check that, and run "npx idem-middleware resolve". If that error never has one, name it in retryOn.';
+    throw Object.assign(explain(code, text), { thrown: reason });
+  }
+  if (code) throw explain(code, JSON.parse(body.toString()).detail);
+  if (kind === JOB.FAILED) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
+  try {
+    return decodeResult(kind, body);
+  } catch {
+    throw explain(
+      "response-not-kept",
+      'The job is done, but its record is not JSON. Correct it with "npx idem-middleware resolve --result FILE --replace".',
+    );
+  }
+}
+
+module.exports = { decodeResult, nameError, readResult, serialize, toRecording, toResponse };
