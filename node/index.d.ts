@@ -46,9 +46,9 @@ export interface Options<Req = any> {
   /** The codes of warnings that are neither published nor printed. A route adds to them. Give those about the store to open(). */
   silence?: string[];
   /** Names the caller, after the login. A retry with another scope gets no replay. Without a caller, the request gets scope-missing. */
-  scope?: (req: Req) => Awaitable<Caller>;
+  scope?: (req: Req, ...more: any[]) => Awaitable<Caller>;
   /** The scope that you used before, so that retries find its records. Keep it for one ttl. */
-  formerScope?: (req: Req) => Awaitable<Caller>;
+  formerScope?: (req: Req, ...more: any[]) => Awaitable<Caller>;
   /**
    * "verified" and "unverified" callers of the same name cannot use each other's keys, and "any" uses all. Default: "auto".
    * With that, a scope is "verified" unless it equals the header Authorization, X-Api-Key, Api-Key or Apikey.
@@ -73,13 +73,13 @@ export interface Options<Req = any> {
   /** With false, a request without a key passes unguarded. Default: true. */
   required?: boolean;
   /** The header with the key, or a function that returns up to 255 characters. One that reads req.body needs the parser before the guard. Default: "Idempotency-Key". */
-  key?: string | ((req: Req) => string | number | bigint | null | undefined);
+  key?: string | ((req: Req, ...more: any[]) => string | number | bigint | null | undefined);
   /** What a retry must repeat, besides the body. Default: the method and the URL. */
-  fingerprint?: (req: Req) => string;
+  fingerprint?: (req: Req, ...more: any[]) => string;
   /** Compares bodies by their bytes, as JSON values, or not at all. Default: "raw". */
   fingerprintBody?: "raw" | "json" | "off";
   /** A name for operators, stored with the key and cut to 255 bytes. Leave out personal data. Default: the key, the method and the path. */
-  label?: (req: Req) => string;
+  label?: (req: Req, ...more: any[]) => string;
   /** How long a record or a doubt is kept. Default: "24h". */
   ttl?: Time;
   /** How long the keys of a dead process stay in progress. Default: "60s". */

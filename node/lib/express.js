@@ -41,7 +41,7 @@ function makeGuard(engine, settings, run = runNext) {
     }
     if (HIDDEN_CLASSES_ARE_SLOW) avoidHiddenClasses(res);
     guardRequest(engine, settings, req, res, {
-      request: req,
+      args: [req],
       run(execution) {
         if (execution && settings.watchesErrors) expectExpressErrors(req, execution);
         run(execution, req, res, next);

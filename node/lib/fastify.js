@@ -22,7 +22,7 @@ const executions = new WeakMap();
 function makeHook(engine, settings) {
   return function idemGuard(request, reply, done) {
     guardRequest(engine, settings, request.raw, reply.raw, {
-      request,
+      args: [request],
       getHeaders: () => new Map(Object.entries(reply.getHeaders()).map(([name, value]) => [name, [name, Array.isArray(value) ? value.slice() : value]])),
       run(execution) {
         execution?.capture();

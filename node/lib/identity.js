@@ -1,0 +1,154 @@
+// Calls the options' functions about an HTTP request, and gathers what the driver needs of it.
+"use strict";
+const { OutgoingMessage } = require("node:http");
+const { isUint8Array } = require("node:util").types;
+const { noteKeyless } = require("./exchange");
+const { NO_SCOPE, findUser, toName, toScope } = require("./names");
+const { IdemError } = require("./report");
+const { applyReturned, chooseOutcome, getHeaders, listFields } = require("./response");
+
+/** @typedef {import("./options").Settings} Settings */
+/** @typedef {{ method?: string, url?: string, originalUrl?: string, headers: import("node:http").IncomingHttpHeaders, rawHeaders?: string[] }} Request */
+
+/**
+ * How a framework shows a request to its application.
+ * @typedef {object} View
+ * @property {[any, ...any[]]} args What the options' functions get.
+ * @property {object} [login] Where logins leave their user, if not in the first of those.
+ * @property {string} [target] As the client sent it, if the request's has been changed.
+ */
+
+/** @type {WeakSet<object>} */
+const guarded = new WeakSet();
+
+/** @param {object} request */
+function refuseSecondGuard(request) {
+  if (guarded.has(request)) {
+    throw new IdemError(
+      "guarded-twice",
+      "a request has reached a second guard, which would wait for the first: use one for each route",
+    );
+  }
+}
+
+/** @type {(request: object) => void} */
+const markGuarded = (request) => void guarded.add(request);
+
+/** @type {(settings: Settings, req: Request) => boolean} */
+const isOptional = (settings, req) => settings.optionalMethods.includes(req.method ?? "");
+
+/** @type {(req: Request, view: View) => string} */
+const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUrl ?? req.url}`;
+
+/**
+ * Lists the headers as earlier middleware has left them.
+ * @param {Settings} settings
+ * @param {Request} req
+ * @param {string} [key] As it was before the options' functions ran.
+ */
+function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
+  const fields = [];
+  for (const name in headers) {
+    // Middleware can keep anything there, but Node's own headers are texts under names in lower case.
+    const value = name === keyHeader ? key : headers[name];
+    if (typeof value !== "string" || name !== name.toLowerCase()) continue;
+    fields.push(name, value);
+    // Node joins the lines of a header with commas, but the driver must see that a key came twice.
+    if (name !== keyHeader || !value.includes(",")) continue;
+    if (rawHeaders?.filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1)
+      fields.push(name, value);
+  }
+  if (key !== undefined && !(keyHeader in headers)) fields.push(keyHeader, key);
+  return fields;
+}
+
+/**
+ * @param {Settings} settings
+ * @param {Request} req
+ * @param {View} view
+ * @returns {string | undefined}
+ */
+function findKey({ options, keyHeader }, req, { args }) {
+  if (typeof options.key !== "function") return req.headers[keyHeader]?.toString();
+  return toName("the result of key()", options.key(...args)) || undefined;
+}
+
+/**
+ * Without a key or a scope, the driver refuses the request, so the rest is not computed.
+ * @param {Settings} settings
+ * @param {Request} req
+ * @param {View} view
+ * @param {string | undefined} key
+ * @param {(req: any, limit: number) => ReturnType<typeof import("./body").readBody>} readBody
+ * @returns {Promise<import("./exchange").Identity | undefined>} Undefined: the client has left.
+ */
+async function identify(settings, req, view, key, readBody) {
+  const { args } = view;
+  const { options } = settings;
+  /** @type {import("./exchange").Identity} */
+  const identity = {
+    line: "",
+    fields: [],
+    scope: NO_SCOPE,
+    formerScope: NO_SCOPE,
+    user: "",
+    body: [],
+    key: typeof options.key === "function" ? key : undefined,
+    operation: undefined,
+    label: undefined,
+  };
+  if (key === undefined) return identity;
+  identity.scope = toScope("the result of scope()", await options.scope?.(...args));
+  if (identity.scope.name.length === 0) return identity;
+  if (settings.needsUser) identity.user = findUser(view.login ?? args[0]);
+  if (options.formerScope) {
+    identity.formerScope = toScope("the result of formerScope()", await options.formerScope(...args));
+  }
+  if (options.label) identity.label = String(options.label(...args) ?? "");
+  const line = formatLine(req, view);
+  identity.line = /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line;
+  if (options.fingerprint) {
+    identity.operation = options.fingerprint(...args);
+    if (typeof identity.operation !== "string")
+      throw new TypeError("idem: the option fingerprint must return a string");
+  }
+  const body = await readBody(req, settings.maxBody);
+  return body && Object.assign(identity, { body });
+}
+
+/**
+ * @param {Settings} settings
+ * @param {unknown} request
+ * @param {import("..").Attempt} attempt
+ */
+async function ask(settings, request, attempt) {
+  const answer = await settings.options.ask?.(request, attempt);
+  if (!answer) return undefined;
+  if (answer === "not-executed") return answer;
+  if (typeof answer !== "object")
+    throw new TypeError('idem: ask() returns { status, headers, body }, "not-executed" or undefined');
+  const message = new OutgoingMessage();
+  const { status, body } = applyReturned(message, answer);
+  if (typeof body !== "string" && !isUint8Array(body)) throw new TypeError("idem: ask() cannot return a stream");
+  const headers = getHeaders(message);
+  const kept = Buffer.byteLength(body) <= settings.maxResponse ? body : undefined;
+  const outcome = chooseOutcome(settings, { status, headers }, kept);
+  return { status, reason: "", fields: listFields(headers, new Map()), body: kept, whole: true, outcome };
+}
+
+/** @type {(engine: import("./engine").Engine, settings: Settings, req: Request, view: View, status: number) => void} */
+function reportKeyless(engine, settings, req, view, status) {
+  const line = settings.options.label ? "" : formatLine(req, view); // With that option, paths may hold secrets.
+  if (!isOptional(settings, req)) noteKeyless(engine, settings, status, line, listRequestFields(settings, req));
+}
+
+module.exports = {
+  ask,
+  findKey,
+  identify,
+  isOptional,
+  listRequestFields,
+  markGuarded,
+  refuseSecondGuard,
+  reportKeyless,
+};
