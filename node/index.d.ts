@@ -102,7 +102,7 @@ export interface Options<Req = any> {
   redirects?: "release" | "record";
   /**
    * What the status of a thrown error, such as another API's 429, does to the key. Default: "release", and from 0.5 "record".
-   * The application's own errors always count as their status. They have the property `expose`, as from http-errors, or `isOperational`, or come from Boom, Fastify or NestJS.
+   * The application's own errors always count as their status. They have the property `expose`, as from http-errors, or `isOperational`, or come from Boom, Fastify, h3, Hono or NestJS.
    */
   foreignErrors?: "release" | "record";
   /** With "explicit", a 404 or a 5xx from ask() keeps the doubt unless it has Idempotency-Outcome. Default: "status", and from 0.5 "explicit". */
@@ -235,6 +235,21 @@ export class Idem<Req = any> {
   /** Makes a guarded handler for Express from a function that returns its response. */
   route(handler: Handler<Req>, options?: Options<Req>): Middleware;
 
+  /**
+   * Guards a function from a Request to a Response. The options scope, formerScope, key, fingerprint and label get all its arguments.
+   * What it throws is thrown on, and retries get that status without a body: 500, unless the error is a redirect or the application's own.
+   */
+  fetch<In extends Request = Request, More extends unknown[] = []>(
+    handler: (request: In, ...more: More) => Awaitable<globalThis.Response>,
+    options?: Options<In>,
+  ): (request: In, ...more: More) => Promise<globalThis.Response>;
+
+  /** Makes middleware for Hono. The options' functions get the context. Put it after the login. */
+  hono(options?: Options<Req>): (c: any, next: () => Promise<void>) => Promise<void>;
+
+  /** Makes middleware for Koa. The options' functions get the context. Put it after the login. */
+  koa(options?: Options<Req>): (ctx: any, next: () => Promise<unknown>) => Promise<void>;
+
   /** The plugin for Fastify. A route's config.idempotency holds its own options, or false. An inner registration inherits the outer one's. */
   readonly fastify: (app: any, options: Options<Req>) => Promise<void>;
 
@@ -255,6 +270,17 @@ export class Idem<Req = any> {
   /** Refuses new requests, and waits for running ones and their records. */
   close(): Promise<void>;
 }
+
+export type ModuleOptions = Options & Required<Pick<Options, "scope">> & { uri: string };
+
+/** A global module for NestJS. It opens the store, provides it as Idem, and closes it with the application. */
+export class IdemModule {
+  static forRoot(options: ModuleOptions): { module: typeof IdemModule };
+  static forRootAsync(source: { imports?: any[]; inject?: any[]; useFactory: (...injected: any[]) => Awaitable<ModuleOptions> }): { module: typeof IdemModule };
+}
+
+/** Guards a handler or a controller of NestJS, after Nest's guards. A handler inherits its controller's options, and false exempts it. */
+export function Idempotent(options?: Options | false): MethodDecorator & ClassDecorator;
 
 // Without Fastify, TypeScript ignores this.
 declare module "fastify" {

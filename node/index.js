@@ -6,6 +6,10 @@ const { expectBodies, keepBody } = require("./lib/body");
 const { Engine } = require("./lib/engine");
 const { makeGuard, makeRoute } = require("./lib/express");
 const { makePlugin } = require("./lib/fastify");
+const { makeFetch } = require("./lib/fetch");
+const { makeHono } = require("./lib/hono");
+const { makeKoa } = require("./lib/koa");
+const { Idempotent, makeModule } = require("./lib/nest");
 const { once } = require("./lib/once");
 const { configureRoute, inherit } = require("./lib/options");
 const { IdemError, warn } = require("./lib/report");
@@ -32,7 +36,20 @@ function checkMemoryStore(settings) {
   }
 }
 
+/** @type {(self: unknown, name: string) => void} */
+function requireCall(self, name) {
+  if (!(self instanceof Idem))
+    throw new TypeError(`idem: ${name} makes the middleware, so call it: app.use(idem.${name}())`);
+}
+
+/** @type {unknown} */
+let IdemModule;
+
 class Idem {
+  static {
+    IdemModule = makeModule(this, (idem) => ({ engine: idem.#engine, configure: idem.#configureRoute }));
+  }
+
   keepBody = keepBody;
   #engine;
 
@@ -93,8 +110,7 @@ class Idem {
 
   /** @param {Options} [options] */
   guard(options) {
-    if (!(this instanceof Idem))
-      throw new TypeError("idem: guard makes the middleware, so call it: app.use(idem.guard())");
+    requireCall(this, "guard");
     return makeGuard(this.#engine, this.#configureRoute(options));
   }
 
@@ -104,6 +120,26 @@ class Idem {
    */
   route(handler, options) {
     return makeRoute(this.#engine, this.#configureRoute(options), handler);
+  }
+
+  /**
+   * @param {Function} handler
+   * @param {Options} [options]
+   */
+  fetch(handler, options) {
+    return makeFetch(this.#engine, this.#configureRoute(options), handler);
+  }
+
+  /** @param {Options} [options] */
+  hono(options) {
+    requireCall(this, "hono");
+    return makeHono(this.#engine, this.#configureRoute(options));
+  }
+
+  /** @param {Options} [options] */
+  koa(options) {
+    requireCall(this, "koa");
+    return makeKoa(this.#engine, this.#configureRoute(options));
   }
 
   /**
@@ -119,4 +155,4 @@ class Idem {
   }
 }
 
-module.exports = { Idem, IdemError };
+module.exports = { Idem, IdemError, IdemModule, Idempotent };

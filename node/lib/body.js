@@ -18,6 +18,9 @@ const arrivals = channel("http.server.request.start");
 const markers = new Set();
 let largestLimit = 0;
 
+/** @type {(limit: number, size: number, chunks: number) => boolean} */
+const exceeds = (limit, size, chunks) => size > limit || (chunks - 1024) * CHUNK_COST > limit;
+
 class Tap {
   /** @type {Uint8Array[]} */
   chunks = [];
@@ -40,7 +43,7 @@ class Tap {
   #note(chunk) {
     if (chunk) {
       this.size += chunk.length;
-      if ((this.chunks.push(chunk) - 1024) * CHUNK_COST > this.limit || this.size > this.limit) {
+      if (exceeds(this.limit, this.size, this.chunks.push(chunk))) {
         this.chunks = [];
         this.size = Infinity;
       }
@@ -123,4 +126,4 @@ function keepBody(req, _res, body) {
   if (!req[TAP]) req.rawBody = body;
 }
 
-module.exports = { expectBodies, keepBody, readBody, tap };
+module.exports = { exceeds, expectBodies, keepBody, noteArrival, readBody, tap, tooLarge };

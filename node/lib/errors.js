@@ -13,14 +13,15 @@ const wrappers = new WeakSet();
 
 /**
  * Tells whether an error has a status that may be another API's. An error with `expose`, as from http-errors, or with
- * `isOperational`, and those of Boom, Fastify and NestJS were made for this request's client.
+ * `isOperational`, and those of Boom, Fastify, h3, Hono and NestJS were made for this request's client.
  * @param {any} error
  */
 function isForeign(error) {
-  if (!error || typeof error.getStatus === "function") return false;
+  if (!error || typeof (error.getStatus ?? error.getResponse) === "function") return false;
   // http-errors and Boom also add their marks to the errors of axios, got, stripe and AWS.
   if (error.response?.headers || error.raw?.headers || error.$metadata?.httpStatusCode) return true;
   if (typeof error.expose === "boolean" || error.isOperational || error.isBoom) return false;
+  if (error.name === "HTTPError" && "unhandled" in error) return false;
   if (typeof error.code === "string" && error.code.startsWith("FST_")) return false;
   return (error.statusCode ?? error.status ?? error.response?.status) !== undefined;
 }
@@ -91,4 +92,4 @@ function expectExpressErrors(req, execution) {
   }
 }
 
-module.exports = { expectErrors, expectExpressErrors, noteError };
+module.exports = { expectErrors, expectExpressErrors, isForeign, noteError };

@@ -11,7 +11,16 @@
 const { Capture } = require("./capture");
 const { NO_RESPONSE } = require("./exchange");
 const { warn } = require("./report");
-const { applyReply, chooseOutcome, formatReply, hasBody, listFields, resetHeaders, setHeaders } = require("./response");
+const {
+  applyReply,
+  chooseOutcome,
+  formatReply,
+  hasBody,
+  isEventStream,
+  listFields,
+  resetHeaders,
+  setHeaders,
+} = require("./response");
 const { REPLY } = require("./wire");
 
 /** @typedef {import("./wire").Bytes} Bytes */
@@ -69,8 +78,7 @@ class Execution {
   /** @param {Head} head */
   takeHead(head) {
     this.#head = head;
-    if (this.#capture && /^text\/event-stream\s*(;|$)/i.test(String(head.headers.get("content-type")?.[1])))
-      this.#beginStream(head);
+    if (this.#capture && isEventStream(head.headers)) this.#beginStream(head);
   }
 
   /** @param {Buffer} chunk */

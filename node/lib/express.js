@@ -6,6 +6,7 @@ const { expectExpressErrors, noteError } = require("./errors");
 const { toError, warn } = require("./report");
 const { guardRequest } = require("./request");
 const { applyReturned, getHeaders } = require("./response");
+const { findFramework, passError, refuseCall } = require("./wiring");
 
 /** @typedef {(req: import("./request").Request, res: import("./response").Response, next: (error?: unknown) => void) => void} Middleware */
 
@@ -30,6 +31,10 @@ function avoidHiddenClasses(res) {
  */
 function makeGuard(engine, settings, run = runNext) {
   return function idemGuard(req, res, next) {
+    // A test's stand-in for a response is no known framework's.
+    const fits = (findFramework([req, res]) ?? (typeof next === "function" && "express")) === "express";
+    if (!fits || (run === runNext && typeof next !== "function"))
+      return refuseCall(settings, run === runNext ? "idem.guard()" : "idem.route()", [req, res, next]);
     const { method, route } = /** @type {any} */ (req);
     if (
       !settings.methods.includes(method) &&
@@ -46,7 +51,7 @@ function makeGuard(engine, settings, run = runNext) {
         if (execution && settings.watchesErrors) expectExpressErrors(req, execution);
         run(execution, req, res, next);
       },
-      fail: next,
+      fail: (error) => passError(error, res, next),
     });
   };
 }
@@ -139,7 +144,7 @@ function makeRoute(engine, settings, handler) {
       noteError(req, error);
       if (res.headersSent) execution?.giveUp();
       else execution?.capture();
-      next(toError(error));
+      passError(toError(error), res, next);
     }
   });
 }

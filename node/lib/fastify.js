@@ -6,6 +6,7 @@ const { expectErrors, noteError } = require("./errors");
 const { IdemError } = require("./report");
 const { guardRequest } = require("./request");
 const { setHeaders } = require("./response");
+const { findFramework, refuseCall } = require("./wiring");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {(request: any, reply: any, done: (error?: unknown) => void) => void} Hook */
@@ -13,6 +14,10 @@ const { setHeaders } = require("./response");
 const IS_GUARD = Symbol("idem.isGuard");
 /** @type {WeakMap<object, import("./execution").Execution>} By their HTTP/2 requests. */
 const executions = new WeakMap();
+
+/** @type {(reply: any) => import("./response").Headers} */
+const getReplyHeaders = (reply) =>
+  new Map(Object.entries(reply.getHeaders()).map(([name, value]) => [name, [name, Array.isArray(value) ? value.slice() : value]]));
 
 /**
  * @param {import("./engine").Engine} engine
@@ -23,7 +28,7 @@ function makeHook(engine, settings) {
   return function idemGuard(request, reply, done) {
     guardRequest(engine, settings, request.raw, reply.raw, {
       args: [request],
-      getHeaders: () => new Map(Object.entries(reply.getHeaders()).map(([name, value]) => [name, [name, Array.isArray(value) ? value.slice() : value]])),
+      getHeaders: () => getReplyHeaders(reply),
       run(execution) {
         execution?.capture();
         if (execution && settings.watchesErrors) expectErrors(request, execution);
@@ -66,8 +71,9 @@ function noteDroppedStream(request, reply, payload, done) {
  */
 function makePlugin(engine, configure) {
   const SETTINGS = Symbol("idem.settings"); // Inner contexts inherit it.
-  /** @type {(app: any, options: import("..").Options) => Promise<void>} */
-  async function plugin(app, options) {
+  /** @type {(app: any, options: import("..").Options, ...more: unknown[]) => Promise<void>} */
+  async function plugin(app, options, ...more) {
+    if (findFramework([app, options])) return refuseCall(engine.settings, "idem.fastify", [app, options, ...more]);
     if (!app?.addHook) throw new TypeError("idem: register the plugin as await app.register(idem.fastify, options)");
     const settings = (app[SETTINGS] = configure(options, app[SETTINGS]));
     app.addHook("onRoute", /** @this {any} */ function (/** @type {any} */ route) {
@@ -101,4 +107,4 @@ function makePlugin(engine, configure) {
   return Object.assign(plugin, { [Symbol.for("skip-override")]: true, [Symbol.for("fastify.display-name")]: "idem-middleware" });
 }
 
-module.exports = { makePlugin };
+module.exports = { getReplyHeaders, makePlugin };

@@ -5,7 +5,7 @@ const { isUint8Array } = require("node:util").types;
 const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { IdemError } = require("./report");
-const { applyReturned, chooseOutcome, getHeaders, listFields } = require("./response");
+const { applyReturned, chooseOutcome, getHeaders, isWebResponse, listFields } = require("./response");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {{ method?: string, url?: string, originalUrl?: string, headers: import("node:http").IncomingHttpHeaders, rawHeaders?: string[] }} Request */
@@ -55,7 +55,7 @@ function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
     fields.push(name, value);
     // Node joins the lines of a header with commas, but the driver must see that a key came twice.
     if (name !== keyHeader || !value.includes(",")) continue;
-    if (rawHeaders?.filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1)
+    if ((rawHeaders ?? []).filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1)
       fields.push(name, value);
   }
   if (key !== undefined && !(keyHeader in headers)) fields.push(keyHeader, key);
@@ -128,7 +128,10 @@ async function ask(settings, request, attempt) {
   if (typeof answer !== "object")
     throw new TypeError('idem: ask() returns { status, headers, body }, "not-executed" or undefined');
   const message = new OutgoingMessage();
-  const { status, body } = applyReturned(message, answer);
+  const whole = isWebResponse(answer)
+    ? { status: answer.status, headers: answer.headers, body: Buffer.from(await answer.arrayBuffer()) }
+    : answer;
+  const { status, body } = applyReturned(message, whole);
   if (typeof body !== "string" && !isUint8Array(body)) throw new TypeError("idem: ask() cannot return a stream");
   const headers = getHeaders(message);
   const kept = Buffer.byteLength(body) <= settings.maxResponse ? body : undefined;

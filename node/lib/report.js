@@ -27,6 +27,7 @@ class IdemError extends Error {
     this.name = "IdemError";
     this.code = code;
     this.status = this.statusCode = status;
+    if (status !== 500) this.expose = true; // Otherwise NestJS ignores the status.
     if (status === 503) this.headers = { "Retry-After": "1" };
   }
 }

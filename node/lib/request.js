@@ -31,7 +31,22 @@ const { REPLY } = require("./wire");
  * @property {(error: unknown) => void} fail Gives an error to the application. The handler is not called.
  * @property {() => import("./response").Headers} [getHeaders] Returns the headers so far, if the response does not have them.
  * @property {() => void} [takeOver] Is called before Idem ends the request without the handler.
+ * @property {(reply: import("./wire").Reply) => void} [answer] Sends that answer in its own way.
  */
+
+/** @type {(settings: Settings, request: any) => void} */
+function checkUploads(settings, { file, files }) {
+  if (
+    file?.path ||
+    (files &&
+      Object.values(files)
+        .flat()
+        .some((each) => each?.path))
+  ) {
+    const message = "An upload was saved before the guard, so each replay leaves a file. Put the guard before multer.";
+    warn(settings, "upload-before-guard", message);
+  }
+}
 
 /**
  * Gives the handler the headers that a gateway would send, and none of a client's.
@@ -55,7 +70,9 @@ function answer(settings, res, reply, framework) {
   try {
     framework.takeOver?.();
     if (res.headersSent) return; // Other middleware has answered, for example at its timeout.
-    applyReply(res, reply.type === REPLY.REPLACE ? reply : { ...reply, status: 503 });
+    if (reply.type !== REPLY.REPLACE) reply = { ...reply, status: 503 };
+    if (framework.answer) return framework.answer(reply);
+    applyReply(res, reply);
     res.end(reply.body);
   } catch (error) {
     warn(settings, "not-sent", "A response could not be sent, so its connection was closed.", { id: reply.id, error });
@@ -120,6 +137,7 @@ async function guardRequest(engine, settings, req, res, framework) {
       if (res.headersSent && !res.writableEnded)
         throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
       markGuarded(req);
+      checkUploads(settings, framework.args[0]);
       const identity = await identify(settings, req, framework, key, readBody);
       if (!identity) return framework.takeOver?.();
       identity.fields = listRequestFields(settings, req, key);

@@ -87,6 +87,12 @@ function checkStatus(status) {
 /** @param {number} status */
 const hasBody = (status) => status !== 204 && status !== 304;
 
+/** @type {(value: any) => value is globalThis.Response} Frameworks replace or extend that class. */
+const isWebResponse = (value) => typeof value?.arrayBuffer === "function" && typeof value.status === "number";
+
+/** @type {(headers: Headers) => boolean} */
+const isEventStream = (headers) => /^text\/event-stream\s*(;|$)/i.test(String(headers.get("content-type")?.[1]));
+
 /**
  * Gives the message the headers of a response that route() or ask() got, and returns its status and body.
  * @param {import("node:http").OutgoingMessage} res
@@ -94,9 +100,11 @@ const hasBody = (status) => status !== 204 && status !== 304;
  * @returns {{ status: number, body: import("./wire").Bytes | NodeJS.ReadableStream }}
  */
 function applyReturned(res, returned) {
+  if (isWebResponse(returned))
+    returned = { status: returned.status, headers: returned.headers, body: returned.body ?? undefined };
   const names = Object.keys(returned ?? {});
   if (names.length === 0 || names.some((name) => name !== "status" && name !== "headers" && name !== "body")) {
-    throw new TypeError("idem: return a response as { status, headers, body }");
+    throw new TypeError("idem: return a Response, or { status, headers, body }");
   }
   const status = checkStatus(returned.status ?? 200);
   /** @type {any} */
@@ -171,6 +179,9 @@ module.exports = {
   formatReply,
   getHeaders,
   hasBody,
+  isEventStream,
+  isWebResponse,
+  mergeHeaders,
   listFields,
   resetHeaders,
   setHeaders,

@@ -1,4 +1,4 @@
-"""What clients get from Express and Fastify, whatever the handlers and the middleware around them do."""
+"""What clients get from each framework, whatever the handlers and the middleware around them do."""
 import gzip
 import json
 
@@ -27,7 +27,8 @@ ROUTES = {
               "outcome": "({ status }) => ({ 202: 'unknown', 502: 'executed' })[status]"},
 }
 EVENTS = b"id: 1\ndata: one\n\nid: 2\ndata: two\n\n"
-every_form = pytest.mark.parametrize("form", [*FORMS, "wasm"])
+LAYERED = ["fetch", "hono", "koa", *(pytest.param(form, marks=pytest.mark.sweep) for form in ("nest", "nest-fastify"))]
+every_form = pytest.mark.parametrize("form", [*FORMS, "wasm", *LAYERED])
 middleware = pytest.mark.parametrize("form", ["express4", "express5"])
 
 
@@ -85,6 +86,12 @@ def test_handlers_and_events_keep_their_asynchronous_context(api, key):
     api.post("/a", key, "tenant2", body=b"[]")
     assert sorted((event["result"], event["tenant"], event.get("code")) for event in api.noted("events")) == [
         *(("executed", caller, None) for caller in callers), ("refused", "tenant2", "key-reused"), ("replayed", "tenant1", None)]
+
+
+@pytest.mark.parametrize("form", LAYERED)
+def test_outer_layers_finish_after_a_replay_or_a_refusal(api, key):
+    answers = [api.post("/a", key), api.post("/a", key), api.post("/a", key, body=b"[]"), api.post("/a", None)]
+    assert [answer.status for answer in answers] == api.noted("outer") == [201, 201, 422, 400]
 
 
 @every_form

@@ -73,7 +73,7 @@ class NodeService:
         return (self.directory / "log").read_text(errors="replace")
 
     def noted(self, name):
-        """The whole lines of "ledger", "ended", "stopping", "events" or "warnings"."""
+        """The whole lines of "ledger", "ended", "outer", "stopping", "events" or "warnings"."""
         path = self.directory / name
         return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
 
@@ -87,7 +87,7 @@ class NodeService:
         (self.directory / "gate").touch()
 
     def forget(self):
-        for name in ("gate", "ledger", "ended", "events", "warnings"):
+        for name in ("gate", "ledger", "ended", "outer", "events", "warnings"):
             (self.directory / name).unlink(missing_ok=True)
 
     def send(self, target, key, caller="alice", headers=(), **more):

@@ -65,7 +65,7 @@ class Step:
 class Scenario:
     """script is the query, which both backends obey. The first step goes to one host, and the rest to the other.
 
-    only names the hosts that behave so, if the others do not.
+    only names the hosts that behave so, if the others do not. but names the forms of Node that do not.
     """
     name: str
     script: str
@@ -73,6 +73,7 @@ class Scenario:
     executions: int
     profile: str = "strict"
     only: str = "module adapter node"
+    but: tuple = ()
 
 
 def told(answer, word, **more):
@@ -119,7 +120,7 @@ SCENARIOS = [
     Scenario("a key may be optional", "status=201", [Step("201", key=None)] * 2, 2, "lax"),
     Scenario("a malformed key is refused", "status=201", [Step("400 key-invalid", key='"KEY', detail="quotation mark")] * 2, 0),
     Scenario("a key in two lines is refused", "status=201",
-             [Step("400 key-invalid", headers=(ALICE, ("Idempotency-Key", "2")), detail="more than once")] * 2, 0),
+             [Step("400 key-invalid", headers=(ALICE, ("Idempotency-Key", "2")))] * 2, 0),
     Scenario("a key that a proxy has joined is refused", "status=201", [Step("201"), Step("400 key-invalid", key="KEY,KEY", detail="comma")], 1),
     Scenario("a scope may be required", "status=201",
              [Step("400 scope-missing", {"Link": f'<{DOCS}>; rel="describedby"', "Content-Language": "en"}, headers=())] * 2, 0, "lax"),
@@ -145,6 +146,8 @@ SCENARIOS = [
     Scenario("an undecided question is repeated", "status=504", [Step("504"), asks(DOUBT, 200, "unknown"), asks("201 replayed", 201)], 1, "ask"),
 
     # The differences that stay.
+    Scenario("a refusal names a key's two lines, unless a Request has joined them", "status=201",
+             [Step("400 key-invalid", headers=(ALICE, ("Idempotency-Key", "2")), detail="more than once")], 0, but=("fetch", "hono")),
     Scenario("a ledger's outage keeps the doubt", "status=504",
              [Step("504"), asks(DOUBT, 503), asks(DOUBT, 429), asks(DOUBT, 503, "not-executed"), asks("201 replayed", 201)], 1, "ask", "module node"),
     Scenario("the adapter's ask states its outcome, whatever the status", "status=504", [Step("504"), asks("503 replayed", 503)], 1, "ask", "adapter"),
@@ -207,8 +210,9 @@ def hosts(guarded, tally, tmp_path):
         service.stop()
 
 
-def with_node(*forms):
-    return pytest.mark.parametrize("form", [None, *(pytest.param(form, marks=pytest.mark.extra) for form in forms)])
+def with_node(*forms, in_sweep=()):
+    return pytest.mark.parametrize("form", [None, *(pytest.param(form, marks=pytest.mark.extra) for form in forms),
+                                            *(pytest.param(form, marks=pytest.mark.sweep) for form in in_sweep)])
 
 
 def start_profile(hosts, profile, form):
@@ -235,12 +239,12 @@ def play(scenario, hosts, pair):
 
 @pytest.mark.each_store
 @pytest.mark.parametrize("profile", PROFILES)
-@with_node(*NODE_FORMS)
+@with_node(*NODE_FORMS, in_sweep=["fetch", "hono", "koa", "nest", "nest-fastify"])
 def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     both = start_profile(hosts, profile, form)
     kinds = {"module": "module", "adapter": "node" if form else "adapter"}
     results = {(scenario.name, *pair): play(scenario, both, pair) for scenario in SCENARIOS for pair in PAIRS
-               if scenario.profile == profile and all(kinds[host] in scenario.only for host in pair)}
+               if scenario.profile == profile and form not in scenario.but and all(kinds[host] in scenario.only for host in pair)}
     wrong = [f"{case}: {seen} instead of {wanted}" for case, (seen, wanted) in results.items() if seen != wanted]
     assert results and not wrong, "\n".join(wrong)
 

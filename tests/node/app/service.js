@@ -6,9 +6,10 @@ const cluster = require("node:cluster");
 const { randomUUID } = require("node:crypto");
 const { subscribe } = require("node:diagnostics_channel");
 const fs = require("node:fs");
+const http = require("node:http");
 const { Readable, pipeline } = require("node:stream");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { Idem } = require("idem-middleware");
+const { Idem, IdemModule, Idempotent } = require("idem-middleware");
 
 const config = JSON.parse(process.argv[2]);
 const tenant = new AsyncLocalStorage();
@@ -99,9 +100,7 @@ function startExpress(idem, routes) {
   app.post("/early", idem.guard(), parser, handle);
   app.post("/zipped", require("compression")(), guarded());
   app.post("/zipping", idem.guard(), require("compression")(), handle);
-  return new Promise((resolve) => {
-    const server = app.listen(config.port, "127.0.0.1", () => resolve(() => new Promise((closed) => server.close(closed))));
-  });
+  return listen(app);
 }
 
 async function startFastify(idem, routes) {
@@ -120,12 +119,100 @@ async function startFastify(idem, routes) {
   return () => app.close();
 }
 
+// The options of the stories are written for Node's requests.
+function adapt(options, toRequest) {
+  const isAboutRequest = (name, value) => typeof value === "function" && name !== "outcome";
+  return Object.fromEntries(Object.entries(options).map(([name, value]) =>
+    [name, isAboutRequest(name, value) ? (...args) => value(toRequest(...args), args[1]) : value]));
+}
+
+const logIn = (req, setHeader, next) => new Promise((resolve) => login(req, setHeader, () => resolve(next())));
+const parse = (text) => Promise.resolve(text).then(JSON.parse).catch(() => undefined);
+
+function listen(listener) {
+  return new Promise((resolve) => {
+    const server = http.createServer(listener).listen(config.port, "127.0.0.1", () => resolve(() => new Promise((closed) => server.close(closed))));
+  });
+}
+
+function startHono(idem, routes, shared) {
+  const app = new (require("hono").Hono)();
+  const requests = new WeakMap();
+  const toRequest = (request) => Object.assign(requests.get(request), { headers: Object.fromEntries(request.headers) });
+  async function respond(request) {
+    const { status, headers, body } = await work(toRequest(request));
+    request.signal.throwIfAborted();
+    if (status === 204) return new Response(null, { status, headers });
+    return body.id ? Response.json(body, { status, headers }) : new Response(body.pipe ? Readable.toWeb(body.map((text) => Buffer.from(text))) : body, { status, headers });
+  }
+  app.onError((_error, c) => c.body(null, 500)).use(async (c, next) => {
+    requests.set(c.req.raw, { url: c.req.url, body: await parse(config.form === "hono" ? c.req.text() : c.req.raw.clone().text()) });
+    let cookie; // An earlier one would make Hono drop the handler's.
+    await logIn(toRequest(c.req.raw), (name, value) => (name === "Set-Cookie" ? (cookie = value) : c.res.headers.set(name, value)), next);
+    if (cookie) c.res.headers.append("Set-Cookie", cookie);
+    note("outer", c.res.status);
+  });
+  for (const [path, options] of routes) {
+    const guarded = idem.fetch(respond, adapt({ ...shared, ...options }, toRequest));
+    if (config.form === "fetch") app.all(path, (c) => guarded(c.req.raw));
+    else app.all(path, idem.hono(adapt({ ...shared, ...options }, (c) => toRequest(c.req.raw))), (c) => respond(c.req.raw));
+  }
+  return listen(require("@hono/node-server").getRequestListener(app.fetch, { overrideGlobalObjects: config.form === "hono" }));
+}
+
+function startKoa(idem, routes, shared) {
+  const guards = new Map(routes.map(([path, options]) => [path, idem.koa(adapt({ ...shared, ...options }, (ctx) => ctx.req))]));
+  const app = new (require("koa"))().use(async (ctx, next) => {
+    ctx.req.body = await parse(require("node:stream/consumers").text(ctx.req));
+    await logIn(ctx.req, ctx.set.bind(ctx), next);
+    note("outer", ctx.status);
+  });
+  app.use((ctx, next) => guards.get(ctx.path)(ctx, next)).use(async (ctx) => {
+    const { status, headers, body } = await work(ctx.req);
+    for (const [name, value] of headers) ctx.append(name, value);
+    Object.assign(ctx, { body, status });
+  });
+  return listen(app.callback());
+}
+
+async function startNest(_idem, routes, shared) {
+  const { All, Controller, Module, Req, Res, StreamableFile } = require("@nestjs/common");
+  const isFastify = config.form === "nest-fastify";
+  const addHeader = (res, name, value) => (isFastify ? res.header(name, value) : res.append(name, value));
+  const controllers = routes.map(([path, options]) => {
+    class Scripted {
+      async handle(req, res) {
+        const { status, headers, body } = await work(req);
+        for (const [name, value] of headers) addHeader(res, name, value);
+        res.status(status);
+        return body.pipe || Buffer.isBuffer(body) ? new StreamableFile(body) : body;
+      }
+    }
+    [Req(), Res({ passthrough: true })].forEach((decorate, index) => decorate(Scripted.prototype, "handle", index));
+    Reflect.decorate([All(), Idempotent(options)], Scripted.prototype, "handle", Object.getOwnPropertyDescriptor(Scripted.prototype, "handle"));
+    return Reflect.decorate([Controller(path)], Scripted);
+  });
+  const root = Reflect.decorate([Module({ imports: [IdemModule.forRoot({ uri: config.uri, ...shared })], controllers })], class Root {});
+  const adapter = isFastify ? new (require("@nestjs/platform-fastify").FastifyAdapter)() : new (require("@nestjs/platform-express").ExpressAdapter)();
+  if (isFastify) adapter.getInstance().addContentTypeParser("*", (_request, _payload, done) => done());
+  const app = await require("@nestjs/core").NestFactory.create(root, adapter, { logger: ["warn", "error"] });
+  app.useGlobalInterceptors({
+    intercept({ args: [req, res] }, next) {
+      return logIn(req, addHeader.bind(null, res), () => next.handle().pipe(require("rxjs").tap(() => note("outer", res.statusCode))));
+    },
+  });
+  await app.listen(config.port, "127.0.0.1");
+  return () => app.close();
+}
+
+const STARTS = { fastify: startFastify, http2: startFastify, fetch: startHono, hono: startHono, koa: startKoa, nest: startNest, "nest-fastify": startNest };
+
 async function serve() {
   subscribe("idem:request", (event) => note("events", { ...event, request: event.request.url, tenant: tenant.getStore() }));
   subscribe("idem:warning", (event) => note("warnings", event));
-  const idem = await Idem.open(config.uri, { scope: (req) => req.user.id, ...revive(config.options) });
-  const start = ["fastify", "http2"].includes(config.form) ? startFastify : startExpress;
-  const close = await start(idem, Object.entries({ "/a": {}, ...revive(config.routes) }));
+  const shared = { scope: (req) => req.user.id, ...revive(config.options) };
+  const idem = await Idem.open(config.uri, shared);
+  const close = await (STARTS[config.form] ?? startExpress)(idem, Object.entries({ "/a": {}, ...revive(config.routes) }), shared);
   process.on("SIGTERM", () => close().then(() => idem.close()));
   process.on("SIGINT", () => {
     note("stopping", process.pid);

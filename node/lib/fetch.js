@@ -1,0 +1,178 @@
+// Takes a Request of the Fetch standard to its verdict. request.js does the same for Node's own requests.
+"use strict";
+const { exceeds, tooLarge } = require("./body");
+const { decode } = require("./coding");
+const { isForeign } = require("./errors");
+const { Exchange } = require("./exchange");
+const {
+  ask,
+  findKey,
+  identify,
+  isOptional,
+  listRequestFields,
+  markGuarded,
+  refuseSecondGuard,
+  reportKeyless,
+} = require("./identity");
+const { readDigest, watchCookies } = require("./next");
+const { Relay, makeResponse, toHeaderMap, toResponse } = require("./relay");
+const { IdemError } = require("./report");
+const { isWebResponse } = require("./response");
+const { REPLY } = require("./wire");
+const { findFramework, refuseCall } = require("./wiring");
+
+/** @typedef {import("./engine").Engine} Engine */
+/** @typedef {import("./options").Settings} Settings */
+/** @typedef {import("./wire").Reply} Reply */
+
+/**
+ * @typedef {import("./identity").View & Hooks} Framework
+ *
+ * @typedef {object} Hooks
+ * @property {(request: Request) => Promise<import("./relay").Result>} run Calls the handler.
+ * @property {import("./response").Headers} earlier The headers that earlier middleware has set.
+ * @property {() => Promise<BodyInit> | undefined} [findBody] Returns a body that has been read already.
+ * @property {(reply: Reply) => boolean} [dismiss] See Relay.run().
+ */
+
+/** @type {(request: Request) => import("./identity").Request} */
+function describe({ method, url, headers }) {
+  const { host, pathname, search } = new URL(url);
+  return { method, url: pathname + search, headers: { host, ...Object.fromEntries(headers) } };
+}
+
+/** @type {(request: Request, framework: Framework, limit: number) => Promise<Uint8Array[]>} It leaves the body to the handler. */
+async function readBody(request, framework, limit) {
+  if (Number(request.headers.get("content-length")) > limit) throw tooLarge(limit);
+  const known = await framework.findBody?.();
+  if (known === undefined && request.bodyUsed) {
+    throw new IdemError(
+      "body-unavailable",
+      "the request's body was read before the guard: read request.clone() there, or put the guard first",
+    );
+  }
+  const reader = (known === undefined ? request.clone() : new Response(known)).body?.getReader();
+  const chunks = [];
+  let size = 0;
+  for (let part = await reader?.read(); part?.value; part = await reader?.read()) {
+    size += part.value.length;
+    if (exceeds(limit, size, chunks.push(part.value))) throw tooLarge(limit);
+  }
+  return chunks;
+}
+
+/**
+ * Gives the handler the headers that a gateway would send, and none of a client's.
+ * @type {(request: Request, verdict?: Reply) => Request}
+ */
+function tellHandler(request, verdict) {
+  const fields = { "idempotency-attempt": verdict?.attempt.toString(), "idempotency-claim": verdict?.body.toString() };
+  /** @param {Headers} headers */
+  const change = (headers) => {
+    for (const [name, value] of Object.entries(fields)) {
+      if (value) headers.set(name, value);
+      else if (headers.has(name)) headers.delete(name);
+    }
+    return headers;
+  };
+  try {
+    change(request.headers);
+    return request;
+  } catch {
+    return new Request(request, { headers: change(new Headers(request.headers)) }); // Deno's are immutable.
+  }
+}
+
+/**
+ * Returns the response that the framework is expected to make of a throw. Of an error page, only the status is known.
+ * @param {any} error
+ * @returns {Response}
+ */
+function foreseeResponse(error) {
+  if (isWebResponse(error)) return error.clone();
+  const status = error?.status ?? error?.statusCode;
+  if (status >= 300 && status <= 308 && typeof error.location === "string")
+    return new Response(null, { status, headers: { location: error.location } });
+  return (
+    readDigest(error) ??
+    new Response(null, { status: status >= 400 && status <= 599 && !isForeign(error) ? status : 500 })
+  );
+}
+
+/** @type {(relay: Relay, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
+async function execute(relay, settings, request, framework) {
+  // A handler that stopped with its client would leave half of its work done.
+  Object.defineProperty(request, "signal", { configurable: true, value: relay.signal });
+  /** @type {{ error: unknown } | undefined} */
+  let thrown;
+  const produce = async () => {
+    const listCookies = watchCookies(settings, request);
+    try {
+      const result = await framework.run(request);
+      if (!isWebResponse(result.response)) throw new TypeError("idem: the handler must return a Response");
+      return { ...result, cookies: listCookies() };
+    } catch (error) {
+      thrown = { error };
+      const response = foreseeResponse(error);
+      return { response, cookies: response.status < 400 ? listCookies() : [] };
+    }
+  };
+  const response = await relay.run(produce(), framework.dismiss);
+  if (thrown && relay.isOriginal) throw thrown.error;
+  return response;
+}
+
+/** @type {(exchange: Exchange, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
+async function follow(exchange, settings, request, framework) {
+  const relay = new Relay(exchange, settings, framework.earlier);
+  const leave = () => {
+    exchange.leave();
+    relay.leave();
+  };
+  if (request.signal.aborted) leave();
+  else request.signal.addEventListener("abort", leave, { once: true });
+  const verdict = await exchange.claim((attempt) => ask(settings, framework.args[0], attempt));
+  if (verdict.type === REPLY.EXECUTE) return execute(relay, settings, tellHandler(request, verdict), framework);
+  if (verdict.type === REPLY.PASS) return (await framework.run(tellHandler(request))).response;
+  if (verdict.type !== REPLY.REPLACE) return toResponse({ ...verdict, status: 503 }, framework.earlier);
+  return toResponse(verdict.coding ? await decode(settings, verdict) : verdict, framework.earlier);
+}
+
+/** @type {(engine: Engine, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
+async function guardFetch(engine, settings, request, framework) {
+  refuseSecondGuard(request);
+  const req = describe(request);
+  const key = findKey(settings, req, framework);
+  if (key === undefined && (!settings.required || isOptional(settings, req))) {
+    const { response } = await framework.run(tellHandler(request));
+    reportKeyless(engine, settings, req, framework, response?.status ?? 500);
+    return response;
+  }
+  markGuarded(request);
+  try {
+    const found = await identify(settings, req, framework, key, (_req, limit) => readBody(request, framework, limit));
+    const identity = /** @type {import("./exchange").Identity} */ (found);
+    identity.fields = listRequestFields(settings, req, key);
+    return follow(new Exchange(engine, settings, identity, framework.args[0]), settings, request, framework);
+  } catch (error) {
+    if (!(error instanceof IdemError) || error.status === 500) throw error;
+    // These frameworks would ignore the error's status.
+    return makeResponse(error.status, "", toHeaderMap(framework.earlier.values(), error.headers ?? {}), error.message);
+  }
+}
+
+/** @type {(engine: Engine, settings: Settings, handler: Function) => (request: any, ...more: any[]) => unknown} */
+function makeFetch(engine, settings, handler) {
+  if (typeof handler !== "function") throw new TypeError("idem: fetch() takes a function from a Request to a Response");
+  return async function idemGuard(request, ...more) {
+    if (findFramework([request, ...more]) !== "fetch") return refuseCall(settings, "idem.fetch()", [request, ...more]);
+    if (!settings.methods.includes(request.method)) return handler(request, ...more);
+    return guardFetch(engine, settings, request, {
+      args: [request, ...more],
+      earlier: new Map(),
+      run: async (told) => ({ response: await handler(told, ...more) }),
+    });
+  };
+}
+
+module.exports = { guardFetch, makeFetch };

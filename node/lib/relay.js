@@ -1,0 +1,219 @@
+// One run of a fetch handler: reads its Response, has it recorded, and makes the Response for the client.
+// execution.js does the same for Node's own responses.
+"use strict";
+const { OutgoingMessage } = require("node:http");
+const { setImmediate } = require("node:timers/promises");
+const { NO_RESPONSE } = require("./exchange");
+const { warn } = require("./report");
+const { chooseOutcome, getHeaders, hasBody, isEventStream, listFields, mergeHeaders } = require("./response");
+const { REPLY } = require("./wire");
+
+/** @typedef {import("./wire").Reply} Reply */
+/** @typedef {import("./response").Headers} HeaderMap */
+
+/**
+ * @typedef {object} Result What a handler has produced.
+ * @property {Response} response
+ * @property {boolean} [isForeign] Its status is that of another API's error.
+ * @property {string[]} [cookies] The framework adds these later.
+ */
+
+/** @type {(...sources: unknown[]) => HeaderMap} A later source replaces the fields of an earlier one, except for cookies. */
+function toHeaderMap(...sources) {
+  const message = new OutgoingMessage();
+  for (const source of sources) mergeHeaders(message, source);
+  return getHeaders(message);
+}
+
+/** @type {(status: number, statusText: string, map: HeaderMap, body: any) => Response} */
+function makeResponse(status, statusText, map, body) {
+  const headers = new Headers();
+  for (const [name, values] of map.values()) for (const value of [values].flat()) headers.append(name, String(value));
+  return new Response(hasBody(status) && status !== 205 ? body : null, { status, statusText, headers });
+}
+
+/** @type {(reply: Reply, earlier: HeaderMap) => Response} */
+function toResponse({ status, reason, fields, body }, earlier) {
+  const statusText = /^\d+ ([\t -~]+)$/.exec(reason)?.[1] ?? "";
+  return makeResponse(
+    status,
+    statusText,
+    toHeaderMap(earlier.values(), fields),
+    body.length > 0 ? Buffer.from(body) : null,
+  );
+}
+
+class Relay {
+  /** The client has got the handler's own response. */
+  isOriginal = false;
+  /** @type {Response | undefined} */
+  #original;
+  /** @type {Buffer[]} The body so far, unless that exceeds maxResponse. */
+  #chunks = [];
+  /** @type {ReadableStreamDefaultController | undefined} Is set while the client reads a stream. */
+  #client;
+  #isStream = false;
+  #clientLeft = false;
+  #stopper = new AbortController();
+  /** @type {(response: Response) => void} Only the first call counts. */
+  #answer = () => {};
+  #resume = () => {};
+  #exchange;
+  #settings;
+  #earlier;
+
+  /**
+   * @param {import("./exchange").Exchange} exchange
+   * @param {import("./options").Settings} settings
+   * @param {HeaderMap} earlier The headers that earlier middleware has set.
+   */
+  constructor(exchange, settings, earlier) {
+    this.#exchange = exchange;
+    this.#settings = settings;
+    this.#earlier = earlier;
+  }
+
+  /** It is aborted once the handler's response can no longer be recorded. */
+  get signal() {
+    return this.#stopper.signal;
+  }
+
+  /**
+   * @param {Promise<Result>} result
+   * @param {(reply: Reply) => boolean} [dismiss] Tries to answer LATE past the framework, if that cannot take a Response yet.
+   * @returns {Promise<Response>}
+   */
+  run(result, dismiss) {
+    this.#exchange.onTimeout = (reply) => {
+      if (reply.type === REPLY.CLOSE) return this.#stopper.abort();
+      if (this.#isStream || this.#clientLeft || dismiss?.(reply) === false) return;
+      if (!dismiss) this.#answer(toResponse(reply, this.#earlier));
+      this.leave();
+    };
+    result
+      .then((produced) => this.#record(produced))
+      .catch((error) => {
+        warn(this.#settings, "not-sent", "A response could not be read, so its key is in doubt.", { error });
+        this.#exchange.settle(NO_RESPONSE);
+      });
+    return new Promise((resolve, reject) => {
+      this.#answer = resolve;
+      this.#exchange
+        .end()
+        .then((reply) => this.#finish(reply))
+        .catch(reject);
+    });
+  }
+
+  /** From now on, the handler's output is only recorded. */
+  leave() {
+    this.#clientLeft = true;
+    this.#client?.error(new DOMException("The client has left.", "AbortError"));
+    this.#client = undefined;
+    this.#resume();
+    if (this.#isStream) this.#exchange.linger();
+  }
+
+  // ---- from the handler ----
+
+  /** @param {Result} result */
+  async #record({ response, isForeign, cookies = [] }) {
+    const { status, statusText } = (this.#original = response);
+    const headers = toHeaderMap(
+      cookies.map((cookie) => ["Set-Cookie", cookie]),
+      response.headers,
+    );
+    if (response.body && isEventStream(headers)) this.#beginStream();
+    const size = response.body ? await this.#read(response.body.getReader()) : 0;
+    const whole = size !== undefined && !(hasBody(status) && size < Number(response.headers.get("content-length")));
+    const body = whole && size <= this.#settings.maxResponse ? Buffer.concat(this.#chunks) : undefined;
+    this.#exchange.settle({
+      status,
+      reason: statusText && `${status} ${statusText}`.slice(0, 255),
+      fields: listFields(headers, this.#earlier),
+      body,
+      whole,
+      isForeign,
+      outcome: whole ? chooseOutcome(this.#settings, { status, headers }, body) : "",
+    });
+  }
+
+  /**
+   * Returns the size of the body, or undefined if it has broken off.
+   * @param {ReadableStreamDefaultReader} reader
+   */
+  async #read(reader) {
+    const { maxResponse, streams, timeout } = this.#settings;
+    const cancel = () => void reader.cancel().catch(() => {}); // It only rejects for a stream that has failed already.
+    if (this.signal.aborted) return cancel();
+    this.signal.addEventListener("abort", cancel);
+    let size = 0;
+    let progressAt = performance.now();
+    try {
+      for (let part = await reader.read(); !part.done; part = await reader.read()) {
+        const chunk = Buffer.from(part.value); // The handler may reuse its buffer.
+        size += chunk.length;
+        if (size > maxResponse || streams) this.#beginStream();
+        if (size > maxResponse) this.#chunks = [];
+        else this.#chunks.push(chunk);
+        if (!this.#clientLeft && performance.now() - progressAt > timeout / 100) {
+          progressAt = performance.now();
+          this.#exchange.progress();
+        }
+        if (this.#isStream) await this.#pass(chunk);
+      }
+      return this.signal.aborted ? undefined : size;
+    } catch (error) {
+      warn(this.#settings, "not-sent", "The stream of a response has failed.", { error });
+      return undefined;
+    }
+  }
+
+  // ---- to the client ----
+
+  /** @type {(body: unknown, fields?: string[]) => void} */
+  #sendOriginal(body, fields = []) {
+    const { status, statusText, headers } = /** @type {Response} */ (this.#original);
+    const own = [...headers].filter(([name]) => name !== "idempotency-outcome" && name !== "idempotent-replayed");
+    this.isOriginal = true;
+    this.#answer(makeResponse(status, statusText, toHeaderMap(own, fields), body));
+  }
+
+  #beginStream() {
+    if (this.#isStream) return;
+    this.#isStream = true;
+    if (this.#clientLeft) return this.#exchange.linger();
+    const stream = new ReadableStream(
+      { start: (client) => void (this.#client = client), pull: () => this.#resume(), cancel: () => this.leave() },
+      // So a slow client never delays a response that fits into a record.
+      new ByteLengthQueuingStrategy({ highWaterMark: this.#settings.maxResponse + 1 }),
+    );
+    for (const chunk of this.#chunks) this.#client?.enqueue(chunk);
+    this.#sendOriginal(stream);
+  }
+
+  /** @param {Buffer} chunk */
+  async #pass(chunk) {
+    if (!this.#client) return setImmediate(); // An endless source would block the event loop.
+    this.#client.enqueue(chunk);
+    if (Number(this.#client.desiredSize) <= 0)
+      await new Promise((resolve) => (this.#resume = () => resolve(undefined)));
+  }
+
+  /** @param {Reply} reply The last one. */
+  #finish(reply) {
+    const client = this.#client;
+    this.#client = undefined;
+    if (reply.type === REPLY.RELEASE) {
+      client?.close();
+      if (!this.isOriginal)
+        this.#sendOriginal(this.#chunks.length > 0 ? Buffer.concat(this.#chunks) : null, reply.fields);
+      return;
+    }
+    if (reply.code || reply.type === REPLY.FAIL) this.#stopper.abort();
+    client?.error(new Error("idem: the response was cut off, because it could not be recorded"));
+    this.#answer(toResponse(reply.type === REPLY.FAIL ? { ...reply, status: 502 } : reply, this.#earlier));
+  }
+}
+
+module.exports = { Relay, makeResponse, toHeaderMap, toResponse };
