@@ -264,7 +264,7 @@ export class Idem<Req = any> {
    */
   once<T>(job: Job<T>, work: (run: Run) => Awaitable<T>): Promise<T>;
 
-  /** For the option "verify" of a body parser. Only requests that do not come from node:http need it, as in serverless adapters. */
+  /** For the option "verify" of a body parser. Only requests that do not come from node:http need it, as in serverless adapters other than serverless-http. */
   readonly keepBody: (req: any, res: unknown, body: Uint8Array) => void;
 
   /** Refuses new requests, and waits for running ones and their records. */

@@ -58,7 +58,7 @@ class Idem {
     if (!(engine instanceof Engine)) throw new TypeError("idem: use await Idem.open(uri, { scope })");
     this.#engine = engine;
     this.fastify = makePlugin(engine, this.#configureRoute);
-    expectBodies(engine.settings);
+    expectBodies(engine.settings, engine.binding);
   }
 
   /**
@@ -104,7 +104,7 @@ class Idem {
     const settings = configureRoute(this.#engine.binding, inherit(outer.options, options));
     if (settings.options.transaction) this.#engine.requireTransactions();
     if (this.#engine.kind === "memory") checkMemoryStore(settings);
-    expectBodies(settings);
+    expectBodies(settings, this.#engine.binding);
     return settings;
   };
 

@@ -1,6 +1,6 @@
 # The compiled files of the npm package. Only "make npm" builds them, so that nothing else needs Node or clang.
 
-addon = static_library('addon', 'src/addon.c', 'link/streams.c',
+addon = static_library('addon', 'src/addon.c', 'src/summary.c', 'link/streams.c',
   include_directories: public_include,
   # After the system's headers, because Node has OpenSSL's too.
   c_args: strict_args + ['-idirafter/usr/include/node', '-idirafter/usr/local/include/node'],

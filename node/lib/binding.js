@@ -17,6 +17,11 @@ const { join } = require("node:path");
  * @property {(handle: any, keepsAlive: boolean) => void} ref Sets whether the engine keeps Node running; at first it does not.
  * @property {(handle: any, graceMs: number) => Promise<void>} close Gives up all requests, and waits so long for background work.
  * @property {(handle: any) => void} stop Closes synchronously and briefly.
+ *
+ * @typedef {object} Summarizer Only the addon has these. They make a struct idem_body_summary.
+ * @property {(contentType: Buffer) => object} beginSummary
+ * @property {(body: object, chunk: Uint8Array) => void} extendSummary
+ * @property {(body: object) => Buffer} endSummary
  */
 
 /** @type {(name: string) => Binding | string} Returns the addon, or why it did not load. */

@@ -1,22 +1,28 @@
 // Gets a request's body as the client sent it, before or after a parser reads it.
 //
 // A parser unpacks the bytes and drops them, but the fingerprint needs them, as in the gateway. So they are noted on
-// their way into the request's stream, which stays unread.
+// their way into the request's stream, which stays unread. Its route is not known then, so a large body is only hashed.
 "use strict";
 const { channel } = require("node:diagnostics_channel");
+const { IncomingMessage } = require("node:http");
 const { isUint8Array } = require("node:util").types;
 const { IdemError } = require("./report");
 
 const TAP = Symbol("idem.tap");
 // A chunk costs about so many bytes besides its own, which must not get around the limit.
 const CHUNK_COST = 128;
+// As IDEM_ROUTE_JSON_MAX: no route reads a longer body as JSON.
+const HELD_MAX = 1024 * 1024;
 const arrivals = channel("http.server.request.start");
 
-/** @typedef {import("node:http").IncomingMessage & { [TAP]?: Tap, rawBody?: unknown }} Request */
+/** @typedef {import("node:http").IncomingMessage & { [TAP]?: Tap, rawBody?: unknown, apiGateway?: any }} Request */
+/** @typedef {import("./exchange").Identity["body"]} Body */
 
 /** @type {Set<string>} The headers that mark a request which a guard may want. */
 const markers = new Set();
 let largestLimit = 0;
+/** @type {import("./binding").Summarizer} WebAssembly has none. */
+let summarizer;
 
 /** @type {(limit: number, size: number, chunks: number) => boolean} */
 const exceeds = (limit, size, chunks) => size > limit || (chunks - 1024) * CHUNK_COST > limit;
@@ -28,10 +34,17 @@ class Tap {
   isOver = false;
   /** @type {(() => void) | undefined} Is set while a guard waits for the rest. */
   wake;
+  /** @type {Buffer | undefined} */
+  summary;
+  /** @type {object | undefined} */
+  #hashing;
+  #count = 0;
+  #type;
 
   /** @param {Request} req */
   constructor(req) {
     this.limit = largestLimit;
+    this.#type = req.headers["content-type"];
     const push = req.push;
     req.push = (chunk, encoding) => {
       if (!this.isOver) this.#note(typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk);
@@ -43,11 +56,16 @@ class Tap {
   #note(chunk) {
     if (chunk) {
       this.size += chunk.length;
-      if (exceeds(this.limit, this.size, this.chunks.push(chunk))) {
+      this.chunks.push(chunk);
+      if (exceeds(this.limit, this.size, ++this.#count)) {
         this.chunks = [];
         this.size = Infinity;
+      } else if (this.size > HELD_MAX && summarizer) {
+        this.#hashing ??= summarizer.beginSummary(Buffer.from(String(this.#type ?? ""), "latin1"));
+        for (const held of this.chunks.splice(0)) summarizer.extendSummary(this.#hashing, held);
       }
     }
+    if (chunk === null && this.#hashing) this.summary = summarizer.endSummary(this.#hashing);
     this.isOver = chunk === null || this.size === Infinity;
     if (this.isOver) this.wake?.();
   }
@@ -70,15 +88,19 @@ function noteArrival({ request }) {
 /**
  * From now on, notes the bodies that a guard with these settings may want.
  * @param {import("./options").Settings} settings
+ * @param {import("./binding").Binding} binding
  */
-function expectBodies({ options, keyHeader, maxBody }) {
+function expectBodies({ options, keyHeader, maxBody }, binding) {
+  if (!binding.whyWasm) summarizer = /** @type {any} */ (binding);
   if (markers.size === 0) arrivals.subscribe(noteArrival);
-  for (const name of typeof options.key !== "function" ? [keyHeader] : ["content-length", "transfer-encoding"]) markers.add(name);
+  for (const name of typeof options.key !== "function" ? [keyHeader] : ["content-length", "transfer-encoding"])
+    markers.add(name);
   largestLimit = Math.max(largestLimit, maxBody);
 }
 
 /** @param {number} limit */
-const tooLarge = (limit) => new IdemError("body-too-large", `the request's body is longer than the ${limit} bytes of maxBody`, 413);
+const tooLarge = (limit) =>
+  new IdemError("body-too-large", `the request's body is longer than the ${limit} bytes of maxBody`, 413);
 
 /**
  * Resolves to undefined if the client leaves before the body's end.
@@ -91,7 +113,9 @@ async function awaitBody(req, noted, limit) {
   noted.limit = limit;
   await new Promise((resolve) => {
     req.once("close", (noted.wake = () => resolve(undefined)));
-    req.read(0);
+    // Other streams than Node's own stop when their buffer is full, unless more than that is asked for.
+    const early = req.read(req instanceof IncomingMessage ? 0 : limit + 1);
+    if (early) req.unshift(early);
     if (req.httpVersionMajor === 1) req.socket?.resume?.(); // Node pauses it when the request's buffer is full.
   });
   return noted.isOver && !req.aborted ? readBody(req, limit) : undefined;
@@ -100,21 +124,35 @@ async function awaitBody(req, noted, limit) {
 /**
  * @param {Request} req
  * @param {number} limit
- * @returns {import("./wire").Bytes[] | Promise<import("./wire").Bytes[] | undefined>}
+ * @returns {Body | Promise<Body | undefined>}
  */
 function readBody(req, limit) {
   let noted = req[TAP];
   if (!noted) {
     if (isUint8Array(req.rawBody) || typeof req.rawBody === "string") return [req.rawBody];
-    if (req.httpVersionMajor === 1 && !req.headers["transfer-encoding"] && !Number(req.headers["content-length"]) && !req.readableDidRead) return [];
+    if (
+      Number(req.httpVersionMajor) === 1 &&
+      !req.headers["transfer-encoding"] &&
+      !Number(req.headers["content-length"]) &&
+      !req.readableDidRead
+    )
+      return [];
     noted = tap(req);
   }
   if (!noted) {
-    throw new IdemError("body-unavailable", "the request's body arrived unseen: create guards before the server listens, or give the body " +
-      "parser { verify: idem.keepBody } and put it before the guard", 500);
+    const event = req.apiGateway?.event; // of serverless-http
+    if (typeof event?.body === "string" || Buffer.isBuffer(event?.body))
+      return [Buffer.from(event.body, event.isBase64Encoded ? "base64" : "utf8")];
+    throw new IdemError(
+      "body-unavailable",
+      "the request's body arrived unseen: create guards before the server listens, or give the body " +
+        "parser { verify: idem.keepBody } and put it before the guard",
+      500,
+    );
   }
   if (noted.size > limit || (!noted.isOver && Number(req.headers["content-length"]) > limit)) throw tooLarge(limit);
-  return noted.isOver ? noted.chunks : awaitBody(req, noted, limit);
+  if (!noted.isOver) return awaitBody(req, noted, limit);
+  return noted.summary ? { summary: noted.summary } : noted.chunks;
 }
 
 /**

@@ -13,7 +13,7 @@ const { COMMAND, REPLY } = require("./wire");
  * @property {import("./names").Scope} scope
  * @property {import("./names").Scope} formerScope
  * @property {string} user The names from the application's login.
- * @property {Bytes[]} body
+ * @property {Bytes[] | { summary: Buffer }} body
  * @property {string | undefined} key This and the next two are what the options have computed, if anything.
  * @property {string | undefined} operation
  * @property {string | undefined} label
@@ -51,7 +51,8 @@ function writeRequest(out, { route, encoded }, identity) {
   writeScope(out, scope);
   writeScope(out, formerScope);
   out.fields(fields).close(start);
-  for (const chunk of body) out.raw(chunk);
+  out.number("summary" in body);
+  for (const chunk of "summary" in body ? [body.summary] : body) out.raw(chunk);
 }
 
 /** @type {(out: import("./wire").Writer, recording: Recording) => void} */

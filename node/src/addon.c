@@ -2,8 +2,8 @@
  * The Node-API addon.  It runs the driver on a thread of its own, so that a busy event loop neither lets
  * leases expire nor counts against the store's timeout.  lib/binding.js describes its functions.
  */
-#define NAPI_VERSION 8
-#include <node_api.h>
+#include "addon.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -43,8 +43,6 @@ struct parcel {
 };
 
 static char drained; /* its address is sent instead of a parcel */
-
-#define OK(call) ((call) == napi_ok)
 
 static struct parcel *
 pack(struct engine *engine, const void *bytes, size_t len)
@@ -170,13 +168,6 @@ dispose(napi_env env, struct engine *engine)
 	close_store(engine);
 	(void)napi_remove_env_cleanup_hook(env, close_store, engine);
 	(void)napi_release_threadsafe_function(engine->receive, napi_tsfn_release);
-}
-
-static napi_value
-fail(napi_env env)
-{
-	(void)napi_throw_error(env, NULL, "idem: the addon is out of memory, or was called wrongly");
-	return NULL;
 }
 
 static void
@@ -381,9 +372,15 @@ NAPI_MODULE_EXPORT int32_t node_api_module_get_api_version_v1(void);
 NAPI_MODULE_INIT()
 {
 	static const napi_property_descriptor functions[] = {
-		{.utf8name = "open", .method = js_open}, {.utf8name = "send", .method = js_send},
-		{.utf8name = "ref", .method = js_ref},   {.utf8name = "close", .method = js_close},
-		{.utf8name = "stop", .method = js_stop}, {.utf8name = "check", .method = js_check},
+		{.utf8name = "open", .method = js_open},
+		{.utf8name = "send", .method = js_send},
+		{.utf8name = "ref", .method = js_ref},
+		{.utf8name = "close", .method = js_close},
+		{.utf8name = "stop", .method = js_stop},
+		{.utf8name = "check", .method = js_check},
+		{.utf8name = "beginSummary", .method = js_begin_summary},
+		{.utf8name = "extendSummary", .method = js_extend_summary},
+		{.utf8name = "endSummary", .method = js_end_summary},
 	};
 
 	return OK(napi_define_properties(env, exports, sizeof functions / sizeof *functions, functions))

@@ -162,6 +162,25 @@ idem_body_finish(struct idem_body *body)
 	return IDEM_OK;
 }
 
+struct idem_body_summary
+idem_body_summarize(const struct idem_body *body)
+{
+	struct idem_body_summary summary = {.is_multipart = body->form == IDEM_BODY_FORM_MULTIPART};
+
+	memcpy(summary.raw, body->raw, sizeof summary.raw);
+	memcpy(summary.canonical, body->canonical, sizeof summary.canonical);
+	return summary;
+}
+
+void
+idem_body_restore(struct idem_body *body, const struct idem_body_summary *summary)
+{
+	memcpy(body->raw, summary->raw, sizeof body->raw);
+	memcpy(body->canonical, summary->canonical, sizeof body->canonical);
+	body->form = summary->is_multipart && body->multipart != NULL ? IDEM_BODY_FORM_MULTIPART
+	                                                              : idem_body_plain_form(body);
+}
+
 const uint8_t *
 idem_body_sha256(const struct idem_body *body)
 {

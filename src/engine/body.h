@@ -16,6 +16,17 @@ enum idem_body_form {
 enum idem_body_form idem_body_form(const struct idem_body *body);
 const uint8_t *idem_body_digest(const struct idem_body *body);
 
+/* All that a fingerprint needs of a body that is too long to be read as JSON.  It has no padding. */
+struct idem_body_summary {
+	uint8_t raw[IDEM_FINGERPRINT_LEN], canonical[IDEM_FINGERPRINT_LEN];
+	uint8_t is_multipart;
+};
+
+/* The body must be finished, and have the mode IDEM_BODY_RAW. */
+struct idem_body_summary idem_body_summarize(const struct idem_body *body);
+/* Does for a new body what idem_body_add() and idem_body_finish() would do with the summarized bytes. */
+void idem_body_restore(struct idem_body *body, const struct idem_body_summary *summary);
+
 /* Its form if it counted byte by byte. */
 enum idem_body_form idem_body_plain_form(const struct idem_body *body);
 /* How many members alone were to count, if it has none of them; else 0. */

@@ -234,6 +234,14 @@ create_exchange(struct idem_channel *channel, uint32_t number, struct channel_ro
 	return exchange;
 }
 
+static bool
+read_body(struct idem_exchange *exchange, struct idem_bytes in)
+{
+	if (idem_wire_read_number(&in) != 0)
+		return idem_exchange_restore_body(exchange, in);
+	return idem_exchange_add_body(exchange, in) && idem_exchange_end_body(exchange);
+}
+
 static void
 begin(struct idem_channel *channel, uint32_t number, struct idem_bytes in)
 {
@@ -246,7 +254,7 @@ begin(struct idem_channel *channel, uint32_t number, struct idem_bytes in)
 
 		write_reply(&empty.base, &(struct idem_reply){.type = IDEM_REPLY_FAIL});
 	} else if (idem_exchange_read_key(&exchange->base) && idem_exchange_identify(&exchange->base) &&
-	           idem_exchange_add_body(&exchange->base, in) && idem_exchange_end_body(&exchange->base)) {
+	           read_body(&exchange->base, in)) {
 		idem_exchange_begin(&exchange->base);
 	} else {
 		free_exchange(&exchange->base);

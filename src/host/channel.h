@@ -6,7 +6,7 @@
  * binding has chosen for its exchange, and the rest as bytes.  The types are those of enum idem_command, and
  * three more.  Only these have a rest:
  *
- *   BEGIN    route, the head as bytes, and the body up to the end
+ *   BEGIN    route, the head as bytes, is_summary, and the body or its summary up to the end
  *   KEYLESS  route, the response's status, the request's line and fields; it has no exchange
  *   RESPOND  status, is_whole, is_foreign, the outcome's word, reason, body, fields
  *   RESULT   enum idem_job_result, and the result as bytes; it stands for a job's RESPOND

@@ -248,6 +248,9 @@ IDEM_PRIVATE_API bool idem_exchange_add_body(struct idem_exchange *exchange,
                                              struct idem_bytes part) IDEM_MUST_CHECK;
 IDEM_PRIVATE_API bool idem_exchange_end_body(struct idem_exchange *exchange) IDEM_MUST_CHECK;
 
+/* Replaces the last two, for the bytes of a struct idem_body_summary. */
+bool idem_exchange_restore_body(struct idem_exchange *exchange, struct idem_bytes summary) IDEM_MUST_CHECK;
+
 /* After read_key(), these word a refusal of the host's own as a reply.  json is a problem document. */
 IDEM_PRIVATE_API void idem_exchange_refuse(struct idem_exchange *exchange, enum idem_problem_code code,
                                            const char *detail);

@@ -158,16 +158,15 @@ idem_exchange_add_body(struct idem_exchange *exchange, struct idem_bytes part)
 	return fail_unless(exchange, idem_body_add(exchange->body, part.data, part.len) == IDEM_OK);
 }
 
-bool
-idem_exchange_end_body(struct idem_exchange *exchange)
+static bool
+make_fingerprints(struct idem_exchange *exchange)
 {
 	const struct idem_head *head = &exchange->head;
 	struct idem_bytes operation = head->operation.data != NULL ? head->operation : head->line;
 	struct idem_bytes target = head->line;
 	struct idem_former_fingerprints *former = &exchange->former_fingerprints;
 	struct idem_body *body = exchange->body;
-	bool made = idem_body_finish(body) == IDEM_OK &&
-	            idem_fingerprint_make(operation, body, &exchange->request.fingerprint) == IDEM_OK &&
+	bool made = idem_fingerprint_make(operation, body, &exchange->request.fingerprint) == IDEM_OK &&
 	            idem_fingerprint_former(operation, body, former) == IDEM_OK;
 
 	/* The key's record may be from before the switch to JSON. */
@@ -180,4 +179,21 @@ idem_exchange_end_body(struct idem_exchange *exchange)
 	idem_body_free(body);
 	exchange->body = NULL;
 	return fail_unless(exchange, made);
+}
+
+bool
+idem_exchange_end_body(struct idem_exchange *exchange)
+{
+	return fail_unless(exchange, idem_body_finish(exchange->body) == IDEM_OK) &&
+	       make_fingerprints(exchange);
+}
+
+bool
+idem_exchange_restore_body(struct idem_exchange *exchange, struct idem_bytes summary)
+{
+	if (!fail_unless(exchange, summary.len == sizeof(struct idem_body_summary)))
+		return false;
+	exchange->body_len = SIZE_MAX;
+	idem_body_restore(exchange->body, summary.data);
+	return make_fingerprints(exchange);
 }

@@ -354,3 +354,7 @@ def test_only_the_applications_own_error_releases_a_key():
 
 def test_guests_users_and_lists_as_scopes():
     run_node("scopes.test.js")
+
+
+def test_unusual_bodies(tmp_path):
+    run_node("--expose-gc", "bodies.test.js", DIRECTORY=str(tmp_path))

@@ -1,0 +1,85 @@
+// Request bodies that arrive in unusual ways, or that no guard wants.
+"use strict";
+const assert = require("node:assert/strict");
+const { subscribe } = require("node:diagnostics_channel");
+const { once } = require("node:events");
+const { readdirSync } = require("node:fs");
+const { test } = require("node:test");
+const express = require("express");
+const { Idem } = require("idem-middleware");
+
+const MB = 1 << 20;
+const open = (options) => Idem.open("memory:", { defaults: "0.5", scope: () => "alice", ...options });
+const post = (body, key = "k") => ({ method: "POST", headers: { "Idempotency-Key": key }, body });
+const describe = (response) => `${response.status}${response.headers.has("Idempotent-Replayed") ? " replayed" : ""}`;
+
+async function listen(app) {
+  const server = app.listen(0, "127.0.0.1").unref();
+  await once(server, "listening");
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+function makeForm(size, fill = 1) {
+  const form = new FormData();
+  form.set("file", new Blob([Buffer.alloc(size, fill)]), "a.bin");
+  return form;
+}
+
+test("the uploads of unguarded routes are not held", async () => {
+  (await open()).guard({ key: (req) => req.body.id });
+  const requests = [];
+  const chunks = [];
+  const url = await listen(express().post("/", (req, res) => {
+    requests.push(req.on("data", (chunk) => chunks.push(new WeakRef(chunk))).on("end", () => res.end()));
+  }));
+  await fetch(url, { method: "POST", body: Buffer.alloc(8 * MB) });
+  globalThis.gc();
+  assert.ok(chunks.length > 100 && requests.length === 1);
+  assert.equal(chunks.filter((chunk) => chunk.deref()).length, 0);
+});
+
+for (const fingerprintBody of ["raw", "json", "off"]) {
+  test(`a hashed body has the fingerprint of a held one: ${fingerprintBody}`, async () => {
+    const idem = await open({ fingerprintBody });
+    const held = idem.fetch(() => new Response("again"));
+    const url = await listen(express().post("/", express.raw({ type: "*/*", limit: "9mb" }), idem.route(() => Response.json(1))));
+    const makeJson = (size, fill = 1) => `"${String(fill).repeat(size - 2)}"`;
+    for (const [key, [make, size]] of [[makeForm, 2 * MB], [makeJson, MB], [makeJson, MB + 1]].entries()) {
+      const answers = [await fetch(url, post(make(size), key)), await held(new Request(url, post(make(size), key))), await fetch(url, post(make(size, 2), key))];
+      assert.deepEqual(answers.map(describe), ["200", "200 replayed", fingerprintBody === "off" ? "200 replayed" : "422"]);
+      assert.deepEqual([await answers[0].json(), await answers[1].json()], [1, 1]);
+    }
+  });
+}
+
+test("Fastify's inject() takes a large form", async () => {
+  const app = require("fastify")().addContentTypeParser("*", (_request, _payload, done) => done());
+  await app.register((await open()).fastify);
+  app.post("/", async (request) => Buffer.concat(await request.raw.toArray()).length);
+  for (const size of [10, 20_000, 2 * MB]) {
+    const send = () => app.inject({ url: "/", ...post(makeForm(size), size) });
+    assert.deepEqual([(await send()).json() > size, (await send()).headers["idempotent-replayed"]], [true, "true"]);
+  }
+});
+
+test("the first recipe works under serverless-http", async () => {
+  const idem = await open();
+  const handle = require("serverless-http")(express().use(express.json()).post("/", idem.guard(), (_req, res) => res.status(201).json(Math.random())));
+  for (const [key, body] of ["[1]", ""].entries()) {
+    const send = (more) => handle({ httpMethod: "POST", path: "/", headers: { "Idempotency-Key": `${key}`, "Content-Type": "application/json" }, body, ...more }, {});
+    const [first, retry, other] = [await send(), await send({ body: btoa(body), isBase64Encoded: true }), await send({ body: "[2]" })];
+    assert.deepEqual([first.statusCode, retry.body, retry.headers["idempotent-replayed"], other.statusCode], [201, first.body, "true", 422]);
+  }
+});
+
+test("multer before the guard is reported, and after it leaves one file", async () => {
+  const idem = await open();
+  let warnings = 0;
+  subscribe("idem:warning", ({ code }) => (warnings += code === "upload-before-guard"));
+  const upload = require("multer")({ dest: process.env.DIRECTORY }).single("file");
+  const url = await listen(express().post("/after", idem.guard(), upload).post("/before", upload, idem.guard()).use((_req, res) => res.end()));
+  for (const path of ["/after", "/after"]) await fetch(url + path, post(makeForm(2 * MB)));
+  assert.deepEqual([warnings, readdirSync(process.env.DIRECTORY).length], [0, 1]);
+  await fetch(`${url}/before`, post(makeForm(10)));
+  assert.equal(warnings, 1);
+});
