@@ -1,17 +1,23 @@
-// Transactions of pg, Sequelize and Knex.
+// Transactions of pg, Sequelize and Knex, and of the libraries of libraries.js.
 "use strict";
 const { isObject, refuse } = require("./arguments");
+const { Gate } = require("./gate");
 const { guarded } = require("./guard");
-const { apart, hasEnded, joiningNested } = require("./nested");
+const { libraryOf } = require("./libraries");
+const { apart, hasEnded, joiningNested, noticingNested } = require("./nested");
+const { gates } = require("./shared");
 
 const NO_ACTIVE_TRANSACTION = "25P01";
+const OTHERS = "Drizzle, Kysely, TypeORM or Prisma";
 const isPool = (db) => isObject(db) && "idleCount" in db;
 const ignore = () => {};
 
 // Runs work(tx), and then conclude(tx, its result, isLost). Commits if both resolve, and rolls back otherwise.
 async function inTransaction(db, joins, work, conclude) {
+  const library = libraryOf(db);
+  if (library?.isPooled(db)) return inGatedTransaction(library, db, joins, work, conclude);
   if (db?.Sequelize || (db?.transactionProvider && !db.isTransaction)) return inManagedTransaction(db, joins, work, conclude);
-  if (!isPool(db)) refuse("db", "a Pool of pg, or an instance of Sequelize or Knex", db);
+  if (!isPool(db)) refuse("db", `a Pool of pg, or an instance of Sequelize or Knex, or one of ${OTHERS} with a pool`, db);
   const client = await db.connect();
   let committed = false;
   // Without a listener, a lost connection ends the process. The next query reports it.
@@ -37,14 +43,41 @@ async function inManagedTransaction(db, joins, work, conclude) {
     await (tx.sequelize ? db.query(sql, { transaction: tx }) : tx.raw(sql));
   }
   let committed;
-  await apart(() => db.transaction((tx) => (committed = workAndCommit(tx))));
+  const within = (tx) => (committed = workAndCommit(tx));
+  const separate = { transaction: null }; // For an older copy of this package, which does not see apart().
+  await apart(() => (db.Sequelize ? db.transaction(separate, within) : db.transaction(within, separate)));
   await committed; // Knex also resolves when the handler rolls back.
 }
 
+async function inGatedTransaction(library, db, joins, work, conclude) {
+  const gate = new Gate();
+  async function workAndConclude(tx) {
+    gates.set(tx, gate);
+    await conclude(tx, await noticingNested(library.starters(db), () => work(tx), joins), async () => gate.closed);
+  }
+  const within = (tx) => gate.run(() => workAndConclude(tx), (sql) => library.query(tx, sql, []));
+  await apart(() => library.transact(db, gate, within)).finally(() => gate.end());
+}
+
+// Asks the server, because a library does not notice a COMMIT in SQL, and Drizzle not even its own.
+async function isOpen(tx) {
+  try {
+    await query(tx, "SAVEPOINT idem", []);
+    await query(tx, "RELEASE idem", []);
+    return true;
+  } catch (error) {
+    // Prisma has codes of its own, and quotes that of PostgreSQL.
+    if (`${error.code} ${error.message}`.includes(NO_ACTIVE_TRANSACTION)) return false;
+    throw error;
+  }
+}
+
 async function isTransaction(tx) {
+  const library = libraryOf(tx);
+  if (library) return Boolean(library.isTransaction(tx)) && (gates.has(tx) || isOpen(tx));
   if (tx?.isTransaction || (tx?.sequelize && tx.commit)) return true;
   if (tx?.transaction || isPool(tx)) return false;
-  if (typeof tx?.query !== "function") refuse("tx", "a client of pg, or a transaction of Sequelize or Knex", tx);
+  if (typeof tx?.query !== "function") refuse("tx", `a client of pg, or a transaction of Sequelize or Knex, or of ${OTHERS}`, tx);
   try {
     await tx.query("SAVEPOINT idem; RELEASE idem");
     return true;
@@ -55,6 +88,11 @@ async function isTransaction(tx) {
 }
 
 async function query(tx, sql, values) {
+  const library = libraryOf(tx);
+  if (library) {
+    const send = () => library.query(tx, sql, values);
+    return gates.get(tx)?.pass(sql, send) ?? send();
+  }
   // The claim is a secret, so Sequelize must not log it.
   if (tx.sequelize) return tx.sequelize.query(sql, { bind: values, transaction: tx, logging: false });
   return tx.isTransaction ? tx.raw(sql.replace(/\$\d/g, "?"), values) : tx.query(sql, values);

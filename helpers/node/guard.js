@@ -90,4 +90,4 @@ async function guarded(client, isReturned, work) {
   return `${mayBeGone ? `${DECLARE_IF_GONE}; ` : ""}CLOSE idem_guard; COMMIT`;
 }
 
-module.exports = { guarded };
+module.exports = { EARLY, guarded };

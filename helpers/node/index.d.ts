@@ -5,7 +5,10 @@ import type { Request, Response } from "express";
 export interface Options {
   /** The name of Idem's schema. The default is "idem". */
   schema?: string;
-  /** For exactlyOnce(): a transaction that the handler begins with Sequelize or Knex becomes a savepoint, and does not commit apart. */
+  /**
+   * For exactlyOnce(): a transaction that the handler begins with Sequelize or Knex becomes a savepoint, and does not commit apart.
+   * One that it begins on the instance of Drizzle, Kysely, TypeORM or Prisma is refused.
+   */
   guard?: boolean;
 }
 
@@ -16,11 +19,15 @@ export interface RecordedResponse {
   body?: string | Uint8Array;
 }
 
-/** A Pool of pg, or an instance of Sequelize or Knex. */
+/** A Pool of pg, or an instance of Sequelize, Knex, Drizzle, Kysely, TypeORM (a DataSource) or Prisma. */
 export type Database<Tx> =
   | { idleCount: number; connect(callback: (error: Error | undefined, client: Tx | undefined) => void): void }
   | { Sequelize: unknown; transaction(): Promise<Tx> }
-  | { transactionProvider(): () => Promise<Tx> };
+  | { transactionProvider(): () => Promise<Tx> }
+  | { $with: unknown; transaction(work: (tx: Tx) => Promise<any>): unknown }
+  | { selectFrom: unknown; transaction(): { execute(work: (tx: Tx) => Promise<any>): unknown } }
+  | { createQueryRunner(): { manager: Tx } }
+  | { $connect: unknown; $transaction(work: (tx: Tx) => Promise<any>): unknown };
 
 /**
  * Makes a handler for Express that commits the work together with its response, and answers after that.
@@ -33,7 +40,7 @@ export function exactlyOnce<Tx, Req extends IncomingMessage = Request, Res exten
 ): (req: Req, res: Res, next: (error: unknown) => void) => Promise<void>;
 
 /**
- * Records a response in `tx`: a client of pg after BEGIN, or a transaction of Sequelize or Knex. Commit next, and answer after
+ * Records a response in `tx`: a client of pg after BEGIN, or a transaction of a library above. Commit next, and answer after
  * that. If the request has no claim, nothing is recorded and the result is false. After a rejection, roll back.
  */
 export function finish(

@@ -1,18 +1,15 @@
 // With the option guard, makes a transaction that a handler begins with Sequelize or Knex a savepoint in the handler's.
 // The libraries would take another connection, and commit the work there without its response.
 "use strict";
-const { AsyncLocalStorage } = require("node:async_hooks");
 
-// The innermost transaction of the running handler: { db, tx, joins, parent, queue, manual, running, failure }.
-const scopes = new AsyncLocalStorage();
-const queryCounts = new WeakMap();
-const prepared = new WeakSet();
+// scopes holds the innermost transaction of the running handler: { db, tx, joins, parent, queue, manual, running, failure }.
+const { gates, prepared, queryCounts, scopes } = require("./shared");
 const LEVELS = ["read uncommitted", "read committed", "repeatable read", "serializable"];
 const ignore = () => {};
 let warned = false;
 
-// Has the handler ended a transaction of Sequelize or Knex?
-const hasEnded = (tx) => Boolean(tx.finished || tx.isCompleted?.());
+// Has the handler ended the transaction of its library?
+const hasEnded = (tx) => gates.get(tx)?.closed ?? Boolean(tx.finished || tx.isCompleted?.());
 
 const countQuery = (tx) => void queryCounts.set(tx, (queryCounts.get(tx) ?? 0) + 1);
 const queriesOf = (scope) => (scope ? (queryCounts.get(scope.tx) ?? 0) + queriesOf(scope.parent) : 0);
@@ -124,7 +121,28 @@ function joiningNested(db, tx, work, joins, parent) {
   });
 }
 
+// For the libraries of libraries.js. While work() runs, its calls of these methods of db are refused, or else cause a warning.
+async function noticingNested([db, ...methods], work, refuses) {
+  for (const method of prepared.has(db) ? [] : methods) {
+    const begin = db[method];
+    function transaction(...args) {
+      const scope = scopes.getStore();
+      if (scope?.running && scope.db === this) {
+        const message = "idem: a nested transaction commits apart from the response, so a retry may repeat it: use the handler's transaction";
+        if (scope.refuses) throw new Error(message);
+        if (!warned) process.emitWarning(message);
+        warned = true;
+      }
+      return begin.apply(this, args);
+    }
+    if (begin) Object.defineProperty(db, method, { value: transaction, configurable: true, writable: true });
+  }
+  prepared.add(db);
+  const scope = { db, refuses, running: true };
+  return scopes.run(scope, async () => work()).finally(() => (scope.running = false));
+}
+
 // The helper's own transaction never joins another. A pool may run a callback in the context of an earlier request.
 const apart = (begin) => scopes.run(undefined, begin);
 
-module.exports = { apart, hasEnded, joiningNested };
+module.exports = { apart, hasEnded, joiningNested, noticingNested };

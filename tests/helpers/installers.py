@@ -38,6 +38,8 @@ def node(helper, dist, service, libraries="--omit=dev"):
 
 def node_all(helper, dist, service):
     node(helper, dist, service, "--include=dev")
+    # Prisma would look for updates, and download a program that only migrations need.
+    run(service, "CHECKPOINT_DISABLE=1", "PRISMA_SCHEMA_ENGINE_BINARY=/bin/false", "node_modules/.bin/prisma", "generate")
 
 
 def java(helper, dist, service):

@@ -1,4 +1,4 @@
-// Express 5 with pg or Knex, and Express 4 with Sequelize.
+// Express 5 with pg, Knex or a library of libraries.js, and Express 4 with Sequelize.
 const { Readable } = require("node:stream");
 const { exactlyOnce, finish } = require("idem-transaction");
 
@@ -9,7 +9,7 @@ const INSERT = "INSERT INTO charges (amount) VALUES (10) RETURNING id";
 app.use("/charges", express.json());
 app.use(["/echo", "/uncast"], express.raw({ type: "*/*" }));
 
-const { db, query, transact, withoutTransaction = (work) => work(db) } = {
+const { db, query, transact, transactByHand, withoutTransaction = (work) => work(db) } = {
   pg() {
     const pool = new (require("pg").Pool)().on("error", console.error);
 
@@ -55,9 +55,17 @@ const { db, query, transact, withoutTransaction = (work) => work(db) } = {
 
     return { db: knex, query: (trx, sql) => trx.raw(sql), transact: (work) => knex.transaction(work) };
   },
-}[VARIANT]();
+}[VARIANT]?.() ?? require("./libraries")[VARIANT](app);
 
 const bodyOf = (req) => (req.query.do === "text" ? req.body.toString() : req.body);
+
+// Loads the helper again, as idem-middleware does for its jobs.
+function secondCopy(file) {
+  for (const path of Object.keys(require.cache)) if (path.includes("/idem-transaction/")) delete require.cache[path];
+  return require(`idem-transaction/${file}`);
+}
+
+const nest = (tx, work) => (tx.$transaction ?? tx.transaction).call(tx, work);
 
 // Each makes one charge in transactions of its own.
 const charge = () => transact((inner) => query(inner, INSERT));
@@ -69,6 +77,12 @@ function within(options, sql) {
 }
 const NESTED = {
   nested: charge,
+  job: () => secondCopy("database").inTransaction(db, true, (inner) => query(inner, INSERT), async () => {}),
+  own: (tx) => nest(tx, (inner) => query(inner, `${INSERT}; SELECT 1 / 0`)).catch(() => nest(tx, (inner) => query(inner, INSERT))),
+  inner: (tx) => nest(tx, (inner) => query(inner, `${INSERT}; COMMIT`)),
+  unclosed: (tx) => query(tx, INSERT).then(() => tx.queryRunner.startTransaction()),
+  subscribed: (tx) => (tx.queryRunner.data.beforeCommit = INSERT),
+  spoiled: (tx) => query(tx, INSERT).then(() => (tx.queryRunner.data.beforeCommit = "SELECT 1 / 0")),
   deeper: () => transact(charge),
   siblings: () => Promise.allSettled([refund(), charge(), refund()]),
   serializable: () => chargeWith({ isolationLevel: "serializable" }),
@@ -132,6 +146,29 @@ app.post("/finish", (req, res, next) => {
   const record = (tx) => finish(tx, request, { status: 201, body: "recorded", ...JSON.parse(req.query.wrong ?? "{}") });
   const done = req.query.autocommit ? withoutTransaction(record) : transact((tx) => query(tx, INSERT).then(() => record(tx)));
   done.then(() => res.send("answered"), next);
+});
+
+app.post("/manual", async (req, res) => {
+  await transactByHand((tx) => query(tx, INSERT).then(() => finish(tx, req, { status: 201, body: "recorded" })));
+  res.send("answered");
+});
+
+// Passes a transaction to finish() that has ended: by its library, or by ?sql=.
+app.post("/ended", async (req, res) => {
+  const record = (tx) => finish(tx, req, { status: 201, body: "recorded" });
+  await (req.query.sql ? transact((tx) => query(tx, req.query.sql).then(() => record(tx))) : record(await transact(async (tx) => tx)));
+  res.send("answered");
+});
+
+// Runs a job as idem-middleware does, and swallows the error of ?sql= after the record. A failure's body is the claim.
+app.post("/job", (req, res) => {
+  secondCopy("database").inTransaction(db, true, (tx) => query(tx, INSERT), async (tx) => {
+    await finish(tx, req, { status: Number(req.query.status), body: "recorded" });
+    await query(tx, req.query.sql).catch(console.error);
+  }).then(() => res.send("answered"), (error) => {
+    console.error("the job has failed:", error);
+    res.status(500).send(req.get("Idempotency-Claim"));
+  });
 });
 
 app.post("/uncast", (req, res) => {

@@ -1,0 +1,88 @@
+// Decides which statements of a transaction are sent, so that its work commits with the record or not at all.
+//
+// It serves the libraries of libraries.js. guard.js needs the client of pg, which Kysely and Prisma keep private.
+"use strict";
+const { EARLY } = require("./guard");
+const { endingOf } = require("./statements");
+
+const ENDED = "idem: the transaction has ended: await every query, and answer with an error after a rollback";
+// After a failed query, COMMIT would roll back and report no error. This statement fails instead.
+const PROBE = "SELECT 1 AS idem_can_commit";
+
+class Gate {
+  /** No more work is admitted. */
+  closed = false;
+  /** @type {"handler" | "library" | "nobody"} Tells which code would send a COMMIT or ROLLBACK now. */
+  #owner = "handler";
+  /** @type {Error | undefined} It prevents the commit, even if the handler catches it. */
+  #failure;
+  /** @type {Set<Promise<unknown>>} */
+  #running = new Set();
+  /** @type {((sql: string) => Promise<unknown>) | undefined} Set when the work has succeeded. */
+  #query;
+  /** @type {Promise<unknown> | undefined} */
+  #probed;
+
+  /**
+   * Calls send(), unless the statement is refused.
+   * @template T
+   * @param {string} sql
+   * @param {() => PromiseLike<T>} send
+   * @returns {Promise<T>}
+   */
+  async pass(sql, send) {
+    if (sql === PROBE) return send();
+    const ending = endingOf(sql);
+    const isByLibrary = ending && this.#owner === "library";
+    if (!isByLibrary && this.closed) this.#failure ??= new Error(ENDED);
+    // It may also come from a query that the handler did not await, with the library's COMMIT still to follow.
+    if (isByLibrary && ending === "rollback") this.#failure ??= new Error(ENDED);
+    if (ending === "commit") await this.prepareCommit();
+    else if (!isByLibrary && this.#failure) throw this.#failure;
+    else if (ending) await this.close();
+
+    const result = Promise.resolve(send());
+    this.#running.add(result);
+    return result.finally(() => this.#running.delete(result));
+  }
+
+  /** Waits for the admitted work, because what runs after a ROLLBACK commits by itself. */
+  async close() {
+    this.closed = true;
+    await Promise.allSettled(this.#running);
+  }
+
+  /** Closes the gate, and rejects unless a COMMIT would now commit all of the work. */
+  async prepareCommit() {
+    const query = this.#query;
+    if (!query) throw (this.#failure ??= new Error(EARLY));
+    await (this.#probed ??= this.close().then(() => query(PROBE)));
+    if (this.#failure) throw this.#failure;
+  }
+
+  /**
+   * Runs the work, and then lets the library end the transaction.
+   * @param {() => Promise<unknown>} work
+   * @param {(sql: string) => Promise<unknown>} query
+   */
+  async run(work, query) {
+    try {
+      await work();
+      if (this.#failure || this.closed) throw this.#failure ?? new Error(ENDED);
+      this.#query = query;
+    } catch (error) {
+      await this.close();
+      throw error;
+    } finally {
+      this.#owner = "library";
+    }
+  }
+
+  /** Refuses everything from now on: the connection may serve another request. */
+  end() {
+    this.closed = true;
+    this.#owner = "nobody";
+  }
+}
+
+module.exports = { Gate };

@@ -1,0 +1,154 @@
+// Drizzle, Kysely, TypeORM and Prisma. They are recognized by their members, so that none is a dependency.
+"use strict";
+
+/** @typedef {import("./gate").Gate} Gate */
+/**
+ * @typedef {object} Library
+ * @property {(object: any) => unknown} owns Is it an instance or a transaction of this library?
+ * @property {(object: any) => unknown} isTransaction If so, the server is asked whether it is open.
+ * @property {(object: any) => unknown} isPooled Does each of its transactions get a connection of its own?
+ * @property {(db: any) => [object, ...string[]]} starters An object, and its methods that begin a transaction.
+ * @property {(tx: any, sql: string, values: unknown[]) => Promise<unknown>} query
+ *   Avoids the library's log and errors where it can: they show the values, and the claim is a secret.
+ * @property {(db: any, gate: Gate, work: (tx: any) => Promise<void>) => Promise<void>} transact
+ *   Runs work(tx) in a transaction whose statements pass the gate. It calls gate.prepareCommit(), or its COMMIT passes, too.
+ */
+
+const ignore = () => {};
+
+/**
+ * Returns a client of pg or postgres.js for one transaction of Drizzle.
+ * @param {any} client
+ * @param {Gate} gate
+ * @returns {Record<string, (...args: any[]) => unknown>}
+ */
+function behindGate(client, gate) {
+  return client.unsafe
+    ? {
+        savepoint: (work) => client.savepoint((/** @type {unknown} */ inner) => work(behindGate(inner, gate))),
+        unsafe: (sql, ...rest) => ({
+          then: (/** @type {any[]} */ ...then) => gate.pass(sql, () => client.unsafe(sql, ...rest)).then(...then),
+          values: () => gate.pass(sql, () => client.unsafe(sql, ...rest).values()),
+        }),
+      }
+    : {
+        query: (query, ...rest) => gate.pass(query.text ?? query, () => client.query(query, ...rest)),
+        release: (...args) => client.release(...args),
+      };
+}
+
+/** @type {Library} */
+const drizzle = {
+  owns: (object) => object.session?.client && object.dialect?.sqlToQuery,
+  isTransaction: (object) => object.rollback,
+  isPooled: ({ rollback, session: { client } }) => !rollback && ("idleCount" in client || client.begin),
+  starters: (db) => [db, "transaction"],
+  query: async ({ session: { client } }, sql, values) => client[client.unsafe ? "unsafe" : "query"](sql, values),
+  async transact(db, gate, work) {
+    /** @type {any} */
+    let client;
+    try {
+      await db.transaction(async (/** @type {any} */ tx) => {
+        client = tx.session.client;
+        client.on?.("error", ignore); // Without a listener, a lost connection ends the process.
+        tx.session.client = behindGate(client, gate);
+        await work(tx);
+        await gate.prepareCommit();
+      });
+    } finally {
+      client?.off?.("error", ignore);
+    }
+  },
+};
+
+/** @type {Library} */
+const kysely = {
+  owns: (object) => object.getExecutor && object.selectFrom,
+  isTransaction: (object) => object.isTransaction,
+  isPooled: (object) => !object.isTransaction,
+  starters: (db) => [db, "transaction", "startTransaction"],
+  query: (tx, sql, parameters) =>
+    tx.getExecutor().provideConnection((/** @type {any} */ connection) => {
+      // Kysely logs in a method that it sets on each connection.
+      const execute = Object.getPrototypeOf(connection).executeQuery ?? connection.executeQuery;
+      const query = { kind: "RawNode", sqlFragments: [sql], parameters: [] };
+      return execute.call(connection, { sql, parameters, query, queryId: { queryId: "idem" } });
+    }),
+  // The connection stays reserved until the gate is removed from it.
+  transact: (db, gate, work) =>
+    db.connection().execute(async (/** @type {any} */ reserved) => {
+      const connection = await reserved.getExecutor().provideConnection(async (/** @type {unknown} */ it) => it);
+      const { executeQuery } = connection;
+      connection.executeQuery = (/** @type {any[]} */ ...args) =>
+        gate.pass(args[0].sql, () => executeQuery.apply(connection, args));
+      try {
+        await reserved.transaction().execute((/** @type {unknown} */ tx) => work(tx).then(() => gate.prepareCommit()));
+      } finally {
+        connection.executeQuery = executeQuery;
+      }
+    }),
+};
+
+/** @param {any} object An EntityManager or a QueryRunner. */
+const runnerOf = (object) => object.queryRunner ?? object;
+
+/** @type {Library} */
+const typeorm = {
+  owns: (object) => (object.manager ?? object)["@instanceof"] === Symbol.for("EntityManager"),
+  isTransaction: (object) => runnerOf(object).isReleased === false, // It may have begun in SQL.
+  isPooled: (object) => object.createQueryRunner,
+  starters: (db) => [db.manager, "transaction"],
+  async query(tx, sql, values) {
+    const client = await runnerOf(tx).connect();
+    if (runnerOf(tx).isReleased) throw new Error("idem: the transaction has lost its connection");
+    return client.query(sql, values);
+  },
+  async transact(db, gate, work) {
+    const runner = db.createQueryRunner();
+    const query = runner.query.bind(runner);
+    let committed = false;
+    // Subscribers may run queries just before the COMMIT, and after it.
+    runner.query = async (/** @type {string} */ sql, /** @type {unknown[]} */ ...rest) => {
+      if (committed) return query(sql, ...rest);
+      const result = await gate.pass(sql, () => query(sql, ...rest));
+      committed ||= sql === "COMMIT";
+      return result;
+    };
+    try {
+      // If a savepoint is open, TypeORM ends only that.
+      await runner.manager.transaction(work);
+      if (!committed) throw new Error("idem: a nested transaction is still open: end it before the handler ends");
+    } finally {
+      await gate.close();
+      if (runner.isTransactionActive) await query("ROLLBACK").catch(ignore);
+      await runner.release();
+    }
+  },
+};
+
+/** @type {Library} */
+const prisma = {
+  owns: (object) => object.$executeRawUnsafe,
+  isTransaction: (object) => !object.$connect,
+  isPooled: (object) => object.$connect,
+  starters: (db) => [db, "$transaction"],
+  query: (tx, sql, values) => tx.$executeRawUnsafe(sql, ...values),
+  transact(db, gate, work) {
+    /** @param {{ model?: string, args: any, query: (args: unknown) => Promise<unknown> }} operation */
+    function $allOperations({ model, args, query }) {
+      const [raw] = model ? [""] : [args].flat();
+      return gate.pass(raw?.sql ?? raw, () => query(args));
+    }
+    return db
+      .$extends({ name: "idem", query: { $allOperations } })
+      .$transaction((/** @type {unknown} */ tx) => work(tx).then(() => gate.prepareCommit()));
+  },
+};
+
+// Prisma is first, because its members have the names of the user's models.
+const LIBRARIES = [prisma, drizzle, kysely, typeorm];
+
+/** @param {unknown} object */
+const libraryOf = (object) => (object ? LIBRARIES.find((library) => library.owns(object)) : undefined);
+
+module.exports = { libraryOf };
