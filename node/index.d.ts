@@ -203,12 +203,81 @@ export interface WarningEvent {
   error?: unknown;
 }
 
+export interface InitOptions {
+  /** Lets this PostgreSQL role use the store and record in its transactions. The schema's owner needs no grant. */
+  role?: string;
+  /** Only returns the SQL, without connecting. */
+  print?: boolean;
+  /** Upgrades an existing schema, which cannot be undone. */
+  upgrade?: boolean;
+}
+
+export interface Filter {
+  state?: Key["state"];
+  scope?: NonNullable<ScopeParts>;
+  /** A word of the label, such as the key. */
+  label?: string;
+  cause?: string;
+  /** Only keys that have not changed for so long. */
+  older?: Time;
+}
+
+/** A key, as in the gateway's admin API. */
+export interface Key {
+  id: string;
+  /** Changes with each write. */
+  etag: string;
+  state: "running" | "done" | "in_doubt";
+  label?: string;
+  attempt: number;
+  age_ms: number;
+  expires_in_ms: number;
+  lease_left_ms: number;
+  /** Why it is in doubt, such as "threw", "timeout" or "gateway-died". The next four explain that. */
+  cause?: string;
+  error?: string;
+  meaning?: string;
+  risk?: string;
+  cure?: string;
+  /** The host and process that had it. */
+  gateway?: string;
+  response?: { status: number; headers: [string, string][]; body_kept: boolean; body?: string; body_base64?: string };
+  /** Says why the response or its body is left out. */
+  warning?: string;
+}
+
+/** Jobs count as requests. The optional members need the addon. */
+export interface Stats {
+  requests: Record<"executed" | "replayed" | "in_progress" | "mismatch" | "missing" | "invalid" | "in_doubt" | "released" | "not_kept" | "store_error" | "bypass", number>;
+  executions: Record<"first" | "again", number>;
+  asks: Record<"executed" | "not_executed" | "unknown", number>;
+  lateExecutions: number;
+  requestsInFlight: number;
+  waiters?: number;
+  leasesLost?: number;
+  store: {
+    kind: string;
+    up: boolean;
+    /** Why it is not up. */
+    error?: string;
+    /** It has refused a write for lack of room, and has taken no new key since. */
+    full?: boolean;
+    usedBytes?: number;
+    limitBytes?: number;
+    operations?: number;
+    failedOperations?: number;
+    operationSeconds?: number;
+  };
+}
+
 export class IdemError extends Error {
   private constructor();
   /** Such as "key-reused", "in-progress", "outcome-unknown", "response-not-kept" or "store-unavailable". */
   code: string;
   /** For error handlers. That of once() is always 500, because the request around a job may have had other effects. */
   status: number;
+  /** The same call can succeed later, without an operator: the code is "in-progress" or "store-unavailable". */
+  readonly isTemporary: boolean;
   /** The id of a job's key, for get() and resolve(). */
   id?: string;
   /** The code of the error that has left a job in doubt. */
@@ -267,8 +336,30 @@ export class Idem<Req = any> {
   /** For the option "verify" of a body parser. Only requests that do not come from node:http need it, as in serverless adapters other than serverless-http. */
   readonly keepBody: (req: any, res: unknown, body: Uint8Array) => void;
 
-  /** Refuses new requests, and waits for running ones and their records. */
-  close(): Promise<void>;
+  /** Creates PostgreSQL's schema unless it exists, or checks that another store answers. Resolves to what was done, or to the SQL. */
+  static init(uri: string, options?: InitOptions): Promise<string>;
+
+  /** Yields the keys of all callers that match the filter, without their responses. It may repeat one. Like get() and resolve(), it needs the addon. */
+  list(filter?: Filter): AsyncGenerator<Key, void>;
+
+  /** Finds a key by its id or its name. undefined does not prove that nothing was executed: the key may have expired. */
+  get(name: string | Pick<Job, "scope" | "key" | "step">): Promise<Key | undefined>;
+
+  /**
+   * Ends a doubt with the work's response or result, or releases the key if the work has had no effect and can have none any more.
+   * Pass the key as you read it before you checked that. Rejects with the code "changed", "running", "done" or "unconfirmed".
+   * replace also changes a key that is done, and force records a response that is not final, such as a 503.
+   */
+  resolve(key: Pick<Key, "id" | "etag">, answer: "not-executed" | Response | { result: unknown }, options?: { replace?: boolean; force?: boolean }): Promise<void>;
+
+  /** Reads one key to check the store, and returns this object's counters since open(). */
+  stats(): Promise<Stats>;
+
+  /**
+   * Refuses new requests, and waits for running ones and their records.
+   * After the timeout, their keys are left in doubt. To note that can take two more of the store's own timeouts.
+   */
+  close(options?: { timeout?: Time }): Promise<void>;
 }
 
 export type ModuleOptions = Options & Required<Pick<Options, "scope">> & { uri: string };

@@ -1,7 +1,8 @@
 // Idem as middleware. index.d.ts describes what is public.
 "use strict";
 const cluster = require("node:cluster");
-const { choose } = require("./lib/binding");
+const { getKey, getStats, listKeys, resolveKey } = require("./lib/admin");
+const { choose, isPostgres } = require("./lib/binding");
 const { expectBodies, keepBody } = require("./lib/body");
 const { Engine } = require("./lib/engine");
 const { makeGuard, makeRoute } = require("./lib/express");
@@ -11,7 +12,7 @@ const { makeHono } = require("./lib/hono");
 const { makeKoa } = require("./lib/koa");
 const { Idempotent, makeModule } = require("./lib/nest");
 const { once } = require("./lib/once");
-const { configureRoute, inherit } = require("./lib/options");
+const { configureJob, configureRoute, inherit } = require("./lib/options");
 const { IdemError, warn } = require("./lib/report");
 
 /** @typedef {import("./lib/options").Options} Options */
@@ -34,6 +35,12 @@ function checkMemoryStore(settings) {
         'execute each key again. Use LMDB, Redis or PostgreSQL, or set the option localStore to "allow".',
     );
   }
+}
+
+/** @type {(name: string, uri: unknown) => void} */
+function requireUri(name, uri) {
+  if (typeof uri !== "string" || !/^[^\0]+$/.test(uri))
+    throw new TypeError(`idem: ${name}() needs the URI of a store, such as "redis://localhost" or "lmdb:keys"`);
 }
 
 /** @type {(self: unknown, name: string) => void} */
@@ -68,8 +75,7 @@ class Idem {
   static async open(uri, options) {
     if (parseInt(process.versions.node) < 18)
       throw new Error(`idem: Node ${process.versions.node} is too old: use Node 20 or later`);
-    if (typeof uri !== "string" || !/^[^\0]+$/.test(uri))
-      throw new TypeError('idem: open() needs the URI of a store, such as "redis://localhost" or "lmdb:keys"');
+    requireUri("open", uri);
     if (typeof options?.scope !== "function") {
       throw new TypeError(
         "idem: the option scope is required, so that nobody gets another caller's response: for example, scope: (req) => req.user.id",
@@ -97,6 +103,26 @@ class Idem {
       );
     }
     return new Idem(engine);
+  }
+
+  /**
+   * @param {string} uri
+   * @param {import(".").InitOptions} [options]
+   */
+  static async init(uri, { role = "", print = false, upgrade = false, ...others } = {}) {
+    requireUri("init", uri);
+    if (Object.keys(others).length > 0) throw new TypeError("idem: the options of init() are role, print and upgrade");
+    if (isPostgres(uri)) {
+      const binding = await Promise.resolve(uri).then(choose).catch(failToOpen);
+      return binding.init?.(uri, String(role), Boolean(print), Boolean(upgrade)).catch((text) => {
+        throw new IdemError("init-failed", text.trimEnd());
+      });
+    }
+    if (role || print || upgrade) throw new TypeError("idem: role, print and upgrade are for a postgres:// store");
+    const idem = await Idem.open(uri, { scope: () => undefined, silence: ["memory-store"] });
+    const { store } = await idem.stats().finally(() => idem.close());
+    if (!store.up) throw new IdemError("init-failed", "the store does not answer");
+    return "the store answers, and needs no schema\n";
   }
 
   /** @type {(options?: Options, outer?: Settings) => Settings} */
@@ -150,8 +176,30 @@ class Idem {
     return once(this.#engine, job, work);
   }
 
-  close() {
-    return this.#engine.close(this.#engine.settings.lease);
+  /** @param {import(".").Filter} [filter] */
+  list(filter) {
+    return listKeys(this.#engine, filter);
+  }
+
+  /** @param {unknown} name */
+  get(name) {
+    return getKey(this.#engine, name);
+  }
+
+  /** @type {(key: import(".").Key, answer: unknown, options?: object) => Promise<void>} */
+  resolve(key, answer, options) {
+    return resolveKey(this.#engine, key, answer, options);
+  }
+
+  stats() {
+    return getStats(this.#engine);
+  }
+
+  /** @param {Pick<Options, "timeout">} [options] */
+  close(options) {
+    const engine = this.#engine;
+    if (options?.timeout === undefined) return engine.close(engine.settings.lease);
+    return engine.closeWithin(configureJob(engine.binding, { timeout: options.timeout }).timeout);
   }
 }
 

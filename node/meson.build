@@ -1,6 +1,7 @@
 # The compiled files of the npm package. Only "make npm" builds them, so that nothing else needs Node or clang.
 
-addon = static_library('addon', 'src/addon.c', 'src/summary.c', 'link/streams.c',
+addon = static_library('addon', 'src/addon.c', 'src/init.c', 'src/summary.c', 'link/streams.c', '../src/host/operator.c',
+  dependencies: jansson.partial_dependency(compile_args: true),
   include_directories: public_include,
   # After the system's headers, because Node has OpenSSL's too.
   c_args: strict_args + ['-idirafter/usr/include/node', '-idirafter/usr/local/include/node'],
@@ -9,17 +10,18 @@ addon = static_library('addon', 'src/addon.c', 'src/summary.c', 'link/streams.c'
 
 # Objects, because Meson would link a library's shared dependencies too. OpenSSL comes from Node.
 addon_objects = []
-foreach part : [addon, parts['core'], parts['shared'], parts['server'], parts['redis']]
+foreach part : [addon, parts['core'], parts['admin'], parts['shared'], parts['server'], parts['redis']]
   addon_objects += part.extract_all_objects(recursive: false)
 endforeach
 
 # Only the second addon needs libpq. lib/binding.js loads it when a PostgreSQL store is opened.
+postgres_objects = [parts['postgres'].extract_all_objects(recursive: false), schema_part.extract_all_objects(recursive: false)]
 node_files = []
 foreach name, has_postgres : {'idem': false, 'idem-postgres': true}
   node_files += shared_module(name, has_postgres ? [] : 'link/no_postgres.c',
     name_prefix: '',
     name_suffix: 'node',
-    objects: addon_objects + (has_postgres ? [parts['postgres'].extract_all_objects(recursive: false)] : []),
+    objects: addon_objects + (has_postgres ? postgres_objects : []),
     include_directories: public_include,
     dependencies: [threads] + (has_postgres ? [libpq] : []),
     c_args: strict_args,

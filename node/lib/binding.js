@@ -17,6 +17,7 @@ const { join } = require("node:path");
  * @property {(handle: any, keepsAlive: boolean) => void} ref Sets whether the engine keeps Node running; at first it does not.
  * @property {(handle: any, graceMs: number) => Promise<void>} close Gives up all requests, and waits so long for background work.
  * @property {(handle: any) => void} stop Closes synchronously and briefly.
+ * @property {(uri: string, role: string, print: boolean, upgrade: boolean) => Promise<string>} [init] For PostgreSQL. It rejects with a text.
  *
  * @typedef {object} Summarizer Only the addon has these. They make a struct idem_body_summary.
  * @property {(contentType: Buffer) => object} beginSummary
@@ -57,6 +58,9 @@ function reserveLmdb() {
   Reflect.set(globalThis, owner, ours);
 }
 
+/** @param {string} uri */
+const isPostgres = (uri) => /^postgres(ql)?:/.test(uri);
+
 /** @type {(uri: string) => Binding} */
 function choose(uri) {
   const forced = process.env.IDEM_ENGINE;
@@ -67,7 +71,7 @@ function choose(uri) {
   if (typeof addon === "string")
     return loadWasm(uri, addon, 'use Linux with glibc, and a package that "make npm" has built for it');
   if (uri.startsWith("lmdb:")) reserveLmdb();
-  if (!/^postgres(ql)?:/.test(uri)) return addon;
+  if (!isPostgres(uri)) return addon;
 
   const withLibpq = loadAddon("idem-postgres");
   if (typeof withLibpq !== "string") return withLibpq;
@@ -76,4 +80,4 @@ function choose(uri) {
   );
 }
 
-module.exports = { choose };
+module.exports = { choose, isPostgres };

@@ -1,6 +1,7 @@
 // An open store. It sends commands to the driver in batches, and hands each reply to its exchange.
 "use strict";
-const { setImmediate } = require("node:timers");
+const { clearTimeout, setImmediate, setTimeout } = require("node:timers");
+const { Counters } = require("./counters");
 const { IdemError, publishWarning, warn } = require("./report");
 const { EMPTY, REPLY, Reader, Writer } = require("./wire");
 
@@ -32,6 +33,7 @@ class Engine {
   kind = "";
   encrypted = false;
   schema = "idem";
+  counters = new Counters();
   /** @type {any} Undefined once the engine is stopped. */
   #handle;
   /** @type {(Receiver | undefined)[]} */
@@ -44,6 +46,7 @@ class Engine {
   /** @type {Promise<void> | undefined} */
   #closing;
   #whenIdle = () => {};
+  #whenAbandoned = () => {};
 
   /**
    * @param {import("./binding").Binding} binding
@@ -132,7 +135,8 @@ class Engine {
   /** @param {Buffer | string | null} message */
   #receive = async (message) => {
     if (message === null) return this.#fail();
-    if (typeof message === "string") return warn(this.settings, "store", message);
+    if (typeof message === "string")
+      return warn(this.settings, "store", message.replace(/\bidem init\b(?! STORE --)/, "npx idem-middleware init"));
     for (const reader = new Reader(message); reader.hasMore;) {
       const reply = reader.reply();
       this.#dispatch(reply);
@@ -160,7 +164,12 @@ class Engine {
    */
   #fail(error) {
     warn(this.settings, "stopped", "Idem ran out of memory and refuses all requests. Restart the process.", { error });
+    this.#abandon();
+  }
+
+  #abandon() {
     this.stop();
+    this.#whenAbandoned();
     this.#exchanges.forEach((_, number) => this.#dispatch({ ...FAILURE, number }));
   }
 
@@ -184,9 +193,22 @@ class Engine {
   close(graceMs) {
     return (this.#closing ??= (async () => {
       if (this.#active > 0) await new Promise((resolve) => (this.#whenIdle = () => resolve(undefined)));
-      if (this.#handle) await this.binding.close(this.#handle, graceMs);
+      const abandoned = new Promise((resolve) => (this.#whenAbandoned = () => resolve(undefined)));
+      if (this.#handle) await Promise.race([this.binding.close(this.#handle, graceMs), abandoned]);
       this.#takeHandle(); // only now, so that an exit can stop the wait
     })());
+  }
+
+  /** @param {number} timeoutMs After it, the keys of running handlers are left in doubt. */
+  closeWithin(timeoutMs) {
+    const timer = setTimeout(() => {
+      const message =
+        `close() has reached its timeout with ${this.counters.requestsInFlight} requests or jobs unfinished. ` +
+        'Find the keys that are left in doubt with "npx idem-middleware list --state in_doubt".';
+      warn(this.settings, "closed-early", message);
+      this.#abandon();
+    }, timeoutMs);
+    return this.close(timeoutMs + this.settings.lease).finally(() => clearTimeout(timer));
   }
 }
 

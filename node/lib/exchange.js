@@ -84,6 +84,7 @@ class Exchange {
   #settings;
   #number;
   #request;
+  #isAsking = false;
   /** @type {Reply | undefined} */
   #last;
   /** @type {((reply: Reply) => void) | undefined} */
@@ -107,6 +108,7 @@ class Exchange {
       engine.remove(this.#number);
       throw error;
     }
+    engine.counters.requestsInFlight++;
   }
 
   /**
@@ -137,6 +139,8 @@ class Exchange {
 
   /** @param {Reply} reply */
   receive(reply) {
+    this.#engine.counters.count(reply, this.#isAsking);
+    this.#isAsking = reply.type === REPLY.ASK;
     if (reply.type >= REPLY.PASS) this.#last = reply;
     if (reply.type !== REPLY.LATE && reply.type !== REPLY.CLOSE) this.#wake?.(reply);
     else if (this.stage === "executing") this.onTimeout?.(reply);

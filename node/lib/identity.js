@@ -1,11 +1,10 @@
 // Calls the options' functions about an HTTP request, and gathers what the driver needs of it.
 "use strict";
 const { OutgoingMessage } = require("node:http");
-const { isUint8Array } = require("node:util").types;
 const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { IdemError } = require("./report");
-const { applyReturned, chooseOutcome, getHeaders, isWebResponse, listFields } = require("./response");
+const { applyWhole, chooseOutcome, getHeaders, listFields } = require("./response");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {{ method?: string, url?: string, originalUrl?: string, headers: import("node:http").IncomingHttpHeaders, rawHeaders?: string[] }} Request */
@@ -128,11 +127,7 @@ async function ask(settings, request, attempt) {
   if (typeof answer !== "object")
     throw new TypeError('idem: ask() returns { status, headers, body }, "not-executed" or undefined');
   const message = new OutgoingMessage();
-  const whole = isWebResponse(answer)
-    ? { status: answer.status, headers: answer.headers, body: Buffer.from(await answer.arrayBuffer()) }
-    : answer;
-  const { status, body } = applyReturned(message, whole);
-  if (typeof body !== "string" && !isUint8Array(body)) throw new TypeError("idem: ask() cannot return a stream");
+  const { status, body } = await applyWhole(message, answer);
   const headers = getHeaders(message);
   const kept = Buffer.byteLength(body) <= settings.maxResponse ? body : undefined;
   const outcome = chooseOutcome(settings, { status, headers }, kept);
@@ -141,6 +136,7 @@ async function ask(settings, request, attempt) {
 
 /** @type {(engine: import("./engine").Engine, settings: Settings, req: Request, view: View, status: number) => void} */
 function reportKeyless(engine, settings, req, view, status) {
+  engine.counters.requests.bypass++;
   const line = settings.options.label ? "" : formatLine(req, view); // With that option, paths may hold secrets.
   if (!isOptional(settings, req)) noteKeyless(engine, settings, status, line, listRequestFields(settings, req));
 }

@@ -30,6 +30,10 @@ class IdemError extends Error {
     if (status !== 500) this.expose = true; // Otherwise NestJS ignores the status.
     if (status === 503) this.headers = { "Retry-After": "1" };
   }
+
+  get isTemporary() {
+    return this.code === "in-progress" || this.code === "store-unavailable";
+  }
 }
 
 /**

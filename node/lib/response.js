@@ -120,6 +120,17 @@ function applyReturned(res, returned) {
 }
 
 /**
+ * Does what applyReturned() does, for a response that resolves a doubt.
+ * @type {(res: import("node:http").OutgoingMessage, returned: import("..").Response) => Promise<{ status: number, body: import("./wire").Bytes }>}
+ */
+async function applyWhole(res, returned) {
+  const { status, body } = applyReturned(res, returned);
+  if (typeof body === "string" || isUint8Array(body)) return { status, body };
+  if (!isWebResponse(returned)) throw new TypeError("idem: ask() and resolve() cannot take a stream");
+  return { status, body: Buffer.from(await returned.arrayBuffer()) };
+}
+
+/**
  * Gives the response the status and the headers of a reply.
  * @param {Response} res
  * @param {import("./wire").Reply} reply
@@ -174,6 +185,7 @@ function chooseOutcome(settings, { status, headers }, body) {
 module.exports = {
   applyReply,
   applyReturned,
+  applyWhole,
   checkStatus,
   chooseOutcome,
   formatReply,

@@ -1,6 +1,7 @@
 /* Refuses PostgreSQL in the addon that loads without libpq. */
 #include <idem/postgres.h>
 
+#include "../../src/schema/init.h"
 #include "../../src/stores/report.h"
 
 int
@@ -31,4 +32,11 @@ idem_postgres_schema_version(struct idem_store *store)
 {
 	(void)store;
 	return 0;
+}
+
+int
+init_postgres(const struct init_options *options)
+{
+	(void)options;
+	return INIT_FAILED;
 }

@@ -9,14 +9,14 @@
 
 #include "../../src/base/container.h"
 #include "../../src/calls/handle.h"
-#include "../../src/host/channel.h"
+#include "../../src/host/operator.h"
 #include "../../src/stores/open.h"
 
 #define DRAIN_POLL_MS 20
 
 struct engine {
-	struct idem_channel channel; /* belongs to the handle's thread */
-	struct idem *idem;           /* NULL: not open */
+	struct idem_operator host; /* belongs to the handle's thread */
+	struct idem *idem;         /* NULL: not open */
 	struct job drain, stop;
 	struct idem_timer drain_poll;
 	uint32_t polls_left;
@@ -68,7 +68,7 @@ send_back(const struct engine *engine, struct parcel *parcel)
 static void
 deliver(struct idem_channel *channel, void *bytes, size_t len)
 {
-	struct engine *engine = CONTAINER_OF(channel, struct engine, channel);
+	struct engine *engine = CONTAINER_OF(channel, struct engine, host.channel);
 
 	send_back(engine, pack(engine, bytes, len));
 	free(bytes);
@@ -90,7 +90,7 @@ run_commands(struct job *job)
 {
 	struct parcel *parcel = CONTAINER_OF(job, struct parcel, job);
 
-	idem_channel_receive(&parcel->engine->channel, parcel->bytes, parcel->len);
+	idem_channel_receive(&parcel->engine->host.channel, parcel->bytes, parcel->len);
 	free(parcel);
 }
 
@@ -99,7 +99,7 @@ static void
 poll_drain(struct idem_timer *timer)
 {
 	struct engine *engine = CONTAINER_OF(timer, struct engine, drain_poll);
-	struct idem_guard_env *env = engine->channel.driver->env;
+	struct idem_guard_env *env = engine->host.channel.driver->env;
 
 	if (env->busy > 0 && engine->polls_left-- > 0)
 		env->loop->ops->timer_start(env->loop, timer, DRAIN_POLL_MS);
@@ -112,7 +112,7 @@ drain_channel(struct job *job)
 {
 	struct engine *engine = CONTAINER_OF(job, struct engine, drain);
 
-	idem_channel_stop(&engine->channel);
+	idem_operator_stop(&engine->host);
 	poll_drain(&engine->drain_poll);
 }
 
@@ -121,7 +121,7 @@ stop_channel(struct job *job)
 {
 	struct engine *engine = CONTAINER_OF(job, struct engine, stop);
 
-	idem_channel_stop(&engine->channel);
+	idem_operator_stop(&engine->host);
 	engine->idem->policy.lease_ms = 0; /* so idem_close() waits for only two of the store's timeouts */
 }
 
@@ -143,8 +143,10 @@ open_store(napi_env env, void *data)
 	options.store_timeout_ms = uri.timeout_ms;
 	idem_uri_free(&uri);
 	engine->status = idem_open(engine->uri, &options, &engine->idem, engine->why, sizeof engine->why);
-	if (engine->status == IDEM_OK)
-		engine->channel = (struct idem_channel){.driver = &engine->idem->driver, .deliver = deliver};
+	if (engine->status != IDEM_OK)
+		return;
+	engine->host.channel = (struct idem_channel){.driver = &engine->idem->driver, .deliver = deliver};
+	idem_operator_start(&engine->host);
 }
 
 /* ---- on JavaScript's thread ---- */
@@ -246,7 +248,6 @@ js_open(napi_env env, napi_callback_info info)
 {
 	napi_value args[2], name, promise;
 	struct engine *engine = malloc(sizeof *engine);
-	size_t len;
 
 	if (engine == NULL)
 		return fail(env);
@@ -255,9 +256,7 @@ js_open(napi_env env, napi_callback_info info)
 	                          .stop.run = stop_channel,
 	                          .users = 1};
 	if (!OK(napi_get_cb_info(env, info, &(size_t){2}, args, NULL, NULL)) ||
-	    !OK(napi_get_value_string_utf8(env, args[0], NULL, 0, &len)) ||
-	    (engine->uri = malloc(len + 1)) == NULL ||
-	    !OK(napi_get_value_string_utf8(env, args[0], engine->uri, len + 1, NULL)) ||
+	    !copy_text(env, args[0], &engine->uri) ||
 	    !OK(napi_create_string_utf8(env, "idem", NAPI_AUTO_LENGTH, &name)) ||
 	    !OK(napi_create_threadsafe_function(env, args[1], NULL, name, 0, 1, engine, drop_user, engine,
 	                                        unpack, &engine->receive))) {
@@ -381,6 +380,7 @@ NAPI_MODULE_INIT()
 		{.utf8name = "beginSummary", .method = js_begin_summary},
 		{.utf8name = "extendSummary", .method = js_extend_summary},
 		{.utf8name = "endSummary", .method = js_end_summary},
+		{.utf8name = "init", .method = js_init},
 	};
 
 	return OK(napi_define_properties(env, exports, sizeof functions / sizeof *functions, functions))

@@ -4,6 +4,7 @@
 
 #define NAPI_VERSION 8
 #include <node_api.h>
+#include <stdlib.h>
 
 #define OK(call) ((call) == napi_ok)
 
@@ -13,6 +14,20 @@ fail(napi_env env)
 	(void)napi_throw_error(env, NULL, "idem: the addon is out of memory, or was called wrongly");
 	return NULL;
 }
+
+/* The caller frees *ret_text, also after a failure. */
+static inline bool
+copy_text(napi_env env, napi_value string, char **ret_text)
+{
+	size_t len;
+
+	return OK(napi_get_value_string_utf8(env, string, NULL, 0, &len)) &&
+	       (*ret_text = malloc(len + 1)) != NULL &&
+	       OK(napi_get_value_string_utf8(env, string, *ret_text, len + 1, NULL));
+}
+
+/* init.c */
+napi_value js_init(napi_env env, napi_callback_info info);
 
 /* summary.c */
 napi_value js_begin_summary(napi_env env, napi_callback_info info);

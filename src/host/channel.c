@@ -74,6 +74,14 @@ write_reply(struct idem_exchange *base, const struct idem_reply *reply)
 	}
 }
 
+void
+idem_channel_reply(struct idem_channel *channel, uint32_t number, const struct idem_reply *reply)
+{
+	struct channel_exchange empty = {.channel = channel, .number = number};
+
+	write_reply(&empty.base, reply);
+}
+
 /* ---- routes ---- */
 
 /* Returns false, and writes what is wrong, unless all options are valid. */
@@ -250,9 +258,7 @@ begin(struct idem_channel *channel, uint32_t number, struct idem_bytes in)
 		route != NULL ? create_exchange(channel, number, route, idem_wire_read_bytes(&in)) : NULL;
 
 	if (exchange == NULL) {
-		struct channel_exchange empty = {.channel = channel, .number = number};
-
-		write_reply(&empty.base, &(struct idem_reply){.type = IDEM_REPLY_FAIL});
+		idem_channel_reply(channel, number, &(struct idem_reply){.type = IDEM_REPLY_FAIL});
 	} else if (idem_exchange_read_key(&exchange->base) && idem_exchange_identify(&exchange->base) &&
 	           read_body(&exchange->base, in)) {
 		idem_exchange_begin(&exchange->base);
@@ -326,6 +332,8 @@ read_message(struct idem_channel *channel, bool may_begin)
 		idem_exchange_obey(&exchange->base, (enum idem_command)type, NULL);
 	else if (type == IDEM_MESSAGE_BEGIN && may_begin)
 		begin(channel, number, rest);
+	else if (type >= IDEM_MESSAGE_ADMIN && may_begin && channel->operate != NULL)
+		channel->operate(channel, type, number, rest);
 }
 
 static void

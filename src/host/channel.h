@@ -4,7 +4,7 @@
  *
  * wire.h describes numbers, bytes and fields.  A message from the binding is its type, the number that the
  * binding has chosen for its exchange, and the rest as bytes.  The types are those of enum idem_command, and
- * three more.  Only these have a rest:
+ * five more.  operator.h describes ADMIN and STATS.  Of the others, only these have a rest:
  *
  *   BEGIN    route, the head as bytes, is_summary, and the body or its summary up to the end
  *   KEYLESS  route, the response's status, the request's line and fields; it has no exchange
@@ -25,7 +25,13 @@
 #include "driver.h"
 #include "wire.h"
 
-enum { IDEM_MESSAGE_BEGIN = 16, IDEM_MESSAGE_KEYLESS, IDEM_MESSAGE_RESULT };
+enum {
+	IDEM_MESSAGE_BEGIN = 16,
+	IDEM_MESSAGE_KEYLESS,
+	IDEM_MESSAGE_RESULT,
+	IDEM_MESSAGE_ADMIN,
+	IDEM_MESSAGE_STATS
+};
 
 #define IDEM_CHANNEL_ROUTES 4096 /* are remembered */
 
@@ -38,6 +44,9 @@ struct idem_channel {
 	 * messages were lost for lack of memory, and that the channel must be stopped.
 	 */
 	void (*deliver)(struct idem_channel *channel, void *bytes, size_t len);
+
+	/* Is set by idem_operator_start(), and takes its messages. */
+	void (*operate)(struct idem_channel *channel, uint32_t type, uint32_t number, struct idem_bytes rest);
 
 	struct channel_route *routes[IDEM_CHANNEL_ROUTES];
 	struct channel_exchange **exchanges; /* by their numbers */
@@ -55,6 +64,9 @@ void idem_channel_check_options(struct idem_bytes options, struct idem_writer *o
 
 /* Acts on whole messages.  It keeps no pointer to them. */
 void idem_channel_receive(struct idem_channel *channel, const void *bytes, size_t len);
+
+/* Sends a reply for a number that has no exchange. */
+void idem_channel_reply(struct idem_channel *channel, uint32_t number, const struct idem_reply *reply);
 
 /* Gives up all requests, and frees what the channel has.  Run the loop until env->busy is 0 afterwards. */
 void idem_channel_stop(struct idem_channel *channel);

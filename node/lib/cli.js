@@ -1,0 +1,182 @@
+#!/usr/bin/env node
+// The command "npx idem-middleware".
+"use strict";
+const { existsSync, readFileSync } = require("node:fs");
+const { createInterface } = require("node:readline/promises");
+const { parseArgs } = require("node:util");
+const { Idem } = require("..");
+
+const HELP = `Usage: npx idem-middleware COMMAND [--store URI] [OPTION...]
+
+  init [URI]     create PostgreSQL's schema, or check another store
+    --role ROLE      let the application's role use it
+    --print          only print the SQL, for a migration
+    --upgrade        upgrade an existing schema
+  list [URI]     list keys
+    --state STATE    running, done or in_doubt
+    --scope SCOPE, --label WORD, --cause CAUSE, --older TIME
+    --json           one object in each line
+  get KEY        show a key and its response
+    --json
+  resolve KEY    end a doubt, after you have checked what the work did
+    --retry          it had no effect: let the next retry run
+    --result FILE    record this JSON as a job's result
+    --response FILE  record this JSON as a response: { "status": 201, "headers": {}, "body": ... }
+    --etag ETAG      only if the key is as "get" showed it
+    --replace        also if the key is done
+    --force          also a response that is not final, such as a 503
+    --yes            do not ask
+
+KEY is an id, or a key with --scope SCOPE and, if it has one, --step STEP.
+Repeat --scope for a scope of several parts. The file "-" is standard input.
+The default store is $IDEM_STORE_URI, which keeps a password out of the command line.
+Exit codes: 1 no such key or not changed, 2 wrong usage, 3 the store cannot be used.`;
+
+const EXIT = { NO: 1, USAGE: 2, STORE: 3 };
+const REFUSALS = ["no-such-key", "changed", "running", "done", "encrypted", "not-final", "declined"];
+const FLAGS = ["print", "upgrade", "json", "retry", "replace", "force", "yes"];
+
+/** @typedef {Record<string, any>} Values */
+/** @typedef {import("..").Key} Key */
+
+/** @type {(code: string, message: string) => Error} */
+const makeError = (code, message) => Object.assign(new Error(message), { code });
+
+/** @param {string} text Clients choose keys and bodies, which must not control the terminal. */
+const printable = (text) =>
+  text.replace(/\p{Cc}/gu, (sign) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+/** @param {string[]} parts */
+const toScope = (parts) => (parts.length === 1 ? Buffer.from(parts[0]) : parts);
+
+/** @param {Key} key */
+function formatKey({ response, ...key }) {
+  return Object.entries({ ...key, ...response })
+    .map(([name, value]) => `${name.padEnd(15)}${printable(typeof value === "string" ? value : JSON.stringify(value))}`)
+    .join("\n");
+}
+
+/** @type {(idem: Idem, values: Values) => Promise<void>} */
+async function list(idem, { json, ...filter }) {
+  /** @type {(id: string, state: string, age: string, cause: string, label: string) => void} */
+  const printRow = (id, state, age, cause, label) =>
+    console.log(printable(`${id.padEnd(64)}  ${state.padEnd(8)}  ${age.padStart(8)}  ${cause.padEnd(20)}  ${label}`));
+  if (filter.scope) filter.scope = toScope(filter.scope);
+  let count = 0;
+  for await (const key of idem.list(filter)) {
+    if (count++ === 0 && !json) printRow("ID", "STATE", "CHANGED", "CAUSE", "LABEL");
+    if (json) console.log(printable(JSON.stringify(key)));
+    else
+      printRow(
+        key.id,
+        key.state,
+        `${Math.round(key.age_ms / 1000)} s`,
+        `${key.cause ?? "-"} ${key.error ?? ""}`,
+        key.label ?? "",
+      );
+  }
+  if (count === 0 && !json) console.error("idem: no keys were found");
+}
+
+/** @type {(idem: Idem, values: Values, name: string) => Promise<Key>} */
+async function find(idem, { scope, step }, name) {
+  if (!name || (!scope && (step || !/^[0-9a-f]{64}$/.test(name))))
+    throw new TypeError("give a key's id, or the key and --scope");
+  const key = await idem.get(scope ? { scope: toScope(scope), key: name, step } : name);
+  if (!key) throw makeError("no-such-key", "there is no such key. It may have expired, or have another scope or step.");
+  return key;
+}
+
+/** @type {(idem: Idem, values: Values, name: string) => Promise<void>} */
+async function get(idem, values, name) {
+  const key = await find(idem, values, name);
+  console.log(values.json ? printable(JSON.stringify(key)) : formatKey(key));
+}
+
+/** @param {string} file */
+function readJson(file) {
+  try {
+    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(readFileSync(file === "-" ? 0 : file)));
+  } catch (/** @type {any} */ error) {
+    throw new TypeError(error.syscall ? error.message : `${file} is not JSON in UTF-8`, { cause: error });
+  }
+}
+
+/** @param {string} question */
+async function confirm(question) {
+  if (!process.stdin.isTTY) throw new TypeError("there is no terminal to ask on: add --yes");
+  const lines = createInterface(process.stdin, process.stderr);
+  process.exitCode = EXIT.NO; // The input may end without an answer.
+  const answer = await lines.question(`${question} [y/N] `).catch(() => "");
+  lines.close();
+  if (!/^y(es)?$/i.test(answer.trim())) throw makeError("declined", "nothing was changed");
+  process.exitCode = 0;
+}
+
+/** @type {(idem: Idem, values: Values, name: string) => Promise<void>} */
+async function resolve(idem, values, name) {
+  const { retry, result, response, etag, replace, force, yes } = values;
+  if ([retry, result, response].filter(Boolean).length !== 1)
+    throw new TypeError("give one of --retry, --result and --response");
+  const record = result ? { result: readJson(result) } : response && { ...readJson(response) };
+  const key = await find(idem, values, name);
+  if (!yes) await confirm(`${formatKey(key)}\n\n${retry ? "Let the work run again?" : "Record this for all retries?"}`);
+  await idem.resolve({ id: key.id, etag: etag ?? key.etag }, record ?? "not-executed", { replace, force });
+  console.log(retry ? "released: the next retry runs" : "recorded: retries get it");
+}
+
+const COMMANDS = new Map([
+  ["init", { options: ["role", "print", "upgrade"], run: undefined }],
+  ["list", { options: ["state", "scope", "label", "cause", "older", "json"], run: list }],
+  ["get", { options: ["scope", "step", "json"], run: get }],
+  [
+    "resolve",
+    { options: ["scope", "step", "retry", "result", "response", "etag", "replace", "force", "yes"], run: resolve },
+  ],
+]);
+
+/** @param {string} uri */
+function openExisting(uri) {
+  if (uri.startsWith("memory:"))
+    throw new TypeError("only its own process can read a memory: store: call idem.list() there");
+  const directory = /^lmdb:([^?]+)/.exec(uri)?.[1];
+  if (directory && !existsSync(`${directory}/data.mdb`)) throw new Error(`there is no store in ${directory}`);
+  return Idem.open(uri, { scope: () => undefined, silence: ["resolved"] });
+}
+
+/** @param {string[]} words */
+async function main([name, ...args]) {
+  if (name === "help" || [name, ...args].some((word) => word === "--help" || word === "-h")) return console.log(HELP);
+  if (name === "--version")
+    return console.log(JSON.parse(readFileSync(`${__dirname}/../package.json`, "utf8")).version);
+  const command = COMMANDS.get(name);
+  if (!command) throw new TypeError(`begin with one of the commands ${[...COMMANDS.keys()].join(", ")}`);
+  /** @type {Values} */
+  const options = { store: { type: "string", short: "s" } };
+  for (const option of command.options)
+    options[option] = { type: FLAGS.includes(option) ? "boolean" : "string", multiple: option === "scope" };
+  /** @type {{ values: Values, positionals: string[] }} */
+  const {
+    values: { store, ...values },
+    positionals,
+  } = parseArgs({ args, options, allowPositionals: true });
+  const key = command.options.includes("step") ? positionals.shift() : "";
+  const uri = store ?? positionals.shift() ?? (process.env.IDEM_STORE_URI || (values.print && "postgres://"));
+  if (positionals.length > 0) throw new TypeError("there are too many arguments");
+  if (!uri) throw new TypeError("name the store with --store URI, or in IDEM_STORE_URI");
+  if (!command.run) return void process.stdout.write(await Idem.init(uri, values));
+  const idem = await openExisting(uri);
+  await command.run(idem, values, key ?? "").finally(() => idem.close());
+}
+
+process.stdout.on("error", (error) => {
+  if (error.code !== "EPIPE") throw error;
+  process.exit();
+});
+main(process.argv.slice(2)).catch((error) => {
+  const isUsage = error instanceof TypeError || error instanceof RangeError || error.code === "invalid";
+  console.error(`idem: ${error.message.replace(/^idem: /, "").replace(/\b(replace|force)=true/, "--$1")}`);
+  if (isUsage) console.error('See "npx idem-middleware --help".');
+  if (isUsage) process.exitCode = EXIT.USAGE;
+  else process.exitCode = REFUSALS.includes(error.code) ? EXIT.NO : EXIT.STORE;
+});

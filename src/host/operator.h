@@ -1,0 +1,32 @@
+/*
+ * A channel that also serves operators.  It needs src/admin/, which the shared library and WebAssembly lack.
+ *
+ *   ADMIN  the method, path, query and If-Match of a request to the admin API, each as bytes that end with
+ *          a NUL, and its body up to the end
+ *   STATS  nothing
+ *
+ * The reply is a REPLACE with a status and a body of JSON, or FAIL for lack of memory.
+ */
+#ifndef IDEM_HOST_OPERATOR_H
+#define IDEM_HOST_OPERATOR_H
+
+#include "../admin/task.h"
+#include "channel.h"
+
+/* Its owner zeroes it, and sets the channel up. */
+struct idem_operator {
+	struct idem_channel channel;
+	struct operator_task *tasks;
+	struct idem_guard_meter meter;
+	json_int_t operations, failed_operations, leases_lost;
+	uint64_t operations_us;
+	bool is_full;
+};
+
+/* Call it before the driver's first exchange.  The structure must then outlive the driver's guards. */
+void idem_operator_start(struct idem_operator *self);
+
+/* Cancels the operators' requests, and calls idem_channel_stop(). */
+void idem_operator_stop(struct idem_operator *self);
+
+#endif
