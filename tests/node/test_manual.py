@@ -1,14 +1,11 @@
-"""The examples of docs/node.md run as they are written."""
-import pathlib
-import re
+"""The examples of docs/node.md and docs/jobs.md run as they are written."""
 import subprocess
 
-from harness.gateway import ROOT
-from harness.node import APP, find_modules, run_node
+import pytest
+
+from harness.node import APP, EXAMPLES, find_modules, run_node
 from harness.ports import free_port
 from harness.wait import wait_until
-
-EXAMPLES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/node.md").read_text("utf-8"), re.M | re.S))
 
 
 def test_the_first_screen_ends_in_a_replay(tmp_path):
@@ -27,7 +24,8 @@ def test_the_first_screen_ends_in_a_replay(tmp_path):
 
 
 def test_the_other_examples():
-    assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction"}
+    assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics",
+                             "hono", "koa", "nest", "next.config.mjs", "idem.js", "route.js", "command", "job-transaction", "bullmq"}
     assert EXAMPLES["transaction"] in (APP / "shop.js").read_text()
     assert run_node("-e", """require("idem-middleware").Idem.open("memory:", { scope() {} }).then(async (idem) => {
         let runs = 0;
@@ -38,4 +36,30 @@ def test_the_other_examples():
           console.log((await fastify.inject({ method: "POST", url, headers: { "idempotency-key": "k" } })).body);
         }
         for (const _ of [1, 2]) { %(job)s console.log(parcel); }
-    })""" % EXAMPLES).split() == ["1", "1", "2", "3", "4", "4"]
+        for (const job of Array(2).fill({ scope: "a", key: 1 })) { %(steps)s console.log(runs); }
+    })""" % EXAMPLES).split() == ["1", "1", "2", "3", "4", "4", "6", "6"]
+    assert all(EXAMPLES[name] in (APP / "forms.test.js").read_text() for name in ("hono", "koa"))
+
+
+def test_an_ordered_consumer_sets_aside_only_what_cannot_finish():
+    assert run_node("-e", """const { Idem, IdemError } = require("idem-middleware");
+      Idem.open("memory:", { defaults: "0.5", scope() {}, wait: 0 }).then(async (idem) => {
+        const sleep = () => timers.promises.setTimeout(1), setAside = ({ id }, { code }) => console.log(`${id}:${code}`);
+        const errors = { 2: ["ECONNREFUSED"], 3: ["ETIMEDOUT"], 4: Array(99).fill("ECONNREFUSED") };
+        const ship = async ({ id }) => (errors[id]?.length ? Promise.reject({ code: errors[id].pop() }) : console.log(id));
+        const handle = async (message) => { %(job)s };
+        %(ordered)s
+        for (const id of [1, 2, 3, 4, 5, 1, 2]) await consume({ id });
+        await Promise.all([6, 6].map((id) => consume({ id })));
+    })""" % EXAMPLES).split() == ["1", "2", "3:outcome-unknown", "4:ECONNREFUSED", "5", "6"]
+
+
+@pytest.mark.sweep
+def test_the_metrics():
+    lines = run_node("-e", """require("idem-middleware").Idem.open("memory:", { scope() {} }).then(async (idem) => {
+        const { Counter, Gauge, register } = require("prom-client");
+        %(metrics)s
+        for (const key of [1, 1, 2]) await idem.once({ scope: "a", key }, () => register.metrics());
+        console.log(await register.metrics());
+    })""" % EXAMPLES, for_sweep=True).splitlines()
+    assert {'idempotency_requests_total{result="executed"} 2', 'idempotency_requests_total{result="replayed"} 1', "idempotency_store_up 1"} <= set(lines)

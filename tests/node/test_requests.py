@@ -358,3 +358,7 @@ def test_guests_users_and_lists_as_scopes():
 
 def test_unusual_bodies(tmp_path):
     run_node("--expose-gc", "bodies.test.js", DIRECTORY=str(tmp_path))
+
+
+def test_other_frameworks():
+    run_node("forms.test.js")

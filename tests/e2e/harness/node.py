@@ -4,6 +4,7 @@ import functools
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -14,8 +15,10 @@ from .ports import free_port
 from .wait import wait_until
 
 APP = pathlib.Path(ROOT, "tests/node/app")
+EXAMPLES = {name: text for page in ("node", "jobs") for name, text in
+            re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, f"docs/{page}.md").read_text("utf-8"), re.M | re.S)}
 FORMS = ["express4", "express5", "route", "fastify"]
-SWEEP_FORMS = ["nest", "nest-fastify", "bullmq"]
+SWEEP_FORMS = ["nest", "nest-fastify"]
 WASM = {"IDEM_ENGINE": "wasm"}
 
 

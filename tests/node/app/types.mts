@@ -21,3 +21,17 @@ app.post("/a", { config: { idempotency: { ttl: "7d", scope: (request) => request
 app.post("/b", { config: { idempotency: false } }, () => "");
 // @ts-expect-error
 app.post("/c", { config: { idempotency: { ttl: 7 } } }, () => "");
+
+const recent = await Idem.open("memory:", { defaults: "0.5", scope: (req) => req.user.id });
+recent satisfies Idem;
+(await idem.once(job, () => ({ at: new Date() }))).at satisfies Date;
+(await recent.once(job, () => ({ at: [new Date()], id: 1 }))) satisfies { at: string[]; id: number };
+(await recent.once({ ...job, step: "sign", retryOn: (error) => error.code === "EBUSY" }, () => Buffer.from("a"))) satisfies Buffer;
+declare const knex: { transactionProvider(): () => Promise<{ now(): Date }> };
+(await recent.once({ ...job, transaction: knex }, (_run, tx) => tx.now())) satisfies string;
+// @ts-expect-error
+await recent.once({ ...job, transaction: true }, () => 1);
+recent.route(() => Response.json(1));
+recent.fetch((request, more: { id: string }) => Response.json([request.url, more.id]), { scope: (_request, more) => more.id }) satisfies
+  (request: Request, more: { id: string }) => Promise<Response>;
+for await (const key of recent.list({ state: "in_doubt" })) await recent.resolve(key, { result: key.error });

@@ -1,0 +1,121 @@
+// What is special about fetch handlers, Hono and Koa, and what a guard does in the wrong framework.
+"use strict";
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const http = require("node:http");
+const { test } = require("node:test");
+const { getRequestListener } = require("@hono/node-server");
+const express = require("express");
+const { Hono } = require("hono");
+const { HTTPException } = require("hono/http-exception");
+const createError = require("http-errors");
+const Koa = require("koa");
+const { Idem } = require("idem-middleware");
+
+const open = () => Idem.open("memory:", { defaults: "0.5", scope: () => "alice" });
+const post = (key, body = "{}") => ({ method: "POST", headers: { "Idempotency-Key": key }, body });
+const makeRequest = (...what) => new Request("http://shop/charges", post(...what));
+const toListener = (handler) => getRequestListener(handler, { overrideGlobalObjects: false, errorHandler: () => new Response("", { status: 500 }) });
+
+async function listen(listener) {
+  const server = http.createServer(listener).listen(0, "127.0.0.1").unref();
+  await once(server, "listening");
+  return (...what) => fetch(`http://127.0.0.1:${server.address().port}/charges`, post(...what));
+}
+
+// Their logins also put an envelope around the body.
+const APPS = {
+  hono(idem, work) {
+    const app = new Hono().onError((error, c) => c.json(null, error.status));
+    const charge = (c) => c.json(work((status) => new HTTPException(status)));
+    async function login(c, next) {
+      c.set("user", { id: 7 });
+      await next();
+      c.res = c.json({ data: await c.res.json() }, c.res.status);
+    }
+    app.post("/charges", login, idem.hono({ scope: (c) => c.get("user").id }), charge);
+    return toListener(app.fetch);
+  },
+  koa(idem, work) {
+    const app = new Koa().on("error", () => {});
+    const charge = (ctx) => (ctx.body = work(createError));
+    async function login(ctx, next) {
+      ctx.state.user = { id: 7 };
+      await next();
+      ctx.body = { data: ctx.body };
+      ctx.cookies.set("sid", "1");
+    }
+    app.use(login).use(idem.koa({ scope: (ctx) => ctx.state.user.id })).use(charge);
+    return app.callback();
+  },
+};
+
+for (const [name, makeApp] of Object.entries(APPS)) {
+  test(`${name}: a replay has one envelope`, async () => {
+    let runs = 0;
+    const send = await listen(makeApp(await open(), () => [++runs]));
+    for (const response of [await send("k"), await send("k")]) assert.deepEqual(await response.json(), { data: [1] });
+  });
+
+  test(`${name}: only the application's own 429 releases the key`, async () => {
+    for (const isOwn of [true, false]) {
+      let runs = 0;
+      const send = await listen(makeApp(await open(), (makeOwn) => {
+        runs++;
+        throw isOwn ? makeOwn(429) : Object.assign(new Error("of another API"), { status: 429 });
+      }));
+      assert.deepEqual([(await send("k")).status, (await send("k")).status, runs], [429, 429, isOwn ? 2 : 1]);
+    }
+  });
+}
+
+test("fetch: what is thrown reaches the framework, and its status is replayed", async () => {
+  const idem = await open();
+  const cases = [[new Error("bug"), 500], [{ status: 429 }, 500], [createError(404), 404], [new Response("pay", { status: 402 }), 402], [{ status: 303, location: "/a" }, 303]];
+  for (const [key, [thrown, status]] of cases.entries()) {
+    const handle = idem.fetch(() => Promise.reject(thrown));
+    await assert.rejects(handle(makeRequest(key)), (error) => error === thrown && !error.bodyUsed);
+    assert.equal((await handle(makeRequest(key))).status, status);
+  }
+});
+
+test("fetch: the scope gets all arguments, and the handler the body", async () => {
+  const handle = (await open()).fetch(async (request, { user }) => new Response(user + (await request.text())), { scope: (_request, { user }) => user });
+  for (const user of ["a", "b"]) assert.equal(await (await handle(makeRequest("k"), { user })).text(), `${user}{}`);
+  const used = makeRequest("k");
+  await used.text();
+  await assert.rejects(handle(used, { user: "a" }), { code: "body-unavailable" });
+});
+
+test("fetch: a broken stream leaves a doubt, which ask() can end with a Response", async () => {
+  const idem = await open();
+  const broken = () => new Response(new ReadableStream({ pull: (stream) => stream.error(new Error("broken")) }));
+  const answers = [await idem.fetch(broken)(makeRequest("k")), await idem.fetch(broken)(makeRequest("k"))];
+  assert.deepEqual(answers.map(({ status }) => status), [502, 409]);
+  assert.equal(await (await idem.fetch(broken, { ask: () => Response.json(7) })(makeRequest("k"))).json(), 7);
+});
+
+const HOSTS = {
+  "idem.guard()": (guard, work) => require("express4")().set("env", "test").use(guard, work),
+  "idem.route(": (guard, work) => express().set("env", "test").use(guard, work),
+  "idem.hono()": (guard, work) => toListener(new Hono().onError((_error, c) => c.body(null, 500)).post("/charges", guard, work).fetch),
+  "idem.koa()": (guard, work) => new Koa().on("error", () => {}).use(guard).use(work).callback(),
+  "idem.fetch(": (guard) => toListener(guard),
+  "idem.fastify": async (guard, work) => (await require("fastify")().post("/charges", { preHandler: guard }, work).ready()).routing,
+};
+
+test("a guard in the wrong framework runs nothing, records nothing and names the right form", async () => {
+  const idem = await open();
+  const messages = [];
+  require("node:diagnostics_channel").subscribe("idem:warning", ({ message }) => messages.push(message));
+  const work = () => messages.push("executed");
+  const guards = [idem.guard(), idem.route(work), idem.hono(), idem.koa(), idem.fetch(work), idem.fastify];
+  for (const [host, [form, makeApp]] of Object.entries(HOSTS).entries()) {
+    for (const guard of guards.filter((_, own) => own !== host && own + host !== 1)) {
+      assert.equal((await (await listen(await makeApp(guard, work)))("k")).status, 500);
+      assert.deepEqual(messages.splice(0).map((message) => message.split("Use ")[1].includes(form)), [true]);
+    }
+  }
+  assert.equal((await (await listen(idem.guard()))("k")).status, 500);
+  assert.equal((await idem.list().next()).done, true);
+});

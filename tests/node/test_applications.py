@@ -1,0 +1,138 @@
+"""The manual's recipes for Next.js and NestJS, in applications that their own tools have built."""
+import json
+import os
+import shutil
+import subprocess
+import types
+
+import pytest
+
+from harness.check import Report
+from harness.client import request
+from harness.node import EXAMPLES, find_modules
+from harness.outcomes import describe
+from harness.ports import free_port
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.sweep
+
+NEXT_FILES = {
+    "package.json": "{}",
+    "next.config.mjs": EXAMPLES["next.config.mjs"].replace("{", '{ output: "standalone",'),
+    "idem.js": EXAMPLES["idem.js"],
+    "login.js": 'export const findUser = async (request) => ({ id: request.headers.get("Authorization") });',
+    "app/charges/route.js": EXAMPLES["route.js"],
+    "app/ways/[way]/route.js": """
+        import { appendFileSync } from "node:fs";
+        import { cookies } from "next/headers";
+        import { notFound, redirect } from "next/navigation";
+        import { NextResponse } from "next/server";
+        import { idem } from "../../../idem.js";
+
+        export const POST = idem.fetch(async (request, { params }) => {
+          const { way } = await params;
+          appendFileSync("ledger", `${way}\\n`);
+          (await cookies()).set("cart", crypto.randomUUID()).set("session", "1");
+          if (way === "throws") throw new Error("failed");
+          if (way === "missing") notFound();
+          if (way === "redirects") redirect("/thanks;1");
+          if (way === "returns") return NextResponse.redirect(new URL("/thanks", request.nextUrl));
+          return NextResponse.json({ id: crypto.randomUUID() });
+        });""",
+}
+
+NEST = """
+import { Body, Controller, Module, Post, Res, UseGuards } from "@nestjs/common";
+import { NestFactory } from "@nestjs/core";
+import { ExpressAdapter } from "@nestjs/platform-express";
+import { FastifyAdapter } from "@nestjs/platform-fastify";
+import { Idem } from "idem-middleware";
+import { map } from "rxjs";
+
+let runs = 0;
+const charge = (_order: object) => ++runs;
+class LoginGuard {
+  canActivate(context: any) {
+    const req = context.switchToHttp().getRequest();
+    req.user = { id: 7 };
+    return req.headers.authorization !== "revoked";
+  }
+}
+%s
+@Controller()
+@UseGuards(LoginGuard)
+@Idempotent()
+class Others {
+  constructor(private idem: Idem) {}
+  @Post("manual") manual(@Res() res: any) { res.send({ own: ++runs }); }
+  @Post("exempt") @Idempotent(false) exempt() { return ++runs; }
+  @Post("job") @Idempotent({ required: false }) job() { return this.idem.once({ scope: "jobs", key: 1 }, () => ++runs); }
+}
+@Module({ imports: [AppModule], controllers: [Others] })
+class Root {}
+
+const app: any = await NestFactory.create(Root, process.argv[2] === "express" ? new ExpressAdapter() : new FastifyAdapter(), { logger: ["warn", "error"] });
+await app.useGlobalInterceptors({ intercept: (_: any, next: any) => next.handle().pipe(map((data) => ({ data }))) }).listen(0, "127.0.0.1");
+for (const [path, authorization] of JSON.parse(process.argv[3])) {
+  const sent = { method: "POST", headers: { authorization, "idempotency-key": path, "content-type": "application/json" }, body: "{}" };
+  const response = await (process.argv[2] === "inject" ? app.inject({ url: path, ...sent }) : fetch(await app.getUrl() + path, sent));
+  console.log(JSON.stringify(await response.json()));
+}
+await app.close();
+""" % EXAMPLES["nest"]
+
+
+def make_project(directory, files):
+    """Bundlers do not follow a link out of their project."""
+    shutil.copytree(find_modules(for_sweep=True)["NODE_PATH"], directory / "node_modules")
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+    return directory
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory):
+    return make_project(tmp_path_factory.mktemp("project"), {"main.mts": NEST, **NEXT_FILES})
+
+
+@pytest.fixture(scope="module")
+def site(project, tmp_path_factory):
+    home, port = tmp_path_factory.mktemp("site") / "standalone", free_port()
+    environment = {**os.environ, "NEXT_TELEMETRY_DISABLED": "1", "HOSTNAME": "127.0.0.1", "PORT": str(port)}
+    subprocess.run(["node", "node_modules/next/dist/bin/next", "build"], cwd=project, check=True, timeout=900,
+                   env={**environment, "IDEM_STORE_URI": f"unix:{project}/absent"})
+    shutil.move(project / ".next/standalone", home)
+    with open(home / "log", "wb") as log, subprocess.Popen(["node", "server.js"], cwd=home, stdout=log, stderr=log,
+                                                           env={**environment, "IDEM_STORE_URI": "lmdb:keys?size=32m&timeout=10s"}) as server:
+        try:
+            wait_until(lambda: "Ready" in (home / "log").read_text(), 120)
+            yield types.SimpleNamespace(port=port, home=home)
+        finally:
+            server.kill()
+            print((home / "log").read_text())
+
+
+@pytest.mark.parametrize("path, status, has_cookies", [("charges", 201, False), ("ways/answers", 200, True), ("ways/returns", 307, True),
+                                                       ("ways/redirects", 307, True), ("ways/missing", 404, False), ("ways/throws", 500, False)])
+def test_next_replays_its_redirects_and_cookies(site, key, path, status, has_cookies):
+    first, retry = (request(site, f"/{path}", key, headers=[("Authorization", "alice")]) for _ in range(2))
+    assert (describe(first), describe(retry), retry.body, retry.get("Location")) == (f"{status}", f"{status} replayed", first.body, first.get("Location"))
+    assert (len(first.all("Set-Cookie")), retry.all("Set-Cookie")) == (2 * has_cookies, first.all("Set-Cookie")[:1])
+
+
+def test_next_passes_idem_check(site):
+    report = Report(f"http://127.0.0.1:{site.port}/ways/answers", "-H", "Authorization: alice", "-d", '{"amount":1}',
+                    "--other-caller", "Authorization: bob", count=f"cat {site.home}/ledger 2>/dev/null | wc -l")
+    assert not {rule: report.evidence[rule] for rule in report.failed | report.untold}
+
+
+def test_nest_claims_after_its_guards(project):
+    subprocess.run("node node_modules/typescript/bin/tsc --strict --skipLibCheck --module nodenext --target es2022 --experimentalDecorators "
+                   "--emitDecoratorMetadata main.mts".split(), cwd=project, check=True)
+    steps = [(path, token) for path in ("/charges", "/manual", "/exempt", "/job") for token in ("first", "renewed")] + [("/charges", "revoked")]
+    for way in "express", "fastify", "inject":
+        output = subprocess.check_output(["node", "main.mjs", way, json.dumps(steps)], cwd=project, env={**os.environ, "IDEM_STORE_URI": "memory:"}, timeout=120)
+        *answers, revoked = map(json.loads, output.splitlines())
+        assert answers == [{"data": 1}] * 2 + [{"own": 2}] * 2 + [{"data": 3}, {"data": 4}] + [{"data": 5}] * 2, way
+        assert revoked["statusCode"] == 403
