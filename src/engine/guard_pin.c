@@ -57,12 +57,6 @@ end(struct idem_guard *guard, enum idem_pin_stage stage, int status, enum idem_v
 }
 
 static bool
-admit(struct idem_guard *guard)
-{
-	return end(guard, IDEM_PIN_IDLE, IDEM_OK, guard->pin_verdict);
-}
-
-static bool
 refuse(struct idem_guard *guard)
 {
 	guard->op.found = (struct idem_cell){0};
@@ -93,6 +87,27 @@ read_cell(struct idem_guard *guard, enum idem_pin_stage stage, const struct idem
 	memset(&guard->io.expect, 0xff, sizeof guard->io.expect);
 	guard->io.write = (struct idem_cell){.state = IDEM_ABSENT};
 	return start_io(guard, stage, id);
+}
+
+/* Nothing renews the lease during these steps.  If it has ended, another request may have taken the key. */
+static bool
+admit(struct idem_guard *guard)
+{
+	if (guard->pin_verdict == IDEM_EXECUTE && guard->pin_stage != IDEM_PIN_READING_LOCK &&
+	    guard->env->loop->ops->now_ms(guard->env->loop) - guard->op_since_ms >= guard->op.policy.lease_ms)
+		return read_cell(guard, IDEM_PIN_READING_LOCK, &guard->op.id);
+	return end(guard, IDEM_PIN_IDLE, IDEM_OK, guard->pin_verdict);
+}
+
+static bool
+follow_lock_read(struct idem_guard *guard)
+{
+	const struct idem_cell *cell = &guard->io.seen;
+
+	if (cell->state == IDEM_LOCKED && idem_tag_same_owner(&cell->tag, &guard->op.won))
+		return admit(guard);
+	guard->key_used = true;
+	return fail(guard, IDEM_E_UNAVAILABLE);
 }
 
 /*
@@ -322,6 +337,8 @@ idem_guard_pin_step(struct idem_guard *guard)
 		return fail(guard, io->status);
 	if (guard->pin_stage == IDEM_PIN_WRITING)
 		return follow_write(guard);
+	if (guard->pin_stage == IDEM_PIN_READING_LOCK)
+		return follow_lock_read(guard);
 	if (guard->pin_stage == IDEM_PIN_READING_RIVAL)
 		return may_have_executed(guard, &io->seen) ? refuse(guard) : write_pin(guard);
 	return is_free_or_ours(guard, &io->seen) ? admit(guard) : refuse(guard);

@@ -7,7 +7,7 @@ interleave = executable('interleave', 'rules.c', 'scene.c', 'search.c', 'state.c
 foreach name, arguments : {
   'a request and its retry or correction': ['-r1', 'aa', 'ab'],
   'two callers': ['-f1', 'aA'],
-  'two credentials': ['-p', '-f1', 'aA'],
+  'two credentials, or one with a pin': ['-p', '-f1', 'aA', 'aa'],
 }
   test('every interleaving of ' + name, interleave, args: arguments, suite: 'model', timeout: 300, verbose: true)
 endforeach

@@ -68,7 +68,7 @@ add_operation(struct digest *digest, const struct request *request)
 		return; /* it will begin anew */
 	add(digest, 4U * guard->io_pending + 2U * op->held + (guard->op_until_ms > scene.now_ms));
 	if (guard->phase == IDEM_GUARD_CLAIMING && guard->pin_stage != IDEM_PIN_IDLE) {
-		add(digest, guard->pin_stage);
+		add(digest, 2U * guard->pin_stage + (guard->op_since_ms == scene.now_ms));
 		add_tag(digest, &request->pin.seen_tag);
 	}
 	add_tag(digest, &guard->io.expect);
