@@ -30,7 +30,8 @@ const redis = { socket: { path }, disableOfflineQueue: true };
 const connect = () => require("@redis/client").createClient(redis).on("error", () => {}).connect();
 
 const openIdem = () => require("../../node/package").Idem.open(`unix:${path}`, {
-  scope: (req) => req.headers.authorization ?? "anonymous",
+  defaults: "0.5",
+  scope: (req) => ({ verified: req.headers.authorization ?? "anonymous" }),
   lease: `${lockMs}ms`,
   inDoubt: lockMs < 86400000 ? "retry" : "reject",
 });

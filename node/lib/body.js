@@ -7,15 +7,15 @@ const { channel } = require("node:diagnostics_channel");
 const { IncomingMessage } = require("node:http");
 const { isUint8Array } = require("node:util").types;
 const { IdemError } = require("./report");
+const { getState } = require("./state");
 
-const TAP = Symbol("idem.tap");
 // A chunk costs about so many bytes besides its own, which must not get around the limit.
 const CHUNK_COST = 128;
 // As IDEM_ROUTE_JSON_MAX: no route reads a longer body as JSON.
 const HELD_MAX = 1024 * 1024;
 const arrivals = channel("http.server.request.start");
 
-/** @typedef {import("node:http").IncomingMessage & { [TAP]?: Tap, rawBody?: unknown, apiGateway?: any }} Request */
+/** @typedef {import("node:http").IncomingMessage & { rawBody?: unknown, apiGateway?: any }} Request */
 /** @typedef {import("./exchange").Identity["body"]} Body */
 
 /** @type {Set<string>} The headers that mark a request which a guard may want. */
@@ -76,8 +76,9 @@ class Tap {
  * @param {Request} req
  */
 function tap(req) {
-  if (!req[TAP] && !req.readableDidRead && !req.readableEnded && req.readableLength === 0) req[TAP] = new Tap(req);
-  return req[TAP];
+  const state = getState(req);
+  if (!state.tap && !req.readableDidRead && !req.readableEnded && req.readableLength === 0) state.tap = new Tap(req);
+  return state.tap;
 }
 
 /** @param {any} message */
@@ -127,7 +128,7 @@ async function awaitBody(req, noted, limit) {
  * @returns {Body | Promise<Body | undefined>}
  */
 function readBody(req, limit) {
-  let noted = req[TAP];
+  let noted = getState(req).tap;
   if (!noted) {
     if (isUint8Array(req.rawBody) || typeof req.rawBody === "string") return [req.rawBody];
     if (
@@ -161,7 +162,7 @@ function readBody(req, limit) {
  * @param {Uint8Array} body
  */
 function keepBody(req, _res, body) {
-  if (!req[TAP]) req.rawBody = body;
+  if (!getState(req).tap) req.rawBody = body;
 }
 
-module.exports = { exceeds, expectBodies, keepBody, noteArrival, readBody, tap, tooLarge };
+module.exports = { Tap, exceeds, expectBodies, keepBody, noteArrival, readBody, tap, tooLarge };

@@ -1,15 +1,15 @@
 // Tells the application's own errors from those of other APIs, whose status says nothing about this request.
 "use strict";
+const { getState } = require("./state");
 
 /** @typedef {import("./execution").Execution} Execution */
 /** @typedef {(error: unknown, req: object, res: unknown, next: (error: unknown) => void) => unknown} ErrorHandler */
 
-/** @type {WeakMap<object, Execution>} By their requests. */
-const executions = new WeakMap();
 /** @type {WeakMap<object, number>} The length of each stack of Express when it was last searched. */
 const searched = new WeakMap();
 /** @type {WeakSet<ErrorHandler>} */
 const wrappers = new WeakSet();
+let hasMountedApps = false;
 
 /**
  * Tells whether an error has a status that may be another API's. An error with `expose`, as from http-errors, or with
@@ -28,12 +28,12 @@ function isForeign(error) {
 
 /** @type {(request: object, execution: Execution) => void} */
 function expectErrors(request, execution) {
-  executions.set(request, execution);
+  getState(request).execution = execution;
 }
 
 /** @type {(request: object, error: unknown) => void} */
 function noteError(request, error) {
-  const execution = executions.get(request);
+  const { execution } = getState(request);
   if (execution) execution.hasForeignError ||= isForeign(error);
 }
 
@@ -56,6 +56,7 @@ function wrapErrorHandlers(stack) {
   searched.set(stack, stack.length);
   for (const layer of stack) {
     if (layer.handle?.length === 4 && !wrappers.has(layer.handle)) layer.handle = wrap(layer.handle);
+    hasMountedApps ||= layer.name === "mounted_app" || layer.name === "app";
     wrapErrorHandlers(layer.route?.stack ?? layer.handle?.stack);
   }
 }
@@ -70,6 +71,21 @@ function watchApplication(req) {
   }
 }
 
+/** @type {(name: string) => PropertyDescriptor & ThisType<any>} */
+const describeWatched = (name) => ({
+  configurable: true,
+  enumerable: true,
+  get() {
+    return getState(this).watched[name];
+  },
+  set(value) {
+    getState(this).watched[name] = value;
+    watchApplication(this);
+  },
+});
+// V8 would keep a request alive for long if it had accessors of its own.
+const WATCHED = { route: describeWatched("route"), next: describeWatched("next") };
+
 /**
  * Express shows middleware no error of a later handler, so the application's error handlers report them.
  * The request may yet reach a mounted application, which shows when it sets req.next.
@@ -78,18 +94,9 @@ function watchApplication(req) {
 function expectExpressErrors(req, execution) {
   expectErrors(req, execution);
   watchApplication(req);
-  for (const name of ["route", "next"]) {
-    let value = req[name];
-    Object.defineProperty(req, name, {
-      configurable: true,
-      enumerable: true,
-      get: () => value,
-      set(next) {
-        value = next;
-        watchApplication(req);
-      },
-    });
-  }
+  if (req.route && !hasMountedApps) return;
+  getState(req).watched = { route: req.route, next: req.next };
+  Object.defineProperties(req, WATCHED);
 }
 
 module.exports = { expectErrors, expectExpressErrors, isForeign, noteError };

@@ -5,6 +5,7 @@ const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { IdemError } = require("./report");
 const { applyWhole, chooseOutcome, getHeaders, listFields } = require("./response");
+const { getState } = require("./state");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {{ method?: string, url?: string, originalUrl?: string, headers: import("node:http").IncomingHttpHeaders, rawHeaders?: string[] }} Request */
@@ -17,12 +18,9 @@ const { applyWhole, chooseOutcome, getHeaders, listFields } = require("./respons
  * @property {string} [target] As the client sent it, if the request's has been changed.
  */
 
-/** @type {WeakSet<object>} */
-const guarded = new WeakSet();
-
 /** @param {object} request */
 function refuseSecondGuard(request) {
-  if (guarded.has(request)) {
+  if (getState(request).isGuarded) {
     throw new IdemError(
       "guarded-twice",
       "a request has reached a second guard, which would wait for the first: use one for each route",
@@ -31,7 +29,7 @@ function refuseSecondGuard(request) {
 }
 
 /** @type {(request: object) => void} */
-const markGuarded = (request) => void guarded.add(request);
+const markGuarded = (request) => void (getState(request).isGuarded = true);
 
 /** @type {(settings: Settings, req: Request) => boolean} */
 const isOptional = (settings, req) => settings.optionalMethods.includes(req.method ?? "");
@@ -99,7 +97,8 @@ async function identify(settings, req, view, key, readBody) {
   if (key === undefined) return identity;
   identity.scope = toScope("the result of scope()", await options.scope?.(...args));
   if (identity.scope.name.length === 0) return identity;
-  if (settings.needsUser) identity.user = findUser(view.login ?? args[0]);
+  if (settings.needsUser && (!identity.scope.trust || options.formerScope))
+    identity.user = findUser(view.login ?? args[0]);
   if (options.formerScope) {
     identity.formerScope = toScope("the result of formerScope()", await options.formerScope(...args));
   }

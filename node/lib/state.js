@@ -1,0 +1,19 @@
+// What the package knows about a request. A WeakMap would slow the garbage collector down.
+"use strict";
+
+const STATE = Symbol("idem.state");
+
+class State {
+  isGuarded = false;
+  /** @type {import("./body").Tap | undefined} */
+  tap;
+  /** @type {import("./execution").Execution | undefined} Is told of the handler's errors. */
+  execution;
+  /** @type {any} The values behind the accessors of errors.js. */
+  watched;
+}
+
+/** @type {(request: any) => State} */
+const getState = (request) => (request[STATE] ??= new State());
+
+module.exports = { getState };
