@@ -73,13 +73,13 @@ export interface Options<Req = any> {
   /** With false, a request without a key passes unguarded. Default: true. */
   required?: boolean;
   /** The header with the key, or a function that returns up to 255 characters. One that reads req.body needs the parser before the guard. Default: "Idempotency-Key". */
-  key?: string | ((req: Req, ...more: any[]) => string | number | bigint | null | undefined);
+  key?: string | ((req: Req, ...more: any[]) => Awaitable<string | number | bigint | null | undefined>);
   /** What a retry must repeat, besides the body. Default: the method and the URL. */
-  fingerprint?: (req: Req, ...more: any[]) => string;
+  fingerprint?: (req: Req, ...more: any[]) => Awaitable<string>;
   /** Compares bodies by their bytes, as JSON values, or not at all. Default: "raw". */
   fingerprintBody?: "raw" | "json" | "off";
   /** A name for operators, stored with the key and cut to 255 bytes. Leave out personal data. Default: the key, the method and the path. */
-  label?: (req: Req, ...more: any[]) => string;
+  label?: (req: Req, ...more: any[]) => Awaitable<string>;
   /** How long a record or a doubt is kept. Default: "24h". */
   ttl?: Time;
   /** How long the keys of a dead process stay in progress. Default: "60s". */
@@ -150,7 +150,7 @@ export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait"
   key: string | number | bigint;
   /** Names one of several steps of a job. It is a second part of the key, so work runs again if its step is added or renamed. */
   step?: string;
-  /** Tells whether the work has had no effect at all when it throws this error. Then its key is released. */
+  /** Returns true if the work has had no effect at all when it throws this error. Then its key is released. */
   retryOn?: (error: any) => Awaitable<boolean>;
   /** What a duplicate must repeat: a Buffer, or a value that is compared as JSON. */
   input?: unknown;
@@ -162,7 +162,7 @@ export interface Job<T = unknown> extends Pick<Options, "ttl" | "lease" | "wait"
 }
 
 export interface Run extends Attempt {
-  /** Says that the work has had no effect, so that the key is released when it throws. See the option notExecuted. */
+  /** Says that the work has had no effect, so that the key is released when it throws. That cannot be taken back. See the option notExecuted. */
   notExecuted(): void;
 }
 
@@ -175,7 +175,7 @@ export type Json<T> = 0 extends 1 & T ? any
   : T;
 export type Recorded<T> = 0 extends 1 & T ? any : T extends Uint8Array ? Buffer : Json<T>;
 
-/** once(), where every caller gets the recorded result. */
+/** once() at level 0.5. The plain type Idem promises the original result, so declare your variables as `RecordedJobs & Idem`. */
 export interface RecordedJobs {
   once<T>(job: Job<T> & { transaction?: undefined }, work: (run: Run) => Awaitable<T>): Promise<Recorded<T>>;
 }
@@ -291,7 +291,7 @@ export class Idem<Req = any> {
   /** Rejects for a wrong URI or unusable files. It does not wait for a server: while that is down, requests get 503. */
   static open<Req = any>(
     uri: string,
-    options: Options<Req> & Required<Pick<Options<Req>, "scope">> & ({ defaults: "0.5" } | { firstResult: "recorded" }),
+    options: Options<Req> & Required<Pick<Options<Req>, "scope">> & ({ defaults: "0.5"; firstResult?: "recorded" } | { firstResult: "recorded" }),
   ): Promise<RecordedJobs & Idem<Req>>;
   static open<Req = any>(uri: string, options: Options<Req> & Required<Pick<Options<Req>, "scope">>): Promise<Idem<Req>>;
 
@@ -307,6 +307,7 @@ export class Idem<Req = any> {
   /**
    * Guards a function from a Request to a Response. The options scope, formerScope, key, fingerprint and label get all its arguments.
    * What it throws is thrown on, and retries get that status without a body: 500, unless the error is a redirect or the application's own.
+   * A thrown Response of your own is replayed whole, except in Next.js, which answers 500.
    */
   fetch<In extends Request = Request, More extends unknown[] = []>(
     handler: (request: In, ...more: More) => Awaitable<globalThis.Response>,
@@ -357,12 +358,12 @@ export class Idem<Req = any> {
 
   /**
    * Refuses new requests, and waits for running ones and their records.
-   * After the timeout, their keys are left in doubt. To note that can take two more of the store's own timeouts.
+   * After the timeout, their keys are left in doubt. If the store does not answer, closing then blocks the event loop for twice the store's timeout (2 s).
    */
   close(options?: { timeout?: Time }): Promise<void>;
 }
 
-export type ModuleOptions = Options & Required<Pick<Options, "scope">> & { uri: string };
+export type ModuleOptions = Options & Required<Pick<Options, "scope">> & { uri: string; /** For close(). */ closeTimeout?: Time };
 
 /** A global module for NestJS. It opens the store, provides it as Idem, and closes it with the application. */
 export class IdemModule {

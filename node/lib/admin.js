@@ -24,7 +24,8 @@ async function call(engine, command, write) {
   if (type === REPLY.FAIL)
     throw new IdemError("unconfirmed", "Idem was closed or has run out of memory. Read the key again.");
   const answer = body.length > 0 ? JSON.parse(body.toString()) : undefined;
-  if (status >= 400) throw new IdemError(answer.code, answer.detail);
+  if (status >= 400)
+    throw new IdemError(answer.code, answer.detail.replace(/See the error log.*/, "See Idem's warnings."));
   return answer;
 }
 

@@ -4,43 +4,71 @@
 // they then send is replaced by that answer. Otherwise an envelope would be put around a body twice.
 "use strict";
 const { Capture } = require("./capture");
+const { decodeBody } = require("./coding");
 const { expectErrors } = require("./errors");
 const { guardRequest } = require("./request");
-const { applyReply, getHeaders } = require("./response");
+const { applyReply, getHeaders, listFields } = require("./response");
 
 /** @typedef {import("./wire").Reply} Reply */
+/** @typedef {import("./response").Response} Response */
+/** @typedef {import("./response").Headers} Headers */
 
 /**
  * @typedef {object} Admission
  * @property {boolean} runs Whether to call the handler. The others are for outer layers, if not.
  * @property {number} [status] Undefined: there is nothing to send any more.
+ * @property {string} [code] Of a refusal.
  * @property {unknown} [value] Stands for the handler's result.
  */
 
+const REPLAYED = "Idempotent-Replayed";
 const ABOUT_BODY = /^(content-(?!security).*|etag|last-modified|location|transfer-encoding)$/;
 
-/** @param {Reply} reply */
-function parseBody({ body }) {
+/** @type {(reply: Reply) => Promise<unknown>} */
+async function parseBody({ fields, body }) {
+  const coding = fields.find((_, i) => i % 2 === 1 && fields[i - 1].toLowerCase() === "content-encoding");
   try {
-    return JSON.parse(body.toString());
+    return JSON.parse(String(coding ? await decodeBody(coding, body) : body));
   } catch {
     return Buffer.from(body);
   }
 }
 
 /**
- * Sends the reply when the framework ends its own response, with those of its headers that are not about its body.
- * @type {(res: import("./response").Response, reply: Reply, earlier: import("./response").Headers) => void}
+ * Gives the response the reply's head. What outer layers have just set replaces the record's older values, unless it is about their body.
+ * @type {(res: Response, reply: Reply, earlier: Headers) => void}
+ */
+function mergeHead(res, reply, earlier) {
+  for (const name of res.getHeaderNames()) if (ABOUT_BODY.test(name) && !earlier.has(name)) res.removeHeader(name);
+  /** @type {(fields: string[], i: number) => string} */
+  const nameAt = (fields, i) => {
+    const [name, value] = fields.slice(i - (i % 2));
+    return /^set-cookie$/i.test(name) ? `cookie ${value.split("=")[0]}` : name.toLowerCase();
+  };
+  const fresh = listFields(getHeaders(res), earlier)
+    .map((_, i, all) => nameAt(all, i))
+    .filter((name) => !ABOUT_BODY.test(name));
+  if (!("stream" in res)) res.statusMessage = "";
+  applyReply(res, { ...reply, fields: reply.fields.filter((_, i, all) => !fresh.includes(nameAt(all, i))) });
+}
+
+/**
+ * Sends the reply when the framework ends its own response. An outer layer can still deny a replay with a 4xx.
+ * @type {(res: Response, reply: Reply, earlier: Headers) => void}
  */
 function answerLast(res, reply, earlier) {
+  if (reply.fields[0] === REPLAYED) res.setHeader(REPLAYED, "true");
+  /** @type {Capture} */
   const capture = new Capture(res, {
-    takeHead() {},
-    takeChunk: () => true,
-    takeEnd() {
+    takeHead({ status }) {
+      capture.isOpen = reply.status < 400 && status >= 400 && status < 500;
+      if (capture.isOpen) res.removeHeader(REPLAYED);
+    },
+    takeChunk: (chunk) => !capture.isOpen || capture.callReal("write", chunk),
+    takeEnd(chunk) {
+      if (capture.isOpen) return void capture.callReal("end", chunk);
       capture.isOpen = true;
-      for (const name of res.getHeaderNames()) if (ABOUT_BODY.test(name) && !earlier.has(name)) res.removeHeader(name);
-      if (!("stream" in res)) res.statusMessage = "";
-      applyReply(res, reply);
+      mergeHead(res, reply, earlier);
       capture.callReal("end", reply.body);
     },
   });
@@ -67,7 +95,7 @@ function admit(engine, settings, req, res, view) {
       takeOver: () => void Promise.resolve({ runs: false }).then(resolve), // unless answer() follows
       answer(reply) {
         answerLast(res, reply, view.getHeaders?.() ?? getHeaders(res));
-        resolve({ runs: false, status: reply.status, value: parseBody(reply) });
+        resolve(parseBody(reply).then((value) => ({ runs: false, status: reply.status, code: reply.code, value })));
       },
     }),
   );

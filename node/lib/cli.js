@@ -93,12 +93,24 @@ async function get(idem, values, name) {
   console.log(values.json ? printable(JSON.stringify(key)) : formatKey(key));
 }
 
+/** @type {(name: string, value: unknown) => unknown} */
+function refuseRounding(_name, value) {
+  if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER)
+    throw new RangeError("a number is too large to stay exact: write it, or the whole body, as a string");
+  return value;
+}
+
 /** @param {string} file */
 function readJson(file) {
   try {
-    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(readFileSync(file === "-" ? 0 : file)));
+    return JSON.parse(
+      new TextDecoder("utf-8", { fatal: true }).decode(readFileSync(file === "-" ? 0 : file)),
+      refuseRounding,
+    );
   } catch (/** @type {any} */ error) {
-    throw new TypeError(error.syscall ? error.message : `${file} is not JSON in UTF-8`, { cause: error });
+    throw new TypeError(error.syscall || error instanceof RangeError ? error.message : `${file} is not JSON in UTF-8`, {
+      cause: error,
+    });
   }
 }
 

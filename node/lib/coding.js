@@ -12,6 +12,13 @@ const DECODERS = new Map([
   ["zstd", Reflect.get(zlib, "zstdDecompress")],
 ]);
 
+/** @type {(coding: string, body: Buffer) => Promise<Buffer>} */
+async function decodeBody(coding, body) {
+  const decoder = DECODERS.get(coding.toLowerCase());
+  if (!decoder) throw new Error("this version of Node has no decoder for it");
+  return promisify(decoder)(body, { maxOutputLength: DECODED_MAX });
+}
+
 /**
  * Returns the reply with its body decoded, or else with its Content-Encoding.
  * @param {import("./options").Settings} settings
@@ -20,9 +27,7 @@ const DECODERS = new Map([
  */
 async function decode(settings, reply) {
   try {
-    const decoder = DECODERS.get(reply.coding.toLowerCase());
-    if (!decoder) throw new Error("this version of Node has no decoder for it");
-    return { ...reply, body: await promisify(decoder)(reply.body, { maxOutputLength: DECODED_MAX }) };
+    return { ...reply, body: await decodeBody(reply.coding, reply.body) };
   } catch (error) {
     const message = "A replay keeps a coding that its client does not accept. Put compression before the guard.";
     warn(settings, "not-decoded", message, { id: reply.id, error });
@@ -30,4 +35,4 @@ async function decode(settings, reply) {
   }
 }
 
-module.exports = { decode };
+module.exports = { decode, decodeBody };

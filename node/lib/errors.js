@@ -21,7 +21,8 @@ function isForeign(error) {
   // http-errors and Boom also add their marks to the errors of axios, got, stripe and AWS.
   if (error.response?.headers || error.raw?.headers || error.$metadata?.httpStatusCode) return true;
   if (typeof error.expose === "boolean" || error.isOperational || error.isBoom) return false;
-  if (error.name === "HTTPError" && "unhandled" in error) return false;
+  if (error.constructor?.__h3_error__ || (error.name === "HTTPError" && "unhandled" in error))
+    return Boolean(error.unhandled);
   if (typeof error.code === "string" && error.code.startsWith("FST_")) return false;
   return (error.statusCode ?? error.status ?? error.response?.status) !== undefined;
 }
@@ -35,6 +36,12 @@ function expectErrors(request, execution) {
 function noteError(request, error) {
   const { execution } = getState(request);
   if (execution) execution.hasForeignError ||= isForeign(error);
+}
+
+/** @type {(request: object, status: number) => void} The handler has returned, and outer layers go on. */
+function noteReturn(request, status) {
+  const { execution } = getState(request);
+  if (execution) execution.hasSucceeded = status < 400;
 }
 
 /** @type {(handler: ErrorHandler) => ErrorHandler} */
@@ -99,4 +106,4 @@ function expectExpressErrors(req, execution) {
   Object.defineProperties(req, WATCHED);
 }
 
-module.exports = { expectErrors, expectExpressErrors, isForeign, noteError };
+module.exports = { expectErrors, expectExpressErrors, isForeign, noteError, noteReturn };

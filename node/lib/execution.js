@@ -30,6 +30,8 @@ const { REPLY } = require("./wire");
 class Execution {
   /** The handler has thrown another API's error. */
   hasForeignError = false;
+  /** So the error of an outer layer does not say that nothing was done. */
+  hasSucceeded = false;
   /** @type {"nothing" | "stream" | "other"} What the client has got so far. */
   #sent = "nothing";
   #clientLeft = false;
@@ -146,7 +148,7 @@ class Execution {
       fields,
       body: whole ? body : undefined,
       whole,
-      isForeign: this.hasForeignError,
+      isForeign: this.hasForeignError || (this.hasSucceeded && head.status >= 400),
       outcome: whole ? chooseOutcome(this.#settings, head, body) : "",
     });
   }

@@ -14,9 +14,9 @@ const {
   refuseSecondGuard,
   reportKeyless,
 } = require("./identity");
-const { readDigest, watchCookies } = require("./next");
+const { isFromNext, readDigest, watchCookies } = require("./next");
 const { Relay, makeResponse, toHeaderMap, toResponse } = require("./relay");
-const { IdemError } = require("./report");
+const { IdemError, warn } = require("./report");
 const { isWebResponse } = require("./response");
 const { REPLY } = require("./wire");
 const { findFramework, refuseCall } = require("./wiring");
@@ -84,19 +84,25 @@ function tellHandler(request, verdict) {
 }
 
 /**
- * Returns the response that the framework is expected to make of a throw. Of an error page, only the status is known.
- * @param {any} error
- * @returns {Response}
+ * Returns the response that frameworks make of what the application throws on purpose. Of an error, only the status is known.
+ * @type {(error: any) => Response | undefined}
  */
-function foreseeResponse(error) {
-  if (isWebResponse(error)) return error.clone();
+function readThrown(error) {
+  if (isWebResponse(error)) return error.url ? undefined : error.clone(); // One with a URL is another API's.
   const status = error?.status ?? error?.statusCode;
   if (status >= 300 && status <= 308 && typeof error.location === "string")
     return new Response(null, { status, headers: { location: error.location } });
-  return (
-    readDigest(error) ??
-    new Response(null, { status: status >= 400 && status <= 599 && !isForeign(error) ? status : 500 })
-  );
+  return status >= 400 && !isForeign(error) ? new Response(null, { status }) : undefined;
+}
+
+/** @type {(request: Request, error: unknown) => Response} */
+function foreseeResponse(request, error) {
+  const failure = new Response(null, { status: 500 });
+  try {
+    return readDigest(error) ?? (isFromNext(request) ? undefined : readThrown(error)) ?? failure;
+  } catch {
+    return failure; // The framework cannot send it either.
+  }
 }
 
 /** @type {(relay: Relay, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
@@ -113,12 +119,13 @@ async function execute(relay, settings, request, framework) {
       return { ...result, cookies: listCookies() };
     } catch (error) {
       thrown = { error };
-      const response = foreseeResponse(error);
+      const response = foreseeResponse(request, error);
       return { response, cookies: response.status < 400 ? listCookies() : [] };
     }
   };
   const response = await relay.run(produce(), framework.dismiss);
   if (thrown && relay.isOriginal) throw thrown.error;
+  if (thrown) warn(settings, "not-sent", "A handler has thrown, but its client got another answer.", thrown);
   return response;
 }
 
@@ -140,15 +147,15 @@ async function follow(exchange, settings, request, framework) {
 
 /** @type {(engine: Engine, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
 async function guardFetch(engine, settings, request, framework) {
-  refuseSecondGuard(request);
+  refuseSecondGuard(framework.args[0]);
   const req = describe(request);
-  const key = findKey(settings, req, framework);
+  const key = await findKey(settings, req, framework);
   if (key === undefined && (!settings.required || isOptional(settings, req))) {
     const { response } = await framework.run(tellHandler(request));
     reportKeyless(engine, settings, req, framework, response?.status ?? 500);
     return response;
   }
-  markGuarded(request);
+  markGuarded(framework.args[0]);
   try {
     const found = await identify(settings, req, framework, key, (_req, limit) => readBody(request, framework, limit));
     const identity = /** @type {import("./exchange").Identity} */ (found);

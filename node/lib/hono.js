@@ -31,10 +31,14 @@ function makeHono(engine, settings) {
       async run(request) {
         c.req.raw = request;
         await next();
-        return { response: c.finalized ? c.res : undefined, isForeign: isForeign(c.error) };
+        return {
+          response: c.finalized ? c.res : undefined,
+          isForeign: isForeign(c.error),
+          isSent: c.env?.outgoing?.headersSent,
+        };
       },
     });
-    if (!response) return; // Hono reports that.
+    if (!response || c.env?.outgoing?.headersSent) return; // Hono reports a missing response.
     c.res = undefined; // Otherwise Hono would add the headers of the replaced response.
     c.res = response;
   };

@@ -1,6 +1,7 @@
 // Calls the options' functions about an HTTP request, and gathers what the driver needs of it.
 "use strict";
 const { OutgoingMessage } = require("node:http");
+const { isPromise } = require("node:util").types;
 const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { IdemError } = require("./report");
@@ -63,11 +64,13 @@ function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
  * @param {Settings} settings
  * @param {Request} req
  * @param {View} view
- * @returns {string | undefined}
+ * @returns {string | undefined | Promise<string | undefined>}
  */
 function findKey({ options, keyHeader }, req, { args }) {
   if (typeof options.key !== "function") return req.headers[keyHeader]?.toString();
-  return toName("the result of key()", options.key(...args)) || undefined;
+  const toKey = (/** @type {unknown} */ value) => toName("the result of key()", value) || undefined;
+  const key = options.key(...args);
+  return isPromise(key) ? key.then(toKey) : toKey(key);
 }
 
 /**
@@ -102,11 +105,11 @@ async function identify(settings, req, view, key, readBody) {
   if (options.formerScope) {
     identity.formerScope = toScope("the result of formerScope()", await options.formerScope(...args));
   }
-  if (options.label) identity.label = String(options.label(...args) ?? "");
+  if (options.label) identity.label = String((await options.label(...args)) ?? "");
   const line = formatLine(req, view);
   identity.line = /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line;
   if (options.fingerprint) {
-    identity.operation = options.fingerprint(...args);
+    identity.operation = await options.fingerprint(...args);
     if (typeof identity.operation !== "string")
       throw new TypeError("idem: the option fingerprint must return a string");
   }

@@ -1,7 +1,7 @@
 // The middleware for Koa.
 "use strict";
 const { admit } = require("./admit");
-const { noteError } = require("./errors");
+const { noteError, noteReturn } = require("./errors");
 const { findFramework, refuseCall } = require("./wiring");
 
 /** @type {(engine: import("./engine").Engine, settings: import("./options").Settings) => (...args: any[]) => Promise<void>} */
@@ -27,6 +27,7 @@ function makeKoa(engine, settings) {
       Object.defineProperty(ctx.response, "writable", { configurable: true, get: () => !ctx.res.writableEnded });
     try {
       await next();
+      noteReturn(ctx.req, ctx.status);
     } catch (error) {
       noteError(ctx.req, error);
       throw error;

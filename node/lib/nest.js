@@ -4,7 +4,7 @@
 "use strict";
 const { admit } = require("./admit");
 const { noteArrival } = require("./body");
-const { noteError } = require("./errors");
+const { noteError, noteReturn } = require("./errors");
 const { getReplyHeaders } = require("./fastify");
 const { IdemError, warn } = require("./report");
 
@@ -25,11 +25,14 @@ function answersItself(context) {
   return parameters.some((name) => /^[12]:/.test(name)) && !metadata.getMetadata("__responsePassthrough__", ...place);
 }
 
-/** @type {(source: any, req: object) => unknown} Returns an Observable like the source, which notes its error. */
-function watchErrors(source, req) {
+/** @type {(source: any, req: object, res: any) => unknown} Returns an Observable like the source, which notes how it ends. */
+function watchResult(source, req, res) {
   return new source.constructor((/** @type {any} */ subscriber) =>
     source.subscribe({
-      next: (/** @type {unknown} */ value) => subscriber.next(value),
+      next(/** @type {unknown} */ value) {
+        noteReturn(req, res.statusCode);
+        subscriber.next(value);
+      },
       complete: () => subscriber.complete(),
       error(/** @type {unknown} */ error) {
         noteError(req, error);
@@ -45,9 +48,10 @@ async function intercept(engine, settings, context, next) {
   const isFastify = typeof response.hijack === "function";
   const [req, res] = isFastify ? [request.raw, response.raw] : [request, response];
   const getHeaders = isFastify ? () => getReplyHeaders(response) : undefined;
-  const { runs, status, value } = await admit(engine, settings, req, res, { args: [request], getHeaders });
-  if (runs) return watchErrors(next.handle(), req);
+  const { runs, status, code, value } = await admit(engine, settings, req, res, { args: [request], getHeaders });
+  if (runs) return watchResult(next.handle(), req, res);
   if (!status) throw new IdemError("withdrawn", "the request has ended before its handler was called", 400);
+  if (status >= 400) throw new IdemError(code || "replayed", `the request gets ${code || "a recorded error"}`, status);
   res.statusCode = status;
   if (answersItself(context)) response.send();
   return [value]; // RxJS takes an array for an Observable.
@@ -117,12 +121,18 @@ function makeModule(Idem, getGuards) {
 
     /** @param {{ imports?: unknown[], inject?: unknown[], useFactory: Function }} source */
     static forRootAsync({ imports, inject, useFactory }) {
+      /** @type {unknown} */
+      let timeout;
       const open = async (/** @type {unknown[]} */ ...injected) => {
-        const { uri, ...options } = (await useFactory(...injected)) ?? {};
+        const { uri, closeTimeout, ...options } = (await useFactory(...injected)) ?? {};
         if (!uri) throw new TypeError("idem: IdemModule needs { uri, scope }, with the URI of a store");
+        timeout = closeTimeout;
         return Idem.open(uri, options);
       };
-      const wrap = (/** @type {any} */ idem) => ({ ...getGuards(idem), onApplicationShutdown: () => idem.close() });
+      const wrap = (/** @type {any} */ idem) => {
+        getGuards(idem).configure(/** @type {Options} */ ({ timeout })); // so that a wrong one stops the start
+        return { ...getGuards(idem), onApplicationShutdown: () => idem.close({ timeout }) };
+      };
       const providers = [
         { provide: Idem, inject, useFactory: open },
         { provide: GUARDS, inject: [Idem], useFactory: wrap },
@@ -132,12 +142,8 @@ function makeModule(Idem, getGuards) {
 
     /** @param {any} consumer Node announces neither HTTP/2 requests nor those of Fastify's inject(). */
     configure(consumer) {
-      /** @type {import("./express").Middleware} */
-      const announce = (request, _res, next) => {
-        noteArrival({ request });
-        next();
-      };
-      consumer.apply(announce).forRoutes("*");
+      const announce = async (/** @type {any} */ { raw }) => noteArrival({ request: raw });
+      consumer.getHttpAdapter().getInstance().addHook?.("onRequest", announce);
     }
   };
 }

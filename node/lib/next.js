@@ -6,6 +6,9 @@ const CHANGED = Symbol.for("next.mutated.cookies");
 /** @type {import("node:async_hooks").AsyncLocalStorage<any> | undefined} */
 let storage;
 
+/** @param {Request} request */
+const isFromNext = (request) => "nextUrl" in request;
+
 /**
  * Returns the response that Next.js makes of an error of redirect(), notFound(), unauthorized() or forbidden().
  * @param {any} error
@@ -29,7 +32,7 @@ function findCookies() {
  * @type {(settings: import("./options").Settings, request: Request) => () => string[]}
  */
 function watchCookies(settings, request) {
-  if (!("nextUrl" in request)) return () => [];
+  if (!isFromNext(request)) return () => [];
   const cookies = findCookies();
   if (!Array.isArray(cookies?.[CHANGED])) {
     const message = "Idem cannot see Next's cookies() here, so replays lack those cookies. Set them on the response.";
@@ -43,4 +46,4 @@ function watchCookies(settings, request) {
   return () => list().filter((cookie) => !earlier.includes(cookie));
 }
 
-module.exports = { readDigest, watchCookies };
+module.exports = { isFromNext, readDigest, watchCookies };

@@ -20,6 +20,7 @@ const INHERITED = [...SHARED, "defaults", "trust", "conflictStatus"];
 const OPTIONS = [...SHARED, "timeout", "inDoubt", "ask", "storeError", "transaction", "step", "retryOn"];
 const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
 
+const NO_SCHEMA = "3F000"; // an SQLSTATE
 const RECENT_MAX = 4096;
 /** @type {Map<string, string>} The source of the work, by the ids of recent keys. */
 const recentWork = new Map();
@@ -102,7 +103,13 @@ function addTransaction(db, schema, settings, claim, work) {
       if (hasEnded(tx) || (await isLost()))
         throw new Error("idem: the job has returned, but its work is rolled back: throw, or roll back to a savepoint");
       result = value;
-      await finish(tx, { headers: { "idempotency-claim": claim } }, toResponse(result, settings), { schema });
+      await finish(tx, { headers: { "idempotency-claim": claim } }, toResponse(result, settings), { schema }).catch(
+        (/** @type {any} */ error) => {
+          if (error?.code === NO_SCHEMA)
+            error.message += ": Idem's store must be in the database of the job's transaction";
+          throw error;
+        },
+      );
     };
     await inTransaction(db, true, async (/** @type {unknown} */ tx) => work(run, tx), record);
     return result;
@@ -112,7 +119,7 @@ function addTransaction(db, schema, settings, claim, work) {
 /** @type {(job: Job, settings: Settings, error: unknown) => Promise<boolean>} */
 async function isHarmless({ transaction, retryOn }, settings, error) {
   try {
-    return Boolean(transaction ?? (await retryOn?.(error)));
+    return transaction !== undefined || (await retryOn?.(error)) === true;
   } catch (failure) {
     warn(settings, "retry-on-failed", "retryOn() failed, so the key is in doubt.", { error: failure });
     return false;
@@ -164,6 +171,8 @@ async function once(engine, job, work) {
 
   const exchange = new Exchange(engine, settings, identity, job);
   const verdict = await exchange.claim((attempt) => ask(job, settings, attempt));
+  if (verdict.type === REPLY.FAIL)
+    throw new IdemError("store-unavailable", "Idem was closed or has run out of memory, so the job was not executed");
   compareWork(settings, verdict, work);
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, label);
   if (job.transaction) work = addTransaction(job.transaction, engine.schema, settings, verdict.body.toString(), work);
@@ -182,6 +191,8 @@ async function once(engine, job, work) {
   clearTimeout(timer);
   // A commit can succeed although its answer is lost.
   if (job.transaction && reply.type === REPLY.REPLACE && !reply.code) return readResult(reply, label);
+  if (job.transaction && reply.type === REPLY.FAIL)
+    throw new IdemError("in-progress", "the job has exceeded its timeout, or Idem was closed. Deliver it again.");
   if (endedInTime) await working;
   return reply.type === REPLY.RELEASE ? working : readResult(reply, label);
 }

@@ -15,6 +15,7 @@ const { REPLY } = require("./wire");
  * @typedef {object} Result What a handler has produced.
  * @property {Response} response
  * @property {boolean} [isForeign] Its status is that of another API's error.
+ * @property {boolean} [isSent] Something has answered the client past Idem.
  * @property {string[]} [cookies] The framework adds these later.
  */
 
@@ -108,7 +109,7 @@ class Relay {
   /** From now on, the handler's output is only recorded. */
   leave() {
     this.#clientLeft = true;
-    this.#client?.error(new DOMException("The client has left.", "AbortError"));
+    this.#client?.close();
     this.#client = undefined;
     this.#resume();
     if (this.#isStream) this.#exchange.linger();
@@ -117,7 +118,14 @@ class Relay {
   // ---- from the handler ----
 
   /** @param {Result} result */
-  async #record({ response, isForeign, cookies = [] }) {
+  async #record({ response, isForeign, isSent, cookies = [] }) {
+    if (isSent) {
+      const message =
+        "A response was sent while the handler ran, so its key is in doubt. " +
+        "Return the response, and use Idem's option timeout instead of Hono's timeout().";
+      warn(this.#settings, "sent-past", message);
+      return this.#exchange.settle(NO_RESPONSE);
+    }
     const { status, statusText } = (this.#original = response);
     const headers = toHeaderMap(
       cookies.map((cookie) => ["Set-Cookie", cookie]),
@@ -184,7 +192,14 @@ class Relay {
     this.#isStream = true;
     if (this.#clientLeft) return this.#exchange.linger();
     const stream = new ReadableStream(
-      { start: (client) => void (this.#client = client), pull: () => this.#resume(), cancel: () => this.leave() },
+      {
+        start: (client) => void (this.#client = client),
+        pull: () => this.#resume(),
+        cancel: () => {
+          this.#client = undefined;
+          this.leave();
+        },
+      },
       // So a slow client never delays a response that fits into a record.
       new ByteLengthQueuingStrategy({ highWaterMark: this.#settings.maxResponse + 1 }),
     );

@@ -35,15 +35,17 @@ const { REPLY } = require("./wire");
  */
 
 /** @type {(settings: Settings, request: any) => void} */
-function checkUploads(settings, { file, files }) {
+function checkUploads(settings, { file, request, files = request?.files }) {
   if (
     file?.path ||
     (files &&
       Object.values(files)
         .flat()
-        .some((each) => each?.path))
+        .some((each) => each?.path ?? each?.filepath))
   ) {
-    const message = "An upload was saved before the guard, so each replay leaves a file. Put the guard before multer.";
+    const message =
+      "An upload was saved before the guard, so each replay leaves a file. " +
+      "Put the guard before multer or koa-body. In NestJS, that is below @UseInterceptors().";
     warn(settings, "upload-before-guard", message);
   }
 }
@@ -132,7 +134,8 @@ async function guardRequest(engine, settings, req, res, framework) {
   let exchange;
   try {
     refuseSecondGuard(req);
-    const key = findKey(settings, req, framework);
+    let key = findKey(settings, req, framework);
+    if (typeof key === "object") key = await key;
     if (key !== undefined || (settings.required && !isOptional(settings, req))) {
       if (res.headersSent && !res.writableEnded)
         throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);

@@ -12,6 +12,8 @@ const { JOB, REPLY } = require("./wire");
  * @type {(name: string, value: unknown) => unknown}
  */
 function refuseOpaque(_name, value) {
+  if (typeof value === "bigint")
+    throw new TypeError("idem: JSON cannot hold a BigInt in a job's input or result: use a string");
   if (typeof value !== "object" || value === null || Array.isArray(value) || Object.keys(value).length > 0)
     return value;
   const type = Object.prototype.toString.call(value).slice(8, -1);
@@ -85,7 +87,7 @@ function readResult({ type, id, code, status, kind, reason, body }, label) {
   if (code && reason) {
     const text =
       `The job ${JSON.stringify(label)} threw ${reason} earlier, and may have had an effect. ` +
-      'Check that, and run "npx idem-middleware resolve". If that error never has one, name it in retryOn.';
+      'Check that, and run "npx idem-middleware resolve". If that error means that nothing was done, accept it in retryOn.';
     throw Object.assign(explain(code, text), { thrown: reason });
   }
   if (code) throw explain(code, JSON.parse(body.toString()).detail);

@@ -38,7 +38,7 @@ function passError(error, res, next) {
 function refuseCall(settings, name, args) {
   const framework = findFramework(args);
   const form = framework ? FORMS[framework] : `${FORMS.fetch}, and call it with the Request as its first argument`;
-  const message = `${name} does not fit this place, so nothing was executed. Use ${form}.`;
+  const message = `${name} was called with the wrong arguments, so nothing was executed. Use ${form}.`;
   const error = new IdemError("wrong-form", message);
   warn(settings, "wrong-form", message);
   if (framework !== "express") throw error;

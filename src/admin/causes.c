@@ -69,7 +69,8 @@ static const struct {
 	{IDEM_CAUSE_THREW,
          {"The work of a job threw an error.",
           "It may have had an effect before that, or a call of it may still be running.",
-          "Name the errors that have no effect in the job's retryOn, or give it a transaction."}},
+          "Name the errors that have no effect in the job's retryOn. Or resolve its doubts, and then "
+          "give it a transaction."}},
 	{IDEM_CAUSE_GATEWAY_STOPPED,
          {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
           "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "

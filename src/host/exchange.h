@@ -44,6 +44,10 @@ void idem_exchange_forget_response(struct idem_exchange *exchange);
 /* ---- job.c ---- */
 
 void idem_job_complete_head(struct idem_head *head);
+bool idem_job_has_transaction(const struct idem_route *route);
+
+/* Tells whether a job in a transaction has found a doubt that it may run again. */
+bool idem_job_may_take_over(const struct idem_exchange *exchange);
 
 /* ---- scope.c ---- */
 

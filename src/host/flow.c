@@ -362,6 +362,10 @@ follow_claim(struct idem_guard *guard, void *data)
 	struct idem_problem problem;
 	enum idem_http_step step = idem_http_follow_claim(&exchange->route->rules, &claim, &problem);
 
+	if (claim.verdict == IDEM_IN_DOUBT && idem_job_may_take_over(exchange)) {
+		execute_retry(exchange);
+		return;
+	}
 	report_claim(exchange, &claim);
 	if (step == IDEM_HTTP_EXECUTE) {
 		execute(exchange);

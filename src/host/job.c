@@ -2,6 +2,7 @@
  * What makes a job differ from a request.  Its result is recorded as an HTTP response, so that the idem
  * command can show and resolve it.  Stored records depend on the texts in this file.
  */
+#include "../engine/doubt.h"
 #include "exchange.h"
 
 #define BYTES_TYPE "application/octet-stream"
@@ -12,6 +13,24 @@ idem_job_complete_head(struct idem_head *head)
 	head->operation = idem_bytes_of("once");
 	if (head->label.data == NULL) /* for warnings */
 		head->label = head->key;
+}
+
+bool
+idem_job_has_transaction(const struct idem_route *route)
+{
+	return route->settings.host == IDEM_HOST_JOB && route->settings.sends_claim;
+}
+
+/* A throw in a transaction releases the key.  So that cause is from before the job had one. */
+bool
+idem_job_may_take_over(const struct idem_exchange *exchange)
+{
+	struct idem_doubt note;
+
+	if (!idem_job_has_transaction(exchange->route))
+		return false;
+	(void)idem_doubt_read(idem_guard_found(exchange->guard), 0, &note);
+	return strcmp(note.cause, IDEM_CAUSE_THREW) != 0;
 }
 
 struct idem_recording

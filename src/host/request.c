@@ -139,7 +139,8 @@ idem_exchange_identify(struct idem_exchange *exchange)
 	exchange->request.policy =
 		(struct idem_policy){.ttl_ms = route->settings.ttl_ms,
 	                             .lease_ms = route->settings.lease_ms,
-	                             .retry_in_doubt = route->rules.in_doubt == IDEM_HTTP_DOUBT_RETRY};
+	                             .retry_in_doubt = route->rules.in_doubt == IDEM_HTTP_DOUBT_RETRY &&
+	                                               !idem_job_has_transaction(route)};
 	make_label(exchange);
 	if (route->settings.host == IDEM_HOST_JOB)
 		idem_job_complete_head(&exchange->head);

@@ -33,12 +33,12 @@ NEXT_FILES = {
           const { way } = await params;
           appendFileSync("ledger", `${way}\\n`);
           (await cookies()).set("cart", crypto.randomUUID()).set("session", "1");
-          if (way === "throws") throw new Error("failed");
+          if (way === "throws") throw new Response("no", { status: 429 });
           if (way === "missing") notFound();
           if (way === "redirects") redirect("/thanks;1");
           if (way === "returns") return NextResponse.redirect(new URL("/thanks", request.nextUrl));
           return NextResponse.json({ id: crypto.randomUUID() });
-        });""",
+        }, { scope: (request) => request.headers.get("Authorization") });""",
 }
 
 NEST = """

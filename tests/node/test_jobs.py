@@ -155,7 +155,7 @@ FAIL = 'const fail = (code) => () => Promise.reject(Object.assign(new Error("s3c
 
 def test_only_the_errors_of_retry_on_release_the_key():
     assert consume("memory:", """
-      const rules = [(error) => error.code === "EBUSY", async () => false, (error) => error.no.such, undefined];
+      const rules = [(error) => error.code === "EBUSY", async () => -1, (error) => error.no.such, undefined];
       const deliver = async (retryOn, key) => [await job(key, fail("EBUSY"), { retryOn }), await job(key, () => "done")];
       return [...await Promise.all(rules.map(deliver)), warnings.includes("retry-on-failed")];""", WARNINGS + FAIL) == [
           ["EBUSY", "done"], *[["EBUSY", "outcome-unknown"]] * 3, True]

@@ -24,10 +24,11 @@ def command(uri, *words, code=0, given=""):
 def test_the_manuals_commands_release_a_job(uri, tmp_path):
     (tmp_path / "package.json").write_text("{}")
     subprocess.run([*INSTALL, TARBALL, str(TARBALL).replace("idem-middleware-", "idem-transaction-")], cwd=tmp_path, check=True)
-    consume(uri, 'return job("order-1", fail("EPIPE"));', FAIL)
+    consume(uri, 'return job("order-1", fail("EPIPE"), { scope: ["jobs", "orders"] });', FAIL)
     script = EXAMPLES["command"].replace("npx", "npx --offline").rstrip() + " --yes; node -p 'require(`idem-transaction`)'"
     output = subprocess.check_output(["sh", "-ec", script], cwd=tmp_path, env={**os.environ, "IDEM_STORE_URI": uri}, text=True)
-    assert output.count("EPIPE") == 2 and "exactlyOnce" in output and consume(uri, 'return job("order-1", () => "again");') == "again"
+    assert output.count("EPIPE") == 2 and "exactlyOnce" in output
+    assert consume(uri, 'return job("order-1", () => "again", { scope: ["jobs", "orders"] });') == "again"
 
 
 def test_init_makes_a_schema_in_which_jobs_commit(key):
@@ -41,7 +42,9 @@ def test_init_makes_a_schema_in_which_jobs_commit(key):
       const transaction = new (require("pg").Pool)({ connectionString: process.env.STORE }), results = [];
       const swallow = (_run, tx) => tx.query("SELECT 1 / 0").catch(() => "swallowed");
       for (const work of [fail("EBUSY"), swallow, () => new Map(), () => Buffer.from("a"), () => "again"]) results.push(await job("k", work, { transaction }));
-      return results.map(String);""", FAIL) == ["EBUSY", "25P02", "TypeError", "a", "a"]
+      results.push(await job("older", fail("EPIPE")), await job("older", Date, { transaction }));
+      results.push(await job("slow", () => new Promise(() => {}), { transaction, timeout: "100ms" }), await job("slow", () => "b", { transaction }));
+      return results.map(String);""", FAIL) == ["EBUSY", "25P02", "TypeError", "a", "a", "EPIPE", "outcome-unknown", "in-progress", "b"]
 
 
 @pytest.mark.parametrize("store", ["memory", "lmdb", "redis", "postgres"])
@@ -87,6 +90,7 @@ def test_close_gives_up_at_its_timeout(uri):
     assert consume(uri, """
       let running;
       await new Promise((begin) => (running = job("k", () => new Promise(() => begin()))));
+      const waiting = job("k", Date);
       await Promise.all([idem.close(), idem.close({ timeout: "100ms" })]);
-      return [await running, warnings.includes("closed-early")];""", WARNINGS) == ["outcome-unknown", True]
+      return [await running, await waiting, warnings.includes("closed-early")];""", WARNINGS) == ["outcome-unknown", "store-unavailable", True]
     assert json.loads(command(uri, "list", "--json"))["state"] == "in_doubt"

@@ -69,9 +69,30 @@ for (const [name, makeApp] of Object.entries(APPS)) {
   });
 }
 
+test("koa: outer middleware can deny a replay and renew its headers, but not release a key", async () => {
+  let runs = 0;
+  let outer;
+  const app = new Koa().on("error", () => {}).use((ctx, next) => next().then(() => outer(ctx)));
+  const send = await listen(app.use((await open()).koa()).use((ctx) => (ctx.body = ++runs)).callback());
+  outer = (ctx) => ctx.set("X-Seen", ctx.response.get("Idempotent-Replayed") || "first");
+  assert.deepEqual([await send("a"), await send("a")].map(({ headers }) => headers.get("X-Seen")), ["first", "true"]);
+  outer = (ctx) => ctx.throw(403);
+  assert.deepEqual([await (await send("a")).text(), (await send("b")).status, (await send("b")).status, runs], ["Forbidden", 403, 403, 2]);
+});
+
+test("hono: the key can come from the body", async () => {
+  let runs = 0;
+  const app = new Hono().onError((_error, c) => c.text("failed"));
+  app.post("/", (await open()).hono({ key: async (c) => (await c.req.json()).id }), (c) => c.json(++runs));
+  for (const [body, text] of [['{"id":1}', "1"], ['{"id":1}', "1"], ['{"id":2}', "2"], ["{", "failed"]]) {
+    assert.equal(await (await app.request("/", post("k", body))).text(), text);
+  }
+});
+
 test("fetch: what is thrown reaches the framework, and its status is replayed", async () => {
   const idem = await open();
-  const cases = [[new Error("bug"), 500], [{ status: 429 }, 500], [createError(404), 404], [new Response("pay", { status: 402 }), 402], [{ status: 303, location: "/a" }, 303]];
+  const cases = [[new Error("bug"), 500], [{ status: 429 }, 500], [createError(404), 404], [new Response("pay", { status: 402 }), 402], 
+    [await (await listen((_req, res) => res.writeHead(429).end("of another API")))("k"), 500], [{ status: 303, location: "/a" }, 303]];
   for (const [key, [thrown, status]] of cases.entries()) {
     const handle = idem.fetch(() => Promise.reject(thrown));
     await assert.rejects(handle(makeRequest(key)), (error) => error === thrown && !error.bodyUsed);

@@ -198,7 +198,10 @@ async function startNest(_idem, routes, shared) {
   const app = await require("@nestjs/core").NestFactory.create(root, adapter, { logger: ["warn", "error"] });
   app.useGlobalInterceptors({
     intercept({ args: [req, res] }, next) {
-      return logIn(req, addHeader.bind(null, res), () => next.handle().pipe(require("rxjs").tap(() => note("outer", res.statusCode))));
+      return logIn(req, addHeader.bind(null, res), () => next.handle().pipe(require("rxjs").tap({
+        next: () => note("outer", res.statusCode < 400 && res.statusCode),
+        error: ({ status }) => note("outer", status),
+      })));
     },
   });
   await app.listen(config.port, "127.0.0.1");
