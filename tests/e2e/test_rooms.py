@@ -20,6 +20,8 @@ HOUSE = pathlib.Path(ROOT, "nginx").resolve()
 REDIS_LAYERS = ["net", "topology", "health", "ops", "store.c"]
 WITHOUT_CIRCLES = ["nginx", "cli", "microhttpd", "src/base", "src/formats", "src/engine", "src/http", "src/warnings", "src/host",
                    *sorted(str(path.parent.relative_to(ROOT)) for path in pathlib.Path(ROOT).glob("src/stores/*/store.c"))]
+# "make test" does not compile it, so only its includes count.
+ONLY_FOR_NPM = {pathlib.Path(ROOT, "src/host/operator.c").resolve()}
 # nginx finds contexts and configurations by these, so every file names them.
 MODULES = {"ngx_http_idempotency_module", "ngx_http_idem_serve_module"}
 
@@ -34,7 +36,7 @@ def objects():
 
 def symbols(files, which):
     """The symbols of each file. nm is slow to start, so it runs once."""
-    sources = {str(objects()[path]): path for path in files if path.suffix == ".c"}
+    sources = {str(objects()[path]): path for path in files - ONLY_FOR_NPM if path.suffix == ".c"}
     found = {path: set() for path in files}
     for line in subprocess.check_output(["nm", "--extern-only", "--print-file-name", which, *sources], text=True).splitlines():
         found[sources[line.rpartition(":")[0]]] |= {line.split()[-1]} - MODULES

@@ -4,24 +4,13 @@ import json
 import pytest
 
 from harness.idem import idem
-from harness.node import WASM, run_node
+from harness.node import WASM
 from harness.redis import Redis
+from jobs import FAIL, WARNINGS, consume
 
 over_redis = pytest.mark.parametrize("store", ["redis"])
 # Redis refuses all calls while it lacks a replica.
 REPLICAS = 'const needReplicas = (count) => child_process.execFileSync("redis-cli", ["-s", %r, "CONFIG", "SET", "min-replicas-to-write", count]);'
-
-
-def consume(uri, program, setup="", **environment):
-    """Runs the body of an async function, and returns its result. job() resolves to a result or the code of an error."""
-    return json.loads(run_node("-e", """
-      const { setTimeout: sleep } = require("node:timers/promises");
-      const many = (length, make) => Array.from({ length }, (_, i) => make(i));
-      %s
-      require("idem-middleware").Idem.open(process.env.STORE, { scope() {}, lease: "1h", hideHeaders: ["Content-Type"] }).then(async (idem) => {
-        const job = (key, work, more) => idem.once({ scope: "orders", key, ...more }, work).catch((error) => error.code ?? error.name);
-        %s
-      }).then((result) => process.exit(console.log(JSON.stringify(result))));""" % (setup, program), STORE=uri, timeout=90, **environment) or "null")
 
 
 @pytest.fixture
@@ -147,10 +136,6 @@ def test_lmdb_works_after_chdir_and_child_processes_inherit_none_of_its_files(tm
       return [await job("k", () => "again"), ...[process.pid, "self"].map((pid) => String(child_process.spawnSync("ls", ["-l", `/proc/${pid}/fd`]).stdout))];""",
                                      f"process.chdir({str(tmp_path)!r});")
     assert result == "done" and "/keys/data.mdb" in own and "->" in inherited and "/keys" not in inherited
-
-
-WARNINGS = 'const warnings = []; diagnostics_channel.subscribe("idem:warning", ({ code }) => warnings.push(code));'
-FAIL = 'const fail = (code) => () => Promise.reject(Object.assign(new Error("s3cret"), { code }));'
 
 
 def test_only_the_errors_of_retry_on_release_the_key():

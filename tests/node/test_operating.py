@@ -9,8 +9,8 @@ from harness.idem import idem
 from harness.node import EXAMPLES, find_modules
 from harness.outcomes import describe
 from harness.postgres import postgres
+from jobs import FAIL, WARNINGS, consume
 from packed import INSTALL, TARBALL
-from test_jobs import FAIL, WARNINGS, consume
 
 
 def command(uri, *words, code=0, given=""):

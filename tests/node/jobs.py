@@ -1,0 +1,19 @@
+"""Runs jobs in a Node process of their own."""
+import json
+
+from harness.node import run_node
+
+WARNINGS = 'const warnings = []; diagnostics_channel.subscribe("idem:warning", ({ code }) => warnings.push(code));'
+FAIL = 'const fail = (code) => () => Promise.reject(Object.assign(new Error("s3cret"), { code }));'
+
+
+def consume(uri, program, setup="", **environment):
+    """Runs the body of an async function, and returns its result. job() resolves to a result or the code of an error."""
+    return json.loads(run_node("-e", """
+      const { setTimeout: sleep } = require("node:timers/promises");
+      const many = (length, make) => Array.from({ length }, (_, i) => make(i));
+      %s
+      require("idem-middleware").Idem.open(process.env.STORE, { scope() {}, lease: "1h", hideHeaders: ["Content-Type"] }).then(async (idem) => {
+        const job = (key, work, more) => idem.once({ scope: "orders", key, ...more }, work).catch((error) => error.code ?? error.name);
+        %s
+      }).then((result) => process.exit(console.log(JSON.stringify(result))));""" % (setup, program), STORE=uri, timeout=90, **environment) or "null")
