@@ -119,6 +119,7 @@ module_engine_sources = files(
   'engine/content.c',
   'engine/rpc.c',
   'formats/form.c',
+  'formats/graphql.c',
   'formats/gzip.c',
   'formats/jsonrpc.c',
 )

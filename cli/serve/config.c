@@ -25,47 +25,8 @@ is_set_in_http(const struct plan *plan, const char *name)
 	return plan_find(&http, name) != NULL;
 }
 
-/*
- * nginx's escape=json passes bytes that are not UTF-8, and $status can be 000.  A pipe mixes the lines of two
- * workers if they exceed PIPE_BUF, 4096 bytes, so there the texts are cut.  The other members take under 730.
- */
-static void
-put_json_format(FILE *out, bool for_pipe)
-{
-	static const struct {
-		const char *member, *variable;
-		int max_len;
-	} texts[] = {{"client", "remote_addr", 128},      {"method", "request_method", 64},
-	             {"uri", "request_uri", 1920},        {"traceparent", "http_traceparent", 256},
-	             {"label", "idempotency_label", 640}, {"route", "idempotency_log_route", 128},
-	             {"agent", "http_user_agent", 256}};
-	static const char *const plain[] = {"mode",       "code", "cause",  "caller",   "auth",
-	                                    "credential", "key",  "digest", "secret_id"};
-
-	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
-		(void)fprintf(out, "    idem_serve_json_text $idem_serve_%s $%s", texts[i].member,
-		              texts[i].variable);
-		if (for_pipe)
-			(void)fprintf(out, " %d", texts[i].max_len);
-		(void)fputs(";\n", out);
-	}
-	(void)fputs("    idem_serve_json_number $idem_serve_status $status;\n"
-	            "    log_format requests escape=json\n"
-	            "        '{\"time\":\"$time_iso8601\",\"client\":\"$idem_serve_client\",'\n"
-	            "        '\"method\":\"$idem_serve_method\",\"uri\":\"$idem_serve_uri\",'\n"
-	            "        '\"status\":$idem_serve_status,\"bytes\":$body_bytes_sent,'\n"
-	            "        '\"seconds\":$request_time,\"idempotency\":\"$idempotency_result\",'\n"
-	            "        "
-	            "'\"attempt\":\"$idempotency_attempt\",\"traceparent\":\"$idem_serve_traceparent\",'\n"
-	            "        '\"id\":\"$idempotency_id\",\"label\":\"$idem_serve_label\",'\n"
-	            "        '\"route\":\"$idem_serve_route\",\"agent\":\"$idem_serve_agent\"",
-	            out);
-	for (size_t i = 0; i < sizeof plain / sizeof *plain; i++)
-		(void)fprintf(out, ",'\n        '\"%s\":\"$idempotency_log_%s\"", plain[i], plain[i]);
-	(void)fputs(",\"request_id\":\"$request_id\"}';\n", out);
-}
-
-/* dir is NULL for a printed configuration, whose standard output will be another one. */
+/* dir is NULL for a printed configuration, whose standard output will be another one, and which may be
+ * edited. */
 static void
 put_log(FILE *out, const struct plan *plan, const char *dir)
 {
@@ -75,7 +36,8 @@ put_log(FILE *out, const struct plan *plan, const char *dir)
 	if (plan->serve->log_secret_file != NULL)
 		put_directive(out, 1, "idempotency_log_secret", plan->serve->log_secret_file);
 	if (strcmp(plan->serve->log_format, "json") == 0)
-		put_json_format(out, dir != NULL && S_ISFIFO(output) && !is_set_in_http(plan, "access_log"));
+		serve_put_json_format(out, dir != NULL ? plan->serve->description : NULL,
+		                      dir != NULL && !is_set_in_http(plan, "access_log") ? output : 0);
 	else
 		(void)fprintf(out,
 		              "    log_format requests '$time_iso8601 $remote_addr \"$request\" $status "

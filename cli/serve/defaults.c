@@ -166,7 +166,7 @@ serve_complete(struct serve *serve)
 		say("TLS needs both --tls-cert and --tls-key");
 		return false;
 	}
-	return serve_read_upstreams(serve, &upstream) && add_contracts(serve) &&
+	return serve_read_upstreams(serve, &upstream) && serve_describe(serve) && add_contracts(serve) &&
 	       note_without_effect(serve, &upstream) && note_unused_places(serve) && set_defaults(serve) &&
 	       check_admin(serve) && serve_make_absolute(serve) && are_clean(serve) &&
 	       serve_replace_jwks_urls(serve) && serve_choose_user(serve) && serve_choose_http2(serve) &&

@@ -54,6 +54,7 @@ struct serve {
 	char *nginx, *module;
 	char *log_format; /* "text", "json", "short" */
 	char *log_secret_file;
+	char *description; /* see serve_describe() */
 };
 
 void serve_free(struct serve *serve);
@@ -122,6 +123,8 @@ bool serve_set_once(struct serve *serve, const char *name, const char *text);
 bool serve_has_form(const char *name, const char *line);
 /* Takes each line of the file as a value of the option.  False, said why. */
 bool serve_set_from_file(struct serve *serve, const char *name, const char *path);
+/* Returns the file from which this value was read, or NULL. */
+const char *serve_find_value_file(const char *value);
 /* Reads the files of --store-file and --set-file.  False, said why. */
 bool serve_read_value_files(struct serve *serve);
 /* Takes out of *said what *serve does not have, and notes the rest.  source: where *said is from.  False,
@@ -140,6 +143,22 @@ bool serve_note_environment(struct serve *serve);
 
 /* Fills in what nobody asked for.  False, said why: something must be asked for, or contradicts itself. */
 bool serve_complete(struct serve *serve);
+
+/* describe.c */
+
+/* Stands for a value that may be secret. */
+#define WITHHELD "***"
+
+/*
+ * Sets serve->description to the options, as "NAME=VALUE&..." with percent-encoding and without secrets. Call
+ * it before the defaults are set.  Logs the cause and returns false on failure.
+ */
+bool serve_describe(struct serve *serve);
+
+/* json_log.c */
+
+/* Writes the log_format.  description is NULL if the log is not to have the options. */
+void serve_put_json_format(FILE *out, const char *description, mode_t output);
 
 /* processors.c */
 

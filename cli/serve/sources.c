@@ -12,6 +12,26 @@
 
 /* ---- values in files ---- */
 
+/* Maps each value to the name of its file, which is in file_names. */
+static struct lookup files_of_values;
+static struct words file_names;
+
+static bool
+remember_file(const char *value, const char *path)
+{
+	const char *known = serve_find_value_file(value);
+
+	return (known != NULL && strcmp(known, path) == 0) ||
+	       (words_add(&file_names, "%s", path) &&
+	        lookup_set(&files_of_values, value, strlen(value), file_names.all[file_names.count - 1]));
+}
+
+const char *
+serve_find_value_file(const char *value)
+{
+	return lookup_get(&files_of_values, value, strlen(value));
+}
+
 /* What a file puts into a header is taken for a secret, whatever it looks like. */
 static bool
 remember_secrets(const char *name, const char *line)
@@ -44,7 +64,7 @@ serve_has_form(const char *name, const char *line)
 }
 
 static bool
-set_from_lines(struct serve *serve, const char *name, char *text)
+set_from_lines(struct serve *serve, const char *name, const char *path, char *text)
 {
 	char *rest;
 	size_t count = 0;
@@ -58,7 +78,7 @@ set_from_lines(struct serve *serve, const char *name, char *text)
 		if (len == 0 || line[0] == '#')
 			continue;
 		if (!serve_has_form(name, line) || !remember_secrets(name, line) ||
-		    !serve_set_once(serve, name, line))
+		    !remember_file(line, path) || !serve_set_once(serve, name, line))
 			return false;
 		count++;
 	}
@@ -76,7 +96,7 @@ serve_set_from_file(struct serve *serve, const char *name, const char *path)
 
 	if (good) {
 		text[len] = '\0'; /* read_file() refuses a file that fills its buffer */
-		good = set_from_lines(serve, name, text + byte_order_mark_len(text, len));
+		good = set_from_lines(serve, name, path, text + byte_order_mark_len(text, len));
 	} else if (text != NULL) {
 		say("the file contains a NUL byte: save it as UTF-8");
 	}
@@ -149,6 +169,9 @@ join_sets(struct serve *serve, const struct words *said, const char *source)
 	for (size_t i = 0; good && i < said->count; i++) {
 		struct directive directive = serve_parse_directive(said->all[i]);
 
+		/* The command of "idem report" repeats what may still be in the environment. */
+		if (lookup_get(&texts, said->all[i], strlen(said->all[i])) != NULL)
+			continue;
 		if (!name_setting(&directive, &setting))
 			good = false;
 		else if (!directive.own || serve_is_repeatable(&directive) ||
@@ -156,7 +179,7 @@ join_sets(struct serve *serve, const struct words *said, const char *source)
 		         (lookup_get(&settings, setting, strlen(setting)) == NULL &&
 		          !is_set_by_option(serve, &directive)))
 			good = words_add(&serve->sets, "%s", said->all[i]);
-		else if (lookup_get(&texts, said->all[i], strlen(said->all[i])) == NULL)
+		else
 			good = note_overridden(serve, directive.name, source);
 	}
 	free(setting);

@@ -124,6 +124,8 @@ typedef struct {
     ngx_msec_t                       failed;
     int                              trouble;  /* that was logged last */
     time_t                           trouble_logged;
+    ngx_str_t                        logged;   /* its name in the access log */
+    struct idem_warning_set          warned;
 } ngx_http_idempotency_store_t;
 
 

@@ -51,6 +51,11 @@ char *ngx_http_idem_serve_set_trusted(ngx_conf_t *cf, ngx_command_t *cmd,
 ngx_int_t ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
     ngx_http_idem_serve_conf_t *conf);
 
+/* options.c */
+
+char *ngx_http_idem_serve_set_options(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+
 /* ready.c */
 
 char *ngx_http_idem_serve_set_ready(ngx_conf_t *cf, ngx_command_t *cmd,

@@ -81,6 +81,13 @@ static ngx_command_t  ngx_http_idem_serve_commands[] = {
       0,
       (void *) ngx_http_idem_serve_json_number },
 
+    { ngx_string("idem_serve_options"),
+      NGX_HTTP_MAIN_CONF|NGX_CONF_2MORE,
+      ngx_http_idem_serve_set_options,
+      NGX_HTTP_MAIN_CONF_OFFSET,
+      0,
+      NULL },
+
       ngx_null_command
 };
 

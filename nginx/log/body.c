@@ -1,16 +1,24 @@
 
 /*
  * Hashes the body of any request while it passes, so that the log shows
- * duplicates that have no key.  It buffers nothing.
+ * duplicates that have no key.  It holds nothing back, but copies a short JSON
+ * body, to recognize a GraphQL query.
  */
 
 
 #include "log.h"
+#include "../../src/base/ascii.h"
+#include "../../src/formats/graphql.h"
+
+
+#define NGX_HTTP_IDEMPOTENCY_QUERY_MAX  32768
 
 
 typedef struct {
     struct idem_body  *body;
     int                status;  /* IDEM_PENDING until the body has ended */
+    ngx_buf_t         *copy;    /* with room for a NUL; or NULL */
+    ngx_uint_t         only_reads;
 } ngx_http_idempotency_passing_body_t;
 
 
@@ -18,6 +26,8 @@ static ngx_int_t ngx_http_idempotency_log_body_filter(ngx_http_request_t *r,
     ngx_chain_t *in);
 static ngx_http_idempotency_passing_body_t *ngx_http_idempotency_passing_body(
     ngx_http_request_t *r);
+static ngx_int_t ngx_http_idempotency_prepare_copy(ngx_http_request_t *r,
+    ngx_http_idempotency_passing_body_t *passing);
 static void ngx_http_idempotency_cleanup_passing_body(void *data);
 
 
@@ -62,10 +72,35 @@ ngx_http_idempotency_log_body(ngx_http_request_t *r,
 }
 
 
+ngx_uint_t
+ngx_http_idempotency_body_only_reads(ngx_http_request_t *r)
+{
+    ngx_buf_t                            *copy;
+    ngx_http_idempotency_passing_body_t  *passing;
+
+    passing = r->request_body ? ngx_http_idempotency_passing_body(r) : NULL;
+
+    if (passing == NULL || passing->status != IDEM_OK) {
+        return 0;
+    }
+
+    copy = passing->copy;
+
+    if (copy) {
+        *copy->last = '\0';
+        passing->only_reads = idem_graphql_only_reads((char *) copy->pos,
+                                                      copy->last - copy->pos);
+        passing->copy = NULL;
+    }
+
+    return passing->only_reads;
+}
+
+
 static ngx_int_t
 ngx_http_idempotency_log_body_filter(ngx_http_request_t *r, ngx_chain_t *in)
 {
-    ngx_buf_t                            *b;
+    ngx_buf_t                            *b, *copy;
     ngx_chain_t                          *cl;
     ngx_http_idempotency_passing_body_t  *passing;
 
@@ -76,6 +111,14 @@ ngx_http_idempotency_log_body_filter(ngx_http_request_t *r, ngx_chain_t *in)
 
     for (cl = in; cl && passing->status == IDEM_PENDING; cl = cl->next) {
         b = cl->buf;
+        copy = passing->copy;
+
+        if (copy && b->last - b->pos >= copy->end - copy->last) {
+            passing->copy = NULL;
+
+        } else if (copy && b->last > b->pos) {
+            copy->last = ngx_cpymem(copy->last, b->pos, b->last - b->pos);
+        }
 
         if (ngx_buf_in_memory(b)
             && idem_body_add(passing->body, b->pos, b->last - b->pos)
@@ -128,7 +171,35 @@ ngx_http_idempotency_passing_body(ngx_http_request_t *r)
                           == IDEM_OK)
                       ? IDEM_PENDING : IDEM_E_NOMEM;
 
-    return passing;
+    return ngx_http_idempotency_prepare_copy(r, passing) == NGX_OK ? passing
+                                                                   : NULL;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_prepare_copy(ngx_http_request_t *r,
+    ngx_http_idempotency_passing_body_t *passing)
+{
+    off_t             len;
+    ngx_table_elt_t  *type;
+
+    passing->copy = NULL;
+    passing->only_reads = 0;
+
+    type = r->headers_in.content_type;
+    len = r->headers_in.chunked ? NGX_HTTP_IDEMPOTENCY_QUERY_MAX
+                                : r->headers_in.content_length_n;
+
+    if (type == NULL || len <= 0 || len > NGX_HTTP_IDEMPOTENCY_QUERY_MAX
+        || !idem_ascii_contains(ngx_http_idempotency_bytes(&type->value),
+                                "json"))
+    {
+        return NGX_OK;
+    }
+
+    passing->copy = ngx_create_temp_buf(r->pool, (size_t) len + 1);
+
+    return passing->copy ? NGX_OK : NGX_ERROR;
 }
 
 

@@ -10,11 +10,22 @@
 #include "../request/request.h"
 
 
+/* ctx is NULL for an unguarded path or method.  *value starts empty. */
+
+typedef ngx_int_t ngx_http_idempotency_logged_t(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value);
+
+
 /* body.c */
 
 void ngx_http_idempotency_log_body_init(void);
 ngx_int_t ngx_http_idempotency_log_body(ngx_http_request_t *r,
     struct idem_fingerprint *digest);
+ngx_uint_t ngx_http_idempotency_body_only_reads(ngx_http_request_t *r);
+
+/* failure.c */
+
+ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_failure;
 
 /* pseudonym.c */
 
@@ -24,9 +35,22 @@ ngx_int_t ngx_http_idempotency_init_log_secret(ngx_conf_t *cf);
 ngx_int_t ngx_http_idempotency_pseudonym(ngx_http_request_t *r, u_char purpose,
     ngx_str_t *parts, ngx_uint_t n, ngx_str_t *pseudonym);
 
+/* setup.c */
+
+ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_defaults;
+ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_store;
+ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_warnings;
+
+/* traits.c */
+
+ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_host;
+ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_key_header;
+ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_traits;
+
 /* variables.c */
 
 ngx_int_t ngx_http_idempotency_add_log_variables(ngx_conf_t *cf);
+void ngx_http_idempotency_set_text(ngx_str_t *value, const char *text);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_LOG_H_INCLUDED_ */

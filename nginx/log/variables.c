@@ -7,12 +7,6 @@
 #include "log.h"
 
 
-/* ctx is NULL for an unguarded path or method.  *value starts empty. */
-
-typedef ngx_int_t ngx_http_idempotency_logged_t(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value);
-
-
 typedef struct {
     ngx_str_t                       name;
     ngx_http_idempotency_logged_t  *get;
@@ -23,7 +17,6 @@ static ngx_int_t ngx_http_idempotency_log_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data);
 static ngx_int_t ngx_http_idempotency_logged_scope(
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *scope);
-static void ngx_http_idempotency_set_text(ngx_str_t *value, const char *text);
 
 static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_mode;
 static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_code;
@@ -51,6 +44,13 @@ static ngx_http_idempotency_log_variable_t  ngx_http_idempotency_log_vars[] = {
     ngx_http_idempotency_log_var(key),
     ngx_http_idempotency_log_var(digest),
     ngx_http_idempotency_log_var(secret_id),
+    ngx_http_idempotency_log_var(host),
+    ngx_http_idempotency_log_var(traits),
+    ngx_http_idempotency_log_var(key_header),
+    ngx_http_idempotency_log_var(failure),
+    ngx_http_idempotency_log_var(warnings),
+    ngx_http_idempotency_log_var(defaults),
+    ngx_http_idempotency_log_var(store),
     { ngx_null_string, NULL }
 };
 
@@ -379,7 +379,7 @@ ngx_http_idempotency_logged_scope(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-static void
+void
 ngx_http_idempotency_set_text(ngx_str_t *value, const char *text)
 {
     value->data = (u_char *) text;

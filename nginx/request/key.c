@@ -362,6 +362,8 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     if (ctx->keyless && found->detail
         && !ctx->conf->silenced->has[IDEM_WARN_KEY_UNREADABLE])
     {
+        ctx->key_unreadable = 1;
+
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: a request passes unguarded, because no key "
                       "is read from %s: %s [key-unreadable]",

@@ -198,6 +198,8 @@ ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
             continue;
         }
 
+        store->warned.has[kind] = true;
+
         idem_warning_word(kind, IDEM_HOST_MODULE, idem_bytes_of(subject),
                           idem_bytes_of(cap->advice), &wording);
 

@@ -43,3 +43,24 @@ idem_header_key_likeness(struct idem_bytes name)
 	               ? IDEM_LIKE_KEY
 	               : IDEM_MAY_BE_KEY;
 }
+
+const char *
+idem_header_contract(struct idem_bytes name)
+{
+	static const struct {
+		const char *header, *contract;
+	} senders[] = {
+		{"ce-id", "cloudevents"},
+		{"repeatability-request-id", "repeatable-requests"},
+		{"stripe-signature", "stripe-webhooks"},
+		{"svix-id", "standard-webhooks"},
+		{"webhook-id", "standard-webhooks"},
+		{"x-github-delivery", "github-webhooks"},
+		{"x-shopify-webhook-id", "shopify-webhooks"},
+	};
+
+	for (size_t i = 0; i < sizeof senders / sizeof *senders; i++)
+		if (idem_ascii_is(name, senders[i].header))
+			return senders[i].contract;
+	return NULL;
+}

@@ -13,4 +13,7 @@ enum idem_key_likeness {
 
 enum idem_key_likeness idem_header_key_likeness(struct idem_bytes name);
 
+/* Returns the name of the contract whose senders this header identifies, or NULL. */
+const char *idem_header_contract(struct idem_bytes name);
+
 #endif

@@ -510,6 +510,12 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 };
 /* clang-format on */
 
+const char *
+idem_warning_code(enum idem_warning warning)
+{
+	return entries[warning].code;
+}
+
 static const char *
 get_code(const struct entry *entry, enum idem_host host)
 {

@@ -116,6 +116,9 @@ struct idem_wording {
 	char cause[640], cure[512];
 };
 
+/* Returns the code that a gateway gives the warning. */
+const char *idem_warning_code(enum idem_warning warning);
+
 /* Words a warning.  Its texts say what subject and detail stand for; both may be empty. */
 void idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_bytes subject,
                        struct idem_bytes detail, struct idem_wording *ret_wording);

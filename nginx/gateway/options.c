@@ -1,0 +1,122 @@
+
+/*
+ * $idem_serve_options: the gateway's options for its JSON log.
+ *
+ * Each line of that log is a request, so they cannot have a line of their own.
+ * A worker adds them to its first line of a second instead.  If lines must be
+ * short, they are spread over several, as "1/2 TEXT" and "2/2 TEXT".
+ */
+
+
+#include "gateway.h"
+
+
+/* A short line has no room for a piece beside a longer URI. */
+#define NGX_HTTP_IDEM_SERVE_SHORT_URI  200
+
+
+typedef struct {
+    ngx_str_t   text;
+    ngx_int_t   piece_len;  /* 0: unlimited */
+    ngx_uint_t  next;       /* piece */
+    time_t      logged;     /* the last piece */
+} ngx_http_idem_serve_options_t;
+
+
+static ngx_int_t ngx_http_idem_serve_options_variable(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data);
+
+
+/* PIECE_LEN TEXT...; the texts are joined, because nginx limits a word. */
+
+char *
+ngx_http_idem_serve_set_options(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    u_char                         *p;
+    ngx_str_t                      *value;
+    ngx_uint_t                      i;
+    ngx_http_variable_t            *v;
+    ngx_http_idem_serve_options_t  *options;
+
+    static ngx_str_t  name = ngx_string("idem_serve_options");
+
+    value = cf->args->elts;
+
+    options = ngx_pcalloc(cf->pool, sizeof(ngx_http_idem_serve_options_t));
+    v = ngx_http_add_variable(cf, &name, NGX_HTTP_VAR_NOHASH);
+    if (options == NULL || v == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    for (i = 2; i < cf->args->nelts; i++) {
+        options->text.len += value[i].len;
+    }
+
+    options->piece_len = ngx_atoi(value[1].data, value[1].len);
+
+    if (options->piece_len == NGX_ERROR || options->text.len == 0) {
+        return "needs a length and a text";
+    }
+
+    p = ngx_pnalloc(cf->pool, options->text.len);
+    if (p == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    options->text.data = p;
+
+    for (i = 2; i < cf->args->nelts; i++) {
+        p = ngx_cpymem(p, value[i].data, value[i].len);
+    }
+
+    v->get_handler = ngx_http_idem_serve_options_variable;
+    v->data = (uintptr_t) options;
+
+    return NGX_CONF_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idem_serve_options_variable(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data)
+{
+    size_t                          len;
+    ngx_str_t                       piece;
+    ngx_uint_t                      count;
+    ngx_http_idem_serve_options_t  *options;
+
+    options = (ngx_http_idem_serve_options_t *) data;
+
+    *v = ngx_http_variable_null_value;
+
+    if ((options->next == 0 && options->logged == ngx_time())
+        || (options->piece_len
+            && r->unparsed_uri.len > NGX_HTTP_IDEM_SERVE_SHORT_URI))
+    {
+        return NGX_OK;
+    }
+
+    len = options->piece_len ? (size_t) options->piece_len : options->text.len;
+    count = (options->text.len - 1) / len + 1;
+
+    piece.data = options->text.data + options->next * len;
+    piece.len = ngx_min(len, options->text.len - options->next * len);
+
+    v->data = ngx_pnalloc(r->pool, 2 * (NGX_INT_T_LEN + 1) + piece.len);
+    if (v->data == NULL) {
+        return NGX_ERROR;
+    }
+
+    v->len = ngx_sprintf(v->data, "%ui/%ui %V", options->next + 1, count,
+                         &piece)
+             - v->data;
+
+    /* "idem report" skips a line without a path */
+
+    if (r->unparsed_uri.len) {
+        options->next = (options->next + 1 < count) ? options->next + 1 : 0;
+        options->logged = ngx_time();
+    }
+
+    return NGX_OK;
+}

@@ -1,0 +1,104 @@
+
+/*
+ * $idempotency_log_failure: why nginx itself has failed a request.  That
+ * happens with or without a guard, and the status alone could be the backend's.
+ */
+
+
+#include "log.h"
+#include "../../src/base/ascii.h"
+
+
+static const char *ngx_http_idempotency_client_failure(ngx_http_request_t *r);
+static const char *ngx_http_idempotency_backend_failure(ngx_http_request_t *r);
+
+
+ngx_int_t
+ngx_http_idempotency_logged_failure(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    off_t             size;
+    ngx_table_elt_t  *length;
+
+    if (r->err_status == NGX_HTTP_REQUEST_ENTITY_TOO_LARGE
+        && (r->upstream == NULL || r->upstream->headers_in.status_n == 0))
+    {
+        length = r->headers_in.content_length;
+        size = length ? ngx_atoof(length->value.data, length->value.len) : 0;
+
+        return ngx_http_idempotency_format(r->pool, value,
+                                    sizeof("body-too-large=") + NGX_OFF_T_LEN,
+                                    "body-too-large=%O", ngx_max(size, 0));
+    }
+
+    if (r->upstream) {
+        ngx_http_idempotency_set_text(value,
+                                      ngx_http_idempotency_backend_failure(r));
+
+    } else if (ctx == NULL) {
+        ngx_http_idempotency_set_text(value,
+                                      ngx_http_idempotency_client_failure(r));
+    }
+
+    return NGX_OK;
+}
+
+
+static const char *
+ngx_http_idempotency_client_failure(ngx_http_request_t *r)
+{
+    if (r->uri.len == 0 && r->request_start
+        && r->method_end == r->request_start + 2
+        && ngx_strncmp(r->request_start, "PRI", 3) == 0)
+    {
+        return "http2";
+    }
+
+    /* nginx has turned its 494 into 400; only then is the buffer left full */
+
+    if (r->err_status == NGX_HTTP_REQUEST_URI_TOO_LARGE
+        || (r->err_status == NGX_HTTP_BAD_REQUEST && r->header_in
+            && r->http_state == NGX_HTTP_READING_REQUEST_STATE
+            && r->header_in->pos == r->header_in->end))
+    {
+        return "header-too-large";
+    }
+
+    return (r->err_status == NGX_HTTP_BAD_REQUEST && r->uri.len) ? "malformed"
+                                                                 : "";
+}
+
+
+static const char *
+ngx_http_idempotency_backend_failure(ngx_http_request_t *r)
+{
+    ngx_table_elt_t      *type;
+    ngx_http_upstream_t  *u;
+
+    u = r->upstream;
+    type = r->headers_in.content_type;
+
+    if (type && u->schema.len >= 4
+        && ngx_strncmp(u->schema.data, "http", 4) == 0
+        && idem_ascii_contains(ngx_http_idempotency_bytes(&type->value),
+                               "application/grpc")
+        && !idem_ascii_contains(ngx_http_idempotency_bytes(&type->value),
+                                "grpc-web"))
+    {
+        return "http2";
+    }
+
+    /* a late response has the backend's status, but its client got 504 */
+
+    if (ngx_max(r->headers_out.status, r->err_status)
+        == NGX_HTTP_GATEWAY_TIME_OUT
+        && u->headers_in.status_n != NGX_HTTP_GATEWAY_TIME_OUT
+        && u->request_sent)
+    {
+        return "timeout";
+    }
+
+    return (u->state && u->state->status >= NGX_HTTP_BAD_GATEWAY
+            && u->state->header_time == (ngx_msec_t) -1)
+           ? "no-response" : "";
+}

@@ -1,0 +1,136 @@
+
+/*
+ * The log's variables for what kind of request it is, and for which host.
+ */
+
+
+#include "log.h"
+#include "../../src/http/key_header.h"
+
+
+static ngx_table_elt_t *ngx_http_idempotency_forwarded_host(
+    ngx_http_request_t *r);
+
+
+ngx_int_t
+ngx_http_idempotency_logged_host(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_table_elt_t  *h;
+
+    h = ngx_http_idempotency_forwarded_host(r);
+
+    if (h == NULL) {
+        *value = r->headers_in.server;
+        return NGX_OK;
+    }
+
+    value->data = ngx_pnalloc(r->pool, h->value.len);
+    if (value->data == NULL) {
+        return NGX_ERROR;
+    }
+
+    value->len = idem_http_read_host(ngx_http_idempotency_bytes(&h->value),
+                                     (char *) value->data).len;
+
+    return NGX_OK;
+}
+
+
+/* Of a request without a key, the header in which one may be. */
+
+ngx_int_t
+ngx_http_idempotency_logged_key_header(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    const char         *contract;
+    ngx_table_elt_t    *h;
+    struct idem_bytes   name;
+
+    if (ctx == NULL || ctx->key.len || ctx->other_message) {
+        return NGX_OK;
+    }
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        name = ngx_http_idempotency_bytes(&h->key);
+        contract = idem_header_contract(name);
+
+        if (contract || idem_header_key_likeness(name) == IDEM_LIKE_KEY) {
+            value->data = h->lowcase_key;
+            value->len = h->key.len;
+        }
+
+        if (contract) {
+            break;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+ngx_int_t
+ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_uint_t        reads, uploads, has_id, is_random;
+    ngx_table_elt_t  *h;
+
+    has_id = (ctx && ctx->has_id);
+    reads = ngx_http_idempotency_body_only_reads(r);
+    uploads = 0;
+
+    is_random = has_id
+             && (ctx->conf->rules.keys_are_random
+                 || idem_http_is_random(ngx_http_idempotency_bytes(&ctx->key)));
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        reads |= ngx_http_idempotency_key_is(h->key, "X-HTTP-Method-Override")
+                 && ngx_http_idempotency_key_is(h->value, "GET");
+
+        uploads |= ngx_http_idempotency_key_is(h->key, "Tus-Resumable")
+                   || ngx_http_idempotency_key_is(h->key, "Upload-Offset")
+                   || ngx_http_idempotency_key_is(h->key, "Content-Range");
+    }
+
+    if (ngx_http_idempotency_format(r->pool, value,
+               sizeof("read upload random verified forwarded "), "%s%s%s%s%s",
+               reads ? "read " : "",
+               uploads ? "upload " : "",
+               is_random ? "random " : "",
+               has_id && ctx->trust == IDEM_TRUST_VERIFIED ? "verified " : "",
+               ngx_http_idempotency_forwarded_host(r) ? "forwarded " : "")
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    value->len -= (value->len > 0);
+
+    return NGX_OK;
+}
+
+
+/* That header counts only if "Host" names a replica, as it does for a pin. */
+
+static ngx_table_elt_t *
+ngx_http_idempotency_forwarded_host(ngx_http_request_t *r)
+{
+    ngx_str_t        *host;
+    ngx_table_elt_t  *h;
+
+    host = &r->headers_in.server;
+
+    if (idem_http_name_tenant(ngx_http_idempotency_bytes(host)).len) {
+        return NULL;
+    }
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        if (ngx_http_idempotency_key_is(h->key, "X-Forwarded-Host")) {
+            return h;
+        }
+    }
+
+    return NULL;
+}
