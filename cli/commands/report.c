@@ -9,7 +9,8 @@
 
 static struct {
 	struct words files, observed;
-	uint64_t window_ms;
+	uint64_t window_ms, since_ms;
+	const char *config;
 	bool json, html, nginx;
 } options = {.window_ms = 60000};
 
@@ -33,11 +34,23 @@ take_window(const char *text, struct argp_state *state)
 }
 
 static void
+take_since(const char *text, struct argp_state *state)
+{
+	if (!idem_read_moment(text, &options.since_ms) || options.since_ms / 1000 > UINT32_MAX)
+		argp_error(state,
+		           "--since: \"%s\" is neither a date such as 2026-03-01T14:05:09Z nor a time ago "
+		           "such as 2h",
+		           text);
+}
+
+static void
 check(const struct arguments *arguments, struct argp_state *state)
 {
 	(void)arguments;
 	if (options.json && options.html)
 		argp_error(state, "give either --json or --html");
+	if (options.nginx && options.config != NULL)
+		argp_error(state, "--write-config writes a file for idem serve, so leave out --nginx");
 	if (options.observed.count == 1)
 		argp_error(state, "after --, give the whole command, such as: idem serve --upstream URL");
 	if (options.files.count == 0 && isatty(STDIN_FILENO))
@@ -54,37 +67,56 @@ run(struct context *context)
 	(void)context;
 	report->window_s = (uint32_t)(options.window_ms / 1000);
 	report->period_s = 1;
+	report->since = (uint32_t)(options.since_ms / 1000);
+	report->for_nginx = options.nginx;
+	report->given = options.observed;
 	if (!report_read(report, &options.files))
 		return EXIT_NO;
-	if (report->lines == report->skipped) {
-		for (size_t i = 0; i < report->warnings.count; i++)
-			say("%s", report->warnings.all[i]);
-		say("found no request in %s: the report needs the standard output of \"idem serve "
-		    "--log-format json\", or the JSON log_format of docs/operate.md, plain or as gzip",
-		    count_of(report->lines, "line"));
+	for (size_t i = 0; (report->failed || report->history.newest == NULL) && i < report->unread.count;
+	     i++)
+		say("%s", report->unread.all[i]);
+	if (report->history.newest == NULL) {
+		if (report->earlier > 0)
+			say("all requests are older than --since");
+		else if (!report->failed)
+			say("found no request in %s: the report needs the standard output of \"idem serve "
+			    "--log-format json\", or the JSON log_format of docs/operate.md, plain or as "
+			    "gzip",
+			    count_of(report->lines, "line"));
 		return EXIT_NO;
 	}
-	report_advise(report, &options.observed, options.nginx);
+	report_advise(report);
 	if (options.json)
-		return report_print_json(report) ? EXIT_DONE : EXIT_NO;
-	report_print(report, options.html, options.nginx);
-	return EXIT_DONE;
+		report->failed |= !report_print_json(report);
+	else
+		report_print(report, options.html);
+	if (options.config != NULL && (fflush(stdout) != 0 || !report_write_config(report, options.config)))
+		return EXIT_NO;
+	return report->failed ? EXIT_NO : EXIT_DONE;
 }
 
 const struct command command_report = {
 	.name = "report",
 	.summary = "find duplicates in a log, and recommend options",
 	.usage = "[FILE...] [-- COMMAND]",
-	.help = "Reads the JSON logs of gateways from files or standard input, plain or as gzip. Shows "
-		"duplicates and refusals by route and client, and ends with the options that would have "
-		"refused none of that traffic, unless a warning says why. Given the COMMAND that you "
-		"observed with, it prints the whole new command.\v"
-		"Exits with 1 if a file cannot be read, or no line is a request.\n\n"
+	.help = "Reads the JSON logs of gateways from files or standard input, plain or as gzip. Says "
+		"whether you are ready to switch the guard on, or which decisions are open. Shows double "
+		"executions and refusals by route and client, and ends with the command to run. A COMMAND "
+		"after -- supplies the options that a log lacks.\v"
+		"Exits with 1 if a file cannot be read or written, or no line is a request. The verdict does "
+		"not change that; --json has it as \"ready\".\n\n"
 		"Examples:\n"
-		"  idem report idem.log -- idem serve --upstream http://127.0.0.1:9000\n"
+		"  idem report idem.log\n"
+		"  idem report idem.log --write-config idem.conf\n"
 		"  docker compose logs | idem report --html > report.html",
 	.options = {{"window", 0, "TIME", "Equal requests within TIME are probable duplicates (default: 60s)",
                      .take = take_window},
+                    {"w", 0, "TIME", .take = take_window},
+                    {"since", 0, "TIME", "Leave out the lines before TIME: a date, or a time ago such as 2h",
+                     .take = take_since},
+                    {"write-config", 0, "FILE",
+                     "Also write the recommendation to a new FILE, for idem serve --config",
+                     .text = &options.config},
                     {"nginx", 0, NULL, "Recommend directives instead of options", .flag = &options.nginx},
                     {"json", 0, NULL, "Print JSON", .flag = &options.json},
                     {"html", 0, NULL, "Print a self-contained page with plots", .flag = &options.html}},

@@ -1,7 +1,4 @@
-/* Words the recommendation: the command, what it leaves unguarded, and the warnings. */
-#include <stdlib.h>
-
-#include "io/text.h"
+/* Words the recommendation: its effect, what it leaves unguarded, and the warnings. */
 #include "report/report.h"
 
 static void
@@ -48,10 +45,12 @@ list_gaps(struct report *report)
 {
 	const uint64_t *counts = report->counts;
 	struct words *list = &report->unguarded;
+	bool has_renewals =
+		report->findings[JWT_RENEWED] != NULL || report->findings[CREDENTIAL_RENEWED] != NULL;
 
 	mention(list, counts[REQUESTS] - counts[WITH_KEY], "request", "without a key.");
 	mention(list, counts[NEW_KEY], "probable duplicate", "under a new key. A retry must keep its key.");
-	mention(list, counts[NEW_CALLER], "request",
+	mention(list, has_renewals ? counts[NEW_CALLER] : 0, "request",
 	        "repeated with a new credential, and so as another caller. Observe again with --token for "
 	        "JWTs, or else --whoami.");
 	mention(list, counts[OUTSIDE], "key",
@@ -72,13 +71,17 @@ list_gaps(struct report *report)
 	        "repeated a key under another credential or host. A guard answers caller-changed. To replay "
 	        "these, pass --token or --whoami; if the hosts are tenants, add $host to the scope.");
 	mention(list, report->turned_away, "request",
-	        "got 401, 403, 404 or 405 anyway. A guard still refuses these, but with its own status: "
-	        "check "
-	        "that no client needs the API's answer in order to log in.");
+	        "got a client error from the API anyway. A guard still refuses these, but with its own "
+	        "status: check that no client needs the API's answer in order to log in.");
+	mention(list, report->strays, "request",
+	        "that the API accepted would be refused. That is too rare to leave a path unguarded for.");
+	mention(list, report->failures, "request",
+	        "failed at the gateway itself, which happens without a guard too.");
 	mention(list, report->outages, "request", "met an outage. A guard still refuses these, with 503.");
 	if (counts[GUARDED] > 0 && report->sets.count > 0)
 		ADD(list, "A guard was already on. Leave out the rules for refusals that you want.");
-	if (counts[GUARDED] > 0 && counts[NEW_CALLER] + counts[REFUSED] > 0)
+	if (counts[GUARDED] > 0 && (counts[NEW_CALLER] + counts[REFUSED] + counts[OTHER_HOST] > 0 ||
+	                            report->findings[GATEWAY_WARNING] != NULL))
 		ADD(list, "If you change the scope of a guarded path, also by --token or --whoami, keep the "
 		          "old one as former_scope= for one ttl. Otherwise retries of earlier requests are "
 		          "executed again.");
@@ -86,88 +89,35 @@ list_gaps(struct report *report)
 		ADD(list, "THIS GUARDS NONE of the logged requests.");
 }
 
-static void
-append(char **command, const char *before, const char *text)
-{
-	char *word = NULL;
-
-	if (!set_shell_word(&word, "%s", text) ||
-	    !set_text(command, "%s%s%s", *command != NULL ? *command : " ", before, word))
-		exit_without_memory();
-	free(word);
-}
-
-/* Keeps a --set of the user's, but without "observe", unless a rule replaces it. */
-static void
-append_set(struct report *report, char **command, const char *text)
-{
-	struct directive own = serve_parse_directive(text);
-
-	for (size_t i = 0; i < report->sets.count; i++) {
-		struct directive rule = serve_parse_directive(report->sets.all[i]);
-
-		if (is(own.name, rule.name) && own.path_len == rule.path_len &&
-		    strncmp(own.path, rule.path, own.path_len) == 0) {
-			if (!is(own.value, rule.value))
-				ADD(&report->warnings, "Your --set '%s' is replaced by '%s'.", text,
-				    report->sets.all[i]);
-			return;
-		}
-	}
-	if (is(own.name, "idempotency") && is(own.value, "keys observe"))
-		text = pool_copy(text, strlen(text) - strlen(" observe"));
-	append(command, " --set ", text);
-}
-
-static char *
-write_command(struct report *report, const struct words *observed)
-{
-	char *command = NULL;
-
-	for (size_t i = 0; i < observed->count; i++) {
-		const char *word = observed->all[i],
-			   *next = i + 1 < observed->count ? observed->all[i + 1] : "";
-
-		if (is(word, "--observe"))
-			i += is(next, "on") || is(next, "off");
-		else if (is(word, "--set") && !is(next, ""))
-			append_set(report, &command, observed->all[++i]);
-		else if (strncmp(word, "--set=", 6) == 0)
-			append_set(report, &command, word + 6);
-		else if (strncmp(word, "--observe=", 10) != 0)
-			append(&command, " ", word);
-	}
-	append(&command, " --observe ", "off");
-	for (size_t i = 0; i < report->sets.count; i++)
-		append(&command, " \\\n    --set ", report->sets.all[i]);
-	return command;
-}
-
 void
-report_advise(struct report *report, const struct words *observed, bool for_nginx)
+report_advise(struct report *report)
 {
+	bool has_traffic = report->counts[OBSERVED] + report->counts[GUARDED] > 0;
 	uint64_t refused;
 
+	history_compare(&report->history);
+	report_gather_options(report);
 	warn_of_limits(report);
-	if (report->counts[OBSERVED] + report->counts[GUARDED] == 0) {
-		report->instruction = "No request was observed or guarded, so there is nothing to recommend. "
-				      "Check --guard, or observe for longer.";
+	report_judge_findings(report);
+	if (has_traffic) {
+		report_make_rules(report);
+		list_gaps(report);
+	}
+	report_judge_evidence(report);
+	if (!has_traffic) {
+		report->effect = "No request was observed or guarded, so there is nothing to recommend.";
 		return;
 	}
-	report_make_rules(report);
-	list_gaps(report);
-	report->command = write_command(report, observed);
-	refused = report->outages + report->held_back + report->turned_away + report->changed_callers;
-	report->instruction = pool_printf(
+	report_write_commands(report);
+	refused = report->outages + report->held_back + report->turned_away + report->changed_callers +
+	          report->strays + report->failures;
+	report->refuses = refused;
+	report->effect = pool_printf(
 		"This refuses %s of the logged requests. It guards %s of the %s with a key, and prevents %s "
-		"of %s. %s",
+		"of %s.",
 		refused > 0 ? pool_printf("%s (see the warnings)", count_of(refused, NULL)) : "none",
 		count_of(report->keys_guarded, NULL), count_of(report->counts[WITH_KEY], NULL),
 		count_of(report->preventable, NULL),
-		count_of(report->counts[KEYED] + report->counts[KEYLESS], "duplicate"),
-		for_nginx ? "Set these directives, with your store's name for \"keys\". Start each new "
-			    "location as a copy of the one that serves its path now:"
-		: observed->count > 0 ? "Run:"
-				      : "Give idem serve these options in place of \"--observe\" (for the "
-					"whole command, add \"-- idem serve YOUR OPTIONS\" to idem report):");
+		count_of(report->counts[KEYED] - report->counts[RECOVERED] + report->counts[KEYLESS],
+	                 "duplicate"));
 }

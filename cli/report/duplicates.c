@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
+#include "base/bytes.h"
+#include "http/rules.h"
 #include "report/report.h"
 
 #define SETS 73728
@@ -9,18 +11,23 @@
 #define KEY_LIFE_S 86400
 /* Two callers may well choose the same key if it is shorter. */
 #define UNIQUE_KEY_LEN 16
+#define ID_BITS 0x7ffffU
+#define ERROR_BITS 0x3ffU
 
 /* The texts are hashed.  last is 0 in a new trace. */
 struct trace {
 	uint32_t last;
 	union {
 		uint32_t file; /* of a line */
+		uint32_t host; /* of an id: its row in the table of hosts */
 		struct {
 			uint32_t first, key;
 		};       /* of a digest */
 		struct { /* of a key */
 			uint32_t caller, credential, digest, target;
-			bool ran, succeeded, reused;
+			unsigned id : 19;    /* 0: none */
+			unsigned error : 10; /* the recorded status, if it is one */
+			unsigned ran : 1, succeeded : 1, reused : 1;
 		};
 	};
 };
@@ -99,11 +106,74 @@ may_have_run(const struct entry *entry)
 	       (!is(entry->idempotency, "released") && (entry->status[0] != '4' || is(entry->status, "499")));
 }
 
-static unsigned
-compare_key(struct report *report, const struct entry *entry, unsigned facts)
+/* Returns the host if it tells two equal keys apart, or else "".  A random key comes only from one client. */
+static const char *
+name_tenant(const struct entry *entry)
 {
+	struct idem_bytes name = idem_http_name_tenant(idem_bytes_of(entry->host));
+
+	return name.len > 0 && !entry_has_trait(entry, "random") ? name.data : "";
+}
+
+/* The gateway takes another tenant's request for a retry, or for a reused key. */
+static void
+compare_host(struct report *report, struct request *request, const char *tenant)
+{
+	const struct entry *entry = request->entry;
+	struct row *host = table_get(&report->hosts, tenant, "", "");
+	struct trace *first = recall(&keys, hash_text(1, entry->id), true,
+	                             (int64_t)entry->second - KEY_LIFE_S, &report->forgot_keys);
+
+	if (host->counts[REQUESTS] == 0) /* it holds the number of the row, from 1 */
+		host->counts[REQUESTS] = report->hosts.count;
+	if (first->last == 0 || !is(entry->attempt, "")) {
+		*first = (struct trace){entry->second, .host = (uint32_t)host->counts[REQUESTS] - 1};
+	} else if (report->hosts.rows[first->host] != host &&
+	           (request->facts & (FACT(RECOGNISED) | FACT(REUSED)))) {
+		request->facts &= ~(FACT(KEYED) | FACT(RECOGNISED) | FACT(PREVENTED) | FACT(REUSED));
+		request->facts |= FACT(OTHER_HOST);
+		request->earlier = first->last;
+		request->earlier_host = report->hosts.rows[first->host]->names[0];
+	}
+}
+
+/* An observed retry reaches the API, so its status shows what a replay would have kept from the client. */
+static unsigned
+compare_status(struct request *request, const struct trace *before, struct trace *now)
+{
+	const struct entry *entry = request->entry;
+	long status = strtol(entry->status, NULL, 10);
+
+	if (is(entry->idempotency, "executed"))
+		now->error =
+			(status >= 400 && status != 499 && is(entry->failure, "") ? (unsigned)status : 0) &
+			ERROR_BITS;
+	else
+		now->error = before->error;
+	request->earlier_error = now->error;
+	return now->error != 0 && is(entry->idempotency, "replayed") && status >= 200 && status < 400
+	               ? FACT(RECOVERED)
+	               : 0;
+}
+
+/* A namespace, or a tenant in the scope, gives one credential's equal keys different ids on purpose. */
+static bool
+is_parted(const struct entry *entry, const struct trace *before, const struct trace *now)
+{
+	return !entry->lacks_warnings && !entry_has_trait(entry, "random") && before->id != 0 &&
+	       now->id != 0 && before->id != now->id &&
+	       (before->caller == now->caller ||
+	        (before->credential == now->credential && !is(entry->credential, "")));
+}
+
+static unsigned
+compare_key(struct report *report, struct request *request, const char *tenant)
+{
+	const struct entry *entry = request->entry;
+	unsigned facts = request->facts;
 	const char *len = strchr(entry->key, ':');
-	bool unique = len == NULL || strtol(len + 1, NULL, 10) >= UNIQUE_KEY_LEN;
+	bool unique = !entry_has_trait(entry, "verified") &&
+	              (len == NULL || strtol(len + 1, NULL, 10) >= UNIQUE_KEY_LEN);
 	const char *who = !is(entry->caller, "")       ? entry->caller
 	                  : !is(entry->credential, "") ? entry->credential
 	                                               : entry->client;
@@ -113,14 +183,19 @@ compare_key(struct report *report, const struct entry *entry, unsigned facts)
 	                    .digest = (uint32_t)hash_text(0, entry->digest),
 	                    .target = (uint32_t)hash_text(hash_text(hash_text(0, entry->method), entry->uri),
 	                                                  entry->agent),
+	                    .id = (is(entry->id, "") ? 0 : hash_text(0, entry->id) | 1) & ID_BITS,
 	                    .ran = !(facts & FACT(RECOGNISED)) && may_have_run(entry),
 	                    .succeeded = entry->status[0] == '2'};
-	struct trace *before = recall(&keys, hash_text(unique ? 0 : now.caller, entry->key), true,
-	                              (int64_t)now.last - KEY_LIFE_S, &report->forgot_keys);
+	struct trace *before =
+		recall(&keys,
+	               hash_text((unique ? 0 : now.caller) + (is(tenant, "") ? 0 : hash_text(0, tenant)),
+	                         entry->key),
+	               true, (int64_t)now.last - KEY_LIFE_S, &report->forgot_keys);
 	long long gap = llabs((long long)now.last - before->last);
 	bool same_caller = before->caller == now.caller;
 
-	if (gap <= KEY_LIFE_S && (same_caller || before->target == now.target)) {
+	request->is_parted = is_parted(entry, before, &now);
+	if (!request->is_parted && gap <= KEY_LIFE_S && (same_caller || before->target == now.target)) {
 		if (before->credential != now.credential && before->target == now.target)
 			facts |= FACT(RENEWED) |
 			         (same_caller || !before->ran || is(entry->code, "token-invalid") ||
@@ -136,18 +211,40 @@ compare_key(struct report *report, const struct entry *entry, unsigned facts)
 			         : is(entry->id, "")                          ? FACT(REUSED)
 			                                                      : 0;
 		now.ran |= before->ran;
+		request->earlier = before->last;
 	}
-	now.reused = facts & FACT(REUSED);
+	facts |= compare_status(request, before, &now);
+	now.reused = (facts & FACT(REUSED)) != 0;
 	*before = now;
 	return facts;
 }
 
+/* Repeating these has no second effect. */
+static bool
+is_harmless(const struct request *request)
+{
+	static const char *const methods[] = {"QUERY", "SEARCH", "PROPFIND", "REPORT"};
+	static const char *const endings[] = {"/search", "/_search", "/_msearch", "/_count", "/_mget"};
+	const char *ending = strrchr(request->path.normal, '/');
+
+	for (size_t i = 0; i < sizeof methods / sizeof *methods; i++)
+		if (is(request->entry->method, methods[i]))
+			return true;
+	for (size_t i = 0; ending != NULL && i < sizeof endings / sizeof *endings; i++)
+		if (is(ending, endings[i]))
+			return true;
+	return entry_has_trait(request->entry, "read") || entry_has_trait(request->entry, "upload");
+}
+
 /* A digest has a trace for each window of time, so that the lines may come in any order. */
 static unsigned
-compare_digest(struct report *report, const struct entry *entry, unsigned facts)
+compare_digest(struct report *report, struct request *request)
 {
+	const struct entry *entry = request->entry;
+	unsigned facts = request->facts;
 	uint32_t now = entry->second, key = (uint32_t)hash_text(0, entry->key);
-	uint64_t hash = hash_text(0, entry->digest);
+	uint64_t hash =
+		hash_text(entry_has_trait(entry, "forwarded") ? hash_text(0, entry->host) : 0, entry->digest);
 	int64_t window = report->window_s;
 	bool found = false, same_key = false;
 
@@ -160,6 +257,7 @@ compare_digest(struct report *report, const struct entry *entry, unsigned facts)
 			continue;
 		if (trace->last != 0 && trace->last >= now - window && trace->first <= now + window) {
 			found = true;
+			request->earlier = trace->last;
 			same_key |= trace->key == key;
 		}
 		if (add) {
@@ -170,18 +268,28 @@ compare_digest(struct report *report, const struct entry *entry, unsigned facts)
 	}
 	if (!found || (facts & FACT(KEYED)))
 		return facts;
+	if (is_harmless(request))
+		return facts | FACT(HARMLESS);
 	return facts | (is(entry->key, "") ? FACT(KEYLESS)
 	                : same_key         ? FACT(KEYED)
 	                                   : FACT(KEYLESS) | FACT(NEW_KEY));
 }
 
-unsigned
-report_compare(struct report *report, const struct entry *entry, unsigned facts)
+void
+report_compare(struct report *report, struct request *request)
 {
-	if ((facts & FACT(GUARDED)) && (facts & FACT(REFUSED)))
-		return facts;
+	const struct entry *entry = request->entry;
+	const char *tenant = name_tenant(entry);
+
+	if (!is(tenant, "") && !is(entry->id, ""))
+		compare_host(report, request, tenant);
+	if ((request->facts & FACT(GUARDED)) && (request->facts & (FACT(REFUSED) | FACT(OTHER_HOST))))
+		return;
 	if (!is(entry->key, ""))
-		facts = compare_key(report, entry, facts);
-	return is(entry->digest, "") || (facts & FACT(RECOGNISED)) ? facts
-	                                                           : compare_digest(report, entry, facts);
+		request->facts = compare_key(report, request, tenant);
+	if (!is(entry->digest, "") && !(request->facts & FACT(RECOGNISED)) && !request->is_parted)
+		request->facts = compare_digest(report, request);
+	if ((request->facts & (FACT(KEYED) | FACT(PREVENTED) | FACT(RECOVERED))) == FACT(KEYED) &&
+	    may_have_run(entry))
+		request->facts |= FACT(DOUBLED);
 }

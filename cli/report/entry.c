@@ -13,11 +13,15 @@
 static const struct {
 	const char *name;
 	size_t len, offset;
-} members[] = {{MEMBER(time)},   {MEMBER(client)},      {MEMBER(method)},    {MEMBER(uri)},
-               {MEMBER(status)}, {MEMBER(idempotency)}, {MEMBER(attempt)},   {MEMBER(id)},
-               {MEMBER(route)},  {MEMBER(agent)},       {MEMBER(mode)},      {MEMBER(code)},
-               {MEMBER(cause)},  {MEMBER(caller)},      {MEMBER(auth)},      {MEMBER(credential)},
-               {MEMBER(key)},    {MEMBER(digest)},      {MEMBER(secret_id)}, {MEMBER(request_id)}};
+} members[] = {{MEMBER(time)},        {MEMBER(client)},     {MEMBER(method)},      {MEMBER(uri)},
+               {MEMBER(status)},      {MEMBER(seconds)},    {MEMBER(idempotency)}, {MEMBER(attempt)},
+               {MEMBER(traceparent)}, {MEMBER(id)},         {MEMBER(label)},       {MEMBER(route)},
+               {MEMBER(agent)},       {MEMBER(mode)},       {MEMBER(code)},        {MEMBER(cause)},
+               {MEMBER(caller)},      {MEMBER(auth)},       {MEMBER(credential)},  {MEMBER(key)},
+               {MEMBER(digest)},      {MEMBER(secret_id)},  {MEMBER(request_id)},  {MEMBER(host)},
+               {MEMBER(traits)},      {MEMBER(key_header)}, {MEMBER(failure)},     {MEMBER(warnings)},
+               {MEMBER(defaults)},    {MEMBER(store)},      {MEMBER(gateway)},     {MEMBER(settings)},
+               {MEMBER(options)}};
 
 enum { MEMBERS = sizeof members / sizeof *members };
 
@@ -36,7 +40,7 @@ terminate(const struct idem_json *json, const struct idem_json_value *value)
 	return json->text + value->at;
 }
 
-/* Returns the line within, if this object is a record of Docker or of the journal. */
+/* Returns the line within, if this object is a record of Docker, the journal, Loki or CloudWatch. */
 static char *
 take_members(const struct idem_json *json, struct entry *entry)
 {
@@ -55,25 +59,57 @@ take_members(const struct idem_json *json, struct entry *entry)
 			next = next + 1 < MEMBERS ? next + 1 : 0;
 		if (tried < MEMBERS)
 			set_member(entry, next, terminate(json, at + 1));
-		else if (is(name, "log") || is(name, "MESSAGE"))
+		else if (is(name, "log") || is(name, "MESSAGE") || is(name, "line") || is(name, "message"))
 			inner = terminate(json, at + 1);
 	}
 	return inner;
 }
 
+/* Returns the end of the labels that logcli prints before a line, such as {app="idem"}. */
+static char *
+skip_labels(char *at)
+{
+	for (bool quoted = false; *at != '\0' && (quoted || *at != '}'); at++)
+		if (*at == '\\' && at[1] != '\0')
+			at++;
+		else
+			quoted ^= *at == '"';
+	return at;
+}
+
+/* Finds an object, or the string with one that the aws command prints on a line of its own. */
+static char *
+find_json(char *line)
+{
+	static const char member[] = "\"message\":";
+	char *at = line + strspn(line, " \t");
+
+	if (strncmp(at, member, strlen(member)) == 0)
+		at += strlen(member) + strspn(at + strlen(member), " ");
+	if (*at == '"')
+		return at;
+	/* After a quote, it is a client's text in the error log. */
+	at = strpbrk(at, "{\"");
+	if (at != NULL && *at == '{' && at[1 + strspn(at + 1, " ")] != '"')
+		at = strpbrk(skip_labels(at), "{\"");
+	return at != NULL && *at == '{' ? at : NULL;
+}
+
 static char *
 read_object(char *line, size_t len, struct entry *entry)
 {
-	char *begin = memchr(line, '{', len), *end = line + len, *inner;
+	char *begin, *end = line + len, *inner;
 	struct idem_json json;
 	int rc;
 
 	for (size_t i = 0; i < MEMBERS; i++)
 		set_member(entry, i, absent);
-	/* After a quote, it is a client's text in the error log. */
-	if (begin == NULL || memchr(line, '"', (size_t)(begin - line)) != NULL)
+	*end = '\0';
+	begin = find_json(line);
+	if (begin == NULL)
 		return NULL;
-	while (strchr(" \t\r\n\033[0m", end[-1]) != NULL) /* with the end of a colour */
+	/* The end of a colour, a comma or a timestamp may follow. */
+	while (strchr(" \t\r\n\033[m,0123456789", end[-1]) != NULL)
 		end--;
 	*end = '\0';
 	rc = idem_json_read(begin, (size_t)(end - begin), &json);
@@ -81,7 +117,8 @@ read_object(char *line, size_t len, struct entry *entry)
 		exit_without_memory();
 	if (rc != IDEM_OK)
 		return NULL;
-	inner = take_members(&json, entry);
+	inner = json.values->type == IDEM_JSON_STRING ? terminate(&json, json.values)
+	                                              : take_members(&json, entry);
 	entry->hash = is(entry->request_id, "") ? hash_bytes(0, begin, (size_t)(end - begin))
 	                                        : hash_text(hash_text(0, entry->time), entry->request_id);
 	free(json.values);
@@ -121,6 +158,15 @@ complete_old(struct entry *entry)
 		entry->cause = "unrecorded";
 }
 
+/* The limits are those that idem serve has by default. */
+static const char *
+infer_failure(const struct entry *entry)
+{
+	if (is(entry->status, "413") && is(entry->idempotency, ""))
+		return "body-too-large";
+	return is(entry->status, "504") && strtod(entry->seconds, NULL) >= 60 ? "timeout" : "";
+}
+
 bool
 entry_read(char *line, size_t len, struct entry *entry)
 {
@@ -129,5 +175,11 @@ entry_read(char *line, size_t len, struct entry *entry)
 	entry->old = entry->mode == absent;
 	if (entry->old)
 		complete_old(entry);
+	entry->lacks_warnings = entry->warnings == absent;
+	if (entry->failure == absent)
+		entry->failure = infer_failure(entry);
+	entry->lacks_path = is(entry->uri, "") && !is(entry->failure, "");
+	if (entry->lacks_path)
+		entry->uri = "/";
 	return entry->idempotency != absent && entry->uri[0] == '/' && read_time(entry);
 }

@@ -9,10 +9,15 @@
 /* The texts point into the line, and are "" if absent.  Clients choose many of them. */
 struct entry {
 	const char *time, *client, *method, *uri, *status, *idempotency, *attempt, *id, *mode, *code, *route,
-		*agent, *caller, *auth, *credential, *key, *digest, *cause, *secret_id, *request_id;
-	uint32_t second; /* Unix time */
-	uint64_t hash;   /* equal for copies of one line */
-	bool old;        /* written before 0.4: mode, code and key are inferred */
+		*agent, *caller, *auth, *credential, *key, *digest, *cause, *secret_id, *request_id, *seconds,
+		*label, *traceparent;
+	const char *host, *traits, *key_header, *failure, *warnings, *defaults, *store, *gateway, *settings,
+		*options;    /* since 0.5 */
+	uint32_t second;     /* Unix time */
+	uint64_t hash;       /* equal for copies of one line */
+	bool old;            /* written before 0.4: mode, code and key are inferred */
+	bool lacks_warnings; /* written before 0.5: failure is inferred */
+	bool lacks_path;     /* nginx could not read the request line, and uri is "/" */
 };
 
 /* Changes the line, and the byte after it.  Returns false if it does not describe a request. */
@@ -22,6 +27,12 @@ static inline bool
 is(const char *text, const char *other)
 {
 	return text[0] == other[0] && strcmp(text, other) == 0;
+}
+
+static inline bool
+entry_has_trait(const struct entry *entry, const char *trait)
+{
+	return strstr(entry->traits, trait) != NULL;
 }
 
 #endif

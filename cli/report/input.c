@@ -1,5 +1,6 @@
 /* Merges the lines of several logs, plain or gzip, by their time. */
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <zlib.h>
 
@@ -10,13 +11,27 @@
 #define CHUNK 16384
 #define LINE_LEN_MAX 262144
 
+/* A log runs forward once its time has done so this much more often than backward, or after so many bytes. */
+#define FORWARD_STEPS 3
+#define UNDECIDED_MAX (4 << 20)
+/* A log that runs backward must fit in memory. */
+#define BACKWARD_MAX (1 << 30)
+
+/* A request that was read ahead. */
+struct held {
+	struct held *next;
+	struct entry entry;
+	char line[];
+};
+
 struct input {
 	const char *name;
 	FILE *file;
 	z_stream stream;
 	enum { UNDECIDED, PLAIN, GZIP, ENDED } state;
 	struct entry entry;
-	bool has_entry;
+	bool has_entry, is_unread, has_lines;
+	struct held *held, *current;
 	size_t begin, end; /* what is unread of text */
 	unsigned char raw[CHUNK];
 	char text[LINE_LEN_MAX + CHUNK + 1];
@@ -24,6 +39,13 @@ struct input {
 
 static struct progress progress;
 static uint64_t bytes_read;
+
+static void
+note_unread(struct report *report, struct input *in, const char *why)
+{
+	ADD(&report->unread, "%s %s", in->name, why);
+	in->is_unread = true;
+}
 
 /* Appends up to CHUNK bytes to the text.  A gzip member may be followed by another, or by plain text. */
 static void
@@ -59,6 +81,7 @@ fill(struct report *report, struct input *in)
 		in->state = UNDECIDED;
 	} else if (rc != Z_OK) {
 		ADD(&report->warnings, "%s is truncated or damaged, so its end is missing here.", in->name);
+		note_unread(report, in, "is truncated or damaged");
 		in->state = ENDED;
 	}
 }
@@ -75,12 +98,11 @@ drop_nuls(struct input *in, size_t from)
 				in->text[in->end++] = in->text[from];
 }
 
-static void
-advance(struct report *report, struct input *in)
+/* Returns the next line without its end, or NULL.  One that is too long is empty. */
+static char *
+take_line(struct report *report, struct input *in, size_t *ret_len)
 {
-	bool too_long = false;
-
-	for (in->has_entry = false; !in->has_entry && (in->begin < in->end || in->state != ENDED);) {
+	for (bool too_long = false; in->begin < in->end || in->state != ENDED;) {
 		size_t len = in->end - in->begin;
 		char *line = in->text + in->begin, *end = memchr(line, '\n', len);
 
@@ -95,11 +117,110 @@ advance(struct report *report, struct input *in)
 		}
 		len = end != NULL ? (size_t)(end - line) : len;
 		in->begin += len + (end != NULL);
-		in->has_entry = !too_long && entry_read(line, len, &in->entry);
-		report->lines++;
-		report->skipped += !in->has_entry;
-		too_long = false;
+		in->has_lines = true;
+		*ret_len = too_long ? 0 : len;
+		return line;
 	}
+	return NULL;
+}
+
+/* After cat, such data can begin at any line. */
+static void
+note_compression(struct report *report, struct input *in, const char *line, size_t len)
+{
+	static const struct {
+		const char *magic, *command;
+	} formats[] = {{"\3757zXZ", "xz -dc"}, {"\x28\xb5\x2f\xfd", "zstd -dc"},
+	               {"BZh", "bzip2 -dc"},   {"\x04\x22\x4d\x18", "lz4 -dc"},
+	               {"PK\3\4", "unzip -p"}, {"\x1f\x8b\x08", "gzip -dc"}};
+
+	for (size_t i = 0; !in->is_unread && i < sizeof formats / sizeof *formats; i++)
+		if (len >= strlen(formats[i].magic) &&
+		    memcmp(line, formats[i].magic, strlen(formats[i].magic)) == 0) {
+			note_unread(report, in,
+			            pool_printf("has compressed data: pass such a file as <(%s FILE)",
+			                        formats[i].command));
+			report->failed = true;
+		}
+}
+
+static bool
+read_line(struct report *report, struct input *in, char *line, size_t len, struct entry *entry)
+{
+	report->lines++;
+	if (entry_read(line, len, entry))
+		return true;
+	report->skipped++;
+	note_compression(report, in, line, len);
+	return false;
+}
+
+static struct held *
+reverse(struct held *list)
+{
+	struct held *reversed = NULL;
+
+	for (struct held *next; list != NULL; list = next) {
+		next = list->next;
+		list->next = reversed;
+		reversed = list;
+	}
+	return reversed;
+}
+
+/* Exports such as logcli's begin with the newest line.  This holds lines until their order is clear. */
+static void
+read_ahead(struct report *report, struct input *in)
+{
+	size_t len, total = 0;
+	int64_t steps = 0;
+	char *line;
+
+	while (steps < FORWARD_STEPS && total < (steps < 0 ? BACKWARD_MAX : UNDECIDED_MAX) &&
+	       (line = take_line(report, in, &len)) != NULL) {
+		struct held *one = malloc(sizeof *one + len + 1), *last = in->held;
+
+		if (one == NULL)
+			exit_without_memory();
+		if (!read_line(report, in, memcpy(one->line, line, len), len, &one->entry)) {
+			free(one);
+			continue;
+		}
+		if (last != NULL)
+			steps += (one->entry.second > last->entry.second) -
+			         (one->entry.second < last->entry.second);
+		total += sizeof *one + len;
+		one->next = last;
+		in->held = one;
+	}
+	if (steps >= 0)
+		in->held = reverse(in->held);
+	if (total >= BACKWARD_MAX) {
+		note_unread(report, in,
+		            "begins with its newest line and exceeds 1 GB: pass it as <(tac FILE)");
+		report->failed = true;
+		in->state = ENDED;
+		in->begin = in->end;
+	} else if (in->held == NULL && in->has_lines && !in->is_unread) {
+		note_unread(report, in, "has no request in Idem's JSON format");
+	}
+}
+
+static void
+advance(struct report *report, struct input *in)
+{
+	size_t len;
+	char *line;
+
+	free(in->current);
+	in->current = in->held;
+	in->has_entry = in->held != NULL;
+	if (in->has_entry) {
+		in->entry = in->held->entry;
+		in->held = in->held->next;
+	}
+	while (!in->has_entry && (line = take_line(report, in, &len)) != NULL)
+		in->has_entry = read_line(report, in, line, len, &in->entry);
 }
 
 /* Counts the earliest second of one input.  Returns false when all have ended. */
@@ -141,8 +262,10 @@ report_read(struct report *report, const struct words *files)
 		total += (uint64_t)status.st_size;
 	}
 	progress_begin(&progress, "MB read", total >> 20);
-	for (struct input *in = all; in < end; in++)
+	for (struct input *in = all; in < end; in++) {
+		read_ahead(report, in);
 		advance(report, in);
+	}
 	while (count_earliest(report, all, files->count))
 		continue;
 	progress_end(&progress);

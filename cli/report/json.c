@@ -34,14 +34,15 @@ list_json(const struct words *words)
 static json_t *
 counts_json(const uint64_t *counts)
 {
-	static const char *const names[FACTS] = {"requests",       "with_key",       "keyed",
-	                                         "keyless",        "keys_reused",    "credential_changed",
-	                                         "refused",        "prevented",      "in_doubt",
-	                                         "new_key",        "recognised",     "late",
-	                                         "caller_changed", "keys_unguarded", "observed",
-	                                         "guarded"};
-	const unsigned of_duplicates =
-		FACT(KEYED) | FACT(KEYLESS) | FACT(PREVENTED) | FACT(NEW_KEY) | FACT(RECOGNISED) | FACT(LATE);
+	static const char *const names[FACTS] = {"requests",       "with_key",        "keyed",
+	                                         "keyless",        "keys_reused",     "credential_changed",
+	                                         "refused",        "prevented",       "in_doubt",
+	                                         "new_key",        "recognised",      "late",
+	                                         "caller_changed", "keys_unguarded",  "observed",
+	                                         "guarded",        "executed",        "recovered",
+	                                         "other_host",     "harmless_repeats"};
+	const unsigned of_duplicates = FACT(KEYED) | FACT(KEYLESS) | FACT(PREVENTED) | FACT(NEW_KEY) |
+	                               FACT(RECOGNISED) | FACT(LATE) | FACT(DOUBLED) | FACT(RECOVERED);
 	json_t *object = json_object(), *duplicates = json_object();
 
 	for (int fact = 0; fact < FACTS; fact++)
@@ -71,11 +72,57 @@ table_json(const struct table *table, bool all_counts, const char *first, const 
 	return list;
 }
 
+static json_t *
+examples_json(const struct examples *examples)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < examples->count; i++) {
+		const struct example *one = examples->all[i];
+
+		set(list, NULL,
+		    json_pack("{ssss?ssssssssssssss}", "time", date_of(one->second), "repeats",
+		              one->earlier != 0 ? date_of(one->earlier) : NULL, "request", one->request,
+		              "status", one->status, "code", one->code, "address", one->address, "client",
+		              one->agent, "trace", one->trace, "label", one->label));
+	}
+	return list;
+}
+
+static json_t *
+decisions_json(const struct decision *decisions)
+{
+	json_t *list = json_array();
+
+	for (const struct decision *each = decisions; each != NULL; each = each->next) {
+		json_t *words = json_array();
+
+		for (const struct serve_option *option = each->options.first; option != NULL;
+		     option = option->next) {
+			set(words, NULL, text_json(pool_printf("--%s", option->name)));
+			set(words, NULL, text_json(option->value));
+		}
+		set(list, NULL,
+		    json_pack("{sssosososo}", "code", each->code, "title", text_json(each->title), "text",
+		              text_json(each->text), "options", words, "examples",
+		              examples_json(&each->examples)));
+	}
+	return list;
+}
+
+static json_t *
+command_json(const char *command)
+{
+	return command != NULL ? text_json(command + strspn(command, " ")) : json_null();
+}
+
 bool
 report_print_json(const struct report *report)
 {
 	json_t *all = counts_json(report->counts);
 
+	set(all, "ready", json_boolean(report->decisions == NULL));
+	set(all, "decisions", decisions_json(report->decisions));
 	set(all, "from", json_string(date_of(report->first)));
 	set(all, "to", json_string(date_of(report->last)));
 	set(all, "window_seconds", json_integer(report->window_s));
@@ -90,14 +137,18 @@ report_print_json(const struct report *report)
 	set(all, "refusals", table_json(&report->refusals, false, "code", "route", "client"));
 	set(all, "unguarded_keys", table_json(&report->outside, false, "route", "client", NULL));
 	set(all, "doubts", table_json(&report->doubts, false, "cause", "route", "client"));
+	set(all, "examples",
+	    json_pack("{sososo}", "executed", examples_json(&report->doubled), "keyless",
+	              examples_json(&report->probably_doubled), "refused", examples_json(&report->refused)));
 	set(all, "warnings", list_json(&report->warnings));
 	set(all, "recommendation",
 	    report->command == NULL
 	            ? json_null()
-	            : json_pack("{sosososIsIso}", "command",
-	                        text_json(report->command + strspn(report->command, " ")), "set",
-	                        list_json(&report->sets), "directives", list_json(&report->directives),
-	                        "guards", (json_int_t)report->keys_guarded, "prevents",
-	                        (json_int_t)report->preventable, "unguarded", list_json(&report->unguarded)));
+	            : json_pack("{sososIsososIsIso}", "command", command_json(report->command),
+	                        "whole_command", command_json(report->whole_command), "refuses",
+	                        (json_int_t)report->refuses, "set", list_json(&report->sets), "directives",
+	                        list_json(&report->directives), "guards", (json_int_t)report->keys_guarded,
+	                        "prevents", (json_int_t)report->preventable, "unguarded",
+	                        list_json(&report->unguarded)));
 	return show_json(all);
 }

@@ -2,6 +2,9 @@
 #include "io/show.h"
 #include "report/report.h"
 
+/* The area of the bars. */
+enum { LEFT = 56, TOP = 10, WIDTH = 470, HEIGHT = 110 };
+
 struct series {
 	const char *name, *colour;
 	enum fact fact;
@@ -14,40 +17,73 @@ value_of(const uint64_t *counts, const struct series *series)
 	return counts[series->fact] - (series->fact == REQUESTS ? counts[WITH_KEY] : 0);
 }
 
+/* Returns a round and even number that is at least peak, so that its half can be a tick too. */
+static uint64_t
+round_up(uint64_t peak)
+{
+	uint64_t step = 2;
+
+	while (peak > 5 * step)
+		step *= 10;
+	return peak == 0 ? step : (peak + step - 1) / step * step;
+}
+
+static void
+put_axes(uint64_t top, uint64_t from, uint64_t to)
+{
+	static const char *const anchors[] = {"start", "middle", "end"};
+
+	for (unsigned tick = 0; tick <= 2; tick++) {
+		const char *date = date_of(from + (to - from) * tick / 2);
+		unsigned x = LEFT + WIDTH * tick / 2, y = TOP + HEIGHT - HEIGHT * tick / 2;
+
+		(void)printf("<path d='M%d %uh%d M%u %dv5'/><text x=%d y=%u text-anchor=end>%s</text>\n",
+		             LEFT, y, WIDTH, x, TOP + HEIGHT, LEFT - 6, y + 4,
+		             count_of(top * tick / 2, NULL));
+		(void)printf("<text x=%u y=%d text-anchor=%s>%.5s %.*s%s</text>\n", x, TOP + HEIGHT + 18,
+		             anchors[tick], date + 5, to - from < 600 ? 8 : 5, date + 11,
+		             tick == 2 ? " UTC" : "");
+	}
+}
+
 static void
 plot(const struct report *report, const char *title, const struct series both[2])
 {
 	uint64_t first = report->first / report->period_s,
-		 count = report->last / report->period_s - first + 1, peak = 0;
-	const char *from = date_of(report->first), *to = date_of(report->last);
-	char period[TIME_TEXT_LEN];
+		 count = report->last / report->period_s - first + 1, top = 0;
+	double slot = WIDTH / (double)count;
+	char period[TIME_TEXT_LEN], *zero;
 
 	for (size_t i = 0; i < PERIODS; i++) {
 		uint64_t sum = value_of(report->periods[i], both) + value_of(report->periods[i], both + 1);
 
-		peak = sum > peak ? sum : peak;
+		top = sum > top ? sum : top;
 	}
+	top = round_up(top);
 	show_time((uint64_t)report->period_s * 1000, period);
-	(void)printf("<figure><h2>%s <small>up to %s in %s</small></h2>\n<svg role=img aria-label='%s over "
-	             "time' viewBox='0 0 %" PRIu64 " 100' preserveAspectRatio=none>\n",
-	             title, count_of(peak, NULL), period, title, count);
-	for (uint64_t x = 0; x < count && peak > 0; x++) {
-		double y = 100;
+	zero = strstr(period, " 0 "); /* as in "1 h 0 min" */
+	if (zero != NULL)
+		*zero = '\0';
+	(void)printf("<figure><h2>%s <small>per %s</small></h2>\n<svg role=img aria-label='%s over time' "
+	             "viewBox='0 0 %d %d'>\n",
+	             title, period, title, LEFT + WIDTH + 1, TOP + HEIGHT + 24);
+	put_axes(top, first * report->period_s, (first + count) * report->period_s);
+	for (uint64_t x = 0; x < count; x++) {
+		double y = TOP + HEIGHT;
 
 		for (const struct series *each = both; each < both + 2; each++) {
 			uint64_t value = value_of(report->periods[(first + x) % PERIODS], each);
-			double height = 100 * (double)value / (double)peak;
+			double height = HEIGHT * (double)value / (double)top;
 
 			y -= height;
-			(void)printf("<rect x=%" PRIu64 ".1 y=%.2f width=.8 height=%.2f "
-			             "fill='var(--%s)'><title>%s: %s %s</title></rect>\n",
-			             x, y, height, each->colour, date_of((first + x) * report->period_s),
-			             count_of(value, NULL), each->name);
+			(void)printf("<rect x=%.2f y=%.2f width=%.2f height=%.2f fill='var(--%s)'><title>%s: "
+			             "%s %s</title></rect>\n",
+			             LEFT + slot * ((double)x + 0.1), y, slot * 0.8, height, each->colour,
+			             date_of((first + x) * report->period_s), count_of(value, NULL),
+			             each->name);
 		}
 	}
-	(void)printf("</svg><small class=axis><span>%.10s %.5s</span><span>%.10s %.5s "
-	             "UTC</span></small><figcaption>",
-	             from, from + 11, to, to + 11);
+	(void)fputs("</svg><figcaption>", stdout);
 	for (const struct series *each = both; each < both + 2; each++)
 		(void)printf("<span style='color: var(--%s)'>&#9632;</span> <b>%s</b> %s&ensp; ",
 		             each->colour, count_of(value_of(report->counts, each), NULL), each->name);
@@ -59,12 +95,8 @@ report_plot(const struct report *report)
 {
 	(void)puts("<div class=plots>");
 	plot(report, "Requests",
-	     (struct series[]){{"with a key", "blue", WITH_KEY}, {"without", "grey", REQUESTS}});
-	plot(report, "Duplicates",
-	     (struct series[]){{"keyed", "green", KEYED}, {"keyless (probable)", "amber", KEYLESS}});
-	plot(report, "Problems",
-	     (struct series[]){
-		     {report->counts[OBSERVED] > 0 ? "would be refused" : "refused", "red", REFUSED},
-		     {"in doubt", "amber", DOUBTS}});
+	     (struct series[]){{"sent a key", "blue", WITH_KEY}, {"sent none", "grey", REQUESTS}});
+	plot(report, "Double executions",
+	     (struct series[]){{"ran twice", "red", DOUBLED}, {"probably ran twice", "amber", KEYLESS}});
 	(void)puts("</div>");
 }

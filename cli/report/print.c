@@ -1,48 +1,164 @@
-/* The report for people, as text or as a page. */
+/* The report for people, as text or as a page: first the verdict, then the evidence, and last the command. */
+#include <stdlib.h>
+
+#include "io/text.h"
+#include "report/layout.h"
 #include "report/report.h"
 
-#define LINE_WIDTH 100
 #define NAME_WIDTH 40
+#define DAY_S 86400
 
 extern const char report_head[];
-static bool html;
 
-static void
-markup(const char *for_page, const char *for_text)
+static const char *
+shorten(const char *name)
 {
-	(void)fputs(html ? for_page : for_text, stdout);
+	return layout_is_html || strlen(name) <= NAME_WIDTH
+	               ? name
+	               : pool_printf("%.18s...%s", name, strchr(name, '\0') - 19);
+}
+
+/* Returns "2026-03-01 14:05:09". */
+static const char *
+show_second(uint32_t second)
+{
+	const char *date = date_of(second);
+
+	return pool_printf("%.10s %.8s", date, date + 11);
+}
+
+/* The default label repeats the request after the key. */
+static const char *
+show_label(const struct example *example)
+{
+	const char *request = strstr(example->label, pool_printf(" %s", example->request));
+
+	return request != NULL ? pool_copy(example->label, (size_t)(request - example->label))
+	                       : example->label;
 }
 
 static void
-put(const char *text)
+print_examples(const char *indent, const struct examples *examples, bool with_code)
 {
-	for (; *text != '\0'; text++)
-		(void)printf(html && strchr("<>&\"'", *text) != NULL ? "&#%d;" : "%c", *text);
-}
+	static const char *const headings[] = {"time (UTC)", "earlier try", "request",      "status",
+	                                       "refused as", "from",        "key or label", "trace id"};
+	struct grid grid = {pool_alloc((examples->count + 1) * sizeof *grid.cells), examples->count + 1,
+	                    COLUMNS_MAX};
 
-static void
-paragraph(const char *bullet, const char *text)
-{
-	size_t column = 0;
+	for (size_t i = 0; i < examples->count; i++) {
+		const struct example *one = examples->all[i];
+		const char *cells[] = {show_second(one->second),
+		                       one->earlier != 0 ? show_second(one->earlier) + 11 : "",
+		                       one->request,
+		                       one->status,
+		                       with_code ? one->code : "",
+		                       one->address,
+		                       show_label(one),
+		                       one->trace};
 
-	markup("<p>", bullet);
-	for (size_t len; *text != '\0'; text += len + (text[len] == ' '), column += len + 1) {
-		len = strcspn(text, " ");
-		if (column > 0 && strlen(bullet) + column + len > LINE_WIDTH) {
-			markup(" ", pool_printf("\n%*s", (int)strlen(bullet), ""));
-			column = 0;
+		for (size_t column = 0; column < sizeof cells / sizeof *cells; column++) {
+			grid.cells[i + 1][column] = is(cells[column], "") ? "-" : cells[column];
+			if (!is(cells[column], ""))
+				grid.cells[0][column] = headings[column];
 		}
-		put(pool_printf("%s%.*s", column > 0 ? " " : "", (int)len, text));
 	}
-	markup("</p>\n", "\n");
+	if (examples->count > 0)
+		put_grid(indent, &grid);
 }
 
 static void
-open_section(const char *title)
+print_verdict(const struct report *report)
 {
-	markup(is(title, "Warnings") ? "<section class=warnings><h2>" : "<section><h2>", "\n");
-	put(title);
-	markup("</h2>\n", "\n");
+	size_t open = 0;
+
+	for (const struct decision *each = report->decisions; each != NULL; each = each->next)
+		open++;
+	put_markup(open > 0 ? "<header class=open><h1>" : "<header class=ready><h1>", "");
+	put_text(open > 0 ? pool_printf("Not ready: %s %s open", count_of(open, "decision"),
+	                                open == 1 ? "is" : "are")
+	                  : "Ready: the command at the end switches the guard on");
+	put_markup("</h1>\n", ".\n");
+	put_paragraph("",
+	              pool_printf("%s from %s to %s UTC: %s observed, %s guarded.%s",
+	                          count_of(report->counts[REQUESTS], "request"), show_second(report->first),
+	                          show_second(report->last), count_of(report->counts[OBSERVED], NULL),
+	                          count_of(report->counts[GUARDED], NULL),
+	                          open == 0 && report->last - report->first < DAY_S
+	                                  ? " That is less than a day, so rare clients may be missing."
+	                                  : ""));
+	put_markup("</header>\n", "");
+}
+
+static void
+print_figure(uint64_t count, const char *colour, const char *name, const char *meaning)
+{
+	put_markup(pool_printf("<div><b style='color: var(--%s)'>", count > 0 ? colour : "soft"), "");
+	put_text(pool_printf("%*s", layout_is_html ? 0 : 10, count_of(count, NULL)));
+	put_markup("</b> ", " ");
+	put_text(pool_printf("%s%s", name, count == 1 ? "" : "s"));
+	put_markup("<small>", ": ");
+	put_text(meaning);
+	put_markup("</small></div>\n", "\n");
+}
+
+static void
+print_figures(const struct report *report)
+{
+	put_markup("<div class=figures>", "\n");
+	print_figure(report->counts[DOUBLED], "red", "double execution",
+	             "retries that reached the API again with the same key");
+	print_figure(report->counts[KEYLESS], "amber", "probable one",
+	             pool_printf("equal requests within %" PRIu32
+	                         " s, which no guard stops until they share a key",
+	                         report->window_s));
+	if (report->counts[GUARDED] > 0)
+		print_figure(report->counts[PREVENTED], "green", "prevented one",
+		             "retries that the guard kept from the API");
+	print_figure(report->refuses, "ink", "refusal",
+	             "logged requests that the recommended gateway would refuse");
+	put_markup("</div>\n", "");
+}
+
+static void
+print_decisions(const struct report *report)
+{
+	size_t number = 0;
+
+	if (report->decisions == NULL)
+		return;
+	put_heading("Decide before you switch the guard on");
+	for (const struct decision *each = report->decisions; each != NULL; each = each->next) {
+		const char *code = each->sample != NULL ? each->sample : "";
+
+		put_markup("<article><h3>", "\n  ");
+		put_text(pool_printf("%zu. %s", ++number, each->title));
+		put_markup("</h3>\n", "\n");
+		put_paragraph("     ", each->text);
+		for (const struct serve_option *option = each->options.first; option != NULL;
+		     option = option->next)
+			code = pool_printf("%s%s\n", code,
+			                   report->for_nginx ? option_as_directive(option)
+			                                     : option_as_flag(option));
+		if (!is(code, ""))
+			put_code("         ", code);
+		if (each->examples.count > 0)
+			put_markup("<details><summary>Examples</summary>", "");
+		print_examples("   ", &each->examples, false);
+		put_markup(each->examples.count > 0 ? "</details></article>\n" : "</article>\n", "");
+	}
+	put_markup("", "\n");
+	put_paragraph("  ", report->for_nginx ? "Then observe again, and pass --since to the next report. "
+	                                        "\"idempotency_silence CODE;\" silences a warning."
+	                                      : "Then observe again with the new options; the same log will "
+	                                        "do. --set 'silence=CODE ...' silences warnings.");
+}
+
+static void
+print_requests(const char *title, const struct examples *examples, bool with_code)
+{
+	if (examples->count > 0)
+		put_heading(title);
+	print_examples("", examples, with_code);
 }
 
 static void
@@ -50,133 +166,127 @@ print_list(const char *title, const struct words *list)
 {
 	if (list->count == 0)
 		return;
-	open_section(title);
-	for (size_t i = 0; i < list->count; i++)
-		paragraph("  * ", list->all[i]);
-	markup("</section>\n", "");
+	put_heading(title);
+	put_markup("<ul>", "");
+	for (size_t i = 0; i < list->count; i++) {
+		put_markup("<li>", "");
+		put_paragraph("  * ", list->all[i]);
+	}
+	put_markup("</ul>\n", "");
 }
 
-/* Columns 0 to 2 are names, and the others are facts.  Line 0 has the headings. */
-static const char *
-get_cell(const struct table *table, const char *const names[3], size_t line, int column)
-{
-	static const char *const facts[] = {"requests", "with key", "keyed",     "keyless", "reused",
-	                                    "renewed",  "refused",  "prevented", "doubts"};
-	const struct row *row;
-
-	if (line == 0)
-		return column < 3 ? names[column] : facts[column - 3];
-	row = table->rows[line - 1];
-	if (column >= 3)
-		return row->counts[column - 3] > 0 ? count_of(row->counts[column - 3], NULL) : "-";
-	return html || strlen(row->names[column]) <= NAME_WIDTH
-	               ? row->names[column]
-	               : pool_printf("%.18s...%s", row->names[column], strchr(row->names[column], '\0') - 19);
-}
-
+/* Shows the rows' names, and each count that any of them has. */
 static void
-print_table(const char *title, const struct table *table, unsigned facts, const char *first,
-            const char *second, const char *third)
+print_table(const char *title, const struct table *table, const char *first, const char *second,
+            const char *third)
 {
-	const char *names[] = {first, second, third};
-	size_t limit = html ? 100 : 10, shown = table->count < limit ? table->count : limit;
-	int widths[3 + DOUBTS + 1] = {0};
+	static const struct {
+		enum fact fact;
+		const char *heading;
+	} counts[] = {{REQUESTS, "requests"},      {WITH_KEY, "sent a key"}, {DOUBLED, "ran twice"},
+	              {KEYLESS, "probably twice"}, {PREVENTED, "prevented"}, {REUSED, "reused a key"},
+	              {RENEWED, "new credential"}, {DOUBTS, "in doubt"}};
+	size_t limit = layout_is_html ? 100 : 10, shown = table->count < limit ? table->count : limit;
+	struct grid grid = {pool_alloc((shown + 1) * sizeof *grid.cells), shown + 1, 3};
 
 	if (shown == 0)
 		return;
-	for (int column = 0; column <= 3 + DOUBTS; column++)
-		for (size_t line = 0;
-		     line <= shown && (column < 3 ? names[column] != NULL : (facts & FACT(column - 3)) != 0);
-		     line++) {
-			int width = (int)strlen(get_cell(table, names, line, column));
+	grid.cells[0][0] = first;
+	grid.cells[0][1] = second;
+	grid.cells[0][2] = third;
+	for (size_t row = 0; row < shown; row++) {
+		for (size_t i = 0; i < 3; i++)
+			grid.cells[row + 1][i] = shorten(table->rows[row]->names[i]);
+		for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
+			uint64_t count = table->rows[row]->counts[counts[i].fact];
 
-			widths[column] = width > widths[column] ? width : widths[column];
+			grid.cells[row + 1][3 + i] = count > 0 ? count_of(count, NULL) : "-";
+			if (count > 0)
+				grid.cells[0][3 + i] = counts[i].heading;
 		}
-	open_section(title);
-	markup("<table>", "");
-	for (size_t line = 0; line <= shown; line++) {
-		markup("<tr>", "");
-		for (int column = 0; column <= 3 + DOUBTS; column++)
-			if (widths[column] > 0) {
-				markup(pool_printf("<t%c%s>", line == 0 ? 'h' : 'd',
-				                   column < 3 ? "" : " class=count"),
-				       "  ");
-				put(pool_printf(column < 3 ? "%-*s" : "%*s", html ? 0 : widths[column],
-				                get_cell(table, names, line, column)));
-			}
-		put("\n");
 	}
-	markup("</table>", "");
+	put_heading(title);
+	put_grid("", &grid);
 	if (shown < table->count)
-		paragraph("  ", pool_printf("and %s more, which --json lists",
-		                            count_of(table->count - shown, NULL)));
-	markup("</section>\n", "");
+		put_paragraph("  ", pool_printf("and %s more, which --json lists",
+		                                count_of(table->count - shown, NULL)));
 }
 
-/* Explains the tables' columns, and returns those that are worth showing. */
-static unsigned
-print_totals(const struct report *report)
+static void
+print_command(const char *instruction, const char *command)
 {
-	const char *meanings[] = {[KEYED] = "keyed: duplicates with the same key",
-	                          [KEYLESS] = pool_printf("keyless: probable duplicates within %" PRIu32
-	                                                  " s, without a key or under a new one",
-	                                                  report->window_s),
-	                          [REUSED] = "reused: the key was used for another request",
-	                          [RENEWED] = "renewed: retries with another credential",
-	                          [REFUSED] = report->counts[OBSERVED] > 0
-	                                              ? "refused: if you switch the guard on as it is"
-	                                              : "refused: by the guard",
-	                          [PREVENTED] = "prevented: duplicates that the guard kept from the API",
-	                          [DOUBTS] = "doubts: executions whose outcome is unknown"};
-	unsigned facts = FACT(REQUESTS) | FACT(WITH_KEY) | FACT(KEYED) | FACT(KEYLESS) | FACT(REFUSED);
+	put_paragraph("  ", instruction);
+	put_markup("<pre>", "\n");
+	put_text(command);
+	put_markup("</pre>\n", "\n");
+}
 
-	markup("<section><table>", "\n");
-	for (int fact = KEYED; fact <= DOUBTS; fact++) {
-		facts |= report->counts[fact] > 0 ? FACT(fact) : 0;
-		if (facts & FACT(fact))
-			(void)printf(html ? "<tr><td class=count><b>%s</b><td>%s\n" : "%10s %s\n",
-			             count_of(report->counts[fact], NULL), meanings[fact]);
+static void
+print_recommendation(const struct report *report)
+{
+	char *directives = NULL;
+
+	put_heading(report->decisions != NULL ? "Recommendation (not ready: see the decisions at the top)"
+	                                      : "Recommendation");
+	put_paragraph("  ", report->effect);
+	if (report->command == NULL)
+		return;
+	if (report->for_nginx) {
+		for (size_t i = 0; i < report->directives.count; i++)
+			if (!set_text(&directives, "%s%s  %s", i > 0 ? directives : "", i > 0 ? "\n" : "",
+			              report->directives.all[i]))
+				exit_without_memory();
+		print_command("Set these directives, with your store's name for \"keys\". Start each new "
+		              "location as a copy of the one that serves its path now:",
+		              directives != NULL ? directives : "");
+		free(directives);
+	} else if (report->whole_command == NULL) {
+		print_command("Give idem serve these options in place of \"--observe\" (for the whole "
+		              "command, add \"-- idem serve YOUR OPTIONS\" to idem report):",
+		              report->command);
+	} else {
+		print_command(report->decisions != NULL
+		                      ? "If you accept all of that as it is, run:"
+		                      : "Run this, or save it with \"idem report --write-config FILE\":",
+		              report->whole_command);
+		/* Scripts for 0.4 append the last paragraph to their own options. */
+		if (report->level < IDEM_LEVEL_0_5 && report->given.count == 0 && !layout_is_html) {
+			put_text("\n");
+			print_command("Or give your own command these options in place of \"--observe\":",
+			              report->command);
+		}
 	}
-	markup("</table></section>\n", "");
-	return facts;
 }
 
 void
-report_print(const struct report *report, bool as_html, bool for_nginx)
+report_print(const struct report *report, bool as_html)
 {
-	const uint64_t *counts = report->counts;
-	unsigned facts;
-
-	html = as_html;
-	markup(report_head, "");
-	paragraph("", pool_printf("%s from %s to %s: %s observed, %s guarded.",
-	                          count_of(counts[REQUESTS], "request"), date_of(report->first),
-	                          date_of(report->last), count_of(counts[OBSERVED], NULL),
-	                          count_of(counts[GUARDED], NULL)));
-	paragraph("",
-	          pool_printf("Skipped: %s (GET, HEAD, OPTIONS), %s, %s.", count_of(report->reads, "read"),
-	                      count_of(report->repeated, "repeated line"),
-	                      count_of(report->skipped, "other line")));
-	if (html)
+	layout_is_html = as_html;
+	put_markup(report_head, "");
+	print_verdict(report);
+	print_figures(report);
+	print_decisions(report);
+	if (as_html)
 		report_plot(report);
-	facts = print_totals(report);
-	print_table("Routes", &report->routes, facts, "route", NULL, NULL);
-	print_table("Clients", &report->clients, facts, "user agent", "credential", NULL);
-	print_table(counts[OBSERVED] > 0 ? "Who would be refused" : "Who was refused", &report->refusals,
-	            FACT(REQUESTS), "code", "route", "client");
-	print_table("Keys on unguarded paths or methods", &report->outside, FACT(REQUESTS), "route", "client",
-	            NULL);
-	print_table("Doubts", &report->doubts, FACT(REQUESTS), "cause", "route", "client");
+	print_requests("Double executions to look up in your API's log", &report->doubled, false);
+	print_requests("Probable ones, which may also be intended", &report->probably_doubled, false);
+	print_table("Routes", &report->routes, "route", NULL, NULL);
+	print_table("Clients", &report->clients, "user agent", "credential", NULL);
+	print_table(report->counts[OBSERVED] > 0 ? "Who would be refused without the recommended rules"
+	                                         : "Who was refused",
+	            &report->refusals, "code", "route", "client");
+	print_requests("Requests that would still be refused", &report->refused, true);
+	print_table("Keys on unguarded paths or methods", &report->outside, "route", "client", NULL);
+	print_table("Requests whose outcome is unknown", &report->doubts, "cause", "route", "client");
+	put_heading("Not counted as duplicates");
+	put_paragraph("  ",
+	              pool_printf("%s (GET, HEAD, OPTIONS), %s of a query or of a part of an upload, %s, %s.",
+	                          count_of(report->reads, "read"),
+	                          count_of(report->counts[HARMLESS], "repeat"),
+	                          count_of(report->repeated, "repeated line"),
+	                          count_of(report->skipped + report->earlier, "other line")));
 	print_list("What the recommendation leaves unguarded", &report->unguarded);
 	print_list("Warnings", &report->warnings);
-	open_section("Recommendation");
-	paragraph("  ", report->instruction);
-	if (report->command != NULL) {
-		markup("<pre>", "\n");
-		for (size_t i = 0; for_nginx && i < report->directives.count; i++)
-			put(pool_printf("%s  %s", i > 0 ? "\n" : "", report->directives.all[i]));
-		put(for_nginx ? "" : report->command);
-		markup("</pre>", "\n");
-	}
-	markup("</section>\n</html>\n", "");
+	print_recommendation(report);
+	put_markup("</html>\n", "");
 }

@@ -6,28 +6,94 @@
 
 #include "check/pool.h"
 #include "report/entry.h"
+#include "report/settings.h"
 #include "report/table.h"
 #include "serve/serve.h"
 
 #define PERIODS 120
 #define PATH_SIZE 200
+#define EXAMPLES_MAX 10
+
+/* A request, with what finds it in the API's log.  The texts are printable ASCII. */
+struct example {
+	uint32_t second, earlier; /* earlier: that of the request that it repeats, or 0 */
+	const char *request, *status, *code, *address, *agent, *trace, *label;
+};
+
+struct examples {
+	const struct example *all[EXAMPLES_MAX];
+	size_t count;
+};
+
+/* What a finding is about, the most severe first.  A comment names its subject. */
+enum topic {
+	TENANTS, /* a host */
+	JWT_RENEWED,
+	CREDENTIAL_RENEWED,
+	GATEWAY_WARNING, /* "CODE[=SUBJECT]" */
+	ERROR_RETRIED,   /* a status */
+	RETRY_BLOCKED,   /* Idem's code */
+	DUPLICATE_MISSED,
+	BODY_TOO_LARGE,
+	HEADER_TOO_LARGE,
+	TIMEOUT,
+	HTTP2,
+	MALFORMED,
+	NO_RESPONSE,
+	OTHER_KEY,      /* a header */
+	OTHER_CONTRACT, /* its name */
+	TOPICS
+};
+
+/* The requests with one topic and subject, on one path, under the same settings. */
+struct finding {
+	struct finding *next; /* of its topic */
+	const char *subject, *path;
+	const struct settings *settings; /* NULL: it holds under any */
+	uint64_t count, largest;         /* largest: in bytes or seconds, for a limit */
+	struct examples examples;
+};
+
+/* What the user must decide before switching the guard on. */
+struct decision {
+	struct decision *next;
+	const char *code, *title, *text;
+	struct options options; /* those that would settle it */
+	const char *sample;     /* lines of code that would, or NULL */
+	struct examples examples;
+};
 
 struct report {
-	uint32_t window_s;
-	uint64_t lines, skipped, repeated, reads, old, rerouted, counts[FACTS];
+	uint32_t window_s, since;
+	bool for_nginx;
+	struct words given; /* the command after "--" */
+
+	uint64_t lines, skipped, repeated, reads, earlier, old, lacking_warnings, rerouted, counts[FACTS];
 	struct table routes, clients, callers, refusals, outside, doubts, secrets;
-	struct table folders, places; /* of path.c and rules.c */
-	bool forgot_keys, forgot_requests, folded_names;
+	struct table folders, places, hosts, found; /* of path.c, rules.c, duplicates.c and findings.c */
+	struct history history;
+	struct finding *findings[TOPICS];
+	struct examples doubled, probably_doubled;
+	struct words unread; /* files, each with the reason */
+	bool forgot_keys, forgot_requests, folded_names, forwarded_hosts;
+	bool failed; /* a file cannot be read */
 
 	/* The counts of a second are at second / period_s % PERIODS. */
 	uint32_t first, last, period_s;
 	uint64_t periods[PERIODS][FACTS];
 
-	/* The recommendation.  command is NULL if there is none. */
+	/* The recommendation.  It is ready if there is no decision. */
+	struct decision *decisions;
+	struct options options; /* those that were given or logged, and in the end the recommended ones */
+	enum idem_level level;
 	struct words warnings, unguarded, sets, directives;
-	uint64_t keys_guarded, preventable;
-	uint64_t outages, changed_callers, held_back, turned_away; /* the refusals that remain */
-	const char *command, *instruction;
+	uint64_t keys_guarded, preventable, refuses, outdated;
+	uint64_t outages, changed_callers, held_back, turned_away, strays,
+		failures;          /* the refusals that remain */
+	struct examples refused;   /* of turned_away and strays */
+	const char *command;       /* as it was given, or else only the new options; NULL if there is none */
+	const char *whole_command; /* NULL if the options are unknown */
+	const char *effect;
 };
 
 struct path {
@@ -35,6 +101,21 @@ struct path {
 	char folded[3 * PATH_SIZE]; /* with {id} */
 	size_t prefix_len;          /* of normal: what a rule for this route can name */
 	size_t location_len;        /* of normal: the location that served it */
+};
+
+/* A line, while it is counted. */
+struct request {
+	const struct entry *entry;
+	const struct settings *settings;
+	const struct row *client;
+	struct path path;
+	unsigned facts;
+
+	/* Of the earlier request with its key or digest. */
+	uint32_t earlier;
+	bool is_parted;           /* from it by the settings, so that it is no duplicate */
+	unsigned earlier_error;   /* for RECOVERED */
+	const char *earlier_host; /* for OTHER_HOST */
 };
 
 /* Adds a line to one of the report's lists. */
@@ -47,17 +128,32 @@ void report_count(struct report *report, const struct entry *entry, uint32_t fil
 /* duplicates.c: whether this line was read before, and the facts that earlier requests add to it. */
 void report_prefetch(const struct report *report, const struct entry *entry);
 bool report_has_line(struct report *report, const struct entry *entry, uint32_t file);
-unsigned report_compare(struct report *report, const struct entry *entry, unsigned facts);
+void report_compare(struct report *report, struct request *request);
 /* path.c */
 void report_read_path(struct report *report, const struct entry *entry, struct path *path);
+/* findings.c */
+void report_note_failure(struct report *report, const struct request *request);
+void report_note_findings(struct report *report, const struct request *request);
+void examples_add(struct examples *examples, const struct request *request, size_t limit);
+void examples_join(struct examples *examples, const struct examples *more, size_t limit);
 /* rules.c: notes what a request needs in order to pass, and in the end makes sets and directives of it. */
-void report_note_need(struct report *report, const struct entry *entry, const struct path *path,
-                      const struct row *client, unsigned facts);
+void report_note_need(struct report *report, const struct request *request);
 void report_make_rules(struct report *report);
-/* advice.c: observed is the user's command, and may be empty. */
-void report_advise(struct report *report, const struct words *observed, bool for_nginx);
+/* decisions.c: makes decisions and warnings of the findings. */
+struct decision *report_add_decision(struct report *report, const char *code, const char *title,
+                                     const char *text);
+void report_judge_findings(struct report *report);
+/* evidence.c: makes decisions of what the logs cannot show. */
+void report_judge_evidence(struct report *report);
+/* command.c: the first sets options and level, and the second needs the rules. */
+void report_gather_options(struct report *report);
+void report_write_commands(struct report *report);
+/* advice.c calls all of those. */
+void report_advise(struct report *report);
+/* config.c: returns false after printing why. */
+bool report_write_config(const struct report *report, const char *path);
 /* print.c, plot.c and json.c write to stdout. */
-void report_print(const struct report *report, bool as_html, bool for_nginx);
+void report_print(const struct report *report, bool as_html);
 void report_plot(const struct report *report);
 bool report_print_json(const struct report *report);
 

@@ -1,11 +1,11 @@
 /*
- * Finds the rules under which a guard refuses no logged operation that the API accepted.
+ * Finds the rules under which a guard refuses no logged operation that the API accepted.  From level 0.5
+ * on, it does refuse a few strays, rather than leave their path unguarded for everybody.
  *
  * A rule makes keys optional, or goes on observing a path.  None changes the scope or the namespace: the log
  * does not show whether callers would then share their keys, what a contract has set, or which refusal would
  * come next.
  */
-#include <ctype.h>
 #include <stdlib.h>
 
 #include "report/report.h"
@@ -13,17 +13,37 @@
 /* With more blocked paths than this, a location stays observed, and its good paths get the rules. */
 #define BLOCKED_PATHS_MAX 20
 
+/* Strays are one in so many requests of a path, or a single one among at least FEW. */
+#define STRAY_SHARE 100
+#define FEW 10
+
+#define NEEDS_MAX 32
+
+/* The reasons for a refusal. */
+enum obstacle { OUTAGE, CHANGED_CALLER, NO_KEY, HELD_BACK, TURNED_AWAY, REJECTED, BLOCKING };
+
+/* The requests of a place that met one obstacle under the same settings. */
+struct need {
+	struct need *next;
+	enum obstacle obstacle;
+	const struct settings *settings; /* NULL: any */
+	const struct row *client;        /* of the first one, as is the reason */
+	size_t reason;
+	uint64_t count;
+	struct examples examples;
+};
+
 /* A prefix of paths.  Its row counts the requests that have no longer one. */
 struct place {
 	size_t len, location_len, blocked_paths;
 	bool has_longer_paths;
-	uint64_t lacking, blocking;      /* the requests that need each kind of rule */
-	uint64_t held_back, turned_away; /* refusals that get no rule */
-	bool blocked_next[128];          /* the bytes that follow the prefix in blocking requests */
-	struct {
-		const struct row *client;
-		size_t reason;
-	} blame; /* of one blocking request */
+	struct place *location;
+	struct need *needs;
+	uint64_t lacking, blocking;              /* the requests that need each kind of rule */
+	uint64_t held_back, turned_away, strays; /* refusals that get no rule */
+	bool blocked_next[128];                  /* the bytes that follow the prefix in blocking requests */
+	const struct need *blame;                /* of the first blocking request */
+	struct examples refused;                 /* of turned_away and strays */
 
 	/* Decided in the end.  observer and guard are the places whose rule applies, if any. */
 	struct row *parent;
@@ -34,12 +54,14 @@ struct place {
 
 static const struct {
 	const char *code, *fault, *cure;
+	const char *settings; /* those that may cure it; see settings_changed() */
 } reasons[] = {
-	{"scope-missing", "names no caller", NULL},
-	{"key-reused", "reuses keys", "It needs a new key for each operation."},
-	{"key-invalid", "sends invalid keys", "Correct them, or relax the key's format."},
-	{"token-invalid", "has no valid token", "Check --token, or set a fallback_scope for API keys."},
-	{NULL, "would be refused", "The table of refusals has the code."},
+	{"scope-missing", "names no caller", NULL, "scope token whoami anonymous"},
+	{"key-reused", "reuses keys", "It needs a new key for each operation.", "namespace fingerprint"},
+	{"key-invalid", "sends invalid keys", "Correct them, or relax the key's format.", "idempotency_key"},
+	{"token-invalid", "has no valid token", "Check --token, or set a fallback_scope for API keys.",
+         "scope token"},
+	{NULL, "would be refused", "The table of refusals has the code.", ""},
 };
 
 /* A full table has only shorter prefixes to offer. */
@@ -75,42 +97,132 @@ was_turned_away(const struct entry *entry)
 	       is(entry->status, "405");
 }
 
-void
-report_note_need(struct report *report, const struct entry *entry, const struct path *path,
-                 const struct row *client, unsigned facts)
+static enum obstacle
+name_obstacle(const struct request *request, const char *code)
 {
+	const struct entry *entry = request->entry;
+
+	if (met_outage(entry))
+		return OUTAGE;
+	if (is(code, "caller-changed") || (request->facts & FACT(OTHER_HOST)))
+		return CHANGED_CALLER;
+	if (is(code, "key-missing"))
+		return NO_KEY;
+	if ((request->facts & FACT(RECOGNISED)) && !(request->facts & FACT(REUSED)))
+		return HELD_BACK; /* to let it pass would execute it twice */
+	if (was_turned_away(entry))
+		return TURNED_AWAY;
+	/* Under a guard, the status is Idem's own. */
+	return entry->status[0] == '4' && !is(entry->status, "499") && (request->facts & FACT(OBSERVED))
+	               ? REJECTED
+	               : BLOCKING;
+}
+
+static void
+add_need(struct place *place, const struct request *request, enum obstacle obstacle, const char *code)
+{
+	const struct settings *settings = request->settings;
+	struct need **link = &place->needs, *need;
+
+	/* This bounds the list, however often the settings have changed. */
+	for (size_t passed = 0;
+	     (need = *link) != NULL && (need->obstacle != obstacle || need->settings != settings);
+	     link = &need->next)
+		if (++passed == NEEDS_MAX)
+			settings = NULL;
+	if (need == NULL) {
+		need = *link = pool_alloc(sizeof *need);
+		*need = (struct need){.obstacle = obstacle, .settings = settings, .client = request->client};
+		while (reasons[need->reason].code != NULL && !is(reasons[need->reason].code, code))
+			need->reason++;
+	}
+	need->count++;
+	if (obstacle >= TURNED_AWAY)
+		examples_add(&need->examples, request, obstacle == BLOCKING ? EXAMPLES_MAX : 1);
+}
+
+void
+report_note_need(struct report *report, const struct request *request)
+{
+	const struct path *path = &request->path;
 	struct row *row = get_place(report, path, path->prefix_len);
 	struct place *place = row->data, *location = get_place(report, path, path->location_len)->data;
 	/* With a reused key, an equal request may be a new operation, which a replay would lose. */
-	const char *code = (facts & FACT(REFUSED)) ? entry->code : (facts & FACT(REUSED)) ? "key-reused" : "";
+	const char *code = (request->facts & FACT(REFUSED))  ? request->entry->code
+	                   : (request->facts & FACT(REUSED)) ? "key-reused"
+	                                                     : "";
+	enum obstacle obstacle;
 
 	location->has_longer_paths |= location->len == 1 || path->normal[location->len] != '\0';
-	if (is(entry->mode, ""))
+	if (is(request->entry->mode, ""))
 		return;
-	count_facts(row->counts, facts);
+	count_facts(row->counts, request->facts);
 	location->listed = true;
+	place->location = location;
 	if (is(code, ""))
 		return;
-	if (met_outage(entry)) {
-		report->outages++;
-	} else if (is(code, "caller-changed")) {
-		report->changed_callers++;
-	} else if (is(code, "key-missing")) {
-		location->lacking++;
-	} else if ((facts & FACT(RECOGNISED)) && !(facts & FACT(REUSED))) {
-		place->held_back++; /* to let it pass would execute it twice */
-	} else if (was_turned_away(entry)) {
-		place->turned_away++;
-	} else {
-		place->blocked_next[(uint8_t)path->normal[place->len]] = true;
-		if (place->blocking++ > 0)
-			return;
-		place->blame.client = client;
-		while (reasons[place->blame.reason].code != NULL &&
-		       !is(reasons[place->blame.reason].code, code))
-			place->blame.reason++;
-		if (++location->blocked_paths > BLOCKED_PATHS_MAX)
-			location->blame = place->blame;
+	obstacle = name_obstacle(request, code);
+	place->blocked_next[(uint8_t)path->normal[place->len]] |= obstacle >= REJECTED;
+	add_need(obstacle == NO_KEY ? location : place, request, obstacle, code);
+}
+
+static bool
+is_outdated(const struct need *need, const char *path)
+{
+	static const char *const cures[] = {
+		[OUTAGE] = "store token whoami",
+		[CHANGED_CALLER] = "scope token whoami namespace",
+		[NO_KEY] = "guard",
+		[HELD_BACK] = "guard in_doubt max_response wait",
+	};
+
+	if (need->obstacle < TURNED_AWAY)
+		return settings_changed(need->settings, path, cures[need->obstacle]);
+	return settings_changed(need->settings, path, "guard methods contract idempotency$") ||
+	       settings_changed(need->settings, path, reasons[need->reason].settings);
+}
+
+static bool
+are_strays(const struct report *report, uint64_t count, uint64_t requests)
+{
+	return report->level >= IDEM_LEVEL_0_5 &&
+	       (count * STRAY_SHARE <= requests || (count == 1 && requests >= FEW));
+}
+
+/* Adds up the needs that still hold. */
+static void
+weigh_needs(struct report *report, const struct row *row)
+{
+	struct place *place = row->data;
+	uint64_t *sums[] = {
+		[OUTAGE] = &report->outages,
+		[CHANGED_CALLER] = &report->changed_callers,
+		[NO_KEY] = &place->lacking,
+		[HELD_BACK] = &place->held_back,
+		[TURNED_AWAY] = &place->turned_away,
+		[REJECTED] = report->level >= IDEM_LEVEL_0_5 ? &place->turned_away : &place->blocking,
+		[BLOCKING] = &place->blocking,
+	};
+
+	for (const struct need *need = place->needs; need != NULL; need = need->next) {
+		if (is_outdated(need, row->names[0])) {
+			report->outdated++;
+			continue;
+		}
+		*sums[need->obstacle] += need->count;
+		examples_join(&place->refused, &need->examples, EXAMPLES_MAX);
+		if (place->blocking > 0 && place->blame == NULL)
+			place->blame = need;
+	}
+	if (place->blocking == 0)
+		return;
+	if (place->blocked_paths <= BLOCKED_PATHS_MAX &&
+	    are_strays(report, place->blocking, row->counts[REQUESTS])) {
+		place->strays = place->blocking;
+		place->blocking = 0;
+		place->blame = NULL;
+	} else if (++place->location->blocked_paths > BLOCKED_PATHS_MAX) {
+		place->location->blame = place->blame;
 	}
 }
 
@@ -141,7 +253,7 @@ decide(struct report *report, const struct row *row, const struct place *above)
 		place->observer = above->observer;
 		place->observer->blocking += place->blocking;
 		place->blocking = 0;
-	} else if (place->blame.client != NULL || untried) {
+	} else if (place->blame != NULL || untried) {
 		place->observer = place;
 	} else if (row->counts[WITH_KEY] == 0 || !may_guard(row)) {
 		place->observer = above->observer;
@@ -163,9 +275,10 @@ decide(struct report *report, const struct row *row, const struct place *above)
 		place->observer->keys_lost += row->counts[WITH_KEY];
 	} else {
 		report->keys_guarded += row->counts[WITH_KEY];
-		report->preventable += row->counts[RECOGNISED];
+		report->preventable += row->counts[RECOGNISED] - row->counts[RECOVERED];
 		report->held_back += place->held_back;
 		report->turned_away += place->turned_away;
+		report->strays += place->strays;
 	}
 }
 
@@ -179,29 +292,40 @@ add_location(struct report *report, const char *match, const struct place *place
 static const char *
 advise_on_scope(const char *auth)
 {
-	char *header = pool_printf("%s", auth);
-
 	if (is(auth, ""))
 		return "If a header names it, observe again with that as --scope.";
 	if (is(auth, "cookie") || is(auth, "jwt") || is(auth, "authorization"))
 		return "Observe again with a --whoami that knows it.";
-	for (char *p = header; *p != '\0'; p++)
-		if (!isalnum((uint8_t)*p))
-			*p = '_';
-	return pool_printf("If each caller has its own %s, observe again with --scope '$http_%s required'.",
-	                   auth, header);
+	return pool_printf("If each caller has its own %s, observe again with --scope '%s required'.", auth,
+	                   header_variable(auth));
+}
+
+static void
+explain_blocking(struct report *report, const char *path, const struct place *place)
+{
+	const struct need *blame = place->blame;
+	const char *cure = reasons[blame->reason].cure;
+	const char *text = pool_printf("%s* stays observed (%s with a key), because \"%.60s\" %s. %s", path,
+	                               count_of(place->keys_lost, "request"), blame->client->names[0],
+	                               reasons[blame->reason].fault,
+	                               cure != NULL ? cure : advise_on_scope(blame->client->names[1]));
+
+	ADD(&report->unguarded, "%s", text);
+	if (place->keys_lost > 0)
+		examples_join(&report_add_decision(report, "path-unguarded",
+		                                   pool_printf("Decide whether %s* may stay unguarded", path),
+		                                   text)
+		                       ->examples,
+		              &blame->examples, 1);
 }
 
 static void
 explain(struct report *report, const char *path, const struct place *place)
 {
-	const char *cure = reasons[place->blame.reason].cure;
-
 	if (place->blocking > 0)
-		ADD(&report->unguarded, "%s* stays observed (%s with a key), because \"%.60s\" %s. %s", path,
-		    count_of(place->keys_lost, "request"), place->blame.client->names[0],
-		    reasons[place->blame.reason].fault,
-		    cure != NULL ? cure : advise_on_scope(place->blame.client->names[1]));
+		explain_blocking(report, path, place);
+	if (place->observer == NULL && place->strays > 0)
+		examples_join(&report->refused, &place->refused, EXAMPLES_MAX);
 	if (place->blocking > 0 && (place->len == 1 || place->keys_lost > 10 * place->blocking))
 		ADD(&report->warnings,
 		    "THE GUARD STAYS OFF for %s* (%s with a key) for the sake of %s. If you can refuse "
@@ -225,6 +349,8 @@ report_make_rules(struct report *report)
 	static const struct place top;
 	struct row **rows = report->places.rows;
 
+	for (size_t i = 0; i < report->places.count; i++)
+		weigh_needs(report, rows[i]);
 	qsort(rows, report->places.count, sizeof(struct row *), compare_paths);
 	for (size_t i = 0; i < report->places.count; i++) {
 		struct place *place = rows[i]->data;
@@ -247,4 +373,17 @@ report_make_rules(struct report *report)
 	}
 	for (size_t i = 0; i < report->places.count; i++)
 		explain(report, rows[i]->names[0], rows[i]->data);
+	/* After the strays, which matter more. */
+	for (size_t i = 0; i < report->places.count; i++) {
+		const struct place *place = rows[i]->data;
+
+		if (place->observer == NULL && place->strays == 0)
+			examples_join(&report->refused, &place->refused, EXAMPLES_MAX);
+	}
+	if (report->strays > FEW)
+		(void)report_add_decision(
+			report, "refusals", "Decide whether these clients may be refused",
+			pool_printf("A guard would refuse %s that the API accepted, at most 1 in %d of each "
+		                    "path. The table of refusals names the clients.",
+		                    count_of(report->strays, "request"), STRAY_SHARE));
 }

@@ -37,8 +37,7 @@ hash_text(uint64_t seed, const char *text)
 	return hash_bytes(seed, text, strlen(text));
 }
 
-/* All logged text passes through here before it is shown. */
-static const char *
+const char *
 copy_printable(const char *text)
 {
 	char *copy = pool_copy(text, strnlen(text, NAME_LEN_MAX));

@@ -24,6 +24,10 @@ enum fact {
 	OUTSIDE,    /* WITH_KEY, on an unguarded path or method */
 	OBSERVED,
 	GUARDED,
+	DOUBLED,    /* KEYED, and the API did not reject it */
+	RECOVERED,  /* RECOGNISED, and it succeeded where a guard would have replayed an error */
+	OTHER_HOST, /* no duplicate: it has the scope and the key of another host's request */
+	HARMLESS,   /* no duplicate: a repeated read, or a repeated part of an upload */
 	FACTS
 };
 
@@ -44,6 +48,8 @@ struct table {
 
 uint64_t hash_bytes(uint64_t seed, const char *text, size_t len);
 uint64_t hash_text(uint64_t seed, const char *text);
+/* Copies logged text for showing: cut, and with "?" for all but printable ASCII. */
+const char *copy_printable(const char *text);
 /* Finds or adds a row.  In a full table, all new names share the row "(other)". */
 struct row *table_get(struct table *table, const char *first, const char *second, const char *third);
 struct row *table_find(struct table *table, const char *name);

@@ -1,6 +1,8 @@
 /* Counts a request by route, client and time. */
 #include "report/report.h"
 
+#define EXAMPLES_PER_ROUTE 2
+
 /* What the line says by itself.  Only a request that Idem let execute has an attempt. */
 static unsigned
 read_facts(const struct entry *entry)
@@ -58,30 +60,16 @@ name_agent(const char *agent)
 	return is(agent, "") ? "(no user agent)" : agent;
 }
 
-void
-report_count(struct report *report, const struct entry *entry, uint32_t file)
+static void
+count_request(struct report *report, struct request *request)
 {
-	struct row *route, *client;
-	struct path path;
-	unsigned facts;
-	char name[24 + sizeof path.folded];
+	const struct entry *entry = request->entry;
+	struct row *route, *client = table_get(&report->clients, name_agent(entry->agent), entry->auth, "");
+	unsigned facts = request->facts;
+	char name[24 + sizeof request->path.folded];
 
-	include_second(report, entry->second);
-	if (is(entry->mode, "") &&
-	    (is(entry->method, "GET") || is(entry->method, "HEAD") || is(entry->method, "OPTIONS"))) {
-		report->reads++;
-		return;
-	}
-	report_prefetch(report, entry);
-	client = table_get(&report->clients, name_agent(entry->agent), entry->auth, "");
-	facts = read_facts(entry);
-	if (report_has_line(report, entry, file)) {
-		report->repeated++;
-		return;
-	}
-	facts = report_compare(report, entry, facts);
-	report_read_path(report, entry, &path);
-	(void)stpcpy(stpcpy(stpncpy(name, entry->method, 20), " "), path.folded);
+	request->client = client;
+	(void)stpcpy(stpcpy(stpncpy(name, entry->method, 20), " "), request->path.folded);
 	route = table_get(&report->routes, name, "", "");
 	count_facts(report->counts, facts);
 	count_facts(report->periods[entry->second / report->period_s % PERIODS], facts);
@@ -102,5 +90,42 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 	if (!is(entry->secret_id, ""))
 		(void)table_get(&report->secrets, entry->secret_id, "", "");
 	report->old += entry->old;
-	report_note_need(report, entry, &path, client, facts);
+	report->lacking_warnings += entry->lacks_warnings;
+	if ((facts & FACT(DOUBLED)) && route->counts[DOUBLED] <= EXAMPLES_PER_ROUTE)
+		examples_add(&report->doubled, request, EXAMPLES_MAX);
+	if ((facts & FACT(KEYLESS)) && route->counts[KEYLESS] <= EXAMPLES_PER_ROUTE)
+		examples_add(&report->probably_doubled, request, EXAMPLES_MAX);
+}
+
+void
+report_count(struct report *report, const struct entry *entry, uint32_t file)
+{
+	struct request request = {.entry = entry};
+	bool is_read = is(entry->mode, "") && (is(entry->method, "GET") || is(entry->method, "HEAD") ||
+	                                       is(entry->method, "OPTIONS"));
+
+	if (entry->second < report->since) {
+		report->earlier++;
+		return;
+	}
+	include_second(report, entry->second);
+	request.settings = history_note(&report->history, entry);
+	report->reads += is_read && !entry->lacks_path;
+	report->skipped += entry->lacks_path;
+	if (is_read && is(entry->failure, ""))
+		return;
+	report_prefetch(report, entry);
+	report_read_path(report, entry, &request.path);
+	if (report_has_line(report, entry, file)) {
+		report->repeated += !is_read && !entry->lacks_path;
+		return;
+	}
+	report_note_failure(report, &request);
+	if (is_read || entry->lacks_path)
+		return;
+	request.facts = read_facts(entry);
+	report_compare(report, &request);
+	count_request(report, &request);
+	report_note_findings(report, &request);
+	report_note_need(report, &request);
 }

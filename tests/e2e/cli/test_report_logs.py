@@ -2,6 +2,7 @@
 import datetime
 import gzip
 import json
+import lzma
 import os
 import pathlib
 import subprocess
@@ -44,6 +45,9 @@ BYTES = "".join(LOG).encode()
     "[pod/idem-5d8f7-x2x/idem] 2026-03-01T14:05:00.123456789Z {}".format, "2026-03-01T14:05:00.1Z stdout F {}".format,
     "Mar 01 14:05:00 host idem[71]: {}".format, lambda text: text.replace("\n", "\033[0m\r\n"), lambda text: text.replace(":201,", ':"201",'),
     lambda text: json.dumps({"_PID": "71", "MESSAGE": text.strip(), "X": [1, {"uri": 2}]}) + "\n",
+    '2026-03-01T14:05:00Z {{app="idem", note="a \\"}}"}}   {}'.format, "2026-03-01T14:05:00Z {{}} {}".format,
+    lambda text: json.dumps({"labels": {"app": "idem"}, "line": text.strip(), "timestamp": "2026-03-01T14:05:00Z"}) + "\n",
+    lambda text: f"EVENTS\t3161\t1772373900000\tecs/idem\t{text.strip()}\t1772373900000\n", lambda text: f"    {json.dumps(text)},\n",
     lambda text: json.dumps({"log": text, "stream": "stdout", "time": "2027-01-01T00:00:00.1Z"}) + "\n"])
 def test_a_collector_changes_nothing(wrap):
     found = report(map(wrap, LOG))
@@ -64,6 +68,62 @@ def test_damage_is_counted_or_named():
     assert (found["lines"]["skipped"], found["requests"]) == (6, 4)
     found = report(gzip.compress("".join(map(line, range(2000))).encode())[:-9000])
     assert 1000 < found["requests"] < 2000 and "truncated" in found["warnings"][0]
+
+
+def decisions(found):
+    return [decision["code"] for decision in found["decisions"]]
+
+
+def test_an_export_may_begin_with_its_newest_line():
+    log = [keyed(status=500), keyed(1, "replayed"), *map(line, range(2, 9000))]
+    assert report(reversed(log)) == report(log) and report(log)["duplicates"]["recovered"] == 1
+
+
+def test_compressed_data_in_the_middle_of_a_pipe_is_named():
+    for packed, command in ((lzma.compress(BYTES), "xz"), (gzip.compress(BYTES), "gzip")):
+        assert "Not ready" in idem("report", input=BYTES + packed, code=1) and f"<({command} -dc FILE)" in idem.said
+
+
+def test_a_log_of_0_4_gets_no_all_clear():
+    assert decisions(report([keyed()])) == ["old-log"]
+    assert decisions(report([keyed(), keyed(3600, key="l:36", warnings="")], "--since", "2026-03-01T15:00:00Z")) == []
+    assert decisions(report([keyed(status=504, seconds=60.06), line(status=413, idempotency="", mode="", code="")])) == ["body-too-large", "timeout", "old-log"]
+
+
+def under(options, second, **members):
+    """The id of the settings is the FNV-1a hash of the options, with 0 as its basis."""
+    number = 0
+    for byte in options.encode():
+        number = (number ^ byte) * 0x100000001b3 % 2**64
+    return keyed(second, **{"settings": f"{number:016x}", "options": f"1/1 {options}", "warnings": "", "key": f"{second}:36", "digest": str(second), **members})
+
+
+@pytest.mark.parametrize("change, expected", [
+    ("set=ttl=7d", ["token-expires"]), ("set=/hooks token=off", ["token-expires"]), ("admin-token-file=t", ["token-expires"]),
+    ("token=keys.json", []), ("set=silence=token-expires", [])])
+def test_a_finding_holds_until_a_setting_changes_that_concerns_it(change, expected):
+    assert decisions(report([under("upstream=u", 0, warnings="token-expires"), under(f"upstream=u&{change}", 1)])) == expected
+
+
+@pytest.mark.parametrize("options, members, expected", [
+    ("listen=2", {}, []), ("listen=2&token=k", {}, ["settings-differ"]), ("listen=1", {"gateway": "b"}, ["stores-differ"]),
+    ("listen=1", {"store": "redis://b"}, ["stores-differ"])])
+def test_gateways_side_by_side_must_agree(options, members, expected):
+    usual = {"store": "lmdb:/keys", "gateway": "a"}
+    first = [under("listen=1", second, **usual) for second in (0, 100)]
+    assert decisions(report(first + [under(options, second, **usual | members) for second in (1, 101)])) == expected
+    assert decisions(report(first + [under(options, second, **usual | members) for second in (95, 200)])) == []
+
+
+def test_damaged_options_make_no_command():
+    for text in (under("upstream=10.0.0.1", 0).replace("10.0.0.1", "[IP]"), under("upstream=u%0Anginx sh", 0), under("x;y=1", 0)):
+        found = report([text])
+        assert decisions(found) == ["options-unknown"] and found["recommendation"]["whole_command"] is None
+
+
+def test_every_warning_of_the_gateway_is_shown():
+    found = report([keyed(warnings="request-signed;label-sensitive;store-too-small;of-a-later-version")])
+    assert decisions(found) == ["request-signed", "store-too-small", "of-a-later-version"] and "label-sensitive" in found["warnings"][0]
 
 
 def test_logs_may_overlap_and_come_in_any_order(tmp_path):
@@ -149,7 +209,7 @@ def test_mistakes_are_refused_with_their_cure(tmp_path):
 
 
 ODD = "<img src=x>&amp;\033[2J\n\u202e\udcff'"
-ODD_LOG = (line(**dict.fromkeys(["agent", "auth", "method", "code"], ODD), uri="/" + ODD) + keyed(cause=ODD)).encode(errors="surrogateescape")
+ODD_LOG = (line(**dict.fromkeys(["agent", "auth", "method", "code", "warnings", "key_header", "label", "client"], ODD), uri="/" + ODD) + keyed(cause=ODD)).encode(errors="surrogateescape")
 
 
 def test_logged_text_stays_text():
@@ -164,6 +224,10 @@ def test_the_page_plots_every_request_and_needs_nothing_else(browser, tmp_path):
     page.write_text(idem("report", "--html", input=ODD_LOG + "".join(map(line, range(90000, 0, -900))).encode()))
     browser.open(page.as_uri())
     assert "<img src=x>&amp;" in browser.text("body") and "--observe off" in browser.text("pre")
+    assert browser.text("h1").startswith("Not ready") and browser.text(".figures").startswith("0 double executions")
+    assert browser.value("[...document.querySelectorAll('figure:first-child text')].filter((_, i) => i % 2 == 0).map((tick) => tick.textContent)") == ["0", "1", "2"]
+    browser.look(375)
+    assert browser.value("document.documentElement.scrollWidth") <= 375
     assert browser.value("document.querySelectorAll('[src], [href], script').length") == 0
     assert browser.value("[...document.querySelectorAll('figure:first-child rect')].reduce((sum, bar) => sum + +bar.textContent.split(' ')[1], 0)") == 102
 

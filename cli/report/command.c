@@ -1,0 +1,195 @@
+/* Makes the recommended command from the user's, the logged options and the rules. */
+#include <ctype.h>
+#include <stdlib.h>
+
+#include "io/text.h"
+#include "report/report.h"
+
+#define STATUS_PORT 8081
+#define NEXT_LINE " \\\n    "
+
+/* The options that only the log has are told by this reason. */
+static const char observed[] = "As observed.";
+
+static bool
+have_same_target(const struct serve_option *one, const struct serve_option *other)
+{
+	struct directive set = serve_parse_directive(one->value),
+			 other_set = serve_parse_directive(other->value);
+
+	if (strncmp(one->name, "store", 5) == 0)
+		return strncmp(other->name, "store", 5) == 0;
+	if (!is(one->name, other->name))
+		return false;
+	if (is(one->name, "guard") || is(one->value, other->value))
+		return is(one->value, other->value);
+	if (!is(one->name, "set") && !is(one->name, "contract"))
+		return true;
+	return set.level == other_set.level && set.path_len == other_set.path_len &&
+	       strncmp(set.path, other_set.path, set.path_len) == 0 &&
+	       (is(one->name, "contract") || serve_set_the_same(&set, &other_set) ||
+	        (option_is_withheld(other) && is(set.name, other_set.name)));
+}
+
+void
+report_gather_options(struct report *report)
+{
+	struct options *options = &report->options;
+	const char *level;
+
+	options_read_command(options, &report->given);
+	for (const struct serve_option *logged = report->history.newest->options.first; logged != NULL;
+	     logged = logged->next) {
+		const struct serve_option *given = options->first;
+
+		while (given != NULL && given->reason == NULL && !have_same_target(given, logged))
+			given = given->next;
+		if (given == NULL || given->reason != NULL)
+			options_add(options, logged->name, logged->value)->reason = observed;
+	}
+	level = options_find(options, "defaults");
+	if (level == NULL || !idem_level_parse(level, &report->level))
+		report->level = report->history.newest->level;
+}
+
+/* Returns a --set of the user's without "observe", or NULL if a rule replaces it. */
+static const char *
+keep_set(struct report *report, const char *text)
+{
+	struct directive own = serve_parse_directive(text);
+
+	for (size_t i = 0; i < report->sets.count; i++) {
+		struct directive rule = serve_parse_directive(report->sets.all[i]);
+
+		if (is(own.name, rule.name) && own.path_len == rule.path_len &&
+		    strncmp(own.path, rule.path, own.path_len) == 0) {
+			const char *warning = pool_printf("Your --set '%s' is replaced by '%s'.", text,
+			                                  report->sets.all[i]);
+
+			if (!is(own.value, rule.value) && !words_have(&report->warnings, warning))
+				ADD(&report->warnings, "%s", warning);
+			return NULL;
+		}
+	}
+	return is(own.name, "idempotency") && is(own.value, "keys observe")
+	               ? pool_copy(text, strlen(text) - strlen(" observe"))
+	               : text;
+}
+
+static const char *
+choose_status_address(const struct options *options)
+{
+	for (int port = STATUS_PORT;; port++) {
+		const char *number = pool_printf("%d", port);
+		const struct serve_option *user = options->first;
+
+		while (user != NULL && strstr(user->value, number) == NULL)
+			user = user->next;
+		if (user == NULL)
+			return pool_printf("127.0.0.1:%s", number);
+	}
+}
+
+static struct options
+keep_options(struct report *report)
+{
+	struct options kept = {0};
+
+	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next) {
+		const char *value = is(each->name, "set") ? keep_set(report, each->value) : each->value;
+
+		if (value != NULL && !is(each->name, "observe"))
+			options_add(&kept, each->name, value)->reason = each->reason;
+	}
+	if (options_find(&kept, "log-format") == NULL)
+		options_add(&kept, "log-format", "json")->reason = "The log that \"idem report\" reads.";
+	if (options_find(&kept, "status") == NULL)
+		options_add(&kept, "status", choose_status_address(&kept))->reason =
+			"The status page and the metrics, for this machine only.";
+	return kept;
+}
+
+/* A value that is withheld comes from a variable, without which the shell refuses the command. */
+static const char *
+write_flag(struct report *report, const struct serve_option *option, unsigned *withheld_sets)
+{
+	int known_len = (int)(strlen(option->value) - strlen(WITHHELD));
+	char *variable;
+
+	if (!option_is_withheld(option))
+		return option_as_flag(option);
+	variable = is(option->name, "set") ? pool_printf("VALUE_%u", ++*withheld_sets)
+	                                   : pool_printf("IDEM_SERVE_%s", option->name);
+	for (char *p = variable; *p != '\0'; p++)
+		*p = (char)(*p == '-' ? '_' : toupper((uint8_t)*p));
+	ADD(&report->warnings,
+	    "The log leaves out the value of %s, which may be secret. Put it into the variable %s before you "
+	    "run the command.",
+	    option_as_flag(option), variable);
+	return pool_printf("--%s %s\"${%s:?}\"", option->name,
+	                   known_len > 0 ? shell_word(pool_copy(option->value, (size_t)known_len)) : "",
+	                   variable);
+}
+
+static void
+append(char **command, const char *before, const char *text)
+{
+	if (!set_text(command, "%s%s%s", *command != NULL ? *command : " ", before, text))
+		exit_without_memory();
+}
+
+static void
+append_given(struct report *report, char **command)
+{
+	const struct words *given = &report->given;
+
+	for (size_t i = 0; i < given->count; i++) {
+		const char *word = given->all[i], *next = i + 1 < given->count ? given->all[i + 1] : "",
+			   *set = NULL;
+
+		if (is(word, "--observe"))
+			i += is(next, "on") || is(next, "off");
+		else if (is(word, "--set") && !is(next, ""))
+			set = keep_set(report, given->all[++i]);
+		else if (strncmp(word, "--set=", 6) == 0)
+			set = keep_set(report, word + 6);
+		else if (strncmp(word, "--observe=", 10) != 0)
+			append(command, " ", shell_word(word));
+		if (set != NULL)
+			append(command, " --set ", shell_word(set));
+	}
+}
+
+static char *
+append_rules(const struct report *report, char *command)
+{
+	append(&command, command != NULL && strchr(command, '\n') != NULL ? NEXT_LINE : " ", "--observe off");
+	for (size_t i = 0; i < report->sets.count; i++)
+		append(&command, NEXT_LINE "--set ", shell_word(report->sets.all[i]));
+	return command;
+}
+
+void
+report_write_commands(struct report *report)
+{
+	bool is_given = report->given.count > 0;
+	/* The logged options would override what the user has changed in that file. */
+	bool has_file = options_find(&report->options, "config") != NULL;
+	unsigned withheld_sets = 0;
+	char *whole = NULL;
+
+	if (is_given)
+		append_given(report, &whole);
+	else if (report->options.first != NULL)
+		append(&whole, " ", "idem serve");
+	if (has_file)
+		ADD(&report->warnings, "The report does not read your --config file. Without \"-- COMMAND\", "
+		                       "it prints every option that was observed.");
+	report->options = keep_options(report);
+	for (const struct serve_option *each = report->options.first;
+	     whole != NULL && !has_file && each != NULL; each = each->next)
+		if (!is_given || each->reason == observed)
+			append(&whole, NEXT_LINE, write_flag(report, each, &withheld_sets));
+	report->whole_command = whole != NULL ? append_rules(report, whole) : NULL;
+	report->command = is_given ? report->whole_command : append_rules(report, NULL);
+}

@@ -1,0 +1,517 @@
+/* Words the findings as decisions, each with the options that would settle it. */
+#include <idem/judge.h>
+
+#include "base/bytes.h"
+#include "report/report.h"
+#include "warnings/catalog.h"
+
+#define EXAMPLES_PER_DECISION 3
+#define NAMES_SHOWN 5
+
+/* The findings of one topic that still hold. */
+struct summary {
+	const struct finding *findings;
+	uint64_t count, largest;
+	const char *requests, *subjects; /* "3 requests", and "a, b and 7 more" */
+};
+
+struct decision *
+report_add_decision(struct report *report, const char *code, const char *title, const char *text)
+{
+	struct decision **end = &report->decisions;
+
+	while (*end != NULL)
+		end = &(*end)->next;
+	*end = pool_alloc(sizeof **end);
+	**end = (struct decision){.code = code, .title = title, .text = text};
+	return *end;
+}
+
+static struct decision *
+find_decision(const struct report *report, const char *code)
+{
+	struct decision *each = report->decisions;
+
+	while (each != NULL && !is(each->code, code))
+		each = each->next;
+	return each;
+}
+
+static struct decision *
+suggest(struct decision *decision, const char *name, const char *value)
+{
+	if (!options_have(&decision->options, &(struct serve_option){.name = name, .value = value}))
+		(void)options_add(&decision->options, name, value);
+	return decision;
+}
+
+/*
+ * A scope with a tenant is never empty, so anonymous callers would share it, unless a token or whoami keeps
+ * them out.  Otherwise a namespace parts the tenants' keys just as well.
+ */
+static struct decision *
+suggest_parting(const struct report *report, struct decision *decision, const char *tenant)
+{
+	const char *scope = options_find(&report->options, "scope");
+	bool has_token = options_find(&report->options, "token") != NULL,
+	     has_whoami = options_find(&report->options, "whoami") != NULL;
+
+	if (scope == NULL && has_token != has_whoami &&
+	    options_find(&report->options, "fallback_scope") == NULL)
+		return suggest(decision, "scope",
+		               pool_printf("%s $idempotency_%s", tenant, has_token ? "caller" : "user"));
+	decision->text = pool_printf(
+		"%s Add %s to the scope, in a map that stays empty for anonymous callers (docs/callers.md).",
+		decision->text, tenant);
+	if (report->options.first == NULL || options_find(&report->options, "namespace") != NULL ||
+	    options_find(&report->options, "contract") != NULL || report->counts[GUARDED] > 0)
+		return decision;
+	decision->text = pool_printf("%s A namespace does the same without a map.", decision->text);
+	return suggest(decision, "set", pool_printf("namespace=%s", tenant));
+}
+
+static bool
+is_silenced(const struct report *report, const char *code)
+{
+	const char *codes = options_find(&report->options, "silence");
+
+	return codes != NULL && strstr(codes, code) != NULL;
+}
+
+static struct decision *
+judge_tenants(struct report *report, const struct summary *found)
+{
+	if (is_silenced(report, "host-ignored"))
+		return NULL;
+	return suggest_parting(
+		report,
+		report_add_decision(
+			report, "host-ignored", "Tell tenants apart",
+			pool_printf("%s had the caller and the key of another host's request. The hosts are "
+	                            "%s. If these are tenants, it was no retry, and a guard would %s. If "
+	                            "they are names of one site, silence host-ignored instead.",
+	                            found->requests, found->subjects,
+	                            report->level >= IDEM_LEVEL_0_5 ? "refuse it"
+	                                                            : "give it the other tenant's response")),
+		report->forwarded_hosts ? "$http_x_forwarded_host" : "$host");
+}
+
+static const char *
+describe_renewal(const struct report *report)
+{
+	return report->level >= IDEM_LEVEL_0_5 ? "A guard refuses such a retry if its key is a random UUID, "
+	                                         "and otherwise executes it again."
+	                                       : "A guard executes such a retry again.";
+}
+
+static struct decision *
+judge_jwts(struct report *report, const struct summary *found)
+{
+	(void)found;
+	if (is_silenced(report, "token-expires"))
+		return NULL;
+	return suggest(
+		report_add_decision(
+			report, "token-expires", "Name callers by their token's subject",
+			pool_printf(
+				"Clients renew their JWTs, so a retry with a new token looks like another "
+				"caller. %s So %s is needed, with the URL of your issuer's keys. A scope of "
+				"your own must then use $idempotency_caller instead of the token.",
+				describe_renewal(report),
+				report->for_nginx ? "idempotency_token" : "--token")),
+		"token",
+		report->for_nginx ? "JWKS_FILE issuer=ISSUER audience=AUDIENCE"
+				  : "JWKS_URL issuer=ISSUER audience=AUDIENCE");
+}
+
+static struct decision *
+judge_credentials(struct report *report, const struct summary *found)
+{
+	if (is_silenced(report, "caller-changed"))
+		return NULL;
+	return suggest(
+		report_add_decision(
+			report, "caller-changed", "Name callers by their account",
+			pool_printf("%s repeated a key with a new credential, and so as another caller. %s "
+	                            "Let Idem ask your API's route for the current user who is calling. If "
+	                            "these really were different callers, silence caller-changed instead.",
+	                            found->requests, describe_renewal(report))),
+		"whoami", "/PATH/OF/CURRENT/USER /id");
+}
+
+/* Returns false for a code that this version does not know. */
+static bool
+word_warning(const char *code, const char *subject, const char **ret_text)
+{
+	/* The log lacks the figures and names that the gateway puts into these. */
+	static const char *const own[IDEM_WARN_COUNT] = {
+		[IDEM_WARN_STORE_TOO_SMALL] = "The store is too small for this traffic, and a full store "
+					      "refuses new keys. Enlarge it, or lower the ttl.",
+		[IDEM_WARN_STORE_FILLING] = "The store is filling up, and a full store refuses new keys. "
+					    "Enlarge it, or lower the ttl.",
+		[IDEM_WARN_KEY_UNREADABLE] =
+			"Requests pass unguarded, because their key cannot be read. The error log says why.",
+		[IDEM_WARN_WHOAMI_GUEST] = "Whoami names a caller who may be a guest, so guests can get each "
+					   "other's responses. Use a member that guests lack.",
+	};
+	struct idem_warning_set set = {0};
+	struct idem_wording wording;
+	enum idem_warning kind = 0;
+
+	if (!idem_warning_set_add(&set, IDEM_HOST_MODULE, idem_bytes_of(code)))
+		return false;
+	while (!set.has[kind])
+		kind++;
+	*ret_text = own[kind];
+	if (kind >= IDEM_WARN_ROUTE_COUNT)
+		return own[kind] != NULL;
+	idem_warning_word(kind, IDEM_HOST_MODULE, idem_bytes_of(subject), (struct idem_bytes){0}, &wording);
+	*ret_text =
+		pool_printf("%s%s. To cure it, %s.", is(wording.lead, "") ? "It found that " : wording.lead,
+	                    wording.cause, wording.cure);
+	return true;
+}
+
+static void
+judge_warning(struct report *report, const char *code, const char *subject, const char *path)
+{
+	const char *text;
+	struct decision *decision;
+
+	if (is(code, "token-expires")) {
+		(void)judge_jwts(report, NULL);
+		return;
+	}
+	if (is(code, "header-ignored") || is(code, "claim-ignored")) {
+		bool is_claim = is(code, "claim-ignored");
+
+		decision = report_add_decision(
+			report, code, "Tell tenants apart",
+			pool_printf("One caller has sent two values of the %s \"%s\". If these are tenants "
+		                    "with equal keys, a guard gives one the other's response, and this "
+		                    "report counts that as a duplicate. If not, silence %s instead.",
+		                    is_claim ? "JWT claim" : "header", subject, code));
+		if (is_claim)
+			(void)suggest(decision, "set",
+			              pool_printf("token_claim=$tenant %s optional", subject));
+		(void)suggest_parting(report, decision, is_claim ? "$tenant" : header_variable(subject));
+		return;
+	}
+	if (!word_warning(code, subject, &text))
+		text = "Its error log has the cause and the cure.";
+	/* These cause neither a second execution nor a leak, once the guard is on. */
+	if (is(code, "label-sensitive") || is(code, "cors-missing") || is(code, "settings-changed"))
+		ADD(&report->warnings, "The gateway warned of %s on %s*. %s", code, path, text);
+	else
+		(void)report_add_decision(
+			report, code, pool_printf("Act on the gateway's warning %s", code),
+			pool_printf("This is about %s*. %s If it does no harm there, silence %s.", path, text,
+		                    code));
+}
+
+static struct decision *
+judge_warnings(struct report *report, const struct summary *found)
+{
+	/* The report has more to say about missing keys.  Observing again is meant to change the settings. */
+	struct words judged = {0};
+
+	ADD(&judged, "key-not-found");
+	if (report->counts[GUARDED] == 0)
+		ADD(&judged, "settings-changed");
+	if (report->findings[JWT_RENEWED] != NULL)
+		ADD(&judged, "caller-changed");
+	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
+		size_t len = strcspn(each->subject, "=");
+		const char *code = pool_copy(each->subject, len);
+
+		if (words_have(&judged, code) || is_silenced(report, code) ||
+		    find_decision(report, code) != NULL)
+			continue;
+		ADD(&judged, "%s", code);
+		judge_warning(report, code, each->subject + len + (each->subject[len] == '='), each->path);
+	}
+	words_free(&judged);
+	return NULL;
+}
+
+/* Returns the statuses that release a key now, and those that retries have overcome on this path. */
+static const char *
+list_retryable(const struct report *report, const struct finding *findings, const char *path)
+{
+	const struct idem_statuses *usual = &idem_judge_rules_default.not_executed;
+	const char *own = options_find(&report->options, "retryable"),
+		   *list = own != NULL && !is(own, "none") ? pool_printf(" %s", own) : "";
+
+	for (size_t i = 0; own == NULL && i < usual->count; i++)
+		list = pool_printf("%s %u", list, usual->entries[i]);
+	for (const struct finding *each = findings; each != NULL; each = each->next)
+		if (is(each->path, path) && strstr(list, each->subject) == NULL)
+			list = pool_printf(" %s%s", each->subject, list);
+	return list + 1;
+}
+
+static struct decision *
+judge_errors(struct report *report, const struct summary *found)
+{
+	struct decision *decision;
+
+	if (is_silenced(report, "errors-replayed"))
+		return NULL;
+	decision = report_add_decision(
+		report, "errors-replayed", pool_printf("Decide whether a %s has an effect", found->subjects),
+		pool_printf("%s succeeded as the retry of a %s. A guard records that error, so these clients "
+	                    "will get the %s again. If it can follow an effect, that is right: silence "
+	                    "errors-replayed. If it never does, let the API send \"Idempotency-Outcome: "
+	                    "not-executed\" with it, or add it to the statuses that release a key. With such "
+	                    "a list, Retry-After no longer releases a 503.",
+	                    found->requests, found->subjects, found->subjects));
+	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
+		(void)suggest(decision, "set",
+		              pool_printf("%s retryable=%s", each->path,
+		                          list_retryable(report, found->findings, each->path)));
+		if (report->level < IDEM_LEVEL_0_5)
+			(void)suggest(decision, "set",
+			              pool_printf("%s status_lists=independent", each->path));
+	}
+	return decision;
+}
+
+static struct decision *
+judge_blocked_retries(struct report *report, const struct summary *found)
+{
+	return report_add_decision(
+		report, "retries-blocked", "Decide what a retry gets if there is no response to replay",
+		pool_printf("%s would get %s.%s%s", found->requests, found->subjects,
+	                    strstr(found->subjects, "not-kept") != NULL
+	                            ? " Raise max_response= to keep larger responses."
+	                            : "",
+	                    strstr(found->subjects, "unknown") != NULL
+	                            ? " A key in doubt stays blocked until somebody resolves it. Let Idem "
+	                              "ask your API with in_doubt=ask=URI, or choose to resolve such keys by "
+	                              "hand with in_doubt=reject (docs/admin.md)."
+	                            : ""));
+}
+
+static struct decision *
+judge_missed(struct report *report, const struct summary *found)
+{
+	return report_add_decision(report, "duplicates-missed", "Find out why retries were not recognized",
+	                           pool_printf("%s repeated a key unnoticed, so a guard would execute these "
+	                                       "again. Check that --guard and methods= cover them, and that "
+	                                       "all gateways share one store that keeps its keys.",
+	                                       found->requests));
+}
+
+static struct decision *
+judge_bodies(struct report *report, const struct summary *found)
+{
+	uint64_t megabytes = (found->largest >> 20) + 1;
+
+	return suggest(report_add_decision(
+			       report, "body-too-large", "Allow larger bodies",
+			       pool_printf("The gateway itself refused %s with 413.%s", found->requests,
+	                                   found->largest > 0 ? pool_printf(" The largest body had %s.",
+	                                                                    count_of(found->largest, "byte"))
+	                                                      : "")),
+	               "set",
+	               pool_printf("server client_max_body_size=%" PRIu64 "m",
+	                           found->largest > 0 ? 2 * megabytes : 1024));
+}
+
+static struct decision *
+judge_headers(struct report *report, const struct summary *found)
+{
+	return suggest(report_add_decision(
+			       report, "header-too-large", "Allow longer headers",
+			       pool_printf("The gateway itself refused %s because of a long URI or header.",
+	                                   found->requests)),
+	               "set", "server large_client_header_buffers=4 128k");
+}
+
+static struct decision *
+judge_timeouts(struct report *report, const struct summary *found)
+{
+	return suggest(report_add_decision(
+			       report, "timeout", "Wait longer for the API",
+			       pool_printf("The gateway itself ended %s with 504, because the API was silent "
+	                                   "for too long. Allow more time than your slowest request takes.",
+	                                   found->requests)),
+	               "upstream-timeout", pool_printf("%" PRIu64 "m", 5 * (found->largest / 150 + 1)));
+}
+
+static struct decision *
+judge_http2(struct report *report, const struct summary *found)
+{
+	const char *upstream = options_find(&report->options, "upstream");
+	struct decision *decision = report_add_decision(
+		report, "grpc", "Serve gRPC clients",
+		pool_printf("The gateway itself failed %s in gRPC or cleartext HTTP/2, which it speaks only "
+	                    "%s. If the API has other clients too, give gRPC a gateway of its own.",
+	                    found->requests,
+	                    report->for_nginx ? "with grpc_pass" : "with a grpc:// or grpcs:// upstream"));
+
+	return !report->for_nginx && upstream != NULL && strncmp(upstream, "http", 4) == 0
+	               ? suggest(decision, "upstream", pool_printf("grpc%s", upstream + 4))
+	               : decision;
+}
+
+static struct decision *
+judge_malformed(struct report *report, const struct summary *found)
+{
+	ADD(&report->warnings, "The gateway itself refused %s as malformed or incomplete, with 400.",
+	    found->requests);
+	for (const struct finding *each = found->findings; each != NULL; each = each->next)
+		examples_join(&report->refused, &each->examples, EXAMPLES_PER_DECISION);
+	return NULL;
+}
+
+static struct decision *
+judge_missing_responses(struct report *report, const struct summary *found)
+{
+	ADD(&report->warnings, "%s got no valid response from the API. The gateway's error log says why.",
+	    found->requests);
+	return NULL;
+}
+
+static struct decision *
+judge_key_headers(struct report *report, const struct summary *found)
+{
+	const char *key = options_find(&report->options, "key");
+	size_t added = 0;
+
+	if (is_silenced(report, "key-not-found"))
+		return NULL;
+	key = pool_printf("key=%s ", key != NULL ? key : "$http_idempotency_key");
+	for (const struct finding *each = found->findings; each != NULL && added < NAMES_SHOWN;
+	     each = each->next) {
+		const char *variable = pool_printf("%s ", header_variable(each->subject));
+
+		if (strstr(key, variable) == NULL) {
+			key = pool_printf("%sor %s", key, variable);
+			added++;
+		}
+	}
+	return suggest(
+		report_add_decision(report, "key-not-found", "Read the key from another header",
+	                            pool_printf("%s had no key, but the header %s. If a retry repeats its "
+	                                        "value, take it as the key. If not, silence key-not-found.",
+	                                        found->requests, found->subjects)),
+		"set", pool_copy(key, strlen(key) - 1));
+}
+
+static struct decision *
+judge_contracts(struct report *report, const struct summary *found)
+{
+	struct decision *decision;
+
+	if (is_silenced(report, "key-not-found"))
+		return NULL;
+	decision =
+		report_add_decision(report, "contract", "Select the contract of these senders",
+	                            pool_printf("%s had the headers of %s. Without that contract, repeated "
+	                                        "deliveries are executed again (docs/contracts.md).",
+	                                        found->requests, found->subjects));
+	for (const struct finding *each = found->findings; each != NULL; each = each->next)
+		(void)suggest(decision, "contract", pool_printf("%s %s", each->path, each->subject));
+	return decision;
+}
+
+#define CALLER_CURES "scope token whoami"
+#define TENANT_CURES "scope namespace"
+
+static const struct {
+	struct decision *(*judge)(struct report *report, const struct summary *found);
+	const char *cures; /* see settings_changed() */
+} topics[TOPICS] = {
+	[TENANTS] = {judge_tenants, TENANT_CURES},
+	[JWT_RENEWED] = {judge_jwts, CALLER_CURES},
+	[CREDENTIAL_RENEWED] = {judge_credentials, CALLER_CURES},
+	[GATEWAY_WARNING] = {judge_warnings, CALLER_CURES},
+	[ERROR_RETRIED] = {judge_errors, "outcome retryable correctable"},
+	[RETRY_BLOCKED] = {judge_blocked_retries, "max_response"},
+	[DUPLICATE_MISSED] = {judge_missed, "guard methods store ttl defaults"},
+	[BODY_TOO_LARGE] = {judge_bodies, "client_max_body_size"},
+	[HEADER_TOO_LARGE] = {judge_headers, "header_buffers"},
+	[TIMEOUT] = {judge_timeouts, "upstream-timeout read_timeout"},
+	[HTTP2] = {judge_http2, "upstream$"},
+	[MALFORMED] = {judge_malformed, ""},
+	[NO_RESPONSE] = {judge_missing_responses, ""},
+	[OTHER_KEY] = {judge_key_headers, "idempotency_key$ contract"},
+	[OTHER_CONTRACT] = {judge_contracts, "idempotency_key$ contract"},
+};
+
+static const char *
+find_cures(enum topic topic, const char *subject)
+{
+	static const struct {
+		const char *part_of_code, *cures;
+	} warnings[] = {{"-ignored", TENANT_CURES},
+	                {"store-", "store ttl"},
+	                {"session-", "defaults session hide_header"},
+	                {"label-", "label"},
+	                {"upload-", "request_buffering"},
+	                {"body-varies", "fingerprint"},
+	                {"key-", "idempotency_key$"},
+	                {"-recorded", "outcome unknown fingerprint"},
+	                {"proxy-", "outcome unknown"},
+	                {"errors-", "outcome retryable"}};
+
+	for (size_t i = 0; topic == GATEWAY_WARNING && i < sizeof warnings / sizeof *warnings; i++)
+		if (strstr(subject, warnings[i].part_of_code) != NULL)
+			return warnings[i].cures;
+	return is(subject, "outcome-unknown") ? "in_doubt" : topics[topic].cures;
+}
+
+/* Also drops the findings that no longer hold. */
+static struct summary
+summarize(struct report *report, enum topic topic)
+{
+	struct summary found = {.subjects = ""};
+	struct words subjects = {0};
+
+	for (struct finding **link = &report->findings[topic], *each; (each = *link) != NULL;) {
+		bool outdated =
+			settings_changed(each->settings, each->path, find_cures(topic, each->subject));
+
+		if (outdated || (is(each->subject, "outcome-unknown") &&
+		                 options_find(&report->options, "in_doubt") != NULL)) {
+			report->outdated += outdated;
+			*link = each->next;
+			continue;
+		}
+		link = &each->next;
+		found.count += each->count;
+		found.largest = each->largest > found.largest ? each->largest : found.largest;
+		if (!words_have(&subjects, each->subject))
+			ADD(&subjects, "%s", each->subject);
+	}
+	for (size_t i = 0; i < subjects.count && i < NAMES_SHOWN; i++)
+		found.subjects = pool_printf("%s%s%s", found.subjects,
+		                             i == 0                   ? ""
+		                             : i + 1 < subjects.count ? ", "
+		                             : topic == TENANTS       ? " and "
+		                                                      : " or ",
+		                             subjects.all[i]);
+	if (subjects.count > NAMES_SHOWN)
+		found.subjects = pool_printf("%s and %zu more", found.subjects, subjects.count - NAMES_SHOWN);
+	words_free(&subjects);
+	found.findings = report->findings[topic];
+	found.requests = count_of(found.count, "request");
+	return found;
+}
+
+void
+report_judge_findings(struct report *report)
+{
+	for (enum topic topic = 0; topic < TOPICS; topic++) {
+		struct summary found = summarize(report, topic);
+		struct decision *decision =
+			found.findings != NULL ? topics[topic].judge(report, &found) : NULL;
+
+		if (topic >= BODY_TOO_LARGE && topic <= MALFORMED)
+			report->failures += found.count;
+		for (const struct finding *each = found.findings; decision != NULL && each != NULL;
+		     each = each->next)
+			examples_join(&decision->examples, &each->examples, EXAMPLES_PER_DECISION);
+	}
+}

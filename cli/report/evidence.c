@@ -1,0 +1,171 @@
+/* Finds the reasons why these logs cannot vouch for the recommendation. */
+#include "report/report.h"
+
+/* With more than one outage in so many requests with a key, too little was observed. */
+#define OUTAGE_SHARE 100
+
+static void
+judge_files(struct report *report)
+{
+	for (size_t i = 0; i < report->unread.count; i++)
+		(void)report_add_decision(report, "unread", "A file was not read",
+		                          pool_printf("%s.", report->unread.all[i]));
+	if (report->lacking_warnings > 0)
+		(void)report_add_decision(
+			report, "old-log", "Observe with this version's log format",
+			pool_printf("The format of %s lacks the hosts and the gateway's warnings, so "
+		                    "expiring tokens and tenants with equal keys go unnoticed. Upgrade the "
+		                    "gateway, or take the log_format of docs/operate.md. Then leave the "
+		                    "older lines out with --since.",
+		                    count_of(report->lacking_warnings, "line")));
+}
+
+/* Returns " WORD --a 1 --b 2", or nothing. */
+static const char *
+list_options(const char *word, const struct options *options)
+{
+	const char *text = "";
+
+	for (const struct serve_option *each = options->first; each != NULL && strlen(text) < 400;
+	     each = each->next)
+		if (option_affects_requests(each))
+			text = pool_printf("%s %s", text, option_as_flag(each));
+	return is(text, "") ? "" : pool_printf(" %s%s", word, text);
+}
+
+static void
+judge_settings(struct report *report)
+{
+	const struct settings *newest = report->history.newest;
+
+	for (size_t i = 0; i < report->history.settings.count; i++) {
+		const struct settings *other = report->history.settings.rows[i]->data;
+		const char *with = list_options("with", &other->removed),
+			   *without = list_options(is(with, "") ? "without" : "and without", &other->added);
+		const char *text = pool_printf("Until %s, a gateway wrote %s%s%s.", date_of(other->span.last),
+		                               count_of(other->span.lines, "line"), with, without);
+
+		if (is(with, "") && is(without, ""))
+			continue;
+		if (spans_overlap(&other->span, &newest->span))
+			(void)report_add_decision(
+				report, "settings-differ", "Give all gateways the same settings",
+				pool_printf("%s The newest settings were in use then too. If these gateways "
+			                    "serve different APIs, report on each log by itself. If that is "
+			                    "over, leave it out with --since.",
+			                    text));
+		else
+			ADD(&report->warnings, "%s The recommendation starts from the newest settings.",
+			    text);
+	}
+	if (report->outdated > 0)
+		ADD(&report->warnings,
+		    "The verdict leaves out %s that later settings may have cured. The newest settings have "
+		    "served %s.",
+		    count_of(report->outdated, "finding"), count_of(newest->span.lines, "request"));
+}
+
+static const char *
+name_store(const struct row *row)
+{
+	return is(row->names[1], "") ? row->names[0] : pool_printf("%s on %s", row->names[0], row->names[1]);
+}
+
+/* Only a store that is still in use counts, so that moving to a shared one settles it. */
+static void
+judge_stores(struct report *report)
+{
+	const struct table *stores = &report->history.stores;
+
+	for (size_t i = 0; i < stores->count; i++) {
+		const struct row *one = stores->rows[i], *rival = NULL;
+		const struct span *span = one->data;
+		bool replaced = false;
+
+		for (size_t j = 0; j < stores->count && !replaced; j++) {
+			const struct row *other = stores->rows[j];
+
+			if (other == one || !is(other->names[2], one->names[2]))
+				continue;
+			replaced = ((const struct span *)other->data)->last > span->last;
+			rival = spans_overlap(span, other->data) ? other : rival;
+		}
+		if (!replaced && rival != NULL) {
+			(void)report_add_decision(
+				report, "stores-differ", "Give all gateways one store",
+				pool_printf("%s* was served with both %s and %s, so a retry that reaches the "
+			                    "other store is executed again. Use one Redis or PostgreSQL. If "
+			                    "these are different APIs, report on each log by itself.",
+			                    one->names[2], name_store(one), name_store(rival)));
+			return;
+		}
+	}
+}
+
+/* Who the caller is decides what a guard leaks or repeats. */
+static void
+judge_command(struct report *report)
+{
+	static const char *const names[] = {"scope", "token", "whoami", "defaults"};
+	const struct settings *newest = report->history.newest;
+
+	if (newest->options.first == NULL && !is(newest->id, ""))
+		(void)report_add_decision(
+			report, "options-unknown", "Pass more of the log",
+			"These lines lack the gateway's options, or a collector has changed them. The "
+			"gateway adds them to one line of each second, so do not filter the log.");
+	for (size_t i = 0; newest->options.first != NULL && i < sizeof names / sizeof *names; i++) {
+		const char *logged = options_find(&newest->options, names[i]),
+			   *given = options_find(&report->options, names[i]);
+
+		if (given != NULL && (logged == NULL || (!is(given, logged) && !is(logged, WITHHELD))))
+			(void)report_add_decision(
+				report, "not-observed", pool_printf("Observe with this --%s first", names[i]),
+				pool_printf("Your command has --%s %s, but the gateway did not. So the log "
+			                    "cannot show whom that would refuse.",
+			                    names[i], shell_word(given)));
+	}
+}
+
+static void
+judge_traffic(struct report *report)
+{
+	const uint64_t *counts = report->counts;
+
+	if (counts[OBSERVED] + counts[GUARDED] == 0)
+		(void)report_add_decision(
+			report, "no-traffic", "Observe some traffic",
+			"No request was observed or guarded. Check --guard, or observe for longer.");
+	else if (counts[WITH_KEY] == 0 && report->findings[OTHER_KEY] == NULL &&
+	         report->findings[OTHER_CONTRACT] == NULL)
+		report_add_decision(report, "no-keys", "Have your clients send keys",
+		                    "No request had a key, so a guard would prevent nothing. A client makes "
+		                    "one key for each operation, before its retry loop, and sends it with "
+		                    "every try (docs/clients.md).")
+			->sample = "const key = crypto.randomUUID();    // JavaScript\n"
+				   "await fetch(url, { method: \"POST\", headers: { \"Idempotency-Key\": key "
+				   "}, body });\n"
+				   "\n"
+				   "key = str(uuid.uuid4())             # Python\n"
+				   "requests.post(url, headers={\"Idempotency-Key\": key}, json=body)\n";
+	else if (report->outages * OUTAGE_SHARE > counts[WITH_KEY])
+		(void)report_add_decision(report, "outages", "Repair the store, whoami or the token's keys",
+		                          pool_printf("One of them failed for %s, which a guard would have "
+		                                      "refused with 503. The gateway's error log says why. "
+		                                      "After the repair, leave these lines out with --since.",
+		                                      count_of(report->outages, "request")));
+	if (report->keys_guarded == 0 && report->decisions == NULL)
+		(void)report_add_decision(report, "guards-nothing", "Guard the requests that have keys",
+		                          "No request with a key came for a guarded path and method. Observe "
+		                          "again with a --guard or --set methods= for them.");
+}
+
+void
+report_judge_evidence(struct report *report)
+{
+	judge_files(report);
+	judge_settings(report);
+	judge_stores(report);
+	judge_command(report);
+	judge_traffic(report);
+}

@@ -1,0 +1,32 @@
+/* Writes headings, paragraphs and tables to stdout, as text or as HTML.  All texts are escaped. */
+#ifndef IDEM_CLI_REPORT_LAYOUT_H
+#define IDEM_CLI_REPORT_LAYOUT_H
+
+#include <stdbool.h>
+#include <stdio.h>
+
+#define COLUMNS_MAX 12
+
+struct grid {
+	const char *(
+		*cells)[COLUMNS_MAX]; /* the first row has the headings; a column without one is left out */
+	size_t rows;
+	size_t first_number; /* the columns from here on are aligned to the right */
+};
+
+extern bool layout_is_html;
+
+/* Writes one of the two as it is. */
+void put_markup(const char *for_page, const char *for_text);
+void put_text(const char *text);
+void put_heading(const char *text);
+/* bullet begins the first line of a text. */
+void put_paragraph(const char *bullet, const char *text);
+/* Each line of a text is indented. */
+void put_code(const char *indent, const char *lines);
+void put_grid(const char *indent, const struct grid *grid);
+
+/* Writes plain text in lines of limited width, which begin with first and then with later. */
+void put_wrapped(FILE *out, const char *first, const char *later, const char *text);
+
+#endif

@@ -1,0 +1,164 @@
+/* The settings and the stores under which the lines were written. */
+#define _GNU_SOURCE /* memmem() */
+#include "report/settings.h"
+
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "check/pool.h"
+
+#define PIECES_MAX 1024
+
+static void
+extend(struct span *span, uint32_t second)
+{
+	if (span->lines++ == 0 || second < span->first)
+		span->first = second;
+	if (second > span->last)
+		span->last = second;
+}
+
+/* The id is a hash of the text, so a piece that a collector has changed is noticed. */
+static void
+join_pieces(struct settings *settings)
+{
+	size_t len = 0;
+	char *text, *end;
+
+	for (size_t i = 0; i < settings->piece_count; i++)
+		len += strlen(settings->pieces[i]);
+	text = end = pool_alloc(len + 1);
+	for (size_t i = 0; i < settings->piece_count; i++)
+		end = stpcpy(end, settings->pieces[i]);
+	if (idem_bytes_mix(0, idem_bytes_of(text)) != strtoull(settings->id, NULL, 16) ||
+	    !options_read_logged(&settings->options, text))
+		settings->options = (struct options){0};
+}
+
+/* Reads "2/3 TEXT".  The same options come in one piece if they are logged to a file. */
+static void
+take_piece(struct settings *settings, const char *piece)
+{
+	char *end;
+	size_t number = strtoul(piece, &end, 10), count = *end == '/' ? strtoul(end + 1, &end, 10) : 0;
+
+	if (*end != ' ' || number == 0 || number > count || count > PIECES_MAX)
+		return;
+	if (settings->pieces == NULL || (count == 1 && settings->piece_count > 1)) {
+		settings->pieces = pool_alloc(count * sizeof *settings->pieces);
+		settings->piece_count = count;
+		settings->pieces_seen = 0;
+	}
+	if (count != settings->piece_count || settings->pieces[number - 1] != NULL)
+		return;
+	settings->pieces[number - 1] = pool_printf("%s", end + 1);
+	if (++settings->pieces_seen == count)
+		join_pieces(settings);
+}
+
+/* A directory belongs to a machine, and memory to one gateway there. */
+static void
+note_store(struct history *history, const struct entry *entry)
+{
+	char owner[128] = "";
+	struct row *row;
+
+	if (is(entry->store, "memory:"))
+		(void)snprintf(owner, sizeof owner, "%.64s %.16s", entry->gateway, entry->settings);
+	row = table_get(&history->stores, entry->store,
+	                strncmp(entry->store, "lmdb:", 5) == 0 ? entry->gateway : owner, entry->route);
+	if (row->data == NULL)
+		row->data = pool_alloc(sizeof(struct span));
+	extend(row->data, entry->second);
+}
+
+const struct settings *
+history_note(struct history *history, const struct entry *entry)
+{
+	struct row *row = table_get(&history->settings, entry->settings, "", "");
+	struct settings *settings = row->data;
+
+	if (settings == NULL) {
+		settings = row->data = pool_alloc(sizeof *settings);
+		settings->id = row->names[0];
+	}
+	extend(&settings->span, entry->second);
+	settings->guards |= is(entry->mode, "guard");
+	if (history->newest == NULL || entry->second >= history->newest->span.last)
+		history->newest = settings;
+	if (!is(entry->defaults, "") && !idem_level_parse(entry->defaults, &settings->level))
+		settings->level = IDEM_LEVEL_0_5; /* a later one */
+	if (settings->options.first == NULL && !is(entry->options, ""))
+		take_piece(settings, entry->options);
+	if (!is(entry->store, ""))
+		note_store(history, entry);
+	return settings;
+}
+
+static struct options
+subtract(const struct options *all, const struct options *others)
+{
+	struct options rest = {0};
+
+	for (const struct serve_option *each = all->first; each != NULL && others->first != NULL;
+	     each = each->next)
+		if (!options_have(others, each))
+			(void)options_add(&rest, each->name, each->value);
+	return rest;
+}
+
+void
+history_compare(struct history *history)
+{
+	for (size_t i = 0; i < history->settings.count; i++) {
+		struct settings *settings = history->settings.rows[i]->data;
+
+		settings->removed = subtract(&settings->options, &history->newest->options);
+		settings->added = subtract(&history->newest->options, &settings->options);
+	}
+}
+
+static bool
+may_cure(const struct serve_option *option, const char *path, const char *cures)
+{
+	bool is_set = is(option->name, "set");
+	struct directive set =
+		serve_parse_directive(is_set || is(option->name, "contract") ? option->value : "");
+	char name[sizeof set.name + 1];
+
+	(void)snprintf(name, sizeof name, "%.79s$", is_set ? set.name : option->name);
+	if ((!option_affects_requests(option) && strncmp(option->name, "store", 5) != 0) ||
+	    strncmp(path, set.path, set.path_len) != 0)
+		return false;
+	for (struct idem_bytes rest = idem_bytes_of(cures); rest.len > 0;) {
+		struct idem_bytes part = idem_bytes_split(&rest, ' ');
+
+		if (memmem(name, strlen(name), part.data, part.len) != NULL)
+			return true;
+	}
+	return false;
+}
+
+bool
+settings_changed(const struct settings *settings, const char *path, const char *cures)
+{
+	if (settings == NULL)
+		return false;
+	for (const struct serve_option *each = settings->added.first; each != NULL; each = each->next)
+		if (may_cure(each, path, cures))
+			return true;
+	for (const struct serve_option *each = settings->removed.first; each != NULL; each = each->next)
+		if (may_cure(each, path, cures))
+			return true;
+	return false;
+}
+
+bool
+spans_overlap(const struct span *one, const struct span *other)
+{
+	const struct span *shorter = one->last - one->first < other->last - other->first ? one : other;
+	const struct span *longer = shorter == one ? other : one;
+	uint64_t twice_middle = (uint64_t)shorter->first + shorter->last;
+
+	return twice_middle > 2 * (uint64_t)longer->first && twice_middle < 2 * (uint64_t)longer->last;
+}
