@@ -8,7 +8,7 @@
 #include "runner/command.h"
 
 static struct {
-	struct words files, observed;
+	struct words files, observed, accepted;
 	uint64_t window_ms, since_ms;
 	const char *config;
 	bool json, html, nginx;
@@ -31,6 +31,17 @@ take_window(const char *text, struct argp_state *state)
 	if (!idem_read_time(text, &options.window_ms) || options.window_ms < 1000 ||
 	    options.window_ms > 86400000)
 		argp_error(state, "--window: \"%s\" is not a time from 1s to 1d", text);
+}
+
+static void
+take_accept(const char *text, struct argp_state *state)
+{
+	if (text[0] == '\0' || text[strspn(text, "abcdefghijklmnopqrstuvwxyz-,")] != '\0')
+		argp_error(state, "--accept: \"%s\" is not the code of a decision, such as timeout", text);
+	for (size_t len; *text != '\0'; text += len + (text[len] == ',')) {
+		len = strcspn(text, ",");
+		ADD(&options.accepted, "%.*s", (int)len, text);
+	}
 }
 
 static void
@@ -69,6 +80,7 @@ run(struct context *context)
 	report->period_s = 1;
 	report->since = (uint32_t)(options.since_ms / 1000);
 	report->for_nginx = options.nginx;
+	report->accepted = options.accepted;
 	report->given = options.observed;
 	if (!report_read(report, &options.files))
 		return EXIT_NO;
@@ -102,9 +114,9 @@ const struct command command_report = {
 	.help = "Reads the JSON logs of gateways from files or standard input, plain or as gzip. Says "
 		"whether you are ready to switch the guard on, or which decisions are open. Shows double "
 		"executions and refusals by route and client, and ends with the command to run. A COMMAND "
-		"after -- supplies the options that a log lacks.\v"
-		"Exits with 1 if a file cannot be read or written, or no line is a request. The verdict does "
-		"not change that; --json has it as \"ready\".\n\n"
+		"after -- supplies the options that a log lacks.\vExits with 1 if a file cannot be read or "
+		"written, or no line is a request. The verdict does not change that; --json has it as "
+		"\"ready\".\n\n"
 		"Examples:\n"
 		"  idem report idem.log\n"
 		"  idem report idem.log --write-config idem.conf\n"
@@ -112,6 +124,9 @@ const struct command command_report = {
 	.options = {{"window", 0, "TIME", "Equal requests within TIME are probable duplicates (default: 60s)",
                      .take = take_window},
                     {"w", 0, "TIME", .take = take_window},
+                    {"accept", 0, "CODE",
+                     "Count the decision CODE as made, and leave things as they are. Can be repeated",
+                     .take = take_accept},
                     {"since", 0, "TIME", "Leave out the lines before TIME: a date, or a time ago such as 2h",
                      .take = take_since},
                     {"write-config", 0, "FILE",

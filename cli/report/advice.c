@@ -64,9 +64,9 @@ list_gaps(struct report *report)
 	        "--state in_doubt\".");
 	mention(list, report->held_back, "duplicate",
 	        "had no response to replay. A guard still refuses these, so that they are not executed "
-	        "twice. "
-	        "Raise wait= for in-progress, and max_response= for response-not-kept. For outcome-unknown, "
-	        "set in_doubt=ask=URI, or in_doubt=retry on paths where a second execution does no harm.");
+	        "twice. Raise wait= for in-progress, and max_response= for response-not-kept. For "
+	        "outcome-unknown, set in_doubt=ask=URI, or in_doubt=retry on paths where a second execution "
+	        "does no harm.");
 	mention(list, report->changed_callers, "request",
 	        "repeated a key under another credential or host. A guard answers caller-changed. To replay "
 	        "these, pass --token or --whoami; if the hosts are tenants, add $host to the scope.");
@@ -89,6 +89,27 @@ list_gaps(struct report *report)
 		ADD(list, "THIS GUARDS NONE of the logged requests.");
 }
 
+/* Turns the decisions of --accept into warnings. */
+static void
+accept_decisions(struct report *report)
+{
+	for (size_t i = 0; i < report->accepted.count; i++) {
+		const char *code = report->accepted.all[i];
+		size_t before = report->warnings.count;
+
+		for (struct decision **link = &report->decisions, *each; (each = *link) != NULL;)
+			if (is(each->code, code)) {
+				ADD(&report->warnings, "You have accepted %s: %s", code, each->text);
+				*link = each->next;
+			} else {
+				link = &each->next;
+			}
+		if (report->warnings.count == before)
+			ADD(&report->warnings, "--accept %s has no effect, because no such decision is open.",
+			    code);
+	}
+}
+
 void
 report_advise(struct report *report)
 {
@@ -108,6 +129,7 @@ report_advise(struct report *report)
 		report->effect = "No request was observed or guarded, so there is nothing to recommend.";
 		return;
 	}
+	accept_decisions(report);
 	report_write_commands(report);
 	refused = report->outages + report->held_back + report->turned_away + report->changed_callers +
 	          report->strays + report->failures;

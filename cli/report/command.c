@@ -52,7 +52,17 @@ report_gather_options(struct report *report)
 		report->level = report->history.newest->level;
 }
 
-/* Returns a --set of the user's without "observe", or NULL if a rule replaces it. */
+static bool
+has_traffic(const struct report *report, const struct directive *rule)
+{
+	for (size_t i = 0; i < report->places.count; i++)
+		if (report->places.rows[i]->counts[REQUESTS] > 0 &&
+		    strncmp(report->places.rows[i]->names[0], rule->path, rule->path_len) == 0)
+			return true;
+	return false;
+}
+
+/* Returns a --set of the user's, without "observe" if its path was seen, or NULL if a rule replaces it. */
 static const char *
 keep_set(struct report *report, const char *text)
 {
@@ -71,7 +81,7 @@ keep_set(struct report *report, const char *text)
 			return NULL;
 		}
 	}
-	return is(own.name, "idempotency") && is(own.value, "keys observe")
+	return is(own.name, "idempotency") && is(own.value, "keys observe") && has_traffic(report, &own)
 	               ? pool_copy(text, strlen(text) - strlen(" observe"))
 	               : text;
 }
@@ -188,7 +198,11 @@ report_write_commands(struct report *report)
 	report->options = keep_options(report);
 	for (const struct serve_option *each = report->options.first;
 	     whole != NULL && !has_file && each != NULL; each = each->next)
-		if (!is_given || each->reason == observed)
+		if (is_given && each->reason == observed && option_is_withheld(each))
+			ADD(&report->warnings,
+			    "The gateway also had %s. Add that, unless it comes from the environment.",
+			    option_as_flag(each));
+		else if (!is_given || each->reason == observed)
 			append(&whole, NEXT_LINE, write_flag(report, each, &withheld_sets));
 	report->whole_command = whole != NULL ? append_rules(report, whole) : NULL;
 	report->command = is_given ? report->whole_command : append_rules(report, NULL);

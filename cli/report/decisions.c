@@ -7,6 +7,8 @@
 
 #define EXAMPLES_PER_DECISION 3
 #define NAMES_SHOWN 5
+/* Anybody can announce a body of any size. */
+#define BODY_MB_MAX 1024
 
 /* The findings of one topic that still hold. */
 struct summary {
@@ -67,33 +69,39 @@ suggest_parting(const struct report *report, struct decision *decision, const ch
 	    options_find(&report->options, "contract") != NULL || report->counts[GUARDED] > 0)
 		return decision;
 	decision->text = pool_printf("%s A namespace does the same without a map.", decision->text);
-	return suggest(decision, "set", pool_printf("namespace=%s", tenant));
+	return suggest(
+		decision, "set",
+		pool_printf(strchr(tenant, ' ') != NULL ? "namespace=\"%s\"" : "namespace=%s", tenant));
 }
 
-static bool
-is_silenced(const struct report *report, const char *code)
+/* All decisions about tenants suggest the same scope, because a gateway has only one. */
+static void
+part_all_tenants(const struct report *report)
 {
-	const char *codes = options_find(&report->options, "silence");
+	const char *all = "";
 
-	return codes != NULL && strstr(codes, code) != NULL;
+	for (const struct decision *each = report->decisions; each != NULL; each = each->next)
+		if (each->tenant != NULL && !words_have(&report->accepted, each->code))
+			all = pool_printf("%s %s", all, each->tenant);
+	for (struct decision *each = report->decisions; each != NULL && !is(all, ""); each = each->next)
+		if (each->tenant != NULL)
+			(void)suggest_parting(report, each, all + 1);
 }
 
 static struct decision *
 judge_tenants(struct report *report, const struct summary *found)
 {
-	if (is_silenced(report, "host-ignored"))
-		return NULL;
-	return suggest_parting(
-		report,
-		report_add_decision(
-			report, "host-ignored", "Tell tenants apart",
-			pool_printf("%s had the caller and the key of another host's request. The hosts are "
-	                            "%s. If these are tenants, it was no retry, and a guard would %s. If "
-	                            "they are names of one site, silence host-ignored instead.",
-	                            found->requests, found->subjects,
-	                            report->level >= IDEM_LEVEL_0_5 ? "refuse it"
-	                                                            : "give it the other tenant's response")),
-		report->forwarded_hosts ? "$http_x_forwarded_host" : "$host");
+	struct decision *decision = report_add_decision(
+		report, "host-ignored", "Tell tenants apart",
+		pool_printf("One scope was used on the hosts %s, and %s had the key of another host's "
+	                    "request. If these hosts are tenants, that is no retry, and a guard would %s. If "
+	                    "they are names of one site, accept this.",
+	                    found->subjects, found->count > 0 ? found->requests : "no request has yet",
+	                    report->level >= IDEM_LEVEL_0_5 ? "refuse it"
+	                                                    : "give it the other tenant's response"));
+
+	decision->tenant = report->forwarded_hosts ? "$http_x_forwarded_host" : "$host";
+	return decision;
 }
 
 static const char *
@@ -108,8 +116,6 @@ static struct decision *
 judge_jwts(struct report *report, const struct summary *found)
 {
 	(void)found;
-	if (is_silenced(report, "token-expires"))
-		return NULL;
 	return suggest(
 		report_add_decision(
 			report, "token-expires", "Name callers by their token's subject",
@@ -127,14 +133,12 @@ judge_jwts(struct report *report, const struct summary *found)
 static struct decision *
 judge_credentials(struct report *report, const struct summary *found)
 {
-	if (is_silenced(report, "caller-changed"))
-		return NULL;
 	return suggest(
 		report_add_decision(
 			report, "caller-changed", "Name callers by their account",
 			pool_printf("%s repeated a key with a new credential, and so as another caller. %s "
 	                            "Let Idem ask your API's route for the current user who is calling. If "
-	                            "these really were different callers, silence caller-changed instead.",
+	                            "these really were different callers, accept this.",
 	                            found->requests, describe_renewal(report))),
 		"whoami", "/PATH/OF/CURRENT/USER /id");
 }
@@ -189,12 +193,12 @@ judge_warning(struct report *report, const char *code, const char *subject, cons
 			report, code, "Tell tenants apart",
 			pool_printf("One caller has sent two values of the %s \"%s\". If these are tenants "
 		                    "with equal keys, a guard gives one the other's response, and this "
-		                    "report counts that as a duplicate. If not, silence %s instead.",
-		                    is_claim ? "JWT claim" : "header", subject, code));
+		                    "report counts that as a duplicate. If not, accept this.",
+		                    is_claim ? "JWT claim" : "header", subject));
 		if (is_claim)
 			(void)suggest(decision, "set",
 			              pool_printf("token_claim=$tenant %s optional", subject));
-		(void)suggest_parting(report, decision, is_claim ? "$tenant" : header_variable(subject));
+		decision->tenant = is_claim ? "$tenant" : header_variable(subject);
 		return;
 	}
 	if (!word_warning(code, subject, &text))
@@ -203,10 +207,8 @@ judge_warning(struct report *report, const char *code, const char *subject, cons
 	if (is(code, "label-sensitive") || is(code, "cors-missing") || is(code, "settings-changed"))
 		ADD(&report->warnings, "The gateway warned of %s on %s*. %s", code, path, text);
 	else
-		(void)report_add_decision(
-			report, code, pool_printf("Act on the gateway's warning %s", code),
-			pool_printf("This is about %s*. %s If it does no harm there, silence %s.", path, text,
-		                    code));
+		(void)report_add_decision(report, code, pool_printf("Act on the gateway's warning %s", code),
+		                          pool_printf("This is about %s*. %s", path, text));
 }
 
 static struct decision *
@@ -224,8 +226,7 @@ judge_warnings(struct report *report, const struct summary *found)
 		size_t len = strcspn(each->subject, "=");
 		const char *code = pool_copy(each->subject, len);
 
-		if (words_have(&judged, code) || is_silenced(report, code) ||
-		    find_decision(report, code) != NULL)
+		if (words_have(&judged, code) || find_decision(report, code) != NULL)
 			continue;
 		ADD(&judged, "%s", code);
 		judge_warning(report, code, each->subject + len + (each->subject[len] == '='), each->path);
@@ -255,15 +256,13 @@ judge_errors(struct report *report, const struct summary *found)
 {
 	struct decision *decision;
 
-	if (is_silenced(report, "errors-replayed"))
-		return NULL;
 	decision = report_add_decision(
 		report, "errors-replayed", pool_printf("Decide whether a %s has an effect", found->subjects),
 		pool_printf("%s succeeded as the retry of a %s. A guard records that error, so these clients "
-	                    "will get the %s again. If it can follow an effect, that is right: silence "
-	                    "errors-replayed. If it never does, let the API send \"Idempotency-Outcome: "
-	                    "not-executed\" with it, or add it to the statuses that release a key. With such "
-	                    "a list, Retry-After no longer releases a 503.",
+	                    "will get the %s again. If it can follow an effect, that is right, so accept "
+	                    "this. If it never does, let the API send \"Idempotency-Outcome: not-executed\" "
+	                    "with it, or add it to the statuses that release a key. With such a list, "
+	                    "Retry-After no longer releases a 503.",
 	                    found->requests, found->subjects, found->subjects));
 	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
 		(void)suggest(decision, "set",
@@ -283,12 +282,12 @@ judge_blocked_retries(struct report *report, const struct summary *found)
 		report, "retries-blocked", "Decide what a retry gets if there is no response to replay",
 		pool_printf("%s would get %s.%s%s", found->requests, found->subjects,
 	                    strstr(found->subjects, "not-kept") != NULL
-	                            ? " Raise max_response= to keep larger responses."
+	                            ? " Raise the setting max_response to keep larger responses."
 	                            : "",
 	                    strstr(found->subjects, "unknown") != NULL
 	                            ? " A key in doubt stays blocked until somebody resolves it. Let Idem "
-	                              "ask your API with in_doubt=ask=URI, or choose to resolve such keys by "
-	                              "hand with in_doubt=reject (docs/admin.md)."
+	                              "ask your API, by setting in_doubt to ask=URI, or accept this and "
+	                              "resolve such keys by hand (docs/admin.md)."
 	                            : ""));
 }
 
@@ -307,24 +306,27 @@ judge_bodies(struct report *report, const struct summary *found)
 {
 	uint64_t megabytes = (found->largest >> 20) + 1;
 
-	return suggest(report_add_decision(
-			       report, "body-too-large", "Allow larger bodies",
-			       pool_printf("The gateway itself refused %s with 413.%s", found->requests,
-	                                   found->largest > 0 ? pool_printf(" The largest body had %s.",
-	                                                                    count_of(found->largest, "byte"))
-	                                                      : "")),
-	               "set",
-	               pool_printf("server client_max_body_size=%" PRIu64 "m",
-	                           found->largest > 0 ? 2 * megabytes : 1024));
+	return suggest(
+		report_add_decision(report, "body-too-large", "Allow larger bodies",
+	                            pool_printf("The gateway itself refused %s with 413.%s If you want that "
+	                                        "limit, accept this.",
+	                                        found->requests,
+	                                        found->largest > 0
+	                                                ? pool_printf(" The largest body had %s.",
+	                                                              count_of(found->largest, "byte"))
+	                                                : "")),
+		"set",
+		pool_printf("server client_max_body_size=%" PRIu64 "m",
+	                    found->largest > 0 && megabytes < BODY_MB_MAX / 2 ? 2 * megabytes : BODY_MB_MAX));
 }
 
 static struct decision *
 judge_headers(struct report *report, const struct summary *found)
 {
-	return suggest(report_add_decision(
-			       report, "header-too-large", "Allow longer headers",
-			       pool_printf("The gateway itself refused %s because of a long URI or header.",
-	                                   found->requests)),
+	return suggest(report_add_decision(report, "header-too-large", "Allow longer headers",
+	                                   pool_printf("The gateway itself refused %s because of a long URI "
+	                                               "or header. If you want that limit, accept this.",
+	                                               found->requests)),
 	               "set", "server large_client_header_buffers=4 128k");
 }
 
@@ -346,7 +348,8 @@ judge_http2(struct report *report, const struct summary *found)
 	struct decision *decision = report_add_decision(
 		report, "grpc", "Serve gRPC clients",
 		pool_printf("The gateway itself failed %s in gRPC or cleartext HTTP/2, which it speaks only "
-	                    "%s. If the API has other clients too, give gRPC a gateway of its own.",
+	                    "%s. If the API has other clients too, give gRPC a gateway of its own. If it has "
+	                    "no gRPC, these were probably scanners, so accept this.",
 	                    found->requests,
 	                    report->for_nginx ? "with grpc_pass" : "with a grpc:// or grpcs:// upstream"));
 
@@ -379,8 +382,6 @@ judge_key_headers(struct report *report, const struct summary *found)
 	const char *key = options_find(&report->options, "key");
 	size_t added = 0;
 
-	if (is_silenced(report, "key-not-found"))
-		return NULL;
 	key = pool_printf("key=%s ", key != NULL ? key : "$http_idempotency_key");
 	for (const struct finding *each = found->findings; each != NULL && added < NAMES_SHOWN;
 	     each = each->next) {
@@ -391,12 +392,11 @@ judge_key_headers(struct report *report, const struct summary *found)
 			added++;
 		}
 	}
-	return suggest(
-		report_add_decision(report, "key-not-found", "Read the key from another header",
-	                            pool_printf("%s had no key, but the header %s. If a retry repeats its "
-	                                        "value, take it as the key. If not, silence key-not-found.",
-	                                        found->requests, found->subjects)),
-		"set", pool_copy(key, strlen(key) - 1));
+	return suggest(report_add_decision(report, "key-not-found", "Read the key from another header",
+	                                   pool_printf("%s had no key, but the header %s. If a retry repeats "
+	                                               "its value, take it as the key. If not, accept this.",
+	                                               found->requests, found->subjects)),
+	               "set", pool_copy(key, strlen(key) - 1));
 }
 
 static struct decision *
@@ -404,8 +404,6 @@ judge_contracts(struct report *report, const struct summary *found)
 {
 	struct decision *decision;
 
-	if (is_silenced(report, "key-not-found"))
-		return NULL;
 	decision =
 		report_add_decision(report, "contract", "Select the contract of these senders",
 	                            pool_printf("%s had the headers of %s. Without that contract, repeated "
@@ -421,23 +419,24 @@ judge_contracts(struct report *report, const struct summary *found)
 
 static const struct {
 	struct decision *(*judge)(struct report *report, const struct summary *found);
+	const char *code;
 	const char *cures; /* see settings_changed() */
 } topics[TOPICS] = {
-	[TENANTS] = {judge_tenants, TENANT_CURES},
-	[JWT_RENEWED] = {judge_jwts, CALLER_CURES},
-	[CREDENTIAL_RENEWED] = {judge_credentials, CALLER_CURES},
-	[GATEWAY_WARNING] = {judge_warnings, CALLER_CURES},
-	[ERROR_RETRIED] = {judge_errors, "outcome retryable correctable"},
-	[RETRY_BLOCKED] = {judge_blocked_retries, "max_response"},
-	[DUPLICATE_MISSED] = {judge_missed, "guard methods store ttl defaults"},
-	[BODY_TOO_LARGE] = {judge_bodies, "client_max_body_size"},
-	[HEADER_TOO_LARGE] = {judge_headers, "header_buffers"},
-	[TIMEOUT] = {judge_timeouts, "upstream-timeout read_timeout"},
-	[HTTP2] = {judge_http2, "upstream$"},
-	[MALFORMED] = {judge_malformed, ""},
-	[NO_RESPONSE] = {judge_missing_responses, ""},
-	[OTHER_KEY] = {judge_key_headers, "idempotency_key$ contract"},
-	[OTHER_CONTRACT] = {judge_contracts, "idempotency_key$ contract"},
+	[TENANTS] = {judge_tenants, "host-ignored", TENANT_CURES},
+	[JWT_RENEWED] = {judge_jwts, "token-expires", CALLER_CURES},
+	[CREDENTIAL_RENEWED] = {judge_credentials, "caller-changed", CALLER_CURES},
+	[GATEWAY_WARNING] = {judge_warnings, "", CALLER_CURES},
+	[ERROR_RETRIED] = {judge_errors, "errors-replayed", "outcome retryable correctable"},
+	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked", "max_response"},
+	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed", "guard methods store ttl defaults"},
+	[BODY_TOO_LARGE] = {judge_bodies, "body-too-large", "client_max_body_size"},
+	[HEADER_TOO_LARGE] = {judge_headers, "header-too-large", "header_buffers"},
+	[TIMEOUT] = {judge_timeouts, "timeout", "upstream-timeout read_timeout"},
+	[HTTP2] = {judge_http2, "grpc", "upstream$"},
+	[MALFORMED] = {judge_malformed, "", ""},
+	[NO_RESPONSE] = {judge_missing_responses, "", ""},
+	[OTHER_KEY] = {judge_key_headers, "key-not-found", "idempotency_key$ contract"},
+	[OTHER_CONTRACT] = {judge_contracts, "contract", "contract"},
 };
 
 static const char *
@@ -462,6 +461,33 @@ find_cures(enum topic topic, const char *subject)
 	return is(subject, "outcome-unknown") ? "in_doubt" : topics[topic].cures;
 }
 
+/* For tenants and headers, only a value that names them is a cure. */
+static bool
+is_outdated(enum topic topic, const struct finding *finding)
+{
+	static const char of_header[] = "header-ignored=";
+	const char *subject = finding->subject, *cures = find_cures(topic, subject), *needed = NULL;
+
+	if (topic == TENANTS || (topic == GATEWAY_WARNING && strstr(subject, "host-ignored") == subject))
+		needed = "host";
+	else if (topic == GATEWAY_WARNING && strstr(subject, of_header) == subject)
+		needed = header_variable(subject + strlen(of_header));
+	else if (topic == GATEWAY_WARNING && strstr(subject, "claim-ignored") == subject)
+		needed = "$tenant";
+	else if (topic == OTHER_KEY && !settings_changed(finding->settings, finding->path, "contract"))
+		needed = header_variable(subject);
+	return needed != NULL ? settings_added(finding->settings, finding->path, cures, needed)
+	                      : settings_changed(finding->settings, finding->path, cures);
+}
+
+void
+report_note_outdated(struct report *report, const char *code)
+{
+	code = pool_copy(code, strcspn(code, "="));
+	if (!words_have(&report->outdated, code))
+		ADD(&report->outdated, "%s", code);
+}
+
 /* Also drops the findings that no longer hold. */
 static struct summary
 summarize(struct report *report, enum topic topic)
@@ -470,12 +496,9 @@ summarize(struct report *report, enum topic topic)
 	struct words subjects = {0};
 
 	for (struct finding **link = &report->findings[topic], *each; (each = *link) != NULL;) {
-		bool outdated =
-			settings_changed(each->settings, each->path, find_cures(topic, each->subject));
-
-		if (outdated || (is(each->subject, "outcome-unknown") &&
-		                 options_find(&report->options, "in_doubt") != NULL)) {
-			report->outdated += outdated;
+		if (is_outdated(topic, each)) {
+			report_note_outdated(report,
+			                     topic == GATEWAY_WARNING ? each->subject : topics[topic].code);
 			*link = each->next;
 			continue;
 		}
@@ -514,4 +537,5 @@ report_judge_findings(struct report *report)
 		     each = each->next)
 			examples_join(&decision->examples, &each->examples, EXAMPLES_PER_DECISION);
 	}
+	part_all_tenants(report);
 }

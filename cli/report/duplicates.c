@@ -19,7 +19,7 @@ struct trace {
 	uint32_t last;
 	union {
 		uint32_t file; /* of a line */
-		uint32_t host; /* of an id: its row in the table of hosts */
+		uint32_t host; /* of an id or a caller: its row in the table of hosts */
 		struct {
 			uint32_t first, key;
 		};       /* of a digest */
@@ -117,15 +117,12 @@ name_tenant(const struct entry *entry)
 
 /* The gateway takes another tenant's request for a retry, or for a reused key. */
 static void
-compare_host(struct report *report, struct request *request, const char *tenant)
+compare_host(struct report *report, struct request *request, const struct row *host)
 {
 	const struct entry *entry = request->entry;
-	struct row *host = table_get(&report->hosts, tenant, "", "");
 	struct trace *first = recall(&keys, hash_text(1, entry->id), true,
 	                             (int64_t)entry->second - KEY_LIFE_S, &report->forgot_keys);
 
-	if (host->counts[REQUESTS] == 0) /* it holds the number of the row, from 1 */
-		host->counts[REQUESTS] = report->hosts.count;
 	if (first->last == 0 || !is(entry->attempt, "")) {
 		*first = (struct trace){entry->second, .host = (uint32_t)host->counts[REQUESTS] - 1};
 	} else if (report->hosts.rows[first->host] != host &&
@@ -135,6 +132,24 @@ compare_host(struct report *report, struct request *request, const char *tenant)
 		request->earlier = first->last;
 		request->earlier_host = report->hosts.rows[first->host]->names[0];
 	}
+}
+
+/* One scope on two hosts shows the danger before any keys collide.  A namespace may part them. */
+static void
+compare_caller(struct report *report, struct request *request, const struct row *host)
+{
+	const struct entry *entry = request->entry;
+	struct trace *first;
+
+	if (is(entry->caller, "") || entry->status[0] != '2' || entry_has_trait(entry, "namespace") ||
+	    request->earlier_host != NULL)
+		return;
+	first = recall(&keys, hash_text(2, entry->caller), true, (int64_t)entry->second - KEY_LIFE_S,
+	               &report->forgot_keys);
+	if (first->last == 0)
+		*first = (struct trace){entry->second, .host = (uint32_t)host->counts[REQUESTS] - 1};
+	else if (report->hosts.rows[first->host] != host)
+		request->earlier_host = report->hosts.rows[first->host]->names[0];
 }
 
 /* An observed retry reaches the API, so its status shows what a replay would have kept from the client. */
@@ -281,8 +296,14 @@ report_compare(struct report *report, struct request *request)
 	const struct entry *entry = request->entry;
 	const char *tenant = name_tenant(entry);
 
-	if (!is(tenant, "") && !is(entry->id, ""))
-		compare_host(report, request, tenant);
+	if (!is(tenant, "") && !is(entry->id, "")) {
+		struct row *host = table_get(&report->hosts, tenant, "", "");
+
+		if (host->counts[REQUESTS] == 0) /* it holds the number of the row, from 1 */
+			host->counts[REQUESTS] = report->hosts.count;
+		compare_host(report, request, host);
+		compare_caller(report, request, host);
+	}
 	if ((request->facts & FACT(GUARDED)) && (request->facts & (FACT(REFUSED) | FACT(OTHER_HOST))))
 		return;
 	if (!is(entry->key, ""))

@@ -33,6 +33,16 @@ list_options(const char *word, const struct options *options)
 	return is(text, "") ? "" : pool_printf(" %s%s", word, text);
 }
 
+static const char *
+list_words(const struct words *words)
+{
+	const char *text = words->all[0];
+
+	for (size_t i = 1; i < words->count && i <= LISTED_MAX; i++)
+		text = pool_printf("%s, %s", text, i < LISTED_MAX ? words->all[i] : "and more");
+	return text;
+}
+
 static void
 judge_settings(struct report *report)
 {
@@ -58,17 +68,30 @@ judge_settings(struct report *report)
 			ADD(&report->warnings, "%s The recommendation starts from the newest settings.",
 			    text);
 	}
-	if (report->outdated > 0)
+	if (report->outdated.count > 0)
 		ADD(&report->warnings,
-		    "The verdict leaves out %s that later settings may have cured. The newest settings have "
-		    "served %s.",
-		    count_of(report->outdated, "finding"), count_of(newest->span.lines, "request"));
+		    "The verdict leaves out earlier findings that later settings may have cured: %s. The "
+		    "newest settings have served %s.",
+		    list_words(&report->outdated), count_of(newest->span.lines, "request"));
+	if (report->unseen.count > 0)
+		(void)report_add_decision(
+			report, "not-seen-again", "Observe for longer",
+			pool_printf(
+				"The settings for callers or keys have changed, and these requests have not "
+				"come since: %s. So the log cannot show whether a guard would refuse them.",
+				list_words(&report->unseen)));
 }
 
 static const char *
 name_store(const struct row *row)
 {
 	return is(row->names[1], "") ? row->names[0] : pool_printf("%s on %s", row->names[0], row->names[1]);
+}
+
+static bool
+is_directory(const struct row *store)
+{
+	return strncmp(store->names[0], "lmdb:", 5) == 0;
 }
 
 /* Only a store that is still in use counts, so that moving to a shared one settles it. */
@@ -88,25 +111,35 @@ judge_stores(struct report *report)
 			if (other == one || !is(other->names[2], one->names[2]))
 				continue;
 			replaced = ((const struct span *)other->data)->last > span->last;
-			rival = spans_overlap(span, other->data) ? other : rival;
+			/* After a failover or in a new container, a directory is another one too. */
+			if (spans_overlap(span, other->data) || (is_directory(one) && is_directory(other)))
+				rival = other;
 		}
 		if (!replaced && rival != NULL) {
 			(void)report_add_decision(
 				report, "stores-differ", "Give all gateways one store",
 				pool_printf("%s* was served with both %s and %s, so a retry that reaches the "
 			                    "other store is executed again. Use one Redis or PostgreSQL. If "
-			                    "these are different APIs, report on each log by itself.",
+			                    "these are different APIs, report on each log by itself. If it "
+			                    "is one directory, accept this.",
 			                    one->names[2], name_store(one), name_store(rival)));
+			return;
+		}
+		if (!replaced && is(one->names[0], "memory:")) {
+			(void)report_add_decision(
+				report, "memory-store", "Choose a store that survives a restart",
+				"The memory store loses its keys when the gateway stops, so a retry after a "
+				"restart is executed again. Use LMDB, Redis or PostgreSQL (docs/stores.md).");
 			return;
 		}
 	}
 }
 
-/* Who the caller is decides what a guard leaks or repeats. */
+/* These options decide whom a guard refuses, and what it leaks or repeats. */
 static void
 judge_command(struct report *report)
 {
-	static const char *const names[] = {"scope", "token", "whoami", "defaults"};
+	static const char *const names[] = {"scope", "token", "whoami", "defaults", "guard", "contract"};
 	const struct settings *newest = report->history.newest;
 
 	if (newest->options.first == NULL && !is(newest->id, ""))
@@ -114,17 +147,18 @@ judge_command(struct report *report)
 			report, "options-unknown", "Pass more of the log",
 			"These lines lack the gateway's options, or a collector has changed them. The "
 			"gateway adds them to one line of each second, so do not filter the log.");
-	for (size_t i = 0; newest->options.first != NULL && i < sizeof names / sizeof *names; i++) {
-		const char *logged = options_find(&newest->options, names[i]),
-			   *given = options_find(&report->options, names[i]);
-
-		if (given != NULL && (logged == NULL || (!is(given, logged) && !is(logged, WITHHELD))))
-			(void)report_add_decision(
-				report, "not-observed", pool_printf("Observe with this --%s first", names[i]),
-				pool_printf("Your command has --%s %s, but the gateway did not. So the log "
-			                    "cannot show whom that would refuse.",
-			                    names[i], shell_word(given)));
-	}
+	for (const struct serve_option *given = report->options.first;
+	     newest->options.first != NULL && given != NULL; given = given->next)
+		for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+			if (is(given->name, names[i]) && !options_have(&newest->options, given) &&
+			    !options_have(&newest->options,
+			                  &(struct serve_option){.name = given->name, .value = WITHHELD}))
+				(void)report_add_decision(
+					report, "not-observed",
+					pool_printf("Observe with this --%s first", given->name),
+					pool_printf("Your command has %s, but the gateway did not. So the "
+				                    "log cannot show whom that would refuse.",
+				                    option_as_flag(given)));
 }
 
 static void

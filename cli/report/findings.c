@@ -141,9 +141,14 @@ report_note_findings(struct report *report, const struct request *request)
 
 	note_warnings(report, request);
 	note_key_header(report, request);
-	if (facts & FACT(OTHER_HOST)) {
+	report->unrandom_keys += !is(entry->id, "") && !entry->lacks_warnings &&
+	                         !entry_has_trait(entry, "random") && !is(entry->caller, "");
+	if (request->earlier_host != NULL) {
 		report->forwarded_hosts |= entry_has_trait(entry, "forwarded");
 		(void)get_finding(report, request, TENANTS, request->earlier_host);
+		(void)get_finding(report, request, TENANTS, entry->host);
+	}
+	if (facts & FACT(OTHER_HOST)) {
 		(void)note(report, request, TENANTS, entry->host);
 	} else if ((facts & FACT(NEW_CALLER)) ||
 	           (is(entry->code, "caller-changed") && entry_has_trait(entry, "random"))) {

@@ -1,4 +1,5 @@
 /* Merges the lines of several logs, plain or gzip, by their time. */
+#define _GNU_SOURCE /* memmem() */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -10,6 +11,8 @@
 
 #define CHUNK 16384
 #define LINE_LEN_MAX 262144
+/* One in so many lines may be damaged. */
+#define DAMAGED_SHARE 1000
 
 /* A log runs forward once its time has done so this much more often than backward, or after so many bytes. */
 #define FORWARD_STEPS 3
@@ -31,6 +34,7 @@ struct input {
 	enum { UNDECIDED, PLAIN, GZIP, ENDED } state;
 	struct entry entry;
 	bool has_entry, is_unread, has_lines;
+	uint64_t lines, damaged;
 	struct held *held, *current;
 	size_t begin, end; /* what is unread of text */
 	unsigned char raw[CHUNK];
@@ -117,7 +121,7 @@ take_line(struct report *report, struct input *in, size_t *ret_len)
 		}
 		len = end != NULL ? (size_t)(end - line) : len;
 		in->begin += len + (end != NULL);
-		in->has_lines = true;
+		in->has_lines |= len > 1;
 		*ret_len = too_long ? 0 : len;
 		return line;
 	}
@@ -147,10 +151,14 @@ note_compression(struct report *report, struct input *in, const char *line, size
 static bool
 read_line(struct report *report, struct input *in, char *line, size_t len, struct entry *entry)
 {
+	static const char member[] = "\",\"method\":\"";
+
 	report->lines++;
+	in->lines++;
 	if (entry_read(line, len, entry))
 		return true;
 	report->skipped++;
+	in->damaged += is(entry->time, "") && memmem(line, len, member, strlen(member)) != NULL;
 	note_compression(report, in, line, len);
 	return false;
 }
@@ -202,7 +210,9 @@ read_ahead(struct report *report, struct input *in)
 		in->state = ENDED;
 		in->begin = in->end;
 	} else if (in->held == NULL && in->has_lines && !in->is_unread) {
-		note_unread(report, in, "has no request in Idem's JSON format");
+		note_unread(report, in,
+		            "has no line with one request in Idem's JSON format: split a list with jq -r "
+		            "'.events[].message' or jq -c '.[]'");
 	}
 }
 
@@ -270,6 +280,11 @@ report_read(struct report *report, const struct words *files)
 		continue;
 	progress_end(&progress);
 	for (struct input *in = all; in < end; in++) {
+		/* The first and the last line of an excerpt may be cut. */
+		if (in->damaged > 2 && in->damaged * DAMAGED_SHARE > in->lines && !in->is_unread)
+			note_unread(report, in,
+			            pool_printf("has %s that a collector has cut or changed",
+			                        count_of(in->damaged, "line")));
 		good = good && !ferror(in->file);
 		(void)inflateEnd(&in->stream);
 		if (in->file != stdin)

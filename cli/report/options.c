@@ -116,8 +116,9 @@ option_affects_requests(const struct serve_option *option)
 bool
 option_is_withheld(const struct serve_option *option)
 {
-	return is(is(option->name, "set") ? serve_parse_directive(option->value).value : option->value,
-	          WITHHELD);
+	const char *mark = strstr(option->value, WITHHELD);
+
+	return mark != NULL && is(mark, WITHHELD);
 }
 
 const char *
@@ -156,8 +157,8 @@ option_as_directive(const struct serve_option *option)
 		                   option->name, option->value);
 	}
 	return set.path_len == 0 ? pool_printf("%s %s;", set.name, set.value)
-	                         : pool_printf("location %.*s { %s %s; }", (int)set.path_len, set.path,
-	                                       set.name, set.value);
+	                         : pool_printf("%s %s;  # in a copy of its location, for %.*s", set.name,
+	                                       set.value, (int)set.path_len, set.path);
 }
 
 const char *

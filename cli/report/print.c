@@ -86,6 +86,12 @@ print_verdict(const struct report *report)
 	                          open == 0 && report->last - report->first < DAY_S
 	                                  ? " That is less than a day, so rare clients may be missing."
 	                                  : ""));
+	if (open == 0 && report->unrandom_keys > 0)
+		put_paragraph(
+			"", pool_printf("%s had a key that is no random UUID. With such keys, the log cannot "
+		                        "show a retry under a renewed opaque token, or tenants in an unusual "
+		                        "header. If you have either, read docs/callers.md first.",
+		                        count_of(report->unrandom_keys, "request")));
 	put_markup("</header>\n", "");
 }
 
@@ -132,7 +138,9 @@ print_decisions(const struct report *report)
 
 		put_markup("<article><h3>", "\n  ");
 		put_text(pool_printf("%zu. %s", ++number, each->title));
-		put_markup("</h3>\n", "\n");
+		put_markup(" <small>", " [");
+		put_text(each->code);
+		put_markup("</small></h3>\n", "]\n");
 		put_paragraph("     ", each->text);
 		for (const struct serve_option *option = each->options.first; option != NULL;
 		     option = option->next)
@@ -147,10 +155,11 @@ print_decisions(const struct report *report)
 		put_markup(each->examples.count > 0 ? "</details></article>\n" : "</article>\n", "");
 	}
 	put_markup("", "\n");
-	put_paragraph("  ", report->for_nginx ? "Then observe again, and pass --since to the next report. "
-	                                        "\"idempotency_silence CODE;\" silences a warning."
-	                                      : "Then observe again with the new options; the same log will "
-	                                        "do. --set 'silence=CODE ...' silences warnings.");
+	put_paragraph("  ", pool_printf("Then observe again with the new settings%s. To leave a point as it "
+	                                "is, pass its code to the report with --accept.",
+	                                report->history.newest->options.first != NULL
+	                                        ? "; the same log will do"
+	                                        : ", and pass --since to the report"));
 }
 
 static void

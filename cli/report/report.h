@@ -13,6 +13,7 @@
 #define PERIODS 120
 #define PATH_SIZE 200
 #define EXAMPLES_MAX 10
+#define LISTED_MAX 10 /* names in a sentence */
 
 /* A request, with what finds it in the API's log.  The texts are printable ASCII. */
 struct example {
@@ -59,6 +60,7 @@ struct decision {
 	struct decision *next;
 	const char *code, *title, *text;
 	struct options options; /* those that would settle it */
+	const char *tenant;     /* a variable that the scope lacks, or NULL */
 	const char *sample;     /* lines of code that would, or NULL */
 	struct examples examples;
 };
@@ -66,7 +68,8 @@ struct decision {
 struct report {
 	uint32_t window_s, since;
 	bool for_nginx;
-	struct words given; /* the command after "--" */
+	struct words accepted; /* the codes of --accept */
+	struct words given;    /* the command after "--" */
 
 	uint64_t lines, skipped, repeated, reads, earlier, old, lacking_warnings, rerouted, counts[FACTS];
 	struct table routes, clients, callers, refusals, outside, doubts, secrets;
@@ -87,7 +90,9 @@ struct report {
 	struct options options; /* those that were given or logged, and in the end the recommended ones */
 	enum idem_level level;
 	struct words warnings, unguarded, sets, directives;
-	uint64_t keys_guarded, preventable, refuses, outdated;
+	uint64_t keys_guarded, preventable, refuses, unrandom_keys;
+	struct words outdated; /* the codes of findings that later settings may have cured */
+	struct words unseen;   /* the kinds of requests that only earlier settings have served */
 	uint64_t outages, changed_callers, held_back, turned_away, strays,
 		failures;          /* the refusals that remain */
 	struct examples refused;   /* of turned_away and strays */
@@ -115,7 +120,7 @@ struct request {
 	uint32_t earlier;
 	bool is_parted;           /* from it by the settings, so that it is no duplicate */
 	unsigned earlier_error;   /* for RECOVERED */
-	const char *earlier_host; /* for OTHER_HOST */
+	const char *earlier_host; /* for OTHER_HOST, or if only the caller is the same */
 };
 
 /* Adds a line to one of the report's lists. */
@@ -142,6 +147,7 @@ void report_make_rules(struct report *report);
 /* decisions.c: makes decisions and warnings of the findings. */
 struct decision *report_add_decision(struct report *report, const char *code, const char *title,
                                      const char *text);
+void report_note_outdated(struct report *report, const char *code);
 void report_judge_findings(struct report *report);
 /* evidence.c: makes decisions of what the logs cannot show. */
 void report_judge_evidence(struct report *report);

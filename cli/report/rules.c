@@ -17,10 +17,10 @@
 #define STRAY_SHARE 100
 #define FEW 10
 
-#define NEEDS_MAX 32
+#define NEEDS_MAX 64
 
-/* The reasons for a refusal. */
-enum obstacle { OUTAGE, CHANGED_CALLER, NO_KEY, HELD_BACK, TURNED_AWAY, REJECTED, BLOCKING };
+/* The reasons for a refusal.  ANY counts all requests, by their kind of credential. */
+enum obstacle { ANY, OUTAGE, CHANGED_CALLER, NO_KEY, HELD_BACK, TURNED_AWAY, REJECTED, BLOCKING };
 
 /* The requests of a place that met one obstacle under the same settings. */
 struct need {
@@ -30,6 +30,7 @@ struct need {
 	const struct row *client;        /* of the first one, as is the reason */
 	size_t reason;
 	uint64_t count;
+	bool was_accepted; /* one of them, by the API */
 	struct examples examples;
 };
 
@@ -126,7 +127,9 @@ add_need(struct place *place, const struct request *request, enum obstacle obsta
 
 	/* This bounds the list, however often the settings have changed. */
 	for (size_t passed = 0;
-	     (need = *link) != NULL && (need->obstacle != obstacle || need->settings != settings);
+	     (need = *link) != NULL && (need->obstacle != obstacle || need->settings != settings ||
+	                                (obstacle == ANY && settings != NULL &&
+	                                 !is(need->client->names[1], request->client->names[1])));
 	     link = &need->next)
 		if (++passed == NEEDS_MAX)
 			settings = NULL;
@@ -137,6 +140,7 @@ add_need(struct place *place, const struct request *request, enum obstacle obsta
 			need->reason++;
 	}
 	need->count++;
+	need->was_accepted |= request->entry->status[0] == '2';
 	if (obstacle >= TURNED_AWAY)
 		examples_add(&need->examples, request, obstacle == BLOCKING ? EXAMPLES_MAX : 1);
 }
@@ -159,6 +163,7 @@ report_note_need(struct report *report, const struct request *request)
 	count_facts(row->counts, request->facts);
 	location->listed = true;
 	place->location = location;
+	add_need(place, request, ANY, "");
 	if (is(code, ""))
 		return;
 	obstacle = name_obstacle(request, code);
@@ -170,9 +175,8 @@ static bool
 is_outdated(const struct need *need, const char *path)
 {
 	static const char *const cures[] = {
-		[OUTAGE] = "store token whoami",
-		[CHANGED_CALLER] = "scope token whoami namespace",
-		[NO_KEY] = "guard",
+		[ANY] = "scope token whoami anonymous contract key_", [OUTAGE] = "store token whoami",
+		[CHANGED_CALLER] = "scope token whoami namespace",    [NO_KEY] = "guard",
 		[HELD_BACK] = "guard in_doubt max_response wait",
 	};
 
@@ -189,12 +193,32 @@ are_strays(const struct report *report, uint64_t count, uint64_t requests)
 	       (count * STRAY_SHARE <= requests || (count == 1 && requests >= FEW));
 }
 
+/* A new way to identify callers may refuse those that have not called since. */
+static void
+note_unseen(struct report *report, const struct row *row, const struct need *earlier)
+{
+	const char *auth = earlier->client->names[1], *kind;
+
+	/* Its path may no longer be guarded. */
+	if (!earlier->was_accepted || settings_changed(earlier->settings, row->names[0], "idempotency$"))
+		return;
+	for (const struct need *need = ((struct place *)row->data)->needs; need != NULL; need = need->next)
+		if (need->obstacle == ANY && is(need->client->names[1], auth) &&
+		    !is_outdated(need, row->names[0]))
+			return;
+	kind = pool_printf("%s* with %s", row->names[0], is(auth, "") ? "no credential" : auth);
+	if (report->unseen.count <= LISTED_MAX && !words_have(&report->unseen, kind))
+		ADD(&report->unseen, "%s", kind);
+}
+
 /* Adds up the needs that still hold. */
 static void
 weigh_needs(struct report *report, const struct row *row)
 {
 	struct place *place = row->data;
+	uint64_t requests = 0;
 	uint64_t *sums[] = {
+		[ANY] = &requests,
 		[OUTAGE] = &report->outages,
 		[CHANGED_CALLER] = &report->changed_callers,
 		[NO_KEY] = &place->lacking,
@@ -206,7 +230,11 @@ weigh_needs(struct report *report, const struct row *row)
 
 	for (const struct need *need = place->needs; need != NULL; need = need->next) {
 		if (is_outdated(need, row->names[0])) {
-			report->outdated++;
+			if (need->obstacle == ANY)
+				note_unseen(report, row, need);
+			else
+				report_note_outdated(report,
+				                     need->obstacle == OUTAGE ? "outages" : "refusals");
 			continue;
 		}
 		*sums[need->obstacle] += need->count;
@@ -216,8 +244,7 @@ weigh_needs(struct report *report, const struct row *row)
 	}
 	if (place->blocking == 0)
 		return;
-	if (place->blocked_paths <= BLOCKED_PATHS_MAX &&
-	    are_strays(report, place->blocking, row->counts[REQUESTS])) {
+	if (place->blocked_paths <= BLOCKED_PATHS_MAX && are_strays(report, place->blocking, requests)) {
 		place->strays = place->blocking;
 		place->blocking = 0;
 		place->blame = NULL;
@@ -296,8 +323,9 @@ advise_on_scope(const char *auth)
 		return "If a header names it, observe again with that as --scope.";
 	if (is(auth, "cookie") || is(auth, "jwt") || is(auth, "authorization"))
 		return "Observe again with a --whoami that knows it.";
-	return pool_printf("If each caller has its own %s, observe again with --scope '%s required'.", auth,
-	                   header_variable(auth));
+	return pool_printf("If each caller has its own %s, observe again with --scope '%s required'. If "
+	                   "others send Authorization, put $http_authorization before that variable.",
+	                   auth, header_variable(auth));
 }
 
 static void

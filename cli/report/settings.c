@@ -153,6 +153,28 @@ settings_changed(const struct settings *settings, const char *path, const char *
 	return false;
 }
 
+static bool
+has_own_variable(const char *value)
+{
+	for (; (value = strchr(value, '$')) != NULL; value++)
+		if (strncmp(value, "$http_", 6) != 0 && strncmp(value, "$idempotency_", 13) != 0 &&
+		    strncmp(value, "$cookie_", 8) != 0 && strncmp(value, "$host", 5) != 0 &&
+		    strncmp(value, "$tenant", 7) != 0)
+			return true;
+	return false;
+}
+
+bool
+settings_added(const struct settings *settings, const char *path, const char *cures, const char *text)
+{
+	for (const struct serve_option *each = settings != NULL ? settings->added.first : NULL; each != NULL;
+	     each = each->next)
+		if (may_cure(each, path, cures) &&
+		    (strstr(each->value, text) != NULL || has_own_variable(each->value)))
+			return true;
+	return false;
+}
+
 bool
 spans_overlap(const struct span *one, const struct span *other)
 {

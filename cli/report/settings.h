@@ -45,6 +45,10 @@ void history_compare(struct history *history);
  */
 bool settings_changed(const struct settings *settings, const char *path, const char *cures);
 
+/* The same, but only a new value counts that has this text, or a variable that the user may have made of it.
+ */
+bool settings_added(const struct settings *settings, const char *path, const char *cures, const char *text);
+
 /* Tells whether both were in use at once, for longer than one takes to replace the other. */
 bool spans_overlap(const struct span *one, const struct span *other);
 

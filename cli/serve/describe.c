@@ -43,6 +43,8 @@ put_option(FILE *out, const char *name, const char *value)
 		withheld = secrets_are_in(value) || (!is_store && strchr(value, '?') != NULL) ||
 		           (is_set && !has_public_value(&directive));
 	end = !withheld ? strchr(value, '\0') : is_set ? directive.value : value;
+	if (withheld && is_set && strstr(directive.name, "_header") != NULL && strchr(end, ' ') != NULL)
+		end = strchr(end, ' ') + 1; /* after the header's name */
 
 	(void)fprintf(out, "%s%s%s=", ftell(out) > 0 ? "&" : "", name, file != NULL ? "-file" : "");
 	for (; value < end; value++)

@@ -100,7 +100,7 @@ def under(options, second, **members):
 
 @pytest.mark.parametrize("change, expected", [
     ("set=ttl=7d", ["token-expires"]), ("set=/hooks token=off", ["token-expires"]), ("admin-token-file=t", ["token-expires"]),
-    ("token=keys.json", []), ("set=silence=token-expires", [])])
+    ("token=keys.json", [])])
 def test_a_finding_holds_until_a_setting_changes_that_concerns_it(change, expected):
     assert decisions(report([under("upstream=u", 0, warnings="token-expires"), under(f"upstream=u&{change}", 1)])) == expected
 
@@ -112,7 +112,40 @@ def test_gateways_side_by_side_must_agree(options, members, expected):
     usual = {"store": "lmdb:/keys", "gateway": "a"}
     first = [under("listen=1", second, **usual) for second in (0, 100)]
     assert decisions(report(first + [under(options, second, **usual | members) for second in (1, 101)])) == expected
-    assert decisions(report(first + [under(options, second, **usual | members) for second in (95, 200)])) == []
+    assert decisions(report(first + [under(options, second, **usual | members) for second in (95, 200)])) == ["stores-differ"] * ("gateway" in members)
+
+
+@pytest.mark.parametrize("members, change, expected", [
+    ({"warnings": "header-ignored=X-Org"}, "scope=$http_x_api_key", "header-ignored"), ({"warnings": "host-ignored=b.example"}, "set=namespace=1", "host-ignored"),
+    ({"key": "", "key_header": "x-github-delivery"}, "set=key=$http_x_key", "contract"), ({"key": "", "key_header": "x-dedup"}, "set=key=$http_x_key", "key-not-found"),
+    ({"auth": "x-api-key"}, "token=k", "not-seen-again"), ({"uri": "/refund"}, "whoami=/me /id", "not-seen-again")])
+def test_a_change_vouches_for_nothing_that_it_cannot_cure_or_has_not_met(members, change, expected):
+    log = [under("upstream=u", 0, **members), under(f"upstream=u&{change}", 1)]
+    assert decisions(report(log)) == [expected]
+    found = report(log, "--accept", f"{expected},timeout")
+    assert found["ready"] and [text.split()[0] for text in found["warnings"][-2:]] == ["You", "--accept"]
+
+
+def test_earlier_traffic_does_not_make_refusals_rare():
+    log = [under("defaults=0.5", second) for second in range(300)]
+    assert decisions(report([*log, under("defaults=0.5&token=k", 300, result="invalid", code="token-invalid")])) == ["path-unguarded"]
+
+
+def test_tenants_are_found_before_their_keys_collide_and_get_one_scope():
+    log = [under("token=k", second, id=host, host=f"{host}.example", warnings="header-ignored=X-Org") for second, host in enumerate("ab")]
+    assert [each["options"] for each in report(log)["decisions"]] == [["--scope", "$host $http_x_org $idempotency_caller"]] * 2
+
+
+def test_cut_lines_and_a_memory_store_get_no_all_clear():
+    good = keyed(warnings="")
+    assert decisions(report([good, good[:200]])) == [] and decisions(report([good, *[good[:200] + "\n"] * 3])) == ["unread"]
+    assert decisions(report([keyed(warnings="", store="memory:")])) == ["memory-store"]
+
+
+def test_a_path_without_traffic_is_not_switched_on():
+    log = [under("guard=/pay&set=/pay/old idempotency=keys observe", 0)]
+    assert "keys observe" in report(log)["recommendation"]["whole_command"]
+    assert decisions(report(log, "--", "idem", "serve", "--guard", "/")) == ["not-observed"]
 
 
 def test_damaged_options_make_no_command():

@@ -59,8 +59,8 @@ class User:
             finally:
                 process.terminate()
 
-    def observe(self, *options):
-        return self.gateway(f"{OBSERVE.replace('9000', str(self.api.port))} {shlex.join(options)}",
+    def observe(self, *options, upstream=None):
+        return self.gateway(f"{OBSERVE.replace('http://127.0.0.1:9000', upstream or f'http://127.0.0.1:{self.api.port}')} {shlex.join(options)}",
                             **{f"IDEM_SERVE_{name}": value for name, value in self.settings.items()})
 
     def shell(self, command, code=0):
@@ -205,11 +205,20 @@ def test_what_the_gateway_itself_refused_is_counted_and_cured(user):
         user.retry_as_two_callers(lambda key, caller: user.post(key, caller, "/slow?sleep=0.2"))
 
 
-def test_grpc_clients_need_a_grpc_upstream(user):
-    with user.observe(), Http1(user.port) as client:
+def test_grpc_clients_need_a_grpc_upstream(user, nginx):
+    def call(key, caller):
+        return request(user, "/shop.Pay/Charge", key, version=2, headers=[("authorization", caller), ("content-type", "application/grpc")])
+
+    backend = nginx(f"location / {{ proxy_pass http://127.0.0.1:{user.api.port}; }}")
+    with user.observe(upstream=f"http://127.0.0.1:{backend.port2}"), Http1(user.port) as client:
         client.send_raw(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
         client.socket.recv(1)
-    assert user.decide("grpc", "no-traffic")[1] == ["--upstream", f"grpc://127.0.0.1:{user.api.port}"]
+    _, (_, upstream) = user.decide("grpc", "no-traffic")
+    user.port2 = user.port
+    with user.observe(upstream=upstream):
+        call(new_key(), "ann")
+    with user.switch_on():
+        user.retry_as_two_callers(call)
 
 
 def test_other_keys_and_webhooks_are_named(user):
@@ -241,7 +250,7 @@ def test_each_file_is_read_or_named(user):
     line = (user.home / "idem.log").read_text("utf-8")
     for name, data, code in [("old.xz", lzma.compress(line.encode()), 1), ("old.zst", b"\x28\xb5\x2f\xfd\x24\0\1\0\0", 1), ("old.txt", b"POST /pay 201\n", 0)]:
         (user.home / name).write_bytes(data)
-        assert re.match(rf"Not ready.*A file was not read\s+{name} has", user.shell(f"{REPORT} {name}", code), re.S)
+        assert re.match(rf"Not ready.*\[unread\]\s+{name} has", user.shell(f"{REPORT} {name}", code), re.S)
     for export in (f'2026-03-01T14:05:00Z {{pod="idem-1"}} {line}', json.dumps({"events": [{"timestamp": 1, "message": line, "eventId": "1"}]}, indent=4)):
         (user.home / "idem.log").write_text(export, "utf-8")
         with user.switch_on():
@@ -285,7 +294,7 @@ def test_secrets_stay_out_of_the_log_and_reach_the_new_command(user):
         user.post(new_key())
     assert "hunter2" not in user.shell(f"{REPORT} --write-config idem.conf; cat idem.log idem.conf")
     assert '"set" has no value' in user.shell("idem serve --check --config idem.conf", code=2)
-    user.env["VALUE_1"] = "X-Given hunter2"
+    user.env["VALUE_1"] = "hunter2"
     with user.switch_on():
         user.retry_as_two_callers()
     assert user.api.requests[-1].header("X-Filed") == user.api.requests[-1].header("X-Given") == ["hunter2"]
