@@ -106,7 +106,6 @@ module_sources = files(
   'response/settle.c',
   'response/stream.c',
   'response/template.c',
-  'response/trace.c',
   'response/watch.c',
   'response/whole.c',
   'scope/login.c',

@@ -72,6 +72,7 @@ portable_sources = files(
   'host/wire.c',
   'http/age.c',
   'http/answer.c',
+  'http/clues.c',
   'http/defaults.c',
   'http/identify.c',
   'http/key_header.c',

@@ -192,6 +192,8 @@ void ngx_http_idempotency_run(ngx_http_idempotency_ctx_t *ctx,
 
 /* fields.c */
 
+struct idem_bytes ngx_http_idempotency_single_field(ngx_http_request_t *r,
+    ngx_str_t name);
 ngx_uint_t ngx_http_idempotency_count_fields(ngx_http_request_t *r,
     ngx_str_t *name);
 ngx_uint_t ngx_http_idempotency_is_field(ngx_table_elt_t *h, ngx_str_t *name);

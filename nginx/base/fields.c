@@ -22,6 +22,30 @@ ngx_http_idempotency_count_fields(ngx_http_request_t *r, ngx_str_t *name)
 }
 
 
+/* The value is empty if the request lacks the field, or has it twice. */
+
+struct idem_bytes
+ngx_http_idempotency_single_field(ngx_http_request_t *r, ngx_str_t name)
+{
+    ngx_uint_t        n;
+    ngx_table_elt_t  *h, *found;
+
+    n = 0;
+    found = NULL;
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_same_name(&h->key, &name)) {
+            found = h;
+            n++;
+        }
+    }
+
+    return (n == 1) ? ngx_http_idempotency_bytes(&found->value)
+                    : (struct idem_bytes) { NULL, 0 };
+}
+
+
 /* name is spelled as in a variable: lower case, with underscores */
 
 ngx_uint_t

@@ -82,7 +82,8 @@ ngx_http_idempotency_record_header(ngx_http_request_t *r,
 {
     size_t                 n;
     u_char                *time, *last;
-    ngx_str_t              trace, *value;
+    ngx_str_t             *value;
+    struct idem_bytes      trace;
     struct idem_field     *fields;
     struct idem_response  *response;
 
@@ -140,12 +141,13 @@ ngx_http_idempotency_record_header(ngx_http_request_t *r,
     }
 
     if (ex->conf->trace_header.len) {
-        ngx_http_idempotency_trace(r, &trace);
+        trace = idem_http_read_trace_id(ngx_http_idempotency_single_field(r,
+                                       (ngx_str_t) ngx_string("traceparent")));
 
         if (trace.len) {
             value = &ex->conf->trace_header;
             fields[n].name = ngx_http_idempotency_bytes(value);
-            fields[n++].value = ngx_http_idempotency_bytes(&trace);
+            fields[n++].value = trace;
         }
     }
 

@@ -228,10 +228,6 @@ ngx_uint_t ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex);
 ngx_int_t ngx_http_idempotency_stream_header(ngx_http_idempotency_exec_t *ex);
 ngx_int_t ngx_http_idempotency_stream_body(ngx_http_idempotency_exec_t *ex);
 
-/* trace.c */
-
-void ngx_http_idempotency_trace(ngx_http_request_t *r, ngx_str_t *id);
-
 /* watch.c */
 
 void ngx_http_idempotency_watch(ngx_http_request_t *r,

@@ -7,6 +7,7 @@
  *   identify.c  which key a request has, and how far its scope is trusted
  *   age.c       whether a request is too old for its key to be new
  *   pin.c       whether a key is tied to its first caller or host
+ *   clues.c     what operators can search for in the API's log
  *   next.c      what follows a claim, and what follows a settlement
  *   record.c    what a response tells about its execution, and what is recorded of it
  *   replay.c    whether a record is replayed, and with which fields
@@ -167,6 +168,11 @@ struct idem_bytes idem_http_read_host(struct idem_bytes value, char *out);
 /* Returns the part of a host that could tell tenants apart.  For an address it is empty, and X-Forwarded-Host
  * counts instead. */
 struct idem_bytes idem_http_name_tenant(struct idem_bytes host);
+
+/* ---- clues.c ---- */
+
+/* Returns the trace id in the value of a traceparent field.  It is empty if the value is invalid. */
+struct idem_bytes idem_http_read_trace_id(struct idem_bytes traceparent);
 
 /* ---- next.c ---- */
 

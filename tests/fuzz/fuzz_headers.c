@@ -35,9 +35,10 @@ static void
 read_trace(const uint8_t *data, size_t size)
 {
 	ngx_http_request_t *r = request_with("traceparent", data, size);
-	ngx_str_t id;
+	ngx_str_t name = ngx_string("traceparent");
+	struct idem_bytes trace = idem_http_read_trace_id(ngx_http_idempotency_single_field(r, name));
+	ngx_str_t id = {trace.len, (u_char *)trace.data};
 
-	ngx_http_idempotency_trace(r, &id);
 	require_within(id, r);
 	require(id.len == 0 || id.len == 32);
 	/* It becomes a header of replays. */

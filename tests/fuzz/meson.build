@@ -76,7 +76,7 @@ if not get_option('nginx').disabled()
     'base/accept.c', 'base/argument.c', 'base/fields.c', 'base/text.c',
     'gateway/headers.c', 'gateway/state.c', 'gateway/upstream.c',
     'request/jsonrpc.c',
-    'response/grpc.c', 'response/route.c', 'response/template.c', 'response/trace.c', 'response/whole.c',
+    'response/grpc.c', 'response/route.c', 'response/template.c', 'response/whole.c',
     'scope/trust.c',
     'setup/answers.c', 'setup/conf.c', 'setup/contract.c', 'setup/defaults.c', 'setup/directives.c', 'setup/expressions.c',
     'setup/namespace.c', 'setup/scope.c', 'setup/statuses.c', 'setup/values.c',
