@@ -161,7 +161,7 @@ module_sources += status_sources + module_engine_sources
 
 module_sources += custom_target('status page',
   input: 'status/page.html',
-  depend_files: ['../meson.build', 'status/resolve.js'],
+  depend_files: ['../meson.build', status_scripts],
   output: 'ngx_http_idempotency_status_page.h',
   command: [find_program('status/embed.sh'), '@INPUT@'],
   capture: true)

@@ -9,3 +9,10 @@ status_sources = files(
   'progress.c',
   'round.c',
 )
+
+status_scripts = files(
+  'admin.js',
+  'decide.js',
+  'groups.js',
+  'list.js',
+)

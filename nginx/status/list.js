@@ -1,0 +1,83 @@
+// ---- the admin page: reading and searching the keys in doubt ----
+
+const LOADED_MAX = 10000;  // keys in doubt that the page holds
+const CHECK_EVERY = 5000;  // ms between two checks for new keys, at least
+
+// The list is a snapshot that only the operator renews.  A key that came while they checked the backend must not join a release.
+
+async function listDoubts() {
+  const keys = new Map();
+  let page = {}, warning = "";
+  do {
+    page = await callApi("GET", "keys?state=in_doubt" + (page.next ? "&cursor=" + encodeURIComponent(page.next) : ""));
+    warning = page.warning ?? warning;
+    for (const key of page.keys) keys.set(key.id, key);
+  } while (page.next && keys.size < LOADED_MAX);
+  if (page.next) warning = `Only the first ${countKeys(keys.size)} are listed. "idem resolve" handles any number.`;
+  const newestFirst = (a, b) => b.in_doubt_since.localeCompare(a.in_doubt_since) || a.id.localeCompare(b.id);
+  return {store: page.store, warning, keys: [...keys.values()].sort(newestFirst)};
+}
+
+async function refresh() {
+  admin.loading = at("refresh").disabled = true;
+  showGroups();
+  try {
+    Object.assign(admin, await listDoubts(), {found: null});
+    at("resolve-store").textContent = `of store ${admin.store}, as of ${date(Date.now())} UTC`;
+    report("news", "");
+  } catch (error) {
+    admin.warning = 'Cannot list the keys. Press "Refresh" to try again: ' + error.message;
+  }
+  admin.loading = at("refresh").disabled = false;
+  admin.checkAt = Date.now() + CHECK_EVERY;
+  showGroups();
+}
+
+async function checkForNews() {
+  const shown = admin.keys, tags = new Set(shown.map(key => key.etag)), began = Date.now();
+  admin.checkAt = Infinity;
+  try {
+    const {keys} = await listDoubts(), added = keys.filter(key => !tags.has(key.etag)).length, gone = shown.length + added - keys.length;
+    if (admin.keys === shown) report("news", added + gone ? `Since this list was read: ${number(added)} new, ${number(gone)} gone. Press "Refresh" to see that.` : "", "doubt");
+  } catch (error) {
+    report("news", "Cannot check for new keys: " + error.message, "doubt");
+  }
+  admin.checkAt = Date.now() + Math.max(CHECK_EVERY, 20 * (Date.now() - began));
+}
+
+// Without exact counts, each check could read the whole store.
+function followDoubts(status) {
+  at("all").hidden = at("resolve").hidden = false;
+  if (admin.loading || at("decision").open) return;
+  if (admin.checkAt === null) refresh();
+  else if (Date.now() >= admin.checkAt && status.stores.find(store => store.store === admin.store)?.doubts.exact) checkForNews();
+}
+
+// ---- searching ----
+
+at("search").addEventListener("input", () => {
+  admin.found = null;
+  report("result", "");
+  showGroups();
+});
+
+at("refresh").addEventListener("click", refresh);
+
+// 64 hexadecimal digits are an id, or else a key that looks like one.
+async function lookUp(key, scope, namespace, unverified) {
+  const unlessMissing = error => (error.code === "no-such-key" ? null : Promise.reject(error));
+  return (/^[0-9a-f]{64}$/.test(key) && await callApi("GET", `keys/${key}?body=false`).catch(unlessMissing))
+    || callApi("POST", "keys/lookup?body=false", {key, scope, ...(namespace && {namespace}), ...(unverified && {unverified})}).catch(unlessMissing);
+}
+
+onSubmit("search", async ({key, scope, namespace, unverified}) => {
+  try {
+    const found = await lookUp(key.value.trim(), scope.value, namespace.value, unverified.checked);
+    admin.found = found ? [found] : scope.value ? [] : null;
+    showGroups();
+    report("result", at("groups").querySelector(".group") ? ""
+      : "The store has no such key in this scope. It may have expired, or belong to another scope or namespace.", "doubt");
+  } catch (error) {
+    report("result", "Cannot look the key up: " + error.message, "bad");
+  }
+});
