@@ -80,6 +80,10 @@ export interface Options<Req = any> {
   fingerprintBody?: "raw" | "json" | "off";
   /** A name for operators, stored with the key and cut to 255 bytes. Leave out personal data. Default: the key, the method and the path. */
   label?: (req: Req, ...more: any[]) => Awaitable<string>;
+  /** With "keep", a doubt shows the ids in X-Request-Id and traceparent, as earlier middleware has left them. Default: "off", and "keep" at level 0.5. */
+  requestIds?: "off" | "keep";
+  /** A doubt shows its scope, if that is verified and repeats no credential of the request. Jobs inherit it. Default: false. */
+  doubtCaller?: boolean;
   /** How long a record or a doubt is kept. Default: "24h". */
   ttl?: Time;
   /** How long the keys of a dead process stay in progress. Default: "60s". */
@@ -241,6 +245,12 @@ export interface Key {
   cure?: string;
   /** The host and process that had it. */
   gateway?: string;
+  /** With the option requestIds: the key of a doubt, if its label contains it, and the ids of its last attempt. */
+  client_key?: string;
+  request_id?: string;
+  trace_id?: string;
+  /** Of a doubt, with the option doubtCaller. */
+  caller?: string;
   response?: { status: number; headers: [string, string][]; body_kept: boolean; body?: string; body_base64?: string };
   /** Says why the response or its body is left out. */
   warning?: string;

@@ -88,9 +88,20 @@ show_row(const struct idem_id *id, const struct idem_cell *cell, bool wide)
 }
 
 static void
+show_known(const char *name, struct idem_bytes value)
+{
+	if (value.len == 0)
+		return;
+	(void)printf("%-9s", name);
+	show_line(value);
+	(void)putchar('\n');
+}
+
+static void
 show_doubt(const struct idem_cell *cell)
 {
 	struct idem_doubt doubt = idem_cell_doubt(cell);
+	struct idem_clues clues = idem_cell_clues(cell);
 	const struct idem_cause_advice *advice = idem_cause_explain(doubt.cause);
 	char sent[IDEM_DATE_SIZE], since[IDEM_DATE_SIZE];
 
@@ -99,8 +110,14 @@ show_doubt(const struct idem_cell *cell)
 	(void)printf("cause    %s\n", doubt.cause);
 	if (doubt.error[0] != '\0')
 		(void)printf("error    %s\n", doubt.error);
-	(void)printf("backend  %s\ngateway  %s\nsent     %s\nsince    %s\n\n%s\n%s\n", or_dash(doubt.backend),
-	             or_dash(doubt.gateway), or_dash(sent), or_dash(since), advice->meaning, advice->risk);
+	(void)printf("backend  %s\ngateway  %s\nsent     %s\nsince    %s\n", or_dash(doubt.backend),
+	             or_dash(doubt.gateway), or_dash(sent), or_dash(since));
+	show_known("request", clues.request_id);
+	show_known("trace", clues.trace_id);
+	show_known("caller", clues.caller);
+	(void)printf("\n%s\n%s\n", advice->meaning, advice->risk);
+	if (cell->attempt > 1 && clues.request_id.len + clues.trace_id.len > 0)
+		(void)puts("The ids are those of the last attempt. Check the earlier attempts too.");
 	(void)puts("\nThe request may have been executed. Check the backend, then run \"idem resolve\".");
 }
 
@@ -122,11 +139,7 @@ show_cell(const struct idem_id *id, const struct idem_cell *cell)
 	show_time(cell->age_ms, age);
 	show_time(idem_cell_ttl_left_ms(cell), left);
 	(void)printf("id       %s\n", text);
-	if (idem_cell_label(cell).len > 0) {
-		(void)fputs("label    ", stdout);
-		show_line(idem_cell_label(cell));
-		(void)putchar('\n');
-	}
+	show_known("label", idem_cell_label(cell));
 	(void)printf("state    %s\n", idem_cell_state(cell));
 	if (idem_cell_is_correctable(cell))
 		(void)puts("outcome  refused: a corrected request may reuse the key");

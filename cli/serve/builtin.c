@@ -219,6 +219,8 @@ add_headers(struct plan *plan)
 		{"X-Forwarded-Proto", trusting ? "$api_forwarded_proto" : "$scheme"},
 	};
 
+	if (strcmp(serve_find_default(serve, "request_ids"), "add") == 0)
+		good = words_add(&plan->defaults, "http idempotency_request_ids=add");
 	for (size_t i = 0; good && i < COUNT(set); i++)
 		good = words_add(&plan->defaults, "http %s_set_header=%s %s", plan->module, set[i][0],
 		                 set[i][1]);

@@ -231,6 +231,8 @@ IDEM_API int idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *set
  *   other_host        "replay"; from 0.5 "refuse": other keys are replayed only to their first Host
  *   redirects         "release"; from 0.5 "record": what a 307 or 308 to another resource does
  *   replay_coding     "recorded"; from 0.5 "accepted": gzip is unpacked for a client that lacks it
+ *   request_ids       "off"; from 0.5 "keep": a doubt shows the request's X-Request-Id and trace id
+ *   doubt_caller      "off", or "on": a doubt shows its scope, if that is verified and no credential
  *   store_checks      "off"; from 0.5 "on": warn of changed settings, and of a store that can lose keys
  *   local_store       "allow"; from 0.5 "refuse": under Kubernetes, a memory store makes this call fail
  *

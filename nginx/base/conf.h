@@ -287,6 +287,10 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_http_complex_value_t        *fingerprint;
     ngx_http_complex_value_t        *label;    /* NULL: none */
+    ngx_uint_t                       request_ids;
+    ngx_uint_t                       keeps_caller;
+    ngx_http_complex_value_t        *sent_request_id;   /* NULL: the client's */
+    ngx_http_complex_value_t        *sent_traceparent;  /* likewise */
     struct idem_body_rules          *body_rules;  /* as configured */
     struct idem_body_rules           body;
     ngx_uint_t                       unpacks;  /* for the fingerprint */

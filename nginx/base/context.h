@@ -97,6 +97,7 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        args;
     ngx_str_t                        scope;
     ngx_str_t                        label;
+    ngx_str_t                        added_id; /* to send as X-Request-Id */
     ngx_str_t                        key;      /* without quotes */
     ngx_str_t                        whole_key;  /* with its namespace */
     ngx_str_t                        host;     /* perhaps a forwarded one */

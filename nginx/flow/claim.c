@@ -287,6 +287,7 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
 {
     int                               rc;
     struct idem_cell                 *replaced;
+    struct idem_clues                 clues;
     struct idem_guard_request         request;
     struct idem_former_fingerprints   former;
     ngx_http_idempotency_loc_conf_t  *conf;
@@ -300,7 +301,9 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
         return IDEM_E_NOMEM;
     }
 
-    if (ngx_http_idempotency_note_client(r, ctx) != NGX_OK) {
+    if (ngx_http_idempotency_note_client(r, ctx) != NGX_OK
+        || ngx_http_idempotency_find_clues(ctx, &clues) != NGX_OK)
+    {
         return IDEM_E_NOMEM;
     }
 
@@ -339,9 +342,14 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
      */
 
     if (ctx->label.len || conf->store->keyring
-        || !conf->store->kind->in_directory)
+        || !conf->store->kind->in_directory
+        || clues.request_id.len || clues.trace_id.len || clues.caller.len)
     {
         idem_guard_set_gateway(ctx->guard, ngx_http_idempotency_name_gateway());
+
+        if (!idem_guard_set_clues(ctx->guard, &clues)) {
+            return IDEM_E_NOMEM;
+        }
     }
 
     idem_guard_set_former(ctx->guard, &former);

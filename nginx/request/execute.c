@@ -34,6 +34,13 @@ static ngx_http_idempotency_field_t  ngx_http_idempotency_execution = {
 };
 
 
+static ngx_http_idempotency_field_t  ngx_http_idempotency_request_id = {
+    ngx_string("X-Request-Id"),
+    ngx_string("x_request_id"),
+    (u_char *) "x-request-id"
+};
+
+
 ngx_int_t
 ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
@@ -80,6 +87,14 @@ ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
         != NGX_OK
         || ngx_http_idempotency_set_field(r, &ngx_http_idempotency_attempt,
                                           &value)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    if (ex->ctx->added_id.len
+        && ngx_http_idempotency_set_field(r, &ngx_http_idempotency_request_id,
+                                          &ex->ctx->added_id)
            != NGX_OK)
     {
         return NGX_ERROR;

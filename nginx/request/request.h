@@ -54,6 +54,16 @@ ngx_int_t ngx_http_idempotency_body_text(ngx_http_request_t *r,
 ngx_int_t ngx_http_idempotency_body_unpack(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
+/* clues.c */
+
+/* The values of "idempotency_request_ids". */
+#define NGX_HTTP_IDEMPOTENCY_IDS_OFF   0
+#define NGX_HTTP_IDEMPOTENCY_IDS_KEEP  1
+#define NGX_HTTP_IDEMPOTENCY_IDS_ADD   2
+
+ngx_int_t ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_clues *clues);
+
 /* execute.c */
 
 ngx_int_t ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,

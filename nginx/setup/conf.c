@@ -165,6 +165,7 @@ ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent, void *child)
     ngx_http_idempotency_read_foreign(cf, conf);
 
     if (ngx_http_idempotency_list_assignments(cf, conf) != NGX_OK
+        || ngx_http_idempotency_find_sent_ids(cf, prev, conf) != NGX_OK
         || ngx_http_idempotency_merge_token(cf, prev, conf) != NGX_CONF_OK
         || ngx_http_idempotency_merge_statuses(cf, prev, conf) != NGX_CONF_OK)
     {

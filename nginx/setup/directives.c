@@ -70,6 +70,14 @@ static ngx_http_idempotency_choice_t  ngx_http_idempotency_store_errors[] = {
     (ngx_http_idempotency_choice_t []) { { no, 0 }, { yes, 1 }, { NULL, 0 } }
 
 
+static ngx_http_idempotency_choice_t  ngx_http_idempotency_request_ids[] = {
+    { "off", NGX_HTTP_IDEMPOTENCY_IDS_OFF },
+    { "keep", NGX_HTTP_IDEMPOTENCY_IDS_KEEP },
+    { "add", NGX_HTTP_IDEMPOTENCY_IDS_ADD },
+    { NULL, 0 }
+};
+
+
 #define NGX_HTTP_IDEMPOTENCY_YEAR  (365 * 24 * 3600 * (ngx_msec_t) 1000)
 
 
@@ -507,6 +515,20 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       NGX_HTTP_LOC_CONF_OFFSET,
       0,
       NULL },
+
+    { ngx_string("idempotency_request_ids"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, request_ids),
+      ngx_http_idempotency_request_ids },
+
+    { ngx_string("idempotency_doubt_caller"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
+      ngx_http_idempotency_set_choice,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, keeps_caller),
+      ngx_http_idempotency_either("off", "on") },
 
     { ngx_string("idempotency_log_secret"),
       NGX_HTTP_MAIN_CONF|NGX_CONF_TAKE1,

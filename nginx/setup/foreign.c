@@ -14,16 +14,16 @@ static ngx_http_handler_pt ngx_http_idempotency_pass_handler(ngx_conf_t *cf,
 
 ngx_http_idempotency_upstream_t  ngx_http_idempotency_upstreams[] = {
     { "ngx_http_proxy_module", "proxy_pass", "proxy_next_upstream",
-      NULL, NULL },
+      "proxy_pass_request_headers", "proxy_set_header", NULL, NULL },
     { "ngx_http_fastcgi_module", "fastcgi_pass", "fastcgi_next_upstream",
-      "fastcgi_param", NULL },
+      "fastcgi_pass_request_headers", NULL, "fastcgi_param", NULL },
     { "ngx_http_uwsgi_module", "uwsgi_pass", "uwsgi_next_upstream",
-      "uwsgi_param", NULL },
+      "uwsgi_pass_request_headers", NULL, "uwsgi_param", NULL },
     { "ngx_http_scgi_module", "scgi_pass", "scgi_next_upstream",
-      "scgi_param", NULL },
+      "scgi_pass_request_headers", NULL, "scgi_param", NULL },
     { "ngx_http_grpc_module", "grpc_pass", "grpc_next_upstream",
-      NULL, NULL },
-    { NULL, NULL, NULL, NULL, NULL }
+      NULL, "grpc_set_header", NULL, NULL },
+    { NULL, NULL, NULL, NULL, NULL, NULL, NULL }
 };
 
 

@@ -31,6 +31,8 @@ typedef struct {
     char                 *module;
     char                 *pass;
     char                 *next_upstream;
+    char                 *pass_headers;  /* NULL: it always does */
+    char                 *set_header;    /* NULL: it has parameters */
     char                 *param;    /* NULL: it speaks HTTP */
     ngx_http_handler_pt   handler;  /* NULL: not known yet */
 } ngx_http_idempotency_upstream_t;
@@ -155,6 +157,12 @@ char *ngx_http_idempotency_set_fallback_scope(ngx_conf_t *cf,
 char *ngx_http_idempotency_set_former_scope(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *prev,
+    ngx_http_idempotency_loc_conf_t *conf);
+
+/* ids.c */
+
+ngx_int_t ngx_http_idempotency_find_sent_ids(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
 

@@ -16,7 +16,7 @@ const { JOB, REPLY } = require("./wire");
 
 const SHARED = ["ttl", "lease", "wait", "maxBody", "maxResponse", "silence", "notExecuted", "firstResult"];
 // Of the store's options, jobs inherit none that could run them twice.
-const INHERITED = [...SHARED, "defaults", "trust", "conflictStatus"];
+const INHERITED = [...SHARED, "defaults", "trust", "conflictStatus", "requestIds", "doubtCaller"];
 const OPTIONS = [...SHARED, "timeout", "inDoubt", "ask", "storeError", "transaction", "step", "retryOn"];
 const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
 

@@ -62,6 +62,8 @@ const TYPES = {
   fingerprint: CALLBACK,
   fingerprintBody: TEXT,
   label: CALLBACK,
+  requestIds: TEXT,
+  doubtCaller: FLAG,
   ttl: TEXT,
   lease: TEXT,
   wait: TEXT,

@@ -60,6 +60,14 @@ idem_cell_doubt(const struct idem_cell *cell)
 	return doubt;
 }
 
+struct idem_clues
+idem_cell_clues(const struct idem_cell *cell)
+{
+	if (!idem_cell_is_in_doubt(cell))
+		return (struct idem_clues){0};
+	return idem_clues_decode(idem_cell_label(cell), idem_doubt_find_clues(cell->payload));
+}
+
 /* A record has it behind the status: "201 Created". */
 struct idem_bytes
 idem_response_phrase(const struct idem_response *response)
@@ -98,6 +106,21 @@ set_known(json_t *key, const char *name, const char *text)
 }
 
 static bool
+set_bytes(json_t *key, const char *name, struct idem_bytes bytes)
+{
+	return bytes.len == 0 || json_object_set_new(key, name, json_text(bytes)) == 0;
+}
+
+static bool
+set_clues(json_t *key, const struct idem_cell *cell)
+{
+	struct idem_clues clues = idem_cell_clues(cell);
+
+	return set_bytes(key, "client_key", clues.key) && set_bytes(key, "request_id", clues.request_id) &&
+	       set_bytes(key, "trace_id", clues.trace_id) && set_bytes(key, "caller", clues.caller);
+}
+
+static bool
 set_doubt(json_t *key, const struct idem_cell *cell)
 {
 	struct idem_doubt doubt = idem_cell_doubt(cell);
@@ -123,8 +146,7 @@ idem_cell_json(const struct idem_id *id, const struct idem_cell *cell)
 	                  "expires_in_ms", (json_int_t)idem_cell_ttl_left_ms(cell), "lease_left_ms",
 	                  (json_int_t)idem_cell_lease_left_ms(cell), "correctable",
 	                  idem_cell_is_correctable(cell));
-	if ((label.len > 0 && json_object_set_new(whole, "label", json_text(label)) != 0) ||
-	    !set_doubt(whole, cell)) {
+	if (!set_bytes(whole, "label", label) || !set_doubt(whole, cell) || !set_clues(whole, cell)) {
 		json_decref(whole);
 		return NULL;
 	}

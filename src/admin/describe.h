@@ -23,6 +23,8 @@ bool idem_cell_hides_label(const struct idem_cell *cell);
 
 /* Returns the note of a key in doubt, or zeros for any other key. */
 struct idem_doubt idem_cell_doubt(const struct idem_cell *cell);
+/* Likewise its clues, which point into the payload. */
+struct idem_clues idem_cell_clues(const struct idem_cell *cell);
 
 /* Returns the "Created" of "201 Created". */
 struct idem_bytes idem_response_phrase(const struct idem_response *response);

@@ -8,8 +8,7 @@
  *   7       6  since_ms
  *   13         cause, gateway and backend, each after its length (1)
  *              the error likewise, if there is one; 0.4.0 ignores it
- *
- * Later versions may append to it.
+ *              clues, if there are any (clues.c)
  */
 #include "doubt.h"
 
@@ -94,24 +93,37 @@ take_text(struct idem_bytes *rest, char *ret_text, size_t size)
 }
 
 static bool
-decode_note(struct idem_bytes bytes, struct idem_doubt *ret_note)
+take_note(struct idem_bytes *rest, struct idem_doubt *ret_note)
 {
-	const uint8_t *p = bytes.data;
+	const uint8_t *p = rest->data;
 	struct idem_doubt note = {0};
 
-	if (bytes.len < NOTE_FIXED_LEN || p[0] != NOTE_VERSION)
+	if (rest->len < NOTE_FIXED_LEN || p[0] != NOTE_VERSION)
 		return false;
 	note.sent_ms = get_time(p + 1);
 	note.since_ms = get_time(p + 1 + TIME_LEN);
-	bytes = (struct idem_bytes){p + NOTE_FIXED_LEN, bytes.len - NOTE_FIXED_LEN};
-	if (!take_text(&bytes, note.cause, sizeof note.cause) ||
-	    !take_text(&bytes, note.gateway, sizeof note.gateway) ||
-	    !take_text(&bytes, note.backend, sizeof note.backend) || !idem_cause_is_valid(note.cause))
+	*rest = (struct idem_bytes){p + NOTE_FIXED_LEN, rest->len - NOTE_FIXED_LEN};
+	if (!take_text(rest, note.cause, sizeof note.cause) ||
+	    !take_text(rest, note.gateway, sizeof note.gateway) ||
+	    !take_text(rest, note.backend, sizeof note.backend) || !idem_cause_is_valid(note.cause))
 		return false;
-	if (strcmp(note.cause, IDEM_CAUSE_THREW) == 0)
-		(void)take_text(&bytes, note.error, sizeof note.error);
+	if (rest->len > 0 && *(const uint8_t *)rest->data != 0)
+		(void)take_text(rest, note.error, sizeof note.error);
+	if (strcmp(note.cause, IDEM_CAUSE_THREW) != 0)
+		note.error[0] = '\0';
 	*ret_note = note;
 	return true;
+}
+
+struct idem_bytes
+idem_doubt_find_clues(struct idem_bytes payload)
+{
+	struct idem_bytes rest;
+	struct idem_doubt note;
+
+	if (payload.len == 0 || !idem_record_skip_label_only(payload, &rest) || !take_note(&rest, &note))
+		return (struct idem_bytes){0};
+	return rest;
 }
 
 bool
@@ -121,7 +133,7 @@ idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt
 	struct idem_bytes rest = {NULL, 0};
 	/* The envelope of an encrypted payload is the only one in doubt that has a status. */
 	bool plain = cell->payload.len == 0 || idem_record_skip_label_only(cell->payload, &rest);
-	bool noted = plain && decode_note(rest, &doubt);
+	bool noted = plain && take_note(&rest, &doubt);
 	uint64_t ago_ms = cell->age_ms;
 
 	if (cell->state == IDEM_LOCKED)
@@ -135,7 +147,5 @@ idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt
 	if (doubt.since_ms == 0 && now_ms > ago_ms)
 		doubt.since_ms = now_ms - ago_ms;
 	*ret_doubt = doubt;
-	if (doubt.error[0] == '\0' && strcmp(doubt.cause, IDEM_CAUSE_THREW) == 0)
-		noted = false;
-	return noted || (plain && cell->payload.len != IDEM_SCAN_PAYLOAD);
+	return plain && cell->payload.len != IDEM_SCAN_PAYLOAD;
 }

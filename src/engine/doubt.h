@@ -9,6 +9,8 @@
 
 #include <idem/guard.h>
 
+#include "clues.h"
+
 /* The fixed causes.  A response that decides nothing has "status-503" or "grpc-14" instead. */
 #define IDEM_CAUSE_TIMEOUT "timeout"
 #define IDEM_CAUSE_RESET "reset"
@@ -46,7 +48,7 @@ struct idem_doubt {
 /* The longest payload of a lock or a doubt. */
 #define IDEM_DOUBT_PAYLOAD_MAX                                                                               \
 	(IDEM_LABEL_PAYLOAD_MAX + 13 + IDEM_CAUSE_SIZE + IDEM_GATEWAY_SIZE + IDEM_BACKEND_SIZE +             \
-	 IDEM_ERROR_SIZE)
+	 IDEM_ERROR_SIZE + IDEM_CLUES_MAX)
 
 /* Tells whether the cell is a doubt, or a lock whose lease has expired. */
 bool idem_cell_is_in_doubt(const struct idem_cell *cell) IDEM_MUST_CHECK;
@@ -55,9 +57,12 @@ bool idem_cell_is_in_doubt(const struct idem_cell *cell) IDEM_MUST_CHECK;
  * Reads the note of a cell in doubt.  The result always has a cause.  If the note has no since_ms, that is
  * computed from the cell's age and now_ms, the Unix time.
  *
- * Returns false if the payload may hide a note, because it is encrypted or a scan has cut it.
+ * Returns false if the payload may hide a note or clues, because it is encrypted or a scan has cut it.
  */
 bool idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt *ret_doubt);
+
+/* Returns the end of a payload that follows its note, for idem_clues_decode().  It may be empty. */
+struct idem_bytes idem_doubt_find_clues(struct idem_bytes payload);
 
 /* Tells whether the text may be stored as a cause.  An empty one may. */
 bool idem_cause_is_valid(const char *text) IDEM_MUST_CHECK;

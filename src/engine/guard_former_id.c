@@ -76,6 +76,8 @@ prepare_fence(struct idem_guard *guard)
 		.fingerprint = lock->fingerprint,
 		.payload = guard->op.label,
 	};
+	/* Our clues are those of the retry, and not of the request that is in doubt. */
+	io->write.payload.len -= idem_doubt_find_clues(guard->op.label).len;
 	memcpy(io->write.tag.b, lock->tag.b, IDEM_TAG_CALLER_LEN);
 	return true;
 }

@@ -1,4 +1,4 @@
-/* The payload that a guard writes while its key has no response: the label and the note. */
+/* The payload that a guard writes while its key has no response: the label, the note and the clues. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,13 +22,19 @@ static void
 write_note(struct idem_guard *guard, const struct idem_doubt *note)
 {
 	struct idem_bytes label;
+	struct idem_clues clues;
 	uint8_t payload[IDEM_DOUBT_PAYLOAD_MAX];
 	size_t len;
 
 	if (idem_label_decode(guard->op.label, &label) != IDEM_OK ||
 	    (guard->label == NULL && (guard->label = malloc(IDEM_DOUBT_PAYLOAD_MAX)) == NULL))
 		return;
+	clues = idem_clues_decode(label, idem_doubt_find_clues(guard->op.label));
+	/* These ids would lead the operator to a request that did not run, and so to a wrong release. */
+	if (strcmp(note->cause, IDEM_CAUSE_EARLIER_ATTEMPT) == 0)
+		clues.request_id.len = clues.trace_id.len = 0;
 	len = idem_doubt_encode(label, note, payload);
+	len += idem_clues_encode(label, &clues, payload + len);
 	guard->op.label = (struct idem_bytes){memcpy(guard->label, payload, len), len};
 }
 
@@ -62,6 +68,29 @@ idem_guard_set_gateway(struct idem_guard *guard, const char *name)
 		       own.len - own.head_len);
 		guard->op.label.len += own.len - own.head_len;
 	}
+}
+
+bool
+idem_guard_set_clues(struct idem_guard *guard, const struct idem_clues *clues)
+{
+	struct idem_bytes *payload = &guard->op.label, label = {0};
+	uint8_t encoded[IDEM_CLUES_MAX];
+	size_t len;
+
+	if (payload->len == 0 || (guard->label != NULL && idem_label_decode(*payload, &label) != IDEM_OK))
+		return false;
+	len = idem_clues_encode(label, clues, encoded);
+	if (len == 0)
+		return true;
+	if (guard->label == NULL) {
+		guard->label = malloc(IDEM_DOUBT_PAYLOAD_MAX);
+		if (guard->label == NULL)
+			return false;
+		payload->data = memcpy(guard->label, payload->data, payload->len);
+	}
+	memcpy((uint8_t *)guard->label + payload->len, encoded, len);
+	payload->len += len;
+	return true;
 }
 
 void

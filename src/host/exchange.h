@@ -49,6 +49,11 @@ bool idem_job_has_transaction(const struct idem_route *route);
 /* Tells whether a job in a transaction has found a doubt that it may run again. */
 bool idem_job_may_take_over(const struct idem_exchange *exchange);
 
+/* ---- clues.c ---- */
+
+/* False: out of memory. */
+bool idem_exchange_set_clues(struct idem_exchange *exchange) IDEM_MUST_CHECK;
+
 /* ---- scope.c ---- */
 
 /* A scope that is the request's credential gets the bytes that a gateway would see. */

@@ -416,6 +416,10 @@ idem_exchange_begin(struct idem_exchange *exchange)
 		return;
 	}
 	idem_guard_set_gateway(exchange->guard, driver->name);
+	if (!idem_exchange_set_clues(exchange)) {
+		finish(exchange, IDEM_HTTP_FAIL, NULL);
+		return;
+	}
 	idem_guard_set_former(exchange->guard, &exchange->former_fingerprints);
 	idem_guard_set_trust(exchange->guard, exchange->caller.trust, exchange->former_caller.trust);
 	idem_guard_set_origin(exchange->guard, exchange->caller.origin, exchange->former_caller.origin);

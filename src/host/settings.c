@@ -100,6 +100,8 @@ static const struct option options[] = {
 	{"random_keys", AT(keys_are_random), ONE_OF("uuid", "all"), .is_for_adapter = true},
 	{"other_host", AT(pins_hosts), ONE_OF("replay", "refuse"), .is_for_adapter = true},
 	{"labels", AT(has_labels), FLAG},
+	{"request_ids", AT(keeps_request_ids), ONE_OF("off", "keep"), .is_for_adapter = true},
+	{"doubt_caller", AT(keeps_caller), FLAG, .is_for_adapter = true},
 	{"trust", AT(trust), ONE_OF("any", "verified", "unverified", "auto")},
 	{"sent_scope", AT(distrusts_sent_scopes), ONE_OF("verified", "unverified")},
 	{"fingerprint_body", AT(body_mode), ONE_OF("raw", "json", "off")},

@@ -1,5 +1,23 @@
 /* Finds what operators can search for in the API's log. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem() */
+#endif
 #include "fields.h"
+
+/* A shorter text can be part of another by chance. */
+#define UNIQUE_MIN 8
+
+/* A space rules out two fields that a proxy or a framework has joined. */
+struct idem_bytes
+idem_http_read_request_id(struct idem_bytes value)
+{
+	const unsigned char *p = value.data;
+
+	for (size_t i = 0; i < value.len; i++)
+		if (p[i] <= ' ' || p[i] > '~')
+			return (struct idem_bytes){0};
+	return value;
+}
 
 static bool
 is_hex(struct idem_bytes text, size_t len)
@@ -34,4 +52,56 @@ idem_http_read_trace_id(struct idem_bytes traceparent)
 	    (idem_bytes_is(version, "00") && traceparent.len > VERSION_00_LEN))
 		return (struct idem_bytes){0};
 	return trace;
+}
+
+static bool
+names_credential(struct idem_bytes name)
+{
+	static const char *const words[] = {"authorization", "cookie", "key",  "token",
+	                                    "jwt",           "secret", "sess", "password"};
+
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (idem_ascii_contains(name, words[i]))
+			return !idem_ascii_contains(name, "idempot");
+	return false;
+}
+
+static bool
+contains(struct idem_bytes text, struct idem_bytes part)
+{
+	return part.len >= UNIQUE_MIN && part.len <= text.len &&
+	       memmem(text.data, text.len, part.data, part.len) != NULL;
+}
+
+bool
+idem_http_reveals_field(struct idem_bytes caller, struct idem_field field)
+{
+	const char *text = field.value.data;
+
+	if (field.value.len == 0 || !names_credential(field.name))
+		return false;
+	for (size_t start = 0, end = 0; end <= field.value.len; end++) {
+		struct idem_bytes word = {text + start, end - start};
+
+		if (end < field.value.len && strchr(" ;,=\"", text[end]) == NULL)
+			continue;
+		if (idem_bytes_equal(caller, word) || contains(caller, word))
+			return true;
+		start = end + 1;
+	}
+	return contains(field.value, caller);
+}
+
+bool
+idem_http_reveals_query(struct idem_bytes caller, struct idem_bytes target)
+{
+	(void)idem_bytes_split(&target, '?');
+	while (target.len > 0) {
+		struct idem_field parameter = {.value = idem_bytes_split(&target, '&')};
+
+		parameter.name = idem_bytes_split(&parameter.value, '=');
+		if (idem_http_reveals_field(caller, parameter))
+			return true;
+	}
+	return false;
 }

@@ -47,6 +47,8 @@ const struct idem_default idem_defaults[] = {
 
 	/* Outcomes and failures. */
 	USUAL(IDEM_HOSTS_ALL, "in_doubt", "reject"),
+	USUAL(IDEM_HOSTS_ALL, "request_ids", "off"),
+	USUAL(IDEM_HOSTS_ALL, "doubt_caller", "off"),
 	USUAL(IDEM_HOSTS_ALL, "store_error", "fail"),
 	USUAL(IDEM_HOSTS_ALL, "local_store", "allow"),
 	USUAL(IDEM_HOSTS_HTTP, "store_checks", "off"),
@@ -116,6 +118,9 @@ const struct idem_default idem_defaults[] = {
          "Under Kubernetes, each replica with its own store executes the key."},
 	{IDEM_LEVEL_0_5, IDEM_HOSTS_HTTP, "store_checks", "on",
          "A changed scope, or a Redis that restarts empty, loses records in silence."},
+	{IDEM_LEVEL_0_5, IDEM_HOSTS_ALL, "request_ids", "keep",
+         "An API's log has the ids of requests, but not their keys."},
+	{IDEM_LEVEL_0_5, IDEM_HOST_SERVE, "request_ids", "add", "Most clients send no id."},
 	{IDEM_LEVEL_0_5, IDEM_HOST_NODE, "foreign_errors", "record",
          "Another API can answer 429 after this one has charged."},
 	{IDEM_LEVEL_0_5, IDEM_HOST_NODE, "sent_scope", "unverified",

@@ -174,6 +174,16 @@ struct idem_bytes idem_http_name_tenant(struct idem_bytes host);
 /* Returns the trace id in the value of a traceparent field.  It is empty if the value is invalid. */
 struct idem_bytes idem_http_read_trace_id(struct idem_bytes traceparent);
 
+/* Likewise for an X-Request-Id field. */
+struct idem_bytes idem_http_read_request_id(struct idem_bytes value);
+
+/*
+ * Even a verified scope can hold an API key or a session's id, and must not be stored then.  These tell
+ * whether it repeats a credential from a request's field, or from the query of its target.
+ */
+bool idem_http_reveals_field(struct idem_bytes caller, struct idem_field field);
+bool idem_http_reveals_query(struct idem_bytes caller, struct idem_bytes target);
+
 /* ---- next.c ---- */
 
 /* What came of a claim, of a wait, or of resolving a doubt. */

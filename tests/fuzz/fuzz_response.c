@@ -2,6 +2,7 @@
  * Records.  Any bytes are a record or are refused; what is accepted lies within them, and encoded again it is
  * the same record byte for byte.
  */
+#include "../../src/engine/doubt.h"
 #include "fuzz.h"
 
 static struct idem_field *
@@ -59,6 +60,19 @@ require_label_within(struct idem_bytes record)
 	require(at > begin && label.len <= IDEM_LABEL_MAX && at + label.len <= begin + record.len);
 }
 
+static void
+require_clues_within(struct idem_bytes payload)
+{
+	struct idem_bytes label;
+	uint8_t encoded[IDEM_CLUES_MAX];
+	struct idem_clues clues;
+
+	if (idem_label_decode(payload, &label) != IDEM_OK)
+		return;
+	clues = idem_clues_decode(label, idem_doubt_find_clues(payload));
+	require(idem_clues_encode(label, &clues, encoded) <= payload.len);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -69,6 +83,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	memset(&response, 0x55, sizeof response);
 	untouched = response;
 	require_label_within(record);
+	require_clues_within(record);
 	if (idem_response_decode(record, &response) == IDEM_OK)
 		require_same_record_again(&response, record);
 	else

@@ -139,7 +139,8 @@ def test_a_release_reads_and_resolves_keys_with_a_note(tally, tmp_path_factory, 
         return subprocess.check_output([ORIGINAL / "idem", *words], text=True, **more)
 
     assert RELEASE in old_idem("--version")
-    with gateway("new", *settings) as new, gateway("old", *settings) as old, Http1(new.port) as client:
+    with_ids = (*settings[:-1], settings[-1] + "idempotency_request_ids add;")
+    with gateway("new", *with_ids) as new, gateway("old", *settings) as old, Http1(new.port) as client:
         request(new, lost, "in_doubt")
         client.send(held, "running")
         wait_until(lambda: tally.count(f"/{key}") == 2)

@@ -1,0 +1,161 @@
+
+/*
+ * Collects the clues of a request, which operators see if it ends in doubt.
+ */
+
+
+#include "request.h"
+
+
+static ngx_int_t ngx_http_idempotency_find_ids(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_clues *clues);
+static ngx_int_t ngx_http_idempotency_sent_field(ngx_http_request_t *r,
+    ngx_str_t name, ngx_http_complex_value_t *replacement,
+    struct idem_bytes *value);
+static ngx_uint_t ngx_http_idempotency_reveals_credential(ngx_http_request_t *r,
+    struct idem_bytes scope);
+
+
+ngx_int_t
+ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_clues *clues)
+{
+    struct idem_bytes  scope;
+
+    ngx_memzero(clues, sizeof(struct idem_clues));
+
+    scope = ngx_http_idempotency_bytes(&ctx->scope);
+
+    if (ctx->conf->keeps_caller && ctx->trust == IDEM_TRUST_VERIFIED
+        && !ctx->refused
+        && !ngx_http_idempotency_reveals_credential(ctx->request, scope))
+    {
+        clues->caller = scope;
+    }
+
+    if (ctx->conf->request_ids == NGX_HTTP_IDEMPOTENCY_IDS_OFF) {
+        return NGX_OK;
+    }
+
+    clues->key = ngx_http_idempotency_bytes(&ctx->key);
+
+    return ngx_http_idempotency_find_ids(ctx, clues);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_find_ids(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_clues *clues)
+{
+    struct idem_bytes                 id, trace;
+    ngx_http_request_t               *r;
+    ngx_http_variable_value_t        *vv;
+    ngx_http_idempotency_loc_conf_t  *here;
+
+    static ngx_str_t  id_field = ngx_string("X-Request-Id");
+    static ngx_str_t  id_param = ngx_string("x_request_id");
+    static ngx_str_t  trace_field = ngx_string("traceparent");
+    static ngx_str_t  own = ngx_string("request_id");
+
+    r = ctx->request;
+    here = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+
+    if (ngx_http_idempotency_sent_field(r, id_field, here->sent_request_id, &id)
+        != NGX_OK
+        || ngx_http_idempotency_sent_field(r, trace_field,
+                                           here->sent_traceparent, &trace)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    if (ctx->conf->request_ids == NGX_HTTP_IDEMPOTENCY_IDS_ADD
+        && !ctx->conf->observe && here->sent_request_id == NULL
+        && ngx_http_idempotency_count_fields(r, &id_param) == 0)
+    {
+        vv = ngx_http_get_variable(r, &own, ngx_hash_key(own.data, own.len));
+        if (vv == NULL || vv->not_found) {
+            return NGX_ERROR;
+        }
+
+        ctx->added_id.data = vv->data;
+        ctx->added_id.len = vv->len;
+
+        id = ngx_http_idempotency_bytes(&ctx->added_id);
+    }
+
+    clues->request_id = idem_http_read_request_id(id);
+    clues->trace_id = idem_http_read_trace_id(trace);
+
+    return NGX_OK;
+}
+
+
+/* The value that the backend will get.  It is empty if that is not known. */
+
+static ngx_int_t
+ngx_http_idempotency_sent_field(ngx_http_request_t *r, ngx_str_t name,
+    ngx_http_complex_value_t *replacement, struct idem_bytes *value)
+{
+    ngx_int_t                       rc;
+    ngx_str_t                       text;
+    ngx_uint_t                     *index;
+    ngx_http_idempotency_scratch_t  scratch;
+
+    if (replacement == NULL) {
+        *value = ngx_http_idempotency_single_field(r, name);
+        return NGX_OK;
+    }
+
+    if (ngx_http_idempotency_scratch_begin(r, &scratch) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    /* only the captures are restored: $request_id must keep its value */
+
+    r->variables = scratch.variables;
+
+    rc = ngx_http_complex_value(r, replacement, &text);
+
+    ngx_http_idempotency_scratch_end(r, &scratch);
+
+    if (rc != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    /* a variable such as $msec has another value when the request is sent */
+
+    for (index = replacement->flushes;
+         index && *index != (ngx_uint_t) -1;
+         index++)
+    {
+        if (r->variables[*index].no_cacheable) {
+            text.len = 0;
+        }
+    }
+
+    *value = ngx_http_idempotency_bytes(&text);
+
+    return NGX_OK;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_reveals_credential(ngx_http_request_t *r,
+    struct idem_bytes scope)
+{
+    ngx_table_elt_t    *h;
+    struct idem_field   field;
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        field.name = ngx_http_idempotency_bytes(&h->key);
+        field.value = ngx_http_idempotency_bytes(&h->value);
+
+        if (idem_http_reveals_field(scope, field)) {
+            return 1;
+        }
+    }
+
+    return idem_http_reveals_query(scope,
+                                 ngx_http_idempotency_bytes(&r->unparsed_uri));
+}

@@ -1,0 +1,36 @@
+/*
+ * Clues: what an operator needs to find a request in doubt in the API's log.
+ *
+ * They follow the note of a lock, so they survive a crash.  Records have none.  Not part of the library's
+ * interface.
+ */
+#ifndef IDEM_ENGINE_CLUES_H
+#define IDEM_ENGINE_CLUES_H
+
+#include <idem/guard.h>
+
+#define IDEM_REQUEST_ID_MAX 128
+#define IDEM_TRACE_ID_MAX 32
+#define IDEM_CALLER_MAX 255
+#define IDEM_CLUES_MAX (6 + IDEM_REQUEST_ID_MAX + IDEM_TRACE_ID_MAX + IDEM_CALLER_MAX)
+
+/* Unknown parts are empty.  Each may hold any bytes. */
+struct idem_clues {
+	struct idem_bytes key; /* the client's; it is known only if the label contains it */
+	struct idem_bytes request_id, trace_id, caller;
+};
+
+/*
+ * Writes clues to buf, which holds IDEM_CLUES_MAX bytes.  Returns the length, which is 0 if there are none.
+ * A text above its limit is left out, because its start could name another request or caller.
+ */
+size_t idem_clues_encode(struct idem_bytes label, const struct idem_clues *clues, uint8_t *buf);
+
+/* The result points into the arguments. */
+struct idem_clues idem_clues_decode(struct idem_bytes label, struct idem_bytes encoded);
+
+/* Copies clues into the guard's note.  Call it once, after idem_guard_set_gateway().  False: out of memory.
+ */
+bool idem_guard_set_clues(struct idem_guard *guard, const struct idem_clues *clues) IDEM_MUST_CHECK;
+
+#endif
