@@ -3,7 +3,7 @@
 const API_PATIENCE = 30e3;  // ms
 
 // The token stays in memory, because other pages of this origin could read the browser's storage.
-const admin = {token: null, store: null, keys: [], found: null, warning: "", checkAt: null, loading: false, expanded: new Set()};
+const admin = {token: null, who: "", store: null, keys: [], found: null, warning: "", checkAt: null, loading: false, expanded: new Set()};
 
 const countKeys = count => `${number(count)} ${count === 1 ? "key" : "keys"}`;
 
@@ -45,6 +45,7 @@ function askForToken() {
 
 onSubmit("login", fields => {
   admin.token = fields.token.value.trim();
+  admin.who = fields.who.value;
   fields.token.value = "";
   at("login").hidden = true;
   tell();

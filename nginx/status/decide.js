@@ -8,19 +8,24 @@ let decision = null;
 // Each decision has its own array, so one that was cancelled stays so when the dialog opens again.
 const isOpenFor = keys => at("decision").open && decision.keys === keys;
 
+// Control characters and those that turn the direction of text could make one key pass for another.
+const nameKey = key => `${key.label ?? key.id} (caller ${callerOf(key)}, ${key.cause}, ${date(key.in_doubt_since)} UTC)`.replace(/[\p{Cc}\p{Cf}]/gu, "?");
+
 function decide(keys, executed) {
-  const fields = at("decide").elements, who = fields.who.value;
+  const fields = at("decide").elements, sharedLabels = findSharedLabels();
+  const risks = new Set(keys.map(key => key.risk)).add("If it takes effect after the release, it is executed twice.");
+  if (keys.some(key => sharedLabels.has(key.label))) risks.add("Several callers have the same label: check whose key you release.");
   decision = {keys: [...keys], executed};
   at("decide").reset();
-  fields.who.value = who;
-  at("decision-title").textContent = executed ? "Record a response" : `Release ${countKeys(keys.length)}`;
-  at("decision-keys").replaceChildren(...keys.map(key => element("li", `${key.label ?? key.id} (${key.cause}, ${date(key.in_doubt_since)} UTC)`)));
-  at("risk").textContent = keys[0].risk + " If it takes effect after the release, it is executed twice.";
+  at("decision-title").textContent = executed ? "It ran: record its response" : `It did not run: release ${countKeys(keys.length)}`;
+  at("decision-keys").replaceChildren(...keys.map(key => element("li", nameKey(key))));
+  at("risk").textContent = [...risks].join(" ");
   fields.record.hidden = fields.record.disabled = !executed;
   fields.release.hidden = fields.release.disabled = executed;
-  fields.confirm.textContent = executed ? "Record" : "Release";
+  fields.confirm.textContent = executed ? "Record" : `I have checked: release ${countKeys(keys.length)}`;
   report("decision-error", "");
   at("decision").showModal();
+  (executed ? fields.status : fields.why).focus();
 }
 
 function readResponse(fields) {
@@ -38,39 +43,48 @@ function readResponse(fields) {
   return {status, headers, body};
 }
 
-// Returns the number of keys that were written, and the errors.  It stops when the dialog closes, and at an error that is
-// not about one key.
+function explainFailure(error) {
+  if (error.code === "not-final") return "A gateway would not record this response. Give the one that the execution had.";
+  return error.code ? error.message : `The write was not confirmed, and may have taken effect (${error.message}).`;
+}
+
+// Returns the number of keys that were written, and lines about the others.  It stops when the dialog closes, and at an
+// error that is not about one key.
 async function writeAll(keys, response, headers) {
-  const waiting = [...keys], errors = [], written = new Set();
+  const waiting = [...keys], failures = [], written = new Set();
+  let hasStopped = false;
   await Promise.all(Array.from({length: WRITERS}, async () => {
-    for (let key; isOpenFor(keys) && (key = waiting.pop());) {
+    for (let key; !hasStopped && isOpenFor(keys) && (key = waiting.pop());) {
       try {
         await callApi(response ? "PUT" : "DELETE", "keys/" + key.id, response, {...headers, "If-Match": key.etag});
         written.add(key.id);
         if (isOpenFor(keys)) report("decision-error", `${number(written.size)} of ${number(keys.length)}…`, "good");
       } catch (error) {
-        errors.push(error.code === "not-final" ? "A gateway would not record this response. Give the one that the execution had."
-          : error.code ? error.message : `The write was not confirmed, and may have taken effect (${error.message}).`);
-        if (!["changed", "no-such-key", "running", "done"].includes(error.code)) waiting.length = 0;
+        failures.push(`${nameKey(key)}: ${explainFailure(error)}`);
+        if (["changed", "no-such-key", "running", "done"].includes(error.code)) key.isOutdated = true;
+        else hasStopped = true;
       }
+      if (written.has(key.id) || key.isOutdated) selected.delete(key.id);
     }
   }));
+  if (waiting.length) failures.unshift(`Not tried, and still selected: ${countKeys(waiting.length)}.`);
   admin.keys = admin.keys.filter(key => !written.has(key.id));
   admin.found &&= admin.found.filter(key => !written.has(key.id));
   showGroups();
-  return {written: written.size, errors: [...new Set(errors)].join(" ")};
+  return {written: written.size, failures};
 }
 
 onSubmit("decide", async fields => {
   const {keys, executed} = decision;
   fields.confirm.disabled = true;
   try {
-    const {written, errors} = await writeAll(keys, executed ? readResponse(fields) : undefined, {
-      "Idempotency-Who": encodeURIComponent(fields.who.value), "Idempotency-Why": encodeURIComponent(fields.why.value),
+    const {written, failures} = await writeAll(keys, executed ? readResponse(fields) : undefined, {
+      "Idempotency-Who": encodeURIComponent(admin.who), "Idempotency-Why": encodeURIComponent(fields.why.value),
     });
-    if (written === 0) throw new Error(errors);
+    if (written === 0) throw new Error(failures.join("\n"));
     if (isOpenFor(keys)) at("decision").close();
-    report("result", executed ? "Recorded. Retries get this response." : `Released ${number(written)} of ${countKeys(keys.length)}. ${errors}`, errors ? "bad" : "good");
+    const summary = executed ? "Recorded. Retries get this response." : `Released ${number(written)} of ${countKeys(keys.length)}.`;
+    report("result", [summary, ...failures].join("\n"), failures.length ? "bad" : "good");
     at("result").scrollIntoView({block: "nearest"});
   } catch (error) {
     report(isOpenFor(keys) ? "decision-error" : "result", error.message, "bad");

@@ -1,64 +1,109 @@
 // ---- the admin page: a table of keys for each cause ----
 
-const ROWS = 10;  // that a group shows at first
+const ROWS = 50;  // that a group shows at first
+
+// The first half of an id depends on the scope alone.
+const scopeOf = key => key.id.slice(0, 32);
+const callerOf = key => key.caller ?? key.id.slice(0, 8) + "…";
+
+// Returns the labels that several callers have, also among the keys that a search hides.
+function findSharedLabels() {
+  const scopes = new Map(), shared = new Set();
+  for (const key of [...admin.keys, ...admin.found ?? []].filter(key => key.label)) {
+    if (scopes.has(key.label) && scopes.get(key.label) !== scopeOf(key)) shared.add(key.label);
+    scopes.set(key.label, scopeOf(key));
+  }
+  return shared;
+}
 
 // navigator.clipboard needs TLS.
-function idWithCopy(id) {
-  const made = element("span", undefined, "actions"), text = element("code");
-  text.append(element("bdi", id));
-  made.append(text, button("Copy", event => {
+function copyable(value, name) {
+  const made = element("div", undefined, "copyable"), text = element("code");
+  text.append(element("bdi", value));
+  text.title = value;
+  const copy = button("Copy", () => {
+    for (const other of at("groups").querySelectorAll(".copy")) other.textContent = "Copy";
     getSelection().selectAllChildren(text);
-    event.target.textContent = document.execCommand("copy") ? "Copied" : "Press Ctrl-C";
-  }, "copy"));
+    copy.textContent = document.execCommand("copy") ? "Copied" : "Press Ctrl-C";
+  }, "copy");
+  copy.title = name ? `Copy the ${name} id` : "Copy the key";
+  if (name) made.append(element("small", name));
+  made.append(text, copy);
   return made;
+}
+
+function labelCell(key, isShared) {
+  const made = element("div");
+  const beginsWithKey = key.client_key && key.label.startsWith(key.client_key + " ");
+  made.append(element("div", beginsWithKey ? "…" + key.label.slice(key.client_key.length) : key.label ?? "–"));
+  if (key.caller || isShared) made.append(element("div", "caller " + callerOf(key), "none"));
+  if (isShared) made.append(element("span", "another caller has this label", "badge doubt"));
+  if (key.attempt > 1 && key.cause) made.append(element("span", `check all ${number(key.attempt)} attempts`, "badge doubt"));
+  return made;
+}
+
+function idsCell(key) {
+  const made = element("div");
+  if (key.request_id) made.append(copyable(key.request_id, "request"));
+  if (key.trace_id) made.append(copyable(key.trace_id, "trace"));
+  made.append(copyable(key.id, "Idem"));
+  return made;
+}
+
+function times(key) {
+  const lines = [key.in_doubt_since ? date(key.in_doubt_since) : "–"];
+  if (key.sent_at < key.in_doubt_since) lines.push("sent " + date(key.sent_at).slice(11));
+  return [...lines, "expires in " + duration(key.expires_in_ms)].join("\n");
 }
 
 function actions(key) {
   if (key.state !== "in_doubt") return words(key.state) + (key.response ? `, status ${key.response.status}` : "");
+  if (key.isOutdated) return element("span", 'changed: press "Refresh"', "badge bad");
   const made = element("span", undefined, "actions");
-  made.append(button("Record…", () => decide([key], true), "record"), button("Release…", () => decide([key], false), "release"));
+  made.append(button("It ran", () => decide([key], true), "record"), button("It did not run", () => decide([key], false), "release"));
   return made;
 }
 
-function tableToResolve(keys) {
+function tableToResolve(keys, sharedLabels) {
   const made = element("div", undefined, "table");
   made.append(makeTable([
-    {name: "label", className: "text name", of: key => key.label ?? "–"},
-    {name: "id", className: "text name", of: key => idWithCopy(key.id)},
+    {name: "", className: "text", of: key => checkbox([key], "Select " + (key.label ?? key.id))},
+    {name: "client's key", className: "text name wide", of: key => (key.client_key ? copyable(key.client_key) : "–")},
+    {name: "label", className: "text name wide", of: key => labelCell(key, sharedLabels.has(key.label))},
+    {name: "ids", className: "text name", of: idsCell},
     {name: "backend, gateway", className: "text name lines", of: key => `${key.backend ?? "–"}\n${key.gateway ?? "–"}`},
-    {name: "in doubt since (UTC)", className: "name", of: key => (key.in_doubt_since ? date(key.in_doubt_since) : "–")},
-    {name: "expires in", className: "name", of: key => duration(key.expires_in_ms)},
+    {name: "since (UTC)", className: "name time", of: times},
     {name: "outcome", className: "name", of: actions},
   ], keys));
   return made;
 }
 
-function group(cause, keys) {
-  const made = element("article", undefined, "group"), head = element("div", undefined, "head"), title = element("h3", cause + " ");
+function group(cause, keys, sharedLabels) {
+  const made = element("article", undefined, "group"), title = element("h3"), label = element("label");
   const shown = admin.expanded.has(cause) ? keys : keys.slice(0, ROWS);
   made.dataset.cause = cause;
-  title.append(element("small", countKeys(keys.length)));
-  head.append(title);
-  made.append(head);
-  if (keys.length > 1) head.append(button(`Release these ${number(keys.length)}…`, () => decide(keys, false), "release-all"));
-  if (keys[0].cure) made.append(element("p", `${keys[0].meaning} To prevent it: ${keys[0].cure}`, "none"));
-  made.append(tableToResolve(shown));
+  label.append(checkbox(keys, "Select all keys with the cause " + cause), ` ${cause} `, element("small", countKeys(keys.length)));
+  title.append(label);
+  made.append(title);
+  if (keys[0].cause) made.append(element("p", `${keys[0].meaning} ${keys[0].risk}`));
+  made.append(tableToResolve(shown, sharedLabels));
   if (shown.length < keys.length) made.append(button(`Show all ${number(keys.length)}`, () => { admin.expanded.add(cause); showGroups(); }, "more"));
+  if (keys[0].cause) made.append(element("p", "To prevent it: " + keys[0].cure, "none"));
   return made;
 }
 
 function showGroups() {
-  const text = at("search").elements.key.value.trim(), groups = new Map();
-  // Whole words only: "order-1" must not select "order-10" for a release.
-  const matches = key => !text || (text.length >= 8 && key.id.endsWith(text)) || ` ${key.label ?? ""} `.replaceAll('"', " ").includes(` ${text} `)
-    || [key.backend, key.gateway].some(name => name === text || name?.replace(/[:/]\d+$/, "") === text);
-  for (const key of admin.found ?? admin.keys.filter(matches)) {
+  const groups = new Map(), sharedLabels = findSharedLabels();
+  for (const key of matchingKeys()) {
     const cause = key.cause ?? "not in doubt";
     if (!groups.has(cause)) groups.set(cause, []);
     groups.get(cause).push(key);
   }
-  const none = admin.loading ? "Loading…" : text && !admin.found ? 'No key in doubt has this word in its label. To look up any key, give its scope and press "Find".' : "None found.";
-  at("groups").replaceChildren(...[...groups].sort((a, b) => b[1].length - a[1].length).map(each => group(...each)));
+  const none = admin.loading ? "Loading…" : searchText() && !admin.found ? 'No key in doubt matches. To look up any key, give its scope and press "Find".' : "None found.";
+  at("groups").replaceChildren(...[...groups].sort((a, b) => b[1].length - a[1].length).map(each => group(...each, sharedLabels)));
   if (groups.size === 0) at("groups").append(element("p", none, "none"));
+  at("guide").hidden = admin.keys.length === 0;
+  at("no-clues").hidden = admin.keys.some(key => key.client_key || key.request_id || key.trace_id);
   report("list-warning", admin.warning, "doubt");
+  showSelection();
 }

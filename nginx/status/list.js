@@ -25,6 +25,7 @@ async function refresh() {
     Object.assign(admin, await listDoubts(), {found: null});
     at("resolve-store").textContent = `of store ${admin.store}, as of ${date(Date.now())} UTC`;
     report("news", "");
+    dropChangedKeys();
   } catch (error) {
     admin.warning = 'Cannot list the keys. Press "Refresh" to try again: ' + error.message;
   }
@@ -54,6 +55,21 @@ function followDoubts(status) {
 }
 
 // ---- searching ----
+
+// Whole words only: "order-1" must not select "order-10" for a release.
+function matches(key, text) {
+  return (text.length >= 8 && key.id.endsWith(text))
+    || ` ${key.label ?? ""} `.replaceAll('"', " ").includes(` ${text} `)
+    || [key.client_key, key.request_id, key.trace_id, key.caller].includes(text)
+    || [key.backend, key.gateway].some(name => name === text || name?.replace(/[:/]\d+$/, "") === text);
+}
+
+const searchText = () => at("search").elements.key.value.trim();
+
+function matchingKeys() {
+  const text = searchText();
+  return admin.found ?? admin.keys.filter(key => !text || matches(key, text));
+}
 
 at("search").addEventListener("input", () => {
   admin.found = null;

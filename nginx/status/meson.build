@@ -13,6 +13,8 @@ status_sources = files(
 status_scripts = files(
   'admin.js',
   'decide.js',
+  'export.js',
   'groups.js',
   'list.js',
+  'selection.js',
 )

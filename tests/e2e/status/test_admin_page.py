@@ -1,31 +1,32 @@
 """An operator resolves keys on the page of the admin listener, in a real browser."""
 import json
 import re
+import zipfile
+from xml.etree import ElementTree
 
 import pytest
 
+from harness.admin import TOKEN, Admin, admin_location
 from harness.client import request
 from harness.outcomes import problem
 from harness.status import LOCATION
+from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the page is the same for every store")
 
-TOKEN = "correct-horse-battery-staple"
-ALICE = [("Authorization", "Bearer alice")]
 RESET, BUSY = '[data-cause="reset"]', '[data-cause="status-503"]'
 MARKUP = "<img/src=x/onerror=alert(1)>"
 
 
-def pay(gateway, key, script="status=201"):
-    return request(gateway, f"/charges?{script}", key, headers=ALICE)
+def pay(gateway, key, script="status=201", caller="alice"):
+    return request(gateway, f"/charges?{script}", key, headers=[("Authorization", f"Bearer {caller}"), ("X-Request-Id", f"{caller}/{key}")])
 
 
 @pytest.fixture
 def gateway(guarded, browser, tmp_path):
     """Has 12 doubts after a 503 and 2 after a reset. The browser asks for the token."""
-    (tmp_path / "token").write_text(TOKEN + "\n")
-    started = guarded('idempotency_label "$idempotency_client_key POST $uri"; idempotency_fingerprint $uri;',
-                      LOCATION + f"location /admin/ {{ idempotency_admin keys token_file={tmp_path}/token; }}")
+    started = guarded('idempotency_label "$idempotency_client_key POST $uri"; idempotency_fingerprint $uri; idempotency_request_ids keep;',
+                      LOCATION + admin_location(tmp_path))
     for number in range(12):
         pay(started, f"busy-{number}", "status=503")
     for key in ("order-7", MARKUP):
@@ -38,17 +39,36 @@ def gateway(guarded, browser, tmp_path):
 def sign_in(browser, token=TOKEN):
     browser.wait("!at('login').hidden")
     browser.fill("#login input", token)
+    browser.fill("[name=who]", "support")
     browser.click("#login button")
     browser.wait("at('doubts').hidden && document.querySelectorAll('.group').length === 2 && at('state').innerText.includes('14')"
                  if token == TOKEN else "at('state').innerText.includes('refused')", 30)
 
 
 def confirm(browser, place="result"):
-    browser.fill("[name=who]", "support")
     browser.fill("[name=why]", "ticket 42")
     browser.click("[name=confirm]")
     browser.wait(f"!at('{place}').hidden && !at('decide').elements.confirm.disabled && !admin.loading")
     return browser.text(f"#{place}")
+
+
+def refresh(browser):
+    browser.click("#refresh")
+    browser.wait("!at('refresh').disabled")
+
+
+def copy_into_search(browser, what):
+    browser.click(f'[title="Copy the {what}"]')
+    browser.fill("#search [name=key]", "")
+    browser.ask("Input.dispatchKeyEvent", type="keyDown", commands=["paste"])
+    return browser.value("document.activeElement.value")
+
+
+def renew_doubt(gateway, key):
+    """Somebody else releases the key, and its retry ends in a new doubt."""
+    admin = Admin(gateway)
+    assert admin.release(admin.find(key, scope="Bearer alice")).status == 204
+    pay(gateway, key, "status=503")
 
 
 def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway, browser, tmp_path):
@@ -56,33 +76,38 @@ def test_doubts_are_grouped_by_cause_and_only_the_token_shows_their_ids(gateway,
     assert "order-7" not in browser.value("document.body.textContent")
     browser.screenshot(tmp_path / "login.png", whole=False)
     sign_in(browser)
-    assert browser.text(f"{BUSY} h3") == "status-503 12 keys" and "not-executed" in browser.text(f"{BUSY} p")
+    assert browser.text(f"{BUSY} h3").strip() == "status-503 12 keys"
+    assert re.search("What to do now.*may still be running.*It ran.It did not run.*To prevent it.*not-executed", browser.text("#resolve"), re.S)
     assert MARKUP in browser.text(RESET) and browser.value("document.querySelectorAll('img').length") == 0
-    for width, scheme in ((360, "dark"), (1280, "light")):
+    for width, scheme in ((360, "dark"), (900, "dark"), (1280, "light")):
         browser.look(width, scheme=scheme)
         browser.screenshot(tmp_path / f"groups-{width}.png", whole=False)
         assert browser.value("document.documentElement.scrollWidth") == width
+        assert browser.value("[...document.querySelectorAll('.group .table')].every(table => table.scrollWidth === table.clientWidth)")
+    for number in range(12, 52):
+        pay(gateway, f"busy-{number}", "status=503")
+    refresh(browser)
+    browser.click("#select-all")
+    assert browser.text("#selected") == "54 keys selected, 2 not shown"
     browser.click(f"{BUSY} .more")
-    assert browser.text(BUSY).count("busy-") == 12
+    assert browser.text(BUSY).count("POST /charges") == 52
     assert [complaint for complaint in browser.complaints if "401" not in complaint] == []
 
     browser.open(f"http://127.0.0.1:{gateway.port}/idem/")
     browser.wait("at('causes').innerText.includes('not-executed')")
     browser.screenshot(tmp_path / "public.png", whole=False)
-    assert not re.search("Release|[0-9a-f]{64}", browser.text("body"))
+    assert not re.search("It did not run|alice/|[0-9a-f]{64}", browser.text("body"))
 
 
 def test_a_key_is_found_copied_and_given_its_response(gateway, browser, tally, tmp_path):
     sign_in(browser)
-    for text, count in (("busy-1", 1), ("127.0.0.1", 12), ("127.0.0", 0)):
+    for text, count in (("busy-1", 1), ("127.0.0.1", 14), ("127.0.0", 0)):
         browser.fill("#search [name=key]", text)
         assert browser.text("#groups").count("POST /charges") == count
     browser.fill("#search [name=key]", "order-7")
     assert browser.text("#groups").count("POST /charges") == 1
-    browser.click(".copy")
-    browser.fill("#search [name=key]", "")
-    browser.ask("Input.dispatchKeyEvent", type="keyDown", commands=["paste"])
-    pasted = browser.value("document.activeElement.value")
+    assert [copy_into_search(browser, what) for what in ("key", "request id")] == ["order-7", "alice/order-7"]
+    pasted = copy_into_search(browser, "Idem id")
     assert f"key {pasted} is in doubt" in gateway.log()
 
     browser.click(".record")
@@ -102,41 +127,85 @@ def test_a_key_is_found_copied_and_given_its_response(gateway, browser, tally, t
         browser.wait(f"at('resolve').innerText.includes('{told}')")
 
 
-def test_a_release_needs_a_confirmation_and_spares_keys_that_have_changed(gateway, browser, tmp_path):
+def test_a_selection_is_released_in_three_actions_and_equal_labels_are_marked(gateway, browser, tmp_path):
     sign_in(browser)
-    browser.fill("#search [name=key]", "order-7")
-    browser.click(".release")
-    assert "may still be running" in browser.text("#risk")
-    browser.fill("[name=who]", "support")
-    browser.fill("[name=why]", "no charge")
-    assert not browser.value("at('decide').checkValidity()")
-    browser.click("[name=checked]")
-    assert confirm(browser) == "Released 1 of 1 key."
-    assert pay(gateway, "order-7").status == 201
+    pay(gateway, "order-7", "status=503", "bob")
+    refresh(browser)
+    assert browser.text("#groups").count("another caller has this label") == 2
+    for text in ("busy-1", "busy-2", "alice/order-7"):
+        browser.fill("#search [name=key]", text)
+        browser.click("#groups td input")
+    assert browser.text("#selected") == "3 keys selected, 2 not shown" and "another caller" in browser.text("#groups")
 
-    browser.fill("#search [name=key]", "")
-    # While the operator checks the backend, somebody else releases a key, whose retry ends in a new doubt. Another one comes too.
-    bearer = ("Authorization", f"Bearer {TOKEN}")
-    other, = json.loads(request(gateway, "/admin/keys?label=busy-5", method="GET", body=None, headers=[bearer]).body)["keys"]
-    assert request(gateway, f"/admin/keys/{other['id']}", method="DELETE", body=None, headers=[bearer, ("If-Match", other["etag"])]).status == 204
-    for key in ("busy-5", "busy-12"):
-        pay(gateway, key, "status=503")
-    browser.wait("at('news').innerText.includes('2 new, 1 gone')", 60)
-    browser.click(f"{BUSY} .release-all")
+    browser.click("#release-selected")
+    assert re.search("may still be running.*Several callers", browser.text("#risk")) and not browser.value("at('decide').checkValidity()")
+    browser.ask("Input.insertText", text="no charge")
     browser.screenshot(tmp_path / "release.png", whole=False)
-    browser.click("[name=checked]")
-    assert confirm(browser).startswith("Released 11 of 12 keys. ")
-    assert [key for key in (MARKUP, *(f"busy-{number}" for number in range(13))) if problem(pay(gateway, key))] == [MARKUP, "busy-5", "busy-12"]
+    browser.click("[name=confirm]")
+    browser.wait("at('result').innerText === 'Released 3 of 3 keys.'")
+    assert len(re.findall("support.*no charge", gateway.log())) == 3
+    assert [pay(gateway, key).status for key in ("busy-1", "busy-2", "order-7", "busy-10")] == [201, 201, 201, 409]
+    assert problem(pay(gateway, "order-7", caller="bob"))
+
+    browser.fill("#search [name=key]", "busy-10")
+    browser.click(".release")
+    assert confirm(browser) == "Released 1 of 1 key." and pay(gateway, "busy-10").status == 201
 
 
-def test_a_doubt_of_an_older_gateway_is_listed_and_cancel_stops_a_release(gateway, browser):
+def test_a_release_spares_and_names_the_keys_that_have_changed(gateway, browser, tmp_path):
     sign_in(browser)
-    # Such a doubt may have none of these.
-    browser.value("admin.keys = admin.keys.map(({label, backend, gateway, ...key}) => key); showGroups()")
-    browser.click(f"{BUSY} .release-all")
-    browser.click("[name=checked]")
-    browser.fill("[name=who]", "support")
+    browser.click(f"{BUSY} h3 input")
+    renew_doubt(gateway, "busy-4")
+    refresh(browser)
+    assert browser.text("#selected") == "11 keys selected" and "changed or gone: 1 key" in browser.text("#result")
+
+    renew_doubt(gateway, "busy-5")
+    pay(gateway, "busy-12", "status=503")
+    browser.wait("at('news').innerText.includes('2 new, 1 gone')", 60)
+    browser.click("#release-selected")
+    assert confirm(browser).startswith("Released 10 of 11 keys.\nbusy-5 POST /charges")
+    browser.screenshot(tmp_path / "partial.png", whole=False)
+    assert browser.text(BUSY).count('changed: press "Refresh"') == 1
+    assert [key for key in (MARKUP, *(f"busy-{number}" for number in range(13))) if problem(pay(gateway, key))] == [MARKUP, "busy-4", "busy-5", "busy-12"]
+
+
+def test_a_release_that_is_cancelled_or_fails_keeps_the_rest_selected(gateway, browser):
+    sign_in(browser)
+    # The doubt of an older gateway may have none of these.
+    browser.value("admin.keys = admin.keys.map(({label, backend, gateway, client_key, request_id, ...key}) => key); showGroups()")
+    assert "idempotency_request_ids" in browser.text("#resolve")
+    browser.click(f"{BUSY} h3 input")
+    browser.click("#release-selected")
     browser.fill("[name=why]", "a mistake")
-    browser.value("for (const name of ['confirm', 'cancel']) at('decide').elements[name].click(); document.querySelector('.release-all').click()")
-    browser.wait("at('result').innerText === 'Released 4 of 12 keys.'")
+    browser.value("for (const name of ['confirm', 'cancel']) at('decide').elements[name].click(); at('release-selected').click()")
+    browser.wait(r"at('result').innerText === 'Released 4 of 12 keys.\nNot tried, and still selected: 8 keys.'")
+    browser.click("[name=cancel]")
+
+    browser.ask("Network.setBlockedURLs", urls=["*/keys/*"])
+    browser.click("#release-selected")
+    told = confirm(browser, "decision-error")
+    assert told.count("may have taken effect") == 4 and "still selected: 4 keys" in told and browser.text("#selected") == "8 keys selected"
     assert sum(bool(problem(pay(gateway, f"busy-{number}"))) for number in range(12)) == 8
+
+
+def test_the_export_has_only_cells_of_text(gateway, browser, tmp_path):
+    sign_in(browser)
+    keys = ["=1+1", "@SUM(A1)", "007", "12345678901234567890", "a&b", "_x0041_"]
+    for key in keys:
+        request(gateway, "/%01%C3%BC?rst=1", key)
+    refresh(browser)
+    browser.click(f"{RESET} h3 input")
+    browser.ask("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(tmp_path))
+    browser.click("#export")
+    wait_until(lambda: zipfile.is_zipfile(tmp_path / "keys-in-doubt.xlsx"))
+    with zipfile.ZipFile(tmp_path / "keys-in-doubt.xlsx") as archive:
+        parts = {name: ElementTree.fromstring(archive.read(name)) for name in archive.namelist()}
+
+    def read(cell):
+        assert cell.get("t") == "inlineStr"
+        return re.sub("_x([0-9A-F]{4})_", lambda escape: chr(int(escape[1], 16)), "".join(cell.itertext()))
+
+    names, *rows = ([read(cell) for cell in row] for row in parts["xl/worksheets/sheet1.xml"].findall(".//{*}row"))
+    found = {row[0]: dict(zip(names, row, strict=True)) for row in rows}
+    assert set(found) == {*keys, "order-7", MARKUP}
+    assert (found["007"]["label"], found["order-7"]["request_id"]) == ("007 POST /\x01ü", "alice/order-7")
