@@ -64,6 +64,7 @@ executable('idem', [
     'io/find_nginx.c',
     'io/http_message.c',
     'io/jwks_download.c',
+    'io/key_table.c',
     'io/libcurl.c',
     'io/message.c',
     'io/progress.c',

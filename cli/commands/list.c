@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "client/changes.h"
+#include "io/key_table.h"
 #include "io/message.h"
 #include "io/show.h"
 #include "runner/command.h"
@@ -17,12 +18,13 @@
 
 static struct {
 	uint64_t limit;
-	bool json, follow, wide;
+	bool json, follow, wide, requests;
 } options;
 
 struct list {
 	const struct idem_filter *filter;
 	struct changes changes; /* with --follow */
+	struct key_table table;
 	uint64_t count;
 	struct idem_id first;
 	bool failed, has_several_callers;
@@ -53,7 +55,6 @@ static bool
 found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct list *list = data;
-	bool wide = options.wide || list->filter->by_note;
 
 	if (options.follow && !is_news(list, id, cell))
 		return !list->failed;
@@ -64,9 +65,19 @@ found(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	/* The first half of an id is its scope. */
 	list->has_several_callers |= memcmp(id->b, list->first.b, IDEM_ID_LEN / 2) != 0;
 	if (list->count++ == 0 && !options.json)
-		show_heading(wide);
-	list->failed = !(options.json ? show_json(idem_cell_json(id, cell)) : show_row(id, cell, wide));
+		show_heading(list->table.columns);
+	list->failed =
+		!(options.json ? show_json(idem_cell_json(id, cell)) : key_table_add(&list->table, id, cell));
 	return !list->failed && list->count != options.limit;
+}
+
+static int
+scan(struct client *client, struct list *list)
+{
+	int rc = client_scan(client, NULL, found, list);
+
+	list->failed |= !key_table_flush(&list->table);
+	return rc;
 }
 
 static void
@@ -125,7 +136,7 @@ follow(struct client *client, struct list *list)
 	while (!is_enough(list) && pause_a_while()) {
 		if (last == IDEM_OK)
 			changes_begin(&list->changes);
-		complain_once(client, client_scan(client, NULL, found, list), &last);
+		complain_once(client, scan(client, list), &last);
 	}
 }
 
@@ -133,10 +144,19 @@ static int
 run(struct context *context)
 {
 	struct client *client = &context->client;
-	struct list list = {.filter = &context->arguments.filter};
-	int rc = client_scan(client, NULL, found, &list);
+	const struct idem_filter *filter = &context->arguments.filter;
+	struct list list = {
+		.filter = filter,
+		.table.columns = (options.wide || filter->by_note ? SHOW_NOTE : 0U) |
+	                         (options.requests ? SHOW_CLUES : 0U),
+		/* A script may take the rest of a line for its label. */
+		.table.marks_labels = options.requests || isatty(STDOUT_FILENO) == 1,
+	};
+	int rc = scan(client, &list);
 	bool left_out = rc == IDEM_OK && client_tell_unreadable(client);
 
+	if (list.table.has_overflowed)
+		say("there are too many keys to mark all equal labels: select fewer with --state or --label");
 	if (list.has_several_callers && list.filter->label != NULL && isatty(STDERR_FILENO) == 1)
 		say("these keys belong to several callers, who can have equal keys: --scope-file selects "
 		    "one");
@@ -155,9 +175,10 @@ const struct command command_list = {
 	.summary = "list keys by state, age or scope",
 	.usage = "[STORE]",
 	.help = "Lists the ids of a store's keys, with their state and age.\v"
-		"The list is unsorted and is not a snapshot: it can miss a key that is added or deleted "
+		"The list is not a snapshot: it can miss a key that is added or deleted "
 		"meanwhile, and it can show a key twice. --follow reads the whole store every second, so it "
-		"can miss shorter states. Exits with 3 if the store cannot be used.\n\n"
+		"can miss shorter states. On a terminal or with --requests, it is sorted by label, and marks "
+		"the labels that several callers have. Exits with 3 if the store cannot be used.\n\n"
 		"Example:\n"
 		"  idem list lmdb:/var/lib/idem --state in_doubt --wide",
 	.options = {{"follow", 'f', NULL, "Then print new and changed keys until interrupted",
@@ -166,6 +187,8 @@ const struct command command_list = {
                     {"wide", 'w', NULL,
                      "Add the cause, backend, gateway and times of each doubt, as the filters for doubts do",
                      .flag = &options.wide},
+                    {"requests", 0, NULL, "Add the request id, trace id and caller of each doubt",
+                     .flag = &options.requests},
                     {"json", 0, NULL, "Print one line of JSON per key", .flag = &options.json}},
 	.groups = {&store_place_argp, &filter_argp},
 	.opens_store = true,

@@ -197,8 +197,8 @@ collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	}
 	if (!options.quiet) {
 		if (group->keys.count == 0)
-			show_heading(true);
-		(void)show_row(id, cell, true); /* release_group() checks stdout */
+			show_heading(SHOW_NOTE);
+		(void)show_row(id, cell, idem_unix_ms(), SHOW_NOTE); /* release_group() checks stdout */
 	}
 	return selection_add(&group->keys, id, cell);
 }

@@ -41,14 +41,18 @@ show_line(struct idem_bytes bytes)
 }
 
 #define DOUBT_COLUMNS "%-15s  %-21s  %-24s  %-20s  %-20s  "
+#define CLUE_WIDTH 36
 
 void
-show_heading(bool wide)
+show_heading(unsigned columns)
 {
 	(void)printf("%-64s  %-8s  %7s  %12s  %12s  %-20s  ", "ID", "STATE", "ATTEMPT", "CHANGED",
 	             "EXPIRES IN", "CHANGED AT");
-	if (wide)
+	if ((columns & SHOW_NOTE) != 0)
 		(void)printf(DOUBT_COLUMNS, "CAUSE", "BACKEND", "GATEWAY", "SENT AT", "IN DOUBT SINCE");
+	if ((columns & SHOW_CLUES) != 0)
+		(void)printf("%-*s  %-*s  %-*s  ", CLUE_WIDTH, "REQUEST ID", CLUE_WIDTH, "TRACE ID",
+		             CLUE_WIDTH, "CALLER");
 	(void)puts("LABEL");
 }
 
@@ -59,32 +63,50 @@ or_dash(const char *text)
 }
 
 static void
-show_doubt_columns(const struct idem_cell *cell)
+show_doubt_columns(const struct idem_cell *cell, uint64_t read_ms)
 {
-	struct idem_doubt doubt = idem_cell_doubt(cell);
+	struct idem_doubt doubt = {0};
 	char sent[IDEM_DATE_SIZE], since[IDEM_DATE_SIZE];
 
+	if (idem_cell_is_in_doubt(cell))
+		(void)idem_doubt_read(cell, read_ms, &doubt);
 	idem_date_text(doubt.sent_ms, sent);
 	idem_date_text(doubt.since_ms, since);
 	(void)printf(DOUBT_COLUMNS, or_dash(doubt.cause), or_dash(doubt.backend), or_dash(doubt.gateway),
 	             or_dash(sent), or_dash(since));
 }
 
+static void
+show_clue_columns(const struct idem_cell *cell)
+{
+	struct idem_clues clues = idem_cell_clues(cell);
+	const struct idem_bytes all[] = {clues.request_id, clues.trace_id, clues.caller};
+
+	for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
+		struct idem_bytes text = all[i].len > 0 ? all[i] : (struct idem_bytes){"-", 1};
+
+		show_line(text);
+		(void)printf("%*s  ", text.len < CLUE_WIDTH ? CLUE_WIDTH - (int)text.len : 0, "");
+	}
+}
+
 bool
-show_row(const struct idem_id *id, const struct idem_cell *cell, bool wide)
+show_row(const struct idem_id *id, const struct idem_cell *cell, uint64_t read_ms, unsigned columns)
 {
 	char text[IDEM_ID_TEXT_LEN], age[TIME_TEXT_LEN], left[TIME_TEXT_LEN], date[IDEM_DATE_SIZE];
 
 	idem_id_text(id, text);
 	show_time(cell->age_ms, age);
 	show_time(idem_cell_ttl_left_ms(cell), left);
-	idem_date_text(idem_unix_ms() - cell->age_ms, date);
+	idem_date_text(read_ms - cell->age_ms, date);
 	(void)printf("%s  %-8s  %7" PRIu32 "  %12s  %12s  %-20s  ", text, idem_cell_state(cell),
 	             cell->attempt, age, left, date);
-	if (wide)
-		show_doubt_columns(cell);
+	if ((columns & SHOW_NOTE) != 0)
+		show_doubt_columns(cell, read_ms);
+	if ((columns & SHOW_CLUES) != 0)
+		show_clue_columns(cell);
 	show_line(idem_cell_label(cell));
-	return putchar('\n') != EOF;
+	return puts((columns & SHOW_SHARED) != 0 ? "  (another caller has this label)" : "") != EOF;
 }
 
 static void

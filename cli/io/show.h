@@ -11,9 +11,16 @@ void show_time(uint64_t ms, char text[TIME_TEXT_LEN]);
 /* On a line for people: what could be an order to a terminal is "?". */
 void show_line(struct idem_bytes bytes);
 
-/* Print a table of keys.  Scripts read its columns, so those of a doubt are only in the wide one. */
-void show_heading(bool wide);
-bool show_row(const struct idem_id *id, const struct idem_cell *cell, bool wide);
+/* Scripts read the columns of a table of keys, so these parts are optional. */
+enum {
+	SHOW_NOTE = 1,
+	SHOW_CLUES = 2,
+	SHOW_SHARED = 4, /* the mark of a label that another caller has too */
+};
+
+/* read_ms is the Unix time at which the cell was read. */
+void show_heading(unsigned columns);
+bool show_row(const struct idem_id *id, const struct idem_cell *cell, uint64_t read_ms, unsigned columns);
 
 /* Warns on stderr before a key in doubt is released. */
 #define RISK_OF_RELEASE "If a request finishes after its key is released, a retry executes it a second time."

@@ -137,3 +137,14 @@ def test_a_release_says_if_its_keys_belong_to_several_callers(gateway):
     words = ("resolve", "--retry", "--dry-run", "--label", "reset-1")
     assert "several callers" in Store(gateway)(*words)
     assert "several callers" not in Store(gateway)(*words, "--scope", "bob")
+
+
+def test_equal_labels_of_different_callers_are_marked_but_not_for_scripts(guarded):
+    gateway = guarded("idempotency_label $uri; idempotency_scope $http_x_user verified; idempotency_request_ids keep; idempotency_doubt_caller on;")
+    for number, (caller, path) in enumerate([("alice", "/shared"), ("alice", "/own"), ("alice", "/own"), ("bob\x1b[2J", "/shared")]):
+        request(gateway, f"{path}?drop=1", f"key-{number}", headers=[("X-User", caller), ("X-Request-Id", f"req-{number}")])
+    store = Store(gateway)
+    detailed = store("list", "--requests")
+    for shown in (detailed, at_a_terminal("list", store.uri)[1]):
+        assert re.findall("/.*", shown) == ["/own"] * 2 + ["/shared  (another caller has this label)"] * 2
+    assert re.search(r"req-3 +- +bob\?\[2J +/shared", detailed) and "another" not in store("list", "--wide")

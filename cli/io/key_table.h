@@ -1,0 +1,23 @@
+/* The table of "idem list", which can mark the labels that several callers have. */
+#ifndef IDEM_CLI_KEY_TABLE_H
+#define IDEM_CLI_KEY_TABLE_H
+
+#include <idem/idem.h>
+
+struct key_row;
+
+/* Its owner sets the first two members, and zeroes the others. */
+struct key_table {
+	unsigned columns;  /* of show_heading() */
+	bool marks_labels; /* so rows are held back, and sorted by label */
+
+	struct key_row *rows;
+	size_t count, capacity;
+	bool has_overflowed;
+};
+
+/* Both return false if memory is short or stdout fails.  Flushing prints and frees the held rows. */
+bool key_table_add(struct key_table *table, const struct idem_id *id, const struct idem_cell *cell);
+bool key_table_flush(struct key_table *table);
+
+#endif
