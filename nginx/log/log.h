@@ -50,7 +50,14 @@ ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_traits;
 /* variables.c */
 
 ngx_int_t ngx_http_idempotency_add_log_variables(ngx_conf_t *cf);
-void ngx_http_idempotency_set_text(ngx_str_t *value, const char *text);
+
+
+static ngx_inline void
+ngx_http_idempotency_set_text(ngx_str_t *value, const char *text)
+{
+    value->data = (u_char *) text;
+    value->len = ngx_strlen(text);
+}
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_LOG_H_INCLUDED_ */

@@ -377,11 +377,3 @@ ngx_http_idempotency_logged_scope(ngx_http_idempotency_ctx_t *ctx,
                                         NGX_HTTP_IDEMPOTENCY_UNVERIFIED, scope)
            : rc;
 }
-
-
-void
-ngx_http_idempotency_set_text(ngx_str_t *value, const char *text)
-{
-    value->data = (u_char *) text;
-    value->len = ngx_strlen(text);
-}
