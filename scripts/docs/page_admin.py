@@ -1,0 +1,80 @@
+"""The blocks of admin-api.md, from the OpenAPI file."""
+import json
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from markup import code, codes, from_plain, paragraphs, sentence, table
+from source_text import read
+
+Json = dict[str, Any]
+
+
+def resolve(api: Json, item: Json) -> Json:
+    if "$ref" not in item:
+        return item
+    *_, kind, name = item["$ref"].split("/")
+    return api["components"][kind][name]
+
+
+def describe_type(schema: Json) -> str:
+    if "$ref" in schema:
+        name = schema["$ref"].rpartition("/")[2]
+        return f"[{name}](#{name.lower()})"
+    if "enum" in schema:
+        return codes(schema["enum"])
+    words = [f"array of {describe_type(schema['items'])}" if schema["type"] == "array" else schema["type"]]
+    if schema.get("format") == "date-time":
+        words.append("a date")
+    for low, high, unit in (("minimum", "maximum", ""), ("minItems", "maxItems", " items")):
+        if low in schema and high in schema:
+            words.append(f"{schema[low]} to {schema[high]}{unit}")
+    if "default" in schema:
+        words.append(f"default {code(json.dumps(schema['default']))}")
+    return ", ".join(words)
+
+
+def describe_body(message: Json) -> str:
+    return "".join(f"The body is a JSON {describe_type(body['schema'])}." for body in message.get("content", {}).values())
+
+
+def name_cell(name: str, is_required: bool) -> str:
+    return code(name) + (" (required)" if is_required else "")
+
+
+def describe_route(api: Json, route: Json, inherited: list[Json]) -> Iterator[str]:
+    yield " ".join(filter(None, [sentence(route["summary"]), route.get("description"), describe_body(route.get("requestBody", {}))]))
+    parameters = [resolve(api, each) for each in inherited + route.get("parameters", [])]
+    if parameters:
+        yield table(["parameter", "in", "type", "meaning"],
+                    ([name_cell(each["name"], each.get("required", False)), each["in"], describe_type(each["schema"]),
+                      from_plain(each["description"])] for each in parameters))
+    for status, response in route["responses"].items():
+        if status < "400":
+            response = resolve(api, response)
+            yield f"Answer {status}: {response['description']} {describe_body(response)}".strip()
+    yield f"[Errors](#errors): {', '.join(status for status in route['responses'] if status >= '400')}."
+
+
+def describe_object(schema: Json) -> str:
+    if schema["type"] == "array":
+        return f"An array of arrays. Each holds {schema['items']['description'].lower()}"
+    return table(["member", "type", "meaning"],
+                 ([name_cell(name, name in schema.get("required", [])), describe_type(member), from_plain(member.get("description", ""))]
+                  for name, member in schema["properties"].items()))
+
+
+def blocks() -> dict[str, str]:
+    api = json.loads(read("packaging/admin-openapi.json"))
+    routes, errors = [], set()
+    for path, methods in api["paths"].items():
+        for method, route in methods.items():
+            if method != "parameters":
+                routes += [f"### {method.upper()} {code(path)}", *describe_route(api, route, methods.get("parameters", []))]
+                errors |= {(status, resolve(api, each)["description"]) for status, each in route["responses"].items() if status >= "400"}
+    error_code = re.compile(r"\b[a-z-]+(?=:)|\b[a-z]+(?:-[a-z]+)+\b")
+    return {
+        "routes": paragraphs(*routes),
+        "errors": table(["status", "code and meaning"], ([status, from_plain(error_code.sub(r"`\g<0>`", text))] for status, text in sorted(errors))),
+        "objects": paragraphs(*(f"### {name}\n\n{describe_object(schema)}" for name, schema in api["components"]["schemas"].items())),
+    }

@@ -1,0 +1,77 @@
+"""The blocks of the pages that explain codes: errors.md, warnings.md, causes.md."""
+import re
+from collections.abc import Iterator
+
+from markup import bullets, from_plain, paragraphs, sentence, table
+from source_text import STRING, CSource, find_rows
+
+FORMS = {"gateway": "Gateway and module", "node": "Node", "adapter": "Adapter", "embedded": "Node and adapter"}
+# "idem serve" puts Idem's directives only into guarded locations, and these warnings come from others.
+OF_PAGES = ("status-public", "admin-without-tls")
+
+
+def errors() -> dict[str, str]:
+    source = CSource("src/engine/problem.c")
+    array = source.array("problems")
+    rows = [(status, *map(source.string, texts)) for status, *texts in
+            find_rows(rf"{{(\d+),\s*({STRING}),\s*({STRING}),", array, array.count("[IDEM_PROBLEM_"))]
+    return {"codes": table(["code", "usual status", "title"], ([f"[`{name}`](#{name})", status, title] for status, name, title in rows))}
+
+
+def causes() -> dict[str, str]:
+    source = CSource("src/admin/causes.c", "src/engine/doubt.h")
+    array = source.array("causes")
+    entries = []
+    for row in find_rows(rf"{{({STRING}),\s*{{({STRING}),\s*({STRING}),\s*({STRING})}}}}", array, array.count("\n\t{")):
+        name, meaning, risk, cure = map(source.string, row)
+        entries += [f"## {name}N" if name.endswith("-") else f"## {name}", from_plain(meaning),
+                    bullets([f"**Before you resolve it:** {from_plain(risk)}", f"**Cure:** {from_plain(cure)}"])]
+    return {"causes": paragraphs(*entries)}
+
+
+def read_catalog() -> dict[str, list[dict[str, str]]]:
+    """Returns the members of each entry, by its code. Several entries can share a code."""
+    source = CSource("src/warnings/catalog.c")
+    catalog: dict[str, list[dict[str, str]]] = {}
+    for name, text in re.findall(r"\[(IDEM_WARN_\w+)\] =(.*?)(?=\[IDEM_WARN_|\Z)", source.array("entries"), re.S):
+        entry = {member: source.string(value) for member, value in re.findall(rf"\.(\w+) = ({STRING})", text)}
+        catalog.setdefault(entry["code"], []).append({**entry, "name": name})
+    return catalog
+
+
+def word(text: str) -> str:
+    text = re.sub(r"{subject}|{detail}", "…", text.replace(", or {detail}", ", or enlarge the store as the message says"))
+    return sentence(from_plain(re.sub(r"(the option|the property|its command) (\w+)", r"\1 `\2`", text)))
+
+
+def describe_warning(entry: dict[str, str]) -> Iterator[str]:
+    """A host that words a warning itself has no texts in the catalog, so the page gives them."""
+    if entry.get("cause", "{subject}") != "{subject}":
+        yield "> " + word(entry.get("lead", "") + entry["cause"])
+    yield bullets(f"**{form}:** {word(entry[member])}" for member, form in FORMS.items() if entry.get(member))
+
+
+def describe_switch(entries: list[dict[str, str]]) -> str:
+    name, members = entries[0]["code"], {member for entry in entries for member in entry}
+    if name in OF_PAGES:
+        return f"Off switch: `idempotency_silence {name};` in the page's location (module). The gateway has none."
+    switches = []
+    if "gateway" in members:
+        switches += [f"`--set silence={name}` (gateway)", f"`idempotency_silence {name};` (module)"]
+    if members & {"node", "embedded"}:
+        switches.append(f'`silence: ["{entries[0].get("node_code", name)}"]` (Node)')
+    if members & {"adapter", "embedded"}:
+        switches.append("[`silence`](#switch-a-warning-off) (adapter)")
+    return f"Off switch: {', '.join(switches)}."
+
+
+def warnings() -> dict[str, str]:
+    blocks, listed = {}, []
+    on_status_page = re.findall(r"\w+", CSource("src/warnings/catalog.h").text.partition("IDEM_WARN_LISTED_COUNT")[0])
+    for name, entries in read_catalog().items():
+        blocks[name] = paragraphs(*(text for entry in entries for text in describe_warning(entry)), describe_switch(entries))
+        if "node_code" in entries[0]:
+            blocks[entries[0]["node_code"]] = f"This is Node's name for [`{name}`](#{name})."
+        if entries[0]["name"] in on_status_page:
+            listed.append(f"[`{name}`](#{name})")
+    return {**blocks, "on the status page": ", ".join(sorted(listed)) + "."}

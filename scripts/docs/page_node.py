@@ -1,0 +1,85 @@
+"""The blocks of node-options.md, from the package's type declarations."""
+import dataclasses
+import re
+from collections.abc import Iterator
+
+from markup import bullets, code, from_plain, paragraphs
+from source_text import Mismatch, find, read
+
+DECLARATIONS = "node/index.d.ts"
+COMMENT = r"/\*\*((?:(?!\*/).)*)\*/"
+
+
+@dataclasses.dataclass
+class Member:
+    name: str
+    type: str  # of a method: its parameters and its result
+    text: str
+
+
+def from_comment(comment: str) -> str:
+    return from_plain(re.sub(r"^ *\* ?", "", comment, flags=re.M), keep_quotes=True)
+
+
+def parse_members(body: str, prefix: str = "") -> Iterator[Member]:
+    # A declaration ends at a semicolon, unless the next line is inside its braces.
+    member = rf"^  (?:{COMMENT}\n  )?(?:static |readonly )?(?!private )(\w+)(?:\??: )?(.*?);\n(?!   |  }})"
+    for comment, name, kind in re.findall(member, body, re.M | re.S):
+        if kind.startswith("{\n"):
+            yield from parse_members(kind.replace("\n  ", "\n"), f"{prefix}{name}.")
+        else:
+            yield Member(prefix + name, " ".join(kind.split()), from_comment(comment))
+
+
+def read_members(owner: str) -> list[Member]:
+    return list(parse_members(find(rf"^export (?:interface|class) {owner}\b[^\n]*\n(.*?)^}}", read(DECLARATIONS))[1]))
+
+
+def read_job_options() -> list[str]:
+    """Returns the options that jobs share with routes."""
+    return re.findall(r'"(\w+)"', find(r"interface Job\b[^\n]* extends Pick<Options,(.*?)>", read(DECLARATIONS))[1])
+
+
+def read_comment(name: str) -> str:
+    return from_comment(find(rf"^{COMMENT}\nexport \w+ {name}\b", read(DECLARATIONS))[1])
+
+
+def setting_name(option: str) -> str:
+    """Returns the driver's name for it."""
+    return "key_header" if option == "key" else re.sub(r"[A-Z]", r"_\g<0>", option).lower()
+
+
+def describe_option(option: Member) -> str:
+    if not option.text:
+        raise Mismatch(f"the option {option.name} needs a comment in {DECLARATIONS}")
+    name = setting_name(option.name)
+    limits = re.search(rf'{{"{name}",.*\.min = "(\w+)", \.max = "(\w+)"', read("src/host/settings.c"))
+    directive = f"idempotency_{name}"
+    has_directive = f"### {directive}\n" in read("docs/configure.md") and "=>" not in option.type
+    return paragraphs(f"### {option.name}", code(option.type) + (f", from `{limits[1]}` to `{limits[2]}`" if limits else ""),
+                      option.text + (f" See also [`{directive}`](configure.md#{directive})." if has_directive else ""))
+
+
+def describe_method(method: Member) -> str:
+    """Shows the names of its parameters, without their types."""
+    without_inner_names = re.sub(r"{[^{}]*}|(?<=: )\([^()]*\) =>", "", method.type)
+    parameters, is_called, _ = without_inner_names.partition("):")
+    names = ", ".join(re.findall(r"(\w+\??):", parameters))
+    return f"**`{method.name}({names})`**: {method.text}" if is_called else f"**`{method.name}`**: {method.text}"
+
+
+def list_members(owner: str) -> str:
+    return bullets(f"**{code(member.name)}** ({code(member.type.replace('(): ', '() => '))})" + (f": {member.text}" if member.text else "")
+                   for member in read_members(owner))
+
+
+def blocks() -> dict[str, str]:
+    shared = ", ".join(f"[`{name}`](#{name.lower()})" for name in read_job_options())
+    return {
+        "Options": paragraphs(*map(describe_option, read_members("Options"))),
+        "Job": paragraphs(list_members("Job"), f"A job can also set {shared}.", read_comment("Job")),
+        "Idem": bullets(describe_method(method) for method in read_members("Idem") if method.text),
+        "types": bullets(f"**{code(name)}**: {read_comment(name)}" for name in ("Time", "Size", "Scope", "ScopeParts", "Caller")),
+        **{name: list_members(name) for name in
+           ("Response", "Attempt", "Run", "RequestEvent", "WarningEvent", "InitOptions", "Filter", "Key", "Stats", "IdemError")},
+    }
