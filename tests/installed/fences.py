@@ -14,6 +14,7 @@ The words after a fence say what an example is, and so how it is tested:
     log                                   a line that the sources can write
     text                                  no example: a formula, a drawing, a syntax
 """
+import functools
 import pathlib
 import re
 
@@ -71,6 +72,7 @@ def prose(page):
     return re.sub(r"^```.*?^```$", "", read(page), flags=re.M | re.S)
 
 
+@functools.cache
 def anchors(page):
     """What can stand behind # in a link to the page, as GitHub makes it of headings."""
     found = set()

@@ -1,15 +1,19 @@
 """What the module has is what the pages tell: directives, variables, codes, log lines. And links lead somewhere."""
 import re
+import subprocess
 
 import pytest
 
 import sources
-from fences import ROOT, anchors, links, pages, prose, read
-from machine import nginx_test
+from fences import ROOT, anchors, fences, links, pages, prose, read
+from machine import BUILD, nginx_test
 
 CONFIGURE = "docs/configure.md"
 SECTION = re.compile(r"^### (idempotency\w*)\n\n`([^`]*)`(?: Context: `(\w+)`\.| Default: .*)?$", re.M)
 DEFAULT = re.compile(r"^### (idempotency\w*)\n\n`[^`]*` Default: `([^`]*)`\.$", re.M)
+REFERENCE = [f"docs/{name}.md" for name in "admin-api causes commands configure defaults errors metrics node-options warnings".split()]
+# The programs, alerts and charts of released versions send their users to these pages.
+NAMED_BY_RELEASES = "backends callers contracts deploy embed helpers install node operate serve stores".split()
 LISTS = {"idempotency_retryable": "not-executed", "idempotency_unknown": "unknown", "idempotency_correctable": "refused"}
 
 
@@ -77,9 +81,19 @@ def test_every_variable_is_documented_and_nothing_else():
     assert sources.variables() == told and told
 
 
-def test_the_metrics_that_are_named_exist():
-    told = set(re.findall(r"`(idempotency_\w+)`", read("docs/operate.md"))) - set(sources.directives())
-    assert told and told <= sources.metrics()
+def test_every_variable_for_the_log_is_in_an_example():
+    names = re.findall(r"ngx_http_idempotency_log_var\((\w+)\),", sources.module_source())
+    told = re.findall(r"\$idempotency_log_(\w+)", "".join(fence.text for page in pages() for fence in fences(page)))
+    assert names and set(names) == set(told)
+
+
+def test_the_refused_types_of_tokens_are_those_of_the_module():
+    assert re.findall(r"`([\w-]+\+jwt)`", read(CONFIGURE)) == re.findall(r'"([\w-]+\+jwt)"', read("src/tokens/jwt.c"))
+
+
+def test_the_metrics_and_directives_that_are_named_exist():
+    told = set(re.findall(r"`(idempotency_\w+)`", "".join(map(prose, [*REFERENCE, "docs/operate.md", "docs/monitoring.md"]))))
+    assert told - set(sources.directives()) - sources.metrics() == set()
 
 
 def test_every_result_is_documented_and_nothing_else():
@@ -87,9 +101,51 @@ def test_every_result_is_documented_and_nothing_else():
     assert sources.results() == re.findall(r"^\| `(\w+)` \|", table, re.M)
 
 
-def test_every_code_is_documented_with_its_status():
-    told = re.findall(r"^\| `([a-z-]+)` \| (\d{3})\b", read("docs/clients.md"), re.M)
-    assert told and sorted(told) == sorted((code, status) for status, code in sources.problems())
+def test_the_generated_pages_match_the_sources():
+    done = subprocess.run([ROOT / "scripts/docs/generate.py", "--check", BUILD], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def entries(page):
+    """The text below each heading of the third level."""
+    return dict(re.findall(r"^### (\S+)\n(.*?)(?=^#|\Z)", read(page), re.M | re.S))
+
+
+def test_every_error_code_has_an_entry():
+    assert set(entries("docs/errors.md")) == {code for _, code in sources.problems()}
+
+
+def test_every_error_that_node_throws_is_explained():
+    source = "".join(map(read, ["node/index.js", *ROOT.glob("node/lib/*.js")]))
+    thrown = set(re.findall(r'(?:new IdemError|explain)\(\s*"([a-z-]+)"', source))
+    assert thrown and thrown - set(re.findall(r"`([a-z-]+)`", read("docs/errors.md") + read("docs/admin-api.md"))) == set()
+
+
+def test_every_code_of_a_warning_leads_to_its_entry():
+    codes = set(re.findall(r'code = "([a-z-]+)"', read("src/warnings/catalog.c")))
+    assert codes == {code for code, text in entries("docs/warnings.md").items() if f"<!-- generated: {code} -->" in text}
+
+
+def test_a_warning_has_a_cure_for_each_form_that_gives_it():
+    for code, text in entries("docs/warnings.md").items():
+        cured = " ".join(re.findall(r"\*\*([\w ]+):\*\*", text)).lower()
+        assert [form for form in ("gateway", "node", "adapter") if f"({form})" in text.lower() and form not in cured] == [], code
+
+
+@pytest.mark.parametrize("page", REFERENCE)
+def test_the_examples_of_the_reference_fit_80_columns(page):
+    assert [line for fence in fences(page) for line in fence.text.splitlines() if len(line) > 80] == []
+
+
+def test_the_pages_that_messages_name_exist():
+    named = set(re.findall(r"\bdocs/([a-z-]+)\.md", "\n".join(sources.texts())))
+    assert named and [name for name in named.union(NAMED_BY_RELEASES) if f"docs/{name}.md" not in pages()] == []
+
+
+def test_the_readme_lists_every_page():
+    """The site's navigation is made of that list."""
+    cells = " ".join(re.findall(r"^\|[^|]*", read("README.md").partition("\n## Documentation\n")[2], re.M))
+    assert [page for page in pages() if page.startswith("docs/") and f"({page})" not in cells] == []
 
 
 def quoted_messages():
