@@ -32,6 +32,8 @@ help:
 	@echo 'make deb        build Debian packages in $(BUILD)/packages/'
 	@echo 'make release    write the source tarball, the bundle, the Debian and npm packages and checksums to $(BUILD)/release/'
 	@echo 'make reference  generate the HTML reference of the library in $(BUILD)/reference/'
+	@echo 'make docs       update the generated parts of the reference pages in docs/'
+	@echo 'make site       build the manual as a site with search, in $(BUILD)/site/'
 	@echo 'make install    install under PREFIX ($(PREFIX)), and under DESTDIR if it is set'
 	@echo 'make uninstall  remove what the last "make install" installed'
 	@echo 'make clean      remove the build directories'
@@ -99,6 +101,16 @@ reference:
 	@mkdir -p $(BUILD)
 	@(cat scripts/Doxyfile; echo OUTPUT_DIRECTORY=$(BUILD)) | doxygen -
 	@echo $(BUILD)/reference/index.html
+
+.PHONY: docs site
+docs:
+	@$(NEED) build
+	@$(COMPILE) cli/idem
+	@scripts/docs/generate.py $(BUILD)
+
+site:
+	@$(NEED) site
+	@scripts/docs/build_site.py $(BUILD)
 
 install: build
 	DESTDIR=$(DESTDIR) $(MESON) install -C $(BUILD) --no-rebuild

@@ -21,6 +21,11 @@ def test_they_have_the_version_that_meson_has(packages):
     assert {name: field(path, "Version") for name, path in packages.items()} == {name: VERSION for name in NAMES}
 
 
+def test_the_release_has_the_manual_as_a_site(packages):
+    listed = run("tar", "-tf", packages["idem"].parent / f"idem-{VERSION}-manual.tar.gz").split()
+    assert {f"idem-{VERSION}-manual/{name}" for name in ("index.html", "docs/warnings.html", "search/embedded.js")} <= set(listed)
+
+
 def test_each_file_of_the_release_has_its_checksum(packages):
     release = packages["idem"].parent
     checked = {line.partition(":")[0] for line in run("sha256sum", "--check", "SHA256SUMS", cwd=release).splitlines()}

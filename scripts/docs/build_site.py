@@ -1,0 +1,131 @@
+#!/usr/bin/python3
+"""Builds the manual as a static site in BUILD/site, with MkDocs and its theme Material.
+
+    build_site.py BUILD
+"""
+import json
+import pathlib
+import posixpath
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+
+from source_text import ROOT, Mismatch, find, read
+
+HERE = pathlib.Path(__file__).resolve().parent
+THEME_LICENSE = pathlib.Path("/usr/share/doc/mkdocs-material/copyright")
+FENCE = re.compile(r"(^```.*?^```$)", re.M | re.S)
+LOCAL_LINK = re.compile(r"(?<=\]\()(?![a-z]+:)[^)#\s]+")
+IMAGES = (".svg", ".png", ".gif", ".jpg")
+
+
+def read_navigation() -> dict[str, dict[str, str]]:
+    """Each table under "Documentation" in the README is a part. The links in its first column are the part's pages."""
+    parts = {}
+    for table in re.findall(r"(?:^\|.*\n)+", find(r"^## Documentation\n(.*?)(?:^## |\Z)", read("README.md"))[1], re.M):
+        title, *cells = (row.split("|")[1].strip() for row in table.splitlines())
+        parts[title] = dict(re.findall(r"\[([^]]+)\]\(([^)#]+\.md)\)", " ".join(cells).replace("`", "")))
+    return parts
+
+
+def staged_name(path: str) -> str:
+    """Other files become pages, because a browser would only download most of them."""
+    if (ROOT / path).is_dir():
+        return f"{path}/files.md"
+    return path if path.endswith((".md", *IMAGES)) else f"{path}.md"
+
+
+class Stage:
+    """Copies pages, and everything that they link to, in the form that MkDocs needs."""
+
+    def __init__(self, directory: pathlib.Path) -> None:
+        self.directory = directory
+        self.added: set[str] = set()
+
+    def add(self, path: str) -> None:
+        if path in self.added:
+            return
+        self.added.add(path)
+        source, target = ROOT / path, self.directory / staged_name(path)
+        target.parent.mkdir(parents=True, exist_ok=True)
+        if source.is_dir():
+            names = sorted(each.name for each in source.iterdir() if not each.name.startswith((".", "__pycache__", "node_modules")))
+            listing = "".join(f"* [`{name}`]({name})\n" for name in names)
+            target.write_text(self.convert(staged_name(path), f"# {path}/\n\n{listing}"), "utf-8")
+        elif source.suffix == ".md":
+            target.write_text(self.convert(path, read(path)), "utf-8")
+        else:
+            shutil.copyfile(source, self.directory / path)
+            if source.suffix not in IMAGES:
+                language = {".conf": "nginx", ".h": "c", ".yml": "yaml", ".mjs": "js"}.get(source.suffix, source.suffix[1:])
+                target.write_text(f'# {path}\n\n<a href="{source.name}" download>Download</a>\n\n````{language}\n{read(path)}\n````\n', "utf-8")
+
+    def convert(self, page: str, text: str) -> str:
+        parts = FENCE.split(text)
+        parts[::2] = [LOCAL_LINK.sub(lambda link: self.follow(page, link[0]), prose) for prose in parts[::2]]
+        # The words after a fence's language are for the tests.
+        parts[1::2] = [re.sub(r"^(```\w*).*", r"\1", fence) for fence in parts[1::2]]
+        return "".join(parts)
+
+    def follow(self, page: str, link: str) -> str:
+        folder = posixpath.dirname(page)
+        path = posixpath.normpath(posixpath.join(folder, link))
+        if path.startswith(("..", "/")) or not (ROOT / path).exists():
+            raise Mismatch(f"{page} links to {link}, which is not in the repository")
+        self.add(path)
+        return posixpath.relpath(staged_name(path), folder or ".")
+
+
+def embed_search(site: pathlib.Path, pages: set[str]) -> None:
+    """A page from the disk can neither fetch the index nor start a worker from a file, so one script holds both."""
+    index_file = site / "search/search_index.json"
+    index = json.loads(index_file.read_text("utf-8"))
+    searched = {"index.html", *(page.removesuffix(".md") + ".html" for page in pages)}
+    index["docs"] = [entry for entry in index["docs"] if entry["location"].partition("#")[0] in searched]
+    index_file.write_text(json.dumps(index), "utf-8")
+    (worker,) = site.glob("assets/javascripts/workers/search.*.js")
+    (site / "search/embedded.js").write_text(
+        f"var __search = {{index: Promise.resolve({json.dumps(index)}),\n"
+        f"  worker: URL.createObjectURL(new Blob([{json.dumps(worker.read_text('utf-8'))}]))}};\n", "utf-8")
+
+
+def build(work: pathlib.Path) -> None:
+    parts = read_navigation()
+    pages = {page for part in parts.values() for page in part.values()}
+    unlisted = {str(page.relative_to(ROOT)) for page in ROOT.glob("docs/**/*.md")} - pages
+    if unlisted:
+        raise Mismatch(f'Add these pages to the first column of a table under "Documentation" in README.md: {", ".join(sorted(unlisted))}')
+    Stage(work / "pages").add("README.md")
+    shutil.copytree(HERE / "theme", work / "theme")
+    version = find(r"\bversion\s*: '([^']+)'", read("meson.build"))[1]
+    navigation = [{"Overview": "README.md"}, *({title: [{name: page} for name, page in part.items()]} for title, part in parts.items())]
+    settings = (HERE / "mkdocs.yml").read_text("utf-8")
+    (work / "mkdocs.yml").write_text(f"{settings}site_name: Idem {version}\nnav: {json.dumps(navigation)}\n", "utf-8")
+    # With --quiet, MkDocs would not count its warnings.
+    done = subprocess.run([sys.executable, "-m", "mkdocs", "build"], cwd=work, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise Mismatch(done.stderr + done.stdout)
+    embed_search(work / "site", pages)
+    if THEME_LICENSE.exists():
+        shutil.copyfile(THEME_LICENSE, work / "site/assets/copyright.txt")
+
+
+def main() -> None:
+    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
+        sys.exit(__doc__)
+    site = pathlib.Path(sys.argv[1], "site")
+    site.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=site.parent) as work:
+        build(pathlib.Path(work))
+        shutil.rmtree(site, ignore_errors=True)
+        pathlib.Path(work, "site").rename(site)
+    print(site / "index.html")
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except (Mismatch, OSError) as error:
+        sys.exit(str(error))
