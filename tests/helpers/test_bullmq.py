@@ -1,4 +1,4 @@
-"""The recipes of docs/jobs.md with real BullMQ: each job is committed exactly once, wherever its worker fails or dies."""
+"""The recipes of docs/bullmq.md with real BullMQ: each job is committed exactly once, wherever its worker fails or dies."""
 import contextlib
 import json
 import signal
@@ -77,6 +77,23 @@ def finish(worker, database):
     database.wait_for_service()
     assert sorted(completed) == sorted(database.charges())
     return len(completed), failed
+
+
+def test_the_pages_worker_charges_once_for_two_jobs(database, queue, tmp_path):
+    database.sql("CREATE ROLE shop LOGIN")
+    database.sql("CREATE DATABASE shop OWNER shop")
+    environment = {**find_modules(for_sweep=True), "IDEM_STORE_URI": f"postgres://shop@{database.host}:{database.port}/shop"}
+    (tmp_path / "node_modules").symlink_to(environment["NODE_PATH"])
+    (tmp_path / "worker.mjs").write_text(("""await Idem.init(process.env.IDEM_STORE_URI);
+        %(bullmq-open)s
+        await pool.query("CREATE TABLE charges (id serial, amount integer)");
+        %(job-transaction)s %(bullmq)s %(bullmq-add)s
+        while (await queue.getCompletedCount() < 2) await new Promise((resolve) => setTimeout(resolve, 20));
+        await worker.close();
+        console.log((await pool.query("SELECT FROM charges")).rowCount);
+        process.exit();""" % EXAMPLES).replace('host: "127.0.0.1", port: 6379', f'path: "{queue.socket}"'))
+    printed = subprocess.check_output(["node", "worker.mjs"], cwd=tmp_path, env=environment, text=True, timeout=120)
+    assert printed.splitlines() == ["charge 1", "charge 1", "1"]
 
 
 @pytest.mark.parametrize("point", ["claimed", "worked", "settled"])

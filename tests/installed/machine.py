@@ -102,7 +102,7 @@ class Gateway:
         api_port = int(self.api.stdout.readline().split()[1])
         self.port = free_port()
         if fence.words[0] == "sh":
-            words = local(fence.text, self.dir).replace(":9000", f":{api_port}").partition(">")[0].split()
+            words = local(fence.text.replace("\\\n", ""), self.dir).replace(":9000", f":{api_port}").partition(">")[0].split()
             command = [BUILD / "cli/idem", *words[1:], "--listen", f"127.0.0.1:{self.port}", "--nginx", NGINX, "--module", MODULE,
                        *(["--user", "root"] if os.getuid() == 0 else [])]
         else:

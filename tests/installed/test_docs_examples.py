@@ -86,10 +86,10 @@ def test_commands_print_what_the_page_says(page, tmp_path):
 
 
 def commands_of(fence):
-    """Each command, and what it should print."""
+    """Each command, and what it should print. A backslash continues a command on the next line."""
     before, *parts = re.split(r"^\$ ", fence.text, flags=re.M)
     assert before == "", f"{fence} does not begin with a command"
-    return [part.split("\n", 1) for part in parts]
+    return [re.split(r"(?<!\\)\n", part, maxsplit=1) for part in parts]
 
 
 def run_command(command, pattern, directory, environment):

@@ -1,4 +1,4 @@
-"""The services of docs/embed.md, in front of a real PostgreSQL, behind the gateway of that page: each charges once."""
+"""The services of docs/transactions.md, in front of a real PostgreSQL, behind the gateway of that page: each charges once."""
 import http.server
 import json
 import re
@@ -16,7 +16,7 @@ from machine import NGINX, compile_c, framed
 from harness.ports import free_ports
 from harness.postgres import PROGRAMS, Postgres
 
-PAGE = "docs/embed.md"
+PAGE = "docs/transactions.md"
 
 
 def example(info):

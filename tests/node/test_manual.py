@@ -1,4 +1,4 @@
-"""The examples of docs/node.md and docs/jobs.md run as they are written."""
+"""The manual's examples for Node run as they are written."""
 import subprocess
 
 import pytest
@@ -23,9 +23,25 @@ def test_the_first_screen_ends_in_a_replay(tmp_path):
             app.kill()
 
 
+def test_the_readmes_example_replays(tmp_path):
+    assert EXAMPLES["readme"] in (APP.parents[2] / "node/README.md").read_text()
+    (tmp_path / "node_modules").symlink_to(find_modules()["NODE_PATH"])
+    (tmp_path / "app.mjs").write_text("""import express from "express";
+        let runs = 0;
+        const app = express(), charge = (req, res) => res.json(++runs), login = (req, res, next) => { req.user = { id: 7 }; next(); };
+        %(readme)s
+        const server = app.listen(0, "127.0.0.1", async () => {
+          const send = () => fetch(`http://127.0.0.1:${server.address().port}/charges`, { method: "POST", headers: { "Idempotency-Key": "k" } });
+          for (const _ of [1, 2]) console.log(await (await send()).text());
+          process.exit();
+        });""" % EXAMPLES)
+    assert subprocess.check_output(["node", "app.mjs"], cwd=tmp_path, text=True, timeout=60).split() == ["1", "1"]
+
+
 def test_the_other_examples():
     assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics",
-                             "hono", "koa", "nest", "next.config.mjs", "idem.js", "route.js", "command", "job-transaction", "bullmq"}
+                             "hono", "koa", "nest", "next.config.mjs", "idem.js", "route.js", "init", "find", "resolve",
+                             "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add"}
     assert EXAMPLES["transaction"] in (APP / "shop.js").read_text()
     assert run_node("-e", """require("idem-middleware").Idem.open("memory:", { scope() {} }).then(async (idem) => {
         let runs = 0;

@@ -25,7 +25,8 @@ def test_the_manuals_commands_release_a_job(uri, tmp_path):
     (tmp_path / "package.json").write_text("{}")
     subprocess.run([*INSTALL, TARBALL, str(TARBALL).replace("idem-middleware-", "idem-transaction-")], cwd=tmp_path, check=True)
     consume(uri, 'return job("order-1", fail("EPIPE"), { scope: ["jobs", "orders"] });', FAIL)
-    script = EXAMPLES["command"].replace("npx", "npx --offline").rstrip() + " --yes; node -p 'require(`idem-transaction`)'"
+    commands = EXAMPLES["init"] + EXAMPLES["find"] + EXAMPLES["resolve"]
+    script = commands.replace("npx", "npx --offline").rstrip() + " --yes; node -p 'require(`idem-transaction`)'"
     output = subprocess.check_output(["sh", "-ec", script], cwd=tmp_path, env={**os.environ, "IDEM_STORE_URI": uri}, text=True)
     assert output.count("EPIPE") == 2 and "exactlyOnce" in output
     assert consume(uri, 'return job("order-1", () => "again", { scope: ["jobs", "orders"] });') == "again"

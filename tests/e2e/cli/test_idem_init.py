@@ -238,7 +238,7 @@ def test_a_redis_that_works_needs_nothing():
 def test_the_rights_that_are_printed_are_enough_and_no_fewer_do():
     line = idem("init", "--print", "--role", "me", f"unix:{redis().socket}?prefix=mine:").split()
     assert line[:3] == ["ACL", "SETUSER", "me"] and "~mine:*" in line and "&mine:*" in line
-    with open(ROOT + "/docs/stores.md", encoding="utf-8") as page:
+    with open(ROOT + "/docs/redis.md", encoding="utf-8") as page:
         documented = re.search(r"^ACL SETUSER (.*?)\n```", page.read(), re.M | re.S).group(1)
     assert set(re.findall(r"\+\w+", documented)) == set(re.findall(r"\+\w+", " ".join(line)))
     redis().cli(*line)

@@ -18,8 +18,8 @@ from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
 
 
-def section(title):
-    with open(os.path.join(ROOT, "docs", "operate.md"), encoding="utf-8") as page:
+def section(title, name="operate.md"):
+    with open(os.path.join(ROOT, "docs", name), encoding="utf-8") as page:
         return re.search(rf"^### {title}\n(.*?)^##", page.read(), re.M | re.S).group(1)
 
 
@@ -194,7 +194,7 @@ def test_a_new_version_that_does_not_start_leaves_the_old_one_alone(guarded, key
     with open(gateway.path("nginx.conf"), "a", encoding="ascii") as conf:
         conf.write("nonsense;\n")
     gateway.allowed_alerts.append('unknown directive "nonsense"')
-    recipe = re.search(r"```sh by-hand\n(.*?)```", section("Roll back an upgrade"), re.S).group(1)
+    recipe = re.search(r"```sh by-hand\n(.*?)```", section("Roll back an upgrade", "upgrade.md"), re.S).group(1)
     begin, *rest = recipe.replace("/run/", gateway.path("")).splitlines()
     subprocess.run(["bash", "-c", begin], check=True)
     wait_until(lambda: "exited with code 1" in gateway.log(), what="the new version to fail")
@@ -206,7 +206,7 @@ def test_a_new_version_that_does_not_start_leaves_the_old_one_alone(guarded, key
 
 
 def test_the_runbook_names_the_signals_that_were_tried():
-    words = re.findall(r"\bkill -(\w+) +\"\$\(cat (\S+)\)\"", section("Roll back an upgrade"))
+    words = re.findall(r"\bkill -(\w+) +\"\$\(cat (\S+)\)\"", section("Roll back an upgrade", "upgrade.md"))
     assert words == [("USR2", "/run/nginx.pid"), ("WINCH", "/run/nginx.pid.oldbin"), ("QUIT", "/run/nginx.pid.oldbin"),
                      ("HUP", "/run/nginx.pid.oldbin"), ("QUIT", "/run/nginx.pid")]
 

@@ -13,7 +13,7 @@ from harness.stores import line_to, own_server, store_line
 from harness.tokens import Signer, publish
 from harness.wait import wait_until
 
-RECIPE = example_after("docs/contracts.md", "### Other senders")
+RECIPE = example_after("docs/webhooks.md", "## Other senders")
 
 
 def standard(event, kind, now):

@@ -15,7 +15,7 @@ from .ports import free_port
 from .wait import wait_until
 
 APPS = pathlib.Path(__file__).parents[1] / "apps"
-RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/callers.md").read_text("utf-8"), re.M | re.S))
+RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/sessions.md").read_text("utf-8"), re.M | re.S))
 
 
 @pytest.fixture

@@ -15,7 +15,8 @@ from .ports import free_port
 from .wait import wait_until
 
 APP = pathlib.Path(ROOT, "tests/node/app")
-EXAMPLES = {name: text for page in ("node", "jobs") for name, text in
+PAGES = ("../README", "node", "nextjs", "frameworks", "node-operate", "jobs", "bullmq", "transactions")
+EXAMPLES = {name: text for page in PAGES for name, text in
             re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, f"docs/{page}.md").read_text("utf-8"), re.M | re.S)}
 FORMS = ["express4", "express5", "route", "fastify"]
 SWEEP_FORMS = ["nest", "nest-fastify"]

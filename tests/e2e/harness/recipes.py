@@ -1,4 +1,4 @@
-"""Gateways that are configured by a recipe of docs/callers.md or a file of examples/."""
+"""Gateways that are configured by a recipe of docs/sessions.md or a file of examples/."""
 import pathlib
 import re
 

@@ -26,8 +26,8 @@ def stack():
         yield cleanups
 
 
-def recipe(heading):
-    text = pathlib.Path(ROOT, "docs/outcomes.md").read_text(encoding="utf-8")
+def recipe(page, heading):
+    text = pathlib.Path(ROOT, page).read_text(encoding="utf-8")
     return store_line() + re.search(rf"# {heading}\n.*?```nginx http\n(.*?)```", text, re.S)[1]
 
 
@@ -126,13 +126,13 @@ def test_a_backend_that_still_runs_the_first_attempt_leaves_the_doubt(guarded, d
 
 
 def test_the_recipe_for_a_bare_409_leaves_the_doubt(guarded):
-    gateway = guarded(RETRY, http=recipe("After an earlier attempt"))
+    gateway = guarded(RETRY, http=recipe("docs/outcomes.md", "After an earlier attempt"))
     assert last_answer(gateway, "busy", 504, 409, 409, 201) == 201
     assert last_answer(gateway, "first", 409, 201) == 409
 
 
 def test_the_recipe_for_a_redirect_after_the_work_executes_once(guarded, tally):
-    gateway = guarded(http=recipe("A 307 after the work"))
+    gateway = guarded(http=recipe("docs/levels.md", "A 307 after the work"))
     for status in (307, 308):
         first, retry = (request(gateway, f"/a?status={status}&h=Location:/done", f"k{status}") for _ in range(2))
         assert retry.replayed and (retry.status, retry.get("Location")) == (first.status, "/done")

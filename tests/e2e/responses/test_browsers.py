@@ -12,6 +12,7 @@ from harness.stores import store_line
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("no store changes it")
+USER = '{"user": {"id": 7}}'
 CORS, FORM = re.findall(r"```nginx http\n(.*?)```", pathlib.Path(ROOT, "docs/browsers.md").read_text(), re.S)
 
 
@@ -23,7 +24,9 @@ def shop(nginx, tally, browser):
         page, api = free_port(), free_port()
         for old, new in (("https://shop.example", f"http://127.0.0.1:{page}"), (" 8081;", f" 127.0.0.1:{api};"), (":9000;", f":{tally.port};")):
             recipe = recipe.replace(old, new)
-        nginx(f"listen 127.0.0.1:{page}; default_type text/html; add_header Set-Cookie a=1; return 200 shop;", http=store_line() + recipe)
+        # The shop's only page also serves as the route for the current user.
+        recipe = recipe.replace("location / {", f"location = /api/me {{ proxy_pass http://127.0.0.1:{page}; }} location / {{")
+        nginx(f"listen 127.0.0.1:{page}; default_type text/html; add_header Set-Cookie a=1; return 200 '{USER}';", http=store_line() + recipe)
         browser.open(f"http://127.0.0.1:{page}/")
         return f"http://127.0.0.1:{api}"
 
