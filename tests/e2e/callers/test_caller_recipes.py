@@ -1,4 +1,4 @@
-"""The recipes of docs/callers.md and examples/callers, as they stand there, with the real frameworks."""
+"""The recipes of docs/sessions.md and examples/callers, as they stand there, with the real frameworks."""
 import base64
 import functools
 import json
@@ -27,6 +27,7 @@ def recipe(nginx):
 def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, application, key, name):
     app = application(name)
     gateway = recipe("sessions.conf", app, server=f"""location /by-cookie {{ idempotency keys; idempotency_scope $http_cookie;
+        idempotency_new_credential execute;
         proxy_set_header Host $host; proxy_pass http://127.0.0.1:{app.port}/charges; }}
         location /asking {{ idempotency keys; idempotency_whoami /whoami header=X-Account; idempotency_namespace asking;
         proxy_set_header Host $host; proxy_pass http://127.0.0.1:{app.port}/charges; }}""")
