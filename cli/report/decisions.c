@@ -63,7 +63,7 @@ suggest_parting(const struct report *report, struct decision *decision, const ch
 		return suggest(decision, "scope",
 		               pool_printf("%s $idempotency_%s", tenant, has_token ? "caller" : "user"));
 	decision->text = pool_printf(
-		"%s Add %s to the scope, in a map that stays empty for anonymous callers (docs/callers.md).",
+		"%s Add %s to the scope, in a map that stays empty for anonymous callers (docs/tenants.md).",
 		decision->text, tenant);
 	if (report->options.first == NULL || options_find(&report->options, "namespace") != NULL ||
 	    options_find(&report->options, "contract") != NULL || report->counts[GUARDED] > 0)
