@@ -12,6 +12,8 @@ static ngx_int_t ngx_http_idempotency_find_ids(ngx_http_idempotency_ctx_t *ctx,
 static ngx_int_t ngx_http_idempotency_sent_field(ngx_http_request_t *r,
     ngx_str_t name, ngx_http_complex_value_t *replacement,
     struct idem_bytes *value);
+static ngx_int_t ngx_http_idempotency_keep_variables(ngx_http_request_t *r,
+    ngx_http_complex_value_t *expression, ngx_http_variable_value_t *trial);
 static ngx_uint_t ngx_http_idempotency_reveals_credential(ngx_http_request_t *r,
     struct idem_bytes scope);
 
@@ -99,7 +101,7 @@ ngx_http_idempotency_sent_field(ngx_http_request_t *r, ngx_str_t name,
 {
     ngx_int_t                       rc;
     ngx_str_t                       text;
-    ngx_uint_t                     *index;
+    ngx_http_variable_value_t      *trial;
     ngx_http_idempotency_scratch_t  scratch;
 
     if (replacement == NULL) {
@@ -111,11 +113,8 @@ ngx_http_idempotency_sent_field(ngx_http_request_t *r, ngx_str_t name,
         return NGX_ERROR;
     }
 
-    /* only the captures are restored: $request_id must keep its value */
-
-    r->variables = scratch.variables;
-
     rc = ngx_http_complex_value(r, replacement, &text);
+    trial = r->variables;
 
     ngx_http_idempotency_scratch_end(r, &scratch);
 
@@ -123,18 +122,49 @@ ngx_http_idempotency_sent_field(ngx_http_request_t *r, ngx_str_t name,
         return NGX_ERROR;
     }
 
-    /* a variable such as $msec has another value when the request is sent */
-
-    for (index = replacement->flushes;
-         index && *index != (ngx_uint_t) -1;
-         index++)
-    {
-        if (r->variables[*index].no_cacheable) {
-            text.len = 0;
-        }
+    if (ngx_http_idempotency_keep_variables(r, replacement, trial) != NGX_OK) {
+        text.len = 0;
     }
 
     *value = ngx_http_idempotency_bytes(&text);
+
+    return NGX_OK;
+}
+
+
+/*
+ * $request_id must keep the value of the trial.  But $msec or $proxy_host has
+ * another one when the request is sent, and so has a map of them.  Then this
+ * keeps nothing, and declines.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_keep_variables(ngx_http_request_t *r,
+    ngx_http_complex_value_t *expression, ngx_http_variable_value_t *trial)
+{
+    ngx_uint_t                  i, *index;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
+
+    for (index = expression->flushes;
+         index && *index != (ngx_uint_t) -1;
+         index++)
+    {
+        if (trial[*index].no_cacheable) {
+            return NGX_DECLINED;
+        }
+    }
+
+    for (i = 0; i < cmcf->variables.nelts; i++) {
+        if (trial[i].no_cacheable
+            && ngx_memcmp(&trial[i], &r->variables[i], sizeof(*trial)) != 0)
+        {
+            return NGX_DECLINED;
+        }
+    }
+
+    ngx_memcpy(r->variables, trial, cmcf->variables.nelts * sizeof(*trial));
 
     return NGX_OK;
 }

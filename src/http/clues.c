@@ -2,10 +2,14 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* memmem() */
 #endif
+#include "../formats/jose.h"
+#include "../formats/percent.h"
 #include "fields.h"
 
 /* A shorter text can be part of another by chance. */
 #define UNIQUE_MIN 8
+/* So much of a credential is decoded.  A caller has at most 255 bytes. */
+#define DECODED_MAX 1024
 
 /* A space rules out two fields that a proxy or a framework has joined. */
 struct idem_bytes
@@ -63,7 +67,9 @@ names_credential(struct idem_bytes name)
 	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (idem_ascii_contains(name, words[i]))
 			return !idem_ascii_contains(name, "idempot");
-	return false;
+	/* X-Auth has one, but X-Auth-User does not. */
+	(void)idem_bytes_take(&name, name.len > 4 ? name.len - 4 : 0);
+	return idem_ascii_is(name, "auth");
 }
 
 static bool
@@ -73,10 +79,39 @@ contains(struct idem_bytes text, struct idem_bytes part)
 	       memmem(text.data, text.len, part.data, part.len) != NULL;
 }
 
+static bool
+overlaps(struct idem_bytes caller, struct idem_bytes secret)
+{
+	return idem_bytes_equal(caller, secret) || contains(caller, secret) || contains(secret, caller);
+}
+
+/* Without a password, the user of Basic authentication is an API key. */
+static bool
+reveals_word(struct idem_bytes caller, struct idem_bytes word, bool is_basic)
+{
+	uint8_t bytes[DECODED_MAX];
+	struct idem_bytes decoded = {bytes, 0}, user;
+
+	if (overlaps(caller, word))
+		return true;
+	word = idem_bytes_take(&word, sizeof bytes);
+	if (is_basic && idem_jose_decode(word, bytes, &decoded.len)) {
+		user = idem_bytes_split(&decoded, ':');
+		return overlaps(caller,
+		                decoded.len > 1 ? decoded : user); /* some APIs want the password "x" */
+	}
+	decoded.len = idem_percent_copy(word.data, word.len, 0, (char *)bytes);
+	return overlaps(caller, decoded);
+}
+
 bool
 idem_http_reveals_field(struct idem_bytes caller, struct idem_field field)
 {
 	const char *text = field.value.data;
+	struct idem_bytes rest = field.value;
+	bool is_basic = idem_ascii_is(idem_bytes_split(&rest, ' '), "basic");
+	/* A cookie such as consent=1 is no session. */
+	size_t shortest = idem_ascii_is(field.name, "cookie") ? UNIQUE_MIN : 1;
 
 	if (field.value.len == 0 || !names_credential(field.name))
 		return false;
@@ -85,7 +120,7 @@ idem_http_reveals_field(struct idem_bytes caller, struct idem_field field)
 
 		if (end < field.value.len && strchr(" ;,=\"", text[end]) == NULL)
 			continue;
-		if (idem_bytes_equal(caller, word) || contains(caller, word))
+		if (word.len >= shortest && reveals_word(caller, word, is_basic))
 			return true;
 		start = end + 1;
 	}

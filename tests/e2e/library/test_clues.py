@@ -1,4 +1,5 @@
 """In every host, a doubt shows what an operator can search for in the API's log."""
+import base64
 import json
 import secrets
 import types
@@ -10,6 +11,7 @@ from harness.embedded import Service
 from harness.idem import Store, idem, uri
 from harness.node import NodeService
 from harness.status import LOCATION, status
+from harness.stores import store_line
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.durable_only
@@ -52,6 +54,11 @@ def test_a_doubt_has_valid_ids_and_no_credential_also_after_a_crash(host):
         ("a" * 256, LOST, [("X-Request-Id", "x" * 129), ("traceparent", TRACE)], {}),
         (f"acme:{SECRET}", LOST, [("Authorization", f"Bearer {SECRET}")], {}),
         (SECRET, LOST, [("Cookie", f"theme=dark; sid=s%3A{SECRET}.signature")], {}),
+        (SECRET, LOST, [("Authorization", "Basic " + base64.b64encode(f"{SECRET}:".encode()).decode())], {}),
+        ("alice", LOST, [("Authorization", "Basic " + base64.b64encode(b"alice:hunter2").decode())], {"caller": "alice"}),
+        ("Zm9v+YmFy==", LOST, [("Cookie", "sid=Zm9v%2BYmFy%3D%3D")], {}),
+        (SECRET, LOST, [("X-Auth", SECRET)], {}),
+        ("1", LOST, [("Cookie", "consent=1")], {"caller": "1"}),
         ("short", LOST, [("X-Api-Key", "short")], {}),
         (SECRET, f"{LOST}&api_key={SECRET}", [], {}),
     ]
@@ -92,6 +99,12 @@ def test_a_doubt_has_only_what_was_asked_for_and_what_the_backend_has_got(guarde
     found = clues(*Store(gateway).list())
     assert list(found) == names
     assert "request_id" not in found or tally.seen("/a")[0].header("X-Request-Id") == [found["request_id"]]
+
+
+def test_looking_for_the_id_does_not_change_it(guarded, tally, key):
+    gateway = guarded(KEEP + "proxy_set_header X-Request-Id $id;", http=store_line() + "map $uri $id { default attempt-$idempotency_attempt; }")
+    request(gateway, LOST, key, headers=[ALICE])
+    assert tally.seen("/a")[0].header("X-Request-Id") == ["attempt-1"] and clues(*Store(gateway).list()) == {"caller": "alice"}
 
 
 def test_the_gateway_gives_a_request_without_an_id_the_one_of_its_log(serve, tally, tmp_path):
