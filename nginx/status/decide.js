@@ -8,18 +8,31 @@ let decision = null;
 // Each decision has its own array, so one that was cancelled stays so when the dialog opens again.
 const isOpenFor = keys => at("decision").open && decision.keys === keys;
 
-// Control characters and those that turn the direction of text could make one key pass for another.
-const nameKey = key => `${key.label ?? key.id} (caller ${callerOf(key)}, ${key.cause}, ${date(key.in_doubt_since)} UTC)`.replace(/[\p{Cc}\p{Cf}]/gu, "?");
+function nameKey(key) {
+  const details = [`caller ${callerOf(key)}`, key.request_id && `request ${key.request_id}`, key.attempt > 1 && `${number(key.attempt)} attempts`,
+    key.cause, `${date(key.in_doubt_since)} UTC`];
+  return printable(`${key.label ?? key.id} (${details.filter(Boolean).join(", ")})`);
+}
+
+// Mistakes in the selection come first.
+function listRisks(keys, executed) {
+  const shown = new Set(matchingKeys().map(key => key.id)), sharedLabels = findSharedLabels();
+  const hidden = keys.filter(key => !shown.has(key.id)).length, callers = new Set(keys.map(scopeOf)).size;
+  return [
+    hidden > 0 && `Not shown by your search, but selected earlier: ${countKeys(hidden)}.`,
+    callers > 1 && `These keys belong to ${number(callers)} callers.`,
+    keys.some(key => sharedLabels.has(key.label)) && "Several callers have the same label: check whose key this is.",
+    ...executed ? [] : new Set(keys.map(key => key.risk)).add("If it takes effect after the release, it is executed twice."),
+  ].filter(Boolean);
+}
 
 function decide(keys, executed) {
-  const fields = at("decide").elements, sharedLabels = findSharedLabels();
-  const risks = new Set(keys.map(key => key.risk)).add("If it takes effect after the release, it is executed twice.");
-  if (keys.some(key => sharedLabels.has(key.label))) risks.add("Several callers have the same label: check whose key you release.");
+  const fields = at("decide").elements;
   decision = {keys: [...keys], executed};
   at("decide").reset();
   at("decision-title").textContent = executed ? "It ran: record its response" : `It did not run: release ${countKeys(keys.length)}`;
   at("decision-keys").replaceChildren(...keys.map(key => element("li", nameKey(key))));
-  at("risk").textContent = [...risks].join(" ");
+  report("risk", listRisks(keys, executed).join("\n"), "bad");
   fields.record.hidden = fields.record.disabled = !executed;
   fields.release.hidden = fields.release.disabled = executed;
   fields.confirm.textContent = executed ? "Record" : `I have checked: release ${countKeys(keys.length)}`;
@@ -45,6 +58,7 @@ function readResponse(fields) {
 
 function explainFailure(error) {
   if (error.code === "not-final") return "A gateway would not record this response. Give the one that the execution had.";
+  if (error.code === "no-such-key") return "It was already released, or has expired.";
   return error.code ? error.message : `The write was not confirmed, and may have taken effect (${error.message}).`;
 }
 

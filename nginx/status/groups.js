@@ -2,8 +2,12 @@
 
 const ROWS = 50;  // that a group shows at first
 
+// Control characters and those that turn the direction of text could make one key pass for another.
+const printable = text => text.replace(/[\p{Cc}\p{Cf}]/gu, "?");
+
 // The first half of an id depends on the scope alone.
 const scopeOf = key => key.id.slice(0, 32);
+const searchIdOf = key => key.request_id ?? key.trace_id;
 const callerOf = key => key.caller ?? key.id.slice(0, 8) + "…";
 
 // Returns the labels that several callers have, also among the keys that a search hides.
@@ -14,6 +18,13 @@ function findSharedLabels() {
     scopes.set(key.label, scopeOf(key));
   }
   return shared;
+}
+
+// One line in the API's log would seem to answer for all keys with such an id.
+function findRepeatedIds() {
+  const seen = new Set(), repeated = new Set();
+  for (const id of admin.keys.map(searchIdOf).filter(Boolean)) (seen.has(id) ? repeated : seen).add(id);
+  return repeated;
 }
 
 // navigator.clipboard needs TLS.
@@ -35,15 +46,16 @@ function copyable(value, name) {
 function labelCell(key, isShared) {
   const made = element("div");
   const beginsWithKey = key.client_key && key.label.startsWith(key.client_key + " ");
-  made.append(element("div", beginsWithKey ? "…" + key.label.slice(key.client_key.length) : key.label ?? "–"));
-  if (key.caller || isShared) made.append(element("div", "caller " + callerOf(key), "none"));
+  made.append(element("div", printable(beginsWithKey ? "…" + key.label.slice(key.client_key.length) : key.label ?? "–")));
+  if (key.caller || isShared) made.append(element("div", "caller " + printable(callerOf(key)), "none"));
   if (isShared) made.append(element("span", "another caller has this label", "badge doubt"));
   if (key.attempt > 1 && key.cause) made.append(element("span", `check all ${number(key.attempt)} attempts`, "badge doubt"));
   return made;
 }
 
-function idsCell(key) {
+function idsCell(key, repeatedIds) {
   const made = element("div");
+  if (repeatedIds.has(searchIdOf(key))) made.append(element("span", "another key has this id", "badge doubt"));
   if (key.request_id) made.append(copyable(key.request_id, "request"));
   if (key.trace_id) made.append(copyable(key.trace_id, "trace"));
   made.append(copyable(key.id, "Idem"));
@@ -65,12 +77,12 @@ function actions(key) {
 }
 
 function tableToResolve(keys, sharedLabels) {
-  const made = element("div", undefined, "table");
+  const made = element("div", undefined, "table"), repeatedIds = findRepeatedIds();
   made.append(makeTable([
     {name: "", className: "text", of: key => checkbox([key], "Select " + (key.label ?? key.id))},
     {name: "client's key", className: "text name wide", of: key => (key.client_key ? copyable(key.client_key) : "–")},
     {name: "label", className: "text name wide", of: key => labelCell(key, sharedLabels.has(key.label))},
-    {name: "ids", className: "text name", of: idsCell},
+    {name: "ids", className: "text name", of: key => idsCell(key, repeatedIds)},
     {name: "backend, gateway", className: "text name lines", of: key => `${key.backend ?? "–"}\n${key.gateway ?? "–"}`},
     {name: "since (UTC)", className: "name time", of: times},
     {name: "outcome", className: "name", of: actions},

@@ -34,6 +34,7 @@ function showSelection() {
   at("selection").hidden = selected.size === 0 && !matchingKeys().some(isSelectable);
   at("selected").textContent = `${countKeys(selected.size)} selected` + (hidden ? `, ${number(hidden)} not shown` : "");
   at("export").textContent = selected.size ? "Export selection" : "Export list";
+  at("release-selected").textContent = selected.size > 1 ? `These ${number(selected.size)} did not run` : "It did not run";
   at("select-none").disabled = at("release-selected").disabled = selected.size === 0;
 }
 

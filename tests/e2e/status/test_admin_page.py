@@ -138,7 +138,7 @@ def test_a_selection_is_released_in_three_actions_and_equal_labels_are_marked(ga
     assert browser.text("#selected") == "3 keys selected, 2 not shown" and "another caller" in browser.text("#groups")
 
     browser.click("#release-selected")
-    assert re.search("may still be running.*Several callers", browser.text("#risk")) and not browser.value("at('decide').checkValidity()")
+    assert re.search("^Not shown.*2 keys.*Several callers.*may still be running", browser.text("#risk"), re.S) and not browser.value("at('decide').checkValidity()")
     browser.ask("Input.insertText", text="no charge")
     browser.screenshot(tmp_path / "release.png", whole=False)
     browser.click("[name=confirm]")
