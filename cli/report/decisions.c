@@ -121,8 +121,8 @@ judge_jwts(struct report *report, const struct summary *found)
 			report, "token-expires", "Name callers by their token's subject",
 			pool_printf(
 				"Clients renew their JWTs, so a retry with a new token looks like another "
-				"caller. %s So %s is needed, with the URL of your issuer's keys. A scope of "
-				"your own must then use $idempotency_caller instead of the token.",
+	                        "caller. %s So %s is needed, with the URL of your issuer's keys. A scope of "
+	                        "your own must then use $idempotency_caller instead of the token.",
 				describe_renewal(report),
 				report->for_nginx ? "idempotency_token" : "--token")),
 		"token",
@@ -149,14 +149,14 @@ word_warning(const char *code, const char *subject, const char **ret_text)
 {
 	/* The log lacks the figures and names that the gateway puts into these. */
 	static const char *const own[IDEM_WARN_COUNT] = {
-		[IDEM_WARN_STORE_TOO_SMALL] = "The store is too small for this traffic, and a full store "
-					      "refuses new keys. Enlarge it, or lower the ttl.",
-		[IDEM_WARN_STORE_FILLING] = "The store is filling up, and a full store refuses new keys. "
-					    "Enlarge it, or lower the ttl.",
-		[IDEM_WARN_KEY_UNREADABLE] =
-			"Requests pass unguarded, because their key cannot be read. The error log says why.",
-		[IDEM_WARN_WHOAMI_GUEST] = "Whoami names a caller who may be a guest, so guests can get each "
-					   "other's responses. Use a member that guests lack.",
+		[IDEM_WARN_STORE_TOO_SMALL] = ("The store is too small for this traffic, and a full store "
+	                                       "refuses new keys. Enlarge it, or lower the ttl."),
+		[IDEM_WARN_STORE_FILLING] = ("The store is filling up, and a full store refuses new keys. "
+	                                     "Enlarge it, or lower the ttl."),
+		[IDEM_WARN_KEY_UNREADABLE] = ("Requests pass unguarded, because their key cannot be read. "
+	                                      "The error log says why."),
+		[IDEM_WARN_WHOAMI_GUEST] = ("Whoami names a caller who may be a guest, so guests can get "
+	                                    "each other's responses. Use a member that guests lack."),
 	};
 	struct idem_warning_set set = {0};
 	struct idem_wording wording;
