@@ -14,7 +14,7 @@ const {
   refuseSecondGuard,
   reportKeyless,
 } = require("./identity");
-const { isFromNext, readDigest, watchCookies } = require("./next");
+const { delayShutdown, isFromNext, readDigest, watchCookies } = require("./next");
 const { Relay, makeResponse, toHeaderMap, toResponse } = require("./relay");
 const { IdemError, warn } = require("./report");
 const { isWebResponse } = require("./response");
@@ -160,7 +160,9 @@ async function guardFetch(engine, settings, request, framework) {
     const found = await identify(settings, req, framework, key, (_req, limit) => readBody(request, framework, limit));
     const identity = /** @type {import("./exchange").Identity} */ (found);
     identity.fields = listRequestFields(settings, req, key);
-    return follow(new Exchange(engine, settings, identity, framework.args[0]), settings, request, framework);
+    const response = follow(new Exchange(engine, settings, identity, framework.args[0]), settings, request, framework);
+    delayShutdown(request, response);
+    return response;
   } catch (error) {
     if (!(error instanceof IdemError) || error.status === 500) throw error;
     // These frameworks would ignore the error's status.

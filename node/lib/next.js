@@ -1,10 +1,10 @@
-// Finds the parts of a response that Next.js keeps outside of the handler's Response.
+// What Next.js keeps outside of the handler's Request and Response.
 "use strict";
 const { warn } = require("./report");
 
 const CHANGED = Symbol.for("next.mutated.cookies");
-/** @type {import("node:async_hooks").AsyncLocalStorage<any> | undefined} */
-let storage;
+/** @type {Map<string, import("node:async_hooks").AsyncLocalStorage<any> | undefined>} */
+const storages = new Map();
 
 /** @param {Request} request */
 const isFromNext = (request) => "nextUrl" in request;
@@ -18,13 +18,28 @@ function readDigest(error) {
   return status ? new Response(null, { status: Number(status), headers: location ? { location } : {} }) : undefined;
 }
 
-/** Next.js has no public way to list the cookies that were set. Its bundles share them through this module. */
-function findCookies() {
-  if (!storage) {
-    const path = Object.keys(require.cache).find((name) => name.endsWith("work-unit-async-storage.external.js"));
-    storage = path && require.cache[path]?.exports.workUnitAsyncStorage;
+/**
+ * Returns what Next.js knows of the current request. Its bundles share that through such modules.
+ * @type {(file: string, name: string) => any}
+ */
+function findState(file, name) {
+  if (!storages.has(name)) {
+    const path = Object.keys(require.cache).find((each) => each.endsWith(file));
+    if (path) storages.set(name, require.cache[path]?.exports[name]);
   }
-  return storage?.getStore()?.mutableCookies;
+  return storages.get(name)?.getStore();
+}
+
+/**
+ * A server that stops waits only for connected clients, and for the work of after(). That function itself would make
+ * cookies() read-only once the client has left.
+ * @type {(request: Request, work: Promise<unknown>) => void}
+ */
+function delayShutdown(request, work) {
+  if (isFromNext(request))
+    findState("work-async-storage.external.js", "workAsyncStorage")?.afterContext?.waitUntil?.(
+      Promise.allSettled([work]),
+    );
 }
 
 /**
@@ -33,7 +48,8 @@ function findCookies() {
  */
 function watchCookies(settings, request) {
   if (!isFromNext(request)) return () => [];
-  const cookies = findCookies();
+  // Next.js has no public way to list the cookies that were set.
+  const cookies = findState("work-unit-async-storage.external.js", "workUnitAsyncStorage")?.mutableCookies;
   if (!Array.isArray(cookies?.[CHANGED])) {
     const message = "Idem cannot see Next's cookies() here, so replays lack those cookies. Set them on the response.";
     warn(settings, "cookies-unseen", message);
@@ -46,4 +62,4 @@ function watchCookies(settings, request) {
   return () => list().filter((cookie) => !earlier.includes(cookie));
 }
 
-module.exports = { isFromNext, readDigest, watchCookies };
+module.exports = { delayShutdown, isFromNext, readDigest, watchCookies };

@@ -74,7 +74,7 @@ static const struct {
 	{IDEM_CAUSE_GATEWAY_STOPPED,
          {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
           "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
-          "--shutdown-timeout."}},
+          "--shutdown-timeout. In Node, await idem.close() before the process exits."}},
 	{IDEM_CAUSE_GATEWAY_DIED,
          {"The lease expired: the gateway was killed, froze or could not reach the store.",
           "The request may still be running, and a frozen gateway may still send it. Make sure that the "

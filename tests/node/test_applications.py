@@ -1,4 +1,5 @@
 """The manual's recipes for Next.js and NestJS, in applications that their own tools have built."""
+import contextlib
 import json
 import os
 import shutil
@@ -8,7 +9,7 @@ import types
 import pytest
 
 from harness.check import Report
-from harness.client import request
+from harness.client import Http1, request
 from harness.node import EXAMPLES, find_modules
 from harness.outcomes import describe
 from harness.ports import free_port
@@ -34,6 +35,7 @@ NEXT_FILES = {
           appendFileSync("ledger", `${way}\\n`);
           (await cookies()).set("cart", crypto.randomUUID()).set("session", "1");
           if (way === "throws") throw new Response("no", { status: 429 });
+          if (way === "slow") await new Promise((resolve) => process.once("SIGTERM", () => setTimeout(resolve, 1000)));
           if (way === "missing") notFound();
           if (way === "redirects") redirect("/thanks;1");
           if (way === "returns") return NextResponse.redirect(new URL("/thanks", request.nextUrl));
@@ -96,21 +98,39 @@ def project(tmp_path_factory):
     return make_project(tmp_path_factory.mktemp("project"), {"main.mts": NEST, **NEXT_FILES})
 
 
-@pytest.fixture(scope="module")
-def site(project, tmp_path_factory):
-    home, port = tmp_path_factory.mktemp("site") / "standalone", free_port()
-    environment = {**os.environ, "NEXT_TELEMETRY_DISABLED": "1", "HOSTNAME": "127.0.0.1", "PORT": str(port)}
-    subprocess.run(["node", "node_modules/next/dist/bin/next", "build"], cwd=project, check=True, timeout=900,
-                   env={**environment, "IDEM_STORE_URI": f"unix:{project}/absent"})
-    shutil.move(project / ".next/standalone", home)
-    with open(home / "log", "wb") as log, subprocess.Popen(["node", "server.js"], cwd=home, stdout=log, stderr=log,
-                                                           env={**environment, "IDEM_STORE_URI": "lmdb:keys?size=32m&timeout=10s"}) as server:
+@contextlib.contextmanager
+def start_next(home):
+    port = free_port()
+    path = home / f"{port}.log"
+    environment = {**os.environ, "HOSTNAME": "127.0.0.1", "PORT": str(port), "IDEM_STORE_URI": "lmdb:keys?size=32m&timeout=10s"}
+    with open(path, "wb") as log, subprocess.Popen(["node", "server.js"], cwd=home, stdout=log, stderr=log, env=environment) as server:
         try:
-            wait_until(lambda: "Ready" in (home / "log").read_text(), 120)
-            yield types.SimpleNamespace(port=port, home=home)
+            wait_until(lambda: "Ready" in path.read_text(), 120)
+            yield types.SimpleNamespace(port=port, home=home, process=server)
         finally:
             server.kill()
-            print((home / "log").read_text())
+            print(path.read_text())
+
+
+@pytest.fixture(scope="module")
+def site(project, tmp_path_factory):
+    home = tmp_path_factory.mktemp("site") / "standalone"
+    subprocess.run(["node", "node_modules/next/dist/bin/next", "build"], cwd=project, check=True, timeout=900,
+                   env={**os.environ, "NEXT_TELEMETRY_DISABLED": "1", "IDEM_STORE_URI": f"unix:{project}/absent"})
+    shutil.move(project / ".next/standalone", home)
+    (home / "ledger").touch()
+    with start_next(home) as server:
+        yield server
+
+
+def test_next_stops_only_after_a_handler_whose_client_has_left(site, key):
+    with start_next(site.home) as old:
+        with Http1(old.port) as client:
+            client.send("/ways/slow", key, headers=[("Authorization", "alice")])
+            wait_until(lambda: "slow" in (site.home / "ledger").read_text(), 60)
+        old.process.terminate()
+        old.process.wait(60)
+    assert describe(request(site, "/ways/slow", key, headers=[("Authorization", "alice")])) == "200 replayed"
 
 
 @pytest.mark.parametrize("path, status, has_cookies", [("charges", 201, False), ("ways/answers", 200, True), ("ways/returns", 307, True),
