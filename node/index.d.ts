@@ -17,7 +17,7 @@ export type Size = string | number;
 export type Scope = string | number | bigint | Uint8Array | null | undefined;
 /** A scope of several parts, such as [tenant, user]. If one of them names nobody, so does the list. */
 export type ScopeParts = Scope | readonly Scope[];
-/** A scope that can say whether a login has checked it, as in `req.user ? { verified: req.user.id } : { unverified: req.cookies.guest }`. */
+/** A scope that can say whether a login has checked it, as in `req.user ? { verified: req.user.id } : { unverified: ["guest", req.cookies.guest] }`. */
 export type Caller = ScopeParts | { verified: ScopeParts } | { unverified: ScopeParts };
 export type Outcome = "executed" | "refused" | "not-executed" | "unknown";
 type Awaitable<T> = T | Promise<T>;
