@@ -7,6 +7,7 @@
  *  - Processes that share a directory should share a PID namespace.  LMDB identifies readers by process id,
  *    so a process is refused while a process of another namespace uses the directory with the same id.  To
  *    wake each other they must share a network namespace; otherwise waiting duplicates poll once a second.
+ *  - While a directory is in use, a process with another C library or architecture is refused.
  *  - Either all users of a directory open it with IDEM_LMDB_SYNC_PROCESS, or none does.
  *  - LMDB has no checksums.  This store adds one to each cell and each response, so a damaged one gives an
  *    error and is never replayed.  Damage to LMDB's own pages can still lose a key, or crash the process that
@@ -87,7 +88,7 @@ struct idem_lmdb_options {
  *   IDEM_E_UNAVAILABLE   wrong permissions, a read-only file system, a missing parent directory, and so on
  *   IDEM_E_FULL          the disk is full
  *   IDEM_E_CORRUPT       the files are not Idem's, or are truncated
- *   IDEM_E_VERSION       the files are of another version of Idem or LMDB
+ *   IDEM_E_VERSION       the files are of another version of Idem or LMDB, or another platform uses them
  *   IDEM_E_SYSTEM        /proc has no boot id, or no descriptor is left
  *   IDEM_E_NOMEM, IDEM_E_RANDOM
  *

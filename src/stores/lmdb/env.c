@@ -284,7 +284,8 @@ start_tables(struct lmdb_env *env, bool alone, char *why, size_t cap)
 		return say_not_started(env, rc, status, why, cap);
 	if (alone) {
 		atomic_store(&env->run->index_session, meta.session);
-		env->run->index_commit = env->run->index_next = meta.commit;
+		env->run->index_next = meta.commit;
+		idem_lmdb_index_committed(env->run, meta.commit);
 	}
 	return IDEM_OK;
 }

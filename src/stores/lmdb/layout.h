@@ -91,10 +91,17 @@ struct place {
 #define RUN_MAGIC "idem-run"
 #define RUN_VERSION 3
 
+/* What decides the layout of a mutex.  Versions up to 0.4.0 write zeros here. */
+struct platform {
+	uint16_t machine; /* EM_X86_64, EM_AARCH64, or 0 for any other */
+	uint8_t glibc;
+	uint8_t mutex_bytes;
+};
+
 struct run {
 	char magic[8];
 	uint32_t version;
-	uint32_t unused;
+	struct platform platform;
 	char boot[BOOT_MAX];
 	uint32_t relaxed;         /* all here open with IDEM_LMDB_SYNC_PROCESS, or none does */
 	uint32_t unsynced;        /* what is in data.mdb may not outlive this boot */
@@ -103,13 +110,14 @@ struct run {
 	_Atomic uint64_t floor;   /* how long data.mdb has been: it never becomes shorter */
 	_Atomic uint64_t durable; /* this commit and all before it would survive a power cut */
 	_Atomic uint32_t suspect; /* an fsync failed: the next commit must sync all it depends on */
+	uint32_t index_commit;    /* the low half of the last commit that is known to have succeeded */
 	struct wake_board board;
 	/* version 1 ended here */
 	pthread_mutex_t turn; /* to write: see txn.c */
 	/* version 2 ended here */
 	/* Written in one's turn.  The index belongs to data.mdb as one of two commits left it. */
 	_Atomic uint64_t index_session; /* theirs; 0: it belongs to none */
-	uint64_t index_commit;          /* the last that is known to have succeeded */
+	uint64_t former_index_commit;   /* index_commit of versions up to 0.4.0; we write 0 (platform.c) */
 	uint64_t index_next;            /* the last that was begun */
 	uint64_t buckets_len;           /* bytes that the file has for them */
 	_Atomic uint64_t buckets;       /* in use */
@@ -326,6 +334,14 @@ void idem_lmdb_run_unmap(struct lmdb_env *env);
 /* Makes a change to the header survive a power cut. */
 int idem_lmdb_run_sync(struct lmdb_env *env) IDEM_MUST_CHECK;
 
+/* platform.c */
+
+/* Sets the platform and the version. */
+void idem_lmdb_platform_record(struct run *run);
+bool idem_lmdb_platform_is_own(const struct run *run);
+/* Can this process share locks with those that use the directory?  IDEM_OK or IDEM_E_VERSION. */
+int idem_lmdb_platform_check(const struct lmdb_env *env, char *why, size_t cap) IDEM_MUST_CHECK;
+
 /* boot.c */
 
 /* This boot's name.  IDEM_OK, IDEM_E_SYSTEM. */
@@ -458,6 +474,10 @@ void idem_lmdb_index_forget(struct run *run);
 /* Does it say where the cells of this data.mdb are? */
 bool idem_lmdb_index_is_of(const struct lmdb_env *env, const struct meta *meta);
 int idem_lmdb_index_rebuild(struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms) IDEM_MUST_CHECK;
+/* Notes that a commit has succeeded. */
+void idem_lmdb_index_committed(struct run *run, uint64_t commit);
+/* Do buckets and buckets_len fit each other?  Another process may be writing. */
+bool idem_lmdb_index_has_valid_size(const struct run *run);
 
 /* room.c */
 

@@ -14,6 +14,7 @@ lmdb_sources = files(
   'list.c',
   'member.c',
   'meta.c',
+  'platform.c',
   'read.c',
   'registry.c',
   'room.c',

@@ -119,7 +119,7 @@ begin_anew(struct lmdb_env *env, char *why, size_t cap)
 	}
 	if (memcmp(run->boot, boot, sizeof boot) != 0 && floor > 0)
 		floor = 1; /* what was not synced may be missing from the end, but not all */
-	if (!ours || run->version != RUN_VERSION || memcmp(run->boot, boot, sizeof boot) != 0)
+	if (!ours || !idem_lmdb_platform_is_own(run) || memcmp(run->boot, boot, sizeof boot) != 0)
 		idem_lmdb_index_forget(run); /* there is no more of it than happened to be written */
 	/* Its mark stays until it is known to be wrong: this process may be killed at any point. */
 	run->unsynced = unsynced;
@@ -133,11 +133,10 @@ begin_anew(struct lmdb_env *env, char *why, size_t cap)
 	atomic_store(&run->durable, 0);
 	atomic_store(&run->suspect, 0);
 	atomic_store(&run->floor, floor);
-	run->unused = 0;
 	run->relaxed = env->sync == IDEM_LMDB_SYNC_PROCESS;
 	run->data_inode = inode;
 	memcpy(run->boot, boot, sizeof boot);
-	run->version = RUN_VERSION;
+	idem_lmdb_platform_record(run);
 	memcpy(run->magic, RUN_MAGIC, sizeof run->magic);
 	return IDEM_OK;
 }
@@ -146,12 +145,10 @@ static int
 join(const struct lmdb_env *env, char *why, size_t cap)
 {
 	const struct run *run = env->run;
+	int rc = idem_lmdb_platform_check(env, why, cap);
 
-	if (memcmp(run->magic, RUN_MAGIC, sizeof run->magic) != 0 || run->version != RUN_VERSION)
-		return idem_say(why, cap, IDEM_E_VERSION,
-		                "%s/idem.run: another version of Idem is using the store: stop its "
-		                "processes first",
-		                env->path);
+	if (rc != IDEM_OK)
+		return rc;
 	if (run->relaxed != (env->sync == IDEM_LMDB_SYNC_PROCESS))
 		return idem_say(why, cap, IDEM_E_INVALID,
 		                "%s: other processes use it with %s: set the same sync mode everywhere, or "

@@ -161,7 +161,7 @@ idem_lmdb_txn_commit(struct lmdb_env *env, MDB_txn *txn, uint64_t commit, enum f
 	*ret_fate = fate_of(env, rc);
 	/* Before anything leaves the index: it would not do for the commit before this one any more. */
 	if (rc == 0)
-		env->run->index_commit = commit;
+		idem_lmdb_index_committed(env->run, commit);
 	idem_lmdb_index_settle(env, *ret_fate);
 	end_turn(env);
 	return rc;

@@ -1,0 +1,100 @@
+/*
+ * Keeps processes with different C libraries or architectures out of one directory.
+ *
+ * idem.run and lock.mdb hold mutexes, and each platform lays those out in its own way.  Two platforms would
+ * both take the same lock.  So the first process records its platform, and later ones compare it with theirs.
+ *
+ * Versions up to 0.4.0 need glibc.  They record no platform and check none, so other fields keep them out:
+ *
+ *   running        arriving 0.4.0   what refuses it
+ *   musl           any              the version, which is RUN_VERSION_WITHOUT_GLIBC
+ *   glibc, arm64   x86-64           it reads the unused end of arm64's longer mutex as index_session: 0
+ *   glibc, x86-64  arm64            it reads former_index_commit as index_session: 0
+ */
+#include <elf.h>
+#include <string.h>
+
+#include "layout.h"
+
+/* With a version above theirs, old releases would ignore "unsynced" and "floor" of a closed store. */
+#define RUN_VERSION_WITHOUT_GLIBC 0
+
+static const struct platform own = {
+#if defined __x86_64__
+	.machine = EM_X86_64,
+#elif defined __aarch64__
+	.machine = EM_AARCH64,
+#endif
+#ifdef __GLIBC__
+	.glibc = true,
+#endif
+	.mutex_bytes = sizeof(pthread_mutex_t),
+};
+
+static uint32_t
+own_version(void)
+{
+	return own.glibc ? RUN_VERSION : RUN_VERSION_WITHOUT_GLIBC;
+}
+
+static bool
+is_recorded(const struct run *run)
+{
+	return run->platform.mutex_bytes != 0;
+}
+
+void
+idem_lmdb_platform_record(struct run *run)
+{
+	run->platform = own;
+	run->version = own_version();
+}
+
+bool
+idem_lmdb_platform_is_own(const struct run *run)
+{
+	if (run->version != own_version())
+		return false;
+	if (is_recorded(run))
+		return memcmp(&run->platform, &own, sizeof own) == 0;
+	/* A mutex of another size moves the index's fields, which then make no sense here. */
+	return idem_lmdb_index_has_valid_size(run);
+}
+
+static const char *
+machine_name(const struct platform *platform)
+{
+	if (platform->machine == EM_X86_64)
+		return "x86-64";
+	return platform->machine == EM_AARCH64 ? "arm64" : "another architecture";
+}
+
+static const char *
+library_name(const struct platform *platform)
+{
+	return platform->glibc ? "glibc" : "musl";
+}
+
+int
+idem_lmdb_platform_check(const struct lmdb_env *env, char *why, size_t cap)
+{
+	const struct run *run = env->run;
+	const char *library = "glibc", *machine = own.glibc ? "another architecture" : "this machine";
+
+	if (memcmp(run->magic, RUN_MAGIC, sizeof run->magic) != 0 ||
+	    (run->version != RUN_VERSION && run->version != RUN_VERSION_WITHOUT_GLIBC))
+		return idem_say(why, cap, IDEM_E_VERSION,
+		                "%s/idem.run: another version of Idem is using the store: stop its "
+		                "processes first",
+		                env->path);
+	if (idem_lmdb_platform_is_own(run))
+		return IDEM_OK;
+	if (is_recorded(run)) {
+		library = library_name(&run->platform);
+		machine = machine_name(&run->platform);
+	}
+	return idem_say(why, cap, IDEM_E_VERSION,
+	                "%s: a process with %s on %s is using the store, and cannot share its locks with "
+	                "this one (%s on %s): stop it first, or use the same C library and architecture",
+	                env->path, library, machine, library_name(&own), machine_name(&own));
+}
