@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -231,7 +232,9 @@ idem_lmdb_run_opened(struct lmdb_env *env)
 bool
 idem_lmdb_run_claim_thread(const struct lmdb_env *env)
 {
-	return lock_byte(env->run_fd, THREADS + gettid(), F_WRLCK, F_OFD_SETLK) != EAGAIN;
+	long id = syscall(SYS_gettid); /* glibc has gettid() only since 2.30 */
+
+	return lock_byte(env->run_fd, THREADS + id, F_WRLCK, F_OFD_SETLK) != EAGAIN;
 }
 
 int
