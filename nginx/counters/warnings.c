@@ -334,6 +334,11 @@ ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
         for (kind = 0; kind < IDEM_WARN_LISTED_COUNT; kind++) {
 
             if (watch->said[kind].given) {
+
+                /* the subject was written before "given", so read it after */
+
+                ngx_memory_barrier();
+
                 ngx_http_idempotency_print(text, n++ ? "," : "");
                 ngx_http_idempotency_json_warning(text, watch, kind);
             }
