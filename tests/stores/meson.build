@@ -127,6 +127,7 @@ store_tests = {
     'kills': counted,
     'nomem': nomem,
     'owner': {'suite': 'root'},
+    'pages': {'link_args': interposed},
     'platform': {},
     'power': counted + {'sources': ['lmdb/disk.c'], 'link_args': on_test_disk},
     'refused': {},

@@ -461,6 +461,8 @@ open_all(struct lmdb_env *env, bool create, char *why, size_t cap)
 	if (rc != 0)
 		return idem_lmdb_why(why, cap, env->path, culprit(env, rc), rc);
 	rc = check_lock(env, alone, why, cap);
+	if (rc == IDEM_OK)
+		rc = idem_lmdb_room_check_size(env, why, cap);
 	if (rc == IDEM_OK && alone)
 		rc = check_length(env, why, cap);
 	if (rc == IDEM_OK)

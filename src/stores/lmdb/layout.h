@@ -485,6 +485,8 @@ bool idem_lmdb_index_has_valid_size(const struct run *run);
 int idem_lmdb_room_check(struct lmdb_env *env, MDB_txn *txn) IDEM_MUST_CHECK;
 /* With less than this free, new keys are refused: it is for the responses of running requests. */
 uint64_t idem_lmdb_room_kept(uint64_t map_bytes, unsigned page_bytes);
+/* IDEM_E_INVALID if that leaves next to no room for keys, which happens only with large pages. */
+int idem_lmdb_room_check_size(const struct lmdb_env *env, char *why, size_t cap) IDEM_MUST_CHECK;
 /* How far data.mdb may grow.  LMDB's errors. */
 int idem_lmdb_room_limit(const struct lmdb_env *env, uint64_t *ret_bytes) IDEM_MUST_CHECK;
 bool idem_lmdb_room_has_disk(const struct lmdb_env *env);

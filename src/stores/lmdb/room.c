@@ -21,6 +21,11 @@
 /* See IDEM_LMDB_AUTO_BYTES. */
 #define FOR_OTHERS_MAX ((uint64_t)16 << 30)
 
+/* New keys leave at least KEPT_PAGES_MIN free.  PAGES_ADVISED is the smallest store with pages of 4 kB. */
+#define KEPT_PAGES_MIN 64
+#define PAGES_MIN (KEPT_PAGES_MIN + 32)
+#define PAGES_ADVISED 256
+
 /* What every file of LMDB has, apart from our tables. */
 #define FREE_LIST_TABLE 0
 #define META_PAGES 2
@@ -104,7 +109,22 @@ idem_lmdb_room_limit(const struct lmdb_env *env, uint64_t *ret_bytes)
 uint64_t
 idem_lmdb_room_kept(uint64_t map_bytes, unsigned page_bytes)
 {
-	return page_bytes * MAX(64, MIN(map_bytes / page_bytes / 16, 16384));
+	return page_bytes * MAX(KEPT_PAGES_MIN, MIN(map_bytes / page_bytes / 16, 16384));
+}
+
+int
+idem_lmdb_room_check_size(const struct lmdb_env *env, char *why, size_t cap)
+{
+	MDB_envinfo info;
+	int rc = mdb_env_info(env->mdb, &info);
+
+	if (rc != 0)
+		return idem_lmdb_why(why, cap, env->path, "data.mdb", rc);
+	if (info.me_mapsize / env->page_bytes >= PAGES_MIN)
+		return IDEM_OK;
+	return idem_say(why, cap, IDEM_E_INVALID,
+	                "%s: the store is too small for its pages of %u kB: set size=%um or more", env->path,
+	                env->page_bytes >> 10, (PAGES_ADVISED * env->page_bytes) >> 20);
 }
 
 static int
