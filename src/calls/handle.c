@@ -301,8 +301,8 @@ idem_open(const char *uri, const struct idem_options *options, struct idem **ret
 		return IDEM_E_NOMEM;
 	/* What is opened here is used by the thread alone, which begins afterwards. */
 	rc = open_all(idem, uri, options != NULL ? options : &defaults, why, cap);
-	if (rc == IDEM_OK)
-		rc = idem_thread_start(&idem->thread, NULL, work, idem) == 0 ? IDEM_OK : IDEM_E_SYSTEM;
+	if (rc == IDEM_OK && idem_thread_start(&idem->thread, PTHREAD_CREATE_JOINABLE, work, idem) != 0)
+		rc = IDEM_E_SYSTEM;
 	if (rc == IDEM_OK) {
 		*ret_idem = idem;
 		return IDEM_OK;

@@ -192,21 +192,17 @@ static int
 start_thread(struct idem_offload *offload)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	pthread_attr_t attributes;
 	pthread_t thread;
 	int rc = pthread_once(&once, register_exit_handler);
 
 	if (rc == 0)
-		rc = handler_error != 0 ? handler_error : pthread_attr_init(&attributes);
+		rc = handler_error;
 	if (rc != 0)
 		return rc;
 	count_thread();
-	rc = pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-	if (rc == 0)
-		rc = idem_thread_start(&thread, &attributes, work, offload);
+	rc = idem_thread_start(&thread, PTHREAD_CREATE_DETACHED, work, offload);
 	if (rc != 0)
 		idem_offload_thread_idle();
-	(void)pthread_attr_destroy(&attributes);
 	return rc;
 }
 

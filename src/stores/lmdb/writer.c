@@ -375,7 +375,8 @@ write_all(void *data)
 	 * holds its own id, the kernel releases the mutex, although the owner may be a living thread of
 	 * another PID namespace.  So a thread whose id is in use leaves the work to a new one.
 	 */
-	if (!idem_lmdb_run_claim_thread(env) && idem_thread_start(&next, NULL, write_all, env) == 0) {
+	if (!idem_lmdb_run_claim_thread(env) &&
+	    idem_thread_start(&next, PTHREAD_CREATE_JOINABLE, write_all, env) == 0) {
 		(void)pthread_join(next, NULL);
 		return NULL;
 	}
@@ -404,7 +405,8 @@ write_all(void *data)
 int
 idem_lmdb_writer_start(struct lmdb_env *env)
 {
-	return idem_thread_start(&env->writer, NULL, write_all, env) == 0 ? IDEM_OK : IDEM_E_NOMEM;
+	return idem_thread_start(&env->writer, PTHREAD_CREATE_JOINABLE, write_all, env) == 0 ? IDEM_OK
+	                                                                                     : IDEM_E_NOMEM;
 }
 
 void

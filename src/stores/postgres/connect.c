@@ -18,6 +18,7 @@
 
 #include "../address.h"
 #include "../server/password.h"
+#include "../thread.h"
 #include "internal.h"
 
 /* Statements of connections that were given up, which wait for a server to hear that they are to end. */
@@ -60,16 +61,12 @@ struct attempt {
 	void *data;
 };
 
-/* Of a thread of ours, whose signals are blocked: so the new one's are. */
 static bool
 start_thread(void *(*run)(void *data), void *data)
 {
 	pthread_t thread;
 
-	if (pthread_create(&thread, NULL, run, data) != 0)
-		return false;
-	(void)pthread_detach(thread);
-	return true;
+	return idem_thread_start(&thread, PTHREAD_CREATE_DETACHED, run, data) == 0;
 }
 
 /* ---- the connection before ---- */
