@@ -1,10 +1,12 @@
 # The compiled files of the npm package. Only "make npm" builds them, so that nothing else needs Node or clang.
 
+# After the system's headers, because Node has OpenSSL's too.
+node_args = strict_args + ['-idirafter/usr/include/node', '-idirafter/usr/local/include/node']
+
 addon = static_library('addon', 'src/addon.c', 'src/init.c', 'src/summary.c', 'link/streams.c', '../src/host/operator.c',
   dependencies: jansson.partial_dependency(compile_args: true),
   include_directories: public_include,
-  # After the system's headers, because Node has OpenSSL's too.
-  c_args: strict_args + ['-idirafter/usr/include/node', '-idirafter/usr/local/include/node'],
+  c_args: node_args,
   pic: true,
   build_by_default: false)
 
@@ -35,6 +37,13 @@ foreach name, has_postgres : {'idem': false, 'idem-postgres': true}
     link_depends: 'link/exports.map',
     build_by_default: false)
 endforeach
+
+node_files += shared_module('openssl', 'link/openssl.c',
+  name_prefix: '',
+  name_suffix: 'node',
+  dependencies: cc.find_library('dl', required: false),
+  c_args: node_args,
+  build_by_default: false)
 
 # Through env, so that clang is looked for only when it runs.
 env_program = find_program('env')

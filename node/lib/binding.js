@@ -1,7 +1,7 @@
 // Chooses the engine for a store: the addon, the addon with libpq, or WebAssembly.
 "use strict";
-const { existsSync } = require("node:fs");
 const { join } = require("node:path");
+const { checkFiles, loadAddon } = require("./addons");
 
 /**
  * Gets the driver's messages, a report of the store, or null if messages were lost. Never called from inside send().
@@ -25,19 +25,8 @@ const { join } = require("node:path");
  * @property {(body: object) => Buffer} endSummary
  */
 
-/** @type {(name: string) => Binding | string} Returns the addon, or why it did not load. */
-function loadAddon(name) {
-  const platform = `${process.platform}-${process.arch}`;
-  const path = join(__dirname, "../prebuilds", platform, `${name}.node`);
-  try {
-    return existsSync(path) ? require(path) : `this package has no addon for ${platform}`;
-  } catch (error) {
-    return `the addon did not load (${/** @type {Error} */ (error).message})`;
-  }
-}
-
-/** @type {(uri: string, cause: string, fix: string) => Binding} */
-function loadWasm(uri, cause, fix) {
+/** @type {(uri: string, failure: import("./addons").Failure) => Binding} */
+function loadWasm(uri, { cause, fix }) {
   if (!uri.startsWith("memory:")) {
     throw new Error(
       `only the store "memory:" works here, as WebAssembly, because ${cause}. For any other store, ${fix}.`,
@@ -63,20 +52,20 @@ const isPostgres = (uri) => /^postgres(ql)?:/.test(uri);
 
 /** @type {(uri: string) => Binding} */
 function choose(uri) {
+  checkFiles();
   const forced = process.env.IDEM_ENGINE;
-  if (forced === "wasm") return loadWasm(uri, "IDEM_ENGINE=wasm is set", "unset that variable");
+  if (forced === "wasm") return loadWasm(uri, { cause: "IDEM_ENGINE=wasm is set", fix: "unset that variable" });
   if (forced) throw new Error('IDEM_ENGINE has an unknown value: set it to "wasm", or unset it');
 
   const addon = loadAddon("idem");
-  if (typeof addon === "string")
-    return loadWasm(uri, addon, 'use Linux with glibc, and a package that "make npm" has built for it');
+  if ("cause" in addon) return loadWasm(uri, addon);
   if (uri.startsWith("lmdb:")) reserveLmdb();
   if (!isPostgres(uri)) return addon;
 
   const withLibpq = loadAddon("idem-postgres");
-  if (typeof withLibpq !== "string") return withLibpq;
+  if (!("cause" in withLibpq)) return withLibpq;
   throw new Error(
-    `a PostgreSQL store needs libpq 15 or later, and ${withLibpq}. Install it: on Debian and Ubuntu, the package is libpq5.`,
+    `a PostgreSQL store needs libpq 15 or later, and ${withLibpq.cause}. Install it: on Debian and Ubuntu, the package is libpq5, and on Alpine libpq.`,
   );
 }
 

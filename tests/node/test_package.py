@@ -47,7 +47,7 @@ def test_it_has_its_licenses_and_neither_scripts_nor_dependencies():
         manifest = json.load(tar.extractfile("package/package.json"))
     assert {name for name in names if not re.fullmatch(r"(lib|transaction)/\w+\.(js|d\.ts)", name)} == {
         "package.json", "index.js", "index.d.ts", "README.md", "LICENSE", "prebuilds/idem.wasm", "prebuilds/idem.node", "prebuilds/idem-postgres.node",
-        *(f"licenses/{name}.txt" for name in ("hiredis", "lmdb", "jansson", "wasi-libc"))}
+        "prebuilds/openssl.node", *(f"licenses/{name}.txt" for name in ("hiredis", "lmdb", "jansson", "wasi-libc"))}
     assert not [name for name in manifest if re.search("scripts|dependencies|^os$|^cpu$", name, re.I)]
 
 
@@ -80,6 +80,43 @@ def test_webassembly_says_why_it_runs_and_refuses_other_stores(project, cause):
     (first, *others), warnings = run(project, "node", *arguments(*uris, before=before), IDEM_ENGINE="wasm" * ("wasm" in cause))
     assert first == ONCE and re.search(f"runs as WebAssembly.*{cause}", warnings) and "Experimental" not in warnings
     assert ['only the store "memory:"' in line and cause in line and "s3cret" not in line for line in others] == [True] * 3
+
+
+def refusal_of_lmdb(project, *flags):
+    return run(project, "node", *flags, *arguments("lmdb:keys"))[0][0]
+
+
+def test_an_old_glibc_is_named(project):
+    rename_inside(addon(project), b"GLIBC_2.34", b"GLIBC_2.99")
+    assert "use glibc 2.99 or later" in refusal_of_lmdb(project)
+
+
+def test_a_package_built_on_another_machine_points_to_the_release(project):
+    shutil.rmtree(addon(project).parent)
+    assert re.search("no addon for linux-.*the package of a release", refusal_of_lmdb(project))
+
+
+def test_forbidden_addons_are_named(project):
+    assert "allow native addons" in refusal_of_lmdb(project, "--no-addons")
+
+
+def test_a_runtime_without_openssl_is_told_to_install_it(project):
+    rename_inside(addon(project), b"SSL_new\0", b"SSL_neX\0")
+    rename_inside(addon(project, "openssl"), b"SSL_new", b"SSL_neX")
+    rename_inside(addon(project, "openssl"), b"libssl.so.3", b"libssl.so.X")
+    assert re.search("lacks OpenSSL 3.*the package is libssl3", refusal_of_lmdb(project))
+
+
+def test_a_runtime_with_an_older_openssl_gets_no_second_one(project):
+    for name in ("idem", "openssl"):
+        rename_inside(addon(project, name), b"EVP_MAC_fetch", b"EVP_MAC_fetcX")
+    assert re.search("an older OpenSSL.*use a build of Node that has OpenSSL 3", refusal_of_lmdb(project))
+
+
+def test_an_application_with_only_the_javascript_is_told_about_bundlers(project):
+    shutil.rmtree(project / "node_modules/idem-middleware/prebuilds")
+    lines, _ = run(project, "node", *arguments("memory:", "lmdb:keys"))
+    assert ['Mark "idem-middleware" as external' in line for line in lines] == [True] * 2
 
 
 def test_webassembly_checks_its_options(project):
