@@ -12,7 +12,7 @@ SHELL := scripts/env
 .SHELLFLAGS := sh -c
 # The targets share one build directory.
 .NOTPARALLEL:
-.PHONY: all build demo check test test-extra sweep chaos doubt lint bench bundle npm deb release reference install uninstall clean help
+.PHONY: all build demo check test test-extra sweep chaos doubt lint bench bundle npm cross deb release reference install uninstall clean help
 
 all: build
 
@@ -29,8 +29,9 @@ help:
 	@echo 'make bench      measure throughput, latency and memory; BASELINE=DIR compares LMDB with another build'
 	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
 	@echo 'make npm        pack idem-middleware and idem-transaction for Node, in $(BUILD)/'
+	@echo 'make cross      pack idem-middleware for x64 and arm64 with glibc and musl, and the bundle for arm64, in $(BUILD)/cross/'
 	@echo 'make deb        build Debian packages in $(BUILD)/packages/'
-	@echo 'make release    write the source tarball, the bundle, the Debian and npm packages and checksums to $(BUILD)/release/'
+	@echo 'make release    write the source tarball, the bundles, the Debian and npm packages and checksums to $(BUILD)/release/'
 	@echo 'make reference  generate the HTML reference of the library in $(BUILD)/reference/'
 	@echo 'make docs       update the generated parts of the reference pages in docs/'
 	@echo 'make site       build the manual as a site with search, in $(BUILD)/site/'
@@ -51,7 +52,7 @@ demo:
 
 check test: MORE :=
 test-extra: MORE := extra npm
-sweep: MORE := extra npm deb doubt sweep
+sweep: MORE := extra npm cross deb doubt sweep
 # With -Dtests=enabled Meson looks for the tests' libraries again, and fails without them.
 check test test-extra sweep:
 	@test -z '$(MORE)' || test -n '$(PARTS)' || test "$$(id -u)" = 0 || { echo 'These tests need root: run "sudo make $@".' >&2; exit 1; }
@@ -88,6 +89,11 @@ npm:
 	@$(NEED) build npm
 	@$(COMPILE) node-files
 	@node/pack $(BUILD)
+
+cross:
+	@$(NEED) build npm cross
+	@$(COMPILE) node/idem.wasm
+	@packaging/cross/build.py $(BUILD)
 
 deb:
 	@$(NEED) build deb

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Configures a build directory if that is needed, and compiles. Prints progress, warnings and errors only.
 
-Usage: build.py BUILD [-DOPTION=VALUE...] [TARGET...]
+Usage: build.py BUILD [--cross-file=FILE] [-DOPTION=VALUE...] [TARGET...]
 """
 import json
 import os
@@ -36,7 +36,7 @@ def run_quietly(*command: str) -> None:
         print(warning, file=sys.stderr)
 
 
-def configure(build: pathlib.Path, options: Sequence[str]) -> None:
+def configure(build: pathlib.Path, options: Sequence[str], cross_files: Sequence[str]) -> None:
     current = current_options(build)
     # nginx's headers are links into sources that may have been deleted since, and their making may have been interrupted.
     headers = build / "nginx/headers"
@@ -48,7 +48,7 @@ def configure(build: pathlib.Path, options: Sequence[str]) -> None:
     if not current:
         for name in ("meson-info", "meson-private"):
             shutil.rmtree(build / name, ignore_errors=True)
-    run_quietly(MESON, "setup", *(["--reconfigure"] if current else []), *options, str(build))
+    run_quietly(MESON, "setup", *(["--reconfigure"] if current else cross_files), *options, str(build))
 
 
 def compile_targets(build: pathlib.Path, targets: Sequence[str]) -> int:
@@ -71,8 +71,8 @@ def main() -> int:
         sys.exit(__doc__)
     build, words = pathlib.Path(sys.argv[1]), sys.argv[2:]
     try:
-        configure(build, [word for word in words if word.startswith("-D")])
-        return compile_targets(build, [word for word in words if not word.startswith("-D")])
+        configure(build, [word for word in words if word.startswith("-D")], [word for word in words if word.startswith("--cross-file=")])
+        return compile_targets(build, [word for word in words if not word.startswith(("-D", "--cross-file="))])
     except KeyboardInterrupt:
         return 130
 

@@ -60,6 +60,10 @@ def newcomer(machines, base):
 def packages(newcomer):
     """Those of a release, which runs "make deb" in its unpacked tarball: by their names, without those for debuggers."""
     person = newcomer("bookworm", "new")
+    assert shutil.which("micromamba"), '"make release" needs micromamba: install it'
+    shutil.copy(shutil.which("micromamba"), person.machine.path("usr/local/bin"))
+    # It uses this machine's network, so it trusts the same authorities.
+    run("install", "-D", "-m", "644", "/etc/ssl/certs/ca-certificates.crt", person.machine.path("usr/local/share/ca-certificates/host.crt"))
     person("make release")
     named = {path.name.partition("_")[0]: path for path in sorted(person.clone.glob("build/release/*.deb"))}
     return {name: path for name, path in named.items() if not name.endswith("-dbgsym")}

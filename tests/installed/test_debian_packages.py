@@ -1,4 +1,5 @@
 """What the packages are."""
+import os
 import re
 import subprocess
 
@@ -33,10 +34,17 @@ def test_each_file_of_the_release_has_its_checksum(packages):
     assert {f"idem-{VERSION}.tar.gz", f"idem-middleware-{VERSION}.tgz"} <= checked
 
 
+def test_the_release_has_four_addons_and_two_bundles(packages):
+    release = packages["idem"].parent
+    listed = run("tar", "-tf", release / f"idem-middleware-{VERSION}.tgz")
+    assert set(re.findall(r"linux-(.*)/idem-postgres.node", listed)) == {"x64", "x64-musl", "arm64", "arm64-musl"}
+    assert {path.name for path in release.glob("*-linux-*")} == {f"idem-{VERSION}-linux-{machine}.tar.gz" for machine in ("x86_64", "aarch64")}
+
+
 @pytest.mark.parametrize("suite", ["only a shell", "trixie"])
 def test_the_bundle_of_the_release_executes_a_charge_once(packages, base, machines, tally, tmp_path, suite):
     """Debian 13 has a newer glibc and OpenSSL than the bundle."""
-    bundle, = packages["idem"].parent.glob(f"idem-{VERSION}-linux-*.tar.gz")
+    bundle, = packages["idem"].parent.glob(f"idem-{VERSION}-linux-{os.uname().machine}.tar.gz")
     root = machines / f"bundle on {suite}"
     if suite == "trixie":
         copy_of(base(suite), root)("apt-get", "install", "ca-certificates", "libnss-myhostname")
