@@ -163,6 +163,7 @@ def sweep(build: str) -> Iterator[Part]:
     for suite in ("bookworm", "trixie"):
         yield Part(f"readme-{suite}", "pytest", ["tests/installed/test_debian_readme.py", "-k", suite], alone=True)
     yield Part("deploy", "pytest", ["tests/installed", "-k", "test_deploy_"], deploy(build))
+    yield Part("platforms", "pytest", ["tests/platforms"], Setting(needs=[("packaging/cross/build.py", build)]), alone=True)
     yield Part("released", "pytest", ["tests/released"], alone=True)
     # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
     yield Part("more-c", "meson", [build, "--suite=sweep", "--suite=counts", "--no-suite=cuts"], Setting(FULL))

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Or cmocka defines uintptr_t again, wrongly for musl on arm64. */
+#define _UINTPTR_T_DEFINED
 #include <cmocka.h>
 
 #include <idem/idem.h>

@@ -1,0 +1,85 @@
+/*
+ * Functions of glibc, for programs and libraries that the tests run on musl although they were not built for
+ * it.  musl.py has those that differ only in their names.
+ */
+#include <pthread.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+/* The variants of _FORTIFY_SOURCE, without their checks. */
+int checked_vsnprintf(char *text, size_t cap, int flag, size_t size, const char *format,
+                      va_list values) __asm__("__vsnprintf_chk");
+int checked_snprintf(char *text, size_t cap, int flag, size_t size, const char *format,
+                     ...) __asm__("__snprintf_chk");
+int checked_sprintf(char *text, int flag, size_t size, const char *format, ...) __asm__("__sprintf_chk");
+int checked_fprintf(FILE *file, int flag, const char *format, ...) __asm__("__fprintf_chk");
+int checked_printf(int flag, const char *format, ...) __asm__("__printf_chk");
+
+int
+checked_vsnprintf(char *text, size_t cap, int flag, size_t size, const char *format, va_list values)
+{
+	(void)flag;
+	(void)size;
+	return vsnprintf(text, cap, format, values);
+}
+
+int
+checked_snprintf(char *text, size_t cap, int flag, size_t size, const char *format, ...)
+{
+	va_list values;
+	int len;
+
+	va_start(values, format);
+	len = checked_vsnprintf(text, cap, flag, size, format, values);
+	va_end(values);
+	return len;
+}
+
+int
+checked_sprintf(char *text, int flag, size_t size, const char *format, ...)
+{
+	va_list values;
+	int len;
+
+	va_start(values, format);
+	len = checked_vsnprintf(text, size, flag, size, format, values);
+	va_end(values);
+	return len;
+}
+
+int
+checked_fprintf(FILE *file, int flag, const char *format, ...)
+{
+	va_list values;
+	int len;
+
+	(void)flag;
+	va_start(values, format);
+	len = vfprintf(file, format, values);
+	va_end(values);
+	return len;
+}
+
+int
+checked_printf(int flag, const char *format, ...)
+{
+	va_list values;
+	int len;
+
+	(void)flag;
+	va_start(values, format);
+	len = vprintf(format, values);
+	va_end(values);
+	return len;
+}
+
+#ifdef __aarch64__
+/* musl's own first calls get_robust_list(2), which qemu lacks.  So no test here can kill a mutex's owner. */
+int
+pthread_mutexattr_setrobust(pthread_mutexattr_t *attributes, int robust)
+{
+	if (robust)
+		attributes->__attr |= 4;
+	return 0;
+}
+#endif
