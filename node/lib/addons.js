@@ -14,8 +14,9 @@ function usesMusl() {
   try {
     return /\/(ld-musl-[^/\n]+|libc\.so)( \(deleted\))?$/m.test(readFileSync("/proc/self/maps", "latin1"));
   } catch {
-    // /proc is missing or forbidden. A report is the second choice, because it can wait for DNS.
-    return !(/** @type {any} */ (process.report.getReport()).header.glibcVersionRuntime);
+    // /proc is missing or forbidden. A report is the second choice, because it can wait for DNS. Deno would need
+    // another permission for it, and is built for glibc.
+    return !process.versions.deno && !(/** @type {any} */ (process.report.getReport()).header.glibcVersionRuntime);
   }
 }
 
@@ -26,7 +27,7 @@ function findPlatform() {
 
 /** Throws if this code was separated from its compiled files. A bundle in ES module format has no __dirname. */
 function checkFiles() {
-  if (typeof __dirname === "string" && existsSync(join(__dirname, "../prebuilds/idem.wasm"))) return;
+  if (typeof __dirname === "string" && existsSync(join(__dirname, "../prebuilds"))) return;
   throw new Error(
     'the folder prebuilds/ of this package is missing, as happens in a bundled application. Mark "idem-middleware" as external in the bundler, and deploy it in node_modules.',
   );

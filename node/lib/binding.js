@@ -11,6 +11,7 @@ const { checkFiles, loadAddon } = require("./addons");
 /**
  * @typedef {object} Binding
  * @property {string} [whyWasm]
+ * @property {boolean} [lacksLocks] The memory store and LMDB cannot work on this system.
  * @property {(options: Buffer) => Buffer} check Calls idem_channel_check_options().
  * @property {(uri: string, receive: Receive) => Promise<{ handle: any, kind: string, encrypted: boolean }>} open
  * @property {(handle: any, buffer: Buffer, length: number) => void} send Copies messages for the driver.
@@ -24,6 +25,11 @@ const { checkFiles, loadAddon } = require("./addons");
  * @property {(body: object, chunk: Uint8Array) => void} extendSummary
  * @property {(body: object) => Buffer} endSummary
  */
+
+const NO_LOCKS = {
+  cause: "this system has no robust mutexes, as with musl under qemu",
+  fix: "run the container in the machine's own architecture, or use Redis or PostgreSQL",
+};
 
 /** @type {(uri: string, failure: import("./addons").Failure) => Binding} */
 function loadWasm(uri, { cause, fix }) {
@@ -59,11 +65,16 @@ function choose(uri) {
 
   const addon = loadAddon("idem");
   if ("cause" in addon) return loadWasm(uri, addon);
+  if (addon.lacksLocks && uri.startsWith("memory:")) return loadWasm(uri, NO_LOCKS);
+  if (addon.lacksLocks && uri.startsWith("lmdb:"))
+    throw new Error(`LMDB does not work here, because ${NO_LOCKS.cause}: ${NO_LOCKS.fix}.`);
   if (uri.startsWith("lmdb:")) reserveLmdb();
   if (!isPostgres(uri)) return addon;
 
   const withLibpq = loadAddon("idem-postgres");
   if (!("cause" in withLibpq)) return withLibpq;
+  if (withLibpq.cause.includes("has no addon"))
+    throw new Error(`PostgreSQL does not work here, because ${withLibpq.cause}: ${withLibpq.fix}.`);
   throw new Error(
     `a PostgreSQL store needs libpq 15 or later, and ${withLibpq.cause}. Install it: on Debian and Ubuntu, the package is libpq5, and on Alpine libpq.`,
   );

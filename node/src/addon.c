@@ -11,6 +11,7 @@
 #include "../../src/calls/handle.h"
 #include "../../src/host/operator.h"
 #include "../../src/stores/open.h"
+#include "../../src/stores/shared_lock.h"
 
 #define DRAIN_POLL_MS 20
 
@@ -365,6 +366,19 @@ js_check(napi_env env, napi_callback_info info)
 	return result;
 }
 
+static napi_value
+js_lacks_locks(napi_env env, napi_callback_info info)
+{
+	pthread_mutex_t lock;
+	bool works = idem_shared_lock_init(&lock) == IDEM_OK;
+	napi_value result;
+
+	(void)info;
+	if (works)
+		(void)pthread_mutex_destroy(&lock);
+	return OK(napi_get_boolean(env, !works, &result)) ? result : fail(env);
+}
+
 /* The macro below defines this function without declaring it. */
 NAPI_MODULE_EXPORT int32_t node_api_module_get_api_version_v1(void);
 
@@ -381,6 +395,7 @@ NAPI_MODULE_INIT()
 		{.utf8name = "extendSummary", .method = js_extend_summary},
 		{.utf8name = "endSummary", .method = js_end_summary},
 		{.utf8name = "init", .method = js_init},
+		{.utf8name = "lacksLocks", .getter = js_lacks_locks},
 	};
 
 	return OK(napi_define_properties(env, exports, sizeof functions / sizeof *functions, functions))

@@ -32,15 +32,16 @@ def run(*command: Word, cwd: pathlib.Path = ROOT) -> None:
     subprocess.run(command, cwd=cwd, check=True)
 
 
-def make_once(directory: pathlib.Path, fill: Callable[[pathlib.Path], None]) -> pathlib.Path:
-    """Starts again if an earlier run did not finish."""
-    if not (directory / "complete").exists():
+def make_once(directory: pathlib.Path, fill: Callable[[pathlib.Path], None], recipe: str = "") -> pathlib.Path:
+    """Starts again if an earlier run did not finish, or had another recipe."""
+    mark = directory / "complete"
+    if not mark.exists() or mark.read_text("utf-8") != recipe:
         print(f"Preparing {directory}/", flush=True)
         if directory.exists():
             shutil.rmtree(directory)
         directory.mkdir(parents=True)
         fill(directory)
-        (directory / "complete").touch()
+        mark.write_text(recipe, "utf-8")
     return directory
 
 
@@ -141,7 +142,7 @@ class Target:
             # Meson looks for it without pkg-config. No addon links it.
             shutil.copy(self.debian() / f"usr/lib/{self.machine}-linux-gnu/libz.so", self.sysroot() / "usr/lib")
 
-        return make_once(self.cache / f"libraries-{self.build.name}", fill)
+        return make_once(self.cache / f"libraries-{self.build.name}", fill, repr((LIBRARIES, HARDENING)))
 
     def cross_file(self) -> pathlib.Path:
         libraries = [] if self.libc == "debian" else [self.libraries()]

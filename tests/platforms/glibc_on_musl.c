@@ -2,9 +2,11 @@
  * Functions of glibc, for programs and libraries that the tests run on musl although they were not built for
  * it.  musl.py has those that differ only in their names.
  */
+#include <errno.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* The variants of _FORTIFY_SOURCE, without their checks. */
 int checked_vsnprintf(char *text, size_t cap, int flag, size_t size, const char *format,
@@ -78,6 +80,8 @@ checked_printf(int flag, const char *format, ...)
 int
 pthread_mutexattr_setrobust(pthread_mutexattr_t *attributes, int robust)
 {
+	if (getenv("IDEM_TEST_PLAIN_QEMU") != NULL)
+		return ENOSYS;
 	if (robust)
 		attributes->__attr |= 4;
 	return 0;

@@ -49,7 +49,7 @@ def command(runtime: str) -> list[Word]:
                 fetch_server("node-20") / "bin/node"]
     target = TARGETS[platform]
     if program == "deno":
-        return [fetch_server("deno") / "bin/deno", "run", "--allow-read", "--allow-env", "--allow-ffi", "--allow-sys"]
+        return [fetch_server("deno") / "bin/deno", "run", "--allow-read", "--allow-env", "--allow-ffi"]
     if program == "bun":
         return on(target, target.debian(), fetch_bun(platform))
     if target.machine == "x86_64":

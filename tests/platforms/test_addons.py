@@ -33,6 +33,18 @@ def test_duplicates_in_memory_are_executed_once(start: Callable[..., Worker], ru
     assert len(answer["executed"]) == len(set(answer["results"])) == 100
 
 
+def test_without_robust_mutexes_memory_works_and_lmdb_says_why_not(start: Callable[..., Worker], uris: dict[str, str], project: pathlib.Path,
+                                                                   monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("IDEM_TEST_PLAIN_QEMU", "1")
+    start("node-arm64-musl", uris["lmdb"], refusal="no robust mutexes")
+    worker = Worker("node-arm64-musl", project, "memory:")
+    try:
+        assert "open" in (worker.read(), worker.read())  # the other line warns of WebAssembly
+        assert worker.run(["a", "a"])["executed"] == ["a"]
+    finally:
+        worker.kill()
+
+
 def list_symbols(kind: str, *files: pathlib.Path) -> set[str]:
     listed = subprocess.check_output(["nm", "--dynamic", "--without-symbol-versions", f"--{kind}-only", *files], text=True)
     return set(re.findall(r" [A-Zi] (\w+)$", listed, re.M))

@@ -74,6 +74,13 @@ def test_a_release_on_the_same_platform_shares_the_store(start: Start, uris: dic
     first, second = (worker.read() for worker in workers)
     assert sorted(first["executed"] + second["executed"]) == sorted(KEYS) and first["results"] == second["results"]
 
+    # Each version takes over after the other one has written last and was killed.
+    for number, directory in enumerate([released, project, released]):
+        for worker in workers:
+            worker.kill()
+        workers = [start(f"node-{platform}", uris["lmdb"], directory)]
+        assert workers[0].run([*KEYS, *map(str, range(number + 1))])["executed"] == [str(number)]
+
 
 def test_a_release_notices_the_loss_of_a_file_that_musl_wrote(start: Start, uris: dict[str, str], released: pathlib.Path, tmp_path: pathlib.Path) -> None:
     start("node-x64-musl", uris["lmdb"]).close()

@@ -10,6 +10,8 @@
  *   musl           any              the version, which is RUN_VERSION_WITHOUT_GLIBC
  *   glibc, arm64   x86-64           it reads the unused end of arm64's longer mutex as index_session: 0
  *   glibc, x86-64  arm64            it reads former_index_commit as index_session: 0
+ *
+ * The last row does not hold while the newest commit is that of a 0.4.0, which writes that field.
  */
 #include <elf.h>
 #include <string.h>
@@ -18,6 +20,11 @@
 
 /* With a version above theirs, old releases would ignore "unsynced" and "floor" of a closed store. */
 #define RUN_VERSION_WITHOUT_GLIBC 0
+
+/* index_commit is in what was padding, so the other fields are where released versions expect them. */
+_Static_assert(offsetof(struct run, board) == offsetof(struct run, suspect) + 8, "the board has moved");
+_Static_assert(offsetof(struct run, former_index_commit) == offsetof(struct run, index_session) + 8,
+               "the table above needs this distance");
 
 static const struct platform own = {
 #if defined __x86_64__
@@ -79,7 +86,7 @@ int
 idem_lmdb_platform_check(const struct lmdb_env *env, char *why, size_t cap)
 {
 	const struct run *run = env->run;
-	const char *library = "glibc", *machine = own.glibc ? "another architecture" : "this machine";
+	const char *library = "glibc", *machine = own.glibc ? "another architecture" : "Idem 0.4.0 or older";
 
 	if (memcmp(run->magic, RUN_MAGIC, sizeof run->magic) != 0 ||
 	    (run->version != RUN_VERSION && run->version != RUN_VERSION_WITHOUT_GLIBC))
