@@ -46,6 +46,8 @@ class Execution {
   #size = 0;
   /** @type {Bytes | undefined} What the client still lacks, once the handler has ended. */
   #rest;
+  /** @type {Buffer | undefined} The chunk that completes a stream's Content-Length. Like the end, it waits for the store. */
+  #finalChunk;
   #progressAt = 0;
   #exchange;
   #settings;
@@ -97,7 +99,12 @@ class Execution {
       this.#progressAt = performance.now();
       this.#exchange.progress();
     }
-    return this.#sent !== "stream" || this.capture().callReal("write", chunk);
+    if (this.#sent !== "stream") return true;
+    if (this.#finalChunk || this.#size === Number(this.#head?.headers.get("content-length")?.[1])) {
+      this.#finalChunk ??= chunk;
+      return true;
+    }
+    return this.capture().callReal("write", chunk);
   }
 
   /** @param {Bytes} last */
@@ -121,6 +128,7 @@ class Execution {
       (status === 500 || (this.#capture && size !== length && (this.#size > 0 || (size === 0 && status === 200))));
     this.#rest =
       this.#sent === "stream" && typeof body !== "string" ? body.subarray(body.length - (size - this.#size)) : body;
+    if (this.#finalChunk) this.#rest = this.#finalChunk;
     if (!hasBody(status)) this.#settle(true, "");
     else this.#settle(!(size < length || isMixed || mayBeCut), size > this.#settings.maxResponse ? undefined : body);
   }

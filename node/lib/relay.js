@@ -53,6 +53,8 @@ class Relay {
   #chunks = [];
   /** @type {ReadableStreamDefaultController | undefined} Is set while the client reads a stream. */
   #client;
+  /** @type {Buffer | undefined} The chunk that completes a stream's Content-Length. Like the end, it waits for the store. */
+  #finalChunk;
   #isStream = false;
   #clientLeft = false;
   #stopper = new AbortController();
@@ -155,6 +157,7 @@ class Relay {
     const cancel = () => void reader.cancel().catch(() => {}); // It only rejects for a stream that has failed already.
     if (this.signal.aborted) return cancel();
     this.signal.addEventListener("abort", cancel);
+    const length = Number(this.#original?.headers.get("content-length") ?? NaN);
     let size = 0;
     let progressAt = performance.now();
     try {
@@ -168,7 +171,8 @@ class Relay {
           progressAt = performance.now();
           this.#exchange.progress();
         }
-        if (this.#isStream) await this.#pass(chunk);
+        if (this.#isStream && (this.#finalChunk || size === length)) this.#finalChunk ??= chunk;
+        else if (this.#isStream) await this.#pass(chunk);
       }
       return this.signal.aborted ? undefined : size;
     } catch (error) {
@@ -220,6 +224,7 @@ class Relay {
     const client = this.#client;
     this.#client = undefined;
     if (reply.type === REPLY.RELEASE) {
+      if (this.#finalChunk) client?.enqueue(this.#finalChunk);
       client?.close();
       if (!this.isOriginal)
         this.#sendOriginal(this.#chunks.length > 0 ? Buffer.concat(this.#chunks) : null, reply.fields);

@@ -140,3 +140,23 @@ test("a guard in the wrong framework runs nothing, records nothing and names the
   assert.equal((await (await listen(idem.guard()))("k")).status, 500);
   assert.equal((await idem.list().next()).done, true);
 });
+
+test("a stream with a length is complete only once it is recorded", async () => {
+  const idem = await open();
+  const options = { stream: "on", wait: 0 };
+  const headers = { "Content-Length": "4" };
+  const makeBody = () => new ReadableStream({
+    start(source) {
+      for (const text of ["pa", "id"]) source.enqueue(Buffer.from(text));
+      setTimeout(() => source.close(), 200);
+    },
+  });
+  const listeners = {
+    express: express().use(idem.route(() => ({ headers, body: makeBody() }), options)),
+    fetch: toListener(idem.fetch(() => new Response(makeBody(), { headers }), options)),
+  };
+  for (const [key, listener] of Object.entries(listeners)) {
+    const send = await listen(listener);
+    assert.deepEqual([await (await send(key)).text(), await (await send(key)).text()], ["paid", "paid"], key);
+  }
+});
