@@ -34,7 +34,9 @@ def redis():
 @pytest.fixture
 def served(guarded):
     def start(uri, extra=""):
-        return guarded(extra, http=f'idempotency_store keys "{uri}";', workers=1)
+        # On a busy machine, loading certificates and the handshake outlast the default timeout.
+        patience = " timeout=6s" if uri.startswith("rediss:") and "timeout" not in uri else ""
+        return guarded(extra, http=f'idempotency_store keys "{uri}"{patience};', workers=1)
 
     return start
 
