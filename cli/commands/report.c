@@ -130,7 +130,7 @@ const struct command command_report = {
                     {"since", 0, "TIME", "Leave out the lines before TIME: a date, or a time ago such as 2h",
                      .take = take_since},
                     {"write-config", 0, "FILE",
-                     "Also write the recommendation to a new FILE, for idem serve --config",
+                     "Also write the recommendation to a new configuration FILE for idem serve",
                      .text = &options.config},
                     {"nginx", 0, NULL, "Recommend directives instead of options", .flag = &options.nginx},
                     {"json", 0, NULL, "Print JSON", .flag = &options.json},
