@@ -121,8 +121,8 @@ judge_jwts(struct report *report, const struct summary *found)
 			report, "token-expires", "Name callers by their token's subject",
 			pool_printf(
 				"Clients renew their JWTs, so a retry with a new token looks like another "
-	                        "caller. %s So %s is needed, with the URL of your issuer's keys. A scope of "
-	                        "your own must then use $idempotency_caller instead of the token.",
+				"caller. %s So %s is needed, with the URL of your issuer's keys. A scope of "
+				"your own must then use $idempotency_caller instead of the token.",
 				describe_renewal(report),
 				report->for_nginx ? "idempotency_token" : "--token")),
 		"token",
