@@ -84,7 +84,7 @@ def test_a_service_on_libmicrohttpd_finds_the_adapter_by_pkg_config(installed):
     program = build(installed, "microhttpd.c", "libidem-microhttpd")
     with subprocess.Popen(installed.command(program), stdout=subprocess.PIPE, text=True) as service:
         service.port = int(service.stdout.readline())
-        first, retry = (request(service, "/payments", "once", body=b"{}") for _ in range(2))
+        first, retry = (request(service, "/payments", "once", body=b"{}", headers=[("Authorization", "alice")]) for _ in range(2))
         service.kill()
     assert first.status == 201 and retry.replayed and retry.same_as(first)
 
