@@ -46,8 +46,8 @@ class Execution {
   #size = 0;
   /** @type {Bytes | undefined} What the client still lacks, once the handler has ended. */
   #rest;
-  /** @type {Buffer | undefined} The chunk that completes a stream's Content-Length. Like the end, it waits for the store. */
-  #finalChunk;
+  /** @type {Buffer | undefined} The byte that completes a stream's Content-Length. Like the end, it waits for the store. */
+  #finalByte;
   #progressAt = 0;
   #exchange;
   #settings;
@@ -100,9 +100,10 @@ class Execution {
       this.#exchange.progress();
     }
     if (this.#sent !== "stream") return true;
-    if (this.#finalChunk || this.#size === Number(this.#head?.headers.get("content-length")?.[1])) {
-      this.#finalChunk ??= chunk;
-      return true;
+    if (this.#finalByte) return true;
+    if (this.#size === Number(this.#head?.headers.get("content-length")?.[1])) {
+      this.#finalByte = chunk.subarray(-1);
+      chunk = chunk.subarray(0, -1);
     }
     return this.capture().callReal("write", chunk);
   }
@@ -128,7 +129,7 @@ class Execution {
       (status === 500 || (this.#capture && size !== length && (this.#size > 0 || (size === 0 && status === 200))));
     this.#rest =
       this.#sent === "stream" && typeof body !== "string" ? body.subarray(body.length - (size - this.#size)) : body;
-    if (this.#finalChunk) this.#rest = this.#finalChunk;
+    if (this.#finalByte) this.#rest = this.#finalByte;
     if (!hasBody(status)) this.#settle(true, "");
     else this.#settle(!(size < length || isMixed || mayBeCut), size > this.#settings.maxResponse ? undefined : body);
   }

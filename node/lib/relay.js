@@ -53,8 +53,8 @@ class Relay {
   #chunks = [];
   /** @type {ReadableStreamDefaultController | undefined} Is set while the client reads a stream. */
   #client;
-  /** @type {Buffer | undefined} The chunk that completes a stream's Content-Length. Like the end, it waits for the store. */
-  #finalChunk;
+  /** @type {Buffer | undefined} The byte that completes a stream's Content-Length. Like the end, it waits for the store. */
+  #finalByte;
   #isStream = false;
   #clientLeft = false;
   #stopper = new AbortController();
@@ -171,8 +171,9 @@ class Relay {
           progressAt = performance.now();
           this.#exchange.progress();
         }
-        if (this.#isStream && (this.#finalChunk || size === length)) this.#finalChunk ??= chunk;
-        else if (this.#isStream) await this.#pass(chunk);
+        if (!this.#isStream || this.#finalByte) continue;
+        if (size === length) this.#finalByte = chunk.subarray(-1);
+        await this.#pass(size === length ? chunk.subarray(0, -1) : chunk);
       }
       return this.signal.aborted ? undefined : size;
     } catch (error) {
@@ -224,7 +225,7 @@ class Relay {
     const client = this.#client;
     this.#client = undefined;
     if (reply.type === REPLY.RELEASE) {
-      if (this.#finalChunk) client?.enqueue(this.#finalChunk);
+      if (this.#finalByte) client?.enqueue(this.#finalByte);
       client?.close();
       if (!this.isOriginal)
         this.#sendOriginal(this.#chunks.length > 0 ? Buffer.concat(this.#chunks) : null, reply.fields);
