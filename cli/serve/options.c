@@ -320,7 +320,7 @@ const struct setting serve_settings[] = {
 	{"policy", 0, "PATH", ONE(policy), is_path, BASICS,
          "Publish at PATH which requests are guarded and how long keys are kept"},
 	{"observe", 0, "on|off", ONE(observe), is_switch, BASICS,
-         "Refuse no request, and only log and count what Idem would have answered. \"idem report\" reads "
+         "Guard no request, and only log and count what Idem would have answered. \"idem report\" reads "
          "that from the JSON log (default: off)"},
 	{"tls-cert", 0, "FILE", ONE(tls_cert), NULL, TLS, "Listen with TLS, using this certificate chain"},
 	{"tls-key", 0, "FILE", ONE(tls_key), NULL, TLS, "Use this private key for the certificate"},
