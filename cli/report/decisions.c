@@ -414,71 +414,26 @@ judge_contracts(struct report *report, const struct summary *found)
 	return decision;
 }
 
-#define CALLER_CURES "scope token whoami"
-#define TENANT_CURES "scope namespace"
-
 static const struct {
 	struct decision *(*judge)(struct report *report, const struct summary *found);
 	const char *code;
-	const char *cures; /* see settings_changed() */
 } topics[TOPICS] = {
-	[TENANTS] = {judge_tenants, "host-ignored", TENANT_CURES},
-	[JWT_RENEWED] = {judge_jwts, "token-expires", CALLER_CURES},
-	[CREDENTIAL_RENEWED] = {judge_credentials, "caller-changed", CALLER_CURES},
-	[GATEWAY_WARNING] = {judge_warnings, "", CALLER_CURES},
-	[ERROR_RETRIED] = {judge_errors, "errors-replayed", "outcome retryable correctable"},
-	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked", "max_response"},
-	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed", "guard methods store ttl defaults"},
-	[BODY_TOO_LARGE] = {judge_bodies, "body-too-large", "client_max_body_size"},
-	[HEADER_TOO_LARGE] = {judge_headers, "header-too-large", "header_buffers"},
-	[TIMEOUT] = {judge_timeouts, "timeout", "upstream-timeout read_timeout"},
-	[HTTP2] = {judge_http2, "grpc", "upstream$"},
-	[MALFORMED] = {judge_malformed, "", ""},
-	[NO_RESPONSE] = {judge_missing_responses, "", ""},
-	[OTHER_KEY] = {judge_key_headers, "key-not-found", "idempotency_key$ contract"},
-	[OTHER_CONTRACT] = {judge_contracts, "contract", "contract"},
+	[TENANTS] = {judge_tenants, "host-ignored"},
+	[JWT_RENEWED] = {judge_jwts, "token-expires"},
+	[CREDENTIAL_RENEWED] = {judge_credentials, "caller-changed"},
+	[GATEWAY_WARNING] = {judge_warnings, ""},
+	[ERROR_RETRIED] = {judge_errors, "errors-replayed"},
+	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked"},
+	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed"},
+	[BODY_TOO_LARGE] = {judge_bodies, "body-too-large"},
+	[HEADER_TOO_LARGE] = {judge_headers, "header-too-large"},
+	[TIMEOUT] = {judge_timeouts, "timeout"},
+	[HTTP2] = {judge_http2, "grpc"},
+	[MALFORMED] = {judge_malformed, ""},
+	[NO_RESPONSE] = {judge_missing_responses, ""},
+	[OTHER_KEY] = {judge_key_headers, "key-not-found"},
+	[OTHER_CONTRACT] = {judge_contracts, "contract"},
 };
-
-static const char *
-find_cures(enum topic topic, const char *subject)
-{
-	static const struct {
-		const char *part_of_code, *cures;
-	} warnings[] = {{"-ignored", TENANT_CURES},
-	                {"store-", "store ttl"},
-	                {"session-", "defaults session hide_header"},
-	                {"label-", "label"},
-	                {"upload-", "request_buffering"},
-	                {"body-varies", "fingerprint"},
-	                {"key-", "idempotency_key$"},
-	                {"-recorded", "outcome unknown fingerprint"},
-	                {"proxy-", "outcome unknown"},
-	                {"errors-", "outcome retryable"}};
-
-	for (size_t i = 0; topic == GATEWAY_WARNING && i < sizeof warnings / sizeof *warnings; i++)
-		if (strstr(subject, warnings[i].part_of_code) != NULL)
-			return warnings[i].cures;
-	return is(subject, "outcome-unknown") ? "in_doubt" : topics[topic].cures;
-}
-
-/* For tenants and headers, only a value that names them is a cure. */
-static bool
-is_outdated(enum topic topic, const struct finding *finding)
-{
-	static const char of_header[] = "header-ignored=";
-	const char *subject = finding->subject, *cures = find_cures(topic, subject), *needed = NULL;
-
-	if (topic == TENANTS || (topic == GATEWAY_WARNING && strstr(subject, "host-ignored") == subject))
-		needed = "host";
-	else if (topic == GATEWAY_WARNING && strstr(subject, of_header) == subject)
-		needed = header_variable(subject + strlen(of_header));
-	else if (topic == GATEWAY_WARNING && strstr(subject, "claim-ignored") == subject)
-		needed = "$tenant";
-	else if (topic == OTHER_KEY && !settings_changed(finding->settings, finding->path, "contract"))
-		needed = header_variable(subject);
-	return needed != NULL ? settings_added(finding->settings, finding->path, cures, needed)
-	                      : settings_changed(finding->settings, finding->path, cures);
-}
 
 void
 report_note_outdated(struct report *report, const char *code)
@@ -496,7 +451,7 @@ summarize(struct report *report, enum topic topic)
 	struct words subjects = {0};
 
 	for (struct finding **link = &report->findings[topic], *each; (each = *link) != NULL;) {
-		if (is_outdated(topic, each)) {
+		if (finding_is_outdated(topic, each)) {
 			report_note_outdated(report,
 			                     topic == GATEWAY_WARNING ? each->subject : topics[topic].code);
 			*link = each->next;

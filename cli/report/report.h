@@ -144,6 +144,8 @@ void examples_join(struct examples *examples, const struct examples *more, size_
 /* rules.c: notes what a request needs in order to pass, and in the end makes sets and directives of it. */
 void report_note_need(struct report *report, const struct request *request);
 void report_make_rules(struct report *report);
+/* cures.c: whether later settings may have cured it. */
+bool finding_is_outdated(enum topic topic, const struct finding *finding);
 /* decisions.c: makes decisions and warnings of the findings. */
 struct decision *report_add_decision(struct report *report, const char *code, const char *title,
                                      const char *text);

@@ -1,0 +1,65 @@
+/* Knows which settings can cure a finding, so that a change of others does not hide it. */
+#include "report/report.h"
+
+#define CALLER_CURES "scope token whoami"
+#define TENANT_CURES "scope namespace"
+
+/* Parts of the settings' names, for settings_changed(). */
+static const char *const cures_of[TOPICS] = {
+	[TENANTS] = TENANT_CURES,
+	[JWT_RENEWED] = CALLER_CURES,
+	[CREDENTIAL_RENEWED] = CALLER_CURES,
+	[GATEWAY_WARNING] = CALLER_CURES,
+	[ERROR_RETRIED] = "outcome retryable correctable",
+	[RETRY_BLOCKED] = "max_response",
+	[DUPLICATE_MISSED] = "guard methods store ttl defaults",
+	[BODY_TOO_LARGE] = "client_max_body_size",
+	[HEADER_TOO_LARGE] = "header_buffers",
+	[TIMEOUT] = "upstream-timeout read_timeout",
+	[HTTP2] = "upstream$",
+	[MALFORMED] = "",
+	[NO_RESPONSE] = "",
+	[OTHER_KEY] = "idempotency_key$ contract",
+	[OTHER_CONTRACT] = "contract",
+};
+
+static const char *
+find_cures(enum topic topic, const char *subject)
+{
+	static const struct {
+		const char *part_of_code, *cures;
+	} warnings[] = {{"-ignored", TENANT_CURES},
+	                {"store-", "store ttl"},
+	                {"session-", "defaults session hide_header"},
+	                {"label-", "label"},
+	                {"upload-", "request_buffering"},
+	                {"body-varies", "fingerprint"},
+	                {"key-", "idempotency_key$"},
+	                {"-recorded", "outcome unknown fingerprint"},
+	                {"proxy-", "outcome unknown"},
+	                {"errors-", "outcome retryable"}};
+
+	for (size_t i = 0; topic == GATEWAY_WARNING && i < sizeof warnings / sizeof *warnings; i++)
+		if (strstr(subject, warnings[i].part_of_code) != NULL)
+			return warnings[i].cures;
+	return is(subject, "outcome-unknown") ? "in_doubt" : cures_of[topic];
+}
+
+/* For tenants and headers, only a value that names them is a cure. */
+bool
+finding_is_outdated(enum topic topic, const struct finding *finding)
+{
+	static const char of_header[] = "header-ignored=";
+	const char *subject = finding->subject, *cures = find_cures(topic, subject), *needed = NULL;
+
+	if (topic == TENANTS || (topic == GATEWAY_WARNING && strstr(subject, "host-ignored") == subject))
+		needed = "host";
+	else if (topic == GATEWAY_WARNING && strstr(subject, of_header) == subject)
+		needed = header_variable(subject + strlen(of_header));
+	else if (topic == GATEWAY_WARNING && strstr(subject, "claim-ignored") == subject)
+		needed = "$tenant";
+	else if (topic == OTHER_KEY && !settings_changed(finding->settings, finding->path, "contract"))
+		needed = header_variable(subject);
+	return needed != NULL ? settings_added(finding->settings, finding->path, cures, needed)
+	                      : settings_changed(finding->settings, finding->path, cures);
+}
