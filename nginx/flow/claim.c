@@ -387,8 +387,7 @@ static ngx_int_t
 ngx_http_idempotency_note_client(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_table_elt_t    *h;
-    struct idem_bytes   host;
+    ngx_table_elt_t  *h;
 
     ctx->host = r->headers_in.server;
 
@@ -396,28 +395,14 @@ ngx_http_idempotency_note_client(ngx_http_request_t *r,
         return NGX_OK;
     }
 
-    host = ngx_http_idempotency_bytes(&ctx->host);
-
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
         if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
             ctx->codings = h->value;
-
-        } else if (ngx_http_idempotency_key_is(h->key, "X-Forwarded-Host")
-                   && idem_http_name_tenant(host).len == 0)
-        {
-            ctx->host.data = ngx_pnalloc(r->pool, h->value.len);
-            if (ctx->host.data == NULL) {
-                return NGX_ERROR;
-            }
-
-            host = idem_http_read_host(ngx_http_idempotency_bytes(&h->value),
-                                       (char *) ctx->host.data);
-            ctx->host.len = host.len;
         }
     }
 
-    return NGX_OK;
+    return ngx_http_idempotency_client_host(r, &ctx->host);
 }
 
 

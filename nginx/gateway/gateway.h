@@ -51,6 +51,15 @@ char *ngx_http_idem_serve_set_trusted(ngx_conf_t *cf, ngx_command_t *cmd,
 ngx_int_t ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
     ngx_http_idem_serve_conf_t *conf);
 
+/* json.c */
+
+char *ngx_http_idem_serve_set_json(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+ngx_int_t ngx_http_idem_serve_json_text(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data);
+ngx_int_t ngx_http_idem_serve_json_number(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data);
+
 /* options.c */
 
 char *ngx_http_idem_serve_set_options(ngx_conf_t *cf, ngx_command_t *cmd,

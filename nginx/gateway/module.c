@@ -5,15 +5,6 @@
 
 
 #include "gateway.h"
-#include "../../src/base/utf8.h"
-
-
-/* A variable for the JSON log. */
-
-typedef struct {
-    ngx_int_t   source;    /* the index of the variable that it is made of */
-    ngx_int_t   max_len;   /* of a text, once it is escaped */
-} ngx_http_idem_serve_json_t;
 
 
 static ngx_int_t ngx_http_idem_serve_add_variable(ngx_conf_t *cf);
@@ -21,13 +12,6 @@ static ngx_int_t ngx_http_idem_serve_init(ngx_conf_t *cf);
 static void *ngx_http_idem_serve_create_conf(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_handler(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idem_serve_init_process(ngx_cycle_t *cycle);
-static char *ngx_http_idem_serve_set_json(ngx_conf_t *cf, ngx_command_t *cmd,
-    void *conf);
-static ngx_int_t ngx_http_idem_serve_json_text(ngx_http_request_t *r,
-    ngx_http_variable_value_t *v, uintptr_t data);
-static size_t ngx_http_idem_serve_character_len(u_char *p, u_char *last);
-static ngx_int_t ngx_http_idem_serve_json_number(ngx_http_request_t *r,
-    ngx_http_variable_value_t *v, uintptr_t data);
 
 
 static ngx_command_t  ngx_http_idem_serve_commands[] = {
@@ -222,153 +206,6 @@ ngx_http_idem_serve_init_process(ngx_cycle_t *cycle)
     if (conf->readyz && ngx_worker == 0) {
         ngx_http_idem_serve_start_probe(cycle);
     }
-
-    return NGX_OK;
-}
-
-
-/* $NEW $SOURCE [MAX_LEN] */
-
-static char *
-ngx_http_idem_serve_set_json(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
-{
-    ngx_str_t                   *value;
-    ngx_uint_t                   i;
-    ngx_http_variable_t         *v;
-    ngx_http_idem_serve_json_t  *json;
-
-    value = cf->args->elts;
-
-    for (i = 1; i <= 2; i++) {
-        if (value[i].data[0] != '$') {
-            return "needs two variables";
-        }
-
-        value[i].data++;
-        value[i].len--;
-    }
-
-    json = ngx_palloc(cf->pool, sizeof(ngx_http_idem_serve_json_t));
-    v = ngx_http_add_variable(cf, &value[1],
-                              NGX_HTTP_VAR_NOCACHEABLE|NGX_HTTP_VAR_NOHASH);
-    if (json == NULL || v == NULL) {
-        return NGX_CONF_ERROR;
-    }
-
-    json->source = ngx_http_get_variable_index(cf, &value[2]);
-    if (json->source == NGX_ERROR) {
-        return NGX_CONF_ERROR;
-    }
-
-    json->max_len = (cf->args->nelts > 3)
-                    ? ngx_atoi(value[3].data, value[3].len)
-                    : NGX_MAX_INT_T_VALUE;
-
-    if (json->max_len == NGX_ERROR) {
-        return "has an invalid length";
-    }
-
-    v->get_handler = (ngx_http_get_variable_pt) cmd->post;
-    v->data = (uintptr_t) json;
-
-    return NGX_CONF_OK;
-}
-
-
-/* A byte that is not UTF-8 becomes U+FFFD.  A cut text ends in "...". */
-
-static ngx_int_t
-ngx_http_idem_serve_json_text(ngx_http_request_t *r,
-    ngx_http_variable_value_t *v, uintptr_t data)
-{
-    ngx_http_idem_serve_json_t *json = (ngx_http_idem_serve_json_t *) data;
-
-    size_t                      len, escaped;
-    u_char                     *p, *last, *text, *out;
-    ngx_str_t                   character;
-    ngx_http_variable_value_t  *source;
-
-    static ngx_str_t  replacement = ngx_string("\xef\xbf\xbd");
-
-    source = ngx_http_get_flushed_variable(r, json->source);
-
-    if (source == NULL || source->not_found || source->len == 0) {
-        *v = ngx_http_variable_null_value;
-        return NGX_OK;
-    }
-
-    text = ngx_pnalloc(r->pool, source->len * replacement.len);
-    if (text == NULL) {
-        return NGX_ERROR;
-    }
-
-    out = text;
-    last = source->data + source->len;
-    escaped = 0;
-
-    for (p = source->data; p < last; p += ngx_max(len, 1)) {
-        len = ngx_http_idem_serve_character_len(p, last);
-        character = len ? (ngx_str_t) { len, p } : replacement;
-
-        escaped += character.len + ngx_escape_json(NULL, p, 1);
-
-        if (escaped > (size_t) json->max_len) {
-            out = ngx_cpymem(out, "...", 3);
-            break;
-        }
-
-        out = ngx_cpymem(out, character.data, character.len);
-    }
-
-    *v = (ngx_http_variable_value_t) {
-        .len = out - text, .valid = 1, .data = text
-    };
-
-    return NGX_OK;
-}
-
-
-/* 0: p is at no character.  ngx_utf8_decode() would accept surrogates. */
-
-static size_t
-ngx_http_idem_serve_character_len(u_char *p, u_char *last)
-{
-    size_t  len;
-
-    len = (*p < 0x80) ? 1 : (*p < 0xe0) ? 2 : (*p < 0xf0) ? 3 : 4;
-
-    return (len <= (size_t) (last - p)
-            && idem_is_utf8((struct idem_bytes) { p, len }))
-           ? len : 0;
-}
-
-
-/* JSON allows no leading zeros.  A value that is no number becomes 0. */
-
-static ngx_int_t
-ngx_http_idem_serve_json_number(ngx_http_request_t *r,
-    ngx_http_variable_value_t *v, uintptr_t data)
-{
-    ngx_http_idem_serve_json_t *json = (ngx_http_idem_serve_json_t *) data;
-
-    u_char                     *text;
-    ngx_int_t                   n;
-    ngx_http_variable_value_t  *source;
-
-    source = ngx_http_get_flushed_variable(r, json->source);
-
-    n = (source && !source->not_found) ? ngx_atoi(source->data, source->len)
-                                       : NGX_ERROR;
-
-    text = ngx_pnalloc(r->pool, NGX_INT_T_LEN);
-    if (text == NULL) {
-        return NGX_ERROR;
-    }
-
-    *v = (ngx_http_variable_value_t) {
-        .len = ngx_sprintf(text, "%i", ngx_max(n, 0)) - text,
-        .valid = 1, .data = text
-    };
 
     return NGX_OK;
 }

@@ -11,7 +11,7 @@
 #include "gateway.h"
 
 
-/* A short line has no room for a piece beside a longer URI. */
+/* In a short line, a piece could take room from a longer URI. */
 #define NGX_HTTP_IDEM_SERVE_SHORT_URI  200
 
 

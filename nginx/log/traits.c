@@ -8,32 +8,11 @@
 #include "../../src/http/key_header.h"
 
 
-static ngx_table_elt_t *ngx_http_idempotency_forwarded_host(
-    ngx_http_request_t *r);
-
-
 ngx_int_t
 ngx_http_idempotency_logged_host(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
-    ngx_table_elt_t  *h;
-
-    h = ngx_http_idempotency_forwarded_host(r);
-
-    if (h == NULL) {
-        *value = r->headers_in.server;
-        return NGX_OK;
-    }
-
-    value->data = ngx_pnalloc(r->pool, h->value.len);
-    if (value->data == NULL) {
-        return NGX_ERROR;
-    }
-
-    value->len = idem_http_read_host(ngx_http_idempotency_bytes(&h->value),
-                                     (char *) value->data).len;
-
-    return NGX_OK;
+    return ngx_http_idempotency_client_host(r, value);
 }
 
 
@@ -73,8 +52,13 @@ ngx_int_t
 ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
+    ngx_str_t         host;
     ngx_uint_t        reads, uploads, has_id, is_random;
     ngx_table_elt_t  *h;
+
+    if (ngx_http_idempotency_client_host(r, &host) != NGX_OK) {
+        return NGX_ERROR;
+    }
 
     has_id = (ctx && ctx->has_id);
     reads = ngx_http_idempotency_body_only_reads(r);
@@ -102,7 +86,7 @@ ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
                is_random ? "random " : "",
                has_id && ctx->trust == IDEM_TRUST_VERIFIED ? "verified " : "",
                has_id && ctx->conf->key_space ? "namespace " : "",
-               ngx_http_idempotency_forwarded_host(r) ? "forwarded " : "")
+               host.data != r->headers_in.server.data ? "forwarded " : "")
         != NGX_OK)
     {
         return NGX_ERROR;
@@ -111,28 +95,4 @@ ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
     value->len -= (value->len > 0);
 
     return NGX_OK;
-}
-
-
-/* That header counts only if "Host" names a replica, as it does for a pin. */
-
-static ngx_table_elt_t *
-ngx_http_idempotency_forwarded_host(ngx_http_request_t *r)
-{
-    ngx_str_t        *host;
-    ngx_table_elt_t  *h;
-
-    host = &r->headers_in.server;
-
-    if (idem_http_name_tenant(ngx_http_idempotency_bytes(host)).len) {
-        return NULL;
-    }
-
-    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
-        if (ngx_http_idempotency_key_is(h->key, "X-Forwarded-Host")) {
-            return h;
-        }
-    }
-
-    return NULL;
 }

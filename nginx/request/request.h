@@ -69,6 +69,11 @@ ngx_int_t ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
 ngx_int_t ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
 
+/* host.c */
+
+ngx_int_t ngx_http_idempotency_client_host(ngx_http_request_t *r,
+    ngx_str_t *host);
+
 /* identify.c */
 
 ngx_int_t ngx_http_idempotency_identify(ngx_http_request_t *r,
