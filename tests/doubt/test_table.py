@@ -12,7 +12,11 @@ from table import play, targets
     ("term", (400, 400, 4), True), ("term", (399, 400, 4), False), ("term", (0, 0, 0), False),
     ("late", (19, 0, 0), True), ("late", (19, 1, 0), False), ("late", (19, 0, 1), False), ("late", (0, 0, 0), False)])
 def test_the_limits_of_the_targets(name, doubts, met):
-    assert [met for met, _ in targets({name: [Counter(doubts=count) for count in doubts]})] == [True, met]
+    assert [met for met, _ in targets({name: [Counter(doubts=count) for count in doubts]})] == [True, True, met]
+
+
+def test_a_warning_of_a_gateway_misses_a_target():
+    assert [met for met, _ in targets({"kills": [Counter({"warning old-http": 1})]})] == [True, False]
 
 
 @pytest.mark.sweep
@@ -20,4 +24,4 @@ def test_a_recipe_that_executes_twice_is_noticed():
     unsafe = "map $upstream_bytes_sent $unsent { 0 not-executed; } add_header Idempotency-Outcome $unsent always;"
     counts = play({**PLAIN, "nginx": unsafe}, restarts, 0, "node", "nginx")
     assert counts["twice"] == counts["keys"] > 0
-    assert [met for met, _ in targets({"kills": [counts]})] == [False]
+    assert [met for met, _ in targets({"kills": [counts]})] == [False, True]
