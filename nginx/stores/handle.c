@@ -133,6 +133,10 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     status = idem_uri_open(&store->parsed, &host, store->keyring,
                            &store->env.store, why, sizeof(why));
 
+    /* loading certificates can be slow, and timers start at the cached time */
+
+    ngx_time_update();
+
     if (status != IDEM_OK) {
         ngx_log_error(NGX_LOG_CRIT, log, 0,
                       "idempotency store \"%V\" cannot be opened: %s",

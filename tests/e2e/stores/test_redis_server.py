@@ -34,9 +34,7 @@ def redis():
 @pytest.fixture
 def served(guarded):
     def start(uri, extra=""):
-        # On a busy machine, loading certificates and the handshake outlast the default timeout.
-        patience = " timeout=6s" if uri.startswith("rediss:") and "timeout" not in uri else ""
-        return guarded(extra, http=f'idempotency_store keys "{uri}"{patience};', workers=1)
+        return guarded(extra, http=f'idempotency_store keys "{uri}";', workers=1)
 
     return start
 
@@ -320,6 +318,25 @@ def test_over_tls_all_is_as_it_was(served, secured, tally, key, certificates):
     works(gateway, tally, key)
     body = request(gateway, "/b?len=300000", key + "-large")
     assert request(gateway, "/b?len=300000", key + "-large").same_as(body)
+
+
+def test_slowly_loaded_certificates_do_not_use_up_the_timeout(guarded, secured, key, certificates, tmp_path):
+    """A worker loads them at its first request. The system's hundreds take long in a throttled container."""
+    ca = tmp_path / "ca.crt"
+    ca.symlink_to(f"{certificates}/ours.crt")
+    gateway = guarded(http=f"idempotency_store keys {uri_of(secured(), more=f'?ca={ca}', scheme='rediss')} timeout=2s;", workers=1)
+    assert request(gateway, "/a", key).status == 200
+    text, (old,) = ca.read_text(), gateway.workers()
+    ca.unlink()
+    os.mkfifo(ca)
+    gateway.kill_worker(old)
+    wait_until(lambda: old not in gateway.workers())
+    with Http1(gateway.port) as client:
+        client.send("/a", key)
+        with ca.open("w") as slow_file:
+            time.sleep(2.5)
+            slow_file.write(text)
+        assert client.read().replayed
 
 
 def test_a_server_that_wants_to_know_us_is_shown_our_certificate(served, secured, tally, key, certificates):
