@@ -3,7 +3,7 @@
  *
  * nginx's escape=json passes bytes that are not UTF-8, and $status can be 000, so the module repairs both.  A
  * pipe mixes the lines of two workers if they exceed PIPE_BUF, 4096 bytes, so there the texts are cut.  The
- * names and the other members take under 950 bytes.  A piece of the options takes the room of a long URI.
+ * names and the other members take under 950 bytes.  If several texts are long, the URI gets less room.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "serve/serve.h"
 
+#define TEXTS_LEN 3140 /* all texts of a line, with the options */
 #define PIECE_LEN 600
 /* nginx refuses a word of 4096 bytes. */
 #define WORD_LEN 2000
@@ -23,16 +24,16 @@ static const struct member {
 } members[] = {
 	{"time", "time_iso8601", ASCII, 0},
 	{"client", "remote_addr", TEXT, 128},
-	{"method", "request_method", TEXT, 32},
-	{"uri", "request_uri", TEXT, 1280},
+	{"method", "request_method", TEXT, 64},
+	{"uri", "request_uri", TEXT, 1920},
 	{"status", "idem_serve_status", NUMBER, 0},
 	{"bytes", "body_bytes_sent", NUMBER, 0},
 	{"seconds", "request_time", NUMBER, 0},
 	{"idempotency", "idempotency_result", ASCII, 0},
 	{"attempt", "idempotency_attempt", ASCII, 0},
-	{"traceparent", "http_traceparent", TEXT, 128},
+	{"traceparent", "http_traceparent", TEXT, 256},
 	{"id", "idempotency_id", ASCII, 0},
-	{"label", "idempotency_label", TEXT, 512},
+	{"label", "idempotency_label", TEXT, 640},
 	{"route", "idempotency_log_route", TEXT, 128},
 	{"agent", "http_user_agent", TEXT, 256},
 	{"mode", "idempotency_log_mode", ASCII, 0},
@@ -66,6 +67,15 @@ put_options(FILE *out, const char *description, mode_t output)
 	(void)fputs(";\n", out);
 }
 
+static void
+put_other_texts(FILE *out, const struct member *text, bool has_options)
+{
+	(void)fprintf(out, " %d%s", TEXTS_LEN, has_options ? " $idem_serve_options" : "");
+	for (const struct member *member = members; member->name != NULL; member++)
+		if (member->type == TEXT && member != text)
+			(void)fprintf(out, " $idem_serve_%s", member->name);
+}
+
 void
 serve_put_json_format(FILE *out, const char *description, mode_t output)
 {
@@ -76,6 +86,8 @@ serve_put_json_format(FILE *out, const char *description, mode_t output)
 		              member->variable);
 		if (S_ISFIFO(output))
 			(void)fprintf(out, " %d", member->max_len);
+		if (S_ISFIFO(output) && strcmp(member->name, "uri") == 0)
+			put_other_texts(out, member, description != NULL);
 		(void)fputs(";\n", out);
 	}
 	if (description != NULL)

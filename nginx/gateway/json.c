@@ -11,34 +11,45 @@
 typedef struct {
     ngx_int_t   source;    /* the index of the variable that it is made of */
     ngx_int_t   max_len;   /* of a text, once it is escaped */
+    ngx_int_t   total_len; /* of it and the others together */
+    ngx_uint_t  nothers;
+    ngx_int_t   others[];  /* indices */
 } ngx_http_idem_serve_json_t;
 
 
+static ngx_int_t ngx_http_idem_serve_room(ngx_http_request_t *r,
+    ngx_http_idem_serve_json_t *json);
 static size_t ngx_http_idem_serve_character_len(u_char *p, u_char *last);
 
 
-/* $NEW $SOURCE [MAX_LEN] */
+/* $NEW $SOURCE [MAX_LEN [TOTAL_LEN $OTHER...]] */
 
 char *
 ngx_http_idem_serve_set_json(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_str_t                   *value;
-    ngx_uint_t                   i;
+    ngx_uint_t                   i, nothers;
     ngx_http_variable_t         *v;
     ngx_http_idem_serve_json_t  *json;
 
     value = cf->args->elts;
+    nothers = ngx_max(cf->args->nelts, 5) - 5;
 
-    for (i = 1; i <= 2; i++) {
+    for (i = 1; i < cf->args->nelts; i++) {
+        if (i == 3 || i == 4) {
+            continue;
+        }
+
         if (value[i].data[0] != '$') {
-            return "needs two variables";
+            return "has an argument that is no variable";
         }
 
         value[i].data++;
         value[i].len--;
     }
 
-    json = ngx_palloc(cf->pool, sizeof(ngx_http_idem_serve_json_t));
+    json = ngx_palloc(cf->pool, sizeof(ngx_http_idem_serve_json_t)
+                                + nothers * sizeof(ngx_int_t));
     v = ngx_http_add_variable(cf, &value[1],
                               NGX_HTTP_VAR_NOCACHEABLE|NGX_HTTP_VAR_NOHASH);
     if (json == NULL || v == NULL) {
@@ -54,8 +65,21 @@ ngx_http_idem_serve_set_json(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
                     ? ngx_atoi(value[3].data, value[3].len)
                     : NGX_MAX_INT_T_VALUE;
 
-    if (json->max_len == NGX_ERROR) {
+    json->total_len = (cf->args->nelts > 4)
+                      ? ngx_atoi(value[4].data, value[4].len)
+                      : json->max_len;
+
+    if (json->max_len == NGX_ERROR || json->total_len == NGX_ERROR) {
         return "has an invalid length";
+    }
+
+    json->nothers = nothers;
+
+    for (i = 0; i < nothers; i++) {
+        json->others[i] = ngx_http_get_variable_index(cf, &value[5 + i]);
+        if (json->others[i] == NGX_ERROR) {
+            return NGX_CONF_ERROR;
+        }
     }
 
     v->get_handler = (ngx_http_get_variable_pt) cmd->post;
@@ -73,7 +97,7 @@ ngx_http_idem_serve_json_text(ngx_http_request_t *r,
 {
     ngx_http_idem_serve_json_t *json = (ngx_http_idem_serve_json_t *) data;
 
-    size_t                      len, escaped;
+    size_t                      len, escaped, room;
     u_char                     *p, *last, *text, *out;
     ngx_str_t                   character;
     ngx_http_variable_value_t  *source;
@@ -95,6 +119,7 @@ ngx_http_idem_serve_json_text(ngx_http_request_t *r,
     out = text;
     last = source->data + source->len;
     escaped = 0;
+    room = ngx_http_idem_serve_room(r, json);
 
     for (p = source->data; p < last; p += ngx_max(len, 1)) {
         len = ngx_http_idem_serve_character_len(p, last);
@@ -102,7 +127,7 @@ ngx_http_idem_serve_json_text(ngx_http_request_t *r,
 
         escaped += character.len + ngx_escape_json(NULL, p, 1);
 
-        if (escaped > (size_t) json->max_len) {
+        if (escaped > room) {
             out = ngx_cpymem(out, "...", 3);
             break;
         }
@@ -115,6 +140,30 @@ ngx_http_idem_serve_json_text(ngx_http_request_t *r,
     };
 
     return NGX_OK;
+}
+
+
+/* The log has flushed the other variables, and will reuse these values. */
+
+static ngx_int_t
+ngx_http_idem_serve_room(ngx_http_request_t *r,
+    ngx_http_idem_serve_json_t *json)
+{
+    ngx_int_t                   left;
+    ngx_uint_t                  i;
+    ngx_http_variable_value_t  *v;
+
+    left = json->total_len;
+
+    for (i = 0; i < json->nothers; i++) {
+        v = ngx_http_get_indexed_variable(r, json->others[i]);
+
+        if (v && !v->not_found) {
+            left -= v->len + (ngx_int_t) ngx_escape_json(NULL, v->data, v->len);
+        }
+    }
+
+    return ngx_min(ngx_max(left, 0), json->max_len);
 }
 
 

@@ -52,7 +52,7 @@ static ngx_command_t  ngx_http_idem_serve_commands[] = {
       NULL },
 
     { ngx_string("idem_serve_json_text"),
-      NGX_HTTP_MAIN_CONF|NGX_CONF_TAKE23,
+      NGX_HTTP_MAIN_CONF|NGX_CONF_2MORE,
       ngx_http_idem_serve_set_json,
       NGX_HTTP_MAIN_CONF_OFFSET,
       0,

@@ -139,6 +139,20 @@ def test_a_line_for_a_pipe_is_short_enough_to_be_written_in_one_piece(serve, tmp
     assert sorted(parsed(line)["uri"][-4:] for line in lines) == ['"...', "€..."]
 
 
+def test_on_a_pipe_a_uri_yields_its_room_only_to_other_long_texts(serve, tmp_path):
+    os.mkfifo(tmp_path / "out")
+    uri, trace, label = "/a?".ljust(1920, "u"), "t" * 256, "l" * 255
+    with open(os.open(tmp_path / "out", os.O_RDONLY | os.O_NONBLOCK), "rb") as pipe:
+        served = serve("--log-format", "json", "--set", "label=$http_x_label").ready()
+        fcntl.fcntl(pipe, fcntl.F_SETFL, 0)
+        request(served, uri, "k", headers=[("Traceparent", trace), ("X-Label", label)])
+        request(served, uri, "l", headers=[(name, "\xff" * 999) for name in ("Traceparent", "X-Label", "User-Agent", "X-Forwarded-Host")])
+        assert served.end() == 0
+        usual, crowded = sorted(pipe.readlines(), key=len)
+    assert [parsed(usual)[name] for name in ("uri", "traceparent", "label")] == [uri, trace, label]
+    assert parsed(crowded)["uri"].endswith("u...") and len(crowded) <= 4096
+
+
 def test_a_short_line_ends_with_the_result(serve, key):
     served = serve("--log-format", "short").ready()
     request(served, "/a", key)
