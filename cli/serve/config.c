@@ -133,6 +133,17 @@ put_server(FILE *out, const struct plan *plan)
 	return true;
 }
 
+/* The status page and the admin API are not guarded, but they have warnings too. */
+static void
+put_page_settings(FILE *out, const struct plan *plan, enum level level)
+{
+	const char *silenced = serve_find_set(plan->serve, "idempotency_silence");
+
+	put_level(out, plan, level);
+	if (silenced != NULL)
+		(void)fprintf(out, "        idempotency_silence %s;\n", silenced);
+}
+
 /* Away from the API's own addresses: its clients have no business here. */
 static void
 put_status(FILE *out, const struct plan *plan)
@@ -141,7 +152,7 @@ put_status(FILE *out, const struct plan *plan)
 		return;
 	(void)fputs("\n    server {\n", out);
 	put_directive(out, 2, "listen", plan->serve->status);
-	put_level(out, plan, LEVEL_STATUS);
+	put_page_settings(out, plan, LEVEL_STATUS);
 	(void)fputs("\n"
 	            "        location = /healthz {\n"
 	            "            return 200 \"alive\\n\";\n"
@@ -167,7 +178,7 @@ put_admin(FILE *out, const struct plan *plan)
 		return false;
 	(void)fputs("\n    server {\n", out);
 	put_directive(out, 2, "listen", plan->serve->admin);
-	put_level(out, plan, LEVEL_ADMIN);
+	put_page_settings(out, plan, LEVEL_ADMIN);
 	(void)fputs("\n        location / {\n", out);
 	put_directive(out, 3, "idempotency_admin keys", parameter);
 	(void)fputs("        }\n    }\n", out);

@@ -6,7 +6,7 @@ from markup import bullets, from_plain, paragraphs, sentence, table
 from source_text import STRING, CSource, find_rows
 
 FORMS = {"gateway": "Gateway and module", "node": "Node", "adapter": "Adapter", "embedded": "Node and adapter"}
-# "idem serve" puts Idem's directives only into guarded locations, and these warnings come from others.
+# These warnings come from locations that are not guarded.
 OF_PAGES = ("status-public", "admin-without-tls")
 
 
@@ -54,7 +54,7 @@ def describe_warning(entry: dict[str, str]) -> Iterator[str]:
 def describe_switch(entries: list[dict[str, str]]) -> str:
     name, members = entries[0]["code"], {member for entry in entries for member in entry}
     if name in OF_PAGES:
-        return f"Off switch: `idempotency_silence {name};` in the page's location (module). The gateway has none."
+        return f"Off switch: `--set silence={name}` (gateway), `idempotency_silence {name};` in the page's location (module)."
     switches = []
     if "gateway" in members:
         switches += [f"`--set silence={name}` (gateway)", f"`idempotency_silence {name};` (module)"]

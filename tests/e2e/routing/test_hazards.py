@@ -1,11 +1,13 @@
 """Mistakes that only a gateway can make. Each gets a warning, and its cure gets none."""
 import re
 import socket
+import types
 
 import pytest
 
-from harness.admin import Admin, admin_location
+from harness.admin import TOKEN, Admin, admin_location
 from harness.client import request
+from harness.ports import free_ports
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
@@ -69,6 +71,19 @@ def test_pages_that_strangers_can_reach(guarded, tmp_path, address, directives, 
     assert request(gateway, "/status/json", method="GET", headers=headers).status == 200
     Admin(gateway)("GET", "keys/" + "0" * 64, headers=headers)
     assert stop_for_codes(gateway) == codes
+
+
+@pytest.mark.parametrize("silenced, left", [("status-public", "admin-without-tls"), ("admin-without-tls", "status-public")])
+def test_idem_serve_silences_the_warnings_of_its_pages(serve, tmp_path, silenced, left):
+    status, admin = (types.SimpleNamespace(port=port) for port in free_ports(2))
+    (tmp_path / "token").write_text(TOKEN)
+    served = serve("--status", f"127.0.0.1:{status.port}", "--admin", f"127.0.0.1:{admin.port}", "--admin-token-file", str(tmp_path / "token"),
+                   "--set", "http set_real_ip_from=127.0.0.1", "--set", f"silence=old-http {silenced}").ready()
+    headers = [("X-Real-IP", "192.0.2.1")]
+    assert request(status, "/json", method="GET", headers=headers).status == 200
+    Admin(admin, "/")("GET", "keys/" + "0" * 64, headers=headers)
+    assert served.end() == 0
+    assert f"[{left}]" in served.said() and f"[{silenced}]" not in served.said()
 
 
 @pytest.mark.parametrize("issuer, codes", [("https://b.example/1", ["issuers-mixed"]), ("https://a.example/2", [])])
