@@ -95,6 +95,18 @@ story("a stream's last bytes are sent once", async () => {
   assert.deepEqual([await post(), await post()], ["200 abc", "200 abc"]);
 });
 
+story("of a stream with a Content-Length, only the last byte waits for its end", async () => {
+  serve(idem.guard({ stream: "on" }), (_req, res) => {
+    res.set("Content-Length", "3").write("abc");
+    opened.then(() => res.end());
+  });
+  const [res] = await once(http.request({ socketPath: path, method: "POST", headers: HEADERS, agent: false }).end(), "response");
+  await once(res, "readable");
+  assert.equal(String(res.read()), "ab");
+  open();
+  assert.equal(await text(res), "c");
+});
+
 story("keepBody gives the guard a body that has arrived unseen", async () => {
   const addKey = (req, _res, next) => Object.assign(req.headers, HEADERS) && next();
   serve(express.text({ type: () => true, verify: idem.keepBody }), addKey, idem.guard(), (req, res) => res.send(req.body));
