@@ -15,7 +15,7 @@ With --baseline, each kind is also measured with another build, which has server
 shows the noise. A BUILD is a build directory or a module. PostgreSQL's baseline lacks the schema's fast path.
 
 Usage: http.py BUILD [--store NAME] [--encrypted] [--peer PROGRAM] [--gateways N] [--rounds N] [--seconds S]
-                     [--connections C] [--baseline BUILD] [--no-replays]
+                     [--connections C] [--baseline BUILD] [--no-replays] [--no-level]
 
 With several gateways, each has the same store and its share of the connections, and rates are added up.
 """
@@ -23,7 +23,7 @@ import argparse
 import contextlib
 
 from load import rate, ratio
-from servers import Postgres, module_of
+from servers import LEVEL, Postgres, module_of
 from stores import ENCRYPTED, GUARDED, SIZE, STORES, Results, Servers, of
 
 RATIOS = ["first/plain", "replay-one/return", "replay-many/return", "first/peer", *(f"{kind}-encrypted/{kind}" for kind in GUARDED)]
@@ -35,6 +35,7 @@ def main() -> None:
     parser.add_argument("--store", choices=STORES, default="memory")
     parser.add_argument("--encrypted", action="store_true")
     parser.add_argument("--no-replays", action="store_true")
+    parser.add_argument("--no-level", action="store_true", help="select no level, to compare with a build before 0.5")
     parser.add_argument("--peer")
     parser.add_argument("--baseline")
     parser.add_argument("--gateways", type=int, default=1)
@@ -51,7 +52,7 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         def start(build: str, peer: str | None) -> Servers:
             return stack.enter_context(Servers(module_of(build), options.store, options.gateways, peer, options.encrypted,
-                                               options.size))
+                                               options.size, level="" if options.no_level else LEVEL))
 
         servers = start(options.build, options.peer)
         baseline = start(options.baseline, None) if options.baseline else None

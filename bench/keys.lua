@@ -1,7 +1,7 @@
 -- A POST with a key: a new one each time if STORED is 0, or else one of that many.
 -- Threads take every STEP-th key, each from another start, so that they do not meet.
 -- The same work for every kind that is measured, so that wrk costs the same.
---   wrk -s keys.lua URL -- BODY PREFIX STORED START STEP [AUTHORIZATION]
+--   wrk -s keys.lua URL -- BODY PREFIX STORED START STEP AUTHORIZATION
 local threads = 0
 
 function setup(thread)

@@ -11,8 +11,9 @@ import socket
 import statistics
 import sys
 import time
+import uuid
 
-from load import MANY, REQUEST, alternating, check_recorded, name_stored_key, per_request, port_of, table
+from load import CALLER, MANY, REQUEST, alternating, check_recorded, name_stored_key, per_request, port_of, table
 from stores import BODY, KINDS, STORES, Servers
 
 TURN = 16  # requests of one kind on each connection
@@ -21,9 +22,9 @@ NUMBERS = itertools.count()
 
 def make_request(kind: str) -> bytes:
     path, keys = KINDS[kind]
-    key = name_stored_key(next(NUMBERS) % keys) if keys else f"timed-{next(NUMBERS)}"
+    key = name_stored_key(next(NUMBERS) % keys) if keys else str(uuid.uuid4())
     return (f"POST {path} HTTP/1.1\r\nHost: bench\r\nIdempotency-Key: {key}\r\nContent-Type: application/json\r\n"
-            f"Content-Length: {len(REQUEST)}\r\n\r\n{REQUEST}").encode()
+            f"Authorization: {CALLER}\r\nContent-Length: {len(REQUEST)}\r\n\r\n{REQUEST}").encode()
 
 
 def time_turn(clients: list[socket.socket], kind: str) -> list[float]:

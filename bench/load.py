@@ -15,6 +15,7 @@ from typing import TypeVar
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 REQUEST = '{"amount":1000,"currency":"EUR"}'
+CALLER = "Bearer bench"
 NEW, ONE, MANY = 0, 1, 4096  # how many stored keys a load replays
 STALLED = 16  # requests in a round
 RUNS = itertools.count()
@@ -64,17 +65,17 @@ def run_wrk(url: str, arguments: Sequence[object], connections: int, threads: in
     return Round(requests, 1e6 * requests / duration_us, p50_us, p99_us)
 
 
-def measure(urls: Sequence[str], keys: int, connections: int, seconds: int = 1, caller: str = "") -> Round:
+def measure(urls: Sequence[str], keys: int, connections: int, seconds: int = 1) -> Round:
     """Loads all URLs at once, each with its share of the connections. Rates add up; latencies are the worst."""
     threads = min(2, len(os.sched_getaffinity(0))) if len(urls) == 1 and connections > 16 else 1
     prefix = "stored" if keys else f"new{next(RUNS)}"
     with concurrent.futures.ThreadPoolExecutor(len(urls)) as pool:
-        each = list(pool.map(lambda n: run_wrk(urls[n], [prefix, keys, n, threads * len(urls), *([caller] if caller else [])],
+        each = list(pool.map(lambda n: run_wrk(urls[n], [prefix, keys, n, threads * len(urls), CALLER],
                                                connections // len(urls), threads, seconds), range(len(urls))))
     if min(one.requests for one in each) <= STALLED:
         if seconds >= 8:
             sys.exit(f"{urls[0]} hardly answered in {seconds} s")
-        return measure(urls, keys, connections, 2 * seconds, caller)
+        return measure(urls, keys, connections, 2 * seconds)
     return Round(sum(one.requests for one in each), sum(one.rate for one in each), max(one.p50_us for one in each),
                  max(one.p99_us for one in each))
 
@@ -87,8 +88,9 @@ def name_stored_key(number: int) -> str:
 def store_keys(url: str, keys: int) -> None:
     """Sends the first request of each key that will be replayed."""
     line, port = f"POST {urllib.parse.urlsplit(url).path}", port_of(url)
+    headers = {"Content-Type": "application/json", "Authorization": CALLER}
     for start in range(0, keys, 64):
-        clients = [Client(port).send(line, {"Idempotency-Key": name_stored_key(number), "Content-Type": "application/json"}, REQUEST)
+        clients = [Client(port).send(line, {"Idempotency-Key": name_stored_key(number), **headers}, REQUEST)
                    for number in range(start, min(start + 64, keys))]
         if (statuses := {client.read()[0] for client in clients}) != {201}:
             sys.exit(f"{url} answered first requests with {statuses}")

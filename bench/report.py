@@ -60,7 +60,7 @@ def main() -> None:
     parser.add_argument("build")
     parser.add_argument("--quick", action="store_true", help="one round of each, only to see that it works")
     parser.add_argument("--only", choices=PARTS, action="append", help="measure only this part")
-    parser.add_argument("--baseline", metavar="BUILD", help="add this build to the tables of workers")
+    parser.add_argument("--baseline", metavar="BUILD", help="add this build to the tables of workers, which then have no level")
     parser.add_argument("--any-node", action="store_true", help=f"use the Node in PATH, even if it is not Node {setups.NODE_LTS}")
     options = parser.parse_args()
     build, quick, module = os.path.abspath(options.build), options.quick, module_of(options.build)

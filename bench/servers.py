@@ -15,6 +15,8 @@ from typing import Any
 SCHEMA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "src", "stores", "postgres", "schema.sql")
 
 NGINX = shutil.which("nginx") or "/usr/sbin/nginx"
+# As in the README's first example. With a random key, a first request in this scope also writes a pin.
+LEVEL = "idempotency_defaults 0.5; idempotency_scope $http_authorization required;"
 
 # Debian has a directory for each version, and none of them in PATH.
 PROGRAMS = os.path.join(os.environ.get("IDEM_POSTGRES", "") or max(glob.glob("/usr/lib/postgresql/*/bin"), default=""), "")

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 
 from load import HERE, Client
-from servers import NGINX, Redis, answers, free_port, wait_for
+from servers import LEVEL, NGINX, Redis, answers, free_port, wait_for
 
 SOURCES = pathlib.Path(HERE, "alternatives")
 NODE_LTS = 26
@@ -25,7 +25,7 @@ class Kind:
 
 
 PROXY = "proxy_pass http://app/charges;"
-GUARDED = "idempotency keys; idempotency_lease {lock_ms}ms; idempotency_in_doubt {in_doubt}; " + PROXY
+GUARDED = "idempotency keys; idempotency_lease {lock_ms}ms; idempotency_in_doubt {in_doubt}; " + LEVEL + PROXY
 BARE = Kind("Express alone")
 IDEM = Kind("Idem's gateway", location=GUARDED)
 LUA = Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require("setnx")("{redis}", {lock_ms}) }}')

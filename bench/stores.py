@@ -10,7 +10,7 @@ import tempfile
 import time
 
 from load import MANY, NEW, ONE, Round, alternating, check_recorded, measure, per_request, rate, ratio, store_keys, table
-from servers import NGINX, answers, cpu_seconds, free_port, server_of, wait_for
+from servers import LEVEL, NGINX, answers, cpu_seconds, free_port, server_of, wait_for
 
 BODY = '{"id":"ch_8e03978e40d543dd","amount":1000,"currency":"EUR","status":"succeeded"}'
 SIZE = "1500m"
@@ -28,7 +28,7 @@ KINDS = {
     "plain": ("/plain", NEW), "return": ("/return", NEW), "peer": ("/", NEW),
     "first": ("/guarded", NEW), "replay-one": ("/guarded", ONE), "replay-many": ("/guarded", MANY),
     "first-encrypted": ("/encrypted", NEW), "replay-one-encrypted": ("/encrypted", ONE), "replay-many-encrypted": ("/encrypted", MANY),
-    "first-level": ("/level", NEW), "replay-many-level": ("/level", MANY), "first-verified": ("/verified", NEW),
+    "first-no-level": ("/no-level", NEW), "replay-many-no-level": ("/no-level", MANY), "first-verified": ("/verified", NEW),
 }
 GUARDED = ["first", "replay-one", "replay-many"]
 ENCRYPTED = [f"{kind}-encrypted" for kind in GUARDED]
@@ -72,22 +72,19 @@ http {{
         proxy_http_version 1.1;
         proxy_set_header Connection "";
         location /plain {{ proxy_pass http://backend; }}
-        location /guarded {{ idempotency keys; idempotency_wait 5s; proxy_pass http://backend; }}
-        location /encrypted {{ idempotency encrypted; idempotency_wait 5s; proxy_pass http://backend; }}
+        location /guarded {{ idempotency keys; {level} idempotency_wait 5s; proxy_pass http://backend; }}
+        location /encrypted {{ idempotency encrypted; {level} idempotency_wait 5s; proxy_pass http://backend; }}
         {more}
         location /idempotency/ {{ idempotency_status; }}
         location /return {{ return 201 '{body}'; }}
     }}
 }}
 """
-# Any header can stand for the credential. Older builds, which serve as baselines, lack this level.
-AT_LEVEL = "".join(f"location {path} {{ idempotency keys; idempotency_defaults 0.5; idempotency_scope $http_content_type {kind}; "
-                   "idempotency_wait 5s; proxy_pass http://backend; }" for path, kind in (("/level", "unverified"), ("/verified", "verified")))
 
 
 class Servers:
     def __init__(self, module: str, store: str, gateways: int = 1, peer: str | None = None, encrypted: bool = False,
-                 size: str = SIZE, more: str = "") -> None:
+                 size: str = SIZE, more: str = "", level: str = LEVEL) -> None:
         """store: a name in STORES, or the URI of a running server."""
         store = STORES[store][0] if store in STORES else store
         self.dir = tempfile.mkdtemp(prefix="idem-bench.")
@@ -95,7 +92,7 @@ class Servers:
         values = {
             "dir": self.dir, "backend": free_port(), "body": BODY, "workers": 2 if gateways == 1 else 1,
             "store": store.format(dir=self.dir, size=size), "encrypted_size": size if encrypted else "1m",
-            "module": module, "more": more,
+            "module": module, "more": more, "level": level,
             "user": "user root;" if os.getuid() == 0 else "",
             "temp": " ".join(f"{name}_temp_path {self.dir}/{name};" for name in names),
         }

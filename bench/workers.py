@@ -1,4 +1,4 @@
-"""First requests through "idem serve" with its defaults (LMDB, the access log, the label), by the number of workers.
+"""First requests through "idem serve" with the defaults of 0.5 (LMDB, the access log, the label), by the number of workers.
 
 nginx gives a burst of new connections to one or two workers, whereas a balancer's connections reach all of them over time. So a
 gateway with a given number of workers gets its load on a second listener with reuseport, and the table says how many were busy.
@@ -24,7 +24,7 @@ SLOW_REQUEST_US = 4 * 2000  # a first request waits for at least four flushes
 
 class Gateway:
     def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None, preload: str,
-                 connections: int) -> None:
+                 connections: int, level: bool) -> None:
         self.connections = connections
         directory = store = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench."))
         environment = dict(os.environ)
@@ -40,6 +40,7 @@ class Gateway:
         self.process = stack.enter_context(subprocess.Popen(
             [f"{build}/cli/idem", "serve", "--module", module_of(build), "--upstream", upstream, "--listen", usual, "--status", status,
              "--store", f"lmdb:{store}/keys", *(["--user", "root"] if os.geteuid() == 0 else []),
+             *(["--defaults", "0.5"] if level else []),
              *(["--workers", str(workers), "--set", f"server listen={spread} reuseport"] if workers else [])],
             stdout=stack.enter_context(log.open("ab")), stderr=subprocess.STDOUT, env=environment))
         stack.callback(self.process.terminate)
@@ -49,7 +50,7 @@ class Gateway:
         self.load(1)
 
     def load(self, seconds: int) -> Round:
-        return measure([self.url], NEW, self.connections, seconds, caller="Bearer bench")
+        return measure([self.url], NEW, self.connections, seconds)
 
     def read_workers_cpu(self) -> list[int]:
         """Only of each worker's event loop, without the store's threads."""
@@ -69,10 +70,10 @@ def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: boo
         return f"Not measured: this needs {TMPFS_MB} MB free in {TMPFS}.\n"
     with contextlib.ExitStack() as stack:
         upstream = stack.enter_context(Servers(module_of(build), "memory", gateways=0)).backend_url
-        gateways = [Gateway(stack, build, upstream, workers, preload, connections) for workers in (1, 8, 16, None)]
+        gateways = [Gateway(stack, build, upstream, workers, preload, connections, not baseline) for workers in (1, 8, 16, None)]
         one = gateways[0]
         if baseline:
-            gateways.append(Gateway(stack, os.path.abspath(baseline), upstream, 1, preload, connections))
+            gateways.append(Gateway(stack, os.path.abspath(baseline), upstream, 1, preload, connections, False))
             gateways[-1].title += " of the baseline"
         for gateway in alternating(gateways, rounds):
             gateway.add_round()
@@ -89,7 +90,7 @@ def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: boo
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build")
-    parser.add_argument("--baseline", metavar="BUILD", help="add one worker of this build")
+    parser.add_argument("--baseline", metavar="BUILD", help="add one worker of this build; no gateway then has a level, which it may lack")
     parser.add_argument("--connections", type=int, default=CONNECTIONS)
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--slow-flush", action="store_true", help="make each flush take 2 ms")
