@@ -5,7 +5,7 @@ import concurrent.futures
 from events import GRACEFUL, ROWS
 from scene import PLAIN, RECIPES, Scene
 
-SETUPS = {"released defaults": PLAIN, "`--defaults 0.5`": {**PLAIN, "gateway": PLAIN["gateway"] + " --defaults 0.5"}, "0.5 and recipes": RECIPES}
+SETUPS = {"no level": PLAIN, "`--defaults 0.5`": {**PLAIN, "gateway": PLAIN["gateway"] + " --defaults 0.5"}, "0.5 and recipes": RECIPES}
 
 
 def play(texts, event, *arguments):
@@ -44,7 +44,7 @@ def measure(names):
 
 
 def targets(rows):
-    """Yields whether each target was met, and its figures. Events that cause no doubt with the released defaults prove nothing."""
+    """Yields whether each target was met, and its figures. Events that cause no doubt without a level prove nothing."""
     twice = [name for name, row in rows.items() if any(counts["twice"] for counts in row)]
     yield not twice, "No key is executed twice" + (f": it happened in {', '.join(twice)}." if twice else ".")
     warnings = sorted({name for counts in total(rows.values()) for name in counts if name.startswith("warning")})

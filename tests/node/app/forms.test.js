@@ -33,7 +33,8 @@ const APPS = {
       await next();
       c.res = c.json({ data: await c.res.json() }, c.res.status);
     }
-    app.post("/charges", login, idem.hono({ scope: (c) => c.get("user").id }), charge);
+    app.post("/charges", login,
+      idem.hono({ scope: (c) => c.get("user").id }), charge);
     return toListener(app.fetch);
   },
   koa(idem, work) {

@@ -33,7 +33,8 @@ async function charge(req, res, client) {
 
 Idem.open(config.uri, { scope: (req) => req.get("Authorization"), ...config.options }).then((idem) => {
   const app = express();
-  app.post("/charges", idem.guard({ transaction: true }), exactlyOnce(pool, charge));
+  app.post("/charges", idem.guard({ transaction: true }),
+    exactlyOnce(pool, charge));
   app.post("/a", points("arrived", "settled"), idem.guard({ transaction: true }), points("claimed", "committed"), exactlyOnce(pool, charge));
   app.post("/forgets", idem.guard({ transaction: true }), (_req, res) => res.json({}));
   app.listen(config.port, "127.0.0.1", () => console.log("ready"));

@@ -21,9 +21,13 @@ const insert = "INSERT INTO charges (amount) VALUES (10)"
 func main() {
 	db := must(sql.Open("postgres", "sslmode=disable"))
 
-	http.Handle("/charges", idem.Options{Guard: true}.ExactlyOnce(db, func(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
+	http.Handle("/charges", idem.Options{Guard: true}.ExactlyOnce(db, func(
+		w http.ResponseWriter, r *http.Request, tx *sql.Tx,
+	) error {
 		var id int64
-		err := tx.QueryRow("INSERT INTO charges (amount) VALUES ($1) RETURNING id", r.FormValue("amount")).Scan(&id)
+		err := tx.QueryRow(
+			"INSERT INTO charges (amount) VALUES ($1) RETURNING id",
+			r.FormValue("amount")).Scan(&id)
 		if err != nil {
 			return err
 		}

@@ -42,7 +42,8 @@ public final class Service {
     }
 
     private static Response charge(HttpExchange exchange) throws SQLException {
-        Response response = new Idem().exactlyOnce(pool, exchange.getRequestHeaders()::getFirst, connection -> {
+        Response response = new Idem().exactlyOnce(
+                pool, exchange.getRequestHeaders()::getFirst, connection -> {
             long id = insertCharge(connection);
             return new Response(201, "application/json", "{\"id\":" + id + "}");
         });

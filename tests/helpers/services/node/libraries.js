@@ -20,7 +20,8 @@ function withDrizzle(app, db) {
   const charges = pgTable("charges", { id: bigserial({ mode: "number" }), amount: bigint({ mode: "number" }) });
 
   app.post("/charges", exactlyOnce(db, async (req, res, tx) => {
-    const [charge] = await tx.insert(charges).values({ amount: req.body.amount }).returning();
+    const [charge] = await tx.insert(charges)
+      .values({ amount: req.body.amount }).returning();
     res.status(201).json(charge);
   }, { guard: true }));
 

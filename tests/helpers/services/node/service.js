@@ -14,7 +14,8 @@ const { db, query, transact, transactByHand, withoutTransaction = (work) => work
     const pool = new (require("pg").Pool)().on("error", console.error);
 
     app.post("/charges", exactlyOnce(pool, async (req, res, client) => {
-      const { rows } = await client.query("INSERT INTO charges (amount) VALUES ($1) RETURNING id", [req.body.amount]);
+      const { rows } = await client.query(
+        "INSERT INTO charges (amount) VALUES ($1) RETURNING id", [req.body.amount]);
       res.status(201).json(rows[0]);
     }, { guard: true }));
 
@@ -35,7 +36,8 @@ const { db, query, transact, transactByHand, withoutTransaction = (work) => work
     const Charge = sequelize.define("charge", { amount: BIGINT }, { timestamps: false });
 
     app.post("/charges", exactlyOnce(sequelize, async (req, res, transaction) => {
-      res.status(201).json(await Charge.create({ amount: req.body.amount }, { transaction }));
+      const { amount } = req.body;
+      res.status(201).json(await Charge.create({ amount }, { transaction }));
     }, { guard: true }));
 
     return {
@@ -49,7 +51,8 @@ const { db, query, transact, transactByHand, withoutTransaction = (work) => work
     const knex = require("knex")({ client: "pg", connection: {} });
 
     app.post("/charges", exactlyOnce(knex, async (req, res, trx) => {
-      const [charge] = await trx("charges").insert({ amount: req.body.amount }, ["id"]);
+      const [charge] = await trx("charges")
+        .insert({ amount: req.body.amount }, ["id"]);
       res.status(201).json(charge);
     }, { guard: true }));
 

@@ -77,7 +77,9 @@ function symfony(PDO $db, string $path, string $body): Response
 {
     $request = Request::createFromGlobals();
     if ($path === '/charges') {
-        return Idem\respond($db, $request, fn (PDO $db) => new JsonResponse(['id' => insertCharge($db)], 201), guard: true);
+        return Idem\respond($db, $request,
+            fn (PDO $db) => new JsonResponse(['id' => insertCharge($db)], 201),
+            guard: true);
     }
     return Idem\respond($db, $request, function (PDO $db) use ($body) {
         work($db);
