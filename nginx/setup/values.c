@@ -379,7 +379,7 @@ ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     ngx_uint_t   i;
 
     if (lcf->silenced != NGX_CONF_UNSET_PTR) {
-        return "is duplicate";
+        return "is duplicate; give all codes in one, separated by spaces";
     }
 
     lcf->silenced = ngx_pcalloc(cf->pool, sizeof(struct idem_warning_set));

@@ -182,6 +182,7 @@ def test_buffer_sizes_in_an_included_file_are_accepted(serve, key, tmp_path):
     (sets("/a ttl=1h; }"), "more than one directive"),
     (sets("http include=maps.conf"), "include needs an absolute path"),
     (("--workers", "2", *sets("main worker_processes=3")), '"worker_processes" directive is duplicate'),
+    (sets("silence=status-public", "silence=admin-without-tls"), "give all codes in one"),
     (sets("/a ttl=1h", "/a ttl=2h"), '"idempotency_ttl" directive is duplicate'),
     (sets("server worker_processes=3"), "is not allowed here"),
     (("-u", "http://localhost:9", *sets("upstream least_conn")), "give its addresses instead"),
