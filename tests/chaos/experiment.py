@@ -112,6 +112,7 @@ class World:
             time.sleep(3)
             self.store.repair()  # Sentinels on a busy machine can fail over unasked
         self.clients.stop()
+        self.clients.outlast_timeout()
         time.sleep(checker.LEASE)
         self.clients.audit()
         eventually(lambda: not self.backend.running, "the last executions to end")

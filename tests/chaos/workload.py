@@ -128,7 +128,7 @@ class Clients:
         if not key.startswith("key"):
             policy, seconds, busy = *key.split("-")[1:3], key.startswith(("slowbusy", "renewbusy"))
         late = key.startswith(("late", "renew")) or key.startswith(("key", "case")) and dice.random() < 0.5
-        mishaps, stream = (key.split("-")[3], False) if key.startswith("case") else ("busy" * busy, dice.random() < 0.3)
+        mishaps, stream = (key.split("-")[3], False) if key.startswith("case") else ("busy" * busy, dice.random() < 0.3 and not key.startswith("lateplain"))
         return policy, late, (f"seconds={seconds}&size={dice.choice([20, 200, 200, 3000, 3000, 20000])}&status={dice.choice([201] * 9 + [500])}"
                               + f"&mishaps={mishaps}" + "&stream=1" * stream)
 
@@ -204,6 +204,10 @@ class Clients:
             self.spawn(self.send, "ann", key, "usual", gateway)
             self.spawn(duplicate, key)
         return key
+
+    def outlast_timeout(self):
+        """Provoked requests meet faults, which excuse a lost response. This one is sent after the last fault."""
+        self.send("ann", f"lateplain-reject-2-{next(self.ids)}", "usual", 0)
 
     def probe(self, gateway):
         """Whether that gateway executes a new key."""
