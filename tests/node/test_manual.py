@@ -38,11 +38,16 @@ def test_the_readmes_example_replays(tmp_path):
     assert subprocess.check_output(["node", "app.mjs"], cwd=tmp_path, text=True, timeout=60).split() == ["1", "1"]
 
 
+def is_part_of(example, file):
+    """It may be indented there."""
+    return " ".join(EXAMPLES[example].split()) in " ".join((APP / file).read_text().split())
+
+
 def test_the_other_examples():
     assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics",
                              "hono", "koa", "nest", "next.config.mjs", "idem.js", "route.js", "init", "find", "resolve",
                              "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add"}
-    assert EXAMPLES["transaction"] in (APP / "shop.js").read_text()
+    assert is_part_of("transaction", "shop.js")
     assert run_node("-e", """require("idem-middleware").Idem.open("memory:", { scope() {} }).then(async (idem) => {
         let runs = 0;
         const charge = async () => String(++runs), search = charge, ship = charge, message = { id: 1, body: {} };
@@ -54,7 +59,7 @@ def test_the_other_examples():
         for (const _ of [1, 2]) { %(job)s console.log(parcel); }
         for (const job of Array(2).fill({ scope: "a", key: 1 })) { %(steps)s console.log(runs); }
     })""" % EXAMPLES).split() == ["1", "1", "2", "3", "4", "4", "6", "6"]
-    assert all(EXAMPLES[name] in (APP / "forms.test.js").read_text() for name in ("hono", "koa"))
+    assert all(is_part_of(name, "forms.test.js") for name in ("hono", "koa"))
 
 
 def test_an_ordered_consumer_sets_aside_only_what_cannot_finish():
