@@ -23,7 +23,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the README's command has its own store")
 
-README = pathlib.Path(ROOT, "README.md").read_text("utf-8")
+README = pathlib.Path(ROOT, "README.md").read_text("utf-8").replace("\\\n", "")
 OBSERVE, REPORT = re.search(r"^idem serve .*--observe.*", README, re.M)[0], re.search(r"^idem report .*", README, re.M)[0]
 
 
