@@ -84,6 +84,11 @@ def test_when_the_master_is_changed_under_load_no_answer_is_lost(guarded, tally,
     load.end(tally)
 
 
+def view_of_master(sentinel):
+    lines = sentinel.cli("SENTINEL", "MASTER", "main").split("\n")
+    return dict(zip(lines[::2], lines[1::2], strict=True))
+
+
 @pytest.mark.sweep
 def test_an_ordered_switch_loses_nothing_while_writes_are_paused(guarded, tally, watched):
     """Nobody waits for replicas, and the old master lives on."""
@@ -91,8 +96,13 @@ def test_an_ordered_switch_loses_nothing_while_writes_are_paused(guarded, tally,
     load = PatientLoad(gateways, clients=4)
     load.go_on()
     master = watched.master()
+    for sentinel in watched.sentinels:
+        sentinel.cli("SENTINEL", "SET", "main", "down-after-milliseconds", "30000")
     master.cli("CLIENT", "PAUSE", "15000", "WRITE")
     wait_until(lambda: caught_up(master) == 2, what="the replicas to have all")
+    # A Sentinel's PING waits behind its paused PUBLISH. The operator takes longer than the former down-after-milliseconds.
+    wait_until(lambda: int(view_of_master(watched.sentinels[0])["last-ping-sent"]) > 2300, what="an unanswered PING")
+    assert [view_of_master(sentinel)["flags"] for sentinel in watched.sentinels] == ["master"] * 3
     watched.sentinels[0].cli("SENTINEL", "FAILOVER", "main")
     wait_until(lambda: watched.master() not in (None, master), 30, "another master")
     load.go_on()
