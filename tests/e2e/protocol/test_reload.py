@@ -81,9 +81,11 @@ def test_a_client_that_left_before_a_reload_is_still_completed(guarded, tally, k
     client.send("/a?gate=g", key)
     wait_until(lambda: tally.count("/a"))
     client.close()
+    old = gateway.workers()
     gateway.reload()
     tally.open("g")
     assert request(gateway, "/a?gate=g", key).replayed and tally.count("/a") == 1
+    wait_until(lambda: not any(map(alive, old)), what="the old workers to exit by themselves")
 
 
 @pytest.mark.memory_only("a store on a disk forgets nothing with another size")
