@@ -108,6 +108,8 @@ def test_an_ordered_switch_loses_nothing_while_writes_are_paused(guarded, tally,
     load.go_on()
     # A Sentinel disconnects all clients of a server that it turns into a replica, so one query may fail.
     wait_until(lambda: master.cli("ROLE", check=False).startswith("slave"), 30, "the old master to follow")
+    for sentinel in watched.sentinels:
+        sentinel.cli("SENTINEL", "SET", "main", "down-after-milliseconds", "2000")
     load.go_on()
     load.end(tally)
 
