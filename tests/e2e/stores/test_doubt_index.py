@@ -32,6 +32,7 @@ class Site:
 
     def __init__(self, stack, guarded, directory, setup):
         self.stack, self.guarded, self.options = stack, guarded, ""
+        self.level = "idempotency_defaults 0.5; idempotency_anonymous share;" if setup == "level-0.5" else ""
         if setup == "encrypted":
             (directory / "key").touch(0o600)
             (directory / "key").write_text(secrets.token_hex(32) + "\nencrypt-labels\n")
@@ -67,7 +68,7 @@ class Site:
 
     def gateway(self, workers=1):
         return self.guarded(f"idempotency_lease {LEASE}s; idempotency_label $uri;", LOCATION, workers=workers,
-                            http=f"idempotency_store keys {self.uri} timeout=10s {self.options};")
+                            http=f"idempotency_store keys {self.uri} timeout=10s {self.options}; {self.level}")
 
     def start(self, gateways, keys=LARGE):
         """A memory store has only one gateway."""
@@ -222,7 +223,7 @@ def test_a_large_index_is_counted_and_emptied_while_one_connection_serves_reques
 
 
 @pytest.mark.sweep
-@pytest.mark.parametrize("setup,keys", [("plain", 10 ** 6), *((setup, LARGE) for setup in ["encrypted", *SETUPS])])
+@pytest.mark.parametrize("setup,keys", [("level-0.5", 10 ** 6), *((setup, LARGE) for setup in ["plain", "encrypted", *SETUPS])])
 def test_every_replica_shows_every_doubt(site_with, tally, setup, keys):
     """pytest -s prints the times."""
     site = site_with(setup)
