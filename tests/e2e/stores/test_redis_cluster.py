@@ -1,6 +1,5 @@
 """A Redis cluster: each key is where its slot is, also while slots move and masters change."""
 import re
-import statistics
 import time
 
 import pytest
@@ -68,7 +67,7 @@ def asked_of(masters):
 def test_a_duplicate_that_waits_is_woken_wherever_the_key_is(guarded, tally, key, cluster):
     """One after the other, so that each has just begun to wait: it would ask by itself only after a second."""
     one, other = (guarded("idempotency_wait 30s;", LOCATION, http=cluster.line(), workers=1) for _ in range(2))
-    masters, asked, late = cluster.masters(), [], []
+    masters, asked, late = cluster.masters(), 0, []
     for n in range(20):
         with Http1(one.port) as first, Http1(other.port) as duplicate:
             first.send(f"/a?gate={n}", f"{key}-{n}")
@@ -80,11 +79,11 @@ def test_a_duplicate_that_waits_is_woken_wherever_the_key_is(guarded, tally, key
             answer, answered = first.read(), time.monotonic()
             assert duplicate.read().same_as(answer)
             late.append(time.monotonic() - answered)
-            asked.append(asked_of(masters) - before)
+            asked += asked_of(masters) - before
     # each master has a third of the keys
     assert tally.count("/a") == 20 and sorted(late)[-3] < 0.4, late
-    # A round takes a completion and a replay. Some also include periodic work, such as counting doubts.
-    assert statistics.median(asked) == 2, asked
+    # a completion and an answer for each: nobody had to ask in vain
+    assert asked <= 2 * 20 + 5
 
 
 def test_a_slot_that_is_on_its_way_is_found_at_both_ends(guarded, tally, key, cluster):
