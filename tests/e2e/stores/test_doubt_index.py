@@ -223,7 +223,8 @@ def test_a_large_index_is_counted_and_emptied_while_one_connection_serves_reques
 
 
 @pytest.mark.sweep
-@pytest.mark.parametrize("setup,keys", [("level-0.5", 10 ** 6), *((setup, LARGE) for setup in ["plain", "encrypted", *SETUPS])])
+@pytest.mark.parametrize("setup,keys", [("plain", 10 ** 6), ("level-0.5", 10 ** 6),
+                                        *((setup, LARGE) for setup in ["encrypted", *SETUPS])])
 def test_every_replica_shows_every_doubt(site_with, tally, setup, keys):
     """pytest -s prints the times."""
     site = site_with(setup)
