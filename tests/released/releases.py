@@ -14,6 +14,7 @@ RELEASES = {
     "0.2.0": "b7b6dd9",
     "0.3.0": "27d1227",
     "0.4.0": "83237294",
+    "0.5.0": "1f3a7436",
 }
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
