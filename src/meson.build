@@ -97,6 +97,7 @@ portable_sources = files(
   'warnings/catalog.c',
   'warnings/changes.c',
   'warnings/keyless.c',
+  'warnings/labels.c',
   'warnings/outcomes.c',
   'warnings/scopes.c',
   'warnings/tenants.c',

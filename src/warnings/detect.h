@@ -104,6 +104,9 @@ bool idem_detect_key(struct idem_detector *detector, bool has_warned);
 /* The part of idem_detect_execution() that is in tenants.c. */
 void idem_detect_tenants(const struct idem_facts *facts, bool is_execution);
 
+/* The part that is in labels.c. */
+void idem_detect_label(const struct idem_facts *facts);
+
 /* ---- outcomes.c ---- */
 
 /* Of an execution, it needs rules, follows_login and all response_fields. */

@@ -86,24 +86,6 @@ examine_last_part(const struct idem_facts *facts)
 		warn(facts, IDEM_WARN_SCOPE_INCOMPLETE);
 }
 
-/* A JWT begins with "eyJ".  Only the path counts, because a key can be the id of a mail. */
-static void
-examine_label(const struct idem_facts *facts)
-{
-	struct idem_bytes rest = facts->label;
-
-	(void)idem_bytes_split(&rest, '/');
-	while (rest.len > 0) {
-		struct idem_bytes segment = idem_bytes_split(&rest, '/'),
-				  start = idem_bytes_take(&segment, 1);
-
-		if (idem_ascii_contains(segment, ".") &&
-		    (idem_ascii_contains(segment, "@") || idem_ascii_contains(segment, "%40") ||
-		     (idem_bytes_is(start, "e") && idem_bytes_is(idem_bytes_take(&segment, 2), "yJ"))))
-			warn(facts, IDEM_WARN_LABEL_SENSITIVE);
-	}
-}
-
 static void
 examine_scope(const struct idem_facts *facts)
 {
@@ -114,7 +96,7 @@ examine_scope(const struct idem_facts *facts)
 		detector->empty_scopes = 0;
 	if (is_sampled) {
 		examine_last_part(facts);
-		examine_label(facts);
+		idem_detect_label(facts);
 	}
 	if (facts->names_nobody) {
 		/* Where the body is part of the id, only its sender can repeat it. */
