@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "admin/pins.h"
 #include "client/crash.h"
 #include "io/message.h"
 #include "io/progress.h"
@@ -271,6 +272,31 @@ client_forget(struct client *client, struct idem_io *io)
 	client->store->ops->release(client->store, io);
 }
 
+static void
+note_renewal(struct idem_pin_renewal *renewal)
+{
+	(void)renewal;
+	step_done = true;
+}
+
+static int
+renew_pins(struct client *client, const struct idem_id *id, const struct idem_cell *seen, uint64_t ttl_ms)
+{
+	struct idem_pin_renewal renewal = {.loop = client->loop,
+	                                   .store = client->store,
+	                                   .timeout_ms = PATIENCE_MS,
+	                                   .done = note_renewal};
+	int rc;
+
+	step_done = false;
+	idem_pin_renewal_start(&renewal, id, seen, ttl_ms);
+	rc = idem_poll_loop_run(client->loop, &step_done, -1);
+	idem_pin_renewal_deinit(&renewal);
+	if (renewal.search_failed && renewal.status == IDEM_OK)
+		say(IDEM_PINS_NOT_SEARCHED);
+	return rc != IDEM_OK ? rc : renewal.status;
+}
+
 int
 client_swap(struct client *client, const struct idem_id *id, const struct idem_cell *seen,
             const struct idem_cell *write, bool *ret_applied)
@@ -279,6 +305,8 @@ client_swap(struct client *client, const struct idem_id *id, const struct idem_c
 	int rc = idem_prepare_write(id, seen, write, &io);
 
 	*ret_applied = false;
+	if (rc == IDEM_OK && write->state == IDEM_STORED)
+		rc = renew_pins(client, id, seen, write->retain_ms);
 	if (rc != IDEM_OK)
 		return rc;
 	rc = client_run(client, &io);

@@ -81,6 +81,23 @@ say_id(const struct idem_id *id, const char *what)
 	say("%s: %s", text, what);
 }
 
+/* A pin that an earlier run has copied may have been renewed or taken over since. */
+static bool
+should_copy_pin(const struct item *item, const struct idem_cell *there)
+{
+	if (there->state == IDEM_ABSENT)
+		return true;
+	if (is_same(&item->cell.tag, &there->tag))
+		return false;
+	if (memcmp(&item->cell.fingerprint, &there->fingerprint, IDEM_FINGERPRINT_LEN) == 0)
+		return idem_cell_left_ms(&item->cell) > idem_cell_left_ms(there);
+	if (!item->transfer->options->replace && !idem_pin_is_of_route(&item->id)) {
+		say_id(&item->id, "skipped: in TO, this pin ties its key to another caller or host");
+		item->transfer->counts->conflicts++;
+	}
+	return item->transfer->options->replace;
+}
+
 /* Of what is there already: is it to be written over, and as what is that counted?  NULL: it stays. */
 static uint64_t *
 judge(const struct item *item, const struct idem_cell *there)
@@ -89,10 +106,7 @@ judge(const struct item *item, const struct idem_cell *there)
 	struct transfer_counts *counts = item->transfer->counts;
 
 	if (idem_id_is_pin(&item->id))
-		return there->state == IDEM_ABSENT ||
-		                       (options->replace && !is_same(&item->cell.tag, &there->tag))
-		               ? &item->transfer->pins
-		               : NULL;
+		return should_copy_pin(item, there) ? &item->transfer->pins : NULL;
 	if (there->state == IDEM_ABSENT)
 		return &counts->copied;
 	if (idem_tag_same_owner(&item->cell.tag, &there->tag)) {

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "client/orphans.h"
 #include "client/selection.h"
 #include "engine/pin.h"
 #include "io/message.h"
@@ -9,14 +10,8 @@
 #include "runner/command.h"
 
 static struct {
-	bool yes;
+	bool yes, orphans;
 } options;
-
-struct pin {
-	struct idem_id id;
-	struct idem_tag tag;
-	struct idem_fingerprint owner;
-};
 
 struct purge {
 	const struct idem_filter *filter;
@@ -27,7 +22,9 @@ struct purge {
 static void
 want_filter(const struct arguments *arguments, struct argp_state *state)
 {
-	if (!arguments->filter_given)
+	if (options.orphans && arguments->filter_given)
+		argp_error(state, "--orphans takes no filter; a purge with filters removes orphans too");
+	if (!options.orphans && !arguments->filter_given)
 		argp_error(state, "no filter given; pass --older 0 to select all keys");
 	if (arguments->filter.label != NULL && arguments->filter.label[0] == '\0')
 		argp_error(state, "an empty --label matches all keys: give a text, or omit the option");
@@ -39,57 +36,29 @@ collect(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	struct purge *purge = data;
 
 	if (idem_id_is_pin(id))
-		return batch_add(&purge->pins, &(struct pin){*id, cell->tag, cell->fingerprint},
-		                 sizeof(struct pin));
-	if (idem_cell_lease_left_ms(cell) > 0 || !filter_takes(purge->filter, id, cell))
+		return orphans_add_candidate(&purge->pins, id, cell);
+	if (options.orphans || idem_cell_lease_left_ms(cell) > 0 || !filter_takes(purge->filter, id, cell))
 		return true;
 	purge->doubts += idem_cell_is_in_doubt(cell);
 	return selection_add(&purge->found, id, cell);
 }
 
 static int
-compare_ids(const void *one, const void *other)
+forget_keys(struct client *client, struct purge *purge)
 {
-	return memcmp(one, other, IDEM_ID_LEN);
-}
-
-/* Lists the ids of the deleted keys, and of their pins for hosts, in order.  False: there are none. */
-static bool
-list_deleted(const struct batch_list *keys, struct batch_list *ids)
-{
-	const struct selected *all = keys->items;
-	struct idem_id pin;
-
-	for (size_t i = 0; i < keys->count; i++)
-		if (all[i].is_deleted &&
-		    !(batch_add(ids, &all[i].id, IDEM_ID_LEN) && idem_pin_name_for_host(&all[i].id, &pin) &&
-		      batch_add(ids, &pin, IDEM_ID_LEN)))
-			break;
-	if (ids->count > 0)
-		qsort(ids->items, ids->count, IDEM_ID_LEN, compare_ids);
-	return ids->count > 0;
-}
-
-/* The pins were seen before their keys were deleted.  A later execution rewrites its pin, which then stays.
- */
-static int
-delete_pins(struct client *client, const struct purge *purge)
-{
-	const struct pin *pins = purge->pins.items;
-	struct batch_list ids = {0}, unused = {0};
-	size_t count = list_deleted(&purge->found, &ids) ? purge->pins.count : 0;
+	size_t count;
 	int code;
 
-	for (size_t i = 0; i < count; i++)
-		if ((bsearch(&pins[i].id, ids.items, ids.count, IDEM_ID_LEN, compare_ids) != NULL ||
-		     bsearch(&pins[i].owner, ids.items, ids.count, IDEM_ID_LEN, compare_ids) != NULL) &&
-		    !selection_add(&unused, &pins[i].id,
-		                   &(struct idem_cell){.tag = pins[i].tag, .state = IDEM_STORED}))
-			break;
-	code = ids.failed || unused.failed ? EXIT_STORE
-	                                   : selection_delete(&unused, client, "cleaned up", &count);
-	free(ids.items);
-	free(unused.items);
+	if (!options.yes && isatty(STDIN_FILENO) == 0)
+		say("%zu keys would be forgotten", purge->found.count);
+	if (!options.yes && purge->doubts > 0)
+		say("%zu keys are in doubt, and their requests may still be running. " RISK_OF_RELEASE,
+		    purge->doubts);
+	if (!agreed(options.yes, "Forget %zu keys? Their next requests will be executed.",
+	            purge->found.count))
+		return EXIT_NO;
+	code = selection_delete(&purge->found, client, "forgotten", &count);
+	(void)printf("%zu keys forgotten\n", count);
 	return code;
 }
 
@@ -104,17 +73,13 @@ purge_all(struct client *client, struct purge *purge)
 		client_complain(client, rc);
 	if (rc != IDEM_OK || purge->found.failed || purge->pins.failed)
 		return EXIT_STORE;
-	if (!options.yes && isatty(STDIN_FILENO) == 0)
-		say("%zu keys would be forgotten", purge->found.count);
-	if (!options.yes && purge->doubts > 0)
-		say("%zu keys are in doubt, and their requests may still be running. " RISK_OF_RELEASE,
-		    purge->doubts);
-	if (!agreed(options.yes, "Forget %zu keys? Their next requests will be executed.",
-	            purge->found.count))
-		return EXIT_NO;
-	code = selection_delete(&purge->found, client, "forgotten", &count);
-	(void)printf("%zu keys forgotten\n", count);
-	return code == EXIT_DONE && purge->pins.count > 0 ? delete_pins(client, purge) : code;
+	code = options.orphans ? EXIT_DONE : forget_keys(client, purge);
+	if (code != EXIT_DONE)
+		return code;
+	code = orphans_remove(&purge->pins, client, &count);
+	if (options.orphans)
+		(void)printf("%zu pins removed\n", count);
+	return code;
 }
 
 static int
@@ -135,11 +100,16 @@ const struct command command_purge = {
 	.summary = "delete keys by state, age or scope",
 	.usage = "[STORE]",
 	.help = "Deletes the matching keys and their recorded responses, so their next requests are "
-		"executed. It skips running keys, and keys that changed after they were counted.\v"
+		"executed. It skips running keys, and keys that changed after they were counted. It also "
+		"removes "
+		"orphans: the pins of level 0.5 whose keys no longer exist.\v"
 		"Exits with 1 if you do not confirm, and 3 if the store cannot be used.\n\n"
 		"Example:\n"
 		"  idem purge lmdb:/var/lib/idem --state done --older 7d",
-	.options = {{"yes", 'y', NULL, "Skip the confirmation", .flag = &options.yes}},
+	.options = {{"yes", 'y', NULL, "Skip the confirmation", .flag = &options.yes},
+                    {"orphans", 0, NULL,
+                     "Remove only orphans, and no key. This is safe, and needs no confirmation",
+                     .flag = &options.orphans}},
 	.groups = {&store_place_argp, &filter_argp},
 	.opens_store = true,
 	.prepare = want_filter,

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "engine/pin.h"
 #include "io/show.h"
 #include "runner/command.h"
 
@@ -10,7 +11,7 @@ static struct {
 } options;
 
 struct stats {
-	uint64_t running, done, in_doubt, oldest_running_ms, oldest_in_doubt_ms;
+	uint64_t running, done, in_doubt, pins, oldest_running_ms, oldest_in_doubt_ms;
 };
 
 static void
@@ -24,8 +25,9 @@ count(void *data, const struct idem_id *id, const struct idem_cell *cell)
 {
 	struct stats *stats = data;
 
-	(void)id;
-	if (cell->state == IDEM_STORED) {
+	if (idem_id_is_pin(id)) {
+		stats->pins += !idem_pin_is_of_route(id);
+	} else if (cell->state == IDEM_STORED) {
 		stats->done++;
 	} else if (idem_cell_lease_left_ms(cell) > 0) {
 		stats->running++;
@@ -53,14 +55,15 @@ static bool
 print(const struct stats *stats, bool json)
 {
 	if (json)
-		return show_json(json_pack("{s:I, s:I, s:I, s:I, s:I}", "done", (json_int_t)stats->done,
-		                           "running", (json_int_t)stats->running, "in_doubt",
-		                           (json_int_t)stats->in_doubt, "oldest_running_ms",
-		                           (json_int_t)stats->oldest_running_ms, "oldest_in_doubt_ms",
-		                           (json_int_t)stats->oldest_in_doubt_ms));
+		return show_json(json_pack(
+			"{s:I, s:I, s:I, s:I, s:I, s:I}", "done", (json_int_t)stats->done, "running",
+			(json_int_t)stats->running, "in_doubt", (json_int_t)stats->in_doubt,
+			"oldest_running_ms", (json_int_t)stats->oldest_running_ms, "oldest_in_doubt_ms",
+			(json_int_t)stats->oldest_in_doubt_ms, "pins", (json_int_t)stats->pins));
 	print_line("done", stats->done, 0);
 	print_line("running", stats->running, stats->oldest_running_ms);
 	print_line("in_doubt", stats->in_doubt, stats->oldest_in_doubt_ms);
+	print_line("pins", stats->pins, 0);
 	return true;
 }
 
@@ -68,8 +71,10 @@ static int
 run(struct context *context)
 {
 	struct stats stats = {0};
-	int rc = client_scan(&context->client, "counted", count, &stats), code;
+	int rc, code;
 
+	context->client.scans_pins = true;
+	rc = client_scan(&context->client, "counted", count, &stats);
 	if (rc != IDEM_OK)
 		return client_complain(&context->client, rc);
 	code = client_tell_unreadable(&context->client) ? EXIT_NO : EXIT_DONE;
@@ -80,7 +85,8 @@ const struct command command_stats = {
 	.name = "stats",
 	.summary = "count keys by state",
 	.usage = "[STORE]",
-	.help = "Counts a store's keys by state: running, done and in doubt.\v"
+	.help = "Counts a store's keys by state: running, done and in doubt. It also counts their pins, the "
+		"small entries by which level 0.5 ties a key to its first caller or host.\v"
 		"It reads the whole store. Exits with 1 if a key cannot be read, and 3 if the store cannot "
 		"be used.\n\n"
 		"Example:\n"

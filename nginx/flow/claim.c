@@ -28,6 +28,10 @@ static ngx_int_t ngx_http_idempotency_note_client(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_set_pin(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
+static ngx_uint_t ngx_http_idempotency_has_credential(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+static ngx_uint_t ngx_http_idempotency_is_constant(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *scope);
 static void ngx_http_idempotency_decided(struct idem_guard *guard, void *host);
 static void ngx_http_idempotency_lost(struct idem_guard *guard, void *host);
 
@@ -286,6 +290,7 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     int                               rc;
+    ngx_uint_t                        has_note;
     struct idem_cell                 *replaced;
     struct idem_clues                 clues;
     struct idem_guard_request         request;
@@ -341,15 +346,20 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
      * gateways share one machine, so the name alone is not worth that.
      */
 
-    if (ctx->label.len || conf->store->keyring
-        || !conf->store->kind->in_directory
-        || clues.request_id.len || clues.trace_id.len || clues.caller.len)
-    {
-        idem_guard_set_gateway(ctx->guard, ngx_http_idempotency_name_gateway());
+    has_note = ctx->label.len || conf->store->keyring
+               || !conf->store->kind->in_directory || clues.request_id.len
+               || clues.trace_id.len || clues.caller.len;
 
-        if (!idem_guard_set_clues(ctx->guard, &clues)) {
-            return IDEM_E_NOMEM;
-        }
+    if (has_note) {
+        idem_guard_set_gateway(ctx->guard, ngx_http_idempotency_name_gateway());
+    }
+
+    if (ctx->outer == NULL && !ctx->refused && ctx->lenient == NULL) {
+        ngx_http_idempotency_set_pin(r, ctx);
+    }
+
+    if (has_note && !idem_guard_set_clues(ctx->guard, &clues)) {
+        return IDEM_E_NOMEM;
     }
 
     idem_guard_set_former(ctx->guard, &former);
@@ -357,10 +367,6 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     idem_guard_set_target(ctx->guard,
                           ngx_http_idempotency_bytes(&r->unparsed_uri),
                           ctx->has_twin ? &ctx->twin : NULL);
-
-    if (ctx->outer == NULL && !ctx->refused && ctx->lenient == NULL) {
-        ngx_http_idempotency_set_pin(r, ctx);
-    }
 
     if (ctx->former_id && ctx->outer == NULL) {
         idem_guard_set_former_id(ctx->guard, ctx->former_id);
@@ -415,9 +421,7 @@ ngx_http_idempotency_set_pin(ngx_http_request_t *r,
         .key = ngx_http_idempotency_bytes(&ctx->key),
         .whole_key = ngx_http_idempotency_bytes(&ctx->whole_key),
         .host = ngx_http_idempotency_bytes(&ctx->host),
-        .is_verified = ctx->trust == IDEM_TRUST_VERIFIED
-                       && (ctx->former_id == NULL
-                           || ctx->former_trust == IDEM_TRUST_VERIFIED),
+        .has_credential = ngx_http_idempotency_has_credential(r, ctx),
         .has_outer = ctx->relayed
     };
 
@@ -433,6 +437,51 @@ ngx_http_idempotency_set_pin(ngx_http_request_t *r,
     {
         idem_guard_set_route_pin(ctx->guard, &ctx->route_pin);
     }
+}
+
+
+/* Tells whether a retry of the same client can have another scope. */
+
+static ngx_uint_t
+ngx_http_idempotency_has_credential(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ctx->conf;
+
+    if (ctx->trust != IDEM_TRUST_VERIFIED
+        && (ctx->fallback || !ngx_http_idempotency_is_constant(r, conf->scope)))
+    {
+        return 1;
+    }
+
+    return ctx->former_id && ctx->former_trust != IDEM_TRUST_VERIFIED
+           && conf->former_scope
+           && !ngx_http_idempotency_is_constant(r, conf->former_scope);
+}
+
+
+/* $host is no constant: a client can retry at an alias. */
+
+static ngx_uint_t
+ngx_http_idempotency_is_constant(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *scope)
+{
+    ngx_uint_t                        *index;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    if (scope->value->lengths == NULL) {
+        return 1;
+    }
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+    index = scope->value->flushes;
+
+    /* a second "$" is another variable, or a capture */
+
+    return index && (ngx_int_t) *index == mcf->server_name
+           && ngx_strchr(ngx_strchr(scope->text.data, '$') + 1, '$') == NULL;
 }
 
 

@@ -99,6 +99,9 @@ NAMES.set("key", "key_header");
 // A comment, a property, a string, or a piece of a template's text.
 const SOURCE_TOKEN = /\/\/.*|\/\*[^]*?\*\/|\.[\w$]+|"[^"]*"|'[^']*'|[`}][^`{}()\n]*?(\$\{|`)/g;
 
+// An arrow function that returns a fixed string, or a list of those.
+const CONSTANT_FUNCTION = /^[\w\s(),]*=>([\s[\],]|"[^"\\]*"|'[^'\\]*'|`[^`$\\]*`)+$/;
+
 const JOB_CACHE_MAX = 256;
 /** @type {Map<string, Resolved>} Each job has options of its own, which are mostly the same. */
 const jobCache = new Map();
@@ -162,6 +165,10 @@ function spell(options) {
     if (type === FLAG) fields.push(value ? "on" : "off");
     else if (type === LIST) fields.push(value.join(" "));
     else fields.push(typeof value === "string" || typeof value === "number" ? String(value) : "");
+  }
+  // A constant is no credential, however long it is.
+  if ([options.scope, options.formerScope ?? options.scope].every((scope) => CONSTANT_FUNCTION.test(String(scope)))) {
+    fields.push("new_credential", "execute");
   }
   return fields;
 }

@@ -9,6 +9,11 @@
 
 #include <idem/store.h>
 
+/* A page takes up to so many round trips. */
+#define IDEM_LISTING_PAGE_TRIPS 4
+/* After reading pages for so long, let the loop serve other requests. */
+#define IDEM_LISTING_SLICE_MS 2
+
 /* The caller zeroes it, sets the callbacks, and must not move it while a page is pending. */
 struct idem_listing {
 	/* Its cursor, status, end and unreadable() are the caller's.  The other callbacks are private. */

@@ -7,12 +7,8 @@
 #include "../base/container.h"
 #include "resolve.h"
 
-/* A listing answers after SEARCH_MS with what it has.  After each SLICE_MS, the loop serves other requests.
- */
+/* A listing answers after this time with what it has. */
 #define SEARCH_MS 2000
-#define SLICE_MS 2
-/* A page takes up to so many round trips. */
-#define PAGE_TRIPS 4
 
 static void
 set_timer(struct idem_admin_task *task, uint64_t after_ms)
@@ -51,11 +47,11 @@ read_pages(struct idem_admin_task *task)
 	do {
 		if (idem_listing_next(&task->search.listing, task->store) == IDEM_PENDING) {
 			task->pending = IDEM_TASK_LISTING;
-			set_timer(task, PAGE_TRIPS * task->timeout_ms);
+			set_timer(task, IDEM_LISTING_PAGE_TRIPS * task->timeout_ms);
 			return;
 		}
 		take_page(&task->search.listing);
-	} while (task->answer.status == 0 && idem_unix_ms() - start_ms < SLICE_MS);
+	} while (task->answer.status == 0 && idem_unix_ms() - start_ms < IDEM_LISTING_SLICE_MS);
 }
 
 /* ---- one key ---- */
@@ -120,6 +116,28 @@ may_write(struct idem_admin_task *task, const struct idem_cell *seen)
 	                                   "text. Add key_file to its store.");
 }
 
+static void
+follow_renewal(struct idem_pin_renewal *renewal)
+{
+	struct idem_admin_task *task = CONTAINER_OF(renewal, struct idem_admin_task, renewal);
+
+	if (renewal->status != IDEM_OK)
+		idem_admin_fail(&task->answer, renewal->status);
+	task->is_renewing = false;
+	set_timer(task, 0);
+}
+
+static void
+renew_pins(struct idem_admin_task *task, const struct idem_cell *seen, uint64_t ttl_ms)
+{
+	task->renewal = (struct idem_pin_renewal){.loop = task->loop,
+	                                          .store = task->store,
+	                                          .timeout_ms = task->timeout_ms,
+	                                          .done = follow_renewal};
+	task->is_renewing = true;
+	idem_pin_renewal_start(&task->renewal, &task->request.id, seen, ttl_ms);
+}
+
 /* A record is kept for the ttl of the key's location. */
 static void
 plan_write(struct idem_admin_task *task, const struct idem_cell *seen, struct idem_io *next)
@@ -142,6 +160,8 @@ plan_write(struct idem_admin_task *task, const struct idem_cell *seen, struct id
 		IDEM_ADMIN_INVALID(&task->answer, "A header's name may have at most 255 bytes.");
 	else if (rc != IDEM_OK)
 		idem_admin_fail(&task->answer, rc);
+	else if (write.state == IDEM_STORED)
+		renew_pins(task, seen, write.retain_ms);
 	task->former_state = idem_cell_state(seen);
 	task->former_doubt = idem_cell_doubt(seen);
 }
@@ -177,6 +197,18 @@ lose_write(struct idem_admin_task *task)
 	                  "the same If-Match, then read the key.");
 }
 
+static json_t *
+describe_record(const struct idem_admin_task *task, const struct idem_io *io)
+{
+	json_t *key = idem_cell_api_json(&io->id, &io->write);
+
+	if (!task->renewal.search_failed ||
+	    json_object_set_new(key, "warning", json_string(IDEM_PINS_NOT_SEARCHED)) == 0)
+		return key;
+	json_decref(key);
+	return NULL;
+}
+
 static void
 take_write(struct idem_admin_task *task, const struct idem_io *io)
 {
@@ -191,7 +223,7 @@ take_write(struct idem_admin_task *task, const struct idem_io *io)
 		if (io->write.state == IDEM_ABSENT)
 			answer_with(task, 204, NULL);
 		else
-			answer_with(task, 200, idem_cell_api_json(&io->id, &io->write));
+			answer_with(task, 200, describe_record(task, io));
 	}
 }
 
@@ -208,7 +240,8 @@ take_step(struct idem_admin_task *task)
 	task->pending = IDEM_TASK_IDLE;
 	task->store->ops->release(task->store, io);
 	*io = next;
-	set_timer(task, 0);
+	if (!task->is_renewing)
+		set_timer(task, 0);
 }
 
 static void
@@ -287,6 +320,7 @@ idem_admin_task_deinit(struct idem_admin_task *task)
 	cancel(task);
 	if (task->timer.armed)
 		task->loop->ops->timer_stop(task->loop, &task->timer);
+	idem_pin_renewal_deinit(&task->renewal);
 	idem_search_deinit(&task->search);
 	idem_admin_request_deinit(&task->request);
 	json_decref(task->answer.body);

@@ -3,6 +3,7 @@
 #define IDEM_ADMIN_TASK_H
 
 #include "describe.h"
+#include "pins.h"
 #include "search.h"
 
 /* The host zeroes it, sets the first members, and must not move it. */
@@ -29,6 +30,8 @@ struct idem_admin_task {
 	enum { IDEM_TASK_IDLE, IDEM_TASK_LISTING, IDEM_TASK_READING, IDEM_TASK_WRITING } pending;
 	struct idem_timer timer;
 	struct idem_search search;
+	struct idem_pin_renewal renewal;
+	bool is_renewing; /* the write waits for that */
 	struct idem_io io;
 	void *record;
 	uint64_t started_ms;

@@ -6,6 +6,7 @@
  *   1       1  where the client's key begins in the label
  *   2       1  the key's length, or 0
  *   3          request id, trace id and caller, each after its length (1)
+ *              the name of the caller's pin likewise, if there is one; 0.5.0 ignores it
  *
  * Later versions may append to it.
  */
@@ -44,6 +45,8 @@ idem_clues_encode(struct idem_bytes label, const struct idem_clues *clues, uint8
 	p = put_text(p, clues->request_id, IDEM_REQUEST_ID_MAX);
 	p = put_text(p, clues->trace_id, IDEM_TRACE_ID_MAX);
 	p = put_text(p, clues->caller, IDEM_CALLER_MAX);
+	if (clues->pin.len > 0)
+		p = put_text(p, clues->pin, IDEM_PIN_NAME_LEN);
 	return key != NULL || p - buf > FIXED_LEN + TEXT_COUNT ? (size_t)(p - buf) : 0;
 }
 
@@ -71,5 +74,6 @@ idem_clues_decode(struct idem_bytes label, struct idem_bytes encoded)
 	clues.request_id = take_text(&encoded);
 	clues.trace_id = take_text(&encoded);
 	clues.caller = take_text(&encoded);
+	clues.pin = take_text(&encoded);
 	return clues;
 }

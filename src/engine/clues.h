@@ -7,17 +7,18 @@
 #ifndef IDEM_ENGINE_CLUES_H
 #define IDEM_ENGINE_CLUES_H
 
-#include <idem/guard.h>
+#include "pin.h"
 
 #define IDEM_REQUEST_ID_MAX 128
 #define IDEM_TRACE_ID_MAX 32
 #define IDEM_CALLER_MAX 255
-#define IDEM_CLUES_MAX (6 + IDEM_REQUEST_ID_MAX + IDEM_TRACE_ID_MAX + IDEM_CALLER_MAX)
+#define IDEM_CLUES_MAX (7 + IDEM_PIN_NAME_LEN + IDEM_REQUEST_ID_MAX + IDEM_TRACE_ID_MAX + IDEM_CALLER_MAX)
 
 /* Unknown parts are empty.  Each may hold any bytes. */
 struct idem_clues {
 	struct idem_bytes key; /* the client's; it is known only if the label contains it */
 	struct idem_bytes request_id, trace_id, caller;
+	struct idem_bytes pin; /* the name of its caller's pin, which the guard adds */
 };
 
 /*

@@ -71,8 +71,10 @@ phase_after_failure(const struct idem_guard *guard)
 static bool
 may_have_won(const struct idem_guard *guard)
 {
-	if (guard->pin_stage != IDEM_PIN_IDLE)
-		return guard->pin_verdict == IDEM_EXECUTE;
+	if (guard->pin.upkeep == IDEM_PIN_RENEWING)
+		return false;
+	if (guard->pin.stage != IDEM_PIN_IDLE)
+		return guard->pin.verdict == IDEM_EXECUTE;
 	return guard->op.status == IDEM_E_INDOUBT && guard->op.verb != IDEM_RESOLVE_DONE &&
 	       guard->former_id.stage == IDEM_FORMER_SWAP;
 }
@@ -161,7 +163,7 @@ idem_guard_claim_by(struct idem_guard *guard, enum idem_verb verb)
 {
 	guard->phase = IDEM_GUARD_CLAIMING;
 	guard->op.verb = verb;
-	guard->pin_stage = IDEM_PIN_IDLE;
+	guard->pin.stage = IDEM_PIN_IDLE;
 	if (idem_guard_op_start(guard, claim_ended) == IDEM_PENDING)
 		return IDEM_PENDING;
 	return claim_decided(guard);

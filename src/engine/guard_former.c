@@ -58,6 +58,7 @@ idem_guard_match_former(struct idem_guard *guard)
 		prepare_read(io);
 		return true;
 	}
+	guard->met_twin = guard->has_twin && equal(&io->seen.fingerprint, &guard->twin);
 	io->seen.fingerprint = guard->op.fingerprint;
 	return false;
 }

@@ -32,16 +32,9 @@ tags_equal(const struct idem_tag *a, const struct idem_tag *b)
 static bool
 prepare(struct idem_guard *guard, enum idem_former_stage stage, const struct idem_id *id)
 {
-	struct idem_former_id *former = &guard->former_id;
-	struct idem_io *io = &guard->io;
-
-	former->stage = stage;
-	io->id = *id;
-	io->expect = former->expect;
-	io->write = former->write;
-	io->want_payload = stage != IDEM_FORMER_LOOK;
-	io->status = IDEM_PENDING;
-	io->applied = false;
+	guard->former_id.stage = stage;
+	idem_guard_restore_swap(guard, id);
+	guard->io.want_payload = stage != IDEM_FORMER_LOOK;
 	return true;
 }
 
@@ -97,8 +90,7 @@ idem_guard_former_id_begin(struct idem_guard *guard)
 
 	if (!former->set || guard->phase != IDEM_GUARD_CLAIMING)
 		return;
-	former->expect = guard->io.expect;
-	former->write = guard->io.write;
+	idem_guard_put_off_swap(guard);
 	(void)prepare_read(guard, IDEM_FORMER_LOOK, &former->id);
 }
 
@@ -126,7 +118,7 @@ after_own_read(struct idem_guard *guard)
 	/* The own cell is a later step than the former record, even if it is in doubt. */
 	if (guard->replaced != NULL && own->state != IDEM_ABSENT)
 		decides = own;
-	if (!tags_equal(&decides->tag, &former->expect))
+	if (!tags_equal(&decides->tag, &guard->put_off.expect))
 		return decides != own && prepare_read(guard, IDEM_FORMER_READ, &former->id);
 	former->own_tag = own->tag;
 	if (former->cell.state == IDEM_LOCKED && former->cell.age_ms >= former->cell.lease_ms)

@@ -40,8 +40,6 @@ struct idem_former_id {
 	struct idem_id id;
 	struct idem_tag own_tag; /* of the request's own cell, as it was read */
 	struct idem_cell cell;   /* as the look has found it, without its payload */
-	struct idem_tag expect;  /* these two: the swap that was asked for */
-	struct idem_cell write;
 };
 
 /* The cell that a claim replaces: see guard_replace.h. */
@@ -58,16 +56,28 @@ enum idem_pin_stage {
 	IDEM_PIN_READING,
 	IDEM_PIN_WRITING,
 	IDEM_PIN_READING_RIVAL,
-	IDEM_PIN_READING_LOCK,
+	IDEM_PIN_READING_OWN,
+	IDEM_PIN_YIELDING,
+
+	/* After these, the guard releases the lock that it has won. */
+	IDEM_PIN_DEFERRED,
 	IDEM_PIN_REFUSED,
 	IDEM_PIN_FAILED,
 };
 
 struct idem_pin {
+	enum idem_pin_kind kind;
+	enum idem_pin_stage stage;
+	enum { IDEM_PIN_NO_UPKEEP, IDEM_PIN_RENEWING, IDEM_PIN_REMOVING } upkeep;
+	enum idem_verdict verdict; /* of the key's own cell, which stands if the pin admits the request */
+	struct idem_bytes text;
 	struct idem_id id;
 	struct idem_fingerprint owner; /* the id of the request's cell, or a hash of its host */
 	struct idem_tag seen_tag;
-	uint8_t record[IDEM_LABEL_PAYLOAD_MAX];
+	struct idem_tag written; /* the tag that this guard may have given the pin, or zero */
+	uint64_t until_ms; /* by the loop's clock, the pin lives at least so long; 0: there is none yet */
+	bool awaits_rival;
+	struct idem_id rival; /* the cell of another caller that the pin has named */
 };
 
 struct idem_guard {
@@ -85,18 +95,14 @@ struct idem_guard {
 	enum idem_origin origin;
 
 	/* See pin.h. */
-	enum idem_pin_kind pin_kind;
-	enum idem_pin_stage pin_stage;
-	enum idem_verdict pin_verdict; /* of the key's own cell, which stands if the pin admits the request */
-	struct idem_bytes pin_text;
+	struct idem_pin pin;
 	struct idem_route_pin *route_pin; /* or NULL */
-	struct idem_pin *pin;             /* NULL until it is needed */
 
 	/* See guard_redirect.h. */
 	struct idem_bytes target;
 	uint64_t location; /* a hash, if the execution redirects */
 	struct idem_fingerprint twin;
-	bool has_twin, redirects;
+	bool has_twin, met_twin, redirects;
 	bool seeks_redirect; /* no record so far redirects to the target, so op.id may only be read */
 	uint8_t hops;
 
@@ -130,6 +136,10 @@ struct idem_guard {
 	/* One operation at a time, for one request; op_ended() hears of its end. */
 	struct idem_op op;
 	struct idem_io io;
+	struct {
+		struct idem_tag expect;
+		struct idem_cell write;
+	} put_off;            /* the swap that idem_step() has asked for, while other ios go first */
 	bool io_pending;      /* the store has it */
 	bool io_finished;     /* it is to be released */
 	bool io_in_doubt;     /* it may have been applied; the store has not said */
@@ -165,6 +175,21 @@ void idem_guard_timer_start(struct idem_guard *guard, uint64_t after_ms,
                             void (*timer_fired)(struct idem_guard *guard));
 void idem_guard_timer_stop(struct idem_guard *guard);
 
+/* guard_io.c */
+
+/* Copies op.found.payload, so that it survives the next io.  False: out of memory. */
+bool idem_guard_keep_found(struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/* Makes guard->io a read without the payload. */
+void idem_guard_prepare_read(struct idem_guard *guard, const struct idem_id *id);
+
+/* These save the swap in guard->io, and put it back there for the cell with this id. */
+void idem_guard_put_off_swap(struct idem_guard *guard);
+void idem_guard_restore_swap(struct idem_guard *guard, const struct idem_id *id);
+
+/* Gives the op's next io the store's whole timeout. */
+void idem_guard_restart_timeout(struct idem_guard *guard);
+
 /* guard_former.c: fingerprints of version 0.1 */
 
 /*
@@ -196,6 +221,13 @@ void idem_guard_trust_filter(struct idem_guard *guard);
 /* A claim or a resolution has its verdict. */
 bool idem_guard_pin_begin(struct idem_guard *guard) IDEM_MUST_CHECK;
 bool idem_guard_pin_step(struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/* guard_pin_upkeep.c: each bool is true if guard->io is now the next io */
+
+uint64_t idem_guard_pin_retention(const struct idem_guard *guard);
+bool idem_guard_pin_begin_renewal(struct idem_guard *guard) IDEM_MUST_CHECK; /* guard->io is a new swap */
+bool idem_guard_pin_begin_removal(struct idem_guard *guard) IDEM_MUST_CHECK; /* a release has its verdict */
+bool idem_guard_pin_step_upkeep(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 /* guard_redirect.c */
 

@@ -17,6 +17,15 @@ idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE])
 	(void)snprintf(ret_name, IDEM_GATEWAY_SIZE, "%s/%d", host, (int)getpid());
 }
 
+/* An operator who resolves the key cannot compute the id of its caller's pin. */
+static size_t
+encode_clues(const struct idem_guard *guard, struct idem_bytes label, struct idem_clues clues, uint8_t *buf)
+{
+	if (guard->pin.kind == IDEM_PIN_CALLER || guard->pin.kind == IDEM_PIN_INNER_CALLER)
+		clues.pin = (struct idem_bytes){guard->pin.id.b + IDEM_PIN_NAME_AT, IDEM_PIN_NAME_LEN};
+	return idem_clues_encode(label, &clues, buf);
+}
+
 /* No store operation may be pending: it would point to the payload.  Without memory there is no note. */
 static void
 write_note(struct idem_guard *guard, const struct idem_doubt *note)
@@ -34,7 +43,7 @@ write_note(struct idem_guard *guard, const struct idem_doubt *note)
 	if (strcmp(note->cause, IDEM_CAUSE_EARLIER_ATTEMPT) == 0)
 		clues.request_id.len = clues.trace_id.len = 0;
 	len = idem_doubt_encode(label, note, payload);
-	len += idem_clues_encode(label, &clues, payload + len);
+	len += encode_clues(guard, label, clues, payload + len);
 	guard->op.label = (struct idem_bytes){memcpy(guard->label, payload, len), len};
 }
 
@@ -79,7 +88,7 @@ idem_guard_set_clues(struct idem_guard *guard, const struct idem_clues *clues)
 
 	if (payload->len == 0 || (guard->label != NULL && idem_label_decode(*payload, &label) != IDEM_OK))
 		return false;
-	len = idem_clues_encode(label, clues, encoded);
+	len = encode_clues(guard, label, *clues, encoded);
 	if (len == 0)
 		return true;
 	if (guard->label == NULL) {

@@ -151,7 +151,8 @@ adapt_swap(struct idem_guard *guard)
 	if ((guard->requires_known || guard->seeks_redirect) && guard->phase == IDEM_GUARD_CLAIMING &&
 	    idem_tag_is_zero(&io->expect))
 		io->write = (struct idem_cell){.state = IDEM_ABSENT, .fingerprint = io->write.fingerprint};
-	idem_guard_former_id_begin(guard);
+	if (!idem_guard_pin_begin_renewal(guard))
+		idem_guard_former_id_begin(guard);
 }
 
 /* Each of these three returns true if guard->io is the next one to perform. */
@@ -170,12 +171,14 @@ follow_redirect(struct idem_guard *guard)
 static bool
 follow_verdict(struct idem_guard *guard)
 {
+	if (guard->op.verb == IDEM_RELEASE)
+		return idem_guard_pin_begin_removal(guard);
 	if (guard->phase != IDEM_GUARD_CLAIMING || guard->op.status != IDEM_OK || guard->detached)
 		return false;
 	if ((guard->op.verdict == IDEM_MISMATCH || guard->op.verdict == IDEM_REPLAY) &&
 	    follow_redirect(guard))
 		return true;
-	return (guard->pin_kind != IDEM_PIN_NONE || guard->route_pin != NULL) && idem_guard_pin_begin(guard);
+	return (guard->pin.kind != IDEM_PIN_NONE || guard->route_pin != NULL) && idem_guard_pin_begin(guard);
 }
 
 static bool
@@ -184,7 +187,9 @@ step(struct idem_guard *guard)
 	struct idem_io *io = &guard->io;
 	bool another = false;
 
-	if (guard->phase == IDEM_GUARD_CLAIMING && guard->pin_stage != IDEM_PIN_IDLE)
+	if (guard->pin.upkeep != IDEM_PIN_NO_UPKEEP)
+		return idem_guard_pin_step_upkeep(guard);
+	if (guard->phase == IDEM_GUARD_CLAIMING && guard->pin.stage != IDEM_PIN_IDLE)
 		return idem_guard_pin_step(guard);
 	if (guard->phase == IDEM_GUARD_CLAIMING && io->status == IDEM_OK) {
 		idem_guard_trust_filter(guard);
@@ -296,6 +301,7 @@ idem_guard_op_repeat(struct idem_guard *guard, void (*op_ended)(struct idem_guar
 	idem_guard_op_release(guard);
 	idem_guard_timer_stop(guard);
 	guard->op_ended = op_ended;
+	guard->pin.upkeep = IDEM_PIN_NO_UPKEEP;
 	guard->op_since_ms = idem_guard_now(guard);
 	idem_guard_meter_op_begins(guard);
 	guard->op_until_ms = guard->op_since_ms + guard->env->store_timeout_ms;

@@ -6,31 +6,29 @@
  *   own lock won -> write the pin -- applied -----------------------------> EXECUTE
  *                       ^   | it names another cell
  *                       |   v
- *                       +- read that cell -- it has this request ---------> release the own lock; MISMATCH
- *            (it is gone, or refused)
+ *                       +- read that cell -- it may have been executed ---> release the own lock; MISMATCH
+ *            (it is gone,       |
+ *             or refused)       +----------- its first attempt runs ------> release the own lock; IN_PROGRESS
  *
  * A pin is rewritten even if it names the own cell already.  Otherwise a rival that had seen that cell absent
- * could still take the pin.  No guard removes a pin, and one that names an absent cell means nothing.  So a
- * crash or a late write at any step can leave a doubt, but never lets two scopes execute.
+ * could still take or remove the pin.  A pin that names an absent cell means nothing.  So a crash or a late
+ * write at any step can leave a doubt, but never lets two scopes execute.
  *
  * A host's pin is found by the key's id.  A first attempt writes it, and every other use of the key reads it.
  *
  * Now and then, a request that has won its lock first replaces the pin of its route.
  */
-#include <stdlib.h>
-
-#include "../base/sha256.h"
 #include "guard_internal.h"
-#include "guard_replace.h"
-
-_Static_assert(sizeof IDEM_PIN_PREFIX - 1 == IDEM_ID_LEN / 2, "the prefix is half an id");
-_Static_assert(IDEM_FINGERPRINT_LEN == IDEM_ID_LEN, "a fingerprint can hold an id");
 
 void
 idem_guard_set_pin(struct idem_guard *guard, enum idem_pin_kind kind, struct idem_bytes text)
 {
-	guard->pin_kind = kind;
-	guard->pin_text = text;
+	guard->pin.kind = kind;
+	guard->pin.text = text;
+	/* The lock's note names a caller's pin.  If this fails, so does name_pin(). */
+	if ((kind == IDEM_PIN_CALLER || kind == IDEM_PIN_INNER_CALLER) &&
+	    !idem_pin_name_for_caller(kind, text, &guard->op.fingerprint, &guard->pin.id))
+		guard->pin.id = (struct idem_id){0};
 }
 
 void
@@ -42,7 +40,7 @@ idem_guard_set_route_pin(struct idem_guard *guard, struct idem_route_pin *pin)
 enum idem_pin_kind
 idem_guard_refusing_pin(const struct idem_guard *guard)
 {
-	return guard->pin_stage == IDEM_PIN_REFUSED ? guard->pin_kind : IDEM_PIN_NONE;
+	return guard->pin.stage == IDEM_PIN_REFUSED ? guard->pin.kind : IDEM_PIN_NONE;
 }
 
 /* The steps return true if guard->io is the next io, and false if the op has ended. */
@@ -50,7 +48,7 @@ idem_guard_refusing_pin(const struct idem_guard *guard)
 static bool
 end(struct idem_guard *guard, enum idem_pin_stage stage, int status, enum idem_verdict verdict)
 {
-	guard->pin_stage = stage;
+	guard->pin.stage = stage;
 	guard->op.status = status;
 	guard->op.verdict = verdict;
 	return false;
@@ -70,90 +68,73 @@ fail(struct idem_guard *guard, int status)
 }
 
 static bool
-start_io(struct idem_guard *guard, enum idem_pin_stage stage, const struct idem_id *id)
+read_cell(struct idem_guard *guard, enum idem_pin_stage stage, const struct idem_id *id)
 {
-	guard->pin_stage = stage;
-	guard->io.id = *id;
-	guard->io.want_payload = false;
-	guard->io.status = IDEM_PENDING;
-	guard->io.applied = false;
+	guard->pin.stage = stage;
+	idem_guard_prepare_read(guard, id);
 	return true;
 }
 
-/* No cell has the expected tag, so the swap only reads. */
+/*
+ * Tells whether another request may have taken the key during these steps, and changed its pin.  Nothing
+ * renews the lease meanwhile, and a refusal can be replaced at any time.
+ */
 static bool
-read_cell(struct idem_guard *guard, enum idem_pin_stage stage, const struct idem_id *id)
+may_have_lost_key(const struct idem_guard *guard)
 {
-	memset(&guard->io.expect, 0xff, sizeof guard->io.expect);
-	guard->io.write = (struct idem_cell){.state = IDEM_ABSENT};
-	return start_io(guard, stage, id);
+	if (guard->pin.verdict != IDEM_EXECUTE)
+		return idem_cell_is_correctable(&guard->op.found);
+	return guard->env->loop->ops->now_ms(guard->env->loop) - guard->op_since_ms >=
+	       guard->op.policy.lease_ms;
 }
 
-/* Nothing renews the lease during these steps.  If it has ended, another request may have taken the key. */
 static bool
 admit(struct idem_guard *guard)
 {
-	if (guard->pin_verdict == IDEM_EXECUTE && guard->pin_stage != IDEM_PIN_READING_LOCK &&
-	    guard->env->loop->ops->now_ms(guard->env->loop) - guard->op_since_ms >= guard->op.policy.lease_ms)
-		return read_cell(guard, IDEM_PIN_READING_LOCK, &guard->op.id);
-	return end(guard, IDEM_PIN_IDLE, IDEM_OK, guard->pin_verdict);
+	if (guard->pin.stage != IDEM_PIN_READING_OWN && may_have_lost_key(guard))
+		return read_cell(guard, IDEM_PIN_READING_OWN, idem_guard_found_id(guard));
+	return end(guard, IDEM_PIN_IDLE, IDEM_OK, guard->pin.verdict);
 }
 
 static bool
-follow_lock_read(struct idem_guard *guard)
+follow_own_read(struct idem_guard *guard)
 {
 	const struct idem_cell *cell = &guard->io.seen;
+	const struct idem_tag *own =
+		guard->pin.verdict == IDEM_EXECUTE ? &guard->op.won : &guard->op.found.tag;
 
-	if (cell->state == IDEM_LOCKED && idem_tag_same_owner(&cell->tag, &guard->op.won))
+	if (cell->state != IDEM_ABSENT && memcmp(&cell->tag, own, IDEM_TAG_LEN) == 0)
 		return admit(guard);
 	guard->key_used = true;
 	return fail(guard, IDEM_E_UNAVAILABLE);
 }
 
-/*
- * A record's ttl begins when its execution ends, so a pin lives a little longer.  A host's pin prevents a
- * leak, so it also outlives a record that has replaced a doubt at its last moment.
- */
-static uint64_t
-find_retention(const struct idem_guard *guard)
+static bool
+write_cell(struct idem_guard *guard, enum idem_pin_stage stage, struct idem_id id)
 {
-	const struct idem_policy *policy = &guard->op.policy;
-	uint64_t ttl_ms = policy->ttl_ms < UINT64_MAX / 4 ? policy->ttl_ms : UINT64_MAX / 4;
-
-	return policy->lease_ms + ttl_ms + ttl_ms / 16 + (guard->pin_kind == IDEM_PIN_HOST ? ttl_ms : 0);
+	(void)read_cell(guard, stage, &id);
+	guard->io.expect = guard->pin.seen_tag;
+	guard->io.write =
+		idem_pin_make_cell(&guard->op.won, &guard->pin.owner, idem_guard_pin_retention(guard));
+	return true;
 }
 
+/* left_ms is what the pin has left.  A request that has stalled must not undo an operator's renewal. */
 static bool
-write_cell(struct idem_guard *guard, enum idem_pin_stage stage)
+write_pin(struct idem_guard *guard, uint64_t left_ms)
 {
-	static const struct idem_response record = {.status = 204, .body_kept = true, .label = {"pin", 3}};
-	struct idem_pin *pin = guard->pin;
-	struct idem_cell *cell = &guard->io.write;
-
-	idem_response_encode_head(&record, pin->record);
-	*cell = (struct idem_cell){.state = IDEM_STORED,
-	                           .attempt = 1,
-	                           .retain_ms = find_retention(guard),
-	                           .fingerprint = pin->owner,
-	                           .payload = {pin->record, idem_response_head_len(&record)}};
-	/* The random part of the lock's tag, and the mark of a record that may be replaced. */
-	memcpy(cell->tag.b, guard->op.won.b + IDEM_TAG_TRUST_LEN, IDEM_MARK_AT);
-	memcpy(cell->tag.b + IDEM_MARK_AT, IDEM_INTERIM_MARK, sizeof IDEM_INTERIM_MARK);
-	guard->io.expect = pin->seen_tag;
-	return start_io(guard, stage, &pin->id);
-}
-
-static bool
-write_pin(struct idem_guard *guard)
-{
-	return write_cell(guard, IDEM_PIN_WRITING);
+	(void)write_cell(guard, IDEM_PIN_WRITING, guard->pin.id);
+	if (guard->io.write.retain_ms < left_ms)
+		guard->io.write.retain_ms = left_ms;
+	guard->pin.written = guard->io.write.tag;
+	return true;
 }
 
 static bool
 is_free_or_ours(const struct idem_guard *guard, const struct idem_cell *pin)
 {
 	return pin->state == IDEM_ABSENT ||
-	       memcmp(&pin->fingerprint, &guard->pin->owner, IDEM_FINGERPRINT_LEN) == 0 ||
+	       memcmp(&pin->fingerprint, &guard->pin.owner, IDEM_FINGERPRINT_LEN) == 0 ||
 	       (guard->former_id.set && memcmp(&pin->fingerprint, &guard->former_id.id, IDEM_ID_LEN) == 0);
 }
 
@@ -161,25 +142,28 @@ static bool
 follow_write(struct idem_guard *guard)
 {
 	const struct idem_io *io = &guard->io;
-	struct idem_id rival;
+	struct idem_pin *pin = &guard->pin;
 
-	if (io->applied)
+	pin->seen_tag = !io->applied && io->seen.state != IDEM_ABSENT ? io->seen.tag : (struct idem_tag){0};
+	/* In the second case, this write was applied before, and that answer was lost. */
+	if (io->applied || idem_pin_has_same_writer(&pin->seen_tag, &pin->written)) {
+		pin->until_ms = guard->op_since_ms + io->write.retain_ms;
 		return admit(guard);
-	guard->pin->seen_tag = io->seen.state != IDEM_ABSENT ? io->seen.tag : (struct idem_tag){0};
-	/* This write was applied before, and that answer was lost. */
-	if (memcmp(&guard->pin->seen_tag, &io->write.tag, IDEM_TAG_LEN) == 0)
-		return admit(guard);
+	}
+	pin->written = (struct idem_tag){0};
 	if (is_free_or_ours(guard, &io->seen))
-		return write_pin(guard);
-	if (guard->pin_kind == IDEM_PIN_HOST)
-		return guard->op.attempt == 1 ? write_pin(guard) : refuse(guard);
+		return write_pin(guard, io->seen.state != IDEM_ABSENT ? idem_cell_left_ms(&io->seen) : 0);
+	if (pin->verdict != IDEM_EXECUTE)
+		return admit(guard);
+	if (pin->kind == IDEM_PIN_HOST)
+		return guard->op.attempt == 1 ? write_pin(guard, 0) : refuse(guard);
 	/* The redirect that has led here can have the same fingerprint.  Its pin holds for the whole scope.
 	 */
 	if (guard->hops > 0 && memcmp(io->seen.fingerprint.b, guard->op.id.b, IDEM_ID_LEN / 2) == 0)
 		return admit(guard);
 	guard->key_used = true;
-	memcpy(rival.b, io->seen.fingerprint.b, IDEM_ID_LEN);
-	return read_cell(guard, IDEM_PIN_READING_RIVAL, &rival);
+	memcpy(pin->rival.b, io->seen.fingerprint.b, IDEM_ID_LEN);
+	return read_cell(guard, IDEM_PIN_READING_RIVAL, &pin->rival);
 }
 
 static bool
@@ -189,84 +173,61 @@ may_have_executed(const struct idem_guard *guard, const struct idem_cell *cell)
 	       idem_guard_is_this_request(guard, cell);
 }
 
-/* ---- beginning ---- */
-
-/* Stored cells depend on how these hashes are made. */
+/* The rival's attempt can still end without an effect.  This request holds no lock while it waits for that.
+ */
 static bool
-hash(uint8_t purpose, const uint8_t fixed[IDEM_SHA256_LEN], struct idem_bytes text,
-     uint8_t digest[IDEM_SHA256_LEN])
+yield(struct idem_guard *guard, const struct idem_cell *lock)
 {
-	struct idem_sha256 sha;
-
-	return idem_sha256_init(&sha) == IDEM_OK && idem_sha256_add(&sha, &purpose, 1) == IDEM_OK &&
-	       idem_sha256_add(&sha, fixed, IDEM_SHA256_LEN) == IDEM_OK &&
-	       idem_sha256_add(&sha, text.data, text.len) == IDEM_OK &&
-	       idem_sha256_end(&sha, digest) == IDEM_OK;
-}
-
-bool
-idem_pin_name_for_host(const struct idem_id *key, struct idem_id *ret_pin)
-{
-	if (!hash('H', key->b, (struct idem_bytes){"", 0}, ret_pin->b))
-		return false;
-	memcpy(ret_pin->b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2);
+	guard->op.wait_ms = lock->lease_ms - lock->age_ms;
+	guard->op.found = (struct idem_cell){.state = IDEM_LOCKED, .attempt = guard->op.attempt};
+	/* Only a full release restores what the own lock has replaced, so this client must come back. */
+	if (guard->op.attempt > 1 || guard->replaced != NULL)
+		return end(guard, IDEM_PIN_DEFERRED, IDEM_OK, IDEM_IN_PROGRESS);
+	guard->pin.awaits_rival = true;
+	idem_guard_restart_timeout(guard);
+	(void)read_cell(guard, IDEM_PIN_YIELDING, &guard->op.id);
+	guard->io.expect = guard->op.won;
 	return true;
 }
+
+static bool
+follow_rival_read(struct idem_guard *guard)
+{
+	const struct idem_cell *rival = &guard->io.seen;
+
+	if (!may_have_executed(guard, rival))
+		return write_pin(guard, 0);
+	if (rival->state == IDEM_LOCKED && rival->attempt == 1 && !idem_cell_is_in_doubt(rival))
+		return yield(guard, rival);
+	return refuse(guard);
+}
+
+/* ---- beginning ---- */
 
 static bool
 name_pin(struct idem_guard *guard)
 {
 	const struct idem_id *id = idem_guard_found_id(guard);
-	struct idem_pin *pin = guard->pin;
-	bool named;
+	struct idem_pin *pin = &guard->pin;
 
 	pin->seen_tag = (struct idem_tag){0};
-	if (guard->pin_kind == IDEM_PIN_HOST) {
-		named = idem_pin_name_for_host(id, &pin->id) &&
-		        hash('N', id->b, guard->pin_text, pin->owner.b);
-	} else {
-		named = hash(guard->pin_kind == IDEM_PIN_CALLER ? 'C' : 'I', guard->op.fingerprint.b,
-		             guard->pin_text, pin->id.b);
-		memcpy(pin->owner.b, id->b, IDEM_ID_LEN);
-	}
-	memcpy(pin->id.b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2);
-	return named;
-}
-
-/* The next io would end the life of the payload that was found. */
-static bool
-keep_payload(struct idem_guard *guard)
-{
-	struct idem_bytes *payload = &guard->op.found.payload;
-	void *copy;
-
-	if (payload->len == 0)
-		return true;
-	copy = malloc(payload->len);
-	if (copy == NULL)
-		return false;
-	payload->data = memcpy(copy, payload->data, payload->len);
-	free(guard->record);
-	guard->record = copy;
-	return true;
-}
-
-static void
-restart_timeout(struct idem_guard *guard)
-{
-	guard->op_until_ms = guard->env->loop->ops->now_ms(guard->env->loop) + guard->env->store_timeout_ms;
+	if (pin->kind == IDEM_PIN_HOST)
+		return idem_pin_name_for_host(id, &pin->id) && idem_pin_hash_host(id, pin->text, &pin->owner);
+	memcpy(pin->owner.b, id->b, IDEM_ID_LEN);
+	return idem_id_is_pin(&pin->id);
 }
 
 static bool
 begin_key_pin(struct idem_guard *guard)
 {
-	restart_timeout(guard);
-	if (guard->pin_kind == IDEM_PIN_NONE)
+	idem_guard_restart_timeout(guard);
+	if (guard->pin.kind == IDEM_PIN_NONE)
 		return admit(guard);
 	if (!name_pin(guard))
 		return fail(guard, IDEM_E_NOMEM);
-	return guard->pin_verdict == IDEM_EXECUTE ? write_pin(guard)
-	                                          : read_cell(guard, IDEM_PIN_READING, &guard->pin->id);
+	if (guard->pin.kind == IDEM_PIN_HOST && guard->pin.verdict != IDEM_EXECUTE)
+		return read_cell(guard, IDEM_PIN_READING, &guard->pin.id);
+	return write_pin(guard, 0);
 }
 
 /* ---- the route's pin ---- */
@@ -274,15 +235,13 @@ begin_key_pin(struct idem_guard *guard)
 static bool
 begin_route_pin(struct idem_guard *guard)
 {
-	struct idem_pin *pin = guard->pin;
+	const struct idem_route_pin *route = guard->route_pin;
 
-	restart_timeout(guard);
-	pin->id = (struct idem_id){0};
-	memcpy(pin->id.b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2);
-	memcpy(pin->id.b + IDEM_ID_LEN / 2, &guard->route_pin->path, sizeof guard->route_pin->path);
-	pin->owner = guard->route_pin->settings;
-	pin->seen_tag = (struct idem_tag){0};
-	return write_cell(guard, IDEM_PIN_WRITING_ROUTE);
+	idem_guard_restart_timeout(guard);
+	guard->pin.owner = route->settings;
+	guard->pin.seen_tag = (struct idem_tag){0};
+	return write_cell(guard, IDEM_PIN_WRITING_ROUTE,
+	                  idem_pin_make_id((struct idem_bytes){&route->path, sizeof route->path}));
 }
 
 /* It only serves a warning, so the request goes on after an error or a lost race. */
@@ -297,33 +256,45 @@ follow_route_write(struct idem_guard *guard)
 	route->was_reached |= io->status == IDEM_OK;
 	if (io->status != IDEM_OK || io->applied || route->had_earlier || io->seen.state == IDEM_ABSENT)
 		return begin_key_pin(guard);
-	restart_timeout(guard);
+	idem_guard_restart_timeout(guard);
 	route->had_earlier = true;
 	route->earlier = io->seen.fingerprint;
-	guard->pin->seen_tag = io->seen.tag;
-	return write_cell(guard, IDEM_PIN_WRITING_ROUTE);
+	guard->pin.seen_tag = io->seen.tag;
+	return write_cell(guard, IDEM_PIN_WRITING_ROUTE, io->id);
 }
 
 /* ---- what the guard calls ---- */
+
+static bool
+concerns_pin(const struct idem_guard *guard)
+{
+	const struct idem_op *op = &guard->op;
+
+	if (op->verdict == IDEM_EXECUTE)
+		return true;
+	if (guard->pin.kind == IDEM_PIN_HOST)
+		return op->verdict == IDEM_REPLAY || op->verdict == IDEM_IN_DOUBT;
+	/* A resolution has moved the key from its former id, which the pin still names. */
+	return op->verb == IDEM_RESOLVE_DONE && guard->former_id.set &&
+	       memcmp(&op->found.tag, &op->fresh, IDEM_TAG_LEN) == 0;
+}
 
 bool
 idem_guard_pin_begin(struct idem_guard *guard)
 {
 	struct idem_op *op = &guard->op;
 	bool executes = op->verdict == IDEM_EXECUTE;
-	bool uses_cell =
-		(op->verdict == IDEM_REPLAY || op->verdict == IDEM_IN_DOUBT) && op->verb != IDEM_RESOLVE_DONE;
 
-	if (!executes && !(uses_cell && guard->pin_kind == IDEM_PIN_HOST))
+	if (!concerns_pin(guard))
 		return false;
-	guard->pin_verdict = op->verdict;
-	if (guard->pin == NULL)
-		guard->pin = malloc(sizeof *guard->pin);
-	if (guard->pin == NULL || (!executes && !keep_payload(guard)))
+	guard->pin.verdict = op->verdict;
+	if (!executes && !idem_guard_keep_found(guard))
 		return fail(guard, IDEM_E_NOMEM);
 	op->status = IDEM_PENDING;
 	op->verdict = IDEM_UNDECIDED;
-	return executes && guard->route_pin != NULL ? begin_route_pin(guard) : begin_key_pin(guard);
+	if (executes && guard->route_pin != NULL && !guard->route_pin->was_reached)
+		return begin_route_pin(guard);
+	return begin_key_pin(guard);
 }
 
 bool
@@ -331,15 +302,20 @@ idem_guard_pin_step(struct idem_guard *guard)
 {
 	const struct idem_io *io = &guard->io;
 
-	if (guard->pin_stage == IDEM_PIN_WRITING_ROUTE)
+	if (guard->pin.stage == IDEM_PIN_WRITING_ROUTE)
 		return follow_route_write(guard);
 	if (io->status != IDEM_OK)
 		return fail(guard, io->status);
-	if (guard->pin_stage == IDEM_PIN_WRITING)
+	switch (guard->pin.stage) {
+	case IDEM_PIN_WRITING:
 		return follow_write(guard);
-	if (guard->pin_stage == IDEM_PIN_READING_LOCK)
-		return follow_lock_read(guard);
-	if (guard->pin_stage == IDEM_PIN_READING_RIVAL)
-		return may_have_executed(guard, &io->seen) ? refuse(guard) : write_pin(guard);
-	return is_free_or_ours(guard, &io->seen) ? admit(guard) : refuse(guard);
+	case IDEM_PIN_READING_OWN:
+		return follow_own_read(guard);
+	case IDEM_PIN_READING_RIVAL:
+		return follow_rival_read(guard);
+	case IDEM_PIN_YIELDING:
+		return end(guard, IDEM_PIN_IDLE, IDEM_OK, IDEM_IN_PROGRESS);
+	default:
+		return is_free_or_ours(guard, &io->seen) ? admit(guard) : refuse(guard);
+	}
 }

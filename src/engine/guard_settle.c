@@ -21,7 +21,6 @@ idem_guard_destroy(struct idem_guard *guard)
 	idem_guard_wait_end(guard);
 	free(guard->record);
 	free(guard->replaced);
-	free(guard->pin);
 	free(guard->label);
 	guard->env->busy--;
 	free(guard);

@@ -24,13 +24,21 @@ changed(struct idem_watch *watch)
 }
 
 static void
+stop_watching(struct idem_guard *guard)
+{
+	if (guard->watching)
+		guard->env->store->ops->unwatch(guard->env->store, &guard->watch);
+	guard->watching = false;
+}
+
+static void
 start_watching(struct idem_guard *guard)
 {
 	struct idem_store *store = guard->env->store;
 
 	if (store->ops->watch == NULL)
 		return;
-	guard->watch.id = *idem_guard_found_id(guard);
+	guard->watch.id = guard->pin.awaits_rival ? guard->pin.rival : *idem_guard_found_id(guard);
 	guard->watch.changed = changed;
 	guard->watching = store->ops->watch(store, &guard->watch) == IDEM_OK;
 	/* It may have changed between the claim and the watch. */
@@ -60,6 +68,14 @@ wait_at_most(struct idem_guard *guard, uint64_t wait_ms)
 {
 	uint64_t now = idem_guard_now(guard);
 
+	if (guard->pin.stage == IDEM_PIN_DEFERRED)
+		return IDEM_OK;
+	/* Each claim now takes and releases the own cell, so a watch on that would wake its own guard. */
+	if (guard->watching && guard->pin.awaits_rival &&
+	    memcmp(&guard->watch.id, &guard->pin.rival, IDEM_ID_LEN) != 0) {
+		stop_watching(guard);
+		start_watching(guard);
+	}
 	if (guard->wait_until_ms == 0 && wait_ms > 0) {
 		guard->wait_since_ms = now;
 		guard->wait_until_ms = wait_ms < UINT64_MAX - now ? now + wait_ms : UINT64_MAX;
@@ -94,8 +110,5 @@ idem_guard_wait_end(struct idem_guard *guard)
 	if (guard->wait_until_ms != 0)
 		guard->waited_ms += idem_guard_now(guard) - guard->wait_since_ms;
 	guard->wait_until_ms = 0; /* one that begins after a doubt has its own time */
-	if (!guard->watching)
-		return;
-	guard->watching = false;
-	guard->env->store->ops->unwatch(guard->env->store, &guard->watch);
+	stop_watching(guard);
 }

@@ -16,6 +16,10 @@
 /* It takes the place of a scope's hash.  Stored cells depend on it. */
 #define IDEM_PIN_PREFIX "idem pin, no key"
 
+/* The rest of a pin's id is its name. */
+#define IDEM_PIN_NAME_AT (IDEM_ID_LEN / 2)
+#define IDEM_PIN_NAME_LEN (IDEM_ID_LEN - IDEM_PIN_NAME_AT)
+
 enum idem_pin_kind {
 	IDEM_PIN_NONE,
 	IDEM_PIN_CALLER,       /* the same key and request are executed in only one scope */
@@ -29,12 +33,48 @@ idem_id_is_pin(const struct idem_id *id)
 	return memcmp(id->b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2) == 0;
 }
 
-/* Makes the id of a key's pin for its host.  A caller's pin has the key's id as its fingerprint instead. */
+/* Returns the time until a cell that was just read expires. */
+static inline uint64_t
+idem_cell_left_ms(const struct idem_cell *cell)
+{
+	return cell->retain_ms > cell->age_ms ? cell->retain_ms - cell->age_ms : 0;
+}
+
+/* ---- pin.c: what these make is stored.  Those that hash return false if memory is short. ---- */
+
+/* Makes a pin's id.  The name has at most IDEM_PIN_NAME_LEN bytes. */
+struct idem_id idem_pin_make_id(struct idem_bytes name);
+
+/* Makes the id of a request's pin for its caller.  That pin has the key's id as its fingerprint. */
+bool idem_pin_name_for_caller(enum idem_pin_kind kind, struct idem_bytes key,
+                              const struct idem_fingerprint *fingerprint,
+                              struct idem_id *ret_pin) IDEM_MUST_CHECK;
+
+/* These make the id and the fingerprint of a key's pin for its host. */
 bool idem_pin_name_for_host(const struct idem_id *key, struct idem_id *ret_pin) IDEM_MUST_CHECK;
+bool idem_pin_hash_host(const struct idem_id *key, struct idem_bytes host,
+                        struct idem_fingerprint *ret_owner) IDEM_MUST_CHECK;
+
+/* Tells whether a pin belongs to a route, and so to no key. */
+bool idem_pin_is_of_route(const struct idem_id *pin);
+
+/* Makes the pin that the owner of a lock writes.  Its payload is static. */
+struct idem_cell idem_pin_make_cell(const struct idem_tag *lock, const struct idem_fingerprint *owner,
+                                    uint64_t retain_ms);
+
+/* Turns an io that has found a pin into the write that keeps this pin for retain_ms. */
+void idem_pin_prepare_renewal(struct idem_io *io, uint64_t retain_ms);
+
+/* Tells whether two tags of a pin differ by renewals at most. */
+bool idem_pin_has_same_writer(const struct idem_tag *a, const struct idem_tag *b);
+
+/* ---- guard_pin.c ---- */
 
 /*
- * Gives the guard a pin, before begin().  text is the whole key for a caller's pin, and otherwise the host.
- * It must stay valid until the guard is freed.  A request that the pin refuses gets IDEM_MISMATCH.
+ * Gives the guard a pin, after idem_guard_set_gateway(), and before its clues and begin().  text is the whole
+ * key for a caller's pin, and otherwise the host. It must stay valid until the guard is freed.  A request
+ * that the pin refuses gets IDEM_MISMATCH.  While the first attempt of another caller runs, it gets
+ * IDEM_IN_PROGRESS, and can wait.
  */
 void idem_guard_set_pin(struct idem_guard *guard, enum idem_pin_kind kind, struct idem_bytes text);
 

@@ -393,7 +393,7 @@ set_pins(struct idem_exchange *exchange, struct idem_bytes method, struct idem_b
 	const bool is_verified =
 		exchange->caller.is_verified &&
 		(exchange->head.former_scope.bytes.len == 0 || exchange->former_caller.is_verified);
-	const struct idem_http_sender sender = {key, key, exchange->host, is_verified, exchange->has_outer};
+	const struct idem_http_sender sender = {key, key, exchange->host, !is_verified, exchange->has_outer};
 	struct idem_bytes text = {0};
 
 	exchange->pin = idem_http_choose_pin(&exchange->route->rules, &sender, &text);
@@ -416,6 +416,7 @@ idem_exchange_begin(struct idem_exchange *exchange)
 		return;
 	}
 	idem_guard_set_gateway(exchange->guard, driver->name);
+	set_pins(exchange, method, target);
 	if (!idem_exchange_set_clues(exchange)) {
 		finish(exchange, IDEM_HTTP_FAIL, NULL);
 		return;
@@ -426,7 +427,6 @@ idem_exchange_begin(struct idem_exchange *exchange)
 	if (exchange->head.former_scope.bytes.len > 0)
 		idem_guard_set_former_id(exchange->guard, &exchange->former_id);
 	idem_guard_set_target(exchange->guard, target, exchange->has_twin ? &exchange->twin : NULL);
-	set_pins(exchange, method, target);
 	exchange->limit.fire = time_out;
 	exchange->linger.fire = stop_lingering;
 	idem_exchange_watch_key(exchange);

@@ -54,7 +54,7 @@ idem_http_choose_pin(const struct idem_http_rules *rules, const struct idem_http
 		*ret_text = idem_http_name_tenant(sender->host);
 		return rules->pins_hosts && ret_text->len > 0 ? IDEM_PIN_HOST : IDEM_PIN_NONE;
 	}
-	if (!rules->pins_callers || sender->is_verified)
+	if (!rules->pins_callers || !sender->has_credential)
 		return IDEM_PIN_NONE;
 	*ret_text = sender->whole_key;
 	return sender->has_outer ? IDEM_PIN_INNER_CALLER : IDEM_PIN_CALLER;

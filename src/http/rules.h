@@ -153,7 +153,7 @@ struct idem_http_sender {
 	struct idem_bytes key;       /* as the client has sent it */
 	struct idem_bytes whole_key; /* with its namespace */
 	struct idem_bytes host;      /* in lower case, without a port */
-	bool is_verified;            /* its scope, and its former one if it has one */
+	bool has_credential;         /* its scope or its former one is neither verified nor a constant */
 	bool has_outer;              /* it is another Idem */
 };
 

@@ -116,13 +116,15 @@ enum sim_fault {
 	SIM_FAULTS,
 };
 
+#ifndef SIM_CELLS
 #define SIM_CELLS 5
+#endif
 
 struct sim_cell {
 	struct idem_id id;
 	struct idem_cell cell;
 	uint64_t stamp_ms;
-	uint8_t payload[64];
+	uint8_t payload[512];
 };
 
 struct sim_store {

@@ -13,6 +13,15 @@ foreach name, arguments : {
 endforeach
 
 foreach name, arguments : {
+  'a pin that expires': ['-pe', '-f1', 'aa'],
+  'a purge of pins beside 0.5.0': ['-puo', '-f1', 'aa'],
+}
+  test('every interleaving of ' + name, interleave, args: arguments, suite: ['model', 'extra'], timeout: 600, verbose: true)
+endforeach
+
+foreach name, arguments : {
+  'two credentials whose pin expires': ['-pe', '-f1', '-r1', 'aA'],
+  'two credentials and a purge beside 0.5.0': ['-puo', '-f1', '-s1', 'aA', 'aa'],
   'three requests': ['aab'],
   'three requests under two credentials': ['-p', '-f1', '-s1', 'aaA'],
   'three retries, or corrections': ['-r1', '-f1', 'aaa', 'abc'],
@@ -28,6 +37,9 @@ foreach each : [
   ['1', 'lease_is_not_renewed', 'guard', 'a'],
   ['1', 'refusal_after_a_try_is_correctable', 'judge', 'ab'],
   ['1', 'rival_in_doubt_is_ignored', 'guard_pin', ['-p', 'aA']],
+  ['1', 'resolution_outlives_its_pin', 'guard_pin_upkeep', ['-pe', 'aa']],
+  ['1', 'any_pin_is_removed', 'guard_pin_upkeep', ['-p', 'aa']],
+  ['1', 'doubt_loses_its_pin', 'guard_pin_upkeep', ['-p', 'aa']],
   ['2', 'lost_is_recorded', 'step', 'aa'],
   ['2', 'repeated_refusal_not_recognised', 'step', 'a'],
   ['3', 'fingerprint_ignored', 'step', 'ab'],

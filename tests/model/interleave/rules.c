@@ -115,8 +115,13 @@ check_verdict(const struct request *request)
 	case IDEM_MISMATCH:
 		require(NOT_FOR_ANOTHER_REQUEST, found->state == IDEM_ABSENT,
 		        "another request's cell is shown");
-		if (idem_guard_refusing_pin(&request->guard) != IDEM_PIN_NONE)
+		if (idem_guard_refusing_pin(&request->guard) != IDEM_PIN_NONE) {
 			key = &scene.keys[!request->caller];
+			require(REFUSAL_DOES_NOT_BIND,
+			        key->cell.state != IDEM_LOCKED || key->cell.attempt > 1 ||
+			                scene.now_ms > key->written_ms,
+			        "a new credential is refused before the first attempt has ended");
+		}
 		require(REFUSAL_DOES_NOT_BIND, key->cell.state != IDEM_ABSENT, "a free key is refused");
 		require(REFUSAL_DOES_NOT_BIND, !key->record.harmless, "a corrected request is refused");
 		return;
@@ -154,4 +159,17 @@ check_guard(const struct request *request)
 	if (request->at == EXECUTING && !guard->lost && guard->op.verdict != IDEM_REPLAY)
 		require(AT_MOST_ONE_EXECUTION, guard->timer.armed,
 		        "a running execution does not renew its lease");
+}
+
+void
+check_pin(void)
+{
+	if (setup.has_pins && (may_be_executed(&scene.keys[0]) || may_be_executed(&scene.keys[1])))
+		require(AT_MOST_ONE_EXECUTION, scene.pin.cell.state != IDEM_ABSENT,
+		        "a key that may have been executed has no pin");
+	for (unsigned i = 0; i < setup.requests; i++)
+		if (scene.requests[i].has_guard || key_of(&scene.requests[i])->cell.state != IDEM_ABSENT)
+			return;
+	require(REFUSAL_DOES_NOT_BIND, scene.may_leave_pin || scene.pin.cell.state == IDEM_ABSENT,
+	        "a key that never ran leaves its pin behind");
 }

@@ -36,8 +36,6 @@ __wrap_malloc(size_t size)
 {
 	if (current != NULL && size == sizeof current->note)
 		return current->note;
-	if (current != NULL && size == sizeof current->pin)
-		return &current->pin;
 	return current != NULL && size == sizeof current->guard ? &current->guard : __real_malloc(size);
 }
 
@@ -46,7 +44,7 @@ __wrap_free(void *p)
 {
 	if (current != NULL && p == &current->guard)
 		current->has_guard = false;
-	else if (current == NULL || (p != &current->response && p != current->note && p != &current->pin))
+	else if (current == NULL || (p != &current->response && p != current->note))
 		__real_free(p);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -59,8 +57,9 @@ draw(void *unused, void *buf, size_t len)
 	for (size_t at = 0; at < len; at += IDEM_TAG_LEN) {
 		uint64_t owner = ++serials;
 
-		owner |= owner << 40; /* a pin takes its tag from the later bytes */
 		memcpy((char *)buf + at, &owner, sizeof owner);
+		/* A pin takes its tag from the later bytes. */
+		memcpy((char *)buf + at + sizeof owner, &(uint32_t){(uint32_t)owner}, sizeof(uint32_t));
 	}
 	return IDEM_OK;
 }
@@ -125,6 +124,8 @@ swap(const struct request *request, const struct call *call)
 		return false;
 	if (key != &scene.pin)
 		check_write(request, call);
+	else if (request->is_old && call->write.state == IDEM_ABSENT)
+		return true;
 	key->cell = call->write.state != IDEM_ABSENT ? call->write : (struct idem_cell){0};
 	key->cell.payload = (struct idem_bytes){NULL, 0};
 	key->record = call->response;
@@ -236,7 +237,7 @@ arrive(struct request *request)
 	const struct idem_guard_request claim = {
 		.id = ids[request->caller],
 		.fingerprint = {{request->body}},
-		.policy = {LEASE_MS, UINT64_MAX, setup.way == RETRY || setup.way == TRANSACTION},
+		.policy = {LEASE_MS, TTL_MS, setup.way == RETRY || setup.way == TRANSACTION},
 	};
 	struct idem_guard *guard = NULL;
 
@@ -328,6 +329,55 @@ ask(struct request *request)
 	expect(idem_guard_resolve_retry(guard), IDEM_PENDING);
 }
 
+/* ---- the end of a pin ---- */
+
+static bool
+expires_in_next_era(const struct key *key)
+{
+	return key->cell.state != IDEM_ABSENT &&
+	       scene.now_ms + ERA_MS - key->written_ms >= key->cell.retain_ms;
+}
+
+/* No call to the store is on its way for that long. */
+static bool
+may_era_pass(void)
+{
+	for (const struct request *each = scene.requests; each < scene.requests + setup.requests; each++)
+		if (each->has_cancelled || (each->has_guard && each->guard.io_pending))
+			return false;
+	return setup.has_eras && scene.now_ms < 2 * ERA_MS && !expires_in_next_era(&scene.keys[0]) &&
+	       !expires_in_next_era(&scene.keys[1]);
+}
+
+static void
+pass_era(void)
+{
+	if (expires_in_next_era(&scene.pin))
+		scene.pin = (struct key){0};
+	scene.now_ms += ERA_MS;
+}
+
+/* What "idem purge" does about a pin without a key. */
+static void
+step_purge(void)
+{
+	const struct key *named = &scene.keys[memcmp(&scene.purged.fingerprint, &ids[0], IDEM_ID_LEN) != 0];
+
+	if (scene.purge == PURGE_READS_PIN) {
+		scene.purged = scene.pin.cell;
+		scene.purge = PURGE_READS_KEY;
+		return;
+	}
+	if (scene.purge == PURGE_READS_KEY && named->cell.state == IDEM_ABSENT) {
+		scene.purge = PURGE_REMOVES;
+		return;
+	}
+	if (scene.purge == PURGE_REMOVES && memcmp(&scene.pin.cell.tag, &scene.purged.tag, IDEM_TAG_LEN) == 0)
+		scene.pin = (struct key){0};
+	scene.purged = (struct idem_cell){0};
+	scene.purge = PURGE_OVER;
+}
+
 /* ---- events ---- */
 
 void
@@ -335,7 +385,8 @@ scene_begin(const char *cast)
 {
 	static const struct idem_key key = {.len = 1, .text = "k"};
 
-	scene = (struct scene){.now_ms = 1};
+	scene = (struct scene){.now_ms = 1, .purge = setup.has_purge ? PURGE_READS_PIN : PURGE_OVER};
+	scene.may_leave_pin = scene.requests[0].is_old = setup.has_old_gateway;
 	for (setup.requests = 0; cast[setup.requests] != '\0'; setup.requests++) {
 		scene.requests[setup.requests].body = (uint8_t)tolower(cast[setup.requests]);
 		scene.requests[setup.requests].caller = isupper(cast[setup.requests]) != 0;
@@ -395,6 +446,11 @@ scene_allows(const struct request *request, enum event event)
 		return request->at != UNSENT && request->at != GONE;
 	case GATEWAY_CRASHES:
 		return request->has_guard;
+	case ERA_PASSES:
+		return request == &scene.requests[0] && may_era_pass();
+	case PURGE_STEPS:
+		return request == &scene.requests[0] && scene.purge != PURGE_OVER &&
+		       scene.pin.cell.state != IDEM_ABSENT;
 	default:
 		return request == &scene.requests[0]; /* time passes for all */
 	}
@@ -450,6 +506,13 @@ play(struct request *request, enum event event)
 	case GATEWAY_CRASHES:
 		request->at = GONE;
 		request->has_guard = request->unoffered = false;
+		scene.may_leave_pin = setup.has_pins;
+		return;
+	case ERA_PASSES:
+		pass_era();
+		return;
+	case PURGE_STEPS:
+		step_purge();
 		return;
 	default:
 		scene.now_ms += LEASE_MS;
@@ -460,9 +523,11 @@ void
 scene_play(struct request *request, enum event event)
 {
 	scene.faults += setup.faults != 0 && event < CALL_ANSWERED;
+	scene.may_leave_pin |= setup.has_pins && event < CALL_ANSWERED;
 	request->unoffered &= event > CALL_ANSWERED;
 	current = request;
 	play(request, event);
 	current = NULL;
 	check_guard(request);
+	check_pin();
 }

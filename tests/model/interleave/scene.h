@@ -3,7 +3,8 @@
  *
  * A scene is plain memory, the guards included, so the search returns to a state by copying it.  It has
  * finitely many states: a timer may fire at any moment, and the clock only moves by a whole lease, which ends
- * every time limit.  Records do not expire here; the random schedules of ../model.c cover the ttl.
+ * every time limit, or twice by most of the ttl.  Pins can expire here, but keys cannot; the random schedules
+ * of ../model.c cover that.
  */
 #ifndef MODEL_SCENE_H
 #define MODEL_SCENE_H
@@ -12,6 +13,9 @@
 
 #define REQUESTS_MAX 3
 #define LEASE_MS 3000
+#define TTL_MS (UINT64_C(1) << 40)
+/* A cell survives one era, but not two. */
+#define ERA_MS (TTL_MS / 4 * 3)
 
 /* The promises of docs/guarantees.md, by their numbers. */
 enum promise {
@@ -47,6 +51,8 @@ enum event {
 	CLIENT_LEAVES,
 	GATEWAY_CRASHES,
 	LEASES_RUN_OUT,
+	ERA_PASSES,
+	PURGE_STEPS,
 	EVENTS,
 };
 
@@ -69,6 +75,7 @@ struct call {
 struct request {
 	uint8_t body;    /* its fingerprint */
 	unsigned caller; /* its scope: 0 or 1 */
+	bool is_old;     /* its gateway is of version 0.5.0, which removes no pin */
 	enum { UNSENT, CLAIMING, DOUBTING, EXECUTING, SETTLING, GONE } at;
 	enum { IDLE, WORKING, DONE } backend;
 	struct idem_tag lock; /* the owner that it executes as */
@@ -79,7 +86,6 @@ struct request {
 	bool has_cancelled, has_guard;
 	struct call cancelled; /* the last call that its guard gave up; it may still land */
 	struct idem_guard guard;
-	struct idem_pin pin;
 	uint8_t note[IDEM_DOUBT_PAYLOAD_MAX]; /* what the guard allocates for the cause of a doubt */
 };
 
@@ -98,7 +104,10 @@ struct scene {
 	uint64_t now_ms;
 	unsigned faults; /* so far, if they are limited */
 	struct key keys[2];
-	struct key pin; /* only its cell is used */
+	struct key pin;     /* only its cell is used */
+	bool may_leave_pin; /* a call has failed, or a gateway has crashed or is old */
+	enum { PURGE_OVER, PURGE_READS_PIN, PURGE_READS_KEY, PURGE_REMOVES } purge;
+	struct idem_cell purged; /* the pin as the purge has read it */
 	struct request requests[REQUESTS_MAX];
 };
 
@@ -106,6 +115,7 @@ struct scene {
 struct setup {
 	enum way way;
 	bool has_pins; /* the callers are two credentials of one client, who sends one request */
+	bool has_eras, has_purge, has_old_gateway;
 	unsigned requests;
 	unsigned renewals;   /* at most, for each request */
 	unsigned faults;     /* of store calls, at most; 0: any number */
@@ -128,6 +138,7 @@ void check_verdict(const struct request *request);
 void check_execution(const struct request *request);
 void check_settlement(const struct request *request);
 void check_guard(const struct request *request); /* after each event */
+void check_pin(void);                            /* likewise */
 
 /* state.c: equal for two scenes in which the same can happen from now on; never 0 */
 uint64_t scene_hash(void);

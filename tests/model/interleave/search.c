@@ -1,11 +1,14 @@
 /*
  * Every interleaving of a few requests, to its end: a depth-first search that enters no state twice.
  *
- *   interleave [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] CAST ...
+ *   interleave [-peuo] [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] CAST ...
  *
  * A cast has a letter for each request: "aa" is a request and its retry, "ab" a request and its correction,
  * "aA" the same request from two callers.  -r, -f and -s are the limits of struct setup.  With -b a fault was
  * planted: only that promise is watched, and the search fails if it holds.
+ *
+ * -p gives the requests a pin.  It can expire with -e, and be purged with -u.  With -o, the first request
+ * goes to a gateway of 0.5.0.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,6 +39,8 @@ static const char *const events[EVENTS] = {
 	[CLIENT_LEAVES] = "the host frees its guard",
 	[GATEWAY_CRASHES] = "its gateway crashes",
 	[LEASES_RUN_OUT] = "all leases run out",
+	[ERA_PASSES] = "most of the ttl passes",
+	[PURGE_STEPS] = "a purge takes its next step",
 };
 
 /* The states that led here.  A move is a request and an event. */
@@ -105,8 +110,9 @@ number(const char *text)
 static int
 usage(void)
 {
-	(void)fprintf(stderr, "usage: interleave [-p] [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] "
-	                      "CAST ...\n");
+	(void)fprintf(stderr,
+	              "usage: interleave [-peuo] [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] "
+	              "CAST ...\n");
 	return 2;
 }
 
@@ -115,11 +121,17 @@ main(int argc, char **argv)
 {
 	size_t total = 0;
 
-	for (int option; (option = getopt(argc, argv, "pr:f:s:b:")) != -1;) {
+	for (int option; (option = getopt(argc, argv, "peuor:f:s:b:")) != -1;) {
 		if (option == 'r')
 			setup.renewals = number(optarg);
 		else if (option == 'p')
 			setup.has_pins = true;
+		else if (option == 'e')
+			setup.has_eras = true;
+		else if (option == 'u')
+			setup.has_purge = true;
+		else if (option == 'o')
+			setup.has_old_gateway = true;
 		else if (option == 'f')
 			setup.faults = number(optarg);
 		else if (option == 's')

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "../digest.h"
+#include "guard_replace.h"
 #include "scene.h"
 
 /* An owner's count of writes may begin anywhere. */
@@ -18,6 +19,13 @@ add_tag(struct digest *digest, const struct idem_tag *tag)
 	} parts;
 
 	memcpy(&parts, tag->b, sizeof parts);
+	if (parts.mark == (uint32_t)parts.owner)
+		parts.mark = 0;
+	/* A pin's tag begins with its count of renewals. */
+	if (memcmp(tag->b + IDEM_MARK_AT, IDEM_INTERIM_MARK, sizeof IDEM_INTERIM_MARK) == 0) {
+		parts.count = tag->b[0];
+		memset(&parts.owner, 0, 1);
+	}
 	name = add_named(digest, &digest->owners, parts.owner);
 	if ((digest->counted >> name & 1) == 0)
 		digest->first_counts[name] = parts.count;
@@ -67,9 +75,14 @@ add_operation(struct digest *digest, const struct request *request)
 	if (op->status != IDEM_PENDING)
 		return; /* it will begin anew */
 	add(digest, 4U * guard->io_pending + 2U * op->held + (guard->op_until_ms > scene.now_ms));
-	if (guard->phase == IDEM_GUARD_CLAIMING && guard->pin_stage != IDEM_PIN_IDLE) {
-		add(digest, 2U * guard->pin_stage + (guard->op_since_ms == scene.now_ms));
-		add_tag(digest, &request->pin.seen_tag);
+	if (guard->phase == IDEM_GUARD_CLAIMING && guard->pin.stage != IDEM_PIN_IDLE) {
+		add(digest, 2U * guard->pin.stage + (guard->op_since_ms == scene.now_ms));
+		add_tag(digest, &guard->pin.seen_tag);
+	}
+	add(digest, guard->pin.upkeep);
+	if (guard->pin.upkeep == IDEM_PIN_RENEWING) {
+		add_tag(digest, &guard->put_off.expect);
+		add_cell(digest, &guard->put_off.write, &request->response);
 	}
 	add_tag(digest, &guard->io.expect);
 	add_cell(digest, &guard->io.write, &request->response);
@@ -82,6 +95,8 @@ add_guard(struct digest *digest, const struct request *request)
 
 	add(digest, 8U * guard->phase + 4U * guard->lost + 2U * guard->timer.armed +
 	                    (guard->lease_until_ms > scene.now_ms));
+	add_tag(digest, &guard->pin.written);
+	add(digest, guard->pin.until_ms / ERA_MS);
 	if (guard->phase == IDEM_GUARD_EXECUTING || guard->phase == IDEM_GUARD_DOUBTING) {
 		add_tag(digest, &guard->owner);
 		add(digest, attempt_of(guard->attempt) << 8 | request->renewals);
@@ -100,7 +115,7 @@ add_request(struct digest *digest, const struct request *request)
 	                    request->has_cancelled);
 	if (request->at == GONE && !working && !request->has_guard && !request->has_cancelled)
 		return;
-	add(digest, 2U * request->body + request->caller);
+	add(digest, 4U * request->body + 2U * request->is_old + request->caller);
 	memcpy(&owner, request->lock.b, sizeof owner);
 	add_named(digest, &digest->owners, owner);
 	if (working)
@@ -120,6 +135,7 @@ add_key(struct digest *digest, const struct key *key)
 {
 	add_cell(digest, &key->cell, &key->record);
 	add(digest, 2U * key->fenced + (key->cell.state == IDEM_LOCKED && key->written_ms == scene.now_ms));
+	add(digest, key->cell.state != IDEM_ABSENT ? key->written_ms / ERA_MS : 0);
 	add_response(digest, &key->effect);
 	add_named(digest, &digest->responses, key->shown);
 }
@@ -153,10 +169,12 @@ scene_hash(void)
 
 	sort_requests(sorted);
 	digest_begin(&digest);
-	add(&digest, scene.faults);
+	add(&digest, 8U * scene.faults + 2U * scene.purge + scene.may_leave_pin);
+	add(&digest, scene.now_ms / ERA_MS);
 	add_key(&digest, &scene.keys[0]);
 	add_key(&digest, &scene.keys[1]);
-	add_cell(&digest, &scene.pin.cell, &scene.pin.record);
+	add_key(&digest, &scene.pin);
+	add_cell(&digest, &scene.purged, &scene.pin.record);
 	for (unsigned i = 0; i < REQUESTS_MAX && sorted[i] != NULL; i++)
 		add_request(&digest, sorted[i]);
 	return digest.hash != 0 ? digest.hash : 1;

@@ -1,0 +1,42 @@
+/* Renews the pins of a key, before an operator gives that key a record with a new ttl. */
+#ifndef IDEM_ADMIN_PINS_H
+#define IDEM_ADMIN_PINS_H
+
+#include <idem/loop.h>
+
+#include "listing.h"
+
+#define IDEM_PINS_NOT_SEARCHED                                                                               \
+	"the store could not be searched for the key's pin, so a retry with a new credential is refused "    \
+	"only "                                                                                              \
+	"until the key's old ttl ends"
+
+/* The caller zeroes it, sets the first members, and must not move it. */
+struct idem_pin_renewal {
+	struct idem_loop *loop;
+	struct idem_store *store;
+	uint64_t timeout_ms;                            /* of one call to the store */
+	void (*done)(struct idem_pin_renewal *renewal); /* is called once, from a timer */
+
+	/* The result. */
+	int status;         /* unless it is IDEM_OK, do not write the record */
+	bool search_failed; /* as behind a proxy that cannot scan; tell the operator IDEM_PINS_NOT_SEARCHED */
+
+	/* Private. */
+	struct idem_id key, *pins;
+	size_t count, capacity;
+	uint64_t retain_ms;
+	bool is_searching, is_writing, is_pending;
+	struct idem_timer timer;
+	struct idem_listing listing;
+	struct idem_io io;
+};
+
+/* cell is the key as it was read, with its payload.  ttl_ms is that of its new record. */
+void idem_pin_renewal_start(struct idem_pin_renewal *renewal, const struct idem_id *key,
+                            const struct idem_cell *cell, uint64_t ttl_ms);
+
+/* Cancels what is pending.  The renewal need not have been started. */
+void idem_pin_renewal_deinit(struct idem_pin_renewal *renewal);
+
+#endif

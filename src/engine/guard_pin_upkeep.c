@@ -1,0 +1,176 @@
+/*
+ * Makes a pin live as long as its key.
+ *
+ * Before a write that would let the key outlive its pin, the pin is renewed.  In that order, a crash between
+ * the two is harmless.  A renewal never changes what the pin says, so any request may do it.
+ *
+ * After a release has removed the key, its guard removes the pin that it has written.  Every later attempt
+ * rewrites the pin before it executes, as version 0.5.0 does too, so a late removal misses that pin.
+ */
+#include "guard_internal.h"
+
+/* A pin is written to outlive its key by a sixteenth of the ttl, and renewed when half of that is used up. */
+#define SPARE_PARTS 16
+
+/* The limit keeps the sums below from overflowing. */
+static uint64_t
+get_ttl_ms(const struct idem_guard *guard)
+{
+	return guard->op.policy.ttl_ms < UINT64_MAX / 4 ? guard->op.policy.ttl_ms : UINT64_MAX / 4;
+}
+
+/* A host's pin prevents a leak, so it also outlives a doubt that an older version resolves at its end. */
+uint64_t
+idem_guard_pin_retention(const struct idem_guard *guard)
+{
+	uint64_t ttl_ms = get_ttl_ms(guard);
+
+	return guard->op.policy.lease_ms + ttl_ms + ttl_ms / SPARE_PARTS +
+	       (guard->pin.kind == IDEM_PIN_HOST ? ttl_ms : 0);
+}
+
+/* Returns how long the pin must still live when this cell is written. */
+static uint64_t
+find_needed_ms(const struct idem_guard *guard, const struct idem_cell *write)
+{
+	return write->lease_ms + get_ttl_ms(guard) + get_ttl_ms(guard) / SPARE_PARTS / 2;
+}
+
+static bool
+end(struct idem_guard *guard, int status, enum idem_verdict verdict)
+{
+	guard->op.status = status;
+	guard->op.verdict = verdict;
+	return false;
+}
+
+/* ---- renewal ---- */
+
+static bool
+may_outlive_pin(const struct idem_guard *guard)
+{
+	const struct idem_cell *write = &guard->io.write;
+
+	if (guard->pin.kind == IDEM_PIN_NONE || write->state == IDEM_ABSENT)
+		return false;
+	/* A claim does so only if it replaces an earlier attempt or step. */
+	if (guard->phase == IDEM_GUARD_CLAIMING)
+		return write->attempt > 1 || write->state == IDEM_STORED || guard->replaced != NULL;
+	return guard->pin.until_ms != 0 &&
+	       guard->op_since_ms + find_needed_ms(guard, write) > guard->pin.until_ms;
+}
+
+/* Names the pin that protects the cell which is about to be replaced. */
+static bool
+name_present_pin(const struct idem_guard *guard, struct idem_id *ret_id)
+{
+	if (guard->pin.kind == IDEM_PIN_HOST)
+		return idem_pin_name_for_host(&guard->op.id, ret_id);
+	if (guard->phase == IDEM_GUARD_CLAIMING && guard->met_twin && !guard->detached)
+		return idem_pin_name_for_caller(guard->pin.kind, guard->pin.text, &guard->twin, ret_id);
+	*ret_id = guard->pin.id;
+	return idem_id_is_pin(ret_id);
+}
+
+bool
+idem_guard_pin_begin_renewal(struct idem_guard *guard)
+{
+	struct idem_id id;
+
+	if (!may_outlive_pin(guard) || !name_present_pin(guard, &id))
+		return false;
+	guard->pin.upkeep = IDEM_PIN_RENEWING;
+	idem_guard_put_off_swap(guard);
+	idem_guard_prepare_read(guard, &id);
+	return true;
+}
+
+static bool
+resume_swap(struct idem_guard *guard, uint64_t left_ms)
+{
+	guard->pin.upkeep = IDEM_PIN_NO_UPKEEP;
+	guard->pin.until_ms = guard->op_since_ms + left_ms;
+	idem_guard_restart_timeout(guard);
+	idem_guard_restore_swap(guard, &guard->op.id);
+	idem_guard_former_id_begin(guard);
+	return true;
+}
+
+/* A resolution moves a key from its former id to its own, which has no pin for the host yet. */
+static bool
+follow_absence(struct idem_guard *guard)
+{
+	uint64_t retain_ms = idem_guard_pin_retention(guard);
+	struct idem_fingerprint owner;
+
+	if (guard->pin.kind != IDEM_PIN_HOST || guard->op.verb != IDEM_RESOLVE_DONE)
+		return resume_swap(guard, retain_ms);
+	/* The host's name is gone with the request.  The next retry asks again. */
+	if (guard->detached)
+		return end(guard, IDEM_OK, IDEM_IN_DOUBT);
+	if (!idem_pin_hash_host(&guard->op.id, guard->pin.text, &owner))
+		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
+	guard->io.expect = (struct idem_tag){0};
+	guard->io.write = idem_pin_make_cell(&guard->op.fresh, &owner, retain_ms);
+	return true;
+}
+
+static bool
+follow_renewal(struct idem_guard *guard)
+{
+	struct idem_io *io = &guard->io;
+
+	if (io->status == IDEM_E_UNAVAILABLE ||
+	    (io->status != IDEM_OK && guard->phase == IDEM_GUARD_CLAIMING))
+		return end(guard, io->status, IDEM_UNDECIDED);
+	/* A pin that is damaged or finds no room must not cost an execution its lease or its record. */
+	if (io->status != IDEM_OK)
+		return resume_swap(guard, 1);
+	if (io->applied)
+		return resume_swap(guard, io->write.retain_ms);
+	if (io->seen.state == IDEM_ABSENT)
+		return follow_absence(guard);
+	if (idem_cell_left_ms(&io->seen) >= find_needed_ms(guard, &guard->put_off.write))
+		return resume_swap(guard, idem_cell_left_ms(&io->seen));
+	idem_guard_restart_timeout(guard);
+	idem_pin_prepare_renewal(io, idem_guard_pin_retention(guard));
+	return true;
+}
+
+/* ---- removal ---- */
+
+bool
+idem_guard_pin_begin_removal(struct idem_guard *guard)
+{
+	if (guard->op.verdict != IDEM_RECORDED || guard->io.write.state != IDEM_ABSENT ||
+	    idem_tag_is_zero(&guard->pin.written))
+		return false;
+	guard->pin.upkeep = IDEM_PIN_REMOVING;
+	guard->op.status = IDEM_PENDING;
+	guard->op.verdict = IDEM_UNDECIDED;
+	idem_guard_restart_timeout(guard);
+	idem_guard_prepare_read(guard, &guard->pin.id);
+	guard->io.expect = guard->pin.written;
+	return true;
+}
+
+/* After an error, the whole release is repeated. */
+static bool
+follow_removal(struct idem_guard *guard)
+{
+	struct idem_io *io = &guard->io;
+
+	if (io->status != IDEM_OK)
+		return end(guard, io->status, IDEM_UNDECIDED);
+	if (io->applied || io->seen.state == IDEM_ABSENT ||
+	    !idem_pin_has_same_writer(&io->seen.tag, &io->expect))
+		return end(guard, IDEM_OK, IDEM_RECORDED);
+	io->expect = io->seen.tag;
+	return true;
+}
+
+bool
+idem_guard_pin_step_upkeep(struct idem_guard *guard)
+{
+	return guard->pin.upkeep == IDEM_PIN_RENEWING ? follow_renewal(guard) : follow_removal(guard);
+}

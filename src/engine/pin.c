@@ -1,0 +1,105 @@
+/* The stored form of pins: their ids, their tags and their payload. */
+#include "pin.h"
+
+#include "../base/sha256.h"
+#include "guard_replace.h"
+
+_Static_assert(sizeof IDEM_PIN_PREFIX - 1 == IDEM_ID_LEN / 2, "the prefix is half an id");
+_Static_assert(IDEM_FINGERPRINT_LEN == IDEM_ID_LEN, "a fingerprint can hold an id");
+
+/* Renewals count up the first bytes of a pin's tag.  The rest identifies the attempt that has written it. */
+#define COUNTER_LEN 2
+
+/* A record with the status 204 and the label "pin". */
+static const uint8_t record[] = {1, 3, 0, 0, 204, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3, 'p', 'i', 'n'};
+
+static bool
+hash(uint8_t purpose, const uint8_t fixed[IDEM_SHA256_LEN], struct idem_bytes text,
+     uint8_t digest[IDEM_SHA256_LEN])
+{
+	struct idem_sha256 sha;
+
+	return idem_sha256_init(&sha) == IDEM_OK && idem_sha256_add(&sha, &purpose, 1) == IDEM_OK &&
+	       idem_sha256_add(&sha, fixed, IDEM_SHA256_LEN) == IDEM_OK &&
+	       idem_sha256_add(&sha, text.data, text.len) == IDEM_OK &&
+	       idem_sha256_end(&sha, digest) == IDEM_OK;
+}
+
+struct idem_id
+idem_pin_make_id(struct idem_bytes name)
+{
+	struct idem_id id = {IDEM_PIN_PREFIX};
+
+	memcpy(id.b + IDEM_PIN_NAME_AT, name.data, name.len);
+	return id;
+}
+
+static bool
+hash_id(uint8_t purpose, const uint8_t fixed[IDEM_SHA256_LEN], struct idem_bytes text,
+        struct idem_id *ret_pin)
+{
+	uint8_t digest[IDEM_SHA256_LEN];
+
+	if (!hash(purpose, fixed, text, digest))
+		return false;
+	*ret_pin = idem_pin_make_id((struct idem_bytes){digest + IDEM_PIN_NAME_AT, IDEM_PIN_NAME_LEN});
+	return true;
+}
+
+bool
+idem_pin_name_for_caller(enum idem_pin_kind kind, struct idem_bytes key,
+                         const struct idem_fingerprint *fingerprint, struct idem_id *ret_pin)
+{
+	return hash_id(kind == IDEM_PIN_CALLER ? 'C' : 'I', fingerprint->b, key, ret_pin);
+}
+
+bool
+idem_pin_name_for_host(const struct idem_id *key, struct idem_id *ret_pin)
+{
+	return hash_id('H', key->b, (struct idem_bytes){"", 0}, ret_pin);
+}
+
+bool
+idem_pin_hash_host(const struct idem_id *key, struct idem_bytes host, struct idem_fingerprint *ret_owner)
+{
+	return hash('N', key->b, host, ret_owner->b);
+}
+
+/* A route's name has only eight bytes. */
+bool
+idem_pin_is_of_route(const struct idem_id *pin)
+{
+	static const uint8_t zeros[IDEM_PIN_NAME_LEN - sizeof(uint64_t)];
+
+	return memcmp(pin->b + IDEM_ID_LEN - sizeof zeros, zeros, sizeof zeros) == 0;
+}
+
+struct idem_cell
+idem_pin_make_cell(const struct idem_tag *lock, const struct idem_fingerprint *owner, uint64_t retain_ms)
+{
+	struct idem_cell cell = {.state = IDEM_STORED,
+	                         .attempt = 1,
+	                         .retain_ms = retain_ms,
+	                         .fingerprint = *owner,
+	                         .payload = {record, sizeof record}};
+
+	/* The random part of the lock's tag, and the mark of a record that may be replaced. */
+	memcpy(cell.tag.b, lock->b + IDEM_TAG_TRUST_LEN, IDEM_MARK_AT);
+	memcpy(cell.tag.b + IDEM_MARK_AT, IDEM_INTERIM_MARK, sizeof IDEM_INTERIM_MARK);
+	return cell;
+}
+
+bool
+idem_pin_has_same_writer(const struct idem_tag *a, const struct idem_tag *b)
+{
+	return memcmp(a->b + COUNTER_LEN, b->b + COUNTER_LEN, IDEM_TAG_LEN - COUNTER_LEN) == 0;
+}
+
+void
+idem_pin_prepare_renewal(struct idem_io *io, uint64_t retain_ms)
+{
+	io->write = idem_pin_make_cell(&io->seen.tag, &io->seen.fingerprint, retain_ms);
+	io->write.tag = io->expect = io->seen.tag;
+	if (++io->write.tag.b[0] == 0)
+		io->write.tag.b[1]++;
+}
