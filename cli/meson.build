@@ -91,6 +91,7 @@ executable('idem', [
     'serve/nginx.c',
     'serve/options.c',
     'serve/output.c',
+    'serve/paths.c',
     'serve/plan.c',
     'serve/print.c',
     'serve/processors.c',

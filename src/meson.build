@@ -62,6 +62,7 @@ portable_sources = files(
   'formats/jwt_hints.c',
   'formats/members.c',
   'formats/multipart.c',
+  'formats/path_secrets.c',
   'formats/pointer.c',
   'formats/target.c',
   'host/channel.c',

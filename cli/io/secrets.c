@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
+#include "formats/path_secrets.h"
 #include "io/message.h"
 #include "stores/address.h"
 
@@ -20,6 +22,13 @@ static struct input {
 	struct idem_bytes secrets[KINDS];
 	char text[];
 } * inputs;
+
+/* The longest comes first, because one may contain another. */
+static struct segment {
+	struct segment *next;
+	struct idem_bytes secret;
+	char text[];
+} * segments;
 
 static struct idem_bytes
 find_credentials(const char *text)
@@ -111,6 +120,46 @@ secrets_take_arguments(char **argv)
 	return true;
 }
 
+static bool
+add_segment(struct idem_bytes secret)
+{
+	struct segment **link = &segments, *segment;
+
+	for (; *link != NULL && (*link)->secret.len >= secret.len; link = &(*link)->next)
+		if (idem_bytes_equal((*link)->secret, secret))
+			return true;
+	segment = malloc(sizeof *segment + secret.len);
+	if (segment == NULL)
+		return out_of_memory();
+	segment->secret = (struct idem_bytes){memcpy(segment->text, secret.data, secret.len), secret.len};
+	segment->next = *link;
+	*link = segment;
+	return true;
+}
+
+bool
+secrets_remember_path(struct idem_bytes path)
+{
+	for (struct idem_bytes secret = {0}; idem_path_next_secret(path, IDEM_PATH_CONFIGURED, &secret);)
+		if (!add_segment(secret))
+			return false;
+	return true;
+}
+
+bool
+secrets_are_in_paths(void)
+{
+	return segments != NULL;
+}
+
+size_t
+secrets_mask_paths(char *text, size_t len)
+{
+	for (const struct segment *segment = segments; segment != NULL; segment = segment->next)
+		len = idem_path_mask_copies(text, len, segment->secret);
+	return idem_path_mask(text, len, IDEM_PATH_REQUESTED);
+}
+
 static size_t
 common_len(const char *text, const char *at, const char *end)
 {
@@ -142,8 +191,8 @@ match(struct idem_bytes secret, const char *line, const char *at, const char *en
 	return 0;
 }
 
-static ssize_t
-write_masked(void *out, const char *line, size_t len)
+static void
+put_without_inputs(FILE *out, const char *line, size_t len)
 {
 	const char *end = line + len;
 	size_t to_mask = 0;
@@ -162,10 +211,29 @@ write_masked(void *out, const char *line, size_t len)
 			continue;
 		}
 		if (!was_masking)
-			(void)fputs("***", out);
+			(void)fputs(IDEM_MASK, out);
 		to_mask--;
 	}
-	return fflush(out) == 0 && ferror(out) == 0 ? (ssize_t)len : 0;
+}
+
+/* Paths come second: a password that they had masked in part would no longer match. */
+static ssize_t
+write_masked(void *out, const char *line, size_t len)
+{
+	char *copy = NULL;
+	size_t copy_len;
+	FILE *memory = open_memstream(&copy, &copy_len);
+	bool good;
+
+	if (memory == NULL)
+		return 0;
+	put_without_inputs(memory, line, len);
+	good = ferror(memory) == 0;
+	good = fclose(memory) == 0 && good && copy != NULL;
+	if (good)
+		(void)fwrite(copy, 1, secrets_mask_paths(copy, copy_len), out);
+	free(copy);
+	return good && fflush(out) == 0 && ferror(out) == 0 ? (ssize_t)len : 0;
 }
 
 bool

@@ -10,9 +10,16 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include <idem/types.h>
+
 /* Whether the text has an address with a password, the credentials of an Authorization header, or a part that
  * was remembered. */
 bool secrets_are_in(const char *text);
+
+/* Whether secrets_remember_path() has found any. */
+bool secrets_are_in_paths(void);
+/* Masks those in place, and any token in a path.  Returns the new length. */
+size_t secrets_mask_paths(char *text, size_t len);
 
 /* These report why they return false. */
 
@@ -22,7 +29,9 @@ bool secrets_remember(const char *text);
 bool secrets_remember_part(const char *text, size_t offset, size_t len);
 /* The same for each argument.  Also masks them in the process list; argv then points to intact copies. */
 bool secrets_take_arguments(char **argv);
-/* Replaces stdout or stderr with a line-buffered stream that writes "***" for each remembered secret. */
+/* Remembers the segments of a configured URL path that look secret. */
+bool secrets_remember_path(struct idem_bytes path);
+/* Replaces stdout or stderr with a line-buffered stream that writes "***" for all those secrets. */
 bool secrets_filter(FILE **stream);
 
 #endif

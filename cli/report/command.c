@@ -4,6 +4,7 @@
 
 #include "io/text.h"
 #include "report/report.h"
+#include "report/secrets.h"
 
 #define STATUS_PORT 8081
 #define NEXT_LINE " \\\n    "
@@ -14,21 +15,21 @@ static const char observed[] = "As observed.";
 static bool
 have_same_target(const struct serve_option *one, const struct serve_option *other)
 {
-	struct directive set = serve_parse_directive(one->value),
-			 other_set = serve_parse_directive(other->value);
+	const char *value = value_like(other->value, one->value);
+	struct directive set = serve_parse_directive(value), other_set = serve_parse_directive(other->value);
 
 	if (strncmp(one->name, "store", 5) == 0)
 		return strncmp(other->name, "store", 5) == 0;
 	if (!is(one->name, other->name))
 		return false;
-	if (is(one->name, "guard") || is(one->value, other->value))
-		return is(one->value, other->value);
+	if (is(one->name, "guard") || is(value, other->value))
+		return is(value, other->value);
 	if (!is(one->name, "set") && !is(one->name, "contract"))
 		return true;
 	return set.level == other_set.level && set.path_len == other_set.path_len &&
 	       strncmp(set.path, other_set.path, set.path_len) == 0 &&
 	       (is(one->name, "contract") || serve_set_the_same(&set, &other_set) ||
-	        (option_is_withheld(other) && is(set.name, other_set.name)));
+	        (strstr(other_set.value, WITHHELD) != NULL && is(set.name, other_set.name)));
 }
 
 void
@@ -38,6 +39,7 @@ report_gather_options(struct report *report)
 	const char *level;
 
 	options_read_command(options, &report->given);
+	report_hide_secrets(report);
 	for (const struct serve_option *logged = report->history.newest->options.first; logged != NULL;
 	     logged = logged->next) {
 		const struct serve_option *given = options->first;
@@ -53,13 +55,42 @@ report_gather_options(struct report *report)
 }
 
 static bool
+have_same_place(const struct directive *one, const struct directive *other)
+{
+	return is(one->name, other->name) && one->path_len == other->path_len &&
+	       strncmp(one->path, other->path, one->path_len) == 0;
+}
+
+/* Counts the user's directives that look like this one.  Masked paths can look alike. */
+static size_t
+count_alike(const struct report *report, const struct directive *own)
+{
+	size_t count = 0;
+
+	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next) {
+		struct directive set = serve_parse_directive(is(each->name, "set") ? each->value : "");
+
+		count += have_same_place(own, &set);
+	}
+	return count;
+}
+
+static bool
 has_traffic(const struct report *report, const struct directive *rule)
 {
 	for (size_t i = 0; i < report->places.count; i++)
 		if (report->places.rows[i]->counts[REQUESTS] > 0 &&
-		    strncmp(report->places.rows[i]->names[0], rule->path, rule->path_len) == 0)
+		    strncmp(value_like(rule->path, report->places.rows[i]->names[0]), rule->path,
+		            rule->path_len) == 0)
 			return true;
 	return false;
+}
+
+static void
+warn_once(struct report *report, const char *warning)
+{
+	if (!words_have(&report->warnings, warning))
+		ADD(&report->warnings, "%s", warning);
 }
 
 /* Returns a --set of the user's, without "observe" if its path was seen, or NULL if a rule replaces it. */
@@ -68,16 +99,24 @@ keep_set(struct report *report, const char *text)
 {
 	struct directive own = serve_parse_directive(text);
 
-	for (size_t i = 0; i < report->sets.count; i++) {
-		struct directive rule = serve_parse_directive(report->sets.all[i]);
+	if (strstr(text, "/" WITHHELD) != NULL && count_alike(report, &own) > 1) {
+		const char *warning =
+			pool_printf("Several of your --set look like '%s' in the log, so they stay as they "
+		                    "are. For exact rules, add \"-- idem serve YOUR OPTIONS\".",
+		                    text);
 
-		if (is(own.name, rule.name) && own.path_len == rule.path_len &&
-		    strncmp(own.path, rule.path, own.path_len) == 0) {
+		warn_once(report, warning);
+		return text;
+	}
+	for (size_t i = 0; i < report->sets.count; i++) {
+		struct directive rule = serve_parse_directive(value_like(text, report->sets.all[i]));
+
+		if (have_same_place(&own, &rule)) {
 			const char *warning = pool_printf("Your --set '%s' is replaced by '%s'.", text,
 			                                  report->sets.all[i]);
 
-			if (!is(own.value, rule.value) && !words_have(&report->warnings, warning))
-				ADD(&report->warnings, "%s", warning);
+			if (!is(own.value, rule.value))
+				warn_once(report, warning);
 			return NULL;
 		}
 	}
@@ -119,26 +158,43 @@ keep_options(struct report *report)
 	return kept;
 }
 
-/* A value that is withheld comes from a variable, without which the shell refuses the command. */
+/* Each secret comes from a variable, without which the shell refuses the command. */
 static const char *
-write_flag(struct report *report, const struct serve_option *option, unsigned *withheld_sets)
+write_word(struct report *report, const char *text, unsigned *variables)
 {
-	int known_len = (int)(strlen(option->value) - strlen(WITHHELD));
+	const char *shown = without_secrets(text), *rest = shown, *mark, *word = "", *names = "";
+	const char *cure = "Put that back when you copy the directives.";
+
+	if (strstr(shown, WITHHELD) == NULL)
+		return shell_word(text);
+	for (; (mark = strstr(rest, WITHHELD)) != NULL; rest = mark + strlen(WITHHELD)) {
+		const char *known = mark > rest ? shell_word(pool_copy(rest, (size_t)(mark - rest))) : "";
+
+		word = pool_printf("%s%s\"${VALUE_%u:?}\"", word, known, ++*variables);
+		names = pool_printf("%s%sVALUE_%u", names, rest > shown ? " and " : "", *variables);
+	}
+	if (!report->for_nginx)
+		cure = pool_printf("Put that into the variable %s before you run the command.", names);
+	warn_once(report, pool_printf("In %s, " WITHHELD " stands for a text that may be secret. %s",
+	                              shell_word(shown), cure));
+	return pool_printf("%s%s", word, *rest != '\0' ? shell_word(rest) : "");
+}
+
+static const char *
+write_flag(struct report *report, const struct serve_option *option, unsigned *variables)
+{
 	char *variable;
 
-	if (!option_is_withheld(option))
-		return option_as_flag(option);
-	variable = is(option->name, "set") ? pool_printf("VALUE_%u", ++*withheld_sets)
-	                                   : pool_printf("IDEM_SERVE_%s", option->name);
+	if (!is(option->value, WITHHELD))
+		return pool_printf("--%s %s", option->name, write_word(report, option->value, variables));
+	variable = pool_printf("IDEM_SERVE_%s", option->name);
 	for (char *p = variable; *p != '\0'; p++)
 		*p = (char)(*p == '-' ? '_' : toupper((uint8_t)*p));
 	ADD(&report->warnings,
 	    "The log leaves out the value of %s, which may be secret. Put it into the variable %s before you "
 	    "run the command.",
 	    option_as_flag(option), variable);
-	return pool_printf("--%s %s\"${%s:?}\"", option->name,
-	                   known_len > 0 ? shell_word(pool_copy(option->value, (size_t)known_len)) : "",
-	                   variable);
+	return pool_printf("--%s \"${%s:?}\"", option->name, variable);
 }
 
 static void
@@ -149,7 +205,7 @@ append(char **command, const char *before, const char *text)
 }
 
 static void
-append_given(struct report *report, char **command)
+append_given(struct report *report, char **command, unsigned *variables)
 {
 	const struct words *given = &report->given;
 
@@ -164,18 +220,18 @@ append_given(struct report *report, char **command)
 		else if (strncmp(word, "--set=", 6) == 0)
 			set = keep_set(report, word + 6);
 		else if (strncmp(word, "--observe=", 10) != 0)
-			append(command, " ", shell_word(word));
+			append(command, " ", write_word(report, word, variables));
 		if (set != NULL)
-			append(command, " --set ", shell_word(set));
+			append(command, " --set ", write_word(report, set, variables));
 	}
 }
 
 static char *
-append_rules(const struct report *report, char *command)
+append_rules(struct report *report, char *command, unsigned variables)
 {
 	append(&command, command != NULL && strchr(command, '\n') != NULL ? NEXT_LINE : " ", "--observe off");
 	for (size_t i = 0; i < report->sets.count; i++)
-		append(&command, NEXT_LINE "--set ", shell_word(report->sets.all[i]));
+		append(&command, NEXT_LINE "--set ", write_word(report, report->sets.all[i], &variables));
 	return command;
 }
 
@@ -185,11 +241,11 @@ report_write_commands(struct report *report)
 	bool is_given = report->given.count > 0;
 	/* The logged options would override what the user has changed in that file. */
 	bool has_file = options_find(&report->options, "config") != NULL;
-	unsigned withheld_sets = 0;
+	unsigned variables = 0;
 	char *whole = NULL;
 
 	if (is_given)
-		append_given(report, &whole);
+		append_given(report, &whole, &variables);
 	else if (report->options.first != NULL)
 		append(&whole, " ", "idem serve");
 	if (has_file)
@@ -203,7 +259,7 @@ report_write_commands(struct report *report)
 			    "The gateway also had %s. Add that, unless it comes from the environment.",
 			    option_as_flag(each));
 		else if (!is_given || each->reason == observed)
-			append(&whole, NEXT_LINE, write_flag(report, each, &withheld_sets));
-	report->whole_command = whole != NULL ? append_rules(report, whole) : NULL;
-	report->command = is_given ? report->whole_command : append_rules(report, NULL);
+			append(&whole, NEXT_LINE, write_flag(report, each, &variables));
+	report->whole_command = whole != NULL ? append_rules(report, whole, variables) : NULL;
+	report->command = is_given ? report->whole_command : append_rules(report, NULL, variables);
 }

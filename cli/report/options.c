@@ -8,6 +8,7 @@
 #include "check/pool.h"
 #include "formats/percent.h"
 #include "report/entry.h"
+#include "report/secrets.h"
 
 struct serve_option *
 options_add(struct options *options, const char *name, const char *value)
@@ -75,11 +76,17 @@ options_read_command(struct options *options, const struct words *command)
 	}
 }
 
+const char *
+value_like(const char *logged, const char *value)
+{
+	return strstr(logged, WITHHELD) != NULL ? without_secrets(value) : value;
+}
+
 bool
 options_have(const struct options *options, const struct serve_option *option)
 {
 	for (const struct serve_option *each = options->first; each != NULL; each = each->next)
-		if (is(each->name, option->name) && is(each->value, option->value))
+		if (is(each->name, option->name) && is(each->value, value_like(each->value, option->value)))
 			return true;
 	return false;
 }
@@ -116,9 +123,7 @@ option_affects_requests(const struct serve_option *option)
 bool
 option_is_withheld(const struct serve_option *option)
 {
-	const char *mark = strstr(option->value, WITHHELD);
-
-	return mark != NULL && is(mark, WITHHELD);
+	return strstr(option->value, WITHHELD) != NULL;
 }
 
 const char *

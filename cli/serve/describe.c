@@ -6,6 +6,13 @@
 #include "io/secrets.h"
 #include "serve/serve.h"
 
+static bool
+is_variable_or_empty(const char *word)
+{
+	return (word[0] == '$' && word[1 + strspn(word + 1, VARIABLE_LETTERS)] == '\0') ||
+	       strcmp(word, "\"\"") == 0 || strcmp(word, "''") == 0;
+}
+
 /* A key for the backend can be in many of nginx's directives, so this lists those that cannot hold one. */
 static bool
 has_public_value(const struct directive *directive)
@@ -21,15 +28,30 @@ has_public_value(const struct directive *directive)
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
 		if (strstr(directive->name, parts[i]) != NULL)
 			return true;
-	/* A header that is set to one variable. */
+	/* A header that is set to one variable, or removed. */
 	if (last != NULL)
 		return strstr(directive->name, "_header") != NULL && last == strchr(directive->value, ' ') &&
-		       last[1] == '$' && last[2 + strspn(last + 2, VARIABLE_LETTERS)] == '\0';
+		       is_variable_or_empty(last + 1);
 	return directive->value[0] == '\0' || strcmp(directive->value, "on") == 0 ||
 	       strcmp(directive->value, "off") == 0;
 }
 
-static void
+static bool
+put_masked(FILE *out, const char *text, size_t len)
+{
+	char *copy = strndup(text, len);
+
+	if (copy == NULL)
+		return false;
+	copy[secrets_mask_paths(copy, len)] = '\0';
+	for (const char *p = copy; *p != '\0'; p++)
+		(void)fprintf(out, *p < ' ' || *p > '~' || strchr("%&\"\\", *p) != NULL ? "%%%02X" : "%c",
+		              (uint8_t)*p);
+	free(copy);
+	return true;
+}
+
+static bool
 put_option(FILE *out, const char *name, const char *value)
 {
 	bool is_set = strcmp(name, "set") == 0, is_store = strcmp(name, "store") == 0, withheld = false;
@@ -47,12 +69,7 @@ put_option(FILE *out, const char *name, const char *value)
 		end = strchr(end, ' ') + 1; /* after the header's name */
 
 	(void)fprintf(out, "%s%s%s=", ftell(out) > 0 ? "&" : "", name, file != NULL ? "-file" : "");
-	for (; value < end; value++)
-		(void)fprintf(out,
-		              *value < ' ' || *value > '~' || strchr("%&\"\\", *value) != NULL ? "%%%02X"
-		                                                                               : "%c",
-		              (uint8_t)*value);
-	(void)fputs(withheld ? WITHHELD : "", out);
+	return put_masked(out, value, (size_t)(end - value)) && fputs(withheld ? WITHHELD : "", out) != EOF;
 }
 
 bool
@@ -60,7 +77,7 @@ serve_describe(struct serve *serve)
 {
 	size_t len;
 	FILE *out = open_memstream(&serve->description, &len);
-	bool good;
+	bool good = true;
 
 	if (out == NULL)
 		return out_of_memory();
@@ -70,9 +87,9 @@ serve_describe(struct serve *serve)
 		                              ? (struct words){member, .count = *(char **)member != NULL}
 		                              : *(struct words *)member;
 
-		for (size_t i = 0; i < values.count; i++)
-			put_option(out, setting->name, values.all[i]);
+		for (size_t i = 0; good && i < values.count; i++)
+			good = put_option(out, setting->name, values.all[i]);
 	}
-	good = ferror(out) == 0;
+	good = good && ferror(out) == 0;
 	return (fclose(out) == 0 && good) || out_of_memory();
 }

@@ -396,7 +396,12 @@ find_setting(const char *name)
 static bool
 set_option(struct serve *serve, const struct setting *setting, const char *text)
 {
-	if (!serve_is_clean(setting->name, text) ||
+	if (strstr(text, "/" WITHHELD) != NULL) {
+		say("--%s: \"%s\" was copied from a masked text: replace " WITHHELD " with the secret",
+		    setting->name, text);
+		return false;
+	}
+	if (!serve_remember_paths(setting->name, text) || !serve_is_clean(setting->name, text) ||
 	    (setting->is_sound != NULL && !setting->is_sound(setting->name, text)))
 		return false;
 	return setting->arity != ONE ? words_add(serve_member(serve, setting), "%s", text)

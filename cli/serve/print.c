@@ -48,7 +48,7 @@ serve_print_config(const struct serve *serve)
 {
 	struct stat out;
 
-	if (!serve_has_secret(serve))
+	if (!serve_has_secret(serve) && !secrets_are_in_paths())
 		return serve_write_config(serve, NULL, stdout);
 	if (fstat(STDOUT_FILENO, &out) == -1 || is_terminal_or_log(&out))
 		return print_masked(serve);

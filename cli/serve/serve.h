@@ -11,6 +11,8 @@
 #include <stdio.h>
 #include <sys/types.h>
 
+#include "formats/path_secrets.h"
+
 /* Words in the order they came; each from malloc(3). */
 struct words {
 	char **all;
@@ -113,6 +115,11 @@ const struct argp *serve_argp(void);
  * right, or it has another one already and takes only one. */
 bool serve_set_once(struct serve *serve, const char *name, const char *text);
 
+/* paths.c */
+
+/* Remembers the secrets in the URL paths of an option, for io/secrets.h.  False: out of memory. */
+bool serve_remember_paths(const char *name, const char *value);
+
 /* sources.c */
 
 #define ENVIRONMENT "the environment"
@@ -146,8 +153,8 @@ bool serve_complete(struct serve *serve);
 
 /* describe.c */
 
-/* Stands for a value that may be secret. */
-#define WITHHELD "***"
+/* Stands for a value, or a part of one, that may be secret. */
+#define WITHHELD IDEM_MASK
 
 /*
  * Sets serve->description to the options, as "NAME=VALUE&..." with percent-encoding and without secrets. Call

@@ -4,6 +4,7 @@
  */
 
 #include "policy.h"
+#include "../../src/formats/path_secrets.h"
 
 
 /* Clients can be told of header fields, and not of other variables. */
@@ -61,6 +62,32 @@ ngx_http_idempotency_policy_calls(ngx_http_idempotency_text_t *text,
         ngx_http_idempotency_print(text, i ? ", " : "");
         print(text, &name);
     }
+}
+
+
+/* Everybody can read the page, so a path is shown without its secrets. */
+
+void
+ngx_http_idempotency_policy_path(ngx_http_idempotency_text_t *text,
+    ngx_str_t *path,
+    void (*print)(ngx_http_idempotency_text_t *text, ngx_str_t *value))
+{
+    ngx_str_t  shown;
+
+    shown = *path;
+
+    if (path->len) {
+        shown.data = ngx_pstrdup(text->pool, path);
+        if (shown.data == NULL) {
+            text->failed = 1;
+            return;
+        }
+
+        shown.len = idem_path_mask((char *) shown.data, shown.len,
+                                   IDEM_PATH_CONFIGURED);
+    }
+
+    print(text, &shown);
 }
 
 

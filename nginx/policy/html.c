@@ -38,7 +38,8 @@ ngx_http_idempotency_policy_html(ngx_http_idempotency_text_t *text,
 
     ngx_http_idempotency_print(text, "<p>For requests whose path begins with "
                                "<code>");
-    ngx_http_idempotency_print_html(text, &policy->prefix);
+    ngx_http_idempotency_policy_path(text, &policy->prefix,
+                                     ngx_http_idempotency_print_html);
     ngx_http_idempotency_print(text, "</code>.</p>\n");
 
     if (conf == NULL) {
@@ -79,7 +80,8 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
         ngx_http_idempotency_print(text, "%s<code>%V%s", i ? ", " : "",
                                    &method[i].name,
                                    method[i].prefix.len ? " " : "");
-        ngx_http_idempotency_print_html(text, &method[i].prefix);
+        ngx_http_idempotency_policy_path(text, &method[i].prefix,
+                                         ngx_http_idempotency_print_html);
         ngx_http_idempotency_print(text, "</code>%s",
                                    method[i].optional && conf->required
                                    ? " (key optional)" : "");

@@ -25,7 +25,8 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_method_t  *method;
 
     ngx_http_idempotency_print(text, "{\"prefix\":");
-    ngx_http_idempotency_print_json(text, &policy->prefix);
+    ngx_http_idempotency_policy_path(text, &policy->prefix,
+                                     ngx_http_idempotency_print_json);
 
     if (conf == NULL) {
         ngx_http_idempotency_print(text, ",\"guarded\":false}\n");
@@ -50,7 +51,8 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
                        "%s{\"method\":\"%V\",\"key_optional\":%s,\"prefix\":",
                        n++ ? "," : "],\"method_limits\":[", &method[i].name,
                        method[i].optional ? "true" : "false");
-            ngx_http_idempotency_print_json(text, &method[i].prefix);
+            ngx_http_idempotency_policy_path(text, &method[i].prefix,
+                                             ngx_http_idempotency_print_json);
             ngx_http_idempotency_print(text, "}");
         }
     }

@@ -18,6 +18,9 @@ void ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
 void ngx_http_idempotency_policy_calls(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf,
     void (*print)(ngx_http_idempotency_text_t *text, ngx_str_t *value));
+void ngx_http_idempotency_policy_path(ngx_http_idempotency_text_t *text,
+    ngx_str_t *path,
+    void (*print)(ngx_http_idempotency_text_t *text, ngx_str_t *value));
 ngx_uint_t ngx_http_idempotency_policy_answers(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t code);
 ngx_str_t ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,

@@ -6,6 +6,7 @@
 
 
 #include "status.h"
+#include "../../src/formats/path_secrets.h"
 #include "../../src/admin/causes.h"
 #include "../../src/stores/encryption/keyring.h"
 
@@ -34,6 +35,7 @@ static void ngx_http_idempotency_json_text(ngx_http_idempotency_text_t *text,
     char *member, const char *value);
 static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, ngx_http_idempotency_round_t *doubts);
+static void ngx_http_idempotency_mask_label(ngx_str_t *label);
 static void ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring);
 static void ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
@@ -418,12 +420,40 @@ ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
 }
 
 
+/* The page has no login.  A label does not say which location has made it. */
+
+static void
+ngx_http_idempotency_mask_label(ngx_str_t *label)
+{
+    char                              *text;
+    struct idem_bytes                  location, secret;
+    ngx_http_idempotency_watch_t      *watch;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    mcf = ngx_http_cycle_get_module_main_conf(ngx_cycle,
+                                              ngx_http_idempotency_module);
+    text = (char *) label->data;
+
+    for (watch = mcf ? mcf->watches : NULL; watch; watch = watch->next) {
+        location = ngx_http_idempotency_bytes(&watch->location);
+        ngx_memzero(&secret, sizeof(secret));
+
+        while (idem_path_next_secret(location, IDEM_PATH_CONFIGURED, &secret)) {
+            label->len = idem_path_mask_copies(text, label->len, secret);
+        }
+    }
+
+    label->len = idem_path_mask(text, label->len, IDEM_PATH_REQUESTED);
+}
+
+
 static void
 ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring)
 {
     u_char      scope[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
     u_char      name[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
+    u_char      shown[IDEM_LABEL_MAX];
     uint64_t    since;
     ngx_str_t   label;
 
@@ -442,8 +472,12 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
                key->lease_left > since ? key->lease_left - since
                                        : (uint64_t) 0);
 
-    label.data = key->label;
+    ngx_memcpy(shown, key->label, key->label_len);
+
+    label.data = shown;
     label.len = key->label_len;
+
+    ngx_http_idempotency_mask_label(&label);
 
     /* it may have been decrypted together with the note */
 

@@ -21,6 +21,7 @@ parsers = static_library('parsers', module_engine_sources, directive_names, file
     '../../cli/serve/environment.c',
     '../../cli/serve/file.c',
     '../../cli/serve/options.c',
+    '../../cli/serve/paths.c',
     '../../cli/serve/print.c',
     '../../cli/serve/sources.c',
     '../../cli/serve/upstream.c',

@@ -1,0 +1,44 @@
+/* Finds the URL paths in an option, so that their secrets can be masked. */
+#include "base/bytes.h"
+#include "io/secrets.h"
+#include "serve/serve.h"
+
+/* The names of files, and the public URLs of key sets, often look random too. */
+static bool
+has_url_path(const char *name, const char *value)
+{
+	static const char *const names[] = {"guard",
+	                                    "contract",
+	                                    "whoami",
+	                                    "idempotency_in_doubt",
+	                                    "idempotency_methods",
+	                                    "idempotency_whoami"};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (strcmp(name, names[i]) == 0)
+			return true;
+	return (strcmp(name, "upstream") == 0 || strcmp(name, "proxy_pass") == 0) &&
+	       strstr(value, "unix:") == NULL;
+}
+
+static bool
+remember_url_path(const char *name, const char *value)
+{
+	const char *host = strstr(value, "://"), *path = host != NULL ? strchr(host + 3, '/') : value;
+
+	return !has_url_path(name, value) || secrets_remember_path(idem_bytes_of(path));
+}
+
+bool
+serve_remember_paths(const char *name, const char *value)
+{
+	struct directive set;
+
+	if (strcmp(name, "set") != 0)
+		return remember_url_path(name, value);
+	set = serve_parse_directive(value);
+	if (set.name[0] == '\0') /* so a message will quote it */
+		return secrets_remember_path(idem_bytes_of(value));
+	return secrets_remember_path((struct idem_bytes){set.path, set.path_len}) &&
+	       remember_url_path(set.name, set.value);
+}
