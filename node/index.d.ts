@@ -104,6 +104,8 @@ export interface Options<Req = any> {
   outcome?: (response: { status: number; headers: OutgoingHttpHeaders; body: Buffer | undefined }) => Outcome | undefined;
   /** What a 307 or 308 to another resource does to the key. Default: "release", and from 0.5 "record". */
   redirects?: "release" | "record";
+  /** The path or URL of your login page, such as "/login" or "/login?next=". A redirect there releases the key, so no work may precede it. */
+  loginPage?: string | string[];
   /**
    * What the status of a thrown error, such as another API's 429, does to the key. Default: "release", and from 0.5 "record".
    * The application's own errors always count as their status. They have the property `expose`, as from http-errors, or `isOperational`, or come from Boom, Fastify, h3, Hono or NestJS.

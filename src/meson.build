@@ -86,6 +86,7 @@ portable_sources = files(
   'http/next.c',
   'http/pin.c',
   'http/record.c',
+  'http/redirect.c',
   'http/replay.c',
   'loops/poll.c',
   'stores/memory/cells.c',
@@ -104,6 +105,8 @@ portable_sources = files(
   'warnings/keyless.c',
   'warnings/labels.c',
   'warnings/outcomes.c',
+  'warnings/recent.c',
+  'warnings/retries.c',
   'warnings/scopes.c',
   'warnings/tenants.c',
 )

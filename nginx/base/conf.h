@@ -310,6 +310,7 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_array_t                     *unknown;
     ngx_array_t                     *correctable;
     ngx_uint_t                       keeps_redirects;
+    ngx_str_t                        login_pages;
     ngx_uint_t                       has_own_lists;
     ngx_http_complex_value_t        *outcome;     /* NULL: none */
     ngx_array_t                      outcome_rules;

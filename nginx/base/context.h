@@ -102,6 +102,8 @@ struct ngx_http_idempotency_ctx_s {
     ngx_str_t                        whole_key;  /* with its namespace */
     ngx_str_t                        host;     /* perhaps a forwarded one */
     struct idem_fingerprint          twin;     /* see idem_http_make_twin() */
+    struct idem_fingerprint          fingerprint;
+    struct idem_http_sender          sender;
     enum idem_pin_kind               pin;
     struct idem_route_pin            route_pin;
     ngx_str_t                        codings;  /* its Accept-Encoding */
@@ -140,6 +142,7 @@ struct ngx_http_idempotency_ctx_s {
     unsigned    continued:1;     /* it has claimed an earlier round's key */
     unsigned    other_message:1; /* of JSON-RPC, such as a ping */
     unsigned    relayed:1;       /* its client is an Idem */
+    unsigned    is_https:1;      /* perhaps up to a proxy */
     unsigned    body_failed:1;   /* hashing failed */
     unsigned    body_seen:1;     /* by the filter, whole */
     unsigned    body_hashed:1;

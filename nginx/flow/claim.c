@@ -6,6 +6,7 @@
 #include "flow.h"
 #include "../../src/engine/guard_replace.h"
 #include "../../src/engine/guard_redirect.h"
+#include "../../src/http/redirect.h"
 
 
 /* A derived key is of use only while the outer execution runs. */
@@ -326,6 +327,8 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
                                                     &former)
                : NULL;
 
+    ctx->fingerprint = request.fingerprint;
+
     request.id = ctx->id;
     request.policy.lease_ms = conf->lease;
     request.policy.ttl_ms = ctx->outer ? NGX_HTTP_IDEMPOTENCY_NESTED_TTL
@@ -367,6 +370,12 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
     idem_guard_set_target(ctx->guard,
                           ngx_http_idempotency_bytes(&r->unparsed_uri),
                           ctx->has_twin ? &ctx->twin : NULL);
+    idem_guard_set_site(ctx->guard, ctx->is_https,
+                        ngx_http_idempotency_bytes(&ctx->host));
+
+    if (r->headers_in.content_length_n <= 0) {
+        idem_guard_mark_bodiless(ctx->guard);
+    }
 
     if (ctx->former_id && ctx->outer == NULL) {
         idem_guard_set_former_id(ctx->guard, ctx->former_id);
@@ -387,7 +396,7 @@ ngx_http_idempotency_start_guard(ngx_http_request_t *r,
 }
 
 
-/* Notes the host that the client has asked for, and its codings. */
+/* Notes the site that the client has asked for, and its codings. */
 
 static ngx_int_t
 ngx_http_idempotency_note_client(ngx_http_request_t *r,
@@ -397,6 +406,10 @@ ngx_http_idempotency_note_client(ngx_http_request_t *r,
 
     ctx->host = r->headers_in.server;
 
+#if (NGX_HTTP_SSL)
+    ctx->is_https = (r->connection->ssl != NULL);
+#endif
+
     if (!ctx->conf->decodes_replays && !ctx->conf->pins_hosts) {
         return NGX_OK;
     }
@@ -405,6 +418,10 @@ ngx_http_idempotency_note_client(ngx_http_request_t *r,
 
         if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
             ctx->codings = h->value;
+
+        } else if (ngx_http_idempotency_key_is(h->key, "X-Forwarded-Proto")) {
+            ctx->is_https = idem_http_forwards_https(
+                                         ngx_http_idempotency_bytes(&h->value));
         }
     }
 
@@ -425,6 +442,7 @@ ngx_http_idempotency_set_pin(ngx_http_request_t *r,
         .has_outer = ctx->relayed
     };
 
+    ctx->sender = sender;
     ctx->pin = idem_http_choose_pin(&ctx->conf->rules, &sender, &text);
 
     idem_guard_set_pin(ctx->guard, ctx->pin, text);

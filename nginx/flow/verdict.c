@@ -4,6 +4,7 @@
  */
 
 #include "flow.h"
+#include "../../src/engine/guard_redirect.h"
 #include "../../src/engine/guard_replace.h"
 
 
@@ -136,6 +137,7 @@ ngx_http_idempotency_follow(ngx_http_request_t *r,
     } else if (claim->verdict == IDEM_MISMATCH) {
         result = NGX_HTTP_IDEMPOTENCY_MISMATCH;
         claim->met_other_trust = idem_guard_met_other_trust(ctx->guard);
+        claim->met_loop = idem_guard_met_loop(ctx->guard);
         claim->refusing_pin = idem_guard_refusing_pin(ctx->guard);
         claim->json_too_long = ctx->conf->body.mode == IDEM_BODY_JSON
                                && ngx_http_idempotency_body_too_long(r);

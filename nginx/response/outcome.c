@@ -5,8 +5,8 @@
 
 
 #include "response.h"
-#include "../../src/engine/guard_redirect.h"
 #include "../../src/http/fields.h"
+#include "../../src/http/redirect.h"
 
 
 static void ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex);
@@ -40,7 +40,7 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
         ngx_http_idempotency_note_content(ex);
     }
 
-    if (idem_http_is_kept_redirect(&ex->conf->rules, e)) {
+    if (idem_http_is_redirect(e->status)) {
         ngx_http_idempotency_note_redirect(ex);
     }
 
@@ -88,16 +88,28 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
 static void
 ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex)
 {
-    struct idem_fields  fields = { ex->response.fields,
-                                   ex->response.field_count };
+    struct idem_fields           fields;
+    struct idem_http_redirect    redirect;
+    ngx_http_idempotency_ctx_t  *ctx;
 
-    if (ex == ex->ctx->exec && ex->ctx->guard
-        && ex->response.status == ex->evidence.status
-        && idem_guard_note_redirect(ex->ctx->guard,
-                                    find_field(fields, "Location")))
+    ctx = ex->ctx;
+
+    if (ex != ctx->exec || ctx->guard == NULL
+        || ex->response.status != ex->evidence.status)
     {
-        idem_http_note_redirect(&ex->conf->rules, &ex->evidence);
+        return;
     }
+
+    fields.all = ex->response.fields;
+    fields.count = ex->response.field_count;
+
+    redirect.method = ngx_http_idempotency_bytes(&ctx->method);
+    redirect.target = ngx_http_idempotency_bytes(&ctx->request->unparsed_uri);
+    redirect.host = ngx_http_idempotency_bytes(&ctx->host);
+    redirect.location = find_field(fields, "Location");
+
+    idem_http_take_redirect(&ex->conf->rules, &redirect, ctx->guard,
+                            &ex->evidence);
 }
 
 

@@ -134,7 +134,7 @@ ngx_http_idempotency_watch_duplicate(ngx_http_request_t *r,
         return;
     }
 
-    facts.refusing_pin = idem_guard_refusing_pin(ctx->guard);
+    facts.guard = ctx->guard;
 
     ngx_http_idempotency_describe_caller(r, ctx, &facts);
     idem_detect_duplicate(&facts);
@@ -219,6 +219,8 @@ ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
     facts->id = &ctx->id;
     facts->store = (uintptr_t) ctx->conf->store;
     facts->host = ngx_http_idempotency_bytes(&ctx->host);
+    facts->sender = ctx->sender;
+    facts->fingerprint = &ctx->fingerprint;
     facts->has_namespace = (ctx->conf->key_space != NULL);
 
     if (ctx->conf->verifier && !ctx->fallback

@@ -123,6 +123,7 @@ ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf)
      *     conf->admin = NULL;
      *     conf->policy = NULL;
      *     conf->scope_required = 0;
+     *     conf->login_pages = { 0, NULL };
      *     conf->trace_header = { 0, NULL };
      *     conf->docs_url = { 0, NULL };
      */
@@ -218,6 +219,7 @@ ngx_http_idempotency_inherit(ngx_conf_t *cf,
                               conf->defaults->linger);
     ngx_conf_merge_ptr_value(conf->label, prev->label, NULL);
     ngx_conf_merge_str_value(conf->trace_header, prev->trace_header, "");
+    ngx_conf_merge_str_value(conf->login_pages, prev->login_pages, "");
     ngx_conf_merge_str_value(conf->docs_url, prev->docs_url, "");
 
     ngx_conf_merge_ptr_value(conf->hide_headers, prev->hide_headers, NULL);
@@ -274,6 +276,7 @@ ngx_http_idempotency_make_rules(ngx_conf_t *cf,
     rules->doubt_is_5xx = conf->doubt_is_5xx;
     rules->retry_after_ms = conf->retry_after;
     rules->trace_field = ngx_http_idempotency_bytes(&conf->trace_header);
+    rules->login_pages = ngx_http_idempotency_bytes(&conf->login_pages);
     rules->hides_cookies = (conf->whoami != NULL);
     rules->hides_sessions = conf->hides_sessions;
     rules->keys_are_random = conf->keys_are_random;

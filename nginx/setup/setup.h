@@ -212,6 +212,8 @@ char *ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
+char *ngx_http_idempotency_set_login_page(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
 char *ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 

@@ -155,11 +155,17 @@ ngx_http_idempotency_set_outcome_rule(ngx_conf_t *cf,
         }
     }
 
-    if (rule->outcome == IDEM_JUDGED_NONE || rule->condition_count == 0) {
+    /* a success or a server's error needs more evidence than its status */
+
+    if (rule->outcome == IDEM_JUDGED_NONE
+        || (rule->condition_count == 0
+            && (rule->alone || rule->status < NGX_HTTP_SPECIAL_RESPONSE
+                || rule->status >= NGX_HTTP_INTERNAL_SERVER_ERROR)))
+    {
         return ngx_http_idempotency_invalid(cf, &value[1],
                    "a rule must begin with \"executed\", \"refused\", "
                    "\"not-executed\" or \"unknown\", and have \"body=\" or "
-                   "\"absent=\"");
+                   "\"absent=\", or else a single status from 300 to 499");
     }
 
     return (ngx_http_idempotency_add_outcome_rules(cf, conf, rule, 1) == NGX_OK)

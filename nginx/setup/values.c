@@ -4,6 +4,7 @@
  */
 
 #include "setup.h"
+#include "../../src/http/redirect.h"
 
 
 static ngx_uint_t ngx_http_idempotency_is_taken(ngx_str_t *name);
@@ -489,6 +490,50 @@ ngx_http_idempotency_is_taken(ngx_str_t *name)
 
     return idem_response_field_left_out(ngx_http_idempotency_bytes(name))
            || ngx_http_idempotency_is_among(name, &taken);
+}
+
+
+char *
+ngx_http_idempotency_set_login_page(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t   *value, list;
+    ngx_uint_t   i;
+
+    if (lcf->login_pages.data) {
+        return "is duplicate; give all pages in one directive";
+    }
+
+    value = cf->args->elts;
+
+    ngx_str_set(&lcf->login_pages, "");
+
+    if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "off") == 0) {
+        return NGX_CONF_OK;
+    }
+
+    for (i = 1; i < cf->args->nelts; i++) {
+        list = lcf->login_pages;
+
+        if (ngx_http_idempotency_format(cf->pool, &lcf->login_pages,
+                                        list.len + value[i].len + 1, "%V%V ",
+                                        &list, &value[i])
+            != NGX_OK)
+        {
+            return NGX_CONF_ERROR;
+        }
+
+        if (!idem_http_are_login_pages(
+                                ngx_http_idempotency_bytes(&lcf->login_pages)))
+        {
+            return ngx_http_idempotency_invalid(cf, &value[i],
+                       "it must be " IDEM_HTTP_LOGIN_PAGES_EXPECTED);
+        }
+    }
+
+    return NGX_CONF_OK;
 }
 
 

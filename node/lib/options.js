@@ -74,6 +74,10 @@ const TYPES = {
   conflictStatus: TEXT,
   outcome: CALLBACK,
   redirects: TEXT,
+  loginPage: {
+    expected: "a path or a URL, or an array of those",
+    accepts: (value) => LIST.accepts([value].flat()),
+  },
   foreignErrors: TEXT,
   inDoubt: TEXT,
   askProof: TEXT,
@@ -163,7 +167,7 @@ function spell(options) {
     if (value === undefined || (type !== TEXT && typeof value === "function")) continue;
     fields.push(String(NAMES.get(name)));
     if (type === FLAG) fields.push(value ? "on" : "off");
-    else if (type === LIST) fields.push(value.join(" "));
+    else if (type !== TEXT && Array.isArray(value)) fields.push(value.join(" "));
     else fields.push(typeof value === "string" || typeof value === "number" ? String(value) : "");
   }
   // A constant is no credential, however long it is.

@@ -291,13 +291,12 @@ enum idem_judgement
 idem_content_judge(const struct idem_content *content, unsigned status, const struct idem_content_rule *rules,
                    size_t count)
 {
-	if (idem_content_last(content) == NULL)
-		return IDEM_JUDGED_NONE;
 	for (size_t i = 0; i < count; i++) {
 		bool matches = covers(&rules[i], status) && (!rules[i].alone || content->documents == 1);
 
 		for (size_t j = 0; matches && j < rules[i].condition_count; j++)
-			matches = holds(&rules[i].conditions[j], &content->last);
+			matches = idem_content_last(content) != NULL &&
+			          holds(&rules[i].conditions[j], &content->last);
 		if (matches)
 			return rules[i].outcome;
 	}

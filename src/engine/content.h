@@ -58,7 +58,7 @@ const struct idem_json *idem_content_last(const struct idem_content *content);
 
 /*
  * Returns the outcome of the first rule that matches the JSON body or the last event, or IDEM_JUDGED_NONE.
- * Before the end, it tells what the events so far would mean.
+ * A rule without conditions matches any body.  Before the end, it tells what the events so far would mean.
  */
 enum idem_judgement idem_content_judge(const struct idem_content *content, unsigned status,
                                        const struct idem_content_rule *rules, size_t count);

@@ -99,12 +99,17 @@ struct idem_guard {
 	struct idem_route_pin *route_pin; /* or NULL */
 
 	/* See guard_redirect.h. */
-	struct idem_bytes target;
-	uint64_t location; /* a hash, if the execution redirects */
+	struct idem_bytes target, site_host;
+	bool is_https, is_bodiless;
+	bool leads_to_result; /* the execution's redirect does */
+	uint64_t location;    /* a hash, if the execution redirects */
 	struct idem_fingerprint twin;
 	bool has_twin, met_twin, redirects;
 	bool seeks_redirect; /* no record so far redirects to the target, so op.id may only be read */
 	uint8_t hops;
+	uint8_t hops_ahead; /* while the redirects after a replayed one are read */
+	bool leads_back;    /* the last of them that was read */
+	unsigned blocking_redirect;
 
 	enum idem_guard_phase phase;
 	bool detached; /* the host has called free() */
@@ -238,6 +243,10 @@ bool idem_guard_is_redirected_here(const struct idem_guard *guard);
 
 /* guard->io has found a cell.  True: that is another request's redirect, and op.id is now the next id. */
 bool idem_guard_follow_redirect(struct idem_guard *guard) IDEM_MUST_CHECK;
+
+/* These check whether a replay would send its client in a circle.  True: guard->io is the next io. */
+bool idem_guard_begin_loop_check(struct idem_guard *guard) IDEM_MUST_CHECK;
+bool idem_guard_step_loop_check(struct idem_guard *guard) IDEM_MUST_CHECK;
 
 /* guard_note.c: the label and the note */
 

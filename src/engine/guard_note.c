@@ -21,7 +21,7 @@ idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE])
 static size_t
 encode_clues(const struct idem_guard *guard, struct idem_bytes label, struct idem_clues clues, uint8_t *buf)
 {
-	if (guard->pin.kind == IDEM_PIN_CALLER || guard->pin.kind == IDEM_PIN_INNER_CALLER)
+	if (idem_pin_is_for_caller(guard->pin.kind))
 		clues.pin = (struct idem_bytes){guard->pin.id.b + IDEM_PIN_NAME_AT, IDEM_PIN_NAME_LEN};
 	return idem_clues_encode(label, &clues, buf);
 }

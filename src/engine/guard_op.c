@@ -155,7 +155,7 @@ adapt_swap(struct idem_guard *guard)
 		idem_guard_former_id_begin(guard);
 }
 
-/* Each of these three returns true if guard->io is the next one to perform. */
+/* Each of these returns true if guard->io is the next one to perform. */
 
 static bool
 follow_redirect(struct idem_guard *guard)
@@ -169,6 +169,13 @@ follow_redirect(struct idem_guard *guard)
 
 /* A guard whose host has left executes nothing, so it needs no pin. */
 static bool
+check_pin(struct idem_guard *guard)
+{
+	return !guard->detached && (guard->pin.kind != IDEM_PIN_NONE || guard->route_pin != NULL) &&
+	       idem_guard_pin_begin(guard);
+}
+
+static bool
 follow_verdict(struct idem_guard *guard)
 {
 	if (guard->op.verb == IDEM_RELEASE)
@@ -178,7 +185,7 @@ follow_verdict(struct idem_guard *guard)
 	if ((guard->op.verdict == IDEM_MISMATCH || guard->op.verdict == IDEM_REPLAY) &&
 	    follow_redirect(guard))
 		return true;
-	return (guard->pin.kind != IDEM_PIN_NONE || guard->route_pin != NULL) && idem_guard_pin_begin(guard);
+	return idem_guard_begin_loop_check(guard) || check_pin(guard);
 }
 
 static bool
@@ -189,6 +196,8 @@ step(struct idem_guard *guard)
 
 	if (guard->pin.upkeep != IDEM_PIN_NO_UPKEEP)
 		return idem_guard_pin_step_upkeep(guard);
+	if (guard->hops_ahead > 0)
+		return idem_guard_step_loop_check(guard) || check_pin(guard);
 	if (guard->phase == IDEM_GUARD_CLAIMING && guard->pin.stage != IDEM_PIN_IDLE)
 		return idem_guard_pin_step(guard);
 	if (guard->phase == IDEM_GUARD_CLAIMING && io->status == IDEM_OK) {

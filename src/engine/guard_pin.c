@@ -26,7 +26,7 @@ idem_guard_set_pin(struct idem_guard *guard, enum idem_pin_kind kind, struct ide
 	guard->pin.kind = kind;
 	guard->pin.text = text;
 	/* The lock's note names a caller's pin.  If this fails, so does name_pin(). */
-	if ((kind == IDEM_PIN_CALLER || kind == IDEM_PIN_INNER_CALLER) &&
+	if (idem_pin_is_for_caller(kind) &&
 	    !idem_pin_name_for_caller(kind, text, &guard->op.fingerprint, &guard->pin.id))
 		guard->pin.id = (struct idem_id){0};
 }
@@ -163,7 +163,11 @@ follow_write(struct idem_guard *guard)
 		return admit(guard);
 	guard->key_used = true;
 	memcpy(pin->rival.b, io->seen.fingerprint.b, IDEM_ID_LEN);
-	return read_cell(guard, IDEM_PIN_READING_RIVAL, &pin->rival);
+	(void)read_cell(guard, IDEM_PIN_READING_RIVAL, &pin->rival);
+	/* Of the rival's record, only the status is used, for a warning. */
+	guard->io.want_payload = true;
+	guard->io.write.fingerprint = guard->op.fingerprint;
+	return true;
 }
 
 static bool
@@ -194,11 +198,15 @@ static bool
 follow_rival_read(struct idem_guard *guard)
 {
 	const struct idem_cell *rival = &guard->io.seen;
+	struct idem_response record;
 
 	if (!may_have_executed(guard, rival))
 		return write_pin(guard, 0);
 	if (rival->state == IDEM_LOCKED && rival->attempt == 1 && !idem_cell_is_in_doubt(rival))
 		return yield(guard, rival);
+	if (rival->state == IDEM_STORED && idem_response_decode(rival->payload, &record) == IDEM_OK &&
+	    record.status / 100 == 3)
+		guard->blocking_redirect = record.status;
 	return refuse(guard);
 }
 

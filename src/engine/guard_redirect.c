@@ -1,6 +1,8 @@
 /* Marks the record of a redirect, and leads the request that follows it to a cell of its own. */
 #include "guard_redirect.h"
 
+#include "../base/ascii.h"
+#include "../base/bytes.h"
 #include "../base/sha256.h"
 #include "../formats/target.h"
 #include "guard_internal.h"
@@ -11,9 +13,12 @@
 
 /*
  * A redirect's tag ends with this mark, three bytes of its target's hash, and two of the hash of that
- * target's end.  Stored cells depend on that.
+ * target's end.  A hash that the request itself has is inverted.  If only the scheme or the host changes, all
+ * five bytes are a hash of those and the target.  Stored cells depend on that.
  */
 static const uint8_t redirect_mark[] = {'3', '0', '7'};
+/* That of a redirect to a result's page, which version 0.5.0 takes for an ordinary record. */
+static const uint8_t result_mark[sizeof redirect_mark] = {'3', '0', '3'};
 
 #define HASHES_AT (IDEM_MARK_AT + sizeof redirect_mark)
 #define WHOLE_BITS UINT64_C(0xffffff)
@@ -36,21 +41,79 @@ idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target, const 
 	guard->target = target;
 }
 
+void
+idem_guard_set_site(struct idem_guard *guard, bool is_https, struct idem_bytes host)
+{
+	guard->is_https = is_https;
+	guard->site_host = host;
+}
+
+void
+idem_guard_mark_bodiless(struct idem_guard *guard)
+{
+	guard->is_bodiless = true;
+}
+
+static uint64_t
+hash_own(const struct idem_guard *guard)
+{
+	return hash_both(guard->target, (struct idem_bytes){0});
+}
+
+/* A retry must never pass for the request that follows the redirect. */
+static uint64_t
+avoid_own(uint64_t hashes, uint64_t own)
+{
+	if (((hashes ^ own) & WHOLE_BITS) == 0)
+		hashes ^= WHOLE_BITS;
+	if (((hashes ^ own) & END_BITS) == 0)
+		hashes ^= END_BITS;
+	return hashes;
+}
+
+static uint64_t
+hash_site(uint64_t own, bool is_https, struct idem_bytes host)
+{
+	uint64_t hash = idem_bytes_mix(own, idem_bytes_of(is_https ? "https:" : "http:"));
+
+	for (size_t i = 0; i < host.len; i++) {
+		char letter = idem_ascii_lower(((const char *)host.data)[i]);
+
+		hash = idem_bytes_mix(hash, (struct idem_bytes){&letter, 1});
+	}
+	return avoid_own(hash & (WHOLE_BITS | END_BITS), own);
+}
+
 bool
 idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes location)
 {
 	const struct idem_bytes itself = {0};
-	uint64_t own = hash_both(guard->target, itself);
 
 	guard->redirects = location.len == 0 || idem_target_hash(guard->target, location) !=
 	                                                idem_target_hash(guard->target, itself);
-	guard->location = hash_both(guard->target, location);
-	/* A retry must never pass for the request that follows the redirect. */
-	if (((guard->location ^ own) & WHOLE_BITS) == 0)
-		guard->location ^= WHOLE_BITS;
-	if (((guard->location ^ own) & END_BITS) == 0)
-		guard->location ^= END_BITS;
+	guard->location = avoid_own(hash_both(guard->target, location), hash_own(guard));
 	return guard->redirects;
+}
+
+void
+idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location)
+{
+	struct idem_bytes host = idem_target_find_host(location), rest = location;
+	uint64_t own = hash_own(guard);
+	bool is_https = guard->is_https || idem_ascii_is(idem_bytes_split(&rest, ':'), "https");
+
+	if (idem_guard_note_redirect(guard, location) || hash_both(guard->target, location) != own) {
+		guard->redirects = true;
+	} else if (host.len > 0) {
+		guard->location = hash_site(own, is_https, host);
+		guard->redirects = guard->location != hash_site(own, guard->is_https, guard->site_host);
+	}
+}
+
+void
+idem_guard_note_result_page(struct idem_guard *guard, struct idem_bytes location)
+{
+	guard->leads_to_result = idem_guard_note_redirect(guard, location);
 }
 
 void
@@ -58,7 +121,8 @@ idem_guard_redirect_mark(const struct idem_guard *guard, struct idem_tag *tag)
 {
 	uint64_t hashes = guard->location;
 
-	memcpy(tag->b + IDEM_MARK_AT, redirect_mark, sizeof redirect_mark);
+	memcpy(tag->b + IDEM_MARK_AT, guard->leads_to_result ? result_mark : redirect_mark,
+	       sizeof redirect_mark);
 	for (size_t i = HASHES_AT; i < IDEM_TAG_LEN; i++, hashes >>= 8)
 		tag->b[i] = (uint8_t)hashes;
 }
@@ -78,54 +142,132 @@ advance(struct idem_id *id)
 }
 
 static bool
-is_redirect(const struct idem_cell *cell)
+has_mark(const struct idem_cell *cell, const uint8_t *mark)
 {
 	return cell->state == IDEM_STORED &&
-	       memcmp(cell->tag.b + IDEM_MARK_AT, redirect_mark, sizeof redirect_mark) == 0;
+	       memcmp(cell->tag.b + IDEM_MARK_AT, mark, sizeof redirect_mark) == 0;
 }
 
 bool
 idem_redirect_advance(const struct idem_cell *cell, struct idem_id *id)
 {
-	return is_redirect(cell) && advance(id);
+	return has_mark(cell, redirect_mark) && advance(id);
 }
 
-/* Tells whether these bits of the redirect that guard->io has found name the request's target. */
-static bool
-names_target(const struct idem_guard *guard, uint64_t bits)
+/* Returns the hashes of the redirect that guard->io has found. */
+static uint64_t
+read_hashes(const struct idem_guard *guard)
 {
-	uint64_t difference = hash_both(guard->target, (struct idem_bytes){0});
+	uint64_t hashes = 0;
 
 	for (size_t i = HASHES_AT; i < IDEM_TAG_LEN; i++)
-		difference ^= (uint64_t)guard->io.seen.tag.b[i] << 8 * (i - HASHES_AT);
-	return (difference & bits) == 0;
+		hashes |= (uint64_t)guard->io.seen.tag.b[i] << 8 * (i - HASHES_AT);
+	return hashes;
+}
+
+/* Tells whether that redirect leads to the request from another resource, slash or site. */
+static bool
+names_target(const struct idem_guard *guard)
+{
+	uint64_t hashes = read_hashes(guard), own = hash_own(guard);
+
+	return ((hashes ^ own) & WHOLE_BITS) == 0 || (hashes ^ own) == WHOLE_BITS ||
+	       hashes == hash_site(own, guard->is_https, guard->site_host);
 }
 
 static bool
 has_found_redirect(const struct idem_guard *guard)
 {
 	return !guard->detached && guard->target.len > 0 && !guard->io.applied &&
-	       is_redirect(&guard->io.seen);
+	       (has_mark(&guard->io.seen, redirect_mark) ||
+	        (guard->is_bodiless && has_mark(&guard->io.seen, result_mark)));
 }
 
 bool
 idem_guard_is_redirected_here(const struct idem_guard *guard)
 {
 	return has_found_redirect(guard) &&
-	       (names_target(guard, WHOLE_BITS) || names_target(guard, END_BITS));
+	       (names_target(guard) || ((read_hashes(guard) ^ hash_own(guard)) & END_BITS) == 0);
 }
 
 bool
 idem_guard_follow_redirect(struct idem_guard *guard)
 {
+	if (guard->seeks_redirect && (guard->io.applied || idem_cell_is_correctable(&guard->io.seen)))
+		guard->blocking_redirect = IDEM_ANY_REDIRECT;
 	if (!has_found_redirect(guard) || guard->hops == HOPS_MAX)
 		return false;
 	/* A fingerprint can be the same for both targets. */
-	if (guard->op.verdict == IDEM_REPLAY && !names_target(guard, WHOLE_BITS))
+	if (guard->op.verdict == IDEM_REPLAY && !names_target(guard))
 		return false;
 	if (!advance(&guard->op.id) || !advance(&guard->former_id.id))
 		return false;
 	guard->seeks_redirect = !idem_guard_is_redirected_here(guard);
 	guard->hops++;
 	return true;
+}
+
+unsigned
+idem_guard_blocking_redirect(const struct idem_guard *guard)
+{
+	return guard->blocking_redirect;
+}
+
+/*
+ * ---- loops ----
+ *
+ * A request that a redirect has sent back cannot be told from a retry, so it must not run again.  But replays
+ * would send its client round for ever.
+ */
+
+static bool
+end_loop_check(struct idem_guard *guard, int status, enum idem_verdict verdict)
+{
+	guard->hops_ahead = 0;
+	guard->op.status = status;
+	guard->op.verdict = verdict;
+	if (verdict != IDEM_REPLAY)
+		guard->op.found = (struct idem_cell){0};
+	return false;
+}
+
+static bool
+read_next(struct idem_guard *guard, struct idem_id id)
+{
+	if (!idem_guard_keep_found(guard) || !advance(&id))
+		return end_loop_check(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
+	guard->hops_ahead++;
+	guard->op.status = IDEM_PENDING;
+	guard->op.verdict = IDEM_UNDECIDED;
+	idem_guard_restart_timeout(guard);
+	idem_guard_prepare_read(guard, &id);
+	return true;
+}
+
+bool
+idem_guard_begin_loop_check(struct idem_guard *guard)
+{
+	return guard->op.verb == IDEM_CLAIM && guard->op.verdict == IDEM_REPLAY &&
+	       has_found_redirect(guard) && read_next(guard, *idem_guard_found_id(guard));
+}
+
+bool
+idem_guard_step_loop_check(struct idem_guard *guard)
+{
+	if (guard->io.status != IDEM_OK)
+		return end_loop_check(guard, guard->io.status, IDEM_UNDECIDED);
+	if (has_found_redirect(guard) && guard->hops_ahead < HOPS_MAX) {
+		guard->leads_back =
+			has_mark(&guard->io.seen, redirect_mark) && idem_guard_is_redirected_here(guard);
+		return read_next(guard, guard->io.id);
+	}
+	/* If a request has followed the last redirect, that led to another target with the same end. */
+	guard->leads_back &= guard->io.seen.state == IDEM_ABSENT;
+	return end_loop_check(guard, IDEM_OK, guard->leads_back ? IDEM_MISMATCH : IDEM_REPLAY);
+}
+
+bool
+idem_guard_met_loop(const struct idem_guard *guard)
+{
+	return guard->verdict == IDEM_MISMATCH && guard->leads_back;
 }

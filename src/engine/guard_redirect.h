@@ -1,5 +1,5 @@
 /*
- * Lets a client follow a recorded 307 or 308, although it sends the same key with another request.  Not part
+ * Lets a client follow a recorded redirect, although it sends the same key with another request.  Not part
  * of the library's interface.
  *
  * The record's tag says where it redirects to.  A request for that target is guarded under the next id, which
@@ -17,11 +17,37 @@
 void idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target,
                            const struct idem_fingerprint *twin);
 
+/* Likewise for the scheme and the host that the client has used.  The host has no port. */
+void idem_guard_set_site(struct idem_guard *guard, bool is_https, struct idem_bytes host);
+
+/* Says that the request has no body, before begin(). */
+void idem_guard_mark_bodiless(struct idem_guard *guard);
+
 /*
  * Notes the Location of the redirect that the execution has answered.  False: it is the request's own
  * resource, and nothing is noted.
  */
 bool idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes location);
+
+/*
+ * Notes the Location of a redirect that is recorded even if it leads to the request's own resource.  A client
+ * can then follow it if the final slash, the scheme or the host differs.
+ */
+void idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location);
+
+/* Notes the Location of a page that shows the result.  Only a request without a body can follow it. */
+void idem_guard_note_result_page(struct idem_guard *guard, struct idem_bytes location);
+
+/* Tells whether the verdict is IDEM_MISMATCH because recorded redirects lead back to the request's target. */
+bool idem_guard_met_loop(const struct idem_guard *guard);
+
+#define IDEM_ANY_REDIRECT 300
+
+/*
+ * After IDEM_MISMATCH, returns the status of the recorded redirect that keeps a new credential or a corrected
+ * request out.  Returns IDEM_ANY_REDIRECT if the store does not show that status, and 0 for any other cause.
+ */
+unsigned idem_guard_blocking_redirect(const struct idem_guard *guard);
 
 /* If the cell is a recorded redirect, changes its id to the next one, and returns true. */
 bool idem_redirect_advance(const struct idem_cell *cell, struct idem_id *id);

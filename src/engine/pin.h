@@ -28,6 +28,12 @@ enum idem_pin_kind {
 };
 
 static inline bool
+idem_pin_is_for_caller(enum idem_pin_kind kind)
+{
+	return kind == IDEM_PIN_CALLER || kind == IDEM_PIN_INNER_CALLER;
+}
+
+static inline bool
 idem_id_is_pin(const struct idem_id *id)
 {
 	return memcmp(id->b, IDEM_PIN_PREFIX, IDEM_ID_LEN / 2) == 0;

@@ -11,7 +11,7 @@
 
 struct parts {
 	bool is_absolute;
-	struct idem_bytes path, query;
+	struct idem_bytes authority, path, query;
 };
 
 /* The hash of a path after each of its segments, so that ".." can go back. */
@@ -45,7 +45,7 @@ split(struct idem_bytes text, bool is_target)
 	parts.is_absolute = parts.path.len > 0 && first.len == 0;
 	if ((first.len > 0 ? ((const char *)first.data)[first.len - 1] == ':' : !is_target) &&
 	    idem_bytes_is(idem_bytes_take(&rest, 1), "/")) {
-		(void)idem_bytes_split(&rest, '/'); /* the host */
+		parts.authority = idem_bytes_split(&rest, '/');
 		parts.path = rest;
 		parts.is_absolute = true;
 	}
@@ -95,4 +95,12 @@ idem_target_hash_end(struct idem_bytes reference)
 	for (; parts.path.len > 0; (void)idem_bytes_split(&parts.path, '/'))
 		last = parts.path;
 	return mix(mix(SEED, '/', last, 0), '?', parts.query, IDEM_PERCENT_PLUS_IS_SPACE);
+}
+
+struct idem_bytes
+idem_target_find_host(struct idem_bytes reference)
+{
+	struct idem_bytes authority = split(reference, false).authority;
+
+	return idem_bytes_split(&authority, ':');
 }

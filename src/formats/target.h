@@ -14,4 +14,7 @@ uint64_t idem_target_hash(struct idem_bytes base, struct idem_bytes reference);
 /* Likewise for the last segment, its final slash and the query, which a proxy that strips a prefix keeps. */
 uint64_t idem_target_hash_end(struct idem_bytes reference);
 
+/* Returns the host of a reference, without its port.  It is empty if the reference names none. */
+struct idem_bytes idem_target_find_host(struct idem_bytes reference);
+
 #endif

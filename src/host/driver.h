@@ -225,6 +225,7 @@ struct idem_exchange {
 	char label[IDEM_LABEL_MAX + 1]; /* with the first byte that is cut off */
 	struct idem_bytes host;         /* in lower case, without a port */
 	char *host_text;
+	struct idem_http_sender sender;
 	enum idem_pin_kind pin;
 	struct idem_route_pin route_pin;
 	bool has_twin;

@@ -6,6 +6,7 @@
 #include "../engine/doubt.h"
 #include "../engine/guard_lease.h"
 #include "../engine/guard_redirect.h"
+#include "../http/redirect.h"
 #include "exchange.h"
 
 static void follow_claim(struct idem_guard *guard, void *data);
@@ -353,6 +354,7 @@ follow_claim(struct idem_guard *guard, void *data)
 		.verdict = idem_guard_verdict(guard),
 		.key_used = exchange->was_asked || idem_guard_key_used(guard),
 		.met_other_trust = idem_guard_met_other_trust(guard),
+		.met_loop = idem_guard_met_loop(guard),
 		.refusing_pin = idem_guard_refusing_pin(guard),
 		.offered_body = exchange->offered_body,
 		.may_wait = idem_guard_verdict(guard) == IDEM_IN_PROGRESS && admit_waiter(exchange),
@@ -393,10 +395,11 @@ set_pins(struct idem_exchange *exchange, struct idem_bytes method, struct idem_b
 	const bool is_verified =
 		exchange->caller.is_verified &&
 		(exchange->head.former_scope.bytes.len == 0 || exchange->former_caller.is_verified);
-	const struct idem_http_sender sender = {key, key, exchange->host, !is_verified, exchange->has_outer};
 	struct idem_bytes text = {0};
 
-	exchange->pin = idem_http_choose_pin(&exchange->route->rules, &sender, &text);
+	exchange->sender =
+		(struct idem_http_sender){key, key, exchange->host, !is_verified, exchange->has_outer};
+	exchange->pin = idem_http_choose_pin(&exchange->route->rules, &exchange->sender, &text);
 	idem_guard_set_pin(exchange->guard, exchange->pin, text);
 	if (exchange->route->settings.checks_store && !exchange->has_outer &&
 	    idem_detector_prepare_pin(&exchange->route->detector, exchange->host, method, target, time(NULL),
@@ -427,6 +430,11 @@ idem_exchange_begin(struct idem_exchange *exchange)
 	if (exchange->head.former_scope.bytes.len > 0)
 		idem_guard_set_former_id(exchange->guard, &exchange->former_id);
 	idem_guard_set_target(exchange->guard, target, exchange->has_twin ? &exchange->twin : NULL);
+	idem_guard_set_site(exchange->guard,
+	                    idem_http_forwards_https(find_field(exchange->head.fields, "X-Forwarded-Proto")),
+	                    exchange->host);
+	if (exchange->body_len == 0)
+		idem_guard_mark_bodiless(exchange->guard);
 	exchange->limit.fire = time_out;
 	exchange->linger.fire = stop_lingering;
 	idem_exchange_watch_key(exchange);
@@ -450,18 +458,24 @@ distrust_status(struct idem_exchange *exchange)
 }
 
 static void
+take_redirect(struct idem_exchange *exchange, struct idem_bytes location)
+{
+	struct idem_bytes target = exchange->head.line, method = idem_bytes_split(&target, ' ');
+	const struct idem_http_redirect redirect = {method, target, exchange->host, location};
+
+	idem_http_take_redirect(&exchange->route->rules, &redirect, exchange->guard, &exchange->evidence);
+}
+
+static void
 take_response(struct idem_exchange *exchange, const struct idem_recording *recording)
 {
-	const struct idem_http_rules *rules = &exchange->route->rules;
-
 	if (recording->took_claim)
 		note_claim(exchange);
 	idem_exchange_read_response(exchange, recording);
 	if (recording->is_foreign && exchange->route->settings.keeps_foreign_errors)
 		distrust_status(exchange);
-	if (idem_http_is_kept_redirect(rules, &exchange->evidence) &&
-	    idem_guard_note_redirect(exchange->guard, find_field(recording->fields, "Location")))
-		idem_http_note_redirect(rules, &exchange->evidence);
+	if (idem_http_is_redirect(recording->status))
+		take_redirect(exchange, find_field(recording->fields, "Location"));
 	idem_exchange_watch_response(exchange, recording);
 	exchange->timed_out = exchange->is_late && !exchange->evidence.answered;
 	settle_with_error(exchange, recording->error);

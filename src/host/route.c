@@ -54,6 +54,7 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 		.pins_hosts = settings->pins_hosts,
 		.keys_are_random = settings->keys_are_random,
 		.keeps_redirects = settings->keeps_redirects,
+		.login_pages = settings->login_pages,
 		.in_doubt = choose_doubt_rule(settings),
 		.pass_store_errors = settings->passes_store_errors,
 		.conflict_status = settings->conflict_is_429 ? 429 : 409,

@@ -8,6 +8,7 @@
 
 #include "../base/units.h"
 #include "../http/fields.h"
+#include "../http/redirect.h"
 
 enum type { CHOICE, TIME, SIZE, CODES, TEXT };
 
@@ -120,6 +121,8 @@ static const struct option options[] = {
 	{"in_doubt", AT(retries_doubts), ONE_OF("reject", "retry")},
 	{"ask", AT(asks), FLAG},
 	{"redirects", AT(keeps_redirects), ONE_OF("release", "record"), .is_for_adapter = true},
+	{"login_page", AT(login_pages), TEXT, .accepts = idem_http_are_login_pages,
+         .expected = IDEM_HTTP_LOGIN_PAGES_EXPECTED},
 	{"ask_proof", AT(needs_explicit_proof), ONE_OF("status", "explicit")},
 	{"foreign_errors", AT(keeps_foreign_errors), ONE_OF("release", "record")},
 	{"local_store", AT(refuses_local_store), ONE_OF("allow", "refuse"), .is_for_adapter = true},

@@ -39,6 +39,7 @@ struct idem_settings {
 	/* Outcomes. */
 	uint64_t has_old_statuses, retries_doubts, asks, sends_claim, passes_store_errors;
 	uint64_t keeps_redirects, keeps_foreign_errors, needs_explicit_proof, refuses_local_store;
+	struct idem_bytes login_pages;
 	uint64_t keeps_results, returns_record;   /* of jobs */
 	uint64_t keeps_request_ids, keeps_caller; /* in locks and doubts */
 

@@ -119,6 +119,8 @@ detect_with_caller(struct idem_exchange *exchange, struct idem_facts *facts,
 
 	facts->id = &exchange->request.id;
 	facts->host = exchange->host;
+	facts->sender = exchange->sender;
+	facts->fingerprint = &exchange->request.fingerprint;
 	if (token.len > 0 &&
 	    (facts->detector->executions < ALL_TOKENS_UNTIL || facts->id->b[0] % TOKEN_SAMPLE == 0))
 		claims = malloc(3 * token.len);
@@ -172,7 +174,7 @@ idem_exchange_watch_duplicate(struct idem_exchange *exchange)
 {
 	struct idem_facts facts = begin_facts(exchange);
 
-	facts.refusing_pin = idem_guard_refusing_pin(exchange->guard);
+	facts.guard = exchange->guard;
 	/* A fault of the former scope is already cured. */
 	if (memcmp(idem_guard_found_id(exchange->guard), &exchange->request.id, IDEM_ID_LEN) == 0)
 		detect_with_caller(exchange, &facts, idem_detect_duplicate);

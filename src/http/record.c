@@ -50,14 +50,6 @@ idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct ide
 	return rules->keeps_redirects && (evidence->status == 307 || evidence->status == 308);
 }
 
-void
-idem_http_note_redirect(const struct idem_http_rules *rules, struct idem_evidence *evidence)
-{
-	if (evidence->configured == IDEM_JUDGED_NONE &&
-	    idem_http_judge_last_try(rules, evidence) == IDEM_JUDGED_NOT_EXECUTED)
-		evidence->configured = IDEM_JUDGED_EXECUTED;
-}
-
 /* Services that were written for schema 2 may commit without finish(), so a missing record proves nothing. */
 void
 idem_http_note_claim(unsigned schema, struct idem_evidence *evidence)

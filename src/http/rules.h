@@ -47,7 +47,8 @@ struct idem_http_rules {
 	struct idem_judge_rules outcomes;
 	bool reads_grpc_status;
 	bool pins_callers, pins_hosts, keys_are_random;
-	bool keeps_redirects; /* a 307 or 308 to another resource is executed */
+	bool keeps_redirects;          /* a 307 or 308 to another resource is executed */
+	struct idem_bytes login_pages; /* with spaces between them; a redirect to one is not executed */
 	enum idem_http_doubt in_doubt;
 	bool pass_store_errors;
 	unsigned conflict_status;
@@ -192,6 +193,7 @@ struct idem_http_claim {
 	enum idem_verdict verdict; /* if the status is IDEM_OK */
 	bool key_used;             /* idem_guard_key_used() */
 	bool met_other_trust;      /* idem_guard_met_other_trust() */
+	bool met_loop;             /* idem_guard_met_loop() */
 	bool offered_body;         /* a doubt was to be resolved by a record with a body */
 	bool may_wait;             /* the host can still hold this request */
 	bool may_ask;              /* the host can still ask about this request */
@@ -256,11 +258,8 @@ bool idem_http_doubt_is_final(const struct idem_http_rules *rules, const struct 
 bool idem_http_note_field(const struct idem_http_rules *rules, struct idem_field field,
                           struct idem_evidence *evidence);
 
-/* Tells whether the answer is a redirect whose Location the host must give to idem_guard_note_redirect(). */
+/* Tells whether the answer is a 307 or 308 that is recorded if it leads to another resource. */
 bool idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct idem_evidence *evidence);
-
-/* Notes that such a redirect leads to another resource, and so may have followed the work. */
-void idem_http_note_redirect(const struct idem_http_rules *rules, struct idem_evidence *evidence);
 
 /* Notes that the backend was given the claim.  schema is idem_postgres_schema_version(). */
 void idem_http_note_claim(unsigned schema, struct idem_evidence *evidence);

@@ -369,6 +369,54 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		.gateway = "answer 303 after the work",
 		.embedded = "Answer 303 after the work.",
 	},
+	[IDEM_WARN_REDIRECT_RECORDED] = {
+		.code = "redirect-recorded",
+		.lead = "A client may be stuck: ",
+		.cause = "a request was answered with a {subject} redirect, which counts as executed, so its "
+		         "retry after a login or a correction does not run",
+		.gateway = "if no work precedes that redirect, name its target in \"idempotency_login_page\" "
+		           "(idem serve: --set login_page=/login), or if it only adds a slash or moves a "
+		           "path, set \"idempotency_outcome not-executed status=301\" with its status "
+		           "(docs/outcomes.md)",
+		.node = "If no work precedes that redirect, name its target in the option loginPage, or send "
+		        "\"Idempotency-Outcome: not-executed\" with it.",
+		.adapter = "If no work precedes that redirect, send \"Idempotency-Outcome: not-executed\" "
+		           "with it.",
+	},
+	[IDEM_WARN_REDIRECT_LOOP] = {
+		.code = "redirect-loop",
+		.lead = "A client may be stuck: ",
+		.cause = "a request keeps coming back to its recorded redirect, as from a page that renews "
+		         "the session, and is not executed again",
+		.gateway = "if no work precedes that redirect, name its target in \"idempotency_login_page\" "
+		           "(idem serve: --set login_page=/refresh; docs/outcomes.md)",
+		.node = "If no work precedes that redirect, name its target in the option loginPage.",
+		.adapter = "If no work precedes that redirect, send \"Idempotency-Outcome: not-executed\" "
+		           "with it.",
+	},
+	[IDEM_WARN_KEY_SHARED] = {
+		.code = "key-shared",
+		.lead = "Good requests may be refused: ",
+		.cause = "several callers sent one key that counts as random but may be derived, such as "
+		         "\"join-\" and an event's UUID, so only the first of them was executed",
+		.gateway = "name callers with \"idempotency_token\" or \"idempotency_whoami\", or if their "
+		           "credentials never change, set \"idempotency_new_credential execute\" for that "
+		           "route (idem serve: --set 'PATH new_credential=execute'; docs/levels.md)",
+		.node = "Let the option scope return { verified: id } after the login, or if credentials "
+		        "never change, set the option newCredential to \"execute\".",
+		.adapter = "If a caller's scope never changes, call idem_mhd_set(mhd, \"new_credential\", "
+		           "\"execute\").",
+	},
+	[IDEM_WARN_KEY_UNRECOGNIZED] = {
+		.code = "key-unrecognized",
+		.lead = "A request may have run twice: ",
+		.cause = "one request was executed under two credentials, with a key that looks random but "
+		         "does not end in a UUID, such as a ULID or a UUID without hyphens",
+		.gateway = "if all your keys are random, set \"idempotency_random_keys all\" (idem serve: "
+		           "--set random_keys=all; docs/levels.md)",
+		.node = "If all your keys are random, set the option randomKeys to \"all\".",
+		.adapter = "If all your keys are random, call idem_mhd_set(mhd, \"random_keys\", \"all\").",
+	},
 	[IDEM_WARN_STORE_TOO_SMALL] = {
 		.code = "store-too-small",
 		.lead = "The store ",

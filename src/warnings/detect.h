@@ -18,7 +18,7 @@
 #define IDEM_RECENT_SLOTS 65536
 #define IDEM_RECENT_PATHS 512
 
-/* Recent executions of all routes: see tenants.c and changes.c. */
+/* Recent executions of all routes: see recent.c and changes.c. */
 struct idem_recent {
 	volatile uint64_t slots[IDEM_RECENT_SLOTS];
 	volatile uint32_t paths_due[IDEM_RECENT_PATHS]; /* in Unix seconds */
@@ -69,13 +69,15 @@ struct idem_facts {
 	struct idem_fields (*list_fields)(void *request); /* of the request; few detectors need them */
 
 	/* Of a request with a key. */
-	const struct idem_id *id;  /* NULL: its scope is not to be examined */
-	uintptr_t store;           /* any number that tells stores apart */
-	struct idem_bytes host;    /* in lower case, without a port */
-	struct idem_bytes caller;  /* whom its JWT names; without data if it has none */
-	struct idem_bytes tenants; /* from idem_jwt_tenants() */
-	bool has_namespace;        /* which may tell its tenant apart */
-	enum idem_pin_kind refusing_pin;
+	const struct idem_id *id;       /* NULL: its scope is not to be examined */
+	uintptr_t store;                /* any number that tells stores apart */
+	struct idem_bytes host;         /* in lower case, without a port */
+	struct idem_bytes caller;       /* whom its JWT names; without data if it has none */
+	struct idem_bytes tenants;      /* from idem_jwt_tenants() */
+	bool has_namespace;             /* which may tell its tenant apart */
+	struct idem_http_sender sender; /* zeroed if it can have no pin */
+	const struct idem_fingerprint *fingerprint;
+	const struct idem_guard *guard; /* of a duplicate */
 
 	/* Of an execution. */
 	const struct idem_http_rules *rules;
@@ -106,6 +108,18 @@ void idem_detect_tenants(const struct idem_facts *facts, bool is_execution);
 
 /* The part that is in labels.c. */
 void idem_detect_label(const struct idem_facts *facts);
+
+/* Its part in retries.c, for a key without a pin for its caller. */
+void idem_detect_unpinned_key(const struct idem_facts *facts);
+
+/* ---- recent.c: about is a hash ---- */
+
+/* Both tell whether another value was noted last.  The second notes this one. */
+bool idem_recent_differs(const struct idem_recent *recent, uint64_t about, struct idem_bytes value);
+bool idem_recent_replace(struct idem_recent *recent, uint64_t about, struct idem_bytes value);
+
+/* Counts an event, and returns how often it has been counted. */
+uint64_t idem_recent_count(struct idem_recent *recent, uint64_t about);
 
 /* ---- outcomes.c ---- */
 

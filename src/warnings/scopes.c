@@ -54,7 +54,7 @@ is_signature(struct idem_bytes scope)
 static bool
 is_pinned_to_caller(const struct idem_facts *facts)
 {
-	return facts->pin == IDEM_PIN_CALLER || facts->pin == IDEM_PIN_INNER_CALLER;
+	return idem_pin_is_for_caller(facts->pin);
 }
 
 static bool
@@ -168,17 +168,8 @@ idem_detect_execution(const struct idem_facts *facts)
 	if (facts->id != NULL) {
 		idem_detect_tenants(facts, true);
 		examine_scope(facts);
+		if (!is_pinned_to_caller(facts))
+			idem_detect_unpinned_key(facts);
 	}
 	examine_cookies(facts);
-}
-
-void
-idem_detect_duplicate(const struct idem_facts *facts)
-{
-	if (facts->refusing_pin == IDEM_PIN_HOST)
-		facts->warn(facts->request, IDEM_WARN_HOST_IGNORED, facts->host);
-	else if (facts->refusing_pin != IDEM_PIN_NONE)
-		warn(facts, IDEM_WARN_CALLER_CHANGED);
-	else if (facts->id != NULL)
-		idem_detect_tenants(facts, false);
 }

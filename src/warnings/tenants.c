@@ -2,16 +2,11 @@
  * Notices tenants whom the scope does not tell apart: one key that comes for two hosts, or one caller with
  * two values of a claim such as "org_id".  In the same way, it notices an event that returns with another
  * body.
- *
- * A slot of the table of recent executions is one word, with 40 bits of hash for what it is about and 24 for
- * the tenant.  It needs no lock: if it is overwritten, the warning only comes with a later request.
  */
 #include "../base/ascii.h"
 #include "../base/bytes.h"
 #include "../formats/jwt_hints.h"
 #include "detect.h"
-
-#define TENANT_BITS ((uint64_t)0xffffff)
 
 /* One forged or reused id raises no warning. */
 #define RETURNED_IDS_MIN 10
@@ -20,12 +15,9 @@
 static bool
 had_other_tenant(const struct idem_facts *facts, bool is_execution, uint64_t about, struct idem_bytes tenant)
 {
-	volatile uint64_t *slot = &facts->detector->recent->slots[about % IDEM_RECENT_SLOTS];
-	uint64_t now = (about & ~TENANT_BITS) | (idem_bytes_mix(about, tenant) & TENANT_BITS), before = *slot;
-
 	if (is_execution)
-		*slot = now;
-	return before != now && (before ^ now) <= TENANT_BITS;
+		return idem_recent_replace(facts->detector->recent, about, tenant);
+	return idem_recent_differs(facts->detector->recent, about, tenant);
 }
 
 static void

@@ -31,8 +31,8 @@ def step(token="one", key="UUID", target=DONE, host="a.example", **more):
     return {"target": target, "key": key, "headers": [("Host", host), *([("Authorization", token)] if token else [])], **more}
 
 
-def redirect(target):
-    return f"/a?status=307&text=moved&h=Location:{urllib.parse.quote(target)}"
+def redirect(target, status=307):
+    return f"/a?status={status}&text=moved&h=Location:{urllib.parse.quote(target)}"
 
 
 def invoice(host, **more):
@@ -60,6 +60,10 @@ ROWS = [
     ("a redirect that is followed", [step(target=redirect(DONE)), step()] * 2, ["307", "201", REUSED, REPLAYED], ["307", "201", "307 replayed", REPLAYED]),
     ("another request after a redirect", [step(target=redirect("/b")), step(target=redirect("/b"), body=b"[]"), step()], ["307", "307", "201"], ["307", REUSED, REUSED]),
     ("a redirect behind a proxy that strips a prefix", [step(target=redirect("/api/v1" + DONE)), step()], ["307", "201"], None),
+    *((f"a PATCH that follows a {code}", [step(target=target, method="PATCH") for target in (redirect(DONE, code), DONE) * 2],
+       [code, REUSED, f"{code} replayed", REUSED], [code, "201", f"{code} replayed", REPLAYED]) for code in ("301", "302")),
+    *((f"a form and curl -X after a {code}", [step(target=redirect(DONE, code)), step(), step(body=b""), step(body=b"")],
+       [code, *[REUSED] * 3], [code, REUSED, "201", REPLAYED]) for code in ("302", "303")),
     ("a redirect to the same resource", [step(target=redirect("#top"))] * 2, ["307"] * 2, None),
 ]
 
@@ -190,6 +194,31 @@ def test_one_of_three_racing_tokens_executes(guarded, tally, tmp_path):
 def test_settings_decide_what_a_new_credential_means(guarded, directives, key, second):
     gateway, key = guarded(directives), key.replace("UUID", str(uuid.uuid4()))
     assert [describe(send(gateway, key, token=token)) for token in "ab"] == ["201", second]
+
+
+@pytest.mark.parametrize("kind", ["module", "adapter", NODE])
+def test_keys_that_are_mistaken_for_the_other_kind_are_warned_of(start, kind):
+    host = start(kind, "0.5")
+    for key, second in ("order-2026-12-000123456", "201"), (f"stripe-node-retry-{uuid.uuid4()}", CHANGED), (str(uuid.uuid4()), CHANGED):
+        assert [describe(send(host, key, token=token)) for token in "ab"] == ["201", second]
+    assert [describe(send(host, "V1StGXR8_Z5jdHi6B", token=token, body=token.encode())) for token in "ab"] == ["201"] * 2
+    assert "[key-" not in host.said()
+    for key, second, code in (f"join-{uuid.uuid4()}", CHANGED, "[key-shared]"), (uuid.uuid4().hex, "201", "[key-unrecognized]"):
+        assert [describe(send(host, key, token=token)) for token in "ab"] == ["201", second]
+        wait_until(lambda: code in host.said())
+
+
+@pytest.mark.parametrize("key, code, cure", [
+    *((key, "key-unrecognized", "random_keys all") for key in (
+        "6ac50b84b7cf4c53ac49cac9a01a84ed", "01JGB8ZQ5WXKTMNRPVCDEHFAYS", "V1StGXR8_Z5jdHi6B-myT", "6ac50b84-b7cf-4c53-ac49-cac9a01a84ed:pay")),
+    *((prefix + "6ac50b84-b7cf-4c53-ac49-cac9a01a84ed", "key-shared", "new_credential execute") for prefix in ("join-", "")),
+])
+def test_the_cure_of_such_a_warning_ends_it(guarded, key, code, cure):
+    before, after = (guarded(LEVEL + directive) for directive in ("", f"idempotency_{cure};"))
+    answers = [[describe(send(gateway, key, token=token)) for token in "abc"] for gateway in (before, after)]
+    all_run, one_runs = ["201"] * 3, ["201", CHANGED, CHANGED]
+    assert answers == ([one_runs, all_run] if code == "key-shared" else [all_run, one_runs])
+    assert f"[{code}]" in before.log() and cure in before.log() and f"[{code}]" not in after.log()
 
 
 def test_a_refused_retry_does_not_run_when_the_scope_is_cured(guarded):

@@ -1,0 +1,110 @@
+/* Decides whether a redirect releases its key, and whether a client may follow it with that key. */
+#include "redirect.h"
+
+#include "../engine/guard_redirect.h"
+#include "../formats/target.h"
+#include "fields.h"
+
+static bool
+starts_with(struct idem_bytes text, const char *start)
+{
+	return idem_ascii_is(idem_bytes_take(&text, strlen(start)), start);
+}
+
+bool
+idem_http_forwards_https(struct idem_bytes value)
+{
+	return starts_with(value, "https");
+}
+
+bool
+idem_http_are_login_pages(struct idem_bytes list)
+{
+	const char *text = list.data;
+
+	for (size_t i = 0; i < list.len; i++)
+		if (text[i] < ' ' || text[i] > '~' || strchr("#$*,", text[i]) != NULL)
+			return false;
+	while (list.len > 0) {
+		struct idem_bytes page = idem_bytes_split(&list, ' ');
+		bool is_url = starts_with(page, "http://") || starts_with(page, "https://");
+
+		if (is_url ? idem_target_find_host(page).len == 0 : !starts_with(page, "/"))
+			return false;
+	}
+	return true;
+}
+
+/* Tells whether the text stands at the start of one of the query's parameters. */
+static bool
+has_parameter(struct idem_bytes query, struct idem_bytes text)
+{
+	for (; query.len >= text.len; (void)idem_bytes_split(&query, '&'))
+		if (idem_bytes_equal((struct idem_bytes){query.data, text.len}, text))
+			return true;
+	return false;
+}
+
+static struct idem_bytes
+resolve_host(const struct idem_http_redirect *redirect, struct idem_bytes reference)
+{
+	struct idem_bytes host = idem_target_find_host(reference);
+
+	return host.len > 0 ? host : redirect->host;
+}
+
+/* The host counts, because a payment can end in a redirect to its provider's /login. */
+static bool
+leads_to(const struct idem_http_redirect *redirect, struct idem_bytes page)
+{
+	struct idem_bytes query = redirect->location, place = idem_bytes_split(&query, '?');
+	struct idem_bytes page_query = page, page_place = idem_bytes_split(&page_query, '?');
+
+	return place.len > 0 && is_same_name(resolve_host(redirect, place), resolve_host(redirect, page)) &&
+	       idem_target_hash(redirect->target, place) == idem_target_hash(redirect->target, page_place) &&
+	       has_parameter(query, page_query);
+}
+
+static bool
+leads_to_login(const struct idem_http_rules *rules, const struct idem_http_redirect *redirect)
+{
+	for (struct idem_bytes rest = rules->login_pages; rest.len > 0;)
+		if (leads_to(redirect, idem_bytes_split(&rest, ' ')))
+			return true;
+	return false;
+}
+
+/*
+ * Most clients follow these with GET, but "curl -L -X POST" keeps its method and drops only the body.  A form
+ * on the next page has a body, and must not run under the old key.
+ */
+static bool
+leads_to_result(const struct idem_http_redirect *redirect, unsigned status)
+{
+	return status == 303 || (status == 302 && idem_bytes_is(redirect->method, "POST"));
+}
+
+/* A 307 or 308 to another resource may have followed the work. */
+static void
+keep_redirect(const struct idem_http_rules *rules, struct idem_evidence *evidence)
+{
+	if (evidence->configured == IDEM_JUDGED_NONE &&
+	    idem_http_judge_last_try(rules, evidence) == IDEM_JUDGED_NOT_EXECUTED)
+		evidence->configured = IDEM_JUDGED_EXECUTED;
+}
+
+void
+idem_http_take_redirect(const struct idem_http_rules *rules, const struct idem_http_redirect *redirect,
+                        struct idem_guard *guard, struct idem_evidence *evidence)
+{
+	if (evidence->configured == IDEM_JUDGED_NONE && leads_to_login(rules, redirect))
+		evidence->configured = IDEM_JUDGED_NOT_EXECUTED;
+	if (!rules->keeps_redirects)
+		return;
+	if (leads_to_result(redirect, evidence->status))
+		idem_guard_note_result_page(guard, redirect->location);
+	else if (!idem_http_is_kept_redirect(rules, evidence))
+		idem_guard_note_move(guard, redirect->location);
+	else if (idem_guard_note_redirect(guard, redirect->location))
+		keep_redirect(rules, evidence);
+}
