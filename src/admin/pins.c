@@ -12,6 +12,7 @@
 #include "../base/grow.h"
 #include "../engine/pin.h"
 #include "describe.h"
+#include "listing.h"
 #include "resolve.h"
 
 /* The record is written a moment after its pins. */
@@ -59,22 +60,22 @@ add_known_pins(struct idem_pin_renewal *renewal, const struct idem_cell *cell)
 }
 
 static void
-take_cell(struct idem_listing *listing, const struct idem_id *id, const struct idem_cell *cell)
+take_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *cell)
 {
-	struct idem_pin_renewal *renewal = CONTAINER_OF(listing, struct idem_pin_renewal, listing);
+	struct idem_pin_renewal *renewal = CONTAINER_OF(scan, struct idem_pin_renewal, scan);
 
 	if (idem_id_is_pin(id) && memcmp(&cell->fingerprint, &renewal->key, IDEM_ID_LEN) == 0)
 		add_pin(renewal, *id);
 }
 
 static void
-take_page(struct idem_listing *listing)
+take_page(struct idem_scan *scan)
 {
-	struct idem_pin_renewal *renewal = CONTAINER_OF(listing, struct idem_pin_renewal, listing);
+	struct idem_pin_renewal *renewal = CONTAINER_OF(scan, struct idem_pin_renewal, scan);
 
 	renewal->is_pending = false;
-	renewal->search_failed = listing->scan.status != IDEM_OK;
-	renewal->is_searching = !renewal->search_failed && !listing->scan.end;
+	renewal->search_failed = scan->status != IDEM_OK;
+	renewal->is_searching = !renewal->search_failed && !scan->end;
 	set_timer(renewal, 1); /* with 0, nginx would not poll in between */
 }
 
@@ -84,12 +85,12 @@ read_pages(struct idem_pin_renewal *renewal)
 	uint64_t start_ms = idem_unix_ms();
 
 	do {
-		if (idem_listing_next(&renewal->listing, renewal->store) == IDEM_PENDING) {
+		if (renewal->store->ops->scan(renewal->store, &renewal->scan) == IDEM_PENDING) {
 			renewal->is_pending = true;
 			set_timer(renewal, IDEM_LISTING_PAGE_TRIPS * renewal->timeout_ms);
 			return;
 		}
-		take_page(&renewal->listing);
+		take_page(&renewal->scan);
 	} while (renewal->is_searching && idem_unix_ms() - start_ms < IDEM_LISTING_SLICE_MS);
 }
 
@@ -133,7 +134,7 @@ cancel(struct idem_pin_renewal *renewal)
 	if (!renewal->is_pending)
 		return;
 	if (renewal->is_searching)
-		idem_listing_cancel(&renewal->listing);
+		renewal->store->ops->scan_cancel(renewal->store, &renewal->scan);
 	else
 		renewal->store->ops->cancel(renewal->store, &renewal->io);
 	renewal->is_pending = false;
@@ -163,7 +164,7 @@ idem_pin_renewal_start(struct idem_pin_renewal *renewal, const struct idem_id *k
 	renewal->retain_ms = ttl_ms < UINT64_MAX - SPARE_MS ? ttl_ms + SPARE_MS : UINT64_MAX;
 	renewal->is_searching = cell->state == IDEM_STORED || cell->payload.len == 0 ||
 	                        idem_payload_key_name(cell->payload) != NULL;
-	renewal->listing = (struct idem_listing){.found = take_cell, .done = take_page, .show_pins = true};
+	renewal->scan = (struct idem_scan){.found = take_cell, .done = take_page};
 	renewal->timer.fire = advance;
 	if (!add_known_pins(renewal, cell))
 		renewal->status = IDEM_E_NOMEM;

@@ -3,8 +3,7 @@
 #define IDEM_ADMIN_PINS_H
 
 #include <idem/loop.h>
-
-#include "listing.h"
+#include <idem/store.h>
 
 #define IDEM_PINS_NOT_SEARCHED                                                                               \
 	"the store could not be searched for the key's pin, so a retry with a new credential is refused "    \
@@ -14,7 +13,7 @@
 /* The caller zeroes it, sets the first members, and must not move it. */
 struct idem_pin_renewal {
 	struct idem_loop *loop;
-	struct idem_store *store;
+	struct idem_store *store;                       /* it must have scan() */
 	uint64_t timeout_ms;                            /* of one call to the store */
 	void (*done)(struct idem_pin_renewal *renewal); /* is called once, from a timer */
 
@@ -28,7 +27,7 @@ struct idem_pin_renewal {
 	uint64_t retain_ms;
 	bool is_searching, is_writing, is_pending;
 	struct idem_timer timer;
-	struct idem_listing listing;
+	struct idem_scan scan;
 	struct idem_io io;
 };
 

@@ -242,6 +242,8 @@ take_step(struct idem_admin_task *task)
 	*io = next;
 	if (!task->is_renewing)
 		set_timer(task, 0);
+	else if (task->timer.armed)
+		task->loop->ops->timer_stop(task->loop, &task->timer);
 }
 
 static void
