@@ -514,6 +514,11 @@ ngx_http_idempotency_ask_keep(ngx_http_request_t *r,
                                            IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL);
     }
 
+    /* it is judged already, but the client may want to follow it */
+
+    ngx_http_idempotency_note_redirect(ctx->ask,
+               &(struct idem_evidence) { .status = ctx->ask->response.status });
+
     return ngx_http_idempotency_claim_again(r, ctx,
                            idem_guard_resolve_done(ctx->guard, record, len));
 }

@@ -9,7 +9,6 @@
 #include "../../src/http/redirect.h"
 
 
-static void ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex);
 static ngx_uint_t ngx_http_idempotency_page_failed(
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_log_unproven(ngx_http_idempotency_exec_t *ex);
@@ -40,8 +39,8 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
         ngx_http_idempotency_note_content(ex);
     }
 
-    if (idem_http_is_redirect(e->status)) {
-        ngx_http_idempotency_note_redirect(ex);
+    if (ex == ex->ctx->exec && ex->response.status == e->status) {
+        ngx_http_idempotency_note_redirect(ex, e);
     }
 
     /* it has a copy of the body, which need not wait for a slow client */
@@ -85,8 +84,9 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
 
 /* It reads the Location that the client gets, after "proxy_redirect". */
 
-static void
-ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex)
+void
+ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex,
+    struct idem_evidence *evidence)
 {
     struct idem_fields           fields;
     struct idem_http_redirect    redirect;
@@ -94,9 +94,7 @@ ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex)
 
     ctx = ex->ctx;
 
-    if (ex != ctx->exec || ctx->guard == NULL
-        || ex->response.status != ex->evidence.status)
-    {
+    if (!idem_http_is_redirect(evidence->status) || ctx->guard == NULL) {
         return;
     }
 
@@ -108,8 +106,7 @@ ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex)
     redirect.host = ngx_http_idempotency_bytes(&ctx->host);
     redirect.location = find_field(fields, "Location");
 
-    idem_http_take_redirect(&ex->conf->rules, &redirect, ctx->guard,
-                            &ex->evidence);
+    idem_http_take_redirect(&ex->conf->rules, &redirect, ctx->guard, evidence);
 }
 
 

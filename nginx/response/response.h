@@ -116,6 +116,8 @@ void ngx_http_idempotency_end_answer(ngx_http_idempotency_exec_t *ex);
 /* outcome.c */
 
 void ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex);
+void ngx_http_idempotency_note_redirect(ngx_http_idempotency_exec_t *ex,
+    struct idem_evidence *evidence);
 enum idem_judgement ngx_http_idempotency_status_means(
     ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t status);
 

@@ -108,6 +108,7 @@ claim_won(struct idem_guard *guard)
 	guard->owner = guard->op.won;
 	guard->attempt = guard->op.attempt;
 	guard->lease_until_ms = guard->op_since_ms + guard->op.policy.lease_ms;
+	guard->redirects = guard->leads_to_result = false; /* of an answer that has resolved nothing */
 	guard->phase = IDEM_GUARD_EXECUTING;
 	idem_guard_keep_alive(guard);
 	return IDEM_OK;

@@ -321,7 +321,7 @@ idem_guard_op_repeat(struct idem_guard *guard, void (*op_ended)(struct idem_guar
 		return end(guard, IDEM_E_RANDOM);
 	if (op->verb != IDEM_RENEW)
 		idem_guard_trust_mark(guard, &op->fresh);
-	if (guard->redirects && op->verb == IDEM_COMPLETE)
+	if (guard->redirects && (op->verb == IDEM_COMPLETE || op->verb == IDEM_RESOLVE_DONE))
 		idem_guard_redirect_mark(guard, &op->fresh);
 	if (guard->is_interim && (op->verb == IDEM_COMPLETE || op->verb == IDEM_RESOLVE_DONE))
 		memcpy(op->fresh.b + IDEM_MARK_AT, IDEM_INTERIM_MARK, sizeof IDEM_INTERIM_MARK);

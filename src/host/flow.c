@@ -178,6 +178,18 @@ note_claim(struct idem_exchange *exchange)
 }
 
 static void
+take_redirect(struct idem_exchange *exchange, const struct idem_recording *recording)
+{
+	struct idem_http_redirect redirect = {.target = exchange->head.line, .host = exchange->host};
+
+	if (!idem_http_is_redirect(recording->status))
+		return;
+	redirect.method = idem_bytes_split(&redirect.target, ' ');
+	redirect.location = find_field(recording->fields, "Location");
+	idem_http_take_redirect(&exchange->route->rules, &redirect, exchange->guard, &exchange->evidence);
+}
+
+static void
 execute(struct idem_exchange *exchange)
 {
 	char text[IDEM_CLAIM_TEXT_LEN + 1] = "";
@@ -286,6 +298,7 @@ follow_answer(struct idem_exchange *exchange, const struct idem_recording *recor
 		idem_exchange_forget_response(exchange);
 	} else if (evidence.answered) {
 		idem_exchange_watch_answer(exchange, IDEM_JUDGED_EXECUTED, recording->body);
+		take_redirect(exchange, recording);
 	}
 	resolve(exchange);
 }
@@ -458,15 +471,6 @@ distrust_status(struct idem_exchange *exchange)
 }
 
 static void
-take_redirect(struct idem_exchange *exchange, struct idem_bytes location)
-{
-	struct idem_bytes target = exchange->head.line, method = idem_bytes_split(&target, ' ');
-	const struct idem_http_redirect redirect = {method, target, exchange->host, location};
-
-	idem_http_take_redirect(&exchange->route->rules, &redirect, exchange->guard, &exchange->evidence);
-}
-
-static void
 take_response(struct idem_exchange *exchange, const struct idem_recording *recording)
 {
 	if (recording->took_claim)
@@ -474,8 +478,7 @@ take_response(struct idem_exchange *exchange, const struct idem_recording *recor
 	idem_exchange_read_response(exchange, recording);
 	if (recording->is_foreign && exchange->route->settings.keeps_foreign_errors)
 		distrust_status(exchange);
-	if (idem_http_is_redirect(recording->status))
-		take_redirect(exchange, find_field(recording->fields, "Location"));
+	take_redirect(exchange, recording);
 	idem_exchange_watch_response(exchange, recording);
 	exchange->timed_out = exchange->is_late && !exchange->evidence.answered;
 	settle_with_error(exchange, recording->error);

@@ -16,7 +16,8 @@ CHANGED, REPLAYED, UNKNOWN = "409 caller-changed", "201 replayed", "409 outcome-
 def send(guarded, tally, key):
     """Starts a gateway, and returns a client. Its requests name the backend's answer in a header, which is not compared."""
     def start(directives=""):
-        gateway = guarded(server=f"{LEVEL} location /shop/ {{ idempotency keys; {directives} proxy_pass http://127.0.0.1:{tally.port}/?$http_script; }}")
+        gateway = guarded(server=f"""{LEVEL} location /shop/ {{ idempotency keys; {directives} proxy_pass http://127.0.0.1:{tally.port}/?$http_script; }}
+            location = /ask {{ proxy_pass http://127.0.0.1:{tally.port}/?h=Idempotency-Status:302&h=Location:/shop/b; }}""")
 
         def client(path, status=201, to=None, token="one", host="a.example", scheme="http", method="PUT", **more):
             script = f"status={status}" + (f"&h=Location:{urllib.parse.quote(to)}" if to else "")
@@ -61,6 +62,11 @@ def test_a_circle_is_refused(send, tally, circle):
 def test_a_circle_through_a_login_page_arrives(send):
     put = send("idempotency_login_page /shop/refresh;")
     assert [put("pay", 307, "refresh"), put("refresh", 307, "pay"), put("pay"), put("pay")] == ["307", "307", "201", REPLAYED]
+
+
+def test_a_redirect_that_asking_has_found_can_be_followed(send):
+    put = send("idempotency_in_doubt ask=/ask;")
+    assert [put("a", 504), put("a"), put("b"), put("b")] == ["504", "302 replayed", "201", REPLAYED]
 
 
 def test_a_chain_that_ends_like_its_start_is_no_circle(send):
