@@ -143,6 +143,12 @@ struct sim_store {
 	} pending[16];
 };
 
+static inline bool
+sim_is_live(const struct sim_store *store, const struct sim_cell *cell)
+{
+	return cell->cell.state != IDEM_ABSENT && store->loop->now_ms - cell->stamp_ms < cell->cell.retain_ms;
+}
+
 static inline struct sim_cell *
 sim_find(struct sim_store *store, const struct idem_id *id)
 {
@@ -151,8 +157,7 @@ sim_find(struct sim_store *store, const struct idem_id *id)
 	for (size_t i = 0; i < SIM_CELLS; i++) {
 		struct sim_cell *cell = &store->cells[i];
 
-		if (cell->cell.state != IDEM_ABSENT &&
-		    store->loop->now_ms - cell->stamp_ms >= cell->cell.retain_ms)
+		if (cell->cell.state != IDEM_ABSENT && !sim_is_live(store, cell))
 			memset(cell, 0, sizeof *cell);
 		if (cell->cell.state != IDEM_ABSENT && memcmp(&cell->id, id, sizeof *id) == 0)
 			return cell;
@@ -187,7 +192,7 @@ sim_swap(struct sim_store *store, struct idem_io *io)
 	if (!io->applied) {
 		io->seen = cell->cell;
 		io->seen.age_ms = store->loop->now_ms - cell->stamp_ms;
-		if (!io->want_payload || cell->cell.state != IDEM_STORED ||
+		if (!io->want_payload ||
 		    memcmp(&cell->cell.fingerprint, &io->write.fingerprint, IDEM_FINGERPRINT_LEN) != 0)
 			io->seen.payload = (struct idem_bytes){NULL, 0};
 		return;

@@ -1,0 +1,209 @@
+/*
+ * Runs the lives of a range of seeds.  With one seed, it prints each event.
+ *
+ *   simulation FIRST [LAST]
+ */
+#include <inttypes.h>
+#include <time.h>
+
+#include "simulation.h"
+
+#define STEPS 60
+
+/* So many lives see everything that is counted. */
+#define ENOUGH_LIVES 1000
+
+struct life life;
+unsigned sights[SIGHTS];
+
+static const char *program;
+static unsigned seed;
+static bool tells;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's name */
+time_t __wrap_time(const time_t *unused);
+
+time_t
+__wrap_time(const time_t *unused)
+{
+	(void)unused;
+	return (time_t)(life.loop.now_ms / 1000);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+unsigned
+draw(unsigned count)
+{
+	return (unsigned)rand_r(&life.dice) % count;
+}
+
+void
+tell(const char *format, ...)
+{
+	va_list arguments;
+
+	if (!tells)
+		return;
+	printf("%9" PRIu64 " ms, %zu cells: ", life.loop.now_ms, count_cells());
+	va_start(arguments, format);
+	vprintf(format, arguments);
+	va_end(arguments);
+	putchar('\n');
+}
+
+void
+require(bool holds, const char *what)
+{
+	if (holds)
+		return;
+	printf("Failed: %s.\nTo see how, run: %s %u\n", what, program, seed);
+	exit(1);
+}
+
+static void
+begin(void)
+{
+	static const char *const casts[CASTS] = {"credentials", "hosts", "users", "jobs"};
+	static const char *const ways[WAYS] = {"reject", "retry", "ask"};
+
+	life = (struct life){.dice = seed * 2654435761U, .loop = sim_loop_make()};
+	life.cast = draw(2) ? draw(CASTS) : draw(HOSTS + 1);
+	life.way = draw(WAYS);
+	life.fault_rate = 2 * draw(3);
+	life.work_rate = draw(4);
+	life.is_rough = draw(4) > 0;
+	/* Level 0.4 replays a key to every host, and releases it after a 307. */
+	life.has_old_node = life.cast != HOSTS && draw(5) == 0;
+	if (life.cast != JOBS && draw(4) == 0)
+		life.redirect = life.has_old_node || draw(2) ? 301 : 307;
+	life.store = sim_store_make(&life.loop);
+	life.env = (struct idem_guard_env){.store = &life.store.base,
+	                                   .loop = &life.loop.base,
+	                                   .random = sim_random,
+	                                   .random_data = &life.dice,
+	                                   .store_timeout_ms = 1000};
+	operator_equip_store();
+	for (struct node *node = nodes; node < nodes + NODES; node++)
+		node_start(node);
+	tell("%s, in doubt: %s, %u faults in 16 calls, node 0 at level %s", casts[life.cast], ways[life.way],
+	     life.fault_rate, life.has_old_node ? "0.4" : "0.5");
+}
+
+static void
+plan_faults(void)
+{
+	life.store.calls = 0;
+	for (size_t i = 0; i < 16; i++)
+		life.store.faults[i] = draw(draw(16) < life.fault_rate ? SIM_FAULTS : SIM_LATE + 1);
+}
+
+/* Lets all requests end, and whatever their guards do afterwards. */
+static void
+drain(void)
+{
+	for (unsigned round = 0; life.env.busy > 0; round++) {
+		require(round < 1000, "a request hangs");
+		for (struct node *node = nodes; node < nodes + NODES; node++)
+			if (node->at == HANDLING || node->at == ASKED)
+				node_act(node);
+		sim_pass(&life.loop, 500);
+		check_expiry();
+	}
+	for (const struct node *node = nodes; node < nodes + NODES; node++)
+		require(node->at == IDLE && node->driver.at_store + node->driver.waiting == 0,
+		        "a driver still counts a request");
+	require(life.loop.count == 0 && life.store.releases == life.store.finished,
+	        "a timer or a call is left");
+}
+
+static void
+take_step(void)
+{
+	/* Under "retry", any host may repeat a doubt of the former scope, because the new one may tell it
+	 * apart. */
+	bool may_change_scope = !life.has_new_scope && !(life.cast == HOSTS && life.way == RETRY);
+
+	plan_faults();
+	if (may_change_scope && draw(4 * STEPS) == 0) {
+		drain();
+		tell("the scope changes");
+		life.has_new_scope = true;
+	} else if (life.is_rough && draw(16) == 0) {
+		bool in_new_scope = life.has_new_scope && draw(2);
+
+		operator_resolve(draw(SENDERS), in_new_scope);
+	} else {
+		node_act(&nodes[draw(NODES)]);
+	}
+	if (draw(6) > 0)
+		sim_pass(&life.loop, draw(30));
+	else
+		sim_pass(&life.loop, draw(draw(2) ? TTL_MS : 90000));
+	check_expiry();
+}
+
+/* With a sound store, and after an operator has released its doubts, any sender gets through. */
+static void
+run_at_last(void)
+{
+	require(life.is_rough || life.fault_rate > 0 || count_cells() == 0,
+	        "a key that never ran has left a cell");
+	life.fault_rate = 0;
+	life.work_rate = 4;
+	life.is_rough = false;
+	plan_faults();
+	sim_pass(&life.loop, QUIET_MS);
+	for (unsigned sender = 0; sender < SENDERS; sender++) {
+		operator_resolve(sender, false);
+		operator_resolve(sender, true);
+	}
+	node_send(&nodes[NODES - 1], draw(SENDERS), FIRST);
+	drain();
+	require(has_any_effect(), "a request that never ran cannot run");
+	sights[LAST_RUNS]++;
+}
+
+static void
+live(void)
+{
+	begin();
+	for (unsigned step = 0; step < STEPS && !life.has_expired; step++)
+		take_step();
+	drain();
+	if (!has_any_effect())
+		run_at_last();
+	/* A host's pin is kept for two ttls. */
+	sim_pass(&life.loop, (life.cast == HOSTS || life.cast == USERS ? 2 * TTL_MS : TTL_MS) + TTL_MS / 8);
+	for (size_t i = 0; i < SIM_CELLS; i++)
+		require(!sim_is_live(&life.store, &life.store.cells[i]), "the store does not end empty");
+}
+
+int
+main(int argc, char **argv)
+{
+	static const char *const names[SIGHTS] = {"requests",
+	                                          "replays",
+	                                          "refusals by a pin",
+	                                          "more of those after two ttls",
+	                                          "executions after a redirect",
+	                                          "questions",
+	                                          "resolutions by an operator",
+	                                          "keys that ran only in the end"};
+	unsigned first = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : 0;
+	unsigned last = argc > 2 ? (unsigned)strtoul(argv[2], NULL, 10) : first;
+	bool saw_all = true;
+
+	if (first == 0 || last < first || argc > 3) {
+		(void)fputs("usage: simulation FIRST [LAST], which are seeds from 1\n", stderr);
+		return 2;
+	}
+	program = argv[0];
+	tells = first == last;
+	for (seed = first; seed - first <= last - first; seed++)
+		live();
+	for (size_t i = 0; i < SIGHTS; i++) {
+		printf("%8u %s\n", sights[i], names[i]);
+		saw_all &= sights[i] > 0;
+	}
+	return saw_all || last - first < ENOUGH_LIVES ? 0 : 1;
+}

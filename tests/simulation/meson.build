@@ -1,0 +1,8 @@
+simulation = executable('simulation', 'life.c', 'node.c', 'operator.c', 'promises.c',
+  dependencies: [idem_dep, cmocka],
+  include_directories: include_directories('../support', '../../src'),
+  c_args: ['-Wshadow', '-Wconversion'],
+  link_args: '-Wl,--wrap=time')
+
+test('simulation', simulation, args: ['1', '4000'], suite: 'model', timeout: 300, verbose: true)
+test('long simulation', simulation, args: ['4001', '100000'], suite: ['model', 'sweep'], timeout: 3600, verbose: true)

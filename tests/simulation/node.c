@@ -1,0 +1,228 @@
+/* A process with a real driver: the requests that it gets, and what its handler does. */
+#include "engine/guard_internal.h"
+#include "simulation.h"
+
+struct node nodes[NODES];
+
+static struct idem_bytes
+name_key(void)
+{
+	return bytes_of(life.cast == CREDENTIALS ? "6ac50b84-b7cf-4c53-ac49-cac9a01a84ed" : "invoice-1");
+}
+
+static struct idem_scope
+name_scope(unsigned sender, bool is_new)
+{
+	static const char *const names[2][SENDERS] = {{"one", "two", "three"},
+	                                              {"new one", "new two", "new three"}};
+
+	return (struct idem_scope){.bytes = bytes_of(names[is_new][life.cast == HOSTS ? 0 : sender]),
+	                           .trust = life.cast == CREDENTIALS ? IDEM_TRUSTS_UNVERIFIED
+	                                                             : IDEM_TRUSTS_VERIFIED};
+}
+
+struct idem_bytes
+name_response(unsigned sender, enum path path)
+{
+	static const char *const bodies[SENDERS][PATHS] = {{"10", "11"}, {"20", "21"}, {"30", "31"}};
+
+	return bytes_of(bodies[sender][path]);
+}
+
+struct idem_id
+find_id(unsigned sender, bool in_new_scope)
+{
+	struct idem_key key = {.len = name_key().len};
+	struct idem_id id;
+
+	memcpy(key.text, name_key().data, key.len);
+	assert_ok(idem_id_make(name_scope(sender, in_new_scope).bytes, &key, &id));
+	return id;
+}
+
+/* ---- the driver's replies ---- */
+
+static void
+execute(struct node *node)
+{
+	struct effect *effect = &life.effects[node->sender][node->path];
+
+	node->at = HANDLING;
+	node->has_worked = draw(4) < life.work_rate;
+	tell("node %td executes attempt %u %s an effect", node - nodes,
+	     idem_guard_attempt(node->exchange.guard), node->has_worked ? "with" : "without");
+	check_execution(node);
+	sights[FOLLOWED] += node->path == SECOND;
+	if (node->has_worked && effect->count++ == 0)
+		*effect = (struct effect){1, life.loop.now_ms, life.has_new_scope};
+}
+
+static void
+hear(struct idem_exchange *exchange, const struct idem_reply *reply)
+{
+	struct node *node = (struct node *)exchange;
+
+	if (reply->type == IDEM_REPLY_EXECUTE) {
+		execute(node);
+	} else if (reply->type == IDEM_REPLY_ASK) {
+		node->at = ASKED;
+	} else if (reply->type == IDEM_REPLY_REPLACE) {
+		tell("node %td answers %u %s", node - nodes, reply->status,
+		     reply->code != NULL ? reply->code : "replayed");
+		check_answer(node, reply);
+		life.was_redirected[node->sender] |= reply->status == life.redirect;
+	}
+}
+
+static void
+end(struct idem_exchange *exchange)
+{
+	((struct node *)exchange)->at = IDLE;
+}
+
+void
+node_start(struct node *node)
+{
+	static const struct store_kind kind = {.name = "sim"};
+	static const struct store_uri uri = {.kind = &kind};
+	struct idem_settings settings;
+
+	idem_settings_init(&settings, life.cast == JOBS ? IDEM_HOST_JOB : IDEM_HOST_NODE);
+	settings.level = life.has_old_node && node == nodes ? IDEM_LEVEL_0_4 : IDEM_LEVEL_0_5;
+	settings.ttl_ms = TTL_MS;
+	settings.retries_doubts = life.way == RETRY;
+	settings.asks = life.way == ASK;
+	settings.has_labels = draw(2);
+	if (!life.is_rough || draw(4) == 0)
+		settings.timeout_ms = 0;
+	memset(node, 0, sizeof *node);
+	node->driver.env = &life.env;
+	node->driver.uri = &uri;
+	node->driver.name = "sim";
+	node->route = (struct idem_route){.driver = &node->driver, .reply = hear, .end = end};
+	idem_route_configure(&node->route, &settings);
+}
+
+/* ---- what happens to it ---- */
+
+void
+node_send(struct node *node, unsigned sender, enum path path)
+{
+	static const char *const hosts[SENDERS] = {"a.example", "b.example", "c.example"};
+	struct idem_exchange *exchange = &node->exchange;
+	struct idem_head head = {.key = name_key(), .scope = name_scope(sender, life.has_new_scope)};
+
+	tell("node %td gets the request of sender %u for path %d", node - nodes, sender, (int)path);
+	if (life.has_new_scope)
+		head.former_scope = name_scope(sender, false);
+	if (life.cast != JOBS) {
+		node->fields[0] = (struct idem_field){bytes_of("Host"),
+		                                      bytes_of(hosts[life.cast == HOSTS ? sender : 0])};
+		node->fields[1] = (struct idem_field){bytes_of("Idempotency-Key"), name_key()};
+		head.fields = (struct idem_fields){node->fields, 2};
+		head.line = bytes_of(path == FIRST ? "PATCH /first" : "PATCH /second");
+	}
+	*exchange = (struct idem_exchange){.route = &node->route, .head = head};
+	require(idem_exchange_read_key(exchange) && idem_exchange_identify(exchange) &&
+	                idem_exchange_end_body(exchange),
+	        "a valid request is refused");
+	node->sender = sender;
+	node->path = path;
+	node->at = BUSY;
+	life.met_old_node |= node->route.settings.level != IDEM_LEVEL_0_5;
+	sights[REQUESTS]++;
+	idem_exchange_begin(exchange);
+}
+
+/* With the status 0, the handler has thrown. */
+static void
+respond(struct node *node, unsigned status)
+{
+	const struct idem_field fields[] = {{bytes_of("Set-Cookie"), bytes_of("sid=1")},
+	                                    {bytes_of("Location"), bytes_of("/second")}};
+	struct idem_recording recording = {.status = status,
+	                                   .is_whole = true,
+	                                   .fields = {fields, 2},
+	                                   .body = name_response(node->sender, node->path)};
+
+	tell("node %td has the %s %u", node - nodes, node->at == ASKED ? "lookup's result" : "response",
+	     status);
+	if (life.cast == JOBS && status == 201)
+		recording = idem_job_record(IDEM_JOB_JSON, recording.body);
+	else if (life.cast == JOBS)
+		recording = idem_job_record(status == 401 ? IDEM_JOB_NOT_EXECUTED : IDEM_JOB_THREW,
+		                            bytes_of("Error"));
+	node->at = BUSY;
+	idem_exchange_obey(&node->exchange, IDEM_COMMAND_RESPOND, &recording);
+}
+
+static unsigned
+choose_success(const struct node *node)
+{
+	return life.redirect != 0 && node->path == FIRST ? life.redirect : 201;
+}
+
+static void
+end_handler(struct node *node)
+{
+	if (life.is_rough && draw(3) == 0)
+		respond(node, draw(2) ? 504 : 0);
+	else if (node->has_worked)
+		respond(node, choose_success(node));
+	else
+		respond(node, life.is_rough && draw(8) == 0 ? 422 : 401);
+}
+
+/* Only level 0.5 knows that a lookup's 404 or 500 proves nothing. */
+static void
+answer_question(struct node *node)
+{
+	sights[ANSWERS]++;
+	if (node->route.settings.needs_explicit_proof && draw(4) == 0) {
+		respond(node, draw(2) ? 404 : 500);
+	} else if (life.effects[node->sender][node->path].count > 0) {
+		respond(node, choose_success(node));
+	} else {
+		tell("node %td learns that nothing was executed", node - nodes);
+		node->at = BUSY;
+		idem_exchange_obey(&node->exchange, IDEM_COMMAND_RETRY, NULL);
+	}
+}
+
+/* Its guard gets no chance to write anything. */
+static void
+kill_node(struct node *node)
+{
+	struct idem_exchange *exchange = &node->exchange;
+
+	tell("node %td is killed", node - nodes);
+	sim_timer_stop(&life.loop.base, &exchange->limit);
+	idem_guard_destroy(exchange->guard);
+	exchange->guard = NULL;
+	idem_exchange_clear(exchange);
+	node->driver.at_store = node->driver.waiting = 0;
+	node->at = IDLE;
+}
+
+void
+node_act(struct node *node)
+{
+	unsigned sender = draw(SENDERS), mishap = life.is_rough ? draw(20) : 2;
+
+	life.has_cut_move |= life.has_new_scope && node->at == BUSY && mishap < 2;
+	if (node->at == IDLE) {
+		node_send(node, sender, life.was_redirected[sender] && draw(2) ? SECOND : FIRST);
+	} else if (mishap == 0) {
+		kill_node(node);
+	} else if (mishap == 1) {
+		tell("node %td shuts down", node - nodes);
+		idem_exchange_clear(&node->exchange);
+		node->at = IDLE;
+	} else if (node->at == HANDLING) {
+		end_handler(node);
+	} else if (node->at == ASKED) {
+		answer_question(node);
+	} else if (draw(4) == 0) {
+		idem_exchange_obey(&node->exchange, IDEM_COMMAND_LEAVE, NULL);
+	}
+}

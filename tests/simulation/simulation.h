@@ -1,0 +1,116 @@
+/*
+ * Three real drivers and an operator share a faulty store, in virtual time.
+ *
+ * A life follows one key from its first request until the store is empty again.  Its seed decides everything.
+ */
+#ifndef IDEM_SIMULATION_H
+#define IDEM_SIMULATION_H
+
+#define SIM_CELLS 32
+
+#include "base/bytes.h"
+#include "host/driver.h"
+#include "sim.h"
+
+#define NODES 3
+#define SENDERS 3
+#define TTL_MS 14400000U
+
+/* Within this time, every wait and every repeat of a failed call has ended. */
+#define QUIET_MS 180000U
+
+/* How the senders of the key differ. */
+enum cast {
+	CREDENTIALS, /* one client renews its token, so only one of them may execute */
+	HOSTS,       /* one scope at several hosts, of which only one may execute */
+	USERS,       /* each has a scope and an execution of its own */
+	JOBS,        /* likewise */
+	CASTS,
+};
+
+enum way { REJECT, RETRY, ASK, WAYS };
+
+/* In a life with a redirect, the first path does its work and then leads to the second. */
+enum path { FIRST, SECOND, PATHS };
+
+struct node {
+	struct idem_exchange exchange; /* first, for the callbacks */
+	struct idem_driver driver;
+	struct idem_route route;
+	struct idem_field fields[2];
+	enum { IDLE, BUSY, HANDLING, ASKED } at;
+	unsigned sender;
+	enum path path;
+	bool has_worked; /* its handler has had an effect */
+};
+
+/* What the backend has done for one sender and path. */
+struct effect {
+	unsigned count;
+	uint64_t first_ms;
+	bool in_new_scope;
+};
+
+struct life {
+	enum cast cast;
+	enum way way;
+	unsigned redirect;   /* its status, or 0 */
+	unsigned fault_rate; /* of 16 calls to the store */
+	unsigned work_rate;  /* of 4 executions; the others are rejected */
+	bool has_old_node;   /* the first runs at level 0.4 */
+	bool is_rough;       /* processes die, responses are lost, and an operator acts */
+
+	struct sim_loop loop;
+	struct sim_store store;
+	struct idem_guard_env env;
+	unsigned dice;
+	bool has_new_scope; /* a deployment has changed it, and keeps the former one */
+
+	struct effect effects[SENDERS][PATHS];
+	bool was_redirected[SENDERS];
+	bool has_cut_move; /* a process has ended during a claim in the new scope */
+	bool met_old_node; /* which knows no pins */
+	bool has_expired;  /* an executed key is about to, which ends the promises */
+};
+
+/* What all lives have seen, so that a simulation which tests nothing fails. */
+enum sight {
+	REQUESTS,
+	REPLAYS,
+	PIN_REFUSALS,
+	LATE_REFUSALS,
+	FOLLOWED,
+	ANSWERS,
+	RESOLUTIONS,
+	LAST_RUNS,
+	SIGHTS
+};
+
+extern struct life life;
+extern struct node nodes[NODES];
+extern unsigned sights[SIGHTS];
+
+/* life.c */
+unsigned draw(unsigned count);
+void tell(const char *format, ...) __attribute__((format(printf, 1, 2))); /* only if one seed runs */
+void require(bool holds, const char *what);
+
+/* node.c */
+void node_start(struct node *node);
+void node_send(struct node *node, unsigned sender, enum path path);
+void node_act(struct node *node);
+struct idem_bytes name_response(unsigned sender, enum path path);
+struct idem_id find_id(unsigned sender, bool in_new_scope); /* of the first path */
+
+/* operator.c */
+void operator_equip_store(void);
+void operator_resolve(unsigned sender, bool in_new_scope);
+
+/* promises.c */
+void check_execution(const struct node *node);
+void check_answer(const struct node *node, const struct idem_reply *reply);
+void check_expiry(void);
+bool has_any_effect(void);
+size_t count_cells(void); /* without the pins of routes */
+
+#endif
