@@ -11,7 +11,7 @@ directive_names = custom_target(
 subdir('check')
 subdir('report')
 
-executable('idem', [
+idem_command = executable('idem', [
     check_sources,
     directive_names,
     report_sources,
@@ -22,7 +22,7 @@ executable('idem', [
     'client/filter.c',
     'client/key_census.c',
     'client/orphans.c',
-  'client/redis_server.c',
+    'client/redis_server.c',
     'client/selection.c',
     'client/transfer.c',
     'client/trial.c',

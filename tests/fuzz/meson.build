@@ -5,28 +5,21 @@ fuzz_args = fuzzing ? ['-fsanitize=fuzzer-no-link,address,undefined', '-fno-sani
 fuzz_include = [public_include, include_directories('../../src', '../../cli', '../../contracts')]
 fuzz_deps = core_deps + redis_deps + postgres_deps + [dependency('zlib'), dependency('libcurl')]
 
+command_parsers = []
+foreach name : [
+  'doctor/findings.c',
+  'io/http_message.c', 'io/jwks_download.c', 'io/message.c', 'io/secrets.c', 'io/text.c',
+  'serve/contract.c', 'serve/directive.c', 'serve/environment.c', 'serve/file.c', 'serve/options.c', 'serve/paths.c',
+  'serve/print.c', 'serve/sources.c', 'serve/upstream.c', 'serve/words.c',
+]
+  command_parsers += fuzzing ? files('../../cli' / name) : idem_command.extract_objects(name)
+endforeach
+
 # The parsers that no library has.  libFuzzer must see into the libraries, too, so it gets its own build of them.
-parsers = static_library('parsers', module_engine_sources, directive_names, files(
-    '../../cli/check/change.c',
-    '../../cli/check/fields.c',
-    '../../cli/check/request.c',
-    '../../cli/doctor/findings.c',
-    '../../cli/io/http_message.c',
-    '../../cli/io/jwks_download.c',
-    '../../cli/io/message.c',
-    '../../cli/io/secrets.c',
-    '../../cli/io/text.c',
-    '../../cli/serve/contract.c',
-    '../../cli/serve/directive.c',
-    '../../cli/serve/environment.c',
-    '../../cli/serve/file.c',
-    '../../cli/serve/options.c',
-    '../../cli/serve/paths.c',
-    '../../cli/serve/print.c',
-    '../../cli/serve/sources.c',
-    '../../cli/serve/upstream.c',
-    '../../cli/serve/words.c',
-  ), fuzzing ? idem_sources + token_sources : [],
+parsers = static_library('parsers', module_engine_sources, directive_names,
+  files('../../cli/check/change.c', '../../cli/check/fields.c', '../../cli/check/request.c'),
+  fuzzing ? command_parsers + idem_sources + token_sources : [],
+  objects: fuzzing ? [] : command_parsers,
   include_directories: fuzz_include,
   dependencies: fuzz_deps + [contracts_dep],
   c_args: fuzz_args)
@@ -97,15 +90,20 @@ endif
 
 # A parser's file may have other functions, which need nginx or the rest of the command.  No fuzzer calls them.
 # If one jumps to address 0, its parser needs a further source here, or a stand-in in module*.c.
-fuzz_link_args = ['-no-pie', '-fno-lto', '-Wl,--unresolved-symbols=ignore-in-object-files']
+fuzz_link_args = ['-no-pie', '-Wl,--unresolved-symbols=ignore-in-object-files']
+
+replay = fuzzing ? [] : static_library('replay', 'replay.c',
+  include_directories: fuzz_include,
+  c_args: ['-Wshadow', '-Wconversion'])
 
 foreach name, sources : fuzzers + module_fuzzers
   of_module = name in module_fuzzers
   program = executable((fuzzing ? 'fuzz_' : 'replay_') + name,
-    'fuzz_' + name + '.c', sources, fuzzing ? [] : 'replay.c',
+    'fuzz_' + name + '.c', sources,
     include_directories: fuzz_include,
     dependencies: (of_module ? [module_dep] : []) + fuzz_deps,
     c_args: fuzz_args + (of_module ? ['-D_GNU_SOURCE'] : ['-Wshadow', '-Wconversion']),
+    link_whole: replay,
     link_args: fuzz_link_args + (fuzzing ? ['-fsanitize=fuzzer,address,undefined'] : []))
   if not fuzzing
     test('fuzz ' + name, program, args: meson.current_source_dir() / 'corpus' / name, suite: 'fuzz')
