@@ -12,7 +12,7 @@ SHELL := scripts/env
 .SHELLFLAGS := sh -c
 # The targets share one build directory.
 .NOTPARALLEL:
-.PHONY: all build demo check test test-extra sweep chaos doubt lint bench bundle npm cross deb release reference install uninstall clean help
+.PHONY: all build demo check test test-extra sweep sweep-stores chaos doubt lint bench bundle npm cross deb release reference install uninstall clean help
 
 all: build
 
@@ -23,6 +23,7 @@ help:
 	@echo 'make test       test the module, the command and the library with every store, in a few minutes'
 	@echo 'make test-extra run the tests that need root or more tools: a browser, Go, PHP, Prometheus, Doxygen'
 	@echo 'make sweep      run all other tests: sanitizers, packages, newer servers; PARTS=... selects some'
+	@echo 'make sweep-stores  run the parts of the sweep that matter most after a change to a store'
 	@echo 'make chaos      inject faults and check the guarantees; options: DURATION=300 (seconds), SEED=N, STORE=lmdb|redis|postgres'
 	@echo 'make doubt      count the keys that restarts, overload and timeouts leave in doubt; ROWS=... selects some events'
 	@echo 'make lint       run the formatters, the compilers and static analysis'
@@ -51,13 +52,13 @@ demo:
 	@DEMO_STORE=$(or $(STORE),lmdb) examples/demo/story $(BUILD)
 
 check test: MORE :=
-test-extra: MORE := extra npm
+test-extra sweep-stores: MORE := extra npm
 sweep: MORE := extra npm cross deb doubt sweep
-# With -Dtests=enabled Meson looks for the tests' libraries again, and fails without them.
-check test test-extra sweep:
+# With -Dtests=enabled Meson looks for the tests' libraries again, and fails without them. test.py compiles what the parts need.
+check test test-extra sweep sweep-stores:
 	@test -z '$(MORE)' || test -n '$(PARTS)' || test "$$(id -u)" = 0 || { echo 'These tests need root: run "sudo make $@".' >&2; exit 1; }
 	@$(NEED) build test $(MORE)
-	@$(COMPILE) -Dtests=enabled $(if $(MORE),all node-files && node/pack $(BUILD))
+	@$(COMPILE) -Dtests=enabled build.ninja
 	@set -f; scripts/test.py $(BUILD) $(or $(PARTS),$@)
 
 chaos:
@@ -82,8 +83,8 @@ bench:
 
 bundle:
 	@$(NEED) build
-	@$(COMPILE) cli/idem nginx/ngx_http_idempotency_module.so
-	@packaging/bundle/build $(BUILD)/cli/idem $(BUILD)/nginx/ngx_http_idempotency_module.so $(BUILD)
+	@$(COMPILE) cli/idem packaging/ngx_http_idempotency_module.so
+	@packaging/bundle/build $(BUILD)/cli/idem $(BUILD)/packaging/ngx_http_idempotency_module.so $(BUILD)
 
 npm:
 	@$(NEED) build npm

@@ -56,12 +56,13 @@ subdir('contracts')
 subdir('nginx')
 subdir('cli')
 subdir('node')
+subdir('packaging')
 install_data('packaging/prometheus-alerts.yml', 'packaging/grafana-dashboard.json', 'packaging/idem.logrotate',
   install_dir: get_option('datadir') / 'idem')
 # A unit names its program by the whole path.
 configure_file(input: 'packaging/idem.service', output: 'idem.service', capture: true,
   command: ['sed', 's|/usr/bin/idem|@0@|'.format(get_option('prefix') / get_option('bindir') / 'idem'), '@INPUT@'],
-  install: true, install_dir: get_option('datadir') / 'idem')
+  install: true, install_tag: 'runtime', install_dir: get_option('datadir') / 'idem')
 
 if get_option('demo')
   subdir('examples')

@@ -14,6 +14,9 @@ from typing import Any
 
 SCHEMA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "src", "stores", "postgres", "schema.sql")
 
+TEST_MODULE = "nginx/ngx_http_idempotency_module.so"
+PACKAGED_MODULE = "packaging/ngx_http_idempotency_module.so"
+
 NGINX = shutil.which("nginx") or "/usr/sbin/nginx"
 # As in the README's first example. With a random key, a first request in this scope also writes a pin.
 LEVEL = "idempotency_defaults 0.5; idempotency_scope $http_authorization required;"
@@ -27,12 +30,28 @@ def free_port() -> int:
         return int(listener.getsockname()[1])
 
 
-def module_of(build: str) -> str:
-    """The nginx module of a build directory. A module's own path is accepted, too."""
-    path = os.path.join(build, "nginx", "ngx_http_idempotency_module.so") if os.path.isdir(build) else build
-    if not os.path.isfile(path):
+def is_stale(build: pathlib.Path) -> bool:
+    """Whether the tests have rebuilt their module and left the packaged one behind. Newer sources alone are fine for a baseline."""
+    if not (build / TEST_MODULE).exists() or (build / TEST_MODULE).stat().st_mtime <= (build / PACKAGED_MODULE).stat().st_mtime:
+        return False
+    return "no work to do" not in subprocess.check_output(["ninja", "-C", build, "-n", PACKAGED_MODULE], text=True)
+
+
+def module_of(given: str) -> str:
+    """The module that a build directory would install. A module's own path is accepted, too."""
+    path = pathlib.Path(given).resolve()
+    build = path if path.is_dir() else path.parent.parent
+    # Up to 0.5.0, a build had only the module in nginx/, with link-time optimization.
+    has_both = (build / PACKAGED_MODULE).parent.is_dir()
+    if path == build:
+        path = build / (PACKAGED_MODULE if has_both else TEST_MODULE)
+    if not path.is_file():
         sys.exit(f'{path} does not exist; run "make" first')
-    return os.path.abspath(path)
+    if has_both and path == build / TEST_MODULE:
+        sys.exit(f"{path} is for tests, and lacks link-time optimization; name {build} instead")
+    if path == build / PACKAGED_MODULE and is_stale(build):
+        sys.exit(f'{path} is out of date; run "make" first')
+    return str(path)
 
 
 def answers(address: str) -> bool:

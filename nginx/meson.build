@@ -175,32 +175,17 @@ exports = meson.current_source_dir() / 'exports.map'
 # A worker that ends unloads its modules, and a store's thread may still be at work in this one.
 module_link_args = ['-Wl,--version-script=' + exports, '-Wl,-z,nodelete']
 
-# What a first request runs of the module and of the library is some 26 KB, in functions all over both.  gcc brings them
-# closer together when it optimizes the two as one program, which is worth 1 or 2 percent of a first request.  The
-# objects are usable without that, too.  clang would need another linker, and builds with sanitizers are for tests.
-lto_args = []
-idem_for_nginx = idem_dep
-if cc.get_id() == 'gcc' and get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0', 'g', '1']
-  lto_args = ['-flto=auto', '-ffat-lto-objects', '-fno-plt']
-  idem_for_nginx = declare_dependency(
-    link_with: static_library('idem_for_nginx', idem_sources,
-      include_directories: public_include,
-      dependencies: core_deps + redis_deps + postgres_deps,
-      c_args: strict_args + lto_args,
-      pic: true),
-    include_directories: public_include,
-    dependencies: core_deps + redis_deps + postgres_deps)
-endif
+module_args = ['-D_GNU_SOURCE']
+module_deps = [nginx_dep, tokens_dep]
 
+# For the demo and the tests, because it builds quickly.  packaging/meson.build makes the module that is installed.
 nginx_module = shared_module('ngx_http_idempotency_module', module_sources,
   name_prefix: '',
-  dependencies: [idem_for_nginx, contracts_dep, nginx_dep, tokens_dep],
-  c_args: ['-D_GNU_SOURCE'] + lto_args,
+  dependencies: [idem_dep, contracts_dep] + module_deps,
+  c_args: module_args,
   c_pch: 'base/precompiled.h',
-  link_args: module_link_args + lto_args,
-  link_depends: 'exports.map',
-  install: true,
-  install_dir: get_option('nginx_modules_dir'))
+  link_args: module_link_args,
+  link_depends: 'exports.map')
 
 # With the whole path: below another prefix nginx would look elsewhere.
 configure_file(

@@ -1,4 +1,4 @@
-"""The parts of `make check`, `make test`, `make test-extra` and `make sweep`. test.py runs them."""
+"""The parts of `make check`, `make test`, `make test-extra` and `make sweep`. targets.py finds what they need, and test.py runs them."""
 import dataclasses
 import os
 import pathlib
@@ -8,6 +8,8 @@ from typing import Literal
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 MESON = "/usr/bin/meson" if os.path.exists("/usr/bin/meson") else "meson"
 MODULE = "nginx/ngx_http_idempotency_module.so"
+# With link-time optimization.
+PACKAGED_MODULE = "packaging/ngx_http_idempotency_module.so"
 # The module over a memory store that answers later, as a store behind a socket does.
 LATE_MODULE = "tests/e2e/tools/ngx_http_idempotency_module_late.so"
 SERVICE = "tests/microhttpd/mhd_service"
@@ -174,6 +176,7 @@ def sweep(build: str) -> Iterator[Part]:
     yield Part("doubt", "command", ["tests/doubt/run.py", build], alone=True)
     yield Part("doubt-recipes", "pytest", ["tests/doubt"])
     yield Part("fuzz", "command", ["scripts/fuzz", build])
+    yield from packaged(build)
     yield from sanitizers(build)
     yield from versions(build)
     yield Part("more-installed", "pytest", [*INSTALLED, *THE_REST])
@@ -184,6 +187,12 @@ def sweep(build: str) -> Iterator[Part]:
     yield Part("more-helpers", "pytest", ["tests/helpers", *THE_REST])
     for store in ("redis", "postgres", "lmdb"):
         yield Part(f"million-{store}", "pytest", [*files("idem"), "-k", MILLION], store=store)
+
+
+def packaged(build: str) -> Iterator[Part]:
+    """The scenarios of `make test`, with the module that users get."""
+    for store in ("memory", "lmdb", "redis", "postgres"):
+        yield Part(f"lto-{store}", "pytest", ["tests/e2e", *ONCE], Setting({"IDEM_MODULE": f"{build}/{PACKAGED_MODULE}"}), store)
 
 
 def sanitizers(build: str) -> Iterator[Part]:
@@ -213,7 +222,13 @@ def versions(build: str) -> Iterator[Part]:
         yield Part(f"nginx-{suite}-serve", "pytest", SERVE, nginx(build, suite), "lmdb")
 
 
+def sweep_stores(build: str) -> list[Part]:
+    parts = {part.name: part for part in sweep(build)}
+    return [parts[name] for name in ("more-c", "chaos", "asan-c", "asan-lmdb", "asan-redis", "asan-postgres", "tsan",
+                                     "postgres-18-c", "redis-8-c", "valkey-9-c")]
+
+
 def goals(build: str) -> dict[str, list[Part]]:
     """build: the absolute path of the build directory."""
     return {"check": list(check(build)), "test": list(test(build)), "test-extra": list(extra(build)), "sweep": list(sweep(build)),
-            "lint": [Part("lint", "command", ["nice", "scripts/lint"])]}
+            "sweep-stores": sweep_stores(build), "lint": [Part("lint", "command", ["nice", "scripts/lint"])]}

@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""Runs tests, and ends with one line: how many passed, how many failed.
+"""Builds and runs tests, and ends with one line: how many passed, how many failed.
 
-Usage: test.py BUILD NAME...
+Usage: test.py [--dry-run] BUILD NAME...
 
 A name is a goal, a part of one, or a pattern of parts ('asan-*'). Parts run side by side; each prints a line when it has
 ended, and its output if it failed. A skipped test counts as failed.
+--dry-run only prints the commands that would build what the parts need in BUILD.
 IDEM_PORTS=FIRST-LAST gives the servers other ports than 10000-29999.
 """
 import contextlib
@@ -26,6 +27,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from xml.etree import ElementTree
 
 from parts import MESON, Command, Part, goals
+from targets import plan_build
 
 # Most tests wait more than they compute, so this suits two processors.
 LANES = 6
@@ -149,27 +151,47 @@ def select(known: Mapping[str, list[Part]], names: Sequence[str]) -> list[Part]:
     for name in names:
         found = known.get(name) or [part for parts in known.values() for part in parts if fnmatch.fnmatch(part.name, name)]
         if not found:
-            lists = (textwrap.fill(f"  {goal:11}" + " ".join(part.name for part in parts), 100, subsequent_indent=" " * 13,
+            lists = (textwrap.fill(f"  {goal:13}" + " ".join(part.name for part in parts), 100, subsequent_indent=" " * 15,
                                    break_on_hyphens=False) for goal, parts in known.items())
             sys.exit("\n".join([f'There is no goal or part "{name}". The goals and their parts are:', *lists]))
         selected.update({part.name: part for part in found})
     return list(selected.values())
 
 
+def build_for(build: pathlib.Path, parts: Sequence[Part], is_dry_run: bool) -> None:
+    try:
+        # First, Meson's lists of targets and tests must be up to date.
+        subprocess.run(["scripts/build.py", build, "build.ninja"], check=True)
+        for command in plan_build(build, parts):
+            if is_dry_run:
+                print(shlex.join(command))
+            else:
+                subprocess.run(command, check=True)
+    except subprocess.CalledProcessError as error:
+        sys.exit(f"No test was run, because {error.cmd[0]} failed.")
+    except KeyboardInterrupt:
+        sys.exit(130)
+
+
 def main() -> int:
-    if len(sys.argv) < 3:
+    is_dry_run = "--dry-run" in sys.argv
+    words = [word for word in sys.argv[1:] if word != "--dry-run"]
+    if len(words) < 2:
         sys.exit(__doc__)
-    build = pathlib.Path(sys.argv[1]).resolve()
+    build = pathlib.Path(words[0]).resolve()
     if not (build / "build.ninja").exists():
         sys.exit(f"{build} is no build directory: run make first")
     os.chdir(pathlib.Path(__file__).resolve().parents[1])
     os.environ.pop("IDEM_CASES", None)  # it would let a part of the cases pass for all
     for name in ("MAKEFLAGS", "MAKELEVEL"):  # some tests run make
         os.environ.pop(name, None)
-    parts = select(goals(str(build)), sys.argv[2:])
+    parts = select(goals(str(build)), words[1:])
+    build_for(build, parts, is_dry_run)
+    if is_dry_run:
+        return 0
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: interrupted.set())
-    print(textwrap.fill(f"Testing, with logs in {sys.argv[1]}/test-logs/: " + " ".join(part.name for part in parts), 100,
+    print(textwrap.fill(f"Testing, with logs in {words[0]}/test-logs/: " + " ".join(part.name for part in parts), 100,
                         break_on_hyphens=False), flush=True)
     rounds = [[part for part in parts if not part.alone], *([part] for part in parts if part.alone)]
     results = [result for together in rounds for result in Run(build).results(together)]

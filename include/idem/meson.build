@@ -24,6 +24,6 @@ install_headers(
   subdir: 'idem')
 
 # The man pages are these headers.
-install_emptydir(get_option('mandir') / 'man3')
+install_emptydir(get_option('mandir') / 'man3', install_tag: 'man')
 meson.add_install_script(find_program('/usr/bin/python3', 'python3'), files('../../scripts/manual.py'),
-  meson.project_version(), get_option('mandir'))
+  meson.project_version(), get_option('mandir'), install_tag: 'man')

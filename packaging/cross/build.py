@@ -13,7 +13,7 @@ import sys
 
 from targets import ROOT, Target, addon_targets, bundle_target, make_once, quote, run, write_script
 
-MODULE = "nginx/ngx_http_idempotency_module.so"
+MODULE = "packaging/ngx_http_idempotency_module.so"
 
 
 def build_files(target: Target, options: list[str], *names: str) -> None:

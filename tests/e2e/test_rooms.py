@@ -31,7 +31,7 @@ def objects():
     """The object of each source. Tests compile some sources again, and these objects are left out."""
     commands = json.loads(pathlib.Path(BUILD, "compile_commands.json").read_text("utf-8"))
     return {pathlib.Path(command["directory"], command["file"]).resolve(): pathlib.Path(command["directory"], command["output"])
-            for command in commands if not command["output"].startswith(("tests/", "bench/", "nginx/libidem_for_nginx"))}
+            for command in commands if not command["output"].startswith(("tests/", "bench/", "packaging/"))}
 
 
 def symbols(files, which):

@@ -14,15 +14,16 @@ from prefix import BUILD, MESON, ROOT, Installed
 
 @pytest.fixture(scope="session")
 def installed(tmp_path_factory):
+    """The libraries and the command. `make test` does not build the module that is installed."""
     root = tmp_path_factory.mktemp("destdir")
-    run(MESON, "install", "-C", BUILD, "--no-rebuild", "--quiet", "--destdir", root)
+    run(MESON, "install", "-C", BUILD, "--no-rebuild", "--quiet", "--tags=runtime,devel,man", "--destdir", root)
     return Installed(root)
 
 
 @pytest.fixture(scope="session")
 def bundle(tmp_path_factory):
     """The tarball of this build."""
-    return run(ROOT / "packaging/bundle/build", BUILD / "cli/idem", BUILD / "nginx/ngx_http_idempotency_module.so",
+    return run(ROOT / "packaging/bundle/build", BUILD / "cli/idem", BUILD / "packaging/ngx_http_idempotency_module.so",
                tmp_path_factory.mktemp("bundle")).strip()
 
 

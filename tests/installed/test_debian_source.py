@@ -98,7 +98,7 @@ def test_nginxs_own_build_makes_a_module_that_works(person, tally):
 
 def test_meson_builds_for_another_nginx_also_without_a_static_hiredis(person, tally):
     printed = person("sudo rm /usr/lib/*/libhiredis.a\n" + commands(PAGE, "meson setup").replace("/path/to", "$HOME")
-                     + f"sudo cp build-other/nginx/{MODULE} /usr/lib/nginx/modules/")
+                     + f"sudo cp build-other/packaging/{MODULE} /usr/lib/nginx/modules/")
     assert "there is no static hiredis" in printed
     with charged_once(person, tally, "meson"):
         pass

@@ -1,12 +1,20 @@
-"""make on a machine that lacks something, and after an interrupted run. test_debian_source.py has the cases that need apt."""
+"""What each goal of make builds, also on a machine that lacks something and after an interrupted run.
+
+test_debian_source.py has the cases that need apt.
+"""
+import json
 import os
 import pathlib
 import shutil
 import subprocess
+import sys
 
 import pytest
 
 from prefix import BUILD, ROOT
+
+TEST_MODULE = "nginx/ngx_http_idempotency_module.so"
+PACKAGED_MODULE = "packaging/ngx_http_idempotency_module.so"
 
 
 def run(*command, **environment):
@@ -71,3 +79,74 @@ def test_without_apt_one_sentence_names_all_that_is_missing(tmp_path, without_cm
     refused = run("scripts/need", "build", "test", PATH=path, **without_cmocka)
     assert refused.returncode == 1 and refused.stdout.count("\n") == 1
     assert "cmocka (library)" in refused.stdout and "jq (program)" in refused.stdout and "jansson" not in refused.stdout
+
+
+def read_output(*command, **environment):
+    done = run(*command, **environment)
+    assert done.returncode == 0, done.stdout
+    return done.stdout
+
+
+@pytest.fixture(scope="module")
+def configured(tmp_path_factory):
+    """A build directory with the default options, in which nothing is compiled."""
+    build = tmp_path_factory.mktemp("configured")
+    headers = shutil.copytree(BUILD / "nginx/headers", build / "nginx/headers", symlinks=True)
+    read_output("scripts/build.py", build, f"-Dnginx_source={(headers / 'src').readlink().parent}", "build.ninja", CC="gcc", CFLAGS="", LDFLAGS="")
+    return build
+
+
+def list_commands(build, recipe):
+    """Returns all that Ninja would run for a recipe."""
+    step, = (line.split() for line in recipe.splitlines() if line.startswith("scripts/build.py"))
+    return read_output("ninja", "-C", build, "-t", "commands", *(word for word in step[2:] if not word.startswith("-D")))
+
+
+def test_the_demo_compiles_the_library_once(configured):
+    commands = list_commands(configured, read_output("make", "-n", "demo"))
+    assert commands.count("/src/engine/step.c\n") == 1 and "-flto" not in commands
+
+
+def test_the_installed_and_bundled_module_has_link_time_optimization(configured):
+    installed = json.loads((configured / "meson-info/intro-installed.json").read_bytes())
+    module, = (path for path in installed if path.endswith("/ngx_http_idempotency_module.so"))
+    assert module in read_output("make", "-n", "bundle", f"BUILD={configured}").split()
+    commands = read_output("ninja", "-C", configured, "-t", "commands", os.path.relpath(module, configured)).splitlines()
+    compiled = [command for command in commands if command.endswith(("/src/engine/step.c", "/nginx/flow/claim.c"))]
+    assert len(compiled) == 2 and all("-flto" in command for command in [*compiled, commands[-1]])
+
+
+@pytest.mark.parametrize("part, needed, needless", [
+    ("core", [TEST_MODULE, "cli/idem", "tests/calls/guarded"], [PACKAGED_MODULE, "tests/unit/test_step", "node/idem.node"]),
+    ("conformance", ["tests/stores/test_lmdb_conformance"], [TEST_MODULE, "cli/idem", "tests/unit/test_step"]),
+    ("installed", ["src/libidem0/libidem-redis.so", "examples/payments"], [PACKAGED_MODULE]),
+    ("extra-installed", [PACKAGED_MODULE], []),
+    ("lto-lmdb", [PACKAGED_MODULE], ["tests/unit/test_step"]),
+    ("node", ["node/idem.node"], [PACKAGED_MODULE]),
+])
+def test_a_part_builds_only_what_it_needs(configured, part, needed, needless):
+    commands = list_commands(configured, read_output("scripts/test.py", "--dry-run", configured, part))
+    assert [target for target in needed + needless if f" -o {target} " in commands] == needed
+
+
+def test_benchmarks_take_only_an_up_to_date_packaged_module(tmp_path):
+    def choose(given):
+        return run(sys.executable, "-c", "import sys; sys.path.append('bench'); import servers; print(servers.module_of(sys.argv[1]))", given).stdout
+
+    source, quick, packaged = tmp_path / "source", tmp_path / TEST_MODULE, tmp_path / PACKAGED_MODULE
+    source.touch()
+    (tmp_path / "build.ninja").write_text(f"rule cp\n command = cp $in $out\nbuild {TEST_MODULE}: cp source\nbuild {PACKAGED_MODULE}: cp source\n")
+    read_output("ninja", "-C", tmp_path, TEST_MODULE)
+    assert choose(tmp_path) == f"{quick}\n"  # as in a build of 0.5.0
+
+    packaged.parent.mkdir()
+    assert f"{packaged} does not exist" in choose(tmp_path)
+    read_output("ninja", "-C", tmp_path)
+    assert choose(tmp_path) == choose(packaged) == f"{packaged}\n"
+    assert "lacks link-time optimization" in choose(quick)
+
+    later = packaged.stat().st_mtime + 1
+    os.utime(quick, (later, later))
+    assert choose(tmp_path) == f"{packaged}\n"
+    os.utime(source, (later, later))
+    assert "is out of date" in choose(tmp_path)

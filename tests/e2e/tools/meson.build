@@ -6,13 +6,12 @@ if not get_option('nginx').disabled()
   executable('verify_store', 'verify_store.c', dependencies: idem_dep)
   executable('fill_store', 'fill_store.c', dependencies: idem_dep)
 
-  # The module over a store that answers later; it has the name that nginx looks for.  What is optimized as one program
-  # does not ask the linker for idem_memory_open().
+  # The module over a store that answers later; it has the name that nginx looks for.
   shared_module('ngx_http_idempotency_module_late', 'late_store.c',
     name_prefix: '',
     objects: nginx_module.extract_all_objects(recursive: false),
     dependencies: [idem_dep, nginx_dep, tokens_dep],
     include_directories: include_directories('../../../nginx'),
     c_args: ['-D_GNU_SOURCE'],
-    link_args: module_link_args + ['-fno-lto', '-Wl,--wrap=idem_memory_open'])
+    link_args: module_link_args + ['-Wl,--wrap=idem_memory_open'])
 endif
