@@ -129,7 +129,7 @@ def nginx(build: str, suite: str) -> Setting:
 def check(build: str) -> Iterator[Part]:
     yield Part("core", "pytest", [*CORE, *ONCE])
     yield Part("conformance", "meson", [build, "--suite=conformance", "--no-suite=sweep"])
-    yield Part("engine", "meson", [build, "--suite=unit", "--suite=fuzz", "--suite=model", "--no-suite=sweep"])
+    yield Part("engine", "meson", [build, "--suite=unit", "--suite=fuzz", "--suite=model", "--no-suite=extra", "--no-suite=sweep"])
 
 
 def test(build: str) -> Iterator[Part]:
@@ -153,7 +153,7 @@ def extra(build: str) -> Iterator[Part]:
         yield Part(f"extra-{store}", "pytest", ["tests/e2e", *EXTRA], store=store)
     yield Part("extra-late", "pytest", [*LATE, *EXTRA], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
     yield Part("extra-installed", "pytest", [*INSTALLED, *EXTRA])
-    yield Part("extra-c", "meson", [build, "--suite=root"])
+    yield Part("extra-c", "meson", [build, "--suite=root", "--suite=extra"])
     yield Part("parsers", "pytest", [*PARSERS, *ONCE_AND_EXTRA], asan(build, MODULE))
 
 
