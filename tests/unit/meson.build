@@ -29,6 +29,7 @@ unit_tests = {
   ],
   'guard lives': ['test_guard_lives.c'],
   'settings': ['test_settings.c'],
+  'stored': ['test_stored.c'],
   'target': ['test_target.c'],
   'units': ['test_units.c'],
   'loop': ['test_loop.c'],

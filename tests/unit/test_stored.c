@@ -1,0 +1,343 @@
+/*
+ * The ids, tags and pins that requests leave in a store, as version 0.5.0 wrote them.
+ *
+ * Never change these values.  After an upgrade, a retry would miss its cell and be executed again.
+ * e2e/stores/test_stored_ids.py has the ids that only the nginx module makes.
+ */
+#include <fnmatch.h>
+
+#include "../../src/engine/guard_replace.h"
+#include "../../src/host/driver.h"
+#include "../../src/stores/kinds.h"
+#include "sim.h"
+
+#define RANDOM_KEY "6ac50b84-b7cf-4c53-ac49-cac9a01a84ed"
+
+/* The first half of an id: of the scope "alice", and of every pin. */
+#define ALICE "5a6ea82770e648cde42318a8db3f8432"
+#define PIN "6964656d2070696e2c206e6f206b6579"
+
+#define ALICE_K1 ALICE "5ea006347bbe4415e4c774c956bfb4ba"
+#define ALICE_RANDOM ALICE "4de9eda6dd59ba3a526d194212da4724"
+#define INTERIM_TAG "*696e746572696d00"
+
+static struct world {
+	_Alignas(4096) char region[IDEM_MEMORY_MIN_BYTES];
+	struct sim_loop loop;
+	struct idem_guard_env env;
+	struct idem_driver driver;
+	struct idem_route route;
+	struct idem_settings settings;
+	struct idem_exchange exchange;
+	struct idem_field fields[4];
+	unsigned seed;
+} world;
+
+static void
+ignore_reply(struct idem_exchange *exchange, const struct idem_reply *reply)
+{
+	(void)exchange;
+	(void)reply;
+}
+
+static void
+ignore_end(struct idem_exchange *exchange)
+{
+	(void)exchange;
+}
+
+static int
+set_up(void **state)
+{
+	static const struct store_kind kind = {.name = "test"};
+	static const struct store_uri uri = {.kind = &kind};
+	const struct idem_memory_options options = {
+		.region = world.region, .len = sizeof world.region, .loop = &world.loop.base};
+
+	(void)state;
+	memset(&world, 0, sizeof world);
+	world.loop = sim_loop_make();
+	world.env = (struct idem_guard_env){.loop = &world.loop.base,
+	                                    .random = sim_random,
+	                                    .random_data = &world.seed,
+	                                    .store_timeout_ms = 1000};
+	assert_ok(idem_memory_format(world.region, sizeof world.region, bytes_of("test")));
+	assert_ok(idem_memory_open(&options, &world.env.store));
+	world.driver.env = &world.env;
+	world.driver.uri = &uri;
+	world.driver.name = "test";
+	world.route = (struct idem_route){.driver = &world.driver, .reply = ignore_reply, .end = ignore_end};
+	idem_settings_init(&world.settings, IDEM_HOST_NODE);
+	world.settings.level = IDEM_LEVEL_0_5;
+	return 0;
+}
+
+static int
+tear_down(void **state)
+{
+	(void)state;
+	idem_exchange_clear(&world.exchange);
+	idem_store_close(world.env.store);
+	return 0;
+}
+
+/* ---- requests ---- */
+
+static void
+add_field(const char *name, const char *value)
+{
+	world.fields[world.exchange.head.fields.count++] =
+		(struct idem_field){bytes_of(name), bytes_of(value)};
+}
+
+/* Starts a request in the scope "alice".  The caller may change its head. */
+static struct idem_head *
+prepare(const char *line, const char *key)
+{
+	world.exchange = (struct idem_exchange){.route = &world.route,
+	                                        .head = {.fields.all = world.fields,
+	                                                 .line = bytes_of(line),
+	                                                 .scope.bytes = bytes_of("alice"),
+	                                                 .key = bytes_of(key)}};
+	add_field("Idempotency-Key", key);
+	return &world.exchange.head;
+}
+
+static void
+claim(void)
+{
+	idem_route_configure(&world.route, &world.settings);
+	assert_true(idem_exchange_read_key(&world.exchange));
+	assert_true(idem_exchange_identify(&world.exchange));
+	assert_true(idem_exchange_add_body(&world.exchange, bytes_of("{}")));
+	assert_true(idem_exchange_end_body(&world.exchange));
+	idem_exchange_begin(&world.exchange);
+	assert_int_equal(world.exchange.stage, IDEM_STAGE_EXECUTING);
+}
+
+static void
+respond(unsigned status)
+{
+	const struct idem_field location = {bytes_of("Location"), bytes_of("/v2/pay?id=7")};
+	const struct idem_recording response = {
+		.status = status, .is_whole = true, .fields = {&location, 1}, .body = bytes_of("")};
+
+	idem_exchange_obey(&world.exchange, IDEM_COMMAND_RESPOND, &response);
+	sim_pass(&world.loop, 10);
+	assert_int_equal(world.exchange.stage, IDEM_STAGE_ENDED);
+}
+
+static void
+execute(unsigned status)
+{
+	claim();
+	respond(status);
+}
+
+/* ---- cells ---- */
+
+/* The bytes of a cell in hexadecimal.  As an expectation, each is a pattern of fnmatch(3), or NULL for any.
+ */
+struct vector {
+	const char *id, *tag, *fingerprint, *payload;
+};
+
+struct search {
+	struct idem_scan scan;
+	struct vector wanted;
+	FILE *seen;
+	bool is_found;
+};
+
+static bool
+matches(struct search *search, const char *pattern, const void *data, size_t len)
+{
+	char hex[2 * IDEM_SCAN_PAYLOAD + 1] = "";
+
+	for (size_t i = 0; i < len && i < IDEM_SCAN_PAYLOAD; i++)
+		(void)snprintf(hex + 2 * i, 3, "%02x", ((const uint8_t *)data)[i]);
+	if (pattern == NULL)
+		return true;
+	(void)fprintf(search->seen, " %s", hex);
+	return fnmatch(pattern, hex, 0) == 0;
+}
+
+static void
+compare_cell(struct idem_scan *scan, const struct idem_id *id, const struct idem_cell *cell)
+{
+	struct search *search = (struct search *)scan;
+	bool is_wanted = matches(search, search->wanted.id, id->b, IDEM_ID_LEN);
+
+	is_wanted &= matches(search, search->wanted.tag, cell->tag.b, IDEM_TAG_LEN);
+	is_wanted &= matches(search, search->wanted.fingerprint, cell->fingerprint.b, IDEM_FINGERPRINT_LEN);
+	is_wanted &= matches(search, search->wanted.payload, cell->payload.data, cell->payload.len);
+	(void)fputc('\n', search->seen);
+	search->is_found |= is_wanted;
+}
+
+static void
+assert_cell(struct vector wanted)
+{
+	char seen[4096] = "";
+	struct search search = {
+		.scan.found = compare_cell, .wanted = wanted, .seen = fmemopen(seen, sizeof seen, "w")};
+
+	assert_non_null(search.seen);
+	while (!search.scan.end) {
+		assert_ok(world.env.store->ops->scan(world.env.store, &search.scan));
+		assert_ok(search.scan.status);
+	}
+	assert_int_equal(fclose(search.seen), 0);
+	if (!search.is_found)
+		fail_msg("%s is missing or different. The store has:\n%s", wanted.id, seen);
+}
+
+static void
+assert_pin(const char *id, const char *content)
+{
+	assert_cell((struct vector){id, INTERIM_TAG, content, "01030000cc0000000000000000000370696e"});
+}
+
+/* Checks the tag of the lock, which a service's transaction keeps, and that of the record. */
+static void
+assert_marked(const char *tag)
+{
+	claim();
+	assert_cell((struct vector){.id = ALICE_K1, .tag = tag});
+	respond(201);
+	assert_cell((struct vector){.id = ALICE_K1, .tag = tag});
+}
+
+/* ---- ids ---- */
+
+TEST_F(a_request_keeps_its_id_and_fingerprint)
+{
+	prepare("POST /pay?id=7", "k1");
+	execute(201);
+	assert_cell((struct vector){
+		.id = ALICE_K1,
+		.fingerprint = "f8bae3502427190cd286a86ebfe87a637bf92889ef7aa598a92b032e67d3748e"});
+}
+
+TEST_F(a_job_and_its_step_keep_their_ids_and_fingerprint)
+{
+	const char *fingerprint = "ac850a89b18bf221a31fb2dcc4f2837eb2486fc9d7f21d77268f95bd52d4086f";
+
+	world.settings.host = IDEM_HOST_JOB;
+	prepare("", "k1");
+	execute(200);
+	prepare("", "k1")->operation = bytes_of("ship it");
+	execute(200);
+	assert_cell((struct vector){.id = ALICE_K1, .fingerprint = fingerprint});
+	assert_cell(
+		(struct vector){.id = ALICE "5ed69d87af62793ad8526dfb9d9a3232", .fingerprint = fingerprint});
+}
+
+TEST_F(a_key_of_text_keeps_its_id_at_any_length)
+{
+	char long_key[201] = "";
+
+	world.settings.computes_key = true;
+	prepare("POST /pay", "caf\xc3\xa9 1");
+	execute(201);
+	assert_cell((struct vector){.id = ALICE "a1059b15da35ab0e5e4f8bd166c1fb45"});
+
+	/* In UTF-8, it has more bytes than a key can hold. */
+	prepare("POST /pay", memset(long_key, 0xe9, sizeof long_key - 1));
+	execute(201);
+	assert_cell((struct vector){.id = ALICE "2ed40950ee2b4af779c23bf3d3c688ae"});
+}
+
+TEST_F(a_redirect_keeps_its_mark_and_its_next_id)
+{
+	prepare("POST /pay", "k1");
+	execute(307);
+	prepare("POST /v2/pay?id=7", "k1");
+	execute(201);
+	assert_cell((struct vector){.id = ALICE_K1, .tag = "*333037518cffb02f"});
+	assert_cell((struct vector){.id = ALICE "03de1e445fc980089fbf6d34272d08bf"});
+}
+
+/* ---- pins ---- */
+
+TEST_F(the_pin_of_a_caller_stays_the_same)
+{
+	prepare("POST /pay", RANDOM_KEY);
+	add_field("Authorization", "alice");
+	execute(201);
+	assert_cell((struct vector){.id = ALICE_RANDOM});
+	assert_pin(PIN "e3f35420dcbd8db6b4ec23317b1b262d", ALICE_RANDOM);
+}
+
+TEST_F(the_pin_of_a_caller_behind_another_idem_stays_the_same)
+{
+	prepare("POST /pay", RANDOM_KEY);
+	add_field("Authorization", "alice");
+	add_field("Idempotency-Attempt", "1");
+	execute(201);
+	assert_pin(PIN "277e9879a5f913c861acaae85758edd7", ALICE_RANDOM);
+}
+
+TEST_F(the_pin_of_a_host_stays_the_same)
+{
+	prepare("POST /pay", "k1");
+	add_field("Host", "WWW.Shop.example:8443");
+	execute(201);
+	assert_pin(PIN "b0da6d2f852e5e7856da4f158497f48c",
+	           "e105584024bf1d712af4c58cc9e4d8a41444fd449c20e6fc9fcfb6648342605a");
+}
+
+/* It has the machine's byte order, and all supported platforms are little-endian. */
+TEST_F(the_pin_of_a_route_stays_the_same)
+{
+	world.settings.sources = bytes_of("scope key fingerprint");
+	prepare("POST /v2/orders/17/charges/ch_3Mt8a4?id=7", RANDOM_KEY);
+	add_field("Host", "shop.example");
+	execute(201);
+	assert_pin(PIN "7f42a9feedb955dd0000000000000000",
+	           "080000004be4efe7c0c42950bae7db3400000000000000000000000000000000");
+}
+
+/* ---- marks ---- */
+
+TEST_F(a_refusal_keeps_its_mark)
+{
+	prepare("POST /pay", "k1");
+	execute(422);
+	assert_cell((struct vector){.id = ALICE_K1, .tag = "*7265667573656400"});
+}
+
+TEST_F(an_interim_record_keeps_its_mark)
+{
+	prepare("POST /pay", "k1");
+	claim();
+	idem_guard_mark_interim(world.exchange.guard);
+	respond(200);
+	assert_cell((struct vector){.id = ALICE_K1, .tag = INTERIM_TAG});
+}
+
+TEST_F(an_unverified_scope_keeps_its_mark)
+{
+	prepare("POST /pay", "k1");
+	add_field("Authorization", "alice");
+	assert_marked("756e7600*");
+}
+
+TEST_F(a_scope_from_a_login_keeps_its_marks)
+{
+	prepare("POST /pay", "k1")->user = bytes_of("alice");
+	assert_marked("76657200a701*");
+}
+
+TEST_F(a_scope_from_the_request_keeps_its_marks)
+{
+	prepare("POST /pay", "k1");
+	add_field("Cookie", "guest=alice");
+	assert_marked("76657200a702*");
+}
+
+TEST_F(a_computed_scope_keeps_its_marks)
+{
+	prepare("POST /pay", "k1");
+	assert_marked("76657200a703*");
+}
