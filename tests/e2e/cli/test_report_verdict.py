@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import shlex
+import shutil
 import socket
 import subprocess
 import time
@@ -77,6 +78,11 @@ class User:
         assert [each["code"] for each in decisions] == list(codes) and text.startswith("Not ready"), text
         return text, [word for each in decisions for word in each["options"]]
 
+    def read_ready_report(self):
+        text = " ".join(self.shell(REPORT).split())
+        assert text.startswith("Ready"), text
+        return text
+
     def switch_on(self, report=REPORT):
         text = self.shell(report)
         assert text.startswith("Ready"), text
@@ -128,7 +134,8 @@ def test_a_command_that_lacks_an_observed_option_gets_it(user):
     with user.observe():
         for key, session in zip([new_key()] * 2, "12", strict=True):
             user.post(key, f"ann {session}")
-    _, (option, value) = user.decide("caller-changed")
+    text, (option, value) = user.decide("caller-changed")
+    assert "This refuses 1 " in text
     with user.observe(option, value.replace("/PATH/OF/CURRENT/USER", "/me")):
         user.post(new_key())
     command = f"{REPORT} -- idem serve --defaults 0.5 -u http://127.0.0.1:{user.api.port}"
@@ -173,6 +180,73 @@ def test_a_retry_that_overcame_a_500_is_no_duplicate_to_prevent(user):
     with user.switch_on():
         assert fail_once() == (500, 201)
         user.retry_as_two_callers()
+
+
+def test_a_retry_after_a_hang_up_has_overcome_no_error(user, key):
+    with user.observe():
+        user.post(key, X_Status="500")
+        user.post(key)
+    log = user.home / "idem.log"
+    log.write_text(log.read_text("utf-8").replace('"status":500', '"status":499'), "utf-8")  # nginx's status for a client that has left
+    assert "prevents 1 of 1" in user.read_ready_report()
+
+
+@pytest.mark.parametrize("options, status, code, cure", [
+    (["--set", "max_response=1"], "201", "response-not-kept", "Raise the setting max_response"), ([], "504", "outcome-unknown", "ask=URI")])
+def test_a_retry_without_a_response_to_replay_needs_a_decision(user, key, options, status, code, cure):
+    with user.observe(*options):
+        for _ in range(2):
+            user.post(key, X_Status=status)
+    text, _ = user.decide("retries-blocked")
+    assert f"1 request would get {code}" in text and cure in text
+
+
+def test_more_than_one_outage_in_a_hundred_requests_needs_a_decision(user):
+    with user.observe("--whoami", "/me /id"):
+        user.post(new_key(), X_Status="500")  # Whoami fails, too.
+        for _ in range(98):
+            user.post(new_key())
+    user.decide("outages")
+    with user.observe("--whoami", "/me /id"):
+        user.post(new_key())
+    assert "1 request met an outage" in user.read_ready_report()
+
+
+def test_a_retry_whose_record_was_lost_needs_a_decision(user, key):
+    (user.home / "secret").write_text(new_key())
+    for _ in range(2):
+        with user.observe("--log-secret-file", "secret"):
+            user.post(key)
+        shutil.rmtree(user.home / "keys")
+    user.decide("duplicates-missed")
+
+
+def test_leaving_the_memory_store_settles_its_decision(user):
+    with user.observe("--store", "memory:?size=1m"):
+        user.post(new_key())
+    stopped = int(time.time())
+    user.decide("memory-store")
+    wait_until(lambda: int(time.time()) > stopped)  # The log has whole seconds.
+    with user.observe():
+        user.post(new_key())
+    user.read_ready_report()
+
+
+def test_a_command_with_an_option_that_was_not_observed_is_not_ready(user):
+    with user.observe():
+        user.post(new_key())
+    for option in ("--scope x", "--token keys.json", "--whoami '/me /id'", "--defaults 0.4", "--guard /pay", "--contract '/pay stripe'"):
+        text = user.shell(f"{REPORT} -- idem serve {option}")
+        assert text.startswith("Not ready") and f"Observe with this {option.split()[0]} first" in text
+
+
+@pytest.mark.parametrize("observes", ["on", "off"])
+def test_changed_settings_are_reported_only_if_a_guard_was_on(user, observes):
+    for body in "raw", "off":
+        with user.observe("--observe", observes, "--set", f"fingerprint_body={body}"):
+            user.post(new_key())
+    assert "settings-changed" in (user.home / "idem.log").read_text("utf-8")
+    assert ("warned of settings-changed" in user.read_ready_report()) == (observes == "off")
 
 
 def test_a_few_strays_leave_the_path_guarded_from_level_0_5_on(user):
