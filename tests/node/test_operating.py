@@ -62,6 +62,21 @@ def test_a_program_lists_and_resolves_keys(uri, key):
                    FAIL, SCOPE=key) == [300, [7], "AGAIN", "changed", "done", "[7]", None]
 
 
+def test_a_listing_goes_on_after_its_first_page():
+    assert consume("memory:", """
+      await Promise.all(many(2500, (i) => job(i, Date)));
+      const ids = [];
+      for await (const { id } of idem.list()) ids.push(id);
+      return [ids.length, new Set(ids).size];""") == [2500, 2500]
+
+
+def test_a_step_is_found_by_its_name():
+    assert consume("memory:", """
+      for (const step of [undefined, "ship"]) await job("k", () => step ?? "whole", { step });
+      const find = async (step) => (await idem.get({ scope: "orders", key: "k", step }))?.response.body;
+      return [await find(), await find("ship"), await find("refund")];""") == ['"whole"', '"ship"', None]
+
+
 @pytest.mark.parametrize("store", ["redis"])
 def test_the_command_records_a_response(start, uri, tmp_path):
     service, words = start(uri), ["resolve", "k", "--scope", "alice", "--response", "-"]

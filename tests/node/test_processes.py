@@ -9,6 +9,7 @@ from harness.node import WASM, run_node
 from harness.outcomes import describe
 from harness.redis import Redis
 from harness.wait import wait_until
+from jobs import consume
 
 shared_stores = pytest.mark.parametrize("store", ["lmdb", "redis", "postgres"])
 over_redis = pytest.mark.parametrize("store", ["redis"])
@@ -157,6 +158,16 @@ def test_an_outage_refuses_new_requests_but_not_a_running_one(start, server, key
     assert service.warnings() == {"store", "not-recorded"}
     server.start()
     wait_until(lambda: service.post("/a", "new").status == 201)
+
+
+def test_a_waiting_duplicate_does_not_pass_when_the_store_fails(server):
+    assert consume(f"unix:{server.socket}?timeout=3s", """
+      await new Promise((begin, fail) => job("k", () => new Promise(() => begin())).then(fail));
+      const duplicate = job("k", () => "again", { storeError: "pass", wait: "1m" });
+      while ((await idem.stats()).waiters === 0) await sleep(5);
+      process.kill(Number(process.env.REDIS_PID), "SIGKILL");
+      return Promise.all([duplicate, job("new", () => "passed", { storeError: "pass" })]);""",
+                   REDIS_PID=str(server.info("process_id"))) == ["store-unavailable", "passed"]
 
 
 def test_a_request_is_executed_with_its_body_if_its_client_leaves_during_the_claim(start, server, key):

@@ -12,6 +12,7 @@ from harness.wait import wait_until
 
 ROUTES = {
     "/small": {"maxBody": "1k"},
+    "/brief": {"defaults": "0.5", "maxResponse": "1k"},
     "/late": {"timeout": "100ms"},
     "/limited": {"timeout": "100ms", "late": 0},
     "/patient": {"timeout": "10s"},
@@ -253,6 +254,20 @@ def test_an_oversized_response_reaches_only_the_first_client(api, key, way):
     assert (describe(api.post(target, key)), api.count()) == ("409 response-not-kept", 1)
 
 
+@every_form
+@pytest.mark.parametrize("length, answer", [(1024, "201 replayed"), (1025, "409 response-not-kept")])
+def test_a_response_is_kept_up_to_exactly_the_limit(api, key, length, answer):
+    assert [describe(api.post(f"/brief?len={length}", key)) for _ in range(2)] == ["201", answer]
+
+
+@pytest.mark.parametrize("status, is_reported", [(404, True), (402, False)])
+def test_many_replays_of_a_404_are_reported(start, key, status, is_reported):
+    service = start("memory:", options={"defaults": "0.5"})
+    for _ in range(12):
+        service.post(f"/a?status={status}", key)
+    assert ("errors-replayed" in service.warnings()) == is_reported
+
+
 def read_first_event(client):
     client.read_head()
     assert b"data: one\n" in iter(client.stream.readline, b"")
@@ -266,6 +281,13 @@ def test_events_arrive_at_once_and_can_be_resumed(api, key):
         assert b"0\r\n" in iter(client.stream.readline, b"")
     assert api.post("/a?events=1", key).body == EVENTS
     assert (api.post("/a?events=1", key, headers=[("Last-Event-ID", "1")]).body, api.count()) == (b"id: 2\ndata: two\n\n", 1)
+
+
+@pytest.mark.parametrize("form", ["express5"])
+def test_an_outer_idem_gets_all_events_because_it_records_them(api, key):
+    api.open()
+    first = api.post("/brief?events=1", key)
+    assert_replayed(api, first, "/brief?events=1", key, headers=[("Last-Event-ID", "1"), ("Idempotency-Attempt", "1")])
 
 
 # ---- clients that leave, and handlers that take long ----

@@ -52,6 +52,15 @@ for (const fingerprintBody of ["raw", "json", "off"]) {
   });
 }
 
+test("a later route's smaller limit does not apply to an earlier route", async () => {
+  const idem = await open();
+  const app = express().use(express.text());
+  for (const maxBody of ["4k", "1k"]) app.post(`/${maxBody}`, idem.guard({ maxBody }), (_req, res) => res.end());
+  const url = await listen(app.set("env", "test"));
+  const send = async (path) => (await fetch(url + path, post("x".repeat(2000), path))).status;
+  assert.deepEqual([await send("/4k"), await send("/1k")], [200, 413]);
+});
+
 test("Fastify's inject() takes a large form", async () => {
   const app = require("fastify")().addContentTypeParser("*", (_request, _payload, done) => done());
   await app.register((await open()).fastify);

@@ -81,6 +81,17 @@ test("koa: outer middleware can deny a replay and renew its headers, but not rel
   assert.deepEqual([await (await send("a")).text(), (await send("b")).status, (await send("b")).status, runs], ["Forbidden", 403, 403, 2]);
 });
 
+test("koa: a path counts as the client sent it, although a mount has cut its prefix off", async () => {
+  const app = new Koa().use((ctx, next) => {
+    ctx.path = "/charges";
+    return next();
+  });
+  const server = app.use((await open()).koa()).use((ctx) => (ctx.body = "paid")).listen(0, "127.0.0.1").unref();
+  await once(server, "listening");
+  const send = async (shop) => (await fetch(`http://127.0.0.1:${server.address().port}/${shop}/charges`, post("k"))).status;
+  assert.deepEqual([await send("a"), await send("b"), await send("a")], [200, 422, 200]);
+});
+
 test("hono: the key can come from the body", async () => {
   let runs = 0;
   const app = new Hono().onError((_error, c) => c.text("failed"));
@@ -99,6 +110,13 @@ test("fetch: what is thrown reaches the framework, and its status is replayed", 
     await assert.rejects(handle(makeRequest(key)), (error) => error === thrown && !error.bodyUsed);
     assert.equal((await handle(makeRequest(key))).status, status);
   }
+});
+
+test("fetch: another method, path or query is another request", async () => {
+  const handle = (await open()).fetch(() => new Response("paid"));
+  const send = async (target, method = "POST") => (await handle(new Request(`http://shop${target}`, { ...post("k"), method }))).status;
+  assert.deepEqual([await send("/pay?id=1"), await send("/pay?id=1")], [200, 200]);
+  assert.deepEqual([await send("/pay?id=2"), await send("/refund?id=1"), await send("/pay?id=1", "PATCH")], [422, 422, 422]);
 });
 
 test("fetch: the scope gets all arguments, and the handler the body", async () => {

@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const { randomUUID } = require("node:crypto");
 const { subscribe } = require("node:diagnostics_channel");
 const { once } = require("node:events");
+const http2 = require("node:http2");
 const { test } = require("node:test");
 const cookies = require("cookie");
 const express = require("express");
@@ -74,6 +75,34 @@ test("a renewed cookie or stripped token is a new credential, and another user i
   );
 });
 
+test("a renewed token does not repeat what ran before the switch from tokens to users", async (t) => {
+  const token = (req) => req.get("Authorization");
+  const send = await start(t, (req) => req.user?.id ?? token(req), { formerScope: token });
+  assert.equal(
+    await send(randomUUID(), { Authorization: "first" }, { ...PASSPORT, Authorization: "renewed" }, { ...PASSPORT, Authorization: "first" }),
+    "executed caller-changed replayed",
+  );
+});
+
+test("over HTTP/2, a key belongs to its first host", async (t) => {
+  const idem = await Idem.open("memory:", { defaults: "0.5", scope: () => "alice" });
+  const app = require("fastify")({ http2: true });
+  await app.register(idem.fastify);
+  const client = http2.connect(await app.post("/", async () => "paid").listen({ port: 0, host: "127.0.0.1" }));
+  t.after(async () => {
+    client.close();
+    await app.close();
+    await idem.close();
+  });
+  async function send(host) {
+    const stream = client.request({ ":method": "POST", ":authority": host, "idempotency-key": "invoice-1" });
+    return Buffer.concat(await stream.end().toArray()).toString();
+  }
+  assert.equal(await send("a.example"), "paid");
+  assert.match(await send("b.example"), /"caller-changed"/);
+  assert.equal(await send("a.example"), "paid");
+});
+
 test("a credential is recognized in another form, and beside its user", async (t) => {
   for (const scope of [(req) => btoa(req.get("Authorization")), (req) => [req.user.id, req.get("Authorization")]]) {
     const send = await start(t, scope);
@@ -91,6 +120,11 @@ test("a list needs all its parts, and no two lists are one scope", async (t) => 
   const sendLists = (...lists) => send("k", ...lists.map((list) => ({ "X-Parts": JSON.stringify(list) })));
   for (const list of [[], ["a", null], ["", "b"], ["a", "undefined"], { verified: [null] }]) assert.equal(await sendLists(list), "scope-missing");
   for (const list of [["a", "b"], ["a\nb"], ["a\\", "b"], ["ab"], ["a", 0]]) assert.equal(await sendLists(list, list), "executed replayed");
+});
+
+test("a list keeps the id that version 0.5.0 stored", async (t) => {
+  const { idem } = await start(t, () => "alice");
+  assert.equal(await idem.once({ scope: ["a\\b", "c\nd", "\u00e9", 7], key: 1 }, ({ id }) => id), "982929d5370fd109ae97bcd135fc9c9d50258823704f395587e22b39d1bb2a8c");
 });
 
 test("a job in a caller's scope is reported", async (t) => {
