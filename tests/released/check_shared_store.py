@@ -6,30 +6,14 @@ import subprocess
 
 import pytest
 
-from gateways import ORIGINAL, RELEASE, create_schema, gateway
+from gateways import ORIGINAL, RELEASE, STORES, gateway
 from harness.client import Http1, request
 from harness.gateway import NGINX
 from harness.idem import idem
 from harness.load import code
-from harness.postgres import postgres
-from harness.redis import redis
 from harness.tally import Tally
 from harness.wait import wait_until
-from releases import ROOT, SCHEMA
 
-
-def with_fast_path(schema):
-    postgres().psql("-1", "-v", f"schema={schema}", "-f", ROOT / SCHEMA / "postgres-fast.sql")
-    return schema
-
-
-STORES = {
-    "lmdb": lambda directory: f"lmdb:{directory}/keys?size=32m",
-    "redis": lambda directory: f"unix:{redis().socket}?prefix={directory.name}:",
-    "old_schema": lambda _: postgres().uri(create_schema("old")),
-    "old_schema_fast_path": lambda _: postgres().uri(with_fast_path(create_schema("old"))),
-    "new_schema": lambda _: postgres().uri(create_schema("new")),
-}
 FORMS = ["plain"] if RELEASE == "0.1.0" else ["plain", "encrypted"]
 UPLOAD = b'--b\r\nContent-Disposition: form-data; name="a"\r\n\r\n1\r\n--b--\r\n'
 BODIES = {

@@ -8,6 +8,7 @@ import uuid
 from harness.gateway import MODULE, Gateway
 from harness.idem import idem
 from harness.postgres import postgres
+from harness.redis import redis
 from releases import ROOT, SCHEMA
 
 RELEASE = os.environ["IDEM_RELEASE"]
@@ -48,3 +49,17 @@ def init_schema(*words):
     name = f"init_{uuid.uuid4().hex}"
     idem("init", postgres().uri(name).replace("gateway@", "owner@"), *words, "--role", "gateway", "--service", "service")
     return name
+
+
+def with_fast_path(schema):
+    postgres().psql("-1", "-v", f"schema={schema}", "-f", ROOT / SCHEMA / "postgres-fast.sql")
+    return schema
+
+
+STORES = {
+    "lmdb": lambda directory: f"lmdb:{directory}/keys?size=32m",
+    "redis": lambda directory: f"unix:{redis().socket}?prefix={directory.name}:",
+    "old_schema": lambda _: postgres().uri(create_schema("old")),
+    "old_schema_fast_path": lambda _: postgres().uri(with_fast_path(create_schema("old"))),
+    "new_schema": lambda _: postgres().uri(create_schema("new")),
+}

@@ -32,7 +32,7 @@ NOT_RUN = [f"e2e/test_{name}.py" for name in ("status_page http3 rooms kills tok
 NOT_RUN += ["node/test_package_debian.py", "released/*"]
 # Today's files, for what the releases did not test themselves.
 OWN = [f"released/{path.name}" for path in sorted(HERE.glob("check_*.py"))]
-SINCE = {"released/check_contracts.py": "0.3.0", "released/check_npm_package.py": "0.4.0"}
+SINCE = {"released/check_contracts.py": "0.3.0", "released/check_npm_package.py": "0.4.0", "released/check_pins.py": "0.5.0"}
 
 
 def flatten(file):

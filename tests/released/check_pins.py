@@ -1,0 +1,66 @@
+"""A released gateway and today's share their pins and redirects at level 0.5."""
+import concurrent.futures
+import contextlib
+import json
+import subprocess
+import types
+import uuid
+
+import pytest
+
+from gateways import ORIGINAL, STORES, gateway
+from harness.client import request
+from harness.idem import idem
+from harness.outcomes import describe
+from harness.tally import Tally
+
+CHANGED = "409 caller-changed"
+SETTINGS = "idempotency_defaults 0.5; idempotency_fingerprint $uri; idempotency_label $http_idempotency_key;"
+
+
+@pytest.fixture(params=["lmdb", "redis", "old_schema_fast_path"])
+def both(request, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("pins")
+    store = STORES[request.param](directory)
+    with contextlib.closing(Tally()) as tally, gateway("old", directory, store, tally, SETTINGS) as old, \
+            gateway("new", directory, store, tally, SETTINGS) as new:
+        yield types.SimpleNamespace(old=old, new=new, store=store, tally=tally)
+
+
+def send(host, key, token, target):
+    return describe(request(host, target, key, method="PUT", headers=[("Authorization", token), ("Host", "a.example")]))
+
+
+def test_a_purge_removes_the_orphans_of_the_release(both):
+    kept = str(uuid.uuid4())
+    assert send(both.old, kept, "a", "/a?status=201") == "201"
+    for key in str(uuid.uuid4()), "order-1":
+        assert send(both.old, key, "a", "/a?status=401") == "401"
+    assert idem("purge", "--orphans", both.store) == "2 pins removed\n"
+    assert [send(host, kept, "b", "/a") for host in (both.old, both.new)] == [CHANGED] * 2
+
+
+def test_removed_pins_let_no_two_tokens_execute(both):
+    def insist(host, key, token):
+        return [send(host, key, token, f"/a?status={status}") for status in (401, 401, 201)][-1]
+
+    with concurrent.futures.ThreadPoolExecutor(5) as pool:
+        for _ in range(40):
+            key, purge = str(uuid.uuid4()), pool.submit(idem, "purge", "--orphans", both.store)
+            answers = list(pool.map(insist, [both.old, both.new] * 2, [key] * 4, "aabc"))
+            assert [*answers, send(both.new, key, "d", "/a?status=201")].count("201") == 1 and "removed" in purge.result()
+
+
+def test_each_version_reads_the_doubts_of_the_other(both):
+    older, newer = str(uuid.uuid4()), str(uuid.uuid4())
+    assert send(both.old, older, "a", "/a?status=504") == send(both.new, newer, "a", "/a?status=504") == "504"
+    found = json.loads(subprocess.check_output([ORIGINAL / "idem", "get", "-s", both.store, "--json", "--scope", "a", newer]))
+    assert (found["cause"], found["client_key"]) == ("status-504", newer)
+    idem("resolve", "-s", both.store, "--yes", "--ttl", "7d", "--done", "-", "--scope", "a", older, input=b"HTTP/1.1 201 Created\n\n")
+    assert [send(both.old, older, token, "/a") for token in "ab"] == ["201 replayed", CHANGED]
+
+
+def test_the_release_lets_a_client_follow_a_301_of_today(both):
+    key = str(uuid.uuid4())
+    assert send(both.new, key, "a", "/a?status=301&h=Location:/b") == "301"
+    assert [send(host, key, "a", "/b") for host in (both.old, both.new)] == ["200", "200 replayed"] and both.tally.count() == 2
