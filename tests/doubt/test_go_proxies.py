@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from harness.client import request
-from harness.gateway import MODULE, NGINX, ROOT, temp_paths
+from harness.gateway import BUILD, MODULE, NGINX, ROOT, temp_paths
 from harness.outcomes import problem
 from harness.ports import free_port
 from harness.served import Served
@@ -54,7 +54,40 @@ def prepare_go(directory, port, backend, setting):
     return f"./proxy 127.0.0.1:{port} 127.0.0.1:{backend}"
 
 
-PROXIES = {"Go": prepare_go}
+def fetch(name):
+    directory = pathlib.Path(BUILD, "servers", name)
+    subprocess.run([f"{ROOT}/scripts/server", name, directory], check=True)
+    return directory / "bin" / name
+
+
+def prepare_traefik(directory, port, backend, setting):
+    (directory / "routes.yaml").write_text(f"""
+http:
+  routers: {{shop: {{rule: "PathPrefix(`/`)", service: shop}}}}
+  services: {{shop: {{loadBalancer: {{serversTransport: shop, servers: [url: "http://127.0.0.1:{backend}"]}}}}}}
+  serversTransports: {{shop: {{serverName: shop, {setting}}}}}
+""")
+    return f"{fetch('traefik')} --global.checkNewVersion=false --entryPoints.web.address=127.0.0.1:{port} --providers.file.filename=routes.yaml"
+
+
+def prepare_caddy(directory, port, backend, setting):
+    (directory / "Caddyfile").write_text(f"""
+{{
+    admin off
+}}
+http://:{port} {{
+    bind 127.0.0.1
+    reverse_proxy 127.0.0.1:{backend} {{
+        transport http {{
+            {setting}
+        }}
+    }}
+}}
+""")
+    return f"env XDG_CONFIG_HOME=. XDG_DATA_HOME=. {fetch('caddy')} run"
+
+
+PROXIES = {"Go": prepare_go, "Traefik": prepare_traefik, "Caddy": prepare_caddy}
 
 
 @pytest.fixture
