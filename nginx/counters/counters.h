@@ -114,6 +114,7 @@ struct ngx_http_idempotency_watch_s {
     ngx_http_idempotency_watch_t    *next;
     ngx_str_t                        server;
     ngx_str_t                        location;
+    ngx_str_t                        shown;    /* that, without its secrets */
     ngx_str_t                        key;      /* "idempotency_key" as written */
     ngx_http_idempotency_said_t     *said;     /* one for each warning */
     ngx_http_idempotency_loc_conf_t *conf;

@@ -12,6 +12,7 @@
 
 #include "counters.h"
 #include "../../src/base/bytes.h"
+#include "../../src/formats/path_secrets.h"
 
 
 /* Of the name of a location, and of its key's expression, so much is shown. */
@@ -76,6 +77,15 @@ ngx_http_idempotency_add_watch(ngx_conf_t *cf,
     watch->location.data = clcf->name.len ? clcf->name.data : (u_char *) "";
     watch->location.len = ngx_min(clcf->name.len,
                                   NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN);
+
+    watch->shown.data = ngx_pstrdup(cf->pool, &watch->location);
+    if (watch->shown.data == NULL) {
+        return NGX_ERROR;
+    }
+
+    watch->shown.len = idem_path_mask((char *) watch->shown.data,
+                                      watch->location.len,
+                                      IDEM_PATH_CONFIGURED);
 
     watch->conf = conf;
     watch->next = mcf->watches;
@@ -248,7 +258,7 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
         ngx_log_error(NGX_LOG_ERR, &log, 0,
                       "idempotency: %s; %s, in location \"%V\" of server "
                       "\"%V\" [%s]", wording.cause, wording.cure,
-                      &watch->location, &watch->server, wording.code);
+                      &watch->shown, &watch->server, wording.code);
         return;
     }
 
@@ -258,7 +268,7 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
                     "\"%V\" will not hold: %s; %s [%s]"
                   : "idempotency: location \"%V\" of server \"%V\" can "
                     "execute a request twice: %s; %s [%s]",
-                  &watch->location, &watch->server,
+                  &watch->shown, &watch->server,
                   wording.cause, wording.cure, wording.code);
 
     ngx_http_idempotency_tell_doctor(r, watch, kind);
@@ -363,7 +373,7 @@ ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
                                wording.code);
     ngx_http_idempotency_print_json(text, &watch->server);
     ngx_http_idempotency_print(text, ",\"location\":");
-    ngx_http_idempotency_print_json(text, &watch->location);
+    ngx_http_idempotency_print_json(text, &watch->shown);
     ngx_http_idempotency_print(text, ",\"problem\":");
     ngx_http_idempotency_print_json(text, &cause);
     ngx_http_idempotency_print(text, ",\"cure\":");

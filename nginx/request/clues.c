@@ -186,6 +186,6 @@ ngx_http_idempotency_reveals_credential(ngx_http_request_t *r,
         }
     }
 
-    return idem_http_reveals_query(scope,
+    return idem_http_reveals_target(scope,
                                  ngx_http_idempotency_bytes(&r->unparsed_uri));
 }

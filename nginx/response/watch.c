@@ -5,6 +5,7 @@
 
 
 #include "response.h"
+#include "../../src/stores/encryption/keyring.h"
 #include "../../contracts/contracts.h"
 
 
@@ -41,9 +42,10 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
 
     facts.rules = &conf->rules;
     facts.pin = ctx->pin;
+    facts.has_new_path = ctx->route_pin.was_reached;
     facts.status = r->headers_out.status;
 
-    if (conf->store->keyring == NULL) {
+    if (!idem_store_encrypts_labels(conf->store->env.store)) {
         facts.label = ngx_http_idempotency_bytes(&ctx->label);
     }
 

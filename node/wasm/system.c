@@ -8,6 +8,7 @@
 
 #include <idem/encryption.h>
 
+#include "../../src/stores/encryption/keyring.h"
 #include "../../src/stores/shared_lock.h"
 #include "../../src/stores/wake.h"
 
@@ -97,4 +98,11 @@ struct idem_store *
 idem_store_unwrap(struct idem_store *store)
 {
 	return store;
+}
+
+bool
+idem_store_encrypts_labels(struct idem_store *store)
+{
+	(void)store;
+	return false;
 }

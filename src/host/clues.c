@@ -20,7 +20,7 @@ reveals_credential(const struct idem_head *head)
 	for (size_t i = 0; i < head->fields.count; i++)
 		if (idem_http_reveals_field(head->scope.bytes, head->fields.all[i]))
 			return true;
-	return idem_http_reveals_query(head->scope.bytes, head->line);
+	return idem_http_reveals_target(head->scope.bytes, head->line);
 }
 
 bool

@@ -6,6 +6,7 @@
 #include <idem/encryption.h>
 
 #include "../formats/jwt_hints.h"
+#include "../stores/encryption/keyring.h"
 #include "exchange.h"
 
 #define LOG_EVERY_MS 60000
@@ -140,10 +141,11 @@ idem_exchange_watch_response(struct idem_exchange *exchange, const struct idem_r
 	facts.names_nobody = facts.scope.len == 0;
 	facts.kept_until = (int64_t)time(NULL) + (int64_t)(exchange->request.policy.ttl_ms / 1000);
 	facts.pin = exchange->pin;
+	facts.has_new_path = exchange->route_pin.was_reached;
 	facts.status = recording->status;
 	facts.response_fields = recording->fields;
 	facts.follows_login = exchange->caller.is_verified;
-	if (exchange->route->driver->uri->key_file == NULL)
+	if (!idem_store_encrypts_labels(exchange->route->driver->env->store))
 		facts.label = exchange->request.label;
 	detect_with_caller(exchange, &facts, idem_detect_execution);
 	idem_detect_outcome(&facts, &exchange->evidence);

@@ -3,6 +3,7 @@
 #define _GNU_SOURCE /* memmem() */
 #endif
 #include "../formats/jose.h"
+#include "../formats/path_secrets.h"
 #include "../formats/percent.h"
 #include "fields.h"
 
@@ -128,9 +129,13 @@ idem_http_reveals_field(struct idem_bytes caller, struct idem_field field)
 }
 
 bool
-idem_http_reveals_query(struct idem_bytes caller, struct idem_bytes target)
+idem_http_reveals_target(struct idem_bytes caller, struct idem_bytes target)
 {
-	(void)idem_bytes_split(&target, '?');
+	struct idem_bytes path = idem_bytes_split(&target, '?'), secret = {0};
+
+	while (idem_path_next_secret(path, IDEM_PATH_REQUESTED, &secret))
+		if (overlaps(caller, secret))
+			return true;
 	while (target.len > 0) {
 		struct idem_field parameter = {.value = idem_bytes_split(&target, '&')};
 

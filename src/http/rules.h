@@ -180,10 +180,10 @@ struct idem_bytes idem_http_read_request_id(struct idem_bytes value);
 
 /*
  * Even a verified scope can hold an API key or a session's id, and must not be stored then.  These tell
- * whether it repeats a credential from a request's field, or from the query of its target.
+ * whether it repeats a credential from a request's field, or from its target.
  */
 bool idem_http_reveals_field(struct idem_bytes caller, struct idem_field field);
-bool idem_http_reveals_query(struct idem_bytes caller, struct idem_bytes target);
+bool idem_http_reveals_target(struct idem_bytes caller, struct idem_bytes target);
 
 /* ---- next.c ---- */
 

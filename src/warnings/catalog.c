@@ -5,6 +5,7 @@
 
 #include "../base/ascii.h"
 #include "../base/bytes.h"
+#include "../formats/path_secrets.h"
 
 struct entry {
 	const char *code;      /* entries that share one stand together */
@@ -618,14 +619,16 @@ idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_by
 void
 idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_SIZE])
 {
-	static const char usual[] = "abcdefghijklmnopqrstuvwxyz0123456789_-./:~, ";
-	const char *p = text.data;
-	size_t i = 0;
+	static const char usual[] = "abcdefghijklmnopqrstuvwxyz0123456789_-./:~,* ";
+	size_t len = text.len < IDEM_SUBJECT_SIZE ? text.len : IDEM_SUBJECT_SIZE - 1;
 
-	for (; i < text.len && i < IDEM_SUBJECT_SIZE - 1; i++)
-		ret_subject[i] =
-			(char)(memchr(usual, idem_ascii_lower(p[i]), sizeof usual - 1) != NULL ? p[i] : '?');
-	ret_subject[i] = '\0';
+	if (len > 0)
+		memcpy(ret_subject, text.data, len);
+	len = idem_path_mask(ret_subject, len, IDEM_PATH_REQUESTED);
+	for (size_t i = 0; i < len; i++)
+		if (memchr(usual, idem_ascii_lower(ret_subject[i]), sizeof usual - 1) == NULL)
+			ret_subject[i] = '?';
+	ret_subject[len] = '\0';
 }
 
 bool

@@ -86,6 +86,7 @@ struct idem_facts {
 	int64_t kept_until;      /* when its record will expire, in Unix seconds */
 	bool follows_login;      /* the guard is inside the program, after its login */
 	struct idem_bytes label; /* if it is stored as plain text */
+	bool has_new_path;       /* it has written its route's pin */
 	bool id_has_body;
 	struct idem_bytes key, key_space; /* with id_has_body; without data if it is not to be examined */
 	enum idem_pin_kind pin;

@@ -94,10 +94,10 @@ examine_scope(const struct idem_facts *facts)
 
 	if (detector->executions++ % WINDOW == 0)
 		detector->empty_scopes = 0;
-	if (is_sampled) {
+	if (is_sampled)
 		examine_last_part(facts);
+	if (is_sampled || facts->has_new_path)
 		idem_detect_label(facts);
-	}
 	if (facts->names_nobody) {
 		/* Where the body is part of the id, only its sender can repeat it. */
 		if (!facts->id_has_body &&

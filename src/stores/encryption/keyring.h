@@ -22,4 +22,7 @@ struct idem_keyring {
 /* The key with that name, of IDEM_KEY_NAME_LEN characters; NULL: there is none. */
 const struct keyring_key *idem_keyring_find(const struct idem_keyring *keyring, const char *name);
 
+/* Tells whether a store was opened with a key file that makes it encrypt labels. */
+bool idem_store_encrypts_labels(struct idem_store *store);
+
 #endif

@@ -25,7 +25,7 @@ struct encrypting_store {
 	struct idem_store_ops ops; /* with those of the optional ones that the inner store has */
 	struct idem_store *inner;
 	struct idem_cipher *cipher;
-	bool decrypt_only;
+	bool decrypt_only, encrypts_labels;
 	struct reporter reporter;
 	LIST_HEAD(swap_list, swap) swaps;
 };
@@ -277,6 +277,7 @@ wrap(struct idem_store *inner, const struct idem_encryption_options *options, st
 	store->base.ops = &store->ops;
 	store->inner = inner;
 	store->decrypt_only = options->keyring->decrypt_only;
+	store->encrypts_labels = options->keyring->encrypt_labels && !options->keyring->decrypt_only;
 	store->reporter = (struct reporter){
 		.loop = options->loop, .report = options->report, .report_data = options->report_data};
 	LIST_INIT(&store->swaps);
@@ -300,4 +301,10 @@ struct idem_store *
 idem_store_unwrap(struct idem_store *store)
 {
 	return store->ops->cas == encrypting_cas ? store_of(store)->inner : store;
+}
+
+bool
+idem_store_encrypts_labels(struct idem_store *store)
+{
+	return store->ops->cas == encrypting_cas && store_of(store)->encrypts_labels;
 }

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.client import request
+from harness.embedded import Service
 from harness.gateway import MODULE, ROOT
 from harness.idem import IDEM, at_a_terminal, idem
 from harness.ports import free_port
@@ -77,6 +78,46 @@ def test_the_status_page_masks_tokens_and_the_secrets_of_routes(serve):
         wait_until(lambda: len(list_labels()) == len(shown))
         assert list_labels() == set(shown.values())
         assert not re.search(f"{HEX}|{RANDOM}", get(served.page, "/", "text/html") + get(served.page, "/metrics"))
+
+
+def test_a_warning_names_its_location_without_the_secret(serve):
+    with serve("--guard", f"/in/{HEX}") as served:
+        request(served, f"/in/{HEX}", "k", headers=[("Authorization", 'Hawk nonce="1"')])
+        texts = get(served.page, "/json"), served.said(), idem("doctor", f"http://127.0.0.1:{served.page.port}/", code=None)
+    assert all('"/in/***"' in text and HEX not in text for text in texts)
+
+
+def test_a_warning_of_a_service_names_its_request_without_the_token(tmp_path):
+    service = Service(tmp_path, "threads", "memory:").start()
+    try:
+        request(service, f"/a/{BOT}", "k", headers=[("Authorization", 'Hawk nonce="1"')])
+        wait_until(lambda: "request-signed" in service.said())
+        assert "POST /a/***" in service.said() and RANDOM not in service.said()
+    finally:
+        service.stop()
+
+
+@pytest.mark.parametrize("line, warns", [("", True), ("encrypt-labels\n", False)])
+def test_only_encrypted_labels_may_hold_a_token(serve, tmp_path, line, warns):
+    (tmp_path / "records.keys").write_text(f"{HEX}{HEX}\n{line}")
+    with serve("--store", f"memory:?key_file={tmp_path}/records.keys") as served:
+        assert post(served, f"/{BOT}").status == 200
+    assert ("label-sensitive" in served.said()) == warns
+
+
+def test_a_rare_webhook_is_warned_of_at_once(serve):
+    with serve("--defaults", "0.5") as served:
+        for number, path in enumerate([*["/a"] * 101, f"/{BOT}"]):
+            assert request(served, path, str(number), headers=[("Authorization", "a")]).status == 200
+    assert "label-sensitive" in served.said()
+
+
+def test_a_token_from_the_path_is_not_stored_as_the_caller(guarded, tmp_path):
+    store = f"lmdb:{tmp_path}/keys?size=1m"
+    gateway = guarded("idempotency_scope $uri verified; idempotency_doubt_caller on;", http=f"idempotency_store keys {store};")
+    for name in BOT, "alice":
+        request(gateway, f"/{name}?status=504", "k")
+    assert {json.loads(line).get("caller") for line in idem("list", "--json", store).splitlines()} == {None, "/alice"}
 
 
 def test_the_policy_page_publishes_no_secret_path(serve):
