@@ -127,7 +127,7 @@ def test_a_constant_scope_is_no_credential(guarded, tally, key, directives, seco
 
 @pytest.mark.extra
 @pytest.mark.disk_only
-@pytest.mark.parametrize("scope, second", [('() => "events-of-the-mail-service"', "201"), ("(req) => `mail ${req.headers.authorization}`", CHANGED)])
+@pytest.mark.parametrize("scope, second", [('() => "events-of-the-mail-service"', "201"), ("() => `events-of-the-process-${process.pid}`", CHANGED)])
 def test_nor_is_it_in_node(guarded, tmp_path, key, scope, second):
     gateway = guarded(LEVEL)
     service = NodeService(tmp_path, "express5", uri(gateway), options={"defaults": "0.5", "scope": scope}).start()

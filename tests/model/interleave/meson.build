@@ -61,5 +61,5 @@ foreach each : [
     dependencies: idem_dep, include_directories: engine_include, c_args: '-Wno-unused-function',
     link_args: guards_in_scene)
   test('promise @0@ fails with @1@'.format(each[0], each[1]), planted, args: ['-f1', '-b', each[0], each[3]],
-    suite: ['model', 'planted'], timeout: 300)
+    suite: ['model', 'planted', 'extra'], timeout: 300)
 endforeach
