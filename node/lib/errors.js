@@ -11,6 +11,27 @@ const searched = new WeakMap();
 const wrappers = new WeakSet();
 let hasMountedApps = false;
 
+/** @type {(error: any) => unknown} */
+const findStatus = (error) => error.statusCode ?? error.status ?? error.response?.status;
+
+/** @type {(object: object | undefined, ...names: string[]) => boolean} */
+const hasOnly = (object, ...names) => Object.keys(object ?? {}).join() === names.join();
+
+/**
+ * Recognizes the errors of login middleware that does not mark them. Their names are not enough, because the clients
+ * of other APIs use the same ones.
+ * @param {any} error
+ */
+function isFromLogin(error) {
+  // express-oauth2-jwt-bearer. A received response has more headers, or has their names in lower case.
+  if (hasOnly(error.headers, "WWW-Authenticate")) return true;
+  // express-jwt and express-jwt-permissions
+  if (error.name === "UnauthorizedError" && error.code && error.inner) return findStatus(error.inner) === undefined;
+  // Passport. The message of an ordinary Error is not enumerable.
+  if (error.name === "AuthenticationError") return hasOnly(error, "name", "message", "status");
+  return error.code === "FAST_JWT_MISSING_SIGNATURE"; // The other codes of @fastify/jwt begin with FST_.
+}
+
 /**
  * Tells whether an error has a status that may be another API's. An error with `expose`, as from http-errors, or with
  * `isOperational`, and those of Boom, Fastify, h3, Hono and NestJS were made for this request's client.
@@ -24,7 +45,7 @@ function isForeign(error) {
   if (error.constructor?.__h3_error__ || (error.name === "HTTPError" && "unhandled" in error))
     return Boolean(error.unhandled);
   if (typeof error.code === "string" && error.code.startsWith("FST_")) return false;
-  return (error.statusCode ?? error.status ?? error.response?.status) !== undefined;
+  return findStatus(error) !== undefined && !isFromLogin(error);
 }
 
 /** @type {(request: object, execution: Execution) => void} */
