@@ -6,12 +6,14 @@
 
 
 #include "request.h"
+#include "../../src/base/bytes.h"
 #include "../../src/formats/jsonrpc.h"
 #include "../../src/base/utf8.h"
 
 
 static ngx_int_t ngx_http_idempotency_keep_text(ngx_http_request_t *r,
     struct idem_bytes bytes, ngx_str_t *text);
+static ngx_str_t ngx_http_idempotency_choose_coding(ngx_http_request_t *r);
 
 
 /*
@@ -130,30 +132,68 @@ ngx_http_idempotency_call_id(ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 }
 
 
-/* A replay must unpack the response, so the backend is offered only gzip. */
+/* Offers the backend only a coding that both Idem and the client can unpack. */
 
 void
 ngx_http_idempotency_limit_codings(ngx_http_request_t *r)
 {
-    u_char           *p, *last;
+    ngx_str_t         coding;
     ngx_table_elt_t  *h;
+
+    coding = ngx_http_idempotency_choose_coding(r);
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
-        if (!ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
-            continue;
-        }
-
-        last = h->value.data + h->value.len;
-        p = ngx_strlcasestrn(h->value.data, last, (u_char *) "gzip", 4 - 1);
-
-        /* with a weight, which may be zero, it is not worth the risk */
-
-        if (p && (p + 4 == last || p[4] == ',')) {
-            ngx_str_set(&h->value, "gzip");
-
-        } else {
-            ngx_str_set(&h->value, "identity");
+        if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
+            h->value = coding;
         }
     }
+}
+
+
+/* Without memory it chooses "identity", which is always safe. */
+
+static ngx_str_t
+ngx_http_idempotency_choose_coding(ngx_http_request_t *r)
+{
+    u_char             *p;
+    ngx_table_elt_t    *h;
+    struct idem_bytes   list = { NULL, 0 };
+
+    /* several lines are one list, so one can refuse what another's "*" allows */
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
+            list.len += h->value.len + 1;
+        }
+    }
+
+    p = list.len ? ngx_pnalloc(r->pool, list.len) : NULL;
+    if (p == NULL) {
+        return (ngx_str_t) ngx_string("identity");
+    }
+
+    list.data = p;
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_key_is(h->key, "Accept-Encoding")) {
+            p = ngx_cpymem(p, h->value.data, h->value.len);
+            *p++ = ',';
+        }
+    }
+
+    /* "x-gzip" is an alias, which must not match the "*" of "gzip;q=0, *" */
+
+    if (idem_http_accepts_coding(list, idem_bytes_of("gzip"))
+        || (idem_http_accepts_coding(list, idem_bytes_of("x-gzip"))
+            && !idem_http_accepts_coding(list, idem_bytes_of("*"))))
+    {
+        return (ngx_str_t) ngx_string("gzip");
+    }
+
+    /* not "deflate": some servers send it in a raw form that Idem cannot read */
+
+    return (ngx_str_t) ngx_string("identity");
 }

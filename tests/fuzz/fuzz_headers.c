@@ -86,7 +86,8 @@ read_codings_and_type(const uint8_t *data, size_t size)
 {
 	ngx_http_request_t *r = request_with("Accept-Encoding", data, size);
 	ngx_table_elt_t *h = r->headers_in.content_type = r->headers_in.headers.part.elts;
-	bool has_gzip = ngx_strlcasestrn(h->value.data, h->value.data + size, (u_char *)"gzip", 3) != NULL;
+	bool has_gzip = ngx_strlcasestrn(h->value.data, h->value.data + size, (u_char *)"gzip", 3) != NULL ||
+	                memchr(h->value.data, '*', size) != NULL;
 
 	require(ngx_http_idempotency_rpc(r) != IDEM_RPC_GRPC || size >= strlen("application/grpc"));
 	ngx_http_idempotency_limit_codings(r);
