@@ -121,6 +121,7 @@ module_sources = files(
   'setup/assignments.c',
   'setup/check.c',
   'setup/conf.c',
+  'setup/constants.c',
   'setup/contract.c',
   'setup/defaults.c',
   'setup/directives.c',

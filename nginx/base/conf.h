@@ -230,6 +230,10 @@ typedef struct {
     ngx_uint_t                       reads_itself;
     ngx_uint_t                       is_else;   /* it follows an "if" that may
                                                    leave the block */
+    ngx_uint_t                       follows_break;     /* or "last" */
+    ngx_uint_t                       follows_if_break;  /* one in an "if" */
+    ngx_array_t                     *harmless;  /* NULL, or of
+                                           ngx_http_idempotency_harmless_t */
 
     /* instructions: its own; and of an "if" around it, the first and the last */
     u_char                          *code;
@@ -353,6 +357,7 @@ struct ngx_http_idempotency_loc_conf_s {
     /* from other modules, also where nothing is guarded: setup/foreign.c */
     ngx_http_complex_value_t        *proxy_method;
     ngx_uint_t                       dav_methods;
+    ngx_http_core_loc_conf_t        *core;
     ngx_array_t                      assignments;  /* of this very block */
     ngx_array_t                     *auth_vars;  /* indices of what
                                                     "auth_request" sets;

@@ -61,6 +61,25 @@ struct ngx_http_idempotency_fate_s {
 };
 
 
+/* An expression that keeps callers apart even if a constant is skipped. */
+typedef struct {
+    ngx_http_complex_value_t      *expression;
+    ngx_http_idempotency_store_t  *store;
+    ngx_int_t                      credential;  /* a variable that must have a
+                                                   value, or NGX_DECLINED */
+} ngx_http_idempotency_harmless_t;
+
+
+/* The scope, the fallback, the former scope and the namespace. */
+#define NGX_HTTP_IDEMPOTENCY_SCOPES  4
+
+/* *index runs through the expression's variables, from left to right. */
+#define ngx_http_idempotency_each_variable(index, expression)                 \
+    for ((index) = (expression)->flushes;                                     \
+         (index) && *(index) != (ngx_uint_t) -1;                              \
+         (index)++)
+
+
 /* After a peek: is there a former id, and was it about another? */
 
 static ngx_inline ngx_uint_t
@@ -112,6 +131,8 @@ void ngx_http_idempotency_run_if(ngx_http_script_engine_t *e);
 
 ngx_int_t ngx_http_idempotency_check_skipped(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_complex_value_t *expression);
+ngx_uint_t ngx_http_idempotency_list_scopes(
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_complex_value_t **list);
 
 /* stale.c */
 

@@ -6,6 +6,7 @@
  * nginx runs no "set" of a location for requests in its "limit_except" or in a
  * nested location, and none after "break" or a final "rewrite".  That matters
  * only if the variable now lacks a value that the "set" would have given it.
+ * setup/constants.c finds the constants that a scope can do without.
  */
 
 
@@ -18,6 +19,7 @@ typedef struct {
     unsigned  decided:1;  /* its last assignment has been found */
     unsigned  lost:1;     /* it lacks the value of that */
     unsigned  needed:1;   /* the scope depends on it */
+    unsigned  harmless:1; /* its loss matters only if another one reads it */
 } ngx_http_idempotency_marks_t;
 
 
@@ -33,6 +35,11 @@ static ngx_uint_t ngx_http_idempotency_is_lost(ngx_http_request_t *r,
 static ngx_int_t ngx_http_idempotency_trace_reads(
     ngx_http_idempotency_ctx_t *ctx, ngx_http_complex_value_t *expression,
     ngx_http_idempotency_marks_t *marks, ngx_uint_t *index);
+static ngx_uint_t ngx_http_idempotency_is_harmless(
+    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_assignment_t *set,
+    ngx_http_complex_value_t *expression, ngx_http_variable_value_t *real);
+static void ngx_http_idempotency_read_variables(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_complex_value_t *expression, ngx_http_idempotency_marks_t *marks);
 
 
 /* Returns as ngx_http_idempotency_check_stale(). */
@@ -129,6 +136,9 @@ ngx_http_idempotency_find_lost(ngx_http_idempotency_ctx_t *ctx,
         {
             own->decided = !fate->set->reads_itself;
             own->lost |= ngx_http_idempotency_is_lost(r, fate, real);
+            own->harmless = own->lost
+                            && ngx_http_idempotency_is_harmless(ctx, fate->set,
+                                                             expression, real);
 
             rc = own->lost ? NGX_AGAIN : rc;
         }
@@ -282,7 +292,6 @@ ngx_http_idempotency_trace_reads(ngx_http_idempotency_ctx_t *ctx,
     ngx_uint_t *index)
 {
     ngx_int_t                     rc;
-    ngx_str_t                     text;
     ngx_uint_t                    i, *inputs;
     ngx_http_request_t           *r;
     ngx_http_idempotency_fate_t  *fate;
@@ -302,9 +311,7 @@ ngx_http_idempotency_trace_reads(ngx_http_idempotency_ctx_t *ctx,
         }
     }
 
-    if (ngx_http_idempotency_expand(ctx, expression, &text) != NGX_OK) {
-        return NGX_ERROR;
-    }
+    ngx_http_idempotency_read_variables(ctx, expression, marks);
 
     rc = NGX_DECLINED;
 
@@ -328,4 +335,94 @@ ngx_http_idempotency_trace_reads(ngx_http_idempotency_ctx_t *ctx,
     }
 
     return rc;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_is_harmless(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_assignment_t *set,
+    ngx_http_complex_value_t *expression, ngx_http_variable_value_t *real)
+{
+    ngx_uint_t                        i;
+    ngx_http_idempotency_harmless_t  *use;
+
+    for (i = 0; set->harmless && i < set->harmless->nelts; i++) {
+        use = (ngx_http_idempotency_harmless_t *) set->harmless->elts + i;
+
+        if (use->expression == expression && use->store == ctx->conf->store) {
+            return use->credential == NGX_DECLINED
+                   || (real[use->credential].valid
+                       && real[use->credential].len);
+        }
+    }
+
+    return 0;
+}
+
+
+/*
+ * Reads the expression's variables except the harmless ones.  They see the same
+ * request as in ngx_http_idempotency_expand().
+ */
+
+static void
+ngx_http_idempotency_read_variables(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_complex_value_t *expression, ngx_http_idempotency_marks_t *marks)
+{
+    ngx_str_t                  method, uri, args;
+    ngx_uint_t                 n, *index;
+    ngx_http_request_t        *r;
+    ngx_http_complex_value_t  *first[NGX_HTTP_IDEMPOTENCY_SCOPES];
+
+    r = ctx->request;
+
+    method = r->method_name;
+    uri = r->uri;
+    args = r->args;
+
+    r->method_name = ctx->method;
+
+    for (n = ngx_http_idempotency_list_scopes(ctx->first, first); n; n--) {
+        if (expression == first[n - 1]) {
+            r->uri = ctx->uri;
+            r->args = ctx->args;
+        }
+    }
+
+    ngx_http_idempotency_each_variable(index, expression) {
+        if (!marks[*index].harmless) {
+            (void) ngx_http_get_flushed_variable(r, *index);
+        }
+    }
+
+    r->method_name = method;
+    r->uri = uri;
+    r->args = args;
+}
+
+
+/* Lists up to NGX_HTTP_IDEMPOTENCY_SCOPES, and returns their number. */
+
+ngx_uint_t
+ngx_http_idempotency_list_scopes(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_http_complex_value_t **list)
+{
+    ngx_uint_t  n;
+
+    n = 0;
+    list[n++] = conf->scope->value;
+
+    if (conf->fallback_scope) {
+        list[n++] = conf->fallback_scope->value;
+    }
+
+    if (conf->former_scope) {
+        list[n++] = conf->former_scope->value;
+    }
+
+    if (conf->key_space) {
+        list[n++] = conf->key_space;
+    }
+
+    return n;
 }

@@ -14,6 +14,7 @@
     (*(ngx_http_script_code_pt *) (p) == ngx_http_script_##name##_code)
 
 
+static ngx_uint_t ngx_http_idempotency_is_break(u_char *p, u_char *last);
 static ngx_int_t ngx_http_idempotency_add_assignment(ngx_conf_t *cf,
     ngx_array_t *list, ngx_http_idempotency_assignment_t *found, u_char *value);
 static ngx_int_t ngx_http_idempotency_add_captures(ngx_conf_t *cf,
@@ -32,6 +33,8 @@ ngx_http_idempotency_list_assignments(ngx_conf_t *cf,
     ngx_uint_t                           may_leave;
     ngx_array_t                        **codes;
     ngx_http_idempotency_assignment_t    set = { 0 };
+
+    conf->core = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
     /* that module's configuration begins with them; an "if" has none itself */
 
@@ -90,6 +93,11 @@ ngx_http_idempotency_list_assignments(ngx_conf_t *cf,
             may_leave = (set.branch != NULL);
             set.is_else = 0;
 
+            if (ngx_http_idempotency_is_break(p, last)) {
+                set.follows_break = 1;
+                set.follows_if_break |= may_leave;
+            }
+
         } else if (ngx_http_idempotency_is_code(p, set_var)) {
             set.code = p;
             set.index = ((ngx_http_script_var_code_t *) p)->index;
@@ -107,6 +115,24 @@ ngx_http_idempotency_list_assignments(ngx_conf_t *cf,
     }
 
     return NGX_OK;
+}
+
+
+/* A "rewrite" with "break" or "last" is followed by a null instruction. */
+
+static ngx_uint_t
+ngx_http_idempotency_is_break(u_char *p, u_char *last)
+{
+    ngx_http_script_regex_end_code_t  *end;
+
+    if (!ngx_http_idempotency_is_code(p, regex_end)) {
+        return ngx_http_idempotency_is_code(p, break);
+    }
+
+    end = (ngx_http_script_regex_end_code_t *) p;
+    p += sizeof(*end);
+
+    return !end->redirect && p < last && *(uintptr_t *) p == 0;
 }
 
 

@@ -95,6 +95,10 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
         return NGX_OK;
     }
 
+    if (ngx_http_idempotency_check_constants(cf) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
     ngx_http_idempotency_check_order(cf);
     ngx_http_idempotency_finish_origins(cf);
 

@@ -77,6 +77,10 @@ void *ngx_http_idempotency_create_loc_conf(ngx_conf_t *cf);
 char *ngx_http_idempotency_merge_loc_conf(ngx_conf_t *cf, void *parent,
     void *child);
 
+/* constants.c */
+
+ngx_int_t ngx_http_idempotency_check_constants(ngx_conf_t *cf);
+
 /* contract.c */
 
 char *ngx_http_idempotency_set_contract(ngx_conf_t *cf, ngx_command_t *cmd,

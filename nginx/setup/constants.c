@@ -1,0 +1,467 @@
+
+/*
+ * Decides which constants of "set" a scope can lose, for scope/skipped.c.
+ *
+ * A constant is harmless if it tells no locations of a store apart.  The scope
+ * then stays as nginx computes it, so that its existing records are found.
+ * Other gateways on a store may have other constants.  So unless the store is
+ * in memory, the scope must also have the caller's credential.
+ */
+
+
+#include "setup.h"
+
+
+#define ngx_http_idempotency_is_constant(set)                                 \
+    ((set)->value && (set)->value->lengths == NULL)
+
+#define ngx_http_idempotency_each_set(set, conf)                              \
+    for ((set) = (conf)->assignments.elts;                                    \
+         (set) && (set) != (ngx_http_idempotency_assignment_t *)              \
+                           (conf)->assignments.elts + (conf)->assignments.nelts; \
+         (set)++)
+
+
+/* One "set" of a constant, and an expression that may depend on it. */
+typedef struct {
+    ngx_conf_t                             *cf;
+    ngx_http_variable_t                    *variables;
+    ngx_http_idempotency_verified_store_t  *blocks;  /* servers and locations */
+    ngx_uint_t                              nblocks;
+
+    ngx_http_idempotency_loc_conf_t        *conf;    /* has the expression */
+    ngx_http_complex_value_t               *expression;
+    ngx_http_idempotency_loc_conf_t        *owner;   /* has the "set" */
+    ngx_http_idempotency_assignment_t      *set;
+} ngx_http_idempotency_constant_t;
+
+
+static ngx_int_t ngx_http_idempotency_check_expression(
+    ngx_http_idempotency_constant_t *c);
+static ngx_int_t ngx_http_idempotency_judge_constant(
+    ngx_http_idempotency_constant_t *c);
+static ngx_uint_t ngx_http_idempotency_is_affix(
+    ngx_http_idempotency_constant_t *c);
+static ngx_uint_t ngx_http_idempotency_is_fixed(
+    ngx_http_idempotency_constant_t *c, ngx_uint_t index);
+static ngx_uint_t ngx_http_idempotency_separates_locations(
+    ngx_http_idempotency_constant_t *c);
+static ngx_int_t ngx_http_idempotency_credential_index(
+    ngx_http_idempotency_constant_t *c);
+static void ngx_http_idempotency_warn_if_skipped(
+    ngx_http_idempotency_constant_t *c, char *consequence);
+static ngx_uint_t ngx_http_idempotency_may_skip(
+    ngx_http_idempotency_constant_t *c);
+static ngx_uint_t ngx_http_idempotency_may_read(
+    ngx_http_idempotency_constant_t *c, ngx_uint_t index, ngx_uint_t depth);
+static ngx_http_idempotency_assignment_t *ngx_http_idempotency_last_set(
+    ngx_http_idempotency_loc_conf_t *conf, ngx_uint_t index);
+static ngx_uint_t ngx_http_idempotency_gives_same(
+    ngx_http_idempotency_constant_t *c, ngx_http_idempotency_loc_conf_t *conf);
+static ngx_uint_t ngx_http_idempotency_may_claim(
+    ngx_http_idempotency_loc_conf_t *conf);
+
+
+/* Before ngx_http_idempotency_finish_origins() shortens the list of blocks. */
+
+ngx_int_t
+ngx_http_idempotency_check_constants(ngx_conf_t *cf)
+{
+    ngx_uint_t                         i, n;
+    ngx_http_complex_value_t          *scopes[NGX_HTTP_IDEMPOTENCY_SCOPES];
+    ngx_http_core_main_conf_t         *cmcf;
+    ngx_http_idempotency_constant_t    c = { .cf = cf };
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+
+    c.variables = cmcf->variables.elts;
+    c.blocks = mcf->verified.elts;
+    c.nblocks = mcf->verified.nelts;
+
+    for (i = 0; i < c.nblocks; i++) {
+        c.conf = c.blocks[i].conf;
+
+        if (c.conf->store == NULL || !ngx_http_idempotency_may_claim(c.conf)) {
+            continue;
+        }
+
+        for (n = ngx_http_idempotency_list_scopes(c.conf, scopes); n; n--) {
+            c.expression = scopes[n - 1];
+
+            if (ngx_http_idempotency_check_expression(&c) != NGX_OK) {
+                return NGX_ERROR;
+            }
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_check_expression(ngx_http_idempotency_constant_t *c)
+{
+    for (c->owner = c->conf; c->owner; c->owner = c->owner->parent) {
+        ngx_http_idempotency_each_set(c->set, c->owner) {
+
+            if (ngx_http_idempotency_is_constant(c->set)
+                && c->set->value->value.len
+                && c->set == ngx_http_idempotency_last_set(c->conf,
+                                                           c->set->index)
+                && ngx_http_idempotency_judge_constant(c) != NGX_OK)
+            {
+                return NGX_ERROR;
+            }
+        }
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_judge_constant(ngx_http_idempotency_constant_t *c)
+{
+    ngx_int_t                         credential;
+    ngx_uint_t                       *index, is_named, is_read, is_shared;
+    ngx_http_idempotency_harmless_t  *use;
+
+    is_named = 0;
+    is_read = 0;
+
+    ngx_http_idempotency_each_variable(index, c->expression) {
+        if (*index == c->set->index) {
+            is_named = 1;
+
+        } else {
+            is_read |= ngx_http_idempotency_may_read(c, *index, 0);
+        }
+    }
+
+    if (is_read) {
+        ngx_http_idempotency_warn_if_skipped(c, "those get 500 if another "
+                                             "variable there depends on it");
+    }
+
+    if (!is_named) {
+        return NGX_OK;
+    }
+
+    is_shared = !c->conf->store->kind->in_region;
+    credential = ngx_http_idempotency_credential_index(c);
+
+    if ((is_shared && credential == NGX_DECLINED)
+        || !ngx_http_idempotency_is_affix(c)
+        || ngx_http_idempotency_separates_locations(c))
+    {
+        ngx_http_idempotency_warn_if_skipped(c, "those can get 500, because "
+                                             "callers might share their keys");
+        return NGX_OK;
+    }
+
+    if (is_shared) {
+        ngx_http_idempotency_warn_if_skipped(c, "it does not keep their keys "
+                                 "apart from those of other gateways on this "
+                                 "store, and without a credential they get 500");
+    }
+
+    if (c->set->harmless == NULL) {
+        c->set->harmless = ngx_array_create(c->cf->pool, 1, sizeof(*use));
+    }
+
+    use = c->set->harmless ? ngx_array_push(c->set->harmless) : NULL;
+    if (use == NULL) {
+        return NGX_ERROR;
+    }
+
+    use->expression = c->expression;
+    use->store = c->conf->store;
+    use->credential = is_shared ? credential : NGX_DECLINED;
+
+    return NGX_OK;
+}
+
+
+/*
+ * The constant stands before or after the variables that name the caller.
+ * Between two of them, it might be their separator.  A namespace needs none.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_is_affix(ngx_http_idempotency_constant_t *c)
+{
+    ngx_uint_t  *index, has_caller, is_suffix;
+
+    has_caller = 0;
+    is_suffix = 0;
+
+    ngx_http_idempotency_each_variable(index, c->expression) {
+
+        if (*index == c->set->index) {
+            is_suffix = has_caller;
+
+        } else if (!ngx_http_idempotency_is_place(&c->variables[*index].name)
+                   && !ngx_http_idempotency_is_fixed(c, *index))
+        {
+            if (is_suffix) {
+                return 0;
+            }
+
+            has_caller = 1;
+        }
+    }
+
+    return (has_caller || c->expression == c->conf->key_space)
+           && ngx_http_idempotency_is_fixed(c, c->set->index);
+}
+
+
+/*
+ * Each "set" of the variable gives it a constant, and no "if" decides whether
+ * it runs.  Otherwise a retry could get another scope than the first attempt.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_is_fixed(ngx_http_idempotency_constant_t *c,
+    ngx_uint_t index)
+{
+    ngx_uint_t                          i, is_set;
+    ngx_http_idempotency_assignment_t  *set;
+
+    is_set = 0;
+
+    for (i = 0; i < c->nblocks; i++) {
+        ngx_http_idempotency_each_set(set, c->blocks[i].conf) {
+
+            if (set->index != index) {
+                continue;
+            }
+
+            if (!ngx_http_idempotency_is_constant(set) || set->branch
+                || set->follows_if_break
+                || (set->is_else && c->blocks[i].conf->parent == NULL))
+            {
+                return 0;
+            }
+
+            is_set = 1;
+        }
+    }
+
+    return is_set;
+}
+
+
+/* Could another location's callers have the scope that lacks the constant? */
+
+static ngx_uint_t
+ngx_http_idempotency_separates_locations(ngx_http_idempotency_constant_t *c)
+{
+    ngx_uint_t                        i, has_separator;
+    ngx_http_idempotency_loc_conf_t  *other;
+
+    static const char  separators[] = " :/|,;.-";
+
+    has_separator = c->expression == c->conf->scope->value
+                    && strpbrk((char *) c->conf->scope->text.data, separators);
+
+    for (i = 0; i < c->nblocks; i++) {
+        other = c->blocks[i].conf;
+
+        /* an unguarded location can give its scope to a redirected request */
+
+        if (!ngx_http_idempotency_may_claim(other)
+            || !(ngx_http_idempotency_same_store(c->conf, other)
+                 || (other->store == NULL && other->scope_owner)))
+        {
+            continue;
+        }
+
+        if (ngx_http_idempotency_equal(&other->scope->text,
+                                       &c->conf->scope->text)
+            && (other->key_space || c->expression != c->conf->key_space)
+            && ngx_http_idempotency_gives_same(c, other))
+        {
+            continue;
+        }
+
+        /* ":alice" still differs from the "alice" of a plain scope */
+
+        if (!has_separator || other->fallback_scope || other->former_scope
+            || other->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
+            || strpbrk((char *) other->scope->text.data, separators))
+        {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+/* The scope's variable that only one caller can supply, or NGX_DECLINED. */
+
+static ngx_int_t
+ngx_http_idempotency_credential_index(ngx_http_idempotency_constant_t *c)
+{
+    ngx_str_t                  name;
+    ngx_uint_t                *index;
+    ngx_http_complex_value_t  *scope;
+
+    scope = (c->expression == c->conf->key_space) ? c->conf->scope->value
+                                                  : c->expression;
+
+    ngx_http_idempotency_each_variable(index, scope) {
+        name = c->variables[*index].name;
+
+        if (ngx_http_idempotency_key_is(name, "http_authorization")
+            || ngx_http_idempotency_key_is(name, "http_x_api_key"))
+        {
+            return (ngx_int_t) *index;
+        }
+    }
+
+    return NGX_DECLINED;
+}
+
+
+static void
+ngx_http_idempotency_warn_if_skipped(ngx_http_idempotency_constant_t *c,
+    char *consequence)
+{
+    if (c->conf->silenced->has[IDEM_WARN_SET_SKIPPED]
+        || !ngx_http_idempotency_may_skip(c))
+    {
+        return;
+    }
+
+    ngx_log_error(NGX_LOG_WARN, c->cf->log, 0,
+                  "nginx skips or undoes \"set $%V\" for requests to guarded "
+                  "location \"%V\", so their scope or namespace lacks that "
+                  "constant; %s; write the constant itself there, and keep the "
+                  "old scope, without the variable, as "
+                  "\"idempotency_former_scope\" for one ttl [set-skipped]",
+                  &c->variables[c->set->index].name, &c->conf->core->name,
+                  consequence);
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_may_skip(ngx_http_idempotency_constant_t *c)
+{
+    ngx_http_idempotency_loc_conf_t  *server;
+
+    for (server = c->owner; server->parent; server = server->parent) {
+        /* void */
+    }
+
+    if (c->owner == server) {
+        return c->set->follows_break && !c->conf->core->noname;
+    }
+
+    if (ngx_http_idempotency_gives_same(c, server)) {
+        return 0;
+    }
+
+    /* a "limit_except" that leaves out POST usually denies the other methods */
+
+    if (c->conf->core->noname) {
+        return c->conf->core->lmt_excpt
+               && (c->conf->parent->core->limit_except & NGX_HTTP_POST);
+    }
+
+    return c->set->follows_break || c->owner != c->conf
+           || (c->conf->auth_vars
+               && ngx_http_idempotency_last_set(server, c->set->index));
+}
+
+
+/* May this variable depend on the constant?  A "map" hides what it reads. */
+
+static ngx_uint_t
+ngx_http_idempotency_may_read(ngx_http_idempotency_constant_t *c,
+    ngx_uint_t index, ngx_uint_t depth)
+{
+    ngx_uint_t                          i, *inputs;
+    ngx_hash_key_t                     *key;
+    ngx_http_variable_t                *v;
+    ngx_http_core_main_conf_t          *cmcf;
+    ngx_http_idempotency_assignment_t  *set;
+
+    /* variables can read each other in a circle */
+
+    if (index == c->set->index || depth > 8) {
+        return 1;
+    }
+
+    set = ngx_http_idempotency_last_set(c->conf, index);
+
+    for (i = 0; set && i < set->inputs.nelts; i++) {
+        inputs = set->inputs.elts;
+
+        if (ngx_http_idempotency_may_read(c, inputs[i], depth + 1)) {
+            return 1;
+        }
+    }
+
+    cmcf = ngx_http_conf_get_module_main_conf(c->cf, ngx_http_core_module);
+    key = cmcf->variables_keys->keys.elts;
+
+    for (i = 0; set == NULL && i < cmcf->variables_keys->keys.nelts; i++) {
+        v = key[i].value;
+
+        if (ngx_http_idempotency_equal(&v->name, &c->variables[index].name)) {
+            return (v->flags & NGX_HTTP_VAR_CHANGEABLE)
+                   && !(v->flags & NGX_HTTP_VAR_WEAK);
+        }
+    }
+
+    return 0;
+}
+
+
+/* In this block or around it.  NULL: there is none. */
+
+static ngx_http_idempotency_assignment_t *
+ngx_http_idempotency_last_set(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_uint_t index)
+{
+    ngx_http_idempotency_assignment_t  *set, *last;
+
+    for (last = NULL; conf && last == NULL; conf = conf->parent) {
+        ngx_http_idempotency_each_set(set, conf) {
+            if (set->index == index) {
+                last = set;
+            }
+        }
+    }
+
+    return last;
+}
+
+
+/* Is the variable meant to have the same constant in that block? */
+
+static ngx_uint_t
+ngx_http_idempotency_gives_same(ngx_http_idempotency_constant_t *c,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_http_idempotency_assignment_t  *set;
+
+    set = ngx_http_idempotency_last_set(conf, c->set->index);
+
+    return set && ngx_http_idempotency_is_constant(set)
+           && ngx_http_idempotency_equal(&set->value->value,
+                                         &c->set->value->value);
+}
+
+
+/* Without a handler, only its own directives outlast an internal redirect. */
+
+static ngx_uint_t
+ngx_http_idempotency_may_claim(ngx_http_idempotency_loc_conf_t *conf)
+{
+    return !conf->status && (conf->core->handler || conf->own);
+}
