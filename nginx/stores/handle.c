@@ -11,6 +11,8 @@
 
 
 static ngx_int_t ngx_http_idempotency_store_check(ngx_conf_t *cf, void *data);
+static ngx_uint_t ngx_http_idempotency_loads_certificates(
+    ngx_http_idempotency_store_t *store);
 
 
 /* Makes ready what all workers share; a configuration is refused here. */
@@ -88,13 +90,32 @@ ngx_http_idempotency_stores_init_process(ngx_cycle_t *cycle,
                           "failed", &store[i]->name);
             return NGX_ERROR;
         }
+
+        /* a failure is logged, and a later request tries again */
+
+        if (ngx_process != NGX_PROCESS_HELPER
+            && ngx_http_idempotency_loads_certificates(store[i]))
+        {
+            (void) ngx_http_idempotency_store_open(store[i], cycle->log);
+        }
     }
 
     return NGX_OK;
 }
 
 
-/* A worker's handle is opened when it is first needed.  A library status. */
+/* Opening such a store blocks the worker.  libpq loads its own on a thread. */
+
+static ngx_uint_t
+ngx_http_idempotency_loads_certificates(ngx_http_idempotency_store_t *store)
+{
+    return store->kind->on_server
+           && (ngx_strncmp(store->parsed.address, "rediss", 6) == 0
+               || ngx_strncmp(store->parsed.address, "valkeys", 7) == 0);
+}
+
+
+/* Opens the worker's handle, unless it is open.  Returns a library status. */
 
 int
 ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,

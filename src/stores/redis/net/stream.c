@@ -116,10 +116,12 @@ describe_tls_error(void)
 static int
 load_certificates(SSL_CTX *tls, const struct redis_uri *uri, char *why, size_t cap)
 {
-	int fine;
+	int fine = 1;
 
-	fine = uri->ca != NULL ? SSL_CTX_load_verify_locations(tls, uri->ca, NULL)
-	                       : SSL_CTX_set_default_verify_paths(tls);
+	if (uri->ca != NULL)
+		fine = SSL_CTX_load_verify_locations(tls, uri->ca, NULL);
+	else if (uri->verify != VERIFY_NONE)
+		fine = SSL_CTX_set_default_verify_paths(tls);
 	if (fine != 1)
 		return idem_say(why, cap, IDEM_E_INVALID, "cannot use the certificates in ca=%s: %s",
 		                uri->ca != NULL ? uri->ca : "(the system's)", describe_tls_error());
