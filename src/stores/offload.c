@@ -32,8 +32,12 @@ struct idem_offload {
  * hangs when it connects.  A thread that takes longer than this is waiting for the network.
  */
 #define WAIT_MAX_MS 500
+/* On a busy machine, loading certificates or hashing a password can outlast that. */
+#define EXIT_WAIT_MAX_MS 2000
 
+static atomic_bool exiting;
 static atomic_int working; /* threads of this process */
+static atomic_int running; /* those of them that have not paused */
 static atomic_int forking; /* threads in fork(2) that have stopped waiting */
 static _Atomic uint64_t newest_work_ms;
 static int handler_error;
@@ -56,9 +60,11 @@ sleep_briefly(void)
 static void
 before_exit(void)
 {
-	uint64_t until_ms = now_ms() + WAIT_MAX_MS;
+	uint64_t until_ms = now_ms() + EXIT_WAIT_MAX_MS;
 
-	while (atomic_load(&working) > 0 && now_ms() < until_ms)
+	/* Set before the check, so that a thread that resumes after the check sees it. */
+	atomic_store(&exiting, true);
+	while (atomic_load(&running) > 0 && now_ms() < until_ms)
 		sleep_briefly();
 }
 
@@ -88,7 +94,9 @@ after_fork_in_parent(void)
 static void
 after_fork_in_child(void)
 {
+	atomic_store(&exiting, false);
 	atomic_store(&working, 0);
+	atomic_store(&running, 0);
 	atomic_store(&forking, 0);
 }
 
@@ -99,12 +107,22 @@ register_fork_handlers(void)
 	handler_error = pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child);
 }
 
-/* Exit handlers run in reverse order, so OpenSSL's must be registered first. */
+/* Exit handlers run in reverse order, so OpenSSL's must be registered first.  Without an option,
+ * OPENSSL_init_crypto() does nothing. */
 static void
 register_exit_handler(void)
 {
-	if (OPENSSL_init_crypto(0, NULL) != 1 || atexit(before_exit) != 0)
+	if (OPENSSL_init_crypto(OPENSSL_INIT_LOAD_CRYPTO_STRINGS, NULL) != 1 || atexit(before_exit) != 0)
 		handler_error = ENOMEM;
+}
+
+int
+idem_offload_watch_exit(void)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	int rc = pthread_once(&once, register_exit_handler);
+
+	return rc != 0 ? rc : handler_error;
 }
 
 static void
@@ -112,6 +130,14 @@ count_thread(void)
 {
 	atomic_store(&newest_work_ms, now_ms());
 	atomic_fetch_add(&working, 1);
+	atomic_fetch_add(&running, 1);
+}
+
+static void
+uncount_thread(void)
+{
+	atomic_fetch_sub(&running, 1);
+	atomic_fetch_sub(&working, 1);
 }
 
 static void
@@ -122,16 +148,48 @@ wait_for_forks(void)
 }
 
 void
+idem_offload_stop_if_exiting(void)
+{
+	if (!atomic_load(&exiting))
+		return;
+	uncount_thread();
+	for (;;)
+		(void)pause();
+}
+
+void
 idem_offload_thread_busy(void)
 {
 	count_thread();
 	wait_for_forks();
+	idem_offload_stop_if_exiting();
+}
+
+void
+idem_offload_thread_pause(void)
+{
+	atomic_fetch_sub(&running, 1);
+}
+
+void
+idem_offload_thread_resume(void)
+{
+	atomic_fetch_add(&running, 1);
+	idem_offload_stop_if_exiting();
 }
 
 void
 idem_offload_thread_idle(void)
 {
-	atomic_fetch_sub(&working, 1);
+	/* Otherwise the thread's end would free its state in OpenSSL, when exit(3) no longer waits. */
+	OPENSSL_thread_stop();
+	uncount_thread();
+}
+
+bool
+idem_offload_is_exiting(void)
+{
+	return atomic_load(&exiting);
 }
 
 /* ---- the work ---- */
@@ -191,18 +249,15 @@ bell_rang(struct idem_fd *bell, unsigned readiness)
 static int
 start_thread(struct idem_offload *offload)
 {
-	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	pthread_t thread;
-	int rc = pthread_once(&once, register_exit_handler);
+	int rc = idem_offload_watch_exit();
 
-	if (rc == 0)
-		rc = handler_error;
 	if (rc != 0)
 		return rc;
 	count_thread();
 	rc = idem_thread_start(&thread, PTHREAD_CREATE_DETACHED, work, offload);
 	if (rc != 0)
-		idem_offload_thread_idle();
+		uncount_thread();
 	return rc;
 }
 

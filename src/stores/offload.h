@@ -1,8 +1,8 @@
 /*
  * Work that blocks (a name to resolve, a connection to make), on a thread of its own.
  *
- * The thread lives as long as the work; what it made is handed to the loop's thread.  exit(3) and fork(2)
- * wait up to half a second for it.
+ * The thread lives as long as the work; what it made is handed to the loop's thread.  fork(2) waits
+ * for it up to half a second, and exit(3) up to two seconds.
  */
 #ifndef IDEM_STORES_OFFLOAD_H
 #define IDEM_STORES_OFFLOAD_H
@@ -29,8 +29,20 @@ int idem_offload_start(struct idem_offload **ret, struct idem_loop *loop, const 
  * call. */
 void idem_offload_cancel(struct idem_offload *offload);
 
-/* For a thread that work() starts: between these two calls, exit(3) and fork(2) wait for it as well. */
+/*
+ * exit(3) and fork(2) wait for busy threads, and only those may use OpenSSL.  work() begins and ends busy;
+ * other threads begin idle.  Once exit(3) has begun, busy() never returns, so hold no lock when you call it.
+ */
 void idem_offload_thread_busy(void);
 void idem_offload_thread_idle(void);
+/* Call it before you start such another thread.  Returns 0 or an error number. */
+int idem_offload_watch_exit(void) IDEM_MUST_CHECK;
+
+/* A busy thread pauses while it waits for the network.  exit(3) then goes on, and resume() never returns. */
+void idem_offload_thread_pause(void);
+void idem_offload_thread_resume(void);
+/* For a busy thread: never returns once exit(3) has begun. */
+void idem_offload_stop_if_exiting(void);
+bool idem_offload_is_exiting(void);
 
 #endif

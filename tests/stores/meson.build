@@ -162,6 +162,7 @@ store_tests = {
     'failover': {'suite': of_postgres + 'sweep', 'timeout': 120},
     'hosts': {'suite': of_postgres, 'timeout': 120},
     'kills': counted,
+    'login': {'suite': of_postgres, 'timeout': 60},
     'nomem': {'suite': ['stores', 'sweep'], 'timeout': 300, 'link_args': interposed},
     'outage': {'suite': of_postgres},
     'recheck': {'suite': of_postgres, 'timeout': 120},

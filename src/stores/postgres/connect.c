@@ -24,8 +24,6 @@
 /* Statements of connections that were given up, which wait for a server to hear that they are to end. */
 #define LET_GO_MAX 32
 
-static const char *const parts[PARTS] = {"host", "hostaddr", "port"};
-
 struct race;
 
 /* One of them, and what its thread has found. */
@@ -66,7 +64,8 @@ start_thread(void *(*run)(void *data), void *data)
 {
 	pthread_t thread;
 
-	return idem_thread_start(&thread, PTHREAD_CREATE_DETACHED, run, data) == 0;
+	return idem_offload_watch_exit() == 0 &&
+	       idem_thread_start(&thread, PTHREAD_CREATE_DETACHED, run, data) == 0;
 }
 
 /* ---- the connection before ---- */
@@ -85,7 +84,9 @@ let_go(void *data)
 	if (cancel != NULL)
 		(void)PQcancel(cancel, error, sizeof error);
 	PQfreeCancel(cancel);
+	idem_offload_thread_busy(); /* only PQfinish() uses OpenSSL */
 	PQfinish(before);
+	idem_offload_thread_idle();
 	(void)atomic_fetch_sub(&let_go_count, 1);
 	return NULL;
 }
@@ -221,7 +222,8 @@ wait_for_hosts(struct race *race)
 {
 	uint64_t until_ms = 0;
 
-	while (!all_have_answered(race)) {
+	/* At exit the hosts' threads stop, and a later exit handler may join this one. */
+	while (!all_have_answered(race) && !idem_offload_is_exiting()) {
 		if (until_ms == 0 && best_of(race) != NULL)
 			until_ms = idem_postgres_read_clock_ms() + race->timeout_ms * 3 / 4;
 		if (!wait_for_change(race,
@@ -287,14 +289,6 @@ read_settings(const char *conninfo, char *why, size_t cap)
 	return settings;
 }
 
-static const PQconninfoOption *
-find(const PQconninfoOption *settings, const char *name)
-{
-	while (strcmp(settings->keyword, name) != 0)
-		settings++;
-	return settings;
-}
-
 /* An element that is empty. */
 static bool
 has_gap(const char *list)
@@ -311,7 +305,7 @@ count_hosts(const PQconninfoOption *settings)
 	size_t most = 1;
 
 	for (size_t i = 0; i < PARTS; i++) {
-		const char *list = find(settings, parts[i])->val;
+		const char *list = idem_postgres_find_setting(settings, idem_postgres_parts[i])->val;
 		size_t count = 1;
 
 		/* What such a gap stands for, nobody can say in other words. */
@@ -328,7 +322,8 @@ count_hosts(const PQconninfoOption *settings)
 static void
 cut(struct race *race, size_t part)
 {
-	const PQconninfoOption *setting = find(race->settings, parts[part]);
+	const PQconninfoOption *setting =
+		idem_postgres_find_setting(race->settings, idem_postgres_parts[part]);
 	char *at = setting->val;
 
 	for (size_t i = 0; at != NULL && i < race->count; i++) {
@@ -348,7 +343,7 @@ new_race(const char *conninfo, PQconninfoOption *settings, uint64_t timeout_ms)
 {
 	size_t count = count_hosts(settings);
 	struct race *race = calloc(1, sizeof *race + count * sizeof *race->hosts);
-	const char *limit = find(settings, "connect_timeout")->val;
+	const char *address = idem_postgres_find_setting(settings, "hostaddr")->val;
 	pthread_condattr_t monotonic;
 
 	if (race == NULL || (race->conninfo = strdup(conninfo)) == NULL) {
@@ -362,12 +357,11 @@ new_race(const char *conninfo, PQconninfoOption *settings, uint64_t timeout_ms)
 	race->count = count;
 	race->users = 1;
 	for (size_t i = 0; i < count; i++)
-		race->hosts[i].login =
-			(struct login){.conninfo = race->conninfo,
-		                       .password = race->password,
-		                       .endless = limit != NULL && strtol(limit, NULL, 10) <= 0,
-		                       .only_host = count == 1,
-		                       .timeout_ms = timeout_ms};
+		race->hosts[i].login = (struct login){.conninfo = race->conninfo,
+		                                      .password = race->password,
+		                                      .has_address = address != NULL && address[0] != '\0',
+		                                      .only_host = count == 1,
+		                                      .timeout_ms = timeout_ms};
 	for (size_t i = 0; i < PARTS && count > 1; i++)
 		cut(race, i);
 	/* These cannot fail with glibc. */
@@ -380,7 +374,7 @@ new_race(const char *conninfo, PQconninfoOption *settings, uint64_t timeout_ms)
 }
 
 static void
-reach_best(const struct postgres_uri *uri, uint64_t timeout_ms, struct reached *ret)
+reach_best(const struct postgres_uri *uri, uint64_t timeout_ms, bool is_offloaded, struct reached *ret)
 {
 	PQconninfoOption *settings;
 	struct race *race;
@@ -396,9 +390,15 @@ reach_best(const struct postgres_uri *uri, uint64_t timeout_ms, struct reached *
 		leave(race);
 		return;
 	}
+	if (is_offloaded)
+		idem_offload_thread_pause();
 	(void)pthread_mutex_lock(&race->lock);
 	start_hosts(race);
 	wait_for_hosts(race);
+	(void)pthread_mutex_unlock(&race->lock);
+	if (is_offloaded)
+		idem_offload_thread_resume();
+	(void)pthread_mutex_lock(&race->lock);
 	take_best(race, ret);
 	race->over = true;
 	(void)pthread_cond_broadcast(&race->changed);
@@ -406,15 +406,21 @@ reach_best(const struct postgres_uri *uri, uint64_t timeout_ms, struct reached *
 	leave(race);
 }
 
-void
-idem_postgres_reach(const struct postgres_uri *uri, uint64_t timeout_ms, struct reached *ret)
+static void
+reach(const struct postgres_uri *uri, uint64_t timeout_ms, bool is_offloaded, struct reached *ret)
 {
-	reach_best(uri, timeout_ms, ret);
+	reach_best(uri, timeout_ms, is_offloaded, ret);
 	/* libpq and the server quote the host, the role and the database. */
 	if (ret->conn == NULL && idem_address_is_ambiguous(uri->conninfo))
 		(void)snprintf(ret->why, sizeof ret->why, "%s",
 		               "the connection failed, and the reason may quote a part of a password; to see "
 		               "it, " HOW_TO_WRITE_URI);
+}
+
+void
+idem_postgres_reach(const struct postgres_uri *uri, uint64_t timeout_ms, struct reached *ret)
+{
+	reach(uri, timeout_ms, false, ret);
 }
 
 bool
@@ -430,8 +436,10 @@ work(void *data)
 {
 	struct attempt *attempt = data;
 
+	/* A loop on another thread can still start attempts during exit(3). */
+	idem_offload_stop_if_exiting();
 	end_before(attempt->before);
-	idem_postgres_reach(&attempt->uri, attempt->timeout_ms, &attempt->reached);
+	reach(&attempt->uri, attempt->timeout_ms, true, &attempt->reached);
 }
 
 static void

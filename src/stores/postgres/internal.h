@@ -102,18 +102,31 @@ struct reached {
 
 /* These settings distinguish the hosts of a URI.  Each is a list with one element per host. */
 enum { PART_HOST, PART_ADDRESS, PART_PORT, PARTS };
+extern const char *const idem_postgres_parts[PARTS];
 
 struct login {
 	const char *conninfo;
 	const char *parts[PARTS]; /* each overrides the URI, unless it is NULL */
 	const char *password;     /* overrides the URI, unless it is empty */
-	bool endless;             /* the URI's connect_timeout sets no limit */
+	bool has_address;         /* the URI sets hostaddr */
 	bool only_host;
 	uint64_t timeout_ms;
 };
 
-/* Logs in at one host, and identifies its server.  It blocks. */
+/* Logs in at one host, and identifies its server.  It blocks, and its thread must be busy (offload.h). */
 void idem_postgres_login(const struct login *login, struct reached *ret);
+
+/* ---- dial ---- */
+
+/*
+ * Connects on a busy thread.  session_attrs, if not NULL, overrides the URI's target_session_attrs.  The
+ * caller frees the result, which may be NULL.  Unless its status is CONNECTION_OK, why has the cause.
+ */
+PGconn *idem_postgres_dial(const struct login *login, const char *session_attrs, char *why, size_t cap);
+/* Pauses a busy thread until the socket has one of the events of poll(2).  False: not in time. */
+bool idem_postgres_await(const PGconn *conn, short events, uint64_t until_ms);
+/* The name must be one of libpq's. */
+const PQconninfoOption *idem_postgres_find_setting(const PQconninfoOption *settings, const char *name);
 /* Reads the monotonic clock, for threads that cannot use the loop's. */
 uint64_t idem_postgres_read_clock_ms(void);
 

@@ -1,24 +1,10 @@
 /* Logs in at one host of a URI, and finds out what server it is. */
-#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "internal.h"
-
-/* Where a host does not even refuse.  libpq takes no less. */
-#define CONNECT_TIMEOUT_S "2"
-
-uint64_t
-idem_postgres_read_clock_ms(void)
-{
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 /* ---- statements ---- */
 
@@ -58,14 +44,10 @@ ask(PGconn *conn, const char *statements, uint64_t until_ms, struct facts *facts
 	for (;;) {
 		PGresult *result;
 
-		while (PQisBusy(conn) != 0) {
-			struct pollfd socket = {.fd = PQsocket(conn), .events = POLLIN};
-			uint64_t now = idem_postgres_read_clock_ms();
-
-			if (now >= until_ms || poll(&socket, 1, (int)(until_ms - now)) < 0 ||
-			    PQconsumeInput(conn) == 0)
+		while (PQisBusy(conn) != 0)
+			if (idem_postgres_read_clock_ms() >= until_ms ||
+			    !idem_postgres_await(conn, POLLIN, until_ms) || PQconsumeInput(conn) == 0)
 				return false;
-		}
 		result = PQgetResult(conn);
 		if (result == NULL)
 			return true;
@@ -110,46 +92,6 @@ prepare_session(PGconn *conn, uint64_t until_ms, struct facts *facts)
 
 /* ---- the connection ---- */
 
-/* libpq would write it to our standard error. */
-static void
-hear_nothing(void *data, const PGresult *notice)
-{
-	(void)data;
-	(void)notice;
-}
-
-/* session_attrs, if not NULL, overrides the URI's target_session_attrs. */
-static PGconn *
-connect_to(const struct login *login, const char *session_attrs)
-{
-	char patience_ms[24];
-	/* Later ones win, unless they are NULL or empty: the URI overrides those before it. */
-	const char *const settings[][2] = {{"target_session_attrs", "read-write"},
-	                                   {"connect_timeout", CONNECT_TIMEOUT_S},
-	                                   {"tcp_user_timeout", patience_ms},
-	                                   {"fallback_application_name", "idem"},
-	                                   {"dbname", login->conninfo},
-	                                   {"host", login->parts[PART_HOST]},
-	                                   {"hostaddr", login->parts[PART_ADDRESS]},
-	                                   {"port", login->parts[PART_PORT]},
-	                                   {"password", login->password},
-	                                   {"connect_timeout", login->endless ? CONNECT_TIMEOUT_S : NULL},
-	                                   {"target_session_attrs", session_attrs},
-	                                   {"client_encoding", "UTF8"},
-	                                   {NULL, NULL}};
-	const char *names[sizeof settings / sizeof *settings], *values[sizeof settings / sizeof *settings];
-	PGconn *conn;
-
-	for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
-		names[i] = settings[i][0];
-		values[i] = settings[i][1];
-	}
-	(void)snprintf(patience_ms, sizeof patience_ms, "%" PRIu64, login->timeout_ms);
-	conn = PQconnectdbParams(names, values, 1);
-	(void)PQsetNoticeReceiver(conn, hear_nothing, NULL);
-	return conn;
-}
-
 /* libpq has found that a server does not fit target_session_attrs=read-write or primary. */
 static bool
 seems_read_only(const PGconn *conn)
@@ -182,7 +124,6 @@ was_refused(const struct login *login, const PGconn *conn)
 	return strstr(message, PQuser(conn)) != NULL;
 }
 
-/* value NULL: to anything. */
 static bool
 is_set(PGconn *conn, const char *name, const char *value)
 {
@@ -190,8 +131,7 @@ is_set(PGconn *conn, const char *name, const char *value)
 	bool is = false;
 
 	for (const PQconninfoOption *each = settings; each != NULL && each->keyword != NULL; each++)
-		is |= strcmp(each->keyword, name) == 0 && each->val != NULL &&
-		      (value == NULL ? each->val[0] != '\0' : strcmp(each->val, value) == 0);
+		is |= strcmp(each->keyword, name) == 0 && each->val != NULL && strcmp(each->val, value) == 0;
 	PQconninfoFree(settings);
 	return is;
 }
@@ -199,7 +139,8 @@ is_set(PGconn *conn, const char *name, const char *value)
 void
 idem_postgres_login(const struct login *login, struct reached *ret)
 {
-	PGconn *conn = connect_to(login, NULL);
+	char why[WHY_MAX] = "";
+	PGconn *conn = idem_postgres_dial(login, NULL, why, sizeof why);
 	bool must_write = is_set(conn, "target_session_attrs", "read-write") ||
 	                  is_set(conn, "target_session_attrs", "primary");
 	struct facts facts = {0};
@@ -208,12 +149,12 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 	/* libpq believes what it is told at login, and a pooler repeats that long after a promotion. */
 	if (PQstatus(conn) != CONNECTION_OK && seems_read_only(conn)) {
 		PQfinish(conn);
-		conn = connect_to(login, "any");
+		conn = idem_postgres_dial(login, "any", why, sizeof why);
 	}
 	*ret = (struct reached){.unheard = true};
 	until_ms = idem_postgres_read_clock_ms() + login->timeout_ms;
 	if (PQstatus(conn) != CONNECTION_OK) {
-		idem_postgres_explain_connection(conn, ret->why, sizeof ret->why);
+		memcpy(ret->why, why, sizeof why);
 		ret->refused = was_refused(login, conn);
 	} else if (!prepare_session(conn, until_ms, &facts)) {
 		(void)snprintf(ret->why, sizeof ret->why, "%s:%s: no answer in time", PQhost(conn),
@@ -229,8 +170,7 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 		ret->conn = conn;
 		ret->lineage = facts.lineage;
 		ret->unheard = false;
-		ret->by_name =
-			PQhost(conn)[0] != '/' && PQhost(conn)[0] != '@' && !is_set(conn, "hostaddr", NULL);
+		ret->by_name = PQhost(conn)[0] != '/' && PQhost(conn)[0] != '@' && !login->has_address;
 		return;
 	}
 	PQfinish(conn);

@@ -4,6 +4,7 @@ postgres_sources = files(
   'columns.c',
   'composite.c',
   'connect.c',
+  'dial.c',
   'hints.c',
   'index.c',
   'link.c',
