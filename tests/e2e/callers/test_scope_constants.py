@@ -3,7 +3,7 @@ import pytest
 
 from harness.client import request
 
-pytestmark = [pytest.mark.memory_only("the tests name their stores"), pytest.mark.level("off", "configurations of 0.4.0 have none")]
+pytestmark = pytest.mark.memory_only("the tests name their stores")
 
 WORDS = {"SET": "set $app shop;", "LIMIT": "limit_except GET { allow all; }", "SCOPE": "idempotency_scope $app:$http_authorization;"}
 MAPS = "map $http_authorization $account { default $http_authorization; } map $app $chosen { shop $http_authorization; }"
@@ -16,7 +16,8 @@ def start(nginx, tally):
     def start_gateway(server, store="memory:?size=1m"):
         for word, text in {**WORDS, "PASS": f"proxy_pass http://127.0.0.1:{tally.port};"}.items():
             server = server.replace(word, text)
-        return nginx(f"idempotency keys; {server} location /login {{ return 204; }}", http=f"idempotency_store keys {store}; {MAPS}", workers=1)
+        return nginx(f"idempotency_defaults off; idempotency keys; {server} location /login {{ return 204; }}",
+                     http=f"idempotency_store keys {store}; {MAPS}", workers=1)
 
     return start_gateway
 
