@@ -1,5 +1,6 @@
 /* Pins let one of several scopes execute a request, and keep a record from another host, under any faults. */
 #include "../../../src/base/bytes.h"
+#include "../../../src/engine/guard_redirect.h"
 #include "../../../src/engine/pin.h"
 #include "world.h"
 
@@ -131,4 +132,109 @@ TEST(a_claim_whose_pin_cannot_be_written_is_released)
 	assert_int_equal(idem_guard_verdict(race.senders[0].guard), IDEM_EXECUTE);
 	leave(&race.senders[0]);
 	assert_quiet(&race.world);
+}
+
+static size_t
+count_cells(const struct world *world)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < SIM_CELLS; i++)
+		count += sim_is_live(&world->store, &world->store.cells[i]);
+	return count;
+}
+
+/* Begins a request for the key "key".  The fingerprints 'a' and 'b' are twins. */
+static struct idem_guard *
+begin(struct world *world, char scope, char request, const char *host_name)
+{
+	static struct host host;
+	struct idem_guard_request wanted = {
+		.id = *make_id(scope), .policy = world->policy, .fingerprint = {{(uint8_t)request}}};
+	const struct idem_fingerprint twin = {{request == 'a' ? 'b' : 'a'}};
+	struct idem_guard *guard;
+
+	assert_ok(idem_guard_new(&world->env, &wanted, &events, &host, &guard));
+	idem_guard_set_target(guard, bytes_of("/"), &twin);
+	idem_guard_set_pin(guard, host_name != NULL ? IDEM_PIN_HOST : IDEM_PIN_CALLER,
+	                   bytes_of(host_name != NULL ? host_name : "key"));
+	assert_true(idem_guard_begin(guard) >= IDEM_OK);
+	return guard;
+}
+
+static void
+end_with(struct idem_guard *guard, enum idem_verdict verdict)
+{
+	assert_int_equal(idem_guard_verdict(guard), verdict);
+	idem_guard_free(guard);
+}
+
+TEST(an_execution_that_outlasts_the_ttl_keeps_its_pin_until_it_is_released)
+{
+	WORLD(world);
+	struct idem_guard *first = begin(&world, '1', 'a', NULL);
+
+	sim_pass(&world.loop, 3 * world.policy.ttl_ms);
+	end_with(begin(&world, '2', 'a', NULL), IDEM_IN_PROGRESS);
+	assert_ok(idem_guard_release(first));
+	end_with(first, IDEM_EXECUTE);
+	assert_int_equal(count_cells(&world), 0);
+	assert_quiet(&world);
+}
+
+TEST(a_short_execution_takes_three_calls)
+{
+	WORLD(world);
+	struct idem_guard *guard = begin(&world, '1', 'a', NULL);
+
+	sim_pass(&world.loop, 900);
+	assert_ok(complete(guard, "paid"));
+	end_with(guard, IDEM_EXECUTE);
+	assert_int_equal(world.store.calls, 3);
+}
+
+TEST(a_late_resolution_at_the_twin_renews_the_pin_of_the_first_request)
+{
+	WORLD(world);
+	struct idem_guard *retry;
+
+	end_with(begin(&world, '1', 'a', NULL), IDEM_EXECUTE);
+	sim_pass(&world.loop, world.policy.ttl_ms - 1);
+	retry = begin(&world, '1', 'b', NULL);
+	assert_ok(resolve_done(retry, "paid"));
+	end_with(retry, IDEM_REPLAY);
+	sim_pass(&world.loop, world.policy.ttl_ms - 1);
+	end_with(begin(&world, '2', 'a', NULL), IDEM_MISMATCH);
+}
+
+/* A version that renews no pin can give a doubt a second ttl. */
+TEST(a_hosts_pin_outlives_a_resolution_without_it)
+{
+	WORLD(world);
+	struct sim_cell *key;
+
+	end_with(begin(&world, '1', 'a', "a.example"), IDEM_EXECUTE);
+	sim_pass(&world.loop, world.policy.ttl_ms - 1);
+	key = sim_find(&world.store, make_id('1'));
+	key->cell.state = IDEM_STORED;
+	key->stamp_ms = world.loop.now_ms;
+	sim_pass(&world.loop, world.policy.ttl_ms - 1);
+	end_with(begin(&world, '1', 'a', "b.example"), IDEM_MISMATCH);
+}
+
+TEST(another_host_does_not_get_a_refusal_whose_pin_is_removed_while_it_reads)
+{
+	WORLD(world);
+	struct idem_guard *first = begin(&world, '1', 'a', "a.example"), *stranger, *corrected;
+
+	assert_ok(idem_guard_refuse(first, strdup("no"), 2));
+	end_with(first, IDEM_EXECUTE);
+	world.store.faults[world.store.calls + 1] = SIM_LATE;
+	stranger = begin(&world, '1', 'a', "b.example");
+	corrected = begin(&world, '1', 'c', "a.example");
+	assert_ok(idem_guard_release(corrected));
+	end_with(corrected, IDEM_EXECUTE);
+	sim_pass(&world.loop, 100);
+	assert_int_equal(idem_guard_status(stranger), IDEM_E_UNAVAILABLE);
+	end_with(stranger, IDEM_UNDECIDED);
 }
