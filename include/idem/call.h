@@ -86,7 +86,7 @@ IDEM_API int idem_open(const char *uri, const struct idem_options *options, stru
  * Closes the store and ends its thread; NULL is allowed.  Every call must have been freed.  Blocks until
  * their background work is done, such as repeating a failed write, but at most for one lease and two store
  * timeouts.  A call that was not freed must not be used afterwards, and its key is in doubt when its lease
- * expires.
+ * expires.  Call it before exit(), because that thread may be using OpenSSL.
  */
 IDEM_API void idem_close(struct idem *idem);
 
