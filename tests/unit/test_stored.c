@@ -1,5 +1,5 @@
 /*
- * The ids, tags and pins that requests leave in a store, as version 0.5.0 wrote them.
+ * The ids, tags and pins that requests leave in a store.
  *
  * Never change these values.  After an upgrade, a retry would miss its cell and be executed again.
  * e2e/stores/test_stored_ids.py has the ids that only the nginx module makes.
@@ -118,7 +118,8 @@ claim(void)
 static void
 respond(unsigned status)
 {
-	const struct idem_field location = {bytes_of("Location"), bytes_of("/v2/pay?id=7")};
+	const struct idem_field location = {bytes_of("Location"),
+	                                    bytes_of("https://shop.example/v2/pay?id=7")};
 	const struct idem_recording response = {
 		.status = status, .is_whole = true, .fields = {&location, 1}, .body = bytes_of("")};
 
@@ -258,7 +259,29 @@ TEST_F(a_redirect_keeps_its_mark_and_its_next_id)
 	assert_cell((struct vector){.id = ALICE "03de1e445fc980089fbf6d34272d08bf"});
 }
 
+TEST_F(redirects_to_a_result_another_slash_or_another_site_keep_their_marks)
+{
+	prepare("POST /pay", "k1");
+	execute(303);
+	assert_cell((struct vector){.id = ALICE_K1, .tag = "*333033518cffb02f"});
+	prepare("PUT /v2/pay/?id=7", "k2");
+	execute(301);
+	assert_cell((struct vector){.id = ALICE "*", .tag = "*333037ae7300b02f"});
+	prepare("PUT /v2/pay?id=7", "k3");
+	execute(301);
+	assert_cell((struct vector){.id = ALICE "*", .tag = "*3330379cd6ece6d7"});
+}
+
 /* ---- pins ---- */
+
+TEST_F(the_note_of_a_lock_ends_with_the_name_of_its_pin)
+{
+	prepare("POST /pay", RANDOM_KEY);
+	add_field("Authorization", "alice");
+	claim();
+	assert_cell(
+		(struct vector){.id = ALICE_RANDOM, .payload = "*00000010e3f35420dcbd8db6b4ec23317b1b262d"});
+}
 
 TEST_F(the_pin_of_a_caller_stays_the_same)
 {
