@@ -7,6 +7,7 @@
 
 
 #include "response.h"
+#include "../../src/http/redirect.h"
 
 
 #define NGX_HTTP_IDEMPOTENCY_BUFFERS       2
@@ -46,8 +47,12 @@ ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
                  && (ex->conf->stream
                      || ngx_http_idempotency_key_is(type, "text/event-stream"));
 
+    /* a client follows a redirect at its header, and must find its record */
+
     return ex->events || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT
-           || (ex->conf->observe && (ex->upstreamed || ex->tries.handled));
+           || (ex->conf->observe && (ex->upstreamed || ex->tries.handled)
+               && !(ex->conf->rules.keeps_redirects
+                    && idem_http_is_redirect(ex->request->headers_out.status)));
 }
 
 

@@ -108,7 +108,7 @@ struct idem_guard {
 	bool seeks_redirect; /* no record so far redirects to the target, so op.id may only be read */
 	uint8_t hops;
 	uint8_t hops_ahead; /* while the redirects after a replayed one are read */
-	bool leads_back;    /* the last of them that was read */
+	bool met_loop, has_arrived;
 	unsigned blocking_redirect;
 
 	enum idem_guard_phase phase;

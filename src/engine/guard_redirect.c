@@ -96,7 +96,7 @@ idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes location)
 }
 
 void
-idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location)
+idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location, bool is_permanent)
 {
 	struct idem_bytes host = idem_target_find_host(location), rest = location;
 	uint64_t own = hash_own(guard);
@@ -104,7 +104,7 @@ idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location)
 
 	if (idem_guard_note_redirect(guard, location) || hash_both(guard->target, location) != own) {
 		guard->redirects = true;
-	} else if (host.len > 0) {
+	} else if (is_permanent && host.len > 0) {
 		guard->location = hash_site(own, is_https, host);
 		guard->redirects = guard->location != hash_site(own, guard->is_https, guard->site_host);
 	}
@@ -251,23 +251,53 @@ idem_guard_begin_loop_check(struct idem_guard *guard)
 	       has_found_redirect(guard) && read_next(guard, *idem_guard_found_id(guard));
 }
 
+/* The tag ignores the host, but a payment's provider can have a page with the request's own path. */
+static bool
+stays_on_site(const struct idem_guard *guard)
+{
+	struct idem_response record;
+	struct idem_field field;
+
+	if (idem_response_decode(guard->io.seen.payload, &record) != IDEM_OK)
+		return false;
+	while (idem_response_next(&record.field_run, &field)) {
+		struct idem_bytes host = idem_target_find_host(field.value);
+
+		if (idem_ascii_is(field.name, "location"))
+			return host.len == 0 ||
+			       hash_site(0, false, host) == hash_site(0, false, guard->site_host);
+	}
+	return false;
+}
+
 bool
 idem_guard_step_loop_check(struct idem_guard *guard)
 {
-	if (guard->io.status != IDEM_OK)
-		return end_loop_check(guard, guard->io.status, IDEM_UNDECIDED);
-	if (has_found_redirect(guard) && guard->hops_ahead < HOPS_MAX) {
-		guard->leads_back =
-			has_mark(&guard->io.seen, redirect_mark) && idem_guard_is_redirected_here(guard);
-		return read_next(guard, guard->io.id);
+	struct idem_io *io = &guard->io;
+
+	if (io->status != IDEM_OK)
+		return end_loop_check(guard, io->status, IDEM_UNDECIDED);
+	if (guard->detached || !has_mark(&io->seen, redirect_mark) || guard->hops_ahead == HOPS_MAX) {
+		guard->has_arrived = io->seen.state != IDEM_ABSENT;
+		return end_loop_check(guard, IDEM_OK, IDEM_REPLAY);
 	}
-	/* If a request has followed the last redirect, that led to another target with the same end. */
-	guard->leads_back &= guard->io.seen.state == IDEM_ABSENT;
-	return end_loop_check(guard, IDEM_OK, guard->leads_back ? IDEM_MISMATCH : IDEM_REPLAY);
+	if (names_target(guard) && !io->want_payload) {
+		io->want_payload = true;
+		io->write.fingerprint = io->seen.fingerprint;
+		return true;
+	}
+	guard->met_loop = names_target(guard) && stays_on_site(guard);
+	return guard->met_loop ? end_loop_check(guard, IDEM_OK, IDEM_MISMATCH) : read_next(guard, io->id);
 }
 
 bool
 idem_guard_met_loop(const struct idem_guard *guard)
 {
-	return guard->verdict == IDEM_MISMATCH && guard->leads_back;
+	return guard->met_loop;
+}
+
+bool
+idem_guard_has_arrived(const struct idem_guard *guard)
+{
+	return guard->has_arrived;
 }

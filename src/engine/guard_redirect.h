@@ -31,15 +31,18 @@ bool idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes locati
 
 /*
  * Notes the Location of a redirect that is recorded even if it leads to the request's own resource.  A client
- * can then follow it if the final slash, the scheme or the host differs.
+ * can then follow it if the final slash differs, or for a permanent move the scheme or the host.
  */
-void idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location);
+void idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location, bool is_permanent);
 
 /* Notes the Location of a page that shows the result.  Only a request without a body can follow it. */
 void idem_guard_note_result_page(struct idem_guard *guard, struct idem_bytes location);
 
 /* Tells whether the verdict is IDEM_MISMATCH because recorded redirects lead back to the request's target. */
 bool idem_guard_met_loop(const struct idem_guard *guard);
+
+/* After IDEM_REPLAY, tells whether a request has followed that redirect to its end. */
+bool idem_guard_has_arrived(const struct idem_guard *guard);
 
 #define IDEM_ANY_REDIRECT 300
 

@@ -84,6 +84,19 @@ leads_to_result(const struct idem_http_redirect *redirect, unsigned status)
 	return status == 303 || (status == 302 && idem_bytes_is(redirect->method, "POST"));
 }
 
+/* As from /save to /save?ok=1.  The same handler would run again. */
+static bool
+changes_only_query(const struct idem_http_redirect *redirect)
+{
+	const struct idem_bytes itself = {0};
+	struct idem_bytes target = redirect->target, path = idem_bytes_split(&target, '?');
+	struct idem_bytes location = redirect->location, place = idem_bytes_split(&location, '?');
+
+	return idem_target_hash(path, place) == idem_target_hash(path, itself) &&
+	       idem_target_hash(redirect->target, redirect->location) !=
+	               idem_target_hash(redirect->target, itself);
+}
+
 /* A 307 or 308 to another resource may have followed the work. */
 static void
 keep_redirect(const struct idem_http_rules *rules, struct idem_evidence *evidence)
@@ -99,12 +112,15 @@ idem_http_take_redirect(const struct idem_http_rules *rules, const struct idem_h
 {
 	if (evidence->configured == IDEM_JUDGED_NONE && leads_to_login(rules, redirect))
 		evidence->configured = IDEM_JUDGED_NOT_EXECUTED;
-	if (!rules->keeps_redirects)
+	if (idem_http_is_kept_redirect(rules, evidence)) {
+		if (idem_guard_note_redirect(guard, redirect->location))
+			keep_redirect(rules, evidence);
+		return;
+	}
+	if (!rules->keeps_redirects || (evidence->status != 301 && changes_only_query(redirect)))
 		return;
 	if (leads_to_result(redirect, evidence->status))
 		idem_guard_note_result_page(guard, redirect->location);
-	else if (!idem_http_is_kept_redirect(rules, evidence))
-		idem_guard_note_move(guard, redirect->location);
-	else if (idem_guard_note_redirect(guard, redirect->location))
-		keep_redirect(rules, evidence);
+	else
+		idem_guard_note_move(guard, redirect->location, evidence->status == 301);
 }

@@ -375,9 +375,10 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		.lead = "A client may be stuck: ",
 		.cause = "a request was answered with a {subject} redirect, which counts as executed, so its "
 		         "retry after a login or a correction does not run",
-		.gateway = "if no work precedes that redirect, name its target in \"idempotency_login_page\" "
-		           "(idem serve: --set login_page=/login), or if it only adds a slash or moves a "
-		           "path, set \"idempotency_outcome not-executed status=301\" with its status "
+		.gateway = "if it leads to a login, and no work ever precedes it, name that page in "
+		           "\"idempotency_login_page\" (idem serve: --set 'login_page=/login?next='); if "
+		           "your 301 only ever adds a slash, set \"idempotency_outcome not-executed "
+		           "status=301\"; if a path has moved, let clients use the new one "
 		           "(docs/outcomes.md)",
 		.node = "If no work precedes that redirect, name its target in the option loginPage, or send "
 		        "\"Idempotency-Outcome: not-executed\" with it.",
@@ -398,8 +399,8 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 	[IDEM_WARN_KEY_SHARED] = {
 		.code = "key-shared",
 		.lead = "Good requests may be refused: ",
-		.cause = "several callers sent one key that counts as random but may be derived, such as "
-		         "\"join-\" and an event's UUID, so only the first of them was executed",
+		.cause = "a key that counts as random came with several credentials, and ran only for the "
+		         "first, but users may derive it from one id, as in \"join-\" and an event's UUID",
 		.gateway = "name callers with \"idempotency_token\" or \"idempotency_whoami\", or if their "
 		           "credentials never change, set \"idempotency_new_credential execute\" for that "
 		           "route (idem serve: --set 'PATH new_credential=execute'; docs/levels.md)",

@@ -48,14 +48,17 @@ static bool
 looks_random(struct idem_bytes key)
 {
 	const char *text = key.data;
-	size_t changes = 0;
+	size_t changes = 0, digits_and_capitals = 0;
 
 	for (size_t i = 1; i < key.len; i++) {
 		char before = classify(text[i - 1]), now = classify(text[i]);
 
 		changes += before != now && before != '-' && now != '-';
+		digits_and_capitals += now == '0' || now == 'A';
 	}
-	return key.len >= RANDOM_LEN_MIN && changes >= RANDOM_CHANGES_MIN;
+	/* Words in camel case have few capitals. */
+	return 4 * digits_and_capitals >= key.len && key.len >= RANDOM_LEN_MIN &&
+	       changes >= RANDOM_CHANGES_MIN;
 }
 
 void
@@ -111,7 +114,8 @@ examine_redirect(const struct idem_facts *facts, const struct idem_response *rec
 
 	if (suggests_login(find_recorded_field(record->field_run, "Location")))
 		warn_of_status(facts, IDEM_WARN_REDIRECT_RECORDED, record->status);
-	if (record->status != 303 && idem_guard_waited_ms(facts->guard) == 0 &&
+	if (record->status != 303 && !idem_guard_has_arrived(facts->guard) &&
+	    idem_guard_waited_ms(facts->guard) == 0 &&
 	    idem_recent_count(facts->detector->recent, key) == LOOP_REPLAYS)
 		warn(facts, IDEM_WARN_REDIRECT_LOOP);
 }

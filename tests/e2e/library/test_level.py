@@ -23,7 +23,7 @@ from harness.wait import wait_until
 LEVEL = "idempotency_defaults 0.5;"
 NODE = pytest.param("node", marks=pytest.mark.extra)
 CHANGED, REPLAYED, REUSED = "409 caller-changed", "201 replayed", "422 key-reused"
-DONE = "/a?status=201"
+DONE, MOVED = "/a?status=201", "/b?status=201"
 
 
 def step(token="one", key="UUID", target=DONE, host="a.example", **more):
@@ -60,9 +60,9 @@ ROWS = [
     ("a redirect that is followed", [step(target=redirect(DONE)), step()] * 2, ["307", "201", REUSED, REPLAYED], ["307", "201", "307 replayed", REPLAYED]),
     ("another request after a redirect", [step(target=redirect("/b")), step(target=redirect("/b"), body=b"[]"), step()], ["307", "307", "201"], ["307", REUSED, REUSED]),
     ("a redirect behind a proxy that strips a prefix", [step(target=redirect("/api/v1" + DONE)), step()], ["307", "201"], None),
-    *((f"a PATCH that follows a {code}", [step(target=target, method="PATCH") for target in (redirect(DONE, code), DONE) * 2],
+    *((f"a PATCH that follows a {code}", [step(target=target, method="PATCH") for target in (redirect(MOVED, code), MOVED) * 2],
        [code, REUSED, f"{code} replayed", REUSED], [code, "201", f"{code} replayed", REPLAYED]) for code in ("301", "302")),
-    *((f"a form and curl -X after a {code}", [step(target=redirect(DONE, code)), step(), step(body=b""), step(body=b"")],
+    *((f"a form and curl -X after a {code}", [step(target=redirect(MOVED, code)), *(step(target=MOVED, body=body) for body in (b"a=1", b"", b""))],
        [code, *[REUSED] * 3], [code, REUSED, "201", REPLAYED]) for code in ("302", "303")),
     ("a redirect to the same resource", [step(target=redirect("#top"))] * 2, ["307"] * 2, None),
 ]
@@ -199,7 +199,7 @@ def test_settings_decide_what_a_new_credential_means(guarded, directives, key, s
 @pytest.mark.parametrize("kind", ["module", "adapter", NODE])
 def test_keys_that_are_mistaken_for_the_other_kind_are_warned_of(start, kind):
     host = start(kind, "0.5")
-    for key, second in ("order-2026-12-000123456", "201"), (f"stripe-node-retry-{uuid.uuid4()}", CHANGED), (str(uuid.uuid4()), CHANGED):
+    for key, second in ("order-2026-12-000123456", "201"), ("dailyBonusClaimForToday", "201"), (f"stripe-node-retry-{uuid.uuid4()}", CHANGED), (str(uuid.uuid4()), CHANGED):
         assert [describe(send(host, key, token=token)) for token in "ab"] == ["201", second]
     assert [describe(send(host, "V1StGXR8_Z5jdHi6B", token=token, body=token.encode())) for token in "ab"] == ["201"] * 2
     assert "[key-" not in host.said()

@@ -1,12 +1,15 @@
 """At level 0.5, a client follows a redirect with its key, and no retry repeats the work before it."""
 import functools
 import re
+import select
 import urllib.parse
 
 import pytest
 
-from harness.client import request
+from harness.client import Http1, request
+from harness.gateway import settle
 from harness.outcomes import describe
+from harness.wait import wait_until
 
 LEVEL = "idempotency_defaults 0.5;"
 CHANGED, REPLAYED, UNKNOWN = "409 caller-changed", "201 replayed", "409 outcome-unknown"
@@ -29,19 +32,30 @@ def send(guarded, tally, key):
 
 
 @pytest.mark.parametrize("directives", ["", "idempotency_fingerprint same;"])
-@pytest.mark.parametrize("status", [301, 302])
-@pytest.mark.parametrize("location, follower", [
-    ("/shop/a/", {"path": "a/"}),
-    ("b", {"path": "b"}),
-    ("http://WWW.a.example:81/shop/a", {"path": "a", "host": "www.a.example"}),
-    ("https://a.example/shop/a", {"path": "a", "scheme": "https"}),
+@pytest.mark.parametrize("status, location, follower", [
+    *((status, "/shop/a/", {"path": "a/"}) for status in (301, 302)),
+    *((status, "b", {"path": "b"}) for status in (301, 302)),
+    (301, "http://WWW.a.example:81/shop/a", {"path": "a", "host": "www.a.example"}),
+    (301, "?v=2", {"path": "a?v=2"}),
+    (301, "https://a.example/shop/a", {"path": "a", "scheme": "https"}),
 ])
 def test_a_put_arrives_and_each_link_runs_once(send, tally, directives, status, location, follower):
     put = send(directives)
     assert [put("a", status, location), put("a"), put(**follower), put("a"), put(**follower)] == [
         str(status), f"{status} replayed", "201", f"{status} replayed", REPLAYED]
     assert put("a", host="alias.example") == f"{status} replayed" and put(**follower, token="two") == CHANGED
+    assert {put("a") for _ in range(8)} == {f"{status} replayed"} and "[redirect-loop]" not in put.log()
     assert tally.count() == 2
+
+
+@pytest.mark.parametrize("status, location, follower", [
+    *((status, location, {"path": "a?ok=1"}) for status in (302, 303) for location in ("/shop/a?ok=1", "?ok=1")),
+    (303, "a/", {"path": "a/"}),
+    (302, "http://www.a.example/shop/a", {"path": "a", "host": "www.a.example"}),
+])
+def test_a_handler_that_redirects_to_its_own_path_runs_once(send, tally, status, location, follower):
+    put = send()
+    assert put("a", status, location, body=b"") == str(status) and put(**follower, body=b"") != "201" and tally.count() == 1
 
 
 @pytest.mark.parametrize("location", ["/shop/a", "http://a.example/shop/a", "#top", "./a", "%61"])
@@ -69,9 +83,10 @@ def test_a_redirect_that_asking_has_found_can_be_followed(send):
     assert [put("a", 504), put("a"), put("b"), put("b")] == ["504", "302 replayed", "201", REPLAYED]
 
 
-def test_a_chain_that_ends_like_its_start_is_no_circle(send):
+@pytest.mark.parametrize("last", ["v2/pay", "https://bank.example/shop/pay"])
+def test_a_chain_that_ends_like_its_start_is_no_circle(send, last):
     put = send()
-    assert [put("v1/pay", 308, "../x"), put("x", 308, "v2/pay"), put("v2/pay"), put("v1/pay")] == ["308", "308", "201", "308 replayed"]
+    assert [put("pay", 308, "x"), put("x", 307, last), put("pay")] == ["308", "307", "308 replayed"]
 
 
 @pytest.mark.parametrize("status", [302, 303, 307])
@@ -113,3 +128,14 @@ def test_a_correction_after_a_slash_is_explained_and_cured(send):
                                        "outcome not-executed status=3xx", "outcome not-executed status=504", "outcome refused status=200"])
 def test_a_cure_that_cannot_work_or_is_too_wide_is_refused(guarded, directive):
     assert "invalid value" in guarded(f"idempotency_{directive};", run=False).test()[1]
+
+
+def test_an_observer_records_a_redirect_before_its_client_can_follow(nginx, tally, key):
+    gateway = nginx(f"{LEVEL} location / {{ idempotency keys observe; proxy_buffering off; proxy_pass http://127.0.0.1:{tally.port}; }}")
+    with Http1(gateway.port) as client:
+        client.send("/a?status=301&h=Location:/b&sse=1&h=Content-Type:text/html", key, headers=[("Authorization", "one")])
+        wait_until(tally.count)
+        settle(0.3)
+        assert select.select([client.socket], [], [], 0)[0] == []
+        tally.open("sse")
+        assert client.read().status == 301
