@@ -5,7 +5,6 @@ import errno
 import os
 import shutil
 import signal
-import subprocess
 import tempfile
 import time
 
@@ -94,7 +93,7 @@ class Sentinels(Watched):
         return [server for server in self.servers if server is not self.primary]
 
     def cut_gateways(self):
-        with contextlib.suppress(subprocess.TimeoutExpired):  # the other fault has frozen it
+        with contextlib.suppress(TimeoutError):  # the other fault has frozen it
             answers = [self.primary.cli("CLIENT", "KILL", "USER", user, check=False) for user in USERS]
             return sum(int(answer) for answer in answers if answer.isdigit())
         return 0

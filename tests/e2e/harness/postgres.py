@@ -12,6 +12,9 @@ import signal
 import subprocess
 import tempfile
 
+import psycopg2
+from psycopg2 import extensions
+
 from .ports import free_port
 from .wait import wait_until
 
@@ -20,6 +23,8 @@ SCHEMA = os.path.join(os.path.dirname(__file__), "..", "..", "..", "src", "store
 # Debian has a directory for each version, and none of them in PATH. What is there of psql begins with a search for the
 # right one, which takes longer than a statement. IDEM_POSTGRES names another directory.
 PROGRAMS = os.path.join(os.environ.get("IDEM_POSTGRES") or max(glob.glob("/usr/lib/postgresql/*/bin"), default=""), "")
+
+AS_TEXT = extensions.new_type(tuple(extensions.string_types), "AS_TEXT", lambda text, _: text)
 
 # Refuses new rows as a full disk does, when those that are there have so many bytes.
 FULL = """
@@ -110,7 +115,7 @@ class Postgres:
         self.process = subprocess.Popen(
             [*self.run, *become_user(), "setpriv", "--pdeathsig", "INT", "env", *self.environment,
              PROGRAMS + "postgres", "-D", self.dir + "/data", "-p", str(self.port), "-c", "listen_addresses=" + self.host, "-c", "unix_socket_directories=" + self.dir,
-             "-c", "max_connections=200", *self.settings],
+             "-c", "max_connections=200", "-c", "shared_buffers=16MB", *self.settings],
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd="/")
         wait_until(lambda: self.sql("SELECT 1", check=False) == "1", what="PostgreSQL to answer")
         return self
@@ -122,7 +127,17 @@ class Postgres:
 
     def sql(self, statement, check=True):
         """Statements; what they answer as text."""
-        return self.psql("-f", "-", check=check, input=statement)
+        if not statement.startswith("SELECT ") or re.search(r"[;\\]", statement):
+            return self.psql("-f", "-", check=check, input=statement)
+        # Tests poll with single queries, which cost much less than the start of psql.
+        with (contextlib.suppress(*([] if check else [psycopg2.Error])),
+              contextlib.closing(psycopg2.connect(host=self.dir, port=self.port, user="owner", dbname="postgres", connect_timeout=200)) as connection):
+            connection.autocommit = True
+            cursor = connection.cursor()
+            extensions.register_type(AS_TEXT, cursor)
+            cursor.execute(statement)
+            return "\n".join("|".join(value or "" for value in row) for row in cursor).rstrip("\n")
+        return ""
 
     def need(self, schema, size=None, forgets=False, version=3):
         """Makes a schema if it is not there; size: it is full with so many bytes; forgets: what is in it ends with the
@@ -325,4 +340,4 @@ class Pooler:
 @functools.cache
 def postgres():
     """The one that all stories share."""
-    return Postgres()
+    return Postgres("shared_buffers=128MB")

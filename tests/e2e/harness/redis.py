@@ -1,11 +1,13 @@
 """A real Redis server in a directory of its own, which ends with the tests."""
 import atexit
+import contextlib
 import functools
 import os
 import re
 import resource
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 
@@ -14,6 +16,18 @@ import redis as client
 from .ports import free_port
 from .postgres import place
 from .wait import wait_until
+
+
+def read_reply(stream):
+    line = stream.readline()
+    if not line:
+        raise ConnectionError("Redis has closed the connection")
+    kind, value = line[:1], line[1:-2]
+    if kind == b"*":
+        return b"\n".join(read_reply(stream) for _ in range(int(value)))
+    if kind == b"$":
+        return stream.read(int(value) + 2)[:-2] if int(value) >= 0 else b""
+    return value
 
 
 class Redis:
@@ -46,9 +60,17 @@ class Redis:
                 "--save", "", *self.options]
 
     def cli(self, *words, check=True):
-        """One command of redis-cli; its answer as text."""
-        return subprocess.run(["redis-cli", "-s", self.socket, *words], capture_output=True, text=True,
-                              check=check, timeout=30).stdout.rstrip("\n")
+        """Runs one command, and returns its answer or its error as redis-cli prints them. check: the server must answer."""
+        if words[0].startswith("-"):  # only options are worth the start of that program
+            return subprocess.run(["redis-cli", "-s", self.socket, *words], capture_output=True, text=True,
+                                  check=check, timeout=30).stdout.rstrip("\n")
+        with (contextlib.suppress(*([] if check else [ConnectionError, FileNotFoundError])),
+              socket.socket(socket.AF_UNIX) as connection, connection.makefile("rb") as stream):
+            connection.settimeout(30)
+            connection.connect(self.socket)
+            connection.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in map(os.fsencode, words)))
+            return read_reply(stream).decode().replace("\r\n", "\n").rstrip("\n")
+        return ""
 
     def info(self, name):
         """One line of INFO."""
@@ -122,6 +144,10 @@ class Redis:
         cells = zip((name.decode() for name in names), answers[::2], answers[1::2])
         # what has ended since it was listed is none
         return [cell for cell in cells if cell[1] is not None]
+
+    def records(self, prefix):
+        """The cells that are no pins."""
+        return [cell for cell in self.cells(prefix) if b"idem pin, no key".hex() not in cell[0]]
 
 
 class Sentinel(Redis):

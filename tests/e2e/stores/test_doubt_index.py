@@ -60,7 +60,7 @@ class Site:
         return f"redis://{'gateway:secret@' * (setup == 'released')}127.0.0.1:{self.server.port}"
 
     def start_postgres(self, setup):
-        self.server = self.own(Postgres())
+        self.server = self.own(Postgres("shared_buffers=128MB"))
         self.server.need("idem", version=2 if setup in ("schema-2", "released") else 3)
         if setup == "schema-2":
             idem("init", "--doubt-index", self.server.uri("idem", "owner"))
