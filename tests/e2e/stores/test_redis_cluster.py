@@ -1,8 +1,10 @@
 """A Redis cluster: each key is where its slot is, also while slots move and masters change."""
+import contextlib
 import re
 import time
 
 import pytest
+import redis
 
 from harness.client import Http1, request
 from harness.counts import counts
@@ -45,7 +47,7 @@ def test_keys_are_on_all_masters_and_are_found_from_any_of_them(guarded, tally, 
         assert first.status == 200 and request(other, f"/a?len={n}", f"{key}-{n}").same_as(first)
     assert tally.count("/a") == 60
     assert [times(server, "publish") for server in cluster.servers] == published, "nobody waited"
-    assert all(master.cells("idem:") for master in cluster.masters())
+    assert all(master.records("idem:") for master in cluster.masters())
 
 
 def test_the_page_shows_the_server_that_will_be_full_first(guarded, cluster):
@@ -60,37 +62,45 @@ def test_the_page_shows_the_server_that_will_be_full_first(guarded, cluster):
             master.cli("CONFIG", "SET", "maxmemory", "0")
 
 
-def asked_of(masters):
-    return sum(times(master, "evalsha") for master in masters)
+@contextlib.contextmanager
+def noting_scripts(masters, scripts):
+    """Adds the scripts that are run for the one locked key. Periodic ones, whose number depends on time, do not name it."""
+    (master, name), = [(master, name) for master in masters for name, cell, _ in master.records("idem:") if b" locked " in cell]
+    with redis.Redis(unix_socket_path=master.socket) as client:
+        client.config_set("slowlog-log-slower-than", 0, "slowlog-max-len", 10000)
+        client.slowlog_reset()
+        yield
+        client.config_set("slowlog-log-slower-than", -1)
+        commands = [entry["command"].split() for entry in client.slowlog_get(-1)]
+    scripts += [words for words in commands if words[0] == b"EVALSHA" and name.encode() in words]
 
 
 def test_a_duplicate_that_waits_is_woken_wherever_the_key_is(guarded, tally, key, cluster):
     """One after the other, so that each has just begun to wait: it would ask by itself only after a second."""
     one, other = (guarded("idempotency_wait 30s;", LOCATION, http=cluster.line(), workers=1) for _ in range(2))
-    masters, asked, late = cluster.masters(), 0, []
+    masters, scripts, late = cluster.masters(), [], []
     for n in range(20):
         with Http1(one.port) as first, Http1(other.port) as duplicate:
             first.send(f"/a?gate={n}", f"{key}-{n}")
             wait_until(lambda: tally.count("/a") == n + 1)
             duplicate.send(f"/a?gate={n}", f"{key}-{n}")
             wait_for_waiters(other, 1)
-            before = asked_of(masters)
-            tally.open(str(n))
-            answer, answered = first.read(), time.monotonic()
-            assert duplicate.read().same_as(answer)
-            late.append(time.monotonic() - answered)
-            asked += asked_of(masters) - before
+            with noting_scripts(masters, scripts):
+                tally.open(str(n))
+                answer, answered = first.read(), time.monotonic()
+                assert duplicate.read().same_as(answer)
+                late.append(time.monotonic() - answered)
     # each master has a third of the keys
     assert tally.count("/a") == 20 and sorted(late)[-3] < 0.4, late
     # a completion and an answer for each: nobody had to ask in vain
-    assert asked <= 2 * 20 + 5
+    assert 2 * 20 <= len(scripts) <= 2 * 20 + 5
 
 
 def test_a_slot_that_is_on_its_way_is_found_at_both_ends(guarded, tally, key, cluster):
     """ASK: what is not at the old place any more, or not yet, is at the new one."""
     gateway = guarded("idempotency_wait 0;", http=cluster.line(), workers=1)
     first = request(gateway, "/a", key)
-    ((name, _, _),) = [cell for master in cluster.masters() for cell in master.cells("idem:")]
+    ((name, _, _),) = [cell for master in cluster.masters() for cell in master.records("idem:")]
     slot = cluster.servers[0].cli("CLUSTER", "KEYSLOT", name)
     source = cluster.holder(name)
     target = next(master for master in cluster.masters() if master is not source)
