@@ -160,6 +160,9 @@ def extra(build: str) -> Iterator[Part]:
 def sweep(build: str) -> Iterator[Part]:
     for store in ("postgres", "redis", "lmdb", "memory"):
         yield Part(f"more-{store}", "pytest", ["tests/e2e", *THE_REST, "-k", f"not {MILLION}"], store=store)
+    for store in ("postgres", "redis", "lmdb", "memory"):
+        yield Part(f"no-level-{store}", "pytest", ["tests/e2e", *ONCE_AND_EXTRA], Setting({"IDEM_LEVEL": "off"}), store)
+    yield Part("no-level-routes", "pytest", [*files("generated_routes"), *THE_REST], Setting({"IDEM_LEVEL": "off"}))
     yield Part("packages", "pytest", ["tests/installed", "-k", "test_debian_ and not (test_debian_source or test_debian_readme)"])
     yield Part("source", "pytest", ["tests/installed/test_debian_source.py"])
     for suite in ("bookworm", "trixie"):

@@ -1,5 +1,6 @@
 """The fixtures of a story."""
 import contextlib
+import gc
 import itertools
 import os
 import re
@@ -14,7 +15,7 @@ import pytest
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 pytest.register_assert_rewrite("harness.on_server")
 
-from harness import apps  # noqa: E402
+from harness import apps, level  # noqa: E402
 from harness.browser import Browser  # noqa: E402
 from harness.clock import Clock  # noqa: E402
 from harness.gateway import Gateway, version  # noqa: E402
@@ -60,7 +61,17 @@ def pytest_collection_modifyitems(config, items):
     config.hook.pytest_deselected(items=away)
 
 
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection():
+    """The collected tests live until the end, so Python need not search them for garbage."""
+    gc.disable()
+    yield
+    gc.freeze()
+    gc.enable()
+
+
 def pytest_runtest_setup(item):
+    level.select(item)
     if item.get_closest_marker("root") and os.geteuid() != 0:
         pytest.fail('this test needs root: run "sudo make test-extra"', pytrace=False)
 
@@ -100,6 +111,12 @@ def clock():
 @pytest.fixture
 def key():
     return str(uuid.uuid4())
+
+
+@pytest.fixture
+def plain_key(key):
+    """A key that does not count as random, so that level 0.5 lets several callers use it."""
+    return f"{key}-1"
 
 
 @pytest.fixture

@@ -15,12 +15,12 @@ def auth(token):
 
 
 @BOTH
-def test_two_callers_with_one_key_have_two_records(guarded, tally, key, version):
+def test_two_callers_with_one_key_have_two_records(guarded, tally, plain_key, version):
     gateway = guarded()
-    a = request(gateway, "/pay", key, version, headers=auth("A"))
-    b = request(gateway, "/pay", key, version, headers=auth("B"))
+    a = request(gateway, "/pay", plain_key, version, headers=auth("A"))
+    b = request(gateway, "/pay", plain_key, version, headers=auth("B"))
     assert a.status == b.status == 200 and a.body != b.body and not b.replayed
-    assert request(gateway, "/pay", key, version, headers=auth("A")).body == a.body
+    assert request(gateway, "/pay", plain_key, version, headers=auth("A")).body == a.body
     assert tally.count("/pay") == 2
 
 
@@ -40,14 +40,14 @@ def test_a_stable_principal_survives_the_rotation_of_its_token(guarded, tally, k
     assert tally.count("/a") == 1
 
 
-def test_a_variable_with_the_name_of_a_header_is_not_the_clients_to_set(guarded, key):
+def test_a_variable_with_the_name_of_a_header_is_not_the_clients_to_set(guarded, plain_key):
     gateway = guarded("idempotency_scope $http_x_account required;", http=store_line() + """
         map $http_authorization $http_x_account { "Bearer A" alice; "Bearer B" bob; }""")
     same = [("X-Account", "same")]
-    a = request(gateway, "/a", key, headers=auth("A") + same)
-    b = request(gateway, "/a", key, headers=auth("B") + same)
+    a = request(gateway, "/a", plain_key, headers=auth("A") + same)
+    b = request(gateway, "/a", plain_key, headers=auth("B") + same)
     assert a.status == b.status == 200 and not b.replayed and a.body != b.body
-    assert request(gateway, "/a", key, headers=auth("A")).replayed
+    assert request(gateway, "/a", plain_key, headers=auth("A")).replayed
 
 
 @BOTH

@@ -103,13 +103,13 @@ def test_the_same_holds_for_the_scope_of_a_later_location(start, tally, key):
     ("set $log $account;", "TOKEN; idempotency_scope '$http_x_tenant $blank $mapped';"),
     (f"location /a {{ TOKEN; {SET} try_files /missing /b; }}", "idempotency_scope $caller verified;"),
 ], ids=["token in server", "equal values", "set again", "caller in scope", "default", "map", "verified earlier"])
-def test_an_early_read_that_does_no_harm_is_allowed(start, key, server, location):
-    assert_kept_apart(start(server, location), key)
+def test_an_early_read_that_does_no_harm_is_allowed(start, plain_key, server, location):
+    assert_kept_apart(start(server, location), plain_key)
 
 
-def test_a_map_can_fall_back_on_an_api_key_where_no_token_is_verified(start, key):
+def test_a_map_can_fall_back_on_an_api_key_where_no_token_is_verified(start, plain_key):
     gateway = start("", "idempotency_scope $either;")
-    assert [request(gateway, "/a", key, headers=[("X-Api-Key", name)]).replayed for name in "aba"] == [False, False, True]
+    assert [request(gateway, "/a", plain_key, headers=[("X-Api-Key", name)]).replayed for name in "aba"] == [False, False, True]
 
 
 def test_no_error_page_leads_the_refused_request_to_a_backend(start, tally, key):
@@ -128,9 +128,9 @@ def test_a_token_in_another_header_counts_where_none_is_verified(start, tally, k
     assert request(gateway, "/a", key, headers=[("X-Token", SIGNER.token())]).status == 500 and tally.count() == 0
 
 
-def test_a_location_without_tokens_may_inherit_a_limit_on_them(start, key):
+def test_a_location_without_tokens_may_inherit_a_limit_on_them(start, plain_key):
     gateway = start("TOKEN; limit_req zone=callers burst=99 nodelay;", "idempotency_token off; set $name $http_x_api_key; idempotency_scope $name;")
-    assert [request(gateway, "/a", key, headers=[("X-Api-Key", name), *bearer(SIGNER.token())]).replayed for name in "aba"] == [False, False, True]
+    assert [request(gateway, "/a", plain_key, headers=[("X-Api-Key", name), *bearer(SIGNER.token())]).replayed for name in "aba"] == [False, False, True]
 
 
 def test_the_check_leaves_the_captures_of_the_location(start, tally, key):
@@ -145,9 +145,9 @@ def test_a_location_that_observes_only_warns(nginx, tally, tmp_path, key):
     assert [each.status for each in pay(gateway, key)] == [200] * 3 and REFUSED in gateway.log()
 
 
-def test_the_advice_cures_it(start, tally, key):
+def test_the_advice_cures_it(start, tally, plain_key):
     gateway = start(SET, "TOKEN; idempotency_scope $caller;")
-    assert_refused(gateway, tally, key)
+    assert_refused(gateway, tally, plain_key)
     (warning,) = status(gateway)["scope_warnings"]
     assert 'read $idempotency_caller only in a location that has "idempotency_token": move each "set"' in warning["cure"]
-    assert_kept_apart(start("", SET + "TOKEN; idempotency_scope $caller;"), key)
+    assert_kept_apart(start("", SET + "TOKEN; idempotency_scope $caller;"), plain_key)

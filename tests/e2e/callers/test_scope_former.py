@@ -49,26 +49,26 @@ def running(gateway, tally, target, key):
 
 
 @pytest.mark.each_store
-def test_a_retry_across_a_reload_is_replayed_and_new_keys_are_in_the_new_scope(guarded, tally, key):
+def test_a_retry_across_a_reload_is_replayed_and_new_keys_are_in_the_new_scope(guarded, tally, plain_key):
     gateway = guarded()
-    first = send(gateway, "/a", key)
+    first = send(gateway, "/a", plain_key)
     gateway.parts["server"] += CHANGED
     assert gateway.reload() == "reloaded"
-    again = send(gateway, "/a", key)
+    again = send(gateway, "/a", plain_key)
     assert again.replayed and again.same_as(first)
-    assert code(send(gateway, "/a", key, body=b"other")) == "key-reused"
-    assert not send(gateway, "/a", key, BOB).replayed
-    assert send(gateway, "/a", key, [("Authorization", "renewed"), ("X-Account", "bob")]).replayed and tally.count() == 2
+    assert code(send(gateway, "/a", plain_key, body=b"other")) == "key-reused"
+    assert not send(gateway, "/a", plain_key, BOB).replayed
+    assert send(gateway, "/a", plain_key, [("Authorization", "renewed"), ("X-Account", "bob")]).replayed and tally.count() == 2
 
 
-def test_nothing_is_claimed_in_the_former_scope_and_nothing_is_copied(change, tally, key):
+def test_nothing_is_claimed_in_the_former_scope_and_nothing_is_copied(change, tally, plain_key):
     gateway = change()
-    with running(gateway, tally, "/new?gate=g", key) as client:
-        old = send(gateway, "/old", key)  # what a rolling change in one step cannot prevent
+    with running(gateway, tally, "/new?gate=g", plain_key) as client:
+        old = send(gateway, "/old", plain_key)  # what a rolling change in one step cannot prevent
         tally.open("g")
         new = client.read()
     assert old.status == 200 and not old.replayed
-    assert send(gateway, "/new", key).same_as(new) and send(gateway, "/old", key).same_as(old)
+    assert send(gateway, "/new", plain_key).same_as(new) and send(gateway, "/old", plain_key).same_as(old)
     send(gateway, "/old", "second")
     assert send(gateway, "/new", "second").replayed and not send(gateway, "/only-new", "second").replayed
 
@@ -104,18 +104,18 @@ def test_in_two_steps_the_attempts_of_both_gateways_are_counted_together(change,
 
 @pytest.mark.each_store
 @pytest.mark.parametrize("script,executions", [("", 1), ("&status=429", 2)], ids=["done", "released"])
-def test_duplicates_wait_for_an_execution_in_the_former_scope(change, tally, key, script, executions):
+def test_duplicates_wait_for_an_execution_in_the_former_scope(change, tally, plain_key, script, executions):
     gateway = change()
-    with running(gateway, tally, f"/old?gate=g{script}", key) as first, Http1(gateway.port) as a, Http1(gateway.port) as b:
+    with running(gateway, tally, f"/old?gate=g{script}", plain_key) as first, Http1(gateway.port) as a, Http1(gateway.port) as b:
         for client in (a, b):
-            client.send("/new", key, headers=ALICE)
+            client.send("/new", plain_key, headers=ALICE)
         wait_for_waiters(gateway, 2)
-        assert code(send(gateway, "/new", key, body=b"other")) == "key-reused"
+        assert code(send(gateway, "/new", plain_key, body=b"other")) == "key-reused"
         tally.open("g")
         first.read()
         one, two = a.read(), b.read()
     assert one.status == 200 and one.same_as(two) and tally.count() == executions
-    assert send(gateway, "/only-new", key).replayed == (executions == 2)
+    assert send(gateway, "/only-new", plain_key).replayed == (executions == 2)
 
 
 def test_a_duplicate_that_leaves_while_it_waits_changes_nothing(change, tally, key):
@@ -139,7 +139,7 @@ def test_a_former_doubt_is_refused_under_the_id_that_resolves_it(change, tally, 
 
 
 @pytest.mark.each_store
-@pytest.mark.parametrize("policy,attempts", [("retry", [["2"]]), ("ask=/asked?status=404", [["2"]]), ("ask=/asked", [])])
+@pytest.mark.parametrize("policy,attempts", [("retry", [["2"]]), ("ask=/asked?status=404&h=Idempotency-Outcome:not-executed", [["2"]]), ("ask=/asked", [])])
 def test_a_former_doubt_ends_in_the_new_scope(change, tally, key, policy, attempts):
     gateway = change(new=f"{CHANGED} idempotency_in_doubt {policy};",
                      server=f"location /asked {{ proxy_pass http://127.0.0.1:{tally.port}; }}")
@@ -152,7 +152,7 @@ def test_a_former_doubt_ends_in_the_new_scope(change, tally, key, policy, attemp
 
 
 def test_a_former_doubt_that_another_ends_during_the_question_is_not_executed(change, tally, key):
-    gateway = change(old="idempotency_in_doubt retry;", new=CHANGED + "idempotency_in_doubt ask=/asked?status=404&gate=g;",
+    gateway = change(old="idempotency_in_doubt retry;", new=CHANGED + "idempotency_in_doubt ask=/asked?status=404&h=Idempotency-Outcome:not-executed&gate=g;",
                      server=f"location /asked {{ proxy_pass http://127.0.0.1:{tally.port}; }}")
     send(gateway, "/old?rst=1", key)
     with running(gateway, tally, "/new", key) as asking:
@@ -213,10 +213,10 @@ def test_an_expired_former_record_is_no_record(change, tally, key):
 
 @pytest.mark.parametrize("former,found", [
     ("$http_authorization", True), ("''", True), ("$http_authorization required", False), ("off", False)])
-def test_an_empty_former_scope_counts_unless_it_was_required(change, key, former, found):
-    gateway = change(new=f"{NEW} idempotency_former_scope {former};")
-    send(gateway, "/old", key, [])
-    assert send(gateway, "/new", key, [("X-Account", "alice")]).replayed == found
+def test_an_empty_former_scope_counts_unless_it_was_required(change, plain_key, former, found):
+    gateway = change(old="idempotency_anonymous share;", new=f"{NEW} idempotency_former_scope {former};")
+    send(gateway, "/old", plain_key, [])
+    assert send(gateway, "/new", plain_key, [("X-Account", "alice")]).replayed == found
 
 
 def test_a_former_scope_that_equals_the_new_one_changes_nothing(change, tally, key):
@@ -225,12 +225,12 @@ def test_a_former_scope_that_equals_the_new_one_changes_nothing(change, tally, k
     assert send(gateway, "/new", key).same_as(send(gateway, "/new", key)) and tally.count() == 2
 
 
-def test_observe_tells_what_the_former_scope_would_have_replayed(change, tally, key):
+def test_observe_tells_what_the_former_scope_would_have_replayed(change, tally, plain_key):
     gateway = change(server=f"location /watch {{ idempotency keys observe; {CHANGED} proxy_pass http://127.0.0.1:{tally.port}; }}")
-    send(gateway, "/old", key)
-    assert not send(gateway, "/watch", key).replayed
+    send(gateway, "/old", plain_key)
+    assert not send(gateway, "/watch", plain_key).replayed
     assert any("/watch 200 replayed" in line for line in gateway.results(2))
-    assert not send(gateway, "/only-new", key).replayed
+    assert not send(gateway, "/only-new", plain_key).replayed
 
 
 def test_an_encrypted_former_record_is_replayed(change, key, tmp_path):
@@ -278,15 +278,15 @@ def test_an_inner_guard_does_not_wait_for_an_outer_one_in_the_former_scope(nginx
     assert first.status == 200 and send(gateway, "/a", key).same_as(first) and tally.count() == 1
 
 
-def test_the_cures_of_the_warnings_lose_no_retry(guarded, tally, key, tmp_path):
+def test_the_cures_of_the_warnings_lose_no_retry(guarded, tally, plain_key, tmp_path):
     gateway = guarded("", LOCATION)
     token = bearer(SIGNER.token(org_id="a"))
-    send(gateway, "/a", key, token)
+    send(gateway, "/a", plain_key, token)
     assert "idempotency_former_scope" in status(gateway)["scope_warnings"][0]["cure"]
     base = gateway.parts["server"] + f"idempotency_token {publish(tmp_path / 'jwks.json', SIGNER.jwk)};"
     gateway.parts["server"] = base + "idempotency_former_scope $http_authorization;"
     assert gateway.reload() == "reloaded"
-    assert send(gateway, "/a", key, token).replayed and not send(gateway, "/a", "second", token).replayed
+    assert send(gateway, "/a", plain_key, token).replayed and not send(gateway, "/a", "second", token).replayed
     gateway.parts["server"] = base + """idempotency_token_claim $org /org_id; idempotency_scope "$org $idempotency_caller";
                                         idempotency_former_scope $idempotency_caller;"""
     assert gateway.reload() == "reloaded"

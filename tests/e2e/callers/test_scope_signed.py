@@ -128,11 +128,11 @@ SIGNERS = pytest.mark.parametrize("send", [
 
 
 @SIGNERS
-def test_a_signature_as_the_scope_is_warned_of(nginx, shop, key, send):
+def test_a_signature_as_the_scope_is_warned_of(nginx, shop, plain_key, send):
     gateway = nginx(f"""location / {{ idempotency keys; proxy_set_header Host $http_host;
                         proxy_pass http://127.0.0.1:{shop.port}; }}""" + LOCATION)
-    assert send(gateway, key, "alice", "wrong", "amount=5") == "401" and status(gateway)["scope_warnings"] == []
-    assert [send(gateway, key, "alice", SECRETS["alice"], "amount=5") for _ in range(2)] == ["201 1", "201 2"]
+    assert send(gateway, plain_key, "alice", "wrong", "amount=5") == "401" and status(gateway)["scope_warnings"] == []
+    assert [send(gateway, plain_key, "alice", SECRETS["alice"], "amount=5") for _ in range(2)] == ["201 1", "201 2"]
     assert [warning["code"] for warning in status(gateway)["scope_warnings"]] == ["request-signed"]
 
 

@@ -15,13 +15,13 @@ MAPS = """map $caller $mapped { default "$host $caller"; }
 
 
 @pytest.fixture
-def pay(nginx, tally, key):
+def pay(nginx, tally, plain_key):
     """Returns what Alice, Bob and Alice get, and the gateway's warnings."""
     def start(server, guard="idempotency keys;"):
         for word, text in {**WORDS, "PASS": f"proxy_pass http://127.0.0.1:{tally.port};"}.items():
             server = server.replace(word, text)
         start.gateway = nginx(f"{guard} {server} {LOCATION} {OTHERS}", http=store_line() + MAPS)
-        answers = [request(start.gateway, "/a?v=1", key, headers=[("Authorization", name)]) for name in ("alice", "bob", "alice")]
+        answers = [request(start.gateway, "/a?v=1", plain_key, headers=[("Authorization", name)]) for name in ("alice", "bob", "alice")]
         return [(each.status, each.replayed) for each in answers], [each["code"] for each in status(start.gateway)["scope_warnings"]]
 
     return start

@@ -1,8 +1,8 @@
 """Idem notices a scope that will not hold, and says so in the log, on the status page and by idem doctor."""
 import contextlib
+import itertools
 import socket
 import time
-import uuid
 
 import pytest
 
@@ -18,12 +18,13 @@ from harness.wait import wait_until
 SIGNER = Signer("HS256")
 TOKEN = SIGNER.token(exp=int(time.time()) + 10 * 3600)
 COOKIE = [("Cookie", "theme=dark; connect.sid=hush-0001; session=hush-0002")]
+NUMBERS = itertools.count()
 MAP = r'map $http_cookie $sid { "~connect\.sid=([^;]+)" $1; }'
 
 
 def send(gateway, target="/a", headers=(), times=25):
     for _ in range(times):
-        request(gateway, target, str(uuid.uuid4()), headers=headers)
+        request(gateway, target, f"key-{next(NUMBERS)}", headers=headers)  # at level 0.5, a random key needs no warning
 
 
 def warned(gateway):
@@ -39,7 +40,7 @@ def warned(gateway):
     ("cookie-renewed", "idempotency_scope $sid;", "/a?h=Set-Cookie:a=b&h=set-cookie:connect.sid=hush%3B+Path=/", COOKIE),
 ], ids=["bearer", "argument", "default", "dot", "cookie", "map"])
 def test_it_is_said_once_in_each_place_with_its_cure(guarded, code, scope, target, headers):
-    gateway = guarded(scope, LOCATION, http=store_line() + MAP)
+    gateway = guarded(scope + "idempotency_anonymous share;" * (code == "often-empty"), LOCATION, http=store_line() + MAP)
     send(gateway, target, headers)
     assert warned(gateway) == [("/", code)]
     (warning,) = status(gateway)["scope_warnings"]

@@ -134,15 +134,15 @@ def test_tokens_whose_scope_is_empty_share_no_keys(guarded, tally, keys, key):
     assert pay(gateway, key, SIGNER.token(account="a")).status == 200 and tally.count() == 1
 
 
-def test_the_token_is_inherited_and_can_be_switched_off(guarded, tally, keys, key):
+def test_the_token_is_inherited_and_can_be_switched_off(guarded, tally, keys, plain_key):
     backend = f"proxy_pass http://127.0.0.1:{tally.port};"
     gateway = guarded("", f"""idempotency_token {keys};
         location /off {{ idempotency keys; idempotency_token off; {backend} }}
         location /named {{ idempotency keys; idempotency_scope $http_authorization; {backend} }}""")
     for target, replayed in (("/a", True), ("/off", False), ("/named", False)):
-        assert [pay(gateway, key, SIGNER.token(), target).replayed for _ in range(2)] == [False, replayed]
-    assert pay(gateway, key, "opaque", "/off").status < 300
-    assert refusal(pay(gateway, key, "opaque", "/named"))
+        assert [pay(gateway, plain_key, SIGNER.token(), target).replayed for _ in range(2)] == [False, replayed]
+    assert pay(gateway, plain_key, "opaque", "/off").status < 300
+    assert refusal(pay(gateway, plain_key, "opaque", "/named"))
 
 
 def test_an_old_scope_that_overrides_the_token_is_warned_of(guarded, keys):
@@ -158,11 +158,11 @@ def test_the_caller_stays_through_an_internal_redirect(nginx, tally, keys, key):
 
 
 @pytest.mark.parametrize("there,warnings", [("", 1), ("idempotency_token KEYS;", 0), ("idempotency_token off;", 0)])
-def test_a_token_that_try_files_leaves_behind_is_warned_of(nginx, tally, keys, key, there, warnings):
+def test_a_token_that_try_files_leaves_behind_is_warned_of(nginx, tally, keys, plain_key, there, warnings):
     gateway = nginx(f"""idempotency keys; location = /seen/json {{ idempotency_status; }}
         location / {{ idempotency_token KEYS; try_files $uri @api; }}
         location @api {{ {there} proxy_pass http://127.0.0.1:{tally.port}; }}""".replace("KEYS", str(keys)))
-    assert [pay(gateway, key, SIGNER.token(exp=None)).status for _ in range(2)] == [200, 200]
+    assert [pay(gateway, plain_key, SIGNER.token(exp=None)).status for _ in range(2)] == [200, 200]
     assert gateway.log().count('repeat "idempotency_token"') == warnings
     with urllib.request.urlopen(f"http://127.0.0.1:{gateway.port}/seen/json") as status:
         shown = json.load(status)["scope_warnings"]
@@ -186,13 +186,13 @@ AUTH = "location = /auth { return 204; }"
 
 @OWN_VARIABLES
 @pytest.mark.parametrize("name", ["idempotency_caller", "idempotency_client_key", "idempotency_label"])
-def test_a_configuration_keeps_its_own_variable_of_a_name_that_0_1_left_free(guarded, tally, key, http, lines, name):
+def test_a_configuration_keeps_its_own_variable_of_a_name_that_0_1_left_free(guarded, tally, plain_key, http, lines, name):
     other = f"""location /other {{ idempotency keys; idempotency_label x; add_header X-Own "[${name}]";
                                    proxy_pass http://127.0.0.1:{tally.port}; }}"""
     gateway = guarded(f"{lines} idempotency_scope $NAME;".replace("NAME", name), AUTH + other,
                       http=store_line() + http.replace("NAME", name))
-    assert [request(gateway, "/a", key, headers=[("X-User", user)]).replayed for user in "aba"] == [False, False, True]
-    assert request(gateway, "/other", key).all("X-Own") == ["[]"]
+    assert [request(gateway, "/a", plain_key, headers=[("X-User", user)]).replayed for user in "aba"] == [False, False, True]
+    assert request(gateway, "/other", plain_key, headers=[("Authorization", "c")]).all("X-Own") == ["[]"]
 
 
 @OWN_VARIABLES

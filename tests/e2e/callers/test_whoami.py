@@ -68,7 +68,7 @@ def test_other_answers_name_nobody_and_an_outage_gives_503(site, tally, bufferin
 def test_only_requests_with_a_key_are_asked_about(site, tally, source):
     gateway = site(f"idempotency_key {source}; idempotency_required off; idempotency_max_response 1;")
     assert pay(gateway, ALICE, None).status == pay(gateway, ALICE, method="GET", body=None).status == 200 and tally.count("/me") == 0
-    steering = [("X-HTTP-Method-Override", "DELETE"), ("X-Original-URL", "/users/1"), ("If-None-Match", "*"), ("Accept-Encoding", "br")]
+    steering = [("X-HTTP-Method-Override", "DELETE"), ("X-Original-URL", "/users/1"), ("If-None-Match", "*"), ("Accept-Encoding", "gzip")]
     assert pay(gateway, ALICE, body=b'{"key": "k"}', headers=[*steering, ("X-Mine", "1")]).status == 200
     (question,), execution = tally.seen("/me"), tally.seen("/pay")[-1]
     assert question.header("X-Mine") == ["1"] and not set(steering) & set(question.headers) and set(steering) <= set(execution.headers)

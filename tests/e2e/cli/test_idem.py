@@ -18,6 +18,7 @@ import redis as redis_client
 from harness.client import request
 from harness.gateway import ROOT
 from harness.idem import IDEM, Store, at_a_terminal, idem
+from harness.level import lost_status
 from harness.redis import Redis
 from harness.stores import ON_SERVER, STORE, line_to, own_server, store_line
 from harness.tools import tool
@@ -239,17 +240,17 @@ def test_what_is_recorded_is_shown(guarded, key):
 
 
 @WITH_A_STORE
-def test_a_key_belongs_to_its_scope(guarded, key, tmp_path):
+def test_a_key_belongs_to_its_scope(guarded, plain_key, tmp_path):
     gateway = guarded()
     store = Store(gateway)
-    request(gateway, "/a", key, headers=[("Authorization", "Bearer secret")])
-    store("get", key, code=1)
+    request(gateway, "/a", plain_key, headers=[("Authorization", "Bearer secret")])
+    store("get", plain_key, code=1)
     assert "has another scope" in idem.said
-    found = store.get(key, "--scope", "Bearer secret")
+    found = store.get(plain_key, "--scope", "Bearer secret")
     (tmp_path / "scope").write_text("Bearer secret\n", encoding="ascii")
-    assert store.get(key, "--scope-file", str(tmp_path / "scope"))["id"] == found["id"]
-    assert json.loads(store("get", "--json", key, "--scope-file", "-", input=b"Bearer secret"))["id"] == found["id"]
-    request(gateway, "/a", key)
+    assert store.get(plain_key, "--scope-file", str(tmp_path / "scope"))["id"] == found["id"]
+    assert json.loads(store("get", "--json", plain_key, "--scope-file", "-", input=b"Bearer secret"))["id"] == found["id"]
+    request(gateway, "/a", plain_key)
     assert [each["id"] for each in store.list("--scope", "Bearer secret")] == [found["id"]]
     assert [each["id"] for each in store.list("--scope-file", str(tmp_path / "scope"))] == [found["id"]]
     assert [each["id"] for each in store.list("--prefix", found["id"][:32])] == [found["id"]]
@@ -480,7 +481,7 @@ def many(guarded, tally):
     try:
         gateway = guarded(http=f"idempotency_store keys redis://{server.host}:{server.port};")
         request(gateway, f"/a?len={BODY}", "one")
-        (name, cell, _), = server.cells("idem:")
+        (name, cell, _), = server.records("idem:")
         with redis_client.Redis(unix_socket_path=server.socket) as client:
             pipe = client.pipeline(transaction=False)
             for n in range(MANY - 1):
@@ -520,7 +521,7 @@ def multiply(server, by):
         server.sql(f"""INSERT INTO idem.cells SELECT scope, substr(key, 1, 12) || int4send(n), state, tag, fingerprint, attempt,
             created, written, lease_ms, retain_ms, expires, look_at, waited, payload FROM idem.cells, generate_series(1, {by}) n""")
         return
-    for name, _, _ in server.cells("idem:"):
+    for name, _, _ in server.records("idem:"):
         server.cli("EVAL", f"""local cell, like = redis.call('GET', KEYS[1]), string.sub(KEYS[1], 1, -9)
             for n = 1, {by} do redis.call('SET', like .. string.format('%08x', n), cell, 'EX', '86400') end""", "1", name)
 
@@ -629,7 +630,7 @@ def test_no_response_tells_the_terminal_what_to_do(guarded):
 def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, tally, key):
     gateway = guarded()
     store = Store(gateway)
-    assert request(gateway, "/a?drop=1", key).status == 409
+    assert request(gateway, "/a?drop=1", key).status == lost_status()
     assert request(gateway, "/a?drop=1", key).status == 409
     store("resolve", "--retry", key, code=1, stdin=subprocess.DEVNULL)
     assert "pass --yes" in idem.said and request(gateway, "/a?drop=1", key).status == 409

@@ -92,6 +92,7 @@ def roll_out(serve, tally, tmp_path):
     return run
 
 
+@pytest.mark.level("off", reason="it recommends directives for a gateway before level 0.5")
 def test_the_report_finds_all_duplicates_and_its_options_and_directives_refuse_nobody(roll_out, nginx, tally):
     log, report, guarded = roll_out(five_clients, "--defaults", "0.4", "--guard", "/api/")
 
@@ -112,6 +113,7 @@ def test_the_report_finds_all_duplicates_and_its_options_and_directives_refuse_n
     assert traffic.refusals() == [] and traffic.prevented() == 3
 
 
+@pytest.mark.level("off", reason="at level 0.5, the report prints a whole command instead of options")
 def test_rules_hold_for_odd_paths_contracts_and_doubts(roll_out):
     def clients(traffic):
         for path in ("/a//x/../%62", "/a/it's$(id);%20{", "/a/caf%C3%A9", "/a/caf\xe9", "/a/files/a1b2c3", "/a/n%0Al", "/a/" + "long" * 900):

@@ -103,7 +103,7 @@ def test_an_inner_contract_replaces_the_outer_one_and_keeps_other_directives(ngi
 
 
 @pytest.mark.parametrize("name", ["stripe", "acp", "standard-webhooks"])
-def test_a_token_or_an_outer_scope_still_names_the_caller(nginx, tally, tmp_path, key, name):
+def test_a_token_or_an_outer_scope_still_names_the_caller(nginx, tally, tmp_path, plain_key, name):
     signer = Signer()
     publish(tmp_path / "jwks.json", signer.jwk)
     guard = f"idempotency keys; idempotency_contract {name}; proxy_pass http://127.0.0.1:{tally.port};"
@@ -111,7 +111,7 @@ def test_a_token_or_an_outer_scope_still_names_the_caller(nginx, tally, tmp_path
                         location /scope {{ idempotency_scope $http_x_user required; location /scope/ {{ {guard} }} }}""")
 
     def send(path, *fields):
-        return request(gateway, path, key, headers=[("Webhook-Id", key), *fields])
+        return request(gateway, path, plain_key, headers=[("Webhook-Id", plain_key), *fields])
 
     assert [send("/token", *bearer(signer.token(sub=sub, jti=str(number)))).replayed for number, sub in enumerate("aba")] == [False, False, True]
     assert [send("/scope/", ("X-User", user)).replayed for user in "aba"] == [False, False, True]

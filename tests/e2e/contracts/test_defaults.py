@@ -14,7 +14,7 @@ from harness.stores import store_line
 from harness.tokens import Signer, pay, publish, refusal
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.memory_only("the store is not the subject")
+pytestmark = [pytest.mark.memory_only("the store is not the subject"), pytest.mark.level("off", reason="each scenario selects its own")]
 
 ON, OFF, OWN = "idempotency_defaults 0.4;", "idempotency_defaults off;", "idempotency_doubt_status 409;"
 CONTRACT, NO_CONTRACT = "idempotency_contract acp; idempotency_in_doubt reject;", "idempotency_contract off;"

@@ -6,6 +6,7 @@ import pytest
 
 from harness.client import request
 from harness.sdks import commands
+from harness.stores import store_line
 from harness.wait import wait_until
 
 JSON, EVENTS = "is=a&h=Content-Type:application/json", "is=a&h=Content-Type:text/event-stream&chunked=1"
@@ -21,7 +22,7 @@ def stream(*events):
 
 @pytest.fixture
 def model(guarded):
-    return lambda script, extra="": guarded(f"idempotency_contract openai; proxy_http_version 1.1; set $args {script}; {extra}")
+    return lambda script, extra="": guarded(f"idempotency_contract openai; proxy_http_version 1.1; set $args {script}; {extra}", http=store_line(size="8m"))
 
 
 def test_a_stream_that_ends_in_an_error_is_not_recorded(model, tally):

@@ -4,6 +4,8 @@ import pytest
 from harness.client import Http1, request
 from harness.wait import wait_until
 
+pytestmark = pytest.mark.level("off", reason="each level refuses a reused key")
+
 CART = "/v2/carts/1"
 
 

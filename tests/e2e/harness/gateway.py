@@ -7,6 +7,7 @@ import signal
 import subprocess
 import time
 
+from . import level
 from .ports import free_ports
 from .stores import placed, store_line
 from .wait import wait_until
@@ -50,7 +51,7 @@ http {{
                      'wait=$idempotency_wait_time store=$idempotency_store_time '
                      'type=$sent_http_content_type location=$sent_http_location';
     access_log {dir}/access.log story;
-    {http}
+    {level} {http}
     server {{
         listen 127.0.0.1:{port};
         {http2}
@@ -68,7 +69,7 @@ def temp_paths(directory):
 class Gateway:
     """nginx with http{} and server{} as a test gives them."""
 
-    def __init__(self, directory, server, http=None, workers=2, main="", modules="", shutdown="30s", connections=2048):
+    def __init__(self, directory, server, http=None, workers=2, main="", modules="", shutdown="30s", connections=512):
         self.dir = str(directory)
         self.parts = {"server": server, "http": store_line() if http is None else http, "workers": workers, "main": main,
                       "modules": modules, "shutdown": shutdown, "connections": min(connections, OPEN_FILES)}
@@ -80,7 +81,7 @@ class Gateway:
 
     def write(self):
         parts = dict(self.parts, http=placed(self.parts["http"], self.dir))
-        text = FRAME.format(module=MODULE, dir=self.dir, port=self.port,
+        text = FRAME.format(module=MODULE, dir=self.dir, port=self.port, level=level.directives(parts["http"] + parts["server"]),
                             http2=HTTP2.format(self.port2), user="user root;" if os.getuid() == 0 else "", **parts)
         with open(self.path("nginx.conf"), "w", encoding="utf-8") as out:
             out.write(text)

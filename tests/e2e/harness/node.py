@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import tempfile
 
+from . import level
 from .client import Http1
 from .gateway import BUILD, ROOT
 from .ports import free_port
@@ -58,6 +59,7 @@ class NodeService:
     def __init__(self, directory, form, uri, program="service.js", environment=(), **config):
         self.directory, self.port = pathlib.Path(tempfile.mkdtemp(dir=directory)), free_port()
         self.config = {"form": form, "uri": uri, "port": self.port, "options": {}, "routes": {}, **config}
+        self.config["options"] = {**level.settings(), **self.config["options"]}
         self.program, self.environment, self.process = APP / program, dict(environment), None
 
     def start(self):

@@ -3,6 +3,7 @@ import os
 import signal
 import subprocess
 
+from . import level
 from .gateway import MODULE, children
 from .idem import IDEM
 from .ports import free_ports
@@ -24,6 +25,9 @@ class Served:
                  *(("--upstream", upstream) if upstream else ()), *words]
         if os.geteuid() == 0 and user:
             words += ["--user", user]
+        if "--defaults" not in words:
+            for name, value in level.settings(names_callers=scope != "$http_authorization").items():
+                words += ["--defaults", value] if name == "defaults" else ["--set", f"{name}={value}"]
         if scope:
             words += ["--scope", scope]
         if own_store and "--store" not in words:

@@ -28,7 +28,7 @@ SMALL = "1m" if STORE == "memory" else "4m"
 PATIENT = "5s"
 
 
-def store_line(name="keys", size="8m", exact=False, directory=DIR, sync="", timeout=PATIENT):
+def store_line(name="keys", size="1m", exact=False, directory=DIR, sync="", timeout=PATIENT):
     """The directive that declares the store.
 
     The size is what the memory store needs; others get what they need for the same, or exactly it. The directory and

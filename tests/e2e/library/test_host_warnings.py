@@ -25,7 +25,7 @@ ALICE = [("Authorization", "alice")]
 EMBEDDED = ["adapter", pytest.param("node", marks=pytest.mark.extra)]
 OPTIONAL = {"module": "idempotency_required off;", "adapter": {"required": 0}, "node": {"required": False}}
 # The gateway verifies the token. The services have done that before the guard.
-VERIFIED = {"module": "idempotency_token JWKS;", "adapter": {"account": 1}, "node": {"scope": "(req) => req.headers['x-account']"}}
+VERIFIED = {"module": "idempotency_token JWKS;", "adapter": {"account": 1}, "node": {"scope": "(req) => ({ verified: req.headers['x-account'] })"}}
 
 
 @dataclasses.dataclass
@@ -51,7 +51,8 @@ MISTAKES = [
     Mistake("claim-ignored", [("", "NEW", member_of(name)) for name in ("hush-1", "hush-2")], '"/org_id"', VERIFIED),
     Mistake("header-ignored", [("", "k", [*ALICE, ("x-tenant-id", name)]) for name in ("hush-1", "hush-2")], '"x-tenant-id"'),
     Mistake("key-not-found", [("", None, [*ALICE, ("x-event-id", "hush")])] * 120, "x-event-id", OPTIONAL),
-    Mistake("session-replayed", [("h=Set-Cookie:sid=hush", "k", ALICE)], not_in={"node": "it replays no session"}),
+    Mistake("session-replayed", [("h=Set-Cookie:sid=hush", "k", ALICE)], not_in={"node": "it replays no session"},
+            settings={"module": "idempotency_session_cookies replay;", "adapter": {"session_cookies": "replay"}}),
     Mistake("scope-is-address", [("", "k", [("Authorization", "2001:db8::1")])]),
     Mistake("scope-incomplete", [("", "k", [("Authorization", "hush:")])]),
     Mistake("label-sensitive", [("/hush@example.com", "k", ALICE)], settings={"module": "idempotency_label $uri;", "adapter": {"label": 1}}),

@@ -8,10 +8,11 @@ import uuid
 
 import pytest
 
+from harness import level
 from harness.client import Http1, request
 from harness.embedded import Service
 from harness.idem import Store, uri
-from harness.node import WASM, NodeService
+from harness.node import SWEEP_FORMS, WASM, NodeService
 from harness.outcomes import describe
 from harness.stores import STORE
 from harness.tokens import ISSUER, Signer, bearer, publish
@@ -22,7 +23,7 @@ PAIRS = [pair for pair in itertools.product(("module", "adapter"), repeat=2) if 
 SHARED = pytest.mark.durable_only
 
 DOCS = "https://example.com/keys"
-# The same configurations, as each host spells them.
+# The same configurations, as each host spells them. Those that name no level get the harness's.
 PROFILES = {
     "strict": ("idempotency_hide_header X-Secret; idempotency_max_response 1k;", {"hide": "X-Secret", "max_response": 1024}),
     "lax": (f"idempotency_required off; idempotency_in_doubt retry; idempotency_scope $http_authorization required; idempotency_docs_url {DOCS};"
@@ -31,8 +32,9 @@ PROFILES = {
     "own lists": ("idempotency_unknown 500;", {"unknown": 500}),
     "no level": ("", {"rules": None}),
     "level 0.4": ("idempotency_defaults 0.4;", {"defaults": "0.4", "rules": None}),
+    "level 0.5": ("idempotency_defaults 0.5;", {"defaults": "0.5", "rules": None}),
     "ask": ("idempotency_in_doubt ask=/ledger;", {"ask": "ledger"}),
-    "late": ("idempotency_defaults 0.4; proxy_read_timeout 100ms;", {"defaults": "0.4"}),
+    "late": ("idempotency_defaults 0.5; proxy_read_timeout 100ms;", {"defaults": "0.5"}),
 }
 NODE_PROFILES = {
     "strict": {"hideHeaders": ["X-Secret"], "maxResponse": "1k"},
@@ -40,10 +42,13 @@ NODE_PROFILES = {
     "own lists": {"outcome": "({ status }) => (status === 500 ? 'unknown' : undefined)"},
     "no level": {},
     "level 0.4": {"defaults": "0.4"},
+    "level 0.5": {"defaults": "0.5"},
     "ask": {"ask": "({ headers }) => ({ status: +headers['x-status'], headers: { 'Idempotency-Outcome': headers['x-word'] ?? '' }, body: 'found' })"},
     "late": {"timeout": "100ms"},
 }
 NODE_FORMS = {"memory": ["express4", "wasm"], "lmdb": ["fastify"], "redis": ["route"], "postgres": ["express5"]}[STORE]
+OTHER_FORMS = ["fetch", "hono", "koa"]  # before the sweep, only over the memory store
+LEVELS = ("level 0.4", "level 0.5")
 ALICE, BOB = ("Authorization", "Bearer alice"), ("Authorization", "Bearer bob")
 OUTER = ("Idempotency-Attempt", "1")  # the client is another Idem
 
@@ -56,6 +61,8 @@ class Step:
     key: str = "KEY"
     body: bytes = b"{}"
     headers: tuple = (ALICE,)
+    method: str = "POST"
+    query: str = ""  # follows the script
     detail: str = ""
     content: bytes = None  # of a replay, if that is not the first response's
     is_gated: bool = False  # the backend answers only after the client's answer; later steps wait for that
@@ -71,9 +78,14 @@ class Scenario:
     script: str
     steps: list
     executions: int
-    profile: str = "strict"
+    profile: str | tuple = "strict"
     only: str = "module adapter node"
     but: tuple = ()
+    level: str = None  # the harness's, if the scenario holds only there
+
+    def fits(self, profile, form):
+        profiles = [self.profile] if isinstance(self.profile, str) else self.profile
+        return profile in profiles and form not in self.but and self.level in (None, level.current)
 
 
 def told(answer, word, **more):
@@ -88,6 +100,10 @@ def asks(answer, status, word=None):
     return Step(answer, headers=(ALICE, ("X-Status", status), *([("X-Word", word)] if word else [])), content=b"found")
 
 
+def on_host(answer, name):
+    return Step(answer, key="KEY-1", headers=(ALICE, ("Host", f"{name}.example.com")))
+
+
 def resumes(last, content):
     return Step("200 replayed", headers=(ALICE, ("Last-Event-ID", last)), content=content)
 
@@ -100,7 +116,9 @@ SCENARIOS = [
     Scenario("a retry is replayed", "status=201&h=X-Order:7", [Step("201"), Step("201 replayed", {"X-Order": "7", **SILENT})], 1),
     Scenario("a quoted key is the same key", "status=201", [Step("201"), Step("201 replayed", key='"KEY"')], 1),
     Scenario("another body is refused", "status=201", [Step("201"), Step("422 key-reused", {"Retry-After": None}, body=b"[]")], 1),
-    Scenario("another caller has its own keys", "status=201", [Step("201"), Step("201", headers=(BOB,))], 2),
+    Scenario("another caller has its own keys", "status=201", [Step("201", key="KEY-1"), Step("201", key="KEY-1", headers=(BOB,))], 2),
+    Scenario("another query is refused", "status=201", [Step("201"), Step("422 key-reused", query="&amount=2")], 1),
+    Scenario("another method is refused", "status=201", [Step("201"), Step("422 key-reused", method="PATCH")], 1),
     Scenario("a 500 is kept", "status=500", [Step("500"), Step("500 replayed")], 1),
     Scenario("a 429 releases the key", "status=429", [Step("429"), Step("429")], 2),
     Scenario("a 503 with Retry-After releases the key", "status=503&h=Retry-After:1", [Step("503"), Step("503")], 2),
@@ -131,19 +149,32 @@ SCENARIOS = [
     Scenario("an outer Idem is told what only our lists say", "status=500", [told("500", "unknown"), Step("409 outcome-unknown")], 1, "own lists"),
     Scenario("an outer Idem is told that a later attempt proves nothing", "status=504", [told("504", None), told("504", "unknown")], 2, "lax"),
 
-    *(Scenario(f"a {status} is executed", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step("422 key-reused", body=b"[]")], 1, "level 0.4")
+    *(Scenario(f"a {status} is executed", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step("422 key-reused", body=b"[]")], 1, LEVELS)
       for status in (200, 302, 303, 402, 404, 406, 409, 500, 501)),
-    *(Scenario(f"a {status} is refused", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step(f"{status}", body=b"[]")], 2, "level 0.4")
+    *(Scenario(f"a {status} is refused", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step(f"{status}", body=b"[]")], 2, LEVELS)
       for status in (400, 422)),
-    *(Scenario(f"a {status} is not executed", f"status={status}", [Step(f"{status}")] * 2, 2, "level 0.4")
-      for status in (307, 308, 401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425, 426, 428, 429, 431, 511)),
-    *(Scenario(f"a {status} is unknown", f"status={status}", [Step(f"{status}"), Step(DOUBT)], 1, "level 0.4") for status in (502, 503, 504, 520, 527, 530)),
-    Scenario("a 4xx that leaves a doubt becomes a 5xx", "status=408", [Step("504 outcome-unknown"), Step(DOUBT)], 1, "level 0.4"),
-    Scenario("the backend's word leaves a doubt", "status=201&" + says("unknown"), [Step("201", SILENT), Step(DOUBT)], 1, "level 0.4"),
-    Scenario("a stream is replayed, or resumed", STREAM, [Step("200"), Step("200 replayed"), resumes("1", EVENTS[1]), resumes("9", None)], 1, "level 0.4"),
+    *(Scenario(f"a {status} is not executed", f"status={status}", [Step(f"{status}")] * 2, 2, LEVELS)
+      for status in (401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425, 426, 428, 429, 431, 511)),
+    *(Scenario(f"a {status} is unknown", f"status={status}", [Step(f"{status}"), Step(DOUBT)], 1, LEVELS) for status in (502, 503, 504, 520, 527, 530)),
+    Scenario("a 4xx that leaves a doubt becomes a 5xx", "status=408", [Step("504 outcome-unknown"), Step(DOUBT)], 1, LEVELS),
+    Scenario("the backend's word leaves a doubt", "status=201&" + says("unknown"), [Step("201", SILENT), Step(DOUBT)], 1, LEVELS),
+    Scenario("a stream is replayed, or resumed", STREAM, [Step("200"), Step("200 replayed"), resumes("1", EVENTS[1]), resumes("9", None)], 1, LEVELS),
     Scenario("what asking finds is recorded", "status=504", [Step("504"), asks("201 replayed", 201), asks("201 replayed", 200)], 1, "ask"),
     Scenario("asking can show that nothing was done", "status=504", [Step("504"), asks("504", 404, "not-executed"), asks("504", 200, "not-executed")], 3, "ask"),
     Scenario("an undecided question is repeated", "status=504", [Step("504"), asks(DOUBT, 200, "unknown"), asks("201 replayed", 201)], 1, "ask"),
+
+    # What level 0.5 changes.
+    Scenario("a new credential is executed", "status=201", [Step("201"), Step("201", headers=(BOB,))], 2, ("no level", "level 0.4")),
+    Scenario("a new credential is refused", "status=201", [Step("201"), Step("409 caller-changed", headers=(BOB,)), Step("201 replayed")], 1, "level 0.5"),
+    Scenario("a new credential is executed after a 401", "status=401", [Step("401"), Step("401", headers=(BOB,))], 2, "level 0.5"),
+    Scenario("another host gets the replay", "status=201", [on_host("201", "a"), on_host("201 replayed", "b")], 1, "level 0.4"),
+    Scenario("another host is refused", "status=201", [on_host("201", "a"), on_host("409 caller-changed", "b"), on_host("201 replayed", "a")], 1, "level 0.5"),
+    *(Scenario(f"a {method} is guarded if it has a key", "status=201",
+               [Step("201", method=method), Step("201 replayed", method=method), Step("201", method=method, key=None)], 2, "level 0.5") for method in ("PUT", "DELETE")),
+    Scenario("an anonymous caller is refused", "status=201", [Step("400 scope-missing", headers=())], 0, "level 0.5"),
+    *(Scenario(f"a {status} is not executed", f"status={status}", [Step(f"{status}")] * 2, 2, "level 0.4") for status in (307, 308)),
+    *(Scenario(f"a {status} is recorded", f"status={status}&h=Location:/b", [Step(f"{status}"), Step(f"{status} replayed")], 1, "level 0.5") for status in (307, 308)),
+    Scenario("no session is replayed", "status=201&text=a&h=Set-Cookie:sid=1", [Step("201", {"Set-Cookie": "sid=1"}), Step("201 replayed", {"Set-Cookie": None})], 1, "level 0.5"),
 
     # The differences that stay.
     Scenario("a refusal names a key's two lines, unless a Request has joined them", "status=201",
@@ -151,18 +182,21 @@ SCENARIOS = [
     Scenario("a ledger's outage keeps the doubt", "status=504",
              [Step("504"), asks(DOUBT, 503), asks(DOUBT, 429), asks(DOUBT, 503, "not-executed"), asks("201 replayed", 201)], 1, "ask", "module node"),
     Scenario("the adapter's ask states its outcome, whatever the status", "status=504", [Step("504"), asks("503 replayed", 503)], 1, "ask", "adapter"),
-    Scenario("a gateway reads the status of the question", "status=504", [Step("504"), asks(DOUBT, 500), asks("504", 404)], 2, "ask", "module"),
-    *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", "adapter node")
+    Scenario("a gateway reads the status of the question", "status=504", [Step("504"), asks(DOUBT, 500), asks("504", 404)], 2, "ask", "module", level="off"),
+    Scenario("a gateway takes no status for proof", "status=504", [Step("504"), asks(DOUBT, 500), asks(DOUBT, 404)], 1, "ask", "module", level="0.5"),
+    *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", only, level=at)
+      for status in (404, 500) for only, at in (("adapter", None), ("node", "off"))),
+    *(Scenario(f"Node takes a function's {status} for a failed lookup", "status=504", [Step("504"), asks(DOUBT, status)], 1, "ask", "node", level="0.5")
       for status in (404, 500)),
     Scenario("a late response is recorded; the adapter has no timeout", "status=201&gate=1&text=late",
              [Step("504 in-progress", is_gated=True), Step("201 replayed", content=b"late")], 1, "late", "module node"),
-    Scenario("a gateway reads grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step(DOUBT)], 1, "level 0.4", "module"),
-    Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, "level 0.4", "adapter node"),
-    Scenario("a gateway resumes a compressed stream", STREAM + "&gz=1", [Step("200"), resumes("1", EVENTS[1])], 1, "level 0.4", "module"),
+    Scenario("a gateway reads grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step(DOUBT)], 1, LEVELS, "module"),
+    Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, LEVELS, "adapter node"),
+    Scenario("a gateway resumes a compressed stream", STREAM + "&gz=1", [Step("200"), resumes("1", EVENTS[1])], 1, LEVELS, "module"),
     Scenario("the others replay it whole", STREAM + "&h=Content-Encoding:gzip", [Step("200"), resumes("1", None)], 1, "level 0.4", "node"),
-    Scenario("Node refuses anonymous callers", "status=201", [Step("400 scope-missing", headers=())], 0, "level 0.4", "node"),
+    Scenario("Node refuses anonymous callers", "status=201", [Step("400 scope-missing", headers=())], 0, LEVELS, "node"),
     Scenario("the others give them one scope", "status=201", [Step("201", headers=()), Step("201 replayed", headers=())], 1, "level 0.4", "module adapter"),
-    Scenario("Node replays no session", "status=201&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": None})], 1, "level 0.4", "node"),
+    Scenario("Node replays no session", "status=201&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": None})], 1, LEVELS, "node"),
     Scenario("the others replay it", "status=201&text=a&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": "sid=1"})], 1, "level 0.4", "module adapter"),
     Scenario("the adapter has the statuses of 0.1", "status=503", [Step("503")] * 2, 2, "no level", "adapter"),
     Scenario("the module passes a 408 on", "status=408", [Step("408"), Step(DOUBT)], 1, "no level", "module"),
@@ -224,8 +258,8 @@ def play(scenario, hosts, pair):
     key, before = str(uuid.uuid4()), hosts.count()
     seen, wanted, bodies = [], [], []
     for number, step in enumerate(scenario.steps):
-        answer = request(getattr(hosts, pair[number > 0]), "/a?" + scenario.script, step.key and step.key.replace("KEY", key),
-                         body=step.body, headers=list(step.headers))
+        answer = request(getattr(hosts, pair[number > 0]), "/a?" + scenario.script + step.query, step.key and step.key.replace("KEY", key),
+                         body=step.body, method=step.method, headers=list(step.headers))
         if step.is_gated:
             hosts.open()
             wait_until(lambda: request(getattr(hosts, pair[0]), "/a?" + scenario.script, key, headers=[ALICE]).replayed)
@@ -238,13 +272,13 @@ def play(scenario, hosts, pair):
 
 
 @pytest.mark.each_store
-@pytest.mark.parametrize("profile", PROFILES)
-@with_node(*NODE_FORMS, in_sweep=["fetch", "hono", "koa", "nest", "nest-fastify"])
+@pytest.mark.parametrize("profile", [pytest.param(name, marks=pytest.mark.level("off" if name == "no level" else level.DEFAULT)) for name in PROFILES])
+@with_node(*NODE_FORMS, *OTHER_FORMS * (STORE == "memory"), in_sweep=SWEEP_FORMS + OTHER_FORMS * (STORE != "memory"))
 def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     both = start_profile(hosts, profile, form)
     kinds = {"module": "module", "adapter": "node" if form else "adapter"}
     results = {(scenario.name, *pair): play(scenario, both, pair) for scenario in SCENARIOS for pair in PAIRS
-               if scenario.profile == profile and form not in scenario.but and all(kinds[host] in scenario.only for host in pair)}
+               if scenario.fits(profile, form) and all(kinds[host] in scenario.only for host in pair)}
     wrong = [f"{case}: {seen} instead of {wanted}" for case, (seen, wanted) in results.items() if seen != wanted]
     assert results and not wrong, "\n".join(wrong)
 

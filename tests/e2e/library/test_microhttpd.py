@@ -52,6 +52,7 @@ def test_the_handler_has_the_last_word(serve, mode):
     assert [outcome(service, f"/a?word={word}") for word in WORDS] == WORDS
 
 
+@pytest.mark.level("off", reason="the statuses of 0.1")
 def test_the_statuses_of_the_first_version_hold_until_rules_are_set(serve):
     targets = [f"/a?status={status}" for status in (403, 422, 503)]
     old, new = serve(), serve(rules=1)
@@ -96,6 +97,7 @@ def test_a_retry_gets_the_same_bytes(serve, key, mode, query):
 
 @EACH_MODE
 @pytest.mark.parametrize("status", [401, 408, 425, 429, 503])
+@pytest.mark.level("off", reason="the statuses of 0.1")
 def test_what_the_service_says_it_did_not_do_is_executed_again(serve, key, mode, status):
     service = serve(mode)
     for n in (1, 2):
@@ -263,19 +265,19 @@ def answer_or_none(service, key, target="/a?gate=1"):
         return None
 
 
-def test_a_scope_is_an_account_as_the_service_knows_it(serve, key):
+def test_a_scope_is_an_account_as_the_service_knows_it(serve, plain_key):
     service = serve(account=1, scope_required=1)
-    refused(request(service, "/a", key), 400, "scope-missing")
-    refused(request(service, "/a", key, headers=[("X-Account", "nobody-knows")]), 503, "store-unavailable")
-    first = request(service, "/a", key, headers=[("X-Account", "alice")])
-    assert request(service, "/a", key, headers=[("X-Account", "bob")]).body != first.body
-    assert request(service, "/a", key, headers=[("X-Account", "alice"), ("Authorization", "x")]).body == first.body
+    refused(request(service, "/a", plain_key), 400, "scope-missing")
+    refused(request(service, "/a", plain_key, headers=[("X-Account", "nobody-knows")]), 503, "store-unavailable")
+    first = request(service, "/a", plain_key, headers=[("X-Account", "alice")])
+    assert request(service, "/a", plain_key, headers=[("X-Account", "bob")]).body != first.body
+    assert request(service, "/a", plain_key, headers=[("X-Account", "alice"), ("Authorization", "x")]).body == first.body
     assert service.count() == 2
 
 
-def test_by_default_the_scope_is_the_authorization(serve, key):
+def test_by_default_the_scope_is_the_authorization(serve, plain_key):
     service = serve()
-    bodies = {request(service, "/a", key, headers=[("Authorization", who)]).body for who in ("a", "b", "a")}
+    bodies = {request(service, "/a", plain_key, headers=[("Authorization", who)]).body for who in ("a", "b", "a")}
     assert len(bodies) == 2 and service.count() == 2
 
 

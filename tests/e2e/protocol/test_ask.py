@@ -14,6 +14,8 @@ from harness.wait import wait_until
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
 BUFFERING = pytest.mark.parametrize("buffering", ["on", "off"])
+NOT_DONE = "status=404&h=Idempotency-Outcome:not-executed"
+BY_STATUS = pytest.mark.level("off", reason="at level 0.5, no status proves that nothing was executed")
 
 
 @pytest.fixture
@@ -54,7 +56,7 @@ def test_what_the_backend_tells_is_kept_and_replayed(asking, tally, key, version
 @BOTH
 @BUFFERING
 def test_what_never_happened_is_executed(asking, tally, key, version, buffering):
-    gateway = asking("status=404", f"proxy_buffering {buffering};")
+    gateway = asking(NOT_DONE, f"proxy_buffering {buffering};")
     doubt(gateway, key, version, body=b"the whole body")
     response = request(gateway, "/a?len=3000", key, version, body=b"the whole body")
     assert response.status == 200 and not response.replayed and len(response.body) == 3000
@@ -64,7 +66,7 @@ def test_what_never_happened_is_executed(asking, tally, key, version, buffering)
 
 
 @pytest.mark.parametrize("buffering,script", [(buffering, script) for buffering in ("on", "off") for script in (
-    "drop=1", "rst=1", "len=1000&cut=5", "len=90000&cut=70000", "len=1000&chunkcut=1", "status=404&len=1000&cut=5",
+    "drop=1", "rst=1", "len=1000&cut=5", "len=90000&cut=70000", "len=1000&chunkcut=1", NOT_DONE + "&len=1000&cut=5",
 )] + [("on", script) for script in (
     "status=500", "status=409", "status=206", "status=302&h=Location:/x", "status=503", "status=401", "status=410", "status=502",
     "h=Idempotency-Status:99", "h=Idempotency-Status:paid", "h=Idempotency-Status:600",
@@ -91,6 +93,7 @@ def test_the_response_may_have_had_any_status(asking, key, version, told):
     assert second.same_as(first) and first.get("Idempotency-Status") is None
 
 
+@BY_STATUS
 def test_a_status_that_says_that_it_was_not_done_is_executed(asking, tally, key):
     gateway = asking("h=Idempotency-Status:429")
     doubt(gateway, key)
@@ -115,7 +118,7 @@ def test_the_question_has_what_the_request_had_and_no_body(asking, tally, key):
 
 def test_the_body_of_the_request_does_not_follow_the_question(asking, tally, key):
     """It would be the next request of that connection."""
-    gateway = asking("status=404&keep=1", server=f"""location = /asked {{
+    gateway = asking(NOT_DONE + "&keep=1", server=f"""location = /asked {{
         proxy_http_version 1.1; proxy_pass http://127.0.0.1:{tally.port}; }}""")
     body = b"GET /smuggled HTTP/1.1\r\n\r\n"
     doubt(gateway, key, body=body)
@@ -125,7 +128,7 @@ def test_the_body_of_the_request_does_not_follow_the_question(asking, tally, key
 
 
 @pytest.mark.server_only
-@pytest.mark.parametrize("answer", ["len=9", "status=404"])
+@pytest.mark.parametrize("answer", ["len=9", NOT_DONE])
 def test_when_the_store_is_lost_while_the_backend_is_asked_nothing_is_executed(asking, tally, key, answer):
     """Not even where requests may pass unguarded: this one is known to be in doubt, or done."""
     store = own_server()
@@ -156,7 +159,7 @@ def test_variables_of_the_question_are_not_left_to_the_execution(asking, tally, 
     server = f"""location = /asked {{ internal; proxy_set_header X-Length $content_length; proxy_set_header X-Type
         $http_content_type; proxy_set_header X-Key $http_idempotency_key; proxy_set_header X-Uri $request_uri;
         proxy_pass http://127.0.0.1:{tally.port}; }}"""
-    gateway = asking("status=404", "proxy_set_header X-Uri $request_uri; proxy_set_header X-Length $content_length; proxy_set_header X-Type "
+    gateway = asking(NOT_DONE, "proxy_set_header X-Uri $request_uri; proxy_set_header X-Length $content_length; proxy_set_header X-Type "
                      "$http_content_type; proxy_set_header X-Method $request_method;", server=server)
     more = {"headers": [("Content-Type", "a/b")], "body": b"12345"}
     doubt(gateway, key, **more)
@@ -166,7 +169,7 @@ def test_variables_of_the_question_are_not_left_to_the_execution(asking, tally, 
     assert [r.header("X-Uri") for r in tally.seen("/a")] == [["/a?rst=1"], ["/a"]]
     (question,) = tally.seen("/asked")
     assert question.header("X-Length") == [] and question.header("X-Type") == []
-    assert question.header("X-Key") == [key] and question.header("X-Uri") == ["/asked?status=404"]
+    assert question.header("X-Key") == [key] and question.header("X-Uri") == [f"/asked?{NOT_DONE}"]
 
 
 def test_nobody_is_asked_while_the_lease_lives(asking, tally, key):
@@ -194,7 +197,7 @@ def test_a_dead_executors_key_is_asked_about_when_its_lease_is_over(asking, tall
 
 
 @BOTH
-@pytest.mark.parametrize("answer", ["len=9", "status=404"])
+@pytest.mark.parametrize("answer", ["len=9", NOT_DONE])
 def test_of_two_retries_at_once_one_decides(asking, tally, key, version, answer):
     gateway = asking(answer + "&gate=asked", "idempotency_wait 10s;")
     doubt(gateway, key)
@@ -234,6 +237,7 @@ def test_a_question_without_an_answer_is_still_unknown(asking, tally, key):
     "error_page 404 =200 /empty; proxy_intercept_errors on; proxy_pass http://127.0.0.1:TALLY/x?status=404&;",
     "deny all; return 404;", "rewrite ^ /asked last;", "proxy_pass http://127.0.0.1:TALLY/x?h=X-Accel-Redirect:/gone&;",
 ])
+@BY_STATUS
 def test_only_the_backend_itself_tells(guarded, tally, key, place):
     """What nginx makes itself says nothing of the key: a location that is not there must not lead to an execution."""
     place = place.replace("TALLY", str(tally.port))
@@ -260,7 +264,7 @@ def test_nothing_is_asked_for_who_was_refused(nginx, tally, key):
 def test_an_answer_from_a_cache_is_none(asking, tally, key):
     server = f"""location = /asked {{ proxy_cache c; proxy_cache_key one; proxy_cache_valid any 1h;
         proxy_pass http://127.0.0.1:{tally.port}; }}"""
-    gateway = asking("status=404", server=server, http=store_line() + "proxy_cache_path cache keys_zone=c:1m;")
+    gateway = asking(NOT_DONE, server=server, http=store_line() + "proxy_cache_path cache keys_zone=c:1m;")
     doubt(gateway, key)
     assert request(gateway, "/a", key).status == 200
     doubt(gateway, key + "2")
@@ -355,7 +359,7 @@ def test_a_reload_while_the_backend_is_asked(asking, tally, key):
 @BOTH
 def test_a_connection_goes_on_after_it(asking, tally, key, version):
     """One connection: doubts, answers and executions follow each other."""
-    gateway = asking("status=404")
+    gateway = asking(NOT_DONE)
     client = Http1(gateway.port) if version == 1 else None
     for n in range(5):
         doubt(gateway, f"{key}{n}")
@@ -376,6 +380,7 @@ def test_observing_asks_nobody(nginx, tally, key):
     assert tally.count("/a") == 2 and tally.count("/asked") == 0
 
 
+@BY_STATUS
 def test_asks_are_counted_by_answer(asking, tally, key):
     """The script of the question is the client's, so that each answer comes once."""
     asked = f"location = /asked {{ proxy_pass http://127.0.0.1:{tally.port}/asked?status=$http_x_told&; }}"
@@ -429,6 +434,7 @@ def mapped(outcome):
     ("", "idempotency_outcome $outcome;", "unknown"),
     ("", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "executed"), ("", "idempotency_unknown 404 502;", "''"), ("", "idempotency_unknown 4xx 502;", "''"),
     ("h=Idempotency-Outcome:unknown", "idempotency_outcome $outcome;", "not-executed"), ("h=Idempotency-Outcome:executed", "", "''")])
+@BY_STATUS
 def test_a_404_that_is_declared_unknown_or_executed_keeps_the_doubt(asking, tally, key, script, extra, outcome):
     gateway = asking(f"status=404&{script}", extra, http=mapped(outcome))
     doubt(gateway, key)
@@ -441,6 +447,7 @@ def test_a_404_that_is_declared_unknown_or_executed_keeps_the_doubt(asking, tall
     ("", "idempotency_correctable 404;", "''"), ("", "idempotency_outcome $outcome;", "''"), ("", "idempotency_outcome $outcome;", "executed"),
     ("", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "not-executed"),
     ("h=Idempotency-Outcome:not-executed", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "unknown")])
+@BY_STATUS
 def test_any_other_404_executes_the_retry(asking, tally, key, script, extra, outcome):
     gateway = asking(f"status=404&{script}", extra, http=mapped(outcome))
     doubt(gateway, key)
@@ -448,6 +455,7 @@ def test_any_other_404_executes_the_retry(asking, tally, key, script, extra, out
 
 
 @pytest.mark.parametrize("directive", ["idempotency_outcome $outcome;", "idempotency_unknown 202 404;"])
+@BY_STATUS
 def test_the_location_that_asks_can_declare_an_answer_unknown(guarded, tally, key, directive):
     gateway = guarded("idempotency_in_doubt ask=/asked; idempotency_fingerprint $uri; idempotency_outcome $harmless;",
                       f"location = /asked {{ {directive} proxy_pass http://127.0.0.1:{tally.port}/asked?$http_x_script; }}",

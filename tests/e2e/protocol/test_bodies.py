@@ -79,7 +79,7 @@ def test_a_record_with_the_fingerprint_of_the_first_version_answers_its_retry(gu
     gateway = guarded(f"idempotency_fingerprint_body {rule};")
     headers = [("Content-Type", "multipart/form-data; boundary=B" if body.startswith(b"--") else "application/json")]
     request(gateway, "/a", key, body=body, headers=headers)
-    (name, cell, _), = redis().cells(prefix(gateway.dir))
+    (name, cell, _), = redis().records(prefix(gateway.dir))
     former = hashlib.sha256(b"\2" + form + hashlib.sha256(hashed or body).digest() + b"POST /a").hexdigest()
     assert former.encode() not in cell
     redis().cli("SETRANGE", name, "47", former)

@@ -38,7 +38,7 @@ def test_each_way_into_doubt_has_its_cause_in_the_store_and_in_the_log(nginx, ta
     gateway = nginx(f"""location / {{
         idempotency keys; set $word ""; if ($arg_status = 418) {{ set $word unknown; }} idempotency_outcome $word;
         proxy_buffering {buffering}; proxy_http_version 1.1; proxy_pass http://127.0.0.1:{tally.port};
-        location /slow {{ proxy_read_timeout 200ms; proxy_pass http://127.0.0.1:{tally.port}; }} }}""", workers=1)
+        location /slow {{ proxy_read_timeout 200ms; idempotency_late 0; proxy_pass http://127.0.0.1:{tally.port}; }} }}""", workers=1)
     for number, (script, cause) in enumerate(SCRIPTS):
         request(gateway, f"/{'slow' if cause == 'timeout' else 'a'}?{script}", f"key-{number}")
         key = Store(gateway).get(f"key-{number}")

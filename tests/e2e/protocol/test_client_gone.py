@@ -92,7 +92,7 @@ def test_while_nginx_makes_a_response_of_the_answer(nginx, tally, tmp_path, key,
         location = /late {{ internal; limit_req zone=slow burst=99; alias {tmp_path}/file; }}
         location = /asked {{ internal; auth_request /ask; alias {tmp_path}/file; }}
         location = /ask {{ internal; proxy_method GET; proxy_pass_request_body off; proxy_set_header Content-Length "";
-                           {to_tally}/ask?gate=g; }}""", http=store_line() + "limit_req_zone all zone=slow:1m rate=120r/m;")
+                           {to_tally}/ask?gate=g; }}""", http=store_line(size="8m") + "limit_req_zone all zone=slow:1m rate=120r/m;")
     uri, status, asked_for = MADE_LATER[made]
     path = uri.partition("?")[0]
     # who comes next has to wait for half a second
@@ -180,7 +180,7 @@ def test_during_its_upload(guarded, tally, key, how):
 
 
 def test_a_thousand_fast_disconnects_are_a_thousand_executions(guarded, tally, key):
-    gateway = guarded("idempotency_wait 20s;")
+    gateway = guarded("idempotency_wait 20s;", http=store_line(size="8m"), connections=2048)
     for n in range(1000):
         client = Http1(gateway.port)
         client.send("/a?sleep=0.005", f"{key}-{n}")

@@ -84,7 +84,7 @@ def test_the_adapter_does_not_pass_a_waiting_duplicate_when_the_store_dies(stack
     service = start_adapter(stack, tmp_path, mode, line_to(server).split()[2], wait_ms=30000, **{"pass": 1})
     service.open()
     duplicate = send(stack, service, "/a?gate=1", key)
-    (name, _, _), = server.cells("")
+    (name, _, _), = server.records("")
     wait_until(lambda: name in server.cli("PUBSUB", "CHANNELS"))
     server.kill()
     assert problem(duplicate.read()) == "store-unavailable" and service.count() == 0
@@ -98,6 +98,7 @@ def test_the_adapter_does_not_pass_a_waiting_duplicate_when_the_store_dies(stack
     ("idempotency_retryable 5xx;", {521: "not-executed"}),
     ("idempotency_unknown 524;", {521: "executed", 524: "unknown"}),
 ])
+@pytest.mark.level("off", reason="coupled lists of statuses")
 def test_the_errors_of_a_cdn_are_unknown_unless_lists_are_set(guarded, directives, wanted):
     gateway = guarded(directives)
     assert {status: outcome(gateway, f"/a?status={status}") for status in wanted} == wanted
@@ -167,7 +168,7 @@ def test_a_duplicate_that_takes_the_key_of_an_old_execution_writes_its_own_finge
     gateway = guarded(ONLY, LOCATION, http=line_to(server, timeout="10s"))
     send(stack, gateway, "/a?gate=g&status=429", key, body=b'{"sum":2}')
     wait_until(tally.count)
-    (name, _, _), = server.cells("")
+    (name, _, _), = server.records("")
     server.cli("SETRANGE", name, "47", hashlib.sha256(b"\2j" + hashlib.sha256(b"-").digest() + b"/a").hexdigest())
     duplicate = send(stack, gateway, "/a", key, body=b'{"sum":2}')
     wait_for_waiters(gateway, 1)

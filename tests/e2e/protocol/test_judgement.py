@@ -22,6 +22,7 @@ NOT_EXECUTED = [307, 308, 401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425,
     ("idempotency_correctable none;", [400, 422], [], [403, LATER], [503]),
     ("idempotency_correctable 403 4xx;", [500], [402, 403, 422], [429], [408]),
 ])
+@pytest.mark.level("off", reason="coupled lists of statuses")
 def test_statuses_mean_what_the_lists_say(guarded, directives, executed, refused, not_executed, unknown):
     gateway = guarded(directives)
     wanted = {status: word for word, some in zip(WORDS, (executed, refused, not_executed, unknown)) for status in some}

@@ -6,6 +6,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.idem import Store, idem
+from harness.level import expect
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
 UUID = "8e03978e-40d5-43dd-bc93-6894a57f9324"
@@ -114,8 +115,9 @@ def test_the_key_may_be_a_member_of_the_body(guarded, tally):
     assert request(gateway, "/hook", body=b'{"event": {"id":7}}').replayed
     for body in (b"{}", b"no json", b'{"event": {"id": null}}', b""):
         problem(request(gateway, "/hook", body=body), 400, "key-missing")
-    for body in (b'{"event": {"id": {}}}', b'{"event": {"id": "a b"}}', b'{"event": {"id": ""}}'):
+    for body in (b'{"event": {"id": {}}}', b'{"event": {"id": "a b"}}'):
         problem(request(gateway, "/hook", body=body), 400, "key-invalid")
+    problem(request(gateway, "/hook", body=b'{"event": {"id": ""}}'), 400, expect("key-missing", without="key-invalid"))
     assert tally.count("/hook") == 2
 
 
@@ -129,11 +131,12 @@ def test_the_digest_of_the_body_makes_a_key_for_clients_that_send_none(guarded, 
 
 def test_other_methods_never_claim_a_key(guarded, tally, key):
     gateway = guarded()
-    for method in ("GET", "OPTIONS", "PUT", "DELETE"):
+    methods = ["GET", "OPTIONS", *expect([], without=["PUT", "DELETE"])]
+    for method in methods:
         request(gateway, "/a", key, method=method, body=b"" if method == "PUT" else None)
     assert not request(gateway, "/a", key).replayed
     assert request(gateway, "/a", key, method="PATCH").status == 422
-    assert [r.method for r in tally.seen("/a")] == ["GET", "OPTIONS", "PUT", "DELETE", "POST"]
+    assert [r.method for r in tally.seen("/a")] == [*methods, "POST"]
 
 
 def test_problems_point_to_the_documentation(guarded, key):

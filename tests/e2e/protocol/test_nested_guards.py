@@ -21,7 +21,7 @@ def chain(nginx, tally):
         servers = "".join(f"""server {{ listen 127.0.0.1:{ports[n]};
             location / {{ {extra} proxy_pass http://127.0.0.1:{ports[n + 1]}; }} }}""" for n, extra in enumerate(inner))
         gateway = nginx(f"location / {{ {outer} proxy_pass http://127.0.0.1:{ports[0]}; }}",
-                        http=(store_line() if store is None else store) + guard + http + servers, **more)
+                        http=(store_line() if store is None else store) + "idempotency_anonymous share;" + guard + http + servers, **more)
         gateway.inner = ports[0]
         return gateway
 

@@ -3,6 +3,7 @@ import pytest
 
 from harness.client import Http1, Http2, request
 from harness.status import LOCATION, wait_for_waiters
+from harness.stores import store_line
 from harness.streams import Backend, Reader, reset
 from harness.wait import wait_until
 
@@ -13,7 +14,7 @@ def modes(nginx, tally):
     def start(settings=""):
         return nginx(f"proxy_http_version 1.1; idempotency_fingerprint all; {settings}" + "".join(
             f"location /{path} {{ idempotency {mode}; proxy_pass http://127.0.0.1:{tally.port}; }}"
-            for path, mode in [("watch", "keys observe"), ("guard", "keys"), ("plain", "off")]), workers=1)
+            for path, mode in [("watch", "keys observe"), ("guard", "keys"), ("plain", "off")]), workers=1, http=store_line(size="8m"))
     return start
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from harness.client import request
 from harness.gateway import version
+from harness.level import expect, lost_status
 from harness.outcomes import problem
 from harness.ports import free_port
 from harness.stores import store_line
@@ -38,7 +39,7 @@ def test_a_whole_answer_is_kept_and_replayed(guarded, tally, key, version, buffe
 
 @BOTH
 @BUFFERING
-@pytest.mark.parametrize("status", [307, 401, 403, 425, 429])
+@pytest.mark.parametrize("status", [pytest.param(307, marks=pytest.mark.level("off")), 401, 403, 425, 429])
 def test_a_backend_that_says_it_did_not_do_it_is_asked_again(guarded, tally, key, version, buffering, status):
     gateway = guarded(f"proxy_buffering {buffering};")
     for n in (1, 2):
@@ -51,21 +52,21 @@ def test_a_backend_that_says_it_did_not_do_it_is_asked_again(guarded, tally, key
 @BOTH
 @BUFFERING
 @pytest.mark.parametrize("script,status", [
-    ("status=502", 502), ("status=504", 504), ("rst=1", 409), ("drop=1", 409),
-    ("len=1000&cut=5", 409), ("len=1000&chunkcut=1", 409), ("len=9000&cut=8000", 409),
+    ("status=502", 502), ("status=504", 504), ("rst=1", None), ("drop=1", None),
+    ("len=1000&cut=5", None), ("len=1000&chunkcut=1", None), ("len=9000&cut=8000", None),
 ])
 def test_an_execution_without_a_whole_answer_leaves_the_key_in_doubt(guarded, tally, key, version, buffering,
                                                                      script, status):
     gateway = guarded(f"proxy_buffering {buffering};")
-    assert request(gateway, "/a?" + script, key, version).status == status
+    assert request(gateway, "/a?" + script, key, version).status == (status or lost_status())
     retry = request(gateway, "/a?" + script, key, version)
     assert retry.status == 409 and code(retry) == "outcome-unknown" and retry.get("Retry-After") is None
     assert tally.count("/a") == 1
 
 
 def test_a_timeout_after_the_request_was_sent_leaves_the_key_in_doubt(guarded, tally, key):
-    gateway = guarded("proxy_read_timeout 300ms;")
-    assert request(gateway, "/a?gate=never", key).status == 409
+    gateway = guarded("proxy_read_timeout 300ms; idempotency_late 0;")
+    assert request(gateway, "/a?gate=never", key).status == expect(504, without=409)
     assert code(request(gateway, "/a?gate=never", key)) == "outcome-unknown"
     assert tally.count("/a") == 1
 
@@ -129,7 +130,7 @@ def test_over_tls_a_handshake_is_no_request(nginx, tls_tally, tmp_path, key):
     assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed
     for _ in range(2):
         assert request(gateway, "/distrusted", key + "2").status == 502
-    assert request(gateway, "/b?drop=1", key + "3").status == 409
+    assert request(gateway, "/b?drop=1", key + "3").status == lost_status()
     assert code(request(gateway, "/b?drop=1", key + "3")) == "outcome-unknown"
     assert tls_tally.count() == 2
 
@@ -189,6 +190,7 @@ def test_return_answers_before_the_guard(nginx, key):
     assert request(gateway, "/a", key).body != request(gateway, "/a", key).body
 
 
+@pytest.mark.level("off", reason="the directive alone")
 def test_with_doubt_status_5xx_only_retries_get_a_4xx(guarded, tally):
     gateway = guarded(f"""idempotency_doubt_status 5xx;
         location /slow {{ proxy_read_timeout 100ms; proxy_pass http://127.0.0.1:{tally.port}; }}

@@ -7,6 +7,7 @@ import pytest
 
 from harness.client import Http1, Http2, request
 from harness.gateway import alive
+from harness.stores import store_line
 from harness.wait import wait_until
 
 
@@ -90,7 +91,7 @@ def test_a_client_that_left_before_a_reload_is_still_completed(guarded, tally, k
 
 @pytest.mark.memory_only("a store on a disk forgets nothing with another size")
 def test_a_reload_that_would_forget_every_key_is_refused(guarded, tally, key):
-    gateway = guarded()
+    gateway = guarded(http=store_line(size="8m"))
     first = request(gateway, "/a", key)
     gateway.allowed_alerts.append(r"cannot be changed from 8192K to 4096K while nginx runs")
     good = gateway.parts["http"]

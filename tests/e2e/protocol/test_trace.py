@@ -65,14 +65,14 @@ def test_a_later_version_is_read_as_far_as_it_is_known(guarded, key, sent):
     assert send(gateway, key).get("Idempotent-Trace") == TRACE
 
 
-def test_nobody_else_learns_of_it(guarded, tally, key):
+def test_nobody_else_learns_of_it(guarded, tally, plain_key):
     gateway = guarded(NAMED + "idempotency_wait 0;")
-    send(gateway, key, parent(TRACE))
-    for answer in (send(gateway, key, target="/other"), send(gateway, key + "-2"), send(gateway, None),
-                   send(gateway, key, [("Authorization", "Bearer me")])):
+    send(gateway, plain_key, parent(TRACE))
+    for answer in (send(gateway, plain_key, target="/other"), send(gateway, plain_key + "-2"), send(gateway, None),
+                   send(gateway, plain_key, [("Authorization", "Bearer me")])):
         assert TRACE not in str(answer.headers) + answer.body.decode("latin-1")
-    send(gateway, key + "-lost", parent(TRACE), "/a?drop=1")
-    doubt = send(gateway, key + "-lost", target="/a?drop=1")
+    send(gateway, plain_key + "-lost", parent(TRACE), "/a?drop=1")
+    doubt = send(gateway, plain_key + "-lost", target="/a?drop=1")
     assert doubt.status == 409 and TRACE not in str(doubt.headers) + doubt.body.decode("latin-1")
     assert tally.count("/a") == 4
 

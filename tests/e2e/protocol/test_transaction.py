@@ -14,6 +14,7 @@ import pytest
 from harness.client import Http1, request
 from harness.counts import counts
 from harness.gateway import BUILD, settle
+from harness.level import lost_status
 from harness.load import code
 from harness.ports import free_ports
 from harness.postgres import postgres
@@ -116,7 +117,7 @@ def test_every_status_can_be_recorded(charging, service, key, version, status):
 
 
 def test_an_answer_that_does_not_come_is_taken_from_the_record(charging, service, key):
-    gateway = charging("proxy_read_timeout 300ms;")
+    gateway = charging("proxy_read_timeout 300ms; idempotency_late 0;")
     assert_recorded(gateway, service, "/a?finish=201&gate=g", key)
     assert re.search(r"notice\].*the answer to attempt 1 of key \S+ is taken from its record", gateway.log())
     assert "is in doubt" not in gateway.log()
@@ -240,7 +241,7 @@ def test_a_record_that_makes_no_sense_is_not_sent(charging, service, key):
         postgres().sql(rf"UPDATE {service.schema}.cells SET payload = '\x01ffff'")
         service.open("g")
         answer = first.read()
-    assert code(answer) == "outcome-unknown" and json.loads(answer.body)["status"] == 409
+    assert code(answer) == "outcome-unknown" and json.loads(answer.body)["status"] == lost_status()
     assert "cannot be read" in gateway.log()
 
 

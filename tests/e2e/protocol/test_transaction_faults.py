@@ -66,7 +66,7 @@ def test_only_a_location_that_sends_the_claim_doubts_a_server_error(nginx, tally
 
 
 def test_a_transaction_that_is_never_committed_ends_and_the_retry_is_executed(execute, tally, key):
-    run = execute("proxy_read_timeout 1s; idempotency_lease 1s;")
+    run = execute("proxy_read_timeout 1s; idempotency_late 0; idempotency_lease 1s;")
     run.begin_work()
     run.finish()
     assert run.client.read().status != 201
@@ -163,7 +163,7 @@ def test_a_transaction_may_outlast_the_first_lease_and_the_ttl(execute, level):
 
 @LEVELS
 def test_a_claim_that_was_given_up_behind_the_snapshot_commits_nothing(execute, level):
-    run = execute("proxy_read_timeout 500ms;")
+    run = execute("proxy_read_timeout 500ms; idempotency_late 0;")
     run.begin_work(level)
     run.client.read()
     with pytest.raises(psycopg2.Error) as raised:

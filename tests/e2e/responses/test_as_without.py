@@ -37,7 +37,8 @@ def told(response):
 ])
 def test_responses_of_all_kinds(nginx, tally, key, extra):
     # The backend closes cleanly: some of its answers end so. And every status is recorded, also a 307.
-    gateway = nginx("idempotency_clean_close on; idempotency_retryable none;" +
+    # It also compresses for clients that do not accept that.
+    gateway = nginx("idempotency_clean_close on; idempotency_replay_coding recorded; idempotency_retryable none; idempotency_unknown none;" +
                     "".join(f"location /{name}/ {{ {guard} {extra} proxy_pass http://127.0.0.1:{tally.port}/; }}"
                             for name, guard in (("with", "idempotency keys;"), ("without", ""))))
     chooser = random.Random(extra)

@@ -11,6 +11,7 @@ import pytest
 from harness.client import Http1, request
 from harness.gateway import rss_bytes
 from harness.outcomes import insist, outcome, problem
+from harness.stores import store_line
 from harness.streams import Backend, Reader
 from harness.wait import wait_until
 
@@ -70,7 +71,7 @@ def test_the_first_matching_rule_decides(guarded, tally):
 
 
 def test_a_body_that_cannot_be_read_releases_no_key(guarded, tally):
-    gateway = guarded(RULES + "idempotency_max_response 8k;")
+    gateway = guarded(RULES + "idempotency_max_response 8k; idempotency_replay_coding recorded;")
     for body, script, expected in [
         (RETRY, "h=Content-Encoding:br", "executed"),
         (RETRY + b"Fatal error", "", "executed"),
@@ -140,7 +141,7 @@ def test_a_late_response_is_judged_by_its_body(guarded, tally, key):
 
 def test_the_answer_to_a_question_is_judged_by_its_body(guarded, tally):
     """Like a 429, "busy" may mean that the question was not executed."""
-    gateway = guarded(RULES + "idempotency_in_doubt ask=/ask;", f"""
+    gateway = guarded(RULES + "idempotency_in_doubt ask=/ask; idempotency_ask_proof status;", f"""
         location /ask {{ internal; idempotency_outcome unknown body=/pending; proxy_pass http://127.0.0.1:{tally.port}/ask?is=it&$http_script; }}""")
     for tally.bodies["it"], script, expected in [
         (b"{}", "status=200", (True, 1)),
@@ -205,7 +206,7 @@ def test_a_withheld_event_arrives_although_its_stream_does_not_end(stream, key, 
 @pytest.mark.parametrize("kind, form", [("application/json", b"%s"), ("text/event-stream", b"data: %s\n\n")], ids=["json", "events"])
 def test_slow_readers_wait_with_bounded_memory(guarded, tally, kind, form):
     body = tally.bodies["a"] = form % json.dumps({"data": [0.123456] * 750000}).encode()
-    gateway = guarded("idempotency_max_response 8m; idempotency_outcome not-executed body=/data;", workers=1)
+    gateway = guarded("idempotency_max_response 8m; idempotency_outcome not-executed body=/data;", workers=1, http=store_line(size="8m"))
     (worker,) = gateway.workers()
     sizes = []
     with contextlib.ExitStack() as stack:

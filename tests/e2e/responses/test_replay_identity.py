@@ -34,7 +34,7 @@ def twice(gateway, target, key, version=1, **more):
 def test_replays_are_identical(guarded, tally, key, version, buffering, script):
     gateway = guarded(f"proxy_buffering {buffering}; proxy_buffers 4 4k; proxy_busy_buffers_size 8k; "
                       "idempotency_clean_close on;")
-    first, second = twice(gateway, "/a?" + script, key, version)
+    first, second = twice(gateway, "/a?" + script, key, version, headers=[("Accept-Encoding", "gzip")])
     for response in (first, second):
         assert len(response.all("Date")) == 1 and len(response.all("Server")) == 1
         assert len(response.all("Content-Length")) == (0 if response.status == 204 else 1)

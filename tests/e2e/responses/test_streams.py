@@ -218,7 +218,7 @@ def test_a_duplicate_waits_for_the_end(scene, ending):
 @each("framing,fault", [("chunked", "close"), ("chunked", "reset"), ("chunked", "timeout"), ("chunked", "bad chunk"),
                         (len(WHOLE), "close"), ("close", "reset"), ("close", "timeout")])
 def test_a_broken_stream_is_in_doubt_and_its_client_can_tell(scene, framing, fault):
-    scene.start("proxy_read_timeout 500ms;" if fault == "timeout" else "idempotency_clean_close on;")
+    scene.start("proxy_read_timeout 500ms; idempotency_late 0;" if fault == "timeout" else "idempotency_clean_close on;")
     client, execution = scene.open(framing=framing)
     if fault == "bad chunk":
         execution.socket.sendall(b"no size\r\n")
@@ -609,7 +609,7 @@ def test_a_bad_value_is_refused(nginx, value, hint):
 @BOTH
 @each("batches,events,limit", [(4000, 1, 1 << 20), (100, 1000, 1 << 20), (200, 1000, 1 << 16)])
 def test_tiny_events_take_bounded_memory(scene, batches, events, limit):
-    (worker,) = scene.start(f"idempotency_max_response {limit};").workers()
+    (worker,) = scene.start(f"idempotency_max_response {limit};", http=store_line(size="8m")).workers()
     client, execution = scene.open()
     before = rss_bytes(worker)
     for _ in range(batches):

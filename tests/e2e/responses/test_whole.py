@@ -62,7 +62,7 @@ def test_a_response_without_a_length_is_kept_if_it_is_known_to_be_whole(nginx, k
     backend = backend_of(kind, content_type, body)
     # An executed request is not executed again, though a doubt would be.
     gateway = nginx(location(kind, backend.port, f"{kind}_buffering {buffering}; idempotency_in_doubt retry;"))
-    first, retry = request(gateway, "/a", key), request(gateway, "/a", key)
+    first, retry = (request(gateway, "/a", key, headers=[("Accept-Encoding", "gzip")]) for _ in range(2))
     backend.close()
     assert first.status in (200, 201) and first.body == body and backend.served == 1
     if by_record if kind == "fastcgi" else by_close:

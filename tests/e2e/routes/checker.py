@@ -7,8 +7,10 @@ import pathlib
 import random
 import re
 import socket
+import uuid
 
 from harness.client import Http1, Http2, Response
+from harness.level import expect
 
 from .backend import DECLINED, MARK, Reply
 from .generator import MAX_RESPONSE, SIGNER
@@ -72,9 +74,11 @@ def fetch(gateway, version, *request):
 
 
 class Trial:
-    def __init__(self, key, route, backend, guarded, plain):
-        self.key, self.route, self.backend, self.guarded, self.plain = key, route, backend, guarded, plain
-        self.random = random.Random(key)
+    def __init__(self, name, has_random_key, route, backend, guarded, plain):
+        self.name, self.route, self.backend, self.guarded, self.plain = name, route, backend, guarded, plain
+        self.key = str(uuid.uuid4()) if has_random_key else name
+        self.is_pinned = expect(has_random_key, without=False)
+        self.random = random.Random(name)
         self.locations = {location.name: location for location in route.locations}
         self.shared = any(location.shared for location in route.locations if location.role)
         self.stalls = any(location.stalls for location in route.locations)
@@ -117,7 +121,7 @@ class Trial:
         return script
 
     def send(self, gateway, caller, script, method):
-        version = random.Random(f"{self.key} {len(self.history)}").choice([1, 2]) if gateway is self.guarded else 1
+        version = random.Random(f"{self.name} {len(self.history)}").choice([1, 2]) if gateway is self.guarded else 1
         label = f"{'guarded' if gateway is self.guarded else 'plain'} {method} of {len(self.body)} bytes, HTTP/{version}"
         exchange = Exchange(*self.backend.expect(script), caller, script, label)
         self.log.append(exchange)
@@ -146,8 +150,18 @@ class Trial:
 
     def lacks_scope(self, exchange):
         """Idem had a reason to refuse it, which plain nginx has not."""
-        return (self.route.has_token and exchange.caller == "anonymous"
+        return ((self.route.has_token or exchange.problem == "scope-missing") and exchange.caller == "anonymous"
                 or self.route.reads_early and "before the token was verified" in self.guarded.log())
+
+    def replaces_4xx(self, now):
+        """A second backend's refusal leaves a doubt, and level 0.5 answers that with 502."""
+        statuses = [visit.reply.status for visit in now.visits if self.locations[visit.location].guarded]
+        return expect(now.response.status == 502 and 429 in statuses[1:], without=False)
+
+    def meets_pin(self, now):
+        """Level 0.5 has refused it, and was right: another caller's request with this random key has reached a backend."""
+        return (now.problem == "caller-changed" and self.is_pinned
+                and any(each.caller != now.caller and (each.visits or self.stalls) for each in self.history))
 
     def earlier(self, now):
         """The requests before this one that may have used its scope."""
@@ -189,7 +203,7 @@ class Trial:
             assert "<end>" in body and body.count(".") == script[location].size, "a truncated response looks complete"
 
     def answers_as_plain_nginx(self, now):
-        if not self.earlier(now) and not self.failed(now) and not self.lacks_scope(now):
+        if not any(differs(now) for differs in (self.earlier, self.failed, self.lacks_scope, self.meets_pin, self.replaces_4xx)):
             plain = self.without_guard(now.caller, now.script)
             # Plain nginx can break off a sliced response in a named location.
             if not self.failed(plain) and plain.response.status != 502 and not (plain.broke and self.route.slices):
@@ -211,7 +225,9 @@ class Trial:
         if not self.stalls and all(visit.reply.status in (429, 503) and not visit.reply.fault for visit in visits):
             assert now.problem != "outcome-unknown", "in doubt although nothing was executed"
         expected = [None, "outcome-unknown", "response-not-kept", *["key-reused"] * self.shared, *["token-invalid"] * self.lacks_scope(now)]
-        assert now.problem in expected, "an unexpected error"
+        if now.caller == "anonymous":
+            expected += expect(["scope-missing"], without=[])
+        assert now.problem in expected or self.meets_pin(now), "an unexpected error"
 
     def caches_nothing(self):
         numbers = {each.number for each in self.history}

@@ -6,6 +6,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.gateway import version as nginx_version
+from harness.level import expect
 from harness.outcomes import problem
 from harness.raw import RawBackend
 from harness.stores import store_line
@@ -53,7 +54,7 @@ def test_an_upload_that_is_broken_off_without_an_answer_stays_in_doubt(before, k
 @pytest.mark.parametrize("buffering", ["on", "off"])
 def test_a_refusal_that_stalls_is_not_sent_as_a_whole_one(nginx, key, buffering):
     with socket.create_server(("127.0.0.1", 0)) as backend:
-        gateway = nginx(f"""location / {{ idempotency keys; proxy_read_timeout 500ms; proxy_buffering {buffering};
+        gateway = nginx(f"""location / {{ idempotency keys; proxy_read_timeout 500ms; idempotency_late 0; proxy_buffering {buffering};
                                           proxy_pass http://127.0.0.1:{backend.getsockname()[1]}; }}""")
         with Http1(gateway.port) as client:
             client.send("/a", key)
@@ -73,11 +74,12 @@ def test_a_reset_during_an_upload_is_no_clean_end(before, key):
 def test_a_malformed_body_is_answered_like_a_cut_one(before, key, buffering, version, doubt, status):
     gateway = before(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\nzz\r\n0\r\n\r\n",
                      f"proxy_buffering {buffering}; idempotency_in_doubt {doubt};")
-    assert [request(gateway, "/a", key, version).status for _ in range(2)] == [status] * 2
+    assert [request(gateway, "/a", key, version).status for _ in range(2)] == [expect(502, without=status), status]
 
 
 @pytest.mark.parametrize("extra,status", [("", 409), ("idempotency_in_doubt retry;", 502), ("idempotency_in_doubt ask=/ask;", 502),
                                           ("error_page 502 /ask;", 502)])
+@pytest.mark.level("off", reason="with a level, the first caller always gets a 5xx")
 def test_the_first_caller_is_told_of_a_doubt_that_no_retry_ends(guarded, key, extra, status):
     gateway = guarded(extra + "add_header X-Status $status always;", "location /ask { add_header X-Status $status always; return 200; }")
     first = request(gateway, "/a?rst=1", key)
@@ -104,6 +106,7 @@ def test_idle_connections_without_a_time_of_their_own_are_warned_of(nginx, upstr
 @pytest.mark.parametrize("cookie,extra,lines", [("PHPSESSID=1", "", 1), ("x=1%3B%20HttpOnly", "", 1), ("theme=dark", "", 0),
                                                 ("access_token=1", "", 1), ("XSRF-TOKEN=1", "", 0),
                                                 ("sid=%3B%20HttpOnly", "", 0), ("sid=1", "idempotency_hide_header Set-Cookie;", 0)])
+@pytest.mark.level("off", reason="level 0.5 records no session")
 def test_a_recorded_session_is_warned_of_once(guarded, key, cookie, extra, lines):
     gateway = guarded(extra, workers=1)
     for n in "12":

@@ -11,6 +11,7 @@ import sys
 
 import pytest
 
+from harness import level
 from harness.stores import store_line
 from routes.backend import Backend
 from routes.checker import Trial
@@ -18,8 +19,10 @@ from routes.generator import FILES, Route
 
 SHORT, FULL = 50, 1000
 KEYS = 8
+# The checker needs all that a request causes to have happened when it is answered.
+NOT_LATE = "idempotency_late 0;"
 
-pytestmark = [pytest.mark.memory_only("routing does not depend on the store"),
+pytestmark = [pytest.mark.memory_only("routing does not depend on the store"), pytest.mark.level(level.DEFAULT),
               pytest.mark.filterwarnings("error::pytest.PytestUnhandledThreadExceptionWarning")]
 
 
@@ -32,7 +35,7 @@ def seeds():
 
 @contextlib.contextmanager
 def running(nginx, http, server):
-    gateway = nginx(server, run=False, http=store_line() + http, workers=1, connections=128)
+    gateway = nginx(server, run=False, http=store_line(size="8m") + NOT_LATE + http, workers=1, connections=128)
     os.mkdir(gateway.path("cache"))
     for name, text in FILES.items():
         path = pathlib.Path(gateway.path(name))
@@ -59,7 +62,7 @@ def test_a_generated_route_keeps_the_guarantees(nginx, seed):
         try:
             with running(nginx, *configuration) as guarded, running(nginx, *route.text(backend.addresses, guarded=False)) as plain:
                 for number in range(KEYS):
-                    trial = Trial(f"seed-{seed}-key-{number}", route, backend, guarded, plain)
+                    trial = Trial(f"seed-{seed}-key-{number}", number % 2 == 1, route, backend, guarded, plain)
                     trial.run()
         finally:  # pytest shows this after a failure
             print(f"Seed {seed}. To repeat it: {command(seed)}", "# http", configuration[0], "# server", configuration[1],

@@ -5,6 +5,7 @@ import pytest
 
 from harness import status
 from harness.client import Http1, Http2, request
+from harness.level import lost_status
 from harness.outcomes import problem
 from harness.ports import free_port
 from harness.served import Served
@@ -48,12 +49,12 @@ def replayed(gateway, target, key, version=1, **more):
 @pytest.mark.parametrize("target,way", [
     ("/orders/", "index index.php; try_files $uri $uri/ /index.php;"), ("/none", "error_page 404 = @app;"),
     ("/file", "error_page 405 = @app;"), ("/", "error_page 403 = @app;"), ("/none", "error_page 404 = /index.php;")])
-def test_the_location_that_executes_checks_and_names_the_caller(site, tally, key, target, way, version):
+def test_the_location_that_executes_checks_and_names_the_caller(site, tally, plain_key, target, way, version):
     gateway = site(f"""location / {{ {way} }} location @app {{ {LOGIN} proxy_pass http://app; }}
                        location ~ php$ {{ {LOGIN} proxy_pass http://app; }}""")
-    alice, bob = (replayed(gateway, target, key, version, **as_user(name)) for name in ("alice", "bob"))
+    alice, bob = (replayed(gateway, target, plain_key, version, **as_user(name)) for name in ("alice", "bob"))
     assert alice.body != bob.body and tally.count() == 2
-    assert request(gateway, target, key, version).status == 401
+    assert request(gateway, target, plain_key, version).status == 401
 
 
 @BOTH
@@ -64,7 +65,7 @@ def test_the_location_that_executes_checks_and_names_the_caller(site, tally, key
     "try_files /none @app;"])
 def test_a_replay_passes_the_later_location_that_made_the_response(site, tally, key, way, version):
     later = f"{LOGIN} add_header X-Later yes; limit_except GET {{ allow all; }}"
-    gateway = site(f"""location / {{ idempotency keys; {way} }} location @app {{ {later} proxy_pass http://app; }}
+    gateway = site(f"""location / {{ idempotency keys; idempotency_anonymous share; {way} }} location @app {{ {later} proxy_pass http://app; }}
                        location /spare/ {{ {later} proxy_method POST; proxy_pass http://app; }} location /file {{ {later} }}""", "")
     assert replayed(gateway, "/a", key, version, **as_user("alice")).get("X-Later")
     seen = tally.count()
@@ -75,19 +76,20 @@ def test_a_replay_passes_the_later_location_that_made_the_response(site, tally, 
 
 @pytest.mark.parametrize("guard", ["idempotency keys;", "idempotency off;"])
 @pytest.mark.parametrize("first,later", [("idempotency_scope $cookie_user;", ""), ("", LOGIN)])
-def test_a_location_that_leaves_the_claim_to_another_keeps_its_own_settings(site, key, guard, first, later):
+def test_a_location_that_leaves_the_claim_to_another_keeps_its_own_settings(site, plain_key, guard, first, later):
     gateway = site(f"""location / {{ idempotency keys; idempotency_methods PATCH; {first} error_page 405 = @app; }}
                        location @app {{ {later} proxy_pass http://app; }}""", guard)
     for name in ("alice", "bob"):
-        replayed(gateway, "/a", key, method="PATCH", **as_user(name))
+        replayed(gateway, "/a", plain_key, method="PATCH", **as_user(name))
 
 
 @pytest.mark.parametrize("first,later", [("idempotency_scope $cookie_user;", ""), ("", "idempotency_scope $arg_user;")])
-def test_the_most_specific_scope_applies(site, key, first, later):
-    gateway = site(f"""location / {{ idempotency_scope $host; location /a {{ {first} error_page 404 = /index.php?user=$cookie_user; }}
+def test_the_most_specific_scope_applies(site, plain_key, first, later):
+    gateway = site(f"""idempotency_session_cookies replay;
+                       location / {{ idempotency_scope $host; location /a {{ {first} error_page 404 = /index.php?user=$cookie_user; }}
                                      location /index.php {{ {later} proxy_pass http://app/?h=Set-Cookie:sid=1&; }} }}""")
     for name in ("alice", "bob"):
-        replayed(gateway, "/a", key, **as_user(name))
+        replayed(gateway, "/a", plain_key, **as_user(name))
     assert gateway.log().count("sets a session cookie") == 1
 
 
@@ -122,7 +124,7 @@ def test_a_page_is_replayed_only_to_callers_that_its_script_admits(site, key):
 
 
 def test_a_page_with_its_own_scope_is_not_replayed_to_another_caller(site, key):
-    gateway = site("location / { proxy_pass http://app; } location /file { idempotency_scope $cookie_user; }")
+    gateway = site("location / { idempotency_anonymous share; proxy_pass http://app; } location /file { idempotency_scope $cookie_user; }")
     replayed(gateway, "/a?h=X-Accel-Redirect:/file", key, **as_user("alice"))
     assert problem(request(gateway, "/a?h=X-Accel-Redirect:/file", key, **as_user("bob"))) == "key-reused"
 
@@ -147,12 +149,12 @@ def with_spare(site, spare, first):
 
 @BOTH
 @SPARES
-@pytest.mark.parametrize("fault,first,retry", [("status=201&len=99&cut=5", 409, 409), ("drop=1", 409, 409), ("status=503", 503, 409),
+@pytest.mark.parametrize("fault,first,retry", [("status=201&len=99&cut=5", None, 409), ("drop=1", None, 409), ("status=503", 503, 409),
                                                ("status=500", 500, 500)])
 def test_a_request_that_may_have_been_executed_gets_to_no_spare(site, tally, key, spare, fault, first, retry, version):
     gateway = with_spare(site, spare, "proxy_pass http://app;")
     request(gateway, "/idle?keep=1", key + "-idle")
-    assert [request(gateway, f"/a?{fault}", key, version).status for _ in range(2)] == [first, retry]
+    assert [request(gateway, f"/a?{fault}", key, version).status for _ in range(2)] == [first or lost_status(), retry]
     assert [each.path for each in tally.requests] == ["/idle", "/a"] and "may not send the request again" in gateway.log()
 
 

@@ -9,6 +9,7 @@ import grpc
 import pytest
 
 from harness.client import Http1, request
+from harness.level import expect
 from harness.load import code
 from harness.served import Served
 from harness.streams import Backend, Reader
@@ -26,7 +27,8 @@ def header(name, value):
 
 
 def without_own(headers):
-    return sorted((name.lower(), value) for name, value in headers if name.lower() not in OWN)
+    own = expect({*OWN, "x-request-id"}, without=OWN)
+    return sorted((name.lower(), value) for name, value in headers if name.lower() not in own)
 
 
 @pytest.fixture(scope="module")
@@ -188,7 +190,8 @@ def test_a_proxy_on_a_unix_socket_can_be_trusted(serve, tally, open_place):
 
 def test_the_timeout_is_the_one_that_was_asked_for(serve, tally, key):
     served = serve("--upstream-timeout", "300ms", "--set", "/slow proxy_read_timeout=1m").ready()
-    assert code(request(served, "/a?gate=never", key)) == "outcome-unknown"
+    assert code(request(served, "/a?gate=late", key)) == expect("in-progress", without="outcome-unknown")
+    tally.open("late")
     assert request(served, "/slow?sleep=0.6", key + "2").status == 200
 
 

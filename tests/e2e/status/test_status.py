@@ -446,7 +446,7 @@ def told_to_prometheus(expressions, series):
 def test_each_panel_and_alert_finds_what_it_asks_for(shown, tmp_path):
     """The dashboard and the alerts of packaging/, over the metrics that a gateway really has."""
     token = f"idempotency_token {publish(tmp_path / 'jwks.json', Signer().jwk)};"
-    gateway = shown("idempotency_token off;", http=store_line() + NOBODY.replace("keys", "server") + token, workers=1)
+    gateway = shown("idempotency_token off; idempotency_anonymous share;", http=store_line() + NOBODY.replace("keys", "server") + token, workers=1)
     request(gateway, "/a?rst=1", "lost")
     wait_until(lambda: "idempotency_doubts" in {name for name, _ in samples(gateway)}, what="the keys to be counted")
     series = [{"series": name + "{" + ",".join(f"{label}={json.dumps(value)}" for label, value in
@@ -479,7 +479,7 @@ def test_names_are_escaped(nginx, tally, key):
 
 @pytest.mark.sized_only
 def test_a_store_tells_how_full_it_is(shown, tally, key):
-    gateway = shown()
+    gateway = shown(http=store_line(size="8m"))
     before = store(gateway)["bytes"]
     for n in range(20):
         request(gateway, "/a?len=20000", f"{key}-{n}")

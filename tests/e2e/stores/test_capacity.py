@@ -96,7 +96,7 @@ def test_the_prediction_is_the_growth_times_the_ttl(guarded, length):
 @pytest.mark.sweep
 @pytest.mark.memory_only("the prediction is the same for every store")
 def test_one_large_response_predicts_nothing(guarded):
-    gateway = guarded("", LOCATION)
+    gateway = guarded("", LOCATION, http=store_line(size="8m"))
     assert post(gateway, 900000) == 200
     assert wait_until(lambda: store(gateway)["capacity"]["needed"] is not None, 120)
     assert store(gateway)["capacity"]["needed"] == 0 and "too small" not in gateway.log()

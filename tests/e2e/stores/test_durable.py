@@ -65,11 +65,11 @@ def executions(tally):
 @pytest.mark.each_store
 def test_responses_are_replayed_byte_for_byte_after_a_restart(guarded, tally, key, version, quick):
     gateway = guarded()
-    firsts = [request(gateway, "/a?" + script, f"{key}-{n}", version) for n, script in enumerate(SCRIPTS)]
+    firsts = [request(gateway, "/a?" + script, f"{key}-{n}", version, headers=[("Accept-Encoding", "gzip")]) for n, script in enumerate(SCRIPTS)]
     gateway.stop(quick)
     gateway.start()
     for n, script in enumerate(SCRIPTS):
-        again = request(gateway, "/a?" + script, f"{key}-{n}", version)
+        again = request(gateway, "/a?" + script, f"{key}-{n}", version, headers=[("Accept-Encoding", "gzip")])
         assert again.replayed and again.same_as(firsts[n]), script
     assert tally.count("/a") == len(SCRIPTS)
 

@@ -283,7 +283,7 @@ def moves_to(server, gateway, key):
 
     def arrived():
         assert request(gateway, "/a", next(keys)).status == 200
-        return server.cells("idem:")
+        return server.records("idem:")
 
     wait_until(arrived, 30, "the gateway to move")
 

@@ -57,7 +57,7 @@ def test_a_claim_whose_connection_broke_is_not_executed_before_replicas_have_it(
         replica.freeze()
     with Http1(gateway.port) as client:
         client.send("/a", key)
-        wait_until(lambda: len(master.cells("idem:")) == 2, what="the claim")
+        wait_until(lambda: len(master.records("idem:")) == 2, what="the claim")
         master.cli("CLIENT", "KILL", "TYPE", "normal")
         assert code(client.read()) == "store-unavailable" and tally.count("/a") == 0
     master.kill()

@@ -9,6 +9,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.idem import idem
+from harness.level import expect
 from harness.load import code
 from harness.on_server import refuses, works
 from harness.redis import QUICK, Redis, linked
@@ -171,7 +172,8 @@ def test_a_database_has_its_own_keys(served, redis, tally, key):
         assert not request(gateway, "/a", key).replayed and request(gateway, "/a", key).replayed
         assert tally.count("/a") == n + 1
     keyspace = server.cli("INFO", "keyspace")
-    assert all(f"db{number}:keys=1," in keyspace for number in (0, 3, 5))
+    cells = expect(3, without=1)  # the record, and the pins of its caller and its route
+    assert all(f"db{number}:keys={cells}," in keyspace for number in (0, 3, 5))
 
 
 def test_a_prefix_has_its_own_keys(served, redis, tally, key):
@@ -180,14 +182,14 @@ def test_a_prefix_has_its_own_keys(served, redis, tally, key):
         gateway = served(uri_of(server, more=more))
         assert not request(gateway, "/a", key).replayed and request(gateway, "/a", key).replayed
         assert tally.count("/a") == n + 1
-    assert [len(server.cells(begin)) for begin in ("idem:", "shop:", "{shop}")] == [1, 1, 1]
+    assert [len(server.records(begin)) for begin in ("idem:", "shop:", "{shop}")] == [1, 1, 1]
 
 
 def test_what_somebody_else_has_put_where_a_cell_belongs_is_left_alone(served, redis, tally, key):
     server = redis()
     gateway = served(uri_of(server))
     request(gateway, "/a", key)
-    ((name, _, _),) = server.cells("idem:")
+    ((name, _, _),) = server.records("idem:")
     for command in (["SET", name, "mine"], ["RPUSH", name, "mine"]):
         server.cli("DEL", name)
         server.cli(*command)
@@ -201,7 +203,7 @@ def test_what_cannot_be_read_is_counted_by_every_command_and_never_left_out_in_s
     gateway = served(uri_of(server))
     for n in range(4):
         request(gateway, "/a", f"{key}-{n}")
-    damaged, newer, *_ = sorted(name for name, _, _ in server.cells("idem:"))
+    damaged, newer, *_ = sorted(name for name, _, _ in server.records("idem:"))
     server.cli("SETRANGE", damaged, "50", "ZZZ")
     server.cli("SETRANGE", newer, "5", "9")
     store = uri_of(server)
@@ -235,7 +237,7 @@ def allow(server, rights):
 
 
 def test_a_user_with_the_least_rights_is_enough(served, redis, tally, key):
-    server = redis()
+    server = redis("--appendonly", "yes")
     allow(server, KEYS + SCRIPT + HINTS + ABOUT + ELSEWHERE)
     gateway = served(uri_of(server, "idem:s3cret@", "/1"))
     assert works(gateway, tally, key) < 0.4, "a duplicate was not woken"
@@ -401,7 +403,7 @@ def test_a_replay_needs_no_replica_that_had_it_before(guarded, redis, tally, key
     before, after = (guarded(http=f"idempotency_store keys {uri_of(server, 'idem:s3cret@')}?wait_replicas=1,{ms} timeout={ms * 3}ms;")
                      for server, ms in ((master, 10000), (replica, 500)))
     first = request(before, "/a", key)
-    wait_until(lambda: b"lease=000000000000001" in replica.cells("idem:")[0][1], what="the mark")
+    wait_until(lambda: b"lease=000000000000001" in replica.records("idem:")[0][1], what="the mark")
     master.kill()
     replica.cli("REPLICAOF", "NO", "ONE")
     assert code(request(after, "/a", key + "-new")) == "store-unavailable"
