@@ -149,11 +149,12 @@ DIFFERENT = [
     Difference("to an unguarded path and back", "/pay/307", [STALE], sites=["Django"], setup=Setting("/refresh idempotency=off"),
                direct="201+", guarded="gives-up", warnings="redirect-loop", cure=LOGIN_PAGE),
     Difference("302 to itself", "/again", [STALE], sites=["Django"],
-               direct="201+", guarded="gives-up", warnings="redirect-loop", cure=release(302)),
+               direct="201+", guarded="gives-up", warnings="redirect-loop", cure=Setting("login_page=/again")),
     Difference("a slash with 301 and an expired token", "/orders", [EXPIRED, GOOD], sites=["Django"],
                direct="401 201+", guarded="401 caller-changed", warnings="redirect-recorded caller-changed", cure=release(301)),
     Difference("a slash with 301 and a correction", "/orders", [INVALID, GOOD], sites=["Django"],
                direct="422 201+", guarded="422 key-reused", warnings="redirect-recorded", cure=release(301)),
+    # Releasing the key costs the replay here, so the warning advises the new path instead. SAME has its rows.
     Difference("moved, and an expired token", "/moved/308/orders/", [EXPIRED, GOOD], sites=EACH_GUARD,
                direct="401 201+", guarded="401 caller-changed", warnings="redirect-recorded caller-changed", cure=release(308), retry="key-reused"),
     Difference("moved, and a correction", "/moved/308/orders/", [INVALID, GOOD], sites=["FastAPI"],
