@@ -7,9 +7,9 @@ from .status import LOCATION, wait_for_waiters
 from .wait import wait_until
 
 
-def works(gateway, tally, key):
+def works(gateway, tally, key, is_waiting=None):
     """All that a gateway asks of a server: to execute, to replay, to release, to wait. Returns how long a duplicate waited
-    for an answer that was there."""
+    for an answer that was there. is_waiting: a condition to await before the backend answers."""
     first = request(gateway, "/a", key)
     assert first.status == 200 and request(gateway, "/a", key).same_as(first)
     assert request(gateway, "/a?status=429", key + "-b").body != request(gateway, "/a?status=429", key + "-b").body
@@ -17,7 +17,9 @@ def works(gateway, tally, key):
         one.send("/c?gate=" + key, key + "-c")
         wait_until(lambda: tally.count("/c"))
         other.send("/c?gate=" + key, key + "-c")
-        if LOCATION in gateway.parts["server"]:
+        if is_waiting:
+            wait_until(is_waiting, what="the duplicate to wait")
+        elif LOCATION in gateway.parts["server"]:
             wait_for_waiters(gateway, 1)
         else:  # the status page asks the server too, which a story of rights cannot allow
             gateway.wait_until_idle()

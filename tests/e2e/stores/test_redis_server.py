@@ -272,7 +272,7 @@ def test_without_the_right_to_channels_duplicates_ask_by_themselves_and_the_log_
     server = redis()
     allow(server, [right for right in KEYS + SCRIPT + HINTS + ABOUT if right != lacking])
     gateway = served(uri_of(server, "idem:s3cret@"), "idempotency_wait 10s;")
-    works(gateway, tally, key)
+    works(gateway, tally, key, is_waiting=lambda: server.cli("PUBSUB", "CHANNELS") or "no notifications" in gateway.log())
     assert "waiting duplicates get no notifications and poll once a second" in gateway.log()
 
 
