@@ -154,9 +154,11 @@ class Trial:
                 or self.route.reads_early and "before the token was verified" in self.guarded.log())
 
     def replaces_4xx(self, now):
-        """A second backend's refusal leaves a doubt, and level 0.5 answers that with 502."""
+        """After one backend's answer, a refusal by another or by access control leaves a doubt. Level 0.5 answers that with 502."""
         statuses = [visit.reply.status for visit in now.visits if self.locations[visit.location].guarded]
-        return expect(now.response.status == 502 and 429 in statuses[1:], without=False)
+        if not statuses or not expect(now.response.status == 502, without=False):
+            return False
+        return 429 in statuses[1:] or self.without_guard(now.caller, now.script).response.status in (401, 403)
 
     def meets_pin(self, now):
         """Level 0.5 has refused it, and was right: another caller's request with this random key has reached a backend."""
