@@ -17,7 +17,7 @@ over_redis = pytest.mark.parametrize("store", ["redis"])
 
 @pytest.fixture
 def server():
-    redis = Redis()
+    redis = Redis("--appendonly", "yes")
     yield redis
     redis.stop()
 

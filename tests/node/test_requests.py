@@ -6,6 +6,7 @@ import pytest
 
 from harness.check import Report
 from harness.client import Http2
+from harness.level import expect
 from harness.node import FORMS, WASM, NodeService, run_node
 from harness.outcomes import describe
 from harness.wait import wait_until
@@ -79,6 +80,7 @@ def test_idem_check_passes(api):
 
 @every_form
 def test_handlers_and_events_keep_their_asynchronous_context(api, key):
+    key += "-1"  # not random, so that all callers can use it
     callers = [f"tenant{number}" for number in range(8)]
     for caller, client in [(caller, api.send("/a", key, caller)) for caller in callers]:
         with client:
@@ -132,8 +134,10 @@ def test_ask_resolves_a_doubt(api, key, found, answer, executions):
 @pytest.mark.parametrize("status, headers, is_recorded", [
     (503, {}, False), (503, {"Retry-After": "1"}, False), (504, {}, False), (429, {}, False), (401, {}, False), (202, {}, False),
     (201, {"Idempotency-Outcome": "unknown"}, False),
-    (402, {}, True), (422, {}, True), (500, {}, True), (502, {}, True), (503, {"Idempotency-Outcome": "executed"}, True)])
+    (402, {}, True), (422, {}, True), (500, {}, None), (502, {}, True), (503, {"Idempotency-Outcome": "executed"}, True)])
 def test_the_response_of_ask_is_judged_like_the_handlers(api, key, status, headers, is_recorded):
+    if is_recorded is None:  # level 0.5 takes it for a failed lookup
+        is_recorded = expect(False, without=True)
     api.post("/asks?status=504", key)
     answers = [describe(api.post("/asks?status=504", key, headers=[("X-Found", json.dumps(found))]))
                for found in ({"status": status, "headers": headers}, {"status": 200})]
