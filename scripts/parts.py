@@ -46,10 +46,13 @@ def all_but(paths: Sequence[str]) -> list[str]:
 
 
 CORE = files("keys scope_and_fingerprint replay_identity outcomes judgement corrections races waiters internal_redirects routing second_backend client_gone config")
-# Without these, the memory store's part is no longer than the others.
+# Without these, a store's part is no longer than the others.
+ROUTING = ["tests/e2e/routing", "tests/e2e/callers", "tests/e2e/contracts"]
+OF_STORES = ["tests/e2e/stores"]
 OPERATORS = ["tests/e2e/admin", "tests/e2e/cli", "tests/e2e/status"]
 # These mostly wait, so they get a lane of their own.
 OUTAGES = files("outages redis_sentinel redis_cluster")
+LATE_BASICS = files("corrections waiters leases")
 # To fill the late store takes too long, and memory is measured elsewhere.
 LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits backends scope_former late_responses"),
         "-k", "not full_store and not finds_no_room and not gigabyte and not bounded_memory"]
@@ -73,9 +76,11 @@ NODE = ["tests/node", f"--ignore={NODE_ON_DEBIAN}"]
 MILLION = "million_keys"
 
 # tests/pytest.ini describes the marks. Each story over each store is selected by exactly one of the three.
-ONCE = ["-m", "not (extra or retold or sweep)"]
-EXTRA = ["-m", "extra and not (retold or sweep)"]
+QUICK = ["-m", "not (extra or repeated or retold or sweep)"]
+EXTRA = ["-m", "(extra or repeated) and not (retold or sweep)"]
 THE_REST = ["-m", "retold or sweep"]
+# The first two together, without and with what needs more tools.
+ONCE = ["-m", "not (extra or retold or sweep)"]
 ONCE_AND_EXTRA = ["-m", "not (retold or sweep)"]
 # For short_or_full() in tests/support/test.h.
 FULL = {"IDEM_FULL": "1"}
@@ -127,23 +132,25 @@ def nginx(build: str, suite: str) -> Setting:
 
 
 def check(build: str) -> Iterator[Part]:
-    yield Part("core", "pytest", [*CORE, *ONCE])
+    yield Part("core", "pytest", [*CORE, *QUICK])
     yield Part("conformance", "meson", [build, "--suite=conformance", "--no-suite=sweep"])
     yield Part("engine", "meson", [build, "--suite=unit", "--suite=fuzz", "--suite=model", "--no-suite=extra", "--no-suite=sweep"])
 
 
 def test(build: str) -> Iterator[Part]:
-    yield Part("memory", "pytest", [*all_but([*CORE, *OPERATORS]), *ONCE])
-    yield Part("lmdb", "pytest", ["tests/e2e", *ONCE], store="lmdb")
-    yield Part("postgres", "pytest", ["tests/e2e", *ONCE], store="postgres")
-    yield Part("late", "pytest", [*LATE, *ONCE], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
-    yield Part("redis", "pytest", [*all_but(OUTAGES), *ONCE], store="redis")
-    yield Part("outages", "pytest", [*OUTAGES, *ONCE], store="redis")
-    yield Part("operators", "pytest", [*OPERATORS, *ONCE])
-    yield Part("stores", "meson", [build, *(f"--no-suite={name}" for name in ("conformance", "unit", "fuzz", "model", "root", "sweep"))])
+    yield Part("memory", "pytest", [*all_but([*CORE, *ROUTING, *OPERATORS]), *QUICK])
+    yield Part("lmdb", "pytest", ["tests/e2e", *QUICK], store="lmdb")
+    yield Part("postgres-server", "pytest", [*OF_STORES, *QUICK], store="postgres")
+    yield Part("redis", "pytest", [*all_but(OUTAGES), *QUICK], store="redis")
+    yield Part("postgres", "pytest", [*all_but(OF_STORES), *QUICK], store="postgres")
+    yield Part("routing", "pytest", [*ROUTING, *(f"--ignore={path}" for path in CORE), *QUICK])
+    yield Part("outages", "pytest", [*OUTAGES, *QUICK], store="redis")
+    yield Part("operators", "pytest", [*OPERATORS, *QUICK])
+    yield Part("stores", "meson", [build, *(f"--no-suite={name}" for name in ("conformance", "unit", "fuzz", "model", "root", "extra", "sweep"))])
     yield from check(build)
-    yield Part("installed", "pytest", [*INSTALLED, *ONCE])
-    yield Part("chaos-checker", "pytest", ["tests/chaos", *ONCE])
+    yield Part("late", "pytest", [*LATE_BASICS, *QUICK], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
+    yield Part("installed", "pytest", [*INSTALLED, *QUICK])
+    yield Part("chaos-checker", "pytest", ["tests/chaos", *QUICK])
 
 
 def extra(build: str) -> Iterator[Part]:
@@ -151,7 +158,7 @@ def extra(build: str) -> Iterator[Part]:
     yield Part("helpers", "pytest", ["tests/helpers", *ONCE_AND_EXTRA])
     for store in ("memory", "lmdb", "redis", "postgres"):
         yield Part(f"extra-{store}", "pytest", ["tests/e2e", *EXTRA], store=store)
-    yield Part("extra-late", "pytest", [*LATE, *EXTRA], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
+    yield Part("extra-late", "pytest", [*LATE, *ONCE_AND_EXTRA], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
     yield Part("extra-installed", "pytest", [*INSTALLED, *EXTRA])
     yield Part("extra-c", "meson", [build, "--suite=root", "--suite=extra"])
     yield Part("parsers", "pytest", [*PARSERS, *ONCE_AND_EXTRA], asan(build, MODULE))
@@ -162,6 +169,7 @@ def sweep(build: str) -> Iterator[Part]:
         yield Part(f"more-{store}", "pytest", ["tests/e2e", *THE_REST, "-k", f"not {MILLION}"], store=store)
     for store in ("postgres", "redis", "lmdb", "memory"):
         yield Part(f"no-level-{store}", "pytest", ["tests/e2e", *ONCE_AND_EXTRA], Setting({"IDEM_LEVEL": "off"}), store)
+    yield Part("no-level-node", "pytest", [*NODE, *ONCE_AND_EXTRA], Setting({"IDEM_LEVEL": "off"}))
     yield Part("no-level-routes", "pytest", [*files("generated_routes"), *THE_REST], Setting({"IDEM_LEVEL": "off"}))
     yield Part("packages", "pytest", ["tests/installed", "-k", "test_debian_ and not (test_debian_source or test_debian_readme)"])
     yield Part("source", "pytest", ["tests/installed/test_debian_source.py"])
@@ -172,7 +180,8 @@ def sweep(build: str) -> Iterator[Part]:
     yield Part("released", "pytest", ["tests/released"], alone=True)
     # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
     yield Part("more-c", "meson", [build, "--suite=sweep", "--suite=counts", "--no-suite=cuts"], Setting(FULL))
-    yield Part("mutants", "command", ["scripts/mutants", build])
+    # Level 0.5 has second defences, which could hide a planted fault.
+    yield Part("mutants", "command", ["scripts/mutants", build], Setting({"IDEM_LEVEL": "off"}))
     yield Part("analyzers", "command", ["scripts/lint", "clang", "cppcheck"], Setting(FULL))
     yield Part("chaos", "command", ["tests/chaos/run.py", build, "--duration=300"])
     yield Part("chaos-planted", "pytest", ["tests/chaos", *THE_REST])

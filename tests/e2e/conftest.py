@@ -52,8 +52,12 @@ def pytest_collection_modifyitems(config, items):
         stores = stores_of(item)
         if not stores:
             raise pytest.UsageError(f"the marks of {item.nodeid} leave no store for it")
-        if STORE != stores[0] and not item.get_closest_marker("each_store"):
-            item.add_marker("retold")
+        if STORE != stores[0]:
+            each_store = item.get_closest_marker("each_store")
+            if not each_store:
+                item.add_marker("retold")
+            elif not each_store.kwargs.get("basic"):
+                item.add_marker("repeated")
         if item.get_closest_marker("root") or "browser" in item.fixturenames:
             item.add_marker("extra")
         (told if STORE in stores and (http3 or not item.get_closest_marker("http3_only")) else away).append(item)

@@ -69,7 +69,7 @@ endforeach
 test('pooled postgres', programs['pooled_postgres'], suite: ['stores', 'postgres'], timeout: 300, priority: 10)
 foreach variant : ['schema-2', 'no-fast-path', 'no-swap-one']
   test('pooled postgres ' + variant, programs['pooled_postgres'], args: variant,
-    suite: ['stores', 'postgres'] + (variant == 'schema-2' ? ['sweep'] : []), timeout: 300, priority: 10)
+    suite: ['stores', 'postgres', variant == 'schema-2' ? 'sweep' : 'extra'], timeout: 300, priority: 10)
 endforeach
 
 # The test's own functions replace the C library's, in shared libraries too: writes for LMDB, malloc(3) for libpq.

@@ -219,7 +219,7 @@ def test_new_keys_are_uuids_and_differ():
 
 
 @WITH_A_STORE
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_what_is_recorded_is_shown(guarded, key):
     gateway = guarded()
     store = Store(gateway)
@@ -280,7 +280,7 @@ def test_who_gives_an_id_for_a_key_is_told(guarded, key):
 
 
 @WITH_A_STORE
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_keys_are_listed_by_what_they_are(guarded, tally):
     gateway = guarded()
     store = Store(gateway)
@@ -641,7 +641,7 @@ def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, 
 
 
 @WITH_A_STORE
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_a_request_that_was_executed_gets_the_response_that_is_given(guarded, tally, key, tmp_path):
     gateway = guarded()
     store = Store(gateway)

@@ -7,7 +7,7 @@ from harness.client import Http1, request
 from harness.outcomes import problem
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.each_store
+pytestmark = pytest.mark.each_store(basic=True)
 
 WRONG = "/a?status=422"
 

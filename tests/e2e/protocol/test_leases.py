@@ -64,7 +64,7 @@ def test_under_retry_a_killed_workers_key_is_executed_again_after_its_lease(guar
 
 
 @pytest.mark.parametrize("policy", ["reject", "retry"])
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_a_stopped_owner_that_wakes_cannot_overwrite_its_successor(guarded, tally, key, policy):
     gateway = guarded(f"idempotency_lease 1s; idempotency_wait 0; idempotency_in_doubt {policy};", workers=2)
     with Http1(gateway.port) as first:
@@ -90,7 +90,7 @@ def test_a_stopped_owner_that_wakes_cannot_overwrite_its_successor(guarded, tall
     assert tally.count("/a") == (2 if policy == "retry" else 1)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_ttl_counts_from_completion_and_then_the_key_is_new(guarded, tally, key):
     gateway = guarded("idempotency_ttl 1s; idempotency_lease 600ms;")
     with Http1(gateway.port) as first:

@@ -151,7 +151,7 @@ def test_a_gigabyte_is_hashed_while_it_arrives(guarded, tally, key, chunked):
     assert peak - before < 16 * 1024 * 1024
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_a_full_store_refuses_new_keys_and_keeps_the_old_ones(guarded, tally):
     gateway = guarded("idempotency_max_response 200k;", http=store_line(size=SMALL, exact=True), workers=1)
     answers = []

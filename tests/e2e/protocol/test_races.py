@@ -10,7 +10,7 @@ from harness.outcomes import insist
 from harness.status import LOCATION, wait_for_waiters
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.each_store
+pytestmark = pytest.mark.each_store(basic=True)
 
 
 def together(n, work):
@@ -140,6 +140,7 @@ def test_waiters_of_a_released_key_become_executions_one_after_another(guarded, 
     assert tally.count("/a") == 4
 
 
+@pytest.mark.each_store(basic=False)
 def test_a_thousand_keys_under_many_clients_are_a_thousand_executions(guarded, tally):
     gateway = guarded("idempotency_wait 30s;", workers=4)
 

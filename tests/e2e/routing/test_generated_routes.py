@@ -17,7 +17,7 @@ from routes.backend import Backend
 from routes.checker import Trial
 from routes.generator import FILES, Route
 
-SHORT, FULL = 50, 1000
+SHORT, EXTRA, FULL = 20, 50, 1000
 KEYS = 8
 # The checker needs all that a request causes to have happened when it is answered.
 NOT_LATE = "idempotency_late 0;"
@@ -30,7 +30,7 @@ def seeds():
     if chosen := os.environ.get("IDEM_TEST_SEED"):
         spans = [span.split("-") for span in chosen.split(",")]
         return [seed for span in spans for seed in range(int(span[0]), int(span[-1]) + 1)]
-    return [*range(SHORT), *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(SHORT, FULL))]
+    return [*range(SHORT), *(pytest.param(seed, marks=pytest.mark.repeated if seed < EXTRA else pytest.mark.sweep) for seed in range(SHORT, FULL))]
 
 
 @contextlib.contextmanager

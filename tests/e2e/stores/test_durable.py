@@ -62,7 +62,7 @@ def executions(tally):
 
 @BOTH
 @pytest.mark.parametrize("quick", [True, False])
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_responses_are_replayed_byte_for_byte_after_a_restart(guarded, tally, key, version, quick):
     gateway = guarded()
     firsts = [request(gateway, "/a?" + script, f"{key}-{n}", version, headers=[("Accept-Encoding", "gzip")]) for n, script in enumerate(SCRIPTS)]
@@ -74,7 +74,7 @@ def test_responses_are_replayed_byte_for_byte_after_a_restart(guarded, tally, ke
     assert tally.count("/a") == len(SCRIPTS)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_all_else_that_a_record_says_is_said_after_a_restart(guarded, tally, key):
     gateway = guarded("idempotency_max_response 10k;")
     request(gateway, "/a", key)
@@ -148,7 +148,7 @@ def killed_and_started(gateway, tally, keys):
     gateway.start()
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_what_was_executing_is_in_progress_for_its_lease_and_then_unknown(guarded, tally, key):
     gateway = guarded("idempotency_lease 3s; idempotency_wait 0;")
     keys = [f"{key}-{n}" for n in range(8)]
@@ -231,7 +231,7 @@ def pair(guarded, tmp_path):
     return start
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_what_one_nginx_has_executed_the_other_replays(pair, tally, key):
     both = pair()
     for n in range(20):

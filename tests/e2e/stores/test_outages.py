@@ -155,7 +155,7 @@ def descriptors(gateway):
 # At each point of a request's life
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_before_the_claim_a_request_is_refused_in_time_and_not_executed(served, tally, key, outage):
     gateway = served(outage.server)
     request(gateway, "/a", key + "-before")
@@ -185,7 +185,7 @@ def test_before_the_claim_a_request_passes_where_that_is_wanted(served, tally, k
     wait_until(lambda: request(gateway, "/a", key).replayed, 5)
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_between_claim_and_completion_the_client_gets_its_answer_and_later_so_does_a_retry(served, tally, key, outage):
     gateway = served(outage.server, "idempotency_lease 20s; idempotency_wait 0;")
     client = executing(gateway, tally, key)
@@ -355,7 +355,7 @@ def test_a_server_that_forgets_all_is_used_anew(served, tally, key):
     server.stop()
 
 
-@pytest.mark.each_store
+@pytest.mark.each_store(basic=True)
 def test_a_full_server_takes_no_new_keys_and_keeps_what_it_has_promised(served, tally, key, server):
     gateway = served(server, "idempotency_wait 0;")
     done = request(gateway, "/b", key)

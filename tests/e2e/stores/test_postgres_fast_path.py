@@ -14,7 +14,7 @@ from harness.postgres import SCHEMA, Postgres
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
-VERSIONS = pytest.mark.parametrize("version", [2, 3])
+VERSIONS = pytest.mark.parametrize("version", [pytest.param(2, marks=pytest.mark.repeated), 3])
 
 
 @pytest.fixture
