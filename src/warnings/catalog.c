@@ -380,10 +380,12 @@ static const struct entry entries[IDEM_WARN_COUNT] = {
 		           "your 301 only ever adds a slash, set \"idempotency_outcome not-executed "
 		           "status=301\"; if a path has moved, let clients use the new one "
 		           "(docs/outcomes.md)",
-		.node = "If no work precedes that redirect, name its target in the option loginPage, or send "
-		        "\"Idempotency-Outcome: not-executed\" with it.",
-		.adapter = "If no work precedes that redirect, send \"Idempotency-Outcome: not-executed\" "
-		           "with it.",
+		.node = "If it leads to a login, and no work ever precedes it, name that page in the option "
+		        "loginPage. If it only adds a slash, send \"Idempotency-Outcome: not-executed\" with "
+		        "it. If a path has moved, let clients use the new one.",
+		.adapter = "If it leads to a login or only adds a slash, before any work, send "
+		           "\"Idempotency-Outcome: not-executed\" with it. If a path has moved, let clients "
+		           "use the new one.",
 	},
 	[IDEM_WARN_REDIRECT_LOOP] = {
 		.code = "redirect-loop",

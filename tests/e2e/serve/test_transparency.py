@@ -157,7 +157,7 @@ DIFFERENT = [
     # Releasing the key costs the replay here, so the warning advises the new path instead. SAME has its rows.
     Difference("moved, and an expired token", "/moved/308/orders/", [EXPIRED, GOOD], sites=EACH_GUARD,
                direct="401 201+", guarded="401 caller-changed", warnings="redirect-recorded caller-changed", cure=release(308), retry="key-reused"),
-    Difference("moved, and a correction", "/moved/308/orders/", [INVALID, GOOD], sites=["FastAPI"],
+    Difference("moved, and a correction", "/moved/308/orders/", [INVALID, GOOD], sites=EACH_GUARD,
                direct="422 201+", guarded="422 key-reused", warnings="redirect-recorded", cure=release(308), retry="key-reused"),
     Difference("three users derive one key", "/orders/", [GOOD, BOB, CAROL], sites=EACH_GUARD, key="join-{uuid}",
                direct="201+ 201+ 201+", guarded="201+ caller-changed caller-changed", warnings="key-shared caller-changed", cure=EXECUTE),
