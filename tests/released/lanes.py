@@ -28,8 +28,8 @@ RUN = ["e2e/test_*.py", "helpers/test_stories.py", "helpers/test_without_helper.
        "*/test_*transaction.py", "node/test_*.py", *INSTALLING]
 # These need a browser or a newer nginx, only read sources, or belong to the release's sweep.
 NOT_RUN = [f"e2e/test_{name}.py" for name in ("status_page http3 rooms kills token_cost frameworks servers "
-                                              "contract_clients late_claims mcp streams_clients admin_page connect_clients mcp_revisions proxied_store").split()]
-NOT_RUN += ["node/test_package_debian.py", "released/*"]
+                                              "contract_clients late_claims mcp streams_clients admin_page connect_clients mcp_revisions proxied_store idle_load").split()]
+NOT_RUN += ["node/test_package_debian.py", "node/test_applications.py", "released/*"]
 # Today's files, for what the releases did not test themselves.
 OWN = [f"released/{path.name}" for path in sorted(HERE.glob("check_*.py"))]
 SINCE = {"released/check_contracts.py": "0.3.0", "released/check_npm_package.py": "0.4.0", "released/check_pins.py": "0.5.0"}

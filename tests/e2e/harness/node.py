@@ -28,7 +28,7 @@ WASM = {"IDEM_ENGINE": "wasm"}
 def find_modules(for_sweep=False):
     """Installs the frameworks once for all parts, and returns the environment in which programs find them and our packages."""
     # In the build of a release, its own tests install their packages, too.
-    home, lock = pathlib.Path(BUILD, "node-tests" + "-sweep" * for_sweep + os.environ.get("IDEM_RELEASE", "")), (APP / "package-lock.json").read_text()
+    home, lock = pathlib.Path(BUILD, "node-tests" + "-sweep" * for_sweep + "-today" * ("IDEM_RELEASE" in os.environ)), (APP / "package-lock.json").read_text()
     assert pathlib.Path(BUILD, "node/package/index.js").exists(), 'run "make npm" first'
     home.mkdir(exist_ok=True)
     with open(home / "installed", "a+", encoding="utf-8") as stamp:
