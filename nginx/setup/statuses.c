@@ -337,6 +337,19 @@ ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
                                                   IDEM_STATUS_CLASS + 5)
                       ? " 5xx" : "");
     }
+
+    /* coupled lists refuse this, but level 0.5 was released without that */
+
+    if (conf->retryable && conf->unknown == NULL
+        && (ngx_http_idempotency_listed(conf->retryable, 502)
+            || ngx_http_idempotency_listed(conf->retryable, 504)))
+    {
+        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
+                      "status 502 or 504 releases its key in guarded location "
+                      "\"%V\", although a proxy can send it after the work; "
+                      "remove it from \"idempotency_retryable\", or if it is "
+                      "meant, set \"idempotency_unknown\" too", location);
+    }
 }
 
 

@@ -195,6 +195,7 @@ def test_a_good_value_is_accepted_at_every_level_without_a_warning(nginx, where,
 @pytest.mark.parametrize("text,words", [
     ("proxy_next_upstream error non_idempotent;", ["proxy_next_upstream ... non_idempotent", "twice"]),
     ("idempotency_status_lists coupled; idempotency_unknown 500 502 504;", ["status 503 releases"]),
+    ("idempotency_status_lists independent; idempotency_retryable 429 504;", ["status 502 or 504 releases"]),
     ("idempotency_status_lists coupled; idempotency_unknown 5xx;", ["status 503 releases"]),
     ("error_page 429 = @other;", ["error_page 429", "@other", "second backend"]),
     ("idempotency_scope everybody;", ["idempotency_scope", "everybody", "share"]),
