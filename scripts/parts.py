@@ -54,14 +54,14 @@ OPERATORS = ["tests/e2e/admin", "tests/e2e/cli", "tests/e2e/status"]
 OUTAGES = files("outages redis_sentinel redis_cluster")
 LATE_BASICS = files("corrections waiters leases")
 # To fill the late store takes too long, and memory is measured elsewhere.
-LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits backends scope_former late_responses"),
+LATE = [*files("filters outcomes judgement corrections waiters grpc client_gone replay_identity internal_redirects leases limits backends scope_former late_responses pins redirects"),
         "-k", "not full_store and not finds_no_room and not gigabyte and not bounded_memory"]
 # What takes a client's input apart.
 PARSERS = files("keys scope_and_fingerprint tokens token_shapes bodies")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
 SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters backends routing streams ask"),
              *files("token_rotation key_sources jsonrpc answers contracts webhooks scope_former scope_unverified scope_tenants scope_early scope_skipped key_warnings second_backend client_gone valid_json"),
-             *files("late_responses refused_streams defaults observing whoami first_sent packed_json text_keys grpc_web judged_by_body mcp_rounds reused_keys"), "tests/e2e/admin",
+             *files("late_responses refused_streams defaults observing whoami first_sent packed_json text_keys grpc_web judged_by_body mcp_rounds reused_keys pins redirects"), "tests/e2e/admin",
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
 OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing second_backend streams scope_early scope_skipped"
@@ -215,7 +215,7 @@ def sanitizers(build: str) -> Iterator[Part]:
     yield Part("asan-serve", "pytest", SERVE, asan(build, MODULE), "lmdb")
     yield Part("asan-late", "pytest", [*files("routing streams lua_handlers"), *LATE], asan(build, module=LATE_MODULE))
     for store in ("lmdb", "redis", "postgres"):
-        yield Part(f"asan-{store}", "pytest", files("durable races outcomes"), asan(build), store)
+        yield Part(f"asan-{store}", "pytest", files("durable races outcomes pins"), asan(build), store)
     yield Part("tsan", "meson", [f"{build}-tsan", "--suite=threads"],
                Setting(FULL, built(f"{build}-tsan", ["-Db_sanitize=thread", "-Dnginx=disabled"])))
 

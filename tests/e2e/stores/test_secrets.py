@@ -103,7 +103,8 @@ def test_the_table_has_every_command():
     assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "fetch-jwks", "contract", "defaults", "check", "report"}
 
 
-@pytest.mark.parametrize("spelling", WORKING + UNENCODED + OTHERS)
+@pytest.mark.parametrize("spelling", WORKING + [pytest.param(each, marks=pytest.mark.repeated if number % 7 else ())
+                                                for number, each in enumerate(UNENCODED + OTHERS)])
 def test_no_command_prints_the_password(spelling, address, serve, nginx):
     quick = [] if spelling in WORKING else ["--timeout", "300ms"]
     for command, words in COMMANDS.items():
