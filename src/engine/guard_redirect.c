@@ -277,7 +277,7 @@ idem_guard_step_loop_check(struct idem_guard *guard)
 
 	if (io->status != IDEM_OK)
 		return end_loop_check(guard, io->status, IDEM_UNDECIDED);
-	if (guard->detached || !has_mark(&io->seen, redirect_mark) || guard->hops_ahead == HOPS_MAX) {
+	if (!has_found_redirect(guard) || guard->hops_ahead == HOPS_MAX) {
 		guard->has_arrived = io->seen.state != IDEM_ABSENT;
 		return end_loop_check(guard, IDEM_OK, IDEM_REPLAY);
 	}

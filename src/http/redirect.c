@@ -84,7 +84,7 @@ leads_to_result(const struct idem_http_redirect *redirect, unsigned status)
 	return status == 303 || (status == 302 && idem_bytes_is(redirect->method, "POST"));
 }
 
-/* As from /save to /save?ok=1.  The same handler would run again. */
+/* As from /save to /save?ok=1, or to /api/save?ok=1 behind a proxy.  The same handler would run again. */
 static bool
 changes_only_query(const struct idem_http_redirect *redirect)
 {
@@ -92,9 +92,11 @@ changes_only_query(const struct idem_http_redirect *redirect)
 	struct idem_bytes target = redirect->target, path = idem_bytes_split(&target, '?');
 	struct idem_bytes location = redirect->location, place = idem_bytes_split(&location, '?');
 
-	return idem_target_hash(path, place) == idem_target_hash(path, itself) &&
-	       idem_target_hash(redirect->target, redirect->location) !=
-	               idem_target_hash(redirect->target, itself);
+	if (idem_target_hash(path, place) == idem_target_hash(path, itself))
+		return idem_target_hash(redirect->target, redirect->location) !=
+		       idem_target_hash(redirect->target, itself);
+	return idem_target_hash_end(place) == idem_target_hash_end(path) &&
+	       idem_target_hash_end(redirect->location) != idem_target_hash_end(redirect->target);
 }
 
 /* A 307 or 308 to another resource may have followed the work. */

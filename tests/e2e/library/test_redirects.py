@@ -49,7 +49,7 @@ def test_a_put_arrives_and_each_link_runs_once(send, tally, directives, status, 
 
 
 @pytest.mark.parametrize("status, location, follower", [
-    *((status, location, {"path": "a?ok=1"}) for status in (302, 303) for location in ("/shop/a?ok=1", "?ok=1")),
+    *((status, location, {"path": "a?ok=1"}) for status in (302, 303) for location in ("/shop/a?ok=1", "?ok=1", "/api/shop/a?ok=1")),
     (303, "a/", {"path": "a/"}),
     (302, "http://www.a.example/shop/a", {"path": "a", "host": "www.a.example"}),
 ])
@@ -71,6 +71,11 @@ def test_a_circle_is_refused(send, tally, circle):
     put = send()
     assert {put(path, 307, following) for path, following in zip(circle, [*circle[1:], "pay"])} == {"307"}
     assert put("pay") == UNKNOWN and "[redirect-loop]" in put.log() and tally.count() == len(circle)
+
+
+def test_a_circle_of_303s_is_refused_too(send):
+    post = functools.partial(send(), method="POST", body=b"")
+    assert [post("a", 303, "b"), post("b", 303, "a"), post("a")] == ["303", "303", UNKNOWN]
 
 
 def test_a_circle_through_a_login_page_arrives(send):
