@@ -68,7 +68,7 @@ enum idem_pin_stage {
 struct idem_pin {
 	enum idem_pin_kind kind;
 	enum idem_pin_stage stage;
-	enum { IDEM_PIN_NO_UPKEEP, IDEM_PIN_RENEWING, IDEM_PIN_REMOVING } upkeep;
+	enum { IDEM_PIN_NO_UPKEEP, IDEM_PIN_CHECKING_FORMER, IDEM_PIN_RENEWING, IDEM_PIN_REMOVING } upkeep;
 	enum idem_verdict verdict; /* of the key's own cell, which stands if the pin admits the request */
 	struct idem_bytes text;
 	struct idem_id id;

@@ -60,12 +60,21 @@ may_outlive_pin(const struct idem_guard *guard)
 	       guard->op_since_ms + find_needed_ms(guard, write) > guard->pin.until_ms;
 }
 
+/* A host's pin belongs to an id, so a key that leaves its former id needs a new one. */
+static bool
+moves_host_pin(const struct idem_guard *guard)
+{
+	return guard->pin.kind == IDEM_PIN_HOST && guard->phase == IDEM_GUARD_CLAIMING &&
+	       guard->former_id.stage == IDEM_FORMER_READ;
+}
+
 /* Names the pin that protects the cell which is about to be replaced. */
 static bool
 name_present_pin(const struct idem_guard *guard, struct idem_id *ret_id)
 {
 	if (guard->pin.kind == IDEM_PIN_HOST)
-		return idem_pin_name_for_host(&guard->op.id, ret_id);
+		return idem_pin_name_for_host(moves_host_pin(guard) ? &guard->former_id.id : &guard->op.id,
+		                              ret_id);
 	if (guard->phase == IDEM_GUARD_CLAIMING && guard->met_twin && !guard->detached)
 		return idem_pin_name_for_caller(guard->pin.kind, guard->pin.text, &guard->twin, ret_id);
 	*ret_id = guard->pin.id;
@@ -79,7 +88,7 @@ idem_guard_pin_begin_renewal(struct idem_guard *guard)
 
 	if (!may_outlive_pin(guard) || !name_present_pin(guard, &id))
 		return false;
-	guard->pin.upkeep = IDEM_PIN_RENEWING;
+	guard->pin.upkeep = moves_host_pin(guard) ? IDEM_PIN_CHECKING_FORMER : IDEM_PIN_RENEWING;
 	idem_guard_put_off_swap(guard);
 	idem_guard_prepare_read(guard, &id);
 	return true;
@@ -96,18 +105,41 @@ resume_swap(struct idem_guard *guard, uint64_t left_ms)
 	return true;
 }
 
-/* A resolution moves a key from its former id to its own, which has no pin for the host yet. */
+/* Only the host of the former pin may move the key.  The name of a request's host is gone when it has left.
+ */
+static bool
+follow_former_check(struct idem_guard *guard)
+{
+	const struct idem_io *io = &guard->io;
+	struct idem_fingerprint owner;
+	struct idem_id id;
+
+	if (io->status != IDEM_OK || guard->detached)
+		return end(guard, io->status, IDEM_UNDECIDED);
+	if (!idem_pin_hash_host(&guard->former_id.id, guard->pin.text, &owner) ||
+	    !idem_pin_name_for_host(&guard->op.id, &id))
+		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
+	if (io->seen.state != IDEM_ABSENT && memcmp(&io->seen.fingerprint, &owner, sizeof owner) != 0) {
+		guard->pin.stage = IDEM_PIN_REFUSED;
+		guard->op.found = (struct idem_cell){0};
+		return end(guard, IDEM_OK, IDEM_MISMATCH);
+	}
+	guard->pin.upkeep = IDEM_PIN_RENEWING;
+	idem_guard_restart_timeout(guard);
+	idem_guard_prepare_read(guard, &id);
+	return true;
+}
+
 static bool
 follow_absence(struct idem_guard *guard)
 {
 	uint64_t retain_ms = idem_guard_pin_retention(guard);
 	struct idem_fingerprint owner;
 
-	if (guard->pin.kind != IDEM_PIN_HOST || guard->op.verb != IDEM_RESOLVE_DONE)
+	if (!moves_host_pin(guard))
 		return resume_swap(guard, retain_ms);
-	/* The host's name is gone with the request.  The next retry asks again. */
 	if (guard->detached)
-		return end(guard, IDEM_OK, IDEM_IN_DOUBT);
+		return end(guard, IDEM_OK, IDEM_UNDECIDED);
 	if (!idem_pin_hash_host(&guard->op.id, guard->pin.text, &owner))
 		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
 	guard->io.expect = (struct idem_tag){0};
@@ -172,5 +204,7 @@ follow_removal(struct idem_guard *guard)
 bool
 idem_guard_pin_step_upkeep(struct idem_guard *guard)
 {
+	if (guard->pin.upkeep == IDEM_PIN_CHECKING_FORMER)
+		return follow_former_check(guard);
 	return guard->pin.upkeep == IDEM_PIN_RENEWING ? follow_renewal(guard) : follow_removal(guard);
 }

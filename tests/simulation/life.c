@@ -119,12 +119,8 @@ drain(void)
 static void
 take_step(void)
 {
-	/* Under "retry", any host may repeat a doubt of the former scope, because the new one may tell it
-	 * apart. */
-	bool may_change_scope = !life.has_new_scope && !(life.cast == HOSTS && life.way == RETRY);
-
 	plan_faults();
-	if (may_change_scope && draw(4 * STEPS) == 0) {
+	if (!life.has_new_scope && draw(4 * STEPS) == 0) {
 		drain();
 		tell("the scope changes");
 		life.has_new_scope = true;
