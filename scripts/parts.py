@@ -181,7 +181,7 @@ def sweep(build: str) -> Iterator[Part]:
     # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
     yield Part("more-c", "meson", [build, "--suite=sweep", "--suite=counts", "--no-suite=cuts"], Setting(FULL))
     # Level 0.5 has second defences, which could hide a planted fault.
-    yield Part("mutants", "command", ["scripts/mutants", build], Setting({"IDEM_LEVEL": "off"}))
+    yield Part("mutants", "command", ["scripts/mutants", build])
     yield Part("analyzers", "command", ["scripts/lint", "clang", "cppcheck"], Setting(FULL))
     yield Part("chaos", "command", ["tests/chaos/run.py", build, "--duration=300"])
     yield Part("chaos-planted", "pytest", ["tests/chaos", *THE_REST])

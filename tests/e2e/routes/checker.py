@@ -227,7 +227,7 @@ class Trial:
         if not self.stalls and all(visit.reply.status in (429, 503) and not visit.reply.fault for visit in visits):
             assert now.problem != "outcome-unknown", "in doubt although nothing was executed"
         expected = [None, "outcome-unknown", "response-not-kept", *["key-reused"] * self.shared, *["token-invalid"] * self.lacks_scope(now)]
-        if now.caller == "anonymous":
+        if now.caller == "anonymous" and not all(location.shared for location in self.route.locations if location.role):
             expected += expect(["scope-missing"], without=[])
         assert now.problem in expected or self.meets_pin(now), "an unexpected error"
 

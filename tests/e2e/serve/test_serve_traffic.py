@@ -27,8 +27,9 @@ def header(name, value):
 
 
 def without_own(headers):
-    own = expect({*OWN, "x-request-id"}, without=OWN)
-    return sorted((name.lower(), value) for name, value in headers if name.lower() not in own)
+    added = [(name, value) for name, value in headers if name.lower() == "x-request-id" and len(value) == 32]
+    headers = [each for each in headers if each not in expect(added, without=[])]
+    return sorted((name.lower(), value) for name, value in headers if name.lower() not in OWN)
 
 
 @pytest.fixture(scope="module")
@@ -42,6 +43,7 @@ def both(tmp_path_factory):
 EXCHANGES = {
     "5 kB of response headers": ("x?status=201&" + header("Link", "l" * 5000), {}),
     "many cookies": ("x?" + "&".join(header("Set-Cookie", f"c{n}=" + "v" * 500) for n in range(50)), {}),
+    "an id of the client": ("x?" + header("X-Request-Id", "answer-1"), {"headers": [("X-Request-Id", "request-1")]}),
     "a large cookie": ("x?", {"headers": [("Cookie", "c=" + "v" * 20000)]}),
     "a long target": ("x?q=" + "q" * 20000, {}),
     "odd header names": ("x?" + header("X_Odd.Name", "1"), {"headers": [("api_key", "1"), ("x.trace", "2"), ("X~Y", "3")]}),
