@@ -10,9 +10,17 @@
 
 #include "../../support/test.h"
 
+#define RESERVED_MAX 32
+
+/*
+ * The latest ports stay bound, so that the system gives them to no other test while a server restarts.  With
+ * SO_REUSEADDR, a socket that does not listen lets the server bind, and refuses connections.
+ */
 unsigned
 free_port(void)
 {
+	static int reserved[RESERVED_MAX];
+	static size_t count;
 	struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t len = sizeof address;
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -20,7 +28,10 @@ free_port(void)
 	assert_true(fd >= 0);
 	assert_int_equal(bind(fd, (struct sockaddr *)&address, len), 0);
 	assert_int_equal(getsockname(fd, (struct sockaddr *)&address, &len), 0);
-	(void)close(fd);
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+	if (count >= RESERVED_MAX)
+		(void)close(reserved[count % RESERVED_MAX]);
+	reserved[count++ % RESERVED_MAX] = fd;
 	return ntohs(address.sin_port);
 }
 
