@@ -81,7 +81,7 @@ def start(guarded, serve, tally, tmp_path):
             host = serve("--defaults", level, scope=None).ready()
         else:
             store = "memory:" if STORE == "memory" else uri(guarded())
-            services.append(NodeService(tmp_path, "express5", store, options={"defaults": level, **settings}) if kind == "node" else
+            services.append(NodeService(tmp_path, "express5", store, routes={"/b": {}}, options={"defaults": level, **settings}) if kind == "node" else
                             Service(tmp_path, "pool", store, **settings, defaults=level))
             return services[-1].start()
         host.count = tally.count
