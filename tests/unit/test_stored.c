@@ -261,7 +261,7 @@ TEST_F(a_redirect_keeps_its_mark_and_its_next_id)
 
 TEST_F(redirects_to_a_result_another_slash_or_another_site_keep_their_marks)
 {
-	prepare("POST /pay", "k1");
+	prepare("POST /order", "k1");
 	execute(303);
 	assert_cell((struct vector){.id = ALICE_K1, .tag = "*333033518cffb02f"});
 	prepare("PUT /v2/pay/?id=7", "k2");
