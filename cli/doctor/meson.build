@@ -1,0 +1,18 @@
+doctor_sources = files(
+  'doubts.c',
+  'dump.c',
+  'findings.c',
+  'lmdb.c',
+  'master.c',
+  'memory.c',
+  'nginx.c',
+  'open.c',
+  'postgres.c',
+  'redis.c',
+  'redis_cluster.c',
+  'redis_sentinel.c',
+  'report.c',
+  'scopes.c',
+  'store.c',
+  'tokens.c',
+)
