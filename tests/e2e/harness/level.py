@@ -12,14 +12,9 @@ current = "off"
 
 
 def select(item):
-    """Scenarios that only the sweep runs get a level only if their mark or IDEM_LEVEL names one."""
     global current
-    if mark := item.get_closest_marker("level"):
-        current = mark.args[0]
-    elif item.get_closest_marker("sweep"):
-        current = os.environ.get("IDEM_LEVEL") or "off"
-    else:
-        current = DEFAULT
+    mark = item.get_closest_marker("level")
+    current = mark.args[0] if mark else DEFAULT
 
 
 def expect(recommended, without):

@@ -11,7 +11,6 @@ import sys
 
 import pytest
 
-from harness import level
 from harness.stores import store_line
 from routes.backend import Backend
 from routes.checker import Trial
@@ -22,7 +21,7 @@ KEYS = 8
 # The checker needs all that a request causes to have happened when it is answered.
 NOT_LATE = "idempotency_late 0;"
 
-pytestmark = [pytest.mark.memory_only("routing does not depend on the store"), pytest.mark.level(level.DEFAULT),
+pytestmark = [pytest.mark.memory_only("routing does not depend on the store"),
               pytest.mark.filterwarnings("error::pytest.PytestUnhandledThreadExceptionWarning")]
 
 
