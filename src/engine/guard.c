@@ -165,6 +165,7 @@ idem_guard_claim_by(struct idem_guard *guard, enum idem_verb verb)
 	guard->phase = IDEM_GUARD_CLAIMING;
 	guard->op.verb = verb;
 	guard->pin.stage = IDEM_PIN_IDLE;
+	guard->pin.was_offered = guard->offer.is_confirmed = false;
 	if (idem_guard_op_start(guard, claim_ended) == IDEM_PENDING)
 		return IDEM_PENDING;
 	return claim_decided(guard);

@@ -3,6 +3,7 @@
 
 #include "../base/sha256.h"
 #include "guard_replace.h"
+#include "rider.h"
 
 _Static_assert(sizeof IDEM_PIN_PREFIX - 1 == IDEM_ID_LEN / 2, "the prefix is half an id");
 _Static_assert(IDEM_FINGERPRINT_LEN == IDEM_ID_LEN, "a fingerprint can hold an id");
@@ -12,6 +13,7 @@ _Static_assert(IDEM_FINGERPRINT_LEN == IDEM_ID_LEN, "a fingerprint can hold an i
 
 /* A record with the status 204 and the label "pin". */
 static const uint8_t record[] = {1, 3, 0, 0, 204, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3, 'p', 'i', 'n'};
+_Static_assert(sizeof record <= IDEM_RIDER_PAYLOAD_MAX, "a pin can be a rider");
 
 static bool
 hash(uint8_t purpose, const uint8_t fixed[IDEM_SHA256_LEN], struct idem_bytes text,

@@ -77,6 +77,7 @@ begin(void)
 	if (life.cast != JOBS && draw(4) == 0)
 		life.redirect = life.has_old_node || draw(2) ? 301 : 307;
 	life.store = sim_store_make(&life.loop);
+	life.store.takes_riders = draw(4) > 0;
 	life.env = (struct idem_guard_env){.store = &life.store.base,
 	                                   .loop = &life.loop.base,
 	                                   .random = sim_random,

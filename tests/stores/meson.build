@@ -42,6 +42,7 @@ conformance = static_library('conformance', [
     'conformance/hints.c',
     'conformance/lost_answers.c',
     'conformance/payloads.c',
+    'conformance/riders.c',
     'conformance/scans.c',
     'conformance/times.c',
     'conformance/transitions.c',

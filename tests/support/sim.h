@@ -6,6 +6,7 @@
 #ifndef IDEM_SIM_H
 #define IDEM_SIM_H
 
+#include "../../src/engine/rider.h"
 #include "test.h"
 
 /* ---- the loop ---- */
@@ -134,7 +135,7 @@ struct sim_store {
 	enum sim_fault faults[64]; /* of the calls to come, in order; then it works */
 	size_t calls, releases, finished;
 	bool ignore_tags; /* a planted fault */
-	bool can_watch;
+	bool can_watch, takes_riders;
 	struct idem_watch *watches;
 	struct sim_pending {
 		struct idem_timer timer;
@@ -183,7 +184,7 @@ sim_hint(struct sim_store *store, const struct idem_id *id)
 }
 
 static inline void
-sim_swap(struct sim_store *store, struct idem_io *io)
+sim_swap_cell(struct sim_store *store, struct idem_io *io)
 {
 	struct sim_cell *cell = sim_find(store, &io->id);
 
@@ -210,6 +211,21 @@ sim_swap(struct sim_store *store, struct idem_io *io)
 	cell->cell.payload.data = cell->payload;
 }
 
+/* Returns true if it has also written a rider. */
+static inline bool
+sim_swap(struct sim_store *store, struct idem_io *io)
+{
+	const struct idem_rider *rider = idem_io_rider(io);
+	struct idem_io second;
+
+	sim_swap_cell(store, io);
+	if (!store->takes_riders || rider == NULL || !io->applied)
+		return false;
+	second = (struct idem_io){.id = rider->id, .write = rider->cell};
+	sim_swap_cell(store, &second);
+	return second.applied;
+}
+
 /* What finish() of the PostgreSQL store does: records a response in the name of a lock's owner.  False: it is
  * his no more. */
 static inline bool
@@ -234,7 +250,8 @@ static inline void
 sim_finish(struct sim_store *store, struct idem_io *io, int status)
 {
 	if (status == IDEM_OK) {
-		sim_swap(store, io);
+		if (sim_swap(store, io))
+			idem_io_confirm_rider(io);
 	} else {
 		io->status = status;
 		io->applied = false;

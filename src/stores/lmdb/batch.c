@@ -8,7 +8,7 @@
 #include "unfinished.h"
 
 /* Removed in each transaction besides: twice what it can add, so that the store shrinks under any load. */
-#define SWEEP_PER_OP 2
+#define SWEEP_PER_OP 4
 #define SWEEP_ALONE 128
 /* When there is no room, transactions that do nothing else; others would be refused meanwhile. */
 #define MAKE_ROOM_MS 250
@@ -251,6 +251,19 @@ run_op(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *op, uin
 	return rc;
 }
 
+/* A rider shares the commit of its claim, and so is as durable as that. */
+static int
+run_rider(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *claim, uint64_t now_ms)
+{
+	struct op op = {.id = claim->rider.id, .write = claim->rider.cell};
+	int rc;
+
+	op.write.payload.data = claim->rider.payload;
+	rc = run_op(env, txn, meta, &op, now_ms);
+	claim->rider.is_written = op.applied;
+	return rc;
+}
+
 /* ---- many ---- */
 
 static void
@@ -272,6 +285,8 @@ run_ops(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op **ops, 
 
 		reset(op);
 		rc = run_op(env, txn, meta, op, now_ms);
+		if (rc == 0 && op->applied && op->rider.cell.state != IDEM_ABSENT)
+			rc = run_rider(env, txn, meta, op, now_ms);
 		*ret_applied |= op->applied;
 		/* Any commit so far may have removed a cell that is absent. */
 		if (op->status == IDEM_OK && !op->applied && op->seen.state == IDEM_ABSENT &&
@@ -301,7 +316,7 @@ begin_meta(struct lmdb_env *env, MDB_txn **ret_txn, struct meta *meta)
 		meta->commit++;
 		rc = mdb_stat(*ret_txn, env->cells, &cells);
 		if (rc == 0)
-			idem_lmdb_index_grow(env, cells.ms_entries + BATCH_OPS);
+			idem_lmdb_index_grow(env, cells.ms_entries + BATCH_CELLS);
 		if (rc == 0)
 			rc = idem_lmdb_room_check(env, *ret_txn);
 	} else if (rc == MDB_NOTFOUND) {

@@ -272,7 +272,7 @@ idem_lmdb_index_add(struct lmdb_env *env, const struct place *place, uint64_t no
 {
 	struct bucket *bucket = bucket_of(env, idem_lmdb_tag(place));
 
-	if (env->added == BATCH_OPS)
+	if (env->added == BATCH_CELLS)
 		return MDB_TXN_FULL;
 	if (bucket == NULL || !enter(bucket, place, now_ms))
 		return MDB_MAP_FULL;
@@ -283,7 +283,7 @@ idem_lmdb_index_add(struct lmdb_env *env, const struct place *place, uint64_t no
 int
 idem_lmdb_index_remove(struct lmdb_env *env, const struct place *place)
 {
-	if (env->removed == BATCH_OPS)
+	if (env->removed == BATCH_CELLS)
 		return MDB_TXN_FULL;
 	env->places_removed[env->removed++] = *place;
 	return 0;

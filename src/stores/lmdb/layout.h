@@ -34,6 +34,7 @@
 
 #include <idem/lmdb.h>
 
+#include "../../engine/rider.h"
 #include "../report.h"
 #include "../wake.h"
 
@@ -147,6 +148,7 @@ _Static_assert(sizeof(struct group) == 256, "a group has four lines of a cache")
 /* ---- in memory ---- */
 
 #define BATCH_OPS 512
+#define BATCH_CELLS ((size_t)2 * BATCH_OPS) /* each operation can have a rider */
 #define TEAM_SLOTS 256
 #define TEAM_BELLS 256
 
@@ -167,6 +169,14 @@ enum trouble {
 
 struct lmdb_store;
 
+/* A rider without pointers, so that another process can write it. */
+struct op_rider {
+	struct idem_id id;
+	struct idem_cell cell; /* ABSENT: there is no rider; payload.data is NULL */
+	uint8_t payload[IDEM_RIDER_PAYLOAD_MAX];
+	bool is_written; /* counts only if the operation was applied */
+};
+
 /* One write on its way: from cas() to the writer, and from there back. */
 struct op {
 	struct op *next;
@@ -179,6 +189,7 @@ struct op {
 	struct idem_tag expect;
 	struct idem_cell write; /* its payload is ours */
 	bool want_payload;
+	struct op_rider rider;
 
 	int status;
 	bool applied;
@@ -238,8 +249,8 @@ struct lmdb_env {
 	MDB_txn *begun; /* the next batch's, or NULL */
 	bool strict;    /* the transaction that is open syncs its meta page too */
 	struct meta begun_meta;
-	/* In the transaction that is open; an operation adds one at most, and removes one. */
-	struct place places_added[BATCH_OPS], places_removed[BATCH_OPS];
+	/* In the transaction that is open; the write of a cell adds one at most, and removes one. */
+	struct place places_added[BATCH_CELLS], places_removed[BATCH_CELLS];
 	size_t added, removed;
 	struct room room;
 	uint64_t repair_tried_ms;

@@ -47,6 +47,17 @@ forward_report(struct lmdb_env *env, uint64_t *heard, void (*report)(void *repor
 
 /* ---- writing ---- */
 
+static void
+copy_rider(struct op *op, const struct idem_rider *rider)
+{
+	if (rider == NULL)
+		return;
+	op->rider.id = rider->id;
+	op->rider.cell = rider->cell;
+	op->rider.cell.payload.data = NULL;
+	memcpy(op->rider.payload, rider->cell.payload.data, rider->cell.payload.len);
+}
+
 static struct op *
 create_op(struct lmdb_store *store, struct idem_io *io)
 {
@@ -60,6 +71,7 @@ create_op(struct lmdb_store *store, struct idem_io *io)
 	op->expect = io->expect;
 	op->write = io->write;
 	op->want_payload = io->want_payload;
+	copy_rider(op, idem_io_rider(io));
 	op->write.payload = (struct idem_bytes){op->payload, io->write.payload.len};
 	if (io->write.payload.len > 0)
 		memcpy(op->payload, io->write.payload.data, io->write.payload.len);
@@ -168,6 +180,8 @@ answer(struct op *op)
 	}
 	io->status = op->status;
 	io->applied = op->status == IDEM_OK && op->applied;
+	if (io->applied && op->rider.is_written)
+		idem_io_confirm_rider(io);
 	io->seen = op->seen;
 	io->store_data = op->seen_payload;
 	op->seen_payload = NULL;

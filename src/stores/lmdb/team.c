@@ -109,6 +109,7 @@ idem_lmdb_team_post_queue(struct lmdb_env *env)
 		slot->id = op->id;
 		slot->expect = op->expect;
 		slot->want_payload = op->want_payload;
+		slot->rider = op->rider;
 		put_cell(slot, &op->write);
 		atomic_store(&env->team->marks[i], mark_of(env->member, SLOT_POSTED));
 	}
@@ -162,6 +163,7 @@ read_answer(const struct slot *slot, struct op *op)
 		memcpy(op->seen_payload, slot->payload, slot->cell.payload.len);
 	}
 	op->applied = slot->applied;
+	op->rider.is_written = slot->rider.is_written;
 	op->seen = slot->cell;
 	op->seen.payload.data = op->seen_payload;
 }
@@ -270,6 +272,7 @@ idem_lmdb_team_take(struct lmdb_env *env, struct op **ops)
 		op->id = slot->id;
 		op->expect = slot->expect;
 		op->want_payload = slot->want_payload;
+		op->rider = slot->rider;
 		op->write = slot->cell;
 		op->write.payload.data = slot->payload;
 		ops[count++] = op;
@@ -287,6 +290,7 @@ idem_lmdb_team_answer(struct lmdb_env *env, struct op *op)
 	if (answers) {
 		slot->status = op->status;
 		slot->applied = op->applied;
+		slot->rider.is_written = op->rider.is_written;
 		put_cell(slot, &op->seen);
 	}
 	hand_back(env, op->slot, answers ? SLOT_ANSWERED : SLOT_RETURNED);

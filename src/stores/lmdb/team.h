@@ -27,7 +27,7 @@
 #include "layout.h"
 
 /* Raise it with any change to struct team or its rules.  Each version forms its own team. */
-#define TEAM_VERSION 2
+#define TEAM_VERSION 3
 #define SLOT_BYTES 65536
 
 _Static_assert(TEAM_SLOTS < BATCH_OPS, "a batch has room for the leader's own operations");
@@ -39,6 +39,7 @@ struct slot {
 	struct idem_tag expect;
 	bool want_payload, applied;
 	int status;
+	struct op_rider rider;
 	struct idem_cell cell; /* what to write, and later what was seen; payload.data is NULL */
 	uint8_t payload[SLOT_BYTES];
 };

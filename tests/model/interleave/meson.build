@@ -7,14 +7,15 @@ interleave = executable('interleave', 'rules.c', 'scene.c', 'search.c', 'state.c
 foreach name, arguments : {
   'a request and its retry or correction': ['-r1', 'aa', 'ab'],
   'two callers': ['-f1', 'aA'],
-  'two credentials, or one with a pin': ['-p', '-f1', 'aA', 'aa'],
+  'two credentials, or one with a pin': ['-pc', '-f1', 'aA', 'aa'],
 }
   test('every interleaving of ' + name, interleave, args: arguments, suite: 'model', timeout: 300, verbose: true)
 endforeach
 
 foreach name, arguments : {
-  'a pin that expires': ['-pe', '-f1', 'aa'],
-  'a purge of pins beside 0.5.0': ['-puo', '-f1', 'aa'],
+  'pins over a store without riders': ['-p', '-f1', 'aA', 'aa'],
+  'a pin that expires': ['-pce', '-f1', 'aa'],
+  'a purge of pins beside 0.5.0': ['-pcuo', '-f1', 'aa'],
 }
   test('every interleaving of ' + name, interleave, args: arguments, suite: ['model', 'extra'], timeout: 600, verbose: true)
 endforeach
@@ -22,6 +23,8 @@ endforeach
 foreach name, arguments : {
   'two credentials whose pin expires': ['-pe', '-f1', '-r1', 'aA'],
   'two credentials and a purge beside 0.5.0': ['-puo', '-f1', '-s1', 'aA', 'aa'],
+  'riders that land late, and a purge beside 0.5.0': ['-pcuo', '-f1', '-s1', 'aA', 'aa'],
+  'three requests with riders': ['-pc', '-f1', '-s1', 'aaA'],
   'three requests': ['aab'],
   'three requests under two credentials': ['-p', '-f1', '-s1', 'aaA'],
   'three retries, or corrections': ['-r1', '-f1', 'aaa', 'abc'],
@@ -30,6 +33,9 @@ foreach name, arguments : {
   test('every interleaving of ' + name, interleave, args: arguments, suite: ['model', 'sweep'], timeout: 3600,
     verbose: true)
 endforeach
+
+test('promise 1 fails if a pin can land before its claim', interleave, args: ['-pC', '-f1', '-b1', 'aA'],
+  suite: ['model', 'planted', 'extra'], timeout: 300)
 
 # Each promise of docs/guarantees.md fails when its mechanism is taken out: promise, fault, file, cast.
 foreach each : [

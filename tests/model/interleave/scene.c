@@ -111,7 +111,18 @@ call_of(const struct request *request)
 	                                   : &scene.keys[memcmp(&io->id, &ids[0], IDEM_ID_LEN) != 0];
 	if (call.key != &scene.pin && io->write.payload.len == sizeof call.response)
 		memcpy(&call.response, io->write.payload.data, sizeof call.response);
+	if (setup.riders != NO_RIDERS && !request->is_old && idem_io_rider(io) != NULL)
+		call.rider = idem_io_rider(io)->cell;
 	return call;
+}
+
+static bool
+write_rider(const struct request *request, const struct call *call)
+{
+	if (call->rider.state == IDEM_ABSENT || scene.pin.cell.state != IDEM_ABSENT)
+		return false;
+	scene.pin = (struct key){.cell = call->rider, .written_ms = scene.now_ms, .caller = request->caller};
+	return true;
 }
 
 static bool
@@ -142,7 +153,10 @@ end_call(struct request *request, bool reaches_store, int status)
 	struct idem_io *io = &request->guard.io;
 	struct key *key = call.key;
 
-	io->applied = reaches_store && swap(request, &call) && status == IDEM_OK;
+	io->applied = reaches_store && swap(request, &call);
+	if (io->applied && write_rider(request, &call) && status == IDEM_OK)
+		idem_io_confirm_rider(io);
+	io->applied &= status == IDEM_OK;
 	io->status = status;
 	io->seen = status == IDEM_OK && !io->applied ? key->cell : (struct idem_cell){0};
 	io->seen.age_ms = scene.now_ms - key->written_ms;
@@ -157,7 +171,11 @@ end_call(struct request *request, bool reaches_store, int status)
 static int
 cas(struct idem_store *store, struct idem_io *io)
 {
-	(void)store, (void)io;
+	const struct call call = call_of(current);
+
+	(void)store;
+	if (setup.riders == EARLY_RIDERS && write_rider(current, &call))
+		idem_io_confirm_rider(io);
 	return IDEM_PENDING;
 }
 
@@ -472,7 +490,8 @@ play(struct request *request, enum event event)
 		return;
 	case CANCELLED_CALL_LANDS:
 		request->has_cancelled = false;
-		(void)swap(request, &request->cancelled);
+		if (swap(request, &request->cancelled))
+			(void)write_rider(request, &request->cancelled);
 		return;
 	case ARRIVES:
 		arrive(request);

@@ -67,6 +67,7 @@ struct response {
 struct call {
 	struct idem_tag expect;
 	struct idem_cell write;
+	struct idem_cell rider; /* ABSENT: there is none, or the store ignores it */
 	struct response response;
 	struct key *key; /* the one whose cell it is for */
 	bool settles;    /* it renews or ends a lock */
@@ -75,7 +76,7 @@ struct call {
 struct request {
 	uint8_t body;    /* its fingerprint */
 	unsigned caller; /* its scope: 0 or 1 */
-	bool is_old;     /* its gateway is of version 0.5.0, which removes no pin */
+	bool is_old;     /* its gateway is of version 0.5.0, which offers and removes no pin */
 	enum { UNSENT, CLAIMING, DOUBTING, EXECUTING, SETTLING, GONE } at;
 	enum { IDLE, WORKING, DONE } backend;
 	struct idem_tag lock; /* the owner that it executes as */
@@ -115,6 +116,7 @@ struct scene {
 struct setup {
 	enum way way;
 	bool has_pins; /* the callers are two credentials of one client, who sends one request */
+	enum { NO_RIDERS, ATOMIC_RIDERS, EARLY_RIDERS } riders; /* an early one lands before its claim */
 	bool has_eras, has_purge, has_old_gateway;
 	unsigned requests;
 	unsigned renewals;   /* at most, for each request */

@@ -1,14 +1,14 @@
 /*
  * Every interleaving of a few requests, to its end: a depth-first search that enters no state twice.
  *
- *   interleave [-peuo] [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] CAST ...
+ *   interleave [-peuocC] [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] CAST ...
  *
  * A cast has a letter for each request: "aa" is a request and its retry, "ab" a request and its correction,
  * "aA" the same request from two callers.  -r, -f and -s are the limits of struct setup.  With -b a fault was
  * planted: only that promise is watched, and the search fails if it holds.
  *
  * -p gives the requests a pin.  It can expire with -e, and be purged with -u.  With -o, the first request
- * goes to a gateway of 0.5.0.
+ * goes to a gateway of 0.5.0.  With -c the store writes a pin with its claim, and with -C wrongly before it.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -111,7 +111,7 @@ static int
 usage(void)
 {
 	(void)fprintf(stderr,
-	              "usage: interleave [-peuo] [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] "
+	              "usage: interleave [-peuocC] [-r RENEWALS] [-f FAULTS] [-s STRAGGLERS] [-b PROMISE] "
 	              "CAST ...\n");
 	return 2;
 }
@@ -121,7 +121,7 @@ main(int argc, char **argv)
 {
 	size_t total = 0;
 
-	for (int option; (option = getopt(argc, argv, "peuor:f:s:b:")) != -1;) {
+	for (int option; (option = getopt(argc, argv, "peuocCr:f:s:b:")) != -1;) {
 		if (option == 'r')
 			setup.renewals = number(optarg);
 		else if (option == 'p')
@@ -132,6 +132,10 @@ main(int argc, char **argv)
 			setup.has_purge = true;
 		else if (option == 'o')
 			setup.has_old_gateway = true;
+		else if (option == 'c')
+			setup.riders = ATOMIC_RIDERS;
+		else if (option == 'C')
+			setup.riders = EARLY_RIDERS;
 		else if (option == 'f')
 			setup.faults = number(optarg);
 		else if (option == 's')

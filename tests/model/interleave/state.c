@@ -66,7 +66,8 @@ add_operation(struct digest *digest, const struct request *request)
 	const struct idem_op *op = &guard->op;
 
 	add(digest, attempt_of(op->attempt) << 8 | op->verb << 1 | guard->io_in_doubt);
-	add(digest, guard->status == IDEM_E_INDOUBT); /* its release is repeated */
+	/* These decide whether its release is repeated. */
+	add(digest, 2U * idem_guard_claim_is_unanswered(guard) + (guard->status == IDEM_E_INDOUBT));
 	if (guard->phase != IDEM_GUARD_CLAIMING)
 		add_tag(digest, &op->fresh);
 	add_tag(digest, guard->phase == IDEM_GUARD_CLAIMING ? &op->won : &op->owner);
@@ -79,6 +80,9 @@ add_operation(struct digest *digest, const struct request *request)
 		add(digest, 2U * guard->pin.stage + (guard->op_since_ms == scene.now_ms));
 		add_tag(digest, &guard->pin.seen_tag);
 	}
+	if (guard->phase == IDEM_GUARD_CLAIMING && setup.riders != NO_RIDERS)
+		add(digest, 4U * guard->offer.is_confirmed + 2U * (idem_io_rider(&guard->io) != NULL) +
+		                    (guard->op_since_ms == scene.now_ms));
 	add(digest, guard->pin.upkeep);
 	if (guard->pin.upkeep == IDEM_PIN_RENEWING) {
 		add_tag(digest, &guard->put_off.expect);
@@ -125,6 +129,7 @@ add_request(struct digest *digest, const struct request *request)
 	if (request->has_cancelled) {
 		add_tag(digest, &request->cancelled.expect);
 		add_cell(digest, &request->cancelled.write, &request->cancelled.response);
+		add_cell(digest, &request->cancelled.rider, &scene.pin.record);
 	}
 	if (request->has_guard)
 		add_guard(digest, request);

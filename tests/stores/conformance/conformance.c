@@ -8,8 +8,9 @@
 #define KEYS_PER_PROCESS 1000000
 
 static const struct promise *const lists[] = {
-	conformance_transitions, conformance_lost_answers, conformance_payloads, conformance_times,
-	conformance_handles,     conformance_hints,        conformance_scans,    NULL,
+	conformance_transitions, conformance_lost_answers, conformance_payloads,
+	conformance_times,       conformance_handles,      conformance_hints,
+	conformance_scans,       conformance_riders,       NULL,
 };
 
 static int

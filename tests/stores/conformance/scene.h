@@ -23,7 +23,8 @@ struct promise {
 	}
 
 extern const struct promise conformance_transitions[], conformance_lost_answers[], conformance_payloads[],
-	conformance_times[], conformance_handles[], conformance_hints[], conformance_scans[];
+	conformance_times[], conformance_handles[], conformance_hints[], conformance_scans[],
+	conformance_riders[];
 
 #define LEASE 10 /* units */
 #define TTL 50

@@ -41,6 +41,7 @@ run(const char *name, enum idem_lmdb_sync sync)
 	struct lmdb_world world;
 	struct conformance fixture = {
 		.name = name,
+		.takes_riders = true,
 		.unit_ms = 1000,
 		.payload_max = (size_t)5 << 20,
 		.open = open_handle,

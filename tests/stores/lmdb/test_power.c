@@ -70,7 +70,7 @@ check_key(const struct outage *outage, struct actor *actor, enum note promised, 
 {
 	enum note found = crowd_ask(actor, key);
 
-	if (found == NOTE_UNKNOWN)
+	if (found == NOTE_UNKNOWN || crowd_has_pin(actor, key) != (found != NOTE_NOTHING))
 		return WRONG;
 	if (promised == NOTE_COMPLETED && found != NOTE_COMPLETED)
 		return MISSING;
@@ -130,6 +130,7 @@ run(struct outage *outage, enum idem_lmdb_sync sync, bool faulty)
 	memset(outage, 0, sizeof *outage);
 	outage->sync = sync;
 	outage->faulty = faulty;
+	outage->crowd.offers_pins = true;
 	outage->cuts = calloc(CUTS, sizeof *outage->cuts);
 	assert_non_null(outage->cuts);
 	assert_true(lmdb_world_make(&world, (size_t)8 << 20, sync));

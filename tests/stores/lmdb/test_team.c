@@ -131,7 +131,10 @@ slots_in(enum slot_state state)
 }
 
 struct call {
-	struct idem_io io;
+	union {
+		struct idem_io io;
+		struct idem_offer offer;
+	};
 	bool done;
 };
 
@@ -383,6 +386,24 @@ TEST_F(a_leader_wakes_a_member_once_for_all_answers_of_a_batch)
 	assert_int_equal(our_rings(), rings + 1);
 	for (unsigned i = 0; i < 3; i++)
 		assert_ok(status_of(&calls[i]));
+}
+
+TEST_F(a_leader_writes_the_rider_of_a_member_and_confirms_only_the_first_for_a_pin)
+{
+	for (uint64_t key = 1; key <= 2; key++) {
+		const struct request request = actor_request(key, 60000, 3600000);
+		struct call call = {.offer = actor_make_offer(&request, 1)};
+
+		call.io.done = note_done;
+		idem_offer_rider(&call.offer, &call.offer.rider);
+		assert_int_equal(actor->store->ops->cas(actor->store, &call.io), IDEM_PENDING);
+		AWAIT(slots_in(SLOT_POSTED) == 1);
+		assert_int_equal(wait_for(start_leader(0, DISK_FINE, false)), 0);
+		assert_ok(status_of(&call));
+		assert_true(call.io.applied);
+		assert_int_equal(call.offer.is_confirmed, key == 1);
+	}
+	assert_true(crowd_has_pin(actor, 1));
 }
 
 TEST_F(payloads_around_the_size_of_a_slot_arrive_whole_in_both_directions)

@@ -55,10 +55,9 @@ finished(struct idem_io *io)
 	io_finished = true;
 }
 
-int
-actor_cas(struct actor *actor, struct idem_io *io)
+static int
+perform(struct actor *actor, struct idem_io *io)
 {
-	io->done = finished;
 	io_finished = false;
 	idem_store_prefetch(actor->store, &io->id);
 	if (actor->store->ops->cas(actor->store, io) == IDEM_PENDING &&
@@ -67,6 +66,42 @@ actor_cas(struct actor *actor, struct idem_io *io)
 		io->status = IDEM_E_INDOUBT;
 	}
 	return io->status;
+}
+
+int
+actor_cas(struct actor *actor, struct idem_io *io)
+{
+	io->done = finished;
+	return perform(actor, io);
+}
+
+int
+actor_offer(struct actor *actor, struct idem_offer *offer)
+{
+	offer->io.done = finished;
+	idem_offer_rider(offer, &offer->rider);
+	return perform(actor, &offer->io);
+}
+
+struct idem_offer
+actor_make_offer(const struct request *request, uint64_t pin)
+{
+	const struct idem_policy *policy = &request->policy;
+	struct idem_op op = {.verb = IDEM_CLAIM,
+	                     .id = request->id,
+	                     .fingerprint = request->fingerprint,
+	                     .policy = *policy,
+	                     .fresh = actor_tag()};
+	const uint64_t name[2] = {pin, ~pin};
+	struct idem_offer offer = {.rider.id = idem_pin_make_id((struct idem_bytes){name, sizeof name})};
+	struct idem_fingerprint owner;
+
+	if (!idem_step(&op, NULL, &offer.io))
+		abort();
+	memcpy(owner.b, request->id.b, IDEM_ID_LEN);
+	offer.rider.cell =
+		idem_pin_make_cell(&op.won, &owner, policy->lease_ms + policy->ttl_ms + policy->ttl_ms / 16);
+	return offer;
 }
 
 static void

@@ -4,6 +4,9 @@
 
 #include <idem/idem.h>
 
+#include "../../../src/engine/pin.h"
+#include "../../../src/engine/rider.h"
+
 /* One user of a store.  loop may be NULL for a store that always answers at once. */
 struct actor {
 	struct idem_store *store;
@@ -32,6 +35,10 @@ struct idem_tag actor_tag(void);
 
 /* One compare-and-swap to its end, not yet released.  Its status. */
 int actor_cas(struct actor *actor, struct idem_io *io);
+
+/* These make a claim whose rider is the pin with this number, and perform it like actor_cas(). */
+struct idem_offer actor_make_offer(const struct request *request, uint64_t pin);
+int actor_offer(struct actor *actor, struct idem_offer *offer);
 
 /* All of these: a verdict, or a negative status. */
 

@@ -8,7 +8,10 @@
 #define TTL_MS 3600000
 
 struct visitor {
-	struct idem_io io;
+	union {
+		struct idem_io io;
+		struct idem_offer offer;
+	};
 	struct visitors *visitors;
 	uint64_t key;
 	struct idem_tag owner;
@@ -54,6 +57,12 @@ cas(struct visitor *visitor, const struct idem_tag *expect, enum idem_state stat
 	visitor->io.write.retain_ms = TTL_MS;
 	visitor->io.write.fingerprint = request.fingerprint;
 	visitor->io.write.payload = payload;
+	if (state == IDEM_LOCKED && visitor->visitors->crowd->offers_pins) {
+		const struct idem_offer made = actor_make_offer(&request, visitor->key);
+
+		visitor->io.write.retain_ms = made.io.write.retain_ms;
+		idem_offer_rider(&visitor->offer, &made.rider);
+	}
 	return store->ops->cas(store, &visitor->io) == IDEM_OK;
 }
 
@@ -194,4 +203,15 @@ crowd_ask(struct actor *actor, uint64_t key)
 	}
 	actor->store->ops->release(actor->store, &io);
 	return answer;
+}
+
+bool
+crowd_has_pin(struct actor *actor, uint64_t key)
+{
+	struct request request = actor_request(key, LEASE_MS, TTL_MS);
+	struct idem_io io = {.id = actor_make_offer(&request, key).rider.id};
+	bool is_there = actor_cas(actor, &io) == IDEM_OK && !io.applied;
+
+	actor->store->ops->release(actor->store, &io);
+	return is_there;
 }

@@ -26,6 +26,7 @@ struct crowd {
 	uint64_t stop_at; /* begin no more than these */
 	unsigned refused; /* answers with an error that says: nothing was written */
 	unsigned unknown; /* answers IDEM_E_INDOUBT */
+	bool offers_pins; /* each claim must take the pin with its key's number as a rider */
 	uint8_t notes[CROWD_KEYS];
 };
 
@@ -37,5 +38,7 @@ bool crowd_run(struct crowd *crowd, uint64_t keys);
  * knows nothing is in doubt afterwards.
  */
 enum note crowd_ask(struct actor *actor, uint64_t key);
+
+bool crowd_has_pin(struct actor *actor, uint64_t key);
 
 #endif

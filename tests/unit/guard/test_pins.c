@@ -84,6 +84,7 @@ run_race(struct race *race)
 
 	init_world(world);
 	world->policy.retry_in_doubt = draw(race, 4) == 0;
+	world->store.takes_riders = draw(race, 2) > 0;
 	race->executed = 0;
 	for (size_t i = 0; i < sizeof world->store.faults / sizeof *world->store.faults; i++)
 		world->store.faults[i] =
@@ -182,15 +183,76 @@ TEST(an_execution_that_outlasts_the_ttl_keeps_its_pin_until_it_is_released)
 	assert_quiet(&world);
 }
 
-TEST(a_short_execution_takes_three_calls)
+TEST(a_short_execution_takes_two_calls_with_a_rider_and_three_without)
+{
+	for (unsigned i = 0; i < 4; i++) {
+		WORLD(world);
+		struct idem_guard *guard;
+
+		world.store.takes_riders = i % 2;
+		guard = begin(&world, '1', 'a', i < 2 ? NULL : "a.example");
+		sim_pass(&world.loop, 900);
+		assert_ok(complete(guard, "paid"));
+		end_with(guard, IDEM_EXECUTE);
+		assert_int_equal(world.store.calls, world.store.takes_riders ? 2 : 3);
+		assert_int_equal(count_cells(&world), 2);
+	}
+}
+
+TEST(the_release_of_an_unanswered_claim_removes_its_rider_and_is_not_repeated)
+{
+	for (unsigned takes_riders = 0; takes_riders < 2; takes_riders++) {
+		WORLD(world);
+		struct idem_guard *guard;
+
+		world.store.takes_riders = takes_riders;
+		world.store.faults[0] = SIM_NEVER_AFTER;
+		guard = begin(&world, '1', 'a', NULL);
+		sim_pass(&world.loop, world.env.store_timeout_ms);
+		end_with(guard, IDEM_UNDECIDED);
+		assert_int_equal(count_cells(&world), 0);
+		assert_quiet(&world);
+	}
+}
+
+TEST(a_claim_that_lands_after_its_release_is_released_although_another_caller_has_the_pin)
 {
 	WORLD(world);
-	struct idem_guard *guard = begin(&world, '1', 'a', NULL);
+	struct idem_guard *guard;
+	struct idem_io late;
 
-	sim_pass(&world.loop, 900);
-	assert_ok(complete(guard, "paid"));
-	end_with(guard, IDEM_EXECUTE);
-	assert_int_equal(world.store.calls, 3);
+	world.store.takes_riders = true;
+	end_with(begin(&world, '2', 'a', NULL), IDEM_EXECUTE);
+	world.store.faults[world.store.calls] = SIM_NEVER_BEFORE;
+	guard = begin(&world, '1', 'a', NULL);
+	late = *world.store.pending[0].io;
+	sim_pass(&world.loop, world.env.store_timeout_ms);
+	sim_swap_cell(&world.store, &late);
+	end_with(guard, IDEM_UNDECIDED);
+	sim_pass(&world.loop, 2000);
+	assert_int_equal(sim_find(&world.store, make_id('1'))->cell.state, IDEM_ABSENT);
+}
+
+/* The rival has seen the first rider and no key, and its write is on its way when the claim is repeated. */
+TEST(a_claim_that_is_repeated_after_an_operator_removed_it_changes_the_tag_of_its_pin)
+{
+	for (unsigned removes_pin = 0; removes_pin < 2; removes_pin++) {
+		WORLD(world);
+		struct idem_guard *first, *rival;
+
+		world.store.takes_riders = true;
+		world.store.faults[0] = SIM_LOSE_AFTER;
+		first = begin(&world, '1', 'a', NULL);
+		sim_pass(&world.loop, 45);
+		*sim_find(&world.store, make_id('1')) = (struct sim_cell){0};
+		world.store.faults[4] = SIM_LATE;
+		rival = begin(&world, '2', 'a', NULL);
+		if (removes_pin)
+			*sim_find(&world.store, &world.store.pending[0].io->id) = (struct sim_cell){0};
+		sim_pass(&world.loop, 20);
+		end_with(rival, IDEM_IN_PROGRESS);
+		end_with(first, IDEM_EXECUTE);
+	}
 }
 
 TEST(a_late_resolution_at_the_twin_renews_the_pin_of_the_first_request)
