@@ -255,7 +255,8 @@ run_op(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *op, uin
 static int
 run_rider(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *claim, uint64_t now_ms)
 {
-	struct op op = {.id = claim->rider.id, .write = claim->rider.cell};
+	struct op op = {
+		.id = claim->rider.id, .write = claim->rider.cell, .claim_retain_ms = claim->write.retain_ms};
 	int rc;
 
 	op.write.payload.data = claim->rider.payload;

@@ -344,6 +344,19 @@ may_stay(uint64_t due_ms, uint64_t end_ms, uint64_t retain_ms)
 	return end_ms <= due_ms && due_ms - end_ms <= retain_ms;
 }
 
+/*
+ * Pages stay full only while new cells are appended, so a pin must not stand after the claims that follow it.
+ * It gets no slack of its own, and a rider is put beside its claim.
+ */
+static uint64_t
+choose_due(const struct op *op, uint64_t now_ms)
+{
+	uint64_t key_ms = idem_id_is_pin(&op->id) ? op->claim_retain_ms : op->write.retain_ms;
+	uint64_t with_slack_ms = add(key_ms, key_ms / SLACK_PART);
+
+	return add(now_ms, with_slack_ms > op->write.retain_ms ? with_slack_ms : op->write.retain_ms);
+}
+
 int
 idem_lmdb_put(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, const struct found *old,
               const struct op *op, uint64_t now_ms)
@@ -369,7 +382,7 @@ idem_lmdb_put(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, const struc
 		rc = idem_lmdb_index_remove(env, &old->place);
 	if (rc != 0)
 		return rc;
-	return put_at_new_place(env, txn, meta, add(end_ms, op->write.retain_ms / SLACK_PART), now_ms, &kept);
+	return put_at_new_place(env, txn, meta, choose_due(op, now_ms), now_ms, &kept);
 }
 
 /* ---- sweeping ---- */

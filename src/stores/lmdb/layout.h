@@ -190,6 +190,7 @@ struct op {
 	struct idem_cell write; /* its payload is ours */
 	bool want_payload;
 	struct op_rider rider;
+	uint64_t claim_retain_ms; /* in the write of a rider: the retention of its claim */
 
 	int status;
 	bool applied;

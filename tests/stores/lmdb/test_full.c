@@ -364,3 +364,43 @@ TEST(a_response_longer_than_the_store_is_refused)
 	free(bytes);
 	tear_down(&bench);
 }
+
+enum pins { NO_PINS, ROUTE_PIN, ALL_PINS };
+
+static uint64_t
+measure_bytes_per_key(enum pins pins)
+{
+	const uint64_t keys = 3000;
+	struct idem_lmdb_usage usage;
+	struct bench bench = {0};
+
+	assert_true(lmdb_world_make(&bench.world, (size_t)8 << 20, IDEM_LMDB_SYNC_PROCESS));
+	open_store(&bench);
+	for (uint64_t key = 0; key < keys; key++) {
+		const struct request request = actor_request(key, 60000, 86400000);
+		struct idem_offer offer = actor_make_offer(&request, key);
+		struct idem_io pin = {.id = offer.rider.id, .write = offer.rider.cell};
+		const struct claim claim = {.owner = offer.io.write.tag, .attempt = 1};
+
+		assert_ok(pins == ALL_PINS ? actor_offer(&bench.actor, &offer)
+		                           : actor_cas(&bench.actor, &offer.io));
+		if (pins == ROUTE_PIN && key == 0)
+			assert_ok(actor_cas(&bench.actor, &pin));
+		lmdb_world_advance(&bench.world, 10);
+		assert_int_equal(actor_complete(&bench.actor, &request, &claim, bytes_of("paid")),
+		                 IDEM_RECORDED);
+	}
+	assert_ok(idem_lmdb_usage(bench.actor.store, &usage));
+	idem_store_close(bench.actor.store);
+	idem_poll_loop_free(bench.actor.loop);
+	lmdb_world_free(&bench.world);
+	return usage.bytes_used / keys;
+}
+
+TEST(pins_leave_the_pages_full)
+{
+	uint64_t plain = measure_bytes_per_key(NO_PINS);
+
+	assert_in_range(measure_bytes_per_key(ROUTE_PIN), plain - 10, plain + 10);
+	assert_in_range(measure_bytes_per_key(ALL_PINS), plain + 200, plain + 240);
+}
