@@ -68,6 +68,7 @@ idem_command = executable('idem', [
     'io/key_table.c',
     'io/libcurl.c',
     'io/message.c',
+    'io/pool.c',
     'io/progress.c',
     'io/secrets.c',
     'io/show.c',

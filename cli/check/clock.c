@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <time.h>
 
-#include "check/pool.h"
+#include "io/pool.h"
 
 static volatile sig_atomic_t caught;
 

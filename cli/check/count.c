@@ -15,7 +15,7 @@
 
 #include "check/clock.h"
 #include "check/mask.h"
-#include "check/pool.h"
+#include "io/pool.h"
 
 #define OUTPUT_BYTES 512
 

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "check/pool.h"
+#include "io/pool.h"
 
 struct field {
 	const char *name;              /* a JSON Pointer, or the name in the form */

@@ -12,7 +12,6 @@ check_sources = files(
   'options.c',
   'pasted.c',
   'plan.c',
-  'pool.c',
   'redirect.c',
   'report.c',
   'request.c',

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "admin/values.h"
-#include "check/pool.h"
 #include "formats/json.h"
+#include "io/pool.h"
 #include "report/table.h"
 
 #define MEMBER(name) #name, sizeof #name - 1, offsetof(struct entry, name)

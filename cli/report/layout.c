@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "check/pool.h"
+#include "io/pool.h"
 
 #define LINE_WIDTH 100
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "check/pool.h"
 #include "formats/percent.h"
+#include "io/pool.h"
 #include "report/entry.h"
 #include "report/secrets.h"
 

@@ -1,10 +1,10 @@
-/* What idem report has learnt from the logs.  Its memory is from check/pool.h. */
+/* What idem report has learnt from the logs.  Its memory is from io/pool.h. */
 #ifndef IDEM_CLI_REPORT_H
 #define IDEM_CLI_REPORT_H
 
 #include <inttypes.h>
 
-#include "check/pool.h"
+#include "io/pool.h"
 #include "report/entry.h"
 #include "report/settings.h"
 #include "report/table.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "check/pool.h"
+#include "io/pool.h"
 
 #define PIECES_MAX 1024
 

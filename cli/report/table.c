@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "admin/values.h"
-#include "check/pool.h"
+#include "io/pool.h"
 
 #define NAME_LEN_MAX 255
 

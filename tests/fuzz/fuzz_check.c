@@ -13,7 +13,7 @@
 
 /* Their lists last as long as the command, and must be emptied here. */
 #include "check/mask.c" /* NOLINT(bugprone-suspicious-include) */
-#include "check/pool.c" /* NOLINT(bugprone-suspicious-include) */
+#include "io/pool.c"    /* NOLINT(bugprone-suspicious-include) */
 
 /* Each response is a 200. */
 #include <curl/curl.h>

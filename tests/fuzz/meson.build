@@ -43,7 +43,7 @@ fuzzers = {
   'key': [],
   'keyset': [],
   'lmdb_file': [],
-  'log_line': files('../../cli/check/pool.c', '../../cli/report/entry.c', '../../cli/report/path.c',
+  'log_line': files('../../cli/io/pool.c', '../../cli/report/entry.c', '../../cli/report/path.c',
     '../../cli/report/table.c'),
   'machine': [],
   'multipart': [],

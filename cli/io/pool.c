@@ -1,5 +1,5 @@
-/* The memory of one run of idem check. */
-#include "check/pool.h"
+/* Memory that lives until the process ends. */
+#include "io/pool.h"
 
 #include <stdarg.h>
 #include <stdio.h>

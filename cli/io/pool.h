@@ -1,9 +1,9 @@
 /*
- * The memory of one run of idem check, which is short and sends a bounded number of requests.
+ * Memory that lives until the process ends, for commands that run only briefly.
  * These functions do not fail: without memory they say so and end the process.
  */
-#ifndef IDEM_CLI_CHECK_POOL_H
-#define IDEM_CLI_CHECK_POOL_H
+#ifndef IDEM_CLI_POOL_H
+#define IDEM_CLI_POOL_H
 
 #include <stddef.h>
 
