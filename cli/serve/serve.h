@@ -12,17 +12,7 @@
 #include <sys/types.h>
 
 #include "formats/path_secrets.h"
-
-/* Words in the order they came; each from malloc(3). */
-struct words {
-	char **all;
-	size_t count, capacity;
-};
-
-/* Maps strings, of which it keeps copies, to pointers that are not NULL.  It begins as {0}. */
-struct lookup {
-	void *root; /* of tsearch(3) */
-};
+#include "io/words.h"
 
 /* How nginx is told of HTTP/2: not at all, beside the address, or by a directive. */
 enum http2_form { HTTP2_OFF, HTTP2_PARAMETER, HTTP2_DIRECTIVE };
@@ -60,28 +50,6 @@ struct serve {
 };
 
 void serve_free(struct serve *serve);
-
-/* words.c */
-
-/* False, said why: memory is short. */
-bool words_add(struct words *words, const char *format, ...) __attribute__((format(printf, 2, 3)));
-bool words_have(const struct words *words, const char *text);
-void words_free(struct words *words);
-/* Adds or replaces.  False, said why: memory is short. */
-bool lookup_set(struct lookup *lookup, const char *key, size_t len, const void *value);
-/* Maps each word to itself.  False, said why: memory is short. */
-bool lookup_add_words(struct lookup *lookup, const struct words *words);
-/* NULL: there is no such key. */
-const void *lookup_get(const struct lookup *lookup, const char *key, size_t len);
-/* The value of the longest key with which the text begins, or NULL. */
-const void *lookup_get_prefix(const struct lookup *lookup, const char *text, size_t len);
-void lookup_free(struct lookup *lookup);
-/* Like set_text(), but as one word for a shell: in quotes, if it needs them. */
-bool set_shell_word(char **place, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* As one word of nginx's. */
-void put_quoted(FILE *out, const char *text, size_t len);
-/* NAME "VALUE"; on a line of its own, inside so many blocks. */
-void put_directive(FILE *out, int depth, const char *name, const char *value);
 
 /* options.c */
 
@@ -123,7 +91,6 @@ bool serve_remember_paths(const char *name, const char *value);
 /* sources.c */
 
 #define ENVIRONMENT "the environment"
-#define VARIABLE_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
 
 /* Whether a line that may be secret looks like a value of the option.  False, said why, without quoting it.
  */

@@ -10,7 +10,7 @@ foreach name : [
   'doctor/findings.c',
   'io/http_message.c', 'io/jwks_download.c', 'io/message.c', 'io/secrets.c', 'io/text.c',
   'serve/contract.c', 'serve/directive.c', 'serve/environment.c', 'serve/file.c', 'serve/options.c', 'serve/paths.c',
-  'serve/print.c', 'serve/sources.c', 'serve/upstream.c', 'serve/words.c',
+  'serve/print.c', 'serve/sources.c', 'serve/upstream.c', 'io/words.c',
 ]
   command_parsers += fuzzing ? files('../../cli' / name) : idem_command.extract_objects(name)
 endforeach

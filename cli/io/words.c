@@ -1,5 +1,7 @@
 /* Lists of strings, and strings as words for nginx or a shell. */
 #define _GNU_SOURCE /* vasprintf(), tdestroy() */
+#include "io/words.h"
+
 #include <search.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -7,7 +9,6 @@
 
 #include "base/grow.h"
 #include "io/message.h"
-#include "serve/serve.h"
 
 bool
 words_add(struct words *words, const char *format, ...)
